@@ -142,17 +142,29 @@ func (s *Spreader) repairBlock(now time.Time, b *entry, c *codedPart) (done bool
 	}
 	requested, missing := b.requested(c)
 	due := s.overdue(b)
+	var notDue, expected stripeSet // expected: those of notDue of which leaves are missing
+	for stripe, at := range due {
+		if at.After(now) {
+			notDue |= 1 << stripe
+		}
+	}
 	var overdue []int
 	first, end := b.plannedRange(c.part)
 	for leaf := first; leaf < end; leaf++ {
-		switch at := due[b.stripeOf(c.part, leaf)]; {
-		case c.received.has(leaf) || requested.has(leaf):
-		case at.After(now): // the leaf is expected to arrive
+		if c.received.has(leaf) || requested.has(leaf) {
+			continue
+		}
+		if stripe := b.stripeOf(c.part, leaf); notDue.has(stripe) { // the leaf is expected to arrive
 			requested.add(leaf)
 			missing -= c.missingSymbols(leaf)
-			b.retry.checkAt = deadline.Earliest(b.retry.checkAt, at)
-		default:
+			expected |= 1 << stripe
+		} else {
 			overdue = append(overdue, leaf)
+		}
+	}
+	for stripe, at := range due {
+		if expected.has(stripe) {
+			b.retry.checkAt = deadline.Earliest(b.retry.checkAt, at)
 		}
 	}
 	if s.fullMesh() || b.repair.rounds > 0 { // the producer gets more reports than the neighbours, since only the producer can find relays that withhold shards
@@ -379,7 +391,7 @@ func (s *Spreader) OnAvailableShards(now time.Time, from wire.PeerID, m *message
 		b.repair.offers[i].leaves.addRun(r, c.geometry.Leaves())
 	}
 	b.repair.requestAt = deadline.Earliest(b.repair.requestAt, now.Add(offerDelay))
-	s.proceed(now, b)
+	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, b.repair.requestAt)
 }
 
 // forget removes a neighbour's offers and needs.

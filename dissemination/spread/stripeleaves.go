@@ -26,7 +26,7 @@ func (b *entry) stripeOf(part message.Part, leaf int) int {
 	switch {
 	case part == message.PartIDList:
 	case leaf < data:
-		stripe = leaf * stripes / data
+		stripe = int(uint32(leaf*stripes) / uint32(data))
 	default:
 		groupSize := max(1, data/512)
 		stripe = (leaf - data) / groupSize

@@ -256,7 +256,7 @@ type Stripes struct {
 type Graft struct {
 	Stripes uint64 // stripes that the sender wants to receive
 	Prune   uint64 // stripes that the sender no longer wants to receive, or no longer sends
-	Urgent  bool   // the sender has lost several parents of one stripe
+	Urgent  bool   // the sender finds no neighbour with room for a child in one of the stripes
 }
 
 // MissingShards reports which leaves of an incomplete block the sender lacks.

@@ -272,7 +272,7 @@ func (s *Spreader) regraft(now time.Time, b *entry, n *neighbour, part message.P
 	m := &message.Graft{}
 	for _, leaf := range leaves {
 		i := b.stripeOf(part, leaf)
-		canBeParent := !n.link.childIn.has(i) && n.link.advertised && latencyVia(n, i) != message.NoRoute
+		canBeParent := !n.link.childIn.has(i) && n.link.advertised && hasRoom(n.link.children) && latencyVia(n, i) != message.NoRoute
 		if s.fullMesh() || s.trees.byStripe[i].parent == n || !canBeParent || s.overdueAt(b, i).After(now) {
 			continue
 		}
@@ -352,16 +352,14 @@ func (s *Spreader) sendAvailable(b *entry, need neighbourNeed) (all bool) {
 	c := b.part(need.part)
 	all = true
 	m := &message.AvailableShards{ShortBlockID: b.block.ShortID(), Part: need.part}
-	for leaf := range c.geometry.Leaves() {
-		switch {
-		case !need.leaves.has(leaf):
-		case c.has(leaf) && len(m.Leaves) < message.MaxRuns:
+	need.leaves.each(func(leaf int) {
+		if c.has(leaf) && len(m.Leaves) < message.MaxRuns {
 			m.Leaves = appendRun(m.Leaves, leaf)
 			need.leaves.remove(leaf)
-		default:
+		} else {
 			all = false
 		}
-	}
+	})
 	if len(m.Leaves) > 0 {
 		s.effects.Send(need.from.id, m)
 	}
@@ -391,7 +389,7 @@ func (s *Spreader) OnAvailableShards(now time.Time, from wire.PeerID, m *message
 		b.repair.offers[i].leaves.addRun(r, c.geometry.Leaves())
 	}
 	b.repair.requestAt = deadline.Earliest(b.repair.requestAt, now.Add(offerDelay))
-	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, b.repair.requestAt)
+	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, b.repair.requestAt) // leaves are looked at once for all offers until then
 }
 
 // forget removes a neighbour's offers and needs.

@@ -23,13 +23,13 @@ func (s stripeSet) count() int          { return bits.OnesCount64(uint64(s)) }
 func (b *entry) stripeOf(part message.Part, leaf int) int {
 	data := b.part(part).geometry.DataLeaves()
 	stripe := leaf // before the rotation
-	switch {
+	switch { // divisions of 32 bits are several times faster on some processors
 	case part == message.PartIDList:
 	case leaf < data:
 		stripe = int(uint32(leaf*stripes) / uint32(data))
 	default:
 		groupSize := max(1, data/512)
-		stripe = (leaf - data) / groupSize
+		stripe = int(uint32(leaf-data) / uint32(groupSize))
 	}
 	return int((uint64(stripe) + b.block.ShortID()) % stripes)
 }

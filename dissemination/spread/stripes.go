@@ -30,11 +30,15 @@ const (
 	stripes = message.NumStripes
 	// maxChildren is the maximum number of a peer's children in one stripe, and maxAllChildren is the maximum in all
 	// stripes together. On average, a peer has as many children as there are stripes. maxUrgentChildren replaces
-	// maxAllChildren if a peer that has lost several parents asks to become a child (a guess). Without this higher
+	// maxAllChildren if a peer that finds no other parent asks to become a child (a guess). Without this higher
 	// limit, blocks do not reach all peers of a simulated network in which a third of the peers is silent.
 	maxChildren       = 64
 	maxAllChildren    = stripes * 5 / 4
 	maxUrgentChildren = stripes * 7 / 4
+	// urgentAfter is how long a peer waits for a neighbour with room for a child before it asks a full one: a round
+	// trip, in which a stripe that is still spreading reaches more neighbours. Without this wait the busiest of 500
+	// peers uploads 1.8 times the mean instead of 1.4, and blocks take an eighth longer on links of 10 Mbit/s.
+	urgentAfter = 100 * time.Millisecond
 	// maxPerNeighbour is the maximum number of stripes in which the same neighbour is this peer's child. It is also
 	// the maximum number of stripes in which the same neighbour is this peer's parent (a guess).
 	maxPerNeighbour = 8
@@ -76,7 +80,7 @@ type tree struct {
 
 	feasible      uint8     // latency before the parent was lost: only neighbours with a lower latency may be the next parent
 	feasibleSince time.Time // when the parent was lost
-	parentsLost   int       // number of times that the parent was lost
+	urgentAt      time.Time // from when a full neighbour is asked to be the parent; zero: the last candidate had room
 }
 
 // trees holds the trees of all stripes.
@@ -193,7 +197,6 @@ func (s *Spreader) loseParent(now time.Time, stripe int) {
 	}
 	if s.trees.advertised.Latencies[stripe] != message.NoRoute || t.isStandInRoot() { // there may be peers below this peer
 		t.feasible, t.feasibleSince = t.latency, now
-		t.parentsLost++
 	}
 	if t.parent != nil {
 		t.parent.link.parentIn &^= 1 << stripe
@@ -269,82 +272,6 @@ func (s *Spreader) setParent(stripe int, n *neighbour) {
 	n.link.parentIn |= 1 << stripe
 }
 
-// growTrees chooses parents for the stripes that have none.
-func (s *Spreader) growTrees(now time.Time) {
-	s.trees.growAt = time.Time{}
-	if s.isRootOrderer() || s.fullMesh() || s.cfg.PullOnly {
-		return
-	}
-	grafts := map[*neighbour]*message.Graft{}
-	var to []*neighbour
-	parentMissing := false
-	for i := range s.trees.byStripe {
-		t := &s.trees.byStripe[i]
-		if t.parent != nil {
-			continue
-		}
-		if t.feasible != message.NoRoute && now.Sub(t.feasibleSince) >= feasibleFor {
-			t.feasible = message.NoRoute
-		}
-		limit := t.feasible // the parent's latency must be below this limit
-		if t.isStandInRoot() {
-			limit = standInLatency
-		}
-		best := s.parentFor(now, i, limit)
-		if best == nil {
-			parentMissing = true
-			if s.standIn(i) {
-				s.trees.scheduleAdvertise(now)
-			}
-			continue
-		}
-		if t.isStandInRoot() { // the orderer is available again, and this peer is no longer the root of any stripe
-			for j := range s.trees.byStripe {
-				if s.trees.byStripe[j].isStandInRoot() {
-					s.loseParent(now, j)
-				}
-			}
-		}
-		s.setParent(i, best)
-		best.link.children++
-		if grafts[best] == nil {
-			grafts[best] = &message.Graft{}
-			to = append(to, best)
-		}
-		grafts[best].Stripes |= 1 << i
-		grafts[best].Urgent = grafts[best].Urgent || t.parentsLost > 1
-		s.trees.scheduleAdvertise(now.Add(2 * best.distance())) // by then a refusal would have arrived
-	}
-	for _, n := range to {
-		s.effects.Send(n.id, grafts[n])
-	}
-	if parentMissing {
-		s.trees.growAt = now.Add(refusedFor / 2)
-	}
-}
-
-// parentFor returns the best parent for a stripe: of the neighbours whose latency is below a limit, the neighbour from
-// which shards would arrive first. It returns nil if no neighbour can be the parent.
-func (s *Spreader) parentFor(now time.Time, stripe int, limit uint8) (best *neighbour) {
-	var lowest time.Duration
-	for _, n := range s.peers {
-		link := &n.link
-		latency := link.latencies[stripe]
-		isFeasible := link.advertised && latency < limit && latency >= minRootLatency && latencyVia(n, stripe) != message.NoRoute
-		hasRefused := link.refused.has(stripe) && link.refusedUntil.After(now)
-		isExcluded := link.excludedUntil > s.height() || link.parentIn.count() >= maxPerNeighbour
-		if !isFeasible || hasRefused || isExcluded || link.childIn.has(stripe) || n.id == s.orderers.Root { // the orderer itself chooses its children
-			continue
-		}
-		load, random := time.Duration(link.children)*loadCost, time.Duration(s.rng.Int64N(int64(dither)))
-		cost := time.Duration(latency)*message.LatencyUnit + n.distance() + load + random
-		if best == nil || cost < lowest {
-			best, lowest = n, cost
-		}
-	}
-	return best
-}
-
 // height returns the height of the last known block.
 func (s *Spreader) height() uint64 {
 	if len(s.byHeight) == 0 {
@@ -389,7 +316,7 @@ func (s *Spreader) OnGraft(now time.Time, from wire.PeerID, m *message.Graft) {
 }
 
 // acceptsChild reports whether this peer accepts a neighbour as a child in a stripe. Urgent means that the neighbour
-// has lost several parents.
+// finds no parent with room.
 func (s *Spreader) acceptsChild(stripe int, n *neighbour, urgent bool) bool {
 	if s.isRootOrderer() || s.cfg.PullOnly || s.trees.refusesChildren {
 		return false
@@ -420,7 +347,7 @@ func (s *Spreader) advertiseStripes() {
 	}
 	m := message.Stripes{Children: t.children}
 	change := max(m.Children, t.advertised.Children) - min(m.Children, t.advertised.Children)
-	changed := change >= stripes/8 // small changes are not advertised
+	changed := change >= stripes/8 || hasRoom(m.Children) != hasRoom(t.advertised.Children) // other small changes are not advertised
 	for i := range t.byStripe {
 		before, latency := t.advertised.Latencies[i], t.byStripe[i].latency
 		m.Latencies[i] = latency

@@ -1284,7 +1284,7 @@ type Graft struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stripes       uint64                 `protobuf:"fixed64,1,opt,name=stripes,proto3" json:"stripes,omitempty"` // the sender wants to receive these
 	Prune         uint64                 `protobuf:"fixed64,2,opt,name=prune,proto3" json:"prune,omitempty"`     // the sender no longer receives, or no longer sends, these
-	Urgent        bool                   `protobuf:"varint,3,opt,name=urgent,proto3" json:"urgent,omitempty"`    // it has lost several parents of one stripe
+	Urgent        bool                   `protobuf:"varint,3,opt,name=urgent,proto3" json:"urgent,omitempty"`    // it finds no neighbour with room for a child in one of the stripes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -1,0 +1,61 @@
+package spread
+
+import (
+	"slices"
+	"testing"
+
+	"grapevine/dissemination/message"
+)
+
+// fullClaim returns a message that advertises a latency for one stripe, and no room for children.
+func fullClaim(stripe int, latency uint8) *message.Stripes {
+	m := claim(stripe, latency)
+	m.Children = maxAllChildren
+	return m
+}
+
+func TestParentsWithRoomComeBeforeNearerOnes(t *testing.T) {
+	s := wide(2)
+	s.OnStripes(start, "p00", fullClaim(5, 10))
+	s.OnStripes(start, "p01", claim(5, 80))
+	grafts, to := only[*message.Graft](run(s, 0, 300))
+	if !slices.Equal(to, names(2)[1:]) || grafts[0].Urgent {
+		t.Errorf("grafts %+v go to %v, want one to p01, which is not urgent", grafts, to)
+	}
+}
+
+// A peer whose only candidate is full waits for another one, and then asks the full one urgently.
+func TestFullParentsAreAskedLast(t *testing.T) {
+	for _, another := range []bool{false, true} {
+		s := wide(2)
+		s.OnStripes(start, "p00", fullClaim(5, 10))
+		if grafts, _ := grafted(run(s, 0, 60), 5); len(grafts) > 0 {
+			t.Fatalf("%v is asked at once", grafts)
+		}
+		want := names(1)
+		if another {
+			s.OnStripes(at(61), "p01", claim(5, 80))
+			want = names(2)[1:]
+		}
+		grafts, to := only[*message.Graft](run(s, 61, 300))
+		if !slices.Equal(to, want) || grafts[0].Urgent == another {
+			t.Errorf("with another candidate %v: grafts %+v go to %v, want one to %v, urgent %v", another, grafts, to, want, !another)
+		}
+	}
+}
+
+// Small changes of the number of children are not advertised, but for the one that takes the last room.
+func TestBeingFullIsAdvertised(t *testing.T) {
+	s := wide(20)
+	s.OnStripes(start, "p19", claims(10))
+	run(s, 0, 200)
+	stripe := slices.IndexFunc(s.trees.byStripe[:], func(t tree) bool { return t.parent != nil })
+	s.trees.children, s.trees.advertised.Children = maxAllChildren-2, maxAllChildren-2
+	for i, p := range names(2) {
+		s.OnGraft(at(300*(i+1)), p, &message.Graft{Stripes: 1 << stripe})
+		told, _ := only[*message.Stripes](run(s, 300*(i+1), 300*(i+2)-1))
+		if isFull := i == 1; (len(told) > 0) != isFull {
+			t.Errorf("with %d children the peer sends %d advertisements", s.trees.children, len(told))
+		}
+	}
+}

@@ -103,21 +103,20 @@ func (b *entry) retrySources() {
 	}
 }
 
-// Proposed adds a block that this peer has produced. Txs describes the transactions of the block. PlannedShards is the
-// number of the body's leaves that this peer sends unrequested if the block is coded.
-func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, plannedShards int) {
+// Proposed adds a block that this peer has produced. Txs describes the transactions of the block.
+func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, sending Sending) {
 	if e.blocks[d.ID] != nil || d.Height <= e.tip.Height {
 		return
 	}
 	b := e.add(now, d)
 	b.setStage(Complete)
 	b.fill(d.BodyBytes)
-	b.facts.Via, b.plannedShards = arrival.Own, plannedShards
+	b.facts.Via, b.plannedShards = arrival.Own, sending.PlannedShards
 	b.asShards = e.SendsShards(d)
 	if !b.asShards {
 		b.prefill = e.likelyUnknown(now, b, txs)
 	}
-	e.relay(b, "")
+	e.announceOwn(now, b, sending)
 }
 
 // OnAnnounce handles a neighbour's announcement, which the driver has verified. If the block is new, OnAnnounce calls

@@ -183,6 +183,7 @@ type Engine struct {
 	timeouts       int           // number of time-outs since the last answer
 	pullAt         time.Time     // when the next periodic pull is due
 	gapAt          time.Time     // when to pull the gap; zero: there is no gap
+	postponed      postponed
 	effects        effect.List
 	duplicateBytes int // bytes of received transactions that this peer already had
 	stats          Stats
@@ -346,7 +347,7 @@ func (e *Engine) interleave(n int, a, b []*neighbour) (out []*neighbour) {
 
 // Deadline returns when Tick is due next; the zero time means never.
 func (e *Engine) Deadline() time.Time {
-	at := deadline.Earliest(e.pullAt, e.gapAt)
+	at := deadline.Earliest(e.pullAt, e.gapAt, e.postponed.at)
 	for _, b := range e.above {
 		at = deadline.Earliest(at, b.deadline())
 	}
@@ -355,6 +356,9 @@ func (e *Engine) Deadline() time.Time {
 
 // Tick handles the deadlines that have passed: time-outs, retries and pulls.
 func (e *Engine) Tick(now time.Time) {
+	if deadline.Due(e.postponed.at, now) {
+		e.announcePostponed()
+	}
 	for _, b := range slices.Clone(e.above) {
 		e.tickBlock(now, b)
 	}

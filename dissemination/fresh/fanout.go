@@ -61,15 +61,22 @@ func (e *Engine) likelyUnknown(now time.Time, b *entry, txs []ProposedTx) prefil
 
 // relay sends a block's announcement to random neighbours, but at most once for each block (infect and die). From is
 // the neighbour that has sent the announcement to this peer, and is left out.
-func (e *Engine) relay(b *entry, from wire.PeerID) {
+func (e *Engine) relay(b *entry, from wire.PeerID) { e.announce(b, from, e.takeReceivers(b, from)) }
+
+// takeReceivers returns the neighbours to which a block's announcement is relayed: none if it has been called for the block before.
+func (e *Engine) takeReceivers(b *entry, from wire.PeerID) (to []wire.PeerID) {
 	if e.cfg.Mode == PullOnly || b.relayed || b.block.Height <= e.tip.Height {
-		return
+		return nil
 	}
 	b.relayed = true
-	var to []wire.PeerID
 	for _, n := range e.sample(e.relayCount(b, from), func(n *neighbour) bool { return n.id != from && n.tip < b.block.Height }) {
 		to = append(to, n.id)
 	}
+	return to
+}
+
+// announce sends a block's announcement, which came from a neighbour or from nobody, to other neighbours.
+func (e *Engine) announce(b *entry, from wire.PeerID, to []wire.PeerID) {
 	if len(to) == 0 {
 		return
 	}

@@ -280,11 +280,12 @@ func (p *Peer) Propose(now time.Time, b message.Block, txs []fresh.ProposedTx) b
 	if p.commits.occupied(b.Height) {
 		return false
 	}
-	plannedShards := 0
+	var sending fresh.Sending
 	if p.fresh.SendsShards(b) {
-		plannedShards = p.spread.Proposed(now, b, unpooledAtPeers(now, b, txs))
+		sending.PlannedShards = p.spread.Proposed(now, b, unpooledAtPeers(now, b, txs))
+		sending.Idle, sending.IdleWait = p.spread.IdleNeighbours(b.ID)
 	}
-	p.fresh.Proposed(now, b, txs, plannedShards)
+	p.fresh.Proposed(now, b, txs, sending)
 	p.completed(candidate{b, arrival.Own, ""})
 	return true
 }

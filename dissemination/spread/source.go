@@ -43,8 +43,8 @@ const (
 	// not include such peers.
 	emptyPoolShare = 0.9
 	// deviations determines how many missing symbols the parity covers: the mean plus this number of standard
-	// deviations. With four, one in 30,000 peers lacks more symbols.
-	deviations = 4
+	// deviations. With three, and the leaf that plan adds, about one in a thousand peers lacks more symbols, and requests them.
+	deviations = 3
 	// slowStripes is the minimum number of parity leaves of a cold block whose leaves travel along stripes. So a peer does
 	// not have to wait for the slowest stripes, whose latency is twice that of others. In a simulated network of 500 peers
 	// with 16 neighbours each, 99 % of the peers have 24 KiB after 210 ms, and without this parity after 266 ms; 192 KiB
@@ -74,7 +74,8 @@ func (m *sendModel) plan(g coding.Geometry, unpooled Unpooled, viaStripes bool) 
 	mean := float64(unpooled.Symbols) + m.missingShare*poolable // of the number of symbols that a peer lacks
 	data, parity := g.DataLeaves(), g.Leaves()-g.DataLeaves()
 	deviation := math.Sqrt(m.missingShare * (1 - m.missingShare) * poolable * poolable / float64(max(unpooled.OtherTxs, 1)))
-	symbols := (mean + deviations*deviation) * (1 + m.lossShare)
+	forPools, forLoss := deviations*deviation, m.lossShare*mean
+	symbols := mean + math.Sqrt(forPools*forPools+forLoss*forLoss) // the two are independent: few peers need both margins
 	leaves := min(int(math.Ceil(symbols/float64(g.Leaf)))+1, parity)
 	if isWarm := leaves < data && mean <= coldShare*float64(g.Data); isWarm {
 		return leaves

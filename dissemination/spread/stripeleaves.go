@@ -23,7 +23,7 @@ func (s stripeSet) count() int          { return bits.OnesCount64(uint64(s)) }
 func (b *entry) stripeOf(part message.Part, leaf int) int {
 	data := b.part(part).geometry.DataLeaves()
 	stripe := leaf // before the rotation
-	switch { // divisions of 32 bits are several times faster on some processors
+	switch {       // divisions of 32 bits are several times faster on some processors
 	case part == message.PartIDList:
 	case leaf < data:
 		stripe = int(uint32(leaf*stripes) / uint32(data))

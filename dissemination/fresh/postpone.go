@@ -1,0 +1,45 @@
+package fresh
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/p2p/wire"
+)
+
+// Sending describes how this peer sends the shards of a block that it has produced. It is zero for a block without shards.
+type Sending struct {
+	PlannedShards int           // number of the body's leaves that are sent unrequested
+	Idle          []wire.PeerID // neighbours that relay no shards
+	IdleWait      time.Duration // how long the announcements to Idle wait, so that the shards leave before them
+}
+
+// postponed holds the announcements of this peer's last block that have not been sent yet.
+type postponed struct {
+	block *entry
+	to    []wire.PeerID
+	at    time.Time // when to send them; zero: there are none
+}
+
+// announceOwn announces a block that this peer has produced: to idle neighbours later, and to the others at once.
+func (e *Engine) announceOwn(now time.Time, b *entry, sending Sending) {
+	e.announcePostponed() // neighbours get announcements in the order of their heights
+	var first []wire.PeerID
+	for _, p := range e.takeReceivers(b, "") {
+		if slices.Contains(sending.Idle, p) {
+			e.postponed = postponed{b, append(e.postponed.to, p), now.Add(sending.IdleWait)}
+		} else {
+			first = append(first, p)
+		}
+	}
+	e.announce(b, "", first)
+}
+
+// announcePostponed sends the postponed announcements to the neighbours that are still there, unless the block is forgotten.
+func (e *Engine) announcePostponed() {
+	x := e.postponed
+	e.postponed = postponed{}
+	if x.block != nil && e.blocks[x.block.block.ID] == x.block {
+		e.announce(x.block, "", slices.DeleteFunc(x.to, func(p wire.PeerID) bool { return e.peer(p) == nil }))
+	}
+}

@@ -1,0 +1,51 @@
+package spread
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/p2p/wire"
+)
+
+// IdleNeighbours returns the neighbours that will probably relay nothing of a block that this peer has just produced, and
+// how long their announcements can wait. They get their first shards a hop later than the relays, and until then their
+// announcements would only delay shards in this peer's uplink. A warm block of 1 MiB has work for half of 100 neighbours.
+func (s *Spreader) IdleNeighbours(id block.ID) (idle []wire.PeerID, wait time.Duration) {
+	b := s.entry(id)
+	if b == nil || b.source == nil || b.planned == 0 || !s.fullMesh() {
+		return nil, 0
+	}
+	relays, bytes := s.expectedRelays(b)
+	wait = time.Duration(float64(bytes) / s.pacer.sendRate() * float64(time.Second))
+	for _, n := range s.peers {
+		wait = min(wait, n.link.latency/2) // a guess: less than the hop from a relay
+		if !relays[n.id] {
+			idle = append(idle, n.id)
+		}
+	}
+	if len(idle) == 0 || wait < sendInterval {
+		return nil, 0
+	}
+	return idle, wait
+}
+
+// expectedRelays returns the relays to which the batches of a block have been sent or will probably be sent, and the size of
+// these batches.
+func (s *Spreader) expectedRelays(b *entry) (relays map[wire.PeerID]bool, bytes int) {
+	relays = map[wire.PeerID]bool{}
+	next := b.source.nextRelay
+	for _, batch := range slices.Concat(s.pacer.inFlight, s.pacer.queue) {
+		if batch.block != b {
+			continue
+		}
+		bytes += batch.size
+		if group := batch.group; group.to != "" {
+			relays[group.to] = true
+		} else if batch == group.batches[0] {
+			relays[b.source.relays[next%len(b.source.relays)]] = true
+			next++
+		}
+	}
+	return relays, bytes
+}

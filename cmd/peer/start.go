@@ -25,6 +25,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
+	"grapevine/coding"
 	"grapevine/dissemination/protocol"
 	"grapevine/genesis"
 	"grapevine/ledger"
@@ -208,6 +209,11 @@ func gcPercent(g *genesis.Genesis) int {
 	return withCoding
 }
 
+// prepareCodingAfter is when a node builds the tables of the erasure code: after its start, and usually before any load. A node would
+// otherwise build them for its first large block. Where the processors are busy then, that holds the block up for a long time: for
+// 30 s with 20 peers on two cores.
+const prepareCodingAfter = 2 * time.Second
+
 // run runs the node until ctx is done, or until the node's terminal is closed.
 func (r *startedNode) run(ctx context.Context, hup sighupHandler) error {
 	if os.Getenv("GOGC") == "" {
@@ -216,6 +222,9 @@ func (r *startedNode) run(ctx context.Context, hup sighupHandler) error {
 	n, err := newNode(r.cfg)
 	if err != nil {
 		return err
+	}
+	if r.cfg.Genesis.Coding != 0 {
+		defer time.AfterFunc(prepareCodingAfter, coding.Prepare).Stop()
 	}
 	r.setHosts, r.setKeep = n.SetAPIHosts, n.SetKeep
 	startTime := time.Now()

@@ -12,7 +12,7 @@ import (
 
 const (
 	// bytesPerPeer is how much memory a simulated peer with 64 neighbours takes until it has its first block.
-	bytesPerPeer = 192 << 10
+	bytesPerPeer = 168 << 10
 	// heapGrowth is by how many per cent the heap grows between two collections after the first one. Go's default
 	// of 100 would double the memory that a large network takes.
 	heapGrowth = 50

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"sync"
+	"time"
 )
 
 const (
@@ -140,3 +141,38 @@ func contextOfConn(ctx context.Context, conn net.Conn) context.Context {
 }
 
 func inReserve(ctx context.Context) bool { return ctx.Value(reserveKey{}).(bool) }
+
+// idleAtShutdown is how long a connection must have been idle to be closed at shutdown: time to flush its last answer.
+const idleAtShutdown = 50 * time.Millisecond
+
+// closeIdle closes connections that stay idle, until ctx is done. http.Server.Shutdown gives each client of HTTP/2 a second to close
+// its connection, which a client without a request does not do.
+func (p *connLimiter) closeIdle(ctx context.Context) {
+	ticker := time.NewTicker(idleAtShutdown)
+	defer ticker.Stop()
+	for {
+		p.mu.Lock()
+		since := p.sequence
+		p.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		for _, c := range p.idleSince(since) {
+			c.Close()
+		}
+	}
+}
+
+// idleSince returns the connections that have been idle since the limiter had a sequence.
+func (p *connLimiter) idleSince(sequence uint64) (idle []*limitedConn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.conns {
+		if c.idle && c.lastChange <= sequence {
+			idle = append(idle, c)
+		}
+	}
+	return idle
+}

@@ -162,7 +162,10 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) shutdown(ctx context.Context) {
 	s.stop()
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Grace)
+	var closing sync.WaitGroup
+	defer closing.Wait()
 	defer cancel()
+	closing.Go(func() { s.listener.closeIdle(ctx) })
 	if err := s.http.Shutdown(ctx); err != nil {
 		s.cfg.Logger.Warn("api requests cut off at shutdown", "after", s.cfg.Grace)
 		s.http.Close()

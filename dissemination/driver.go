@@ -114,6 +114,7 @@ type Driver struct {
 	firstAvailable   atomic.Uint64                     // height of the neighbours' oldest block if no member has the next block any more; otherwise 0
 	progress         atomic.Pointer[catchup.Progress]  // how far this peer has caught up; nil: the loop has not started
 	unknownTxs       atomic.Pointer[expiryBounds]      // nil: the ledger has the IDs of all unexpired transactions
+	draining         atomic.Bool                       // see Drain
 	preparesCoding   atomic.Bool                       // see prepareCoding
 	backfillProgress atomic.Pointer[Backfill]          // nil: this peer fetches no old blocks
 	isOrderer        atomic.Bool                       // the rules name this peer as an orderer

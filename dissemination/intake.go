@@ -25,7 +25,7 @@ type Intake struct {
 
 // Submit checks transactions, adds the valid ones to the pool and sends them to all members. The verdict Accepted
 // means that a transaction is in the journal, and stays in the pool until it is committed or expires. An error means
-// that this node has failed. Then some of the transactions may have been accepted.
+// that this node has failed, or is stopping. Then some of the transactions may have been accepted.
 //
 // Admission control comes before the verification of signatures, which is the most expensive check. So an overloaded
 // node does not verify transactions that it then refuses.
@@ -45,6 +45,10 @@ func (in *Intake) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	if refusal != nil {
 		s.refuseIf(func(int) error { return refusal })
 		return s.verdicts, nil
+	}
+	if in.Driver.draining.Load() { // after the admission, so that Drain waits for every submission that gets further
+		in.Driver.admission.release(bytes)
+		return nil, ErrStopped
 	}
 	in.verifySignatures(s)
 	var verdicts []mempool.Verdict

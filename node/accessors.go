@@ -56,7 +56,7 @@ func (n *Node) Neighbours() []wire.PeerID { return n.host.Neighbours() }
 
 // Submit checks transactions, adds the valid ones to the pool and sends them to all members. The verdict Accepted
 // means that a transaction is in the journal, and stays in the pool until it is committed or expires. An error means
-// that this node has failed. Some of the transactions may have been accepted nevertheless.
+// that this node has failed, or is stopping. Some of the transactions may have been accepted nevertheless.
 func (n *Node) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
 	return n.intake.Submit(ctx, txs)
 }

@@ -246,7 +246,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer cancel()
 	for _, stop := range []context.Context{ctx, n.runContext} { // Close cancels runContext
 		defer context.AfterFunc(stop, func() {
-			n.handOver(running)
+			n.leave(running)
 			cancel()
 		})()
 	}

@@ -1,0 +1,51 @@
+package node_test
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination"
+)
+
+// A peer that is stopped for good, as when a cluster scales down, takes no acknowledged transaction with it.
+func TestStoppedNodeLeavesNoTransactionBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNetwork(t, 3, nil)
+		defer w.net.Close()
+		defer w.stop()
+		w.commit(2, w.tx("before"), time.Minute)
+		first, last := w.tx("sent at once"), w.tx("waits for the next batch")
+		w.submit(2, first)
+		synctest.Wait()
+		w.submit(2, last)
+		w.cancel[2]()
+		synctest.Wait()
+		if _, err := w.nodes[2].Submit(t.Context(), []*block.Tx{w.tx("too late")}); !errors.Is(err, dissemination.ErrStopped) {
+			t.Errorf("a stopping node answers a submission with %v", err)
+		}
+		w.stopNode(2)
+		w.waitFor(time.Minute, "the others have both transactions", func() bool {
+			tip := w.nodes[1].Tip().Height
+			b, err := w.nodes[1].Block(tip)
+			return err == nil && tip == 2 && len(b.Txs) == 2
+		})
+	})
+}
+
+func TestNodeStopsSoonThoughNoBlockComes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNetwork(t, 3, nil)
+		defer w.net.Close()
+		defer w.stop()
+		w.commit(2, w.tx("before"), time.Minute)
+		w.stopNode(0)
+		w.submit(2, w.tx("waits for the orderer"))
+		begun := time.Now()
+		if w.stopNode(2); time.Since(begun) >= time.Second {
+			t.Errorf("the node stops after %v", time.Since(begun))
+		}
+	})
+}

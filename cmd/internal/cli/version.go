@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -18,17 +19,31 @@ type version struct {
 	Program  string `json:"program"`
 	Version  string `json:"version"`
 	Go       string `json:"go"`
-	Revision string `json:"revision"` // the source's Git revision; empty if the build has no such information
-	Time     string `json:"time"`     // the revision's time in UTC; may be empty
-	Changed  bool   `json:"changed"`  // the source had uncommitted changes
+	Revision string `json:"revision"`      // the source's Git revision; empty if the build has no such information
+	Tag      string `json:"tag,omitempty"` // the revision's tag, if it has one
+	Time     string `json:"time"`          // the revision's time in UTC; may be empty
+	Changed  bool   `json:"changed"`       // the source had uncommitted changes
 }
 
 func versionOf(program string) version {
 	v := version{Program: program, Version: Version, Go: runtime.Version()}
 	if info, ok := debug.ReadBuildInfo(); ok {
+		v.readModule(info.Main.Version)
 		v.read(info.Settings)
 	}
 	return v
+}
+
+// pseudoVersion matches the end of the version that Go gives a commit without a tag: its time, and its revision.
+var pseudoVersion = regexp.MustCompile(`[-.](\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)-([0-9a-f]{12})(\+\w+)?$`)
+
+// readModule reads the version of the main module. It is all that a program from go install knows of its source.
+func (v *version) readModule(text string) {
+	if m := pseudoVersion.FindStringSubmatch(text); m != nil {
+		v.Revision, v.Time = m[7], fmt.Sprintf("%s-%s-%sT%s:%s:%sZ", m[1], m[2], m[3], m[4], m[5], m[6])
+	} else if strings.HasPrefix(text, "v") {
+		v.Tag, _, _ = strings.Cut(text, "+")
+	}
 }
 
 func (v *version) read(settings []debug.BuildSetting) {
@@ -74,8 +89,8 @@ func versionCommand(program string) *cobra.Command {
 		v := versionOf(program)
 		return out.Print(cmd, v, func(w io.Writer) {
 			fmt.Fprintf(w, "%s %s, built with %s", v.Program, v.Version, v.Go)
-			if v.Revision != "" {
-				fmt.Fprintf(w, " from %.12s", v.Revision)
+			if source := strings.TrimSpace(fmt.Sprintf("%s %.12s", v.Tag, v.Revision)); source != "" {
+				fmt.Fprintf(w, " from %s", source)
 			}
 			if v.Time != "" {
 				fmt.Fprintf(w, " of %s", v.Time)

@@ -23,3 +23,18 @@ func TestSoftware(t *testing.T) {
 		}
 	}
 }
+
+// A program from go install has no settings of the version control, only its module's version.
+func TestVersionOfAnInstalledModule(t *testing.T) {
+	for text, want := range map[string]version{
+		"v0.0.0-20261221040054-bc0ae02b560c":         {Revision: "bc0ae02b560c", Time: "2026-12-21T04:00:54Z"},
+		"v0.1.1-0.20261221040054-bc0ae02b560c+dirty": {Revision: "bc0ae02b560c", Time: "2026-12-21T04:00:54Z"},
+		"v0.2.0-rc1": {Tag: "v0.2.0-rc1"},
+		"(devel)":    {},
+	} {
+		var got version
+		if got.readModule(text); got != want {
+			t.Errorf("of %s: %+v, want %+v", text, got, want)
+		}
+	}
+}

@@ -23,6 +23,8 @@ import (
 type Client struct {
 	node      apipbconnect.NodeClient
 	transport *transport
+	http      *http.Client
+	url       string // without a final slash
 	addr      string
 }
 
@@ -36,9 +38,9 @@ func dial(addr string, conn func(ctx context.Context, network, addr string) (net
 		url = "http://" + addr
 	}
 	t := newTransport(conn)
-	node := apipbconnect.NewNodeClient(&http.Client{Transport: t, CheckRedirect: noRedirect}, strings.TrimSuffix(url, "/"),
-		connect.WithReadMaxBytes(maxAnswerBytes))
-	return &Client{node: node, transport: t, addr: addr}
+	c := &Client{transport: t, http: &http.Client{Transport: t, CheckRedirect: noRedirect}, url: strings.TrimSuffix(url, "/"), addr: addr}
+	c.node = apipbconnect.NewNodeClient(c.http, c.url, connect.WithReadMaxBytes(maxAnswerBytes))
+	return c
 }
 
 // Addr returns the address that Dial was given.

@@ -44,7 +44,7 @@ func openReadOnly(dir string, rules *chain.Rules, logger *slog.Logger) (_ *badge
 	}
 	copyDir, err := os.MkdirTemp("", "grapevine-verify-*")
 	if err != nil {
-		return nil, fmt.Errorf("making a directory for copies: %w", err)
+		return nil, fmt.Errorf("making a directory for copies: %w: name a writable place with TMPDIR", err)
 	}
 	release = func() error { return errors.Join(os.RemoveAll(copyDir), unlock()) }
 	if err := fillCopy(dir, copyDir, recovery.Closed()); err != nil {

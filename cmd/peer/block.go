@@ -21,7 +21,7 @@ import (
 )
 
 func blockCommand() *cobra.Command {
-	return cli.Group("block", "Show blocks of the chain", "  peer block get 1\n  peer block watch", blockGetCommand(), blockWatchCommand())
+	return cli.Group("block", "Show blocks of the chain", "  peer block get 1\n  peer block watch", blockGetCommand(), blockWatchCommand(), blockReportCommand())
 }
 
 func blockGetCommand() *cobra.Command {

@@ -41,6 +41,7 @@ type newHome struct {
 	exists    bool // the directory exists; it may have an identity and a config.toml, but no other files
 	hasKey    bool
 	hasConfig bool
+	hasLock   bool
 	config    string // path of the file to create, if config.toml is a link to a file that does not exist
 }
 
@@ -153,7 +154,7 @@ func (p newHome) writeFiles(dir string, key sig.Key, g *genesis.Genesis, given [
 	skip := map[string]bool{
 		keyFile:    p.hasKey,
 		configFile: p.hasConfig,
-		lockFile:   !g.Produces(key.Public()), // only the orderer has a lock
+		lockFile:   p.hasLock || !g.Produces(key.Public()), // only the orderer has a lock
 	}
 	var written []string
 	defer func() {

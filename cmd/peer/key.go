@@ -16,10 +16,10 @@ import (
 )
 
 func keyCommand() *cobra.Command {
-	return cli.Group("key", "Create a peer's identity, or an administrator's key", "  peer key new --home bob", keyNewCommand())
+	return cli.Group("key", "Create a peer's identity, or an administrator's key", "  peer key new --home bob", keyNewCommand(), keyShowCommand())
 }
 
-// keyResult is the output of peer key new.
+// keyResult is the output of peer key new and peer key show.
 type keyResult struct {
 	Home   string `json:"home"`
 	PeerID string `json:"peer_id"`
@@ -75,6 +75,39 @@ fails, and the error message has the ID.`,
 			fmt.Fprintf(w, "home\t%s\npeer ID\t%s\n", c.Home, c.PeerID)
 			fmt.Fprintf(w, "next\tpeer init --home %s --genesis FILE\n", cli.ShellQuoted(home))
 		})
+	}
+	return cmd
+}
+
+func keyShowCommand() *cobra.Command {
+	var home, file string
+	cmd := &cobra.Command{
+		Use:   "show --home DIR | --file FILE",
+		Short: "Print the ID of a peer's identity, or of a key file",
+		Example: `  peer key show --home bob
+  peer key show --file mynet/peer-4.key -o json | jq -r .peer_id`,
+		Args: cobra.NoArgs,
+	}
+	homeFlag(cmd, &home)
+	cmd.Flags().Var(cli.Path(&file), "file", "key file, of a peer or an administrator")
+	out := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		c, path := keyResult{File: file}, file
+		switch {
+		case file != "" && cmd.Flags().Changed("home"):
+			return cli.Usagef("--home and --file: name the key in one way")
+		case file == "":
+			if err := checkHome(home); err != nil {
+				return err
+			}
+			c.Home, path = home, filepath.Join(home, keyFile)
+		}
+		key, err := loadKey(path)
+		if err != nil {
+			return err
+		}
+		c.PeerID = genesis.PeerID(key.Public())
+		return out.Print(cmd, c, func(w io.Writer) { fmt.Fprintln(w, c.PeerID) })
 	}
 	return cmd
 }

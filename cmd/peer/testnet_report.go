@@ -115,15 +115,10 @@ func (n *network) runningPeers() (up []ledgers.Peer, down []int, err error) {
 func (n *network) facts() ([]report.Fact, error) {
 	var all []report.Fact
 	for _, p := range n.Peers {
-		f, err := os.Open(p.Log())
+		facts, err := readFacts(p.Index, p.Log())
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // the peer was never started
 		}
-		if err != nil {
-			return nil, fmt.Errorf("reading logs: %w", err)
-		}
-		facts, _, err := report.ReadLog(p.Index, f)
-		f.Close()
 		if err != nil {
 			return nil, err
 		}

@@ -2,18 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"grapevine/api"
 	"grapevine/api/apipb"
-	"grapevine/block"
 	"grapevine/cmd/internal/cli"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/local"
@@ -23,16 +19,7 @@ import (
 // sender returns a Sender for all peers, including those that are down, since they may restart. The Sender logs the
 // acknowledged transactions for peer testnet check. The returned function closes this log.
 func (n *network) sender(timeout time.Duration) (*traffic.Sender, func() error, error) {
-	log, err := traffic.OpenLog(n.AcknowledgedPath())
-	if err != nil {
-		return nil, nil, err
-	}
-	var logErr error
-	s := &traffic.Sender{Peers: n.trafficPeers(), Patience: timeout, Acknowledged: func(ids []block.ID) {
-		logErr = errors.Join(logErr, log.Add(ids))
-	}}
-	closeLog := func() error { return errors.Join(logErr, log.Close()) }
-	return s, closeLog, nil
+	return loggingSender(n.trafficPeers(), timeout, n.AcknowledgedPath())
 }
 
 // anyStatus returns the status of the first peer that answers.
@@ -65,13 +52,7 @@ func (n *network) ledgerPeers() []ledgers.Peer {
 
 // awaitIdle waits until the peers' pools are empty and all peers are at the same height.
 func (n *network) awaitIdle(ctx context.Context, peers []ledgers.Peer, timeout time.Duration) error {
-	bar := n.progress("waiting for blocks")
-	defer bar.End()
-	peak := uint32(1) // largest number of waiting transactions so far
-	return ledgers.Quiet(ctx, peers, timeout, func(waiting uint32) {
-		peak = max(peak, waiting)
-		bar.Update(int(peak-waiting), int(peak), fmt.Sprintf("(%d transactions wait)", waiting))
-	})
+	return awaitIdle(ctx, n.progress("waiting for blocks"), peers, timeout)
 }
 
 func testnetLoad() *cobra.Command {
@@ -89,19 +70,11 @@ time from the peers.`,
 		Args:    cobra.NoArgs,
 	}
 	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
-	load := traffic.Load{Size: 250}
-	cmd.Flags().Float64Var(&load.Rate, "rate", 100, "transactions per second")
-	cmd.Flags().DurationVar(&load.Duration, "duration", 10*time.Second, "how long transactions are submitted")
-	cmd.Flags().Var(cli.Size(&load.Size), "size", "size of each payload")
-	cmd.Flags().IntVar(&load.Senders, "senders", 100, "number of signing keys, which are used in turn")
+	flags := loadFlags(cmd)
 	through := cmd.Flags().IntSlice("through", nil, "numbers of the peers that get the transactions, such as 3,4; by default all peers")
-	timeout := cmd.Flags().Duration("timeout", 30*time.Second, "time limit for a transaction, within which it is retried at other peers")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if load.Rate <= 0 || load.Duration <= 0 || load.Senders < 1 {
-			return cli.Usagef("--rate %v, --duration %v, --senders %d: want each to be more than zero", load.Rate, load.Duration, load.Senders)
-		}
-		if load.Rate*load.Duration.Seconds() < 1 {
-			return cli.Usagef("--rate %v for --duration %v is less than one transaction: increase one of them", load.Rate, load.Duration)
+		if err := flags.check(); err != nil {
+			return err
 		}
 		n, err := openNetwork(*dir)
 		if err != nil {
@@ -111,17 +84,11 @@ time from the peers.`,
 		if err := n.keepOnly(*through); err != nil {
 			return err
 		}
-		res, err := n.runLoad(cmd.Context(), load, *timeout)
+		status, err := n.anyStatus(cmd.Context())
 		if err != nil {
 			return err
 		}
-		if err := out.Print(cmd, res, func(w io.Writer) { loadTable(w, res) }); err != nil {
-			return err
-		}
-		if res.Refused > 0 {
-			return cli.Refused(res.Err())
-		}
-		return res.Err()
+		return flags.run(cmd, out, n.trafficPeers(), status, n.AcknowledgedPath())
 	}
 	return cmd
 }
@@ -147,59 +114,4 @@ func (n *network) keepOnly(numbers []int) error {
 	}
 	n.Peers, n.clients = peers, clients
 	return nil
-}
-
-// runLoad submits a load, with the genesis ID and the limits that a peer reports.
-func (n *network) runLoad(ctx context.Context, load traffic.Load, timeout time.Duration) (res traffic.Result, err error) {
-	status, err := n.anyStatus(ctx)
-	if err != nil {
-		return res, err
-	}
-	if load.Genesis, err = block.ParseID(status.GenesisId); err != nil {
-		return res, err
-	}
-	if maxPayload := int(status.Limits.GetMaxTxBytes()) - block.TxOverhead; load.Size > maxPayload {
-		return res, cli.Usagef("--size is %d: the network accepts payloads of at most %d bytes", load.Size, maxPayload)
-	}
-	sender, closeLog, err := n.sender(timeout)
-	if err != nil {
-		return res, err
-	}
-	load.Sender = sender
-	followCtx, stopFollowing := context.WithCancel(ctx)
-	defer stopFollowing()
-	load.Expiry = sender.Follow(followCtx, status) // the expiry grows with the chain's height
-	load.SignAhead = min(load.Duration, signAhead(status.Limits.GetMaxLifetime()))
-	signing, offering := cli.NewProgress("signing"), cli.NewProgress("offering")
-	hasBegun := atomic.Bool{}
-	load.Signed = func(signed, total int) {
-		if !hasBegun.Load() {
-			signing.Update(signed, total, "transactions")
-		}
-	}
-	load.Progress = func(offered, total int) {
-		hasBegun.Store(true)
-		offering.Update(offered, total, "transactions")
-	}
-	res, err = load.Run(ctx)
-	offering.End()
-	return res, errors.Join(err, closeLog())
-}
-
-// signAhead returns how long before their due time transactions can be signed, given their maximum lifetime in blocks. In this time
-// there are blocks for half of the lifetime, if there are ten a second.
-func signAhead(lifetime uint64) time.Duration {
-	const minInterval = 100 * time.Millisecond // between blocks
-	return time.Duration(min(lifetime, 1_000_000)) * minInterval / 2
-}
-
-func loadTable(w io.Writer, r traffic.Result) {
-	fmt.Fprintf(w, "offered\t%d\naccepted\t%d\nrefused\t%d\nnever answered\t%d\n", r.Offered, r.Accepted, r.Refused, r.Failed)
-	fmt.Fprintf(w, "retried requests\t%d\noffered late\t%d\n", r.Retried, r.Late)
-	fmt.Fprintf(w, "time\t%.1f s\nrate\t%.1f accepted/s\n", r.Seconds, r.Rate)
-	after := "–"
-	if r.Failed < r.Offered {
-		after = fmt.Sprintf("p50 %.1f ms, p95 %.1f ms, max %.1f ms", r.P50, r.P95, r.Max)
-	}
-	fmt.Fprintf(w, "acknowledged after\t%s\n", after)
 }

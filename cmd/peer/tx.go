@@ -20,7 +20,8 @@ import (
 
 func txCommand() *cobra.Command {
 	return cli.Group("tx", "Submit transactions and look them up",
-		"  peer tx submit 'hello, world' --wait\n  peer tx get 6f0c…", txSubmitCommand(), txSignCommand(), txGetCommand(), txProveCommand())
+		"  peer tx submit 'hello, world' --wait\n  peer tx get 6f0c…", txSubmitCommand(), txSignCommand(), txGetCommand(), txProveCommand(),
+		txLoadCommand(), txCheckCommand())
 }
 
 // submission has the flags of peer tx submit.

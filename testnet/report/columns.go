@@ -54,6 +54,15 @@ var shardColumns = []string{"shards", "shards in", "from", "in vain"}
 // ledgers agree. It omits columns that exceed the width in characters, and lists them below the table. A
 // width of 0 means no limit.
 func (r Report) WriteTable(w io.Writer, width int, t Total) error {
+	if err := r.WriteBlocks(w, width, t); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(w, r.verdict())
+	return err
+}
+
+// WriteBlocks is WriteTable without the line about the ledgers.
+func (r Report) WriteBlocks(w io.Writer, width int, t Total) error {
 	var lines []line
 	for _, b := range r.Blocks {
 		lines = append(lines, line{b, strconv.FormatUint(b.Height, 10), b.ID.Short(), fmt.Sprintf("%d/%d", b.Peers, r.Peers)})
@@ -63,11 +72,7 @@ func (r Report) WriteTable(w io.Writer, width int, t Total) error {
 	if t.ShardsIn == 0 && t.Shards == 0 {
 		shown = slices.DeleteFunc(slices.Clone(columns), func(c Column[line]) bool { return slices.Contains(shardColumns, c.Head) })
 	}
-	if err := WriteAligned(w, width, shown, lines); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintln(w, r.verdict())
-	return err
+	return WriteAligned(w, width, shown, lines)
 }
 
 // verdict says whether the compared ledgers agree, and lists the peers whose ledgers were not compared.

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"grapevine/cmd/internal/cli"
+)
+
+// healthResult is the output of peer health.
+type healthResult struct {
+	Ready  bool   `json:"ready"`
+	Reason string `json:"reason,omitempty"` // why the node is not ready
+}
+
+func healthCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "health [--ready]",
+		Short: "Check that a node answers, or that it is ready",
+		Long: `Check that a node answers. With --ready the node also has to do its work, and the command
+says why it does not. These are the checks of /healthz and /readyz, for a container without
+an HTTP client. The exit code is 0 if the check passes, and otherwise 1, as Docker expects.`,
+		Example: `  peer health
+  peer health --ready --api 127.0.0.1:9710`,
+		Args: cobra.NoArgs,
+	}
+	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
+	wantReady := cmd.Flags().Bool("ready", false, "fail unless the node is ready")
+	timeout := cmd.Flags().Duration("timeout", 4*time.Second, "time limit for the node's answer")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		client, err := at.dial()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		ctx, cancel := context.WithTimeout(cmd.Context(), *timeout)
+		defer cancel()
+		reason, err := client.NotReady(ctx)
+		switch {
+		case err != nil:
+			return errors.New(err.Error()) // without its cause, which has an exit code of its own
+		case reason != "" && *wantReady:
+			return fmt.Errorf("not ready: %s", reason)
+		}
+		return out.Print(cmd, healthResult{Ready: reason == "", Reason: reason}, func(w io.Writer) {
+			if reason == "" {
+				fmt.Fprintln(w, "ready")
+			} else {
+				fmt.Fprintln(w, "running, but not ready: "+reason)
+			}
+		})
+	}
+	return cmd
+}

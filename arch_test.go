@@ -3,10 +3,14 @@ package grapevine
 import (
 	"fmt"
 	"go/ast"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 )
+
+// modulePrefix is what the paths of this module's packages begin with, also after scripts/rename.sh.
+var modulePrefix = reflect.TypeFor[file]().PkgPath() + "/"
 
 // The import table. Arrows go one way:
 //
@@ -101,6 +105,7 @@ var packages = []struct {
 	{"cmd/lab/bench", "cmd/internal/cli testnet/outcome testnet/report", "it starts the program as anybody would, and reads its rows"},
 
 	{"web/browser", "", "the page is looked at from outside, as people do"},
+	{"deploy", "", "containers, clusters and playbooks are tested from outside, as operators use them"},
 	{"scripts/genproto", "", "a tool: it may not depend on what it generates"},
 	{".", "", "only this test"},
 }
@@ -124,6 +129,7 @@ var testImports = map[string]string{
 	"testnet/report":         "p2p/wire",
 	"testnet/packets":        "testnet/events",
 	"testnet/traffic":        "ledger",
+	"deploy":                 "api api/apipb testnet/ledgers",
 	"web/browser":            "testnet/local web",
 }
 
@@ -210,7 +216,7 @@ func broken(f file) []string {
 		allowed = append(allowed, f.dir)
 	}
 	for _, path := range f.imports {
-		if own, ok := strings.CutPrefix(path, "grapevine/"); ok && !slices.Contains(allowed, own) {
+		if own, ok := strings.CutPrefix(path, modulePrefix); ok && !slices.Contains(allowed, own) {
 			say("imports %s, which the table does not allow: %s", own, packages[row].why)
 		}
 		out = append(out, brokenGuard(f, path)...)
@@ -266,7 +272,7 @@ func (f file) uses(pkg, name string) (found bool) {
 	ast.Inspect(f.syntax, func(n ast.Node) bool {
 		if sel, ok := n.(*ast.SelectorExpr); ok {
 			x, ok := sel.X.(*ast.Ident)
-			found = found || ok && f.names[x.Name] == "grapevine/"+pkg && sel.Sel.Name == name
+			found = found || ok && f.names[x.Name] == modulePrefix+pkg && sel.Sel.Name == name
 		}
 		return true
 	})

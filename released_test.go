@@ -91,7 +91,7 @@ func exportedAPI(t *testing.T) []string {
 	from := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 	var lines []string
 	for _, dir := range embedded {
-		pkg, err := from.Import("grapevine/" + dir)
+		pkg, err := from.Import(modulePrefix + dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -157,7 +157,7 @@ func written(t types.Type) string {
 	if s, is := t.(*types.Signature); is {
 		t = types.NewSignatureType(nil, nil, nil, nameless(s.Params()), nameless(s.Results()), s.Variadic())
 	}
-	return types.TypeString(t, func(p *types.Package) string { return strings.TrimPrefix(p.Path(), "grapevine/") })
+	return types.TypeString(t, func(p *types.Package) string { return strings.TrimPrefix(p.Path(), modulePrefix) })
 }
 
 func nameless(params *types.Tuple) *types.Tuple {

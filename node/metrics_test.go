@@ -33,16 +33,39 @@ func (w *testNetwork) series(i int) map[string]float64 {
 	return out
 }
 
-// The metrics show that the orderer is unavailable, and all series that docs/alerts.yml uses exist.
+// monitoredSeries returns the series that the alerts and the board use, without the labels that Prometheus adds.
+func monitoredSeries(t *testing.T) (series []string) {
+	t.Helper()
+	for _, name := range []string{"alerts.yml", "dashboard.json"} {
+		file, err := os.ReadFile("../deploy/helm/grapevine/monitoring/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := strings.ReplaceAll(string(file), `\"`, `"`)
+		text = regexp.MustCompile(`(job|instance|via)(=|=~|!=)"[^"]*"(, )?`).ReplaceAllString(text, "")
+		found := regexp.MustCompile(`grapevine_\w+(\{[^}]+\})?`).FindAllString(text, -1)
+		if len(found) < 8 {
+			t.Fatalf("%s uses the series %q", name, found)
+		}
+		series = append(series, found...)
+	}
+	return series
+}
+
+// hasSeries reports whether a node has a series with any labels, or the histogram that the series belongs to.
+func (w *testNetwork) hasSeries(i int, name string) bool {
+	family := strings.TrimSuffix(strings.TrimSuffix(name, "_bucket"), "_count")
+	for got := range w.series(i) {
+		if got == name || strings.HasPrefix(got, family+"{") {
+			return true
+		}
+	}
+	return false
+}
+
+// The metrics show that the orderer is unavailable, and all series that the alerts and the board use exist.
 func TestHealthMetrics(t *testing.T) {
-	rules, err := os.ReadFile("../docs/alerts.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	series := regexp.MustCompile(`grapevine_\w+(\{[^}]*\})?`).FindAllString(string(rules), -1)
-	if len(series) < 8 {
-		t.Fatalf("the alerts use the series %q", series)
-	}
+	series := monitoredSeries(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, nil)
 		defer w.net.Close()
@@ -67,8 +90,8 @@ func TestHealthMetrics(t *testing.T) {
 		healthy["grapevine_orderer_silent_seconds"] = [2]float64{0, 0}
 		check(0, healthy)
 		for _, name := range series {
-			if _, ok := w.series(1)[name]; !ok {
-				t.Errorf("an alert uses %s, which a node does not have", name)
+			if !w.hasSeries(1, name) {
+				t.Errorf("an alert or the board uses %s, which a node does not have", name)
 			}
 		}
 		w.stopNode(0)

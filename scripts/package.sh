@@ -10,13 +10,14 @@ targets=(linux-amd64 linux-arm64 macos-amd64 macos-arm64)
 usage() {
 	cat <<'HELP'
 Usage: scripts/package.sh [--dir DIR] [TARGET…]
-       scripts/package.sh --version
+       scripts/package.sh --version | --licences
        scripts/package.sh --test [EARLIER.deb]
 
   --dir DIR   where the files go (default dist)
   TARGET      linux-amd64, linux-arm64, macos-amd64 or macos-arm64 (default: all); those
               of Linux give a Debian package too
   --version   print the version that they would have
+  --licences  print the licences of all that the programs contain
   --test      install the package of this machine in a fresh Debian, run a testnet and
               the service's command line, upgrade, remove and purge; it takes root,
               debootstrap and some minutes. EARLIER.deb is what it upgrades from (default:
@@ -57,6 +58,19 @@ version() {
 	fi
 }
 
+# licences writes those of all that is linked into the programs.
+licences() {
+	local module at file
+	printf 'The programs contain the Go library, and these modules, with their licences.\n\n== Go\n\n'
+	cat "$(go env GOROOT)/LICENSE"
+	while read -r module at; do
+		printf '\n\n== %s\n' "$module"
+		for file in "$at"/{LICEN[CS]E,COPYING,NOTICE}*; do
+			if [[ -f $file ]]; then printf '\n' && cat "$file"; fi
+		done
+	done < <(for os in linux darwin; do GOOS=$os go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/peer ./cmd/lab; done | sort -u)
+}
+
 dir=dist chosen=()
 while (($#)); do
 	case $1 in
@@ -67,6 +81,7 @@ while (($#)); do
 		shift
 		;;
 	--version) (($# == 1)) || die "--version wants nothing after it, not $2" && version && exit ;;
+	--licences) (($# == 1)) || die "--licences wants nothing after it, not $2" && licences && exit ;;
 	--test) (($# < 3)) || die "--test wants one package at most, not $3" && exec packaging/test.sh "${@:2}" ;;
 	-h | --help) usage && exit 0 ;;
 	-*) die "unknown flag $1" ;;
@@ -121,19 +136,6 @@ documents() {
 			done || true
 		done < <(grep -oE '\]\([^)#: ]+' "$page" | cut -c 3-)
 	done
-}
-
-# licences writes those of all that is linked into the programs.
-licences() {
-	local module at file
-	printf 'The programs contain the Go library, and these modules, with their licences.\n\n== Go\n\n'
-	cat "$(go env GOROOT)/LICENSE"
-	while read -r module at; do
-		printf '\n\n== %s\n' "$module"
-		for file in "$at"/{LICEN[CS]E,COPYING,NOTICE}*; do
-			if [[ -f $file ]]; then printf '\n' && cat "$file"; fi
-		done
-	done < <(for os in linux darwin; do GOOS=$os go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/peer ./cmd/lab; done | sort -u)
 }
 
 # completions puts those of shells into a directory, by their names in Debian.

@@ -17,6 +17,7 @@ Usage: scripts/soak.sh --ledger
        scripts/soak.sh --members
        scripts/soak.sh --adversary [CASE…]
        scripts/soak.sh --watch
+       scripts/soak.sh --deploy [PART…]
        scripts/soak.sh [-n PEERS] [--rate R] [--duration D] [--size B] [--kill]
                        [--upgrade REVISION] [--restores N] [--peer I] [--dir DIR]
                        [-- FLAGS OF testnet up]
@@ -51,6 +52,9 @@ Usage: scripts/soak.sh --ledger
   --watch       instead of a load: what does it take to see how blocks spread? A stream of arrivals is read at each
                 of 20 peers. Under 100 transactions a second, are all on it within 1 s? Under 1 MiB a second, is that
                 2 % of the bytes at most? And of 1,000 simulated peers, are 99 % of the arrivals known within 2 s?
+  --deploy      instead of a testnet: the parts image, compose, chart, cluster, ansible and
+                rename, in namespaces of this machine. It takes root, and says which
+                programs it lacks
   -n PEERS      how many peers (default 20)
   --rate R      transactions a second (default 500)
   --duration D  how long, as Go writes it (default 30s)
@@ -187,6 +191,7 @@ while (($#)); do
 	--worlds) alone "$@" && worlds ;;
 	--members) alone "$@" && members ;;
 	--watch) alone "$@" && watch ;;
+	--deploy) exec deploy/test.sh "${@:2}" ;;
 	--adversary) adversary "${@:2}" ;;
 	--scenarios) alone "$@" && scenarios ;;
 	--simulate) simulate "${@:2}" ;;

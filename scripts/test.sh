@@ -191,7 +191,7 @@ large() {
 fuzz() {
 	local package target failed=0 count=0
 	while read -r package; do
-		go test -vet=off -c -gcflags='grapevine/...=-d=libfuzzer' -o "$work/fuzz" "$package" || { failed=1 && continue; }
+		go test -vet=off -c -gcflags="$(go list -m)/...=-d=libfuzzer" -o "$work/fuzz" "$package" || { failed=1 && continue; }
 		while read -r target; do
 			printf -- '-- %s %s\n' "$package" "$target"
 			count=$((count + 1))

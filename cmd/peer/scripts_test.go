@@ -39,6 +39,8 @@ func TestScriptsCheckFirst(t *testing.T) {
 		{"demo.sh", dir, dir + " is no file"},
 		{"demo.sh", dir + "/none", dir + "/none is no file"},
 		{"demo.sh", empty, "no lines in " + empty},
+		{"rename.sh", "https://example.org/x", "without https://"},
+		{"rename.sh", "a b", "want one module path"},
 		{"soak.sh", "-n x", "-n x: want 1 to 200 peers"},
 		{"soak.sh", "--rate fast", "--rate fast: want"},
 		{"soak.sh", "--rate 0.0", "--rate 0.0: want"},

@@ -1,0 +1,6 @@
+# Kills the peers of grapevine_victims, by default the first orderer.
+- name: Kill peers
+  hosts: peers
+  become: true
+  tasks:
+    - ansible.builtin.import_role: {name: peer, tasks_from: kill}

@@ -1,0 +1,6 @@
+# Checks the ledgers, and reports how the blocks spread.
+- name: Report on the network
+  hosts: peers
+  become: true
+  tasks:
+    - ansible.builtin.import_role: {name: peer, tasks_from: report}

@@ -1,0 +1,126 @@
+//go:build linux
+
+package deploy
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"grapevine/block"
+)
+
+const chart = "helm/grapevine"
+
+// required sets the values without a default.
+var required = []string{"--set", "image.repository=grapevine,network.existingSecret=mynet"}
+
+// render returns the chart's objects with some flags of Helm.
+func render(flags ...string) (string, error) {
+	return try(exec.Command("helm", slices.Concat([]string{"template", "grapevine", chart, "--kube-version", "1.35.0"}, required, flags)...))
+}
+
+// The objects are valid by the schemas that test.sh has taken from releases of Kubernetes and of the Prometheus Operator.
+func TestChartIsValid(t *testing.T) {
+	releases, err := filepath.Glob(filepath.Join(prepared(t), "kubernetes-*.json"))
+	if err != nil || len(releases) == 0 {
+		t.Fatalf("the schemas are %q, %v", releases, err)
+	}
+	for _, flags := range [][]string{nil, {"--values", "testdata/everything.yaml"}} {
+		run(t, "helm", slices.Concat([]string{"lint", "--strict", chart}, required, flags)...)
+		objects, err := render(flags...)
+		must(t, err)
+		for _, release := range releases {
+			schemas := writeSchemas(t, release)
+			validate := func(objects string) (string, error) {
+				cmd := exec.Command("kubeconform", "-strict", "-summary", "-schema-location", schemas+"/{{.ResourceKind}}{{.KindSuffix}}.json")
+				cmd.Stdin = strings.NewReader(objects)
+				return try(cmd)
+			}
+			summary, err := validate(objects)
+			t.Logf("%s %q: %s", filepath.Base(release), flags, strings.TrimSpace(summary))
+			must(t, err)
+			if _, err := validate(strings.Replace(objects, "serviceName:", "serviceNamed:", 1)); err == nil {
+				t.Error("an unknown field is valid")
+			}
+		}
+	}
+}
+
+// writeSchemas writes a JSON schema for each kind of the chart's objects, as kubeconform names them, and returns their directory.
+func writeSchemas(t *testing.T, openAPI string) string {
+	t.Helper()
+	dir := t.TempDir()
+	write := func(name string, schema any) {
+		closeObjects(schema)
+		text, err := json.Marshal(schema)
+		must(t, err)
+		must(t, os.WriteFile(filepath.Join(dir, name+".json"), text, 0o644))
+	}
+	definitions := decode[struct{ Definitions map[string]any }](t, read(t, openAPI)).Definitions
+	for _, name := range []string{"util.intstr.IntOrString", "api.resource.Quantity"} { // OpenAPI 2 cannot say this
+		definitions["io.k8s.apimachinery.pkg."+name] = map[string]any{"type": []string{"string", "number"}}
+	}
+	for file, name := range map[string]string{
+		"statefulset-apps-v1": "apps.v1.StatefulSet", "service-v1": "core.v1.Service", "configmap-v1": "core.v1.ConfigMap",
+		"poddisruptionbudget-policy-v1": "policy.v1.PodDisruptionBudget", "networkpolicy-networking-v1": "networking.v1.NetworkPolicy",
+	} {
+		write(file, map[string]any{"$ref": "#/definitions/io.k8s.api." + name, "definitions": definitions})
+	}
+	type crd struct {
+		Spec struct {
+			Versions []struct {
+				Schema struct{ OpenAPIV3Schema any }
+			}
+		}
+	}
+	for _, kind := range []string{"servicemonitor", "prometheusrule"} {
+		write(kind+"-monitoring-v1", decode[crd](t, read(t, filepath.Join(prepared(t), kind+"s-crd.json"))).Spec.Versions[0].Schema.OpenAPIV3Schema)
+	}
+	return dir
+}
+
+// closeObjects makes a schema refuse fields that it does not name, as an API server does.
+func closeObjects(schema any) {
+	object, _ := schema.(map[string]any)
+	if object["type"] == "object" && object["properties"] != nil {
+		object["additionalProperties"] = false
+	}
+	for _, part := range object {
+		closeObjects(part)
+	}
+}
+
+func TestChartRefusesWhatWouldNotRun(t *testing.T) {
+	prepared(t)
+	for values, want := range map[string]string{
+		"replicas=3":                 "pod 3 is in network.orderers",
+		"network.existingSecret=":    "peer provision network",
+		"network.ordererThreshold=5": "at most that many",
+		"settings.kep=1GiB":          "kep",
+		"settings.api=off":           "api",
+	} {
+		if _, err := render("--set", values); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with %s: %v, want an error with %q", values, err, want)
+		}
+	}
+}
+
+func TestChartKeepsAsManyOrderersAsMustSign(t *testing.T) {
+	prepared(t)
+	var orderers []string
+	for n := 1; n <= 9; n++ {
+		orderers = append(orderers, strconv.Itoa(n-1))
+		objects, err := render("--set", "replicas=9,network.orderers={"+strings.Join(orderers, ",")+"}")
+		must(t, err)
+		if want := fmt.Sprintf("minAvailable: %d\n", block.DefaultThreshold(n)); !strings.Contains(objects, want) {
+			t.Errorf("with %d orderers there is no %q", n, want)
+		}
+	}
+}

@@ -1,0 +1,21 @@
+{{- if and .Values.podDisruptionBudget.enabled .Values.network.orderers -}}
+{{- $name := include "grapevine.fullname" . -}}
+# As many orderers stay as must sign a block. The chain needs no other peer.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}-orderers
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "grapevine.labels" . | nindent 4 }}
+spec:
+  minAvailable: {{ include "grapevine.threshold" . }}
+  selector:
+    matchLabels: {{- include "grapevine.selector" . | nindent 6 }}
+    matchExpressions:
+      - key: statefulset.kubernetes.io/pod-name
+        operator: In
+        values:
+          {{- range .Values.network.orderers }}
+          - {{ $name }}-{{ int . }}
+          {{- end }}
+{{- end }}

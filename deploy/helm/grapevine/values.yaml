@@ -1,0 +1,109 @@
+# README.md explains these values.
+
+image:
+  repository: "" # required: where you have pushed the image
+  tag: "" # "": the chart's appVersion
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The number of peers. The Secret needs a key for each.
+replicas: 4
+
+network:
+  # Required: the Secret with genesis.json, peer-0.key, peer-1.key, …, as peer provision network makes them.
+  existingSecret: ""
+  # The numbers of the pods that order blocks, and how many of them must sign one (0: the default for so many orderers).
+  # These change nothing in the chain: they tell the disruption budget what the chain's rules are.
+  orderers: [0, 1, 2, 3]
+  ordererThreshold: 0
+
+# The peer's settings, by their names in config.toml: see peer help settings.
+settings:
+  keep: all
+  log_format: json
+
+# More flags of peer start, and more environment variables.
+extraArgs: []
+extraEnv: []
+
+persistence:
+  size: 20Gi
+  storageClass: "" # "": the cluster's default
+
+resources:
+  requests:
+    cpu: 250m
+    memory: 512Mi
+
+# The API of the peers that are ready.
+service:
+  type: ClusterIP
+  port: 9700
+  annotations: {}
+
+networkPolicy:
+  enabled: false
+  apiFrom: [] # who may use the API, as "from" of a NetworkPolicy; none: nobody
+  peersFrom: [] # peers that are not of this release
+
+podDisruptionBudget:
+  enabled: true
+
+updateStrategy:
+  type: RollingUpdate
+minReadySeconds: 5
+terminationGracePeriodSeconds: 30
+# How long a pod serves on after it has left the Service, until clients have turned to others.
+preStopSeconds: 5
+
+startupProbe:
+  httpGet: {path: /healthz, port: api}
+  periodSeconds: 2
+  failureThreshold: 150
+livenessProbe:
+  httpGet: {path: /healthz, port: api}
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  httpGet: {path: /readyz, port: api}
+  periodSeconds: 2
+  timeoutSeconds: 5
+
+# These two need the Prometheus Operator. The labels are those by which your Prometheus selects them.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# A ConfigMap with the board, for Grafana's sidecar.
+grafanaDashboard:
+  enabled: false
+  labels:
+    grafana_dashboard: "1"
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch # otherwise each start makes the key readable by the group, and the peer refuses it
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+topologySpreadConstraints: [] # none: over nodes and zones, as far as possible
+priorityClassName: ""
+
+fullnameOverride: ""
+clusterDomain: cluster.local

@@ -1,0 +1,116 @@
+//go:build linux
+
+// Package deploy tests the image, the compose file, the chart, the playbooks and the renaming of the module. The tests need
+// root and other programs, and run only under test.sh, which gives them namespaces of their own.
+package deploy
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+)
+
+// hang is how long tests wait for what must happen.
+const hang = 3 * time.Minute
+
+// prepared returns the directory in which test.sh has put what the tests need. Without test.sh it skips the test.
+func prepared(t *testing.T) string {
+	t.Helper()
+	dir := os.Getenv("DEPLOY_TEST_DIR")
+	if dir == "" {
+		t.Skip("scripts/soak.sh --deploy runs this test")
+	}
+	return dir
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// try runs a command, and returns its standard output. An error has its standard error.
+func try(cmd *exec.Cmd) (string, error) {
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return string(out), commandError{cmd, err, stderr.String()}
+	}
+	return string(out), nil
+}
+
+type commandError struct {
+	cmd    *exec.Cmd
+	err    error
+	stderr string
+}
+
+func (e commandError) Error() string {
+	return strings.Join(e.cmd.Args, " ") + ": " + e.err.Error() + "\n" + e.stderr
+}
+
+// run runs a command that must succeed, and returns its standard output.
+func run(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	out, err := try(exec.Command(name, args...))
+	if err != nil {
+		t.Fatalf("%v%s", err, out)
+	}
+	return out
+}
+
+func decode[T any](t *testing.T, text string) (v T) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(text), &v); err != nil {
+		t.Fatalf("%v in %.500s", err, text)
+	}
+	return v
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	must(t, err)
+	return string(text)
+}
+
+// until polls a condition of other processes, which returns nil when it holds.
+func until(t *testing.T, what string, condition func() error) {
+	t.Helper()
+	for begun := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+		err := condition()
+		if err == nil {
+			return
+		}
+		if time.Since(begun) > hang {
+			t.Fatalf("waited %v until %s: %v", hang, what, err)
+		}
+	}
+}
+
+// serve runs a server until the test ends. If the test has failed, it logs the end of the server's output.
+func serve(t *testing.T, name string, args ...string) {
+	t.Helper()
+	var out bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Stdout, cmd.Stderr = &out, &out
+	must(t, cmd.Start())
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+		if t.Failed() {
+			t.Logf("%s:\n%s", name, lastLines(out.String(), 10))
+		}
+	})
+}
+
+func lastLines(text string, n int) string {
+	lines := strings.Split(strings.TrimSpace(text), "\n")
+	return strings.Join(lines[max(len(lines)-n, 0):], "\n")
+}

@@ -2,8 +2,11 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
+
+	"grapevine/p2p"
 )
 
 // maxDrain is how long a stopping node waits for blocks with the transactions that it has acknowledged. That is enough for a
@@ -18,4 +21,29 @@ func (n *Node) leave(ctx context.Context) {
 	draining, cancel := context.WithTimeout(ctx, maxDrain)
 	defer cancel()
 	n.driver.Drain(draining)
+}
+
+// maxHandOver is how long a stopping node waits until another orderer leads. This takes a round trip, or an election if the
+// other orderers do not answer.
+const maxHandOver = 2 * time.Second
+
+// handOver lets another orderer lead before this node stops.
+func (n *Node) handOver(ctx context.Context) {
+	if o, ok := n.orderer.(*chainOrderer); ok && n.reachesMostOrderers() {
+		ctx, cancel := context.WithTimeout(ctx, maxHandOver)
+		defer cancel()
+		o.raft.HandOver(ctx)
+	}
+}
+
+// reachesMostOrderers reports whether this node and its neighbours are enough orderers to elect a leader. They are not when a whole
+// network is being stopped.
+func (n *Node) reachesMostOrderers() bool {
+	orderers, neighbours, reached := n.ledger.State().Rules().Orderers, n.Neighbours(), 0
+	for _, key := range orderers {
+		if key == n.cfg.Key.Public() || slices.Contains(neighbours, p2p.PeerIDFromKey(key)) {
+			reached++
+		}
+	}
+	return 2*reached > len(orderers)
 }

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/dissemination"
+	"grapevine/node"
 )
 
 // A peer that is stopped for good, as when a cluster scales down, takes no acknowledged transaction with it.
@@ -46,6 +48,28 @@ func TestNodeStopsSoonThoughNoBlockComes(t *testing.T) {
 		begun := time.Now()
 		if w.stopNode(2); time.Since(begun) >= time.Second {
 			t.Errorf("the node stops after %v", time.Since(begun))
+		}
+	})
+}
+
+// A leader that has nobody to hand over to does not wait.
+func TestLastOrdererStopsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNetwork(t, 3, func(i int, c *node.Config) {
+			if c.Dir = t.TempDir(); i == 0 {
+				home(t, c)
+			}
+		})
+		defer w.net.Close()
+		defer w.stop()
+		w.commit(2, w.tx("by one orderer"), time.Minute)
+		w.commit(2, w.change(0, chain.Step{Action: chain.SetOrdererThreshold, Value: 2}, chain.Step{Action: chain.AddOrderer, Key: w.configs[1].Key.Public()}), time.Minute)
+		w.commit(2, w.tx("by two"), time.Minute)
+		leader := w.producer()
+		w.stopNode(1 - leader)
+		begun := time.Now()
+		if w.stopNode(leader); time.Since(begun) > 200*time.Millisecond {
+			t.Errorf("the leader stops after %v", time.Since(begun))
 		}
 	})
 }

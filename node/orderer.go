@@ -148,19 +148,6 @@ func (p proposals) Proposed(ctx context.Context, h *block.SignedHeader) (*block.
 	return b, err
 }
 
-// maxHandOver is how long a stopping node waits until another orderer leads. This takes a round trip, or an election if the
-// other orderers do not answer.
-const maxHandOver = 2 * time.Second
-
-// handOver lets another orderer lead before this node stops.
-func (n *Node) handOver(ctx context.Context) {
-	if o, ok := n.orderer.(*chainOrderer); ok {
-		ctx, cancel := context.WithTimeout(ctx, maxHandOver)
-		defer cancel()
-		o.raft.HandOver(ctx)
-	}
-}
-
 // openLock opens the orderer's lock. If the lock is missing, openLock creates a new one if NewChain or ResetLock
 // permits it, and otherwise returns ordering.ErrNoLock.
 func (n *Node) openLock() (*ordering.Lock, error) {

@@ -153,4 +153,19 @@ func TestChartInACluster(t *testing.T) {
 	if longest := load.check(t, k.serving()); longest > maxBetweenBlocks {
 		t.Errorf("the chain has stopped for %v", longest)
 	}
+
+	t.Log("all volumes are lost, and the chain is restored from its export")
+	archive := filepath.Join(t.TempDir(), "archive")
+	run(t, peer, "ledger", "export", archive, "--api", k.serving()[0])
+	run(t, "chmod", "-R", "a+rX", archive)
+	run(t, "kubectl", "scale", "statefulset", "grapevine", "--replicas=0")
+	k.settle(t, 0)
+	run(t, "helm", "uninstall", "grapevine")
+	k.claims = map[string]string{"archive": archive}
+	run(t, "helm", append([]string{"install", "grapevine", chart, "--set", "importVolume.persistentVolumeClaim.claimName=archive,extraArgs={--reset-lock}"}, required...)...)
+	k.settle(t, 4)
+	run(t, "helm", append([]string{"upgrade", "grapevine", chart}, required...)...)
+	k.settle(t, 4)
+	run(t, peer, "tx", "submit", "restored", "--wait", "--key", network+"-client.key", "--api", k.serving()[0])
+	load.check(t, k.serving())
 }

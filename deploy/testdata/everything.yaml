@@ -22,3 +22,4 @@ tolerations: [{key: chain, operator: Exists}]
 affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}}
 topologySpreadConstraints: [{topologyKey: rack, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}]
 priorityClassName: high
+importVolume: {nfs: {server: files.example, path: /chain}}

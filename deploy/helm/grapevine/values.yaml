@@ -30,6 +30,9 @@ persistence:
   size: 20Gi
   storageClass: "" # "": the cluster's default
 
+# A volume with files of peer ledger export, such as {nfs: {server: …, path: …}}. Each pod imports them before it starts.
+importVolume: {}
+
 resources:
   requests:
     cpu: 250m

@@ -61,6 +61,14 @@ spec:
           volumeMounts:
             - {name: home, mountPath: /var/lib/grapevine}
             - {name: keys, mountPath: /keys, readOnly: true}
+        {{- if .Values.importVolume }}
+        - name: import
+          {{- include "grapevine.container" . | nindent 10 }}
+          args: [ledger, import, /archive]
+          volumeMounts:
+            - {name: home, mountPath: /var/lib/grapevine}
+            - {name: archive, mountPath: /archive, readOnly: true}
+        {{- end }}
       containers:
         - name: peer
           {{- include "grapevine.container" . | nindent 10 }}
@@ -95,6 +103,10 @@ spec:
           secret:
             secretName: {{ .Values.network.existingSecret | quote }}
             defaultMode: 288 # 0440
+        {{- with .Values.importVolume }}
+        - name: archive
+          {{- toYaml . | nindent 10 }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: home

@@ -235,7 +235,7 @@ func (n *node) sendBlock(ctx context.Context, height uint64, d detail, beat func
 // errors.
 func (n *node) streamError(ctx context.Context, err error) error {
 	if n.stopping.Err() != nil {
-		return connect.NewError(connect.CodeUnavailable, errors.New("the node is stopping"))
+		return connect.NewError(connect.CodeUnavailable, ErrStopping)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()

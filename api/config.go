@@ -20,6 +20,9 @@ import (
 	"grapevine/mempool"
 )
 
+// ErrStopping is the error of Config.Submit while the node stops. Clients get the code unavailable, and can turn to another node.
+var ErrStopping = errors.New("the node is stopping")
+
 // Config configures the API. Genesis, Ledger, Pool and Submit are required.
 type Config struct {
 	// Listen is the address to listen on, as host:port. "" means DefaultListen. Port 0 means any free

@@ -165,7 +165,7 @@ func (p *connLimiter) closeIdle(ctx context.Context) {
 	}
 }
 
-// idleSince returns the connections that have been idle since the limiter had a sequence.
+// idleSince returns the connections that are idle, and have not changed since the limiter's clock had a value.
 func (p *connLimiter) idleSince(sequence uint64) (idle []*limitedConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -73,6 +73,9 @@ func (n *node) submit(ctx context.Context, txs []*block.Tx, indexes []int, verdi
 	if errors.Is(err, mempool.ErrJournal) { // temporary: the node recovers without a restart when its disk works again
 		return budgetOf(ctx).retryError(fmt.Errorf("submitting: %w", err))
 	}
+	if errors.Is(err, ErrStopping) {
+		return connect.NewError(connect.CodeUnavailable, ErrStopping)
+	}
 	if err != nil {
 		return fmt.Errorf("submitting: %w", err)
 	}

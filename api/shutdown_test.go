@@ -1,10 +1,16 @@
 package api
 
 import (
+	"context"
 	"io"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"connectrpc.com/connect"
+
+	"grapevine/block"
+	"grapevine/mempool"
 )
 
 // A client of HTTP/2 that keeps its connection after the server's GOAWAY does not hold up the shutdown.
@@ -28,4 +34,15 @@ func TestShutdownClosesIdleConnections(t *testing.T) {
 			t.Errorf("the shutdown takes %v", time.Since(begun))
 		}
 	})
+}
+
+func TestStoppingNodeIsUnavailable(t *testing.T) {
+	w := newWorld(t, func(c *Config) {
+		c.Submit = func(context.Context, []*block.Tx) ([]mempool.Verdict, error) { return nil, ErrStopping }
+	})
+	client := Dial(w.server.Addr())
+	defer client.Close()
+	if _, err := client.Submit(t.Context(), w.tx("x")); connect.CodeOf(err) != connect.CodeUnavailable {
+		t.Errorf("the answer is %v, want the code unavailable", err)
+	}
 }

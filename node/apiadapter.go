@@ -10,8 +10,11 @@ import (
 
 	"grapevine/api"
 	"grapevine/api/apipb"
+	"grapevine/block"
+	"grapevine/dissemination"
 	"grapevine/dissemination/arrival"
 	"grapevine/internal/logline"
+	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -205,4 +208,13 @@ func (b acceptedBlocks) at(height uint64) (arrival.Accepted, bool) {
 	defer b.mu.Unlock()
 	a, ok := b.byHeight[height]
 	return a, ok
+}
+
+// submitForClient is Submit, with the API's error for a node that stops.
+func (n *Node) submitForClient(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
+	verdicts, err := n.Submit(ctx, txs)
+	if errors.Is(err, dissemination.ErrStopped) {
+		err = api.ErrStopping
+	}
+	return verdicts, err
 }

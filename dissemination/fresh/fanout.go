@@ -63,7 +63,8 @@ func (e *Engine) likelyUnknown(now time.Time, b *entry, txs []ProposedTx) prefil
 // the neighbour that has sent the announcement to this peer, and is left out.
 func (e *Engine) relay(b *entry, from wire.PeerID) { e.announce(b, from, e.takeReceivers(b, from)) }
 
-// takeReceivers returns the neighbours to which a block's announcement is relayed: none if it has been called for the block before.
+// takeReceivers returns the neighbours to which a block's announcement is relayed, and marks the block as relayed.
+// For a block that is marked already it returns none.
 func (e *Engine) takeReceivers(b *entry, from wire.PeerID) (to []wire.PeerID) {
 	if e.cfg.Mode == PullOnly || b.relayed || b.block.Height <= e.tip.Height {
 		return nil

@@ -389,7 +389,7 @@ func (s *Spreader) OnAvailableShards(now time.Time, from wire.PeerID, m *message
 		b.repair.offers[i].leaves.addRun(r, c.geometry.Leaves())
 	}
 	b.repair.requestAt = deadline.Earliest(b.repair.requestAt, now.Add(offerDelay))
-	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, b.repair.requestAt) // leaves are looked at once for all offers until then
+	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, b.repair.requestAt) // Tick handles all offers together
 }
 
 // forget removes a neighbour's offers and needs.

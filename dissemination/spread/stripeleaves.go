@@ -23,10 +23,10 @@ func (s stripeSet) count() int          { return bits.OnesCount64(uint64(s)) }
 func (b *entry) stripeOf(part message.Part, leaf int) int {
 	data := b.part(part).geometry.DataLeaves()
 	stripe := leaf // before the rotation
-	switch {       // divisions of 32 bits are several times faster on some processors
+	switch {      
 	case part == message.PartIDList:
 	case leaf < data:
-		stripe = int(uint32(leaf*stripes) / uint32(data))
+		stripe = int(uint32(leaf*stripes) / uint32(data)) // some processors divide 32 bits several times faster than 64
 	default:
 		groupSize := max(1, data/512)
 		stripe = int(uint32(leaf-data) / uint32(groupSize))

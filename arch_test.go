@@ -220,7 +220,7 @@ func broken(f file) []string {
 			say("imports %s, which the table does not allow: %s", own, packages[row].why)
 		}
 		out = append(out, brokenGuard(f, path)...)
-		if f.dir == "block" && strings.Contains(path, ".") {
+		if f.dir == "block" && strings.Contains(path, ".") && !strings.HasPrefix(path, modulePrefix) {
 			say("imports %s: %s", path, packages[row].why)
 		}
 	}

@@ -48,11 +48,14 @@ func bootLaboratory(t *testing.T, machines int) *laboratory {
 // startMachine starts a machine, and has it halt when the test ends.
 func startMachine(t *testing.T, boot *exec.Cmd) {
 	t.Helper()
-	boot.Stderr = os.Stderr
+	var stderr strings.Builder
+	boot.Stderr = &stderr
 	must(t, boot.Start())
 	t.Cleanup(func() {
 		boot.Process.Signal(os.Interrupt)
-		boot.Wait()
+		if err := boot.Wait(); err != nil {
+			t.Logf("a machine ends with %v: %s", err, &stderr)
+		}
 	})
 }
 

@@ -158,7 +158,7 @@ func TestChartInACluster(t *testing.T) {
 	archive := filepath.Join(t.TempDir(), "archive")
 	run(t, peer, "ledger", "export", archive, "--api", k.serving()[0])
 	run(t, "chmod", "-R", "a+rX", archive)
-	run(t, "kubectl", "scale", "statefulset", "grapevine", "--replicas=0")
+	upgrade("replicas=0")
 	k.settle(t, 0)
 	run(t, "helm", "uninstall", "grapevine")
 	k.claims = map[string]string{"archive": archive}

@@ -51,7 +51,7 @@ trap 'exit 143' TERM
 # A package's path is the module's and a folder of it, after a quote or after "go doc". Other words that begin with the module's
 # name are file names, versions and protocols, which stay.
 folders=$(git ls-files -- '*/*.go' | cut -d/ -f1 | sort -u | paste -s -d'|' -)
-packages="([\"\`]|go doc )${old//./\\.}/($folders)([\"\`/.])"
+packages="([\"\`]|go doc )${old//./\\.}/($folders)([\"\`/.\\\\])"
 git grep -lE "$packages" -- '*.go' '*.proto' '*.md' ':!*.pb.go' ':!*.connect.go' | while read -r file; do
 	sed -E -i.renamed "s#$packages#\1$new/\2\3#g" "$file"
 	rm "$file.renamed"

@@ -32,6 +32,7 @@ persistence:
 
 # A volume with files of peer ledger export, such as {nfs: {server: …, path: …}}. Each pod imports them before it starts.
 importVolume: {}
+importArgs: [/archive] # of peer ledger import; the volume is at /archive
 
 resources:
   requests:

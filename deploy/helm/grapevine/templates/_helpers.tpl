@@ -71,7 +71,7 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- $_ := required "image.repository is empty: build the image, push it, and name it there" .Values.image.repository -}}
 {{- $_ = required "network.existingSecret is empty: make a Secret of the directory of peer provision network, and name it there" .Values.network.existingSecret -}}
 {{- range .Values.network.orderers -}}
-{{- if ge (int .) (int $.Values.replicas) -}}
+{{- if and (int $.Values.replicas) (ge (int .) (int $.Values.replicas)) -}}
 {{- fail (printf "replicas is %v, but pod %v is in network.orderers: raise replicas, or first take the orderer out of the chain's rules (peer chain propose --remove-orderer), and then out of network.orderers" $.Values.replicas .) -}}
 {{- end -}}
 {{- end -}}

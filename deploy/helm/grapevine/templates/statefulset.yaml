@@ -64,7 +64,7 @@ spec:
         {{- if .Values.importVolume }}
         - name: import
           {{- include "grapevine.container" . | nindent 10 }}
-          args: [ledger, import, /archive]
+          args: {{- concat (list "ledger" "import") .Values.importArgs | toYaml | nindent 12 }}
           volumeMounts:
             - {name: home, mountPath: /var/lib/grapevine}
             - {name: archive, mountPath: /archive, readOnly: true}

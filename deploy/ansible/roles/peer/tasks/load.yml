@@ -5,6 +5,12 @@
     owner: grapevine
     mode: "0755"
 
+- name: Look at what earlier loads have acknowledged
+  ansible.builtin.stat:
+    path: "{{ peer_load }}/acknowledged"
+    get_checksum: false
+  register: peer_earlier
+
 - name: Start the load, which goes on by itself
   ansible.builtin.command:
     argv:
@@ -26,7 +32,7 @@
 
 - name: Wait until the peer has acknowledged a transaction
   ansible.builtin.shell: |
-    until [ -s {{ peer_load }}/acknowledged ]; do
+    until [ "$(stat -c %s {{ peer_load }}/acknowledged 2>/dev/null || echo 0)" -gt {{ peer_earlier.stat.size | default(0) }} ]; do
       systemctl --quiet is-active grapevine-load || { journalctl -u grapevine-load -n 5 -o cat >&2; exit 1; }
       sleep 0.2
     done

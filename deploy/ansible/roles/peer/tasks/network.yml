@@ -14,12 +14,9 @@
     peer_bootstrap: "{{ peer_multiaddr }}/udp/9701/quic-v1/p2p/{{ peer_id.stdout }}"
   when: inventory_hostname in groups.orderers
 
-- name: Write the settings
-  ansible.builtin.template:
-    src: config.toml.j2
-    dest: "{{ peer_config }}"
-    mode: "0644"
-  register: peer_settings
+- name: Write the settings, except those of running peers, which get them one at a time
+  ansible.builtin.import_tasks: settings.yml
+  when: peer_active.rc != 0
 
 - name: Note the hosts that have the genesis
   ansible.builtin.set_fact:

@@ -95,7 +95,7 @@
 
 - name: Judge the ledgers
   ansible.builtin.set_fact:
-    peer_agree: "{{ ansible_play_hosts | map('extract', hostvars, 'peer_block') | selectattr('stdout', 'defined') | map(attribute='stdout') | map('from_json') | map(attribute='id') | unique | length < 2 }}"
+    peer_agree: "{{ ansible_play_hosts | map('extract', hostvars, 'peer_block') | selectattr('stdout', 'defined') | map(attribute='stdout') | map('from_json') | map(attribute='header.id') | unique | length < 2 }}"
     peer_complete: "{{ ansible_play_hosts | map('extract', hostvars, ['peer_check', 'rc']) | max == 0 }}"
 
 - name: Write the report

@@ -86,24 +86,23 @@ func (l *laboratory) play(t *testing.T, args ...string) string {
 	if err != nil {
 		t.Fatalf("%v%s", err, lastLines(out, 60))
 	}
+	if _, shown, found := strings.Cut(out, "Show the end of the report"); found {
+		shown, _, _ = strings.Cut(shown, "TASK")
+		t.Log(shown)
+	}
 	t.Logf("%q took %v", args, time.Since(begun).Round(time.Second))
 	return out
 }
 
 func TestAnsible(t *testing.T) {
 	l := bootLaboratory(t, 6)
-	checkReport := func() {
-		t.Helper()
-		report := read(t, l.dir+"/output/report.txt")
-		t.Log("\n" + lastLines(report, 14))
-		for _, want := range []string{"6 of 6 peers were asked. The ledgers agree: yes", "Each has the 3600 acknowledged transactions exactly once: yes"} {
-			if !strings.Contains(report, want) {
-				t.Errorf("the report lacks %q", want)
-			}
+	l.play(t, "lab.yml", "--extra-vars", "grapevine_rate=120 grapevine_duration=30s grapevine_permissioned=true")
+	report := read(t, l.dir+"/output/report.txt")
+	for _, want := range []string{"6 of 6 peers were asked. The ledgers agree: yes", "Each has the 3600 acknowledged transactions exactly once: yes"} {
+		if !strings.Contains(report, want) {
+			t.Errorf("the report lacks %q", want)
 		}
 	}
-	l.play(t, "lab.yml", "--extra-vars", "grapevine_rate=120 grapevine_duration=30s grapevine_permissioned=true")
-	checkReport()
 	if log := read(t, l.dir+"/output/logs/lab1.log"); !strings.Contains(log, "status=9/KILL") {
 		t.Errorf("the first orderer was not killed:\n%s", lastLines(log, 10))
 	}

@@ -2,5 +2,6 @@
 - name: Load the network
   hosts: peers
   become: true
+  any_errors_fatal: true
   tasks:
     - ansible.builtin.import_role: {name: peer, tasks_from: load}

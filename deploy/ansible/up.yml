@@ -31,5 +31,6 @@
 - name: Wait for all peers
   hosts: peers
   become: true
+  any_errors_fatal: true
   tasks:
     - ansible.builtin.import_role: {name: peer, tasks_from: ready}

@@ -23,7 +23,7 @@ func (s stripeSet) count() int          { return bits.OnesCount64(uint64(s)) }
 func (b *entry) stripeOf(part message.Part, leaf int) int {
 	data := b.part(part).geometry.DataLeaves()
 	stripe := leaf // before the rotation
-	switch {      
+	switch {
 	case part == message.PartIDList:
 	case leaf < data:
 		stripe = int(uint32(leaf*stripes) / uint32(data)) // some processors divide 32 bits several times faster than 64

@@ -6,6 +6,6 @@
   run_once: true
 
 - name: End the peer with SIGKILL; systemd starts it again after 10 s
-  ansible.builtin.command: systemctl kill --signal=KILL grapevine
+  ansible.builtin.command: systemctl kill --kill-who=main --signal=KILL grapevine
   changed_when: true
   when: inventory_hostname in grapevine_victims.split(',')

@@ -110,7 +110,9 @@
 
 - name: Show the end of the report
   ansible.builtin.debug:
-    msg: "{{ lookup('file', grapevine_output ~ '/report.txt').split('\n')[-(ansible_play_hosts | length + 10):] | join('\n') }}"
+    msg: "{{ (lines[:1] + lines[1:][-(ansible_play_hosts | length + 10):]) | join('\n') }}"
+  vars:
+    lines: "{{ lookup('file', grapevine_output ~ '/report.txt').splitlines() }}"
   run_once: true
 
 - name: Check the ledgers

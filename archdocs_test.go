@@ -69,7 +69,7 @@ func TestDocumentsLinkToWhatIsThere(t *testing.T) {
 			t.Errorf("README.md, Documents: %s has no line", page)
 		}
 	}
-	for _, page := range append(pages, "README.md") {
+	for _, page := range append(pages, "README.md", "deploy/helm/grapevine/README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

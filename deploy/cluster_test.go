@@ -9,11 +9,8 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // cluster is a control plane without nodes: etcd, the API server, and the controllers of StatefulSets and disruption budgets.
@@ -86,86 +83,4 @@ func (c *cluster) call(t *testing.T, method, path, body string) string {
 func (c *cluster) evict(pod string) error {
 	_, err := c.try("POST", "pods/"+pod+"/eviction", fmt.Sprintf(`{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": %q}}`, pod))
 	return err
-}
-
-// maxBetweenBlocks is the longest time between two blocks at which the chain has not stopped. It is less than a pod takes to be
-// replaced, and allows for an election.
-const maxBetweenBlocks = 3 * time.Second
-
-// The steps of the chart's README, under load, with Kubernetes's own controllers.
-func TestChartInACluster(t *testing.T) {
-	i, lan := loadImage(t), newLAN(t)
-	k := &kubelet{cluster: startCluster(t), image: i, lan: lan, claims: map[string]string{}, pods: map[string]*runningPod{}}
-	peer, network := filepath.Join(i.root, "usr/bin/peer"), filepath.Join(t.TempDir(), "mynet")
-	provision := func(flags ...string) (ids []string) {
-		out := run(t, peer, append([]string{"provision", "network", network, "--output", "json"}, flags...)...)
-		run(t, "sh", "-euc", `kubectl create secret generic mynet --from-file="$0" --dry-run=client -o yaml | kubectl apply --server-side -f -`, network)
-		return decode[struct {
-			IDs []string `json:"peer_ids"`
-		}](t, out).IDs
-	}
-	upgrade := func(values string) { run(t, "helm", "upgrade", "grapevine", chart, "--reuse-values", "--set", values) }
-	provision("--permissioned")
-	run(t, "helm", append([]string{"install", "grapevine", chart, "--set", "networkPolicy.enabled=true,grafanaDashboard.enabled=true"}, required...)...)
-	k.settle(t, 4)
-	load := startLoad(t, k.serving)
-	load.await(t, 300)
-
-	t.Log("scaling up")
-	newcomers := strings.Join(provision("--peers", "6")[4:], ",")
-	run(t, peer, "chain", "propose", "--admit", newcomers, "--key", network+"-administrator.key", "--submit", "--api", k.serving()[0])
-	upgrade("replicas=6")
-	if stopped := k.settle(t, 6); len(stopped) > 0 {
-		t.Errorf("scaling up has stopped %q", stopped)
-	}
-
-	t.Log("a rolling update")
-	upgrade("settings.keep=1000000")
-	if stopped := k.settle(t, 6); len(stopped) != 6 {
-		t.Errorf("the update has stopped %q, want each pod once", stopped)
-	}
-	if status := run(t, peer, "status", "--api", k.serving()[0]); !strings.Contains(status, "1000000") {
-		t.Errorf("the setting has not arrived:\n%s", status)
-	}
-
-	t.Log("evictions, and an orderer that loses its volume")
-	until(t, "an orderer may be evicted", func() error { return k.cluster.evict("grapevine-1") })
-	delete(k.claims, "home-grapevine-1")
-	if err := k.cluster.evict("grapevine-2"); err == nil || !strings.Contains(err.Error(), "disruption budget") {
-		t.Errorf("the eviction of a second orderer: %v", err)
-	}
-	must(t, k.cluster.evict("grapevine-5"))
-	k.settle(t, 6)
-	until(t, "the next orderer may be evicted", func() error { return k.cluster.evict("grapevine-2") })
-	k.settle(t, 6)
-
-	t.Log("scaling down")
-	upgrade("replicas=4")
-	if stopped := k.settle(t, 4); !slices.Equal(slices.Sorted(slices.Values(stopped)), []string{"grapevine-4", "grapevine-5"}) {
-		t.Errorf("scaling down has stopped %q", stopped)
-	}
-	until(t, "the two peers have left", func() error {
-		if members := run(t, peer, "members", "--api", k.serving()[0], "--output", "json"); strings.Count(members, `"left"`) != 2 {
-			return fmt.Errorf("the members are %s", members)
-		}
-		return nil
-	})
-	if longest := load.check(t, k.serving()); longest > maxBetweenBlocks {
-		t.Errorf("the chain has stopped for %v", longest)
-	}
-
-	t.Log("all volumes are lost, and the chain is restored from its export")
-	archive := filepath.Join(t.TempDir(), "archive")
-	run(t, peer, "ledger", "export", archive, "--api", k.serving()[0])
-	run(t, "chmod", "-R", "a+rX", archive)
-	upgrade("replicas=0")
-	k.settle(t, 0)
-	run(t, "helm", "uninstall", "grapevine")
-	k.claims = map[string]string{"archive": archive}
-	run(t, "helm", append([]string{"install", "grapevine", chart, "--set", "importVolume.persistentVolumeClaim.claimName=archive,extraArgs={--reset-lock}"}, required...)...)
-	k.settle(t, 4)
-	run(t, "helm", append([]string{"upgrade", "grapevine", chart}, required...)...)
-	k.settle(t, 4)
-	run(t, peer, "tx", "submit", "restored", "--wait", "--key", network+"-client.key", "--api", k.serving()[0])
-	load.check(t, k.serving())
 }

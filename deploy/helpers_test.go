@@ -1,6 +1,5 @@
 //go:build linux
 
-// Package deploy tests the image, the compose file, the chart, the playbooks and the renaming of the module. The tests need
 // root and other programs, and run only under test.sh, which gives them namespaces of their own.
 package deploy
 

@@ -13,7 +13,7 @@ fail() {
 }
 say() { printf '== %s\n' "$*"; }
 
-declare -A tests=([image]=Image [compose]=Compose [chart]='Chart(IsValid|Refuses|Keeps)' [cluster]=ChartInACluster [ansible]=Ansible [rename]=Renamed)
+declare -A tests=([image]=Image [compose]=Compose [chart]=Chart [cluster]=Cluster [ansible]=Ansible [rename]=Renamed)
 declare -A programs=(
 	[image]='buildah' [compose]='buildah docker-compose prometheus promtool' [chart]='helm'
 	[cluster]='buildah helm kubectl kube-apiserver kube-controller-manager etcd openssl'

@@ -133,7 +133,7 @@ func TestCompletion(t *testing.T) {
 		{"start --log-level ", "debug info warn error"},
 		{"block get --txs ", "none ids full"},
 		{"status -o ", "table json"},
-		{"key ", "new"},
+		{"key ", "new show"},
 	} {
 		r := peer(t, append([]string{"__complete"}, strings.Split(c.line, " ")...)...).Want(t, cli.ExitOK)
 		var got []string

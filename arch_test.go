@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// modulePrefix is what the paths of this module's packages begin with, also after scripts/rename.sh.
+// modulePrefix is the prefix of this module's import paths. It is not a constant, since scripts/rename.sh can rename the module.
 var modulePrefix = reflect.TypeFor[file]().PkgPath() + "/"
 
 // The import table. Arrows go one way:

@@ -165,7 +165,7 @@ func (p *connLimiter) closeIdle(ctx context.Context) {
 	}
 }
 
-// idleSince returns the connections that are idle, and have not changed since the limiter's clock had a value.
+// idleSince returns the connections that are idle, and whose lastChange is at most sequence.
 func (p *connLimiter) idleSince(sequence uint64) (idle []*limitedConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

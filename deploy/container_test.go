@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// image is the image of the Dockerfile, unpacked.
+// image is the root file system and the configuration of the image that the Dockerfile builds.
 type image struct {
 	root            string
 	User            string

@@ -54,7 +54,7 @@ type podVolume struct {
 	}
 }
 
-// runningPod is a pod that kubelet has started.
+// runningPod is a pod that the fake kubelet has started.
 type runningPod struct {
 	pod
 	host    *host
@@ -63,7 +63,7 @@ type runningPod struct {
 	stopAt  time.Time // when preStop ends; zero: the pod is not being deleted
 }
 
-// kubelet plays scheduler and kubelet for a real API server: it runs the pods that controllers create, as containers.
+// kubelet is a fake scheduler and kubelet for a real API server: it runs the pods that controllers create, as containers.
 type kubelet struct {
 	cluster *cluster
 	image   image
@@ -184,7 +184,7 @@ func (k *kubelet) probe(t *testing.T, p *runningPod) {
 	}
 }
 
-// stop stops a pod that is being deleted, and completes the deletion.
+// stop sends SIGTERM to a terminating pod, waits for its exit, and then removes the pod from the API server.
 func (k *kubelet) stop(t *testing.T, p *runningPod) {
 	t.Helper()
 	name := p.Metadata.Name

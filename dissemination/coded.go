@@ -211,8 +211,8 @@ func (c *codedBlock) droppedLocked() bool {
 	return body.code == nil && body.partial == nil
 }
 
-// prepareCoding builds the tables of package coding in the background. They take 8 MiB or more, and so are built only when this peer is about to need
-// them. Without them, the first coded block would have to wait.
+// prepareCoding builds the tables of package coding in the background. They take 8 MiB or more, and so the driver builds them only
+// when this peer is about to need them. Without them, the first coded block would have to wait. The program peer builds them earlier.
 func (d *Driver) prepareCoding() {
 	if !d.preparesCoding.Swap(true) {
 		go coding.Prepare()

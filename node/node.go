@@ -236,7 +236,7 @@ var errStopped = errors.New("stopped")
 var ErrAlreadyRun = errors.New("the node has run or is closed: make another with New")
 
 // Run runs the node until ctx is done or a part fails. It closes all parts before it returns. If ctx is done, Run returns
-// nil.
+// nil. Before that it refuses submissions, and waits up to 0.6 s until the transactions that it has acknowledged are in blocks.
 func (n *Node) Run(ctx context.Context) error {
 	if n.startedOrClosed.Swap(true) {
 		return ErrAlreadyRun

@@ -50,7 +50,7 @@ a file, which peer tx check reads. After an interrupt it still prints its result
 func txCheckCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check FILE",
-		Short: "Check that a node's chain has transactions exactly once",
+		Short: "Check that each listed transaction is committed exactly once",
 		Long: `Check that the chain of a node has each transaction of a file exactly once. The file has an ID
 on each line, as peer tx load --acknowledged writes them. The command first waits until the
 node's pool is empty, and then reads all blocks. The exit code is 6 if the check fails.`,

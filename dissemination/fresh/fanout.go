@@ -76,7 +76,7 @@ func (e *Engine) takeReceivers(b *entry, from wire.PeerID) (to []wire.PeerID) {
 	return to
 }
 
-// announce sends a block's announcement, which came from a neighbour or from nobody, to other neighbours.
+// announce sends a block's announcement to neighbours. From is the neighbour that sent it, or empty for this peer's own block.
 func (e *Engine) announce(b *entry, from wire.PeerID, to []wire.PeerID) {
 	if len(to) == 0 {
 		return

@@ -35,9 +35,9 @@ const (
 	maxChildren       = 64
 	maxAllChildren    = stripes * 5 / 4
 	maxUrgentChildren = stripes * 7 / 4
-	// urgentAfter is how long a peer waits for a neighbour with room for a child before it asks a full one: a round
-	// trip, in which a stripe that is still spreading reaches more neighbours. Without this wait the busiest of 500
-	// peers uploads 1.8 times the mean instead of 1.4, and blocks take an eighth longer on links of 10 Mbit/s.
+	// urgentAfter is how long a peer waits before it sends an urgent Graft to a neighbour that has maxAllChildren. It is about
+	// a round trip, in which other neighbours may advertise a route. In a simulated network of 500 peers with 10 Mbit/s, the
+	// highest upload of a peer is 1.4 times the mean, and 1.8 times without this delay; latency is then 13 % higher.
 	urgentAfter = 100 * time.Millisecond
 	// maxPerNeighbour is the maximum number of stripes in which the same neighbour is this peer's child. It is also
 	// the maximum number of stripes in which the same neighbour is this peer's parent (a guess).

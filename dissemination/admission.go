@@ -201,9 +201,9 @@ func (a *admission) onCommitted(now, createdAt time.Time, b *block.Block) {
 }
 
 // pollLag updates the network's lag from the heights that neighbours have sent, and asks for new ones.
-func (d *Driver) pollLag(now time.Time) {
-	d.core.Poll(now)
-	d.admission.setLag(now, d.core.Lag(now))
+func (l *loop) pollLag(now time.Time) {
+	l.core.Poll(now)
+	l.admission.setLag(now, l.core.Lag(now))
 }
 
 // AwaitAdmission waits until a submission of the given size is admitted. If that would take too long, it returns
@@ -211,7 +211,7 @@ func (d *Driver) pollLag(now time.Time) {
 func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) error {
 	start := time.Now()
 	if d.admission.pollDue(start) {
-		d.post(d.pollLag)
+		d.post((*loop).pollLag)
 	}
 	s, err := d.admission.enqueue(start, bytes)
 	if err != nil {

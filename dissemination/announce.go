@@ -32,7 +32,7 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 		if err := checkMerkleCap(m); err != nil {
 			return err
 		}
-		d.post(func(now time.Time) { d.handleAnnounce(now, from, m, first, nil) })
+		d.post(func(l *loop, now time.Time) { l.handleAnnounce(now, from, m, first, nil) })
 		return nil
 	}
 	if err := h.CheckList(m.IDList); err != nil {
@@ -40,7 +40,7 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 	}
 	if h.Coding != 0 {
 		if _, err := h.DecodeList(m.IDList); err != nil { // the producer's fault, not the sender's
-			d.post(func(time.Time) { d.handleMalformedPart(h, message.PartIDList, m.IDList, err) })
+			d.post(func(l *loop, _ time.Time) { l.handleMalformedPart(h, message.PartIDList, m.IDList, err) })
 			return nil
 		}
 	}
@@ -51,7 +51,7 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 	if first && h.Height > d.cfg.Ledger.Tip().Height {
 		matched = d.cfg.Pool.Match(h.ShortKey(), m.IDList[:int(h.TxCount)*block.ShortSize])
 	}
-	d.post(func(now time.Time) { d.handleAnnounce(now, from, m, first, matched) })
+	d.post(func(l *loop, now time.Time) { l.handleAnnounce(now, from, m, first, matched) })
 	return nil
 }
 
@@ -94,43 +94,43 @@ func (d *Driver) loadCommitted(h *block.SignedHeader) bool {
 
 // handleAnnounce passes a verified announcement to the core. First means that the header is new. Matched holds the
 // pool's transactions by their index in the block.
-func (d *Driver) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool, matched []*block.Tx) {
-	if first && m.Block.Height > d.highestSigned.Load() {
-		d.highestSigned.Store(m.Block.Height)
-		d.credits.resetEarly() // neighbours now send the new block's shards, even if the core ignores a block so far ahead
+func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool, matched []*block.Tx) {
+	if first && m.Block.Height > l.highestSigned.Load() {
+		l.highestSigned.Store(m.Block.Height)
+		l.credits.resetEarly() // neighbours now send the new block's shards, even if the core ignores a block so far ahead
 	}
-	if !d.recordAnnounce(now, from, m, first, matched) {
+	if !l.recordAnnounce(now, from, m, first, matched) {
 		return
 	}
-	d.core.Receive(now, from, m, func(index uint32) int {
+	l.core.Receive(now, from, m, func(index uint32) int {
 		if matched == nil || matched[index] == nil {
 			return 0
 		}
 		return matched[index].Size()
 	})
-	if !d.core.Known(m.Block.ID) { // the core has ignored the announcement
-		d.blocks.forget(m.Block.ID)
+	if !l.core.Known(m.Block.ID) { // the core has ignored the announcement
+		l.blocks.forget(m.Block.ID)
 		return
 	}
-	d.prefer(from)
+	l.prefer(from)
 }
 
 // recordAnnounce stores the parts of the block that an announcement contains, and reports whether to pass the
 // announcement to the core.
-func (d *Driver) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool, matched []*block.Tx) bool {
-	switch b := d.blocks.get(m.Block.ID); {
+func (l *loop) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool, matched []*block.Tx) bool {
+	switch b := l.blocks.get(m.Block.ID); {
 	case b == nil && !first: // the block was forgotten after its header was verified
 		return false
 	case b == nil:
-		if d.contradicts(&m.Header, m.Block.ID) {
+		if l.contradicts(&m.Header, m.Block.ID) {
 			return false
 		}
-		if d.core.HasRoom(&m.Block) { // otherwise the ledger may have the block
-			d.addAnnounced(m, matched)
+		if l.core.HasRoom(&m.Block) { // otherwise the ledger may have the block
+			l.addAnnounced(m, matched)
 		}
 	case b.idList != nil && !b.stored:
 		const noRequest = 0 // the transactions do not answer a Fetch
-		if !d.setTxs(now, from, noRequest, b, m.PrefillIndexes, m.Prefill) {
+		if !l.setTxs(now, from, noRequest, b, m.PrefillIndexes, m.Prefill) {
 			m.PrefillIndexes, m.PrefillSizes = nil, nil // the core must not count these transactions as received
 		}
 	}
@@ -138,17 +138,17 @@ func (d *Driver) recordAnnounce(now time.Time, from wire.PeerID, m *message.Anno
 }
 
 // addAnnounced adds a block when its first announcement arrives.
-func (d *Driver) addAnnounced(m *message.Announce, matched []*block.Tx) {
+func (l *loop) addAnnounced(m *message.Announce, matched []*block.Tx) {
 	h := &m.Header
 	var coded *codedBlock
 	if h.Coding != 0 && !m.HasIDList {
 		coded = newCodedBlock(h, m.Block.ID, m.MerkleCap)
 	}
-	b := d.blocks.announce(h, m.Block.ID, m.IDList, coded)
+	b := l.blocks.announce(h, m.Block.ID, m.IDList, coded)
 	copy(b.txs, matched)
 	_, _ = b.setTxs(m.PrefillIndexes, m.Prefill) // checked by onAnnounce
 	if coded != nil {
 		b.merkleCap = m.MerkleCap
-		d.grantShards(&m.Block)
+		l.grantShards(&m.Block)
 	}
 }

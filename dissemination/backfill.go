@@ -29,7 +29,6 @@ const (
 // backfiller is the state of a driver for old blocks.
 type backfiller struct {
 	joined    chan struct{}       // receives a value when the ledger has begun at a snapshot
-	pages     *snapshotPages      // the rules with which the requested snapshot is verified; owned by the loop
 	snapshots chan *snapshotPages // the verified snapshot
 	blocks    chan *chain.Checked // old blocks, in any order; it has room for all blocks that the core keeps
 }
@@ -142,7 +141,7 @@ func (d *Driver) nextSpan(ctx context.Context) (*ledger.Backfill, error) {
 		return b, err
 	}
 	available := uint64(0)
-	d.inLoop(func(time.Time) { available = d.core.FirstBackfill() })
+	d.inLoop(func(l *loop, _ time.Time) { available = l.core.FirstBackfill() })
 	if available == 0 {
 		return nil, errNotYet
 	}
@@ -181,10 +180,10 @@ func (d *Driver) fetchOldSnapshot(ctx context.Context, height uint64) (*snapshot
 	if err != nil {
 		return nil, fmt.Errorf("reading the rules at height %d: %w", height, err)
 	}
-	d.inLoop(func(now time.Time) {
-		d.backfiller.clear()
-		d.backfiller.pages = &snapshotPages{state: rules}
-		d.core.BackfillSnapshot(now, height)
+	d.inLoop(func(l *loop, now time.Time) {
+		l.backfiller.clear()
+		l.oldSnapshotPages = &snapshotPages{state: rules}
+		l.core.BackfillSnapshot(now, height)
 	})
 	select {
 	case s := <-d.backfiller.snapshots:
@@ -192,7 +191,7 @@ func (d *Driver) fetchOldSnapshot(ctx context.Context, height uint64) (*snapshot
 	case <-time.After(backfillPatience):
 	case <-ctx.Done():
 	}
-	d.inLoop(func(time.Time) { d.core.StopBackfill() })
+	d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
 	select {
 	case s := <-d.backfiller.snapshots: // it has arrived just now
 		return s, nil
@@ -206,11 +205,11 @@ func (d *Driver) fillSpan(ctx context.Context, b *ledger.Backfill) error {
 	l := d.cfg.Ledger
 	d.log.Info("fetching old blocks", "from_height", b.First(), "to_height", b.Last(), "has", b.Tip()+1-b.First())
 	begun, received := time.Now(), map[uint64]*chain.Checked{}
-	d.inLoop(func(now time.Time) {
-		d.backfiller.clear()
-		d.core.Backfill(now, b.Tip(), b.Last())
+	d.inLoop(func(l *loop, now time.Time) {
+		l.backfiller.clear()
+		l.core.Backfill(now, b.Tip(), b.Last())
 	})
-	defer d.inLoop(func(time.Time) { d.core.StopBackfill() })
+	defer d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
 	for b.Tip() < b.Last() {
 		d.backfillProgress.Store(&Backfill{First: b.First(), Last: b.Last(), Height: b.Tip()})
 		next, err := d.nextOldBlocks(ctx, b.Tip()+1, received)
@@ -226,7 +225,7 @@ func (d *Driver) fillSpan(ctx context.Context, b *ledger.Backfill) error {
 		if err != nil {
 			return errors.Join(err, b.Close())
 		}
-		d.inLoop(func(now time.Time) { d.core.BackfillCommitted(now, b.Tip()) })
+		d.inLoop(func(l *loop, now time.Time) { l.core.BackfillCommitted(now, b.Tip()) })
 	}
 	d.backfillProgress.Store(nil)
 	if err := b.Finish(); err != nil {
@@ -279,15 +278,15 @@ func (d *Driver) checkOldBlock(raw []byte, height uint64) (*chain.Checked, error
 }
 
 // handleOldBlock passes a valid old block to backfillLoop if the core keeps it.
-func (d *Driver) handleOldBlock(now time.Time, from wire.PeerID, requestID uint32, c *chain.Checked) {
-	if b := c.Block; d.core.OldBlock(now, from, requestID, b.Height, int(b.BodySize)) {
-		d.backfiller.blocks <- c // never blocks: see backfiller.blocks
+func (l *loop) handleOldBlock(now time.Time, from wire.PeerID, requestID uint32, c *chain.Checked) {
+	if b := c.Block; l.core.OldBlock(now, from, requestID, b.Height, int(b.BodySize)) {
+		l.backfiller.blocks <- c // never blocks: see backfiller.blocks
 	}
 }
 
 // handleOldSnapshot passes a valid snapshot to backfillLoop if the core has requested it.
-func (d *Driver) handleOldSnapshot(from wire.PeerID, requestID uint32, p *snapshotPages) {
-	if p.complete != nil && d.core.OldSnapshot(from, requestID, p.state.Tip.Height) {
-		d.backfiller.snapshots <- p // never blocks: the core wants only one
+func (l *loop) handleOldSnapshot(from wire.PeerID, requestID uint32, p *snapshotPages) {
+	if p.complete != nil && l.core.OldSnapshot(from, requestID, p.state.Tip.Height) {
+		l.backfiller.snapshots <- p // never blocks: the core wants only one
 	}
 }

@@ -55,7 +55,7 @@ func (d *Driver) startProposal(b *block.Block) (<-chan error, error) {
 	}
 	checked = checked.Compact() // frees the code, which is larger than the body
 	done := make(chan error, 1)
-	d.post(func(now time.Time) { d.propose(now, checked, coded, done) })
+	d.post(func(l *loop, now time.Time) { l.propose(now, checked, coded, done) })
 	return done, nil
 }
 
@@ -72,31 +72,31 @@ func (d *Driver) awaitBlock(ctx context.Context, b *block.Block) error {
 }
 
 // propose passes this peer's own block to the core. Done receives nil when the block is durable, or an error.
-func (d *Driver) propose(now time.Time, checked *chain.Checked, coded *codedBlock, done chan<- error) {
+func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock, done chan<- error) {
 	b := checked.Block
 	id := b.ID()
-	if d.contradicts(&b.SignedHeader, id) { // another node has this node's key
-		done <- d.haltErr
+	if l.contradicts(&b.SignedHeader, id) { // another node has this node's key
+		done <- l.haltErr
 		return
 	}
 	txs := make([]fresh.ProposedTx, len(b.Txs))
 	for i, t := range b.Txs {
 		txs[i].Size = t.Size()
-		if at, _, ok := d.cfg.Pool.Arrived(t.ID()); ok {
+		if at, _, ok := l.cfg.Pool.Arrived(t.ID()); ok {
 			txs[i].Arrived = at
 		}
 	}
-	if !d.core.Propose(now, message.Describe(&b.Header), txs) {
+	if !l.core.Propose(now, message.Describe(&b.Header), txs) {
 		done <- errHeightTaken
 		return
 	}
-	pending := d.blocks.announce(&b.SignedHeader, id, b.List(), coded)
+	pending := l.blocks.announce(&b.SignedHeader, id, b.List(), coded)
 	if coded != nil {
 		pending.merkleCap = coded.merkleCap()
 	}
 	copy(pending.txs, b.Txs)
 	pending.proposed = done
-	d.blocks.addChecked(checked)
+	l.blocks.addChecked(checked)
 }
 
 // The maximum size and number of blocks that are committed at once. While a peer catches up, the disk then syncs once for all of them.
@@ -106,18 +106,18 @@ const (
 )
 
 // nextCommit returns the next blocks to commit. They are all by the same rules. If this peer has halted, or if no block waits, it returns none.
-func (d *Driver) nextCommit() []*chain.Checked {
-	if d.haltErr != nil {
+func (l *loop) nextCommit() []*chain.Checked {
+	if l.haltErr != nil {
 		return nil
 	}
 	bytes := 0
-	for i, c := range d.commitQueue {
+	for i, c := range l.commitQueue {
 		bytes += int(c.Block.BodySize)
 		if c.Block.Closing || i+1 == maxCommitBlocks || bytes >= maxCommitBytes {
-			return d.commitQueue[:i+1]
+			return l.commitQueue[:i+1]
 		}
 	}
-	return d.commitQueue
+	return l.commitQueue
 }
 
 // commitLoop runs in the only goroutine that writes to the ledger. After a block that is invalid in this chain, the driver's loop sends no more
@@ -162,7 +162,7 @@ func (d *Driver) commitBatch(blocks []*chain.Checked) error {
 		}
 		acceptedAt, committed := time.Now(), max(int(l.Tip().Height+1)-int(blocks[0].Block.Height), 0)
 		for _, c := range blocks[:committed] {
-			d.post(func(now time.Time) { d.handleAccepted(now, c.Block, acceptedAt) })
+			d.post(func(l *loop, now time.Time) { l.handleAccepted(now, c.Block, acceptedAt) })
 			d.finishCommit(rules, c.Block)
 		}
 		blocks = blocks[committed:]
@@ -173,7 +173,7 @@ func (d *Driver) commitBatch(blocks []*chain.Checked) error {
 			return err
 		}
 		if rest := blocks[i+1:]; !isValid && len(rest) > 0 {
-			d.inLoop(func(time.Time) { d.commitQueue = slices.Concat(rest, d.commitQueue) })
+			d.inLoop(func(l *loop, _ time.Time) { l.commitQueue = slices.Concat(rest, l.commitQueue) })
 			return nil
 		}
 	}
@@ -192,11 +192,11 @@ func (d *Driver) commit(c *chain.Checked) (isValid bool, err error) {
 		if !errors.Is(err, ledger.ErrInvalid) && !errors.Is(err, ledger.ErrFork) {
 			return false, fmt.Errorf("checking the block at height %d: %w", b.Height, err)
 		}
-		d.inLoop(func(now time.Time) { d.handleRejected(now, b, err) })
+		d.inLoop(func(l *loop, now time.Time) { l.handleRejected(now, b, err) })
 		return false, nil
 	}
 	acceptedAt := time.Now()
-	d.post(func(now time.Time) { d.handleAccepted(now, b, acceptedAt) })
+	d.post(func(l *loop, now time.Time) { l.handleAccepted(now, b, acceptedAt) })
 	rules := l.State().Rules()
 	if err := l.Commit(prepared); err != nil {
 		return false, fmt.Errorf("appending the block at height %d: %w", b.Height, err)
@@ -214,7 +214,7 @@ func (d *Driver) finishCommit(before *chain.Rules, b *block.Block) {
 	}
 	d.cfg.Pool.Committed(time.Now(), b.Height, b.Txs)
 	d.admission.onCommitted(time.Now(), d.createdAt(b), b)
-	d.post(func(now time.Time) { d.handleDurable(now, b) })
+	d.post(func(l *loop, now time.Time) { l.handleDurable(now, b) })
 }
 
 // rulesChanged passes the rules after a closing block to the cores and to the node. It returns when the loop has rejected all
@@ -226,41 +226,28 @@ func (d *Driver) rulesChanged(before, r *chain.Rules, closing block.Tip) {
 	if !isRenewal {
 		d.seals.forgetAbove(closing.Height)
 	}
-	d.inLoop(func(now time.Time) {
-		if d.isRecovered(closing.Height) { // neighbours may have halted
-			for _, p := range d.neighbours {
-				d.sendSealedHeader(p, closing.Height)
+	d.inLoop(func(l *loop, now time.Time) {
+		if l.isRecovered(closing.Height) { // neighbours may have halted
+			for _, p := range l.neighbours {
+				l.sendSealedHeader(p, closing.Height)
 			}
 		}
-		d.setRules(r)
+		l.setRules(r)
 		if !isRenewal {
-			d.rejectAbove(now, closing)
+			l.rejectAbove(now, closing)
 		}
-		d.updateAdmitted(now)
+		l.updateAdmitted(now)
 	})
 	if d.cfg.OnRules != nil {
 		d.cfg.OnRules(r)
 	}
 }
 
-// inLoop calls fn in the driver's loop, and returns when fn has returned or the loop has ended. The loop itself must not call it.
-func (d *Driver) inLoop(fn event) {
-	done := make(chan struct{})
-	d.post(func(now time.Time) {
-		fn(now)
-		close(done)
-	})
-	select {
-	case <-done:
-	case <-d.done:
-	}
-}
-
 // rejectAbove forgets all blocks above the tip. Catch-up requests them again. No block may be on the way to commitLoop.
-func (d *Driver) rejectAbove(now time.Time, tip block.Tip) {
-	d.commitQueue = nil
-	d.blocks.rejectAbove(tip.Height)
-	d.core.RulesChanged(now, tip)
+func (l *loop) rejectAbove(now time.Time, tip block.Tip) {
+	l.commitQueue = nil
+	l.blocks.rejectAbove(tip.Height)
+	l.core.RulesChanged(now, tip)
 }
 
 // createdAt returns the time at which a block was created, converted to this machine's clock.
@@ -269,51 +256,51 @@ func (d *Driver) createdAt(b *block.Block) time.Time {
 }
 
 // handleAccepted records and reports a block that the ledger has checked, and has not stored yet.
-func (d *Driver) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Time) {
+func (l *loop) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Time) {
 	id := b.ID()
-	if pending := d.blocks.get(id); pending != nil {
+	if pending := l.blocks.get(id); pending != nil {
 		pending.txs = b.Txs // pending.txs may be incomplete if catch-up fetched the block
 	}
-	for _, p := range d.neighbours { // paths are measured again, since the first round-trip time includes the handshake's computations
-		d.core.SetPath(p, d.cfg.Host.Path(p))
+	for _, p := range l.neighbours { // paths are measured again, since the first round-trip time includes the handshake's computations
+		l.core.SetPath(p, l.cfg.Host.Path(p))
 	}
-	createdAt := d.createdAt(b)
+	createdAt := l.createdAt(b)
 	a := arrival.Accepted{
 		Height: b.Height, ID: id, Txs: len(b.Txs), Bytes: int(b.BodySize), Latency: acceptedAt.Sub(createdAt), At: acceptedAt,
-		Facts: d.core.Accepted(now, b.Header.Tip()),
+		Facts: l.core.Accepted(now, b.Header.Tip()),
 	}
-	d.core.ReportArrival(now, a)
-	d.metrics.accepted(a)
-	if d.cfg.OnAccepted != nil {
-		d.cfg.OnAccepted(a)
+	l.core.ReportArrival(now, a)
+	l.metrics.accepted(a)
+	if l.cfg.OnAccepted != nil {
+		l.cfg.OnAccepted(a)
 	}
 }
 
 // handleDurable records that the ledger has stored a block. From now on the block is served from the ledger.
-func (d *Driver) handleDurable(now time.Time, b *block.Block) {
+func (l *loop) handleDurable(now time.Time, b *block.Block) {
 	id := b.ID()
-	if proposed := d.blocks.store(id); proposed != nil {
+	if proposed := l.blocks.store(id); proposed != nil {
 		proposed <- nil
 	}
-	d.core.Durable(id)
-	d.decideConflict()
-	d.blocks.rejectOthers(b)
-	if len(d.neighbours) > 0 {
-		d.poolSync.requestWanted(now, d.neighbours)
+	l.core.Durable(id)
+	l.decideConflict()
+	l.blocks.rejectOthers(b)
+	if len(l.neighbours) > 0 {
+		l.reconciler.requestWanted(now, l.neighbours)
 	}
 }
 
 // handleRejected halts this peer because of a block that is valid by itself, but not in this chain.
-func (d *Driver) handleRejected(now time.Time, b *block.Block, reason error) {
-	if pending := d.blocks.get(b.ID()); pending != nil && pending.proposed != nil {
+func (l *loop) handleRejected(now time.Time, b *block.Block, reason error) {
+	if pending := l.blocks.get(b.ID()); pending != nil && pending.proposed != nil {
 		pending.proposed <- fmt.Errorf("the chain refuses the block: %w", reason)
 		pending.proposed = nil
 	}
-	d.core.Refused(now, b.ID())
-	isRecovery := d.isRecovered(b.Height) || d.cfg.Ledger.State().Rules().IsRecovery(&b.Header)
-	if tip := d.cfg.Ledger.Tip(); errors.Is(reason, ledger.ErrFork) && isRecovery {
-		d.haltLeftOut(tip.Height, b.Parent)
+	l.core.Refused(now, b.ID())
+	isRecovery := l.isRecovered(b.Height) || l.cfg.Ledger.State().Rules().IsRecovery(&b.Header)
+	if tip := l.cfg.Ledger.Tip(); errors.Is(reason, ledger.ErrFork) && isRecovery {
+		l.haltLeftOut(tip.Height, b.Parent)
 		return
 	}
-	d.halt(b.Height, fmt.Errorf("the orderer signed block %s, which is invalid in this chain: %w", b.ID(), reason))
+	l.halt(b.Height, fmt.Errorf("the orderer signed block %s, which is invalid in this chain: %w", b.ID(), reason))
 }

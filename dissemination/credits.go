@@ -96,27 +96,27 @@ func maxRangeReply(m *message.GetRange, l block.Limits) (bytes, messages int) {
 
 // grantShards grants each neighbour credit for the whole code of a new block, which is more than an honest neighbour
 // sends.
-func (d *Driver) grantShards(b *message.Block) {
-	d.credits.resetEarly()
+func (l *loop) grantShards(b *message.Block) {
+	l.credits.resetEarly()
 	list, body := &b.IDListCode, &b.BodyCode
 	bytes := list.Symbols()*list.Symbol + body.Symbols()*body.Symbol
 	messages := list.Leaves() + body.Leaves() // at most one for each leaf
-	for _, p := range d.neighbours {
-		d.credits.grant(p, bytes, messages)
+	for _, p := range l.neighbours {
+		l.credits.grant(p, bytes, messages)
 	}
 }
 
 // grantLeaves grants a neighbour credit for the leaves that this peer requests.
-func (d *Driver) grantLeaves(to wire.PeerID, m *message.GetShards) {
+func (l *loop) grantLeaves(to wire.PeerID, m *message.GetShards) {
 	leaves := 0
 	for _, r := range m.Leaves {
 		leaves += r.Count
 	}
-	if c := d.blocks.coded(m.ShortBlockID); c != nil {
+	if c := l.blocks.coded(m.ShortBlockID); c != nil {
 		g := c.header.ListGeometry()
 		if m.Part == message.PartBody {
 			g = c.header.BodyGeometry()
 		}
-		d.credits.grant(to, leaves*g.LeafBytes(), leaves)
+		l.credits.grant(to, leaves*g.LeafBytes(), leaves)
 	}
 }

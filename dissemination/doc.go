@@ -6,7 +6,7 @@
 //	        p2p: a goroutine per peer and lane                GossipSub
 //	               │ receive.go, ranges.go: decode, bound, verify │ decode, verify
 //	               ▼                                             ▼
-//	┌─ driver.go, the loop ───────────────────────┐          mempool ◀── intake.go: submitters
+//	┌─ loop.go ────────────────────────────────────┐          mempool ◀── intake.go: submitters
 //	│  protocol.Peer        txs.Reconciler         │ ◀── Match ──┘            │
 //	│  effects → p2p.Send (never blocks)           │                 publish.go: batches
 //	│  blocks.go: all blocks in progress           │                          ▼
@@ -17,8 +17,8 @@
 // Each lane of a peer has a goroutine that reads its messages and verifies their signatures. So verification uses all
 // processor cores, and a flood from one peer delays only its own lane. The transactions that neighbours push are an exception:
 // pushed.go verifies those of all neighbours together, which takes half of the time. Driver methods whose names begin with "on", and
-// the functions that they call, run in these goroutines. Driver methods with a parameter named now run in the loop,
-// which owns the protocol cores. The loop also verifies data that can only be checked against a block in progress.
+// the functions that they call, run in these goroutines. The methods of type loop run in the loop, which owns the protocol cores.
+// The loop also verifies data that can only be checked against a block in progress.
 //
 // The documentation of dissemination/message lists the steps for adding a message type.
 package dissemination

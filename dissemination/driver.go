@@ -3,7 +3,6 @@ package dissemination
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -18,7 +17,6 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/catchup"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
 	"grapevine/dissemination/txs"
@@ -91,14 +89,8 @@ type Config struct {
 	Registerer prometheus.Registerer // nil: no metrics
 }
 
-// maxQueuedEvents is the length of the loop's queue. While the queue is full, each goroutine that reads from a peer
-// waits, which delays only its own lane.
-const maxQueuedEvents = 256
-
-// event is a function that the loop calls with the current time.
-type event func(now time.Time)
-
-// Driver disseminates blocks and transactions for one node.
+// Driver disseminates blocks and transactions for one node. It is safe for concurrent use: the state that only one goroutine may use is
+// in loop.
 type Driver struct {
 	cfg     Config
 	log     *slog.Logger
@@ -123,26 +115,13 @@ type Driver struct {
 	decided          atomic.Pointer[block.Header]      // the closing block that has ended a halt; nil: none has
 	watchedTxs       atomic.Pointer[map[block.ID]bool] // transactions to report when they enter the pool; nil: none
 
-	// Owned by the loop.
-	core        *protocol.Peer
-	commitQueue []*chain.Checked    // blocks that wait for commitLoop, in height order
+	loop        runner
 	recoveries  chan recovery       // closing blocks of the administrators that may end a halt, for commitLoop
 	snapshots   chan *snapshotPages // complete snapshots, for commitLoop to install
 	seals       *sealTable
-	undecided   *headerPair // two signed headers at a height whose orderers are not known yet; nil: none
-	neighbours  []wire.PeerID
-	memberCount int    // number of members, including this peer; 0: unknown
-	haltErr     error  // why this peer appends no more blocks; nil: not halted
-	haltHeight  uint64 // height of the block that has halted this peer
-	isLeftOut   bool   // the reason is that the administrators' chain has other blocks
-	evidence    []byte // the encoded evidence for haltErr; nil: none
-	evidenceErr error  // error of the last attempt to store the evidence; nil: none
-	nextDeleted bool   // no member has the next block any more: see SetNextBlockFound
+	backfiller  *backfiller
+	evidenceErr error // error of the last attempt to store the evidence; nil: none
 
-	snapshotPages *snapshotPages // the verified pages of the snapshot that this peer is fetching
-	backfiller    *backfiller
-
-	// Shared by the loop and the goroutines that read from peers. All of these are safe for concurrent use.
 	unadmitted         unadmittedPeers
 	outdatedSoftware   atomic.Pointer[error] // see reportOutdated; nil: this software can apply all changes so far
 	outdated           outdatedPeers
@@ -179,12 +158,9 @@ func New(cfg Config) *Driver {
 		backfiller:   newBackfiller(),
 		seals:        newSealTable(),
 		done:         make(chan struct{}),
-		core:         protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip()),
 		rangeReplies: rangeReplies{byPeer: map[wire.PeerID]*rangeReply{}},
 	}
-	d.setRules(cfg.Ledger.State().Rules())
 	d.findRecovery()
-	d.allowSnapshot()
 	d.limitExpiry(cfg.Ledger.Tip().Height)
 	d.metrics = newMetrics(cfg.Registerer, d)
 	for lane := range d.laneLimits {
@@ -193,24 +169,12 @@ func New(cfg Config) *Driver {
 	d.diskReadLimit, d.rangeLimit = newRateLimit(noBurst, d.done), newRateLimit(noBurst, d.done)
 	d.staleGossipLimit, d.ignoredGossipLimit = newRateLimit(laneBurst, d.done), newRateLimit(ignoredGossipBurst, d.done)
 	d.credits = newCredits()
-	d.poolSync = newPoolSync(d, now)
+	d.poolSync = newPoolSync(d)
 	d.pushed = newPushedTxs(d.done)
 	d.admission = newAdmission(cfg.Pool, now)
 	d.publisher = newPublisher(d)
-	if e := cfg.Evidence; e != nil && !d.isRecovered(e.Height()) {
-		d.evidence = e.Encode()
-		d.halt(e.Height(), fmt.Errorf("this node has stored evidence that the orderer broke the rules at height %d", e.Height()))
-	}
+	d.loop = newLoop(d, now)
 	return d
-}
-
-// post queues an event for the loop, and waits while the queue is full. After the loop has ended, events are dropped.
-// The loop itself must not call post.
-func (d *Driver) post(ev event) {
-	select {
-	case d.events <- ev:
-	case <-d.done:
-	}
 }
 
 // Run disseminates blocks and transactions until ctx ends or the ledger fails.
@@ -221,162 +185,10 @@ func (d *Driver) Run(ctx context.Context) error {
 	g.Go(func() error { return d.publisher.run(ctx) })
 	g.Go(func() error { return d.pushedLoop(ctx) })
 	g.Go(func() error { return d.backfillLoop(ctx) })
-	g.Go(func() error { return d.loop(ctx, commit) })
+	g.Go(func() error { return d.loop.run(ctx, commit) })
 	err := g.Wait()
 	d.rebuilding.Wait()
 	return err
-}
-
-// loop calls the queued events, passes blocks to commitLoop, and carries out the cores' effects.
-func (d *Driver) loop(ctx context.Context, commit chan<- []*chain.Checked) error {
-	d.started.Store(true)
-	defer d.end()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	wokenAt := time.Now()
-	for {
-		var to chan<- []*chain.Checked // nil while there is no block to commit, so that the select below never chooses it
-		next := d.nextCommit()
-		if len(next) > 0 {
-			to = commit
-		}
-		d.metrics.busy.Add(time.Since(wokenAt).Seconds())
-		var ev event
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case ev = <-d.events:
-		case to <- next:
-			d.commitQueue = d.commitQueue[len(next):]
-		case <-timer.C:
-		}
-		wokenAt = time.Now()
-		if ev != nil {
-			ev(wokenAt)
-		}
-		if at := d.core.Deadline(); !at.IsZero() && !at.After(wokenAt) {
-			d.core.Tick(wokenAt)
-		}
-		d.poolSync.tick(wokenAt)
-		d.drain(time.Now())
-		d.updateProgress()
-		timer.Reset(d.untilDeadline())
-	}
-}
-
-// end stores the final counters, and unblocks goroutines that wait for room in the loop's queue.
-func (d *Driver) end() {
-	d.finalStats.Store(&stats{d.core.Stats(), d.poolSync.core.Stats()})
-	close(d.done)
-}
-
-// untilDeadline returns the time until the next deadline of a core.
-func (d *Driver) untilDeadline() time.Duration {
-	at := d.poolSync.core.Deadline()
-	if c := d.core.Deadline(); !c.IsZero() && c.Before(at) {
-		at = c
-	}
-	return max(time.Until(at), 0)
-}
-
-// drain carries out the cores' effects until there are none.
-func (d *Driver) drain(now time.Time) {
-	for {
-		list := d.core.Effects()
-		for _, x := range list {
-			d.apply(now, x)
-		}
-		if !d.poolSync.drain(now) && len(list) == 0 {
-			return
-		}
-	}
-}
-
-// apply carries out an effect.
-func (d *Driver) apply(now time.Time, x effect.Effect) {
-	switch x := x.(type) {
-	case effect.Send:
-		d.dispatch(now, x)
-	case effect.Serve:
-		d.serve(x)
-	case effect.Assemble:
-		d.assemble(now, x.Block)
-	case effect.Rebuild:
-		d.rebuild(x)
-	case effect.Recheck:
-		d.recheckShards(now, x)
-	case effect.VerifyFullIDs:
-		d.verifyFullIDs(now, x)
-	case effect.Append:
-		d.blocks.setSeal(x.Block, d.seals.get(x.Block)) // the table of seals forgets them
-		d.commitQueue = append(d.commitQueue, d.blocks.checked(x.Block))
-	case effect.Forget:
-		d.blocks.forget(x.Block)
-	case effect.Discard:
-		d.rangeReplies.discard(x.Peer, x.RequestID)
-	case effect.Observed:
-		if d.cfg.OnReported != nil {
-			d.cfg.OnReported(x.Arrivals, x.Pooled)
-		}
-	case effect.WatchPool:
-		d.watchPool(now, x.Txs)
-	case effect.Charge:
-		d.cfg.Host.Charge(x.Peer, p2p.Unasked, x.Why)
-	}
-}
-
-// dispatch adds data to a message of the core, and sends the message. Requests and their answers have one recipient.
-func (d *Driver) dispatch(now time.Time, x effect.Send) {
-	switch m := x.Msg.(type) {
-	case *message.Announce:
-		d.blocks.get(m.Block.ID).completeAnnounce(m)
-		if isUpgrade := m.Header.Closing && !d.cfg.Ledger.State().Amendable(); isUpgrade {
-			x.To = slices.DeleteFunc(slices.Clone(x.To), d.outdated.has)
-		}
-	case *message.Fetch:
-		d.blocks.recordFetch(m.Block, x.To[0], m.RequestID)
-		bytes, messages := maxFetchReply(m, &d.blocks.get(m.Block).header.Header, d.limits())
-		d.credits.grant(x.To[0], bytes, messages)
-	case *message.GetRange:
-		isOld := d.isOld(m)
-		if m.Snapshot && m.From == 1 && !isOld {
-			d.snapshotPages = &snapshotPages{state: d.cfg.Ledger.StartState()}
-		}
-		pages := d.snapshotPages
-		if isOld {
-			pages = d.backfiller.pages
-		}
-		d.rangeReplies.add(x.To[0], m, pages, isOld)
-		bytes, messages := maxRangeReply(m, d.limits())
-		d.credits.grant(x.To[0], bytes, messages)
-	case *message.Shards:
-		answersRequest := m.Bytes > 0 && m.Data == nil && !m.Relay && !m.Striped // neither a refusal nor relayed shards
-		if answersRequest && !d.hasAnswerRoom(x.To[0]) {
-			d.core.Dropped(now, x.To[0], m)
-			return
-		}
-		out := *m // a copy, since the core may send m again with another proof
-		if !d.attachShards(&out) {
-			out = message.Shards{ShortBlockID: m.ShortBlockID, Part: m.Part, Span: m.Span} // a refusal
-		}
-		x.Msg = &out
-	case *message.GetShards:
-		d.grantLeaves(x.To[0], m)
-	case *message.Seal:
-		if m.Seal == nil && !d.attachSeal(m) {
-			return
-		}
-	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards:
-		// These messages are complete already.
-	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs:
-		// The core never sends these messages. Other methods of the driver do.
-	}
-	b := message.Encode(x.Msg)
-	for _, to := range x.To {
-		if !d.sendBytes(to, x.Msg, b) {
-			d.core.Dropped(now, to, x.Msg)
-		}
-	}
 }
 
 // send encodes and queues a message.
@@ -419,22 +231,16 @@ func (d *Driver) HighestSigned() uint64 {
 	return announced
 }
 
-// prefer marks a neighbour as preferred, in the host and in all cores. Only the loop calls it.
-func (d *Driver) prefer(p wire.PeerID) {
-	d.cfg.Host.Prefer(p)
-	d.core.Prefer(p)
-}
-
 // preferFromReader does the same as prefer, for the goroutines that read from peers.
 func (d *Driver) preferFromReader(p wire.PeerID) {
 	if d.cfg.Host.Prefer(p) {
-		d.post(func(time.Time) { d.core.Prefer(p) })
+		d.post(func(l *loop, _ time.Time) { l.core.Prefer(p) })
 	}
 }
 
 // WatchArrivals starts or stops the reports of block arrivals at other peers, which are passed to OnReported.
 func (d *Driver) WatchArrivals(on bool) {
-	d.post(func(now time.Time) { d.core.Watch(now, on) })
+	d.post(func(l *loop, now time.Time) { l.core.Watch(now, on) })
 }
 
 // SetMemberNames sets the members' peer IDs. The driver needs them because reports of arrivals contain only short
@@ -444,7 +250,7 @@ func (d *Driver) SetMemberNames(members []wire.PeerID) {
 	for _, p := range members {
 		names[message.ShortPeerID(p)] = p
 	}
-	d.post(func(time.Time) { d.core.SetMemberNames(names) })
+	d.post(func(l *loop, _ time.Time) { l.core.SetMemberNames(names) })
 }
 
 // ErrStopped means that the node stopped before the work was done.
@@ -452,13 +258,13 @@ var ErrStopped = errors.New("the node is stopping")
 
 // SetMembers sets the number of members, and the heights of the neighbours' first and last blocks.
 func (d *Driver) SetMembers(n int, chains map[wire.PeerID]p2p.Chain) {
-	d.post(func(now time.Time) {
-		d.memberCount = n
-		d.updateReach()
-		d.core.SetMembers(n)
+	d.post(func(l *loop, now time.Time) {
+		l.memberCount = n
+		l.updateReach()
+		l.core.SetMembers(n)
 		for _, p := range slices.Sorted(maps.Keys(chains)) {
-			d.core.PeerBase(now, p, chains[p].Base)
-			d.core.PeerTip(now, p, chains[p].Tip)
+			l.core.PeerBase(now, p, chains[p].Base)
+			l.core.PeerTip(now, p, chains[p].Tip)
 		}
 	})
 }

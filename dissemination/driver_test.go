@@ -243,7 +243,7 @@ func TestStoringEvidenceIsRetried(t *testing.T) {
 				t.Errorf("halted with %q, want why the evidence is not stored, and what to do", err)
 			}
 		}
-		d.driver.post(func(time.Time) { full = false })
+		d.driver.post(func(l *loop, _ time.Time) { full = false })
 		if got := <-stored; !slices.Equal(got, proof) {
 			t.Errorf("stored %x, want the evidence", got)
 		}

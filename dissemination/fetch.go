@@ -35,47 +35,47 @@ func (d *Driver) onFetchReply(from wire.PeerID, m *message.FetchReply) error {
 		return errUnrequested
 	}
 	if !d.blocks.expectsReply(m.Block, from, m.RequestID) {
-		d.post(func(time.Time) { d.core.Unrequested(m.Block, sizeOf(m.Txs)) })
+		d.post(func(l *loop, _ time.Time) { l.core.Unrequested(m.Block, sizeOf(m.Txs)) })
 		return nil
 	}
 	if err := d.verifyNew(m.Txs); err != nil {
-		d.post(func(now time.Time) { d.core.RequestFailed(now, from, m.RequestID, m.Block) })
+		d.post(func(l *loop, now time.Time) { l.core.RequestFailed(now, from, m.RequestID, m.Block) })
 		return err
 	}
-	d.post(func(now time.Time) { d.handleFetchReply(now, from, m) })
+	d.post(func(l *loop, now time.Time) { l.handleFetchReply(now, from, m) })
 	return nil
 }
 
 // setTxs stores transactions by index, and reports whether all of them match the block. If not, the core handles the
 // request as failed.
-func (d *Driver) setTxs(now time.Time, from wire.PeerID, requestID uint32, b *pendingBlock, indexes []uint32, list []*block.Tx) bool {
+func (l *loop) setTxs(now time.Time, from wire.PeerID, requestID uint32, b *pendingBlock, indexes []uint32, list []*block.Tx) bool {
 	ok, err := b.setTxs(indexes, list)
 	if err != nil {
-		d.charge(from, err)
+		l.charge(from, err)
 	}
 	if !ok {
-		d.core.RequestFailed(now, from, requestID, b.id)
+		l.core.RequestFailed(now, from, requestID, b.id)
 	}
 	return ok
 }
 
 // handleFetchReply stores transactions from a reply, whose signatures have been verified, and passes the reply to the
 // core.
-func (d *Driver) handleFetchReply(now time.Time, from wire.PeerID, m *message.FetchReply) {
-	b := d.blocks.get(m.Block)
+func (l *loop) handleFetchReply(now time.Time, from wire.PeerID, m *message.FetchReply) {
+	b := l.blocks.get(m.Block)
 	if b == nil {
 		return
 	}
 	if b.stored {
-		d.core.Receive(now, from, m, nil)
+		l.core.Receive(now, from, m, nil)
 		return
 	}
-	if !d.setTxs(now, from, m.RequestID, b, m.Indexes, m.Txs) {
+	if !l.setTxs(now, from, m.RequestID, b, m.Indexes, m.Txs) {
 		return
 	}
-	d.prefer(from)
-	d.core.Receive(now, from, m, func(index uint32) int { // the pool may have received the transaction meanwhile
-		if t := b.txs[index]; d.cfg.Pool.Has(t.ID()) {
+	l.prefer(from)
+	l.core.Receive(now, from, m, func(index uint32) int { // the pool may have received the transaction meanwhile
+		if t := b.txs[index]; l.cfg.Pool.Has(t.ID()) {
 			return t.Size()
 		}
 		return 0
@@ -84,20 +84,20 @@ func (d *Driver) handleFetchReply(now time.Time, from wire.PeerID, m *message.Fe
 
 // verifyFullIDs verifies a block's full IDs against its header, and replaces transactions that match only the short
 // ID.
-func (d *Driver) verifyFullIDs(now time.Time, x effect.VerifyFullIDs) {
-	b := d.blocks.get(x.Block)
+func (l *loop) verifyFullIDs(now time.Time, x effect.VerifyFullIDs) {
+	b := l.blocks.get(x.Block)
 	if block.TxRoot(x.IDs) != b.header.TxRoot {
-		d.charge(x.From, fmt.Errorf("the ID list of the block at height %d is not the one that its header commits to", b.header.Height))
-		d.core.FullIDsForged(now, x)
+		l.charge(x.From, fmt.Errorf("the ID list of the block at height %d is not the one that its header commits to", b.header.Height))
+		l.core.FullIDsForged(now, x)
 		return
 	}
 	b.fullIDs = x.IDs
 	for i, id := range b.fullIDs {
 		if t := b.txs[i]; t == nil || t.ID() != id {
-			b.txs[i], _ = d.cfg.Pool.Get(id) // nil if the pool lacks the transaction
+			b.txs[i], _ = l.cfg.Pool.Get(id) // nil if the pool lacks the transaction
 		}
 	}
-	d.core.FullIDsVerified(now, x.Block, func(index uint32) int {
+	l.core.FullIDsVerified(now, x.Block, func(index uint32) int {
 		if t := b.txs[index]; t != nil {
 			return t.Size()
 		}
@@ -106,34 +106,34 @@ func (d *Driver) verifyFullIDs(now time.Time, x effect.VerifyFullIDs) {
 }
 
 // assemble builds a block from its transactions, and checks it.
-func (d *Driver) assemble(now time.Time, id block.ID) {
-	b := d.blocks.get(id)
+func (l *loop) assemble(now time.Time, id block.ID) {
+	b := l.blocks.get(id)
 	complete := block.New(b.header, slices.Clone(b.txs))
-	checked, err := d.check(complete, chain.Verified{Header: true, Tx: alwaysVerified})
+	checked, err := l.check(complete, chain.Verified{Header: true, Tx: alwaysVerified})
 	switch {
 	case errors.Is(err, block.ErrRoot):
 		b.fullIDs = nil
-		d.core.BodyMismatched(now, id)
+		l.core.BodyMismatched(now, id)
 		return
 	case err != nil:
-		d.core.Rejected(now, id)
-		d.handleInvalidBlock(complete, err)
+		l.core.Rejected(now, id)
+		l.handleInvalidBlock(complete, err)
 		return
 	}
-	d.blocks.addChecked(checked)
-	d.core.BodyVerified(now, id)
+	l.blocks.addChecked(checked)
+	l.core.BodyVerified(now, id)
 }
 
 // serve answers a Fetch for a block that the core knows.
-func (d *Driver) serve(x effect.Serve) {
+func (l *loop) serve(x effect.Serve) {
 	request := &message.Fetch{RequestID: x.RequestID, Block: x.Block, Indexes: x.Indexes}
-	b := d.blocks.get(x.Block)
+	b := l.blocks.get(x.Block)
 	if !x.Stored {
-		d.answerFetch(x.To, request, b.txs)
-	} else if stored := d.cfg.Ledger.Recent(b.header.Height); stored != nil { // Recent never reads from the disk, which would block the loop
-		d.answerFetch(x.To, request, stored.Txs)
+		l.answerFetch(x.To, request, b.txs)
+	} else if stored := l.cfg.Ledger.Recent(b.header.Height); stored != nil { // Recent never reads from the disk, which would block the loop
+		l.answerFetch(x.To, request, stored.Txs)
 	} else {
-		d.send(x.To, message.Refusal(x.RequestID, x.Block))
+		l.send(x.To, message.Refusal(x.RequestID, x.Block))
 	}
 }
 

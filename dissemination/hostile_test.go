@@ -55,14 +55,14 @@ func (c *randomPeers) start() {
 	c.repeat("metrics", func(*rand.Rand) { c.driver.stats() })
 	c.repeat("loop", func(r *rand.Rand) { // delays the loop, while the committer and the readers continue
 		busy := time.Duration(r.IntN(8)) * time.Millisecond
-		c.driver.post(func(time.Time) { time.Sleep(busy) })
+		c.driver.post(func(*loop, time.Time) { time.Sleep(busy) })
 	})
 }
 
 // wantNoLeftovers checks that the driver holds nothing superfluous when the chain is complete and all peers have
 // disconnected.
 func (c *randomPeers) wantNoLeftovers() {
-	d := c.driver
+	d := c.driver.loop.(*loop) // it has ended
 	checked, proposals, requests := 0, 0, 0
 	for id, b := range d.blocks.byID {
 		if b.checked != nil {

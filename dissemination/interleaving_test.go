@@ -17,7 +17,7 @@ import (
 // blockLoop posts an event that blocks the loop until release is called. blocked waits until the loop has reached it.
 func (d *harness) blockLoop() (blocked, release func()) {
 	in, out := make(chan bool), make(chan bool)
-	d.driver.post(func(time.Time) { close(in); <-out })
+	d.driver.post(func(l *loop, _ time.Time) { close(in); <-out })
 	return func() { <-in }, func() { close(out) }
 }
 
@@ -104,7 +104,7 @@ func TestInvalidBlockWithPendingChild(t *testing.T) {
 			blocked()
 			d.driver.Receive("a", wire.Blocks, message.Encode(announce(bad, 0, 1)))
 			for range 4 {
-				d.driver.post(func(time.Time) { time.Sleep(time.Millisecond) }) // gives the committer time to overtake the loop
+				d.driver.post(func(*loop, time.Time) { time.Sleep(time.Millisecond) }) // gives the committer time to overtake the loop
 			}
 			release()
 			time.Sleep(time.Second)

@@ -10,7 +10,7 @@ import (
 func (d *Driver) Live(ctx context.Context) error {
 	handled := make(chan struct{})
 	select {
-	case d.events <- func(time.Time) { close(handled) }:
+	case d.events <- func(*loop, time.Time) { close(handled) }:
 	case <-d.done:
 		return ErrStopped
 	case <-ctx.Done():

@@ -79,7 +79,7 @@ func (d *Driver) stats() (s stats, ok bool) {
 	}
 	reply := make(chan stats, 1)
 	select {
-	case d.events <- func(time.Time) { reply <- stats{d.core.Stats(), d.poolSync.core.Stats()} }:
+	case d.events <- func(l *loop, _ time.Time) { reply <- stats{l.core.Stats(), l.reconciler.core.Stats()} }:
 	case <-d.done:
 	}
 	select {

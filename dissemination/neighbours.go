@@ -124,78 +124,78 @@ func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
 	if !d.admits(p) { // before the goroutines that read from the peer start
 		d.unadmitted.add(p, hello)
 	}
-	d.post(func(now time.Time) {
-		if d.admits(p) { // a block may have changed the rules meanwhile
-			d.addNeighbour(now, p, hello)
+	d.post(func(l *loop, now time.Time) {
+		if l.admits(p) { // a block may have changed the rules meanwhile
+			l.addNeighbour(now, p, hello)
 			return
 		}
-		d.unadmitted.add(p, hello)
-		d.core.SourceUp(now, p, hello.Tip, hello.Base)
+		l.unadmitted.add(p, hello)
+		l.core.SourceUp(now, p, hello.Tip, hello.Base)
 		if hello.VersionHigh >= p2p.VersionSnapshot {
-			d.core.SupportsSnapshots(now, p)
+			l.core.SupportsSnapshots(now, p)
 		}
 	})
 }
 
 // addNeighbour adds an admitted neighbour to all cores.
-func (d *Driver) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
-	d.unadmitted.remove(p)
-	d.neighbours = append(d.neighbours, p)
-	d.updateReach()
-	d.core.PeerUp(now, p, hello.Tip, hello.Base)
+func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
+	l.unadmitted.remove(p)
+	l.neighbours = append(l.neighbours, p)
+	l.updateReach()
+	l.core.PeerUp(now, p, hello.Tip, hello.Base)
 	if hello.VersionHigh >= p2p.VersionObserve {
-		d.core.SupportsObserve(now, p)
+		l.core.SupportsObserve(now, p)
 	}
 	if hello.VersionHigh >= p2p.VersionSnapshot {
-		d.core.SupportsSnapshots(now, p)
+		l.core.SupportsSnapshots(now, p)
 	}
-	d.core.SetPath(p, d.cfg.Host.Path(p))
-	d.poolSync.peerUp(now, p)
-	d.credits.grant(p, d.blocks.missingShardBytes(), 0) // a new neighbour may send these shards without a request
-	if d.cfg.Host.Selected(p) {
-		d.prefer(p)
+	l.core.SetPath(p, l.cfg.Host.Path(p))
+	l.reconciler.peerUp(now, p)
+	l.credits.grant(p, l.blocks.missingShardBytes(), 0) // a new neighbour may send these shards without a request
+	if l.cfg.Host.Selected(p) {
+		l.prefer(p)
 	}
-	d.spreadEvidence(p)
-	if height := d.recoveredAt.Load(); height > 0 { // the neighbour may be a lost orderer that has returned
-		d.sendSealedHeader(p, height)
+	l.spreadEvidence(p)
+	if height := l.recoveredAt.Load(); height > 0 { // the neighbour may be a lost orderer that has returned
+		l.sendSealedHeader(p, height)
 	}
 }
 
 // removeNeighbour removes a neighbour from all cores.
-func (d *Driver) removeNeighbour(now time.Time, p wire.PeerID) {
-	d.neighbours = slices.DeleteFunc(d.neighbours, func(q wire.PeerID) bool { return q == p })
-	d.updateReach()
-	d.core.PeerDown(now, p)
-	d.poolSync.peerDown(p)
-	d.rangeReplies.remove(p)
+func (l *loop) removeNeighbour(now time.Time, p wire.PeerID) {
+	l.neighbours = slices.DeleteFunc(l.neighbours, func(q wire.PeerID) bool { return q == p })
+	l.updateReach()
+	l.core.PeerDown(now, p)
+	l.reconciler.peerDown(p)
+	l.rangeReplies.remove(p)
 }
 
 // PeerDown implements p2p.Handler.
 func (d *Driver) PeerDown(p wire.PeerID) {
-	d.post(func(now time.Time) {
-		d.outdated.set(p, false)
-		d.unadmitted.remove(p)
-		d.removeNeighbour(now, p)
-		for _, t := range append(d.laneLimits[:], d.diskReadLimit, d.rangeLimit, d.staleGossipLimit, d.ignoredGossipLimit) {
+	d.post(func(l *loop, now time.Time) {
+		l.outdated.set(p, false)
+		l.unadmitted.remove(p)
+		l.removeNeighbour(now, p)
+		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.ignoredGossipLimit) {
 			t.forget(p)
 		}
-		d.credits.forget(p)
+		l.credits.forget(p)
 	})
 }
 
 // updateAdmitted applies changed rules to the neighbours. A neighbour that is no longer admitted learns the height of the
 // closing block that removed it, so that it can fetch the block.
-func (d *Driver) updateAdmitted(now time.Time) {
-	for _, p := range d.unadmitted.list() {
-		if d.admits(p) {
-			d.addNeighbour(now, p, d.unadmitted.hello(p))
+func (l *loop) updateAdmitted(now time.Time) {
+	for _, p := range l.unadmitted.list() {
+		if l.admits(p) {
+			l.addNeighbour(now, p, l.unadmitted.hello(p))
 		}
 	}
-	for _, p := range slices.Clone(d.neighbours) {
-		if until := d.admittedUntil(p); until != math.MaxUint64 {
-			d.unadmitted.add(p, wire.Hello{})
-			d.removeNeighbour(now, p)
-			d.send(p, &message.Tip{Height: until})
+	for _, p := range slices.Clone(l.neighbours) {
+		if until := l.admittedUntil(p); until != math.MaxUint64 {
+			l.unadmitted.add(p, wire.Hello{})
+			l.removeNeighbour(now, p)
+			l.send(p, &message.Tip{Height: until})
 		}
 	}
 }
@@ -220,5 +220,5 @@ func (d *Driver) handleUnadmitted(from wire.PeerID, m message.Message) error {
 // setSourceTip passes the height of a neighbour's chain to catch-up. The height is a mere claim, for which catch-up
 // penalizes the neighbour if it does not send the blocks.
 func (d *Driver) setSourceTip(from wire.PeerID, height uint64) {
-	d.post(func(now time.Time) { d.core.PeerTip(now, from, height) })
+	d.post(func(l *loop, now time.Time) { l.core.PeerTip(now, from, height) })
 }

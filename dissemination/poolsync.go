@@ -16,8 +16,6 @@ import (
 
 // poolSync reconciles this node's pool with the pools of its neighbours, and requests missing transactions.
 type poolSync struct {
-	core *txs.Reconciler // owned by the loop
-
 	pool   *mempool.Pool
 	send   func(to wire.PeerID, m message.Message) bool
 	addTxs func(...*receivedTxs)
@@ -36,25 +34,35 @@ type poolSync struct {
 // outstanding counts the transactions and the answers that were requested from a peer and have not arrived yet.
 type outstanding struct{ txs, answers int }
 
-func newPoolSync(d *Driver, now time.Time) *poolSync {
-	cfg := d.cfg.Txs
-	cfg.Preferred = d.core.Preferred
+func newPoolSync(d *Driver) *poolSync {
 	return &poolSync{
-		core: txs.NewReconciler(cfg, d.cfg.Seed, now), pool: d.cfg.Pool,
+		pool: d.cfg.Pool,
 		send: d.sendAnswer, addTxs: d.addTxs, post: d.post, isBehind: d.isBehind,
 		answerLimit: newRateLimit(0, d.done), limits: d.limits, outstanding: map[wire.PeerID]outstanding{}, connectedAt: map[wire.PeerID]time.Time{},
 	}
 }
 
+// reconciler is the part of poolSync that the loop owns.
+type reconciler struct {
+	*poolSync
+	core *txs.Reconciler
+}
+
+func newReconciler(l *loop, now time.Time) reconciler {
+	cfg := l.cfg.Txs
+	cfg.Preferred = l.core.Preferred
+	return reconciler{l.poolSync, txs.NewReconciler(cfg, l.cfg.Seed, now)}
+}
+
 // tick handles the core's deadline if it has passed.
-func (p *poolSync) tick(now time.Time) {
+func (p reconciler) tick(now time.Time) {
 	if !p.core.Deadline().After(now) {
 		p.core.Tick(now)
 	}
 }
 
 // drain carries out the core's effects, and reports whether there were any.
-func (p *poolSync) drain(now time.Time) bool {
+func (p reconciler) drain(now time.Time) bool {
 	list := p.core.Effects()
 	for _, x := range list {
 		switch x := x.(type) {
@@ -67,14 +75,14 @@ func (p *poolSync) drain(now time.Time) bool {
 	return len(list) > 0
 }
 
-func (p *poolSync) peerUp(now time.Time, peer wire.PeerID) {
+func (p reconciler) peerUp(now time.Time, peer wire.PeerID) {
 	p.mu.Lock()
 	p.connectedAt[peer] = now
 	p.mu.Unlock()
 	p.core.PeerUp(now, peer)
 }
 
-func (p *poolSync) peerDown(peer wire.PeerID) {
+func (p reconciler) peerDown(peer wire.PeerID) {
 	p.core.PeerDown(peer)
 	p.answerLimit.forget(peer)
 	p.mu.Lock()
@@ -111,7 +119,7 @@ func settledBy(now time.Time, isNew bool) time.Time {
 }
 
 // sendInventory sends the hashes of a range of the pool.
-func (p *poolSync) sendInventory(now time.Time, x txs.SendInventory) {
+func (p reconciler) sendInventory(now time.Time, x txs.SendInventory) {
 	if !x.First && p.isBehind() {
 		p.core.Skip(x.To)
 		return
@@ -126,7 +134,7 @@ func (p *poolSync) sendInventory(now time.Time, x txs.SendInventory) {
 func (p *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
 	p.answerLimit.wait(from, poolInterval)
 	if p.isBehind() { // neither peer learns of missing transactions
-		p.post(func(now time.Time) { p.core.OnInventory(now, from, m.Salt, m.Reply, nil) })
+		p.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, nil) })
 		if !m.Reply {
 			p.send(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: m.High, Reply: true})
 		}
@@ -138,7 +146,7 @@ func (p *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
 	if p.pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
 		missing = p.pool.Unknown(m.Salt, difference(atMost(m.Hashes, covered), own))
 	}
-	p.post(func(now time.Time) { p.core.OnInventory(now, from, m.Salt, m.Reply, missing) })
+	p.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, missing) })
 	if !m.Reply {
 		lacking := difference(own, m.Hashes) // transactions that the neighbour lacks
 		p.send(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
@@ -157,7 +165,7 @@ func (p *poolSync) requestTxs(x txs.RequestTxs) {
 
 // requestWanted is called after a block has made room in the pool. It asks a random neighbour for the transactions that
 // the full pool has refused. If the neighbour lacks some of these transactions, a later comparison of pools finds them.
-func (p *poolSync) requestWanted(now time.Time, neighbours []wire.PeerID) {
+func (p reconciler) requestWanted(now time.Time, neighbours []wire.PeerID) {
 	ids := p.pool.Wanted(message.MaxHashes)
 	if len(ids) == 0 {
 		return
@@ -212,7 +220,9 @@ func (p *poolSync) onTxs(from wire.PeerID, m *message.Txs) (allRequested bool, u
 	p.addTxs(result)
 	if allowed > 0 || allRequested {
 		bytes := sizeOf(m.Txs[:allowed])
-		p.post(func(now time.Time) { p.core.OnTxs(now, from, bytes, result.added, p.limits().MaxTxBytes) })
+		p.post(func(l *loop, now time.Time) {
+			l.reconciler.core.OnTxs(now, from, bytes, result.added, p.limits().MaxTxBytes)
+		})
 	}
 	return allRequested, sizeOf(m.Txs[allowed:]), result
 }

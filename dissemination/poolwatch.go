@@ -8,9 +8,9 @@ import (
 
 // watchPool reports each of the given transactions to the core as soon as it is in the pool. Transactions that are in
 // the pool already are reported at once.
-func (d *Driver) watchPool(now time.Time, txs []block.ID) {
+func (l *loop) watchPool(now time.Time, txs []block.ID) {
 	if len(txs) == 0 {
-		d.watchedTxs.Store(nil)
+		l.watchedTxs.Store(nil)
 		return
 	}
 	watched := make(map[block.ID]bool, len(txs))
@@ -19,10 +19,10 @@ func (d *Driver) watchPool(now time.Time, txs []block.ID) {
 	}
 	// The pool is searched only after watchedTxs is set. So a transaction that arrives meanwhile may be reported twice,
 	// but is never missed.
-	d.watchedTxs.Store(&watched)
+	l.watchedTxs.Store(&watched)
 	for id := range watched {
-		if at, _, ok := d.cfg.Pool.Arrived(id); ok {
-			d.core.Pooled(now, id, at)
+		if at, _, ok := l.cfg.Pool.Arrived(id); ok {
+			l.core.Pooled(now, id, at)
 		}
 	}
 }
@@ -37,7 +37,7 @@ func (d *Driver) reportPooled(txs ...*block.Tx) {
 	for _, t := range txs {
 		if id, at := t.ID(), time.Now(); (*watched)[id] {
 			select {
-			case d.events <- func(now time.Time) { d.core.Pooled(now, id, at) }:
+			case d.events <- func(l *loop, now time.Time) { l.core.Pooled(now, id, at) }:
 			default:
 			}
 		}
@@ -47,5 +47,5 @@ func (d *Driver) reportPooled(txs ...*block.Tx) {
 // WatchTxs sets the transactions, at most message.MaxWatchedTxs, whose arrival in pools is reported. Neighbours
 // report arrivals in their own pools while WatchArrivals is on.
 func (d *Driver) WatchTxs(txs []block.ID) {
-	d.post(func(now time.Time) { d.core.WatchTxs(now, txs) })
+	d.post(func(l *loop, now time.Time) { l.core.WatchTxs(now, txs) })
 }

@@ -29,7 +29,7 @@ func (d *Driver) NextBlock() uint64 {
 
 // SetNextBlockFound sets whether any member has the block of NextBlock. This peer cannot catch up if none has.
 func (d *Driver) SetNextBlockFound(found bool) {
-	d.post(func(time.Time) { d.nextDeleted = !found })
+	d.post(func(l *loop, _ time.Time) { l.nextDeleted = !found })
 }
 
 // CatchupError returns an error if this peer cannot catch up: no member has the next block any more, or this software cannot apply the
@@ -46,18 +46,18 @@ func (d *Driver) CatchupError() error {
 }
 
 // updateProgress copies the core's progress for other goroutines. It logs an error as soon as this peer cannot catch up any more.
-func (d *Driver) updateProgress() {
-	if p := d.core.Progress(); p != d.Progress() {
-		d.progress.Store(&p)
+func (l *loop) updateProgress() {
+	if p := l.core.Progress(); p != l.Progress() {
+		l.progress.Store(&p)
 	}
-	first := d.core.FirstAvailable()
-	if !d.nextDeleted {
+	first := l.core.FirstAvailable()
+	if !l.nextDeleted {
 		first = 0
 	}
-	if first > 0 && d.beginAnew(first) {
+	if first > 0 && l.beginAnew(first) {
 		first = 0
 	}
-	if before := d.firstAvailable.Swap(first); first > 0 && before == 0 {
-		d.log.Error("this peer cannot catch up", "err", d.CatchupError())
+	if before := l.firstAvailable.Swap(first); first > 0 && before == 0 {
+		l.log.Error("this peer cannot catch up", "err", l.CatchupError())
 	}
 }

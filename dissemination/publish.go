@@ -127,16 +127,16 @@ const membersPerDistant = 8
 
 // updateReach updates the neighbours to which the publisher sends directly. After a start, the neighbours are the
 // only known members, so that the publisher sends directly while GossipSub has no mesh yet.
-func (d *Driver) updateReach() {
-	d.neighbourCount.Store(int32(len(d.neighbours)))
-	others := max(d.memberCount-1, len(d.neighbours)) // all members except this peer
-	distant := others - len(d.neighbours)
+func (l *loop) updateReach() {
+	l.neighbourCount.Store(int32(len(l.neighbours)))
+	others := max(l.memberCount-1, len(l.neighbours)) // all members except this peer
+	distant := others - len(l.neighbours)
 	var directPeers []wire.PeerID
 	if others > 0 && others >= membersPerDistant*distant {
-		directPeers = slices.Clone(d.neighbours)
+		directPeers = slices.Clone(l.neighbours)
 	}
-	d.admission.setMembers(d.memberCount)
-	p := d.publisher
+	l.admission.setMembers(l.memberCount)
+	p := l.publisher
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.directPeers = directPeers

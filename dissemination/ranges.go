@@ -148,7 +148,7 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 	handle, err := d.addChunk(from, reply, m)
 	if err != nil {
 		d.rangeReplies.discard(from, m.RequestID)
-		d.post(func(now time.Time) { d.core.RangeFailed(now, from, m.RequestID) })
+		d.post(func(l *loop, now time.Time) { l.core.RangeFailed(now, from, m.RequestID) })
 		return err
 	}
 	// The core gets the chunk, then the block or the page of a snapshot if it is complete, and then the end of the answer.
@@ -173,22 +173,22 @@ func (d *Driver) addChunk(from wire.PeerID, r *rangeReply, m *message.Chunk) (ev
 	if r.pages != nil {
 		pages, err := r.pages.add(raw, m.Height)
 		if r.isOld {
-			return func(time.Time) { d.handleOldSnapshot(from, m.RequestID, pages) }, err
+			return func(l *loop, _ time.Time) { l.handleOldSnapshot(from, m.RequestID, pages) }, err
 		}
-		return func(now time.Time) { d.handleSnapshotPage(now, from, m.RequestID, pages) }, err
+		return func(l *loop, now time.Time) { l.handleSnapshotPage(now, from, m.RequestID, pages) }, err
 	}
 	if r.isOld {
 		c, err := d.checkOldBlock(raw, m.Height)
-		return func(now time.Time) { d.handleOldBlock(now, from, m.RequestID, c) }, err
+		return func(l *loop, now time.Time) { l.handleOldBlock(now, from, m.RequestID, c) }, err
 	}
 	b, err := d.checkRangeBlock(raw, m.Height)
 	if errors.Is(err, errUnsettled) {
-		return func(time.Time) { d.core.RangeUnsettled(from, m.RequestID, m.Height) }, nil
+		return func(l *loop, _ time.Time) { l.core.RangeUnsettled(from, m.RequestID, m.Height) }, nil
 	}
 	if err != nil || b == nil {
 		return nil, err
 	}
-	return func(now time.Time) { d.handleRangeBlock(now, from, m.RequestID, b) }, nil
+	return func(l *loop, now time.Time) { l.handleRangeBlock(now, from, m.RequestID, b) }, nil
 }
 
 // add adds a chunk, and returns the bytes of the block or page if they are complete.
@@ -244,20 +244,20 @@ func (d *Driver) checkRangeBlock(raw []byte, height uint64) (*chain.Checked, err
 		return nil, err
 	}
 	if err != nil { // the producer's fault, not the sender's
-		d.post(func(time.Time) { d.handleInvalidBlock(b, err) })
+		d.post(func(l *loop, _ time.Time) { l.handleInvalidBlock(b, err) })
 		return nil, nil
 	}
 	return checked, nil
 }
 
 // handleRangeBlock passes a valid block of a range to the core.
-func (d *Driver) handleRangeBlock(now time.Time, from wire.PeerID, requestID uint32, c *chain.Checked) {
+func (l *loop) handleRangeBlock(now time.Time, from wire.PeerID, requestID uint32, c *chain.Checked) {
 	b := c.Block
-	if d.contradicts(&b.SignedHeader, b.ID()) {
+	if l.contradicts(&b.SignedHeader, b.ID()) {
 		return
 	}
-	if d.core.RangeBlock(now, from, requestID, message.Describe(&b.Header)) && d.blocks.checked(b.ID()) == nil {
-		d.blocks.addChecked(c)
-		d.prefer(from)
+	if l.core.RangeBlock(now, from, requestID, message.Describe(&b.Header)) && l.blocks.checked(b.ID()) == nil {
+		l.blocks.addChecked(c)
+		l.prefer(from)
 	}
 }

@@ -95,13 +95,13 @@ func (d *Driver) onTxs(from wire.PeerID, m *message.Txs) error {
 
 // toCore passes a message to the core unchanged.
 func (d *Driver) toCore(from wire.PeerID, m message.Message) {
-	d.post(func(now time.Time) {
+	d.post(func(l *loop, now time.Time) {
 		switch m.(type) {
 		case *message.ShardsAck, *message.GetShards, *message.Arrivals: // the core uses the path's latency and bandwidth for these messages
-			d.core.SetPath(from, d.cfg.Host.Path(from))
+			l.core.SetPath(from, l.cfg.Host.Path(from))
 		default:
 		}
-		d.core.Receive(now, from, m, nil)
+		l.core.Receive(now, from, m, nil)
 	})
 }
 

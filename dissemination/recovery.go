@@ -90,23 +90,23 @@ func (d *Driver) recovered(closing *block.Header) {
 // signed up to that height, the blocks below the closing block are right. If this peer's last block is not one of them, only its operator
 // can decide to give it up. EndHalt runs in commitLoop, so that no block is on the way there.
 func (d *Driver) endHalt(closing *block.Header) {
-	d.inLoop(func(now time.Time) {
-		tip := d.cfg.Ledger.Tip()
-		isOlder := closing.Height < d.haltHeight // it has ended an earlier halt
-		if d.haltErr == nil || d.isLeftOut || isOlder || closing.Height <= tip.Height {
+	d.inLoop(func(l *loop, now time.Time) {
+		tip := l.cfg.Ledger.Tip()
+		isOlder := closing.Height < l.haltHeight // it has ended an earlier halt
+		if l.haltErr == nil || l.isLeftOut || isOlder || closing.Height <= tip.Height {
 			return
 		}
 		if closing.Height == tip.Height+1 && closing.Parent != tip.ID {
-			d.haltLeftOut(tip.Height, closing.Parent)
+			l.haltLeftOut(tip.Height, closing.Parent)
 			return
 		}
-		d.log.Warn("the administrators have ended the halt: this peer goes on", "from", tip.Height+1, "closing", closing.Height, "id", closing.ID(), "halt", d.haltErr)
-		d.recoveredAt.Store(max(d.recoveredAt.Load(), closing.Height))
-		d.decided.Store(closing)
-		d.setHalted(nil)
-		d.evidence, d.evidenceErr, d.undecided = nil, nil, nil
-		d.rejectAbove(now, tip)
-		d.reportHalted(nil)
+		l.log.Warn("the administrators have ended the halt: this peer goes on", "from", tip.Height+1, "closing", closing.Height, "id", closing.ID(), "halt", l.haltErr)
+		l.recoveredAt.Store(max(l.recoveredAt.Load(), closing.Height))
+		l.decided.Store(closing)
+		l.setHalted(nil)
+		l.evidence, l.evidenceErr, l.undecided = nil, nil, nil
+		l.rejectAbove(now, tip)
+		l.reportHalted(nil)
 	})
 }
 
@@ -171,9 +171,9 @@ func (d *Driver) appendRecovered(ctx context.Context, b chain.Sealed) error {
 			return err
 		}
 		c = c.Compact()
-		d.post(func(now time.Time) {
-			d.blocks.addChecked(c)
-			d.core.Recovered(message.Describe(&c.Block.Header))
+		d.post(func(l *loop, now time.Time) {
+			l.blocks.addChecked(c)
+			l.core.Recovered(message.Describe(&c.Block.Header))
 		})
 		if err := l.Await(ctx, b.Height, d.done); err != nil {
 			return err

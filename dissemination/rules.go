@@ -67,12 +67,12 @@ func (d *Driver) inPool(t *block.Tx) bool { return d.cfg.Pool.Has(t.ID()) }
 func alwaysVerified(*block.Tx) bool { return true }
 
 // setRules passes the network's orderers to the core, and whether this peer is one of them.
-func (d *Driver) setRules(r *chain.Rules) {
+func (l *loop) setRules(r *chain.Rules) {
 	o := message.Orderers{Peers: map[block.PublicKey]wire.PeerID{}, Root: p2p.PeerIDFromKey(r.Orderers[0]), NeedSeal: r.NeedsSeal(), Threshold: r.Threshold}
 	for _, key := range r.Orderers {
 		o.Peers[key] = p2p.PeerIDFromKey(key)
 	}
-	d.core.SetOrderers(o)
-	d.core.SetPullHeaders(o.Has(d.cfg.Self))
-	d.isOrderer.Store(o.Has(d.cfg.Self))
+	l.core.SetOrderers(o)
+	l.core.SetPullHeaders(o.Has(l.cfg.Self))
+	l.isOrderer.Store(o.Has(l.cfg.Self))
 }

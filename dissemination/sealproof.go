@@ -48,25 +48,25 @@ func (d *Driver) onSealedHeader(raw []byte) error {
 	if d.isRecovered(s.Height) && !byAdministrators || s.VerifyWith(rules) != nil {
 		return nil
 	}
-	d.post(func(time.Time) {
-		if byAdministrators && !d.isRecovered(s.Height) {
-			d.haltLeftOut(s.Height, s.Header.ID())
+	d.post(func(l *loop, _ time.Time) {
+		if byAdministrators && !l.isRecovered(s.Height) {
+			l.haltLeftOut(s.Height, s.Header.ID())
 			return
 		}
-		d.halt(s.Height, fmt.Errorf("two blocks are sealed, %s and %s", own.Header.ID(), s.Header.ID()))
+		l.halt(s.Height, fmt.Errorf("two blocks are sealed, %s and %s", own.Header.ID(), s.Header.ID()))
 	})
 	return nil
 }
 
 // haltLeftOut makes this peer stop, because the administrators have replaced lost orderers, and their chain has another block at a
 // height, with the given ID. Only the operator can decide to follow that chain, since this peer's own blocks are final too.
-func (d *Driver) haltLeftOut(height uint64, id block.ID) {
-	if d.isLeftOut {
+func (l *loop) haltLeftOut(height uint64, id block.ID) {
+	if l.isLeftOut {
 		return
 	}
-	d.isLeftOut = true
-	tip := d.cfg.Ledger.Tip()
-	d.setHalted(fmt.Errorf("the administrators have replaced lost orderers, and the chain goes on without this peer's blocks from height %d to %d, the last of which is %s: if the administrators confirm that, follow their chain with peer start --trust %d:%s", height, tip.Height, tip.ID, height, id))
-	d.log.Error("this peer's last blocks are not in the chain of the administrators", "from", height, "height", tip.Height, "id", tip.ID, "trust", fmt.Sprintf("%d:%s", height, id))
-	d.reportHalted(d.haltErr)
+	l.isLeftOut = true
+	tip := l.cfg.Ledger.Tip()
+	l.setHalted(fmt.Errorf("the administrators have replaced lost orderers, and the chain goes on without this peer's blocks from height %d to %d, the last of which is %s: if the administrators confirm that, follow their chain with peer start --trust %d:%s", height, tip.Height, tip.ID, height, id))
+	l.log.Error("this peer's last blocks are not in the chain of the administrators", "from", height, "height", tip.Height, "id", tip.ID, "trust", fmt.Sprintf("%d:%s", height, id))
+	l.reportHalted(l.haltErr)
 }

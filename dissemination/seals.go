@@ -150,20 +150,20 @@ func (d *Driver) addSeal(from wire.PeerID, m *message.Seal) {
 	if contradictsLedger {
 		other, conflict = own.Header.ID(), true
 	}
-	d.post(func(now time.Time) {
+	d.post(func(l *loop, now time.Time) {
 		if conflict {
-			d.halt(m.Height, fmt.Errorf("the orderers have sealed two blocks, %s and %s", other, m.Block))
+			l.halt(m.Height, fmt.Errorf("the orderers have sealed two blocks, %s and %s", other, m.Block))
 			return
 		}
-		d.core.Sealed(now, from, m)
+		l.core.Sealed(now, from, m)
 	})
 }
 
 // attachSeal adds the seal to a message. It returns false if the seal is unknown.
-func (d *Driver) attachSeal(m *message.Seal) bool {
-	m.Seal = d.seals.get(m.Block)
+func (l *loop) attachSeal(m *message.Seal) bool {
+	m.Seal = l.seals.get(m.Block)
 	if m.Seal == nil {
-		m.Seal, _ = d.cfg.Ledger.Seal(m.Height) // nil after an error, which the ledger has logged
+		m.Seal, _ = l.cfg.Ledger.Seal(m.Height) // nil after an error, which the ledger has logged
 	}
 	return m.Seal != nil
 }
@@ -231,9 +231,9 @@ func (d *Driver) Proposed(ctx context.Context, h *block.SignedHeader) (*block.Bl
 			return nil, ErrStopped
 		case <-changed:
 		case <-timer.C:
-			d.post(func(now time.Time) {
-				for _, key := range d.cfg.Ledger.State().Rules().Orderers {
-					d.core.PullFrom(now, p2p.PeerIDFromKey(key))
+			d.post(func(l *loop, now time.Time) {
+				for _, key := range l.cfg.Ledger.State().Rules().Orderers {
+					l.core.PullFrom(now, p2p.PeerIDFromKey(key))
 				}
 			})
 			timer.Reset(proposalTimeout)
@@ -242,10 +242,10 @@ func (d *Driver) Proposed(ctx context.Context, h *block.SignedHeader) (*block.Bl
 }
 
 // refuseProposal records that a proposed block is invalid.
-func (d *Driver) refuseProposal(h *block.SignedHeader, reason error) {
-	d.log.Warn("an orderer proposed an invalid block", "height", h.Height, "orderer", p2p.PeerIDFromKey(h.Producer), "err", reason)
-	d.seals.refuse(h.Header.ID(), reason)
-	d.blocks.mu.Lock()
-	defer d.blocks.mu.Unlock()
-	d.blocks.notify()
+func (l *loop) refuseProposal(h *block.SignedHeader, reason error) {
+	l.log.Warn("an orderer proposed an invalid block", "height", h.Height, "orderer", p2p.PeerIDFromKey(h.Producer), "err", reason)
+	l.seals.refuse(h.Header.ID(), reason)
+	l.blocks.mu.Lock()
+	defer l.blocks.mu.Unlock()
+	l.blocks.notify()
 }

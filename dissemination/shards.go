@@ -27,19 +27,19 @@ func (d *Driver) onShards(from wire.PeerID, m *message.Shards) error {
 		return errUnrequested
 	}
 	if c == nil {
-		d.post(func(now time.Time) { d.handleEarlyShards(now, from, m) })
+		d.post(func(l *loop, now time.Time) { l.handleEarlyShards(now, from, m) })
 		return nil
 	}
 	return d.verifyShards(from, c, m)
 }
 
 // handleEarlyShards passes shards of an unknown block to the core, unless the block has been announced meanwhile.
-func (d *Driver) handleEarlyShards(now time.Time, from wire.PeerID, m *message.Shards) {
-	if d.blocks.coded(m.ShortBlockID) != nil {
-		d.recheckShards(now, effect.Recheck{From: from, Msg: m})
+func (l *loop) handleEarlyShards(now time.Time, from wire.PeerID, m *message.Shards) {
+	if l.blocks.coded(m.ShortBlockID) != nil {
+		l.recheckShards(now, effect.Recheck{From: from, Msg: m})
 		return
 	}
-	d.core.Receive(now, from, m, nil)
+	l.core.Receive(now, from, m, nil)
 }
 
 // verifyShards verifies shards of a known block, stores them, and passes the message to the core.
@@ -52,12 +52,12 @@ func (d *Driver) verifyShards(from wire.PeerID, c *codedBlock, m *message.Shards
 	case err != nil:
 		return fmt.Errorf("shards of the block at height %d: %w", c.header.Height, err)
 	}
-	d.post(func(now time.Time) {
-		if d.blocks.coded(m.ShortBlockID) == c && c.isCurrent(m.Part, partial) {
-			d.core.Receive(now, from, m, nil)
+	d.post(func(l *loop, now time.Time) {
+		if l.blocks.coded(m.ShortBlockID) == c && c.isCurrent(m.Part, partial) {
+			l.core.Receive(now, from, m, nil)
 			return
 		}
-		d.recheckShards(now, effect.Recheck{From: from, Msg: m}) // the block was forgotten or rebuilt meanwhile
+		l.recheckShards(now, effect.Recheck{From: from, Msg: m}) // the block was forgotten or rebuilt meanwhile
 	})
 	return nil
 }
@@ -65,9 +65,9 @@ func (d *Driver) verifyShards(from wire.PeerID, c *codedBlock, m *message.Shards
 // postIfCurrent posts an event about a coded block. The event is dropped if the block has been forgotten or replaced
 // meanwhile.
 func (d *Driver) postIfCurrent(c *codedBlock, f event) {
-	d.post(func(now time.Time) {
-		if d.blocks.coded(message.ShortID(c.id)) == c {
-			f(now)
+	d.post(func(l *loop, now time.Time) {
+		if l.blocks.coded(message.ShortID(c.id)) == c {
+			f(l, now)
 		}
 	})
 }
@@ -88,48 +88,48 @@ func (d *Driver) onGetShards(from wire.PeerID, m *message.GetShards) {
 }
 
 // recheckShards verifies shards that arrived before their block was known.
-func (d *Driver) recheckShards(now time.Time, x effect.Recheck) {
-	c := d.blocks.coded(x.Msg.ShortBlockID)
+func (l *loop) recheckShards(now time.Time, x effect.Recheck) {
+	c := l.blocks.coded(x.Msg.ShortBlockID)
 	if c == nil {
 		return
 	}
 	switch _, err := c.addShards(x.Msg); {
 	case errors.Is(err, coding.ErrShort):
-		d.unproven.Add(1)
+		l.unproven.Add(1)
 	case err != nil:
-		d.charge(x.From, fmt.Errorf("shards of the block at height %d: %w", c.header.Height, err))
+		l.charge(x.From, fmt.Errorf("shards of the block at height %d: %w", c.header.Height, err))
 	default:
-		d.core.Receive(now, x.From, x.Msg, nil)
+		l.core.Receive(now, x.From, x.Msg, nil)
 	}
 }
 
 // attachShards adds data and proof to an outgoing message, and reports whether this peer has the shards.
-func (d *Driver) attachShards(m *message.Shards) bool {
+func (l *loop) attachShards(m *message.Shards) bool {
 	if m.Bytes == 0 || m.Data != nil { // a refusal, or a message that is relayed unchanged
 		return true
 	}
-	c := d.blocks.coded(m.ShortBlockID)
+	c := l.blocks.coded(m.ShortBlockID)
 	if c != nil && c.dropped() {
-		c.restore(d.cfg.Ledger)
-		d.blocks.cacheCode(c)
+		c.restore(l.cfg.Ledger)
+		l.blocks.cacheCode(c)
 	}
 	return c != nil && c.attach(m)
 }
 
 // rebuild rebuilds an ID list or a body in its own goroutine. Rebuilding takes some milliseconds per MiB, and the
 // verification of the signatures takes ten times as long.
-func (d *Driver) rebuild(x effect.Rebuild) {
-	c := d.blocks.coded(message.ShortID(x.Block))
+func (l *loop) rebuild(x effect.Rebuild) {
+	c := l.blocks.coded(message.ShortID(x.Block))
 	if c == nil || c.id != x.Block {
 		return
 	}
-	d.rebuilding.Add(1)
+	l.rebuilding.Add(1)
 	go func() {
-		defer d.rebuilding.Done()
+		defer l.rebuilding.Done()
 		if x.Part == message.PartBody {
-			d.rebuildBody(c)
+			l.rebuildBody(c)
 		} else {
-			d.rebuildList(c)
+			l.rebuildList(c)
 		}
 	}()
 }
@@ -144,24 +144,24 @@ func (d *Driver) rebuildList(c *codedBlock) {
 		panic(fmt.Sprintf("dissemination: the core has miscounted the shards of the ID list at height %d: %v", c.header.Height, err))
 	}
 	if !matches {
-		d.post(func(now time.Time) { d.handleInvalidCode(now, c) })
+		d.post(func(l *loop, now time.Time) { l.handleInvalidCode(now, c) })
 		return
 	}
 	list, err := c.header.DecodeList(code.Bytes())
 	if err != nil {
-		d.post(func(now time.Time) {
-			d.core.Rejected(now, c.id)
-			d.handleMalformedPart(&c.header, message.PartIDList, code.Bytes(), err)
+		d.post(func(l *loop, now time.Time) {
+			l.core.Rejected(now, c.id)
+			l.handleMalformedPart(&c.header, message.PartIDList, code.Bytes(), err)
 		})
 		return
 	}
 	matched := d.cfg.Pool.Match(c.header.ShortKey(), list.Shorts)
 	partial, missing, pooled := c.addPoolTxs(list, matched)
-	d.postIfCurrent(c, func(now time.Time) {
+	d.postIfCurrent(c, func(l *loop, now time.Time) {
 		if partial != nil && !c.isCurrent(message.PartBody, partial) { // a failed rebuild has discarded the whole body meanwhile
 			missing, pooled = len(list.Sizes), func(int) bool { return false }
 		}
-		d.core.IDListDecoded(now, c.id, missing, pooled)
+		l.core.IDListDecoded(now, c.id, missing, pooled)
 	})
 }
 
@@ -174,10 +174,10 @@ func (d *Driver) rebuildBody(c *codedBlock) {
 	case err != nil:
 		panic(fmt.Sprintf("dissemination: the core has miscounted the shards of the body at height %d: %v", c.header.Height, err))
 	case !matches && usedPool: // a transaction from the pool has the same short ID as the block's transaction
-		d.postIfCurrent(c, func(now time.Time) { d.core.BodyMismatched(now, c.id) })
+		d.postIfCurrent(c, func(l *loop, now time.Time) { l.core.BodyMismatched(now, c.id) })
 		return
 	case !matches:
-		d.post(func(now time.Time) { d.handleInvalidCode(now, c) })
+		d.post(func(l *loop, now time.Time) { l.handleInvalidCode(now, c) })
 		return
 	}
 	d.checkRebuilt(c, code)
@@ -191,35 +191,35 @@ func (d *Driver) checkRebuilt(c *codedBlock, code *coding.Code) {
 		checked, err = d.check(block.NewFrom(c.header, txs, code), chain.Verified{Header: true, Tx: d.inPool})
 	}
 	if err != nil {
-		d.post(func(now time.Time) {
-			d.core.Rejected(now, c.id)
+		d.post(func(l *loop, now time.Time) {
+			l.core.Rejected(now, c.id)
 			if errors.Is(err, chain.ErrSignature) {
-				d.handleInvalidBlock(block.New(c.header, txs), err)
+				l.handleInvalidBlock(block.New(c.header, txs), err)
 			} else { // the evidence is the encoded body, since it may be impossible to decode any transactions from it
-				d.handleMalformedPart(&c.header, message.PartBody, code.Bytes(), err)
+				l.handleMalformedPart(&c.header, message.PartBody, code.Bytes(), err)
 			}
 		})
 		return
 	}
 	checked = checked.Compact() // frees the code, which is larger than the body
-	d.postIfCurrent(c, func(now time.Time) {
-		b := d.blocks.get(c.id)
+	d.postIfCurrent(c, func(l *loop, now time.Time) {
+		b := l.blocks.get(c.id)
 		if b == nil || b.stored {
 			return
 		}
 		b.txs = checked.Block.Txs
-		d.blocks.addChecked(checked)
-		d.core.BodyVerified(now, c.id)
+		l.blocks.addChecked(checked)
+		l.core.BodyVerified(now, c.id)
 	})
 }
 
 // handleInvalidCode halts this peer because of shards that match the signed root, but do not form a valid code.
-func (d *Driver) handleInvalidCode(now time.Time, c *codedBlock) {
-	d.core.Rejected(now, c.id)
+func (l *loop) handleInvalidCode(now time.Time, c *codedBlock) {
+	l.core.Rejected(now, c.id)
 	reason := fmt.Errorf("the orderer signed block %s, whose shards are not a valid code", c.id)
-	if d.isProposal(c.header.Height) {
-		d.refuseProposal(&c.header, reason)
+	if l.isProposal(c.header.Height) {
+		l.refuseProposal(&c.header, reason)
 		return
 	}
-	d.halt(c.header.Height, reason)
+	l.halt(c.header.Height, reason)
 }

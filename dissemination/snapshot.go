@@ -18,9 +18,9 @@ import (
 
 // allowSnapshot allows the core to request a snapshot if the ledger is empty. The snapshot must be below the block that the operator
 // trusts, since this peer checks that block when it appends it.
-func (d *Driver) allowSnapshot() {
-	if maxHeight := d.maxSnapshot(); maxHeight > 0 {
-		d.core.AllowSnapshot(d.cfg.Ledger.State().Rules().Limits.MaxLifetime, maxHeight)
+func (l *loop) allowSnapshot() {
+	if maxHeight := l.maxSnapshot(); maxHeight > 0 {
+		l.core.AllowSnapshot(l.cfg.Ledger.State().Rules().Limits.MaxLifetime, maxHeight)
 	}
 }
 
@@ -34,15 +34,15 @@ func (d *Driver) maxSnapshot() uint64 {
 
 // beginAnew makes this peer look for a snapshot at which it can continue, if the ledger need not keep the blocks that it has. First is the height of the
 // neighbours' oldest block. It returns false if the peer may not do that, or if it is looking already and no neighbour can send a snapshot.
-func (d *Driver) beginAnew(first uint64) bool {
-	l, now := d.cfg.Ledger, time.Now()
-	if d.maxSnapshot() < first || !l.MaySkipTo(first, now) {
+func (l *loop) beginAnew(first uint64) bool {
+	ledger, now := l.cfg.Ledger, time.Now()
+	if l.maxSnapshot() < first || !ledger.MaySkipTo(first, now) {
 		return false
 	}
-	if !d.core.NewBase(now, l.State().Rules().Limits.MaxLifetime, d.maxSnapshot()) {
+	if !l.core.NewBase(now, ledger.State().Rules().Limits.MaxLifetime, l.maxSnapshot()) {
 		return false
 	}
-	d.log.Warn("no peer has the next block any more: the chain continues at a snapshot", "height", l.Tip().Height, "oldest_of_neighbours", first, "keep", l.Keep())
+	l.log.Warn("no peer has the next block any more: the chain continues at a snapshot", "height", ledger.Tip().Height, "oldest_of_neighbours", first, "keep", ledger.Keep())
 	return true
 }
 
@@ -124,16 +124,16 @@ func maxLifetime(s *chain.State) (blocks uint64) {
 }
 
 // handleSnapshotPage passes a valid page to the core, and installs the snapshot if the core wants that.
-func (d *Driver) handleSnapshotPage(now time.Time, from wire.PeerID, requestID uint32, p *snapshotPages) {
+func (l *loop) handleSnapshotPage(now time.Time, from wire.PeerID, requestID uint32, p *snapshotPages) {
 	complete := p.complete != nil
-	if d.core.SnapshotPage(now, from, requestID, p.state.Tip.Height, complete, maxLifetime(p.state)) {
-		d.log.Info("beginning the chain at a snapshot", "height", p.state.Tip.Height, "id", p.state.Tip.ID, "closing_blocks", len(p.closing), "from", from)
-		d.prefer(from)
-		d.snapshots <- p // never blocks: the core wants only one snapshot until it has been installed
+	if l.core.SnapshotPage(now, from, requestID, p.state.Tip.Height, complete, maxLifetime(p.state)) {
+		l.log.Info("beginning the chain at a snapshot", "height", p.state.Tip.Height, "id", p.state.Tip.ID, "closing_blocks", len(p.closing), "from", from)
+		l.prefer(from)
+		l.snapshots <- p // never blocks: the core wants only one snapshot until it has been installed
 		return
 	}
 	if !complete {
-		d.snapshotPages = p
+		l.snapshotPages = p
 	}
 }
 
@@ -146,7 +146,7 @@ func (d *Driver) install(p *snapshotPages) error {
 	l := d.cfg.Ledger
 	if !l.MaySkipTo(p.state.Tip.Height, time.Now()) {
 		d.log.Info("the snapshot is not needed", "reason", errKeepsBlocks)
-		d.post(func(now time.Time) { d.core.SnapshotFailed(now) })
+		d.post(func(l *loop, now time.Time) { l.core.SnapshotFailed(now) })
 		return nil
 	}
 	if err := l.Install(p.complete, p.state); err != nil {
@@ -157,12 +157,12 @@ func (d *Driver) install(p *snapshotPages) error {
 	d.cfg.Pool.Committed(time.Now(), tip.Height, nil)
 	d.findRecovery()
 	rules := l.State().Rules()
-	d.inLoop(func(now time.Time) {
-		d.setRules(rules)
-		d.commitQueue = nil
-		d.blocks.rejectAbove(0)
-		d.core.SnapshotInstalled(now, tip)
-		d.updateAdmitted(now)
+	d.inLoop(func(l *loop, now time.Time) {
+		l.setRules(rules)
+		l.commitQueue = nil
+		l.blocks.rejectAbove(0)
+		l.core.SnapshotInstalled(now, tip)
+		l.updateAdmitted(now)
 	})
 	if d.cfg.OnRules != nil {
 		d.cfg.OnRules(rules)

@@ -1,0 +1,241 @@
+package dissemination
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"grapevine/chain"
+	"grapevine/dissemination/effect"
+	"grapevine/dissemination/message"
+	"grapevine/dissemination/protocol"
+	"grapevine/p2p"
+	"grapevine/p2p/wire"
+)
+
+// maxQueuedEvents is the length of the loop's queue. While the queue is full, each goroutine that reads from a peer
+// waits, which delays only its own lane.
+const maxQueuedEvents = 256
+
+// event is a function that the loop calls with its state and the current time.
+type event func(l *loop, now time.Time)
+
+// runner is all that the Driver sees of its loop.
+type runner interface {
+	run(ctx context.Context, commit chan<- []*chain.Checked) error
+}
+
+// loop is the state that the driver's loop owns. Other goroutines reach it only by an event.
+type loop struct {
+	*Driver
+
+	core        *protocol.Peer
+	reconciler  reconciler
+	commitQueue []*chain.Checked // blocks that wait for commitLoop, in height order
+	undecided   *headerPair      // two signed headers at a height whose orderers are not known yet; nil: none
+	neighbours  []wire.PeerID
+	memberCount int    // number of members, including this peer; 0: unknown
+	haltErr     error  // why this peer appends no more blocks; nil: not halted
+	haltHeight  uint64 // height of the block that has halted this peer
+	isLeftOut   bool   // the reason is that the administrators' chain has other blocks
+	evidence    []byte // the encoded evidence for haltErr; nil: none
+	nextDeleted bool   // no member has the next block any more: see SetNextBlockFound
+
+	snapshotPages    *snapshotPages // the verified pages of the snapshot that this peer is fetching
+	oldSnapshotPages *snapshotPages // the rules with which the snapshot below old blocks is verified
+}
+
+// newLoop returns a loop whose cores begin at the ledger's tip.
+func newLoop(d *Driver, now time.Time) *loop {
+	cfg := &d.cfg
+	l := &loop{Driver: d, core: protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip())}
+	l.reconciler = newReconciler(l, now)
+	l.setRules(cfg.Ledger.State().Rules())
+	l.allowSnapshot()
+	if e := cfg.Evidence; e != nil && !d.isRecovered(e.Height()) {
+		l.evidence = e.Encode()
+		l.halt(e.Height(), fmt.Errorf("this node has stored evidence that the orderer broke the rules at height %d", e.Height()))
+	}
+	return l
+}
+
+// post queues an event for the loop, and waits while the queue is full. After the loop has ended, events are dropped.
+// The loop itself must not call post.
+func (d *Driver) post(ev event) {
+	select {
+	case d.events <- ev:
+	case <-d.done:
+	}
+}
+
+// inLoop calls fn in the driver's loop, and returns when fn has returned or the loop has ended. The loop itself must not call it.
+func (d *Driver) inLoop(fn event) {
+	done := make(chan struct{})
+	d.post(func(l *loop, now time.Time) {
+		fn(l, now)
+		close(done)
+	})
+	select {
+	case <-done:
+	case <-d.done:
+	}
+}
+
+// run calls the queued events, passes blocks to commitLoop, and carries out the cores' effects.
+func (l *loop) run(ctx context.Context, commit chan<- []*chain.Checked) error {
+	l.started.Store(true)
+	defer l.end()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	wokenAt := time.Now()
+	for {
+		var to chan<- []*chain.Checked // nil while there is no block to commit, so that the select below never chooses it
+		next := l.nextCommit()
+		if len(next) > 0 {
+			to = commit
+		}
+		l.metrics.busy.Add(time.Since(wokenAt).Seconds())
+		var ev event
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case ev = <-l.events:
+		case to <- next:
+			l.commitQueue = l.commitQueue[len(next):]
+		case <-timer.C:
+		}
+		wokenAt = time.Now()
+		if ev != nil {
+			ev(l, wokenAt)
+		}
+		if at := l.core.Deadline(); !at.IsZero() && !at.After(wokenAt) {
+			l.core.Tick(wokenAt)
+		}
+		l.reconciler.tick(wokenAt)
+		l.drain(time.Now())
+		l.updateProgress()
+		timer.Reset(l.untilDeadline())
+	}
+}
+
+// end stores the final counters, and unblocks goroutines that wait for room in the loop's queue.
+func (l *loop) end() {
+	l.finalStats.Store(&stats{l.core.Stats(), l.reconciler.core.Stats()})
+	close(l.done)
+}
+
+// untilDeadline returns the time until the next deadline of a core.
+func (l *loop) untilDeadline() time.Duration {
+	at := l.reconciler.core.Deadline()
+	if c := l.core.Deadline(); !c.IsZero() && c.Before(at) {
+		at = c
+	}
+	return max(time.Until(at), 0)
+}
+
+// drain carries out the cores' effects until there are none.
+func (l *loop) drain(now time.Time) {
+	for {
+		list := l.core.Effects()
+		for _, x := range list {
+			l.apply(now, x)
+		}
+		if !l.reconciler.drain(now) && len(list) == 0 {
+			return
+		}
+	}
+}
+
+// apply carries out an effect.
+func (l *loop) apply(now time.Time, x effect.Effect) {
+	switch x := x.(type) {
+	case effect.Send:
+		l.dispatch(now, x)
+	case effect.Serve:
+		l.serve(x)
+	case effect.Assemble:
+		l.assemble(now, x.Block)
+	case effect.Rebuild:
+		l.rebuild(x)
+	case effect.Recheck:
+		l.recheckShards(now, x)
+	case effect.VerifyFullIDs:
+		l.verifyFullIDs(now, x)
+	case effect.Append:
+		l.blocks.setSeal(x.Block, l.seals.get(x.Block)) // the table of seals forgets them
+		l.commitQueue = append(l.commitQueue, l.blocks.checked(x.Block))
+	case effect.Forget:
+		l.blocks.forget(x.Block)
+	case effect.Discard:
+		l.rangeReplies.discard(x.Peer, x.RequestID)
+	case effect.Observed:
+		if l.cfg.OnReported != nil {
+			l.cfg.OnReported(x.Arrivals, x.Pooled)
+		}
+	case effect.WatchPool:
+		l.watchPool(now, x.Txs)
+	case effect.Charge:
+		l.cfg.Host.Charge(x.Peer, p2p.Unasked, x.Why)
+	}
+}
+
+// dispatch adds data to a message of the core, and sends the message. Requests and their answers have one recipient.
+func (l *loop) dispatch(now time.Time, x effect.Send) {
+	switch m := x.Msg.(type) {
+	case *message.Announce:
+		l.blocks.get(m.Block.ID).completeAnnounce(m)
+		if isUpgrade := m.Header.Closing && !l.cfg.Ledger.State().Amendable(); isUpgrade {
+			x.To = slices.DeleteFunc(slices.Clone(x.To), l.outdated.has)
+		}
+	case *message.Fetch:
+		l.blocks.recordFetch(m.Block, x.To[0], m.RequestID)
+		bytes, messages := maxFetchReply(m, &l.blocks.get(m.Block).header.Header, l.limits())
+		l.credits.grant(x.To[0], bytes, messages)
+	case *message.GetRange:
+		isOld := l.isOld(m)
+		if m.Snapshot && m.From == 1 && !isOld {
+			l.snapshotPages = &snapshotPages{state: l.cfg.Ledger.StartState()}
+		}
+		pages := l.snapshotPages
+		if isOld {
+			pages = l.oldSnapshotPages
+		}
+		l.rangeReplies.add(x.To[0], m, pages, isOld)
+		bytes, messages := maxRangeReply(m, l.limits())
+		l.credits.grant(x.To[0], bytes, messages)
+	case *message.Shards:
+		answersRequest := m.Bytes > 0 && m.Data == nil && !m.Relay && !m.Striped // neither a refusal nor relayed shards
+		if answersRequest && !l.hasAnswerRoom(x.To[0]) {
+			l.core.Dropped(now, x.To[0], m)
+			return
+		}
+		out := *m // a copy, since the core may send m again with another proof
+		if !l.attachShards(&out) {
+			out = message.Shards{ShortBlockID: m.ShortBlockID, Part: m.Part, Span: m.Span} // a refusal
+		}
+		x.Msg = &out
+	case *message.GetShards:
+		l.grantLeaves(x.To[0], m)
+	case *message.Seal:
+		if m.Seal == nil && !l.attachSeal(m) {
+			return
+		}
+	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards:
+		// These messages are complete already.
+	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs:
+		// The core never sends these messages. Other methods of the driver do.
+	}
+	b := message.Encode(x.Msg)
+	for _, to := range x.To {
+		if !l.sendBytes(to, x.Msg, b) {
+			l.core.Dropped(now, to, x.Msg)
+		}
+	}
+}
+
+// prefer marks a neighbour as preferred, in the host and in all cores. Only the loop calls it.
+func (l *loop) prefer(p wire.PeerID) {
+	l.cfg.Host.Prefer(p)
+	l.core.Prefer(p)
+}

@@ -73,6 +73,8 @@ var packages = []struct {
 	{"internal/transcript", "", "what cores do is written down in one form, whatever they do"},
 	{"internal/textfile", "", "files that people save are read in one place, which knows nothing of what is in them"},
 
+	{"internal/generators/explore", "", "it runs and shrinks generated cases, and knows nothing of what they test"},
+
 	{"testnet/scenario", "block dissemination/fresh dissemination/protocol internal/amount internal/spelling internal/textfile testnet/scenarios", "what is to happen is said before there is a network, and for every world alike"},
 	{"testnet/scenarios", "", "files, and the one line that embeds them"},
 	{"testnet/report", "block dissemination/arrival internal/logline", "a report is made of facts, wherever the network ran"},

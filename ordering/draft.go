@@ -21,7 +21,7 @@ type drafter struct {
 	rules        *chain.Rules // the rules for the next block, as of the last call of setRules
 	cutterConfig CutterConfig // settings with defaults, and within the limits of rules
 	cutter       *Cutter
-	settledAt    time.Time // when the pending transactions will have settled, if they then fill a block; zero: they do not
+	settledAt    time.Time // when the pending transactions will have settled, if a block is due then; zero: none is
 }
 
 // newDrafter returns a drafter. It returns an error if the settings exceed the network's limits.
@@ -56,7 +56,7 @@ func (d *drafter) pause() {
 // transaction is pending.
 func (d *drafter) deadline() time.Time {
 	at := d.cutter.Deadline()
-	if !d.settledAt.IsZero() && d.settledAt.Before(at) {
+	if !d.settledAt.IsZero() && (at.IsZero() || d.settledAt.Before(at)) {
 		return d.settledAt
 	}
 	return at
@@ -74,7 +74,12 @@ func (d *drafter) next(now time.Time, state *chain.State) (*block.Block, error) 
 		}
 		return nil, nil
 	}
-	return d.makeBlock(now, arrivedBy, state)
+	b, err := d.makeBlock(now, arrivedBy, state)
+	if b == nil && count < total { // no block can include the settled transactions, and their time-out has passed: wait for the others
+		d.pause()
+		d.settledAt = now.Add(max(d.cutterConfig.Settle, 0))
+	}
+	return b, err
 }
 
 // latestArrival returns the latest arrival time of transactions that a block may include now. If the clock

@@ -7,6 +7,9 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/ledger"
+	"grapevine/node"
+	"grapevine/ordering"
 )
 
 // A transaction that is pending while max_lifetime is lowered does not keep later ones out of blocks.
@@ -20,5 +23,32 @@ func TestSafetyLowerLimitStopsTheCutter(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		height := w.nodes[1].Tip().Height
 		w.commit(1, w.sender.SignTx(w.genesis.ID(), block.TxFields{Nonce: 1 << 20, Expiry: height + 50}), time.Second)
+	})
+}
+
+// An orderer whose settings exceed lowered limits starts again, and keeps to the limits.
+func TestSettingsAboveLoweredLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNetwork(t, 2, func(i int, c *node.Config) {
+			c.Cutter = ordering.CutterConfig{MaxTxs: 5000, PreferredBytes: 1 << 20}
+			if i == 0 {
+				c.Dir, c.NewChain = t.TempDir(), true
+			} else {
+				c.Memory = ledger.NewMemory()
+			}
+		})
+		defer w.stop()
+		w.commit(1, w.change(0, chain.Step{Action: chain.SetMaxBlockTxs, Value: 2},
+			chain.Step{Action: chain.SetMaxTxBytes, Value: 1000}, chain.Step{Action: chain.SetMaxBodyBytes, Value: 2000}), time.Minute)
+		for i := range w.nodes {
+			w.stopNode(i)
+			w.restart(i, func(c *node.Config) { c.NewChain = false })
+		}
+		txs := []*block.Tx{w.tx("a"), w.tx("b"), w.tx("c")}
+		w.submit(0, txs...)
+		w.waitFor(time.Minute, "the transactions are committed", func() bool { return w.committedEverywhere(txs) })
+		if height := w.nodes[0].Tip().Height; height != 3 {
+			t.Errorf("the height is %d, want 3: the change, and two blocks of at most two transactions", height)
+		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 )
 
 // The defaults of CutterConfig. If the network has a lower limit than a default, the limit is used instead.
+// In a network whose rules can change, the limits cap other values too.
 const (
 	DefaultMaxTxs         = 2_000
 	DefaultPreferredBytes = 1 << 20

@@ -24,9 +24,14 @@ type drafter struct {
 	settledAt    time.Time // when the pending transactions will have settled, if a block is due then; zero: none is
 }
 
-// newDrafter returns a drafter. It returns an error if the settings exceed the network's limits.
+// newDrafter returns a drafter. It returns an error if the settings are invalid, or exceed limits that can never change. Limits that
+// can change only cap the settings: a block may have lowered them, or the ledger may lack the block that has raised them.
 func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, check func(*block.Block) error, r *chain.Rules) (*drafter, error) {
-	if err := settings.withDefaults(r.Limits).validate(r.Limits); err != nil {
+	effective := settings.withDefaults(r.Limits)
+	if r.Amendable() {
+		effective = settings.clamped(r.Limits)
+	}
+	if err := effective.validate(r.Limits); err != nil {
 		return nil, fmt.Errorf("cutting blocks: %w", err)
 	}
 	if check == nil {

@@ -124,7 +124,11 @@ func (n *node) findTx(id block.ID) (*apipb.GetTxResponse, error) {
 	}
 	res, err = n.committedTx(id)
 	if errors.Is(err, ledger.ErrNotFound) {
-		return &apipb.GetTxResponse{Id: id.String(), Status: StatusUnknown}, nil
+		res = &apipb.GetTxResponse{Id: id.String(), Status: StatusUnknown}
+		if reason := n.cfg.Pool.Dropped(id); reason != nil {
+			res.Reason = reason.Error()
+		}
+		return res, nil
 	}
 	return res, err
 }

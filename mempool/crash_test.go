@@ -344,7 +344,7 @@ func movable(t *testing.T) (d *disk, p *Pool, stays *block.Tx, height uint64) {
 	}
 	for i := 1; i < len(txs); i++ {
 		if i < perSegment || i%perSegment > 0 { // one of each segment stays pending, so that none is deleted as unused
-			spent, _ := p.commit(t0, 1, txs[i:i+1])
+			spent, _, _ := p.commit(t0, 1, txs[i:i+1])
 			p.journal.release(spent)
 		}
 	}
@@ -372,7 +372,7 @@ func TestCommittedDuringRelocation(t *testing.T) {
 	before := p.journal.segments[0]
 	p.journal.steps = func(step string, do func() error) error {
 		if step == "sync appended" {
-			spent, _ := p.commit(t0, height+1, []*block.Tx{stays})
+			spent, _, _ := p.commit(t0, height+1, []*block.Tx{stays})
 			p.journal.release(spent)
 		}
 		return d.durable(step, do)

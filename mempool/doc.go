@@ -2,8 +2,8 @@
 //
 // Transactions arrive in two ways. Submit adds transactions of this node's clients. It returns
 // Accepted only after the transaction is durable in the node's journal. From then on the
-// transaction stays in the pool, even across a kill -9, until a block includes it or its expiry
-// height has passed. Offer adds transactions from gossip. They are not journalled, since the node
+// transaction stays in the pool, even across a kill -9, until a block includes it, its expiry
+// height has passed, or a block lowers a limit that it then exceeds. Offer adds transactions from gossip. They are not journalled, since the node
 // that has acknowledged them has them in its own journal.
 //
 //	Submit ─ neither in the pool nor in the ledger ─ space reserved ─ in the journal, synced ─ available, Accepted
@@ -14,7 +14,7 @@
 //
 //   - The pool never evicts a transaction to make room. When it is full it refuses new ones.
 //   - Submit acknowledges a transaction with Accepted or Duplicate. An acknowledged transaction is
-//     in a synced segment of the journal until it is committed or expired.
+//     in a synced segment of the journal until it is committed, expired or dropped.
 //   - During its journal write a transaction takes up space, but is not available: no method
 //     returns it.
 //   - After a failed write or sync, Submit acknowledges nothing until all acknowledged transactions

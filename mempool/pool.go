@@ -27,6 +27,9 @@ type Config struct {
 	// CurrentLimits returns the limits for the next block, for networks in which blocks can change them. Nil means
 	// that Limits always applies.
 	CurrentLimits func() block.Limits
+	// TipTime returns the time of the ledger's last block. The pool needs it to drop transactions that exceed a lowered limit. Nil
+	// means that they stay until they expire.
+	TipTime func() time.Time
 	// CheckConfig returns an error if the next block must not include a configuration transaction. Nil means that it may
 	// include all of them.
 	CheckConfig func(*block.Tx) error
@@ -105,7 +108,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Errors that Verdict.Err may match, besides block.ErrExpired.
+// Errors that Verdict.Err may match, besides block.ErrExpired and block.ErrTooLarge.
 var (
 	ErrFull       = errors.New("the pool is full")
 	ErrSenderFull = errors.New("the sender has too many transactions in the pool")
@@ -144,7 +147,7 @@ func (s Status) String() string {
 // Verdict is the result of Submit or Offer for one transaction.
 type Verdict struct {
 	Status Status
-	Err    error // reason for Refused; matches ErrFull, ErrSenderFull, ErrEarly, block.ErrExpired, ErrJournal, or an error of the ledger
+	Err    error // reason for Refused; matches ErrFull, ErrSenderFull, ErrEarly, block.ErrExpired, block.ErrTooLarge, ErrJournal, or an error of the ledger
 }
 
 func refused(err error) Verdict { return Verdict{Status: Refused, Err: err} }
@@ -154,7 +157,7 @@ type Stats struct {
 	Accepted  uint64        // transactions that became available, from clients and gossip
 	Refused   uint64        // verdicts with status Refused
 	Committed uint64        // transactions that were removed because a block includes them
-	Expired   uint64        // transactions that were removed because their expiry height has passed
+	Expired   uint64        // transactions that were removed because their expiry height has passed, or a limit was lowered
 	Waited    time.Duration // total time that the Committed transactions were in the pool
 }
 
@@ -175,6 +178,7 @@ type Pool struct {
 	wanted  *idSet             // IDs of transactions that were refused because the pool was full
 	changed chan struct{}      // closed at the next change; nil: Changed was not called since the last change
 	freed   map[*segment]int64 // bytes per segment that are no longer live, and not yet reported to the journal
+	limits  limitWatch
 	stats   Stats
 	local   LocalBytes
 }
@@ -296,21 +300,22 @@ func (p *Pool) Wanted(limit int) []block.ID {
 	return p.wanted.take(min(limit, p.cfg.MaxTxs-len(p.table.entries)))
 }
 
-// Committed removes a block's transactions, all expired transactions, and configuration transactions that are no longer
-// valid from the pool. It also deletes segments of the
-// journal that are no longer needed. The ledger must already have the block. The pool does not accept the block's
+// Committed removes a block's transactions, all expired transactions, transactions that exceed a lowered limit, and
+// configuration transactions that are no longer valid from the pool. It also deletes segments of the journal that are no longer
+// needed. The ledger must already have the block. The pool does not accept the block's
 // transactions again: it stores the IDs of recent ones, and asks the ledger for older ones.
 func (p *Pool) Committed(now time.Time, height uint64, txs []*block.Tx) {
-	freed, expiredLocal := p.commit(now, height, txs)
+	freed, expiredLocal, droppedLocal := p.commit(now, height, txs)
 	p.compactJournal(freed)
+	p.logDropped(droppedLocal, height)
 	if expiredLocal > 0 {
 		p.cfg.Logger.Warn("acknowledged transactions have expired", "count", expiredLocal, "height", height)
 	}
 }
 
-// commit removes the transactions for Committed. It returns the freed bytes in the journal's segments, and the number of
-// acknowledged transactions that have expired, without changes of the rules.
-func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[*segment]int64, expiredLocal int) {
+// commit removes the transactions for Committed. It returns the freed bytes in the journal's segments, and the numbers of
+// acknowledged transactions that have expired, without changes of the rules, and that were dropped.
+func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[*segment]int64, expiredLocal, droppedLocal int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, t := range txs {
@@ -341,8 +346,9 @@ func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[
 			}
 		}
 	}
+	droppedLocal = p.dropOverLimit()
 	p.notify()
-	return p.takeFreed(), expiredLocal
+	return p.takeFreed(), expiredLocal, droppedLocal
 }
 
 // recordRemoval stores the reason for an entry's removal. If a call of Submit waits for the entry's journal write, it returns

@@ -83,7 +83,9 @@ func (p *Pool) replay() error {
 	slices.SortStableFunc(pending, func(a, b record) int { return a.at.Compare(b.at) })
 	for _, r := range pending {
 		p.addReplayed(r)
+		p.limits.replayedUntil = r.at
 	}
+	p.logDropped(p.dropOverLimit(), p.table.height)
 	s := &segment{number: found.next}
 	if j.file, s.size, err = j.create(head{genesis: j.genesis, number: s.number, base: s.number}, p.table.allAvailable()); err != nil {
 		return err

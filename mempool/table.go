@@ -119,6 +119,8 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 	case t.Kind != block.KindConfig && t.Expiry-next > limits.MaxLifetime:
 		return fmt.Errorf("transaction %s: %w: expiry height %d is %d ahead of %d, the network's limit is %d",
 			t.ID().Short(), ErrEarly, t.Expiry, t.Expiry-next, next, limits.MaxLifetime)
+	case t.Kind != block.KindConfig && t.Size() > limits.MaxTxBytes: // the limit was lowered since the caller's check
+		return t.Check(limits)
 	case len(s.entries) >= s.cfg.MaxTxs:
 		return fmt.Errorf("transaction %s: %w: %d transactions are pending, the limit is %d; try again after the next blocks",
 			t.ID().Short(), ErrFull, len(s.entries), s.cfg.MaxTxs)

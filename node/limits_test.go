@@ -12,7 +12,7 @@ import (
 	"grapevine/ordering"
 )
 
-// A transaction that is pending while max_lifetime is lowered does not keep later ones out of blocks.
+// A transaction that is pending while max_lifetime is lowered is dropped, and does not keep later ones out of blocks.
 func TestSafetyLowerLimitStopsTheCutter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, nil)
@@ -21,6 +21,11 @@ func TestSafetyLowerLimitStopsTheCutter(t *testing.T) {
 		w.submit(1, w.tx("pending during the change"))
 		w.submit(1, w.change(0, chain.Step{Action: chain.SetMaxLifetime, Value: 100}))
 		time.Sleep(10 * time.Second)
+		for i, nd := range w.nodes {
+			if count, _ := nd.Pending(); count != 0 {
+				t.Errorf("node %d keeps the transaction that exceeds the limit", i)
+			}
+		}
 		height := w.nodes[1].Tip().Height
 		w.commit(1, w.sender.SignTx(w.genesis.ID(), block.TxFields{Nonce: 1 << 20, Expiry: height + 50}), time.Second)
 	})

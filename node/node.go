@@ -109,6 +109,7 @@ func (n *Node) openPool() error {
 	p, err := mempool.Open(mempool.Config{
 		Genesis:       n.cfg.Genesis.ID(),
 		CurrentLimits: func() block.Limits { return n.rules().Limits },
+		TipTime:       func() time.Time { return time.Unix(0, n.ledger.Tip().TimeNano) },
 		CheckConfig:   n.checkConfig,
 		Height:        n.ledger.Tip().Height,
 		Journal:       n.path(journalDir),

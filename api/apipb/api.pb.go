@@ -239,6 +239,7 @@ type GetTxResponse struct {
 	Height        uint64                 `protobuf:"varint,3,opt,name=height,proto3" json:"height,omitempty"` // of its block, when committed
 	Index         uint32                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`   // in its block, when committed
 	Tx            *Tx                    `protobuf:"bytes,5,opt,name=tx,proto3" json:"tx,omitempty"`          // unless unknown
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`  // if unknown because the node has dropped it after a limit was lowered
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,6 +307,13 @@ func (x *GetTxResponse) GetTx() *Tx {
 		return x.Tx
 	}
 	return nil
+}
+
+func (x *GetTxResponse) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
 }
 
 type Tx struct {
@@ -3673,13 +3681,14 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x1e\n" +
 	"\fGetTxRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x87\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\x9f\x01\n" +
 	"\rGetTxResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
 	"\x06height\x18\x03 \x01(\x04R\x06height\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\rR\x05index\x12 \n" +
-	"\x02tx\x18\x05 \x01(\v2\x10.grapevine.v1.TxR\x02tx\"\xe4\x01\n" +
+	"\x02tx\x18\x05 \x01(\v2\x10.grapevine.v1.TxR\x02tx\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xe4\x01\n" +
 	"\x02Tx\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x16\n" +

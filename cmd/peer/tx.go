@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -288,7 +289,7 @@ func awaitTx(ctx context.Context, client *api.Client, t *submittedTx) error {
 			return nil
 		}
 		if got.Status == api.StatusUnknown {
-			t.Expired, t.Reason = true, "in no block, and no longer in the node's pool: submit it again"
+			t.Expired, t.Reason = true, cmp.Or(got.Reason, "in no block, and no longer in the node's pool: submit it again")
 			return nil
 		}
 		select {
@@ -356,6 +357,9 @@ digits of its ID are enough, as long as no other ID begins with them.`,
 		t, err := client.FindTx(cmd.Context(), args[0])
 		if err != nil {
 			return err
+		}
+		if t.Reason != "" {
+			return cli.NotFound(fmt.Errorf("the node at %s has dropped transaction %s: %s", *at.addr, args[0], t.Reason))
 		}
 		if t.Status == api.StatusUnknown {
 			return cli.NotFound(fmt.Errorf("transaction %s is neither in the chain nor in the pool of the node at %s", args[0], *at.addr))

@@ -1,0 +1,73 @@
+package mempool
+
+import (
+	"fmt"
+	"time"
+
+	"grapevine/block"
+)
+
+// limitWatch is the state for dropping transactions that exceed a lowered limit. Pool.mu guards it.
+type limitWatch struct {
+	// applied are limits that all entries are within. Zero means that the entries have not been checked yet.
+	applied block.Limits
+	// replayedUntil is the arrival of the newest transaction that the journal had at the start. A ledger whose tip is not newer may be
+	// an old copy, or may be catching up, so that its limits and its height say nothing about these transactions.
+	replayedUntil time.Time
+	// dropped has the reason for each acknowledged transaction that was dropped last.
+	dropped map[block.ID]error
+}
+
+// Dropped returns why an acknowledged transaction has left the pool after a limit was lowered. It returns nil for all other
+// transactions. The pool remembers only those of the last change that has dropped any.
+func (p *Pool) Dropped(id block.ID) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.limits.dropped[id]
+}
+
+// dropOverLimit removes the transactions that exceed the current limits, if these have changed. It returns the number of acknowledged
+// ones among them. The caller must hold mu.
+func (p *Pool) dropOverLimit() (acknowledged int) {
+	limits, next := p.cfg.CurrentLimits(), p.table.height+1
+	if limits == p.limits.applied || p.cfg.TipTime == nil || !p.cfg.TipTime().After(p.limits.replayedUntil) {
+		return 0
+	}
+	p.limits.applied = limits
+	tooLarge := fmt.Errorf("%w: max_tx_bytes was lowered to %d while the transaction was pending", block.ErrTooLarge, limits.MaxTxBytes)
+	tooEarly := fmt.Errorf("%w: max_lifetime was lowered to %d while the transaction was pending", ErrEarly, limits.MaxLifetime)
+	dropped := map[block.ID]error{}
+	for id, e := range p.table.entries {
+		var reason error
+		switch t := e.tx; {
+		case t.Kind == block.KindConfig:
+			continue
+		case t.Size() > limits.MaxTxBytes:
+			reason = tooLarge
+		case t.Expiry > next && t.Expiry-next > limits.MaxLifetime:
+			reason = tooEarly
+		default:
+			continue
+		}
+		p.table.remove(e)
+		p.recordRemoval(e, refused(reason))
+		p.stats.Expired++
+		if e.local {
+			p.local.Pending -= e.tx.Size()
+			dropped[id] = reason
+		}
+	}
+	if len(dropped) > 0 {
+		p.limits.dropped = dropped
+	}
+	return len(dropped)
+}
+
+// logDropped logs the result of dropOverLimit.
+func (p *Pool) logDropped(acknowledged int, height uint64) {
+	if acknowledged > 0 {
+		limits := p.cfg.CurrentLimits()
+		p.cfg.Logger.Warn("acknowledged transactions exceed a lowered limit, and are dropped", "count", acknowledged, "height", height,
+			"max_tx_bytes", limits.MaxTxBytes, "max_lifetime", limits.MaxLifetime)
+	}
+}

@@ -1,0 +1,75 @@
+package mempool
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/block"
+)
+
+// changingLimits is a chain whose limits a test changes.
+type changingLimits struct {
+	limits block.Limits
+	tip    time.Time
+	log    bytes.Buffer
+}
+
+func (c *changingLimits) config(dir string, height uint64) Config {
+	return Config{
+		Journal: dir, Height: height, Logger: slog.New(slog.NewTextHandler(&c.log, nil)),
+		CurrentLimits: func() block.Limits { return c.limits }, TipTime: func() time.Time { return c.tip },
+	}
+}
+
+var (
+	highLimits = block.Limits{MaxTxBytes: 2000, MaxLifetime: 1000}
+	lowLimits  = block.Limits{MaxTxBytes: 500, MaxLifetime: 50}
+)
+
+func TestLoweredLimitsDropTransactions(t *testing.T) {
+	c, dir := &changingLimits{limits: highLimits}, t.TempDir()
+	p := mustOpen(t, c.config(dir, 0))
+	large, distant, within := newTx(1, 0, 20, 1000), newTx(1, 1, 53, 0), newTx(1, 2, 52, 500-block.TxOverhead)
+	mustSubmit(t, p, t0, large, distant, within)
+	wantAll(t, p.Offer(t0, []*block.Tx{newTx(2, 0, 20, 1000)}), Accepted)
+	c.limits, c.tip = lowLimits, t0.Add(time.Second)
+	p.Committed(c.tip, 1, nil)
+	for _, when := range []string{"after the block", "after a restart"} {
+		if count, _, _ := p.Pending(); count != 1 || !p.Has(within.ID()) || p.LocalBytes().Pending != within.Size() {
+			t.Errorf("%s: %d transactions and %+v, want only the one within the limits", when, count, p.LocalBytes())
+		}
+		for tx, want := range map[*block.Tx]error{large: block.ErrTooLarge, distant: ErrEarly, within: nil} {
+			if err := p.Dropped(tx.ID()); !errors.Is(err, want) {
+				t.Errorf("%s: the reason for transaction %d is %v, want %v", when, tx.Nonce, err, want)
+			}
+		}
+		if !strings.Contains(c.log.String(), `are dropped" count=2`) {
+			t.Errorf("%s: the log is %q", when, &c.log)
+		}
+		want1(t, p.Offer(t0, []*block.Tx{large}), Refused, block.ErrTooLarge)
+		p.Close()
+		c.log.Reset()
+		p = mustOpen(t, c.config(dir, 1))
+	}
+}
+
+// A ledger that is fetched again passes through the limits of the past.
+func TestOlderLimitsDropNothingFromTheJournal(t *testing.T) {
+	c, dir := &changingLimits{limits: highLimits}, t.TempDir()
+	p := mustOpen(t, c.config(dir, 500))
+	tx := newTx(1, 0, 1400, 1000)
+	mustSubmit(t, p, t0, tx)
+	p.Close()
+	c.limits, c.tip = lowLimits, t0.Add(-time.Hour)
+	p = mustOpen(t, c.config(dir, 0))
+	p.Committed(t0, 1, nil)
+	c.limits, c.tip = highLimits, t0.Add(time.Second)
+	p.Committed(c.tip, 501, nil)
+	if !p.Has(tx.ID()) {
+		t.Errorf("the transaction was dropped: %v", p.Dropped(tx.ID()))
+	}
+}

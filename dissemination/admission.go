@@ -133,6 +133,13 @@ func (a *admission) cancel(now time.Time, s *submission) (admitted bool, busy er
 	return false, a.busyError(max(a.throttle.Wait(s.bytes, a.inFlight()), overloadWait))
 }
 
+// exempt admits bytes at once, whatever the window and the queue have. The caller must call release.
+func (a *admission) exempt(bytes int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.admittedBytes += bytes
+}
+
 // release records that admitted bytes have entered the pool, or have been refused.
 func (a *admission) release(bytes int) {
 	a.mu.Lock()

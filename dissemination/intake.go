@@ -28,7 +28,9 @@ type Intake struct {
 // that this node has failed, or is stopping. Then some of the transactions may have been accepted.
 //
 // Admission control comes before the verification of signatures, which is the most expensive check. So an overloaded
-// node does not verify transactions that it then refuses.
+// node does not verify transactions that it then refuses. A change of the rules that is submitted alone is exempt: it may be
+// the remedy for the overload, it is valid only with the signatures of administrators or of an orderer, and the pool holds
+// only a few.
 func (in *Intake) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
 	s := in.checkStateless(txs)
 	if len(s.txs) == 0 {
@@ -36,7 +38,9 @@ func (in *Intake) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	}
 	bytes := sizeOf(s.txs)
 	refusal := in.Driver.cannotPublish()
-	if refusal == nil {
+	if isChange := len(txs) == 1 && txs[0].Kind == block.KindConfig; refusal == nil && isChange {
+		in.Driver.admission.exempt(bytes)
+	} else if refusal == nil {
 		refusal = in.Driver.AwaitAdmission(ctx, bytes)
 		if refusal != nil && !errors.Is(refusal, ErrBusy) {
 			return nil, refusal

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/chain"
 	"grapevine/mempool"
 )
 
@@ -69,6 +70,29 @@ func TestIntakeRefusesWhenBusy(t *testing.T) {
 		}
 		if n, _, _ := d.pool.Pending(); n != 0 {
 			t.Errorf("%d transactions are in the pool", n)
+		}
+	})
+}
+
+// A change of the rules does not wait behind clients. It takes no other transaction along, and needs the administrators' signatures.
+func TestIntakeAcceptsAChangeWhenBusy(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
+		for range 200 { // more than is admitted at once and within maxAdmissionWait
+			go d.driver.AwaitAdmission(d.t.Context(), 60_000)
+		}
+		d.settle()
+		step := chain.Step{Action: chain.SetMaxBlockTxs, Value: 100}
+		change, start := d.change(d.ledger.Tip(), step), time.Now()
+		if verdicts, err := in.Submit(d.t.Context(), []*block.Tx{change}); err != nil || verdicts[0].Status != mempool.Accepted || time.Since(start) > 0 {
+			t.Errorf("verdicts %v, %v after %v, want the change accepted at once", verdicts, err, time.Since(start))
+		}
+		if verdicts, err := in.Submit(d.t.Context(), append(d.txs(1), change)); err != nil || !errors.Is(verdicts[0].Err, ErrBusy) {
+			t.Errorf("verdicts %v, %v, want ErrBusy for a transaction beside the change", verdicts, err)
+		}
+		unsigned := chain.SignedChange{Change: chain.Change{Steps: []chain.Step{step}}}
+		if verdicts, err := in.Submit(d.t.Context(), []*block.Tx{unsigned.Tx(sig.NewKey([32]byte{2}), d.genesis.ID())}); err != nil || verdicts[0].Status != mempool.Refused {
+			t.Errorf("verdicts %v, %v, want a change without signatures refused", verdicts, err)
 		}
 	})
 }

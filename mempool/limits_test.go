@@ -73,3 +73,20 @@ func TestOlderLimitsDropNothingFromTheJournal(t *testing.T) {
 		t.Errorf("the transaction was dropped: %v", p.Dropped(tx.ID()))
 	}
 }
+
+// Changes of the rules have places of their own.
+func TestFullPoolAcceptsAFewChanges(t *testing.T) {
+	p := mustOpen(t, Config{MaxTxs: 2})
+	mustSubmit(t, p, t0, run(1, 2)...)
+	change := func(nonce uint64) *block.Tx {
+		f := block.TxFields{Kind: block.KindConfig, Nonce: nonce, Expiry: block.ConfigExpiry}
+		return f.WithSignature(block.Signature{})
+	}
+	for nonce := range uint64(maxChanges) {
+		mustSubmit(t, p, t0, change(nonce))
+	}
+	want1(t, p.Offer(t0, []*block.Tx{change(maxChanges)}), Refused, ErrFull)
+	if ids := p.Wanted(10); len(ids) != 0 {
+		t.Errorf("the full pool wants %d transactions", len(ids))
+	}
+}

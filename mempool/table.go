@@ -116,17 +116,19 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 		return err
 	}
 	switch next := s.height + 1; {
-	case t.Kind != block.KindConfig && t.Expiry-next > limits.MaxLifetime:
+	case t.Kind == block.KindConfig && s.changes >= maxChanges:
+		return fmt.Errorf("transaction %s: %w: %d configuration transactions are pending, the limit is %d; try again after the next blocks",
+			t.ID().Short(), ErrFull, s.changes, maxChanges)
+	case t.Kind == block.KindConfig: // clients that fill the pool must not keep out changes of the rules
+		return nil
+	case t.Expiry-next > limits.MaxLifetime:
 		return fmt.Errorf("transaction %s: %w: expiry height %d is %d ahead of %d, the network's limit is %d",
 			t.ID().Short(), ErrEarly, t.Expiry, t.Expiry-next, next, limits.MaxLifetime)
-	case t.Kind != block.KindConfig && t.Size() > limits.MaxTxBytes: // the limit was lowered since the caller's check
+	case t.Size() > limits.MaxTxBytes: // the limit was lowered since the caller's check
 		return t.Check(limits)
 	case len(s.entries) >= s.cfg.MaxTxs:
 		return fmt.Errorf("transaction %s: %w: %d transactions are pending, the limit is %d; try again after the next blocks",
 			t.ID().Short(), ErrFull, len(s.entries), s.cfg.MaxTxs)
-	case t.Kind == block.KindConfig && s.changes >= maxChanges:
-		return fmt.Errorf("transaction %s: %w: %d configuration transactions are pending, the limit is %d; try again after the next blocks",
-			t.ID().Short(), ErrFull, s.changes, maxChanges)
 	case s.bytes+t.Size() > s.cfg.MaxBytes:
 		return fmt.Errorf("transaction %s: %w: %d bytes are pending, and its %d would exceed the limit of %d; try again after the next blocks",
 			t.ID().Short(), ErrFull, s.bytes, t.Size(), s.cfg.MaxBytes)

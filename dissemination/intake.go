@@ -3,10 +3,12 @@ package dissemination
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
@@ -123,12 +125,24 @@ func (in *Intake) checkStateless(txs []*block.Tx) *candidates {
 	}
 	state := in.Ledger.State()
 	s.refuseIf(func(i int) error {
-		if err := state.Rules().CheckTx(txs[i], state.Tip.Height+1); err != nil {
+		if err := checkTx(state, txs[i]); err != nil {
 			return err
 		}
 		return in.Driver.checkUncommitted(txs[i])
 	})
 	return s
+}
+
+// checkTx returns an error if the next block must not include a transaction. An expiry beyond max_lifetime matches mempool.ErrEarly,
+// which tells the client to retry: this node may be behind.
+func checkTx(state *chain.State, t *block.Tx) error {
+	rules, next := state.Rules(), state.Tip.Height+1
+	err := rules.CheckTx(t, next)
+	if err != nil && t.Kind != block.KindConfig && t.Expiry > next && t.Check(rules.Limits) == nil {
+		return fmt.Errorf("transaction %s: %w: expiry height %d is %d ahead of %d, the network's limit is %d",
+			t.ID().Short(), mempool.ErrEarly, t.Expiry, t.Expiry-next, next, rules.Limits.MaxLifetime)
+	}
+	return err
 }
 
 // verifySignatures refuses transactions with an invalid signature, and transactions that Check refuses.

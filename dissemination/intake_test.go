@@ -43,6 +43,9 @@ func TestIntakeVerdicts(t *testing.T) {
 		if !slices.Equal(got, want) || verdicts[4].Err != unwanted {
 			t.Errorf("verdicts are %v, want %v, the fifth by Check", verdicts, want)
 		}
+		if err := verdicts[2].Err; !errors.Is(err, mempool.ErrEarly) || !strings.Contains(err.Error(), "expiry too far ahead") {
+			t.Errorf("the reason for an expiry beyond max_lifetime is %q, want the temporary one that clients look for", err)
+		}
 		if v := in.Offer(time.Now(), txs[2:]); v[0].Err != unwanted || v[1].Status != mempool.Accepted {
 			t.Errorf("verdicts on offered transactions: %v", v)
 		}

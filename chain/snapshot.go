@@ -102,7 +102,8 @@ func (s *State) Snapshot(last SealedHeader, closing []Sealed, node func(level ui
 }
 
 // Join verifies a snapshot, and returns the state after its last block. The receiver is the state at the genesis. What the snapshot proves
-// is that the orderers of each set have signed who comes after them, and that the last orderers have signed the last block.
+// is that the orderers of each set have signed who comes after them, and that the last orderers have signed the last block. It does not
+// prove that the snapshot has all renewals, since headers do not count them: compare the snapshots of several peers.
 func (s *State) Join(from *Snapshot) (*State, error) {
 	next := s
 	for _, c := range from.Closing {
@@ -142,10 +143,13 @@ func (s *State) Skip(c Sealed) (*State, error) {
 func (s *State) begin(from *Snapshot) (*State, error) {
 	h := from.Last
 	id := h.Header.ID()
-	if id != s.Tip.ID { // otherwise it is the last closing block, which is verified already
-		if err := s.checkLast(&h); err != nil {
+	if id != s.Tip.ID { // otherwise it is the last closing block
+		if err := s.checkAboveClosing(&h); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.sets.at(h.Height).checkSealedHeader(&h); err != nil { // an ID covers neither the signature nor the seal
+		return nil, err
 	}
 	next := &State{Tip: h.Header.Tip(), sets: s.sets}
 	if h.Version != block.HeaderVersion3 {
@@ -165,8 +169,8 @@ func (s *State) begin(from *Snapshot) (*State, error) {
 	return next, nil
 }
 
-func (s *State) checkLast(h *SealedHeader) error {
-	r := s.Rules()
+// checkAboveClosing returns an error unless a header can belong to an ordinary block above the last closing block.
+func (s *State) checkAboveClosing(h *SealedHeader) error {
 	switch {
 	case h.Height <= s.Tip.Height:
 		return fmt.Errorf("its last block has height %d, and a closing block %d", h.Height, s.Tip.Height)
@@ -175,10 +179,15 @@ func (s *State) checkLast(h *SealedHeader) error {
 	case h.TimeNano <= s.Tip.TimeNano:
 		return fmt.Errorf("the block at height %d is older than the closing block below it", h.Height)
 	}
+	return nil
+}
+
+// checkSealedHeader verifies a header's signature, and its seal if it has or needs one.
+func (r *Rules) checkSealedHeader(h *SealedHeader) error {
 	if err := r.checkHeader(&h.SignedHeader, h.Seal, false); err != nil {
 		return err
 	}
-	if !r.NeedsSeal() {
+	if h.Seal == nil && !r.NeedsSealFor(&h.Header) {
 		return nil
 	}
 	if h.Seal == nil {

@@ -24,43 +24,32 @@ var (
 // State is the state of a chain at its tip. It is immutable: each block creates a new State.
 type State struct {
 	Tip     block.Tip
-	sets    []ruleSet     // ascending by height
+	sets    ruleSets
 	history block.History // of all blocks up to the tip; of an upgraded network only those since the upgrade
 	nodes   []block.HistoryNode
 }
 
-// ruleSet holds rules and the first height to which they apply.
-type ruleSet struct {
-	from  uint64
-	rules *Rules
-}
-
 // New returns the state of a chain without blocks.
 func New(r *Rules) *State {
-	return &State{Tip: block.Tip{ID: r.Network}, sets: []ruleSet{{1, r}}}
+	return &State{Tip: block.Tip{ID: r.Network}, sets: newRuleSets(r)}
 }
 
 // AtGenesis returns the state of a network's chain before its first block.
 func AtGenesis(g *genesis.Genesis) *State { return New(FromGenesis(g)) }
 
 // Rules returns the rules for the next block.
-func (s *State) Rules() *Rules { return s.sets[len(s.sets)-1].rules }
+func (s *State) Rules() *Rules { return s.sets.last() }
 
 // RulesAt returns the rules at a height, as far as they are known. If a missing block below that height may still
 // change the rules, settled is false, and a block that breaks the returned rules may be valid nevertheless.
 func (s *State) RulesAt(height uint64) (r *Rules, settled bool) {
-	for _, set := range slices.Backward(s.sets) {
-		if set.from <= height {
-			return set.rules, height <= s.Tip.Height+1
-		}
-	}
-	return s.sets[0].rules, true
+	return s.sets.at(height), height <= s.Tip.Height+1
 }
 
 // SoloSince returns the first height from which on a key has always been the only orderer's. It returns 0 if the network has
 // another orderer now, or several.
 func (s *State) SoloSince(key block.PublicKey) (height uint64) {
-	for _, set := range slices.Backward(s.sets) {
+	for _, set := range slices.Backward(s.sets.amended) {
 		if len(set.rules.Orderers) != 1 || set.rules.Orderers[0] != key {
 			break
 		}
@@ -74,7 +63,7 @@ func (s *State) SoloSince(key block.PublicKey) (height uint64) {
 // a peer that was never admitted it is 0.
 func (s *State) AdmittedUntil(key block.PublicKey) uint64 {
 	until := uint64(math.MaxUint64)
-	for _, set := range slices.Backward(s.sets) {
+	for _, set := range slices.Backward(s.sets.amended) {
 		if set.rules.Admits(key) {
 			return until
 		}
@@ -86,22 +75,22 @@ func (s *State) AdmittedUntil(key block.PublicKey) uint64 {
 // UpgradedAt returns the height of the first block with a header of version 3, if the chain began with an older version. Otherwise
 // it returns 0.
 func (s *State) UpgradedAt() uint64 {
-	if s.sets[0].rules.Amendable() || !s.Amendable() {
+	if s.sets.all[0].rules.Amendable() || !s.Amendable() {
 		return 0
 	}
-	return s.sets[1].from - 1 // the first change of such a network is its upgrade
+	return s.sets.all[1].from - 1 // the first change of such a network is its upgrade
 }
 
 // Removed reports whether closing blocks have removed or excluded the owner of a key by name.
 func (s *State) Removed(key block.PublicKey) bool {
-	wasNamed := slices.ContainsFunc(s.sets, func(set ruleSet) bool { return set.rules.Names(key) })
+	wasNamed := slices.ContainsFunc(s.sets.amended, func(set ruleSet) bool { return set.rules.Names(key) })
 	return !s.Rules().Admits(key) && (wasNamed || contains(s.Rules().Excluded, key))
 }
 
 // ChangedAt returns the heights of all closing blocks, in ascending order.
 func (s *State) ChangedAt() []uint64 {
-	heights := make([]uint64, 0, len(s.sets)-1)
-	for _, set := range s.sets[1:] {
+	heights := make([]uint64, 0, len(s.sets.all)-1)
+	for _, set := range s.sets.all[1:] {
 		heights = append(heights, set.from-1)
 	}
 	return heights
@@ -164,7 +153,7 @@ func (s *State) amend(b *block.Block) error {
 		err = r.noteRenewal(s.Rules(), b.TimeNano)
 	}
 	if err == nil {
-		s.sets = append(slices.Clip(s.sets), ruleSet{b.Height + 1, r})
+		s.sets = s.sets.with(ruleSet{b.Height + 1, r})
 	}
 	return err
 }

@@ -32,11 +32,11 @@ func (l *Ledger) Prepare(c *chain.Checked) (p *Prepared, err error) {
 // apply returns the state after a block, given the state before it. Uncommitted has the heights of transactions in blocks below it that are not in
 // the index yet.
 func (l *Ledger) apply(before *chain.State, c *chain.Checked, uncommitted map[block.ID]uint64) (after *chain.State, err error) {
-	earliest, lifetime := uint64(block.MaxHeight), longestLifetime(before)
+	earliest, lifetime := uint64(block.MaxHeight), before.LongestLifetime()
 	for _, t := range c.Block.Txs {
 		earliest = min(earliest, earliestHeight(t, lifetime))
 	}
-	err = l.viewFrom(unexpiredFrom(before), func(r reader) (err error) {
+	err = l.viewFrom(before.UnexpiredFrom(), func(r reader) (err error) {
 		key := make([]byte, idKeySize) // used for all transactions, to save allocations
 		key[0] = prefixTx
 		committedAt := func(id block.ID) (height uint64, err error) {

@@ -3,6 +3,7 @@ package ledger
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -104,12 +105,17 @@ func (l *Ledger) RulesBelow(height uint64) (*chain.State, error) {
 }
 
 // StartBackfill begins to backfill the span that begins after a snapshot's last block. After is the state that chain.State.Join has returned for
-// the snapshot. If both are nil, the span begins with the chain's first block.
+// the snapshot. The snapshot may omit the first closing blocks, which the ledger has. If both are nil, the span begins with the chain's first
+// block.
 func (l *Ledger) StartBackfill(s *chain.Snapshot, after *chain.State) (*Backfill, error) {
 	first := l.FirstHeight()
 	content := []write{{[]byte(keyMeta), metaValue(l.network(), spansVersion)}}
 	if s != nil {
-		first, content = after.Tip.Height+1, spanWrites(s, after)
+		whole, err := l.withClosingBlocks(s, after)
+		if err != nil {
+			return nil, err
+		}
+		first, content = after.Tip.Height+1, spanWrites(whole, after)
 	}
 	if err := l.storage.startBackfill(first, l.State().Rules().Limits, content); err != nil {
 		return nil, err
@@ -144,7 +150,17 @@ func (l *Ledger) ResumeBackfill() (*Backfill, error) {
 		}
 		return nil, err
 	}
+	if b.lacksClosingBlocks() {
+		return nil, b.Discard()
+	}
 	return b, nil
+}
+
+// lacksClosingBlocks reports whether the span has fewer closing blocks below its tip than the ledger. Earlier software has created such
+// spans, which have the wrong rules.
+func (b *Backfill) lacksClosingBlocks() bool {
+	want, _ := slices.BinarySearch(b.ledger.State().ChangedAt(), b.Tip()+1)
+	return len(b.part.State().ChangedAt()) < want
 }
 
 // parentOfBase returns the parent of the ledger's first block.

@@ -46,7 +46,8 @@ func (c *blockMaker) startBackfill(l, full *Ledger, first uint64) *Backfill {
 				missing = append(missing, closing)
 			}
 		}
-		if after, err = rules.Join(&chain.Snapshot{Closing: missing, Roots: s.Roots, Last: s.Last}); err != nil {
+		s.Closing = missing
+		if after, err = rules.Join(s); err != nil {
 			c.tb.Fatal(err)
 		}
 	}
@@ -202,4 +203,49 @@ func TestBackfillFrom(t *testing.T) {
 	if first, err := l.BackfillFrom(1, now); err != nil || first < 137 || first > 139 { // a sixteenth of 200 blocks
 		t.Errorf("the next span begins at %d: %v", first, err)
 	}
+}
+
+// Earlier software has stored spans without the closing blocks below them. Such a span accepts no block, and is deleted.
+func TestSpanWithoutClosingBlocksIsDeleted(t *testing.T) {
+	c := newSpanChain(t, 45)
+	full := c.open("")
+	c.append(full, c.blocks...)
+	l := c.joined(Config{Genesis: c.genesis}, full, 30)
+	defer l.Close()
+	s, after := c.checkSnapshot(full, 10)
+	s.Closing = nil
+	if err := l.storage.startBackfill(11, after.Rules().Limits, spanWrites(s, after)); err != nil {
+		t.Fatal(err)
+	}
+	if b, err := l.ResumeBackfill(); b != nil || err != nil {
+		t.Errorf("the span is resumed: %v", err)
+	}
+	if part, _, err := l.storage.backfilled(); part != nil || err != nil {
+		t.Errorf("the span is still stored: %v", err)
+	}
+}
+
+// A ledger opens although the snapshot at which it began has another signature than the block that was fetched later.
+func TestSpansWithDifferentSignaturesOfOneHeader(t *testing.T) {
+	c := newSpanChain(t, 35)
+	full := c.open("")
+	c.append(full, c.blocks...)
+	cfg := Config{Genesis: c.genesis, Memory: NewMemory()}
+	l, err := Open(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, after := c.checkSnapshot(full, 24)
+	s.Last.Signature = block.Signature{}
+	if err := l.Install(s, after); err != nil {
+		t.Fatal(err)
+	}
+	b := c.startBackfill(l, full, 1)
+	if err := errors.Join(b.Commit(c.checked(l, 1, 24)), b.Finish(), l.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if l, err = Open(cfg); err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
 }

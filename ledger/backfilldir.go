@@ -31,7 +31,7 @@ func (d *directory) startBackfill(first uint64, l block.Limits, content []write)
 }
 
 func (d *directory) backfilled() (storage, uint64, error) {
-	all, err := filepath.Glob(filepath.Join(d.dir, "*"+backfillSuffix))
+	all, err := glob(d.dir, "*"+backfillSuffix)
 	if err != nil || len(all) == 0 {
 		return nil, 0, err
 	}
@@ -58,7 +58,7 @@ func (d *directory) adoptBackfilled(first uint64) error {
 }
 
 func (d *directory) removeBackfilled() error {
-	all, err := filepath.Glob(filepath.Join(d.dir, "*"+backfillSuffix))
+	all, err := glob(d.dir, "*"+backfillSuffix)
 	for _, path := range all {
 		err = errors.Join(err, os.RemoveAll(path))
 	}

@@ -313,7 +313,7 @@ func (d *directory) replaceOldest() error {
 // removeOldFiles deletes the tables and logs in the ledger's own directory.
 func (d *directory) removeOldFiles() error {
 	for _, pattern := range []string{"*.sst", "*.vlog", "*.mem"} {
-		paths, err := filepath.Glob(filepath.Join(d.dir, pattern))
+		paths, err := glob(d.dir, pattern)
 		if err != nil {
 			return err
 		}

@@ -168,8 +168,8 @@ func (l *Ledger) load() error {
 	if tip := l.Tip().Height; l.Base() > tip+1 {
 		return l.corruptError("the blocks below height %d were pruned, and the tip has height %d", l.Base(), tip)
 	}
-	l.unexpired.Store(unexpiredFrom(l.State()))
-	l.lifetime.Store(longestLifetime(l.State()))
+	l.unexpired.Store(l.State().UnexpiredFrom())
+	l.lifetime.Store(l.State().LongestLifetime())
 	l.recentTxs.reset(l.Tip().Height + 1)
 	return l.resize()
 }
@@ -361,10 +361,10 @@ func (l *Ledger) Await(ctx context.Context, height uint64, stop <-chan struct{})
 // setState sets the state after a commit, and closes the channel of Advanced.
 func (l *Ledger) setState(s *chain.State) {
 	if s.Rules() != l.State().Rules() {
-		l.lifetime.Store(longestLifetime(s))
+		l.lifetime.Store(s.LongestLifetime())
 	}
 	l.state.Store(s)
-	l.unexpired.Store(unexpiredFrom(s))
+	l.unexpired.Store(s.UnexpiredFrom())
 	l.advancedLock.Lock()
 	defer l.advancedLock.Unlock()
 	close(l.advanced)

@@ -45,7 +45,7 @@ func checkManifest(dir string, closed bool, logs []logScan) ([]uint64, error) {
 		return nil, fmt.Errorf("list of tables %s: the record at byte %d is damaged, and the %d bytes from there on were in use", name, end, len(rest))
 	}
 	var listed, unlisted []uint64
-	paths, err := filepath.Glob(filepath.Join(dir, "*.sst"))
+	paths, err := glob(dir, "*.sst")
 	if err != nil {
 		return nil, fmt.Errorf("listing tables: %w", err)
 	}

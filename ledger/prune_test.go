@@ -198,7 +198,7 @@ func TestReadsWhilePruning(t *testing.T) {
 			for {
 				want := c.blocks[rng.IntN(90)]
 				got, err := l.Block(want.Height)
-				if err == nil && got.ID() != want.ID() {
+				if err == nil && !bytes.Equal(got.Bytes(), want.Bytes()) {
 					t.Errorf("height %d is another block", want.Height)
 				}
 				if err == nil {

@@ -78,28 +78,37 @@ func (l *Ledger) Seal(height uint64) (*block.Seal, error) {
 	if height == 0 || height > l.Tip().Height {
 		return nil, fmt.Errorf("the seal at height %d: %w", height, ErrNotFound)
 	}
-	if height < l.Base() {
-		c, err := l.carriedBlock(height)
-		if err == nil || !errors.Is(err, ErrNotFound) {
+	var s *block.Seal
+	err := l.view(func(r reader) (err error) {
+		s, err = l.readSeal(r, height)
+		return err
+	})
+	if height < l.Base() && s == nil {
+		if c, err := l.carriedBlock(height); !errors.Is(err, ErrNotFound) {
 			return c.Seal, err
 		}
 	}
-	raw, err := l.get(sealKey(height))
-	if errors.Is(err, ErrNotFound) {
+	return s, err
+}
+
+// readSeal reads the seal at a height. If it was pruned, also during the read, the error matches ErrNotFound.
+func (l *Ledger) readSeal(r reader, height uint64) (*block.Seal, error) {
+	raw, err := l.appendValue(r, nil, sealKey(height))
+	base := l.Base()
+	hasHoles := base > l.db.list()[0].first
+	switch rules, _ := l.State().RulesAt(height); {
+	case errors.Is(err, ErrNotFound) && (height >= base || !rules.NeedsSeal()):
 		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	s, err := block.DecodeSeal(raw)
-	if err != nil && height < l.Base() { // a large seal is deleted with the bodies
+	case err != nil:
+		return nil, l.unlessPruned(height, err)
+	case height < base && hasHoles && len(raw) >= valueThreshold: // a large seal is deleted with the bodies
 		return nil, l.notFound(height)
 	}
+	s, err := block.DecodeSeal(raw)
 	if err != nil {
-		err = l.corruptError("%s: %w", describeKey(sealKey(height)), err)
-		l.readErrors.report(err)
+		return nil, l.unlessPruned(height, l.corruptError("%s: %w", describeKey(sealKey(height)), err))
 	}
-	return s, err
+	return s, nil
 }
 
 // Recent returns the block at a height if it is in the cache of recent blocks. Otherwise it
@@ -364,9 +373,12 @@ func (l *Ledger) readBlock(r reader, h block.SignedHeader) (*block.Block, error)
 			return nil, l.unlessPruned(h.Height, err)
 		}
 	}
+	if h.Height < l.Base() { // a hole may have been punched after Badger verified the checksum, and before the copy was complete
+		return nil, l.notFound(h.Height)
+	}
 	txs, err := block.DecodeBody(&h.Header, body)
 	if err != nil {
-		return nil, l.unlessPruned(h.Height, l.corruptError("the body at height %d: %w", h.Height, err))
+		return nil, l.corruptError("the body at height %d: %w", h.Height, err)
 	}
 	return block.New(h, txs), nil
 }

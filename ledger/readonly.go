@@ -103,7 +103,7 @@ func fillCopy(dir, copyDir string, closed bool) error {
 	if len(logs) > 0 {
 		lastLog = logs[len(logs)-1]
 	}
-	all, err := filepath.Glob(filepath.Join(dir, "*"))
+	all, err := glob(dir, "*")
 	if err != nil {
 		return err
 	}

@@ -99,7 +99,7 @@ func isNewest(path string) bool {
 
 // newestFile returns the path of the file with the highest number that matches a pattern. It returns "" if there is none.
 func newestFile(dir, pattern string) (string, error) {
-	files, err := filepath.Glob(filepath.Join(dir, pattern))
+	files, err := glob(dir, pattern)
 	if err != nil || len(files) == 0 {
 		return "", err
 	}

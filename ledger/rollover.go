@@ -159,7 +159,7 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 }
 
 // Install makes a ledger continue the chain after the last block of a snapshot, if MaySkipTo allows it. It deletes all earlier blocks. After is
-// the state that chain.State.Join has returned for the snapshot.
+// the state that chain.State.Join has returned for the snapshot. It must include the ledger's closing blocks, which the snapshot may omit.
 func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
 	l.pruneLock <- struct{}{}
 	defer func() { <-l.pruneLock }()
@@ -174,8 +174,14 @@ func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
 		return fmt.Errorf("ledger %s has blocks up to height %d, and keeps them: a snapshot needs an empty ledger", l.name, tip.Height)
 	case after.Tip.ID != s.Last.Header.ID() || after.Tip.Height <= tip.Height:
 		return fmt.Errorf("installing a snapshot: its last block is %s, the state's is %s at height %d", s.Last.Header.ID(), after.Tip.ID, after.Tip.Height)
+	case !after.Extends(l.State()):
+		return fmt.Errorf("installing a snapshot: it lacks closing blocks that ledger %s has", l.name)
 	}
-	err := l.beginSpanAnew(s, after)
+	s, err := l.withClosingBlocks(s, after)
+	if err != nil {
+		return fmt.Errorf("installing a snapshot: %w", err)
+	}
+	err = l.beginSpanAnew(s, after)
 	if err == nil {
 		l.base.Store(after.Tip.Height + 1)
 		l.cache.clear()
@@ -259,28 +265,15 @@ func (l *Ledger) checkPrevious() error {
 			return l.removeSpan(previous)
 		}
 	}
-	if err != nil || string(got) != string(want) {
+	if err != nil || !isSameHeader(got, want) {
 		return l.corruptError("the span from height %d on does not end where the span from height %d on begins: %w", previous.first, newest.first, orMismatch(err))
 	}
 	return nil
 }
 
-// unexpiredFrom returns the lowest height whose transactions can still be valid in the next block after a state. Transactions of lower blocks
-// have expired, so that no later block can contain them again.
-func unexpiredFrom(s *chain.State) uint64 {
-	next := s.Tip.Height + 1
-	lowest, end := next, next
-	changes := s.ChangedAt()
-	for i := len(changes); i >= 0; i-- { // for each set of rules, from the newest one
-		first := uint64(1)
-		if i > 0 {
-			first = changes[i-1] + 1
-		}
-		rules, _ := s.RulesAt(first)
-		if from := max(first, next-min(next, rules.Limits.MaxLifetime)); from < end {
-			lowest = min(lowest, from)
-		}
-		end = first
-	}
-	return lowest
+// isSameHeader reports whether two encoded headers belong to one block. Their signatures may differ, since a producer can sign twice.
+func isSameHeader(a, b []byte) bool {
+	x, errX := block.DecodeSignedHeader(a)
+	y, errY := block.DecodeSignedHeader(b)
+	return errX == nil && errY == nil && x.ID() == y.ID()
 }

@@ -102,3 +102,19 @@ func (l *Ledger) carriedBlock(height uint64) (c chain.Sealed, err error) {
 	}
 	return c, err
 }
+
+// withClosingBlocks returns a snapshot with all closing blocks of the state after it. A peer does not request closing blocks that its
+// ledger has, so these are added from the ledger.
+func (l *Ledger) withClosingBlocks(s *chain.Snapshot, after *chain.State) (*chain.Snapshot, error) {
+	heights := after.ChangedAt()
+	whole := &chain.Snapshot{Roots: s.Roots, Last: s.Last}
+	for _, height := range heights[:max(len(heights)-len(s.Closing), 0)] {
+		c, err := l.closingBlock(height)
+		if err != nil {
+			return nil, err
+		}
+		whole.Closing = append(whole.Closing, c)
+	}
+	whole.Closing = append(whole.Closing, s.Closing...)
+	return whole, nil
+}

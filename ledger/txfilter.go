@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"grapevine/block"
-	"grapevine/chain"
 )
 
 const (
@@ -106,21 +105,11 @@ func (f *txFilter) mayHave(id block.ID, from uint64) bool {
 	return false
 }
 
-// earliestHeight returns the lowest height at which a block may have included a transaction, given the result of longestLifetime. For
+// earliestHeight returns the lowest height at which a block may have included a transaction, given the result of State.LongestLifetime. For
 // configuration transactions, which have no lifetime, it returns 0. The filter never answers for that height.
 func earliestHeight(t *block.Tx, lifetime uint64) uint64 {
 	if t.Kind == block.KindConfig {
 		return 0
 	}
 	return max(t.Expiry, lifetime+1) - lifetime
-}
-
-// longestLifetime returns the longest lifetime of transactions that the rules of a chain have ever allowed.
-func longestLifetime(s *chain.State) uint64 {
-	longest := s.Rules().Limits.MaxLifetime
-	for _, height := range s.ChangedAt() {
-		rules, _ := s.RulesAt(height)
-		longest = max(longest, rules.Limits.MaxLifetime)
-	}
-	return longest
 }

@@ -37,7 +37,7 @@ type valueFile struct {
 
 // in returns the value log files in the directory of a store, in ascending order.
 func (v *valueFiles) in(dir string) ([]valueFile, error) {
-	paths, err := filepath.Glob(filepath.Join(dir, "*.vlog")) // sorted
+	paths, err := glob(dir, "*.vlog") // sorted
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +157,7 @@ func (d *directory) deleteBodies(base uint64) error {
 
 // storeBase durably stores a height in the name of a file.
 func (d *directory) storeBase(base uint64) error {
-	old, err := filepath.Glob(filepath.Join(d.dir, "*"+baseSuffix))
+	old, err := glob(d.dir, "*"+baseSuffix)
 	if err != nil {
 		return err
 	}

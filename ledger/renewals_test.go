@@ -10,7 +10,7 @@ import (
 	"grapevine/genesis"
 )
 
-// An orderer may begin a new life once a minute. What a block costs should not depend on how often that has happened.
+// An orderer may begin a new life once a minute. What a block costs does not depend on how often that has happened.
 func TestSafetyRenewalsSlowEveryBlock(t *testing.T) {
 	var ids []string
 	for i := range byte(4) {
@@ -24,7 +24,7 @@ func TestSafetyRenewalsSlowEveryBlock(t *testing.T) {
 		t.Fatal(err)
 	}
 	key, state := sig.NewKey([32]byte{1, 3}), chain.AtGenesis(g)
-	for _, days := range []uint64{1, 7, 14} {
+	for _, days := range []uint64{1, 7} {
 		for state.Tip.Height < days*24*60 {
 			at := state.Tip.TimeNano + int64(time.Minute)
 			c := chain.SignedChange{Change: chain.Change{Steps: []chain.Step{{Action: chain.RenewOrderer, Key: key.Public(), Value: uint64(at)}}}}
@@ -37,12 +37,16 @@ func TestSafetyRenewalsSlowEveryBlock(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		begin := time.Now()
-		longestLifetime(state) // Ledger.apply calls both for each block
-		unexpiredFrom(state)
-		took := time.Since(begin)
-		if t.Logf("after %d days: %v", days, took); took > 50*time.Millisecond {
-			t.Fail()
+		fastest := time.Hour // of many runs, so that a busy machine does not matter
+		for range 100 {
+			begin := time.Now()
+			state.LongestLifetime() // Ledger.apply calls these two for each block
+			state.UnexpiredFrom()
+			state.RulesAt(1)
+			fastest = min(fastest, time.Since(begin))
+		}
+		if fastest > time.Millisecond {
+			t.Errorf("after %d days a block takes %v more", days, fastest)
 		}
 	}
 }

@@ -15,6 +15,9 @@ import (
 func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 	h := &m.Header
 	first := !d.blocks.isAnnounced(m.Block.ID)
+	if first && d.blocks.refusal(m.Block.ID) != nil { // the producer's fault, not the sender's
+		return nil
+	}
 	if first && !d.loadCommitted(h) {
 		switch err := d.checkHeader(h); {
 		case errors.Is(err, errUnsettled): // catch-up fetches the block later
@@ -25,7 +28,6 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 		if h.Coding != 0 {
 			d.prepareCoding()
 		}
-		d.seals.noteHeader(m.Block.ID, h.Height)
 		d.checkAgainstChain(h, m.Block.ID)
 	}
 	if h.Coding != 0 && !m.HasIDList { // ID list and body arrive as shards
@@ -112,6 +114,7 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 		l.blocks.forget(m.Block.ID)
 		return
 	}
+	l.finality.Announced(m.Block.ID, &m.Header.Header)
 	l.prefer(from)
 }
 
@@ -125,7 +128,7 @@ func (l *loop) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 		if l.contradicts(&m.Header, m.Block.ID) {
 			return false
 		}
-		if l.core.HasRoom(&m.Block) { // otherwise the ledger may have the block
+		if l.makeRoom(now, m) { // otherwise the ledger may have the block
 			l.addAnnounced(m, matched)
 		}
 	case b.idList != nil && !b.stored:

@@ -46,11 +46,15 @@ type blockTable struct {
 	byHeight  map[uint64][]*pendingBlock // guarded by mu; the same blocks
 	changed   chan struct{}              // guarded by mu; closed and replaced when a block has been checked
 	byShortID map[uint64]*codedBlock     // guarded by mu; all coded blocks in progress
+	refused   map[block.ID]error         // guarded by mu; invalid proposed blocks, with the reason
 	cached    []*codedBlock              // guarded by mu; stored blocks whose codes are still in memory, in the order in which they were added
 }
 
 func newBlockTable() blockTable {
-	return blockTable{byID: map[block.ID]*pendingBlock{}, byHeight: map[uint64][]*pendingBlock{}, byShortID: map[uint64]*codedBlock{}, changed: make(chan struct{})}
+	return blockTable{
+		byID: map[block.ID]*pendingBlock{}, byHeight: map[uint64][]*pendingBlock{}, byShortID: map[uint64]*codedBlock{},
+		refused: map[block.ID]error{}, changed: make(chan struct{}),
+	}
 }
 
 // get returns an announced block, or nil.
@@ -91,7 +95,7 @@ func (t *blockTable) addChecked(c *chain.Checked) {
 	if b == nil {
 		b = t.addLocked(&c.Block.SignedHeader, id)
 	}
-	b.checked = c
+	b.checked, b.seal = c, cmp.Or(c.Seal, b.seal)
 	t.notify()
 }
 
@@ -138,7 +142,7 @@ func (t *blockTable) rejectOthers(appended *block.Block) {
 			b.proposed <- nil
 			b.proposed = nil
 		}
-		if b.checked = nil; !b.announced {
+		if b.checked, b.seal = nil, nil; !b.announced {
 			t.removeLocked(b)
 		}
 	}
@@ -174,12 +178,12 @@ func (t *blockTable) store(id block.ID) (proposed chan<- error) {
 	return proposed
 }
 
-// setSeal sets the seal with which a block is appended. It may be nil.
+// setSeal sets the seal with which a block is appended. Nil changes nothing.
 func (t *blockTable) setSeal(id block.ID, s *block.Seal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if b := t.byID[id]; b != nil {
-		b.seal = s
+		b.seal = cmp.Or(s, b.seal)
 	}
 }
 
@@ -201,7 +205,7 @@ func (t *blockTable) rejectAbove(height uint64) {
 		if b.header.Height <= height {
 			continue
 		}
-		if b.checked = nil; !b.announced {
+		if b.checked, b.seal = nil, nil; !b.announced {
 			t.removeLocked(b)
 		}
 	}

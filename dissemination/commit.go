@@ -76,7 +76,7 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 	b := checked.Block
 	id := b.ID()
 	if l.contradicts(&b.SignedHeader, id) { // another node has this node's key
-		done <- l.haltErr
+		done <- l.finality.Halted()
 		return
 	}
 	txs := make([]fresh.ProposedTx, len(b.Txs))
@@ -97,6 +97,7 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 	copy(pending.txs, b.Txs)
 	pending.proposed = done
 	l.blocks.addChecked(checked)
+	l.finality.Announced(id, &b.Header)
 }
 
 // The maximum size and number of blocks that are committed at once. While a peer catches up, the disk then syncs once for all of them.
@@ -107,7 +108,7 @@ const (
 
 // nextCommit returns the next blocks to commit. They are all by the same rules. If this peer has halted, or if no block waits, it returns none.
 func (l *loop) nextCommit() []*chain.Checked {
-	if l.haltErr != nil {
+	if l.finality.Halted() != nil {
 		return nil
 	}
 	bytes := 0
@@ -148,16 +149,14 @@ func (d *Driver) commitLoop(ctx context.Context, in <-chan []*chain.Checked) err
 // commitBatch commits consecutive blocks.
 func (d *Driver) commitBatch(blocks []*chain.Checked) error {
 	l := d.cfg.Ledger
+	blocks, err := d.withSeals(blocks)
+	if err != nil {
+		d.discardStale(err)
+		return nil
+	}
 	if len(blocks) > 1 {
-		sealed := make([]*chain.Checked, len(blocks))
-		for i, c := range blocks {
-			var err error
-			if sealed[i], err = d.withSeal(c); err != nil {
-				return err
-			}
-		}
 		rules := l.State().Rules()
-		if err := l.CommitAll(sealed); errors.Is(err, ledger.ErrFailed) || errors.Is(err, ledger.ErrClosed) {
+		if err := l.CommitAll(blocks); errors.Is(err, ledger.ErrFailed) || errors.Is(err, ledger.ErrClosed) {
 			return fmt.Errorf("appending the blocks from height %d on: %w", blocks[0].Block.Height, err)
 		}
 		acceptedAt, committed := time.Now(), max(int(l.Tip().Height+1)-int(blocks[0].Block.Height), 0)
@@ -169,6 +168,10 @@ func (d *Driver) commitBatch(blocks []*chain.Checked) error {
 	}
 	for i, c := range blocks { // the only block, or the invalid one and those above it
 		isValid, err := d.commit(c)
+		if errors.Is(err, chain.ErrHeader) {
+			d.discardStale(err)
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -180,13 +183,28 @@ func (d *Driver) commitBatch(blocks []*chain.Checked) error {
 	return nil
 }
 
+// withSeals returns the blocks with their seals.
+func (d *Driver) withSeals(blocks []*chain.Checked) (sealed []*chain.Checked, err error) {
+	sealed = make([]*chain.Checked, len(blocks))
+	for i, c := range blocks {
+		if sealed[i], err = d.withSeal(c); err != nil {
+			return nil, err
+		}
+	}
+	return sealed, nil
+}
+
+// discardStale forgets all blocks above the ledger's tip, because one of them was checked by rules that no longer apply.
+func (d *Driver) discardStale(reason error) {
+	tip := d.cfg.Ledger.Tip()
+	d.log.Info("the blocks above the tip are fetched again", "height", tip.Height, "reason", reason)
+	d.inLoop(func(l *loop, now time.Time) { l.rejectAbove(now, tip) })
+}
+
 // commit checks a block against the chain below it, reports the block as accepted, and writes it to the ledger. The block counts as accepted as
 // soon as the ledger has checked it, before the synced write.
 func (d *Driver) commit(c *chain.Checked) (isValid bool, err error) {
 	l, b := d.cfg.Ledger, c.Block
-	if c, err = d.withSeal(c); err != nil {
-		return false, err
-	}
 	prepared, err := l.Prepare(c)
 	if err != nil {
 		if !errors.Is(err, ledger.ErrInvalid) && !errors.Is(err, ledger.ErrFork) {
@@ -221,16 +239,12 @@ func (d *Driver) finishCommit(before *chain.Rules, b *block.Block) {
 // blocks above the closing block, so that commitLoop receives none of them.
 func (d *Driver) rulesChanged(before, r *chain.Rules, closing block.Tip) {
 	d.log.Info("the network's rules have changed", "number", r.Number, "from_height", closing.Height+1)
-	d.findRecovery()
+	header := d.sealedHeader(closing.Height)
 	isRenewal := r.Number == before.Number // a new life of an orderer: what was checked above the closing block remains valid
-	if !isRenewal {
-		d.seals.forgetAbove(closing.Height)
-	}
 	d.inLoop(func(l *loop, now time.Time) {
-		if l.isRecovered(closing.Height) { // neighbours may have halted
-			for _, p := range l.neighbours {
-				l.sendSealedHeader(p, closing.Height)
-			}
+		if header != nil {
+			l.finality.Closed(header)
+			l.drainFinality(now)
 		}
 		l.setRules(r)
 		if !isRenewal {
@@ -247,6 +261,7 @@ func (d *Driver) rulesChanged(before, r *chain.Rules, closing block.Tip) {
 func (l *loop) rejectAbove(now time.Time, tip block.Tip) {
 	l.commitQueue = nil
 	l.blocks.rejectAbove(tip.Height)
+	l.finality.Restart(tip.Height)
 	l.core.RulesChanged(now, tip)
 }
 
@@ -269,6 +284,7 @@ func (l *loop) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Tim
 		Height: b.Height, ID: id, Txs: len(b.Txs), Bytes: int(b.BodySize), Latency: acceptedAt.Sub(createdAt), At: acceptedAt,
 		Facts: l.core.Accepted(now, b.Header.Tip()),
 	}
+	l.finality.Accepted(b.Tip())
 	l.core.ReportArrival(now, a)
 	l.metrics.accepted(a)
 	if l.cfg.OnAccepted != nil {
@@ -283,7 +299,7 @@ func (l *loop) handleDurable(now time.Time, b *block.Block) {
 		proposed <- nil
 	}
 	l.core.Durable(id)
-	l.decideConflict()
+	l.finality.Durable()
 	l.blocks.rejectOthers(b)
 	if len(l.neighbours) > 0 {
 		l.reconciler.requestWanted(now, l.neighbours)
@@ -297,10 +313,5 @@ func (l *loop) handleRejected(now time.Time, b *block.Block, reason error) {
 		pending.proposed = nil
 	}
 	l.core.Refused(now, b.ID())
-	isRecovery := l.isRecovered(b.Height) || l.cfg.Ledger.State().Rules().IsRecovery(&b.Header)
-	if tip := l.cfg.Ledger.Tip(); errors.Is(reason, ledger.ErrFork) && isRecovery {
-		l.haltLeftOut(tip.Height, b.Parent)
-		return
-	}
-	l.halt(b.Height, fmt.Errorf("the orderer signed block %s, which is invalid in this chain: %w", b.ID(), reason))
+	l.finality.Refused(&b.Header, errors.Is(reason, ledger.ErrFork), reason)
 }

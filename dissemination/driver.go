@@ -20,6 +20,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/finality"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/p2p"
@@ -97,30 +98,27 @@ type Driver struct {
 	metrics metrics
 
 	events           chan event
-	started          atomic.Bool                       // the loop has started; it may have ended since
-	done             chan struct{}                     // closed when the loop ends
-	finalStats       atomic.Pointer[stats]             // the cores' counters when the loop ended
-	haltReason       atomic.Pointer[error]             // copy of haltErr for other goroutines
-	unproven         atomic.Uint64                     // number of Shards messages that were dropped because their proofs rely on missing hashes
-	neighbourCount   atomic.Int32                      // copy of len(neighbours) for other goroutines
-	firstAvailable   atomic.Uint64                     // height of the neighbours' oldest block if no member has the next block any more; otherwise 0
-	progress         atomic.Pointer[catchup.Progress]  // how far this peer has caught up; nil: the loop has not started
-	unknownTxs       atomic.Pointer[expiryBounds]      // nil: the ledger has the IDs of all unexpired transactions
-	draining         atomic.Bool                       // see Drain
-	preparesCoding   atomic.Bool                       // see prepareCoding
-	backfillProgress atomic.Pointer[Backfill]          // nil: this peer fetches no old blocks
-	isOrderer        atomic.Bool                       // the rules name this peer as an orderer
-	highestSigned    atomic.Uint64                     // greatest height of an announced header
-	recoveredAt      atomic.Uint64                     // greatest height at which the administrators have decided which block is right; 0: none
-	decided          atomic.Pointer[block.Header]      // the closing block that has ended a halt; nil: none has
-	watchedTxs       atomic.Pointer[map[block.ID]bool] // transactions to report when they enter the pool; nil: none
+	started          atomic.Bool                        // the loop has started; it may have ended since
+	done             chan struct{}                      // closed when the loop ends
+	finalStats       atomic.Pointer[stats]              // the cores' counters when the loop ended
+	halt             atomic.Pointer[haltState]          // see publishFinality
+	decisions        atomic.Pointer[finality.Decisions] // see publishFinality
+	unproven         atomic.Uint64                      // number of Shards messages that were dropped because their proofs rely on missing hashes
+	neighbourCount   atomic.Int32                       // copy of len(neighbours) for other goroutines
+	firstAvailable   atomic.Uint64                      // height of the neighbours' oldest block if no member has the next block any more; otherwise 0
+	progress         atomic.Pointer[catchup.Progress]   // how far this peer has caught up; nil: the loop has not started
+	unknownTxs       atomic.Pointer[expiryBounds]       // nil: the ledger has the IDs of all unexpired transactions
+	draining         atomic.Bool                        // see Drain
+	preparesCoding   atomic.Bool                        // see prepareCoding
+	backfillProgress atomic.Pointer[Backfill]           // nil: this peer fetches no old blocks
+	isOrderer        atomic.Bool                        // the rules name this peer as an orderer
+	highestSigned    atomic.Uint64                      // greatest height of an announced header
+	watchedTxs       atomic.Pointer[map[block.ID]bool]  // transactions to report when they enter the pool; nil: none
 
-	loop        runner
-	recoveries  chan recovery       // closing blocks of the administrators that may end a halt, for commitLoop
-	snapshots   chan *snapshotPages // complete snapshots, for commitLoop to install
-	seals       *sealTable
-	backfiller  *backfiller
-	evidenceErr error // error of the last attempt to store the evidence; nil: none
+	loop       runner
+	recoveries chan recovery       // closing blocks of the administrators that may end a halt, for commitLoop
+	snapshots  chan *snapshotPages // complete snapshots, for commitLoop to install
+	backfiller *backfiller
 
 	unadmitted         unadmittedPeers
 	outdatedSoftware   atomic.Pointer[error] // see reportOutdated; nil: this software can apply all changes so far
@@ -156,11 +154,9 @@ func New(cfg Config) *Driver {
 		recoveries:   make(chan recovery),
 		snapshots:    make(chan *snapshotPages, 1),
 		backfiller:   newBackfiller(),
-		seals:        newSealTable(),
 		done:         make(chan struct{}),
 		rangeReplies: rangeReplies{byPeer: map[wire.PeerID]*rangeReply{}},
 	}
-	d.findRecovery()
 	d.limitExpiry(cfg.Ledger.Tip().Height)
 	d.metrics = newMetrics(cfg.Registerer, d)
 	for lane := range d.laneLimits {
@@ -211,14 +207,6 @@ func (d *Driver) sendBytes(to wire.PeerID, m message.Message, b []byte) bool {
 // message was queued. SendOrdering never blocks.
 func (d *Driver) SendOrdering(to wire.PeerID, msg []byte) bool {
 	return d.send(to, &message.Ordering{Data: msg})
-}
-
-// Halted returns the reason why this peer appends no more blocks, or nil.
-func (d *Driver) Halted() error {
-	if err := d.haltReason.Load(); err != nil {
-		return *err
-	}
-	return nil
 }
 
 // HighestSigned returns the greatest height of the chain that the orderers' signatures in announced headers prove. If a block needs a

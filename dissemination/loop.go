@@ -1,15 +1,17 @@
 package dissemination
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"grapevine/chain"
+	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
+	"grapevine/internal/finality"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -31,16 +33,12 @@ type loop struct {
 	*Driver
 
 	core        *protocol.Peer
+	finality    *finality.Core
 	reconciler  reconciler
 	commitQueue []*chain.Checked // blocks that wait for commitLoop, in height order
-	undecided   *headerPair      // two signed headers at a height whose orderers are not known yet; nil: none
 	neighbours  []wire.PeerID
-	memberCount int    // number of members, including this peer; 0: unknown
-	haltErr     error  // why this peer appends no more blocks; nil: not halted
-	haltHeight  uint64 // height of the block that has halted this peer
-	isLeftOut   bool   // the reason is that the administrators' chain has other blocks
-	evidence    []byte // the encoded evidence for haltErr; nil: none
-	nextDeleted bool   // no member has the next block any more: see SetNextBlockFound
+	memberCount int  // number of members, including this peer; 0: unknown
+	nextDeleted bool // no member has the next block any more: see SetNextBlockFound
 
 	snapshotPages    *snapshotPages // the verified pages of the snapshot that this peer is fetching
 	oldSnapshotPages *snapshotPages // the rules with which the snapshot below old blocks is verified
@@ -53,10 +51,15 @@ func newLoop(d *Driver, now time.Time) *loop {
 	l.reconciler = newReconciler(l, now)
 	l.setRules(cfg.Ledger.State().Rules())
 	l.allowSnapshot()
-	if e := cfg.Evidence; e != nil && !d.isRecovered(e.Height()) {
-		l.evidence = e.Encode()
-		l.halt(e.Height(), fmt.Errorf("this node has stored evidence that the orderer broke the rules at height %d", e.Height()))
+	l.finality = finality.New(finality.Config{State: cfg.Ledger.State, Trust: cfg.Trust}, cfg.Ledger.Tip().Height)
+	if s := d.lastRecovery(); s != nil {
+		l.finality.Closed(s)
 	}
+	if cfg.Evidence != nil {
+		l.finality.Restore(cfg.Evidence)
+	}
+	l.publishFinality()
+	l.drainFinality(now)
 	return l
 }
 
@@ -112,6 +115,7 @@ func (l *loop) run(ctx context.Context, commit chan<- []*chain.Checked) error {
 		if at := l.core.Deadline(); !at.IsZero() && !at.After(wokenAt) {
 			l.core.Tick(wokenAt)
 		}
+		l.finality.Tick(wokenAt)
 		l.reconciler.tick(wokenAt)
 		l.drain(time.Now())
 		l.updateProgress()
@@ -127,16 +131,14 @@ func (l *loop) end() {
 
 // untilDeadline returns the time until the next deadline of a core.
 func (l *loop) untilDeadline() time.Duration {
-	at := l.reconciler.core.Deadline()
-	if c := l.core.Deadline(); !c.IsZero() && c.Before(at) {
-		at = c
-	}
+	at := deadline.Earliest(l.reconciler.core.Deadline(), l.core.Deadline(), l.finality.Deadline())
 	return max(time.Until(at), 0)
 }
 
 // drain carries out the cores' effects until there are none.
 func (l *loop) drain(now time.Time) {
 	for {
+		l.drainFinality(now)
 		list := l.core.Effects()
 		for _, x := range list {
 			l.apply(now, x)
@@ -163,10 +165,11 @@ func (l *loop) apply(now time.Time, x effect.Effect) {
 	case effect.VerifyFullIDs:
 		l.verifyFullIDs(now, x)
 	case effect.Append:
-		l.blocks.setSeal(x.Block, l.seals.get(x.Block)) // the table of seals forgets them
+		l.blocks.setSeal(x.Block, l.finality.Seal(x.Height, x.Block)) // the seal may have arrived before the block
 		l.commitQueue = append(l.commitQueue, l.blocks.checked(x.Block))
 	case effect.Forget:
 		l.blocks.forget(x.Block)
+		l.finality.Forget(x.Block)
 	case effect.Discard:
 		l.rangeReplies.discard(x.Peer, x.RequestID)
 	case effect.Observed:
@@ -218,7 +221,7 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 	case *message.GetShards:
 		l.grantLeaves(x.To[0], m)
 	case *message.Seal:
-		if m.Seal == nil && !l.attachSeal(m) {
+		if m.Seal = cmp.Or(m.Seal, l.blocks.seal(m.Block)); m.Seal == nil { // the block is from before the network had several orderers
 			return
 		}
 	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards:

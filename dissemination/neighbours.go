@@ -155,10 +155,7 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	if l.cfg.Host.Selected(p) {
 		l.prefer(p)
 	}
-	l.spreadEvidence(p)
-	if height := l.recoveredAt.Load(); height > 0 { // the neighbour may be a lost orderer that has returned
-		l.sendSealedHeader(p, height)
-	}
+	l.finality.PeerUp(p)
 }
 
 // removeNeighbour removes a neighbour from all cores.
@@ -166,6 +163,7 @@ func (l *loop) removeNeighbour(now time.Time, p wire.PeerID) {
 	l.neighbours = slices.DeleteFunc(l.neighbours, func(q wire.PeerID) bool { return q == p })
 	l.updateReach()
 	l.core.PeerDown(now, p)
+	l.finality.PeerDown(p)
 	l.reconciler.peerDown(p)
 	l.rangeReplies.remove(p)
 }

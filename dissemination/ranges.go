@@ -226,14 +226,11 @@ func (d *Driver) checkRangeBlock(raw []byte, height uint64) (*chain.Checked, err
 		return d.checkRecovered(b, seal)
 	}
 	checked, err := d.check(b, chain.Verified{Tx: d.inPool})
-	if err == nil && d.isProposal(b.Height) {
+	if r, _ := d.cfg.Ledger.State().RulesAt(b.Height); err == nil && r.NeedsSeal() {
 		if seal == nil {
 			return nil, fmt.Errorf("%w: the block at height %d without its seal", wire.ErrMalformed, b.Height)
 		}
-		if checked, err = checked.WithSeal(seal); err == nil { // the block may also be in progress as a proposed one, without its seal
-			d.seals.add(b.ID(), b.Height, seal, d.cfg.Ledger.Tip().Height)
-		}
-		return checked, err
+		return checked.WithSeal(seal)
 	}
 	switch {
 	case errors.Is(err, errUnsettled), errors.Is(err, chain.ErrHeader):
@@ -256,8 +253,8 @@ func (l *loop) handleRangeBlock(now time.Time, from wire.PeerID, requestID uint3
 	if l.contradicts(&b.SignedHeader, b.ID()) {
 		return
 	}
-	if l.core.RangeBlock(now, from, requestID, message.Describe(&b.Header)) && l.blocks.checked(b.ID()) == nil {
-		l.blocks.addChecked(c)
+	if l.core.RangeBlock(now, from, requestID, message.Describe(&b.Header)) {
+		l.blocks.addChecked(c) // the block may also be in progress as a proposed one, without its seal
 		l.prefer(from)
 	}
 }

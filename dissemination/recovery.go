@@ -4,46 +4,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/finality"
 )
 
-// If too few orderers are left, the administrators seal a closing block, which names other orderers. Such a block is not announced:
-// one of them submits it to some peers, and the others fetch it by catch-up. The lost orderers may have signed blocks at the same
-// heights. If they return, these blocks are no evidence, and halt nobody.
-//
-// Such a block also ends a halt. Peers halt when an orderer has signed two blocks at one height, as after the theft of its key. The
-// administrators then replace the orderer, and their block follows one of the two.
+// The administrators' closing block, which replaces lost orderers or ends a halt, is not announced. An administrator submits it to some
+// peers, and the others fetch it by catch-up. Package finality decides what follows from it.
 
-// isRecovered reports whether the administrators have sealed a closing block at a height or above it, or the operator has decided which
-// block is right.
-func (d *Driver) isRecovered(height uint64) bool {
-	return height <= max(d.recoveredAt.Load(), d.cfg.Trust.Height)
-}
-
-// findRecovery finds the last closing block of an administrator in the ledger.
-func (d *Driver) findRecovery() {
+// lastRecovery returns the administrators' last closing block in the ledger, or nil.
+func (d *Driver) lastRecovery() *chain.SealedHeader {
 	state := d.cfg.Ledger.State()
-	closing := state.ChangedAt()
-	for i := len(closing) - 1; i >= 0 && closing[i] > d.recoveredAt.Load(); i-- {
-		h, err := d.cfg.Ledger.Header(closing[i])
-		if err != nil {
-			return // the ledger begins above it, or has logged the error
-		}
-		r, _ := state.RulesAt(h.Height)
-		isSealed := false // in a network without administrators, the orderer's key seals its own closing block
-		if !r.Amendable() {
-			s, err := d.cfg.Ledger.Seal(h.Height)
-			isSealed = err == nil && s != nil && s.Kind == block.SealByAdministrators
-		}
-		if isSealed || r.IsRecovery(&h.Header) {
-			d.recoveredAt.Store(h.Height)
-			return
+	for _, height := range slices.Backward(state.ChangedAt()) {
+		if s := d.sealedHeader(height); s != nil && finality.IsRecovery(state, s) {
+			return s
 		}
 	}
+	return nil
 }
 
 // errDecided means that the operator or the administrators have decided for another block at the same height.
@@ -52,16 +33,8 @@ var errDecided = fmt.Errorf("%w: another block is right at this height", errUnse
 // checkTrust returns errDecided if the operator or the administrators have decided for another block at the same height. The error also
 // matches errUnsettled, since the block is no evidence against anybody.
 func (d *Driver) checkTrust(b *block.Block) error {
-	if t := d.cfg.Trust; t.Height == b.Height && t.ID != b.ID() {
-		return fmt.Errorf("%w: the operator trusts block %s at height %d", errDecided, t.ID, t.Height)
-	}
-	h := d.decided.Load()
-	if h == nil {
-		return nil
-	}
-	isOther := b.Height == h.Height && b.ID() != h.ID() || b.Height+1 == h.Height && b.ID() != h.Parent
-	if isOther {
-		return fmt.Errorf("%w: the administrators have ended a halt with block %s at height %d", errDecided, h.ID(), h.Height)
+	if err := d.decisions.Load().Check(b.Height, b.ID()); err != nil {
+		return fmt.Errorf("%w: %w", errDecided, err)
 	}
 	return nil
 }
@@ -75,7 +48,7 @@ type recovery struct {
 // recovered ends a halt, given the header of a closing block that the administrators have sealed. It returns when the halt has ended. The
 // driver's loop must not call it.
 func (d *Driver) recovered(closing *block.Header) {
-	if !closing.Closing || d.Halted() == nil {
+	if d.Halted() == nil {
 		return
 	}
 	r := recovery{closing, make(chan struct{})}
@@ -86,27 +59,11 @@ func (d *Driver) recovered(closing *block.Header) {
 	}
 }
 
-// endHalt makes this peer append blocks again, if it has halted. The administrators have sealed a closing block: whatever an orderer has
-// signed up to that height, the blocks below the closing block are right. If this peer's last block is not one of them, only its operator
-// can decide to give it up. EndHalt runs in commitLoop, so that no block is on the way there.
+// endHalt passes the administrators' closing block to the core. It runs in commitLoop, so that no block is on the way there.
 func (d *Driver) endHalt(closing *block.Header) {
 	d.inLoop(func(l *loop, now time.Time) {
-		tip := l.cfg.Ledger.Tip()
-		isOlder := closing.Height < l.haltHeight // it has ended an earlier halt
-		if l.haltErr == nil || l.isLeftOut || isOlder || closing.Height <= tip.Height {
-			return
-		}
-		if closing.Height == tip.Height+1 && closing.Parent != tip.ID {
-			l.haltLeftOut(tip.Height, closing.Parent)
-			return
-		}
-		l.log.Warn("the administrators have ended the halt: this peer goes on", "from", tip.Height+1, "closing", closing.Height, "id", closing.ID(), "halt", l.haltErr)
-		l.recoveredAt.Store(max(l.recoveredAt.Load(), closing.Height))
-		l.decided.Store(closing)
-		l.setHalted(nil)
-		l.evidence, l.evidenceErr, l.undecided = nil, nil, nil
-		l.rejectAbove(now, tip)
-		l.reportHalted(nil)
+		l.finality.EndHalt(closing)
+		l.drainFinality(now)
 	})
 }
 
@@ -127,7 +84,6 @@ func (d *Driver) checkRecovered(b *block.Block, s *block.Seal) (*chain.Checked, 
 	if err != nil {
 		return nil, err
 	}
-	d.seals.add(b.ID(), b.Height, s, d.cfg.Ledger.Tip().Height) // the block may also be in progress as a proposed one, without its seal
 	d.recovered(&b.Header)
 	return c, nil
 }

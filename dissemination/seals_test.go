@@ -10,6 +10,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/finality"
 )
 
 // orderers are the keys of a set of four orderers, of which three must sign.
@@ -292,8 +293,10 @@ func TestSealOfAWaitingBlockIsKept(t *testing.T) {
 		second := d.blockOn(first.Tip(), txs[1:])
 		d.receive("a", announce(second, 0))
 		d.receive("b", set.seal(second, 0, 1, 2))
-		for height := second.Height + 1; height < second.Height+2*keptSeals; height++ {
-			d.driver.seals.add(block.ID{byte(height), byte(height >> 8)}, height, &block.Seal{}, d.ledger.Tip().Height)
+		for height := second.Height + 1; height < second.Height+2*finality.MaxAhead; height++ {
+			m := set.seal(d.blockOn(block.Tip{Height: height - 1}, txs), 0, 1, 2)
+			m.Height = second.Height + 1
+			d.receive("b", m)
 		}
 		d.receive("a", announce(first, 0))
 		d.receive("b", set.seal(first, 0, 1, 2))

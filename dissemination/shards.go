@@ -213,13 +213,8 @@ func (d *Driver) checkRebuilt(c *codedBlock, code *coding.Code) {
 	})
 }
 
-// handleInvalidCode halts this peer because of shards that match the signed root, but do not form a valid code.
+// handleInvalidCode handles shards that match the signed root, but do not form a valid code.
 func (l *loop) handleInvalidCode(now time.Time, c *codedBlock) {
 	l.core.Rejected(now, c.id)
-	reason := fmt.Errorf("the orderer signed block %s, whose shards are not a valid code", c.id)
-	if l.isProposal(c.header.Height) {
-		l.refuseProposal(&c.header, reason)
-		return
-	}
-	l.halt(c.header.Height, reason)
+	l.finality.Faulty(&c.header, nil, fmt.Errorf("the orderer signed block %s, whose shards are not a valid code", c.id))
 }

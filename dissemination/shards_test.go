@@ -330,7 +330,7 @@ func TestMalformedBlocksHaltOnEveryPath(t *testing.T) {
 						t.Errorf("charged %q, want no charge", got)
 					}
 				}
-				raw := d.driver.loop.(*loop).evidence
+				raw := d.driver.loop.(*loop).finality.Evidence()
 				e, err := chain.DecodeEvidence(raw)
 				if err == nil {
 					err = e.Verify(d.genesis)

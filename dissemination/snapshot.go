@@ -155,12 +155,16 @@ func (d *Driver) install(p *snapshotPages) error {
 	tip := l.Tip()
 	d.limitExpiry(max(d.Progress().Target, tip.Height))
 	d.cfg.Pool.Committed(time.Now(), tip.Height, nil)
-	d.findRecovery()
+	recovery := d.lastRecovery()
 	rules := l.State().Rules()
 	d.inLoop(func(l *loop, now time.Time) {
 		l.setRules(rules)
 		l.commitQueue = nil
 		l.blocks.rejectAbove(0)
+		l.finality.Restart(tip.Height)
+		if recovery != nil {
+			l.finality.Closed(recovery)
+		}
 		l.core.SnapshotInstalled(now, tip)
 		l.updateAdmitted(now)
 	})

@@ -237,7 +237,9 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 		if p.catchup != nil {
 			p.catchup.OnChunk(now, from, m)
 		}
-	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Seal, *message.Inventory, *message.Want, *message.Txs:
+	case *message.Seal: // of an unknown block, so that the height is only a reason to pull: see Sealed
+		p.fresh.PeerTip(now, from, m.Height)
+	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs:
 		// The driver handles these messages itself.
 	}
 }
@@ -331,6 +333,7 @@ func (p *Peer) BodyMismatched(now time.Time, id block.ID) {
 
 // Rejected is an answer to Assemble and Rebuild: the body matches the signed header, but the block is invalid.
 func (p *Peer) Rejected(now time.Time, id block.ID) {
+	delete(p.seals.unsealed, id)
 	p.fresh.Rejected(now, id)
 	p.spread.Forget(id)
 }
@@ -394,6 +397,7 @@ func (p *Peer) Refused(now time.Time, id block.ID) {
 // it that this peer knows were checked against the old rules, and so are invalid: their producers are former orderers.
 func (p *Peer) RulesChanged(now time.Time, tip block.Tip) {
 	p.commits.rejectFrom(tip.Height + 1)
+	p.seals.clear()
 	p.fresh.RejectAboveTip(now)
 	if p.catchup != nil {
 		p.catchup.RejectAboveTip(now)

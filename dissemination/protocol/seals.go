@@ -17,9 +17,17 @@ type seals struct {
 	unsealed map[block.ID]candidate // complete blocks without a seal
 }
 
-// setNeeded sets whether the next blocks need seals. All blocks of former orderers are forgotten.
+// setNeeded sets whether the next blocks need seals. If that changes, all blocks are forgotten.
 func (s *seals) setNeeded(on bool) {
-	*s = seals{needed: on, sealed: map[block.ID]uint64{}, unsealed: map[block.ID]candidate{}}
+	if on != s.needed {
+		*s = seals{needed: on, sealed: map[block.ID]uint64{}, unsealed: map[block.ID]candidate{}}
+	}
+}
+
+// clear removes all blocks.
+func (s *seals) clear() {
+	clear(s.sealed)
+	clear(s.unsealed)
 }
 
 // forget removes the blocks up to a height.
@@ -46,7 +54,7 @@ func (p *Peer) completed(c candidate) {
 	p.enqueue(c)
 }
 
-// Sealed handles a seal that the driver has verified. From is empty if this peer is an orderer, and has made the seal.
+// Sealed handles a seal that the driver has verified, and whose height a header proves. From is empty if this peer is an orderer, and has made the seal.
 func (p *Peer) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	_, known := p.seals.sealed[m.Block]
 	if !p.seals.needed || known || p.commits.occupied(m.Height) {

@@ -37,6 +37,7 @@ func (p *Peer) SnapshotPage(now time.Time, from wire.PeerID, requestID uint32, a
 // rejected, since they may be below that block.
 func (p *Peer) SnapshotInstalled(now time.Time, tip block.Tip) {
 	p.commits.rejectFrom(tip.Height + 1)
+	p.seals.clear()
 	p.observe.Announced(tip.Height)
 	p.fresh.RejectAboveTip(now)
 	p.fresh.Accepted(now, tip)

@@ -13,8 +13,8 @@ import (
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
+	"grapevine/internal/finality"
 	"grapevine/p2p/wire"
-	"grapevine/testnet/baseline/fabric"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -33,7 +33,8 @@ type grapevine struct {
 	loop loop // normally the core itself
 	peer *peer
 
-	orderer *orderer // nil: the peer is not one of several orderers
+	finality *finality.Core // nil: the network has one orderer
+	orderer  *orderer       // nil: the peer is not one of several orderers
 }
 
 func newGrapevine(w *world, p *peer, seed uint64) driver {
@@ -46,6 +47,7 @@ func newGrapevine(w *world, p *peer, seed uint64) driver {
 		return g
 	}
 	core.SetOrderers(w.orderers.rules())
+	g.finality = newFinality(w, p)
 	if p.number < w.plan.Orderers {
 		core.SetPullHeaders(true)
 		g.orderer = newOrderer(w, g, seed)
@@ -59,7 +61,12 @@ func (g *grapevine) peerUp(now time.Time, other *peer) {
 	g.core.SetPath(other.id, g.peer.flow(other.number).path())
 }
 
-func (g *grapevine) peerDown(now time.Time, other *peer) { g.core.PeerDown(now, other.id) }
+func (g *grapevine) peerDown(now time.Time, other *peer) {
+	g.core.PeerDown(now, other.id)
+	if g.finality != nil {
+		g.finality.PeerDown(other.id)
+	}
+}
 
 func (g *grapevine) heightReported(now time.Time, other *peer, height uint64) {
 	g.core.PeerTip(now, other.id, height)
@@ -156,6 +163,7 @@ type protocolMessage struct{ message.Message }
 
 func (g *grapevine) applyEffects(w *world) bool {
 	ordered := g.orderer != nil && g.orderer.applyEffects(w)
+	decided := g.finality != nil && g.applyFinality(w)
 	list := g.loop.Effects()
 	for _, x := range list {
 		switch x := x.(type) {
@@ -182,6 +190,9 @@ func (g *grapevine) applyEffects(w *world) bool {
 			g.core.ReportArrival(w.time(), arrival.Accepted{Height: b.height, ID: b.id, Latency: time.Duration(w.now - b.at), At: w.time(), Facts: facts})
 			g.peer.accept(w, b, facts)
 			g.core.Durable(x.Block)
+			if g.finality != nil {
+				g.finality.Accepted(g.peer.tip)
+			}
 			if g.orderer != nil {
 				g.orderer.appended(w, b)
 			}
@@ -193,10 +204,14 @@ func (g *grapevine) applyEffects(w *world) bool {
 			}
 		case effect.Charge:
 			w.charge(g.peer, w.peer(x.Peer), x.Why)
-		case effect.Forget, effect.Discard, effect.WatchPool: // nothing to do: there are no bytes, and no transactions outside of blocks
+		case effect.Forget:
+			if g.finality != nil {
+				g.finality.Forget(x.Block)
+			}
+		case effect.Discard, effect.WatchPool: // nothing to do: there are no bytes, and no transactions outside of blocks
 		}
 	}
-	return ordered || len(list) > 0
+	return ordered || decided || len(list) > 0
 }
 
 // bodyComplete tells the cores that a block is complete. All simulated blocks are valid.
@@ -252,10 +267,11 @@ func (g *grapevine) serveRange(w *world, to *peer, m *message.GetRange) {
 // deliver does a driver's work on a received message, and passes the message to the core.
 func (m protocolMessage) deliver(w *world, from, to *peer) {
 	g := to.driver.(*grapevine)
-	var pool fresh.PoolSize
 	switch m := m.Message.(type) {
 	case *message.Announce:
-		pool = g.pool(w, m.Block)
+		g.core.Receive(w.time(), from.id, m, g.pool(w, m.Block))
+		g.announced(w, m.Block.ID)
+		return
 	case *message.Fetch:
 		if b := w.blocksByID[m.Block]; b.height <= to.tip.Height && !g.core.Known(m.Block) { // the block is only in the ledger
 			g.serve(w, from, m)
@@ -280,14 +296,17 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 		f.takeAcks(w)
 		g.core.SetPath(from.id, f.path())
 	case *message.Seal:
-		g.core.Sealed(w.time(), from.id, m)
+		g.receiveSeal(w, from, m)
+		return
+	case *message.Evidence:
+		g.receiveEvidence(w, m)
 		return
 	case *message.Ordering:
 		g.orderer.receive(w, from, m)
 		return
-	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Evidence, *message.Inventory, *message.Want, *message.Txs: // only the core handles these
+	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Inventory, *message.Want, *message.Txs: // only the core handles these
 	}
-	g.core.Receive(w.time(), from.id, m.Message, pool)
+	g.core.Receive(w.time(), from.id, m.Message, nil)
 }
 
 // pool returns the sizes of a new block's transactions in the peer's pool. It returns nil when the
@@ -328,6 +347,11 @@ func (p *peer) misbehave(m message.Message) message.Message {
 		}
 		if s, ok := m.(*message.Stripes); ok { // claims to be nearest to the orderer
 			return &message.Stripes{Children: s.Children}
+		}
+		if s, ok := m.(*message.Seal); ok { // claims a height from two below to one above the true one
+			claim := *s
+			claim.Height = max(s.Height+s.Height%4, 2) - 2
+			return &claim
 		}
 		if isReply {
 			return nil
@@ -416,63 +440,4 @@ func (w *world) charge(by, offender *peer, why string) {
 // admits says whether two peers can connect now.
 func (w *world) admits(a, b *peer) bool {
 	return w.reachable(a, b) && w.now >= w.refusedUntil[pairOf(a, b)]
-}
-
-// fabrics has the settings of the two variants of Fabric's gossip, by protocol name.
-var fabrics = map[string]func() fabric.Config{"fabric": fabric.Fabric, "fabric-enhanced": fabric.Enhanced}
-
-// fabricDriver is the driver of Fabric's gossip. Its core learns its neighbours' heights from its
-// own messages, so the driver ignores membership.
-type fabricDriver struct {
-	core *fabric.Peer
-	peer *peer
-}
-
-func newFabric(w *world, p *peer, seed uint64) driver {
-	var chain []fabric.Block
-	for _, b := range w.blocks[:p.tip.Height] {
-		chain = append(chain, b.fabric())
-	}
-	return &fabricDriver{fabric.New(fabrics[w.out.Protocol](), seed, w.time(), chain), p}
-}
-
-func (b *simBlock) fabric() fabric.Block {
-	return fabric.Block{ID: b.id, Parent: b.parent, Height: b.height, Size: b.bytes}
-}
-
-func (f *fabricDriver) peerUp(now time.Time, other *peer)       { f.core.PeerUp(now, other.id) }
-func (f *fabricDriver) peerDown(now time.Time, other *peer)     { f.core.PeerDown(now, other.id) }
-func (f *fabricDriver) heightReported(time.Time, *peer, uint64) {}
-func (f *fabricDriver) setMembers(int)                          {}
-func (f *fabricDriver) propose(w *world, b *simBlock)           { f.core.Proposed(w.time(), b.fabric()) }
-func (f *fabricDriver) deadline() time.Time                     { return f.core.Deadline() }
-func (f *fabricDriver) duplicateBytes() int64                   { return int64(f.core.Stats().DuplicateBytes) }
-
-func (f *fabricDriver) tick(now time.Time) {
-	if at := f.core.Deadline(); !at.IsZero() && !at.After(now) {
-		f.core.Tick(now)
-	}
-}
-
-// fabricMessage is a message of Fabric's gossip in flight.
-type fabricMessage struct{ fabric.Message }
-
-func (m fabricMessage) deliver(w *world, from, to *peer) {
-	to.driver.(*fabricDriver).core.Receive(w.time(), from.id, m.Message)
-}
-
-func (f *fabricDriver) applyEffects(w *world) bool {
-	list := f.core.Effects()
-	for _, x := range list {
-		switch x := x.(type) {
-		case fabric.Send:
-			size, what := int64(wire.FramedSize(fabric.Size(x.Message))), payload(fabricMessage{x.Message})
-			for _, id := range x.To {
-				f.peer.send(w, w.peer(id), fabric.Lane(x.Message), size, what)
-			}
-		case fabric.Accept:
-			f.peer.accept(w, w.blocksByID[x.Block.ID], arrival.Facts{Via: x.Via, From: x.From, Hop: x.Hop})
-		}
-	}
-	return len(list) > 0
 }

@@ -108,6 +108,7 @@ func newOrderer(w *world, g *grapevine, seed uint64) *orderer {
 func (o *orderer) spread(w *world, b *simBlock) {
 	o.complete = append(o.complete, b)
 	o.protocol.core.Propose(w.time(), b.header, proposedTxs(w, b))
+	o.protocol.announced(w, b.id)
 }
 
 func (o *orderer) deadline() time.Time { return earliest(o.core.Deadline(), o.pullAt) }
@@ -149,7 +150,7 @@ func (o *orderer) applyEffects(w *world) bool {
 			o.draftOn = &x.Parent
 		case raft.Seal:
 			w.blocksByID[x.ID].seal = x.Seal
-			o.protocol.core.Sealed(w.time(), "", &message.Seal{Block: x.ID, Height: x.Height, Signatures: len(x.Seal.Signatures), Seal: x.Seal})
+			o.protocol.finality.OwnSeal(&message.Seal{Block: x.ID, Height: x.Height, Signatures: len(x.Seal.Signatures), Seal: x.Seal}, nil)
 		case raft.Charge:
 			w.charge(o.peer, w.orderers.peer(w, x.Peer), x.Why)
 		case raft.Renew, raft.Frozen:

@@ -146,3 +146,11 @@ func TestLargeNetworksHaveSeveralOrderers(t *testing.T) {
 		t.Errorf("a block takes %v ms, and the chain stood still for %v", p50, o.Standstill)
 	}
 }
+
+// Members relay seals with wrong heights. Nobody halts, and all honest peers get all blocks.
+func TestSealsWithWrongHeights(t *testing.T) {
+	playOrderers(t, func(s *scenario.Scenario) {
+		s.Peers, s.Load.Blocks, s.Load.Every, s.Load.BlockSizes = 12, 30, scenario.Duration(200*time.Millisecond), []scenario.Bytes{2000}
+		s.Faults = []scenario.Fault{{Kind: scenario.Lie, Peers: []int{8, 9, 10, 11}, At: scenario.Duration(time.Millisecond), For: scenario.Duration(time.Minute)}}
+	})
+}

@@ -1,0 +1,120 @@
+package dissemination
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/p2p"
+)
+
+// If several orderers must sign a block, its header only proposes it. This file has what an orderer needs of proposed blocks. Package
+// finality decides which of them is appended.
+
+// Spread checks a block that this peer's orderer has proposed, and sends it to all peers. The block is kept until a block is sealed at
+// its height.
+func (d *Driver) Spread(_ context.Context, b *block.Block) error {
+	_, err := d.startProposal(b)
+	return err
+}
+
+// proposalTimeout is the time after which an orderer requests a proposed block that no announcement has brought (a guess: several
+// round trips). It requests the block again after the same time.
+const proposalTimeout = 300 * time.Millisecond
+
+// ErrInvalidProposal means that a proposed block is invalid.
+var ErrInvalidProposal = errors.New("invalid proposed block")
+
+// Proposed returns the proposed block with a header, as soon as this peer has it and has checked it by itself. If no peer sends the
+// block, this peer requests it from the orderers: the producer may be dead, and the leader has the block. The error matches
+// ErrInvalidProposal if the block is invalid.
+func (d *Driver) Proposed(ctx context.Context, h *block.SignedHeader) (*block.Block, error) {
+	id := h.Header.ID()
+	timer := time.NewTimer(proposalTimeout)
+	defer timer.Stop()
+	for {
+		changed := d.blocks.next() // before the tables are read, so that no change is missed
+		if refused := d.blocks.refusal(id); refused != nil {
+			return nil, fmt.Errorf("%w at height %d: %w", ErrInvalidProposal, h.Height, refused)
+		}
+		if c := d.blocks.checked(id); c != nil {
+			return c.Block, nil
+		}
+		if b, err := d.cfg.Ledger.Block(h.Height); err == nil && b.ID() == id {
+			return b, nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case <-d.done:
+			return nil, ErrStopped
+		case <-changed:
+		case <-timer.C:
+			d.post(func(l *loop, now time.Time) {
+				l.finality.Want(id)
+				for _, key := range l.cfg.Ledger.State().Rules().Orderers {
+					l.core.PullFrom(now, p2p.PeerIDFromKey(key))
+				}
+			})
+			timer.Reset(proposalTimeout)
+		}
+	}
+}
+
+// refuseProposal records that a proposed block is invalid.
+func (l *loop) refuseProposal(h *block.SignedHeader, reason error) {
+	if l.blocks.refuse(h.Header.ID(), reason) {
+		l.log.Warn("an orderer proposed an invalid block", "height", h.Height, "orderer", p2p.PeerIDFromKey(h.Producer), "err", reason)
+	}
+}
+
+// makeRoom reports whether the core would add an announced block, if necessary in place of another proposed one.
+func (l *loop) makeRoom(now time.Time, m *message.Announce) bool {
+	if l.core.HasRoom(&m.Block) {
+		return true
+	}
+	other, ok := l.finality.Displaces(m.Block.ID, &m.Header.Header)
+	if !ok || l.blocks.seal(other) != nil { // catch-up has brought its seal
+		return false
+	}
+	l.blocks.uncheck(other)
+	l.core.Rejected(now, other)
+	return l.core.HasRoom(&m.Block)
+}
+
+// maxRefused is the number of invalid proposed blocks that are remembered. An orderer waits only for the latest ones.
+const maxRefused = 256
+
+// refuse records an invalid proposed block, and reports whether it is new.
+func (t *blockTable) refuse(id block.ID, reason error) (isNew bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.refused[id] != nil {
+		return false
+	}
+	if len(t.refused) >= maxRefused {
+		clear(t.refused)
+	}
+	t.refused[id] = reason
+	t.notify()
+	return true
+}
+
+// refusal returns the reason why a proposed block is invalid, or nil.
+func (t *blockTable) refusal(id block.ID) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.refused[id]
+}
+
+// uncheck marks a block as not checked, so that forget removes it.
+func (t *blockTable) uncheck(id block.ID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if b := t.byID[id]; b != nil {
+		b.checked = nil
+	}
+}

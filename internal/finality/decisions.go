@@ -1,0 +1,73 @@
+package finality
+
+import (
+	"fmt"
+
+	"grapevine/block"
+	"grapevine/chain"
+)
+
+// If too few orderers are left, the administrators seal a closing block, which names other orderers. The lost orderers may have signed
+// blocks at the same heights. If they return, these blocks are no evidence, and halt nobody.
+//
+// Such a block also ends a halt. Peers halt when an orderer has signed two blocks at one height, as after the theft of its key. The
+// administrators then replace the orderer, and their block follows one of the two.
+
+// Decisions are the choices between branches that the operator and the administrators have made. A copy is safe for concurrent use.
+type Decisions struct {
+	Trust     block.Tip     // see Config.Trust
+	Recovered uint64        // height of the administrators' last closing block; 0: none
+	Closing   *block.Header // the closing block that has ended a halt; nil: none has
+}
+
+// Decisions returns the decisions so far.
+func (c *Core) Decisions() Decisions { return c.decisions }
+
+// Covers reports whether the operator or the administrators have decided which block is right at a height.
+func (d Decisions) Covers(height uint64) bool { return height <= max(d.Recovered, d.Trust.Height) }
+
+// Check returns an error if the operator or the administrators have decided for another block at the same height.
+func (d Decisions) Check(height uint64, id block.ID) error {
+	if t := d.Trust; t.Height == height && t.ID != id {
+		return fmt.Errorf("the operator trusts block %s at height %d", t.ID, t.Height)
+	}
+	if h := d.Closing; h != nil && (height == h.Height && id != h.ID() || height+1 == h.Height && id != h.Parent) {
+		return fmt.Errorf("the administrators have ended a halt with block %s at height %d", h.ID(), h.Height)
+	}
+	return nil
+}
+
+// Closed handles a closing block that the ledger has. Its seal may be nil. If the administrators have made the block, all neighbours
+// get the proof, since they may have halted.
+func (c *Core) Closed(s *chain.SealedHeader) {
+	if s.Seal == nil || !IsRecovery(c.state(), s) {
+		return
+	}
+	c.decisions.Recovered, c.recovery = max(c.decisions.Recovered, s.Height), s.Encode()
+	c.send("", c.recovery)
+}
+
+// IsRecovery reports whether the administrators have made a closing block of a chain. In a network without administrators, the orderer's
+// key seals its own closing block in their place.
+func IsRecovery(state *chain.State, s *chain.SealedHeader) bool {
+	r, _ := state.RulesAt(s.Height)
+	return r.IsRecovery(&s.Header) || s.Seal != nil && s.Seal.Kind == block.SealByAdministrators
+}
+
+// EndHalt handles the header of a closing block that the administrators have sealed, and that the ledger does not have. Whatever an
+// orderer has signed up to that height, the blocks below the closing block are right. If this peer's last block is not one of them,
+// only its operator can decide to give it up. The driver must not be appending a block.
+func (c *Core) EndHalt(closing *block.Header) {
+	tip := c.state().Tip
+	isOlder := closing.Height < c.halt.height // it has ended an earlier halt
+	if c.halt.reason == nil || c.halt.isLeftOut || !closing.Closing || isOlder || closing.Height <= tip.Height {
+		return
+	}
+	if closing.Height == tip.Height+1 && closing.Parent != tip.ID {
+		c.leaveOut(tip.Height, closing.Parent)
+		return
+	}
+	c.emit(Resumed{closing, c.halt.reason})
+	c.decisions.Recovered, c.decisions.Closing = max(c.decisions.Recovered, closing.Height), closing
+	c.halt = halt{}
+}

@@ -1,0 +1,72 @@
+package finality
+
+import (
+	"fmt"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// StoreInterval is the interval between attempts to store evidence while the disk fails. It is short compared with the time that an
+// operator needs to free space (a guess).
+const StoreInterval = 10 * time.Second
+
+// halt is the state of a peer that appends no more blocks. Committed blocks stay in the ledger, and are still served.
+type halt struct {
+	reason    error // nil: the peer has not halted
+	height    uint64
+	isLeftOut bool   // the administrators' chain has other blocks than this peer's
+	evidence  []byte // encoded; nil: none
+
+	storeErr error     // of the last attempt to store the evidence
+	storeAt  time.Time // of the next attempt; zero: none
+}
+
+// Halted returns the reason why this peer appends no more blocks, or nil.
+func (c *Core) Halted() error { return c.halt.reason }
+
+// Evidence returns the encoded evidence that has halted this peer, or nil.
+func (c *Core) Evidence() []byte { return c.halt.evidence }
+
+// StoreErr returns the error of the last attempt to store the evidence, or nil.
+func (c *Core) StoreErr() error { return c.halt.storeErr }
+
+func (c *Core) haltAt(height uint64, reason error) {
+	if c.halt.reason == nil {
+		c.halt.height, c.halt.reason = height, fmt.Errorf("halted at height %d: %w", height, reason)
+		c.emit(Halted{height, reason})
+	}
+}
+
+// leaveOut halts this peer because the administrators have replaced lost orderers, and their chain has another block at a height. Only the
+// operator can decide to follow that chain, since this peer's own blocks are final too.
+func (c *Core) leaveOut(height uint64, right block.ID) {
+	if c.halt.isLeftOut {
+		return
+	}
+	tip := c.state().Tip
+	c.halt.isLeftOut = true
+	c.halt.reason = fmt.Errorf("the administrators have replaced lost orderers, and the chain goes on without this peer's blocks from height %d to %d, the last of which is %s: if the administrators confirm that, follow their chain with peer start --trust %d:%s", height, tip.Height, tip.ID, height, right)
+	c.emit(LeftOut{block.Tip{Height: height, ID: right}, tip})
+}
+
+// Stored is the answer to Store. Without the file the peer would not be halted after a restart, and could follow the orderer's other chain.
+func (c *Core) Stored(now time.Time, err error) {
+	switch {
+	case err != nil:
+		c.halt.storeAt = now.Add(StoreInterval)
+		c.emit(StoreFailed{err, c.halt.storeErr == nil})
+	case c.halt.storeErr != nil:
+		c.emit(StoreSucceeded{})
+	}
+	c.halt.storeErr = err
+}
+
+// send sends a proof, if there is one that fits into a message.
+func (c *Core) send(to wire.PeerID, proof []byte) {
+	if len(proof) > 0 && len(proof) <= message.MaxProof {
+		c.emit(Send{to, proof})
+	}
+}

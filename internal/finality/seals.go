@@ -1,0 +1,233 @@
+package finality
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// If several orderers must sign a block, its header only proposes it. A peer disseminates proposed blocks at once, and appends the one
+// that is sealed. Several proposed blocks at one height, and invalid ones, are no evidence, and halt nobody.
+
+const (
+	// MaxAhead is how far above the tip seals are kept. A peer that lacks a block can then append the later ones together with it. If
+	// it lacks more, pulls and catch-up get the seals again. It is also the number of claims that are kept for each neighbour.
+	MaxAhead = 32
+	// keptHeights is how far below the tip headers are kept, to recognize the seal of a second block.
+	keptHeights = 256
+	// maxLateHeaders is the number of headers at an appended height beyond which no more are kept. A faulty orderer can sign any number.
+	maxLateHeaders = 8
+	// maxWanted is the number of blocks that Want remembers.
+	maxWanted = 8
+)
+
+// header is what the core keeps of a verified header.
+type header struct {
+	height   uint64
+	rules    uint32
+	producer block.PublicKey
+}
+
+// sealed is a final block.
+type sealed struct {
+	id   block.ID
+	seal *block.Seal // nil: the block has been accepted
+}
+
+// Claim is a seal from a neighbour. The driver has verified its signatures by the rules at the height that the neighbour claims.
+type Claim struct {
+	Seal  *message.Seal
+	Rules uint32 // the number of these rules
+}
+
+// Wants reports whether a seal with a claimed height is worth verifying at a peer whose chain ends at tip.
+func Wants(tip, height uint64) bool { return height > 0 && height <= tip+MaxAhead }
+
+// OnSeal handles a neighbour's seal. Own is the ledger's block at the claimed height if that is another block, and otherwise nil.
+func (c *Core) OnSeal(from wire.PeerID, claim Claim, own *chain.SealedHeader) {
+	m := claim.Seal
+	h, isKnown := c.headers[m.Block]
+	switch {
+	case isKnown:
+		if h.rules == claim.Rules {
+			c.finalize(from, m, h.height)
+		}
+	case own != nil: // if the sender really has another chain, it gets the proof
+		if own.Seal != nil {
+			c.send(from, own.Encode())
+		}
+	case m.Height > c.tip && c.final[m.Height].id != m.Block:
+		list := slices.DeleteFunc(c.claims[from], func(x Claim) bool { return x.Seal.Block == m.Block })
+		if len(list) == MaxAhead {
+			list = slices.Delete(list, 0, 1)
+		}
+		put(&c.claims, from, append(list, claim))
+		c.emit(Missing{from, m})
+	}
+}
+
+// OwnSeal handles a seal that this peer's orderer has made, so that the height is right. Own is as for OnSeal.
+func (c *Core) OwnSeal(m *message.Seal, own *chain.SealedHeader) {
+	if own != nil {
+		c.sealedTwice(m.Height, own.Header.ID(), m.Block, m.Seal)
+		return
+	}
+	c.finalize("", m, m.Height)
+}
+
+// finalize handles a seal whose height is proven.
+func (c *Core) finalize(from wire.PeerID, m *message.Seal, height uint64) {
+	if other, found := c.final[height]; found {
+		if other.id != m.Block {
+			c.sealedTwice(height, other.id, m.Block, m.Seal)
+		}
+		return
+	}
+	if height <= c.tip {
+		return
+	}
+	put(&c.final, height, sealed{m.Block, m.Seal})
+	proven := *m
+	proven.Height = height
+	c.emit(Final{from, &proven})
+}
+
+// sealedTwice handles the seal of a second block at a height.
+func (c *Core) sealedTwice(height uint64, first, second block.ID, s *block.Seal) {
+	if c.decisions.Covers(height) {
+		return
+	}
+	reason := fmt.Errorf("the orderers have sealed two blocks, %s and %s", first, second)
+	if c.mayHalt(height, reason, c.sealers(height, s)) {
+		c.haltAt(height, reason)
+	}
+}
+
+// Announced handles a verified header. The block is in progress until Forget, or its height is not above the tip.
+func (c *Core) Announced(id block.ID, h *block.Header) {
+	r, _ := c.state().RulesAt(h.Height)
+	if _, isKnown := c.headers[id]; isKnown || !r.NeedsSeal() {
+		return
+	}
+	if _, isKept := c.final[h.Height]; h.Height <= c.tip && (!isKept || len(c.heights[h.Height]) >= maxLateHeaders) {
+		return
+	}
+	put(&c.headers, id, header{h.Height, h.Params, h.Producer})
+	put(&c.heights, h.Height, append(c.heights[h.Height], id))
+	if from, m := c.claimOf(id, h.Params); m != nil {
+		c.dropClaims(func(x Claim) bool { return x.Seal.Block == id })
+		c.finalize(from, m, h.Height)
+	}
+}
+
+// claimOf returns a seal of a block by certain rules, and its sender. If there is none, it returns nil.
+func (c *Core) claimOf(id block.ID, rules uint32) (wire.PeerID, *message.Seal) {
+	for _, from := range slices.Sorted(maps.Keys(c.claims)) {
+		for _, x := range c.claims[from] {
+			if x.Seal.Block == id && x.Rules == rules {
+				return from, x.Seal
+			}
+		}
+	}
+	return "", nil
+}
+
+func (c *Core) dropClaims(drop func(Claim) bool) {
+	for from, list := range c.claims {
+		if c.claims[from] = slices.DeleteFunc(list, drop); len(c.claims[from]) == 0 {
+			delete(c.claims, from)
+		}
+	}
+}
+
+// Forget handles the end of a block in progress. A header that has lost against the accepted block is kept.
+func (c *Core) Forget(id block.ID) {
+	if h, isKnown := c.headers[id]; isKnown && h.height > c.tip {
+		delete(c.headers, id)
+		c.heights[h.height] = slices.DeleteFunc(c.heights[h.height], func(x block.ID) bool { return x == id })
+	}
+}
+
+// Want records that this peer's orderer waits for a proposed block.
+func (c *Core) Want(id block.ID) {
+	if !slices.Contains(c.wanted, id) {
+		c.wanted = append(c.wanted[max(len(c.wanted)+1-maxWanted, 0):], id)
+	}
+}
+
+// Displaces returns the proposed block that has to make room for another one of the same orderer. A peer keeps only a few blocks of each
+// orderer at a height. Those of a faulty orderer must not keep out the one that is sealed, or that this peer's orderer waits for.
+func (c *Core) Displaces(id block.ID, h *block.Header) (other block.ID, ok bool) {
+	final, isDecided := c.final[h.Height]
+	_, claim := c.claimOf(id, h.Params)
+	isNeeded := final.id == id || !isDecided && (claim != nil || slices.Contains(c.wanted, id))
+	if !isNeeded || h.Height <= c.tip {
+		return other, false
+	}
+	for _, other := range c.heights[h.Height] {
+		if other != id && c.headers[other].producer == h.Producer {
+			return other, true
+		}
+	}
+	return other, false
+}
+
+// Seal returns the seal of a block above the tip, or nil.
+func (c *Core) Seal(height uint64, id block.ID) *block.Seal {
+	if s := c.final[height]; s.id == id {
+		return s.seal
+	}
+	return nil
+}
+
+// Seals returns the number of seals in memory.
+func (c *Core) Seals() (n int) {
+	for _, list := range c.claims {
+		n += len(list)
+	}
+	for _, s := range c.final {
+		if s.seal != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// Accepted records that the chain has a new tip, one above the last. Catch-up may have brought another block than the sealed one.
+func (c *Core) Accepted(tip block.Tip) {
+	c.tip = tip.Height
+	if other, found := c.final[c.tip]; found && other.id != tip.ID {
+		c.sealedTwice(c.tip, tip.ID, other.id, other.seal)
+	}
+	if r, _ := c.state().RulesAt(c.tip); r.NeedsSeal() {
+		put(&c.final, c.tip, sealed{id: tip.ID})
+	}
+	c.dropClaims(func(x Claim) bool { return x.Seal.Height <= c.tip })
+	if c.tip > keptHeights {
+		c.forgetHeight(c.tip - keptHeights)
+	}
+}
+
+func (c *Core) forgetHeight(height uint64) {
+	for _, id := range c.heights[height] {
+		delete(c.headers, id)
+	}
+	delete(c.heights, height)
+	delete(c.final, height)
+}
+
+// Restart forgets the headers and seals above a tip, which were verified by other rules or belong to another branch. The tip may be
+// that of a snapshot.
+func (c *Core) Restart(tip uint64) {
+	c.tip, c.claims, c.undecided = tip, nil, nil
+	for _, height := range slices.AppendSeq(slices.Collect(maps.Keys(c.heights)), maps.Keys(c.final)) {
+		if height > tip || height+keptHeights <= tip {
+			c.forgetHeight(height)
+		}
+	}
+}

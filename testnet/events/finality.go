@@ -1,0 +1,72 @@
+package events
+
+import (
+	"fmt"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/dissemination/effect"
+	"grapevine/dissemination/message"
+	"grapevine/internal/finality"
+	"grapevine/p2p/wire"
+)
+
+// newFinality returns the finality core of a peer in a network with several orderers. With one orderer, who is honest in this
+// simulation, the core has nothing to decide.
+func newFinality(w *world, p *peer) *finality.Core {
+	start := chain.New(&chain.Rules{Network: genesisID, Orderers: w.orderers.set.Orderers, Threshold: w.orderers.set.Threshold})
+	return finality.New(finality.Config{State: func() *chain.State { return start.WithTip(p.tip) }}, p.tip.Height)
+}
+
+// announced tells the finality core of a block that the protocol core has in progress.
+func (g *grapevine) announced(w *world, id block.ID) {
+	if g.finality != nil && g.core.Known(id) {
+		g.finality.Announced(id, &w.blocksByID[id].signed.Header)
+	}
+}
+
+// receiveSeal passes a neighbour's seal to the finality core. Its signatures count as valid, and its height is a claim.
+func (g *grapevine) receiveSeal(w *world, from *peer, m *message.Seal) {
+	claim := *m
+	claim.Seal = w.blocksByID[m.Block].seal
+	var own *chain.SealedHeader
+	if m.Height > 0 && m.Height <= g.peer.tip.Height {
+		b := w.blocks[m.Height-1]
+		if b.id == m.Block {
+			return
+		}
+		own = &chain.SealedHeader{SignedHeader: *b.signed, Seal: b.seal}
+	}
+	if finality.Wants(g.peer.tip.Height, m.Height) {
+		g.finality.OnSeal(from.id, finality.Claim{Seal: &claim}, own)
+	}
+}
+
+// receiveEvidence passes a neighbour's sealed header to the finality core, if the peer has another block at its height.
+func (g *grapevine) receiveEvidence(w *world, m *message.Evidence) {
+	s, err := chain.DecodeSealedHeader(m.Proof)
+	if err != nil {
+		panic(fmt.Sprintf("events: peer %d got malformed evidence: %v", g.peer.number, err))
+	}
+	if s.Height <= g.peer.tip.Height && w.blocks[s.Height-1].id != s.Header.ID() {
+		g.finality.OnSealedHeader(s, w.blocks[s.Height-1].id)
+	}
+}
+
+// applyFinality carries out the finality core's pending effects, and says whether there were any.
+func (g *grapevine) applyFinality(w *world) bool {
+	list := g.finality.Effects()
+	for _, x := range list {
+		switch x := x.(type) {
+		case finality.Final:
+			g.core.Sealed(w.time(), x.From, x.Seal)
+		case finality.Missing:
+			g.core.Receive(w.time(), x.From, x.Seal, nil)
+		case finality.Send:
+			g.send(w, effect.Send{To: []wire.PeerID{x.To}, Msg: &message.Evidence{Proof: x.Proof}})
+		case finality.Halted, finality.LeftOut, finality.Resumed, finality.Superseded, finality.Refuse, finality.Store, finality.StoreFailed, finality.StoreSucceeded:
+			panic(fmt.Sprintf("events: peer %d: %T %+v, although no orderer breaks the rules", g.peer.number, x, x))
+		}
+	}
+	return len(list) > 0
+}

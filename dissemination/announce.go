@@ -46,7 +46,7 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 			return nil
 		}
 	}
-	if err := d.checkPrefill(m); err != nil {
+	if err := d.checkPrefill(from, m); err != nil {
 		return err
 	}
 	var matched []*block.Tx
@@ -70,14 +70,19 @@ func checkMerkleCap(m *message.Announce) error {
 }
 
 // checkPrefill checks prefilled transactions against the short IDs, and their signatures.
-func (d *Driver) checkPrefill(m *message.Announce) error {
+func (d *Driver) checkPrefill(from wire.PeerID, m *message.Announce) error {
 	key := m.Header.ShortKey()
 	for i, t := range m.Prefill {
 		if index := int(m.PrefillIndexes[i]); key.Short(t.ID()) != block.ShortAt(m.IDList, index) {
 			return fmt.Errorf("prefilled transaction %s does not match short ID %d of the block at height %d", t.ID().Short(), index, m.Header.Height)
 		}
 	}
-	return d.verifyNew(m.Prefill)
+	if m.Header.Height <= d.cfg.Ledger.Tip().Height { // the transactions are of no use any more
+		return nil
+	}
+	verified, err := d.verifyNew(m.Prefill)
+	d.laneLimits[m.Lane()].spend(from, time.Duration(verified)*prefillCost)
+	return err
 }
 
 // loadCommitted reports whether the ledger has a header. If so, it replaces h by the ledger's copy, whose signature

@@ -1,6 +1,8 @@
 package dissemination
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,5 +59,45 @@ func TestSlowReadersGetBoundedAnswers(t *testing.T) {
 			}
 		}
 		d.wantNoCharge()
+	})
+}
+
+// Many neighbours request ranges and do not read them. One budget bounds all their queues. They are penalized when others have to wait,
+// and a neighbour that reads gets its blocks again.
+func TestAnswersToAllNeighboursAreBounded(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		b := d.block(d.txsOfSize(15, 60_000))
+		go func() { _ = d.driver.Propose(d.t.Context(), b) }()
+		d.settle()
+		request := &message.GetRange{RequestID: 1, From: 1, Upto: 1, MaxBytes: catchup.MaxBytes}
+		unread := map[wire.PeerID]*[wire.NumLanes]int{}
+		for i := range 100 {
+			unread[wire.PeerID(fmt.Sprint("stalled ", i))] = new([wire.NumLanes]int)
+		}
+		d.mu.Lock()
+		d.unreadBytes = unread
+		d.mu.Unlock()
+		queued := 0
+		for p := range unread {
+			d.receive(p, request)
+			queued += d.Queued(p, wire.Catchup)
+		}
+		if limit := maxAllAnswers + catchup.MaxBytes; queued > limit || queued < maxAllAnswers {
+			t.Errorf("%d bytes are queued, want between %d and %d", queued, maxAllAnswers, limit)
+		}
+		d.wantNoCharge()
+		time.Sleep(readGrace + time.Second)
+		d.receive("b", request)
+		for len(d.charges) > 0 {
+			p, _, _ := strings.Cut(<-d.charges, ":")
+			if unread[wire.PeerID(p)] == nil {
+				t.Errorf("%s is penalized", p)
+			}
+			d.driver.PeerDown(wire.PeerID(p))
+		}
+		d.settle()
+		if chunks := find[*message.Chunk](d.receive("b", request), "b"); len(chunks) < 2 {
+			t.Errorf("a neighbour that reads gets %+v", chunks)
+		}
 	})
 }

@@ -54,7 +54,7 @@ func BenchmarkBlockFromShards(b *testing.B) {
 				c := newCodedBlock(&full.SignedHeader, full.ID(), code.Body.MerkleCap())
 				addAll := func(all []*message.Shards) {
 					for _, m := range all {
-						if _, err := c.addShards(m); err != nil {
+						if _, _, err := c.addShards(m); err != nil {
 							b.Fatal(err)
 						}
 					}

@@ -281,7 +281,9 @@ const maxCachedCodes = 2
 func (t *blockTable) cacheCode(c *codedBlock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.cacheLocked(c)
+	if t.byShortID[message.ShortID(c.id)] == c { // otherwise the block has been forgotten meanwhile
+		t.cacheLocked(c)
+	}
 }
 
 // cacheLocked is cacheCode for callers that hold mu. It never drops the code of the latest block, which is still being

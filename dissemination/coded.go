@@ -2,10 +2,12 @@ package dissemination
 
 import (
 	"errors"
+	"fmt"
 	"sync"
 
 	"grapevine/block"
 	"grapevine/coding"
+	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 )
 
@@ -14,6 +16,9 @@ import (
 type codedBlock struct {
 	header block.SignedHeader
 	id     block.ID
+	isOwn  bool // this peer has proposed the block
+
+	waiting []effect.Send // owned by the loop; shards to send when the block has been encoded again
 
 	mu         sync.Mutex
 	parts      [2]codedPart // guarded by mu; by message.Part
@@ -37,9 +42,9 @@ func newCodedBlock(h *block.SignedHeader, id block.ID, merkleCap []coding.Hash) 
 	}}
 }
 
-// encodedBlock returns the codedBlock of a complete block.
+// encodedBlock returns the codedBlock of a block that this peer proposes.
 func encodedBlock(b *block.Block) *codedBlock {
-	c := &codedBlock{header: b.SignedHeader, id: b.ID()}
+	c := &codedBlock{header: b.SignedHeader, id: b.ID(), isOwn: true}
 	code := b.Code()
 	c.parts = [2]codedPart{{code: code.List}, {code: code.Body}}
 	return c
@@ -53,8 +58,8 @@ func (c *codedBlock) merkleCap() []coding.Hash {
 }
 
 // addShards verifies shards and stores the new ones. It returns the partial code that contains the shards, or nil if
-// the part is complete. Shards that are stored already are not verified again.
-func (c *codedBlock) addShards(m *message.Shards) (*coding.Partial, error) {
+// the part is complete. Shards that are stored already are not verified again: isVerified is false then.
+func (c *codedBlock) addShards(m *message.Shards) (partial *coding.Partial, isVerified bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := c.header.ListGeometry()
@@ -62,20 +67,20 @@ func (c *codedBlock) addShards(m *message.Shards) (*coding.Partial, error) {
 		g = c.header.BodyGeometry()
 	}
 	if err := g.Check(m.Span); err != nil {
-		return nil, err
+		return nil, false, err
+	}
+	if want := m.Span.Leaves * g.LeafBytes(); len(m.Data) != want { // so no span is larger than a message allows
+		return nil, false, fmt.Errorf("%w: %d bytes for %d leaves, want %d", coding.ErrWrong, len(m.Data), m.Span.Leaves, want)
 	}
 	p := &c.parts[m.Part]
-	if p.partial == nil { // the part is complete
-		return nil, nil
-	}
-	if p.isProven(m.Span) {
-		return p.partial, nil
+	if p.partial == nil || p.isProven(m.Span) {
+		return p.partial, false, nil
 	}
 	if err := p.verifier.Verify(m.Span, m.Data, m.Proof); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	p.partial.Put(m.Span.First*g.Leaf, m.Data)
-	return p.partial, nil
+	return p.partial, true, nil
 }
 
 // isProven reports whether all leaves of a span are stored and verified.
@@ -185,28 +190,23 @@ func (c *codedBlock) drop() {
 	c.parts = [2]codedPart{}
 }
 
-// restore encodes the block again, provided that the ledger still has the block in memory.
+// restore encodes the block again, provided that the ledger still has the block in memory. It takes milliseconds, and so the loop must
+// not call it.
 func (c *codedBlock) restore(l interface{ Recent(uint64) *block.Block }) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.droppedLocked() {
+	b := l.Recent(c.header.Height)
+	if !c.dropped() || b == nil || b.ID() != c.id {
 		return
 	}
-	if b := l.Recent(c.header.Height); b != nil && b.ID() == c.id {
-		code := b.Code()
-		c.parts = [2]codedPart{{code: code.List}, {code: code.Body}}
-	}
+	code := b.Code() // without the lock, for which the loop may wait
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.parts = [2]codedPart{{code: code.List}, {code: code.Body}}
 }
 
 // dropped reports whether drop has freed the code's memory.
 func (c *codedBlock) dropped() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.droppedLocked()
-}
-
-// droppedLocked is dropped for callers that hold mu.
-func (c *codedBlock) droppedLocked() bool {
 	body := &c.parts[message.PartBody]
 	return body.code == nil && body.partial == nil
 }

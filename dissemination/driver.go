@@ -131,6 +131,8 @@ type Driver struct {
 	rangeLimit         *rateLimit // limits GetRange
 	staleGossipLimit   *rateLimit // limits gossip without new transactions; a peer that exceeds it is ignored for a while
 	ignoredGossipLimit *rateLimit // limits gossip from ignored peers; a peer that exceeds it is charged
+	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
+	answers            *answerBudget
 	credits            *credits
 	poolSync           *poolSync
 	pushed             *pushedTxs
@@ -164,6 +166,8 @@ func New(cfg Config) *Driver {
 	}
 	d.diskReadLimit, d.rangeLimit = newRateLimit(noBurst, d.done), newRateLimit(noBurst, d.done)
 	d.staleGossipLimit, d.ignoredGossipLimit = newRateLimit(laneBurst, d.done), newRateLimit(ignoredGossipBurst, d.done)
+	d.relayLimit = newRateLimit(laneBurst, d.done)
+	d.answers = newAnswerBudget(cfg.Host)
 	d.credits = newCredits()
 	d.poolSync = newPoolSync(d)
 	d.pushed = newPushedTxs(d.done)

@@ -358,7 +358,7 @@ func TestReassignedShardsHaveFullProofs(t *testing.T) {
 				if silent[m.Span.First] {
 					reassigned++
 				}
-				if _, err := relays[x.to].addShards(m); err != nil {
+				if _, _, err := relays[x.to].addShards(m); err != nil {
 					t.Errorf("leaf %d to %s: %v", m.Span.First, x.to, err)
 				}
 				d.driver.Receive(x.to, m.Lane(), message.Encode(&message.ShardsAck{ShortBlockID: m.ShortBlockID, Part: m.Part, First: m.Span.First}))

@@ -38,7 +38,7 @@ func (d *Driver) onFetchReply(from wire.PeerID, m *message.FetchReply) error {
 		d.post(func(l *loop, _ time.Time) { l.core.Unrequested(m.Block, sizeOf(m.Txs)) })
 		return nil
 	}
-	if err := d.verifyNew(m.Txs); err != nil {
+	if _, err := d.verifyNew(m.Txs); err != nil {
 		d.post(func(l *loop, now time.Time) { l.core.RequestFailed(now, from, m.RequestID, m.Block) })
 		return err
 	}

@@ -208,16 +208,8 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 		bytes, messages := maxRangeReply(m, l.limits())
 		l.credits.grant(x.To[0], bytes, messages)
 	case *message.Shards:
-		answersRequest := m.Bytes > 0 && m.Data == nil && !m.Relay && !m.Striped // neither a refusal nor relayed shards
-		if answersRequest && !l.hasAnswerRoom(x.To[0]) {
-			l.core.Dropped(now, x.To[0], m)
-			return
-		}
-		out := *m // a copy, since the core may send m again with another proof
-		if !l.attachShards(&out) {
-			out = message.Shards{ShortBlockID: m.ShortBlockID, Part: m.Part, Span: m.Span} // a refusal
-		}
-		x.Msg = &out
+		l.sendShards(now, x, m)
+		return
 	case *message.GetShards:
 		l.grantLeaves(x.To[0], m)
 	case *message.Seal:
@@ -229,10 +221,15 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs:
 		// The core never sends these messages. Other methods of the driver do.
 	}
-	b := message.Encode(x.Msg)
-	for _, to := range x.To {
-		if !l.sendBytes(to, x.Msg, b) {
-			l.core.Dropped(now, to, x.Msg)
+	l.sendToAll(now, x.To, x.Msg)
+}
+
+// sendToAll sends a message of the core, and tells the core of each recipient whose queue is full.
+func (l *loop) sendToAll(now time.Time, recipients []wire.PeerID, m message.Message) {
+	b := message.Encode(m)
+	for _, to := range recipients {
+		if !l.sendBytes(to, m, b) {
+			l.core.Dropped(now, to, m)
 		}
 	}
 }

@@ -174,10 +174,11 @@ func (d *Driver) PeerDown(p wire.PeerID) {
 		l.outdated.set(p, false)
 		l.unadmitted.remove(p)
 		l.removeNeighbour(now, p)
-		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.ignoredGossipLimit) {
+		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.ignoredGossipLimit, l.relayLimit) {
 			t.forget(p)
 		}
 		l.credits.forget(p)
+		l.answers.forget(p)
 	})
 }
 

@@ -23,16 +23,21 @@ func (d *Driver) onGetRange(from wire.PeerID, m *message.GetRange) {
 		interval = snapshotInterval
 	}
 	d.rangeLimit.wait(from, interval)
-	hasRoom := d.cfg.Host.Queued(from, wire.Catchup) <= maxQueuedRange && d.hasAnswerRoom(from)
+	d.answers.readers <- struct{}{} // the others wait only for the disk
+	defer func() { <-d.answers.readers }()
+	room := d.rangeRoom(from, m)
+	if room > 0 {
+		defer d.answers.rangeQueued(from)
+	}
 	l := d.cfg.Ledger
 	tip := min(l.Tip().Height, d.admittedUntil(from))
 	var parts [][]byte // the blocks, or a page of the snapshot
 	switch {
-	case !hasRoom:
+	case room == 0:
 	case m.Snapshot && m.Upto >= l.Base() && m.Upto <= tip:
 		parts = d.readSnapshot(m)
 	case !m.Snapshot && m.From >= l.Base() && m.From <= tip:
-		parts = d.readRange(m.From, min(m.Upto, tip), min(m.MaxBytes, catchup.MaxBytes))
+		parts = d.readRange(m.From, min(m.Upto, tip), min(m.MaxBytes, room))
 	}
 	sizes := make([]int, len(parts))
 	for i, part := range parts {

@@ -21,6 +21,8 @@ const (
 	orderingCost      = time.Millisecond       // passes the message to this node's orderer
 	evidenceCost      = 100 * time.Millisecond // verifies two signatures, or the signatures of a whole block
 	staleGossipCost   = time.Millisecond       // for gossip that contains nothing new: looks up its transactions
+	signatureCost     = 400 * time.Microsecond // verifies the signature of a transaction that the pool then does not take
+	prefillCost       = signatureCost / 4      // the same for a prefilled one; less, since honest neighbours repeat announcements
 	bytesPerSec       = 32 << 20               // number of bytes whose decoding costs one second
 
 	// laneBurst is the burst tolerance of a lane. After a pause, the queued blocks of two seconds may arrive
@@ -28,8 +30,18 @@ const (
 	laneBurst = 2 * time.Second
 	// noBurst is the burst tolerance for requests that must be at least an interval apart.
 	noBurst time.Duration = 0
-	// ignoredGossipBurst is the burst tolerance for gossip from peers whose gossip is ignored: 20,000 messages.
-	ignoredGossipBurst = 10 * laneBurst
+)
+
+// The rates of gossip, as the minimum mean interval between two messages. A member can make all messages that an honest peer relays
+// stale for the receivers, by sending them the transactions first. So a peer relays fewer messages than its neighbours tolerate.
+// Reconciliation spreads the transactions of the others.
+const (
+	// ignoredGossipInterval is for messages of a neighbour whose gossip is being ignored. A neighbour that sends more is penalized.
+	ignoredGossipInterval = 200 * time.Microsecond
+	ignoredGossipBurst    = 20_000 * ignoredGossipInterval
+	// relayInterval is for all messages that this peer relays, and senderRelayInterval for those from one neighbour.
+	relayInterval       = 250 * time.Microsecond
+	senderRelayInterval = 2 * relayInterval
 )
 
 // The minimum interval between two answers to one peer, for small requests that are expensive or have large answers.
@@ -63,7 +75,7 @@ func laneCost(m message.Message, bytes int) time.Duration {
 	case *message.Ordering:
 		d = orderingCost
 	case *message.Seal:
-		d = announceCost
+		d = announceCost + time.Duration(m.Signatures)*signatureCost
 	case *message.Evidence:
 		d = evidenceCost
 	case *message.GetShards:

@@ -120,9 +120,9 @@ func (d *Driver) charge(from wire.PeerID, err error) {
 	d.cfg.Host.Charge(from, o, err.Error())
 }
 
-// verifyNew verifies the signatures of the transactions that are not in the pool. Transactions in the pool have been
-// verified before.
-func (d *Driver) verifyNew(list []*block.Tx) error {
+// verifyNew verifies the signatures of the transactions that are not in the pool, and returns their number. Transactions in
+// the pool have been verified before.
+func (d *Driver) verifyNew(list []*block.Tx) (verified int, err error) {
 	var unknown []*block.Tx
 	for _, t := range list {
 		if !d.cfg.Pool.Has(t.ID()) {
@@ -130,9 +130,9 @@ func (d *Driver) verifyNew(list []*block.Tx) error {
 		}
 	}
 	if len(unknown) == 0 {
-		return nil
+		return 0, nil
 	}
-	return errors.Join(sig.VerifyTxs(d.network(), unknown)...)
+	return len(unknown), errors.Join(sig.VerifyTxs(d.network(), unknown)...)
 }
 
 // sizeOf returns the total size of transactions.
@@ -169,14 +169,18 @@ func (d *Driver) Validate(_ context.Context, from wire.PeerID, data []byte) p2p.
 		return p2p.VerdictReject
 	case received.added == 0 || received.ineligible > 0: // ineligible transactions have not been verified, and must not be relayed
 		return p2p.VerdictIgnore
+	case d.relayLimit.exceeded(from) || d.relayLimit.exceeded(d.cfg.Self):
+		return p2p.VerdictIgnore
 	}
+	d.relayLimit.spend(from, senderRelayInterval)
+	d.relayLimit.spend(d.cfg.Self, relayInterval)
 	return p2p.VerdictAccept
 }
 
 // ignoreGossip charges a neighbour that keeps sending while its gossip is ignored, since GossipSub keeps the ID of
 // each message in memory for minutes.
 func (d *Driver) ignoreGossip(from wire.PeerID) {
-	d.ignoredGossipLimit.spend(from, staleGossipCost)
+	d.ignoredGossipLimit.spend(from, ignoredGossipInterval)
 	if d.ignoredGossipLimit.exceeded(from) {
 		d.cfg.Host.Charge(from, p2p.Flooding, "gossip that contains nothing new")
 	}
@@ -191,10 +195,13 @@ func (d *Driver) addPushedTxs(batches ...*receivedTxs) {
 }
 
 // countPushed records the result of a batch that a neighbour has pushed or gossiped. A neighbour that keeps sending batches
-// without new transactions is ignored for a while. It is not charged, since an honest neighbour may send its batches
-// late.
+// without new transactions, or transactions that are verified in vain, is ignored for a while. It is not penalized, since an honest
+// neighbour may send its batches late, and does not know that the pool is full.
 func (d *Driver) countPushed(b *receivedTxs) {
 	bytes := sizeOf(b.txs)
+	if b.wasted > 0 {
+		d.staleGossipLimit.spend(b.from, time.Duration(b.wasted)*signatureCost)
+	}
 	if b.added > 0 {
 		d.preferFromReader(b.from)
 		d.publisher.received(bytes)
@@ -210,6 +217,7 @@ type receivedTxs struct {
 
 	// The results of addTxs.
 	added      int   // number of transactions that were new
+	wasted     int   // number of transactions that were verified, and not added
 	ineligible int   // number of transactions that must not be in the next block, and were therefore not verified
 	err        error // the errors of invalid signatures; no honest peer relays an invalid signature
 }
@@ -228,8 +236,10 @@ func (d *Driver) addTxs(batches ...*receivedTxs) {
 		}
 		b.ineligible = len(b.txs) - len(eligible[i].Txs)
 	}
+	var verified []*block.Tx // in the order of the batches
 	invalid := map[*block.Tx]error{}
 	verdicts := d.cfg.Pool.OfferBatches(time.Now(), eligible, func(unknown []*block.Tx) []error {
+		verified = unknown
 		errs := rules.VerifyTxs(unknown)
 		for i, err := range errs {
 			if err != nil {
@@ -242,6 +252,11 @@ func (d *Driver) addTxs(batches ...*receivedTxs) {
 	for i, b := range batches {
 		for k, v := range verdicts[i] {
 			t := eligible[i].Txs[k]
+			if len(verified) > 0 && verified[0] == t {
+				if verified = verified[1:]; v.Status != mempool.Accepted {
+					b.wasted++
+				}
+			}
 			if v.Status == mempool.Accepted {
 				b.added++
 				d.reportPooled(t)

@@ -44,7 +44,7 @@ func (l *loop) handleEarlyShards(now time.Time, from wire.PeerID, m *message.Sha
 
 // verifyShards verifies shards of a known block, stores them, and passes the message to the core.
 func (d *Driver) verifyShards(from wire.PeerID, c *codedBlock, m *message.Shards) error {
-	partial, err := c.addShards(m)
+	partial, isVerified, err := c.addShards(m)
 	switch {
 	case errors.Is(err, coding.ErrShort): // the proof relies on shards that have not arrived, which is not the sender's fault
 		d.unproven.Add(1)
@@ -54,12 +54,24 @@ func (d *Driver) verifyShards(from wire.PeerID, c *codedBlock, m *message.Shards
 	}
 	d.post(func(l *loop, now time.Time) {
 		if l.blocks.coded(m.ShortBlockID) == c && c.isCurrent(m.Part, partial) {
-			l.core.Receive(now, from, m, nil)
+			l.receiveShards(now, from, c, m, isVerified)
 			return
 		}
 		l.recheckShards(now, effect.Recheck{From: from, Msg: m}) // the block was forgotten or rebuilt meanwhile
 	})
 	return nil
+}
+
+// receiveShards passes shards of a known block to the core. Bytes that have not been verified are removed, so that only this peer's own
+// copy can be relayed. If that copy is no longer in memory, the request to relay it is removed too.
+func (l *loop) receiveShards(now time.Time, from wire.PeerID, c *codedBlock, m *message.Shards, isVerified bool) {
+	if !isVerified {
+		m.Data, m.Proof = nil, nil
+	}
+	if !isVerified && c.dropped() {
+		m.ViaStripe, m.Striped = 0, m.Striped && !m.Relay
+	}
+	l.core.Receive(now, from, m, nil)
 }
 
 // postIfCurrent posts an event about a coded block. The event is dropped if the block has been forgotten or replaced
@@ -80,40 +92,69 @@ func (d *Driver) onGetShards(from wire.PeerID, m *message.GetShards) {
 		return
 	}
 	if c := d.blocks.coded(m.ShortBlockID); c != nil && c.dropped() {
-		d.diskReadLimit.wait(from, diskReadInterval)
-		c.restore(d.cfg.Ledger)
-		d.blocks.cacheCode(c)
+		d.encodeAgain(from, c)
 	}
 	d.toCore(from, m)
+}
+
+// encodeAgain restores the code of a stored block, within the rate limit of the peer that needs it.
+func (d *Driver) encodeAgain(by wire.PeerID, c *codedBlock) {
+	d.diskReadLimit.wait(by, diskReadInterval)
+	c.restore(d.cfg.Ledger)
+	d.blocks.cacheCode(c)
 }
 
 // recheckShards verifies shards that arrived before their block was known.
 func (l *loop) recheckShards(now time.Time, x effect.Recheck) {
 	c := l.blocks.coded(x.Msg.ShortBlockID)
-	if c == nil {
+	if c == nil || x.Msg.Data == nil { // receiveShards has removed the bytes
 		return
 	}
-	switch _, err := c.addShards(x.Msg); {
+	switch _, isVerified, err := c.addShards(x.Msg); {
 	case errors.Is(err, coding.ErrShort):
 		l.unproven.Add(1)
 	case err != nil:
 		l.charge(x.From, fmt.Errorf("shards of the block at height %d: %w", c.header.Height, err))
 	default:
-		l.core.Receive(now, x.From, x.Msg, nil)
+		l.receiveShards(now, x.From, c, x.Msg, isVerified)
 	}
 }
 
-// attachShards adds data and proof to an outgoing message, and reports whether this peer has the shards.
-func (l *loop) attachShards(m *message.Shards) bool {
-	if m.Bytes == 0 || m.Data != nil { // a refusal, or a message that is relayed unchanged
-		return true
-	}
+// sendShards sends shards of the core. On a slow link this peer may still be sending a block of its own when the code has left the
+// memory. Then the shards wait until another goroutine has encoded the block again.
+func (l *loop) sendShards(now time.Time, x effect.Send, m *message.Shards) {
 	c := l.blocks.coded(m.ShortBlockID)
-	if c != nil && c.dropped() {
-		c.restore(l.cfg.Ledger)
-		l.blocks.cacheCode(c)
+	if m.Bytes == 0 || c == nil || !c.isOwn || len(c.waiting) == 0 && !c.dropped() {
+		l.attachAndSend(now, x.To, m)
+		return
 	}
-	return c != nil && c.attach(m)
+	if c.waiting = append(c.waiting, x); len(c.waiting) > 1 {
+		return
+	}
+	l.rebuilding.Go(func() {
+		l.encodeAgain(l.cfg.Self, c)
+		l.post(func(l *loop, now time.Time) {
+			for _, x := range c.waiting {
+				l.attachAndSend(now, x.To, x.Msg.(*message.Shards))
+			}
+			c.waiting = nil
+		})
+	})
+}
+
+// attachAndSend adds data and proof to shards, and sends them. If this peer does not have the shards, it sends a refusal.
+func (l *loop) attachAndSend(now time.Time, to []wire.PeerID, m *message.Shards) {
+	out := *m                         // a copy, since the core may send m again with another proof
+	if m.Bytes > 0 && m.Data == nil { // neither a refusal, nor relayed unchanged
+		if isAnswer := !m.Relay && !m.Striped && len(to) == 1; isAnswer && !l.hasAnswerRoom(to[0]) {
+			l.core.Dropped(now, to[0], m)
+			return
+		}
+		if c := l.blocks.coded(m.ShortBlockID); c == nil || !c.attach(&out) {
+			out = message.Shards{ShortBlockID: m.ShortBlockID, Part: m.Part, Span: m.Span}
+		}
+	}
+	l.sendToAll(now, to, &out)
 }
 
 // rebuild rebuilds an ID list or a body in its own goroutine. Rebuilding takes some milliseconds per MiB, and the

@@ -476,7 +476,7 @@ func TestMissingShardsAreNotServed(t *testing.T) {
 		data := b.Code().Body.DataLeaves()
 		for first := range data {
 			m := shardsOf(b.ID(), b.Code().Body, message.PartBody, first, 1)
-			if _, err := c.addShards(m); err != nil {
+			if _, _, err := c.addShards(m); err != nil {
 				t.Fatal(err)
 			}
 			if out := (&message.Shards{Part: message.PartBody, Span: m.Span, Hashes: len(m.Proof)}); !c.attach(out) || !bytes.Equal(out.Data, m.Data) {

@@ -40,6 +40,7 @@ type Case struct {
 	// Caught says that honest peers must drop all hostile peers before the case ends.
 	Caught bool
 
+	chainBytes int    // how many bytes of transactions are committed before the case begins
 	claimedTip uint64 // height that the hostile peers claim; zero: none
 	// run misbehaves until ctx ends. It may be nil.
 	run func(ctx context.Context, h *hostilePeer)
@@ -145,6 +146,7 @@ func Cases() []Case {
 		{Name: "fetches", What: "4 request bodies of old blocks as fast as they can", Peers: 4, run: repeatedly(ofAnnounced(fetch), 0), receive: remember},
 		{Name: "ranges", What: "4 request the whole chain as fast as they can", Peers: 4, run: repeatedly(getRange, 0)},
 		{Name: "stalled", What: "16 request the whole chain, and do not read the answers", Peers: 16, run: repeatedly(getRange, 10*time.Millisecond), receive: stopReading},
+		{Name: "stalled crowd", What: "100 request a chain of 8 MiB, and do not read the answers", Peers: 100, chainBytes: 8 << 20, run: repeatedly(getRange, 100*time.Millisecond), receive: stopReading},
 		{Name: "inventories", What: "4 request comparisons of pools as fast as they can", Peers: 4, run: repeatedly(compare, 0)},
 		{Name: "wrong batches", What: "2 gossip transactions with invalid signatures", Peers: 2, Caught: true, run: repeatedly(wrongBatch, 50*time.Millisecond)},
 		{Name: "flood", What: "1 gossips 2,500 valid transactions per second, signed with 1,000 keys", Peers: 1, run: flood},

@@ -109,6 +109,10 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 	if err != nil {
 		return row, err
 	}
+	expiry := traffic.Expiry(status.Height, status.Limits.GetMaxLifetime())
+	if err := h.growChain(ctx, c.chainBytes, expiry); err != nil {
+		return row, err
+	}
 	before := h.memory()
 	ids, stop, err := join(ctx, c, h.genesis, h.addrs)
 	if err != nil {
@@ -117,7 +121,6 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 	sampling, stopSampling := context.WithCancel(ctx)
 	var sampler sync.WaitGroup
 	sampler.Go(func() { row.Memory = h.memoryGrowth(sampling, before) })
-	expiry := traffic.Expiry(status.Height, status.Limits.GetMaxLifetime())
 	latencies, lost, err := (&latencyProbe{peers: h.peers}).run(ctx, traffic.Load{
 		Rate: float64(h.cfg.Rate), Duration: h.cfg.Duration, Size: 26, Senders: 1, Genesis: h.genesis.ID(),
 		Expiry: func() uint64 { return expiry },
@@ -159,6 +162,19 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 		breach("%v", err)
 	}
 	return row, nil
+}
+
+// growChain commits transactions with a total size, a MiB a second.
+func (h *honestNetwork) growChain(ctx context.Context, bytes int, expiry uint64) error {
+	const size, rate = 32 << 10, 32
+	if bytes == 0 {
+		return nil
+	}
+	_, _, err := (&latencyProbe{peers: h.peers}).run(ctx, traffic.Load{
+		Rate: rate, Duration: time.Duration(bytes/size) * time.Second / rate, Size: size, Genesis: h.genesis.ID(),
+		Expiry: func() uint64 { return expiry },
+	}, patience)
+	return err
 }
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

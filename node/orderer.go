@@ -62,13 +62,27 @@ func (n *Node) newSolo() (Orderer, error) {
 		if err := n.driver.Halted(); err != nil { // nobody would append the block
 			return err
 		}
-		return wait(now, height)
+		if err := wait(now, height); err != nil {
+			return err
+		}
+		return n.canCheck()
 	}
 	return ordering.NewSolo(ordering.SoloConfig{
 		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter,
 		Advanced: n.ledger.Advanced, Await: n.ledger.Await, Check: n.ledger.Check, Logger: n.cfg.Logger,
 		Reset: n.cfg.ResetLock, Wait: mayStart,
 	})
+}
+
+// errLacksTxIDs is why an orderer whose ledger begins at a recent snapshot signs nothing.
+var errLacksTxIDs = errors.New("its ledger lacks the transaction IDs of the last max_lifetime blocks, so that it cannot recognize a repeated transaction: it fetches them from other peers; if this lasts, start a peer that has these blocks, or import them from an archive")
+
+// canCheck returns an error if the ledger may accept a block with a transaction that has been committed before.
+func (n *Node) canCheck() error {
+	if !n.ledger.KnowsUnexpired() {
+		return errLacksTxIDs
+	}
+	return nil
 }
 
 // chainOrderer orders transactions as the rules of the chain say. Both parts run all the time. Solo makes blocks while the rules name
@@ -94,7 +108,7 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 	raft, err := ordering.NewRaft(ordering.RaftConfig{
 		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
 		New: n.cfg.NewChain || n.cfg.Dir == "" || hasSignedNothing, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
-		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.ledger.Check,
+		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.ledger.Check, CanCheck: n.canCheck,
 		Send:   func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },
 		Submit: func(t *block.Tx) { go n.submitOwn(t) },
 		Charge: func(peer block.PublicKey, why string) { n.host.Charge(p2p.PeerIDFromKey(peer), p2p.Invalid, why) },

@@ -18,7 +18,7 @@ const (
 	discoveryTime = 2 * time.Second
 	// claimTimeout is the maximum time without a new block, while the orderer catches up to a height that
 	// a member has reported. After this time the orderer ignores the report. There is no time-out if a
-	// signed header proves the greater height.
+	// signed header proves the greater height. With several orderers a member has to report that height too.
 	claimTimeout = 30 * time.Second
 	// listenTime is how long an orderer without known peers waits for inbound connections. Peers that know its address dial
 	// at least every half minute.
@@ -141,6 +141,9 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 		return err
 	}
 	if q.goal != nil {
+		if 2*a.expectedReachable > a.expected {
+			q.goal.lower(now, others)
+		}
 		if err := q.goal.check(now, height); err != nil {
 			return err
 		}
@@ -174,10 +177,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 		return fmt.Errorf("it waits for %s to answer, for at most %v", nameList(a.missing), unreachableWait)
 	}
 	if q.Growing {
-		q.goal = &goal{signed: signedHeight, since: now}
-		for _, m := range others {
-			q.goal.claimed = max(q.goal.claimed, m.Height)
-		}
+		q.goal = &goal{signed: signedHeight, claimed: highestClaim(others), since: now}
 		q.known = max(height, signedHeight, q.goal.claimed)
 		return q.goal.check(now, height)
 	}
@@ -203,9 +203,25 @@ func (q *StartupQuorum) KnownHeight() uint64 { return q.known }
 
 // goal is the height that the chain had at a time.
 type goal struct {
-	signed  uint64 // the greatest height that a signed header proves
+	signed  uint64 // the greatest height that a signed header proves, unless its orderer is faulty
 	claimed uint64 // the greatest height that a member has reported, which may be false
 	since   time.Time
+}
+
+// lower lowers the goal to the greatest height that a member still reports, after claimTimeout. One of several orderers can sign a
+// header at any height.
+func (g *goal) lower(now time.Time, others []Member) {
+	if now.Sub(g.since) >= claimTimeout {
+		g.signed = min(g.signed, highestClaim(others))
+	}
+}
+
+// highestClaim returns the greatest height that one of the members has reported.
+func highestClaim(members []Member) (height uint64) {
+	for _, m := range members {
+		height = max(height, m.Height)
+	}
+	return height
 }
 
 // check returns an error if a chain has not reached the goal. A claim counts only for claimTimeout.

@@ -29,7 +29,7 @@ type Blocks interface {
 	Seal(h uint64, id block.ID, s *block.Seal)
 }
 
-// RaftConfig configures a Raft. All functions are required, but for Check.
+// RaftConfig configures a Raft. All functions are required, but for CanCheck and KnownHeight.
 type RaftConfig struct {
 	Key    sig.Key
 	Pool   *mempool.Pool // for each block, the caller must call Pool.Committed after the ledger has appended the block
@@ -51,6 +51,9 @@ type RaftConfig struct {
 	Advanced func() <-chan struct{}
 	// Check returns an error if the ledger would not accept a block as its next one.
 	Check func(*block.Block) error
+	// CanCheck returns an error, with cause and remedy, while Check may miss that a transaction has been committed before. Meanwhile
+	// the orderer neither leads nor confirms blocks. Nil means that Check is always complete.
+	CanCheck func() error
 	// Wait returns nil as soon as this peer has caught up with the others after its start, as SoloConfig.Wait does.
 	Wait func(now time.Time, height uint64) error
 	// KnownHeight returns the height that the chain had when the others answered: see StartupQuorum.KnownHeight. Nil or zero means
@@ -98,6 +101,8 @@ type Raft struct {
 	// proposed has the valid blocks above height. The core may put them into its log at any time.
 	proposed map[block.ID]*block.Block
 	checks   map[block.ID]check
+	// unspread has the blocks that the log had at the start, and whose parents the ledger lacks, in ascending order.
+	unspread []*block.Block
 	// early has the last message of each orderer that has arrived while core was nil: this peer may be about to join the set.
 	early map[block.PublicKey]*raft.Message
 	// caughtUpAt is the height that the chain had when enough peers had answered this process. No earlier process with this key can have
@@ -106,7 +111,7 @@ type Raft struct {
 	caughtUp   bool
 	// stateInvalid means that the core has halted because of the state in log, or that the log only says that the state is lost.
 	stateInvalid bool
-	ledgerErr    error      // of a function that the core has called
+	noted        bool       // noteOutsider has tried to create the log
 	absent       string     // why core is nil, although the rules name this orderer
 	leaving      bool       // HandOver has been called
 	frozen       []freezing // requests that the core has not answered
@@ -124,6 +129,9 @@ func NewRaft(cfg RaftConfig) (*Raft, error) {
 	}
 	if cfg.Seed == 0 {
 		cfg.Seed = rand.Uint64()
+	}
+	if cfg.CanCheck == nil {
+		cfg.CanCheck = func() error { return nil }
 	}
 	state := cfg.State()
 	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, cfg.Check, state.Rules())
@@ -263,11 +271,9 @@ func (r *Raft) step(ctx context.Context, now time.Time) error {
 			r.caughtUpAt = min(r.caughtUpAt, cmp.Or(r.cfg.KnownHeight(), r.caughtUpAt))
 		}
 	}
-	if err := r.follow(now, state); err != nil {
-		return err
-	}
+	r.follow(now, state)
 	r.reset(now, state.Rules())
-	if err := r.join(ctx, now, state); err != nil {
+	if err := r.join(now, state); err != nil {
 		return err
 	}
 	if r.core != nil {
@@ -277,12 +283,14 @@ func (r *Raft) step(ctx context.Context, now time.Time) error {
 		if err := r.carryOutAll(ctx); err != nil {
 			return err
 		}
+		r.endStaleChecks(now)
+		r.spreadStored(ctx)
 		if err := r.draft(ctx, now, state); err != nil {
 			return err
 		}
 	}
 	r.updateStatus(now, state)
-	return r.ledgerErr
+	return nil
 }
 
 // deadline returns when step has to be called again, even if nothing happens. Zero means never.
@@ -292,7 +300,7 @@ func (r *Raft) deadline(now time.Time) (next time.Time) {
 			next = at
 		}
 	}
-	if !r.caughtUp {
+	if !r.caughtUp || r.status.Load().cannotCheck {
 		earlier(now.Add(quorumPollInterval))
 	}
 	if r.core != nil {
@@ -318,7 +326,7 @@ func (r *Raft) draft(ctx context.Context, now time.Time, state *chain.State) err
 	if !r.core.Leads() {
 		r.draftOn = nil // the core asks again when it leads again
 	}
-	if r.draftOn == nil || r.draftOn.ID != state.Tip.ID {
+	if r.draftOn == nil || r.draftOn.ID != state.Tip.ID || r.cfg.CanCheck() != nil {
 		return nil
 	}
 	r.drafter.setRules(state.Rules())
@@ -357,6 +365,26 @@ func (r *Raft) draftFailed(ctx context.Context, parent block.Tip, err error) err
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+	}
+}
+
+// minIdle is how long a leader may propose nothing while transactions wait, beyond the time for which it collects them.
+const minIdle = 4 * time.Second
+
+// hasEligible reports whether the pool has a transaction that the next block may include.
+func (r *Raft) hasEligible() bool {
+	size := r.cfg.State().Rules().Limits.MaxBodyBytes
+	return len(r.cfg.Pool.Select(time.Time{}, r.height+1, 1, size, size)) > 0
+}
+
+// spreadStored spreads the blocks that the log had at the start, each when the ledger has its parent. Other peers may need them, or
+// may have lost them in a power failure.
+func (r *Raft) spreadStored(ctx context.Context) {
+	for len(r.unspread) > 0 && r.unspread[0].Height <= r.height+1 {
+		if b := r.unspread[0]; r.proposed[b.ID()] != nil {
+			r.spread(ctx, b)
+		}
+		r.unspread[0], r.unspread = nil, r.unspread[1:]
 	}
 }
 

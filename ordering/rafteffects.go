@@ -2,7 +2,6 @@ package ordering
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -13,9 +12,13 @@ import (
 )
 
 const (
-	// maxProposed is the maximum number of valid blocks that are kept above the ledger. All of them have the height after the
-	// ledger's, and each is by another leader, or by a leader that no honest orderer follows.
+	// maxProposed is the maximum number of valid blocks of one producer that are kept above the ledger. All of them have the height
+	// after the ledger's, and an honest leader proposes one in a term.
 	maxProposed = 32
+	// maxChecks is the number of running checks above which those that the core no longer needs end at once. Otherwise they end after
+	// checkGrace, since the leader may ask for the same block again.
+	maxChecks  = 8
+	checkGrace = time.Second
 	// maxTimeAhead is how far a block's time may be ahead of this machine's clock. The time of the next block must be later, so
 	// that a block with a time in the far future would end the chain. TLS needs clocks that agree this well anyway.
 	maxTimeAhead = time.Hour
@@ -46,7 +49,7 @@ func (r *Raft) carryOut(ctx context.Context, e raft.Effect) error {
 	case raft.Persist:
 		return r.persist(e)
 	case raft.CheckBody:
-		return r.checkBody(ctx, e)
+		r.checkBody(ctx, e)
 	case raft.Draft:
 		r.draftOn = &e.Parent
 	case raft.Seal:
@@ -99,6 +102,7 @@ func (r *Raft) persisted(now time.Time) {
 // check is a running check of a proposed block.
 type check struct {
 	height uint64
+	began  time.Time
 	cancel context.CancelFunc
 }
 
@@ -110,25 +114,17 @@ type bodyResult struct {
 }
 
 // checkBody waits for a proposed block and for its parent, and checks it.
-func (r *Raft) checkBody(ctx context.Context, e raft.CheckBody) error {
+func (r *Raft) checkBody(ctx context.Context, e raft.CheckBody) {
 	id := e.Header.ID()
-	isValid := r.proposed[id] != nil
-	if e.Header.Height <= r.height {
-		stored, err := r.cfg.Header(e.Header.Height)
-		if err != nil {
-			return fmt.Errorf("reading the header at height %d: %w", e.Header.Height, err)
-		}
-		isValid = stored.Header.ID() == id
-	}
-	if isValid {
+	if r.proposed[id] != nil || e.Header.Height <= r.height && r.sealedBlock(e.Header.Height) == id {
 		r.core.BodyChecked(time.Now(), &e.Header.Header, true)
-		return nil
+		return
 	}
 	if _, running := r.checks[id]; running || e.Header.Height <= r.height {
-		return nil
+		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	r.checks[id] = check{e.Header.Height, cancel}
+	r.checks[id] = check{e.Header.Height, time.Now(), cancel}
 	r.tasks.Go(func() {
 		defer cancel()
 		b, err := r.blocks.Proposed(ctx, &e.Header)
@@ -139,28 +135,46 @@ func (r *Raft) checkBody(ctx context.Context, e raft.CheckBody) error {
 		if err != nil {
 			result.block = nil
 		}
+		if ctx.Err() != nil { // the error is not the block's
+			return
+		}
 		select {
 		case r.results <- result:
 		case <-ctx.Done():
 		}
 	})
-	return nil
 }
 
-// checkOnParent checks a block as soon as the ledger has its parent.
+// endStaleChecks ends the checks that the core no longer needs. Each requests its block from the other orderers at intervals.
+func (r *Raft) endStaleChecks(now time.Time) {
+	for id, c := range r.checks {
+		if !r.core.Awaits(id) && (len(r.checks) > maxChecks || now.Sub(c.began) >= checkGrace) {
+			c.cancel()
+			delete(r.checks, id)
+		}
+	}
+}
+
+// checkOnParent checks a block as soon as the ledger has its parent, and can check it.
 func (r *Raft) checkOnParent(ctx context.Context, b *block.Block) error {
 	for {
 		advanced := r.cfg.Advanced()
+		var poll <-chan time.Time
 		if r.cfg.State().Tip.Height+1 >= b.Height {
-			break
+			if r.cfg.CanCheck() == nil {
+				break
+			}
+			poll = time.After(quorumPollInterval)
 		}
 		select {
+		case <-poll:
 		case <-advanced:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
-	if ahead := time.Until(b.Time()); ahead > maxTimeAhead {
+	isEarliest := b.TimeNano == r.cfg.State().Tip.TimeNano+1 // then the parent's time has left the leader no choice
+	if ahead := time.Until(b.Time()); ahead > maxTimeAhead && !isEarliest {
 		return fmt.Errorf("its time is %v ahead of this machine's clock", ahead)
 	}
 	return r.cfg.Check(b)
@@ -172,8 +186,8 @@ func (r *Raft) bodyChecked(now time.Time, c bodyResult) {
 		return // a block is sealed at this height, or the set has ended
 	}
 	delete(r.checks, id)
-	if c.err == nil && len(r.proposed) >= maxProposed {
-		c.err = errors.New("there are too many proposed blocks at its height")
+	if c.err == nil && r.proposedBy(c.header.Producer) >= maxProposed {
+		return // the block is valid, and the core goes on waiting for it
 	}
 	if c.err == nil {
 		r.proposed[id] = c.block
@@ -181,6 +195,16 @@ func (r *Raft) bodyChecked(now time.Time, c bodyResult) {
 		r.cfg.Logger.Warn("an orderer proposed an invalid block", "height", c.header.Height, "orderer", genesis.PeerID(c.header.Producer), "err", c.err)
 	}
 	r.core.BodyChecked(now, c.header, c.err == nil)
+}
+
+// proposedBy returns the number of a producer's blocks that are kept.
+func (r *Raft) proposedBy(producer block.PublicKey) (n int) {
+	for _, b := range r.proposed {
+		if b.Producer == producer {
+			n++
+		}
+	}
+	return n
 }
 
 // forget ends the checks of blocks up to a height, and deletes the proposed ones.

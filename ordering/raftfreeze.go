@@ -78,8 +78,8 @@ func (r *Raft) checkFreeze(now time.Time, f *chain.FreezeRequest) error {
 	case r.core == nil:
 		return errors.New("this peer takes no part in ordering")
 	}
-	if s := r.core.Status(now); s.Halted != "" {
-		return fmt.Errorf("this orderer does not know what it has signed: %s", s.Halted)
+	if !r.core.KnowsLock() {
+		return fmt.Errorf("this orderer does not know what it has signed: %s", r.core.Status(now).Halted)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package ordering
 
 import (
-	"context"
 	"fmt"
 	"math"
 	"time"
@@ -19,19 +18,16 @@ func (r *Raft) takesPart(rules *chain.Rules) bool {
 }
 
 // follow tells the core about the blocks that the ledger has appended. A closing block ends the set.
-func (r *Raft) follow(now time.Time, state *chain.State) error {
+func (r *Raft) follow(now time.Time, state *chain.State) {
 	for r.core != nil && r.height < state.Tip.Height {
 		h, err := r.cfg.Header(r.height + 1)
-		if err != nil && r.height == 0 { // the ledger was empty, and has begun at a snapshot: join makes another core
+		var seal *block.Seal
+		if err == nil {
+			seal, err = r.cfg.Seal(r.height + 1)
+		}
+		if err != nil { // the ledger has continued at a snapshot, or has deleted the block: join makes another core
 			r.core = nil
 			break
-		}
-		if err != nil {
-			return fmt.Errorf("reading the header at height %d: %w", r.height+1, err)
-		}
-		seal, err := r.cfg.Seal(r.height + 1)
-		if err != nil {
-			return fmt.Errorf("reading the seal at height %d: %w", r.height+1, err)
 		}
 		r.height++
 		r.core.Appended(now, &h.Header, seal)
@@ -52,9 +48,9 @@ func (r *Raft) follow(now time.Time, state *chain.State) error {
 		r.core = nil
 	}
 	if r.core == nil {
-		r.height = state.Tip.Height
+		r.height, r.draftOn = state.Tip.Height, nil
+		r.forget(math.MaxUint64) // join reads the blocks in the log again
 	}
-	return nil
 }
 
 func newSet(rules *chain.Rules, start block.Tip) raft.Set {
@@ -67,6 +63,9 @@ func newSet(rules *chain.Rules, start block.Tip) raft.Set {
 
 // notCaughtUp is why an orderer without a state does not take part in its set yet.
 const notCaughtUp = "it has not caught up with the other peers since its start"
+
+// ledgerBehind is why an orderer whose log belongs to a later set does not take part yet.
+const ledgerBehind = "its ledger is behind orderer.wal, and has to catch up first"
 
 // joinsLater is the remedy for an orderer that takes no part in its set.
 const joinsLater = "it takes part again after the next change of the network's rules"
@@ -84,6 +83,8 @@ func (r *Raft) reset(now time.Time, rules *chain.Rules) {
 	switch {
 	case r.core == nil:
 		r.cfg.Reset = r.takesPart(rules)
+	case r.log.State().Frozen: // the operator cannot take back what the orderer has promised the administrators
+		r.cfg.Reset = false
 	case r.core.Status(now).Halted != "":
 		r.core, r.stateInvalid = nil, true
 	case r.core.MemoryChecked():
@@ -96,17 +97,23 @@ func (r *Raft) reset(now time.Time, rules *chain.Rules) {
 // If the orderer's state is lost, it may have voted and signed in the current set, and does not know what. If the set began after
 // the other peers had answered this process, no earlier process can have taken part in it. Otherwise the core begins a new
 // life, and asks the other orderers for a block that names it.
-func (r *Raft) join(ctx context.Context, now time.Time, state *chain.State) error {
+func (r *Raft) join(now time.Time, state *chain.State) error {
 	if r.core != nil || r.saving != nil {
 		return nil
 	}
 	r.absent = ""
 	if !r.takesPart(state.Rules()) {
+		r.noteOutsider(state)
 		return nil
 	}
 	start, err := r.startOfSet(state)
 	if err != nil {
 		return err
+	}
+	// The base of a log is a sealed block of its set, or the one before the set.
+	if r.log != nil && r.log.State().Group != start.ID && r.log.State().Base.Tip.Height > state.Tip.Height {
+		r.absent = ledgerBehind
+		return nil
 	}
 	isLost := false
 	isNewChain := r.cfg.New && state.Tip.Height == 0
@@ -125,7 +132,7 @@ func (r *Raft) join(ctx context.Context, now time.Time, state *chain.State) erro
 		default:
 			isLost = true
 		}
-		if err := r.createLog(state.Rules().Network, isLost); err != nil {
+		if err := r.resetLog(state, start, isLost); err != nil {
 			return err
 		}
 	}
@@ -136,20 +143,50 @@ func (r *Raft) join(ctx context.Context, now time.Time, state *chain.State) erro
 		r.core.Receive(now, from, m)
 	}
 	clear(r.early)
-	for _, b := range r.log.Blocks(state.Tip.Height) { // other peers may need them, or have lost them in a power failure
+	r.unspread = r.log.Blocks(state.Tip.Height)
+	for _, b := range r.unspread {
 		r.proposed[b.ID()] = b
-		r.spread(ctx, b)
 	}
 	return nil
 }
 
-// createLog replaces the log by an empty one. If the orderer's state is lost, the log says so to the next process. Otherwise it keeps the
-// number of the life for which an earlier process may have asked: a block can still name it.
-func (r *Raft) createLog(network block.ID, isLost bool) error {
-	first := raft.State{Outside: isLost}
-	if r.log != nil && !isLost {
-		first.Life = r.log.State().Life
+// noteOutsider creates the log of a peer that is not one of several orderers, as soon as it knows that it is not. The log has the
+// state of a former orderer. So the peer knows after a restart that it has signed nothing in a later set.
+func (r *Raft) noteOutsider(state *chain.State) {
+	rules := state.Rules()
+	if r.log != nil || r.noted || !r.caughtUp || !rules.Amendable() {
+		return
 	}
+	r.noted = true
+	start, err := r.startOfSet(state)
+	if err == nil {
+		err = r.createLog(rules.Network, raft.State{Life: rules.Lives[r.cfg.Key.Public()], Group: start.ID, Base: raft.Base{Tip: start}})
+	}
+	if err != nil { // if it becomes an orderer after a restart, it needs a new life
+		r.cfg.Logger.Info("cannot save that this peer has signed nothing", "err", err)
+	}
+}
+
+// resetLog replaces the log. If the orderer's state is lost, the new log says so to the next process. Otherwise it keeps what
+// raft.State.Reset keeps, and the blocks.
+func (r *Raft) resetLog(state *chain.State, start block.Tip, isLost bool) error {
+	network := state.Rules().Network
+	if r.log == nil {
+		return r.createLog(network, raft.State{Outside: isLost})
+	}
+	old, blocks := r.log.State(), r.log.Blocks(state.Tip.Height)
+	first := old.Reset(start)
+	if isLost {
+		first.Life, first.Outside = 0, true
+	}
+	if err := r.createLog(network, first); err != nil || len(blocks) == 0 {
+		return err
+	}
+	return r.log.Save(state.Tip.Height, raft.Persist{Update: first}, blocks)
+}
+
+// createLog replaces the log by one with a first state.
+func (r *Raft) createLog(network block.ID, first raft.State) error {
 	if err := r.Close(); err != nil {
 		return err
 	}
@@ -182,17 +219,15 @@ func (r *Raft) tipAt(height uint64) (block.Tip, error) {
 	return h.Tip(), nil
 }
 
-// sealedBlock returns the ID of the block at a height of the ledger. After an error, step returns the error.
+// sealedBlock returns the ID of the block at a height of the ledger, or zero if the ledger has skipped or deleted it. The ledger reports
+// other errors itself.
 func (r *Raft) sealedBlock(height uint64) block.ID {
-	tip, err := r.tipAt(height)
-	if err != nil {
-		r.ledgerErr = err
-	}
+	tip, _ := r.tipAt(height)
 	return tip.ID
 }
 
 // createCore creates the core in the set that begins after start.
-func (r *Raft) createCore(now time.Time, state *chain.State, start block.Tip, isLost bool) (err error) {
+func (r *Raft) createCore(now time.Time, state *chain.State, start block.Tip, isLost bool) error {
 	key, network := r.cfg.Key, state.Rules().Network
 	cfg := raft.Config{
 		Network: network, Self: key.Public(), Seed: r.cfg.Seed,
@@ -200,26 +235,28 @@ func (r *Raft) createCore(now time.Time, state *chain.State, start block.Tip, is
 		Verify: func(by block.PublicKey, id block.ID, s block.Signature) bool {
 			return sig.Verify(by, block.DomainSeal, network, id[:], s)
 		},
-		SealedBlock: r.sealedBlock,
+		SealedBlock: r.sealedBlock, CanCheck: func() bool { return r.cfg.CanCheck() == nil }, Pending: r.hasEligible,
+		MaxIdle: minIdle + 2*r.drafter.cutterConfig.Timeout,
 	}
 	r.cfg.Seed++
 	stored, set := raft.Disk{State: r.log.State(), Ledger: state.Tip, Lost: isLost}, newSet(state.Rules(), start)
-	hasJustBegun := !isLost && start == state.Tip && start.Height > 0 && stored.State.Group != start.ID
-	if hasJustBegun { // the core learns from the closing block which orderer stands for election at once
-		set = raft.Set{Start: start}
-		if stored.Ledger, err = r.tipAt(start.Height - 1); err != nil {
-			return err
-		}
+	for _, b := range r.log.Blocks(state.Tip.Height) {
+		stored.Blocks = append(stored.Blocks, b.SignedHeader)
 	}
-	r.core, r.height = raft.New(now, cfg, set, stored), state.Tip.Height
-	if hasJustBegun {
+	hasJustBegun := !isLost && start == state.Tip && start.Height > 0 && stored.State.Group != start.ID && stored.State.Base.Tip != start
+	if hasJustBegun { // the core learns from the closing block which orderer stands for election at once
 		closing, err := r.cfg.Header(start.Height)
 		if err != nil {
 			return fmt.Errorf("reading the header at height %d: %w", start.Height, err)
 		}
+		stored.Ledger = block.Tip{Height: start.Height - 1, ID: closing.Parent, TimeNano: start.TimeNano - 1} // the ledger may lack it
+		r.core = raft.New(now, cfg, raft.Set{Start: start}, stored)
 		r.core.Appended(now, &closing.Header, nil)
-		r.core.Begin(now, newSet(state.Rules(), start))
+		r.core.Begin(now, set)
+	} else {
+		r.core = raft.New(now, cfg, set, stored)
 	}
+	r.height = state.Tip.Height
 	if r.leaving {
 		r.core.HandOver(now)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/ordering/raft"
 )
 
 // An idle leader loses the leadership, and comes back. The new leader's block is appended while the former one could still be
@@ -94,7 +95,7 @@ func TestRaftIsKilledBeforeItsNewLife(t *testing.T) {
 		p := c.peers[2]
 		p.loseState()
 		r := Raft{cfg: RaftConfig{Log: p.log}}
-		if err := errors.Join(r.createLog(c.rules.Network, true), r.Close()); err != nil {
+		if err := errors.Join(r.createLog(c.rules.Network, raft.State{Outside: true}), r.Close()); err != nil {
 			t.Fatal(err)
 		}
 		p.start()

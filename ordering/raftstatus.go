@@ -22,6 +22,8 @@ type RaftStatus struct {
 	Absent string
 	// StalledSince is when the orderer began to wait for the others: see Waiting. Zero means that it does not.
 	StalledSince time.Time
+
+	cannotCheck bool // Absent is the error of RaftConfig.CanCheck
 }
 
 // Status returns the status after the last event. It is safe to call Status during Run.
@@ -67,6 +69,8 @@ func (r *Raft) updateStatus(now time.Time, state *chain.State) {
 			case next.Renewing:
 				next.Absent = next.Halted + "; it takes part again when the other orderers have sealed a block that says so, which takes up to some minutes; if they are too few for that, start it once with --reset-lock, or the administrators replace it with peer chain recover"
 			}
+		} else if err := r.cfg.CanCheck(); err != nil {
+			next.Absent, next.cannotCheck = err.Error(), true
 		} else if next.Waiting != "" {
 			next.StalledSince = now
 			if next.Sealed == old.Sealed && !old.StalledSince.IsZero() {
@@ -85,10 +89,15 @@ func (r *Raft) updateStatus(now time.Time, state *chain.State) {
 	log := r.cfg.Logger.With("height", state.Tip.Height)
 	switch {
 	case next.Absent == old.Absent || next.Absent == "":
-	case next.Absent == notCaughtUp || strings.HasSuffix(next.Absent, resetsSoon):
+	case next.cannotCheck:
+		log.Warn("orderer signs nothing yet", "why", next.Absent)
+	case next.Absent == notCaughtUp || next.Absent == ledgerBehind || strings.HasSuffix(next.Absent, resetsSoon):
 		log.Info("orderer signs nothing yet", "why", next.Absent)
 	default:
 		log.Error("orderer signs nothing", "why", next.Absent)
+	}
+	if next.Repaired != old.Repaired && next.Repaired != "" {
+		log.Warn("the orderer has repaired its Raft log", "why", next.Repaired)
 	}
 	if next.Leader != old.Leader && next.Leader != (block.PublicKey{}) {
 		log.Info("the orderers have a leader", "leader", genesis.PeerID(next.Leader), "term", next.Term, "orderers", len(next.Orderers)+1)

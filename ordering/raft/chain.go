@@ -58,19 +58,22 @@ func (c *Core) apply(rd *etcd.Ready) {
 	for _, raw := range rd.CommittedEntries {
 		e := fromRaft(raw)
 		c.lead.committed(&e)
-		c.chain.term = e.Term
+		c.chain.term, c.repairs.until = e.Term, time.Time{}
 		if e.Header == nil {
 			continue
 		}
-		if c.followsLedger(&e.Header.Header) {
-			// The driver has compared the times of the two blocks.
+		if skips(&e.Header.Header, c.chain.tip()) && !c.chain.closed() {
+			// The ledger had the parent when the block entered the log, and the driver has compared their times.
 			c.chain = chain{term: e.Term, start: block.Tip{Height: e.Header.Height - 1, ID: e.Header.Parent}}
 		}
 		if err := e.Header.CheckParent(c.chain.tip()); err != nil || c.chain.closed() {
-			c.halt("Raft has committed block %s, which does not follow block %s", e.Header.ID().Short(), c.chain.tip().ID.Short())
+			c.repair(dropLog, "Raft has committed block %s, which does not follow block %s", e.Header.ID().Short(), c.chain.tip().ID.Short())
 			return
 		}
 		c.chain.blocks = append(c.chain.blocks, committed{e.Header.Tip(), e.Index, e.Term, e.Header.Closing})
+		if e.Header.Height > c.sealed.Height {
+			c.repairs.signed[e.Header.ID()] = *e.Header
+		}
 		c.compareWithLedger(c.sealed)
 	}
 }
@@ -79,46 +82,39 @@ func (c *Core) apply(rd *etcd.Ready) {
 // log. But if all orderers have lost their logs, the log ends below the ledger, and the next block follows the ledger's tip.
 func (c *Core) parent() block.Tip {
 	tip := c.chain.tip()
-	if tip.Height < c.sealed.Height && !c.chain.closed() && c.cfg.SealedBlock(tip.Height) == tip.ID {
+	if tip.Height < c.sealed.Height && !c.chain.closed() && !c.sealedOther(tip.Height, tip.ID) {
 		return c.sealed
 	}
 	return tip
 }
 
-// followsLedger reports whether a committed block follows a sealed block that the log does not have: see parent.
-func (c *Core) followsLedger(h *block.Header) bool {
-	isAboveLog := h.Height > c.chain.tip().Height+1 && !c.chain.closed()
-	return isAboveLog && h.Height <= c.sealed.Height+1 && c.cfg.SealedBlock(h.Height-1) == h.Parent
-}
-
-// compareWithLedger halts the orderer if Raft has committed another block at the height of a sealed block.
+// compareWithLedger repairs the log if Raft has committed another block at the height of a sealed block.
 func (c *Core) compareWithLedger(sealed block.Tip) {
 	if b, ok := c.chain.at(sealed.Height); ok && b.ID != sealed.ID {
-		c.halt("Raft has committed block %s at height %d, where block %s is sealed", b.ID.Short(), sealed.Height, sealed.ID.Short())
+		c.repair(dropLog, "Raft has committed block %s at height %d, where block %s is sealed", b.ID.Short(), sealed.Height, sealed.ID.Short())
 	}
 }
 
 // Appended tells the core that the ledger has appended a sealed block. The driver calls it for each block in order of
 // height, however the block was received. The seal is that of this block, if the driver has it, or nil.
 func (c *Core) Appended(now time.Time, h *block.Header, seal *block.Seal) {
-	defer c.finish()
+	defer c.finish(now)
 	c.sealed, c.producer = h.Tip(), h.Producer
 	c.checkMemory(h, seal)
-	if h.Height == c.lock.Height {
-		c.compareLock(c.lock, c.sealed.ID)
-	}
-	if h.Height > c.lock.Height {
+	if h.Height >= c.lock.Height { // if this orderer has signed another block at this height, that one can never be sealed
 		c.lock = Lock{h.Height, c.sealed.ID}
 	}
 	c.votes.forget(h.Height)
 	c.gate.forget(h.Height)
+	c.repairs.forget(h.Height)
+	c.noteBlock(now)
 	if c.node == nil {
 		return
 	}
 	c.compareWithLedger(c.sealed)
 	c.compact()
 	c.BodyChecked(now, h, true) // if the driver was still looking for the block
-	c.askForDraft()
+	c.flush(now)
 }
 
 // compact deletes the first half of the entries with sealed blocks, if there are enough of them. The entries stay on the disk

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -102,18 +103,26 @@ func (c *checker) appended(p *peer, h *block.Header) {
 // honest reports whether nobody lies or forgets. Otherwise the chain may stop, but not fork.
 func (c *checker) honest() bool { return c.thief < 0 && !c.w.amnesia && c.w.copies == nil }
 
-// halted fails for orderers that have halted. A thief can have Raft commit two blocks, but not make the library panic.
+// halted fails for orderers that have halted, unless their home was restored. A thief halts nobody.
 func (c *checker) halted(p *peer) {
-	reason := p.core.halted
-	outvoted := strings.HasPrefix(reason, "it has signed") || strings.HasPrefix(reason, "Raft has committed") || strings.HasPrefix(reason, "it waits")
-	restored := c.w.copies != nil && p == c.w.peers[len(c.w.peers)-1]
-	if c.honest() || !outvoted && !restored && p.index != c.thief {
-		c.fail("peer %d has halted: %s", p.index, reason)
+	if !c.isRestored(p) && p.index != c.thief {
+		c.fail("peer %d has halted: %s", p.index, p.core.halted)
+	}
+}
+
+func (c *checker) isRestored(p *peer) bool {
+	return c.w.copies != nil && p == c.w.peers[len(c.w.peers)-1]
+}
+
+// repaired fails if logs contradict each other although nobody lies or forgets.
+func (c *checker) repaired(p *peer) {
+	if reason := cmp.Or(p.core.repairs.last, p.core.repairs.doubt); reason != "" && c.honest() {
+		c.fail("peer %d doubts its log: %s", p.index, reason)
 	}
 }
 
 func (c *checker) charged(p *peer, e Charge) {
-	if c.honest() {
+	if c.honest() || c.thief >= 0 && e.Peer != c.w.peers[c.thief].key && p.index != c.thief {
 		c.fail("peer %d charged an honest orderer for %s", p.index, e.Why)
 	}
 }

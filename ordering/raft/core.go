@@ -15,6 +15,7 @@ const (
 	defaultElectionTimeout = time.Second
 	defaultMaxUnsealed     = 1
 	defaultKeepEntries     = 1000
+	defaultMaxIdle         = 5 * time.Second
 
 	// electionTicks is the number of ticks in an election time-out. The leader sends heartbeats every heartbeatTicks.
 	electionTicks  = 10
@@ -34,6 +35,13 @@ type Config struct {
 	// SealedBlock returns the ID of the ledger's block at a height, or the genesis ID at height 0. It returns zero if the ledger
 	// does not have the block. It is called rarely.
 	SealedBlock func(height uint64) block.ID
+	// CanCheck reports whether the driver can check blocks. While it cannot, this orderer does not lead. Nil means that it can.
+	CanCheck func() bool
+	// Pending reports whether the pool has a transaction that the next block may include. It is called about twice in an election
+	// time-out. If it is nil, this orderer never asks for another leader because of transactions that wait.
+	Pending func() bool
+	// MaxIdle is how long a leader may propose nothing while transactions wait. Zero means 5 s.
+	MaxIdle time.Duration
 	// Seed determines all random choices.
 	Seed uint64
 	// ElectionTimeout is the time without a leader after which an orderer may stand for election. It does so at a random
@@ -52,6 +60,9 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	if c.ElectionTimeout == 0 {
 		c.ElectionTimeout = defaultElectionTimeout
+	}
+	if c.MaxIdle == 0 {
+		c.MaxIdle = defaultMaxIdle
 	}
 	if c.MaxUnsealed == 0 {
 		c.MaxUnsealed = defaultMaxUnsealed
@@ -77,23 +88,25 @@ type Core struct {
 	sealed   block.Tip       // of the ledger
 	producer block.PublicKey // of the last block that the ledger has appended
 	heard    []time.Time     // by the index of the sender: when its last message arrived
-	terms    []uint64        // by the index of the sender: the greatest term of its messages
 	leaving  bool            // the orderer is about to stop
 	freezing bool            // Freeze has been called
 	frozen   bool            // the orderer signs nothing more in this set
 	lock     Lock            // synced
+	lost     bool            // the state is lost, so that the lock is only the ledger's tip
 	// early contains the last message of each sender about another group: this orderer may still be in the set before.
 	early  map[block.PublicKey]*Message
 	votes  *signatures // above the sealed chain
 	memory memory
 
-	node  *etcd.RawNode // nil: not in the set, or the set has ended
-	log   *raftLog
-	chain chain  // the committed blocks in the log
-	write *write // the Persist that has not been answered; nil: none
-	gate  gate
-	timer timer
-	lead  leadership
+	node    *etcd.RawNode // nil: not in the set, or the set has ended
+	log     *raftLog
+	chain   chain  // the committed blocks in the log
+	write   *write // the Persist that has not been answered; nil: none
+	gate    gate
+	timer   timer
+	lead    leadership
+	idle    idleness
+	repairs repairs
 	// handedOverAt is when this orderer last handed over the leadership.
 	handedOverAt time.Time
 }
@@ -105,6 +118,8 @@ type Disk struct {
 	// Lost is set if there is no state. Then the orderer needs a new life. An empty state without Lost is the operator's word
 	// that the key has signed nothing above the ledger, as when a network begins.
 	Lost bool
+	// Blocks are the headers of the stored bodies above the ledger.
+	Blocks []block.SignedHeader
 }
 
 // New returns the core of an orderer. The set is that of the ledger's next block.
@@ -112,10 +127,15 @@ func New(now time.Time, cfg Config, set Set, d Disk) *Core {
 	c := &Core{
 		cfg: cfg.withDefaults(), rng: rand.New(rand.NewPCG(cfg.Seed, 0)), set: set, self: set.index(cfg.Self), sealed: d.Ledger,
 		early: map[block.PublicKey]*Message{}, renewed: map[block.PublicKey]int64{},
+		repairs: repairs{signed: map[block.ID]block.SignedHeader{}},
 	}
-	defer c.finish()
+	defer c.finish(now)
 	if d.State.Lost() {
 		d.Lost, d.State = true, State{}
+	}
+	c.lost = d.Lost || d.State.Outside && d.State.Group.IsZero()
+	for _, h := range d.Blocks {
+		c.repairs.signed[h.ID()] = h
 	}
 	c.life = life{number: d.State.Life, pending: d.State.Outside, askAt: now}
 	switch {
@@ -140,36 +160,27 @@ func (c *Core) restoreLock(d *Disk) {
 	switch {
 	case d.State.Group.IsZero():
 		c.memory.height = d.Ledger.Height
-		return
+		if d.State.Base.Tip.ID != c.set.Start.ID { // otherwise see State.Reset
+			return
+		}
 	case d.State.Group != c.set.Start.ID:
 		c.memory.height = c.set.Start.Height
 		return
 	}
-	c.memory.height = signed.Height
-	switch {
-	case signed.Height > d.Ledger.Height:
+	c.memory.height = max(c.memory.height, signed.Height)
+	if signed.Height > d.Ledger.Height {
 		c.lock = signed
-	default:
-		if sealed := c.cfg.SealedBlock(signed.Height); !sealed.IsZero() {
-			c.compareLock(signed, sealed)
-		}
-	}
-}
-
-// compareLock halts the orderer if another block is sealed at the height of a block that it has signed.
-func (c *Core) compareLock(signed Lock, sealed block.ID) {
-	if signed.ID != sealed {
-		c.halt("it has signed block %s at height %d, where block %s is sealed", signed.ID.Short(), signed.Height, sealed.Short())
 	}
 }
 
 // Begin ends the current set, and begins the next one. The driver calls it after Appended with the set's last block.
 func (c *Core) Begin(now time.Time, set Set) {
-	defer c.finish()
+	defer c.finish(now)
 	first := c.firstCandidate(&set)
 	c.noteLives(&set)
 	c.lock = Lock{set.Start.Height, set.Start.ID}
 	c.memory = memory{height: set.Start.Height}
+	clear(c.repairs.signed)
 	c.join(now, set, State{})
 	if c.self == first {
 		c.campaign(now)
@@ -199,20 +210,22 @@ func (c *Core) join(now time.Time, set Set, s State) {
 		s = State{Group: set.Start.ID, Base: Base{Tip: set.Start}}
 	}
 	c.set, c.self = set, set.index(c.cfg.Self)
-	c.heard, c.terms = make([]time.Time, len(set.Orderers)), make([]uint64, len(set.Orderers))
+	c.heard = make([]time.Time, len(set.Orderers))
 	c.votes = newSignatures(len(set.Orderers))
 	c.memory.reminders = make([]Lock, len(set.Orderers))
 	c.node, c.gate, c.lead, c.timer = nil, newGate(), leadership{}, timer{}
-	c.freezing, c.frozen = false, false
+	c.freezing, c.frozen = false, s.Frozen
+	c.idle, c.repairs = idleness{}, repairs{signed: c.repairs.signed, last: c.repairs.last}
 	if c.write != nil {
-		c.write.void = true
+		c.write.void, c.write.freeze = true, false
 	}
 	if !c.admitted(&set) {
 		return
 	}
+	c.lost = false
 	c.log = newRaftLog(set.voters(c.cfg.off), &s)
 	c.chain = newChain(s.Base)
-	if c.frozen = s.Frozen; c.frozen {
+	if c.frozen {
 		return
 	}
 	c.startRaft(now)
@@ -264,40 +277,54 @@ type write struct {
 	freeze   bool   // the orderer is frozen after it
 }
 
-// flush handles everything that the library has ready, up to the next Persist.
+// flush handles everything that the library has ready, and then the appends that wait, up to the next Persist.
 func (c *Core) flush(now time.Time) {
-	for c.node != nil && c.write == nil {
-		if c.freezing {
+	for more := true; more && c.node != nil; {
+		switch {
+		case c.repairs.due != 0:
+			c.replaceLog(now)
+		case c.write != nil:
+			more = false
+		case c.repairs.unsaved:
+			c.persistLog()
+		case c.freezing:
 			c.persistFrozen()
 			return
+		default:
+			more = c.handleReady(now) || c.admitNext(now)
 		}
-		w := &write{lock: c.lock}
-		mustSync := false
-		if c.node.HasReady() {
-			rd := c.node.Ready()
-			w.ready = &rd
-			mustSync = rd.MustSync || !etcd.IsEmptySnap(rd.Snapshot)
-			w.messages = c.sendEarly(now, &rd)
-			c.apply(&rd)
-		}
-		c.chooseLock(w)
-		if c.node == nil || w.ready == nil && w.lock == c.lock {
-			break
-		}
-		if c.cfg.off.has(signAfterSync) && w.lock != c.lock {
-			c.lock = w.lock
-			c.sign(now)
-			mustSync = true
-		}
-		if mustSync || w.lock != c.lock {
-			c.write = w
-			c.add(c.persist(w))
-			break
-		}
-		c.complete(now, w)
 	}
 	c.observeRole(now)
 	c.askForDraft()
+}
+
+// handleReady handles the next Ready of the library and the next lock. It reports whether there was one.
+func (c *Core) handleReady(now time.Time) bool {
+	w := &write{lock: c.lock}
+	mustSync := false
+	if c.node.HasReady() {
+		rd := c.node.Ready()
+		w.ready = &rd
+		mustSync = rd.MustSync || !etcd.IsEmptySnap(rd.Snapshot)
+		w.messages = c.sendEarly(now, &rd)
+		c.apply(&rd)
+	}
+	c.chooseLock(w)
+	if c.repairs.due != 0 || w.ready == nil && w.lock == c.lock {
+		return c.repairs.due != 0
+	}
+	if c.cfg.off.has(signAfterSync) && w.lock != c.lock {
+		c.lock = w.lock
+		c.sign(now)
+		mustSync = true
+	}
+	if mustSync || w.lock != c.lock {
+		c.write = w
+		c.add(c.persist(w))
+	} else {
+		c.complete(now, w)
+	}
+	return true
 }
 
 // sendEarly sends the messages that may leave before the Ready is synced, and returns the others. A leader may send
@@ -327,7 +354,26 @@ func (c *Core) sendEarly(now time.Time, rd *etcd.Ready) (late []*raftpb.Message)
 }
 
 func (c *Core) sendRaft(m *raftpb.Message) {
+	m.Entries = consecutive(m.Entries)
 	c.add(Send{To: []block.PublicKey{c.set.Orderers[fromRaftID(m.GetTo())]}, Msg: &Message{group: c.set.Start.ID, raft: m}})
+}
+
+// consecutive returns the entries before the first block that skips others, since Decode refuses such an append. The library sends
+// the rest when the follower asks for it.
+func consecutive(entries []*raftpb.Entry) []*raftpb.Entry {
+	if len(entries) < 2 {
+		return entries
+	}
+	var last *block.SignedHeader
+	for i, raw := range entries {
+		if h := fromRaft(raw).Header; h != nil {
+			if last != nil && h.CheckParent(last.Tip()) != nil {
+				return entries[:i]
+			}
+			last = h
+		}
+	}
+	return entries
 }
 
 // persist returns the effect for a write.
@@ -354,20 +400,17 @@ func (c *Core) persist(w *write) Persist {
 
 // Persisted is the answer to Persist.
 func (c *Core) Persisted(now time.Time) {
-	defer c.finish()
+	defer c.finish(now)
 	w := c.write
 	c.write = nil
 	if w.life == c.life.number {
 		c.life.unsaved = false
 	}
 	c.askForLife(now)
-	if c.node == nil {
-		return
-	}
 	switch {
-	case w.void:
-	case w.freeze:
+	case w.freeze && c.freezing:
 		c.freeze()
+	case w.void || c.node == nil:
 	default:
 		c.complete(now, w)
 	}

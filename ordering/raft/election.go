@@ -15,6 +15,7 @@ type timer struct {
 	electionAt time.Time
 	tickAt     time.Time // of the library, while it leads
 	resendAt   time.Time // of the last signature
+	reviewAt   time.Time // of the gate, the log and the leader, at the first Tick from then on
 	handOver   bool      // this orderer leads, and is handing over
 }
 
@@ -43,6 +44,9 @@ func (c *Core) observeRole(now time.Time) {
 	case c.lead.term != r.term:
 		c.lead.begin(r.term, len(c.set.Orderers))
 	}
+	if r.term != c.timer.role.term {
+		c.noteElection(now)
+	}
 	c.timer.role = r
 	if r.leader != 0 {
 		c.timer.lastLeader = r.leader
@@ -59,15 +63,23 @@ func (c *Core) restartElection(now time.Time) {
 	c.timer.leaseUntil = now.Add(timeout)
 	c.timer.tickAt = now.Add(timeout / electionTicks)
 	orderers := len(c.set.Orderers)
-	turn := (c.self - fromRaftID(c.timer.lastLeader) + orderers - 1) % orderers // 0: the one after the last leader
-	const margin = 10                                                           // the others hear the last heartbeat a little later
+	const margin = 10 // the others hear the last heartbeat a little later
 	slot := timeout * (margin - 2) / margin / time.Duration(orderers)
-	wait := timeout/margin + time.Duration(turn)*slot + time.Duration(c.rng.Int64N(int64(timeout/margin)))
+	wait := timeout/margin + time.Duration(c.turn())*slot + time.Duration(c.rng.Int64N(int64(timeout/margin)))
 	c.timer.electionAt = c.timer.leaseUntil.Add(wait)
 }
 
+// turn returns this orderer's place in the order of the candidates. The one after the last leader has 0.
+func (c *Core) turn() int {
+	orderers := len(c.set.Orderers)
+	return (c.self - fromRaftID(c.timer.lastLeader) + orderers - 1) % orderers
+}
+
+// mayLead reports whether this orderer may stand for election, and remain the leader.
+func (c *Core) mayLead() bool { return !c.leaving && (c.cfg.CanCheck == nil || c.cfg.CanCheck()) }
+
 func (c *Core) campaign(now time.Time) {
-	if c.node != nil && !c.leaving {
+	if c.node != nil && c.mayLead() {
 		_ = c.node.Campaign() // never an error, since there are no configuration changes
 	}
 	c.observeRole(now)
@@ -76,7 +88,7 @@ func (c *Core) campaign(now time.Time) {
 
 // Tick handles time-outs. The driver calls it at each Deadline.
 func (c *Core) Tick(now time.Time) {
-	defer c.finish()
+	defer c.finish(now)
 	c.askForLife(now)
 	if c.node == nil {
 		return
@@ -98,6 +110,12 @@ func (c *Core) Tick(now time.Time) {
 	}
 	if !now.Before(t.resendAt) {
 		c.resend(now)
+	}
+	if !now.Before(t.reviewAt) {
+		t.reviewAt = now.Add(c.cfg.ElectionTimeout / 2)
+		c.gate.expire(now.Add(-c.cfg.ElectionTimeout))
+		c.reviewLog()
+		c.watchLeader(now)
 	}
 	c.flush(now)
 }

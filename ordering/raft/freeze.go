@@ -12,13 +12,19 @@ import (
 // If more than n - threshold orderers of n are frozen, the set can seal nothing more, whether the others are lost or not. One of
 // the frozen orderers has signed the last sealed block, and the furthest log of them contains it.
 func (c *Core) Freeze(now time.Time) {
-	defer c.finish()
+	defer c.finish(now)
 	if c.frozen || c.cfg.off.has(signNothingWhenFrozen) {
 		c.reportFrozen()
 		return
 	}
-	c.freezing = c.node != nil
+	c.freezing = c.KnowsLock()
 	c.flush(now)
+}
+
+// KnowsLock reports whether this orderer knows the last block that it has signed in its set, as it must to be frozen. That is not
+// so if its state is lost, or may be an old copy.
+func (c *Core) KnowsLock() bool {
+	return c.self >= 0 && (c.halted == "" || c.life.knowsLock || c.frozen)
 }
 
 // persistFrozen begins the write after which this orderer is frozen.
@@ -36,12 +42,18 @@ func (c *Core) freeze() {
 }
 
 func (c *Core) reportFrozen() {
-	f := Frozen{Lock: c.lock, Index: c.log.last()}
-	f.Term, _ = c.log.Term(f.Index)
-	for _, raw := range c.log.entries {
-		if e := fromRaft(raw); e.Header != nil && e.Header.Height > c.sealed.Height {
-			f.Blocks = append(f.Blocks, *e.Header)
+	f := Frozen{Lock: c.lock}
+	if c.halted == "" {
+		f.Index = c.log.last()
+		f.Term, _ = c.log.Term(f.Index)
+		for _, e := range c.log.decoded(f.Index) {
+			if e.Header != nil && e.Header.Height > c.sealed.Height {
+				f.Blocks = append(f.Blocks, *e.Header)
+			}
 		}
+	}
+	if len(f.Blocks) == 0 {
+		f.Blocks = c.signedBlocks()
 	}
 	c.add(f)
 }

@@ -9,19 +9,33 @@ import (
 	"grapevine/block"
 )
 
-// maxChecked is the maximum number of results of body checks. A message has fewer headers.
-const maxChecked = 256
+const (
+	// maxChecked is the maximum number of results of body checks, and of entries in merged appends.
+	maxChecked = 256
+	// maxQueued is the maximum number of appends and snapshots that wait for a write. The leader sends lost ones again.
+	maxQueued = 32
+)
 
-// gate holds back an append until this orderer has the blocks of its entries, and has checked them. If Raft saw the append
-// before, the entries could be committed, or have to be repeated by later leaders, while their blocks are lost.
+// gate holds back an append until this orderer has compared it with its log, and has checked the blocks of its entries. If Raft
+// saw the append before, the entries could be committed, or have to be repeated by later leaders, while their blocks are lost.
 type gate struct {
+	// queue has the appends and snapshots that wait until the library's whole log is in Core.log.
+	queue   []*raftpb.Message
 	held    *raftpb.Message       // nil: none
+	heardAt time.Time             // when the sender of held last acted as the leader of its term
 	missing map[block.ID]struct{} // blocks of held that have not been checked
 	valid   map[block.ID]uint64   // heights of valid blocks that may not be in the log yet
-	// refused is the term of a leader that has proposed an invalid block. Its messages of this term are ignored, so that
-	// the others elect another leader.
-	refused uint64
+	// refused is a leader that has proposed an invalid block. Its messages of that term are ignored, so that the others elect
+	// another leader.
+	refused claim
+	// emptyEntries is the number of entries without a block that were admitted since the last call of expire.
+	emptyEntries int
 }
+
+// claim is an orderer's claim to lead a term.
+type claim struct{ from, term uint64 }
+
+func claimOf(m *raftpb.Message) claim { return claim{m.GetFrom(), m.GetTerm()} }
 
 func newGate() gate { return gate{valid: map[block.ID]uint64{}} }
 
@@ -34,22 +48,74 @@ func (g *gate) forget(height uint64) {
 	}
 }
 
-// admit reports whether Raft may see an append now. Otherwise it holds the append back, and asks for the blocks.
-func (c *Core) admit(m *raftpb.Message) bool {
+// expire drops the held append if its sender has been silent since a time.
+func (g *gate) expire(since time.Time) {
+	if g.heardAt.Before(since) {
+		g.held = nil
+	}
+	g.emptyEntries = 0
+}
+
+// admitNext handles the first message in the queue, and reports whether there was one. The library must have nothing ready.
+func (c *Core) admitNext(now time.Time) bool {
 	g := &c.gate
-	if g.held != nil && g.held.GetTerm() == m.GetTerm() && m.GetIndex() > g.held.GetIndex() {
+	if len(g.queue) == 0 {
+		return false
+	}
+	m := g.queue[0]
+	g.queue = slices.Delete(g.queue, 0, 1)
+	switch {
+	case m.GetTerm() < c.timer.role.term:
+		c.step(now, m) // the answer tells the sender of the later term
+	case c.isRival(m):
+	case m.GetType() == raftpb.MsgSnap:
+		c.admitSnapshot(now, m)
+	default:
+		c.admitAppend(now, m)
+	}
+	return true
+}
+
+// admitSnapshot passes a snapshot to the library if the ledger has reached it. Otherwise the leader sends it again.
+func (c *Core) admitSnapshot(now time.Time, m *raftpb.Message) {
+	base := baseOf(m.GetSnapshot())
+	switch {
+	case base.Tip.Height > c.sealed.Height || base.Tip.TimeNano > c.sealed.TimeNano || c.sealedOther(base.Tip.Height, base.Tip.ID):
+	case c.log.contradicts(base.Index, base.Term):
+		c.doubt(now, dropLog, "the leader's snapshot contradicts committed entry %d", base.Index)
+	default:
+		m.Snapshot = base.snapshot(c.log.members())
+		c.step(now, m)
+	}
+}
+
+// admitAppend passes an append to the library, or holds it back and asks for its blocks, or drops it.
+func (c *Core) admitAppend(now time.Time, m *raftpb.Message) {
+	g := &c.gate
+	if g.held != nil && claimOf(g.held) == claimOf(m) && m.GetIndex() > g.held.GetIndex() {
 		m = g.continued(m)
 	}
-	missing, asked := c.missingBlocks(m)
-	if len(missing) == 0 || c.cfg.off.has(bodyBeforeRaft) {
-		g.held = nil
-		return true
+	unsealed, ok := c.screen(now, m)
+	if !ok {
+		return
 	}
-	g.held, g.missing = m, missing
-	for _, h := range asked {
-		c.add(CheckBody{Header: h, Leader: c.set.Orderers[fromRaftID(m.GetFrom())]})
+	missing := map[block.ID]struct{}{}
+	for _, h := range unsealed {
+		id := h.ID()
+		if _, valid := g.valid[id]; valid || c.cfg.off.has(bodyBeforeRaft) {
+			continue
+		}
+		missing[id] = struct{}{}
+		if !c.Awaits(id) || g.held.GetFrom() != m.GetFrom() {
+			c.add(CheckBody{Header: *h, Leader: c.set.Orderers[fromRaftID(m.GetFrom())]})
+		}
 	}
-	return false
+	if len(missing) > 0 {
+		g.held, g.missing, g.heardAt = m, missing, now
+		return
+	}
+	g.held = nil
+	c.step(now, m)
 }
 
 // continued returns the append that is held back together with a later one of the same leader. If the later one does not
@@ -67,36 +133,15 @@ func (g *gate) continued(next *raftpb.Message) *raftpb.Message {
 	return m
 }
 
-// missingBlocks returns the blocks of an append that this orderer has not checked, and the headers of those for which it has
-// not asked yet.
-func (c *Core) missingBlocks(m *raftpb.Message) (missing map[block.ID]struct{}, ask []block.SignedHeader) {
-	missing = map[block.ID]struct{}{}
-	for _, raw := range m.GetEntries() {
-		if raw.GetIndex() <= c.log.base.Index {
-			continue
-		}
-		if term, err := c.log.Term(raw.GetIndex()); err == nil && term == raw.GetTerm() {
-			continue // the log has this entry
-		}
-		e := fromRaft(raw)
-		if e.Header == nil {
-			continue
-		}
-		id := e.Header.ID()
-		if _, valid := c.gate.valid[id]; valid {
-			continue
-		}
-		missing[id] = struct{}{}
-		if _, asked := c.gate.missing[id]; !asked || c.gate.held == nil || c.gate.held.GetFrom() != m.GetFrom() {
-			ask = append(ask, *e.Header)
-		}
-	}
-	return missing, ask
+// Awaits reports whether the core still needs the answer to CheckBody for a block. If not, the driver may end the check.
+func (c *Core) Awaits(id block.ID) bool {
+	_, missing := c.gate.missing[id]
+	return missing && c.gate.held != nil && c.node != nil
 }
 
 // BodyChecked is the answer to CheckBody. An invalid block is one that no honest orderer proposes.
 func (c *Core) BodyChecked(now time.Time, h *block.Header, valid bool) {
-	defer c.finish()
+	defer c.finish(now)
 	g, id := &c.gate, h.ID()
 	if valid && h.Height > c.sealed.Height {
 		if len(g.valid) >= maxChecked {
@@ -104,20 +149,20 @@ func (c *Core) BodyChecked(now time.Time, h *block.Header, valid bool) {
 		}
 		g.valid[id] = h.Height
 	}
-	if _, waits := g.missing[id]; !waits || g.held == nil || c.node == nil {
+	if !c.Awaits(id) {
 		return
 	}
 	if !valid {
-		leader := c.set.Orderers[fromRaftID(g.held.GetFrom())]
-		g.refused, g.held = g.held.GetTerm(), nil
-		c.add(Charge{leader, "an invalid block"})
+		// A leader repeats the blocks of earlier leaders. Their times may have been acceptable by its clock.
+		if leader := c.set.Orderers[fromRaftID(g.held.GetFrom())]; leader == h.Producer {
+			c.add(Charge{leader, "an invalid block"})
+		}
+		g.refused, g.held = claimOf(g.held), nil
 		return
 	}
 	delete(g.missing, id)
 	if len(g.missing) == 0 {
-		m := g.held
-		g.held = nil
-		c.step(now, m)
+		g.queue, g.held = slices.Insert(g.queue, 0, g.held), nil // the log may have changed meanwhile
 		c.flush(now)
 	}
 }

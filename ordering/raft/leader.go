@@ -39,7 +39,7 @@ func (c *Core) Leads() bool { return c.node != nil && c.lead.leads() }
 
 // mayPropose reports whether this orderer leads, and its whole log is committed and has room for another block.
 func (c *Core) mayPropose() bool {
-	if c.node == nil || !c.lead.leads() || c.leaving || c.timer.handOver {
+	if c.node == nil || !c.lead.leads() || !c.mayLead() || c.timer.handOver || c.repairs.due != 0 || c.lockIsAhead() {
 		return false
 	}
 	committed := c.lead.ready && c.lead.proposed.IsZero()
@@ -64,7 +64,7 @@ func (c *Core) askForDraft() {
 // Propose proposes a block, which answers the last Draft. The driver has signed the header and done all checks. The result
 // is false if this orderer may not propose the block any more. Otherwise the driver sends the block to all peers.
 func (c *Core) Propose(now time.Time, h block.SignedHeader) bool {
-	defer c.finish()
+	defer c.finish(now)
 	if !c.mayPropose() || h.CheckParent(c.parent()) != nil || c.node.Propose(h.Bytes()) != nil {
 		c.lead.asked = block.ID{} // the leader asks again if it may propose later
 		return false
@@ -77,7 +77,7 @@ func (c *Core) Propose(now time.Time, h block.SignedHeader) bool {
 // HandOver prepares a planned stop. A leader proposes nothing more, and hands over to the orderer whose log is the most
 // complete. The orderer does not stand for election again in this process, which can end when Status shows another leader.
 func (c *Core) HandOver(now time.Time) {
-	defer c.finish()
+	defer c.finish(now)
 	c.leaving = true
 	c.continueHandOver(now)
 	c.flush(now)
@@ -99,7 +99,7 @@ func (c *Core) continueHandOver(now time.Time) {
 		return
 	}
 	oldCopy := c.lead.amnesia >= maxAmnesia && now.Sub(c.handedOverAt) >= amnesiaInterval
-	if !c.leaving && !oldCopy {
+	if c.mayLead() && !oldCopy {
 		return
 	}
 	best, match := uint64(0), uint64(0)

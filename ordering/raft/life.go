@@ -24,12 +24,14 @@ type life struct {
 	pending bool   // no set has named the number yet
 	unsaved bool   // the number is not synced yet
 	askAt   time.Time
+	// knowsLock is set if the orderer has halted for a reason that casts no doubt on its lock.
+	knowsLock bool
 }
 
 // halt ends the orderer's part in the current set. It begins a new life, unless the others are too few to seal a block
 // without it.
 func (c *Core) halt(format string, args ...any) {
-	c.node = nil
+	c.node, c.freezing, c.life.knowsLock = nil, false, false
 	if c.halted != "" {
 		return
 	}
@@ -52,16 +54,41 @@ func (c *Core) nextLife() uint64 {
 	return earliest + c.rng.Uint64N(uint64(time.Second))
 }
 
-// finish ends each call. It halts the orderer after a panic: the library panics if its log does not match the messages of
-// others. And it stores a new life.
-func (c *Core) finish() {
+// finish ends each call. The library panics if its log does not match the messages of others: then finish repairs the log, and
+// halts the orderer if that fails too. It also begins the writes of a halted orderer.
+func (c *Core) finish(now time.Time) {
 	if r := recover(); r != nil {
-		c.halt("%v", r)
+		c.survive(now, r)
 	}
-	if c.life.unsaved && c.write == nil {
-		c.write = &write{void: true, life: c.life.number}
-		c.add(Persist{Update: State{Life: c.life.number, Outside: true}})
+	if c.node == nil && c.write == nil && (c.life.unsaved || c.freezing) {
+		c.persistOutside()
 	}
+}
+
+// survive handles a panic.
+func (c *Core) survive(now time.Time, cause any) {
+	defer func() {
+		if recover() != nil || c.node == nil {
+			knowsLock := c.halted == "" || c.life.knowsLock
+			c.halt("%v", cause)
+			c.life.knowsLock = knowsLock
+		}
+	}()
+	if c.node != nil {
+		c.repairs.due = 0
+		c.repair(dropLog, "%v", cause)
+		c.flush(now)
+	}
+}
+
+// persistOutside begins the write of an orderer that takes no part in its set. It needs its log no longer, but keeps its lock.
+func (c *Core) persistOutside() {
+	c.write = &write{void: true, life: c.life.number, freeze: c.freezing}
+	u := State{Life: c.life.number, Outside: c.life.pending}
+	if !c.lost {
+		u.Group, u.Base, u.Lock, u.Frozen = c.set.Start.ID, Base{Tip: c.set.Start}, c.lock, c.frozen || c.freezing
+	}
+	c.add(Persist{Update: u})
 }
 
 // askForLife asks for the block that names the new life, as soon as the life is synced, and again from time to time.

@@ -51,6 +51,27 @@ func fromRaft(r *raftpb.Entry) Entry {
 
 func (l *raftLog) last() uint64 { return l.base.Index + uint64(len(l.entries)) }
 
+// entry returns the entry with an index above the base.
+func (l *raftLog) entry(index uint64) *raftpb.Entry { return l.entries[index-l.base.Index-1] }
+
+// decoded returns the entries up to an index.
+func (l *raftLog) decoded(last uint64) (entries []Entry) {
+	for _, raw := range l.entries[:last-l.base.Index] {
+		entries = append(entries, fromRaft(raw))
+	}
+	return entries
+}
+
+// tipAt returns the last block up to an index, and whether it ends the set.
+func (l *raftLog) tipAt(index uint64) (tip block.Tip, closing bool) {
+	for ; index > l.base.Index; index-- {
+		if h := fromRaft(l.entry(index)).Header; h != nil {
+			return h.Tip(), h.Closing
+		}
+	}
+	return l.base.Tip, false
+}
+
 // store applies what has been persisted of a Ready.
 func (l *raftLog) store(rd *etcd.Ready) {
 	if !etcd.IsEmptySnap(rd.Snapshot) {
@@ -108,7 +129,7 @@ func (l *raftLog) Term(index uint64) (uint64, error) {
 	case index == l.base.Index:
 		return l.base.Term, nil
 	}
-	return l.entries[index-l.base.Index-1].GetTerm(), nil
+	return l.entry(index).GetTerm(), nil
 }
 
 // LastIndex implements etcd.Storage.

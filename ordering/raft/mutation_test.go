@@ -21,15 +21,15 @@ func TestCheckerFindsViolations(t *testing.T) {
 		violation string
 		first     uint64 // of the seeds, as earlier ones take long and show nothing
 	}{
-		"votes are sent before they are synced":          {syncBeforeAnswer, schedules(schedule{orderers: 3, crashes: 0.05}), "", 25},
-		"uncommitted blocks are signed":                  {signCommitted, schedules(schedule{orderers: 4}), "has halted", 50},
+		"votes are sent before they are synced":          {syncBeforeAnswer, schedules(schedule{orderers: 3, crashes: 0.05}), "", 200},
+		"uncommitted blocks are signed":                  {signCommitted, schedules(schedule{orderers: 4}), "doubts its log", 60},
 		"blocks on two branches are signed":              {signOneBranch, forgetfulRaft, "two sealed blocks", 0},
 		"blocks are signed before the lock is synced":    {signAfterSync, forgetfulRaft, "two sealed blocks", 0},
-		"Raft sees appends without their blocks":         {bodyBeforeRaft, schedules(schedule{orderers: 4}), "does not reach", 20},
+		"Raft sees appends without their blocks":         {bodyBeforeRaft, schedules(schedule{orderers: 4}), "does not reach", 40},
 		"a leader proposes on top of uncommitted ones":   {proposeWhenCommitted, schedules(schedule{orderers: 4}), "does not follow", 0},
 		"a leader proposes after a closing block":        {endAtClosingBlock, schedules(schedule{orderers: 4, closing: 0.1}), "does not follow", 55},
-		"an orderer goes on after it has lost its state": {newLifeAfterLoss, schedules(schedule{orderers: 3, restores: true}), "", 100},
-		"a frozen orderer signs":                         {signNothingWhenFrozen, recoverSet, "two sealed blocks", 40},
+		"an orderer goes on after it has lost its state": {newLifeAfterLoss, schedules(schedule{orderers: 3, restores: true, losses: true}), "", 245},
+		"a frozen orderer signs":                         {signNothingWhenFrozen, recoverSet, "two sealed blocks", 65},
 		"Raft commits by a majority below the threshold": {commitByThreshold, schedules(schedule{orderers: 5, thief: true}), "does not reach", 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -81,6 +81,11 @@ func (p *peer) start() {
 	}
 	p.lives = map[int]uint64{}
 	stored := Disk{Lost: p.disk.lost, State: p.disk.state, Ledger: p.disk.at(p.w, p.disk.height())}
+	for _, h := range p.disk.bodies {
+		if h.Height > p.disk.height() {
+			stored.Blocks = append(stored.Blocks, block.SignedHeader{Header: *h})
+		}
+	}
 	off := p.w.off
 	if p.index == p.w.check.thief {
 		off |= recognizeOldCopies
@@ -126,6 +131,7 @@ func (p *peer) apply() {
 	if p.core.halted != "" {
 		p.w.check.halted(p)
 	}
+	p.w.check.repaired(p)
 	next := p.core.Deadline()
 	if next.IsZero() || next.Equal(p.wakeAt) {
 		return

@@ -1,7 +1,6 @@
 package raft
 
 import (
-	"slices"
 	"time"
 
 	etcd "go.etcd.io/raft/v3"
@@ -13,7 +12,7 @@ import (
 
 // Receive handles a message from another orderer. From is the owner of the connection.
 func (c *Core) Receive(now time.Time, from block.PublicKey, m *Message) {
-	defer c.finish()
+	defer c.finish(now)
 	if m.group != c.set.Start.ID {
 		if c.early[from] != nil || len(c.early) < block.MaxSigners {
 			c.early[from] = m
@@ -40,20 +39,23 @@ func (c *Core) receive(now time.Time, from int, m *Message) {
 	}
 	r := m.raft
 	r.From, r.To = new(raftID(from)), new(raftID(c.self))
-	if !c.plausible(r) {
+	if !c.plausible(now, r) {
 		return
 	}
+	g := &c.gate
+	if g.held != nil && fromLeader(r) && claimOf(r) == claimOf(g.held) {
+		g.heardAt = now
+	}
 	switch r.GetType() {
-	case raftpb.MsgApp:
-		if r.GetTerm() >= c.timer.role.term && !c.admit(r) {
+	case raftpb.MsgApp, raftpb.MsgSnap:
+		if len(g.queue) < maxQueued {
+			g.queue = append(g.queue, r)
+		}
+		return
+	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp:
+		if c.handleComplaint(now, r) {
 			return
 		}
-	case raftpb.MsgSnap:
-		base := baseOf(r.GetSnapshot())
-		if base.Tip.Height > c.sealed.Height || c.cfg.SealedBlock(base.Tip.Height) != base.Tip.ID {
-			return // the leader sends it again, and this ledger may have caught up then
-		}
-		r.Snapshot = base.snapshot(c.log.members())
 	}
 	c.step(now, r)
 }
@@ -62,26 +64,31 @@ func fromLeader(m *raftpb.Message) bool {
 	return m.GetType() == raftpb.MsgApp || m.GetType() == raftpb.MsgHeartbeat || m.GetType() == raftpb.MsgSnap
 }
 
-// plausible reports whether an honest orderer can have sent a message. The library panics if messages contradict its log,
-// so that one liar could stop all others.
-func (c *Core) plausible(m *raftpb.Message) bool {
-	from := fromRaftID(m.GetFrom())
-	c.terms[from] = max(c.terms[from], m.GetTerm())
-	refused := fromLeader(m) && m.GetTerm() == c.gate.refused
-	if m.GetTerm() == 0 || m.GetTerm() > c.knownTerm()+maxTermJump || refused {
+// isRival reports whether a message claims the leadership of a term in which this orderer follows another leader, or leads.
+func (c *Core) isRival(m *raftpb.Message) bool {
+	r := c.timer.role
+	return m.GetTerm() == r.term && r.leader != 0 && r.leader != m.GetFrom()
+}
+
+// plausible reports whether an honest orderer can have sent a message. The library trusts its peers, and panics if messages
+// contradict its log.
+func (c *Core) plausible(now time.Time, m *raftpb.Message) bool {
+	if m.GetTerm() == 0 || m.GetTerm() > c.maxTerm(now) || fromLeader(m) && (claimOf(m) == c.gate.refused || c.isRival(m)) {
 		return false
 	}
 	switch m.GetType() {
+	case raftpb.MsgTimeoutNow:
+		return claimOf(m) == claim{c.timer.role.leader, c.timer.role.term} && c.mayLead()
 	case raftpb.MsgHeartbeat:
-		// A leader only names entries that this orderer has confirmed after a sync.
-		if c.write != nil || m.GetCommit() > c.log.last() {
+		// A leader only names entries that this orderer has confirmed to it after a sync.
+		if term, _ := c.log.Term(c.log.last()); c.write != nil || m.GetCommit() > c.log.last() || term != m.GetTerm() {
 			m.Commit = new(uint64(0))
 		}
 	case raftpb.MsgSnap:
 		// Each entry has a block, or begins a term.
 		base := baseOf(m.GetSnapshot())
 		blocks := base.Tip.Height - c.set.Start.Height
-		return base.Tip.Height >= c.set.Start.Height && base.Term <= m.GetTerm() && base.Index <= blocks+base.Term
+		return base.Tip.Height >= c.set.Start.Height && base.Term > 0 && base.Term <= m.GetTerm() && base.Index <= blocks+base.Term
 	case raftpb.MsgAppResp:
 		if m.GetReject() && m.GetTerm() == c.lead.term && m.GetIndex() <= c.match(m.GetFrom()) {
 			c.lead.amnesia++
@@ -92,19 +99,14 @@ func (c *Core) plausible(m *raftpb.Message) bool {
 	return true
 }
 
-// maxTermJump is the maximum difference between the term of a message and the known term. Without this limit one message of a
-// liar could use up all terms.
-const maxTermJump = 1000
+// maxTermJump is how far a term may always be above this orderer's own.
+const maxTermJump = 100
 
-// knownTerm returns the term that the core believes to have been reached: its own, or one that two others have named. With
-// fewer than four orderers it believes each of them, since a liar could stop them anyway.
-func (c *Core) knownTerm() uint64 {
-	terms := slices.Sorted(slices.Values(c.terms))
-	believed := len(terms) - 1
-	if len(terms) > 3 {
-		believed--
-	}
-	return max(c.timer.role.term, terms[believed])
+// maxTerm returns the greatest term that this orderer accepts: the microseconds since 1970. Without a limit, one message could use
+// up all terms. The limit is the same for all orderers, so that each follows the others to any term that they have accepted. With
+// a limit relative to its own term, a faulty orderer could lead one of them out of the others' reach.
+func (c *Core) maxTerm(now time.Time) uint64 {
+	return max(uint64(max(now.UnixMicro(), 0)), c.timer.role.term+maxTermJump)
 }
 
 // match returns the index of the last entry that an orderer has confirmed to this leader. An orderer that refuses an

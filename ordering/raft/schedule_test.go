@@ -13,6 +13,7 @@ type schedule struct {
 	thief    bool    // one orderer has two processes, which do not know each other
 	amnesia  bool    // orderers lose their Raft state when they crash
 	restores bool    // the home of one orderer is lost, or replaced by an old copy
+	losses   bool    // with restores: the home is only lost, since an old copy can fork three orderers
 	closing  float64 // share of blocks that end their set
 	lies     float64 // share of the thief's messages that are wrong
 	crashes  float64 // replaces the share of writes during which processes end, if it is not zero
@@ -25,7 +26,7 @@ type schedule struct {
 // the world, whose checker has the first violation.
 func (s schedule) play() *world {
 	w := newWorld(s.seed, s.orderers)
-	w.amnesia, w.closing = s.amnesia, s.closing
+	w.amnesia, w.closing, w.onlyLosses = s.amnesia, s.closing, s.losses
 	w.off, w.maxUnsealed = s.off, 1+w.rng.Uint64N(3)
 	if s.threshold != 0 {
 		w.sets[w.network].Threshold = s.threshold
@@ -121,7 +122,11 @@ func (w *world) restore() {
 	if p.core != nil {
 		p.crash()
 	}
-	switch w.rng.IntN(3) {
+	kind := w.rng.IntN(3)
+	if w.onlyLosses {
+		kind = 2
+	}
+	switch kind {
 	case 0:
 		w.copies = append(w.copies, p.disk.clone())
 	case 1:

@@ -27,6 +27,8 @@ type Status struct {
 	Renewing bool
 	// Halted is why this orderer takes no part in its set; "": it does, or is not in the set.
 	Halted string
+	// Repaired is why this orderer last replaced its log, which takes a faulty orderer or an old copy; "": it has not.
+	Repaired string
 }
 
 // OrdererStatus describes another orderer.
@@ -40,7 +42,7 @@ type OrdererStatus struct {
 
 // Status returns the status at a time.
 func (c *Core) Status(now time.Time) Status {
-	s := Status{Life: c.life.number, Signed: c.lock.Height, Sealed: c.sealed.Height, Waiting: c.halted, Halted: c.halted, Renewing: c.life.pending}
+	s := Status{Life: c.life.number, Signed: c.lock.Height, Sealed: c.sealed.Height, Waiting: c.halted, Halted: c.halted, Renewing: c.life.pending, Repaired: c.repairs.last}
 	switch {
 	case c.self < 0:
 		s.Waiting = "this peer is not in the set of orderers"
@@ -92,12 +94,26 @@ func (c *Core) alive(now time.Time) int {
 	return alive
 }
 
+// lockIsBlocked reports whether the orderers have signed different blocks at the height of the lock, so that a seal of the lock's
+// block needs all remaining orderers, or is impossible.
+func (c *Core) lockIsBlocked() bool {
+	others := 0
+	for _, s := range c.votes.heights[c.lock.Height] {
+		if !s.ID.IsZero() && s.ID != c.lock.ID {
+			others++
+		}
+	}
+	return others > 0 && others >= len(c.set.Orderers)-c.set.Threshold
+}
+
 // waiting returns why no block is being ordered, or "".
 func (c *Core) waiting(now time.Time) string {
 	n, alive := len(c.set.Orderers), c.alive(now)
 	tip := c.chain.tip()
 	isBehind := c.chain.term < c.timer.role.term // the log may miss entries from before the leader's election
 	switch {
+	case c.lockIsBlocked():
+		return fmt.Sprintf("orderers have signed different blocks at height %d, which takes a faulty orderer: if this lasts, the administrators have to replace it with peer chain recover", c.lock.Height)
 	case c.timer.role.leader == 0:
 		return fmt.Sprintf("the orderers elect a leader; %d of %d take part, and %d must sign", alive, n, c.set.Threshold)
 	case c.lead.leads() && alive < c.set.Threshold: // the others hear only of the leader

@@ -36,7 +36,8 @@ type world struct {
 	check *checker
 
 	// copies are old copies of the last orderer's home, which is restored from them, or lost. Nil: it is not.
-	copies []disk
+	copies     []disk
+	onlyLosses bool // the home is never restored from a copy
 
 	// twin is a second process with the key of an orderer, and a disk of its own. Each other orderer talks to the one or to
 	// the other: toTwin has its choice.

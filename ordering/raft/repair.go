@@ -1,0 +1,175 @@
+package raft
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	etcd "go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"grapevine/block"
+)
+
+// A faulty orderer can act as a leader without an election, and so give the others logs that contradict each other. Raft never
+// recovers from that. But only the lock keeps the chain from forking, so that an orderer can replace its log. It does so in a
+// new term, because a leader never sends again what was confirmed to it.
+
+// remedy is how an orderer replaces its log.
+type remedy uint8
+
+const (
+	// dropLog empties the log. The next leader fills it.
+	dropLog remedy = iota + 1
+	// proposeLock leaves only the unsealed blocks that this orderer has signed, as entries of the new term. So it wins the next
+	// election, and the others sign these blocks too.
+	proposeLock
+	// cutLog deletes the last entries, which can never be committed since the ledger has other blocks.
+	cutLog
+)
+
+// repairs is the state of the repairs of the log.
+type repairs struct {
+	due     remedy // zero: none
+	unsaved bool   // the log has been replaced, and is not being written yet
+	last    string // the reason for the last repair
+	// doubt is the last contradiction between a leader and this orderer. The contradictions began at since, and no entry has been
+	// committed afterwards.
+	doubt        string
+	since, until time.Time
+	// signed has the unsealed blocks that this orderer may have signed, by ID. The log may lose them.
+	signed map[block.ID]block.SignedHeader
+	// waiting is the index of the leader's first unsealed block at the last call of reviewLog.
+	waiting uint64
+}
+
+// doubt notes that a leader contradicts this orderer. Either may have been misled. A single message changes nothing, but an
+// orderer that cannot follow for an election time-out repairs its log.
+func (c *Core) doubt(now time.Time, how remedy, format string, args ...any) {
+	r := &c.repairs
+	if !now.Before(r.until) {
+		r.since = now
+	}
+	r.doubt, r.until = fmt.Sprintf(format, args...), now.Add(2*c.cfg.ElectionTimeout)
+	if now.Sub(r.since) >= c.cfg.ElectionTimeout && (how != proposeLock || c.signedBlocks() != nil) {
+		c.repair(how, "%s", r.doubt)
+	}
+}
+
+// repair has the next flush replace the log.
+func (c *Core) repair(how remedy, format string, args ...any) {
+	if c.repairs.due == 0 {
+		c.repairs.due, c.repairs.last = how, fmt.Sprintf(format, args...)
+	}
+}
+
+// replaceLog carries out the repair that is due, and starts the library again. Nothing that the library had in hand is sent.
+func (c *Core) replaceLog(now time.Time) {
+	s := State{Term: max(c.log.hard.GetTerm(), c.timer.role.term) + 1, Base: Base{Tip: c.set.Start}}
+	switch c.repairs.due {
+	case proposeLock:
+		for i, h := range c.signedBlocks() {
+			s.Entries = append(s.Entries, Entry{Index: uint64(i) + 1, Term: s.Term, Header: &h})
+		}
+	case cutLog:
+		s.Base, s.Commit, s.Entries = c.log.base, c.log.hard.GetCommit(), c.log.decoded(c.lastCompatible())
+	}
+	c.repairs.due, c.repairs.unsaved, c.repairs.until = 0, true, time.Time{}
+	if c.write != nil {
+		c.write.void, c.write.freeze = true, false
+	}
+	c.log, c.chain = newRaftLog(c.log.voters, &s), newChain(s.Base)
+	c.gate.held, c.lead = nil, leadership{}
+	c.startRaft(now)
+}
+
+// persistLog begins the write of a log that has been replaced.
+func (c *Core) persistLog() {
+	c.repairs.unsaved, c.write = false, &write{lock: c.lock}
+	p := c.persist(c.write)
+	p.Update.Entries = c.log.decoded(c.log.last())
+	c.add(p)
+}
+
+// signedBlocks returns the blocks from the ledger up to the lock. It returns nil if there are none, or if one is unknown.
+func (c *Core) signedBlocks() (blocks []block.SignedHeader) {
+	id := c.lock.ID
+	for height := c.lock.Height; height > c.sealed.Height; height-- {
+		h, ok := c.repairs.signed[id]
+		if !ok {
+			return nil
+		}
+		blocks, id = append(blocks, h), h.Parent
+	}
+	if id != c.sealed.ID {
+		return nil
+	}
+	slices.Reverse(blocks)
+	return blocks
+}
+
+// forget deletes the blocks up to a height.
+func (r *repairs) forget(height uint64) {
+	maps.DeleteFunc(r.signed, func(_ block.ID, h block.SignedHeader) bool { return h.Height <= height })
+}
+
+// lastCompatible returns the index of the last entry before the blocks that contradict the ledger.
+func (c *Core) lastCompatible() uint64 {
+	last := c.log.last()
+	for index := last; index > c.log.base.Index; index-- {
+		switch h := fromRaft(c.log.entry(index)).Header; {
+		case h == nil || h.Height > c.sealed.Height+1:
+		case c.contradictsLedger(&h.Header):
+			last = index - 1
+		default:
+			return last
+		}
+	}
+	return last
+}
+
+// reviewLog looks for faults that keep a leader from making progress, and that no message would show.
+func (c *Core) reviewLog() {
+	switch {
+	case !c.lead.leads():
+	case c.lastCompatible() < c.log.last():
+		c.repairs.due = cutLog // this also happens to a leader that is cut off, and needs no report
+	case c.lead.ready && c.lead.proposed.IsZero() && c.lockIsAhead() && c.signedBlocks() != nil:
+		c.repair(proposeLock, "the log lacks block %s, which this orderer has signed", c.lock.ID.Short())
+	default:
+		c.repeatUnsealed()
+	}
+}
+
+// lockIsAhead reports whether this orderer has signed an unsealed block above the committed ones.
+func (c *Core) lockIsAhead() bool {
+	return c.lock.Height > max(c.chain.tip().Height, c.sealed.Height) && !c.cfg.off.has(signOneBranch)
+}
+
+// repeatUnsealed sends the entry of a committed block that does not get its seal again, to the orderers that have confirmed it. One that
+// has another entry with this index and term notices it only in this way.
+func (c *Core) repeatUnsealed() {
+	before := c.repairs.waiting
+	c.repairs.waiting = 0
+	for _, b := range slices.Backward(c.chain.blocks) {
+		if b.tip.Height <= c.sealed.Height {
+			break
+		}
+		c.repairs.waiting = b.entry
+	}
+	index := c.repairs.waiting
+	if index != before || index <= c.log.base.Index || index > c.log.last() {
+		return
+	}
+	logTerm, _ := c.log.Term(index - 1)
+	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
+		if fromRaftID(id) != c.self && p.Match >= index {
+			c.sendRaft(&raftpb.Message{
+				Type: raftpb.MsgApp.Enum(), To: new(id), Term: new(c.lead.term), LogTerm: new(logTerm), Index: new(index - 1),
+				Entries: []*raftpb.Entry{c.log.entry(index)},
+			})
+		}
+	})
+}

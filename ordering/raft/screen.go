@@ -1,0 +1,148 @@
+package raft
+
+import (
+	"bytes"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"grapevine/block"
+)
+
+const (
+	// maxLag is how many blocks the ledger may be behind the leader's while this orderer looks for proposed blocks. An orderer
+	// that is further behind first gets the sealed blocks, as any peer does.
+	maxLag = 2
+	// maxEmptyEntries is how many entries without a block the log takes in half an election time-out. Each election adds one, so
+	// that the limit only keeps a faulty orderer from filling the memory.
+	maxEmptyEntries = 64
+)
+
+// screen compares an append with the log, the ledger and the lock, and cuts off the entries that this orderer cannot take yet. It
+// returns the unsealed blocks that the append adds to the log, or false if the library must not see the append.
+func (c *Core) screen(now time.Time, m *raftpb.Message) (unsealed []*block.SignedHeader, ok bool) {
+	known, agrees := c.log.overlap(m)
+	if !agrees {
+		c.doubt(now, dropLog, "the leader's entries after index %d contradict the log", m.GetIndex())
+		return nil, false
+	}
+	if term, err := c.log.Term(m.GetIndex()); err != nil || term != m.GetLogTerm() || m.GetIndex() < c.log.hard.GetCommit() {
+		m.Entries = nil // the library takes none of them, and tells the leader where to continue
+		return nil, true
+	}
+	if known == len(m.Entries) {
+		return nil, true
+	}
+	index := m.GetIndex() + uint64(known)
+	term, _ := c.log.Term(index)
+	tip, closed := c.log.tipAt(index)
+	var lastSealed *block.SignedHeader
+	for i := known; i < len(m.Entries); i++ {
+		e := fromRaft(m.Entries[i])
+		h := e.Header
+		if e.Term < max(term, 1) || h == nil && e.Term == term { // an entry without a block begins a term
+			return nil, false
+		}
+		if !c.hasRoomFor(h, tip) {
+			m.Entries = m.Entries[:i]
+			break
+		}
+		if term = e.Term; h == nil {
+			c.gate.emptyEntries++
+			continue
+		}
+		if !c.mayFollow(now, h, tip, closed) {
+			return nil, false
+		}
+		if tip, closed = h.Tip(), h.Closing; h.Height > c.sealed.Height {
+			unsealed = append(unsealed, h)
+		} else {
+			lastSealed = h
+		}
+	}
+	// A block's ID covers the blocks below it.
+	return unsealed, len(m.Entries) > known && (lastSealed == nil || !c.contradictsLedger(&lastSealed.Header))
+}
+
+// hasRoomFor reports whether the log can take an entry now. H is the entry's block or nil, and tip is the last block before it.
+func (c *Core) hasRoomFor(h *block.SignedHeader, tip block.Tip) bool {
+	switch {
+	case h == nil:
+		return c.gate.emptyEntries < maxEmptyEntries
+	case skips(&h.Header, tip):
+		return h.Height <= c.sealed.Height+1
+	}
+	return h.Height <= c.sealed.Height+c.cfg.MaxUnsealed+maxLag
+}
+
+// mayFollow reports whether a block may be the next one in a log that ends with tip.
+func (c *Core) mayFollow(now time.Time, h *block.SignedHeader, tip block.Tip, closed bool) bool {
+	switch {
+	case closed || !skips(&h.Header, tip) && h.CheckParent(tip) != nil:
+		c.doubt(now, dropLog, "the leader's block %s does not follow block %s", h.ID().Short(), tip.ID.Short())
+		return false
+	case h.Height <= c.sealed.Height:
+		return true
+	case h.Height == c.lock.Height && h.ID() != c.lock.ID && !c.cfg.off.has(signOneBranch):
+		c.doubt(now, proposeLock, "the leader has block %s at height %d, where this orderer has signed block %s", h.ID().Short(), h.Height, c.lock.ID.Short())
+		return false
+	}
+	return !c.contradictsLedger(&h.Header)
+}
+
+// skips reports whether blocks are missing between the last one of a log and the next: see Core.parent.
+func skips(h *block.Header, tip block.Tip) bool { return h.Height > tip.Height+1 }
+
+// contradictsLedger reports whether the ledger has another block in place of h, or of its parent.
+func (c *Core) contradictsLedger(h *block.Header) bool {
+	if h.Height == c.sealed.Height+1 {
+		return h.Parent != c.sealed.ID
+	}
+	return c.sealedOther(h.Height, h.ID())
+}
+
+// sealedOther reports whether the ledger has another block at a height. It is false for blocks that the ledger has deleted or skipped.
+// This orderer never signs those, so that it need not check them.
+func (c *Core) sealedOther(height uint64, id block.ID) bool {
+	if height >= c.sealed.Height {
+		return height == c.sealed.Height && id != c.sealed.ID
+	}
+	sealed := c.cfg.SealedBlock(height)
+	return !sealed.IsZero() && sealed != id
+}
+
+// contradicts reports whether a leader's entry of a term cannot be at an index, since another one is committed there.
+func (l *raftLog) contradicts(index, term uint64) bool {
+	if index < l.base.Index {
+		return term > l.base.Term
+	}
+	own, err := l.Term(index)
+	return err == nil && own != term && index <= l.hard.GetCommit()
+}
+
+// overlap returns how many of the first entries of an append the log has. It returns false if the append contradicts a
+// committed entry, or has another entry with the same index and term. Without a faulty orderer neither happens.
+func (l *raftLog) overlap(m *raftpb.Message) (known int, agrees bool) {
+	if l.contradicts(m.GetIndex(), m.GetLogTerm()) {
+		return 0, false
+	}
+	if m.GetIndex() > l.last() {
+		return 0, true
+	}
+	for _, e := range m.GetEntries() {
+		index := e.GetIndex()
+		if l.contradicts(index, e.GetTerm()) {
+			return known, false
+		}
+		if index > l.base.Index {
+			if index > l.last() || l.entry(index).GetTerm() != e.GetTerm() {
+				break
+			}
+			if !bytes.Equal(l.entry(index).GetData(), e.GetData()) {
+				return known, false
+			}
+		}
+		known++
+	}
+	return known, true
+}

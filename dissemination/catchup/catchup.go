@@ -270,7 +270,7 @@ func (e *Engine) Deadline() (at time.Time) {
 			}
 		}
 	}
-	if !e.active && !e.behindSince.IsZero() {
+	if !e.active && !e.behindSince.IsZero() && (e.snapshot == nil || !e.snapshot.waiting) {
 		at = deadline.Earliest(at, e.behindSince.Add(gapTimeout))
 	}
 	return deadline.Earliest(at, e.snapshotDeadline())

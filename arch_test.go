@@ -64,10 +64,11 @@ var packages = []struct {
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
 	{"api/apipb", "", "generated"},
 	{"api/apipb/apipbconnect", "api/apipb", "generated"},
-	{"node", "api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
+	{"node", "api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
 		"the composition root imports every part, and no part imports it"},
 
 	{"internal/logline", "", "who writes a line and who reads it share its words, and nothing else"},
+	{"internal/ledgerhook", "ledger", "a test reaches a node's ledger without a place in any exported configuration"},
 	{"internal/amount", "", "the same text means the same size wherever it is given"},
 	{"internal/libp2phost", "", "hosts are opened in one place, whoever speaks by them"},
 	{"internal/spelling", "", "errors that say what was probably meant, for whatever has names"},
@@ -75,6 +76,7 @@ var packages = []struct {
 	{"internal/textfile", "", "files that people save are read in one place, which knows nothing of what is in them"},
 
 	{"internal/generators/explore", "", "it runs and shrinks generated cases, and knows nothing of what they test"},
+	{"internal/generators/life", "", "only tests: operators and clients know nodes, and their ledgers"},
 
 	{"testnet/scenario", "block dissemination/fresh dissemination/protocol internal/amount internal/spelling internal/textfile testnet/scenarios", "what is to happen is said before there is a network, and for every world alike"},
 	{"testnet/scenarios", "", "files, and the one line that embeds them"},
@@ -116,6 +118,8 @@ var packages = []struct {
 // testImports is what tests import beyond the table, by directory; those of every
 // directory may use the data.
 var testImports = map[string]string{
+	"internal/generators/life": "internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
+
 	"":                       "block block/sig chain genesis",
 	"api":                    "api/apipb api/apipb/apipbconnect",
 	"node":                   "api p2p p2p/wire",
@@ -149,7 +153,7 @@ var guards = []struct {
 	{"github.com/libp2p", "internal/libp2phost p2p testnet/packets testnet/baseline testnet/adversary", "one package knows the network: cores and drivers run over any"},
 	{"github.com/multiformats", "internal/libp2phost p2p testnet/packets testnet/baseline", "addresses are text everywhere else"},
 	{"github.com/quic-go", "internal/libp2phost p2p", "transports are libp2p's business"},
-	{"github.com/marcopolo/simnet", "p2p node dissemination testnet/packets testnet/baseline", "simulated links are for tests and testnets; a check below keeps it out of the node itself"},
+	{"github.com/marcopolo/simnet", "internal/generators/life p2p node dissemination testnet/packets testnet/baseline", "simulated links are for tests and testnets; a check below keeps it out of the node itself"},
 	{"connectrpc.com/connect", "api api/apipb/apipbconnect cmd/internal/cli cmd/peer", "RPC is the API's business, and the exit codes'"},
 	{"connectrpc.com/grpcreflect", "api", "RPC is the API's business"},
 	{"github.com/prometheus", "api node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},

@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/durable"
+	"grapevine/internal/ledgerhook"
 	"grapevine/ledger"
 )
 
@@ -67,7 +68,7 @@ func (n *Node) Recover(ctx context.Context, blocks []chain.Sealed) error {
 
 // openBranch opens the ledger. If it has another block than Config.Trust, openBranch renames it, and opens an empty one.
 func (n *Node) openBranch(cfg ledger.Config) (*ledger.Ledger, error) {
-	l, err := ledger.Open(cfg)
+	l, err := ledgerhook.Open(cfg)
 	trust := n.cfg.Trust
 	if err != nil || trust.Height == 0 || trust.Height > l.Tip().Height {
 		return l, err
@@ -87,5 +88,5 @@ func (n *Node) openBranch(cfg ledger.Config) (*ledger.Ledger, error) {
 		return nil, fmt.Errorf("leaving a branch of the chain: %w", err)
 	}
 	n.cfg.Logger.Info("the ledger has another branch of the chain than the operator trusts, and was renamed", "to", kept, "trusted_height", trust.Height, "trusted_id", trust.ID)
-	return ledger.Open(cfg)
+	return ledgerhook.Open(cfg)
 }

@@ -11,6 +11,7 @@ usage() {
 Usage: scripts/soak.sh --ledger
        scripts/soak.sh --orderers
        scripts/soak.sh --flips
+       scripts/soak.sh --lives [D]
        scripts/soak.sh --scenarios
        scripts/soak.sh --simulate [N]
        scripts/soak.sh --worlds
@@ -32,6 +33,8 @@ Usage: scripts/soak.sh --ledger
   --flips       instead of a testnet: each byte of a small home's files goes bad, one at a
                 time: the same is found in it, or it is refused with the file's name; and
                 some bytes of a ledger with several spans
+  --lives D     instead of a testnet: new random lives of a network for the time D (default
+                10m), in virtual time: operators do all that the manual allows, under load
   --scenarios   instead of a load: the scenarios crash (20 peers) and crowd (10), with
                 real peers
   --simulate N  instead of a testnet: N random scenarios (default 4000) in the event
@@ -120,6 +123,11 @@ orderers() {
 	exit "$code"
 }
 
+lives() {
+	(($# < 2)) || die "--lives wants nothing after the time, not $2"
+	exec go test -count=1 -v -run '^TestLargeLives$' -timeout 0 ./internal/generators/life -explore.all -explore.for "${1:-10m}"
+}
+
 worlds() {
 	GRAPEVINE_SOAK=1 go test -count=1 -v -run '^TestLargeBurst$' ./node &&
 		go test -count=1 -v -run '^TestLargeFabricEnhancedReachesAll$' ./testnet/events -known-blocks 1000 &&
@@ -188,6 +196,7 @@ while (($#)); do
 	--ledger) alone "$@" && GRAPEVINE_SOAK=1 exec go test -count=1 -v -run '^TestLargeKill|KilledAtAnyMoment' -timeout 60m ./ledger ./cmd/peer ;;
 	--orderers) alone "$@" && orderers ;;
 	--flips) alone "$@" && GRAPEVINE_FLIPS=1 exec go test -count=1 -v -run '^TestLargeFlips$|^TestLargeFlippedBytesInSpans$' -timeout 60m ./cmd/peer ./ledger ;;
+	--lives) lives "${@:2}" ;;
 	--worlds) alone "$@" && worlds ;;
 	--members) alone "$@" && members ;;
 	--watch) alone "$@" && watch ;;

@@ -1,0 +1,7 @@
+// Package ledgerhook lets tests of whole nodes keep the ledger in memory while the rest of the home is in a directory, and read it.
+package ledgerhook
+
+import "grapevine/ledger"
+
+// Open opens a node's ledger. Only tests replace it, before they create a node.
+var Open = ledger.Open

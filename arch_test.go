@@ -37,7 +37,7 @@ var packages = []struct {
 	{"p2p/wire/wirepb", "", "generated"},
 	{"p2p/membership", "block p2p/membership/memberpb p2p/wire", "a core: it knows peers by key, and no network"},
 	{"p2p/membership/memberpb", "", "generated"},
-	{"p2p", "block block/sig chain durable genesis internal/libp2phost internal/logline p2p/membership p2p/wire", "the network carries bytes between peers, and does not know what they mean"},
+	{"p2p", "block block/sig chain durable genesis internal/intercept internal/libp2phost internal/logline p2p/membership p2p/wire", "the network carries bytes between peers, and does not know what they mean"},
 
 	{"dissemination/message", "block coding dissemination/arrival dissemination/message/messagepb p2p/wire", "the cores' messages as bytes; decoders stay in a small package, which is quick to fuzz"},
 	{"dissemination/message/messagepb", "", "generated"},
@@ -71,6 +71,7 @@ var packages = []struct {
 	{"internal/ledgerhook", "ledger", "a test reaches a node's ledger without a place in any exported configuration"},
 	{"internal/amount", "", "the same text means the same size wherever it is given"},
 	{"internal/libp2phost", "", "hosts are opened in one place, whoever speaks by them"},
+	{"internal/intercept", "p2p/wire", "a test's hooks reach the host without a place in any exported configuration"},
 	{"internal/spelling", "", "errors that say what was probably meant, for whatever has names"},
 	{"internal/transcript", "", "what cores do is written down in one form, whatever they do"},
 	{"internal/textfile", "", "files that people save are read in one place, which knows nothing of what is in them"},

@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/block"
+	"grapevine/internal/intercept"
 	"grapevine/internal/logline"
 	"grapevine/p2p/wire"
 )
@@ -54,6 +55,7 @@ type Host struct {
 
 	mu             sync.RWMutex
 	handler        Handler                // set once, before any link runs
+	hooks          intercept.Hooks        // likewise; zero outside tests
 	byConn         map[network.Conn]*link // guarded by mu; all links
 	neighbours     map[wire.PeerID]*link  // guarded by mu; the links in use
 	neighbourAdded chan struct{}          // guarded by mu; closed and replaced when a neighbour is added
@@ -269,6 +271,7 @@ func (h *Host) Run(ctx context.Context, handler Handler) error {
 		return errors.New("p2p: Run was called twice, or after Close")
 	}
 	h.handler = handler
+	h.attachHooks(ctx)
 	h.runLink = func(l *link) { h.running.Go(func() { l.run(ctx) }) }
 	for _, l := range h.byConn { // connections that were opened between Listen and Run
 		h.runLink(l)
@@ -432,6 +435,9 @@ func (h *Host) Charge(p wire.PeerID, o Offence, detail string) {
 // addOffence lowers a peer's score for an offence. If the peer has to be disconnected, it returns the Goodbye to send.
 // Otherwise it returns nil.
 func (h *Host) addOffence(p wire.PeerID, o Offence, detail string) *wire.Goodbye {
+	if h.hooks.Penalty != nil && h.hooks.Penalty(p, o.String(), detail) {
+		return nil
+	}
 	h.metrics.offences.WithLabelValues(o.String()).Inc()
 	now := time.Now()
 	h.scoreMu.Lock()

@@ -387,11 +387,14 @@ func (l *link) readMessage(lane wire.Lane, s network.Stream, r *wire.Reader) ([]
 	l.received.Add(1)
 	l.host.metrics.bytesIn[lane].Add(float64(wire.FramedSize(len(msg))))
 	l.host.metrics.messagesIn[lane].Inc()
+	if incoming := l.host.hooks.Incoming; incoming != nil {
+		incoming(l.peer, lane, msg)
+	}
 	return msg, s.SetReadDeadline(time.Time{})
 }
 
-// send queues a message, and returns false if the queue has no room for it.
-func (l *link) send(lane wire.Lane, msg []byte) bool {
+// enqueue queues a message, and returns false if the queue has no room for it.
+func (l *link) enqueue(lane wire.Lane, msg []byte) bool {
 	if !l.queues[lane].put(msg) {
 		l.host.metrics.drop(lane, "queue full")
 		return false

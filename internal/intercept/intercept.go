@@ -1,0 +1,33 @@
+// Package intercept lets a test see and alter what a whole node exchanges with its neighbours. As with net/http/httptrace, the hooks
+// travel in the context that the node runs with, so they are no part of any exported configuration.
+package intercept
+
+import (
+	"context"
+
+	"grapevine/p2p/wire"
+)
+
+// Hooks are called by a host, concurrently. Each is optional, and must not block.
+type Hooks struct {
+	// Attach is called once, before the other hooks. Send queues a message for a neighbour without calling Outgoing, and publish
+	// gossips one.
+	Attach func(send func(to wire.PeerID, lane wire.Lane, msg []byte) bool, publish func(msg []byte) error)
+	// Incoming sees each message that the host has read from a lane. It must not modify the message.
+	Incoming func(from wire.PeerID, lane wire.Lane, msg []byte)
+	// Outgoing returns the messages that the host queues in place of msg, which it must not modify.
+	Outgoing func(to wire.PeerID, lane wire.Lane, msg []byte) [][]byte
+	// Penalty sees each offence of a peer, and reports whether the host waives the penalty.
+	Penalty func(peer wire.PeerID, offence, detail string) (waive bool)
+}
+
+type key struct{}
+
+// With returns a context with hooks.
+func With(ctx context.Context, h Hooks) context.Context { return context.WithValue(ctx, key{}, h) }
+
+// From returns the hooks of a context, or the zero value.
+func From(ctx context.Context) Hooks {
+	h, _ := ctx.Value(key{}).(Hooks)
+	return h
+}

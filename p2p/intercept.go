@@ -1,0 +1,34 @@
+package p2p
+
+import (
+	"context"
+
+	"grapevine/internal/intercept"
+	"grapevine/p2p/wire"
+)
+
+// attachHooks installs the hooks that a test has put into Run's context. No link may run yet.
+func (h *Host) attachHooks(ctx context.Context) {
+	if h.hooks = intercept.From(ctx); h.hooks.Attach == nil {
+		return
+	}
+	h.hooks.Attach(func(to wire.PeerID, lane wire.Lane, msg []byte) bool {
+		h.mu.RLock()
+		l := h.neighbours[to]
+		h.mu.RUnlock()
+		return l != nil && l.enqueue(lane, msg)
+	}, h.Publish)
+}
+
+// send queues a message, or what a hook puts in its place. It returns false if the queue has no room.
+func (l *link) send(lane wire.Lane, msg []byte) bool {
+	if l.host.hooks.Outgoing == nil {
+		return l.enqueue(lane, msg)
+	}
+	for _, m := range l.host.hooks.Outgoing(l.peer, lane, msg) {
+		if !l.enqueue(lane, m) {
+			return false
+		}
+	}
+	return true
+}

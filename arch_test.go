@@ -76,6 +76,7 @@ var packages = []struct {
 	{"internal/transcript", "", "what cores do is written down in one form, whatever they do"},
 	{"internal/textfile", "", "files that people save are read in one place, which knows nothing of what is in them"},
 
+	{"internal/generators/malicious", "", "only tests: the member knows the formats of messages, and nothing of what honest peers do with them"},
 	{"internal/generators/explore", "", "it runs and shrinks generated cases, and knows nothing of what they test"},
 	{"internal/generators/life", "", "only tests: operators and clients know nodes, and their ledgers"},
 
@@ -139,6 +140,9 @@ var testImports = map[string]string{
 	"testnet/traffic":        "ledger",
 	"deploy":                 "api api/apipb testnet/ledgers",
 	"web/browser":            "testnet/local web",
+
+	"internal/generators/malicious": "dissemination/effect dissemination/message dissemination/message/messagepb dissemination/observe internal/generators/explore internal/intercept " +
+		"ledger node ordering ordering/raft p2p p2p/membership p2p/membership/memberpb p2p/wire p2p/wire/wirepb",
 }
 
 // guards say who may import a module, or a part of one.
@@ -154,10 +158,10 @@ var guards = []struct {
 	{"github.com/libp2p", "internal/libp2phost p2p testnet/packets testnet/baseline testnet/adversary", "one package knows the network: cores and drivers run over any"},
 	{"github.com/multiformats", "internal/libp2phost p2p testnet/packets testnet/baseline", "addresses are text everywhere else"},
 	{"github.com/quic-go", "internal/libp2phost p2p", "transports are libp2p's business"},
-	{"github.com/marcopolo/simnet", "internal/generators/life p2p node dissemination testnet/packets testnet/baseline", "simulated links are for tests and testnets; a check below keeps it out of the node itself"},
+	{"github.com/marcopolo/simnet", "internal/generators/malicious internal/generators/life p2p node dissemination testnet/packets testnet/baseline", "simulated links are for tests and testnets; a check below keeps it out of the node itself"},
 	{"connectrpc.com/connect", "api api/apipb/apipbconnect cmd/internal/cli cmd/peer", "RPC is the API's business, and the exit codes'"},
 	{"connectrpc.com/grpcreflect", "api", "RPC is the API's business"},
-	{"github.com/prometheus", "api node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},
+	{"github.com/prometheus", "api internal/generators/malicious node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},
 	{"github.com/spf13", "cmd/internal/cli cmd/internal/cli/clitest cmd/lab cmd/peer", "flags exist in the command line alone"},
 	{"github.com/coreos/go-systemd", "cmd/peer", "a program has a service manager; a node that is embedded has its program's"},
 	{"github.com/BurntSushi", "cmd/peer testnet/scenario", "config files exist in the command line alone; a scenario is a file too"},

@@ -17,6 +17,7 @@ Usage: scripts/soak.sh --ledger
        scripts/soak.sh --worlds
        scripts/soak.sh --members
        scripts/soak.sh --adversary [CASE…]
+       scripts/soak.sh --malicious [D]
        scripts/soak.sh --watch
        scripts/soak.sh --deploy [PART…]
        scripts/soak.sh [-n PEERS] [--rate R] [--duration D] [--size B] [--kill]
@@ -52,6 +53,9 @@ Usage: scripts/soak.sh --ledger
                 Before that, more of those who come and go, lie, and are counted
   --adversary   instead of a load: hostile peers join a testnet of five, one case after
                 another (lab adversary --list); what must hold of the honest ones?
+  --malicious D instead of a testnet: for the duration D (default 10m), a malicious member
+                sends variants of every message to whole nodes in virtual time, with new
+                seeds. A finding is shrunk, and printed with the command that replays it
   --watch       instead of a load: what does it take to see how blocks spread? A stream of arrivals is read at each
                 of 20 peers. Under 100 transactions a second, are all on it within 1 s? Under 1 MiB a second, is that
                 2 % of the bytes at most? And of 1,000 simulated peers, are 99 % of the arrivals known within 2 s?
@@ -158,6 +162,12 @@ adversary() {
 	go build -o bin/ ./cmd/peer ./cmd/lab && exec bin/lab adversary "$@"
 }
 
+malicious() {
+	(($# < 2)) || die "--malicious wants nothing after the duration, not $2"
+	[[ ${1:-10m} =~ ^([0-9]+(s|m|h))+$ && ${1:-10m} =~ [1-9] ]] || die "--malicious $1: want a time with its unit, such as 30s, 10m or 1h"
+	exec go test -count=1 -v -timeout 0 ./internal/generators/malicious -explore.for "${1:-10m}"
+}
+
 watch() {
 	local code=0 play=(go test -count=1 -v -run '^TestArrivalsAreSeenEverywhere$' ./cmd/peer -watched-peers 20 -watched-rate 100 -watched-for 30s)
 	"${play[@]}" -watched-soon 1s || code=$?
@@ -202,6 +212,7 @@ while (($#)); do
 	--watch) alone "$@" && watch ;;
 	--deploy) exec deploy/test.sh "${@:2}" ;;
 	--adversary) adversary "${@:2}" ;;
+	--malicious) malicious "${@:2}" ;;
 	--scenarios) alone "$@" && scenarios ;;
 	--simulate) simulate "${@:2}" ;;
 	-h | --help) usage && exit 0 ;;

@@ -16,6 +16,7 @@
 package explore
 
 import (
+	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -39,6 +40,9 @@ var (
 
 // replays is how often a saved case runs before it counts as passed.
 const replays = 3
+
+// excerptLines is how many lines a report has of a case, and of its output on either side of the finding.
+const excerptLines = 40
 
 // Case is the input of one run. Both types must survive encoding/json.
 type Case[Setup, Step any] struct {
@@ -173,8 +177,11 @@ func report[Setup, Step any](t *testing.T, c Case[Setup, Step], r result) {
 		t.Fatal(err)
 	}
 	dir, _ := os.Getwd()
-	t.Logf("%s\nthe case, with %d of %d steps:\n%s\nto replay it:\n  go test -C %s -count=1 -v -run '%s' -explore.replay %s",
-		excerpt(r.output), len(c.Steps), before, excerpt(string(text)), dir, pattern(t), file.Name())
+	if lines := bytes.SplitAfter(text, []byte("\n")); len(lines) > excerptLines {
+		text = append(bytes.Join(lines[:excerptLines], nil), "  …\n"...)
+	}
+	t.Logf("%s\nthe case, with %d of %d steps:\n%sto replay it:\n  go test -C %s -count=1 -v -run '%s' -explore.replay %s",
+		excerpt(r.output), len(c.Steps), before, text, dir, pattern(t), file.Name())
 }
 
 // encode returns a case as JSON, with one step on each line.
@@ -195,11 +202,10 @@ func encode[Setup, Step any](t *testing.T, c Case[Setup, Step]) []byte {
 
 // excerpt returns the lines of a text around its finding, or else its last lines.
 func excerpt(text string) string {
-	const around = 40
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	at := slices.IndexFunc(lines, func(l string) bool { return kindOf(l) != "" })
 	if at < 0 {
 		at = len(lines)
 	}
-	return strings.Join(lines[max(0, at-around):min(len(lines), at+around)], "\n")
+	return strings.Join(lines[max(0, at-excerptLines):min(len(lines), at+excerptLines)], "\n")
 }

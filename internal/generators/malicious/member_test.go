@@ -1,0 +1,192 @@
+package malicious
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"grapevine/internal/generators/explore"
+	"grapevine/internal/intercept"
+	"grapevine/p2p/wire"
+)
+
+// member records the messages of the member's node, and sends variants of them.
+type member struct {
+	w *world
+
+	mu      sync.Mutex
+	mutator mutator // guarded by mu, as is all below
+	send    func(wire.PeerID, wire.Lane, []byte) bool
+	publish func([]byte) error
+	habits  []*habit
+	counts  map[string]int // of recorded and of sent messages, by type
+}
+
+// habit is a step that applies to the member's messages for a while.
+type habit struct {
+	step
+	until time.Time
+	used  int
+}
+
+func (m *member) hooks() intercept.Hooks {
+	return intercept.Hooks{
+		Attach: func(send func(wire.PeerID, wire.Lane, []byte) bool, publish func([]byte) error) {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.send, m.publish = send, publish
+		},
+		Incoming: m.incoming,
+		Outgoing: m.outgoing,
+		Penalty:  func(wire.PeerID, string, string) bool { return true }, // its node knows nothing of the requests that it has sent
+	}
+}
+
+// record adds a genuine message to the corpus, and returns its type.
+func (m *member) record(f frame) string {
+	d := f.decode()
+	m.mutator.corpus.add(f, d)
+	m.counts["recorded "+d.name()]++
+	return d.name()
+}
+
+// variant returns the next variant of a step, and prints it.
+func (m *member) variant(s step, n int, f frame, to any) frame {
+	seed := s.Seed
+	if !s.Same {
+		seed += uint64(n)
+	}
+	v, changes := m.mutator.vary(f, seed)
+	name := v.decode().name()
+	m.counts["sent "+name]++
+	m.w.logf("%s %s to %v: %s", s.Do, name, to, changes)
+	return v
+}
+
+// sendVariants runs the step "send".
+func (m *member) sendVariants(s step) {
+	rng := newRand(s.Seed, 1<<32)
+	for n := range s.Count {
+		m.mu.Lock()
+		m.mutator.tip = m.w.peers[0].node.Tip()
+		if f, ok := m.mutator.corpus.pick(rng, s.Type); ok {
+			f = m.variant(s, n, f, targetName(s.Peer))
+			if s.Type == txsType && rng.IntN(2) == 0 {
+				_ = m.publish(f.data) // fails for a message that the member has gossiped before
+			} else {
+				m.deliver(s.Peer, f)
+			}
+		}
+		m.mu.Unlock()
+		time.Sleep(s.duration() / time.Duration(s.Count))
+	}
+}
+
+// deliver sends a message to a peer, or to all if the number is zero.
+func (m *member) deliver(to int, f frame) {
+	for i, id := range m.w.ids {
+		if i == to || to == 0 {
+			m.send(id, f.lane, f.data)
+		}
+	}
+}
+
+// deliverAfter delivers a message later, or at least outside the hook that the host is in.
+func (m *member) deliverAfter(delay time.Duration, to int, f frame) {
+	time.AfterFunc(delay, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.deliver(to, f)
+	})
+}
+
+func targetName(peer int) string {
+	if peer == 0 {
+		return "all"
+	}
+	return fmt.Sprint(peer)
+}
+
+func (m *member) adopt(s step) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mutator.tip = m.w.peers[0].node.Tip()
+	m.habits = slices.DeleteFunc(m.habits, func(h *habit) bool { return h.isOver() })
+	m.habits = append(m.habits, &habit{step: s, until: time.Now().Add(s.duration())})
+}
+
+func (m *member) dropHabits() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.habits = nil
+}
+
+func (h *habit) isOver() bool { return h.used >= h.Count || time.Now().After(h.until) }
+
+// applies reports whether a habit applies to a message, and counts that.
+func (h *habit) applies(name string) bool {
+	if h.Type != name || h.isOver() {
+		return false
+	}
+	h.used++
+	return true
+}
+
+func (m *member) incoming(_ wire.PeerID, lane wire.Lane, msg []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f := frame{lane, msg}
+	name := m.record(f)
+	for _, h := range m.habits {
+		if h.Do == echo && h.applies(name) {
+			m.deliverAfter(h.lag(), h.Peer, m.variant(h.step, h.used, f, targetName(h.Peer)))
+		}
+	}
+}
+
+// lag returns how long the member holds back the habit's current message.
+func (h *habit) lag() time.Duration {
+	return oneOf(newRand(h.Seed, uint64(h.used)), 0, 0, time.Millisecond, 20*time.Millisecond, 300*time.Millisecond, 4*time.Second)
+}
+
+func (m *member) outgoing(to wire.PeerID, lane wire.Lane, msg []byte) [][]byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f, peer := frame{lane, msg}, slices.Index(m.w.ids, to)
+	name := m.record(f)
+	for _, h := range slices.Backward(m.habits) {
+		if h.Do == echo || h.Peer != 0 && h.Peer != peer && h.Do != redirect || !h.applies(name) {
+			continue
+		}
+		switch h.Do {
+		case replace:
+			return [][]byte{m.variant(h.step, h.used, f, peer).data}
+		case precede:
+			return [][]byte{m.variant(h.step, h.used, f, peer).data, msg}
+		case follow:
+			m.deliverAfter(h.lag(), peer, m.variant(h.step, h.used, f, peer))
+			return [][]byte{msg}
+		case redirect:
+			m.w.logf("redirect %s from %d to %s", name, peer, targetName(h.Peer))
+			m.deliverAfter(0, h.Peer, f)
+		case delay:
+			m.w.logf("delay %s to %d by %v", name, peer, h.lag())
+			m.deliverAfter(h.lag(), peer, f)
+		case withhold:
+			m.w.logf("withhold %s from %d", name, peer)
+		}
+		return nil
+	}
+	return [][]byte{msg}
+}
+
+// report passes the counts to the parent process.
+func (m *member) report() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(m.counts)) {
+		explore.Count(name, m.counts[name])
+	}
+}

@@ -1,0 +1,56 @@
+package malicious
+
+import (
+	"time"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/dissemination/effect"
+	"grapevine/dissemination/message"
+	"grapevine/dissemination/observe"
+	"grapevine/p2p/membership"
+	"grapevine/p2p/wire"
+)
+
+func timeOf(nano int64) time.Time { return time.Unix(0, nano) }
+
+// recordSamples records what the member can make itself, and a small network does not send in a few seconds: the messages of old blocks,
+// a subscription to arrivals, evidence, and the messages of duplicate connections, silent members and networks with thousands of
+// members. Honest peers supply the replies.
+func (m *member) recordSamples(history []*chain.Checked) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	add := func(x message.Message) { m.record(frame{x.Lane(), message.Encode(x)}) }
+	for i := 0; i < len(history); i += 1 + i {
+		b, seal := history[i].Block, history[i].Seal
+		add(&message.Announce{Header: b.SignedHeader, IDList: b.List(), Complete: true})
+		if seal != nil {
+			add(&message.Seal{Block: b.ID(), Height: b.Height, Seal: seal})
+		}
+		other := b.SignedHeader
+		other.TimeNano++
+		add(&message.Evidence{Proof: chain.Equivocation(b.SignedHeader, other).Encode()})
+		add(&message.Evidence{Proof: chain.InvalidBlock(b).Encode()})
+	}
+
+	observer := observe.New(m.w.ids[0], 0, 1)
+	observer.PeerUp(m.w.ids[1])
+	observer.SupportsObserve(time.Now(), m.w.ids[1])
+	observer.Watch(time.Now(), true)
+	observer.WatchTxs(time.Now(), []block.ID{{1}})
+	observer.Tick(observer.Deadline())
+	for _, e := range observer.Effects() {
+		if send, ok := e.(effect.Send); ok {
+			add(send.Msg)
+		}
+	}
+
+	for _, x := range []wire.ControlMessage{
+		wire.Probe{Rival: 1},
+		wire.Membership(membership.Encode(&membership.Liveness{Silent: []membership.Mark{{}}})),
+		wire.Membership(membership.Encode(&membership.RangeSums{Salt: 1, Sums: make([]uint32, 8)})),
+		wire.Membership(membership.Encode(&membership.Flow{Epoch: uint64(time.Now().Unix() / 30), Label: 1, Sums: [...]float64{1, 1, 1, 1, 1}})),
+	} {
+		m.record(frame{wire.Control, wire.EncodeControl(x)})
+	}
+}

@@ -315,6 +315,9 @@ func (w *world) join(first *peer, s step) {
 	}
 	if s.Height > 0 && !w.setup.hasArchive() { // a peer that keeps all blocks would rightly wait for the next one for ever
 		s.Count = smallKeep
+		if s.Height+3*smallKeep > w.setup.History { // and so would one that misses fewer blocks than it keeps
+			s.Height = w.setup.History
+		}
 	}
 	p := w.addPeer(s.Height, uint64(s.Count))
 	p.config.Bootstrap = []string{w.address(first.number)}

@@ -341,6 +341,7 @@ func (c *Core) sendEarly(now time.Time, rd *etcd.Ready) (late []*raftpb.Message)
 			}
 			c.sendRaft(m)
 		case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgTimeoutNow:
+			c.repeatInherited(m)
 			c.sendRaft(m)
 		default:
 			if c.cfg.off.has(syncBeforeAnswer) {

@@ -114,7 +114,7 @@ func (c *Core) Tick(now time.Time) {
 	if !now.Before(t.reviewAt) {
 		t.reviewAt = now.Add(c.cfg.ElectionTimeout / 2)
 		c.gate.expire(now.Add(-c.cfg.ElectionTimeout))
-		c.reviewLog()
+		c.reviewLog(now)
 		c.watchLeader(now)
 	}
 	c.flush(now)

@@ -28,6 +28,8 @@ type gate struct {
 	// refused is a leader that has proposed an invalid block. Its messages of that term are ignored, so that the others elect
 	// another leader.
 	refused claim
+	// disputed is a leader whose log contradicts this one. Its later appends may seem to fit, and are refused too.
+	disputed claim
 	// emptyEntries is the number of entries without a block that were admitted since the last call of expire.
 	emptyEntries int
 }

@@ -16,6 +16,10 @@ type peer struct {
 	key   block.PublicKey
 	disk  disk
 
+	idle        bool // it proposes nothing
+	pending     bool // its pool has a transaction
+	cannotCheck bool
+
 	core    *Core // nil: the process is down
 	starts  int   // number of starts: what an earlier process has begun is lost
 	wakeAt  time.Time
@@ -93,8 +97,9 @@ func (p *peer) start() {
 	p.core = New(p.w.now, Config{
 		Network: p.w.network, Self: p.key, Seed: p.w.rng.Uint64(), MaxUnsealed: p.w.maxUnsealed, KeepEntries: 5, off: off,
 		SealedBlock: func(height uint64) block.ID { return p.disk.at(p.w, height).ID },
-		Sign:        func(id block.ID) block.Signature { p.w.check.signed(p, id); return fakeSignature(p.key, id) },
-		Verify:      func(key block.PublicKey, id block.ID, s block.Signature) bool { return s == fakeSignature(key, id) },
+		Pending:     func() bool { return p.pending }, CanCheck: func() bool { return !p.cannotCheck },
+		Sign:   func(id block.ID) block.Signature { p.w.check.signed(p, id); return fakeSignature(p.key, id) },
+		Verify: func(key block.PublicKey, id block.ID, s block.Signature) bool { return s == fakeSignature(key, id) },
 	}, *p.set(), stored)
 	p.apply()
 	p.after(0, p.follow)
@@ -223,6 +228,9 @@ func (p *peer) persist(e Persist) {
 }
 
 func (p *peer) propose(parent block.Tip) {
+	if p.idle {
+		return
+	}
 	w := p.w
 	w.counter++
 	h := block.SignedHeader{Header: block.Header{
@@ -271,15 +279,16 @@ func (p *peer) take(h *block.Header) {
 func (p *peer) checkBody(e CheckBody, attempts int) {
 	h := &e.Header.Header
 	id := h.ID()
-	if p.blocks[id] != nil || h.Height <= p.disk.height() && p.disk.ledger[h.Height-1].ID() == id {
+	hasParent := p.w.maxUnsealed > 1 || h.Height <= p.disk.height()+1
+	if p.blocks[id] != nil && hasParent || h.Height <= p.disk.height() && p.disk.ledger[h.Height-1].ID() == id {
 		p.after(p.w.between(0, 3*time.Millisecond), func() {
 			p.core.BodyChecked(p.w.now, h, !p.w.invalid[id])
 			p.apply()
 		})
 		return
 	}
-	if h.Height <= p.disk.height() {
-		return // another block is sealed at this height
+	if h.Height <= p.disk.height() || !p.core.Awaits(id) {
+		return // another block is sealed at this height, or the append is dropped
 	}
 	if attempts > 0 {
 		asked := p.w.reach(p, p.w.rng.IntN(len(p.w.peers)))
@@ -355,5 +364,5 @@ func (p *peer) String() string {
 		return fmt.Sprintf("%d: down, ledger %d", p.index, p.disk.height())
 	}
 	s := p.core.Status(p.w.now)
-	return fmt.Sprintf("%d: ledger %d, term %d, leads %t, committed %d, signed %d, %s", p.index, p.disk.height(), s.Term, s.Leads, s.Committed, s.Signed, s.Waiting)
+	return fmt.Sprintf("%d: ledger %d, term %d, leads %t, committed %d, signed %d, %s; last doubt: %s", p.index, p.disk.height(), s.Term, s.Leads, s.Committed, s.Signed, s.Waiting, p.core.repairs.doubt)
 }

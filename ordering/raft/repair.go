@@ -53,7 +53,7 @@ func (c *Core) doubt(now time.Time, how remedy, format string, args ...any) {
 		r.since = now
 	}
 	r.doubt, r.until = fmt.Sprintf(format, args...), now.Add(2*c.cfg.ElectionTimeout)
-	if now.Sub(r.since) >= c.cfg.ElectionTimeout && (how != proposeLock || c.signedBlocks() != nil) {
+	if now.Sub(r.since) >= c.cfg.ElectionTimeout && (how != proposeLock || c.canSealLock(now)) {
 		c.repair(how, "%s", r.doubt)
 	}
 }
@@ -91,6 +91,11 @@ func (c *Core) persistLog() {
 	p := c.persist(c.write)
 	p.Update.Entries = c.log.decoded(c.log.last())
 	c.add(p)
+}
+
+// canSealLock reports whether proposeLock may lead to a seal.
+func (c *Core) canSealLock(now time.Time) bool {
+	return c.signedBlocks() != nil && !c.lockIsBlocked(now)
 }
 
 // signedBlocks returns the blocks from the ledger up to the lock. It returns nil if there are none, or if one is unknown.
@@ -131,12 +136,12 @@ func (c *Core) lastCompatible() uint64 {
 }
 
 // reviewLog looks for faults that keep a leader from making progress, and that no message would show.
-func (c *Core) reviewLog() {
+func (c *Core) reviewLog(now time.Time) {
 	switch {
 	case !c.lead.leads():
 	case c.lastCompatible() < c.log.last():
 		c.repairs.due = cutLog // this also happens to a leader that is cut off, and needs no report
-	case c.lead.ready && c.lead.proposed.IsZero() && c.lockIsAhead() && c.signedBlocks() != nil:
+	case c.lead.ready && c.lead.proposed.IsZero() && c.lockIsAhead() && c.canSealLock(now):
 		c.repair(proposeLock, "the log lacks block %s, which this orderer has signed", c.lock.ID.Short())
 	default:
 		c.repeatUnsealed()
@@ -148,28 +153,48 @@ func (c *Core) lockIsAhead() bool {
 	return c.lock.Height > max(c.chain.tip().Height, c.sealed.Height) && !c.cfg.off.has(signOneBranch)
 }
 
-// repeatUnsealed sends the entry of a committed block that does not get its seal again, to the orderers that have confirmed it. One that
-// has another entry with this index and term notices it only in this way.
-func (c *Core) repeatUnsealed() {
-	before := c.repairs.waiting
-	c.repairs.waiting = 0
-	for _, b := range slices.Backward(c.chain.blocks) {
-		if b.tip.Height <= c.sealed.Height {
-			break
+// firstUnsealed returns the index of the first entry with an unsealed block, or zero.
+func (c *Core) firstUnsealed() (first uint64) {
+	for index := c.log.last(); index > c.log.base.Index; index-- {
+		if h := fromRaft(c.log.entry(index)).Header; h != nil {
+			if h.Height <= c.sealed.Height {
+				break
+			}
+			first = index
 		}
-		c.repairs.waiting = b.entry
 	}
-	index := c.repairs.waiting
-	if index != before || index <= c.log.base.Index || index > c.log.last() {
+	return first
+}
+
+// repeat sends an entry again. Raft assumes that entries with the same index and term are equal. A follower to which a faulty
+// orderer has given another one notices it only in this way.
+func (c *Core) repeat(to, index uint64) {
+	logTerm, _ := c.log.Term(index - 1)
+	c.sendRaft(&raftpb.Message{
+		Type: raftpb.MsgApp.Enum(), To: new(to), Term: new(c.lead.term), LogTerm: new(logTerm), Index: new(index - 1),
+		Entries: []*raftpb.Entry{c.log.entry(index)},
+	})
+}
+
+// repeatInherited repeats the unsealed block of an earlier leader, if an append of a new leader would commit it without sending it.
+func (c *Core) repeatInherited(m *raftpb.Message) {
+	if m.GetType() != raftpb.MsgApp || m.GetTerm() != c.lead.term || c.lead.ready {
 		return
 	}
-	logTerm, _ := c.log.Term(index - 1)
+	if index := c.firstUnsealed(); index != 0 && index <= m.GetIndex() {
+		c.repeat(m.GetTo(), index)
+	}
+}
+
+// repeatUnsealed repeats a block that does not get its seal, to the orderers that have confirmed it.
+func (c *Core) repeatUnsealed() {
+	index, before := c.firstUnsealed(), c.repairs.waiting
+	if c.repairs.waiting = index; index == 0 || index != before {
+		return
+	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
 		if fromRaftID(id) != c.self && p.Match >= index {
-			c.sendRaft(&raftpb.Message{
-				Type: raftpb.MsgApp.Enum(), To: new(id), Term: new(c.lead.term), LogTerm: new(logTerm), Index: new(index - 1),
-				Entries: []*raftpb.Entry{c.log.entry(index)},
-			})
+			c.repeat(id, index)
 		}
 	})
 }

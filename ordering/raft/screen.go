@@ -22,8 +22,9 @@ const (
 // returns the unsealed blocks that the append adds to the log, or false if the library must not see the append.
 func (c *Core) screen(now time.Time, m *raftpb.Message) (unsealed []*block.SignedHeader, ok bool) {
 	known, agrees := c.log.overlap(m)
-	if !agrees {
-		c.doubt(now, dropLog, "the leader's entries after index %d contradict the log", m.GetIndex())
+	if !agrees || claimOf(m) == c.gate.disputed {
+		c.gate.disputed = claimOf(m)
+		c.doubt(now, dropLog, "the leader of term %d has other entries than this orderer", m.GetTerm())
 		return nil, false
 	}
 	if term, err := c.log.Term(m.GetIndex()); err != nil || term != m.GetLogTerm() || m.GetIndex() < c.log.hard.GetCommit() {

@@ -83,23 +83,28 @@ func (c *Core) addProgress(s *Status) {
 	})
 }
 
+// hears reports whether another orderer has sent something lately.
+func (c *Core) hears(now time.Time, i int) bool {
+	return i != c.self && !c.heard[i].IsZero() && now.Sub(c.heard[i]) < 2*c.cfg.ElectionTimeout
+}
+
 // alive returns how many orderers have sent something lately, including this one.
 func (c *Core) alive(now time.Time) int {
 	alive := 1
-	for i, t := range c.heard {
-		if i != c.self && !t.IsZero() && now.Sub(t) < 2*c.cfg.ElectionTimeout {
+	for i := range c.heard {
+		if c.hears(now, i) {
 			alive++
 		}
 	}
 	return alive
 }
 
-// lockIsBlocked reports whether the orderers have signed different blocks at the height of the lock, so that a seal of the lock's
-// block needs all remaining orderers, or is impossible.
-func (c *Core) lockIsBlocked() bool {
+// lockIsBlocked reports whether so many running orderers have signed other blocks at the height of the lock that its block cannot be
+// sealed without the faulty orderer that has caused this.
+func (c *Core) lockIsBlocked(now time.Time) bool {
 	others := 0
-	for _, s := range c.votes.heights[c.lock.Height] {
-		if !s.ID.IsZero() && s.ID != c.lock.ID {
+	for i, s := range c.votes.heights[c.lock.Height] {
+		if !s.ID.IsZero() && s.ID != c.lock.ID && c.hears(now, i) {
 			others++
 		}
 	}
@@ -112,7 +117,7 @@ func (c *Core) waiting(now time.Time) string {
 	tip := c.chain.tip()
 	isBehind := c.chain.term < c.timer.role.term // the log may miss entries from before the leader's election
 	switch {
-	case c.lockIsBlocked():
+	case c.lockIsBlocked(now):
 		return fmt.Sprintf("orderers have signed different blocks at height %d, which takes a faulty orderer: if this lasts, the administrators have to replace it with peer chain recover", c.lock.Height)
 	case c.timer.role.leader == 0:
 		return fmt.Sprintf("the orderers elect a leader; %d of %d take part, and %d must sign", alive, n, c.set.Threshold)

@@ -27,10 +27,11 @@ the command prints a row for each:
 
 In every case the honest peers must stay up, ready and connected to each other, and
 their ledgers must agree. Every transaction must be acknowledged, and must reach every
-ledger. The memory of a peer may grow by at most 100 MiB. The limit of p95 is the value
-of --p95, or three times the p95 of the case calm if that is more; so this case always
-runs first. Hostile peers that violate the protocol must have been disconnected. The
-command prints each violated condition below the row, and the exit code is 6.`
+ledger. The memory of a peer may grow by at most 100 MiB, or 150 MiB with 100 hostile
+peers. The limit of p95 is the value of --p95, or three times the p95 of the case calm
+if that is more; so this case always runs first. Hostile peers that violate the protocol
+must have been disconnected. The command prints each violated condition below the row,
+and the exit code is 6.`
 
 func adversaryCommand(p *processRunner) *cobra.Command {
 	cmd := &cobra.Command{

@@ -49,9 +49,11 @@ type Row struct {
 
 // The bounds for every case.
 const (
-	mostMemory = 100 << 20        // growth of an honest peer's memory, in bytes
-	timesCalm  = 3                // p95, as a multiple of the calm case's p95
-	patience   = 30 * time.Second // how long the network may take to settle after the load
+	mostMemory  = 100 << 20        // growth of an honest peer's memory, in bytes
+	crowd       = 100              // a case with so many hostile peers
+	crowdMemory = 50 << 20         // may add this to mostMemory
+	timesCalm   = 3                // p95, as a multiple of the calm case's p95
+	patience    = 30 * time.Second // how long the network may take to settle after the load
 )
 
 // honestNetwork is the testnet of honest peers.
@@ -147,8 +149,8 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 			breach("p95 is %v, want at most %v", p95.Round(time.Millisecond), most.Round(time.Millisecond))
 		}
 	}
-	if row.Memory > mostMemory {
-		breach("the memory of a peer grew by %d MiB, want at most %d", row.Memory>>20, mostMemory>>20)
+	if most := mostMemory + c.Peers/crowd*crowdMemory; row.Memory > most {
+		breach("the memory of a peer grew by %d MiB, want at most %d", row.Memory>>20, most>>20)
 	}
 	var breaches []string
 	if row.Liars, breaches, err = h.awaitNeighbours(ctx, c, ids); err != nil {

@@ -39,7 +39,7 @@ func dial(addr string, conn func(ctx context.Context, network, addr string) (net
 	}
 	t := newTransport(conn)
 	c := &Client{transport: t, http: &http.Client{Transport: t, CheckRedirect: noRedirect}, url: strings.TrimSuffix(url, "/"), addr: addr}
-	c.node = apipbconnect.NewNodeClient(c.http, c.url, connect.WithReadMaxBytes(maxAnswerBytes))
+	c.node = apipbconnect.NewNodeClient(c.http, c.url, connect.WithReadMaxBytes(maxAnswerBytes), connect.WithInterceptors(connect.UnaryInterceptorFunc(withCookie)))
 	return c
 }
 
@@ -123,7 +123,8 @@ func (c *Client) Snapshot(ctx context.Context, height uint64) (*chain.Snapshot, 
 	return chain.DecodeSnapshot(res.Snapshot)
 }
 
-// PruneLedger deletes the blocks of the node that keep does not keep.
+// PruneLedger deletes the blocks of the node that keep does not keep. The node allows that only to a process that can read the cookie
+// file in its directory, and that connects to its own address: see Config.Dir.
 func (c *Client) PruneLedger(ctx context.Context, keep string) (*apipb.PruneLedgerResponse, error) {
 	return call(ctx, c, c.node.PruneLedger, &apipb.PruneLedgerRequest{Keep: keep})
 }

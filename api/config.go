@@ -36,6 +36,13 @@ type Config struct {
 	// Hosts are additional host names that requests may contain, without ports, such as the name of a
 	// service in a cluster. Localhost and IP addresses are always allowed.
 	Hosts []string
+	// Dir is the node's directory. The server writes the file api.cookie there, whose first line is the operator's bearer token. Only
+	// the operator may delete blocks. If Dir is empty, nobody is the operator.
+	Dir string
+	// OpenPrune lets every client delete blocks, unless Public is set.
+	OpenPrune bool
+	// Restricted lets only the operator read profiles and send events.
+	Restricted bool
 
 	Genesis *genesis.Genesis
 	Ledger  *ledger.Ledger
@@ -94,9 +101,11 @@ const (
 )
 
 const (
-	// maxRequestBytes is the maximum size of a request. It suffices for MaxSubmitBytes in base64 with
+	// maxRequestBytes is the maximum size of a request with transactions. It suffices for MaxSubmitBytes in base64 with
 	// the JSON syntax.
 	maxRequestBytes = MaxSubmitBytes*4/3 + 64<<10
+	// maxSmallRequest is the same for requests without transactions. The largest has the signatures of all administrators.
+	maxSmallRequest = 32 << 10
 	// maxRecoveryBytes is the same for requests with the last blocks of lost orderers. It suffices for seven of the largest
 	// blocks with the default limits. Larger requests could exceed an address's share of the memory for requests.
 	maxRecoveryBytes = 32 << 20

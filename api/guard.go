@@ -77,7 +77,7 @@ func hostName(hostPort string) string {
 
 // checkOrigin returns an error if a browser has sent the request for a page of another origin. Browsers
 // send the header Origin with every request except simple GET requests. For these, newer browsers send
-// Sec-Fetch-Site. Other clients send neither header. Following a link to this node is allowed.
+// Sec-Fetch-Site. Other clients send neither header. Following a link to this node's web page is allowed.
 //
 // A proxy can replace the Host header by an address, as nginx does by default. So an Origin without a
 // port that is one of Config.Hosts is always valid, even if it differs from the Host header.
@@ -96,8 +96,8 @@ func (s *Server) checkOrigin(r *http.Request) error {
 	if site == "" || site == "none" || site == "same-origin" {
 		return nil
 	}
-	followsLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate"
-	if followsLink {
+	navigates := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" // a frame does that too
+	if navigates && r.Header.Get("Sec-Fetch-Dest") == "document" && r.URL.Path == "/" {
 		return nil
 	}
 	return fmt.Errorf("%s request: pages of other origins may not use this API", site)
@@ -131,9 +131,12 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, budget *requestBu
 	case reserve:
 		return budget.busyError("connections")
 	}
+	_, pattern := s.mux.Handler(r)
+	if err := s.checkOperator(w, r, pattern); err != nil {
+		return connect.NewError(connect.CodePermissionDenied, err)
+	}
 	// Do not read the body of a bidirectional stream here, since the client sends the rest of it only after
 	// it has received answers. A call of an unknown method may also be such a stream.
-	_, pattern := s.mux.Handler(r)
 	mayBeBidi := pattern == notFoundPattern || isBidi(pattern)
 	if hasBody && !mayBeBidi {
 		body, err := s.readBody(control, r.Body, maxRequest(pattern), budget)
@@ -190,8 +193,11 @@ func (s *Server) readBody(control *http.ResponseController, in io.Reader, limit 
 // body, since many clients read the answer only after they have sent the whole request.
 func refuseTooLarge(body io.Reader, limit int) error {
 	io.CopyN(io.Discard, body, 4*int64(limit)) // ignore errors: the client then does not read the answer either
-	return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf(
-		"the request is larger than %d bytes: send the transactions in several requests", limit))
+	err := fmt.Errorf("the request is larger than %d bytes", limit)
+	if limit > maxSmallRequest {
+		err = fmt.Errorf("%w: send the transactions in several requests", err)
+	}
+	return connect.NewError(connect.CodeResourceExhausted, err)
 }
 
 // pacedWriter returns an error if the client reads too slowly, or does not read at all. There is no deadline

@@ -139,7 +139,7 @@ func TestOriginIsChecked(t *testing.T) {
 		{"no browser", nil, true},
 		{"own page", map[string]string{"Origin": own, "Sec-Fetch-Site": "same-origin"}, true},
 		{"address bar", map[string]string{"Sec-Fetch-Site": "none"}, true},
-		{"link", map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}, true},
+		{"link to an endpoint", map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "document"}, false},
 		{"other page", map[string]string{"Origin": "http://evil.example"}, false},
 		{"other port", map[string]string{"Origin": "http://127.0.0.1:1"}, false},
 		{"sandbox", map[string]string{"Origin": "null"}, false},

@@ -26,12 +26,15 @@ func procedures() (paths []string) {
 	return paths
 }
 
-// maxRequest returns the maximum size of a request to a path, in bytes.
+// maxRequest returns the maximum size of a request to a pattern of the mux, in bytes.
 func maxRequest(path string) int {
-	if path == apipbconnect.NodeDraftRecoveryProcedure || path == apipbconnect.NodeSubmitRecoveryProcedure {
+	switch path {
+	case apipbconnect.NodeDraftRecoveryProcedure, apipbconnect.NodeSubmitRecoveryProcedure:
 		return maxRecoveryBytes
+	case apipbconnect.NodeSubmitTxsProcedure, "POST /v1/txs":
+		return maxRequestBytes
 	}
-	return maxRequestBytes
+	return maxSmallRequest
 }
 
 // isRPC reports whether a request is a call of a Connect or gRPC method, and not a request for a page. Its path is

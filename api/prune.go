@@ -22,6 +22,7 @@ func (n *node) PruneLedger(_ context.Context, req *connect.Request[apipb.PruneLe
 	if err != nil {
 		return nil, invalid("keep: %w", err)
 	}
+	n.cfg.Logger.Info("a client of the API asks to delete old blocks", "keep", keep, "remote", req.Peer().Addr)
 	before := n.cfg.Ledger.DiskBytes()
 	if err := n.cfg.Prune(keep); err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ func TestPruneLedger(t *testing.T) {
 		}
 		return nil
 	}
-	w := newWorld(t, func(c *Config) { c.Prune = prune })
+	w := newWorld(t, func(c *Config) { c.Prune, c.Dir = prune, t.TempDir() })
 	w.grow(w.tx("a block"))
 	client := Dial(w.server.Addr())
 	defer client.Close()

@@ -24,6 +24,7 @@ import (
 type Server struct {
 	cfg      Config
 	listener *connLimiter
+	cookie   cookie
 	mux      *http.ServeMux
 	http     http.Server
 	errors   *connect.ErrorWriter
@@ -59,6 +60,12 @@ func Listen(cfg Config) (*Server, error) {
 		small:    newLimiter(maxSmallAnswers),
 		streams:  newLimiter(maxStreams),
 		scrapes:  newLimiter(maxScrapes),
+	}
+	if cfg.Dir != "" && !cfg.Public {
+		var err error
+		if s.cookie, err = writeCookie(cfg.Dir, s.Addr()); err != nil { // the node has to start on a full disk, to make room
+			cfg.Logger.Warn("cannot write the API's cookie file: peer ledger prune is refused until the next start", "err", err)
+		}
 	}
 	s.hosts.Store(&cfg.Hosts)
 	s.stopping, s.stop = context.WithCancel(context.Background())
@@ -128,12 +135,13 @@ func (s *Server) SetHosts(hosts []string) error {
 	return nil
 }
 
-// Close closes the socket of a server whose Run was never called.
+// Close removes the cookie file, and closes the socket of a server whose Run was never called.
 func (s *Server) Close() error {
-	if err := s.listener.Close(); !errors.Is(err, net.ErrClosed) {
-		return err
+	err := s.listener.Close()
+	if errors.Is(err, net.ErrClosed) { // Run has already closed the socket
+		err = nil
 	}
-	return nil // Run has already closed the socket
+	return errors.Join(err, s.cookie.remove())
 }
 
 // Run serves requests until ctx is done. Then it accepts no more connections, ends the streams, waits

@@ -62,6 +62,10 @@ type Config struct {
 	API       string
 	APIPublic bool
 	APIHosts  []string
+	// APIOpenPrune lets every client of a loopback API delete blocks, and not only those that can read the file api.cookie in Dir.
+	// APIRestricted requires that file for profiles and for sending events, too.
+	APIOpenPrune  bool
+	APIRestricted bool
 
 	// Protocol configures how blocks are disseminated. The zero value suits all networks.
 	Protocol protocol.Config

@@ -193,6 +193,7 @@ func (n *Node) openAPI() error {
 	}
 	s, err := api.Listen(api.Config{
 		Listen: n.cfg.API, Public: n.cfg.APIPublic, Hosts: n.cfg.APIHosts,
+		Dir: n.cfg.Dir, OpenPrune: n.cfg.APIOpenPrune, Restricted: n.cfg.APIRestricted,
 		Genesis: n.cfg.Genesis, Ledger: n.ledger, Pool: n.pool, Submit: n.submitForClient,
 		Status: n.status, Members: n.members, Member: n.memberDetails, Network: n.network, Facts: n.accepted.at,
 		Tell: n.broadcast, Events: n.events,

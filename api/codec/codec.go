@@ -6,13 +6,12 @@ package codec
 import (
 	"bytes"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-
-	"grapevine/api/apipb"
 )
 
 // JSON encodes messages like package protojson, with the field names of the .proto file and with zero
@@ -68,7 +67,7 @@ func (JSON) Unmarshal(data []byte, m any) error {
 	return protojson.Unmarshal(data, msg)
 }
 
-// Proto is the binary codec. It counts the transactions of a request before it decodes them, since a
+// Proto is the binary codec. It counts the elements of a request before it decodes them, since a
 // decoded list of empty transactions takes twelve times as much memory as the encoded list.
 type Proto struct{}
 
@@ -90,10 +89,9 @@ func (Proto) Unmarshal(data []byte, m any) error {
 	if err != nil {
 		return err
 	}
-	switch m.(type) {
-	case *apipb.SubmitTxsRequest, *apipb.DraftRecoveryRequest, *apipb.SubmitRecoveryRequest:
+	if strings.HasSuffix(string(msg.ProtoReflect().Descriptor().Name()), "Request") {
 		if n := countFields(data); n > MaxTxs {
-			return fmt.Errorf("%d transactions: want at most %d in a request", n, MaxTxs)
+			return fmt.Errorf("%d transactions or other elements: want at most %d in a request", n, MaxTxs)
 		}
 	}
 	return proto.Unmarshal(data, msg)

@@ -22,7 +22,7 @@ func TestChartHasTheSettings(t *testing.T) {
 	if err := json.Unmarshal([]byte(clitest.Read(t, chart, "values.schema.json")), &schema); err != nil {
 		t.Fatal(err)
 	}
-	got := slices.AppendSeq([]string{"listen", "api", "api_public"}, maps.Keys(schema.Properties.Settings.Properties))
+	got := slices.AppendSeq([]string{"listen", "api", "api_public", "api_open_prune", "api_restricted"}, maps.Keys(schema.Properties.Settings.Properties))
 	var want []string
 	for _, row := range defaultSettings().table() {
 		want = append(want, row.key)

@@ -22,6 +22,9 @@ func ledgerPruneCommand() *cobra.Command {
 Blocks are deleted by whole files of 64 MiB, so that a small ledger remains as it is. The IDs of
 transactions that must not be repeated always remain.
 
+Run the command on the node's machine, as the node's user or as root: it proves access to the
+home with the file api.cookie there.
+
 To keep the ledger at this size, change the setting keep, and send the node SIGHUP.
 
 Before you delete blocks that no other peer has, write them to files with peer ledger export.`,

@@ -30,6 +30,8 @@ type settings struct {
 	MDNS                bool
 	API                 string
 	APIPublic           bool
+	APIOpenPrune        bool
+	APIRestricted       bool
 	APIHosts            []string
 	Alone               bool
 	Catchup             bool
@@ -91,6 +93,8 @@ func (s *settings) table() []setting {
 		{"api", cli.Text(&s.API), "host:port of the HTTP API; \"off\" for none"},
 		{"api_public", cli.Bool(&s.APIPublic), "allow an API address that other machines can reach; all of them can then submit transactions"},
 		{"api_hosts", cli.List(&s.APIHosts), "host names of this node that API requests may use, besides localhost and addresses; requests with other names are refused, since web pages could forge them"},
+		{"api_open_prune", cli.Bool(&s.APIOpenPrune), "let every client of a loopback API delete blocks, also through a proxy; otherwise only those that can read api.cookie in the home may"},
+		{"api_restricted", cli.Bool(&s.APIRestricted), "require api.cookie for profiles and for sending events, too; set it if a proxy passes requests to a loopback API"},
 		{"alone", cli.Bool(&s.Alone), "orderer: the network has no other peer; without this setting the orderer signs blocks only after other peers have reported the chain's height"},
 		{"mode", renamedValue{cli.Word(&s.Fresh.Mode, fresh.Modes()...), "preset", fresh.PushPull.String()}, "how new blocks spread: push-pull, push or pull"},
 		{"catchup", cli.Bool(&s.Catchup), "fetch ranges of blocks when this peer is far behind"},

@@ -104,7 +104,8 @@ type NodeClient interface {
 	GetStatus(context.Context, *connect.Request[apipb.GetStatusRequest]) (*connect.Response[apipb.GetStatusResponse], error)
 	// GetRules returns the rules of the network at a height, and the changes that led to them.
 	GetRules(context.Context, *connect.Request[apipb.GetRulesRequest]) (*connect.Response[apipb.GetRulesResponse], error)
-	// PruneLedger deletes old blocks of this node, which its neighbours may still have. A public API refuses it.
+	// PruneLedger deletes old blocks of this node, which its neighbours may still have. It needs the
+	// bearer token in the node's file api.cookie. A public API refuses it.
 	PruneLedger(context.Context, *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error)
 	// FreezeOrderer makes the node's orderer sign nothing more, at the signed request of the
 	// administrators. They are about to replace orderers that are lost.
@@ -386,7 +387,8 @@ type NodeHandler interface {
 	GetStatus(context.Context, *connect.Request[apipb.GetStatusRequest]) (*connect.Response[apipb.GetStatusResponse], error)
 	// GetRules returns the rules of the network at a height, and the changes that led to them.
 	GetRules(context.Context, *connect.Request[apipb.GetRulesRequest]) (*connect.Response[apipb.GetRulesResponse], error)
-	// PruneLedger deletes old blocks of this node, which its neighbours may still have. A public API refuses it.
+	// PruneLedger deletes old blocks of this node, which its neighbours may still have. It needs the
+	// bearer token in the node's file api.cookie. A public API refuses it.
 	PruneLedger(context.Context, *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error)
 	// FreezeOrderer makes the node's orderer sign nothing more, at the signed request of the
 	// administrators. They are about to replace orderers that are lost.

@@ -1,7 +1,5 @@
 package api
 
-// Each test in this file states a promise, and fails while the promise is broken.
-
 import (
 	"bytes"
 	"encoding/binary"
@@ -14,7 +12,6 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/api/apipb/apipbconnect"
-	"grapevine/ledger"
 )
 
 // A client sends requests for arrivals that track millions of empty transaction IDs.
@@ -55,26 +52,10 @@ func TestGuardListInARequestForArrivals(t *testing.T) {
 	}
 }
 
-// The API is on loopback, behind a proxy. docs/reference.md: "Whoever the proxy lets in can submit, as with api_public."
-func TestGuardClientOfAProxyDeletesBlocks(t *testing.T) {
-	var kept []ledger.Keep
-	w := newWorld(t, func(c *Config) {
-		c.Hosts = []string{"chain.example"}
-		c.Prune = func(k ledger.Keep) error { kept = append(kept, k); return nil }
-	})
-	r := w.request(http.MethodPost, apipbconnect.NodePruneLedgerProcedure, `{"keep":"1"}`)
-	r.Host = "chain.example"
-	r.Header.Set("Content-Type", "application/json")
-	r.Header.Set("X-Forwarded-For", "192.0.2.1")
-	if status, answer := w.do(r); len(kept) > 0 {
-		t.Errorf("status %d, %s: the ledger was told to keep %v", status, answer, kept)
-	}
-}
-
-// A page of another site has hidden frames. docs/security.md: "Requests of other sites are refused."
+// The hidden frames of another site are refused. Its link to the web page works.
 func TestGuardFramesOfOtherSites(t *testing.T) {
 	w := newWorld(t, nil)
-	for _, path := range []string{"/debug/pprof/trace?seconds=0.01", "/v1/blocks?from=1&txs=full&raw=true", "/v1/arrivals"} {
+	for _, path := range []string{"/", "/debug/pprof/trace?seconds=0.01", "/v1/blocks?from=1&txs=full&raw=true", "/v1/arrivals"} {
 		r := w.request(http.MethodGet, path, "")
 		r.Header.Set("Sec-Fetch-Site", "cross-site")
 		r.Header.Set("Sec-Fetch-Mode", "navigate")
@@ -86,6 +67,10 @@ func TestGuardFramesOfOtherSites(t *testing.T) {
 		res.Body.Close()
 		if res.StatusCode != http.StatusForbidden {
 			t.Errorf("%s: status %d", path, res.StatusCode)
+		}
+		r.Header.Set("Sec-Fetch-Dest", "document")
+		if status, _ := w.do(r); (status == http.StatusOK) != (path == "/") {
+			t.Errorf("a link to %s: status %d", path, status)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
+	"grapevine/internal/dirglob"
 )
 
 // backfillSuffix is the end of the name of a span's directory while the span is being backfilled.
@@ -31,7 +32,7 @@ func (d *directory) startBackfill(first uint64, l block.Limits, content []write)
 }
 
 func (d *directory) backfilled() (storage, uint64, error) {
-	all, err := glob(d.dir, "*"+backfillSuffix)
+	all, err := dirglob.Match(d.dir, "*"+backfillSuffix)
 	if err != nil || len(all) == 0 {
 		return nil, 0, err
 	}
@@ -58,7 +59,7 @@ func (d *directory) adoptBackfilled(first uint64) error {
 }
 
 func (d *directory) removeBackfilled() error {
-	all, err := glob(d.dir, "*"+backfillSuffix)
+	all, err := dirglob.Match(d.dir, "*"+backfillSuffix)
 	for _, path := range all {
 		err = errors.Join(err, os.RemoveAll(path))
 	}

@@ -19,6 +19,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/durable"
+	"grapevine/internal/dirglob"
 )
 
 const (
@@ -221,7 +222,7 @@ func memTableSize(l block.Limits) int64 {
 // log's size. Badger replays each log to a new memtable, which must not be smaller than the old one. The old memtable was
 // larger if the network had higher limits at that time.
 func walMemTableSize(dir string) (size int64) {
-	logs, _ := glob(dir, "*.mem") // the only possible error is an invalid pattern
+	logs, _ := dirglob.Match(dir, "*.mem") // the only possible error is an invalid pattern
 	for _, path := range logs {
 		if info, err := os.Stat(path); err == nil {
 			size = max(size, info.Size()/2)

@@ -17,6 +17,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/durable"
+	"grapevine/internal/dirglob"
 )
 
 const (
@@ -313,7 +314,7 @@ func (d *directory) replaceOldest() error {
 // removeOldFiles deletes the tables and logs in the ledger's own directory.
 func (d *directory) removeOldFiles() error {
 	for _, pattern := range []string{"*.sst", "*.vlog", "*.mem"} {
-		paths, err := glob(d.dir, pattern)
+		paths, err := dirglob.Match(d.dir, pattern)
 		if err != nil {
 			return err
 		}

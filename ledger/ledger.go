@@ -57,7 +57,7 @@ type Config struct {
 	Start *chain.State
 	// Keep says how much of the chain Prune keeps: see SetKeep. If the disk is full, Open deletes the rest, and need not fail.
 	Keep Keep
-	// Logger receives Badger's log lines: errors and warnings at level WARN, and all others at
+	// Logger receives each deletion of blocks, and Badger's log lines: errors and warnings at level WARN, and all others at
 	// level DEBUG. Nil discards them.
 	Logger *slog.Logger
 }
@@ -89,6 +89,7 @@ type Ledger struct {
 	db             *spans
 	cache          blockCache
 	recentTxs      txFilter // the transactions of all blocks since the ledger was opened; blocks are added before setState
+	log            *slog.Logger
 	readErrors     readErrorLog
 
 	state     atomic.Pointer[chain.State] // the state at the last durable block; written only with commitLock
@@ -130,7 +131,7 @@ func Open(cfg Config) (*Ledger, error) {
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	l.readErrors.log, l.readErrors.logged = cfg.withDefaults().Logger, map[string]bool{}
+	l.readErrors.log, l.readErrors.logged = l.log, map[string]bool{}
 	return l, nil
 }
 
@@ -200,6 +201,7 @@ func open(cfg Config, useDirectory func(Config) (storage, error)) (*Ledger, erro
 		return nil, err
 	}
 	l := newLedger(cfg.Start, cfg.Genesis.EquivalentFile, cfg.Dir, nil)
+	l.log = cfg.Logger
 	if cfg.Dir == "" {
 		l.name = "in memory"
 		if cfg.Memory == nil {

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"grapevine/internal/dirglob"
+
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
 )
@@ -45,7 +47,7 @@ func checkManifest(dir string, closed bool, logs []logScan) ([]uint64, error) {
 		return nil, fmt.Errorf("list of tables %s: the record at byte %d is damaged, and the %d bytes from there on were in use", name, end, len(rest))
 	}
 	var listed, unlisted []uint64
-	paths, err := glob(dir, "*.sst")
+	paths, err := dirglob.Match(dir, "*.sst")
 	if err != nil {
 		return nil, fmt.Errorf("listing tables: %w", err)
 	}

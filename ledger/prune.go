@@ -73,6 +73,7 @@ func (l *Ledger) PruneTo(keep Keep, now time.Time, before uint64) error {
 		if err := l.carryClosing(base); err != nil {
 			return err
 		}
+		l.log.Info("deleting old blocks", "from_height", l.Base(), "to_height", base-1, "keep", keep)
 		l.base.Store(base) // reads that are under way look at it before they report damage
 		if err := l.storage.deleteBodies(base); err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"grapevine/chain"
+	"grapevine/internal/dirglob"
 )
 
 // openReadOnly opens a database for reading, and changes nothing in its directory.
@@ -103,7 +104,7 @@ func fillCopy(dir, copyDir string, closed bool) error {
 	if len(logs) > 0 {
 		lastLog = logs[len(logs)-1]
 	}
-	all, err := glob(dir, "*")
+	all, err := dirglob.Match(dir, "*")
 	if err != nil {
 		return err
 	}

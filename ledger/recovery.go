@@ -18,6 +18,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/dirglob"
 )
 
 // Recovery describes the logs in a directory before Badger opens it. It shows what Badger
@@ -158,7 +159,7 @@ func readTail(s logScan) ([]byte, error) {
 // nonEmptyFiles returns the non-empty files that match a pattern, sorted by name. If a process is
 // killed after it has created a log and before it has set the size, an empty file remains.
 func nonEmptyFiles(dir, pattern string) ([]string, error) {
-	paths, err := glob(dir, pattern) // sorted
+	paths, err := dirglob.Match(dir, pattern) // sorted
 	if err != nil {
 		return nil, fmt.Errorf("listing files: %w", err)
 	}
@@ -172,7 +173,7 @@ func nonEmptyFiles(dir, pattern string) ([]string, error) {
 // an empty log: it treats the log as a file that it has just created.
 func removeEmptyLogs(dir string) error {
 	for _, pattern := range []string{"*.mem", "*.vlog"} {
-		all, err := glob(dir, pattern)
+		all, err := dirglob.Match(dir, pattern)
 		if err != nil {
 			return fmt.Errorf("listing logs: %w", err)
 		}

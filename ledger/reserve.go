@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"grapevine/internal/dirglob"
 )
 
 // reserveStep is the minimum number of bytes that are reserved at once (a guess). So most commits
@@ -99,7 +101,7 @@ func isNewest(path string) bool {
 
 // newestFile returns the path of the file with the highest number that matches a pattern. It returns "" if there is none.
 func newestFile(dir, pattern string) (string, error) {
-	files, err := glob(dir, pattern)
+	files, err := dirglob.Match(dir, pattern)
 	if err != nil || len(files) == 0 {
 		return "", err
 	}

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"grapevine/durable"
+	"grapevine/internal/dirglob"
 )
 
 // errNoHoles is matched if the file system cannot free the space of a part of a file. Then the space is free after the next start.
@@ -37,7 +38,7 @@ type valueFile struct {
 
 // in returns the value log files in the directory of a store, in ascending order.
 func (v *valueFiles) in(dir string) ([]valueFile, error) {
-	paths, err := glob(dir, "*.vlog") // sorted
+	paths, err := dirglob.Match(dir, "*.vlog") // sorted
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +158,7 @@ func (d *directory) deleteBodies(base uint64) error {
 
 // storeBase durably stores a height in the name of a file.
 func (d *directory) storeBase(base uint64) error {
-	old, err := glob(d.dir, "*"+baseSuffix)
+	old, err := dirglob.Match(d.dir, "*"+baseSuffix)
 	if err != nil {
 		return err
 	}

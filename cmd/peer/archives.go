@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 // archiveFile is a file that peer ledger export has written.
@@ -44,7 +44,7 @@ func findArchives(paths []string) ([]archiveFile, error) {
 			return nil, err
 		}
 		if info.IsDir() {
-			if names, err = filepath.Glob(filepath.Join(path, "*"+archiveSuffix)); err != nil {
+			if names, err = dirglob.Match(path, "*"+archiveSuffix); err != nil {
 				return nil, err
 			}
 			if len(names) == 0 {

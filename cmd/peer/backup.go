@@ -21,6 +21,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 	"grapevine/node"
 	"grapevine/ordering"
 )
@@ -198,7 +199,7 @@ func addJournal(t *tar.Writer, dir string) error {
 // are deleted after that can still be read.
 func openAll(dir string) ([]*os.File, error) {
 	for {
-		names, err := filepath.Glob(filepath.Join(dir, "*"+journalSuffix))
+		names, err := dirglob.Match(dir, "*"+journalSuffix)
 		if err != nil {
 			return nil, err
 		}

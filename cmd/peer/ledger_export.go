@@ -19,6 +19,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 	"grapevine/ledger"
 )
 
@@ -263,7 +264,7 @@ func (e *exporter) run(ctx context.Context) error {
 
 // exported returns the height of the last block in the directory, or 0. It returns an error if the chain does not continue this block.
 func (e *exporter) exported(ctx context.Context, network block.ID, first, last uint64) (uint64, error) {
-	names, err := filepath.Glob(filepath.Join(e.dir, "*"+archiveSuffix))
+	names, err := dirglob.Match(e.dir, "*"+archiveSuffix)
 	if err != nil || len(names) == 0 {
 		return 0, err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 // create makes a new network with its home directories, and saves it.
@@ -97,7 +98,7 @@ func Vacant(dir string) error {
 
 // noHomes returns an error with a remedy if a directory without a testnet has home directories.
 func noHomes(dir, remedy string) error {
-	homes, err := filepath.Glob(filepath.Join(dir, "peer-[0-9]*"))
+	homes, err := dirglob.Match(dir, "peer-[0-9]*")
 	if err != nil {
 		return fmt.Errorf("looking at %s: %w", dir, err)
 	}

@@ -21,9 +21,6 @@ import (
 // record writes what this code offers beside what releases offered: for a new release.
 var record = flag.String("record", "", "a release, such as 3-0a1b2c3, whose offer is written into testdata/released")
 
-// embedded are the packages that programs are written against: everything else is internal, or the laboratory's.
-var embedded = []string{"api", "block", "block/sig", "genesis", "ledger", "mempool", "node", "ordering"}
-
 // A program that was written against a release compiles: whatever its packages exported is there, with the same type.
 // What has a better name now stays, deprecated. Where two releases gave one name two types, the later one counts.
 func TestReleasedAPI(t *testing.T) {
@@ -35,8 +32,8 @@ func TestReleasedAPI(t *testing.T) {
 		}
 	}
 	releases, err := filepath.Glob("testdata/released/*/api.txt")
-	if err != nil || len(releases) < 2 {
-		t.Fatalf("releases are %q, %v: want two or more", releases, err)
+	if err != nil || len(releases) < 3 {
+		t.Fatalf("releases are %q, %v: want three or more", releases, err)
 	}
 	offered := map[string]string{} // what it is and its name, and its type
 	for _, path := range releases {
@@ -65,32 +62,38 @@ var superseded = []string{
 	"field node.Accepted.Via",
 }
 
-// exportedAPI returns a line for each thing that the embedded packages export, sorted.
+// isPublic reports whether programs can import a package of this module.
+func isPublic(dir, name string) bool {
+	parts := strings.Split(dir, "/")
+	return name != "main" && parts[0] != "cmd" && !slices.Contains(parts, "internal")
+}
+
+// exportedAPI returns a line for each thing that the public packages export, sorted.
 func exportedAPI(t *testing.T) []string {
 	t.Helper()
-	args := []string{"list", "-deps", "-export", "-json=ImportPath,Export"}
-	for _, dir := range embedded {
-		args = append(args, "./"+dir)
-	}
-	cmd := exec.CommandContext(t.Context(), "go", args...)
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-json=ImportPath,Name,Export", "./...")
 	cmd.Stderr = os.Stderr
 	listed, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
+	var public []string
 	files := map[string]string{}
 	for in := json.NewDecoder(bytes.NewReader(listed)); ; {
-		var p struct{ ImportPath, Export string }
+		var p struct{ ImportPath, Name, Export string }
 		if err := in.Decode(&p); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
 			t.Fatal(err)
 		}
 		files[p.ImportPath] = p.Export
+		if dir, isOwn := strings.CutPrefix(p.ImportPath, modulePrefix); isOwn && p.Export != "" && isPublic(dir, p.Name) {
+			public = append(public, dir)
+		}
 	}
 	from := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 	var lines []string
-	for _, dir := range embedded {
+	for _, dir := range public {
 		pkg, err := from.Import(modulePrefix + dir)
 		if err != nil {
 			t.Fatal(err)
@@ -122,10 +125,19 @@ func described(dir string, o types.Object) []string {
 		for m := range i.Methods() {
 			methods = append(methods, m.Name()+" "+written(m.Type()))
 		}
+		if strings.HasSuffix(dir, "connect") { // generated from a service, which may gain methods
+			for _, m := range methods {
+				lines = append(lines, "method "+name+"."+m)
+			}
+			return lines
+		}
 		return []string{"interface " + name + " " + strings.Join(methods, "; ")}
 	}
 	if s, is := o.Type().Underlying().(*types.Struct); is {
 		lines = append(lines, fields(name, s)...)
+		if types.Comparable(s) {
+			lines = append(lines, "comparable "+name)
+		}
 	} else {
 		lines = append(lines, "type "+name+" "+written(o.Type().Underlying()))
 	}

@@ -25,14 +25,19 @@ func TestReleasedMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Before the second release peers of two releases did not work together.
-	text, err := os.ReadFile("testdata/released/2-bc0ae02/messages.txt")
-	if err != nil {
-		t.Fatal(err)
+	releases, err := filepath.Glob("testdata/released/*/messages.txt") // before the second one, peers of two releases did not work together
+	if err != nil || len(releases) < 2 {
+		t.Fatalf("releases are %q, %v: want two or more", releases, err)
 	}
-	for line := range strings.Lines(string(text)) {
-		if line = strings.TrimSpace(line); !slices.Contains(now, currentName(line)) {
-			t.Errorf("a release had this, and it is gone or another:\n\t%s", line)
+	for _, path := range releases {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			if line = strings.TrimSpace(line); !slices.Contains(now, line) && !slices.Contains(now, currentName(line)) {
+				t.Errorf("%s had this, and it is gone or another:\n\t%s", path, line)
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"archive/tar"
+	"bytes"
 	"compress/gzip"
 	"encoding/json"
 	"errors"
@@ -41,15 +42,29 @@ func unpack(t *testing.T, archive, dir string) {
 		if h.Typeflag == tar.TypeDir {
 			err = os.MkdirAll(path, 0o755)
 		} else {
-			var content []byte
-			if content, err = io.ReadAll(r); err == nil {
-				err = os.WriteFile(path, content, os.FileMode(h.Mode))
-			}
+			err = writeSparse(path, r, h)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+}
+
+// writeSparse writes a file of an archive, with holes for runs of zeros.
+func writeSparse(path string, r io.Reader, h *tar.Header) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, os.FileMode(h.Mode))
+	if err != nil {
+		return err
+	}
+	const size = 64 << 10
+	buf, zeros := make([]byte, size), make([]byte, size)
+	for at := int64(0); at < h.Size && err == nil; at += size {
+		part := buf[:min(size, h.Size-at)]
+		if _, err = io.ReadFull(r, part); err == nil && !bytes.Equal(part, zeros[:len(part)]) {
+			_, err = f.WriteAt(part, at)
+		}
+	}
+	return errors.Join(err, f.Truncate(h.Size), f.Close())
 }
 
 // released returns the paths of a file in all releases that have it, from the oldest release to the latest.
@@ -80,7 +95,7 @@ func TestReleasedSettings(t *testing.T) {
 // A home of each release opens, passes verification and continues in its format. That of the first release has no coding and
 // headers of version 1. Each has three blocks, with 1, 30 and 1 transactions, and one transaction in its pool.
 func TestReleasedHomes(t *testing.T) {
-	headers := []int{1, 2}
+	headers := []int{1, 2, 3}
 	for i, archive := range released(t, "home.tar.gz") {
 		home := t.TempDir()
 		unpack(t, archive, home)

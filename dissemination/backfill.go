@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"grapevine/block"
@@ -22,23 +23,47 @@ const (
 	backfillInterval = 5 * time.Second
 	// catchupInterval is the same while this peer has not caught up, or has no neighbour with old blocks.
 	catchupInterval = time.Second
-	// backfillPatience is how long neighbours may take to send a snapshot, before the next look.
-	backfillPatience = 30 * time.Second
 )
 
 // backfiller is the state of a driver for old blocks.
 type backfiller struct {
 	joined    chan struct{}       // receives a value when the ledger has begun at a snapshot
+	stalled   chan struct{}       // receives a value when the core has given up
 	snapshots chan *snapshotPages // the verified snapshot
-	blocks    chan *chain.Checked // old blocks, in any order; it has room for all blocks that the core keeps
+	blocks    chan *oldBlock      // old blocks, in any order; it has room for all blocks that the core keeps
+
+	missing    atomic.Uint64 // see MissingBlock
+	lacksLists atomic.Bool   // no neighbour has sent the transaction IDs that the ledger needs
+}
+
+// oldBlock is a block below the ledger's first one, or only its list.
+type oldBlock struct {
+	from    wire.PeerID
+	height  uint64
+	checked *chain.Checked // nil: list is set
+	list    *ledger.TxList
 }
 
 func newBackfiller() *backfiller {
-	return &backfiller{joined: make(chan struct{}, 1), snapshots: make(chan *snapshotPages, 1), blocks: make(chan *chain.Checked, catchup.MaxBackfillBlocks)}
+	return &backfiller{
+		joined: make(chan struct{}, 1), stalled: make(chan struct{}, 1),
+		snapshots: make(chan *snapshotPages, 1), blocks: make(chan *oldBlock, catchup.MaxBackfillBlocks),
+	}
+}
+
+// signal sends a value to a channel, unless one waits there already.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // clear removes what belongs to earlier requests. Only the loop may call it, since it is the only sender.
 func (b *backfiller) clear() {
+	for len(b.stalled) > 0 {
+		<-b.stalled
+	}
 	for len(b.snapshots) > 0 {
 		<-b.snapshots
 	}
@@ -76,12 +101,7 @@ func (d *Driver) Backfill() Backfill {
 }
 
 // MissingBlock returns the height of an old block that this peer should have, and that no neighbour has. If there is none, it returns zero.
-func (d *Driver) MissingBlock() uint64 {
-	if !d.Backfill().Missing {
-		return 0
-	}
-	return d.cfg.Ledger.Base() - 1
-}
+func (d *Driver) MissingBlock() uint64 { return d.backfiller.missing.Load() }
 
 // backfillLoop fetches old blocks.
 func (d *Driver) backfillLoop(ctx context.Context) error {
@@ -118,9 +138,21 @@ func (d *Driver) backfillLoop(ctx context.Context) error {
 // errNotYet means that this peer has not caught up, or that no neighbour can send old blocks.
 var errNotYet = errors.New("not yet")
 
-// backfill fetches spans until there is nothing to fetch now.
+// errStalled means that no neighbour sends the next old block.
+var errStalled = errors.New("no neighbour sends the next old block")
+
+// isCatchingUp reports whether this peer needs a snapshot or many new blocks, which come before old ones.
+func (d *Driver) isCatchingUp() bool {
+	p := d.Progress()
+	return p.Joining || p.Target > d.cfg.Ledger.Tip().Height+CatchupGap
+}
+
+// backfill fetches missing transaction IDs, and then spans, until there is nothing to fetch now.
 func (d *Driver) backfill(ctx context.Context) error {
 	for {
+		if err := d.fetchTxLists(ctx); err != nil {
+			return err
+		}
 		b, err := d.nextSpan(ctx)
 		if b == nil || err != nil {
 			return err
@@ -134,21 +166,20 @@ func (d *Driver) backfill(ctx context.Context) error {
 // nextSpan returns the next span to fetch, or nil if there is none now.
 func (d *Driver) nextSpan(ctx context.Context) (*ledger.Backfill, error) {
 	l := d.cfg.Ledger
-	if p := d.Progress(); p.Joining || p.Target > l.Tip().Height+CatchupGap {
+	if d.isCatchingUp() {
 		return nil, errNotYet
 	}
 	if b, err := l.ResumeBackfill(); b != nil || err != nil {
 		return b, err
 	}
-	available := uint64(0)
-	d.inLoop(func(l *loop, _ time.Time) { available = l.core.FirstBackfill() })
+	available := d.firstBackfill()
 	if available == 0 {
 		return nil, errNotYet
 	}
 	now := time.Now()
 	first, err := l.BackfillFrom(available, now)
 	if err == nil && first == 0 {
-		err = d.noteMissing(now)
+		_, err = d.noteMissing(now, l.Base()-1)
 	}
 	if first == 0 || err != nil {
 		return nil, err
@@ -157,24 +188,48 @@ func (d *Driver) nextSpan(ctx context.Context) (*ledger.Backfill, error) {
 		return l.StartBackfill(nil, nil)
 	}
 	s, err := d.fetchOldSnapshot(ctx, first-1)
-	if s == nil || err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return l.StartBackfill(s.complete, s.state)
 }
 
-// noteMissing records whether this peer should have older blocks, although none of its neighbours has them.
-func (d *Driver) noteMissing(now time.Time) error {
-	l := d.cfg.Ledger
-	wanted, err := l.BackfillFrom(l.FirstHeight(), now)
-	if isMissing := wanted > 0; isMissing && !d.Backfill().Missing {
-		d.log.Warn("no neighbour has the older blocks that this peer should keep", "below_height", l.Base(), "keep", l.Keep())
-	}
-	d.backfillProgress.Store(&Backfill{Missing: wanted > 0})
-	return err
+// firstBackfill returns the lowest height from which on neighbours can send old blocks, or zero.
+func (d *Driver) firstBackfill() (height uint64) {
+	d.inLoop(func(l *loop, _ time.Time) { height = l.core.FirstBackfill() })
+	return height
 }
 
-// fetchOldSnapshot returns the snapshot at a height below the ledger's first block, or nil if no neighbour sends it.
+// noteMissing records and reports whether this peer should have older blocks, although none of its neighbours has the one at a height.
+func (d *Driver) noteMissing(now time.Time, height uint64) (isMissing bool, err error) {
+	l := d.cfg.Ledger
+	wanted, err := l.BackfillFrom(l.FirstHeight(), now)
+	if isMissing = wanted > 0; !isMissing {
+		height = 0
+	} else if !d.Backfill().Missing {
+		d.log.Warn("no neighbour has the older blocks that this peer should keep", "below_height", l.Base(), "keep", l.Keep())
+	}
+	d.backfiller.missing.Store(height)
+	d.backfillProgress.Store(&Backfill{Missing: isMissing})
+	return isMissing, err
+}
+
+// leaveStalled closes a span whose next block no neighbour sends. It deletes the span if neighbours can send a shorter one, or if the ledger
+// needs none any more.
+func (d *Driver) leaveStalled(b *ledger.Backfill) error {
+	now := time.Now()
+	if available := d.firstBackfill(); available > 0 {
+		if first, err := d.cfg.Ledger.BackfillFrom(available, now); first > 0 && err == nil {
+			return b.Discard()
+		}
+	}
+	if isMissing, err := d.noteMissing(now, b.Tip()+1); isMissing || err != nil {
+		return errors.Join(err, b.Close())
+	}
+	return b.Discard()
+}
+
+// fetchOldSnapshot returns the snapshot at a height below the ledger's first block. The error is errNotYet if no neighbour sends it.
 func (d *Driver) fetchOldSnapshot(ctx context.Context, height uint64) (*snapshotPages, error) {
 	rules, err := d.cfg.Ledger.RulesBelow(height)
 	if err != nil {
@@ -185,75 +240,84 @@ func (d *Driver) fetchOldSnapshot(ctx context.Context, height uint64) (*snapshot
 		l.oldSnapshotPages = &snapshotPages{state: rules}
 		l.core.BackfillSnapshot(now, height)
 	})
+	defer d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
 	select {
 	case s := <-d.backfiller.snapshots:
 		return s, nil
-	case <-time.After(backfillPatience):
+	case <-d.backfiller.stalled:
+		return nil, errNotYet
 	case <-ctx.Done():
-	}
-	d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
-	select {
-	case s := <-d.backfiller.snapshots: // it has arrived just now
-		return s, nil
-	default:
-		return nil, nil
+		return nil, context.Cause(ctx)
 	}
 }
 
 // fillSpan fetches the blocks of a span, and adds the span to the ledger. If ctx ends before, the span can be resumed.
 func (d *Driver) fillSpan(ctx context.Context, b *ledger.Backfill) error {
 	l := d.cfg.Ledger
-	d.log.Info("fetching old blocks", "from_height", b.First(), "to_height", b.Last(), "has", b.Tip()+1-b.First())
-	begun, received := time.Now(), map[uint64]*chain.Checked{}
+	showProgress := func() {
+		d.backfiller.missing.Store(0)
+		d.backfillProgress.Store(&Backfill{First: b.First(), Last: b.Last(), Height: b.Tip()})
+	}
+	if isRetry := d.MissingBlock() == b.Tip()+1; !isRetry {
+		d.log.Info("fetching old blocks", "from_height", b.First(), "to_height", b.Last(), "has", b.Tip()+1-b.First())
+		showProgress()
+	}
+	begun, received := time.Now(), map[uint64]*oldBlock{}
 	d.inLoop(func(l *loop, now time.Time) {
 		l.backfiller.clear()
 		l.core.Backfill(now, b.Tip(), b.Last())
 	})
 	defer d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
 	for b.Tip() < b.Last() {
-		d.backfillProgress.Store(&Backfill{First: b.First(), Last: b.Last(), Height: b.Tip()})
-		next, err := d.nextOldBlocks(ctx, b.Tip()+1, received)
+		err := d.awaitOldBlock(ctx, b.Tip()+1, received)
+		if errors.Is(err, errStalled) {
+			return d.leaveStalled(b)
+		}
 		if err != nil {
 			return errors.Join(err, b.Close())
 		}
+		var next []*chain.Checked
+		for height := b.Tip() + 1; received[height] != nil; height++ {
+			next = append(next, received[height].checked)
+			delete(received, height)
+		}
 		err = b.Commit(next)
 		wasPruned := l.Base() != b.Last()+1 // the span would leave a gap
-		if wasPruned || errors.Is(err, ledger.ErrInvalid) || errors.Is(err, ledger.ErrFork) {
+		if wasPruned || errors.Is(err, ledger.ErrInvalid) || errors.Is(err, ledger.ErrFork) || errors.Is(err, chain.ErrHeader) {
 			d.backfillProgress.Store(nil)
 			return errors.Join(err, b.Discard())
 		}
 		if err != nil {
 			return errors.Join(err, b.Close())
 		}
-		d.inLoop(func(l *loop, now time.Time) { l.core.BackfillCommitted(now, b.Tip()) })
+		showProgress()
+		tip := b.Tip()
+		d.inLoop(func(l *loop, now time.Time) { l.core.BackfillCommitted(now, tip) })
 	}
 	d.backfillProgress.Store(nil)
 	if err := b.Finish(); err != nil {
 		return err
 	}
-	if l.KnowsUnexpired() {
-		d.unknownTxs.Store(nil)
-	}
 	d.log.Info("fetched old blocks", "from_height", b.First(), "to_height", b.Last(), "took", time.Since(begun).Round(time.Millisecond))
 	return nil
 }
 
-// nextOldBlocks waits for the old block at a height, and returns it with the blocks above it that have arrived already. Received has the old
-// blocks that were not returned yet.
-func (d *Driver) nextOldBlocks(ctx context.Context, height uint64, received map[uint64]*chain.Checked) (next []*chain.Checked, err error) {
+// awaitOldBlock waits until received has the old block at a height, and all others that have arrived. The error is errStalled if the core has
+// given up, and errNotYet if the ledger has begun at another snapshot.
+func (d *Driver) awaitOldBlock(ctx context.Context, height uint64, received map[uint64]*oldBlock) error {
 	for received[height] == nil || len(d.backfiller.blocks) > 0 {
 		select {
-		case c := <-d.backfiller.blocks:
-			received[c.Block.Height] = c
+		case b := <-d.backfiller.blocks:
+			received[b.height] = b
+		case <-d.backfiller.stalled:
+			return errStalled
+		case <-d.backfiller.joined:
+			return errNotYet
 		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 	}
-	for ; received[height] != nil; height++ {
-		next = append(next, received[height])
-		delete(received, height)
-	}
-	return next, nil
+	return nil
 }
 
 // isOld reports whether a request is for old blocks, or for the snapshot below them.
@@ -280,7 +344,7 @@ func (d *Driver) checkOldBlock(raw []byte, height uint64) (*chain.Checked, error
 // handleOldBlock passes a valid old block to backfillLoop if the core keeps it.
 func (l *loop) handleOldBlock(now time.Time, from wire.PeerID, requestID uint32, c *chain.Checked) {
 	if b := c.Block; l.core.OldBlock(now, from, requestID, b.Height, int(b.BodySize)) {
-		l.backfiller.blocks <- c // never blocks: see backfiller.blocks
+		l.backfiller.blocks <- &oldBlock{from: from, height: b.Height, checked: c} // never blocks: see backfiller.blocks
 	}
 }
 

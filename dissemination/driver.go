@@ -107,11 +107,9 @@ type Driver struct {
 	neighbourCount   atomic.Int32                       // copy of len(neighbours) for other goroutines
 	firstAvailable   atomic.Uint64                      // height of the neighbours' oldest block if no member has the next block any more; otherwise 0
 	progress         atomic.Pointer[catchup.Progress]   // how far this peer has caught up; nil: the loop has not started
-	unknownTxs       atomic.Pointer[expiryBounds]       // nil: the ledger has the IDs of all unexpired transactions
 	draining         atomic.Bool                        // see Drain
 	preparesCoding   atomic.Bool                        // see prepareCoding
 	backfillProgress atomic.Pointer[Backfill]           // nil: this peer fetches no old blocks
-	isOrderer        atomic.Bool                        // the rules name this peer as an orderer
 	highestSigned    atomic.Uint64                      // greatest height of an announced header
 	watchedTxs       atomic.Pointer[map[block.ID]bool]  // transactions to report when they enter the pool; nil: none
 
@@ -159,7 +157,6 @@ func New(cfg Config) *Driver {
 		done:         make(chan struct{}),
 		rangeReplies: rangeReplies{byPeer: map[wire.PeerID]*rangeReply{}},
 	}
-	d.limitExpiry(cfg.Ledger.Tip().Height)
 	d.metrics = newMetrics(cfg.Registerer, d)
 	for lane := range d.laneLimits {
 		d.laneLimits[lane] = newRateLimit(laneBurst, d.done)

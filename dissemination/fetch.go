@@ -150,7 +150,9 @@ func (d *Driver) serveStored(to wire.PeerID, m *message.Fetch, height uint64) {
 			d.answerFetch(to, m, b.Txs)
 			return
 		}
-		d.log.Error("reading a block to serve it", "height", height, "id", m.Block, "err", err)
+		if !errors.Is(err, ledger.ErrNotFound) { // the index keeps the IDs of pruned blocks for a while
+			d.log.Error("reading a block to serve it", "height", height, "id", m.Block, "err", err)
+		}
 	}
 	d.send(to, message.Refusal(m.RequestID, m.Block))
 }

@@ -41,6 +41,8 @@ type loop struct {
 	nextDeleted bool // no member has the next block any more: see SetNextBlockFound
 
 	snapshotPages    *snapshotPages // the verified pages of the snapshot that this peer is fetching
+	bestSnapshot     *snapshotPages // the complete snapshot that the core compares with others; nil: none
+	bestSnapshotFrom wire.PeerID
 	oldSnapshotPages *snapshotPages // the rules with which the snapshot below old blocks is verified
 }
 
@@ -196,17 +198,7 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 		bytes, messages := maxFetchReply(m, &l.blocks.get(m.Block).header.Header, l.limits())
 		l.credits.grant(x.To[0], bytes, messages)
 	case *message.GetRange:
-		isOld := l.isOld(m)
-		if m.Snapshot && m.From == 1 && !isOld {
-			l.snapshotPages = &snapshotPages{state: l.cfg.Ledger.StartState()}
-		}
-		pages := l.snapshotPages
-		if isOld {
-			pages = l.oldSnapshotPages
-		}
-		l.rangeReplies.add(x.To[0], m, pages, isOld)
-		bytes, messages := maxRangeReply(m, l.limits())
-		l.credits.grant(x.To[0], bytes, messages)
+		x.Msg = l.prepareRange(x.To[0], *m)
 	case *message.Shards:
 		l.sendShards(now, x, m)
 		return

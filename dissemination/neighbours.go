@@ -131,9 +131,7 @@ func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
 		}
 		l.unadmitted.add(p, hello)
 		l.core.SourceUp(now, p, hello.Tip, hello.Base)
-		if hello.VersionHigh >= p2p.VersionSnapshot {
-			l.core.SupportsSnapshots(now, p)
-		}
+		l.noteCatchupVersion(now, p, hello)
 	})
 }
 
@@ -146,9 +144,7 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	if hello.VersionHigh >= p2p.VersionObserve {
 		l.core.SupportsObserve(now, p)
 	}
-	if hello.VersionHigh >= p2p.VersionSnapshot {
-		l.core.SupportsSnapshots(now, p)
-	}
+	l.noteCatchupVersion(now, p, hello)
 	l.core.SetPath(p, l.cfg.Host.Path(p))
 	l.reconciler.peerUp(now, p)
 	l.credits.grant(p, l.blocks.missingShardBytes(), 0) // a new neighbour may send these shards without a request

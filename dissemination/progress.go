@@ -21,7 +21,7 @@ func (d *Driver) Progress() catchup.Progress {
 // NextBlock returns the height of the next block if this peer is behind, and otherwise zero. A peer that can begin at a snapshot does
 // not need the next block.
 func (d *Driver) NextBlock() uint64 {
-	if p := d.Progress(); !p.Joining && p.Target > 0 {
+	if p := d.Progress(); !p.Joining && p.Claimed > 0 {
 		return d.cfg.Ledger.Tip().Height + 1
 	}
 	return 0
@@ -45,10 +45,16 @@ func (d *Driver) CatchupError() error {
 	return nil
 }
 
-// updateProgress copies the core's progress for other goroutines. It logs an error as soon as this peer cannot catch up any more.
+// updateProgress copies the core's progress for other goroutines, and acts on its changes. It logs an error as soon as this peer cannot catch up any more.
 func (l *loop) updateProgress() {
-	if p := l.core.Progress(); p != l.Progress() {
+	if p, before := l.core.Progress(), l.Progress(); p != before {
 		l.progress.Store(&p)
+		if p.Installing && !before.Installing {
+			l.beginInstall()
+		}
+		if p.BackfillStalled && !before.BackfillStalled {
+			signal(l.backfiller.stalled)
+		}
 	}
 	first := l.core.FirstAvailable()
 	if !l.nextDeleted {

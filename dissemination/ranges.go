@@ -36,6 +36,8 @@ func (d *Driver) onGetRange(from wire.PeerID, m *message.GetRange) {
 	case room == 0:
 	case m.Snapshot && m.Upto >= l.Base() && m.Upto <= tip:
 		parts = d.readSnapshot(m)
+	case m.TxIDs && m.From <= tip:
+		parts = d.readTxLists(m, tip)
 	case !m.Snapshot && m.From >= l.Base() && m.From <= tip:
 		parts = d.readRange(m.From, min(m.Upto, tip), min(m.MaxBytes, room))
 	}
@@ -67,7 +69,9 @@ func (d *Driver) readRange(from, upto uint64, maxBytes int) (encoded [][]byte) {
 	for _, b := range blocks {
 		seal, err := d.cfg.Ledger.Seal(b.Height)
 		if err != nil {
-			d.log.Error("reading blocks to serve them", "from", b.Height, "upto", upto, "err", err)
+			if !errors.Is(err, ledger.ErrNotFound) {
+				d.log.Error("reading blocks to serve them", "from", b.Height, "upto", upto, "err", err)
+			}
 			break
 		}
 		encoded = append(encoded, block.AppendSeal(b.Bytes(), seal))
@@ -82,6 +86,7 @@ type rangeReply struct {
 	upto      uint64         // last requested height
 	pages     *snapshotPages // the earlier pages of the requested snapshot; nil: blocks are requested
 	isOld     bool           // the blocks or the snapshot are below the ledger's first block
+	txIDs     bool           // transaction IDs are requested in place of blocks
 	dropped   bool           // the rest of the answer is ignored
 
 	next uint64 // height of the current block, whose chunks arrive now or next
@@ -98,7 +103,7 @@ type rangeReplies struct {
 // add records that a peer is to answer a request. Pages are the earlier pages of the requested snapshot, or nil. IsOld is described at
 // rangeReply.
 func (r *rangeReplies) add(from wire.PeerID, m *message.GetRange, pages *snapshotPages, isOld bool) {
-	reply := &rangeReply{requestID: m.RequestID, upto: m.Upto, next: m.From, isOld: isOld}
+	reply := &rangeReply{requestID: m.RequestID, upto: m.Upto, next: m.From, isOld: isOld, txIDs: m.TxIDs}
 	if m.Snapshot {
 		reply.pages, reply.next = pages, m.Upto
 	}
@@ -181,6 +186,10 @@ func (d *Driver) addChunk(from wire.PeerID, r *rangeReply, m *message.Chunk) (ev
 			return func(l *loop, _ time.Time) { l.handleOldSnapshot(from, m.RequestID, pages) }, err
 		}
 		return func(l *loop, now time.Time) { l.handleSnapshotPage(now, from, m.RequestID, pages) }, err
+	}
+	if r.txIDs {
+		list, err := d.checkTxList(raw, m.Height)
+		return func(l *loop, now time.Time) { l.handleTxList(now, from, m.RequestID, list) }, err
 	}
 	if r.isOld {
 		c, err := d.checkOldBlock(raw, m.Height)

@@ -74,5 +74,4 @@ func (l *loop) setRules(r *chain.Rules) {
 	}
 	l.core.SetOrderers(o)
 	l.core.SetPullHeaders(o.Has(l.cfg.Self))
-	l.isOrderer.Store(o.Has(l.cfg.Self))
 }

@@ -3,12 +3,15 @@ package dissemination
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
+	"grapevine/ledger"
+	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
@@ -53,7 +56,9 @@ const snapshotInterval = 4 * rangeInterval
 func (d *Driver) readSnapshot(m *message.GetRange) [][]byte {
 	s, err := d.cfg.Ledger.Snapshot(m.Upto)
 	if err != nil {
-		d.log.Error("reading blocks to serve them", "snapshot", m.Upto, "err", err)
+		if !errors.Is(err, ledger.ErrNotFound) { // otherwise the block has just been pruned
+			d.log.Error("reading blocks to serve them", "snapshot", m.Upto, "err", err)
+		}
 		return nil
 	}
 	maxBytes, bytes := min(m.MaxBytes, catchup.MaxSnapshotPage), 0
@@ -113,28 +118,64 @@ func (p *snapshotPages) add(raw []byte, height uint64) (*snapshotPages, error) {
 	return next, nil
 }
 
-// maxLifetime returns the greatest max_lifetime of all rules so far. Every transaction that can still be submitted again is in so many
-// blocks below the tip.
-func maxLifetime(s *chain.State) (blocks uint64) {
-	for _, height := range append(s.ChangedAt(), 0) {
-		r, _ := s.RulesAt(height + 1)
-		blocks = max(blocks, r.Limits.MaxLifetime)
+// noteCatchupVersion tells the core what a new neighbour can send besides blocks.
+func (l *loop) noteCatchupVersion(now time.Time, p wire.PeerID, hello wire.Hello) {
+	if hello.VersionHigh >= p2p.VersionTxIDs {
+		l.core.SupportsTxIDs(now, p)
 	}
-	return blocks
+	if hello.VersionHigh >= p2p.VersionSnapshot {
+		l.core.SupportsSnapshots(now, p)
+	}
 }
 
-// handleSnapshotPage passes a valid page to the core, and installs the snapshot if the core wants that.
+// prepareRange prepares for the answer to a request of the core, and returns the request to send. A snapshot is verified from the ledger's
+// last closing block on, so that former orderers cannot undo rules that this peer has verified.
+func (l *loop) prepareRange(to wire.PeerID, m message.GetRange) *message.GetRange {
+	isOld := l.isOld(&m)
+	if m.Snapshot && m.From == 1 && !isOld {
+		state := l.cfg.Ledger.StartState()
+		if own := l.cfg.Ledger.State(); own.Rules() != state.Rules() {
+			closing := own.ChangedAt()
+			state = own.WithTip(block.Tip{Height: closing[len(closing)-1]})
+			m.From = state.Tip.Height + 1
+		}
+		l.snapshotPages = &snapshotPages{state: state}
+	}
+	pages := l.snapshotPages
+	if isOld {
+		pages = l.oldSnapshotPages
+	}
+	l.rangeReplies.add(to, &m, pages, isOld)
+	bytes, messages := maxRangeReply(&m, l.limits())
+	l.credits.grant(to, bytes, messages)
+	return &m
+}
+
+// handleSnapshotPage passes a valid page to the core, and keeps a complete snapshot if the core wants that.
 func (l *loop) handleSnapshotPage(now time.Time, from wire.PeerID, requestID uint32, p *snapshotPages) {
-	complete := p.complete != nil
-	if l.core.SnapshotPage(now, from, requestID, p.state.Tip.Height, complete, maxLifetime(p.state)) {
-		l.log.Info("beginning the chain at a snapshot", "height", p.state.Tip.Height, "id", p.state.Tip.ID, "closing_blocks", len(p.closing), "from", from)
-		l.prefer(from)
-		l.snapshots <- p // never blocks: the core wants only one snapshot until it has been installed
+	lifetime := p.state.LongestLifetime()
+	if p.complete == nil {
+		l.core.SnapshotPage(now, from, requestID, p.state.Tip.Height, false, lifetime)
+		l.snapshotPages = p
 		return
 	}
-	if !complete {
-		l.snapshotPages = p
+	closing := p.state.ChangedAt()
+	needsSeal := func(height uint64) bool {
+		r, _ := p.state.RulesAt(height)
+		return r.NeedsSeal()
 	}
+	if l.core.CompleteSnapshot(now, from, requestID, lifetime, closing, p.state.Rules().NeedsSeal() || slices.ContainsFunc(closing, needsSeal)) {
+		l.bestSnapshot, l.bestSnapshotFrom = p, from
+	}
+}
+
+// beginInstall passes the snapshot that the core has chosen to commitLoop.
+func (l *loop) beginInstall() {
+	p, from := l.bestSnapshot, l.bestSnapshotFrom
+	l.bestSnapshot, l.snapshotPages = nil, nil
+	l.log.Info("beginning the chain at a snapshot", "height", p.state.Tip.Height, "id", p.state.Tip.ID, "closing_blocks", len(p.closing), "from", from)
+	l.prefer(from)
+	l.snapshots <- p // never blocks: the core wants only one snapshot until it has been installed
 }
 
 // errKeepsBlocks means that the ledger has got a block before the snapshot was complete, or has to keep more than before.
@@ -144,7 +185,7 @@ var errKeepsBlocks = errors.New("the ledger has blocks, and keeps them")
 // at the new tip, too.
 func (d *Driver) install(p *snapshotPages) error {
 	l := d.cfg.Ledger
-	if !l.MaySkipTo(p.state.Tip.Height, time.Now()) {
+	if !l.MaySkipTo(p.state.Tip.Height, time.Now()) || !p.state.Extends(l.State()) {
 		d.log.Info("the snapshot is not needed", "reason", errKeepsBlocks)
 		d.post(func(l *loop, now time.Time) { l.core.SnapshotFailed(now) })
 		return nil
@@ -153,7 +194,6 @@ func (d *Driver) install(p *snapshotPages) error {
 		return fmt.Errorf("installing the snapshot at height %d: %w", p.state.Tip.Height, err)
 	}
 	tip := l.Tip()
-	d.limitExpiry(max(d.Progress().Target, tip.Height))
 	d.cfg.Pool.Committed(time.Now(), tip.Height, nil)
 	recovery := d.lastRecovery()
 	rules := l.State().Rules()
@@ -171,43 +211,6 @@ func (d *Driver) install(p *snapshotPages) error {
 	if d.cfg.OnRules != nil {
 		d.cfg.OnRules(rules)
 	}
-	d.backfiller.joined <- struct{}{} // never blocks: a ledger begins at a snapshot once
+	signal(d.backfiller.joined)
 	return nil
-}
-
-// expiryBounds are bounds for the expiry of transactions that may be in a block below the snapshot at which this peer's chain begins.
-type expiryBounds struct {
-	// possible is the greatest expiry that a transaction below the snapshot can have. An orderer must not include such a transaction.
-	possible uint64
-	// likely is the height of the chain when this peer began at the snapshot. Clients who retry submit such transactions. If
-	// the neighbours had max_lifetime blocks above the snapshot, it equals possible.
-	likely uint64
-}
-
-// limitExpiry sets the bounds if the ledger does not have the IDs of all transactions that can be submitted again. The argument height is that of the
-// network's chain.
-func (d *Driver) limitExpiry(height uint64) {
-	l := d.cfg.Ledger
-	if l.KnowsUnexpired() {
-		return
-	}
-	possible := l.Base() - 1 + maxLifetime(l.State())
-	d.unknownTxs.Store(&expiryBounds{possible, min(possible, height)})
-}
-
-// checkUncommitted returns an error if a transaction may be in a block below the snapshot, so that this peer cannot know whether the
-// transaction is committed.
-func (d *Driver) checkUncommitted(t *block.Tx) error {
-	bounds := d.unknownTxs.Load()
-	if bounds == nil {
-		return nil
-	}
-	until := bounds.likely
-	if d.isOrderer.Load() {
-		until = bounds.possible
-	}
-	if t.Expiry > until {
-		return nil
-	}
-	return fmt.Errorf("transaction %s may be in the chain already, and this peer does not have the blocks that would tell: submit it to another peer, or sign it anew with an expiry height above %d", t.ID().Short(), until)
 }

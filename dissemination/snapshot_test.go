@@ -40,7 +40,7 @@ func runNewcomer(t *testing.T, test func(d *harness, source *ledger.Ledger)) {
 // extend appends blocks to a ledger up to a height.
 func (d *harness) extend(l *ledger.Ledger, upto uint64) {
 	d.t.Helper()
-	set := orderers{d.orderer, sig.NewKey([32]byte{20}), sig.NewKey([32]byte{21}), sig.NewKey([32]byte{22})}
+	set := d.sourceOrderers()
 	for l.Tip().Height < upto {
 		state := l.State()
 		height := state.Tip.Height + 1
@@ -55,25 +55,37 @@ func (d *harness) extend(l *ledger.Ledger, upto uint64) {
 			}
 			txs = []*block.Tx{d.change(state.Tip, steps...)}
 		}
-		b := d.blockOn(state.Tip, txs)
-		checked, err := state.Rules().Check(b, chain.Verified{})
-		if err == nil && state.Rules().NeedsSeal() {
-			slices.SortFunc(set, func(a, b sig.Key) int {
-				keys := state.Rules().Orderers
-				return slices.Index(keys, a.Public()) - slices.Index(keys, b.Public())
-			})
-			checked, err = checked.WithSeal(set.seal(b, 0, 1, 3).Seal)
-		}
-		if err != nil {
-			d.t.Fatal(err)
-		}
-		prepared, err := l.Prepare(checked)
-		if err == nil {
-			err = l.Commit(prepared)
-		}
-		if err != nil {
-			d.t.Fatal(err)
-		}
+		d.commitTo(l, txs...)
+	}
+}
+
+// sourceOrderers returns the orderers of extend's chain from height 7 on.
+func (d *harness) sourceOrderers() orderers {
+	return orderers{d.orderer, sig.NewKey([32]byte{20}), sig.NewKey([32]byte{21}), sig.NewKey([32]byte{22})}
+}
+
+// commitTo appends a block to a ledger with extend's chain.
+func (d *harness) commitTo(l *ledger.Ledger, txs ...*block.Tx) {
+	d.t.Helper()
+	set, state := d.sourceOrderers(), l.State()
+	b := d.blockOn(state.Tip, txs)
+	checked, err := state.Rules().Check(b, chain.Verified{})
+	if err == nil && state.Rules().NeedsSeal() {
+		slices.SortFunc(set, func(a, b sig.Key) int {
+			keys := state.Rules().Orderers
+			return slices.Index(keys, a.Public()) - slices.Index(keys, b.Public())
+		})
+		checked, err = checked.WithSeal(set.seal(b, 0, 1, 3).Seal)
+	}
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	prepared, err := l.Prepare(checked)
+	if err == nil {
+		err = l.Commit(prepared)
+	}
+	if err != nil {
+		d.t.Fatal(err)
 	}
 }
 
@@ -125,6 +137,8 @@ func (d *harness) serve(sent []sentMessage, l *ledger.Ledger) (snapshots int) {
 				page := *m
 				page.MaxBytes = 1
 				next = append(next, d.answer(s.to, m, l, server.readSnapshot(&page))...)
+			case m.TxIDs:
+				next = append(next, d.answer(s.to, m, l, server.readTxLists(m, l.Tip().Height))...)
 			default:
 				next = append(next, d.answer(s.to, m, l, server.readRange(m.From, m.Upto, m.MaxBytes))...)
 			}
@@ -272,13 +286,10 @@ func TestSnapshotIsServed(t *testing.T) {
 // A transaction that may be in a block below the snapshot is refused, since this peer cannot know that.
 func TestTransactionsThatMayBeCommitted(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
-		for i, sent := 0, d.meet("a", source); i < 2; i++ { // only the snapshot
-			m := find[*message.GetRange](sent, "a")[0]
-			sent = d.answer("a", m, source, (&Driver{cfg: Config{Ledger: source}}).readSnapshot(m))
-			if d.ledger.Tip().Height == 30 {
-				break
-			}
-		}
+		m := find[*message.GetRange](d.meet("a", source), "a")[0] // only the snapshot
+		d.answer("a", m, source, (&Driver{cfg: Config{Ledger: source}}).readSnapshot(m))
+		time.Sleep(2 * time.Second) // no second neighbour comes
+		d.settle()
 		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
 		sign := func(expiry uint64) *block.Tx {
 			return sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Nonce: 1000, Expiry: expiry})

@@ -28,10 +28,6 @@ const backfillSlack = 16
 // FirstHeight returns the height of the chain's first block. It is 1, unless Config.Start says otherwise.
 func (l *Ledger) FirstHeight() uint64 { return l.start.Tip.Height + 1 }
 
-// KnowsUnexpired reports whether the ledger has the IDs of all transactions that have not expired. If it begins at a snapshot with fewer blocks
-// above than max_lifetime, it does not know whether such a transaction is in the chain already.
-func (l *Ledger) KnowsUnexpired() bool { return l.db.list()[0].first <= l.unexpired.Load() }
-
 // BackfillFrom returns the height at which the next span to backfill begins. It returns zero if the ledger has all blocks that Keep allows.
 // Peers have blocks from the height available on.
 func (l *Ledger) BackfillFrom(available uint64, now time.Time) (first uint64, err error) {
@@ -228,7 +224,7 @@ func (b *Backfill) Finish() error {
 	added := &span{first: first, open: func() (store, error) { return l.storage.open(first, false) }}
 	l.db.replace(func(all []*span) []*span { return append([]*span{added}, all...) })
 	l.base.Store(first)
-	return nil
+	return l.removeLists()
 }
 
 // Discard deletes the span.

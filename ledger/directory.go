@@ -74,7 +74,7 @@ func (d *directory) recover() error {
 	if err != nil {
 		return err
 	}
-	if err = d.removeRemains(); err != nil {
+	if err = errors.Join(d.removeRemains(), listDirectory(filepath.Join(d.dir, listsName)).removeUnfinished()); err != nil {
 		err = corruptError(d.dir, err)
 	}
 	return errors.Join(err, unlock())
@@ -224,10 +224,12 @@ func (d *directory) write(path string, l block.Limits, content []write) error {
 	return durable.Rename(unfinished, path)
 }
 
+// maxSmallWrites is the number of writes with values below valueThreshold that fit into a commit of every network.
+const maxSmallWrites = 50
+
 // commitParts makes writes in several commits, since there may be more of them than fit into one.
 func commitParts(s interface{ commit([]write) error }, writes []write) error {
-	const maxWrites = 50 // with values below valueThreshold, so many fit into a commit of every network
-	for part := range slices.Chunk(writes, maxWrites) {
+	for part := range slices.Chunk(writes, maxSmallWrites) {
 		if err := s.commit(part); err != nil {
 			return err
 		}

@@ -34,6 +34,7 @@
 //	ledger/0000000000012000.base an empty file whose name has the lowest height of a whole block
 //	ledger/pruned/               the first span was deleted, and its database has only the metadata
 //	ledger/….backfill/           a span below the first one that is being backfilled: see Backfill
+//	ledger/ids/FIRST-LAST        the encoded TxLists of blocks below the lowest whole block, and their CRC-32
 //	ledger/….new, ledger/….gone  being created, being deleted; the next start removes them
 //
 // A span begins when the newest one has max_lifetime blocks and a sixteenth of what is kept, at least 256 MiB. So the two newest spans, which
@@ -45,7 +46,10 @@
 //	'k' ‖ height (8) ‖ part (2)  a closing block below the span and its seal, in parts of 1023 bytes
 //
 // A peer that joins at a snapshot begins in the same way: Install creates a span from the snapshot. Later, a Backfill adds spans with
-// older blocks.
+// older blocks. Before that, AddTxLists indexes the unexpired transactions below the snapshot:
+//
+//	'y' ‖ transaction ID (32)    as 'x', with offset and size 0
+//	'y'                          height (8) and ID (32) of the block below those that are indexed so
 //
 // Bodies are deleted earlier than the index: Prune punches holes into files of Badger's value log. First it makes the new lowest height
 // durable, so that a crash never leaves a hole above that height. On file systems without holes, the files are removed at the next start.

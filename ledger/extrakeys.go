@@ -108,6 +108,8 @@ func (k *spanKeys) checkExtraKey(key []byte) error {
 	switch {
 	case string(key) == keyMeta || string(key) == keyTip:
 		return nil
+	case key[0] == prefixOldTx && (len(key) == 1 || len(key) == idKeySize): // of blocks that the ledger need not have
+		return nil
 	case key[0] == prefixHeader && len(key) == headerKeySize:
 		if height := binary.BigEndian.Uint64(key[1:]); height < k.lowest || height > k.last {
 			return fault(fmt.Sprintf("headers at heights %d to %d", k.lowest, k.last))

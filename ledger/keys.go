@@ -32,6 +32,7 @@ const (
 	prefixHistory = 'm'
 	prefixSeal    = 's'
 	prefixCarried = 'k'
+	prefixOldTx   = 'y'
 )
 
 // beginsAnew follows the metadata of a span whose first block does not follow the last one of the span before it: see Ledger.Install.
@@ -99,7 +100,7 @@ func describeKey(key []byte) string {
 		return fmt.Sprintf("part %d of the body at height %d", part, height)
 	case kind == prefixBlockID && len(key) == idKeySize:
 		return fmt.Sprintf("the index entry of block %x", key[1:])
-	case kind == prefixTx && len(key) == idKeySize:
+	case (kind == prefixTx || kind == prefixOldTx) && len(key) == idKeySize:
 		return fmt.Sprintf("the index entry of transaction %x", key[1:])
 	case kind == prefixClosing && len(key) == headerKeySize:
 		return fmt.Sprintf("the index entry of the closing block at height %d", binary.BigEndian.Uint64(key[1:]))

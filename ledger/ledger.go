@@ -91,11 +91,13 @@ type Ledger struct {
 	recentTxs      txFilter // the transactions of all blocks since the ledger was opened; blocks are added before setState
 	log            *slog.Logger
 	readErrors     readErrorLog
+	log            *slog.Logger
 
 	state     atomic.Pointer[chain.State] // the state at the last durable block; written only with commitLock
 	unexpired atomic.Uint64               // transactions in blocks below this height have expired
 	lifetime  atomic.Uint64               // the longest lifetime that the rules have ever allowed
 	base      atomic.Uint64               // see Base
+	unindexed atomic.Pointer[block.Tip]   // the block below the lists that AddTxLists has added; nil: it has added none
 	keep      atomic.Pointer[Keep]
 	diskSize  atomic.Pointer[diskSize] // the last result of DiskBytes; nil: there is none, or it is outdated
 
@@ -172,6 +174,9 @@ func (l *Ledger) load() error {
 	l.unexpired.Store(l.State().UnexpiredFrom())
 	l.lifetime.Store(l.State().LongestLifetime())
 	l.recentTxs.reset(l.Tip().Height + 1)
+	if err := l.loadUnindexed(); err != nil {
+		return err
+	}
 	return l.resize()
 }
 

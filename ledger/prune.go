@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -41,7 +42,8 @@ func (l *Ledger) DiskBytes() int64 {
 // Prune deletes the blocks that the ledger need not keep: see SetKeep. It deletes no block at or above the height before. The other
 // conditions are:
 //
-//   - The tip, closing blocks, and the transaction IDs that the next blocks must not contain again always remain.
+//   - The tip, closing blocks, and the transaction IDs that the next blocks must not contain again always remain. Other peers can
+//     get these IDs: see TxLists.
 //   - Blocks are deleted by whole files of 64 MiB, and their index by whole spans. So the ledger always takes at least the space of two such
 //     files and of the indexes of two spans.
 //   - If the file system punches no holes, the space of blocks is free after the next start, or when their span is deleted.
@@ -73,13 +75,16 @@ func (l *Ledger) PruneTo(keep Keep, now time.Time, before uint64) error {
 		if err := l.carryClosing(base); err != nil {
 			return err
 		}
+		if err := l.keepLists(base); err != nil { // a full disk must not prevent pruning
+			l.log.Warn("the transaction IDs of deleted blocks are not kept for other peers", "below_height", base, "err", err)
+		}
 		l.log.Info("deleting old blocks", "from_height", l.Base(), "to_height", base-1, "keep", keep)
 		l.base.Store(base) // reads that are under way look at it before they report damage
 		if err := l.storage.deleteBodies(base); err != nil {
 			return err
 		}
 	}
-	if err := l.removeSpans(); err != nil {
+	if err := errors.Join(l.removeSpans(), l.removeLists()); err != nil {
 		return err
 	}
 	l.diskSize.Store(nil)

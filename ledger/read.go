@@ -235,7 +235,7 @@ func (l *Ledger) Tx(id block.ID) (*block.Tx, Place, error) {
 		if entry, err = l.readTxEntry(r, idKey(prefixTx, id)); err != nil {
 			return fmt.Errorf("transaction %s: %w", id, err)
 		}
-		if entry.Height >= l.Base() {
+		if entry.Height >= l.Base() && entry.size > 0 { // entries of AddTxLists have no size
 			t, err = l.readTx(r, id, entry)
 		}
 		return l.unlessPruned(entry.Height, err)
@@ -397,6 +397,9 @@ func (l *Ledger) readPart(r reader, height uint64, part int, use func([]byte) er
 func (l *Ledger) readTxEntry(r reader, key []byte) (txEntry, error) {
 	var buf [entrySize]byte
 	v, err := l.appendValue(r, buf[:0], key)
+	if errors.Is(err, ErrNotFound) && l.unindexed.Load() != nil && l.needsOldTxs() {
+		v, err = l.appendValue(r, buf[:0], idKey(prefixOldTx, block.ID(key[1:])))
+	}
 	if err != nil {
 		return txEntry{}, err
 	}

@@ -181,6 +181,7 @@ func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
 	if err != nil {
 		return fmt.Errorf("installing a snapshot: %w", err)
 	}
+	l.unindexed.Store(nil)
 	err = l.beginSpanAnew(s, after)
 	if err == nil {
 		l.base.Store(after.Tip.Height + 1)

@@ -181,7 +181,7 @@ func holders(all []*span, key []byte) (oldest, newest int) {
 
 // isInAnySpan reports whether keys of a kind do not tell which span has them.
 func isInAnySpan(kind byte) bool {
-	return kind == prefixTx || kind == prefixBlockID || kind == prefixHistory
+	return kind == prefixTx || kind == prefixOldTx || kind == prefixBlockID || kind == prefixHistory
 }
 
 // eachKey calls fn for each key with a prefix, until fn returns false. IDs can be in all spans. For other prefixes it reads only the

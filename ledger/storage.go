@@ -35,6 +35,8 @@ type storage interface {
 	adoptBackfilled(first uint64) error
 	// removeBackfilled deletes the span that is being backfilled, whose store must be closed.
 	removeBackfilled() error
+	// lists returns the files with the transaction IDs of blocks below Base.
+	lists() listFiles
 	// bytes returns the space that the ledger takes.
 	bytes() (int64, error)
 	// unlock allows others to open the ledger. It is called last.
@@ -59,6 +61,8 @@ type Memory struct {
 	// The span that is being backfilled; nil: none.
 	backfill      *Memory // guarded by mu
 	backfillFirst uint64  // guarded by mu
+
+	txLists listMemory
 }
 
 // NewMemory returns an empty Memory.
@@ -178,7 +182,7 @@ func (m memoryStorage) bytes() (total int64, err error) {
 	for _, s := range m.stores {
 		s.each(func(key string, value []byte) { total += int64(len(key) + len(value)) })
 	}
-	return total, nil
+	return total + m.txLists.bytes(), nil
 }
 
 func (m memoryStorage) unlock() error { return releaseNothing() }

@@ -109,7 +109,10 @@ func (n *Node) Ready() error {
 	if err := check(); err != nil {
 		return err
 	}
-	return n.notCaughtUp()
+	if err := n.notCaughtUp(); err != nil {
+		return err
+	}
+	return n.driver.MissingTxIDs()
 }
 
 // SetAPIHosts replaces the host names of Config.APIHosts while the node is running. If a name is invalid, nothing

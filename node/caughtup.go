@@ -156,13 +156,18 @@ func (n *Node) reportProgress(ctx context.Context) error {
 }
 
 // findNextBlock looks for members that have the next block, if this node is behind. Otherwise it looks for members that have older blocks,
-// if this node needs them.
+// if this node needs them. A mere claim that it is behind does not prevent that.
 func (n *Node) findNextBlock() {
-	height := n.driver.NextBlock()
-	if height == 0 {
-		n.host.FindBlock(n.driver.MissingBlock())
+	next, old := n.driver.NextBlock(), n.driver.MissingBlock()
+	switch {
+	case next == 0:
+		n.host.FindBlock(old)
+	case old > 0 && n.driver.Progress().Target == 0 && n.host.FindBlock(old):
+	default:
+		n.driver.SetNextBlockFound(n.host.FindBlock(next))
+		return
 	}
-	n.driver.SetNextBlockFound(height == 0 || n.host.FindBlock(height))
+	n.driver.SetNextBlockFound(true)
 }
 
 // maxSnapshot returns the maximum height of a snapshot at which the ledger may begin. It is zero if the node has to fetch all blocks.

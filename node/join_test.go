@@ -16,6 +16,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/ledger"
+	"grapevine/mempool"
 	"grapevine/node"
 )
 
@@ -151,6 +152,47 @@ func TestNewcomerAmongPrunedPeers(t *testing.T) {
 		w.waitFor(time.Minute, "all nodes have its block", func() bool {
 			return !slices.ContainsFunc(w.nodes, func(nd *node.Node) bool { return nd.Tip().Height != 41 })
 		})
+	})
+}
+
+// All peers keep fewer blocks than transactions live for. A newcomer recognizes a transaction of a block that nobody has, and can become the
+// only orderer.
+func TestSafetyTransactionTwiceAfterSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNetwork(t, 3, func(_ int, c *node.Config) { c.Memory = ledger.NewMemory() })
+		defer w.stop()
+		var txs []*block.Tx
+		for i := range 40 {
+			txs = append(txs, w.tx(fmt.Sprint("block ", i+1)))
+			w.commit(2, txs[i], time.Minute)
+		}
+		for _, nd := range w.nodes {
+			w.waitFor(time.Minute, "the node has all blocks", func() bool { return nd.Tip().Height == 40 })
+			if err := nd.PruneNow(ledger.Keep{Blocks: 10}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		newcomer := w.join(0)
+		w.waitFor(time.Minute, "the newcomer is ready", func() bool { return w.nodes[newcomer].Ready() == nil && w.nodes[newcomer].Tip().Height == 40 })
+		repeated := txs[4] // in block 5
+		verdicts, err := w.nodes[newcomer].Submit(t.Context(), []*block.Tx{repeated})
+		if err != nil || verdicts[0].Status != mempool.Committed {
+			t.Errorf("the verdict on the transaction of block 5 is %+v, %v", verdicts, err)
+		}
+		w.submit(1, w.change(0, chain.Step{Action: chain.AddOrderer, Key: nodeKey(newcomer).Public()}, chain.Step{Action: chain.RemoveOrderer, Key: nodeKey(0).Public()}))
+		w.waitFor(time.Minute, "the newcomer is the orderer", func() bool { return w.nodes[newcomer].Tip().Height == 41 })
+		w.submit(1, w.tx("for the new orderer"))
+		w.waitFor(time.Minute, "all nodes have its block", func() bool {
+			return !slices.ContainsFunc(w.nodes, func(nd *node.Node) bool { return nd.Tip().Height != 42 })
+		})
+		if b, err := w.nodes[newcomer].Block(42); err != nil || slices.Contains(b.TxIDs(), repeated.ID()) {
+			t.Errorf("the newcomer has committed the transaction of block 5 again, in block 42: %v", err)
+		}
+		for i := range 3 {
+			if err := w.nodes[i].HaltedBy(); err != nil {
+				t.Errorf("node %d: %v", i, err)
+			}
+		}
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 // The protocol versions that this software speaks.
 const (
 	versionLow  = 10
-	versionHigh = VersionSnapshot
+	versionHigh = VersionTxIDs
 )
 
 // VersionObserve is the lowest protocol version with message.Observe and message.Arrivals.
@@ -28,6 +28,9 @@ const VersionUpgrade = 12
 
 // VersionSnapshot is the lowest protocol version of peers that send snapshots: see message.GetRange.
 const VersionSnapshot = 13
+
+// VersionTxIDs is the lowest protocol version of peers that send the transaction IDs of blocks: see message.GetRange.
+const VersionTxIDs = 14
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.

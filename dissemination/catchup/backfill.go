@@ -23,23 +23,53 @@ const (
 
 // backfill has the old blocks that the peer needs. If snapshot is not zero, the peer first needs the snapshot at this height.
 type backfill struct {
-	snapshot uint64
-	tip      uint64         // height of the last committed block
-	last     uint64         // height of the last block to fetch
-	received map[uint64]int // sizes of received blocks that are not committed yet, by height
-	bytes    int            // sum of the sizes in received
+	snapshot     uint64
+	tip          uint64         // height of the last committed block
+	last         uint64         // height of the last block to fetch
+	received     map[uint64]int // sizes of received blocks that are not committed yet, by height
+	bytes        int            // sum of the sizes in received
+	onlyIDs      bool           // the transaction IDs of the blocks suffice
+	waitingSince time.Time      // since when the engine has waited for neighbours without progress; zero: it does not wait for them
 }
 
 // BackfillSnapshot makes the engine request the snapshot at a height. Of the closing blocks, it needs at most the one at this height.
 func (e *Engine) BackfillSnapshot(now time.Time, height uint64) {
-	e.backfill = &backfill{snapshot: height}
-	e.step(now)
+	e.beginBackfill(now, &backfill{snapshot: height})
 }
 
 // Backfill makes the engine fetch the blocks above the height tip up to the height last.
 func (e *Engine) Backfill(now time.Time, tip, last uint64) {
-	e.backfill = &backfill{tip: tip, last: last, received: map[uint64]int{}}
+	e.beginBackfill(now, &backfill{tip: tip, last: last, received: map[uint64]int{}})
+}
+
+// BackfillIDs is like Backfill, but the transaction IDs of the blocks suffice. Neighbours that cannot send these are asked for the blocks.
+func (e *Engine) BackfillIDs(now time.Time, tip, last uint64) {
+	for _, n := range e.peers {
+		n.lacksIDs = false
+	}
+	e.beginBackfill(now, &backfill{tip: tip, last: last, received: map[uint64]int{}, onlyIDs: true})
+}
+
+func (e *Engine) beginBackfill(now time.Time, b *backfill) {
+	e.backfill, e.stalled = b, false
 	e.step(now)
+}
+
+// SupportsTxIDs records that a neighbour can send the transaction IDs of blocks, also of those that it has deleted.
+func (e *Engine) SupportsTxIDs(now time.Time, p wire.PeerID) {
+	if n := e.peer(p); n != nil && !n.txIDs {
+		n.txIDs = true
+		e.step(now)
+	}
+}
+
+// OldBlockRefused records that an old block of a neighbour is not of this peer's chain. The neighbour is not asked for some time.
+func (e *Engine) OldBlockRefused(now time.Time, from wire.PeerID) {
+	if n := e.peer(from); n != nil {
+		e.stats.Failures++
+		n.penalize(now, maxPenalty)
+		e.step(now)
+	}
 }
 
 // BackfillCommitted records that the driver has committed the old blocks up to a height.
@@ -56,7 +86,7 @@ func (e *Engine) BackfillCommitted(now time.Time, height uint64) {
 }
 
 // StopBackfill makes the engine fetch no more old blocks.
-func (e *Engine) StopBackfill() { e.backfill = nil }
+func (e *Engine) StopBackfill() { e.backfill, e.stalled = nil, false }
 
 // OnBackfillSnapshot handles a valid snapshot, and reports whether it is the requested one.
 func (e *Engine) OnBackfillSnapshot(from wire.PeerID, requestID uint32, height uint64) bool {
@@ -65,7 +95,7 @@ func (e *Engine) OnBackfillSnapshot(from wire.PeerID, requestID uint32, height u
 		return false
 	}
 	n.request.next++
-	n.penalty, b.snapshot = 0, 0
+	n.penalty, e.backfill = 0, nil
 	return true
 }
 
@@ -77,7 +107,7 @@ func (e *Engine) FirstBackfill() (height uint64) {
 		if first > 1 {
 			first++
 		}
-		if n.snapshots && n.answers() && first < n.tip && (height == 0 || first < height) {
+		if n.snapshots && n.answers() && e.believes(n) && first < n.tip && (height == 0 || first < height) {
 			height = first
 		}
 	}
@@ -99,13 +129,23 @@ func (e *Engine) addBackfilled(height uint64, size int) bool {
 	e.stats.Blocks++
 	b.received[height] = size
 	b.bytes += size
+	b.waitingSince = time.Time{}
 	return true
 }
 
 // stepBackfill requests old blocks, unless the engine is catching up.
 func (e *Engine) stepBackfill(now time.Time) {
 	b := e.backfill
-	if b == nil || e.active || e.snapshot != nil && e.snapshot.waiting {
+	if b == nil {
+		return
+	}
+	isPaused := e.active || e.snapshot != nil && e.snapshot.waiting
+	if _, hasNext := b.received[b.tip+1]; isPaused || hasNext || b.snapshot == 0 && b.tip >= b.last {
+		b.waitingSince = time.Time{}
+	} else if b.waitingSince.IsZero() {
+		b.waitingSince = now
+	}
+	if isPaused {
 		return
 	}
 	var open []*request // requests that have not timed out; they are all for old blocks
@@ -130,12 +170,16 @@ func (e *Engine) stepBackfill(now time.Time) {
 			return
 		}
 		n := e.peers[i]
-		from, to, ok := nextRange(free, n, share)
+		base, txIDs := n.base, b.onlyIDs && n.txIDs && !n.lacksIDs
+		if txIDs {
+			base = 0
+		}
+		from, to, ok := nextRange(free, base, n.tip, share)
 		if !ok || isFull && from != b.tip+1 {
 			continue
 		}
 		free = slices.DeleteFunc(free, func(h uint64) bool { return h >= from && h <= to })
-		e.send(now, n, &message.GetRange{From: from, Upto: to, MaxBytes: MaxBytes})
+		e.send(now, n, &message.GetRange{From: from, Upto: to, MaxBytes: MaxBytes, TxIDs: txIDs})
 		open = append(open, n.request)
 	}
 }

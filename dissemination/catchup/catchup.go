@@ -77,6 +77,9 @@ const (
 	// The time doubles with each failure, up to maxPenalty, until the neighbour sends a valid block.
 	minPenalty = 10 * time.Second
 	maxPenalty = 4 * minPenalty
+	// minPause replaces minPenalty if the next block of the chain cannot be checked. An honest neighbour's block may have arrived while
+	// the closing block below it was being written.
+	minPause = 250 * time.Millisecond
 	// lateAnswerTTL is how long the next chunk of a late answer is expected (a guess). The limit is needed only for
 	// faulty neighbours.
 	lateAnswerTTL = 10 * time.Minute
@@ -99,6 +102,9 @@ type neighbour struct {
 	penaltyUntil time.Time     // end of the penalty; zero: no penalty
 	penalty      time.Duration // length of the last penalty; zero after a valid block
 	snapshots    bool          // the neighbour can send snapshots
+	txIDs        bool          // it can send the transaction IDs of blocks
+	lacksIDs     bool          // it has answered a request of the current BackfillIDs with nothing
+	record       record
 
 	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
 }
@@ -118,6 +124,9 @@ type Engine struct {
 	lastRequestID uint32
 	unsettledFrom uint64          // height from which on blocks cannot be checked yet: see OnUnsettled; zero: unknown
 	target        uint64          // see Progress.Target
+	claimed       uint64          // see Progress.Claimed
+	stalled       bool            // see Progress.BackfillStalled
+	doubtUntil    time.Time       // see believes; zero: there are no doubts
 	snapshot      *snapshotSearch // nil: the peer needs all blocks above its tip
 	backfill      *backfill       // nil: the peer needs no blocks below its first one
 
@@ -151,36 +160,6 @@ func (e *Engine) Stats() Stats { return e.stats }
 
 // Active reports whether the engine is catching up.
 func (e *Engine) Active() bool { return e.active }
-
-// FirstAvailable detects that this peer cannot catch up, because its neighbours have deleted the next block. If most
-// preferred neighbours are ahead and none of the neighbours has the next block, it returns the height of the oldest
-// block that preferred neighbours still have. Otherwise it returns zero.
-func (e *Engine) FirstAvailable() uint64 {
-	if e.snapshot != nil && e.snapshot.waiting { // the peer need not have the next block
-		return 0
-	}
-	lowest, ahead, preferred := uint64(0), 0, 0
-	for i, n := range e.peers {
-		isAhead := n.tip > e.tip
-		if isAhead && n.base <= e.tip+1 { // the neighbour has the next block
-			return 0
-		}
-		if !e.prefers(i) {
-			continue
-		}
-		preferred++
-		if isAhead {
-			ahead++
-			if lowest == 0 || n.base < lowest {
-				lowest = n.base
-			}
-		}
-	}
-	if 2*ahead <= preferred {
-		return 0
-	}
-	return lowest
-}
 
 // PeerUp adds a neighbour that has the blocks from base to tip.
 func (e *Engine) PeerUp(now time.Time, p wire.PeerID, tip, base uint64) {
@@ -273,7 +252,7 @@ func (e *Engine) Deadline() (at time.Time) {
 	if !e.active && !e.behindSince.IsZero() && (e.snapshot == nil || !e.snapshot.waiting) {
 		at = deadline.Earliest(at, e.behindSince.Add(gapTimeout))
 	}
-	return deadline.Earliest(at, e.snapshotDeadline())
+	return deadline.Earliest(at, deadline.Earliest(e.snapshotDeadline(), e.stallDeadline()))
 }
 
 // Tick handles the deadlines that have passed.
@@ -286,6 +265,7 @@ func (e *Engine) Tick(now time.Time) {
 			n.penaltyUntil = time.Time{}
 		}
 	}
+	e.checkStall(now)
 	e.step(now)
 }
 
@@ -297,19 +277,7 @@ func (e *Engine) step(now time.Time) {
 
 // stepChain decides whether to catch up, and requests blocks above the tip.
 func (e *Engine) stepChain(now time.Time) {
-	best := e.tip // greatest height of the neighbours that can be asked for blocks
-	e.idle = true
-	e.target = 0
-	for _, n := range e.peers {
-		hasBlocks := n.base <= min(n.tip, e.tip+e.window())
-		if n.answers() && n.tip > e.tip {
-			e.target = max(e.target, n.tip)
-		}
-		if n.answers() && hasBlocks {
-			best = max(best, n.tip)
-		}
-		e.idle = e.idle && n.request == nil && n.penaltyUntil.IsZero()
-	}
+	best := e.updateTarget()
 	switch {
 	case e.stepSnapshot(now):
 		return
@@ -367,7 +335,7 @@ func (e *Engine) sendRequests(now time.Time, best uint64) {
 			return
 		}
 		n := e.peers[i]
-		from, to, ok := nextRange(free, n, share)
+		from, to, ok := nextRange(free, n.base, n.tip, share)
 		if !ok || (full && from != e.tip+1) {
 			continue
 		}
@@ -420,7 +388,7 @@ func (e *Engine) send(now time.Time, n *neighbour, m *message.GetRange) {
 	e.idle = false
 	m.RequestID = e.lastRequestID
 	n.request = &request{
-		id: m.RequestID, from: m.From, to: m.Upto, next: m.From, snapshot: m.Snapshot,
+		id: m.RequestID, from: m.From, to: m.Upto, next: m.From, snapshot: m.Snapshot, txIDs: m.TxIDs,
 		sent: now, lastChunkAt: now, timeout: e.timeout, deadline: now.Add(e.timeout),
 	}
 	if m.Snapshot { // the answer counts as one block, at the snapshot's height
@@ -437,12 +405,12 @@ func (e *Engine) share(free []uint64, neighbours []int) uint64 {
 	return min(e.rangeBlocks(), uint64(max(len(free)/len(neighbours), minRangeBlocks)))
 }
 
-// nextRange returns the lowest range of free heights whose blocks a neighbour has. The range has at most maxBlocks blocks.
-func nextRange(free []uint64, n *neighbour, maxBlocks uint64) (from, to uint64, ok bool) {
+// nextRange returns the lowest range of free heights between a neighbour's base and tip. The range has at most maxBlocks blocks.
+func nextRange(free []uint64, base, tip, maxBlocks uint64) (from, to uint64, ok bool) {
 	for _, h := range free {
 		switch {
-		case h < n.base: // the neighbour has deleted this block
-		case h > n.tip:
+		case h < base: // the neighbour has deleted this block
+		case h > tip:
 			return from, to, ok
 		case !ok:
 			from, to, ok = h, h, true

@@ -23,6 +23,7 @@ type request struct {
 	discarded   bool          // the driver ignores the rest of the late answer
 	unsettled   bool          // a block in the answer cannot be checked yet
 	snapshot    bool          // requests the snapshot at height to
+	txIDs       bool          // requests only the transaction IDs of the blocks
 }
 
 // extendRequest extends the deadline of a request after a chunk of its answer. The time-out is three times the
@@ -76,8 +77,10 @@ func (e *Engine) OnBlock(now time.Time, from wire.PeerID, requestID uint32, heig
 	n.request.next++
 	e.extendRequest(now, n.request, 0) // OnChunk has already counted the block's bytes
 	n.penalty = 0
-	e.noteSize(size)
-	if e.isBackfilled(height) {
+	if !n.request.txIDs {
+		e.noteSize(size)
+	}
+	if e.isBackfilled(height) && (e.backfill.onlyIDs || !n.request.txIDs) {
 		return e.addBackfilled(height, size)
 	}
 	if _, known := e.pending[height]; known || height <= e.tip {
@@ -92,6 +95,7 @@ func (e *Engine) OnBlock(now time.Time, from wire.PeerID, requestID uint32, heig
 
 // OnUnsettled handles a block of an answer that cannot be checked yet, since a missing block below it may change the rules. The block is
 // requested again. If it is the first one of the answer, it is requested only when the rules have changed, or when the chain has reached it.
+// But the next block of the chain waits for nothing: it is requested from another neighbour.
 func (e *Engine) OnUnsettled(from wire.PeerID, requestID uint32, height uint64) {
 	n := e.peer(from)
 	if n == nil || n.request == nil || !n.request.expects(requestID, height) {
@@ -99,7 +103,7 @@ func (e *Engine) OnUnsettled(from wire.PeerID, requestID uint32, height uint64) 
 	}
 	n.request.unsettled = true
 	isFirst := height == n.request.from
-	if isFirst && (e.unsettledFrom == 0 || height < e.unsettledFrom) {
+	if isFirst && height > e.tip+1 && (e.unsettledFrom == 0 || height < e.unsettledFrom) {
 		e.unsettledFrom = height
 	}
 }
@@ -117,9 +121,14 @@ func (e *Engine) answerEnded(now time.Time, n *neighbour, tip, base uint64) {
 	isEmpty := !r.discarded && !r.unsettled && r.next == r.from
 	hasBlock := base <= r.from && r.from <= tip
 	n.request, n.tip, n.base = nil, tip, base
-	if isEmpty && hasBlock {
+	switch {
+	case isEmpty && hasBlock:
 		e.stats.Failures++
-		n.penalize(now)
+		n.penalize(now, minPenalty)
+	case isEmpty && r.txIDs:
+		n.lacksIDs = true
+	case r.unsettled && r.next == r.from && r.from <= e.tip+1:
+		n.penalize(now, minPause)
 	}
 	e.step(now)
 }
@@ -134,7 +143,7 @@ func (e *Engine) RequestFailed(now time.Time, from wire.PeerID, requestID uint32
 	n.request = nil
 	e.stats.Failures++
 	e.effects.Add(effect.Discard{Peer: n.id, RequestID: requestID})
-	n.penalize(now)
+	n.penalize(now, minPenalty)
 	e.step(now)
 }
 
@@ -179,8 +188,8 @@ func (n *neighbour) answersLate() bool { return n.request != nil && n.request.la
 // answers reports whether the neighbour has neither a penalty nor a late answer.
 func (n *neighbour) answers() bool { return n.penaltyUntil.IsZero() && !n.answersLate() }
 
-// penalize starts a penalty, twice as long as the last one.
-func (n *neighbour) penalize(now time.Time) {
-	n.penalty = min(max(2*n.penalty, minPenalty), maxPenalty)
+// penalize starts a penalty, twice as long as the last one, and at least as long as least.
+func (n *neighbour) penalize(now time.Time, least time.Duration) {
+	n.penalty = min(max(2*n.penalty, least), maxPenalty)
 	n.penaltyUntil = now.Add(n.penalty)
 }

@@ -20,7 +20,8 @@ import (
 //
 // The engine asks one neighbour at a time. If its answer is invalid or late, the engine begins anew with the next one.
 
-// snapshotWait is how long a peer waits for a neighbour that can send a snapshot, before it fetches all blocks. In this time
+// snapshotWait is how long a peer waits for a neighbour that can send a snapshot, before it fetches all blocks. It waits as
+// long before it takes a snapshot from a neighbour that can send neither enough blocks above it nor the transaction IDs below. In this time
 // it connects to most of its neighbours. The wait is short compared with the time for a long chain (a guess).
 const snapshotWait = 5 * time.Second
 
@@ -31,10 +32,11 @@ type snapshotSearch struct {
 
 	isNewBase bool // the chain is not empty: see NewBase
 
-	since     time.Time // since when no neighbour can send a snapshot; zero: one can, or none is needed
-	waiting   bool      // ranges are not requested yet
-	requested uint64    // height of the last requested snapshot; zero: none yet
-	complete  bool      // the driver is installing a snapshot
+	since     time.Time   // since when no neighbour can send a snapshot; zero: one can, or none is needed
+	waiting   bool        // ranges are not requested yet
+	requested uint64      // height of the last requested snapshot; zero: none yet
+	best      *comparison // nil: no complete snapshot has arrived
+	complete  bool        // the driver is installing a snapshot
 
 	// The neighbour that has sent the closing blocks up to height after, for a snapshot at a height. If source is empty, there
 	// is none.
@@ -71,25 +73,27 @@ func (e *Engine) SupportsSnapshots(now time.Time, p wire.PeerID) {
 
 // OnSnapshot handles a valid page of a snapshot, with the closing blocks up to height after. If the snapshot is complete, lifetime
 // is the number of blocks above it that the network's rules require. OnSnapshot reports whether the driver has to install the
-// snapshot. The driver then calls Accepted or SnapshotFailed.
+// snapshot. The driver then calls Accepted or SnapshotFailed. For the last page in a network of several orderers, use OnCompleteSnapshot.
 func (e *Engine) OnSnapshot(now time.Time, from wire.PeerID, requestID uint32, after uint64, complete bool, lifetime uint64) (install bool) {
+	if complete {
+		return e.OnCompleteSnapshot(now, from, requestID, lifetime, nil, false)
+	}
+	if n := e.acceptPage(now, from, requestID); n != nil {
+		e.snapshot.source, e.snapshot.height, e.snapshot.after = from, n.request.to, after
+	}
+	return false
+}
+
+// acceptPage records a valid page of a snapshot, and returns its sender. It returns nil if the page is not expected.
+func (e *Engine) acceptPage(now time.Time, from wire.PeerID, requestID uint32) *neighbour {
 	s, n := e.snapshot, e.peer(from)
 	if s == nil || s.complete || n == nil || n.request == nil || !n.request.expects(requestID, n.request.to) {
-		return false
+		return nil
 	}
-	r := n.request
-	r.next++
+	n.request.next++
 	n.penalty = 0
-	e.extendRequest(now, r, 0)
-	if !complete {
-		s.source, s.height, s.after = from, r.to, after
-		return false
-	}
-	s.source = ""
-	isTooHigh := lifetime > s.lifetime && r.to > n.snapshotHeight(lifetime, s.maxHeight)
-	s.lifetime = max(s.lifetime, lifetime)
-	s.complete = !isTooHigh // otherwise the engine requests a lower one
-	return s.complete
+	e.extendRequest(now, n.request, 0)
+	return n
 }
 
 // SnapshotFailed records that the peer cannot begin at a snapshot. It then fetches all blocks.
@@ -126,8 +130,7 @@ func (e *Engine) stepSnapshot(now time.Time) bool {
 
 // searchSnapshot is stepSnapshot for a peer that has no complete snapshot.
 func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
-	isUnderWay := slices.ContainsFunc(e.peers, func(n *neighbour) bool { return n.request != nil && n.request.snapshot && !n.request.late })
-	if isUnderWay {
+	if e.awaitsPage() {
 		return true
 	}
 	if n := e.peer(s.source); n != nil && n.canBeAsked() {
@@ -135,19 +138,34 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 		return true
 	}
 	s.source = ""
+	if s.best != nil {
+		e.compare(now, s)
+		return true
+	}
 	if !e.needsSnapshot() {
 		s.since = time.Time{}
 		return false
 	}
-	if n := e.snapshotSource(); n != nil {
+	if s.since.IsZero() {
+		s.since = now
+	}
+	mayWait := now.Before(s.since.Add(snapshotWait))
+	if n := e.snapshotSource(); n != nil && (n.txIDs || s.hasLifetime(n) || !mayWait) {
 		s.since = time.Time{}
 		e.requestSnapshot(now, n, n.snapshotHeight(s.lifetime, s.maxHeight), 1)
 		return true
 	}
-	if s.since.IsZero() {
-		s.since = now
-	}
-	return now.Before(s.since.Add(snapshotWait))
+	return mayWait
+}
+
+// hasLifetime reports whether a neighbour has lifetime blocks above its snapshot.
+func (s *snapshotSearch) hasLifetime(n *neighbour) bool {
+	return n.snapshotHeight(s.lifetime, s.maxHeight)+s.lifetime <= n.tip
+}
+
+// awaitsPage reports whether a request for a snapshot is under way, and has not timed out.
+func (e *Engine) awaitsPage() bool {
+	return slices.ContainsFunc(e.peers, func(n *neighbour) bool { return n.request != nil && n.request.snapshot && !n.request.late })
 }
 
 // canBeAsked reports whether the neighbour has neither a request nor a penalty.
@@ -179,7 +197,7 @@ func (e *Engine) needsSnapshot() bool {
 func (e *Engine) snapshotSource() *neighbour {
 	s := e.snapshot
 	rank := func(i int) (rank int) {
-		if n := e.peers[i]; n.snapshotHeight(s.lifetime, s.maxHeight)+s.lifetime > n.tip {
+		if !s.hasLifetime(e.peers[i]) {
 			rank += 2
 		}
 		if !e.prefers(i) {
@@ -190,7 +208,7 @@ func (e *Engine) snapshotSource() *neighbour {
 	order := e.rng.Perm(len(e.peers))
 	slices.SortStableFunc(order, func(i, j int) int { return cmp.Compare(rank(i), rank(j)) })
 	for _, i := range order {
-		if n := e.peers[i]; n.snapshots && n.canBeAsked() && n.snapshotHeight(s.lifetime, s.maxHeight) > 0 {
+		if n := e.peers[i]; n.snapshots && n.canBeAsked() && n.snapshotHeight(s.lifetime, s.maxHeight) > e.tip {
 			return n
 		}
 	}
@@ -208,27 +226,12 @@ const MaxSnapshotPage = 1 << 20
 
 // snapshotDeadline returns when the peer stops waiting for a neighbour that can send a snapshot; the zero time means never.
 func (e *Engine) snapshotDeadline() time.Time {
-	if s := e.snapshot; s != nil && s.waiting && !s.since.IsZero() {
+	switch s := e.snapshot; {
+	case s == nil || !s.waiting || s.complete || e.awaitsPage():
+	case s.best != nil:
+		return s.best.waitUntil
+	case !s.since.IsZero():
 		return s.since.Add(snapshotWait)
 	}
 	return time.Time{}
-}
-
-// Progress describes how far a peer has caught up.
-type Progress struct {
-	// Target is the greatest height of the neighbours that can be asked for blocks, or zero if this peer is not behind.
-	Target uint64
-	// Joining is set while this peer looks for a snapshot at which its chain can begin, and fetches it. Snapshot is the snapshot's
-	// height, or zero if no neighbour has been asked yet.
-	Joining  bool
-	Snapshot uint64
-}
-
-// Progress returns how far this peer has caught up.
-func (e *Engine) Progress() Progress {
-	p := Progress{Target: e.target}
-	if s := e.snapshot; s != nil && s.waiting {
-		p.Joining, p.Snapshot = true, s.requested
-	}
-	return p
 }

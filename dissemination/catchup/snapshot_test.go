@@ -22,9 +22,10 @@ func newcomer(preferred ...wire.PeerID) *Engine {
 	return e
 }
 
-// up adds a neighbour that can send snapshots.
+// up adds a neighbour that can send snapshots and transaction IDs.
 func up(e *Engine, now time.Time, p wire.PeerID, tip, base uint64) {
 	e.PeerUp(now, p, tip, base)
+	e.SupportsTxIDs(now, p)
 	e.SupportsSnapshots(now, p)
 }
 

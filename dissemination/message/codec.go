@@ -155,7 +155,7 @@ func (m *BlockComplete) envelope() proto.Message {
 
 func (m *GetRange) envelope() proto.Message {
 	return &pb.Catchup{Message: &pb.Catchup_GetRange{GetRange: &pb.GetRange{
-		RequestId: m.RequestID, From: m.From, To: m.Upto, MaxBytes: uint32(m.MaxBytes), Snapshot: m.Snapshot,
+		RequestId: m.RequestID, From: m.From, To: m.Upto, MaxBytes: uint32(m.MaxBytes), Snapshot: m.Snapshot, TxIds: m.TxIDs,
 	}}}
 }
 

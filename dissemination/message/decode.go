@@ -98,7 +98,7 @@ func kindsOf(lane wire.Lane, l block.Limits) []kind {
 	case wire.Catchup:
 		maxBlock := uint64(block.SignedHeaderSize + l.MaxBodyBytes + block.MaxSealSize) // a chunk may belong to a sealed block
 		return []kind{
-			{decodeGetRange, []wire.FieldRule{fixed32(1), varint(2, block.MaxHeight), varint(3, block.MaxHeight), varint(4, math.MaxInt32), boolean(5)}},
+			{decodeGetRange, []wire.FieldRule{fixed32(1), varint(2, block.MaxHeight), varint(3, block.MaxHeight), varint(4, math.MaxInt32), boolean(5), boolean(6)}},
 			{decodeChunk, []wire.FieldRule{
 				fixed32(1), varint(2, block.MaxHeight), varint(3, maxBlock), bytesField(4, PayloadBytes), varint(5, maxBlock), boolean(6),
 				varint(7, block.MaxHeight), varint(8, block.MaxHeight),
@@ -387,7 +387,10 @@ func decodeGetRange(b []byte, _ block.Limits) (Message, error) {
 	if m.From == 0 || m.From > m.To {
 		return nil, malformed("range from %d to %d", m.From, m.To)
 	}
-	return &GetRange{RequestID: m.RequestId, From: m.From, Upto: m.To, MaxBytes: int(m.MaxBytes), Snapshot: m.Snapshot}, nil
+	if m.Snapshot && m.TxIds {
+		return nil, malformed("a request for both a snapshot and transaction IDs")
+	}
+	return &GetRange{RequestID: m.RequestId, From: m.From, Upto: m.To, MaxBytes: int(m.MaxBytes), Snapshot: m.Snapshot, TxIDs: m.TxIds}, nil
 }
 
 func decodeChunk(b []byte, _ block.Limits) (Message, error) {

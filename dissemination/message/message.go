@@ -280,12 +280,15 @@ type AvailableShards struct {
 //
 // If Snapshot is set, GetRange requests the chain.Snapshot whose last block has the height Upto. Of the closing blocks, the
 // answer has only those from height From on, and only as many as fit into MaxBytes, but at least one.
+//
+// If TxIDs is set, the answer has a ledger.TxList in place of each block, also below the sender's first block.
 type GetRange struct {
 	RequestID uint32
 	From      uint64
 	Upto      uint64
 	MaxBytes  int
 	Snapshot  bool
+	TxIDs     bool
 }
 
 // Chunk is a chunk of a block or of a snapshot, in answer to a GetRange. The last message of an answer may contain no data.

@@ -82,6 +82,7 @@ func samples() []Message {
 		&AvailableShards{ShortBlockID: 1, Leaves: []Run{{7, 1}}},
 		&GetRange{RequestID: 1, From: 2, Upto: 3, MaxBytes: 1000},
 		&GetRange{RequestID: 1, From: 2, Upto: 300, MaxBytes: 1000, Snapshot: true},
+		&GetRange{RequestID: 1, From: 2, Upto: 300, MaxBytes: 1000, TxIDs: true},
 		&Chunk{RequestID: 1, Height: 2, Offset: 3, Length: 2, Size: 10, Data: []byte{1, 2}, Last: true, Tip: 9, Base: 1},
 		&Chunk{RequestID: 1, Height: 300, Length: 3, Size: 1234, Data: []byte{1, 2, 3}},
 		&Inventory{Salt: block.SipKey{K0: 1, K1: 2}, Low: 5, High: 100, Hashes: []uint64{5, 7, 100}, Reply: true},

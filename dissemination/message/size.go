@@ -96,7 +96,7 @@ func (m *BlockComplete) size() int {
 }
 
 func (m *GetRange) size() int {
-	return sizeOfFixed32(m.RequestID) + sizeOfNumber(m.From) + sizeOfNumber(m.Upto) + sizeOfNumber(uint64(m.MaxBytes)) + sizeOfBool(m.Snapshot)
+	return sizeOfFixed32(m.RequestID) + sizeOfNumber(m.From) + sizeOfNumber(m.Upto) + sizeOfNumber(uint64(m.MaxBytes)) + sizeOfBool(m.Snapshot) + sizeOfBool(m.TxIDs)
 }
 
 func (m *Chunk) size() int {

@@ -51,3 +51,24 @@ func (p *Peer) FirstBackfill() uint64 {
 	}
 	return p.catchup.FirstBackfill()
 }
+
+// BackfillIDs fetches the transaction IDs of old blocks: see catchup.Engine.BackfillIDs.
+func (p *Peer) BackfillIDs(now time.Time, tip, last uint64) {
+	if p.catchup != nil {
+		p.catchup.BackfillIDs(now, tip, last)
+	}
+}
+
+// SupportsTxIDs records that a neighbour can send the transaction IDs of blocks.
+func (p *Peer) SupportsTxIDs(now time.Time, id wire.PeerID) {
+	if p.catchup != nil {
+		p.catchup.SupportsTxIDs(now, id)
+	}
+}
+
+// OldBlockRefused records that an old block of a neighbour is not of this peer's chain.
+func (p *Peer) OldBlockRefused(now time.Time, from wire.PeerID) {
+	if p.catchup != nil {
+		p.catchup.OldBlockRefused(now, from)
+	}
+}

@@ -33,6 +33,11 @@ func (p *Peer) SnapshotPage(now time.Time, from wire.PeerID, requestID uint32, a
 	return p.catchup != nil && p.catchup.OnSnapshot(now, from, requestID, after, complete, lifetime)
 }
 
+// CompleteSnapshot handles the last page of a valid snapshot: see catchup.Engine.OnCompleteSnapshot.
+func (p *Peer) CompleteSnapshot(now time.Time, from wire.PeerID, requestID uint32, lifetime uint64, closing []uint64, renewable bool) (keep bool) {
+	return p.catchup != nil && p.catchup.OnCompleteSnapshot(now, from, requestID, lifetime, closing, renewable)
+}
+
 // SnapshotInstalled records that the chain now begins after a block. All blocks that this peer knows are
 // rejected, since they may be below that block.
 func (p *Peer) SnapshotInstalled(now time.Time, tip block.Tip) {

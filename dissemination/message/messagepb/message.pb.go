@@ -1559,6 +1559,7 @@ type GetRange struct {
 	To            uint64                 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`                             // inclusive
 	MaxBytes      uint32                 `protobuf:"varint,4,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"` // the answer has at least one block, and then at most this
 	Snapshot      bool                   `protobuf:"varint,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`                 // the snapshot that ends with the block at height "to"; of the closing blocks, only those from height "from" on (from protocol version 13 on)
+	TxIds         bool                   `protobuf:"varint,6,opt,name=tx_ids,json=txIds,proto3" json:"tx_ids,omitempty"`          // of each block only the signed header and the transaction IDs (from protocol version 14 on)
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1624,6 +1625,13 @@ func (x *GetRange) GetMaxBytes() uint32 {
 func (x *GetRange) GetSnapshot() bool {
 	if x != nil {
 		return x.Snapshot
+	}
+	return false
+}
+
+func (x *GetRange) GetTxIds() bool {
+	if x != nil {
+		return x.TxIds
 	}
 	return false
 }
@@ -2229,14 +2237,15 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\x0emissing_shards\x18\t \x01(\v2#.grapevine.message.v1.MissingShardsH\x00R\rmissingShards\x12R\n" +
 	"\x10available_shards\x18\n" +
 	" \x01(\v2%.grapevine.message.v1.AvailableShardsH\x00R\x0favailableShardsB\t\n" +
-	"\amessage\"\x86\x01\n" +
+	"\amessage\"\x9d\x01\n" +
 	"\bGetRange\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\aR\trequestId\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\x04R\x02to\x12\x1b\n" +
 	"\tmax_bytes\x18\x04 \x01(\rR\bmaxBytes\x12\x1a\n" +
-	"\bsnapshot\x18\x05 \x01(\bR\bsnapshot\"\xb8\x01\n" +
+	"\bsnapshot\x18\x05 \x01(\bR\bsnapshot\x12\x15\n" +
+	"\x06tx_ids\x18\x06 \x01(\bR\x05txIds\"\xb8\x01\n" +
 	"\x05Chunk\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\aR\trequestId\x12\x16\n" +

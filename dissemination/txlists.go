@@ -1,0 +1,182 @@
+package dissemination
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/catchup"
+	"grapevine/dissemination/message"
+	"grapevine/ledger"
+	"grapevine/p2p/wire"
+)
+
+// A peer whose ledger begins at a snapshot with fewer than max_lifetime blocks above it lacks the IDs of unexpired transactions. It fetches
+// them before any old blocks, whatever ledger.Keep says, from the highest missing block down: see ledger.TxList. Until then it refuses the
+// transactions that may be among them.
+
+const (
+	// maxListBlocks and maxListIDs bound the lists that are fetched at once. They stay in memory until the highest one has arrived, since each is
+	// verified by the one above it.
+	maxListBlocks = 256
+	maxListIDs    = 1 << 20
+)
+
+// MissingTxIDs returns an error while this peer cannot tell whether a transaction is in the chain already.
+func (d *Driver) MissingTxIDs() error {
+	first, last := d.cfg.Ledger.MissingTxLists()
+	switch {
+	case last == 0:
+		return nil
+	case d.backfiller.lacksLists.Load():
+		return fmt.Errorf("this peer lacks the transaction IDs of the blocks %d to %d, and no neighbour has them: connect a peer that has them (bootstrap), or import these blocks from an archive", first, last)
+	}
+	return fmt.Errorf("this peer catches up: it lacks the transaction IDs of the blocks %d to %d", first, last)
+}
+
+// checkUncommitted returns an error if a transaction may be in a block whose transactions this peer does not know.
+func (d *Driver) checkUncommitted(t *block.Tx) error {
+	_, last := d.cfg.Ledger.MissingTxLists()
+	if last == 0 || t.Kind == block.KindConfig { // the rules tell whether a change is committed
+		return nil
+	}
+	until := d.cfg.Ledger.State().LatestExpiry(last)
+	if t.Expiry > until {
+		return nil
+	}
+	return fmt.Errorf("transaction %s may be in the chain already, and this peer does not have the blocks that would tell: submit it to another peer, or sign it anew with an expiry height above %d", t.ID().Short(), until)
+}
+
+// fetchTxLists fetches transaction IDs until the ledger has those of all unexpired transactions.
+func (d *Driver) fetchTxLists(ctx context.Context) error {
+	l := d.cfg.Ledger
+	for {
+		first, last := l.MissingTxLists()
+		if last == 0 {
+			if d.backfiller.lacksLists.Swap(false) {
+				d.backfiller.missing.Store(0)
+			}
+			return nil
+		}
+		if d.isCatchingUp() || d.Progress().Target > l.Tip().Height+last-first { // with the next blocks, these transactions expire
+			return errNotYet
+		}
+		rules, _ := l.State().RulesAt(last)
+		blocks := min(max(maxListIDs/rules.Limits.MaxBlockTxs, 1), maxListBlocks)
+		err := d.addTxLists(ctx, last+1-min(uint64(blocks), last+1-first), last)
+		if errors.Is(err, errStalled) {
+			d.noteMissingLists()
+			return errNotYet
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// noteMissingLists records that no neighbour has sent the next transaction IDs.
+func (d *Driver) noteMissingLists() {
+	_, last := d.cfg.Ledger.MissingTxLists()
+	d.backfiller.missing.Store(last)
+	if last > 0 && !d.backfiller.lacksLists.Swap(true) {
+		d.log.Warn("no neighbour has the IDs of recent transactions", "err", d.MissingTxIDs())
+	}
+}
+
+// addTxLists fetches the lists between two heights, and adds as many of the highest ones to the ledger as have arrived and are valid.
+func (d *Driver) addTxLists(ctx context.Context, first, last uint64) error {
+	d.inLoop(func(l *loop, now time.Time) {
+		l.backfiller.clear()
+		l.core.BackfillIDs(now, first-1, last)
+	})
+	received, fetchErr := d.collectTxLists(ctx, first, last)
+	d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
+	lowest := last + 1
+	for received[lowest-1] != nil {
+		lowest--
+	}
+	var lists []*ledger.TxList
+	for height := lowest; height <= last; height++ {
+		lists = append(lists, received[height].txList())
+	}
+	added, err := d.cfg.Ledger.AddTxLists(lists, d.removeFromPool)
+	if err != nil {
+		return err
+	}
+	if added < len(lists) { // not penalized: the neighbour may be on a branch that the administrators have left out
+		from := received[last-uint64(added)].from
+		d.inLoop(func(l *loop, now time.Time) { l.core.OldBlockRefused(now, from) })
+	}
+	if added > 0 && d.cfg.Ledger.KnowsUnexpired() {
+		d.log.Info("fetched the IDs of all unexpired transactions", "from_height", last+1-uint64(added))
+	}
+	return fetchErr
+}
+
+// collectTxLists waits for the lists between two heights. With an error it returns those that have arrived.
+func (d *Driver) collectTxLists(ctx context.Context, first, last uint64) (map[uint64]*oldBlock, error) {
+	received := map[uint64]*oldBlock{}
+	for next := first; next <= last; {
+		if err := d.awaitOldBlock(ctx, next, received); err != nil {
+			return received, err
+		}
+		for ; received[next] != nil; next++ {
+			received[next].txList()
+		}
+		committed := next - 1
+		d.inLoop(func(l *loop, now time.Time) { l.core.BackfillCommitted(now, committed) })
+	}
+	return received, nil
+}
+
+// txList returns the block's list, and frees its body.
+func (b *oldBlock) txList() *ledger.TxList {
+	if b.list == nil {
+		b.list, b.checked = &ledger.TxList{Header: b.checked.Block.SignedHeader, IDs: b.checked.Block.TxIDs()}, nil
+	}
+	return b.list
+}
+
+// removeFromPool removes the transactions of an old block from the pool, which may have them from its journal or from before the snapshot.
+func (d *Driver) removeFromPool(list *ledger.TxList) {
+	var committed []*block.Tx
+	for _, id := range list.IDs {
+		if t, ok := d.cfg.Pool.Get(id); ok {
+			committed = append(committed, t)
+		}
+	}
+	if len(committed) > 0 {
+		d.cfg.Pool.Committed(time.Now(), list.Header.Height, committed)
+	}
+}
+
+// readTxLists returns the encoded lists that a peer has requested, as far as this peer has them.
+func (d *Driver) readTxLists(m *message.GetRange, tip uint64) [][]byte {
+	lists, err := d.cfg.Ledger.TxLists(m.From, min(m.Upto, tip), min(m.MaxBytes, catchup.MaxBytes))
+	if err != nil && !errors.Is(err, ledger.ErrClosed) {
+		d.log.Error("reading blocks to serve them", "from", m.From, "upto", m.Upto, "err", err)
+	}
+	return lists
+}
+
+// checkTxList decodes a list that was sent for a height. The ledger verifies its header.
+func (d *Driver) checkTxList(raw []byte, height uint64) (*ledger.TxList, error) {
+	list, err := ledger.DecodeTxList(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", wire.ErrMalformed, err)
+	}
+	rules, _ := d.cfg.Ledger.State().RulesAt(height)
+	if list.Header.Height != height || len(list.IDs) > rules.Limits.MaxBlockTxs {
+		return nil, fmt.Errorf("%w: %d transaction IDs at height %d, sent as height %d", wire.ErrMalformed, len(list.IDs), list.Header.Height, height)
+	}
+	return list, nil
+}
+
+// handleTxList passes a list to backfillLoop if the core keeps it.
+func (l *loop) handleTxList(now time.Time, from wire.PeerID, requestID uint32, list *ledger.TxList) {
+	if l.core.OldBlock(now, from, requestID, list.Header.Height, len(list.IDs)*len(block.ID{})) {
+		l.backfiller.blocks <- &oldBlock{from: from, height: list.Header.Height, list: list} // never blocks: see backfiller.blocks
+	}
+}

@@ -3,7 +3,6 @@ package chain
 import (
 	"slices"
 	"sort"
-	"sync/atomic"
 )
 
 // ruleSet holds rules and the first height to which they apply.
@@ -12,39 +11,50 @@ type ruleSet struct {
 	rules *Rules
 }
 
+// pageSets is the number of sets in a full page of ruleSets.
+const pageSets = 256
+
 // ruleSets are the rules of a chain at all heights. An orderer may renew its life once a minute, so a chain can have hundreds of
-// thousands of sets, and no method may take time in proportion to their number. A ruleSets value is immutable.
+// thousands of sets. A ruleSets value is immutable, and shares its full pages with its successors, so that adding a set copies few others.
 type ruleSets struct {
-	all     []ruleSet     // ascending by height
-	used    *atomic.Int64 // number of elements in all's array that any value uses
-	amended []ruleSet     // the genesis rules and the administrators' changes: all without the renewals
+	pages   [][]ruleSet // ascending by height; each has pageSets sets
+	newest  []ruleSet   // the sets after the pages; never empty
+	amended []ruleSet   // the genesis rules and the administrators' changes: all sets but the renewals
 }
 
 func newRuleSets(r *Rules) ruleSets {
 	first := []ruleSet{{1, r}}
-	return ruleSets{all: first, used: new(atomic.Int64), amended: first}
+	return ruleSets{newest: first, amended: first}
+}
+
+func (s ruleSets) len() int { return len(s.pages)*pageSets + len(s.newest) }
+
+// get returns the set with an index. The genesis rules have index 0.
+func (s ruleSets) get(i int) ruleSet {
+	if page := i / pageSets; page < len(s.pages) {
+		return s.pages[page][i%pageSets]
+	}
+	return s.newest[i%pageSets]
 }
 
 // last returns the rules after the last closing block.
-func (s ruleSets) last() *Rules { return s.all[len(s.all)-1].rules }
+func (s ruleSets) last() *Rules { return s.newest[len(s.newest)-1].rules }
 
 // at returns the rules at a height. For height 0 it returns the genesis rules.
 func (s ruleSets) at(height uint64) *Rules {
-	above := sort.Search(len(s.all), func(i int) bool { return s.all[i].from > height })
-	return s.all[max(above, 1)-1].rules
+	above := sort.Search(s.len(), func(i int) bool { return s.get(i).from > height })
+	return s.get(max(above, 1) - 1).rules
 }
 
-// with returns the sets with another one at the end. The first successor of a value shares its array, and others get a copy.
+// with returns the sets with another one at the end.
 func (s ruleSets) with(set ruleSet) ruleSets {
 	if set.rules.Number != s.last().Number {
 		s.amended = append(slices.Clip(s.amended), set)
 	}
-	n := int64(len(s.all))
-	if len(s.all) == cap(s.all) || !s.used.CompareAndSwap(n, n+1) {
-		s.all, s.used = slices.Clip(s.all), new(atomic.Int64)
-		s.used.Store(n + 1)
+	if len(s.newest) == pageSets {
+		s.pages, s.newest = append(slices.Clip(s.pages), s.newest), nil
 	}
-	s.all = append(s.all, set)
+	s.newest = append(slices.Clip(s.newest), set)
 	return s
 }
 
@@ -82,6 +92,6 @@ func (s *State) LatestExpiry(height uint64) (expiry uint64) {
 
 // Extends reports whether the closing blocks of an earlier state are the first closing blocks of this one, judged by their heights.
 func (s *State) Extends(earlier *State) bool {
-	own, first := s.sets.all, earlier.sets.all
-	return len(own) >= len(first) && slices.EqualFunc(own[:len(first)], first, func(a, b ruleSet) bool { return a.from == b.from })
+	own, first := s.ChangedAt(), earlier.ChangedAt()
+	return len(own) >= len(first) && slices.Equal(own[:len(first)], first)
 }

@@ -6,10 +6,10 @@ import (
 	"grapevine/block"
 )
 
-// Two successors of one value do not see each other's rules, although values share their array.
+// Two successors of one value do not see each other's rules, although values share their pages.
 func TestBranchesHaveTheirOwnRules(t *testing.T) {
 	sets := newRuleSets(&Rules{})
-	for from := uint64(2); from < 20; from++ {
+	for from := uint64(2); from < 3*pageSets; from++ {
 		a, b := &Rules{}, &Rules{}
 		first, second := sets.with(ruleSet{from, a}), sets.with(ruleSet{from, b})
 		if first.at(from) != a || second.at(from) != b || first.at(from-1) != sets.last() {

@@ -75,10 +75,10 @@ func (s *State) AdmittedUntil(key block.PublicKey) uint64 {
 // UpgradedAt returns the height of the first block with a header of version 3, if the chain began with an older version. Otherwise
 // it returns 0.
 func (s *State) UpgradedAt() uint64 {
-	if s.sets.all[0].rules.Amendable() || !s.Amendable() {
+	if s.sets.get(0).rules.Amendable() || !s.Amendable() {
 		return 0
 	}
-	return s.sets.all[1].from - 1 // the first change of such a network is its upgrade
+	return s.sets.get(1).from - 1 // the first change of such a network is its upgrade
 }
 
 // Removed reports whether closing blocks have removed or excluded the owner of a key by name.
@@ -89,9 +89,9 @@ func (s *State) Removed(key block.PublicKey) bool {
 
 // ChangedAt returns the heights of all closing blocks, in ascending order.
 func (s *State) ChangedAt() []uint64 {
-	heights := make([]uint64, 0, len(s.sets.all)-1)
-	for _, set := range s.sets.all[1:] {
-		heights = append(heights, set.from-1)
+	heights := make([]uint64, 0, s.sets.len()-1)
+	for i := 1; i < s.sets.len(); i++ {
+		heights = append(heights, s.sets.get(i).from-1)
 	}
 	return heights
 }

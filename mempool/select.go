@@ -138,3 +138,18 @@ func (s *selection) fits(size int) bool {
 	isFirst := len(s.txs) == 0
 	return len(s.txs) < s.maxCount && (isFirst || s.bytes+size <= s.preferredBytes)
 }
+
+// DropCommitted removes those of the transactions that the ledger has, and reports whether there were any. The pool can have such
+// transactions if the ledger has learned of their blocks only after they arrived.
+func (p *Pool) DropCommitted(now time.Time, txs []*block.Tx) bool {
+	var committed []*block.Tx
+	for _, t := range txs {
+		if found, err := p.cfg.TxCommitted(t); found && err == nil {
+			committed = append(committed, t)
+		}
+	}
+	if len(committed) > 0 {
+		p.Committed(now, 0, committed) // the pool's height never falls
+	}
+	return len(committed) > 0
+}

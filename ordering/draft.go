@@ -99,7 +99,7 @@ func (d *drafter) latestArrival(now, oldest time.Time) time.Time {
 
 // makeBlock drafts, checks and signs the next block of a chain. The block includes only transactions that
 // arrived at the time arrivedBy or earlier. makeBlock returns nil if the pool has no such transactions, or if
-// the pool has not processed the tip yet.
+// the pool has not processed the tip yet, or had transactions that are committed.
 func (d *drafter) makeBlock(now, arrivedBy time.Time, state *chain.State) (*block.Block, error) {
 	cfg := d.cutterConfig
 	txs := d.pool.Select(arrivedBy, state.Tip.Height+1, cfg.MaxTxs, cfg.PreferredBytes, cfg.AbsoluteBytes)
@@ -110,6 +110,9 @@ func (d *drafter) makeBlock(now, arrivedBy time.Time, state *chain.State) (*bloc
 	txVerified := func(*block.Tx) bool { return true } // the pool has only transactions with verified signatures
 	_, err := d.rules.Check(unsigned, chain.Verified{Header: true, Tx: txVerified})
 	if err = errors.Join(err, d.check(unsigned)); err != nil {
+		if d.pool.DropCommitted(now, txs) { // the change of the pool wakes the orderer
+			return nil, nil
+		}
 		return nil, fmt.Errorf("draft of block %d, which is not signed: %w", unsigned.Height, err)
 	}
 	return unsigned.WithHeader(d.key.SignHeader(unsigned.Header)), nil

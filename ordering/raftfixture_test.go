@@ -56,6 +56,7 @@ type clusterPeer struct {
 	seed  uint64 // added to the seed of the next start
 	// checkTime is how long the peer checks a draft of its own, in nanoseconds. It is not guarded.
 	checkTime atomic.Int64
+	lacksIDs  atomic.Bool // see RaftConfig.CanCheck; not guarded
 	raft      *Raft
 	cancel    context.CancelFunc // nil: the peer is down
 	ended     chan error
@@ -132,6 +133,12 @@ func (p *clusterPeer) start() {
 		Key: p.key, Pool: p.pool, Log: p.log, New: true, Reset: p.reset, Seed: uint64(p.index+1) + p.seed, Logger: logger,
 		State: p.state, Header: p.header, Seal: p.seal, Check: p.check,
 		Advanced: func() <-chan struct{} { c.mu.Lock(); defer c.mu.Unlock(); return p.advanced },
+		CanCheck: func() error {
+			if p.lacksIDs.Load() {
+				return errors.New("it lacks transaction IDs")
+			}
+			return nil
+		},
 		Wait: func(time.Time, uint64) error {
 			if p.waits {
 				return errors.New("no other peer has answered")

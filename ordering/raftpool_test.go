@@ -1,0 +1,101 @@
+package ordering
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/mempool"
+)
+
+// A transaction that the leader's pool lacks causes no election while one follower has it. When all followers have it, one of them
+// replaces the leader, and commits it.
+func TestRaftReplacesIdleLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, 4)
+		defer c.stop()
+		leader := c.leader()
+		term := leader.raft.Status().Term
+		tx := administrator.SignTx(c.rules.Network, block.TxFields{Nonce: 1, Expiry: 1000})
+		c.txs = append(c.txs, tx)
+		for i := 1; i < 4; i++ {
+			c.peers[(leader.index+i)%4].pool.Offer(time.Now(), []*block.Tx{tx})
+			if i > 1 {
+				continue
+			}
+			time.Sleep(time.Minute)
+			if s := leader.raft.Status(); !s.Leads || s.Term != term {
+				t.Fatalf("one pool has caused an election: %+v", s)
+			}
+		}
+		c.committed(12 * time.Second)
+	})
+}
+
+// An orderer that cannot recognize repeated transactions hands over, confirms no block, and is not ready, until it can.
+func TestRaftWithoutTransactionIDs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, 4)
+		defer c.stop()
+		p := c.leader()
+		p.lacksIDs.Store(true)
+		c.offer()
+		c.committed(5 * time.Second)
+		if b, _ := p.header(1); b.Producer == p.key.Public() {
+			t.Error("it has drafted a block")
+		}
+		if err := p.raft.Ready(); err == nil || !strings.Contains(err.Error(), "lacks transaction IDs") {
+			t.Errorf("Ready returns %v", err)
+		}
+		c.peers[(p.index+1)%4].stop() // now its confirmation is needed
+		c.offer()
+		time.Sleep(20 * time.Second)
+		if height := p.state().Tip.Height; height != 1 {
+			t.Errorf("the chain has grown to height %d", height)
+		}
+		p.lacksIDs.Store(false)
+		c.committed(10 * time.Second)
+		c.waitFor(time.Second, "it is ready", func() bool { return p.raft.Ready() == nil })
+	})
+}
+
+// The ledger learns that a pending transaction is committed. The drafter drops it, and makes a block of the others.
+func TestDraftDropsCommittedTransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		defer c.stop()
+		state, now := c.peers[0].state(), time.Now()
+		old := administrator.SignTx(c.rules.Network, block.TxFields{Nonce: 1, Expiry: 1000})
+		fresh := administrator.SignTx(c.rules.Network, block.TxFields{Nonce: 2, Expiry: 1000})
+		known := false
+		pool, err := mempool.Open(mempool.Config{
+			Genesis: c.rules.Network, Limits: c.rules.Limits,
+			Committed: func(id block.ID) (bool, error) { return known && id == old.ID(), nil },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pool.Offer(now, []*block.Tx{old, fresh})
+		known = true
+		d, err := newDrafter(c.peers[0].key, pool, CutterConfig{}, func(b *block.Block) error {
+			if b.Txs[0].ID() == old.ID() {
+				return chain.ErrInvalid
+			}
+			return nil
+		}, c.rules)
+		if err != nil {
+			t.Fatal(err)
+		}
+		changed := pool.Changed()
+		if b, err := d.next(now.Add(time.Second), state); b != nil || err != nil {
+			t.Fatalf("the first draft is %v, %v", b, err)
+		}
+		<-changed
+		if b, err := d.next(now.Add(time.Second), state); err != nil || b == nil || len(b.Txs) != 1 || b.Txs[0].ID() != fresh.ID() {
+			t.Errorf("the second draft is %v, %v", b, err)
+		}
+	})
+}

@@ -37,8 +37,9 @@ the new rules apply to the next block, at all peers, without a restart.`
 type networkRules struct {
 	*chain.Rules
 	chainID string
-	height  uint64 // of the chain
-	note    string // the reason if the network orders no transactions at present
+	height  uint64   // of the chain
+	away    []string // peer IDs of the orderers that the node does not hear, or that are behind
+	note    string   // the reason if the network orders no transactions at present
 }
 
 // fetchRules asks a node for the current rules of its network.
@@ -55,7 +56,13 @@ func fetchRules(ctx context.Context, client *api.Client) (networkRules, error) {
 		return networkRules{}, err
 	}
 	r, err := parseRules(s.GenesisId, got.Rules)
-	return networkRules{Rules: r, chainID: s.ChainId, height: s.Height, note: s.Note}, err
+	current := networkRules{Rules: r, chainID: s.ChainId, height: s.Height, note: s.Note}
+	for _, o := range s.Orderers {
+		if !o.Reachable || o.Behind > 0 {
+			current.away = append(current.away, o.PeerId)
+		}
+	}
+	return current, err
 }
 
 // parseRules returns rules as a node reports them.

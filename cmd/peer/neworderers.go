@@ -9,6 +9,7 @@ import (
 
 	"grapevine/api"
 	"grapevine/api/apipb"
+	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
 )
@@ -37,7 +38,7 @@ func (c *changeFile) checkOrderers(ctx context.Context, client *api.Client, curr
 		return nil
 	}
 	start, least := time.Now(), time.Duration(0)
-	if len(next.Orderers)-len(added) < next.Threshold && next.Threshold > 1 {
+	if current.remaining(next) < next.Threshold && next.Threshold > 1 {
 		least = startupQuorumTime
 	}
 	hasSaid := false
@@ -62,6 +63,16 @@ func (c *changeFile) checkOrderers(ctx context.Context, client *api.Client, curr
 		case <-time.After(500 * time.Millisecond):
 		}
 	}
+}
+
+// remaining returns how many of the current orderers stay in the next set, and are neither unreachable nor behind.
+func (r networkRules) remaining(next *chain.Rules) (n int) {
+	for _, key := range next.Orderers {
+		if r.IsOrderer(key) && !slices.Contains(r.away, genesis.PeerID(key)) {
+			n++
+		}
+	}
+	return n
 }
 
 // findBehind returns one of the given members whose chain ends below a height, or nil. It returns an error if a member is not alive.

@@ -202,3 +202,17 @@ func TestStartupQuorumOfAGrowingChain(t *testing.T) {
 		}
 	}
 }
+
+// One of several orderers has signed a header at a great height. It delays the start of another one only while it reports that height.
+func TestStartupQuorumAfterAFalseHeader(t *testing.T) {
+	q, start := StartupQuorum{Growing: true}, time.Unix(1e9, 0)
+	others := []Member{{Name: "honest", Answer: true, Reported: true, Height: 10}, {Name: "faulty", Answer: true, Reported: true, Height: 1 << 40}}
+	for second := range 100 {
+		if q.Wait(start.Add(time.Duration(second)*time.Second), 10, 1<<40, others) == nil {
+			t.Fatalf("the quorum is reached after %d s, although a header and a member show a longer chain", second)
+		}
+	}
+	if err := q.Wait(start.Add(100*time.Second), 10, 1<<40, others[:1]); err != nil {
+		t.Errorf("without the faulty orderer: %v", err)
+	}
+}

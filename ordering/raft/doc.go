@@ -25,7 +25,8 @@
 //
 //   - Two seals have more signers in common than there are thieves, unless the threshold is too low: see DefaultThreshold.
 //     A thief is an orderer that signs anything. This includes an old copy of an orderer's home that runs unnoticed. A thief
-//     can stop the chain. If the others cannot go on without it, the administrators have to replace it.
+//     can stop or censor the chain while it runs. Afterwards the others continue, unless it has had them sign different blocks at
+//     one height. Then the administrators have to replace it.
 //
 //   - The log of Raft contains headers. Raft sees an append only after this orderer has the blocks, and has checked them.
 //     Header and body are written together. So each committed block is on the disks of most orderers. If Raft saw the header
@@ -63,11 +64,15 @@
 //   - After it has called Appended for a closing block, it calls Begin with the next set.
 //   - Renew effects reach the leader's driver as signed requests. After a Draft it proposes a closing block for a request if
 //     MayRenew allows it.
+//   - It ends the checks of blocks for which Awaits is false.
 //   - Before a planned stop it calls HandOver.
 //
-// # Faults of the library
+// # Faults
 //
-// The core uses go.etcd.io/raft, which panics if messages contradict its log. The core ignores messages that no honest orderer
-// sends. If the library panics nevertheless, or commits a block that contradicts the lock or the ledger, the orderer halts: it
-// sends nothing more in this set, and asks for a new life. Status names the reason. The process goes on.
+// The core uses go.etcd.io/raft, which trusts its peers, and panics if messages contradict its log. So the core ignores messages that
+// no honest orderer sends, and compares each append with the log, the ledger and the lock. If a contradiction lasts, or the library
+// panics, the orderer replaces its log and keeps its lock. If that fails too, it halts: it sends nothing more in this set, and asks
+// for a new life. Status names the reason. The process continues.
+//
+// Followers replace a leader that orders nothing while transactions wait: see Config.MaxIdle.
 package raft

@@ -91,7 +91,6 @@ type Ledger struct {
 	recentTxs      txFilter // the transactions of all blocks since the ledger was opened; blocks are added before setState
 	log            *slog.Logger
 	readErrors     readErrorLog
-	log            *slog.Logger
 
 	state     atomic.Pointer[chain.State] // the state at the last durable block; written only with commitLock
 	unexpired atomic.Uint64               // transactions in blocks below this height have expired

@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"grapevine/durable"
+	"grapevine/internal/dirglob"
 )
 
 // listFile names a file with the TxLists of consecutive blocks.
@@ -44,7 +45,7 @@ func (d listDirectory) path(f listFile) string {
 }
 
 func (d listDirectory) all() (files []listFile, err error) {
-	paths, err := glob(string(d), "*-*")
+	paths, err := dirglob.Match(string(d), "*-*")
 	for _, path := range paths {
 		from, to, _ := strings.Cut(filepath.Base(path), "-")
 		first, isFirst := parseSpanName(from)
@@ -82,7 +83,7 @@ func (d listDirectory) remove(f listFile) error { return os.Remove(d.path(f)) }
 
 // removeUnfinished deletes the files whose writing a crash has interrupted.
 func (d listDirectory) removeUnfinished() error {
-	paths, err := glob(string(d), "*"+unfinishedSuffix)
+	paths, err := dirglob.Match(string(d), "*"+unfinishedSuffix)
 	for _, path := range paths {
 		err = errors.Join(err, os.Remove(path))
 	}

@@ -77,6 +77,10 @@ func (n *Node) openBranch(cfg ledger.Config) (*ledger.Ledger, error) {
 	if err == nil && h.Header.ID() == trust.ID {
 		return l, nil
 	}
+	if errors.Is(err, ledger.ErrNotFound) {
+		n.cfg.Logger.Warn("the trusted block is older than the ledger's first block, and cannot be checked", "trusted_height", trust.Height, "oldest", l.Base())
+		return l, nil
+	}
 	if err := errors.Join(err, l.Close()); err != nil {
 		return nil, err
 	}

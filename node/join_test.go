@@ -152,6 +152,11 @@ func TestNewcomerAmongPrunedPeers(t *testing.T) {
 		w.waitFor(time.Minute, "all nodes have its block", func() bool {
 			return !slices.ContainsFunc(w.nodes, func(nd *node.Node) bool { return nd.Tip().Height != 41 })
 		})
+		w.stopNode(newcomer)
+		w.restart(newcomer, func(c *node.Config) { c.Trust = block.Tip{Height: 2, ID: block.ID{1}} })
+		if tip := w.nodes[newcomer].Tip().Height; tip != 41 {
+			t.Errorf("after a start with a trusted block below its ledger the newcomer is at height %d", tip)
+		}
 	})
 }
 

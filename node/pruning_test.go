@@ -52,12 +52,6 @@ func TestPruning(t *testing.T) {
 		w.nodes[3].SetKeep(ledger.Keep{Blocks: 1})
 		w.waitFor(time.Minute, "another setting applies", func() bool { return base(3) == 10 })
 
-		trusted, err := w.nodes[0].Block(2)
-		if err != nil {
-			t.Fatal(err)
-		}
-		w.stopNode(3)
-		w.restart(3, func(c *node.Config) { c.Trust = trusted.Tip() }) // it starts, although it has deleted the trusted block
 		w.stopNode(3)
 		w.restart(3, func(c *node.Config) { c.Memory = ledger.NewMemory() })
 		w.waitFor(time.Minute, "a newcomer has the chain", func() bool { return w.nodes[3].Tip().Height == 10 })

@@ -102,9 +102,8 @@ func (d *Driver) loadCommitted(h *block.SignedHeader) bool {
 // handleAnnounce passes a verified announcement to the core. First means that the header is new. Matched holds the
 // pool's transactions by their index in the block.
 func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool, matched []*block.Tx) {
-	if first && m.Block.Height > l.highestSigned.Load() {
-		l.highestSigned.Store(m.Block.Height)
-		l.credits.resetEarly() // neighbours now send the new block's shards, even if the core ignores a block so far ahead
+	if first {
+		l.noteSigned(now, &m.Header.Header)
 	}
 	if !l.recordAnnounce(now, from, m, first, matched) {
 		return
@@ -121,6 +120,24 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 	}
 	l.finality.Announced(m.Block.ID, &m.Header.Header)
 	l.prefer(from)
+}
+
+// earlyResetInterval is the minimum interval at which headers below the highest one renew the allowance for early shards. Such a header is
+// new if a faulty orderer has signed the highest one, but a member may also repeat an old one.
+const earlyResetInterval = time.Second
+
+// noteSigned records a verified header that this peer does not have.
+func (l *loop) noteSigned(now time.Time, h *block.Header) {
+	isHighest := h.Height > l.highestSigned.Load()
+	if isHighest {
+		l.highestSigner = h.Producer
+		l.highestSignedAt.Store(now.UnixNano())
+		l.highestSigned.Store(h.Height)
+	}
+	if isHighest || h.Height > l.cfg.Ledger.Tip().Height && now.Sub(l.earlyResetAt) >= earlyResetInterval {
+		l.earlyResetAt = now
+		l.credits.resetEarly() // neighbours now send the new block's shards, even if the core ignores a block so far ahead
+	}
 }
 
 // recordAnnounce stores the parts of the block that an announcement contains, and reports whether to pass the

@@ -111,6 +111,7 @@ type Driver struct {
 	preparesCoding   atomic.Bool                        // see prepareCoding
 	backfillProgress atomic.Pointer[Backfill]           // nil: this peer fetches no old blocks
 	highestSigned    atomic.Uint64                      // greatest height of an announced header
+	highestSignedAt  atomic.Int64                       // when it was announced, in Unix nanoseconds
 	watchedTxs       atomic.Pointer[map[block.ID]bool]  // transactions to report when they enter the pool; nil: none
 
 	loop       runner
@@ -211,7 +212,7 @@ func (d *Driver) SendOrdering(to wire.PeerID, msg []byte) bool {
 }
 
 // HighestSigned returns the greatest height of the chain that the orderers' signatures in announced headers prove. If a block needs a
-// seal, its header is only a proposal, and proves the height of its parent.
+// seal, its header is only a proposal, and proves the height of its parent. The header of an orderer that has been removed proves nothing.
 func (d *Driver) HighestSigned() uint64 {
 	announced := d.highestSigned.Load()
 	if r, _ := d.cfg.Ledger.State().RulesAt(announced); announced > 0 && r.NeedsSeal() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/effect"
@@ -39,6 +40,9 @@ type loop struct {
 	neighbours  []wire.PeerID
 	memberCount int  // number of members, including this peer; 0: unknown
 	nextDeleted bool // no member has the next block any more: see SetNextBlockFound
+
+	highestSigner block.PublicKey // the producer of the header at the height highestSigned
+	earlyResetAt  time.Time       // see earlyResetInterval
 
 	snapshotPages    *snapshotPages // the verified pages of the snapshot that this peer is fetching
 	bestSnapshot     *snapshotPages // the complete snapshot that the core compares with others; nil: none

@@ -102,10 +102,13 @@ func (p *poolSync) isNew(now time.Time, peer wire.PeerID) bool {
 // maxBehind is the number of blocks by which a peer may be behind the orderer and still compare pools (a guess).
 const maxBehind = 4
 
+// behindTTL is how long the highest header shows that a peer is behind (a guess). A faulty orderer can sign one that the chain never reaches.
+const behindTTL = 10 * time.Second
+
 // isBehind reports whether the orderer has signed several blocks that this peer does not have. The pool of such a peer has many
 // transactions that others have committed. So to compare pools would cost it much, and find little.
 func (d *Driver) isBehind() bool {
-	return d.HighestSigned() > d.cfg.Ledger.Tip().Height+maxBehind
+	return d.HighestSigned() > d.cfg.Ledger.Tip().Height+maxBehind && time.Since(time.Unix(0, d.highestSignedAt.Load())) < behindTTL
 }
 
 // settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Gossip may

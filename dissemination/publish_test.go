@@ -161,7 +161,7 @@ func TestPeerThatIsBehindDoesNotComparePools(t *testing.T) {
 			d.pool.Offer(time.Now(), d.txs(2))
 			time.Sleep(2 * txs.SettleAge) // virtual
 			d.settle()
-			d.driver.highestSigned.Store(d.ledger.Tip().Height + behind)
+			d.driver.inLoop(func(l *loop, now time.Time) { l.noteSigned(now, &block.Header{Height: behind}) })
 			time.Sleep(3 * txs.SettleAge) // virtual
 			own := find[*message.Inventory](d.settle(), "")
 			sent := d.receive("a", &message.Inventory{High: math.MaxUint64, Hashes: []uint64{1, 2}})

@@ -3,6 +3,7 @@ package dissemination
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -71,6 +72,9 @@ func (l *loop) setRules(r *chain.Rules) {
 	o := message.Orderers{Peers: map[block.PublicKey]wire.PeerID{}, Root: p2p.PeerIDFromKey(r.Orderers[0]), NeedSeal: r.NeedsSeal(), Threshold: r.Threshold}
 	for _, key := range r.Orderers {
 		o.Peers[key] = p2p.PeerIDFromKey(key)
+	}
+	if !slices.Contains(r.Orderers, l.highestSigner) { // a faulty orderer can sign a header at any height
+		l.highestSigned.Store(0)
 	}
 	l.core.SetOrderers(o)
 	l.core.SetPullHeaders(o.Has(l.cfg.Self))

@@ -141,10 +141,10 @@ var errNotYet = errors.New("not yet")
 // errStalled means that no neighbour sends the next old block.
 var errStalled = errors.New("no neighbour sends the next old block")
 
-// isCatchingUp reports whether this peer needs a snapshot or many new blocks, which come before old ones.
-func (d *Driver) isCatchingUp() bool {
+// isCatchingUp reports whether this peer needs a snapshot or more new blocks than gap, which come before old ones.
+func (d *Driver) isCatchingUp(gap uint64) bool {
 	p := d.Progress()
-	return p.Joining || p.Target > d.cfg.Ledger.Tip().Height+CatchupGap
+	return p.Joining || p.MostAhead && p.Target > d.cfg.Ledger.Tip().Height+gap
 }
 
 // backfill fetches missing transaction IDs, and then spans, until there is nothing to fetch now.
@@ -166,7 +166,7 @@ func (d *Driver) backfill(ctx context.Context) error {
 // nextSpan returns the next span to fetch, or nil if there is none now.
 func (d *Driver) nextSpan(ctx context.Context) (*ledger.Backfill, error) {
 	l := d.cfg.Ledger
-	if d.isCatchingUp() {
+	if d.isCatchingUp(CatchupGap) {
 		return nil, errNotYet
 	}
 	if b, err := l.ResumeBackfill(); b != nil || err != nil {

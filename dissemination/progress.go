@@ -57,7 +57,7 @@ func (l *loop) updateProgress() {
 		}
 	}
 	first := l.core.FirstAvailable()
-	if !l.nextDeleted {
+	if !l.nextDeleted && !l.Progress().NextBlockLost {
 		first = 0
 	}
 	if first > 0 && l.beginAnew(first) {

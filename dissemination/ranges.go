@@ -37,7 +37,9 @@ func (d *Driver) onGetRange(from wire.PeerID, m *message.GetRange) {
 	case m.Snapshot && m.Upto >= l.Base() && m.Upto <= tip:
 		parts = d.readSnapshot(m)
 	case m.TxIDs && m.From <= tip:
-		parts = d.readTxLists(m, tip)
+		limited := *m
+		limited.MaxBytes = min(m.MaxBytes, room)
+		parts = d.readTxLists(&limited, tip)
 	case !m.Snapshot && m.From >= l.Base() && m.From <= tip:
 		parts = d.readRange(m.From, min(m.Upto, tip), min(m.MaxBytes, room))
 	}

@@ -3,7 +3,9 @@ package dissemination
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"grapevine/block"
@@ -36,16 +38,20 @@ func (d *Driver) maxSnapshot() uint64 {
 }
 
 // beginAnew makes this peer look for a snapshot at which it can continue, if the ledger need not keep the blocks that it has. First is the height of the
-// neighbours' oldest block. It returns false if the peer may not do that, or if it is looking already and no neighbour can send a snapshot.
+// neighbours' oldest block, and the snapshot is as far above it as the ledger requires.
+// It returns false if the peer may not do that, or if it is looking already and no neighbour can send a snapshot.
 func (l *loop) beginAnew(first uint64) bool {
 	ledger, now := l.cfg.Ledger, time.Now()
-	if l.maxSnapshot() < first || !ledger.MaySkipTo(first, now) {
+	highest := min(max(l.Progress().Claimed, first), l.maxSnapshot())
+	if highest < first || !ledger.MaySkipTo(highest, now) {
 		return false
 	}
-	if !l.core.NewBase(now, ledger.State().Rules().Limits.MaxLifetime, l.maxSnapshot()) {
+	lowest := first + uint64(sort.Search(int(min(highest-first, math.MaxInt32)), func(i int) bool { return ledger.MaySkipTo(first+uint64(i), now) }))
+	if !l.core.NewBaseBetween(now, ledger.State().Rules().Limits.MaxLifetime, lowest, l.maxSnapshot()) {
 		return false
 	}
 	l.log.Warn("no peer has the next block any more: the chain continues at a snapshot", "height", ledger.Tip().Height, "oldest_of_neighbours", first, "keep", ledger.Keep())
+	l.drain(now)
 	return true
 }
 

@@ -60,7 +60,7 @@ func (d *Driver) fetchTxLists(ctx context.Context) error {
 			}
 			return nil
 		}
-		if d.isCatchingUp() || d.Progress().Target > l.Tip().Height+last-first { // with the next blocks, these transactions expire
+		if d.isCatchingUp(min(CatchupGap, last-first)) { // with the next blocks, these transactions expire
 			return errNotYet
 		}
 		rules, _ := l.State().RulesAt(last)

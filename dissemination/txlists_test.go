@@ -2,6 +2,7 @@ package dissemination
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -98,4 +99,44 @@ func TestForgedTxIDs(t *testing.T) {
 			})
 		})
 	}
+}
+
+// One member's claim of a long chain does not keep a peer from fetching the IDs, even if the member renews the claim all the time.
+func TestTxIDsAreFetchedInSpiteOfAClaim(t *testing.T) {
+	runRecentSnapshot(t, func(d *harness, source *ledger.Ledger) {
+		d.driver.PeerUp("malicious", wire.Hello{Tip: 1e6, Base: 41})
+		sent := d.meetPruned("honest", source)
+		d.driver.inLoop(func(l *loop, _ time.Time) { l.prefer("honest") })
+		for range 60 {
+			var next []sentMessage
+			for _, m := range find[*message.GetRange](sent, "honest") {
+				next = append(next, d.answer("honest", m, source, (&Driver{cfg: Config{Ledger: source}}).readTxLists(m, 40))...)
+			}
+			for _, m := range find[*message.GetRange](sent, "malicious") {
+				empty := &message.Chunk{RequestID: m.RequestID, Last: true, Tip: 1e6, Base: m.From + 1} // which is no failure
+				next = append(next, d.receive("malicious", empty)...)
+			}
+			time.Sleep(time.Second)
+			sent = append(next, d.settle()...)
+		}
+	})
+}
+
+// While the answers to other neighbours use up the budget, an answer with IDs is as small as one with blocks.
+func TestTxIDsStayWithinTheBudgetForAnswers(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		for txs := range slices.Chunk(d.txsOfSize(8*400, block.TxOverhead+1), 400) {
+			if err := d.ledger.Append(d.block(txs)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		d.mu.Lock()
+		d.unreadBytes = map[wire.PeerID]*[wire.NumLanes]int{"a": {wire.Catchup: maxAllAnswers}, "b": {}}
+		d.mu.Unlock()
+		d.driver.answers.rangeQueued("a")
+		d.receive("b", &message.GetRange{RequestID: 1, From: 1, Upto: 8, MaxBytes: 2 << 20, TxIDs: true})
+		if queued := d.Queued("b", wire.Catchup); queued < 400*len(block.ID{}) || queued > smallAnswer {
+			t.Errorf("%d bytes are queued, want one list, and at most %d bytes", queued, smallAnswer)
+		}
+	})
 }

@@ -141,13 +141,17 @@ func carriedWrites(c chain.Sealed) []write {
 }
 
 // MaySkipTo reports whether the ledger may continue at a height far above its tip, without the blocks between. It then loses the blocks that it
-// has, and so may do that only if Keep would not keep them either. An empty ledger may always.
+// has, and so may do that only if Keep would not keep them either. A ledger without blocks may always.
 func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 	tip, keep := l.Tip(), l.Keep()
 	switch {
 	case tip == l.start.Tip:
 		return true
-	case height <= tip.Height || keep == (Keep{}):
+	case height <= tip.Height:
+		return false
+	case l.Base() > tip.Height: // it has only a snapshot
+		return true
+	case keep == (Keep{}):
 		return false
 	case keep.Blocks > 0:
 		return height-tip.Height >= keep.Blocks
@@ -155,7 +159,7 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 		return now.Sub(time.Unix(0, tip.TimeNano)) > keep.Age
 	}
 	perBlock := l.DiskBytes() / int64(max(tip.Height+1-min(l.Base(), tip.Height), 1))
-	return perBlock*int64(height-tip.Height) >= keep.Bytes // the missing blocks would have taken all the space
+	return float64(perBlock)*float64(height-tip.Height) >= float64(keep.Bytes) // the missing blocks would have taken all the space
 }
 
 // Install makes a ledger continue the chain after the last block of a snapshot, if MaySkipTo allows it. It deletes all earlier blocks. After is

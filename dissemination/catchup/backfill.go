@@ -133,13 +133,13 @@ func (e *Engine) addBackfilled(height uint64, size int) bool {
 	return true
 }
 
-// stepBackfill requests old blocks, unless the engine is catching up.
+// stepBackfill requests old blocks, unless the engine is catching up with most neighbours.
 func (e *Engine) stepBackfill(now time.Time) {
 	b := e.backfill
 	if b == nil {
 		return
 	}
-	isPaused := e.active || e.snapshot != nil && e.snapshot.waiting
+	isPaused := e.active && e.mostAhead || e.snapshot != nil && e.snapshot.waiting
 	if _, hasNext := b.received[b.tip+1]; isPaused || hasNext || b.snapshot == 0 && b.tip >= b.last {
 		b.waitingSince = time.Time{}
 	} else if b.waitingSince.IsZero() {
@@ -148,9 +148,9 @@ func (e *Engine) stepBackfill(now time.Time) {
 	if isPaused {
 		return
 	}
-	var open []*request // requests that have not timed out; they are all for old blocks
+	var open []*request // requests for old blocks that have not timed out
 	for _, n := range e.peers {
-		if n.request != nil && !n.request.late {
+		if n.request != nil && n.request.old && !n.request.late {
 			open = append(open, n.request)
 		}
 	}

@@ -125,6 +125,9 @@ type Engine struct {
 	unsettledFrom uint64          // height from which on blocks cannot be checked yet: see OnUnsettled; zero: unknown
 	target        uint64          // see Progress.Target
 	claimed       uint64          // see Progress.Claimed
+	mostAhead     bool            // see Progress.MostAhead
+	lackingSince  time.Time       // since when the next block has been out of reach: see nextBlockPatience; zero: it is not
+	nextLost      bool            // see Progress.NextBlockLost
 	stalled       bool            // see Progress.BackfillStalled
 	doubtUntil    time.Time       // see believes; zero: there are no doubts
 	snapshot      *snapshotSearch // nil: the peer needs all blocks above its tip
@@ -209,7 +212,10 @@ func (e *Engine) Accepted(now time.Time, height uint64) {
 	for h := e.tip + 1; h <= height && len(e.pending) > 0; h++ {
 		e.drop(h)
 	}
-	e.tip, e.behindSince = height, time.Time{}
+	e.tip, e.behindSince, e.lackingSince = height, time.Time{}, time.Time{}
+	if s := e.snapshot; s != nil && s.isNewBase && !s.complete { // a neighbour had the next block after all
+		e.snapshot = nil
+	}
 	if height+1 >= e.unsettledFrom {
 		e.unsettledFrom = 0
 	}
@@ -252,7 +258,7 @@ func (e *Engine) Deadline() (at time.Time) {
 	if !e.active && !e.behindSince.IsZero() && (e.snapshot == nil || !e.snapshot.waiting) {
 		at = deadline.Earliest(at, e.behindSince.Add(gapTimeout))
 	}
-	return deadline.Earliest(at, deadline.Earliest(e.snapshotDeadline(), e.stallDeadline()))
+	return deadline.Earliest(at, e.snapshotDeadline(), e.stallDeadline(), e.nextBlockDeadline())
 }
 
 // Tick handles the deadlines that have passed.
@@ -278,6 +284,7 @@ func (e *Engine) step(now time.Time) {
 // stepChain decides whether to catch up, and requests blocks above the tip.
 func (e *Engine) stepChain(now time.Time) {
 	best := e.updateTarget()
+	e.watchNextBlock(now)
 	switch {
 	case e.stepSnapshot(now):
 		return
@@ -388,7 +395,7 @@ func (e *Engine) send(now time.Time, n *neighbour, m *message.GetRange) {
 	e.idle = false
 	m.RequestID = e.lastRequestID
 	n.request = &request{
-		id: m.RequestID, from: m.From, to: m.Upto, next: m.From, snapshot: m.Snapshot, txIDs: m.TxIDs,
+		id: m.RequestID, from: m.From, to: m.Upto, next: m.From, snapshot: m.Snapshot, txIDs: m.TxIDs, old: m.Upto <= e.tip,
 		sent: now, lastChunkAt: now, timeout: e.timeout, deadline: now.Add(e.timeout),
 	}
 	if m.Snapshot { // the answer counts as one block, at the snapshot's height

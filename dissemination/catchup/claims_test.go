@@ -140,3 +140,18 @@ func TestSnapshotsAreCompared(t *testing.T) {
 		t.Errorf("the progress is %+v", p)
 	}
 }
+
+// A late answer to a request for new blocks is not taken for old blocks. The driver would never get them, and the backfill would wait for ever.
+func TestLateBlockIsNoOldBlock(t *testing.T) {
+	e := New(1, 0, nil)
+	up(e, at(0), "slow", 100, 1)
+	late := requests(e)[0]
+	e.Tick(e.Deadline())
+	e.Accepted(at(5000), 1000) // at a snapshot
+	e.Backfill(at(5000), 0, 20)
+	if late.receive(e, 6000, 1) {
+		t.Error("the driver has to keep the block")
+	}
+	up(e, at(7000), "honest", 1000, 1)
+	wantOld(t, e, [2]uint64{1, 20})
+}

@@ -49,7 +49,7 @@ func (e *Engine) OnCompleteSnapshot(now time.Time, from wire.PeerID, requestID u
 		}
 		return keep
 	}
-	isTooHigh := lifetime > s.lifetime && height > n.snapshotHeight(lifetime, s.maxHeight)
+	isTooHigh := lifetime > s.lifetime && height > s.heightAt(n, lifetime)
 	if s.lifetime = max(s.lifetime, lifetime); isTooHigh { // the engine requests a lower one
 		return false
 	}

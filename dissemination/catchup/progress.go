@@ -8,6 +8,11 @@ type Progress struct {
 	Target uint64
 	// Claimed is like Target, but counts all neighbours that have deleted the next blocks. It is a reason to look for other neighbours.
 	Claimed uint64
+	// MostAhead is set if there is a Target, and most neighbours are ahead. Only then do old blocks wait for new ones, since a single
+	// neighbour can renew a false claim for ever.
+	MostAhead bool
+	// NextBlockLost is set if those who claim to have the next block have not sent it for a long time: see FirstAvailable.
+	NextBlockLost bool
 	// Joining is set while this peer looks for a snapshot at which its chain can begin, and fetches it. Snapshot is the snapshot's
 	// height, or zero if no neighbour has been asked yet.
 	Joining  bool
@@ -20,7 +25,7 @@ type Progress struct {
 
 // Progress returns how far this peer has caught up.
 func (e *Engine) Progress() Progress {
-	p := Progress{Target: e.target, Claimed: e.claimed, BackfillStalled: e.stalled}
+	p := Progress{Target: e.target, Claimed: e.claimed, MostAhead: e.mostAhead, NextBlockLost: e.nextLost, BackfillStalled: e.stalled}
 	if s := e.snapshot; s != nil && (s.waiting || s.complete) {
 		p.Joining, p.Snapshot, p.Installing = true, s.requested, s.complete
 	}
@@ -41,9 +46,10 @@ func (e *Engine) updateTarget() (best uint64) {
 		e.idle = e.idle && n.request == nil && n.penaltyUntil.IsZero()
 	}
 	best = max(e.tip, e.target)
-	if e.claimed > e.target && e.mostAreOutOfReach() {
+	if e.claimed > e.target && e.most(func(n *neighbour) bool { return n.tip > e.tip && !e.hasNextBlocks(n) }) {
 		e.target = e.claimed
 	}
+	e.mostAhead = e.target > 0 && e.most(func(n *neighbour) bool { return n.tip > e.tip })
 	return best
 }
 
@@ -52,52 +58,21 @@ func (e *Engine) hasNextBlocks(n *neighbour) bool {
 	return n.base <= min(n.tip, e.tip+e.window()) && (e.unsettledFrom == 0 || n.base < e.unsettledFrom)
 }
 
-// mostAreOutOfReach reports whether most neighbours are ahead and have deleted the next blocks. If any neighbour is preferred, only
-// preferred neighbours count.
-func (e *Engine) mostAreOutOfReach() bool {
-	var all, preferred struct{ count, outOfReach int }
+// most reports whether a condition holds for most neighbours. If any neighbour is preferred, only preferred neighbours count.
+func (e *Engine) most(holds func(*neighbour) bool) bool {
+	var all, preferred struct{ count, holding int }
 	for i, n := range e.peers {
-		isOut := 0
-		if n.tip > e.tip && !e.hasNextBlocks(n) {
-			isOut = 1
+		one := 0
+		if holds(n) {
+			one = 1
 		}
-		all.count, all.outOfReach = all.count+1, all.outOfReach+isOut
+		all.count, all.holding = all.count+1, all.holding+one
 		if e.prefers(i) {
-			preferred.count, preferred.outOfReach = preferred.count+1, preferred.outOfReach+isOut
+			preferred.count, preferred.holding = preferred.count+1, preferred.holding+one
 		}
 	}
 	if preferred.count > 0 {
 		all = preferred
 	}
-	return 2*all.outOfReach > all.count
-}
-
-// FirstAvailable detects that this peer cannot catch up, because its neighbours have deleted the next block. If most
-// preferred neighbours are ahead and none of the neighbours has the next block, it returns the height of the oldest
-// block that preferred neighbours still have. Otherwise it returns zero.
-func (e *Engine) FirstAvailable() uint64 {
-	if e.snapshot != nil && e.snapshot.waiting { // the peer need not have the next block
-		return 0
-	}
-	lowest, ahead, preferred := uint64(0), 0, 0
-	for i, n := range e.peers {
-		isAhead := n.tip > e.tip
-		if isAhead && n.base <= e.tip+1 { // the neighbour has the next block
-			return 0
-		}
-		if !e.prefers(i) {
-			continue
-		}
-		preferred++
-		if isAhead {
-			ahead++
-			if lowest == 0 || n.base < lowest {
-				lowest = n.base
-			}
-		}
-	}
-	if 2*ahead <= preferred {
-		return 0
-	}
-	return lowest
+	return 2*all.holding > all.count
 }

@@ -24,6 +24,7 @@ type request struct {
 	unsettled   bool          // a block in the answer cannot be checked yet
 	snapshot    bool          // requests the snapshot at height to
 	txIDs       bool          // requests only the transaction IDs of the blocks
+	old         bool          // the heights were not above the tip when the request was sent
 }
 
 // extendRequest extends the deadline of a request after a chunk of its answer. The time-out is three times the
@@ -80,7 +81,7 @@ func (e *Engine) OnBlock(now time.Time, from wire.PeerID, requestID uint32, heig
 	if !n.request.txIDs {
 		e.noteSize(size)
 	}
-	if e.isBackfilled(height) && (e.backfill.onlyIDs || !n.request.txIDs) {
+	if n.request.old && e.isBackfilled(height) && (e.backfill.onlyIDs || !n.request.txIDs) {
 		return e.addBackfilled(height, size)
 	}
 	if _, known := e.pending[height]; known || height <= e.tip {

@@ -28,6 +28,7 @@ const snapshotWait = 5 * time.Second
 // snapshotSearch is the state of a peer whose chain is empty, and may begin at a snapshot.
 type snapshotSearch struct {
 	lifetime  uint64 // number of blocks that the peer needs above the snapshot
+	minHeight uint64 // minimum height of the snapshot
 	maxHeight uint64 // maximum height of the snapshot
 
 	isNewBase bool // the chain is not empty: see NewBase
@@ -55,10 +56,15 @@ func (e *Engine) AllowSnapshot(lifetime, maxHeight uint64) {
 // NewBase makes a peer look for a snapshot above its chain, after all others have deleted the next block. It loses the blocks that it has. The
 // arguments are those of AllowSnapshot. NewBase returns false if the peer is looking for one already.
 func (e *Engine) NewBase(now time.Time, lifetime, maxHeight uint64) (begun bool) {
+	return e.NewBaseBetween(now, lifetime, 0, maxHeight)
+}
+
+// NewBaseBetween is like NewBase, for a peer that may give up its blocks only for a snapshot of at least minHeight.
+func (e *Engine) NewBaseBetween(now time.Time, lifetime, minHeight, maxHeight uint64) (begun bool) {
 	if e.snapshot != nil || e.tip == 0 {
 		return false
 	}
-	e.snapshot = &snapshotSearch{lifetime: lifetime, maxHeight: maxHeight, isNewBase: true}
+	e.snapshot = &snapshotSearch{lifetime: lifetime, minHeight: minHeight, maxHeight: maxHeight, isNewBase: true}
 	e.step(now)
 	return true
 }
@@ -102,12 +108,12 @@ func (e *Engine) SnapshotFailed(now time.Time) {
 	e.step(now)
 }
 
-// snapshotHeight returns the height of the snapshot to request from a neighbour, or zero if the neighbour has none. If
+// heightAt returns the height of the snapshot to request from a neighbour, or zero if the neighbour has none. If
 // possible, the neighbour has lifetime blocks above it.
-func (n *neighbour) snapshotHeight(lifetime, maxHeight uint64) uint64 {
-	height := max(n.tip, lifetime) - lifetime
-	height = min(max(height, n.base), n.tip, maxHeight)
-	if height < n.base {
+func (s *snapshotSearch) heightAt(n *neighbour, lifetime uint64) uint64 {
+	lowest := max(n.base, s.minHeight)
+	height := min(max(n.tip-min(n.tip, lifetime), lowest), n.tip, s.maxHeight)
+	if height < lowest {
 		return 0
 	}
 	return height
@@ -142,7 +148,7 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 		e.compare(now, s)
 		return true
 	}
-	if !e.needsSnapshot() {
+	if !s.isNewBase && !e.needsSnapshot() {
 		s.since = time.Time{}
 		return false
 	}
@@ -152,7 +158,7 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 	mayWait := now.Before(s.since.Add(snapshotWait))
 	if n := e.snapshotSource(); n != nil && (n.txIDs || s.hasLifetime(n) || !mayWait) {
 		s.since = time.Time{}
-		e.requestSnapshot(now, n, n.snapshotHeight(s.lifetime, s.maxHeight), 1)
+		e.requestSnapshot(now, n, s.heightAt(n, s.lifetime), 1)
 		return true
 	}
 	return mayWait
@@ -160,7 +166,7 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 
 // hasLifetime reports whether a neighbour has lifetime blocks above its snapshot.
 func (s *snapshotSearch) hasLifetime(n *neighbour) bool {
-	return n.snapshotHeight(s.lifetime, s.maxHeight)+s.lifetime <= n.tip
+	return s.heightAt(n, s.lifetime)+s.lifetime <= n.tip
 }
 
 // awaitsPage reports whether a request for a snapshot is under way, and has not timed out.
@@ -208,7 +214,7 @@ func (e *Engine) snapshotSource() *neighbour {
 	order := e.rng.Perm(len(e.peers))
 	slices.SortStableFunc(order, func(i, j int) int { return cmp.Compare(rank(i), rank(j)) })
 	for _, i := range order {
-		if n := e.peers[i]; n.snapshots && n.canBeAsked() && n.snapshotHeight(s.lifetime, s.maxHeight) > e.tip {
+		if n := e.peers[i]; n.snapshots && n.canBeAsked() && s.heightAt(n, s.lifetime) > e.tip {
 			return n
 		}
 	}

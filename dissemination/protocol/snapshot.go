@@ -20,6 +20,11 @@ func (p *Peer) NewBase(now time.Time, lifetime, maxHeight uint64) (begun bool) {
 	return p.catchup != nil && p.catchup.NewBase(now, lifetime, maxHeight)
 }
 
+// NewBaseBetween is like NewBase, with a minimum height: see catchup.Engine.NewBaseBetween.
+func (p *Peer) NewBaseBetween(now time.Time, lifetime, minHeight, maxHeight uint64) (begun bool) {
+	return p.catchup != nil && p.catchup.NewBaseBetween(now, lifetime, minHeight, maxHeight)
+}
+
 // SupportsSnapshots records that a neighbour can send snapshots.
 func (p *Peer) SupportsSnapshots(now time.Time, id wire.PeerID) {
 	if p.catchup != nil {

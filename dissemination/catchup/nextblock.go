@@ -1,0 +1,67 @@
+package catchup
+
+import "time"
+
+// nextBlockPatience is how long a peer waits for the next block while at least half of its preferred neighbours have deleted it. After that
+// it believes nobody who claims to have the block (a guess: the time to connect to a member, and to get the largest block at minRate).
+const nextBlockPatience = 90 * time.Second
+
+// FirstAvailable detects that this peer cannot catch up, because its neighbours have deleted the next block. If most
+// preferred neighbours are ahead and none of the neighbours has the next block, it returns the height of the oldest
+// block that preferred neighbours still have. Otherwise it returns zero. Claims of the next block do not count if Progress.NextBlockLost is set.
+func (e *Engine) FirstAvailable() uint64 {
+	if e.snapshot != nil && e.snapshot.waiting { // the peer need not have the next block
+		return 0
+	}
+	for _, n := range e.peers {
+		if n.tip > e.tip && n.base <= e.tip+1 && !e.nextLost {
+			return 0
+		}
+	}
+	lowest, lacking, preferred := e.lackingNextBlock()
+	if 2*lacking <= preferred && !e.nextLost {
+		return 0
+	}
+	return lowest
+}
+
+// lackingNextBlock counts the preferred neighbours, and those among them that are ahead and have deleted the next block. Lowest is the
+// height of the oldest block of the latter.
+func (e *Engine) lackingNextBlock() (lowest uint64, lacking, preferred int) {
+	for i, n := range e.peers {
+		if !e.prefers(i) {
+			continue
+		}
+		preferred++
+		if n.tip > e.tip && n.base > e.tip+1 {
+			lacking++
+			if lowest == 0 || n.base < lowest {
+				lowest = n.base
+			}
+		}
+	}
+	return lowest, lacking, preferred
+}
+
+// watchNextBlock measures for how long the next block has been out of reach.
+func (e *Engine) watchNextBlock(now time.Time) {
+	isLacking := false
+	if _, hasNext := e.pending[e.tip+1]; e.claimed > 0 && !hasNext {
+		_, lacking, preferred := e.lackingNextBlock()
+		isLacking = lacking > 0 && 2*lacking >= preferred
+	}
+	if !isLacking {
+		e.lackingSince = time.Time{}
+	} else if e.lackingSince.IsZero() {
+		e.lackingSince = now
+	}
+	e.nextLost = isLacking && !now.Before(e.lackingSince.Add(nextBlockPatience))
+}
+
+// nextBlockDeadline returns when the next block counts as lost; the zero time means never.
+func (e *Engine) nextBlockDeadline() time.Time {
+	if e.lackingSince.IsZero() || e.nextLost {
+		return time.Time{}
+	}
+	return e.lackingSince.Add(nextBlockPatience)
+}

@@ -1,0 +1,88 @@
+package dissemination
+
+import (
+	"testing"
+	"time"
+
+	"grapevine/dissemination/message"
+	"grapevine/ledger"
+	"grapevine/p2p"
+	"grapevine/p2p/wire"
+)
+
+// runReturning runs a test with a peer that has the blocks 31 to 40 of runNewcomer's chain, keeps 10 blocks, and has no neighbours. The
+// chain has grown to height 55, and pruned has the blocks from 45 on.
+func runReturning(t *testing.T, test func(d *harness, pruned *ledger.Ledger)) {
+	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+		d.serve(d.meet("a", source), source)
+		d.driver.PeerDown("a")
+		d.extend(source, 55)
+		pruned := d.from(source, 45)
+		defer pruned.Close()
+		test(d, pruned)
+	})
+}
+
+// meetPreferred is like meet, for a preferred neighbour.
+func (d *harness) meetPreferred(p wire.PeerID, l *ledger.Ledger) []sentMessage {
+	sent := d.meet(p, l)
+	d.driver.inLoop(func(l *loop, _ time.Time) { l.prefer(p) })
+	return append(sent, d.settle()...)
+}
+
+// A peer that has missed more blocks than it keeps continues at a snapshot, even if the neighbours' oldest block is close to its tip.
+func TestReturningPeerSkipsAsFarAsItsKeepRequires(t *testing.T) {
+	for keep, wantTip := range map[uint64]uint64{10: 55, 15: 55, 16: 40} {
+		runReturning(t, func(d *harness, pruned *ledger.Ledger) {
+			sent := d.meetPreferred("b", pruned)
+			d.ledger.SetKeep(ledger.Keep{Blocks: keep})
+			d.driver.SetNextBlockFound(false)
+			d.serve(append(sent, d.settle()...), pruned)
+			if tip, err := d.ledger.Tip().Height, d.driver.CatchupError(); tip != wantTip || (err == nil) != (tip == 55) {
+				t.Errorf("keeping %d blocks, the ledger ends at height %d, want %d: %v", keep, tip, wantTip, err)
+			}
+			d.wantNoCharge()
+		})
+	}
+}
+
+// A member that claims to have the next block, and never sends it, delays a returning peer only for a while.
+func TestFalseClaimOfTheNextBlock(t *testing.T) {
+	runReturning(t, func(d *harness, pruned *ledger.Ledger) {
+		d.ledger.SetKeep(ledger.Keep{Blocks: 1})
+		sent := d.meetPreferred("honest", pruned)
+		d.driver.SetNextBlockFound(true)
+		for range 10 {
+			d.driver.PeerUp("malicious", wire.Hello{Tip: 55, Base: 1})
+			sent = append(sent, d.settle()...)
+			d.driver.PeerDown("malicious")
+			d.serve(sent, pruned)
+			sent = nil
+		}
+		if d.ledger.Tip() != pruned.Tip() {
+			t.Errorf("the ledger ends at height %d", d.ledger.Tip().Height)
+		}
+	})
+}
+
+// A newcomer that keeps all blocks takes another snapshot if nobody has the block above the first one. It has no block to lose.
+func TestNewcomerLeavesASnapshotThatLeadsNowhere(t *testing.T) {
+	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+		d.ledger.SetKeep(ledger.Keep{})
+		d.driver.PeerUp("malicious", wire.Hello{Tip: 12, Base: 2, VersionHigh: p2p.VersionSnapshot})
+		m := find[*message.GetRange](d.settle(), "malicious")[0]
+		d.answer("malicious", m, source, (&Driver{cfg: Config{Ledger: source}}).readSnapshot(m))
+		d.driver.PeerDown("malicious")
+		if d.settle(); d.ledger.Tip().Height != 2 {
+			t.Fatalf("the ledger ends at height %d", d.ledger.Tip().Height)
+		}
+		pruned := d.from(source, 25)
+		defer pruned.Close()
+		sent := d.meetPreferred("honest", pruned)
+		d.driver.SetNextBlockFound(false)
+		d.serve(append(sent, d.settle()...), pruned)
+		if d.ledger.Tip() != source.Tip() {
+			t.Errorf("the ledger ends at height %d: %v", d.ledger.Tip().Height, d.driver.CatchupError())
+		}
+	})
+}

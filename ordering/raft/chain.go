@@ -82,7 +82,7 @@ func (c *Core) apply(rd *etcd.Ready) {
 // log. But if all orderers have lost their logs, the log ends below the ledger, and the next block follows the ledger's tip.
 func (c *Core) parent() block.Tip {
 	tip := c.chain.tip()
-	if tip.Height < c.sealed.Height && !c.chain.closed() && !c.sealedOther(tip.Height, tip.ID) {
+	if tip.Height < c.sealed.Height && !c.chain.closed() {
 		return c.sealed
 	}
 	return tip

@@ -31,8 +31,14 @@ func (f *forger) block(to *peer, parent block.Tip) *block.SignedHeader {
 	case w.chance(0.1) && to.disk.height() > 0:
 		return &block.SignedHeader{Header: *pick(w, to.disk.ledger...)}
 	case w.chance(0.1) || set == nil: // nobody has its body
-		height := pick(w, 0, 1, parent.Height, parent.Height+1, parent.Height+2, 1<<40, math.MaxUint64)
-		return &block.SignedHeader{Header: block.Header{Version: block.HeaderVersion3, Height: height, Parent: parent.ID, TimeNano: parent.TimeNano + 1, Producer: f.key}}
+		height := pick(w, 0, 1, parent.Height, parent.Height+1, parent.Height+2, to.disk.height()-1, 1<<40, math.MaxUint64)
+		return &block.SignedHeader{Header: block.Header{
+			Version: block.HeaderVersion3, Height: height, Parent: parent.ID, TimeNano: parent.TimeNano + 1, Producer: f.key, Closing: w.chance(0.3),
+		}}
+	}
+	parent.TimeNano = 0 // a forged snapshot may have given the log another time than the ledgers have
+	if known := w.check.headers[parent.ID]; known != nil {
+		parent = known.Tip()
 	}
 	w.counter++
 	h := &block.Header{
@@ -108,6 +114,7 @@ func forge(seed uint64) *world {
 	w.maxUnsealed, w.slowDisk = 1, 0.02
 	f := &forger{peer: w.peers[len(w.peers)-1]}
 	for _, p := range w.peers {
+		p.prunes = w.chance(0.5)
 		p.start()
 	}
 	w.run(w.between(0, 4*time.Second))

@@ -19,6 +19,7 @@ type peer struct {
 	idle        bool // it proposes nothing
 	pending     bool // its pool has a transaction
 	cannotCheck bool
+	prunes      bool // its core cannot read the blocks below the ledger's tip
 
 	core    *Core // nil: the process is down
 	starts  int   // number of starts: what an earlier process has begun is lost
@@ -96,13 +97,19 @@ func (p *peer) start() {
 	}
 	p.core = New(p.w.now, Config{
 		Network: p.w.network, Self: p.key, Seed: p.w.rng.Uint64(), MaxUnsealed: p.w.maxUnsealed, KeepEntries: 5, off: off,
-		SealedBlock: func(height uint64) block.ID { return p.disk.at(p.w, height).ID },
-		Pending:     func() bool { return p.pending }, CanCheck: func() bool { return !p.cannotCheck },
+		SealedBlock: p.sealedBlock, Pending: func() bool { return p.pending }, CanCheck: func() bool { return !p.cannotCheck },
 		Sign:   func(id block.ID) block.Signature { p.w.check.signed(p, id); return fakeSignature(p.key, id) },
 		Verify: func(key block.PublicKey, id block.ID, s block.Signature) bool { return s == fakeSignature(key, id) },
 	}, *p.set(), stored)
 	p.apply()
 	p.after(0, p.follow)
+}
+
+func (p *peer) sealedBlock(height uint64) block.ID {
+	if p.prunes && height < p.disk.height() {
+		return block.ID{}
+	}
+	return p.disk.at(p.w, height).ID
 }
 
 // crash ends the process. What was being written is on the disk, or is not.

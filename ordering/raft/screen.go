@@ -61,7 +61,6 @@ func (c *Core) screen(now time.Time, m *raftpb.Message) (unsealed []*block.Signe
 			lastSealed = h
 		}
 	}
-	// A block's ID covers the blocks below it.
 	return unsealed, len(m.Entries) > known && (lastSealed == nil || !c.contradictsLedger(&lastSealed.Header))
 }
 
@@ -94,22 +93,19 @@ func (c *Core) mayFollow(now time.Time, h *block.SignedHeader, tip block.Tip, cl
 // skips reports whether blocks are missing between the last one of a log and the next: see Core.parent.
 func skips(h *block.Header, tip block.Tip) bool { return h.Height > tip.Height+1 }
 
-// contradictsLedger reports whether the ledger has another block in place of h, or of its parent.
+// contradictsLedger reports whether the ledger has another block in place of h, or of its parent. No block of this set below the
+// ledger's tip is a closing block.
 func (c *Core) contradictsLedger(h *block.Header) bool {
 	if h.Height == c.sealed.Height+1 {
 		return h.Parent != c.sealed.ID
 	}
-	return c.sealedOther(h.Height, h.ID())
+	return c.sealedOther(h.Height, h.ID()) || h.Closing && h.Height < c.sealed.Height
 }
 
-// sealedOther reports whether the ledger has another block at a height. It is false for blocks that the ledger has deleted or skipped.
-// This orderer never signs those, so that it need not check them.
+// sealedOther reports whether the ledger ends with another block at a height. Blocks below the ledger's tip are not compared, and never
+// signed. An orderer that has pruned them cannot compare them, and the others have to follow it if it leads.
 func (c *Core) sealedOther(height uint64, id block.ID) bool {
-	if height >= c.sealed.Height {
-		return height == c.sealed.Height && id != c.sealed.ID
-	}
-	sealed := c.cfg.SealedBlock(height)
-	return !sealed.IsZero() && sealed != id
+	return height == c.sealed.Height && id != c.sealed.ID
 }
 
 // contradicts reports whether a leader's entry of a term cannot be at an index, since another one is committed there.

@@ -1,0 +1,61 @@
+package raft
+
+import (
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"grapevine/block"
+)
+
+// emptyLog has a faulty orderer contradict the log of another one, until that one has emptied the log.
+func (w *world) emptyLog(faulty, victim *peer) {
+	term := victim.core.timer.role.term + 1
+	for victim.core.log.last() > 0 {
+		w.tell(faulty, victim, &raftpb.Message{Type: raftpb.MsgApp.Enum(), Term: new(term), LogTerm: new(term), Index: new(uint64(1))})
+		w.run(100 * time.Millisecond)
+	}
+	w.run(100 * time.Millisecond)
+}
+
+// A faulty orderer puts a block into the others' logs, at a height that some of them have pruned. They continue when it is switched off.
+func TestForgedBlockAtAPrunedHeight(t *testing.T) {
+	for name, test := range map[string]struct {
+		pruned            int
+		closing, snapshot bool
+	}{
+		"closing block":            {pruned: 3, closing: true},
+		"block, one has pruned":    {pruned: 1},
+		"snapshot, one has pruned": {pruned: 1, snapshot: true},
+		"block, nobody has pruned": {},
+		"block, all have pruned":   {pruned: 3},
+	} {
+		w, _ := runningWorld(4)
+		for _, p := range w.peers {
+			p.idle = true
+		}
+		w.run(time.Second)
+		faulty, honest := w.peers[3], w.peers[:3]
+		faulty.crash()
+		w.check.thief, w.links.side = faulty.index, []int{0, 1, 2, 3}
+		forged := &block.SignedHeader{Header: block.Header{Version: block.HeaderVersion3, Height: 5, Parent: block.ID{9}, TimeNano: 1, Closing: test.closing}}
+		for i, p := range honest {
+			p.prunes = i < test.pruned
+			w.emptyLog(faulty, p)
+			e := Entry{Index: 1, Term: 100, Header: forged}
+			m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), Term: new(e.Term), Commit: new(e.Index), Entries: []*raftpb.Entry{e.toRaft()}}
+			if base := (Base{Index: e.Index, Term: e.Term, Tip: forged.Tip()}); test.snapshot {
+				m = &raftpb.Message{Type: raftpb.MsgSnap.Enum(), Term: new(e.Term), Snapshot: base.snapshot(nil)}
+			}
+			w.tell(faulty, p, m)
+		}
+		clear(w.links.side)
+		for _, p := range honest {
+			p.idle, p.pending = false, true
+		}
+		if w.check.live(); w.check.failure != "" {
+			t.Errorf("%s: %s", name, w.check.failure)
+		}
+	}
+}

@@ -9,8 +9,8 @@ import (
 
 // limitWatch is the state for dropping transactions that exceed a lowered limit. Pool.mu guards it.
 type limitWatch struct {
-	// applied are limits that all entries are within. Zero means that the entries have not been checked yet.
-	applied block.Limits
+	// seen are the limits at the last block. Zero means that the pool is being opened.
+	seen block.Limits
 	// replayedUntil is the arrival of the newest transaction that the journal had at the start. A ledger whose tip is not newer may be
 	// an old copy, or may be catching up, so that its limits and its height say nothing about these transactions.
 	replayedUntil time.Time
@@ -26,14 +26,17 @@ func (p *Pool) Dropped(id block.ID) error {
 	return p.limits.dropped[id]
 }
 
-// dropOverLimit removes the transactions that exceed the current limits, if these have changed. It returns the number of acknowledged
-// ones among them. The caller must hold mu.
+// dropOverLimit removes the transactions that exceed a limit that has just been lowered, or at the start any limit. It returns the
+// number of acknowledged ones among them. The caller must hold mu.
 func (p *Pool) dropOverLimit() (acknowledged int) {
 	limits, next := p.cfg.CurrentLimits(), p.table.height+1
-	if limits == p.limits.applied || p.cfg.TipTime == nil || !p.cfg.TipTime().After(p.limits.replayedUntil) {
+	before, isStart := p.limits.seen, p.limits.seen == block.Limits{}
+	p.limits.seen = limits
+	// Clocks differ, so that the tip's time alone does not show that the ledger has caught up.
+	bySize, byLifetime := isStart || limits.MaxTxBytes < before.MaxTxBytes, isStart || limits.MaxLifetime < before.MaxLifetime
+	if !bySize && !byLifetime || p.cfg.TipTime == nil || !p.cfg.TipTime().After(p.limits.replayedUntil) {
 		return 0
 	}
-	p.limits.applied = limits
 	tooLarge := fmt.Errorf("%w: max_tx_bytes was lowered to %d while the transaction was pending", block.ErrTooLarge, limits.MaxTxBytes)
 	tooEarly := fmt.Errorf("%w: max_lifetime was lowered to %d while the transaction was pending", ErrEarly, limits.MaxLifetime)
 	dropped := map[block.ID]error{}
@@ -42,9 +45,9 @@ func (p *Pool) dropOverLimit() (acknowledged int) {
 		switch t := e.tx; {
 		case t.Kind == block.KindConfig:
 			continue
-		case t.Size() > limits.MaxTxBytes:
+		case bySize && t.Size() > limits.MaxTxBytes:
 			reason = tooLarge
-		case t.Expiry > next && t.Expiry-next > limits.MaxLifetime:
+		case byLifetime && t.Expiry > next && t.Expiry-next > limits.MaxLifetime:
 			reason = tooEarly
 		default:
 			continue

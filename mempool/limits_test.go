@@ -90,3 +90,24 @@ func TestFullPoolAcceptsAFewChanges(t *testing.T) {
 		t.Errorf("the full pool wants %d transactions", len(ids))
 	}
 }
+
+// The orderer's clock is ahead, so that old blocks seem newer than a transaction in the journal. A ledger that is fetched again drops
+// nothing, since no limit is lowered.
+func TestClockSkewDropsNothingFromTheJournal(t *testing.T) {
+	for _, old := range []block.Limits{highLimits, lowLimits} {
+		c, dir := &changingLimits{limits: highLimits}, t.TempDir()
+		p := mustOpen(t, c.config(dir, 500))
+		tx := newTx(1, 0, 1500, 1000)
+		mustSubmit(t, p, t0, tx)
+		p.Close()
+		c.limits, c.tip = old, t0.Add(-time.Hour)
+		p = mustOpen(t, c.config(dir, 0))
+		c.tip = t0.Add(time.Second)
+		p.Committed(t0, 490, nil)
+		c.limits = block.Limits{MaxTxBytes: highLimits.MaxTxBytes + 1, MaxLifetime: highLimits.MaxLifetime}
+		p.Committed(t0, 491, nil)
+		if !p.Has(tx.ID()) {
+			t.Errorf("the transaction was dropped: %v", p.Dropped(tx.ID()))
+		}
+	}
+}

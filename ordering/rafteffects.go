@@ -79,11 +79,12 @@ func (r *Raft) persist(p raft.Persist) error {
 		if e.Header == nil || e.Header.Height <= r.height {
 			continue
 		}
-		b := r.proposed[e.Header.ID()]
-		if b == nil {
+		// The body of a signed block is deleted only when it is sealed. A ledger that has lost the block fetches it again.
+		if b := r.proposed[e.Header.ID()]; b != nil {
+			blocks = append(blocks, b)
+		} else if e.Header.Height > r.log.State().Lock.Height {
 			return fmt.Errorf("the orderer's log has block %s at height %d, which this peer does not have", e.Header.ID().Short(), e.Header.Height)
 		}
-		blocks = append(blocks, b)
 	}
 	r.saving = r.core
 	log, height := r.log, r.height

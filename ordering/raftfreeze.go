@@ -95,8 +95,9 @@ func (r *Raft) answerFrozen(e raft.Frozen) error {
 	answer := &FrozenOrderer{}
 	for _, h := range e.Blocks {
 		b := r.proposed[h.Header.ID()]
-		if b == nil {
-			return fmt.Errorf("the orderer's log has block %s at height %d, which this peer does not have", h.Header.ID().Short(), h.Height)
+		if b == nil { // it was sealed, and the ledger has lost it
+			r.answerAll(freezeResult{err: fmt.Errorf("this orderer signs nothing more, but its ledger lacks block %d and has to catch up: try again then", h.Height)})
+			return nil
 		}
 		answer.Blocks, last = append(answer.Blocks, b), h.Tip()
 	}
@@ -105,9 +106,13 @@ func (r *Raft) answerFrozen(e raft.Frozen) error {
 	}
 	answer.Sign(r.cfg.Key, state.Rules().Network)
 	r.cfg.Logger.Warn("this orderer signs nothing more until a block of the administrators names the next orderers", "height", state.Tip.Height, "signed", e.Lock.Height)
+	r.answerAll(freezeResult{frozen: answer})
+	return nil
+}
+
+func (r *Raft) answerAll(result freezeResult) {
 	for _, f := range r.frozen {
-		f.result <- freezeResult{frozen: answer}
+		f.result <- result
 	}
 	r.frozen = nil
-	return nil
 }

@@ -63,3 +63,30 @@ func TestRaftFreezes(t *testing.T) {
 		}
 	})
 }
+
+// An orderer's ledger is behind its log, which no longer has the bodies of sealed blocks. It answers the administrators when it has
+// caught up, and refuses until then.
+func TestRaftFreezesWhileItCatchesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, 4)
+		defer c.stop()
+		for range 4 {
+			c.offer()
+			c.committed(5 * time.Second)
+		}
+		p := c.peers[1]
+		p.loseBlocks(3)
+		p.start()
+		synctest.Wait()
+		request := &chain.FreezeRequest{Set: c.rules.Network}
+		request.Sign(administrator, c.rules.Network)
+		if _, err := p.raft.Freeze(t.Context(), request); err == nil || !strings.Contains(err.Error(), "catch up") {
+			t.Fatalf("the error is %v", err)
+		}
+		c.setLoss(nil)
+		c.waitFor(time.Minute, "the orderer has caught up", func() bool { return p.raft.Status().Sealed == 4 })
+		if got, err := p.raft.Freeze(t.Context(), request); err != nil || got.LastHeight != 4 {
+			t.Errorf("the answer is %+v, %v", got, err)
+		}
+	})
+}

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/ordering/raft"
+	"grapevine/ordering/wal"
 )
 
 // An idle leader loses the leadership, and comes back. The new leader's block is appended while the former one could still be
@@ -242,5 +243,62 @@ func TestRaftResetAfterARequest(t *testing.T) {
 				t.Errorf("peer %d: %v", p.index, err)
 			}
 		}
+	})
+}
+
+// loseBlocks stops the orderer of a peer, cuts the peer off, and deletes the last blocks of its ledger. The log becomes a file that was
+// begun at the last entry, which loseBlocks returns: it has only this entry's body, and does not know that the entry is committed.
+func (p *clusterPeer) loseBlocks(count int) raft.Entry {
+	c := p.c
+	p.stop()
+	c.setLoss(func(from, to *clusterPeer) bool { return from == p || to == p })
+	stored, err := wal.Verify(p.log, c.rules.Network)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	log, err := wal.Create(p.log, c.rules.Network, raft.State{})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	last := stored.Entries[len(stored.Entries)-1]
+	stored.Commit = last.Index - 1
+	if err := errors.Join(log.Save(0, raft.Persist{Update: stored, Last: last.Index}, p.blocks[len(p.blocks)-1:]), log.Close()); err != nil {
+		c.t.Fatal(err)
+	}
+	p.states, p.blocks = p.states[:len(p.states)-count], p.blocks[:len(p.blocks)-count]
+	p.latest.Store(p.states[len(p.blocks)])
+	return last
+}
+
+// An orderer's ledger is behind its log, which no longer has the bodies of sealed blocks. A faulty orderer makes it repair the log.
+func TestRaftRepairsWhileItCatchesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, 4)
+		defer c.stop()
+		for range 4 {
+			c.offer()
+			c.committed(5 * time.Second)
+		}
+		p, faulty := c.peers[1], c.peers[2]
+		other := p.blocks[3].Header
+		other.TimeNano++
+		last := p.loseBlocks(3)
+		p.start()
+		// An append of a later term with another block in place of the last one: see package raft for the format.
+		msg := append(append([]byte{1}, c.rules.Network[:]...), 1)
+		for _, number := range []uint64{last.Term + 1, last.Term, last.Index - 1, 0, 0} {
+			msg = binary.BigEndian.AppendUint64(msg, number)
+		}
+		header := faulty.key.SignHeader(other)
+		msg = append(binary.BigEndian.AppendUint64(append(msg, 0, 0, 1), last.Term+1), header.Bytes()...)
+		c.waitFor(5*time.Second, "the orderer has repaired its log", func() bool {
+			return p.raft.Receive(faulty.key.Public(), msg) == nil && p.raft.Status().Repaired != ""
+		})
+		faulty.stop()
+		c.setLoss(nil)
+		c.offer()
+		c.committed(time.Minute)
 	})
 }

@@ -147,7 +147,12 @@ func (l *Log) Save(sealed uint64, p raft.Persist, blocks []*block.Block) error {
 // apply changes the state in memory.
 func (l *Log) apply(sealed uint64, u update) {
 	l.state = l.state.With(u.Persist)
-	l.blocks = slices.DeleteFunc(append(l.blocks, u.blocks...), func(b *block.Block) bool { return b.Height <= sealed })
+	for _, b := range u.blocks { // a block may enter the log again in a later term
+		if !slices.ContainsFunc(l.blocks, func(other *block.Block) bool { return other.ID() == b.ID() }) {
+			l.blocks = append(l.blocks, b)
+		}
+	}
+	l.blocks = slices.DeleteFunc(l.blocks, func(b *block.Block) bool { return b.Height <= sealed })
 	slices.SortStableFunc(l.blocks, func(a, b *block.Block) int { return int(a.Height) - int(b.Height) })
 }
 

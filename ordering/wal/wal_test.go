@@ -234,3 +234,21 @@ func TestFileStaysSmall(t *testing.T) {
 	}
 	l.Close()
 }
+
+// A faulty leader can append the same block in any number of terms. The log keeps its body once.
+func TestRepeatedBlockIsKeptOnce(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "log")
+	l, err := Create(path, network, raft.State{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	b := blockAt(1, 10_000)
+	l.growth = 1 // every second write begins a new file
+	for range 10 {
+		save(t, l, 0, persist(b), b)
+	}
+	if n := len(l.Blocks(0)); n != 1 || l.size > 3*10_000 {
+		t.Errorf("the log has %d blocks in %d bytes", n, l.size)
+	}
+}

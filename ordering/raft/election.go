@@ -42,7 +42,7 @@ func (c *Core) observeRole(now time.Time) {
 	case r.state != etcd.StateLeader:
 		c.lead = leadership{}
 	case c.lead.term != r.term:
-		c.lead.begin(r.term, len(c.set.Orderers))
+		c.lead.begin(now, r.term, len(c.set.Orderers))
 	}
 	if r.term != c.timer.role.term {
 		c.noteElection(now)

@@ -12,6 +12,7 @@ import (
 // leadership is what an orderer knows as the leader.
 type leadership struct {
 	term      uint64      // 0: it is not the leader
+	since     time.Time   // when it was elected
 	ready     bool        // an entry of this term is committed, and with it all earlier ones
 	proposed  block.ID    // the proposed block that is not committed yet; zero: none
 	asked     block.ID    // the parent of the last Draft effect of this term; zero: none
@@ -22,8 +23,8 @@ type leadership struct {
 
 func (l *leadership) leads() bool { return l.term != 0 }
 
-func (l *leadership) begin(term uint64, orderers int) {
-	*l = leadership{term: term, snapshots: make([]time.Time, orderers)}
+func (l *leadership) begin(now time.Time, term uint64, orderers int) {
+	*l = leadership{term: term, since: now, snapshots: make([]time.Time, orderers)}
 }
 
 // committed takes note of a committed entry.

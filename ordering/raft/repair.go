@@ -43,6 +43,8 @@ type repairs struct {
 	signed map[block.ID]block.SignedHeader
 	// waiting is the index of the leader's first unsealed block at the last call of reviewLog.
 	waiting uint64
+	// unclogAt is the earliest time at which isClogged may be true again.
+	unclogAt time.Time
 }
 
 // doubt notes that a leader contradicts this orderer. Either may have been misled. A single message changes nothing, but an
@@ -141,11 +143,37 @@ func (c *Core) reviewLog(now time.Time) {
 	case !c.lead.leads():
 	case c.lastCompatible() < c.log.last():
 		c.repairs.due = cutLog // this also happens to a leader that is cut off, and needs no report
+	case c.isClogged(now):
+		c.repairs.unclogAt = now.Add(unclogInterval)
+		c.repair(dropLog, "the log has more than %d entries without a block, and the others cannot catch up with it", maxBacklog)
 	case c.lead.ready && c.lead.proposed.IsZero() && c.lockIsAhead() && c.canSealLock(now):
 		c.repair(proposeLock, "the log lacks block %s, which this orderer has signed", c.lock.ID.Short())
 	default:
 		c.repeatUnsealed()
 	}
+}
+
+const (
+	// maxBacklog is the number of entries without a block that a follower takes in eight election time-outs. It is much more than the
+	// followers copy before a clogged leader empties its log.
+	maxBacklog = 16 * maxEmptyEntries
+	// unclogInterval is how often an orderer empties a clogged log, so that the orderers do not refill and empty their logs in turns.
+	unclogInterval = 10 * time.Minute
+)
+
+// isClogged reports whether this leader has committed nothing for a while, and has so many entries without a block that this may be the
+// reason. The others would need as long to take them as a faulty orderer has needed to send them.
+func (c *Core) isClogged(now time.Time) bool {
+	if c.lead.ready || now.Sub(c.lead.since) < c.cfg.ElectionTimeout || now.Before(c.repairs.unclogAt) {
+		return false
+	}
+	empty := 0
+	for _, e := range c.log.entries {
+		if len(e.GetData()) == 0 {
+			empty++
+		}
+	}
+	return empty > maxBacklog
 }
 
 // lockIsAhead reports whether this orderer has signed an unsealed block above the committed ones.

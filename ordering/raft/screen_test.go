@@ -59,3 +59,27 @@ func TestForgedBlockAtAPrunedHeight(t *testing.T) {
 		}
 	}
 }
+
+// A faulty orderer fills the log of another one with entries that have no block. The others could take them only slowly, and continue
+// without them.
+func TestEmptyEntriesDoNotOutlastTheirSender(t *testing.T) {
+	w, leader := runningWorld(4)
+	faulty, victim := w.followers(leader)
+	faulty.crash()
+	w.check.thief, w.links.side[victim.index] = faulty.index, 1
+	for range 120 {
+		log, term := victim.core.log, victim.core.timer.role.term
+		logTerm, _ := log.Term(log.last())
+		m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), Term: new(term + maxEmptyEntries), LogTerm: new(logTerm), Index: new(log.last()), Commit: new(log.last())}
+		for i := range uint64(maxEmptyEntries) {
+			m.Entries = append(m.Entries, (&Entry{Index: log.last() + 1 + i, Term: term + 1 + i}).toRaft())
+		}
+		w.tell(faulty, victim, m)
+		w.run(500 * time.Millisecond)
+	}
+	clear(w.links.side)
+	height, entries := w.check.top, victim.core.log.last()
+	if !w.runUntil(20*time.Second, func() bool { return w.check.top > height+1 }) || entries < 5000 || w.check.failure != "" {
+		t.Errorf("%d blocks after %d entries: %s", w.check.top-height, entries, w.check.failure)
+	}
+}

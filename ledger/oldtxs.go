@@ -98,7 +98,7 @@ func (l *Ledger) AddTxLists(lists []*TxList, indexed func(*TxList)) (added int, 
 // storeOldTxs stores verified lists for other peers, their entries in the index, and last the block below them. The caller must hold
 // pruneLock.
 func (l *Ledger) storeOldTxs(lists []*TxList, below block.Tip) error {
-	w := listWriter{files: l.storage.lists()}
+	w := listWriter{ledger: l}
 	var writes []write
 	for _, t := range lists {
 		if err := w.add(t); err != nil {

@@ -104,7 +104,7 @@ func (l *Ledger) storedLists(from, to uint64, maxBytes int) (encoded [][]byte, e
 
 // listWriter stores lists of consecutive blocks, in files of about listFileBytes.
 type listWriter struct {
-	files   listFiles
+	ledger  *Ledger
 	file    listFile
 	content []byte
 }
@@ -124,7 +124,21 @@ func (w *listWriter) flush() error {
 	if w.content = nil; len(content) == 0 {
 		return nil
 	}
-	return w.files.write(w.file, content)
+	if err := w.ledger.checkSpare(len(content)); err != nil {
+		return err
+	}
+	return w.ledger.storage.lists().write(w.file, content)
+}
+
+// checkSpare returns an error if a file of a size would take disk space that the next commit needs.
+func (l *Ledger) checkSpare(size int) error {
+	newest := l.db.newest()
+	newest.mu.RLock()
+	defer newest.mu.RUnlock()
+	if s, onDisk := newest.store.(*badgerStore); onDisk {
+		return s.checkFree(commitSpace(l.State().Rules().Limits) + uint64(size))
+	}
+	return nil
 }
 
 // firstListed returns the lowest height whose list the ledger keeps.
@@ -132,7 +146,7 @@ func (l *Ledger) firstListed() uint64 { return max(l.unexpired.Load(), listSlack
 
 // keepLists stores the lists of the blocks below a height, whose bodies are about to be deleted. The caller must hold pruneLock.
 func (l *Ledger) keepLists(base uint64) error {
-	w := listWriter{files: l.storage.lists()}
+	w := listWriter{ledger: l}
 	for height := max(l.Base(), l.firstListed()); height < base; height++ {
 		b, err := l.Block(height)
 		if err == nil {

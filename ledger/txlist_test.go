@@ -117,3 +117,25 @@ func TestDamagedTxLists(t *testing.T) {
 		t.Errorf("the error is %v", err)
 	}
 }
+
+// Blocks are committed while Prune writes lists, before it has freed anything. So the lists leave the space that a commit needs.
+func TestTxListsLeaveSpaceForCommits(t *testing.T) {
+	smallSpans(t)
+	dir := t.TempDir()
+	c := newAmendableChain(t, genesis.Limits{MaxLifetime: 20})
+	for height := uint64(1); height <= 30; height++ {
+		tx := c.sender.SignTx(c.genesis.ID(), block.TxFields{Nonce: height, Expiry: height + 20, Payload: make([]byte, 60<<10)})
+		c.add(c.seal(c.tip, []*block.Tx{tx}))
+	}
+	l := c.open(dir)
+	c.append(l, c.blocks...)
+	s := badgerOf(l)
+	s.freeSpace = func(string) (uint64, error) {
+		lists, err := (&directory{dir: filepath.Join(dir, listsName)}).bytes()
+		return s.commitSpace + 1000 - uint64(lists), err
+	}
+	c.prune(l, Keep{Blocks: 1}, noLimit)
+	if err := s.checkSpace(); err != nil || l.Base() < 15 {
+		t.Errorf("the base is %d, and a commit during the pruning fails: %v", l.Base(), err)
+	}
+}

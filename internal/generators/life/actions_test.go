@@ -135,9 +135,35 @@ func (w *network) longAbsence(s step) bool {
 	p := w.selected(s)
 	variant(s.Arg, p.stop, p.kill, func() { p.disconnectFor(time.Hour) })()
 	grown := w.growBy(min(w.setup.MaxLifetime, 24) + 14)
+	for range 8 { // peers prune with a delay
+		if grown && w.setup.forgets() && !w.isOutOfReach(p) {
+			grown = w.growBy(5)
+		}
+	}
+	if w.setup.forgets() && variant(s.Arg/3, true, true, false) { // running peers still have hundreds of deleted blocks in memory
+		w.restartOthers(p)
+	}
 	p.disconnectFor(0)
 	p.start()
 	return grown
+}
+
+// restartOthers restarts all running peers but one, one after the other, as an upgrade does.
+func (w *network) restartOthers(p *peer) {
+	for _, other := range w.peers() {
+		if other != p && other.runs() {
+			other.stop()
+			other.start()
+			w.pass(time.Second)
+		}
+	}
+}
+
+// isOutOfReach reports whether the other running peers have deleted more of a peer's next blocks than it keeps.
+func (w *network) isOutOfReach(p *peer) bool {
+	return !slices.ContainsFunc(w.peers(), func(other *peer) bool {
+		return other != p && other.runs() && other.ledger().Base() <= p.height()+p.keep.Blocks
+	})
 }
 
 // powerFailure kills all running peers at once, and starts them again.

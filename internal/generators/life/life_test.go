@@ -16,6 +16,7 @@ package life
 import (
 	"math/rand/v2"
 	"os"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,6 +37,9 @@ type setup struct {
 	LatencyMillis   []int    // one way, from a peer to the middle of the network; repeated for further peers
 	LoadMillis      int      // time between two new transactions
 }
+
+// forgets reports whether all peers delete old blocks. Only then does a long absence differ from a short one.
+func (s setup) forgets() bool { return s.AnchorKeep > 0 && !slices.Contains(s.Keeps, "all") }
 
 // step is an action of the operators.
 type step struct {
@@ -91,7 +95,7 @@ func generate(seed uint64) (setup, []step) {
 	for len(names) < 6 {
 		names = nil
 		for _, a := range actions {
-			if rng.IntN(5) < 2 {
+			if rng.IntN(5) < 2 || a.name == "long absence" && s.forgets() {
 				for range a.weight {
 					names = append(names, a.name)
 				}
@@ -113,12 +117,12 @@ func generateSetup(rng *rand.Rand) setup {
 	s := setup{
 		Orderers: choose(rng, 1, 1, 1, 2, 3, 4, 4), FirstOrderer: rng.IntN(2), Coded: rng.IntN(4) > 0,
 		MaxLifetime: choose[uint64](rng, 10, 16, 16, 24, 1000), LoadMillis: choose(rng, 150, 300, 300, 700),
-		Keeps: choose(rng, []string{"all"}, []string{"5"}, []string{"all", "5"}, []string{"all", "5", "12", "30", "20KiB"}),
+		Keeps: choose(rng, []string{"all"}, []string{"5"}, []string{"5", "12"}, []string{"all", "5"}, []string{"all", "5", "12", "30", "20KiB"}),
 	}
 	s.Peers = max(3, s.FirstOrderer+s.Orderers) + rng.IntN(2)
 	s.Permissioned = s.Peers > s.Orderers && rng.IntN(3) == 0 // the list of members cannot be empty
 	s.Lifetime = choose(rng, 10, s.MaxLifetime, s.MaxLifetime)
-	if s.MaxLifetime < 100 && rng.IntN(3) > 0 {
+	if s.MaxLifetime < 100 && (rng.IntN(3) > 0 || !slices.Contains(s.Keeps, "all")) {
 		s.AnchorKeep = s.MaxLifetime + 4
 	}
 	for range maxPeers {

@@ -40,16 +40,18 @@ const smallKeep = 2 * maxLifetime
 // maxJoins is how many peers can join during a case.
 const maxJoins = 3
 
-// What the member does. All but send are habits, which apply to up to Count messages of Type, for Millis.
+// What the member does. All but the first two are habits, which apply to up to Count messages of Type, for Millis.
 const (
-	send     = "send"     // Count variants of recorded messages, within Millis
-	echo     = "echo"     // a variant of each message that it receives
-	replace  = "replace"  // a variant instead of each message that its node sends
-	precede  = "precede"  // a variant before it
-	follow   = "follow"   // a variant after it
-	redirect = "redirect" // the message itself, to other peers
-	delay    = "delay"    // the message itself, later, which reorders messages
-	withhold = "withhold"
+	send       = "send"        // Count variants of recorded messages, within Millis
+	sendSweeps = "send sweeps" // a series of variants of each of Count recorded messages
+	echo       = "echo"        // a variant of each message that it receives
+	sweep      = "sweep"       // a series of variants of each message that it receives or sends
+	replace    = "replace"     // a variant instead of each message that its node sends
+	precede    = "precede"     // a variant before it
+	follow     = "follow"      // a variant after it
+	redirect   = "redirect"    // the message itself, to other peers
+	delay      = "delay"       // the message itself, later, which reorders messages
+	withhold   = "withhold"
 )
 
 // What clients and operators do. Afterwards the case waits for Millis.
@@ -108,6 +110,9 @@ func makeSetup(rng *rand.Rand) setup {
 	return s
 }
 
+// blockTypes are the messages that carry a new block to a peer.
+var blockTypes = []string{"Blocks.announce", "Blocks.seal", "Bodies.shards", "Bodies.fetch_reply"}
+
 // maker makes the steps of a case.
 type maker struct {
 	*rand.Rand
@@ -129,6 +134,7 @@ func makeCase(seed uint64) (setup, []step) {
 	m.steps = []step{{Do: submitCold, Count: 16, Bytes: 8000, Millis: 300}} // so that there are shards to record
 	for range 24 {
 		m.addEvent()
+		m.steps = append(m.steps, step{Do: sendSweeps, Type: oneOf(rng, m.focus...), Count: 2, Seed: m.Uint64() >> 24})
 		for range 8 {
 			m.addMisbehaviour(oneOf(rng, m.pickType(""), oneOf(rng, m.focus...)))
 		}
@@ -175,18 +181,23 @@ func (m *maker) addHabit(name string) {
 	})
 }
 
+// addSweep adds the habit "sweep".
+func (m *maker) addSweep(name string) {
+	m.steps = append(m.steps, step{Do: sweep, Type: name, Count: oneOf(m.Rand, 6, 12), Millis: 1000, Seed: m.Uint64() >> 24})
+}
+
 // addEvent adds a step of a client or an operator. Habits for the messages that the step causes come before it.
 func (m *maker) addEvent() {
 	peer := 1 + m.IntN(len(m.setup.Keep)+m.joins-1)
 	s, causes := step{Do: submit, Peer: peer, Count: 1 + m.IntN(5), Bytes: 20, Millis: oneOf(m.Rand, 50, 150, 400)}, oneOf(m.Rand, "Blocks.", "Pool.")
 	switch n := m.IntN(24); {
 	case n < 5:
-		s.Do, s.Count, s.Bytes, causes = oneOf(m.Rand, submit, submitCold, submitCold), oneOf(m.Rand, 4, 20), oneOf(m.Rand, 300, 8000), "Bodies."
+		s.Do, s.Count, s.Bytes, causes = oneOf(m.Rand, submit, submitCold, submitCold), oneOf(m.Rand, 4, 20), oneOf(m.Rand, 300, 8000, 8000), "Bodies."
 	case n < 8 && m.joins < maxJoins:
 		m.joins++
 		s = step{Do: join, Peer: oneOf(m.Rand, 0, 0, 0, peer), Count: oneOf(m.Rand, 0, 0, smallKeep), Millis: 300}
 		s.Height, causes = oneOf(m.Rand, 0, 0, m.Uint64N(m.setup.History/4), m.Uint64N(m.setup.History)), "Catchup."
-		s.Trust = min(m.setup.History, oneOf(m.Rand, 0, 0, s.Height+1, 1+m.Uint64N(m.setup.History)))
+		s.Trust = min(m.setup.History, oneOf(m.Rand, 0, s.Height+1, 1+m.Uint64N(m.setup.History)))
 	case n < 11:
 		s, causes = step{Do: oneOf(m.Rand, restart, stop, start, start), Peer: peer, Millis: 200}, oneOf(m.Rand, "Control.", "Message.", "Catchup.")
 	case n == 13:
@@ -198,6 +209,18 @@ func (m *maker) addEvent() {
 	}
 	for range 2 {
 		m.addHabit(m.pickType(causes))
+	}
+	switch s.Do {
+	case submit, submitCold: // what happens while a block is under way
+		for _, name := range blockTypes {
+			if s.Bytes > 1000 || m.IntN(8) == 0 { // a large block is under way for longer
+				m.addSweep(name)
+			}
+		}
+	case join, restart, start: // a peer that knows little has to rely on its neighbours
+		if m.IntN(3) > 0 {
+			m.steps = append(m.steps, step{Do: replace, Type: causes, Count: 8, Millis: 1000, Seed: m.Uint64() >> 24})
+		}
 	}
 	m.steps = append(m.steps, s)
 }

@@ -5,8 +5,9 @@
 // values or to the values of other messages, and signed again where the member has the key. The types and fields come from the .proto
 // files. The generator knows the formats, and nothing of what honest peers do with them.
 //
-// A case fails if an honest node ends, halts or penalizes another honest node, or if memory or goroutines exceed their bounds. After the
-// member has left, the chain must grow, and every peer must catch up, become ready and be able to open its ledger again.
+// A case fails if an honest node ends, halts, sends a malformed message or penalizes another honest node, or if memory or goroutines exceed
+// their bounds. After the member has left, the chain must grow, and every peer must catch up, become ready and be able to open its ledger
+// again.
 //
 // Package explore has the flags that select seeds and replay a case. GRAPEVINE_TEST_LOG=1 adds the nodes' debug logs to a replay.
 package malicious

@@ -82,7 +82,8 @@ func (w *world) makeHistory() {
 		w.must(err)
 		w.history = append(w.history, c)
 	}
-	w.member.mutator.limits = state.MaxLimits()
+	w.limits = state.MaxLimits()
+	w.member.mutator.limits = w.limits
 }
 
 // handoverSteps returns the change from the first orderers to the present ones, or nil.

@@ -1,9 +1,11 @@
 package malicious
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +31,8 @@ type habit struct {
 	step
 	until time.Time
 	used  int
+	swept map[uint64]int // how many messages of each shape
+	last  []byte         // the last of them
 }
 
 func (m *member) hooks() intercept.Hooks {
@@ -84,6 +88,27 @@ func (m *member) sendVariants(s step) {
 	}
 }
 
+// sendSweeps runs the step "send sweeps".
+func (m *member) sendSweeps(s step) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	rng := newRand(s.Seed, 1<<32)
+	for range s.Count {
+		if f, ok := m.mutator.corpus.pick(rng, s.Type); ok {
+			m.sendSweep(f, rng.Uint64(), 0, s.Peer)
+		}
+	}
+}
+
+// sendSweep sends a series of variants of a message after a delay, and prints it.
+func (m *member) sendSweep(f frame, seed uint64, delay time.Duration, to int) {
+	variants, changes := m.mutator.sweep(f, seed)
+	name := f.decode().name()
+	m.counts["sent "+name] += len(variants)
+	m.w.logf("sweep %s to %s after %v: %s", name, targetName(to), delay, changes)
+	m.deliverAfter(delay, to, variants...)
+}
+
 // deliver sends a message to a peer, or to all if the number is zero.
 func (m *member) deliver(to int, f frame) {
 	for i, id := range m.w.ids {
@@ -93,12 +118,14 @@ func (m *member) deliver(to int, f frame) {
 	}
 }
 
-// deliverAfter delivers a message later, or at least outside the hook that the host is in.
-func (m *member) deliverAfter(delay time.Duration, to int, f frame) {
+// deliverAfter delivers messages later, or at least outside the hook that the host is in.
+func (m *member) deliverAfter(delay time.Duration, to int, frames ...frame) {
 	time.AfterFunc(delay, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.deliver(to, f)
+		for _, f := range frames {
+			m.deliver(to, f)
+		}
 	})
 }
 
@@ -114,7 +141,7 @@ func (m *member) adopt(s step) {
 	defer m.mu.Unlock()
 	m.mutator.tip = m.w.peers[0].node.Tip()
 	m.habits = slices.DeleteFunc(m.habits, func(h *habit) bool { return h.isOver() })
-	m.habits = append(m.habits, &habit{step: s, until: time.Now().Add(s.duration())})
+	m.habits = append(m.habits, &habit{step: s, until: time.Now().Add(s.duration()), swept: map[uint64]int{}})
 }
 
 func (m *member) dropHabits() {
@@ -125,9 +152,14 @@ func (m *member) dropHabits() {
 
 func (h *habit) isOver() bool { return h.used >= h.Count || time.Now().After(h.until) }
 
+// matches reports whether a message has the habit's type. A type that ends with a dot stands for all that begin with it.
+func (h *habit) matches(name string) bool {
+	return h.Type == name || strings.HasSuffix(h.Type, ".") && strings.HasPrefix(name, h.Type)
+}
+
 // applies reports whether a habit applies to a message, and counts that.
 func (h *habit) applies(name string) bool {
-	if h.Type != name || h.isOver() {
+	if !h.matches(name) || h.isOver() {
 		return false
 	}
 	h.used++
@@ -144,6 +176,24 @@ func (m *member) incoming(_ wire.PeerID, lane wire.Lane, msg []byte) {
 			m.deliverAfter(h.lag(), h.Peer, m.variant(h.step, h.used, f, targetName(h.Peer)))
 		}
 	}
+	m.sweep(f, name)
+}
+
+// sweep applies the habits "sweep" to a message that the member receives or sends.
+func (m *member) sweep(f frame, name string) {
+	for _, h := range m.habits {
+		if h.Do != sweep || !h.matches(name) || bytes.Equal(h.last, f.data) {
+			continue
+		}
+		shape := f.decode().shape()
+		if h.swept[shape] > h.Count/4 || !h.applies(name) { // frequent messages leave room for rare ones
+			continue
+		}
+		h.last = f.data
+		h.swept[shape]++
+		lag := oneOf(newRand(h.Seed, uint64(h.used)), 0, 10*time.Millisecond, 30*time.Millisecond, 100*time.Millisecond)
+		m.sendSweep(f, h.Seed+uint64(h.used), lag, h.Peer)
+	}
 }
 
 // lag returns how long the member holds back the habit's current message.
@@ -156,8 +206,9 @@ func (m *member) outgoing(to wire.PeerID, lane wire.Lane, msg []byte) [][]byte {
 	defer m.mu.Unlock()
 	f, peer := frame{lane, msg}, slices.Index(m.w.ids, to)
 	name := m.record(f)
+	m.sweep(f, name)
 	for _, h := range slices.Backward(m.habits) {
-		if h.Do == echo || h.Peer != 0 && h.Peer != peer && h.Do != redirect || !h.applies(name) {
+		if h.Do == echo || h.Do == sweep || h.Peer != 0 && h.Peer != peer && h.Do != redirect || !h.applies(name) {
 			continue
 		}
 		switch h.Do {

@@ -45,7 +45,11 @@ func (c corpus) pick(rng *rand.Rand, name string) (frame, bool) {
 	if len(c[name]) == 0 {
 		return frame{}, false
 	}
-	frames := c[name][int(shape*float64(len(c[name])))].frames
+	var weighted []*recordings // a large message has more fields
+	for _, r := range c[name] {
+		weighted = append(weighted, slices.Repeat([]*recordings{r}, 1+min(len(r.frames[0].data)/100, 3))...)
+	}
+	frames := weighted[int(shape*float64(len(weighted)))].frames
 	if !anyAge {
 		frames = frames[max(0, len(frames)-3):]
 	}

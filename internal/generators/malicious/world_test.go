@@ -35,6 +35,7 @@ type world struct {
 	began   time.Time
 	genesis *genesis.Genesis
 	history []*chain.Checked
+	limits  block.Limits // upper bounds for all messages
 	net     *simnet.Simnet
 	ids     []wire.PeerID // by peer, also of those that may join
 	peers   []*peer
@@ -132,6 +133,8 @@ func (w *world) addPeer(height, keep uint64) *peer {
 	return p
 }
 
+const sendsMalformed = "an honest peer sends a malformed message"
+
 // logger prints the errors of an honest node, which often explain a finding.
 func (w *world) logger(peer int) *slog.Logger {
 	level := slog.LevelError
@@ -140,7 +143,13 @@ func (w *world) logger(peer int) *slog.Logger {
 	} else if peer == 0 {
 		return nil
 	}
-	return slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: level})).With("node", peer)
+	check := func(_ []string, a slog.Attr) slog.Attr {
+		if peer != 0 && a.Key == slog.MessageKey && a.Value.String() == "message of a size that peers refuse" { // no hook sees it
+			explore.Fail(sendsMalformed, "peer %d: %s", peer, a.Value)
+		}
+		return a
+	}
+	return slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: level, ReplaceAttr: check})).With("node", peer)
 }
 
 // link is a peer's socket. It drops the packets to peers that have no link to it, and all during an outage.
@@ -162,7 +171,7 @@ func (w *world) listener(peer int) func(*net.UDPAddr) (net.PacketConn, error) {
 	speed := simnet.LinkSettings{BitsPerSecond: 50 * simnet.Mibps}
 	var blocked []net.IP
 	if w.setup.Remote && peer == len(w.setup.Keep)-1 {
-		speed.BitsPerSecond /= 10
+		speed.BitsPerSecond /= 25
 		for i := range peer {
 			if w.mayOrder(i) {
 				blocked = append(blocked, ipOf(i))
@@ -190,6 +199,11 @@ func (w *world) start(p *peer) {
 			explore.Fail("an honest peer is penalized: "+offence, "peer %d penalizes peer %d: %s", p.number, slices.Index(w.ids, offender), detail)
 		}
 		return !w.setup.Strict
+	}, Outgoing: func(_ wire.PeerID, lane wire.Lane, msg []byte) [][]byte {
+		if !(frame{lane, msg}).wellFormed(w.limits) {
+			explore.Fail(sendsMalformed, "peer %d, lane %s, %d bytes: %.64x", p.number, lane, len(msg), msg)
+		}
+		return [][]byte{msg}
 	}}
 	if p.number == 0 {
 		hooks = w.member.hooks()
@@ -241,7 +255,10 @@ func (w *world) run(s step) {
 		w.await(3*time.Second, func() bool { return w.setup.Strict || len(w.peers[0].node.Neighbours()) > 0 })
 		w.member.sendVariants(s)
 		return
-	case echo, replace, precede, follow, redirect, delay, withhold:
+	case sendSweeps:
+		w.member.sendSweeps(s)
+		return
+	case echo, sweep, replace, precede, follow, redirect, delay, withhold:
 		w.member.adopt(s)
 		return
 	}

@@ -16,11 +16,16 @@ func timeOf(nano int64) time.Time { return time.Unix(0, nano) }
 
 // recordSamples records what the member can make itself, and a small network does not send in a few seconds: the messages of old blocks,
 // a subscription to arrivals, evidence, and the messages of duplicate connections, silent members and networks with thousands of
-// members. Honest peers supply the replies.
+// members. Honest peers supply genuine replies.
 func (m *member) recordSamples(history []*chain.Checked) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	add := func(x message.Message) { m.record(frame{x.Lane(), message.Encode(x)}) }
+	record := func(f frame) {
+		if name := m.record(f); !f.wellFormed(m.w.limits) {
+			panic("the sample of " + name + " is malformed")
+		}
+	}
+	add := func(x message.Message) { record(frame{x.Lane(), message.Encode(x)}) }
 	for i := 0; i < len(history); i += 1 + i {
 		b, seal := history[i].Block, history[i].Seal
 		add(&message.Announce{Header: b.SignedHeader, IDList: b.List(), Complete: true})
@@ -32,6 +37,15 @@ func (m *member) recordSamples(history []*chain.Checked) {
 		add(&message.Evidence{Proof: chain.Equivocation(b.SignedHeader, other).Encode()})
 		add(&message.Evidence{Proof: chain.InvalidBlock(b).Encode()})
 	}
+
+	// These are rare, and a run must not depend on them for its coverage.
+	add(&message.Arrivals{Observer: 1, Pooled: []message.Pooled{{ShortTxID: 1}}})
+	add(&message.BlockComplete{ShortBlockID: 1})
+	add(&message.Fetch{RequestID: 1, Block: history[len(history)-1].Block.ID(), Indexes: []uint32{0}, Wait: time.Second})
+	add(&message.GetShards{ShortBlockID: 1, Leaves: []message.Run{{Count: 1}}, Wait: time.Second})
+	add(&message.Graft{Stripes: 1})
+	add(&message.Stripes{})
+	add(&message.Want{Hashes: []uint64{1}})
 
 	observer := observe.New(m.w.ids[0], 0, 1)
 	observer.PeerUp(m.w.ids[1])
@@ -47,10 +61,12 @@ func (m *member) recordSamples(history []*chain.Checked) {
 
 	for _, x := range []wire.ControlMessage{
 		wire.Probe{Rival: 1},
+		wire.ProbeReply{Instance: 1, Started: time.Now(), Rival: 1},
+		wire.Goodbye{Code: wire.SameIdentity},
 		wire.Membership(membership.Encode(&membership.Liveness{Silent: []membership.Mark{{}}})),
 		wire.Membership(membership.Encode(&membership.RangeSums{Salt: 1, Sums: make([]uint32, 8)})),
 		wire.Membership(membership.Encode(&membership.Flow{Epoch: uint64(time.Now().Unix() / 30), Label: 1, Sums: [...]float64{1, 1, 1, 1, 1}})),
 	} {
-		m.record(frame{wire.Control, wire.EncodeControl(x)})
+		record(frame{wire.Control, wire.EncodeControl(x)})
 	}
 }

@@ -203,3 +203,20 @@ func TestProposalAboveARenewal(t *testing.T) {
 		}
 	})
 }
+
+// An orderer signs a header by the old rules above a closing block. A neighbour that lacks the closing block cannot know that, and relays
+// the header. It is not penalized.
+func TestHeaderByEarlierRulesIsIgnored(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		first := d.orderer
+		d.severalOrderers()
+		tip, txs := d.ledger.Tip(), d.txs(1)
+		h := d.propose(first, txs...).Header
+		h.Params--
+		sent := d.receive("b", announce(block.New(first.SignHeader(h), txs), 0))
+		d.wantNoCharge()
+		if relayed := find[*message.Announce](sent, ""); len(relayed) > 0 || d.ledger.Tip() != tip {
+			t.Errorf("the header was relayed %d times, and the chain ends at height %d", len(relayed), d.ledger.Tip().Height)
+		}
+	})
+}

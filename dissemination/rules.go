@@ -55,7 +55,7 @@ func (d *Driver) reportOutdated(height uint64, reason error) {
 func (d *Driver) checkHeader(h *block.SignedHeader) error {
 	r, settled := d.cfg.Ledger.State().RulesAt(h.Height)
 	err := r.CheckHeader(h)
-	if err != nil && !settled {
+	if err != nil && (!settled || h.Params < r.Number) { // the sender may lack the closing block
 		return fmt.Errorf("%w: %w", errUnsettled, err)
 	}
 	return err

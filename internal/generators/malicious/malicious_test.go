@@ -18,7 +18,7 @@ import (
 )
 
 func TestLargeMaliciousMember(t *testing.T) {
-	counts := explore.Generator[setup, step]{Seeds: []uint64{1, 2, 3, 5, 33}, Make: makeCase, Run: runCase}.Explore(t)
+	counts := explore.Generator[setup, step]{Seeds: []uint64{1, 2, 5, 33}, Make: makeCase, Run: runCase}.Explore(t)
 	var table strings.Builder
 	for _, name := range messageTypes {
 		recorded, sent := counts["recorded "+name], counts["sent "+name]

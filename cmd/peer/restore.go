@@ -105,11 +105,11 @@ func (r *restorer) checkHome() error {
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.TrimSuffix(e.Name(), durable.Unfinished) == keyFile }) {
+		return cli.Refused(fmt.Errorf("home %s already belongs to a peer, and nothing was changed: name a new directory", r.home))
+	}
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), durable.Unfinished)
-		if name == keyFile {
-			return cli.Refused(fmt.Errorf("home %s already belongs to a peer, and nothing was changed: name a new directory", r.home))
-		}
 		isDir := name == journalDir || name == ledgerDir || name == lostAndFound
 		if !isDir && !slices.Contains(restoredFiles, name) {
 			return cli.Refused(fmt.Errorf("home %s has other files (%s, …): name a new directory", r.home, e.Name()))

@@ -1,6 +1,6 @@
 package node_test
 
-// Each test in this file states a promise, and fails while the promise is broken. All nodes are whole nodes on simulated links.
+// No faulty member or orderer stops a peer. All nodes are whole nodes on simulated links.
 
 import (
 	"context"
@@ -128,7 +128,7 @@ func (w *testNetwork) endedWith(i int) error {
 }
 
 // The control: the three honest orderers go on without the faulty one, also after a restart.
-func TestSafetyControl(t *testing.T) {
+func TestLargeSafetyControl(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _, _ := withFaultyFollower(t)
 		defer w.stop()
@@ -147,14 +147,14 @@ func TestSafetyControl(t *testing.T) {
 }
 
 // A plain member sends two old, genuine seals with the height 0.
-func TestSafetyMemberSendsSealsWithHeightZero(t *testing.T) {
+func TestLargeSafetyMemberSendsSealsWithHeightZero(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := fourOrderers(t, genesis.Limits{})
 		w := newTestNetwork(t, 6, func(_ int, c *node.Config) { c.Genesis, c.Memory = g, ledger.NewMemory() })
 		w.genesis = g
 		defer w.stop()
 		r := &rules{testNetwork: w}
-		for r.height < 260 { // sealTable.heights is cleared after 256 blocks, and by each restart
+		for r.height < 260 { // more than peers keep headers for
 			r.grow(4, 0, 1, 2, 3, 5)
 		}
 		const member = 5
@@ -178,7 +178,7 @@ func TestSafetyMemberSendsSealsWithHeightZero(t *testing.T) {
 }
 
 // A faulty follower sends each other orderer one append with an unsigned header of height 0. No process exits.
-func TestSafetyFollowerSendsHeaderOfHeightZero(t *testing.T) {
+func TestLargeSafetyFollowerSendsHeaderOfHeightZero(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -195,7 +195,7 @@ func TestSafetyFollowerSendsHeaderOfHeightZero(t *testing.T) {
 }
 
 // A faulty follower sends one orderer two heartbeats with distant terms, and leaves. The others agree on a term again.
-func TestSafetyFollowerSplitsTerms(t *testing.T) {
+func TestLargeSafetyFollowerSplitsTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -221,7 +221,7 @@ func TestSafetyFollowerSplitsTerms(t *testing.T) {
 
 // A faulty follower sends each other orderer one append, which repeats the last sealed block and commits it, and leaves. The chain
 // continues, the locks remain, and the orderers can be frozen.
-func TestSafetyFollowerErasesLocks(t *testing.T) {
+func TestLargeSafetyFollowerErasesLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -257,7 +257,7 @@ func TestSafetyFollowerErasesLocks(t *testing.T) {
 
 // A faulty follower has two orderers sign its block X, keeps the seal for itself, and sends X again. The two are restarted with
 // --reset-lock. No other block is sealed at that height.
-func TestSafetyTwoSealsWithOneFaultyOrderer(t *testing.T) {
+func TestLargeSafetyTwoSealsWithOneFaultyOrderer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -308,7 +308,7 @@ func TestSafetyTwoSealsWithOneFaultyOrderer(t *testing.T) {
 }
 
 // A faulty follower sends each other orderer one append with 90 unsigned headers far above the chain, and leaves. The chain continues.
-func TestSafetyFollowerSendsHeadersWithoutBlocks(t *testing.T) {
+func TestLargeSafetyFollowerSendsHeadersWithoutBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -340,7 +340,7 @@ func TestSafetyFollowerSendsHeadersWithoutBlocks(t *testing.T) {
 
 // Nobody is faulty. One of four orderers is away until the others have deleted its next block. It continues at a snapshot, and
 // signs again.
-func TestSafetyOrdererReturnsAfterPruning(t *testing.T) {
+func TestLargeSafetyOrdererReturnsAfterPruning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := fourOrderers(t, genesis.Limits{MaxLifetime: 10})
 		w := newTestNetwork(t, 4, func(i int, c *node.Config) {

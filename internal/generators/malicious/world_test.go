@@ -199,8 +199,8 @@ func (w *world) start(p *peer) {
 			explore.Fail("an honest peer is penalized: "+offence, "peer %d penalizes peer %d: %s", p.number, slices.Index(w.ids, offender), detail)
 		}
 		return !w.setup.Strict
-	}, Outgoing: func(_ wire.PeerID, lane wire.Lane, msg []byte) [][]byte {
-		if !(frame{lane, msg}).wellFormed(w.limits) {
+	}, Outgoing: func(to wire.PeerID, lane wire.Lane, msg []byte) [][]byte {
+		if to != w.ids[0] && !(frame{lane, msg}).wellFormed(w.limits) { // the member may get its own nonsense back
 			explore.Fail(sendsMalformed, "peer %d, lane %s, %d bytes: %.64x", p.number, lane, len(msg), msg)
 		}
 		return [][]byte{msg}

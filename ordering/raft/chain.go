@@ -131,6 +131,8 @@ func (c *Core) compact() {
 	if last.entry > c.node.BasicStatus().Applied || last.entry > c.log.last() {
 		return
 	}
+	// Nobody checks entries below the ledger's tip, and followers refuse a snapshot that is later than their ledger.
+	last.tip.TimeNano = min(last.tip.TimeNano, c.sealed.TimeNano)
 	c.chain.start = last.tip
 	c.chain.blocks = append([]committed(nil), c.chain.blocks[sealed-c.cfg.KeepEntries:]...)
 	c.log.compact(Base{Index: last.entry, Term: last.term, Tip: last.tip})

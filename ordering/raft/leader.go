@@ -12,7 +12,7 @@ import (
 // leadership is what an orderer knows as the leader.
 type leadership struct {
 	term      uint64      // 0: it is not the leader
-	since     time.Time   // when it was elected
+	since     time.Time   // when it was elected, or last proposed a block
 	ready     bool        // an entry of this term is committed, and with it all earlier ones
 	proposed  block.ID    // the proposed block that is not committed yet; zero: none
 	asked     block.ID    // the parent of the last Draft effect of this term; zero: none
@@ -70,7 +70,7 @@ func (c *Core) Propose(now time.Time, h block.SignedHeader) bool {
 		c.lead.asked = block.ID{} // the leader asks again if it may propose later
 		return false
 	}
-	c.lead.proposed = h.ID()
+	c.lead.proposed, c.lead.since = h.ID(), now
 	c.flush(now)
 	return true
 }

@@ -161,19 +161,34 @@ const (
 	unclogInterval = 10 * time.Minute
 )
 
-// isClogged reports whether this leader has committed nothing for a while, and has so many entries without a block that this may be the
-// reason. The others would need as long to take them as a faulty orderer has needed to send them.
+// isClogged reports whether this leader has waited for a commit or a seal for a while, and has so many entries without a block that this may
+// be the reason. The others would need as long to take them as a faulty orderer has needed to send them.
 func (c *Core) isClogged(now time.Time) bool {
-	if c.lead.ready || now.Sub(c.lead.since) < c.cfg.ElectionTimeout || now.Before(c.repairs.unclogAt) {
+	waits := !c.lead.ready || !c.lead.proposed.IsZero() || c.chain.tip().Height > c.sealed.Height
+	if !waits || now.Sub(c.lead.since) < c.cfg.ElectionTimeout || now.Before(c.repairs.unclogAt) {
 		return false
 	}
-	empty := 0
+	empty, copied := 0, uint64(0)
+	if c.lead.ready { // the faulty orderer may have confirmed the entries
+		copied = c.lowestMatch(now)
+	}
 	for _, e := range c.log.entries {
-		if len(e.GetData()) == 0 {
+		if len(e.GetData()) == 0 && e.GetIndex() > copied {
 			empty++
 		}
 	}
 	return empty > maxBacklog
+}
+
+// lowestMatch returns the index of the last entry that all running orderers have confirmed to this leader.
+func (c *Core) lowestMatch(now time.Time) uint64 {
+	lowest := c.log.last()
+	for i := range c.set.Orderers {
+		if c.hears(now, i) {
+			lowest = min(lowest, c.match(raftID(i)))
+		}
+	}
+	return lowest
 }
 
 // lockIsAhead reports whether this orderer has signed an unsealed block above the committed ones.

@@ -60,13 +60,35 @@ func TestForgedBlockAtAPrunedHeight(t *testing.T) {
 	}
 }
 
-// A faulty orderer fills the log of another one with entries that have no block. The others could take them only slowly, and continue
-// without them.
-func TestEmptyEntriesDoNotOutlastTheirSender(t *testing.T) {
+// A faulty orderer fills a log with blocks below the ledger's tip, whose times are far ahead. The others accept the snapshot of that log.
+func TestForgedTimesInACompactedLog(t *testing.T) {
 	w, leader := runningWorld(4)
 	faulty, victim := w.followers(leader)
+	w.links.side[victim.index] = 1
+	w.run(time.Second) // the victim compacts its log when it gets these blocks
 	faulty.crash()
-	w.check.thief, w.links.side[victim.index] = faulty.index, 1
+	w.check.thief = faulty.index
+	w.emptyLog(faulty, victim)
+	entries := 2 * uint64(victim.core.cfg.KeepEntries)
+	m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), Term: new(uint64(100)), Commit: new(entries)}
+	tip := block.Tip{Height: 4, ID: block.ID{9}, TimeNano: w.now.AddDate(100, 0, 0).UnixNano()}
+	for i := range entries {
+		h := &block.SignedHeader{Header: block.Header{Version: block.HeaderVersion3, Height: tip.Height + 1, Parent: tip.ID, TimeNano: tip.TimeNano + 1}}
+		m.Entries, tip = append(m.Entries, (&Entry{Index: i + 1, Term: m.GetTerm(), Header: h}).toRaft()), h.Tip()
+	}
+	w.tell(faulty, victim, m)
+	w.run(100 * time.Millisecond)
+	clear(w.links.side)
+	if !w.runUntil(time.Second, func() bool { return victim.core.log.base.Term == m.GetTerm() }) {
+		t.Fatal("the victim has not compacted the forged entries")
+	}
+	if w.check.live(); w.check.failure != "" {
+		t.Error(w.check.failure)
+	}
+}
+
+// clog has a faulty orderer add entries without a block to the log of another one, for a minute.
+func (w *world) clog(faulty, victim *peer) {
 	for range 120 {
 		log, term := victim.core.log, victim.core.timer.role.term
 		logTerm, _ := log.Term(log.last())
@@ -77,9 +99,52 @@ func TestEmptyEntriesDoNotOutlastTheirSender(t *testing.T) {
 		w.tell(faulty, victim, m)
 		w.run(500 * time.Millisecond)
 	}
-	clear(w.links.side)
-	height, entries := w.check.top, victim.core.log.last()
-	if !w.runUntil(20*time.Second, func() bool { return w.check.top > height+1 }) || entries < 5000 || w.check.failure != "" {
-		t.Errorf("%d blocks after %d entries: %s", w.check.top-height, entries, w.check.failure)
+}
+
+// support has a faulty orderer vote for another one of three, and confirm its entries until a condition holds.
+func (w *world) support(faulty, victim *peer, holds func() bool) bool {
+	return w.runUntil(5*time.Second, func() bool {
+		if holds() {
+			return true
+		}
+		term := victim.core.timer.role.term
+		w.tell(faulty, victim, &raftpb.Message{Type: raftpb.MsgPreVoteResp.Enum(), Term: new(term + 1)})
+		w.tell(faulty, victim, &raftpb.Message{Type: raftpb.MsgVoteResp.Enum(), Term: new(term)})
+		w.tell(faulty, victim, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), Term: new(term), Index: new(victim.core.log.last())})
+		return holds()
+	})
+}
+
+// A faulty orderer fills the log of another one with entries that have no block. The others could take them only slowly, and continue
+// without them.
+func TestEmptyEntriesDoNotOutlastTheirSender(t *testing.T) {
+	for name, test := range map[string]struct {
+		orderers     int
+		supportUntil func(*Core) bool
+	}{
+		"no leader":                         {4, nil},
+		"leader that has committed its log": {3, func(c *Core) bool { return c.lead.ready }},
+		"leader that has signed a block":    {3, func(c *Core) bool { return c.lead.ready && c.lock.Height > c.sealed.Height }},
+	} {
+		w, leader := runningWorld(test.orderers)
+		for _, p := range w.peers {
+			p.idle = test.supportUntil != nil
+		}
+		w.run(time.Second)
+		faulty, victim := w.followers(leader)
+		faulty.crash()
+		w.check.thief, w.links.side[victim.index] = faulty.index, 1
+		w.clog(faulty, victim)
+		for _, p := range w.peers {
+			p.idle = false
+		}
+		if test.supportUntil != nil && !w.support(faulty, victim, func() bool { return test.supportUntil(victim.core) }) {
+			t.Fatalf("%s: %v", name, victim)
+		}
+		clear(w.links.side)
+		height, entries := w.check.top, victim.core.log.last()
+		if !w.runUntil(20*time.Second, func() bool { return w.check.top > height+1 }) || entries < 5000 || w.check.failure != "" {
+			t.Errorf("%s: %d blocks after %d entries: %s", name, w.check.top-height, entries, w.check.failure)
+		}
 	}
 }

@@ -136,8 +136,12 @@ func DecodeFrozen(raw []byte) (*Frozen, error) {
 	}, nil
 }
 
-// IsBehind reports whether the log of f ends before that of other. The administrators continue the chain from the furthest log.
+// IsBehind reports whether the log of f ends before that of other. The administrators continue the chain from the furthest log. Signed
+// blocks count first: a log may have been emptied by a repair, or have got a later term from a faulty orderer.
 func (f *Frozen) IsBehind(other *Frozen) bool {
+	if f.SignedHeight != other.SignedHeight {
+		return f.SignedHeight < other.SignedHeight
+	}
 	return f.Term < other.Term || f.Term == other.Term && f.Index < other.Index
 }
 

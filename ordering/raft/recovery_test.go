@@ -4,7 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"grapevine/block"
+	rules "grapevine/chain"
 )
 
 // recoverSet plays how administrators replace two of four orderers that they cannot reach. The two are not lost, but cut off, and
@@ -45,7 +48,10 @@ func recoverSet(seed uint64, off rule) *world {
 func (w *world) replaceOrderers() {
 	a, b := w.peers[2], w.peers[3]
 	best := a
-	if a.frozen.Term < b.frozen.Term || a.frozen.Term == b.frozen.Term && a.frozen.Index < b.frozen.Index {
+	answer := func(f Frozen) *rules.Frozen {
+		return &rules.Frozen{SignedHeight: f.Lock.Height, Term: f.Term, Index: f.Index}
+	}
+	if answer(a.frozen).IsBehind(answer(b.frozen)) {
 		best = b
 	}
 	parent := best.disk.at(w, best.disk.height())
@@ -80,5 +86,36 @@ func TestAdministratorsReplaceOrderers(t *testing.T) {
 		if w := recoverSet(seed, 0); w.check.failure != "" {
 			t.Errorf("seed %d: %s", seed, w.check.failure)
 		}
+	}
+}
+
+// A faulty orderer gives a later term to a log that lacks a block with enough signatures. The administrators keep that block.
+func TestRecoveryKeepsASignedBlock(t *testing.T) {
+	w := newWorld(1, 6)
+	first := w.sets[w.network]
+	first.Orderers, first.Threshold = first.Orderers[:4], 3
+	for _, p := range w.peers {
+		p.start()
+	}
+	faulty, signer, misled := w.peers[0], w.peers[2], w.peers[3]
+	w.links.side[misled.index], w.links.raftOnly = 1, true
+	if !w.runUntil(10*time.Second, func() bool { return w.check.top == 1 }) {
+		t.Fatal("no block has enough signatures")
+	}
+	faulty.crash()
+	w.peers[1].crash()
+	w.check.thief = faulty.index
+	e := Entry{Index: 1, Term: 100}
+	w.tell(faulty, misled, &raftpb.Message{Type: raftpb.MsgApp.Enum(), Term: new(e.Term), Entries: []*raftpb.Entry{e.toRaft()}})
+	w.run(100 * time.Millisecond)
+	for _, p := range []*peer{signer, misled} {
+		p.core.Freeze(w.now)
+		p.apply()
+	}
+	w.run(100 * time.Millisecond)
+	w.peers[0].start()
+	w.peers[1].start()
+	if w.replaceOrderers(); w.check.failure != "" || misled.frozen.Term != e.Term {
+		t.Errorf("with a log of term %d: %s", misled.frozen.Term, w.check.failure)
 	}
 }

@@ -86,3 +86,19 @@ func TestNewcomerLeavesASnapshotThatLeadsNowhere(t *testing.T) {
 		}
 	})
 }
+
+// A member's claim of a very high oldest block does not set the height of the snapshot that a returning peer accepts from others.
+func TestFalseClaimOfTheOldestBlock(t *testing.T) {
+	runReturning(t, func(d *harness, pruned *ledger.Ledger) {
+		d.ledger.SetKeep(ledger.Keep{Blocks: 10})
+		d.driver.PeerUp("malicious", wire.Hello{Tip: 1e6, Base: 1e6})
+		d.driver.inLoop(func(l *loop, _ time.Time) { l.prefer("malicious") })
+		d.driver.SetNextBlockFound(false)
+		d.settle()
+		d.driver.PeerDown("malicious")
+		d.serve(d.meetPreferred("honest", pruned), pruned)
+		if d.ledger.Tip() != pruned.Tip() {
+			t.Errorf("the ledger ends at height %d: %v", d.ledger.Tip().Height, d.driver.CatchupError())
+		}
+	})
+}

@@ -38,7 +38,7 @@ func (d *Driver) maxSnapshot() uint64 {
 }
 
 // beginAnew makes this peer look for a snapshot at which it can continue, if the ledger need not keep the blocks that it has. First is the height of the
-// neighbours' oldest block, and the snapshot is as far above it as the ledger requires.
+// neighbours' oldest block, and the snapshot is as far above the tip as the ledger requires.
 // It returns false if the peer may not do that, or if it is looking already and no neighbour can send a snapshot.
 func (l *loop) beginAnew(first uint64) bool {
 	ledger, now := l.cfg.Ledger, time.Now()
@@ -46,7 +46,9 @@ func (l *loop) beginAnew(first uint64) bool {
 	if highest < first || !ledger.MaySkipTo(highest, now) {
 		return false
 	}
-	lowest := first + uint64(sort.Search(int(min(highest-first, math.MaxInt32)), func(i int) bool { return ledger.MaySkipTo(first+uint64(i), now) }))
+	// The minimum height stays for the whole search, and so it must follow from the ledger alone: first is a claim.
+	tip := min(ledger.Tip().Height, highest)
+	lowest := tip + uint64(sort.Search(int(min(highest-tip, math.MaxInt32)), func(i int) bool { return ledger.MaySkipTo(tip+uint64(i), now) }))
 	if !l.core.NewBaseBetween(now, ledger.State().Rules().Limits.MaxLifetime, lowest, l.maxSnapshot()) {
 		return false
 	}

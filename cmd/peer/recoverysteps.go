@@ -105,7 +105,7 @@ func (r *recovery) makeBlocks(ctx context.Context, nodes reachedNodes, rules *ch
 	if err := nodes.settle(ctx, r.destroyed, ignored); err != nil {
 		return err
 	}
-	unsealed, err := r.stopOrderers(ctx, answering)
+	logs, err := r.stopOrderers(ctx, answering)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (r *recovery) makeBlocks(ctx context.Context, nodes reachedNodes, rules *ch
 		return err
 	}
 	best := nodes[0]
-	unsealed = slices.DeleteFunc(unsealed, func(b *block.Block) bool { return b.Height <= best.status.Height })
+	unsealed := furthestLog(logs, best.status.Height)
 	parent := best.status.TipId
 	for _, b := range unsealed {
 		if b.Parent.String() != parent {
@@ -132,9 +132,8 @@ func (r *recovery) makeBlocks(ctx context.Context, nodes reachedNodes, rules *ch
 	return err
 }
 
-// stopOrderers makes orderers sign nothing more in their set. It returns the unsealed blocks in the furthest log.
-func (r *recovery) stopOrderers(ctx context.Context, orderers map[block.PublicKey]reachedNode) (unsealed []*block.Block, err error) {
-	var furthest *chain.Frozen
+// stopOrderers makes orderers sign nothing more in their set. It returns their logs.
+func (r *recovery) stopOrderers(ctx context.Context, orderers map[block.PublicKey]reachedNode) (logs []frozenLog, err error) {
 	for key, n := range orderers {
 		remedy := fmt.Sprintf("if this orderer is lost too, begin again with another --file and --destroyed %s", genesis.PeerID(key))
 		res, err := n.FreezeOrderer(ctx, r.freeze.Bytes())
@@ -145,10 +144,7 @@ func (r *recovery) stopOrderers(ctx context.Context, orderers map[block.PublicKe
 		if err != nil || f.Orderer != key || f.Set != r.set || !f.Verify(r.change.network) {
 			return nil, errors.Join(fmt.Errorf("the node at %s has not signed that it orders nothing more; %s", n.Addr(), remedy), err)
 		}
-		if furthest != nil && !furthest.IsBehind(f) {
-			continue
-		}
-		furthest, unsealed = f, nil
+		var unsealed []*block.Block
 		for _, raw := range res.Blocks {
 			b, err := block.Decode(raw)
 			if err != nil {
@@ -159,8 +155,36 @@ func (r *recovery) stopOrderers(ctx context.Context, orderers map[block.PublicKe
 		if last := len(unsealed) - 1; last >= 0 && unsealed[last].ID() != f.LastID {
 			return nil, fmt.Errorf("the orderer at %s has not sent the last block in its log", n.Addr())
 		}
+		logs = append(logs, frozenLog{f, unsealed})
 	}
-	return unsealed, nil
+	return logs, nil
+}
+
+// frozenLog is the answer of a stopped orderer, with the unsealed blocks in its log.
+type frozenLog struct {
+	*chain.Frozen
+	blocks []*block.Block
+}
+
+// furthestLog returns the blocks above a height with which the chain continues. Any block that a stopped orderer has signed may have a
+// seal. So it chooses the log that has the last signed block of the most orderers. Heights and terms only break ties: they are
+// claims, and a faulty orderer can raise the terms of others.
+func furthestLog(logs []frozenLog, height uint64) (unsealed []*block.Block) {
+	var furthest *chain.Frozen
+	most := 0
+	for _, l := range logs {
+		blocks := slices.DeleteFunc(slices.Clone(l.blocks), func(b *block.Block) bool { return b.Height <= height })
+		signers := 0
+		for _, signer := range logs {
+			if slices.ContainsFunc(blocks, func(b *block.Block) bool { return b.ID() == signer.SignedID }) {
+				signers++
+			}
+		}
+		if furthest == nil || signers > most || signers == most && furthest.IsBehind(l.Frozen) {
+			furthest, most, unsealed = l.Frozen, signers, blocks
+		}
+	}
+	return unsealed
 }
 
 // draft makes the closing block.

@@ -59,8 +59,9 @@ func (c *Core) reportFrozen() {
 }
 
 // Frozen reports that this orderer signs nothing more in its set. The driver signs the content, and sends it with the blocks to
-// the administrators. Their closing block follows the last block of the furthest log: that with the highest Lock, then with the
-// greatest Term, and then with the greatest Index. It must also follow every sealed block that a reachable peer has.
+// the administrators. Their closing block follows the last block of the furthest log: that with the Lock of the most orderers,
+// then with the highest Lock, the greatest Term, and the greatest Index. It must also follow every sealed block that a
+// reachable peer has.
 type Frozen struct {
 	Lock   Lock                 // the last block that this orderer has signed
 	Term   uint64               // of the last entry in the log

@@ -170,26 +170,20 @@ func (r *Raft) noteOutsider(state *chain.State) {
 // resetLog replaces the log. If the orderer's state is lost, the new log says so to the next process. Otherwise it keeps what
 // raft.State.Reset keeps, and the blocks.
 func (r *Raft) resetLog(state *chain.State, start block.Tip, isLost bool) error {
-	network := state.Rules().Network
 	if r.log == nil {
-		return r.createLog(network, raft.State{Outside: isLost})
+		return r.createLog(state.Rules().Network, raft.State{Outside: isLost})
 	}
-	old, blocks := r.log.State(), r.log.Blocks(state.Tip.Height)
+	old := r.log.State()
 	first := old.Reset(start)
 	if isLost {
 		first.Life, first.Outside = 0, true
 	}
-	if err := r.createLog(network, first); err != nil || len(blocks) == 0 {
-		return err
-	}
-	return r.log.Save(state.Tip.Height, raft.Persist{Update: first}, blocks)
+	r.stateInvalid = false
+	return r.log.Reset(first)
 }
 
-// createLog replaces the log by one with a first state.
+// createLog creates the log of an orderer that has none, with a first state.
 func (r *Raft) createLog(network block.ID, first raft.State) error {
-	if err := r.Close(); err != nil {
-		return err
-	}
 	log, err := wal.Create(r.cfg.Log, network, first)
 	if err != nil {
 		return err

@@ -302,3 +302,44 @@ func TestRaftRepairsWhileItCatchesUp(t *testing.T) {
 		c.committed(time.Minute)
 	})
 }
+
+// A reset keeps the lock. Wherever a crash interrupts it, the log also has the signed block, which may be the only copy.
+func TestResetKeepsTheSignedBlockInACrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 3)
+		c.offer()
+		c.committed(5 * time.Second)
+		c.stop()
+		p, network := c.peers[0], c.rules.Network
+		signed := p.blocks[0]
+		log, err := wal.Create(p.log, network, raft.State{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &Raft{cfg: RaftConfig{Log: p.log}, log: log}
+		state := raft.State{Group: network, Lock: raft.Lock{Height: 1, ID: signed.ID()}}
+		if err := errors.Join(log.Save(0, raft.Persist{Update: state}, p.blocks[:1]), r.resetLog(p.states[0], block.Tip{ID: network}, false), r.Close()); err != nil {
+			t.Fatal(err)
+		}
+		raw, err := os.ReadFile(p.log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for size := len(raw); size > 0; size -= 512 {
+			if err := os.WriteFile(p.log, raw[:size], 0o600); err != nil {
+				t.Fatal(err)
+			}
+			left, err := wal.Open(p.log, network)
+			if err != nil && size < len(raw) { // such a file never had the log's name
+				continue
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if s := left.State(); s.Lock != state.Lock || !s.Group.IsZero() || len(left.Blocks(0)) != 1 {
+				t.Errorf("%d of %d bytes: the state is %+v, with %d blocks", size, len(raw), s, len(left.Blocks(0)))
+			}
+			left.Close()
+		}
+	})
+}

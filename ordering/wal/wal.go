@@ -144,6 +144,15 @@ func (l *Log) Save(sealed uint64, p raft.Persist, blocks []*block.Block) error {
 	return l.err
 }
 
+// Reset replaces the state by one without entries, and keeps the blocks. A crash leaves either the old file or the new one.
+func (l *Log) Reset(first raft.State) error {
+	if l.err == nil {
+		l.state = first
+		l.err = l.rewrite()
+	}
+	return l.err
+}
+
 // apply changes the state in memory.
 func (l *Log) apply(sealed uint64, u update) {
 	l.state = l.state.With(u.Persist)

@@ -186,19 +186,20 @@ func (l *loop) beginInstall() {
 	l.snapshots <- p // never blocks: the core wants only one snapshot until it has been installed
 }
 
-// errKeepsBlocks means that the ledger has got a block before the snapshot was complete, or has to keep more than before.
-var errKeepsBlocks = errors.New("the ledger has blocks, and keeps them")
-
 // install makes the ledger begin at a snapshot. It runs in the goroutine that writes to the ledger, and returns when the cores begin
 // at the new tip, too.
 func (d *Driver) install(p *snapshotPages) error {
 	l := d.cfg.Ledger
-	if !l.MaySkipTo(p.state.Tip.Height, time.Now()) || !p.state.Extends(l.State()) {
-		d.log.Info("the snapshot is not needed", "reason", errKeepsBlocks)
+	err := ledger.ErrKeepsBlocks
+	if p.state.Extends(l.State()) {
+		err = l.Install(p.complete, p.state)
+	}
+	if errors.Is(err, ledger.ErrKeepsBlocks) { // it has got a block before the snapshot was complete, or has to keep more than before
+		d.log.Info("the snapshot is not needed", "reason", err)
 		d.post(func(l *loop, now time.Time) { l.core.SnapshotFailed(now) })
 		return nil
 	}
-	if err := l.Install(p.complete, p.state); err != nil {
+	if err != nil {
 		return fmt.Errorf("installing the snapshot at height %d: %w", p.state.Tip.Height, err)
 	}
 	tip := l.Tip()

@@ -152,3 +152,21 @@ func TestSafetySnapshotWithoutARenewal(t *testing.T) {
 		})
 	}
 }
+
+// The ledger's size, or what it keeps, can change until the moment at which a snapshot is installed. The peer then keeps its blocks, and goes on.
+func TestLedgerRefusesASnapshot(t *testing.T) {
+	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+		d.serve(d.meet("a", source), source)
+		d.driver.PeerDown("a")
+		d.settle()
+		d.extend(source, 80)
+		s, err := source.Snapshot(80)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.ledger.SetKeep(ledger.Keep{})
+		if err := d.driver.install(&snapshotPages{state: source.State(), complete: s}); err != nil || d.ledger.Tip().Height != 40 {
+			t.Errorf("the ledger ends at height %d, want 40; error: %v", d.ledger.Tip().Height, err)
+		}
+	})
+}

@@ -162,6 +162,9 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 	return float64(perBlock)*float64(height-tip.Height) >= float64(keep.Bytes) // the missing blocks would have taken all the space
 }
 
+// ErrKeepsBlocks is matched if Install has changed nothing because MaySkipTo does not allow it.
+var ErrKeepsBlocks = errors.New("a snapshot needs an empty ledger")
+
 // Install makes a ledger continue the chain after the last block of a snapshot, if MaySkipTo allows it. It deletes all earlier blocks. After is
 // the state that chain.State.Join has returned for the snapshot. It must include the ledger's closing blocks, which the snapshot may omit.
 func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
@@ -175,7 +178,7 @@ func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
 	case l.failed != nil:
 		return fmt.Errorf("installing a snapshot: %w: %w", ErrFailed, l.failed)
 	case !l.MaySkipTo(after.Tip.Height, time.Now()):
-		return fmt.Errorf("ledger %s has blocks up to height %d, and keeps them: a snapshot needs an empty ledger", l.name, tip.Height)
+		return fmt.Errorf("ledger %s has blocks up to height %d, and keeps them: %w", l.name, tip.Height, ErrKeepsBlocks)
 	case after.Tip.ID != s.Last.Header.ID() || after.Tip.Height <= tip.Height:
 		return fmt.Errorf("installing a snapshot: its last block is %s, the state's is %s at height %d", s.Last.Header.ID(), after.Tip.ID, after.Tip.Height)
 	case !after.Extends(l.State()):

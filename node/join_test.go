@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -73,15 +74,16 @@ func TestNewcomerBeginsAtSnapshot(t *testing.T) {
 			r.grow(0, 1, 2)
 		}
 		time.Sleep(time.Minute)
-		first := r.join(1)
+		log := &logBuffer{}
+		first := r.joinWith(func(c *node.Config) { c.Logger = slog.New(slog.NewTextHandler(log, nil)) }, 1)
 		if err := r.nodes[first].Ready(); err == nil {
 			t.Error("a newcomer without blocks is ready")
 		}
 		took := r.waitFor(10*time.Second, "the newcomer is ready", func() bool { return r.nodes[first].Ready() == nil })
 		t.Logf("the newcomer was ready after %v", took)
 		r.waitFor(3*time.Second, "the newcomer has the tip", func() bool { return r.nodes[first].Tip() == r.nodes[0].Tip() })
-		if r.hasBlock(first, 80) {
-			t.Error("the newcomer has fetched block 80 before it was ready")
+		if !log.has("beginning the chain at a snapshot", " height=90 ") { // older blocks may have followed already
+			t.Error("the newcomer has not begun at the snapshot at height 90")
 		}
 		if _, err := r.nodes[first].Block(91); err != nil {
 			t.Error(err)

@@ -14,6 +14,8 @@ type limitWatch struct {
 	// replayedUntil is the arrival of the newest transaction that the journal had at the start. A ledger whose tip is not newer may be
 	// an old copy, or may be catching up, so that its limits and its height say nothing about these transactions.
 	replayedUntil time.Time
+	// postponed is set if a check was due while the ledger's tip was older than that.
+	postponed bool
 	// dropped has the reason for each acknowledged transaction that was dropped last.
 	dropped map[block.ID]error
 }
@@ -26,15 +28,34 @@ func (p *Pool) Dropped(id block.ID) error {
 	return p.limits.dropped[id]
 }
 
-// dropOverLimit removes the transactions that exceed a limit that has just been lowered, or at the start any limit. It returns the
-// number of acknowledged ones among them. The caller must hold mu.
+// limitsToCheck returns which of the current limits the pending transactions have to be checked against now: one that has just been
+// lowered, or both at the start and after a postponed check. The caller must hold mu.
+func (p *Pool) limitsToCheck(limits block.Limits) (size, lifetime bool) {
+	w := &p.limits
+	before, isStart := w.seen, w.seen == block.Limits{}
+	w.seen = limits
+	size, lifetime = isStart || limits.MaxTxBytes < before.MaxTxBytes, isStart || limits.MaxLifetime < before.MaxLifetime
+	if p.cfg.TipTime == nil {
+		return false, false
+	}
+	if !p.cfg.TipTime().After(w.replayedUntil) {
+		w.postponed = w.postponed || size || lifetime
+		return false, false
+	}
+	// Clocks differ, so the tip's time alone does not show that the ledger has caught up.
+	if w.postponed && p.cfg.CaughtUp != nil && p.cfg.CaughtUp() {
+		w.postponed = false
+		return true, true
+	}
+	return size, lifetime
+}
+
+// dropOverLimit removes the transactions that exceed a lowered limit. It returns the number of acknowledged ones among them. The
+// caller must hold mu.
 func (p *Pool) dropOverLimit() (acknowledged int) {
 	limits, next := p.cfg.CurrentLimits(), p.table.height+1
-	before, isStart := p.limits.seen, p.limits.seen == block.Limits{}
-	p.limits.seen = limits
-	// Clocks differ, so that the tip's time alone does not show that the ledger has caught up.
-	bySize, byLifetime := isStart || limits.MaxTxBytes < before.MaxTxBytes, isStart || limits.MaxLifetime < before.MaxLifetime
-	if !bySize && !byLifetime || p.cfg.TipTime == nil || !p.cfg.TipTime().After(p.limits.replayedUntil) {
+	bySize, byLifetime := p.limitsToCheck(limits)
+	if !bySize && !byLifetime {
 		return 0
 	}
 	tooLarge := fmt.Errorf("%w: max_tx_bytes was lowered to %d while the transaction was pending", block.ErrTooLarge, limits.MaxTxBytes)

@@ -15,6 +15,7 @@ import (
 type changingLimits struct {
 	limits block.Limits
 	tip    time.Time
+	behind bool
 	log    bytes.Buffer
 }
 
@@ -22,6 +23,7 @@ func (c *changingLimits) config(dir string, height uint64) Config {
 	return Config{
 		Journal: dir, Height: height, Logger: slog.New(slog.NewTextHandler(&c.log, nil)),
 		CurrentLimits: func() block.Limits { return c.limits }, TipTime: func() time.Time { return c.tip },
+		CaughtUp: func() bool { return !c.behind },
 	}
 }
 
@@ -74,6 +76,27 @@ func TestOlderLimitsDropNothingFromTheJournal(t *testing.T) {
 	}
 }
 
+// A peer acknowledges a transaction just after the orderer has lowered a limit, and restarts. It drops the transaction once it has
+// caught up, whether it got the lowering before or after the restart.
+func TestLimitLoweredAroundARestartDropsTransactions(t *testing.T) {
+	for _, atStart := range []block.Limits{highLimits, lowLimits} {
+		c, dir := &changingLimits{limits: highLimits}, t.TempDir()
+		p := mustOpen(t, c.config(dir, 0))
+		tx := newTx(1, 0, 20, 1000)
+		mustSubmit(t, p, t0, tx)
+		p.Close()
+		c.limits, c.tip, c.behind = atStart, t0.Add(-time.Second), true
+		p = mustOpen(t, c.config(dir, 0))
+		c.limits = lowLimits
+		p.Committed(t0, 1, nil)
+		c.tip, c.behind = t0.Add(time.Second), false
+		p.Committed(t0, 2, nil)
+		if err := p.Dropped(tx.ID()); !errors.Is(err, block.ErrTooLarge) {
+			t.Errorf("with %+v at the start, the reason is %v", atStart, err)
+		}
+	}
+}
+
 // Changes of the rules have places of their own.
 func TestFullPoolAcceptsAFewChanges(t *testing.T) {
 	p := mustOpen(t, Config{MaxTxs: 2})
@@ -100,7 +123,7 @@ func TestClockSkewDropsNothingFromTheJournal(t *testing.T) {
 		tx := newTx(1, 0, 1500, 1000)
 		mustSubmit(t, p, t0, tx)
 		p.Close()
-		c.limits, c.tip = old, t0.Add(-time.Hour)
+		c.limits, c.tip, c.behind = old, t0.Add(-time.Hour), true
 		p = mustOpen(t, c.config(dir, 0))
 		c.tip = t0.Add(time.Second)
 		p.Committed(t0, 490, nil)

@@ -30,6 +30,9 @@ type Config struct {
 	// TipTime returns the time of the ledger's last block. The pool needs it to drop transactions that exceed a lowered limit. Nil
 	// means that they stay until they expire.
 	TipTime func() time.Time
+	// CaughtUp reports whether no later blocks are known than those of the ledger. The pool needs it to drop transactions that exceed
+	// a limit that was lowered while the ledger was behind. Nil means that they stay until they expire.
+	CaughtUp func() bool
 	// CheckConfig returns an error if the next block must not include a configuration transaction. Nil means that it may
 	// include all of them.
 	CheckConfig func(*block.Tx) error

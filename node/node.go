@@ -110,6 +110,7 @@ func (n *Node) openPool() error {
 		Genesis:       n.cfg.Genesis.ID(),
 		CurrentLimits: func() block.Limits { return n.rules().Limits },
 		TipTime:       func() time.Time { return time.Unix(0, n.ledger.Tip().TimeNano) },
+		CaughtUp:      func() bool { return n.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height },
 		CheckConfig:   n.checkConfig,
 		Height:        n.ledger.Tip().Height,
 		Journal:       n.path(journalDir),

@@ -63,7 +63,12 @@ func (w *network) awaitNewOrderers(r, next *chain.Rules) bool {
 	}
 	if len(next.Orderers)-len(added) < next.Threshold && next.Threshold > 1 {
 		for _, p := range added {
-			w.pass(15*time.Second - time.Since(p.reachableSince()))
+			w.pass(firstQuorum - time.Since(p.reachableSince()))
+		}
+	}
+	for _, p := range added {
+		if !p.isKnown {
+			p.joinedEarly.Store(true)
 		}
 	}
 	return true

@@ -37,6 +37,8 @@ type peer struct {
 	process     atomic.Pointer[process] // the last one; nil: the peer has never started
 	connectedAt atomic.Int64            // in nanoseconds since 1970; packets are lost before this time
 	hasForgot   atomic.Bool             // it has lost a home, and with it what it may have signed
+	isKnown     bool                    // it has been ready for firstQuorum, so its home records that it has signed nothing
+	joinedEarly atomic.Bool             // it was made an orderer before that, so it may need a renewal, but never its operator
 }
 
 // process is one run of a peer.

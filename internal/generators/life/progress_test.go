@@ -13,6 +13,8 @@ const (
 	// patience is how long anything may take once nothing hinders it. It covers the longest back-off between dials, and the minute
 	// between two renewals of an orderer.
 	patience = 150 * time.Second
+	// firstQuorum is how long a peer needs at most to hear what other peers know of its key.
+	firstQuorum = 15 * time.Second
 	// remedyAfter is how long operators wait for orderers before they consider --reset-lock.
 	remedyAfter = 20 * time.Second
 )
@@ -34,6 +36,7 @@ func (w *network) pass(d time.Duration) { w.waitFor(d, func() bool { return fals
 func (w *network) checkReadyPeers() {
 	for _, p := range w.peers() {
 		proc := p.process.Load()
+		p.isKnown = p.isKnown || p.isReady() && time.Since(p.reachableSince()) >= firstQuorum
 		isAdmitted := w.anchor().rules().Admits(p.key.Public())
 		if p.height() != proc.height || p.height() >= w.anchor().height() || !isAdmitted || p.needsNewLedger() || !p.isReady() {
 			proc.height, proc.advanced = p.height(), time.Now()
@@ -63,11 +66,13 @@ func (w *network) hasQuorum() bool {
 func (w *network) probe(s step) bool {
 	defer w.clients.paused.Store(w.clients.paused.Swap(true))
 	w.pass(time.Second)
-	p, height := w.find(s, func(p *peer) bool { return p.isReady() && slices.Contains(w.admitted(), p) }), w.anchor().height()
-	if p == nil || !w.hasQuorum() {
-		return false
-	}
-	t := w.clients.sign(height+w.anchor().rules().Limits.MaxLifetime, 0)
+	p := w.find(s, func(p *peer) bool { return p.isReady() && slices.Contains(w.admitted(), p) })
+	return p != nil && w.hasQuorum() && w.probeAt(p)
+}
+
+// probeAt submits one transaction to a peer, and waits for its block. It reports false if the peer refuses the transaction.
+func (w *network) probeAt(p *peer) bool {
+	t := w.clients.sign(w.anchor().height()+w.anchor().rules().Limits.MaxLifetime, 0)
 	if !w.clients.submit(w.t.Context(), p, t) {
 		return false
 	}
@@ -92,9 +97,10 @@ func (w *network) settle() {
 		r := w.clients.owed()[0]
 		w.stalled("an acknowledged transaction is not committed", fmt.Sprintf("%s with expiry %d, by %v at height %d", r.tx.ID().Short(), r.tx.Expiry, r.peer, r.height))
 	}
+	w.pass(time.Second)
 	w.converge()
-	if !w.probe(step{Peer: int(w.anchor().height())}) {
-		w.stalled("a ready peer refuses a valid transaction", "the probe")
+	if p := variant(int(w.anchor().height()), w.admitted()...); !w.probeAt(p) {
+		w.stalled("a ready peer refuses a valid transaction", p)
 	}
 	hasPending := func(p *peer) bool { count, _ := p.node().Pending(); return count > 0 }
 	if !w.waitFor(patience, func() bool { w.applyRemedies(); return !slices.ContainsFunc(w.admitted(), hasPending) }) {

@@ -27,7 +27,7 @@ func TestLargeMaliciousMember(t *testing.T) {
 			t.Errorf("%s was recorded %d times, and %d variants were sent: add a step that causes it, or a sample in recordSamples", name, recorded, sent)
 		}
 	}
-	t.Log(table.String())
+	t.Logf("%s\n%d stranded newcomers", &table, counts["stranded newcomers"])
 }
 
 func runCase(t *testing.T, c explore.Case[setup, step]) {
@@ -100,6 +100,7 @@ func (w *world) awaitGrowth(finding string) {
 			return
 		}
 		w.checkBounds()
+		w.replaceStrandedLedgers()
 	}
 	var status strings.Builder
 	for _, p := range w.honest() {
@@ -107,6 +108,26 @@ func (w *world) awaitGrowth(finding string) {
 		fmt.Fprintf(&status, "\npeer %d: height %d, %d neighbours, ready: %v; %s", p.number, p.node.Tip().Height, len(p.node.Neighbours()), p.node.Ready(), p.node.DegradedReason())
 	}
 	explore.Fail(finding+": "+problem, "after %v, want height %d:%s", recoveryTime, goal, &status)
+}
+
+// replaceStrandedLedgers applies the remedy of docs/security.md to newcomers that keep all blocks, and have got only the first few from
+// the member. No honest peer has their next block, and they never delete blocks by themselves.
+func (w *world) replaceStrandedLedgers() {
+	if w.setup.hasArchive() {
+		return
+	}
+	for _, p := range w.peers[len(w.setup.Keep):] {
+		next := p.node.Tip().Height + 1
+		hasNext := func(other *peer) bool { _, err := other.node.Block(next); return err == nil }
+		isReported := strings.Contains(p.node.DegradedReason(), "move this peer's ledger away")
+		if p.config.Keep.Blocks == 0 && next > 1 && isReported && !slices.ContainsFunc(w.honest(), hasNext) {
+			w.logf("remedy: the ledger of peer %d is moved away", p.number)
+			explore.Count("stranded newcomers", 1)
+			w.stop(p)
+			p.config.Memory = ledger.NewMemory()
+			w.start(p)
+		}
+	}
 }
 
 // problem returns what keeps the network from being healthy at a height, or "".

@@ -37,7 +37,7 @@ var packages = []struct {
 	{"p2p/wire/wirepb", "", "generated"},
 	{"p2p/membership", "block p2p/membership/memberpb p2p/wire", "a core: it knows peers by key, and no network"},
 	{"p2p/membership/memberpb", "", "generated"},
-	{"p2p", "block block/sig chain durable genesis internal/intercept internal/libp2phost internal/logline p2p/membership p2p/wire", "the network carries bytes between peers, and does not know what they mean"},
+	{"p2p", "internal/homefile block block/sig chain durable genesis internal/intercept internal/libp2phost internal/logline p2p/membership p2p/wire", "the network carries bytes between peers, and does not know what they mean"},
 
 	{"dissemination/message", "block coding dissemination/arrival dissemination/message/messagepb p2p/wire", "the cores' messages as bytes; decoders stay in a small package, which is quick to fuzz"},
 	{"dissemination/message/messagepb", "", "generated"},
@@ -60,16 +60,22 @@ var packages = []struct {
 	{"ordering/raft", "block", "a core: headers, signatures and times; no bodies, no network, no disk"},
 	{"ordering/wal", "block durable ordering/raft", "what an orderer must not forget is on the disk before the core goes on: it knows files, and no time"},
 	{"web", "", "the page knows the node by its API alone, as any client does"},
-	{"api", "durable api/apipb api/apipb/apipbconnect api/codec block chain dissemination/arrival genesis ledger mempool proof web", "the face reads ledger and pool, and gets the rest as functions, so that it can be tested without a node"},
+	{"api", "internal/homefile durable api/apipb api/apipb/apipbconnect api/codec block chain dissemination/arrival genesis ledger mempool proof web", "the face reads ledger and pool, and gets the rest as functions, so that it can be tested without a node"},
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
 	{"api/apipb", "", "generated"},
 	{"api/apipb/apipbconnect", "api/apipb", "generated"},
-	{"node", "api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
+	{"node", "internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
 		"the composition root imports every part, and no part imports it"},
+	{"home", "block/sig genesis internal/errkind internal/homefile internal/newhome internal/shellword node", "a home is the files of a node, for commands and programs alike"},
 
 	{"internal/logline", "", "who writes a line and who reads it share its words, and nothing else"},
 	{"internal/ledgerhook", "ledger", "a test reaches a node's ledger without a place in any exported configuration"},
 	{"internal/dirglob", "", "a path is never a pattern, whoever looks for files"},
+	{"internal/homefile", "", "the files of a home are named once, so that backups know all of them"},
+	{"internal/newhome", "block/sig durable genesis internal/errkind internal/homefile internal/outdir internal/shellword ordering", "commands and programs create the same home"},
+	{"internal/outdir", "", "it knows files and their owners, and nothing of what is in them"},
+	{"internal/errkind", "", "a package says what kind of failure it was, and the command line chooses the exit code"},
+	{"internal/shellword", "", "a suggested command can be pasted, whoever suggests it"},
 	{"internal/amount", "", "the same text means the same size wherever it is given"},
 	{"internal/libp2phost", "", "hosts are opened in one place, whoever speaks by them"},
 	{"internal/intercept", "p2p/wire", "a test's hooks reach the host without a place in any exported configuration"},
@@ -104,9 +110,9 @@ var packages = []struct {
 		"both networks are processes that get their load from outside, and what is known of them comes through their APIs"},
 	{"testnet/events", "block chain internal/finality coding dissemination/arrival dissemination/catchup dissemination/effect dissemination/fresh dissemination/message dissemination/protocol ordering/raft p2p/membership p2p/wire testnet/baseline/fabric testnet/outcome testnet/scenario",
 		"simulated peers are the cores and what stands between them: no network, no disk, no clock"},
-	{"cmd/internal/cli", "api internal/amount", "what the programs have in common is the command line, not what they do"},
+	{"cmd/internal/cli", "api internal/amount internal/errkind internal/shellword", "what the programs have in common is the command line, not what they do"},
 	{"cmd/internal/cli/clitest", "", "a program is tested from outside"},
-	{"cmd/peer", "internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
+	{"cmd/peer", "home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",
 		"the laboratory knows networks of peers, and starts the peers' program as anybody would"},
@@ -194,7 +200,7 @@ var coreCalls = map[string]string{
 }
 
 // genesisUsers are the directories, and single files, that may name the type genesis.Genesis.
-const genesisUsers = "genesis chain node cmd/peer" + // what holds when a network begins
+const genesisUsers = "genesis chain node home internal/newhome cmd/peer" + // what holds when a network begins
 	" testnet/local testnet/packets testnet/processes testnet/adversary" + // they make networks
 	" api/config.go ledger/ledger.go ledger/verify.go ordering/solo.go ordering/deprecated.go" // releases offered it there
 

@@ -19,13 +19,14 @@ import (
 
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/durable"
+	"grapevine/internal/homefile"
 )
 
 // A loopback address proves nothing, since proxies and all local users connect from there. The operator proves access to the node's
 // directory, with the token in a file that the server writes at each start. The file has two lines: the token, and the API's address.
 
 const (
-	cookieFile = "api.cookie"
+	cookieFile = homefile.Cookie
 	// cookieHeader has the path of the cookie file, in an answer that refuses a request without the token.
 	cookieHeader = "Grapevine-Cookie-File"
 	// maxCookieBytes is more than the size of any cookie file.

@@ -11,18 +11,19 @@ import (
 
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/homefile"
 	"grapevine/ledger"
 	"grapevine/p2p"
 )
 
-// Files in the data directory. Package p2p has more files there.
+// Files in the data directory. Declare a new one in package homefile, which says whether backups have it.
 const (
-	ownerFile    = "peer-id"
-	ledgerDir    = "ledger"
-	journalDir   = "journal"
-	lockFile     = "orderer.lock"
-	raftLogFile  = "orderer.wal"
-	evidenceFile = "evidence"
+	ownerFile    = homefile.Owner
+	ledgerDir    = homefile.Ledger
+	journalDir   = homefile.Journal
+	lockFile     = homefile.Lock
+	raftLogFile  = homefile.RaftLog
+	evidenceFile = homefile.Evidence
 )
 
 // path returns the path of a file in the data directory, or "" if the node has no data directory.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/durable"
+	"grapevine/internal/homefile"
 	"grapevine/ordering"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -17,7 +18,7 @@ import (
 
 // aloneFile is an empty file in the data directory. It exists if the orderer has waited for other peers, and none has
 // connected.
-const aloneFile = "alone"
+const aloneFile = homefile.Alone
 
 // errNotOrderer means that a peer without other peers does not wait for the startup quorum, since it is not an orderer.
 var errNotOrderer = errors.New("this peer is not an orderer")

@@ -18,6 +18,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
+	"grapevine/internal/homefile"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -443,7 +444,7 @@ func (h *Host) isBootstrap(id peer.ID) bool {
 }
 
 // IncarnationFile is the name of the file in Config.Dir that contains the incarnation.
-const IncarnationFile = "incarnation"
+const IncarnationFile = homefile.Incarnation
 
 // SavedIncarnation reads the incarnation of the last start from a directory. An incarnation is a
 // time in nanoseconds since 1970. SavedIncarnation returns 0 if none is stored.

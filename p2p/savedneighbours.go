@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"grapevine/durable"
+	"grapevine/internal/homefile"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -23,7 +24,7 @@ import (
 
 // NeighboursFile is the name of the file in Config.Dir that contains the addresses of the stored neighbours. Each line is a
 // multiaddr as in Config.Bootstrap.
-const NeighboursFile = "neighbours"
+const NeighboursFile = homefile.Neighbours
 
 const (
 	// maxSavedNeighbours is the maximum number of stored neighbours (a guess). A single neighbour that still runs

@@ -13,6 +13,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/outdir"
 )
 
 // administratorKey is the key that peer init uses for the administrator of a new network, if --administrator names none.
@@ -166,7 +167,7 @@ func (a *administratorKey) create() error {
 	if err := sig.CreateKey(a.path, a.key); err != nil {
 		return err
 	}
-	return chownToParent(a.path)
+	return outdir.ChownToParent(a.path)
 }
 
 // The file systems whose files are deleted with a container, or at a restart of the machine, by their numbers on Linux.

@@ -22,6 +22,7 @@ import (
 	"grapevine/durable"
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
+	"grapevine/internal/homefile"
 	"grapevine/node"
 	"grapevine/ordering"
 )
@@ -129,7 +130,7 @@ func (b *backup) source(ctx context.Context) (blockSource, func() error, error) 
 // write writes home.tar, and between its parts the blocks.
 func (b *backup) write(ctx context.Context, from blockSource, w io.Writer) error {
 	t := tar.NewWriter(w)
-	if err := addJournal(t, filepath.Join(b.home, journalDir)); err != nil {
+	if err := addJournal(t, filepath.Join(b.home, homefile.Journal)); err != nil {
 		return err
 	}
 	to, err := b.addLock(ctx, from, t)
@@ -140,7 +141,7 @@ func (b *backup) write(ctx context.Context, from blockSource, w io.Writer) error
 	if err := e.run(ctx); err != nil {
 		return err
 	}
-	for _, name := range []string{genesisFile, configFile, neighboursFile, evidenceFile, keyFile} {
+	for _, name := range []string{genesisFile, configFile, homefile.Neighbours, homefile.Evidence, keyFile} {
 		content, err := os.ReadFile(filepath.Join(b.home, name))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -186,7 +187,7 @@ func addJournal(t *tar.Writer, dir string) error {
 	for _, f := range files {
 		info, err := f.Stat()
 		if err == nil {
-			err = copyFile(t, journalDir+"/"+filepath.Base(f.Name()), info.Size(), f)
+			err = copyFile(t, homefile.Journal+"/"+filepath.Base(f.Name()), info.Size(), f)
 		}
 		if err != nil {
 			return err
@@ -199,7 +200,7 @@ func addJournal(t *tar.Writer, dir string) error {
 // are deleted after that can still be read.
 func openAll(dir string) ([]*os.File, error) {
 	for {
-		names, err := dirglob.Match(dir, "*"+journalSuffix)
+		names, err := dirglob.Match(dir, "*"+homefile.SegmentSuffix)
 		if err != nil {
 			return nil, err
 		}

@@ -16,6 +16,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/homefile"
 )
 
 // load submits transactions until stop is called, which returns the IDs of those that were acknowledged, in this order.
@@ -156,7 +157,7 @@ func TestGuardBackupOfAHomeWithBrackets(t *testing.T) {
 		if err != nil {
 			t.Fatalf("the backup has succeeded, and has no journal: %v", names)
 		}
-		if names = append(names, h.Name); path.Dir(h.Name) == journalDir {
+		if names = append(names, h.Name); path.Dir(h.Name) == homefile.Journal {
 			return
 		}
 	}

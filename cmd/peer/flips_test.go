@@ -24,6 +24,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/newhome"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"
@@ -67,7 +68,7 @@ func flipHomes(t *testing.T) []flipState {
 			given = append(given, row)
 		}
 	}
-	if err := (newHome{path: home}).create(key, g, given); err != nil {
+	if err := (newhome.Dir{Path: home}).Create(key, g, writeConfig(defaultSettings().table(), given)); err != nil {
 		t.Fatal(err)
 	}
 	var m memo

@@ -14,6 +14,7 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/newhome"
 )
 
 // initResult is the output of peer init.
@@ -88,14 +89,14 @@ func initCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := target.readSettings(s, cmd.Flags()); err != nil {
+		if err := readSettings(target, s, cmd.Flags()); err != nil {
 			return err
 		}
 		key, err := loadOrCreateIdentity(target, keyPath)
 		if err != nil {
 			return err
 		}
-		administrator, err := network.findAdministratorsOrNone(cmd.ErrOrStderr(), target.path)
+		administrator, err := network.findAdministratorsOrNone(cmd.ErrOrStderr(), target.Path)
 		if err != nil {
 			return err
 		}
@@ -116,7 +117,7 @@ func initCommand() *cobra.Command {
 			}
 			c.AdministratorKey = administrator.path
 		}
-		if err := target.create(key, g, s.changed(cmd.Flags())); err != nil {
+		if err := target.Create(key, g, writeConfig(defaultSettings().table(), s.changed(cmd.Flags()))); err != nil {
 			return err
 		}
 		network.warnEquivalent(cmd.ErrOrStderr(), g)
@@ -145,13 +146,6 @@ func (c initResult) warnNotAdmitted(w io.Writer, r *chain.Rules, key sig.Key) {
 	}
 	fmt.Fprintf(w, "the genesis does not admit this peer. Unless it has been admitted since, an administrator has to do so before it can connect: %s\n", advice)
 }
-
-// The service that the Debian package installs: see packaging/grapevine.service.
-const (
-	serviceHome    = "/var/lib/grapevine"
-	serviceUser    = "grapevine"
-	servicePackage = "/var/lib/dpkg/info/grapevine.postinst" // a script that exists while the package is installed
-)
 
 // table prints the result, and the next command.
 func (c initResult) table(w io.Writer, alone bool) {
@@ -190,11 +184,11 @@ func checkHome(home string) error {
 
 // readSettings reads the home's config.toml, if the file exists. Settings given as flags are then an error, since the command does
 // not change an existing config.toml.
-func (p newHome) readSettings(s *settings, flags *pflag.FlagSet) error {
-	if !p.hasConfig {
+func readSettings(p newhome.Dir, s *settings, flags *pflag.FlagSet) error {
+	if !p.HasConfig {
 		return nil
 	}
-	path := filepath.Join(p.path, configFile)
+	path := filepath.Join(p.Path, configFile)
 	if given := s.changed(flags); len(given) > 0 {
 		return cli.Refused(fmt.Errorf("%s exists already, and is not changed: set %s in it, and leave --%s out", path, given[0].key, given[0].flag()))
 	}
@@ -202,12 +196,12 @@ func (p newHome) readSettings(s *settings, flags *pflag.FlagSet) error {
 }
 
 // loadOrCreateIdentity returns the key in the home, or else the key in the file at path, or else a new key.
-func loadOrCreateIdentity(home newHome, path string) (sig.Key, error) {
+func loadOrCreateIdentity(home newhome.Dir, path string) (sig.Key, error) {
 	switch {
-	case home.hasKey && path != "":
-		return sig.Key{}, cli.Refused(fmt.Errorf("home %s has an identity already, %s: leave --key %s out, or name another directory", home.path, keyFile, path))
-	case home.hasKey:
-		return sig.LoadKey(filepath.Join(home.path, keyFile))
+	case home.HasKey && path != "":
+		return sig.Key{}, cli.Refused(fmt.Errorf("home %s has an identity already, %s: leave --key %s out, or name another directory", home.Path, keyFile, path))
+	case home.HasKey:
+		return sig.LoadKey(filepath.Join(home.Path, keyFile))
 	case path == "":
 		return sig.Generate(), nil
 	}

@@ -11,8 +11,8 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
-	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/newhome"
 )
 
 func keyCommand() *cobra.Command {
@@ -66,7 +66,10 @@ fails, and the error message has the ID.`,
 				fmt.Fprintf(w, "file\t%s\nID\t%s\nnote\tKeep a copy: a lost key cannot be created again.\n", c.File, c.PeerID)
 			})
 		}
-		key, err := newIdentity(home)
+		if err := checkHome(home); err != nil {
+			return err
+		}
+		key, err := newhome.CreateIdentity(home)
 		if err != nil {
 			return err
 		}
@@ -124,37 +127,4 @@ func newKeyFile(path string) (sig.Key, error) {
 		return sig.Key{}, cli.Refused(fmt.Errorf("%s exists already, and was not changed: name another file", path))
 	}
 	return sig.Key{}, cli.Refused(fmt.Errorf("%s exists already, and was not changed: it has the key with the ID %s", path, genesis.PeerID(existing.Public())))
-}
-
-// newIdentity creates a key, and writes it into a home directory without a key.
-func newIdentity(home string) (sig.Key, error) {
-	p, err := inspectHome(home)
-	if err != nil {
-		return sig.Key{}, err
-	}
-	path := filepath.Join(p.path, keyFile)
-	if p.hasKey {
-		key, err := sig.LoadKey(path)
-		if err != nil {
-			return sig.Key{}, err
-		}
-		return sig.Key{}, cli.Refused(fmt.Errorf("home %s has an identity already, that of peer %s: name another directory, or continue with peer init --home %s", home, genesis.PeerID(key.Public()), cli.ShellQuoted(home)))
-	}
-	key := sig.Generate()
-	if p.exists {
-		if err := sig.CreateKey(path, key); err != nil {
-			return key, err
-		}
-		return key, chownToParent(path)
-	}
-	if err := durable.MkdirAll(filepath.Dir(p.path), 0o755); err != nil {
-		return sig.Key{}, fmt.Errorf("making home: %w", err)
-	}
-	if err := durable.MkdirAll(p.path, 0o700); err != nil {
-		return sig.Key{}, fmt.Errorf("making home: %w", err)
-	}
-	if err := sig.CreateKey(path, key); err != nil {
-		return sig.Key{}, err
-	}
-	return key, nil
 }

@@ -20,6 +20,7 @@ import (
 	"grapevine/durable"
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
+	"grapevine/internal/newhome"
 	"grapevine/ledger"
 )
 
@@ -103,7 +104,7 @@ func openHomeLedger(home string) (*ledger.Ledger, *genesis.Genesis, error) {
 	if err := checkHome(home); err != nil {
 		return nil, nil, err
 	}
-	if err := checkNotRoot(home); err != nil {
+	if err := newhome.CheckNotRoot(home); err != nil {
 		return nil, nil, err
 	}
 	g, err := (&networkDefinition{path: filepath.Join(home, genesisFile)}).existing()
@@ -112,14 +113,6 @@ func openHomeLedger(home string) (*ledger.Ledger, *genesis.Genesis, error) {
 	}
 	l, err := ledger.Open(ledger.Config{Dir: filepath.Join(home, ledgerDir), Genesis: g})
 	return l, g, err
-}
-
-// checkNotRoot returns an error if root uses the home of the service, since the service could not write the files that root creates.
-func checkNotRoot(home string) error {
-	if !isRootInServiceHome(home, serviceHome, serviceUser) {
-		return nil
-	}
-	return cli.Refused(fmt.Errorf("%s is the home of the service: run this command as its user, with sudo -u %s", home, serviceUser))
 }
 
 // nodeSource is the chain of a running node.

@@ -17,6 +17,8 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/newhome"
+	"grapevine/internal/outdir"
 )
 
 const (
@@ -110,7 +112,7 @@ func provisionHome(dir string, index int, home, host string) (res provisionedHom
 	}
 	given := slices.DeleteFunc(s.table(), func(row setting) bool { return row.key != "advertise" && row.key != "bootstrap" })
 	if !isComplete {
-		if err := target.create(key, g, given); err != nil {
+		if err := target.Create(key, g, writeConfig(defaultSettings().table(), given)); err != nil {
 			return res, err
 		}
 	}
@@ -119,7 +121,7 @@ func provisionHome(dir string, index int, home, host string) (res provisionedHom
 	if err := durable.Replace(path, writeConfig(defaultSettings().table(), given), 0o644); err != nil {
 		return res, err
 	}
-	return res, chownToParent(path)
+	return res, outdir.ChownToParent(path)
 }
 
 // provisionedSettings returns settings with the addresses of a provisioned peer, and of its bootstrap peers.
@@ -141,7 +143,7 @@ func provisionedSettings(dir string, index int, host string) (*settings, error) 
 }
 
 // inspectProvisioned finds out which files a home has. It returns an error if they are of another peer or network.
-func inspectProvisioned(home string, key sig.Key, g *genesis.Genesis) (target newHome, isComplete bool, err error) {
+func inspectProvisioned(home string, key sig.Key, g *genesis.Genesis) (target newhome.Dir, isComplete bool, err error) {
 	owner, err := sig.LoadKey(filepath.Join(home, keyFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := removeUnfinishedKeys(home); err != nil {
@@ -161,7 +163,7 @@ func inspectProvisioned(home string, key sig.Key, g *genesis.Genesis) (target ne
 		_, err := os.Lstat(filepath.Join(home, name))
 		return err == nil
 	}
-	target = newHome{path: home, exists: true, hasKey: true, hasConfig: has(configFile), hasLock: has(lockFile)}
+	target = newhome.Dir{Path: home, Exists: true, HasKey: true, HasConfig: has(configFile), HasLock: has(lockFile)}
 	if !has(genesisFile) {
 		return target, false, nil
 	}

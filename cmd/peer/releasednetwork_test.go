@@ -11,6 +11,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/homefile"
 )
 
 // All that release d6b3c6d stores in a network of several orderers opens, and the network continues: see network.md beside the archive.
@@ -41,7 +42,7 @@ func TestLargeReleasedNetwork(t *testing.T) {
 	for i := range 5 {
 		id, err := os.ReadFile(filepath.Join(home(i), "peer-id"))
 		if err == nil { // these files have the ports of the recording
-			err = errors.Join(os.Remove(filepath.Join(home(i), neighboursFile)), os.WriteFile(filepath.Join(home(i), configFile), nil, 0o644))
+			err = errors.Join(os.Remove(filepath.Join(home(i), homefile.Neighbours)), os.WriteFile(filepath.Join(home(i), configFile), nil, 0o644))
 		}
 		if err != nil {
 			t.Fatal(err)

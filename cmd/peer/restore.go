@@ -18,6 +18,8 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
+	"grapevine/internal/homefile"
+	"grapevine/internal/newhome"
 )
 
 func restoreCommand() *cobra.Command {
@@ -61,7 +63,7 @@ type restorer struct {
 }
 
 func (r *restorer) run(cmd *cobra.Command) error {
-	if err := errors.Join(checkNotRoot(r.home), r.checkHome()); err != nil {
+	if err := errors.Join(newhome.CheckNotRoot(r.home), r.checkHome()); err != nil {
 		return err
 	}
 	if err := r.eachFile(r.readInfo); err != nil {
@@ -70,7 +72,7 @@ func (r *restorer) run(cmd *cobra.Command) error {
 	if r.info.Version != backupVersion {
 		return cli.CheckFailed(fmt.Errorf("%s has the format %d: this software reads format %d", filepath.Join(r.from, backupTar), r.info.Version, backupVersion))
 	}
-	if err := durable.MkdirAll(filepath.Join(r.home, journalDir), 0o700); err != nil {
+	if err := durable.MkdirAll(filepath.Join(r.home, homefile.Journal), 0o700); err != nil {
 		return err
 	}
 	isKey := func(name string) bool { return name == keyFile }
@@ -94,7 +96,7 @@ func (r *restorer) run(cmd *cobra.Command) error {
 }
 
 // restoredFiles are the files of a home that a backup can have, besides the journal.
-var restoredFiles = []string{genesisFile, configFile, neighboursFile, evidenceFile, lockFile, keyFile}
+var restoredFiles = []string{genesisFile, configFile, homefile.Neighbours, homefile.Evidence, lockFile, keyFile}
 
 // checkHome returns an error if the home has a peer, or other files than an interrupted restore leaves.
 func (r *restorer) checkHome() error {
@@ -110,7 +112,7 @@ func (r *restorer) checkHome() error {
 	}
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), durable.Unfinished)
-		isDir := name == journalDir || name == ledgerDir || name == lostAndFound
+		isDir := name == homefile.Journal || name == ledgerDir || homefile.IsLitter(name)
 		if !isDir && !slices.Contains(restoredFiles, name) {
 			return cli.Refused(fmt.Errorf("home %s has other files (%s, …): name a new directory", r.home, e.Name()))
 		}
@@ -137,7 +139,7 @@ func (r *restorer) eachFile(use func(name string, content io.Reader) error) erro
 		if err != nil {
 			return cli.CheckFailed(fmt.Errorf("%s is damaged: %w", file, err))
 		}
-		isSegment := path.Dir(h.Name) == journalDir && path.Ext(h.Name) == journalSuffix
+		isSegment := path.Dir(h.Name) == homefile.Journal && path.Ext(h.Name) == homefile.SegmentSuffix
 		if !isSegment && h.Name != backupInfoFile && !slices.Contains(restoredFiles, h.Name) {
 			return cli.CheckFailed(fmt.Errorf("%s has a file %q, which no backup has", file, h.Name))
 		}
@@ -166,11 +168,9 @@ func (r *restorer) writeFile(name string, content io.Reader) error {
 		mode = 0o644
 	}
 	if _, err := os.Lstat(to); name == configFile && err == nil {
-		home := newHome{path: r.home}
-		if err := home.inspectConfig(); err != nil || home.hasConfig {
+		if to, err = newhome.ConfigPath(r.home); err != nil || to == "" {
 			return err
 		}
-		to = home.config
 	}
 	f, err := durable.Steps(nil).OpenFilled(to, func(w io.Writer) error {
 		_, err := io.Copy(w, content)

@@ -22,12 +22,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/block"
-	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/coding"
 	"grapevine/dissemination/protocol"
 	"grapevine/genesis"
+	homes "grapevine/home"
+	"grapevine/internal/newhome"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"
@@ -131,7 +132,7 @@ func parseTrust(text string) (t block.Tip, err error) {
 
 // loadHomeToStart is loadHome for peer start. It also returns an error if the current user must not start a peer in this home.
 func loadHomeToStart(home string, s *settings, flags *pflag.FlagSet) (node.Config, error) {
-	if err := checkNotServiceHome(home, serviceHome, serviceUser); err != nil {
+	if err := newhome.CheckNotServiceHome(home); err != nil {
 		return node.Config{}, err
 	}
 	return loadHome(home, s, func() error { return s.load(flags, filepath.Join(home, configFile)) })
@@ -143,17 +144,7 @@ func loadHome(home string, s *settings, load func() error) (node.Config, error) 
 	if err := checkHome(home); err != nil {
 		return node.Config{}, err
 	}
-	if _, err := os.Stat(filepath.Join(home, keyFile)); errors.Is(err, fs.ErrNotExist) {
-		return node.Config{}, cli.NotFound(fmt.Errorf("%s is not the home of a peer, since it has no %s: restore the key if the file was deleted, or create a home with peer init --home", home, keyFile))
-	}
-	key, err := sig.LoadKey(filepath.Join(home, keyFile))
-	if err != nil {
-		return node.Config{}, err
-	}
-	g, err := genesis.Load(filepath.Join(home, genesisFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		err = cli.NotFound(fmt.Errorf("%s has an identity, but no %s: restore the file if it was deleted, or complete the home with peer init --home %s --genesis FILE", home, genesisFile, cli.ShellQuoted(home)))
-	}
+	peer, err := homes.Load(home)
 	if err != nil {
 		return node.Config{}, err
 	}
@@ -161,7 +152,7 @@ func loadHome(home string, s *settings, load func() error) (node.Config, error) 
 		return node.Config{}, err
 	}
 	cfg := s.nodeConfig()
-	cfg.Key, cfg.Genesis, cfg.Dir = key, g, home
+	cfg.Key, cfg.Genesis, cfg.Dir = peer.Key, peer.Genesis, home
 	return cfg, nil
 }
 

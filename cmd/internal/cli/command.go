@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"grapevine/internal/shellword"
 )
 
 // Root adds the subcommands, the version and a help page about exit codes to a program's root command.
@@ -147,13 +149,4 @@ func Group(use, short, example string, children ...*cobra.Command) *cobra.Comman
 }
 
 // ShellQuoted quotes a word for a shell, if necessary.
-func ShellQuoted(word string) string {
-	needsQuotes := func(r rune) bool {
-		letterOrDigit := r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
-		return !letterOrDigit && !strings.ContainsRune("-_./=:,+@%", r)
-	}
-	if word != "" && !strings.ContainsFunc(word, needsQuotes) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}
+func ShellQuoted(word string) string { return shellword.Quote(word) }

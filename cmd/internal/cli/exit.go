@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 
 	"connectrpc.com/connect"
 
 	"grapevine/api"
+	"grapevine/internal/errkind"
 )
 
 // The exit codes. Their meanings never change, since scripts depend on them.
@@ -54,15 +56,21 @@ func TimedOut(err error) error    { return exitError{ExitTimeout, err} }
 // Usagef returns a formatted error with the code for wrong usage.
 func Usagef(format string, args ...any) error { return Usage(fmt.Errorf(format, args...)) }
 
+// kindCodes are the exit codes for errors of packages that know no exit codes.
+var kindCodes = map[error]int{fs.ErrNotExist: ExitNotFound, errkind.ErrRefused: ExitRefused, errkind.ErrInvalid: ExitCheckFailed}
+
 // ExitCode returns the exit code for a command's error.
 func ExitCode(err error) int {
 	var coded exitError
+	var marked errkind.Error
 	var netErr *net.OpError
 	switch {
 	case err == nil:
 		return ExitOK
 	case errors.As(err, &coded):
 		return coded.code
+	case errors.As(err, &marked):
+		return kindCodes[marked.Kind]
 	case api.NotFound(err):
 		return ExitNotFound
 	case errors.As(err, &netErr) && netErr.Op != "listen":

@@ -1,0 +1,59 @@
+// Package home creates and loads the home directory of a peer, as peer init and peer start do.
+package home
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"grapevine/block/sig"
+	"grapevine/genesis"
+	"grapevine/internal/errkind"
+	"grapevine/internal/homefile"
+	"grapevine/internal/newhome"
+	"grapevine/internal/shellword"
+	"grapevine/node"
+)
+
+// ErrRefused is matched if the content of a directory does not allow an operation.
+var ErrRefused = errkind.ErrRefused
+
+// Create creates the home of the peer with a key, completely or not at all. The directory must not exist, or be empty. Its config.toml
+// has no settings.
+//
+// If the genesis names the key as an orderer, the home gets the lock of an orderer that has signed nothing. So the key must not have
+// signed a block in this network yet.
+func Create(dir string, key sig.Key, g *genesis.Genesis) error {
+	if err := (node.Config{Key: key, Genesis: g}).Check(); err != nil {
+		return err
+	}
+	target, err := newhome.Inspect(dir)
+	if err != nil {
+		return err
+	}
+	if target.HasKey {
+		return errkind.Refusedf("home %s has an identity already: name a new directory", dir)
+	}
+	return target.Create(key, g, nil)
+}
+
+// Load returns a configuration with the key, the genesis and the directory of a home. It does not read config.toml, which has the
+// settings of peer start. If the directory has no key or no genesis, the error matches fs.ErrNotExist.
+func Load(dir string) (node.Config, error) {
+	if _, err := os.Stat(filepath.Join(dir, homefile.Key)); errors.Is(err, fs.ErrNotExist) {
+		return node.Config{}, errkind.NotFoundf("%s is not the home of a peer, since it has no %s: restore the key if the file was deleted, or create a home with peer init --home", dir, homefile.Key)
+	}
+	key, err := sig.LoadKey(filepath.Join(dir, homefile.Key))
+	if err != nil {
+		return node.Config{}, err
+	}
+	g, err := genesis.Load(filepath.Join(dir, homefile.Genesis))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = errkind.NotFoundf("%s has an identity, but no %s: restore the file if it was deleted, or complete the home with peer init --home %s --genesis FILE", dir, homefile.Genesis, shellword.Quote(dir))
+	}
+	if err != nil {
+		return node.Config{}, err
+	}
+	return node.Config{Key: key, Genesis: g, Dir: dir}, nil
+}

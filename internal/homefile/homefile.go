@@ -1,0 +1,57 @@
+// Package homefile declares the names of the files in a peer's home, and which of them a backup has.
+package homefile
+
+import "strings"
+
+// The entries of a home. Each has a row in Entries.
+const (
+	Genesis     = "genesis.json"
+	Key         = "identity.key"
+	Config      = "config.toml"
+	Owner       = "peer-id"
+	Ledger      = "ledger"
+	Journal     = "journal"
+	Lock        = "orderer.lock"
+	RaftLog     = "orderer.wal"
+	Evidence    = "evidence"
+	Neighbours  = "neighbours"
+	Incarnation = "incarnation"
+	Alone       = "alone"
+	Cookie      = "api.cookie"
+)
+
+// SegmentSuffix ends the names of the files in the directory Journal.
+const SegmentSuffix = ".journal"
+
+// Entry is a file or directory of a home.
+type Entry struct {
+	Name    string
+	Omitted string // the reason why a backup does not have it; "": a backup has it
+}
+
+// Entries lists everything that peer init or a node writes into a home.
+var Entries = []Entry{
+	{Name: Genesis},
+	{Name: Key},
+	{Name: Config},
+	{Name: Ledger},
+	{Name: Journal},
+	{Name: Lock},
+	{Name: Evidence},
+	{Name: Neighbours},
+	{Owner, "the first start derives it from the key"},
+	{RaftLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
+	{Incarnation, "the clock gives a higher one"},
+	{Alone, "a restored orderer must wait for other peers, since its lock may be old"},
+	{Cookie, "each start writes a new one"},
+}
+
+// IsLitter reports whether an operating system, and not a person or a peer, has put an entry of this name into a directory.
+func IsLitter(name string) bool {
+	switch name {
+	case "lost+found", ".DS_Store", ".Spotlight-V100", ".Trashes", ".fseventsd", ".TemporaryItems":
+		return true
+	}
+	// macOS keeps the attributes of a file in ._NAME, and Kubernetes the files of a mounted Secret in ..data.
+	return strings.HasPrefix(name, "._") || strings.HasPrefix(name, "..")
+}

@@ -1,0 +1,49 @@
+package outdir
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// Owner is the user and group of a file. The zero value is root.
+type Owner struct{ uid, gid int }
+
+// OwnerOf returns the owner of a file or directory.
+func OwnerOf(path string) (Owner, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return Owner{}, err
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		return Owner{}, nil
+	}
+	return Owner{int(stat.Uid), int(stat.Gid)}, nil
+}
+
+// Give makes o the owner of a file. It does so only for root, who may create files for a service that runs as another user.
+func (o Owner) Give(path string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	return os.Lchown(path, o.uid, o.gid)
+}
+
+// ChownToParent gives a file, or a directory with all that it contains, to the owner of its parent directory: see Owner.Give.
+func ChownToParent(path string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	owner, err := OwnerOf(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return filepath.WalkDir(path, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		return owner.Give(path)
+	})
+}

@@ -69,13 +69,15 @@ func (d *Driver) readSnapshot(m *message.GetRange) [][]byte {
 		}
 		return nil
 	}
-	maxBytes, bytes := min(m.MaxBytes, catchup.MaxSnapshotPage), 0
+	// The page uses all the room that maxSnapshotReply gives it, since earlier software requests no further page for renewals.
+	maxBytes, bytes := 2*min(m.MaxBytes, catchup.MaxSnapshotPage), 0
 	page := s.Closing[:0:0]
 	for _, c := range s.Closing {
 		if c.Height < m.From {
 			continue
 		}
-		if bytes += c.Size(); bytes > maxBytes && len(page) > 0 {
+		const lengthPrefix = 4
+		if bytes += lengthPrefix + len(block.AppendSeal(c.Bytes(), c.Seal)); bytes > maxBytes && len(page) > 0 {
 			break
 		}
 		page = append(page, c)
@@ -115,8 +117,9 @@ func (p *snapshotPages) add(raw []byte, height uint64) (*snapshotPages, error) {
 			return nil, fmt.Errorf("snapshot at height %d: %w", height, err)
 		}
 	}
-	isMissing := last.Params > next.state.Rules().Number && last.Header.ID() != next.state.Tip.ID
-	if isMissing && len(page.Closing) > 0 { // the next page has more closing blocks
+	isFull := len(raw) > catchup.MaxSnapshotPage // renewals may follow, which no header shows
+	hasMore := (isFull || last.Params > next.state.Rules().Number) && next.state.Tip.Height < height
+	if hasMore && len(page.Closing) > 0 {
 		return next, nil
 	}
 	if next.state, err = next.state.Join(&chain.Snapshot{Roots: page.Roots, Last: last}); err != nil {

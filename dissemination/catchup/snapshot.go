@@ -227,7 +227,7 @@ func (e *Engine) requestSnapshot(now time.Time, n *neighbour, height, from uint6
 	e.send(now, n, &message.GetRange{From: from, Upto: height, MaxBytes: MaxSnapshotPage, Snapshot: true})
 }
 
-// MaxSnapshotPage is the maximum size of the closing blocks in an answer, unless the first one is larger.
+// MaxSnapshotPage is the requested size of the closing blocks in an answer. They may take twice as much.
 const MaxSnapshotPage = 1 << 20
 
 // snapshotDeadline returns when the peer stops waiting for a neighbour that can send a snapshot; the zero time means never.

@@ -106,13 +106,13 @@ const (
 	maxCommitBlocks = 64
 )
 
-// nextCommit returns the next blocks to commit. They are all by the same rules. If this peer has halted, or if no block waits, it returns none.
+// nextCommit returns the next blocks to commit. They are all by the same rules. If a halt forbids the first one, or if no block waits, it returns none.
 func (l *loop) nextCommit() []*chain.Checked {
-	if l.finality.Halted() != nil {
-		return nil
-	}
 	bytes := 0
 	for i, c := range l.commitQueue {
+		if !l.finality.MayAppend(c.Block.Height) {
+			return l.commitQueue[:i]
+		}
 		bytes += int(c.Block.BodySize)
 		if c.Block.Closing || i+1 == maxCommitBlocks || bytes >= maxCommitBytes {
 			return l.commitQueue[:i+1]

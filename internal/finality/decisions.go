@@ -45,6 +45,10 @@ func (c *Core) Closed(s *chain.SealedHeader) {
 	}
 	c.decisions.Recovered, c.recovery = max(c.decisions.Recovered, s.Height), s.Encode()
 	c.send("", c.recovery)
+	if c.halt.isAhead && c.halt.height <= s.Height { // the ledger has continued at a snapshot above the end of the halt
+		c.emit(Resumed{&s.Header, c.halt.reason})
+		c.halt = halt{}
+	}
 }
 
 // IsRecovery reports whether the administrators have made a closing block of a chain. In a network without administrators, the orderer's

@@ -139,6 +139,7 @@ func (c *Core) Restore(e *chain.Evidence) {
 	if !c.decisions.Covers(e.Height()) && (!settled || c.mayHalt(e.Height(), reason, producer(&e.First))) {
 		c.halt.evidence = e.Encode()
 		c.haltAt(e.Height(), reason)
+		c.halt.isAhead = !settled
 	}
 }
 

@@ -19,6 +19,7 @@ type halt struct {
 	height    uint64
 	isLeftOut bool   // the administrators' chain has other blocks than this peer's
 	evidence  []byte // encoded; nil: none
+	isAhead   bool   // the only reason is stored evidence about a height that the ledger had not reached at the start
 
 	storeErr error     // of the last attempt to store the evidence
 	storeAt  time.Time // of the next attempt; zero: none
@@ -27,6 +28,12 @@ type halt struct {
 // Halted returns the reason why this peer appends no more blocks, or nil.
 func (c *Core) Halted() error { return c.halt.reason }
 
+// MayAppend reports whether this peer may append a block at a height. A peer that has lost its ledger appends the blocks below its stored
+// evidence. They have the rules by which it verifies the administrators' block that has ended the halt.
+func (c *Core) MayAppend(height uint64) bool {
+	return c.halt.reason == nil || c.halt.isAhead && height < c.halt.height
+}
+
 // Evidence returns the encoded evidence that has halted this peer, or nil.
 func (c *Core) Evidence() []byte { return c.halt.evidence }
 
@@ -34,6 +41,7 @@ func (c *Core) Evidence() []byte { return c.halt.evidence }
 func (c *Core) StoreErr() error { return c.halt.storeErr }
 
 func (c *Core) haltAt(height uint64, reason error) {
+	c.halt.isAhead = false
 	if c.halt.reason == nil {
 		c.halt.height, c.halt.reason = height, fmt.Errorf("halted at height %d: %w", height, reason)
 		c.emit(Halted{height, reason})
@@ -47,7 +55,7 @@ func (c *Core) leaveOut(height uint64, right block.ID) {
 		return
 	}
 	tip := c.state().Tip
-	c.halt.isLeftOut = true
+	c.halt.isLeftOut, c.halt.isAhead = true, false
 	c.halt.reason = fmt.Errorf("the administrators have replaced lost orderers, and the chain goes on without this peer's blocks from height %d to %d, the last of which is %s: if the administrators confirm that, follow their chain with peer start --trust %d:%s", height, tip.Height, tip.ID, height, right)
 	c.emit(LeftOut{block.Tip{Height: height, ID: right}, tip})
 }

@@ -77,6 +77,13 @@ func (e *Engine) SupportsSnapshots(now time.Time, p wire.PeerID) {
 	}
 }
 
+// IsDeadEnd reports whether a peer whose chain is empty has to ignore a neighbour's block, since the neighbour has deleted it and has
+// it only in memory. With that block the peer could no longer begin at a snapshot, and the neighbour cannot send all later ones.
+func (e *Engine) IsDeadEnd(p wire.PeerID, height uint64) bool {
+	n := e.peer(p)
+	return e.snapshot != nil && e.tip == 0 && n != nil && n.base > height
+}
+
 // OnSnapshot handles a valid page of a snapshot, with the closing blocks up to height after. If the snapshot is complete, lifetime
 // is the number of blocks above it that the network's rules require. OnSnapshot reports whether the driver has to install the
 // snapshot. The driver then calls Accepted or SnapshotFailed. For the last page in a network of several orderers, use OnCompleteSnapshot.

@@ -192,6 +192,9 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 			tip++
 		}
 		p.setCatchupTip(now, from, tip)
+		if p.catchup != nil && p.catchup.IsDeadEnd(from, m.Block.Height) {
+			return
+		}
 		p.observe.Announced(m.Block.Height)
 		p.progressed(p.fresh.OnAnnounce(now, from, m, poolSize))
 		if p.fresh.ComesAsShards(m.Block.ID) && p.fresh.Stage(m.Block.ID) == fresh.Gathering {

@@ -18,6 +18,9 @@ var logLevel = map[bool]slog.Level{false: slog.LevelInfo, true: slog.LevelDebug}
 // accusations are the warnings that honest peers never have a reason for.
 var accusations = []string{"an orderer proposed an invalid block", "peer cut off", "member signs two records under one version"}
 
+// awaitsRenewal matches the reasons of an orderer that has begun without a state, before and after a restart.
+var awaitsRenewal = regexp.MustCompile(`its state is missing|it does not belong to the orderers' group yet`)
+
 // logChecker prints a peer's log, and reports the lines for which the operators have given no reason.
 type logChecker struct {
 	peer    *peer
@@ -47,7 +50,7 @@ func (l *logChecker) Handle(_ context.Context, r slog.Record) error {
 		l.process.isStranded.Store(true)
 	case r.Message == "node fails, and ends": // Run returns the error
 	case strings.HasPrefix(r.Message, "orderer signs nothing") && l.peer.hasForgot.Load():
-	case r.Message == "orderer signs nothing" && strings.Contains(line.String(), "its state is missing") && l.peer.joinedEarly.Load():
+	case r.Message == "orderer signs nothing" && awaitsRenewal.MatchString(line.String()) && l.peer.joinedEarly.Load():
 	case r.Level >= slog.LevelError || slices.Contains(accusations, r.Message):
 		l.peer.w.fail("a peer logs: "+withoutDetails(r.Message), "%s", &line)
 	}

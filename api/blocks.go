@@ -9,6 +9,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/refusal"
 	"grapevine/ledger"
 )
 
@@ -60,13 +61,13 @@ func (n *node) resolveHeight(req *apipb.GetBlockRequest) (uint64, error) {
 	case req.Height > 0 && req.Id != "":
 		return 0, invalid("height %d and id %q: give one of them", req.Height, req.Id)
 	case req.Id != "":
-		id, err := completeID("block", req.Id, n.cfg.Ledger.BlockID)
+		id, err := n.completeID("block", req.Id, n.cfg.Ledger.BlockID)
 		if err != nil {
 			return 0, err
 		}
 		height, err := n.cfg.Ledger.HeightOf(id)
 		if errors.Is(err, ledger.ErrNotFound) {
-			return 0, connect.NewError(connect.CodeNotFound, fmt.Errorf("block %s is not in the chain, which ends at height %d", id, tip))
+			return 0, n.notInChain("block "+id.String(), fmt.Sprintf("block %s is not in the chain, which ends at height %d", id, tip))
 		}
 		return height, err
 	case req.Height > 0:
@@ -79,7 +80,7 @@ func (n *node) resolveHeight(req *apipb.GetBlockRequest) (uint64, error) {
 
 // completeID parses an ID or the prefix of an ID. It completes a prefix with lookup. The argument what is the kind of the
 // ID, for errors.
-func completeID(what, text string, lookup func(prefix []byte) (block.ID, error)) (block.ID, error) {
+func (n *node) completeID(what, text string, lookup func(prefix []byte) (block.ID, error)) (block.ID, error) {
 	prefix, err := block.ParsePrefix(text)
 	if err != nil {
 		return block.ID{}, invalid("%s %w", what, err)
@@ -90,11 +91,20 @@ func completeID(what, text string, lookup func(prefix []byte) (block.ID, error))
 	id, err := lookup(prefix)
 	switch {
 	case errors.Is(err, ledger.ErrNotFound):
-		return id, connect.NewError(connect.CodeNotFound, fmt.Errorf("no %s in the chain has an ID that begins with %s", what, text))
+		return id, n.notInChain(what+" "+text, fmt.Sprintf("no %s in the chain has an ID that begins with %s", what, text))
 	case errors.Is(err, ledger.ErrAmbiguous):
 		return id, invalid("%s %w", what, err)
 	}
 	return id, err
+}
+
+// notInChain returns the error for an ID that is not in the ledger's index. The text certain is used only if the index covers the
+// whole chain.
+func (n *node) notInChain(what, certain string) error {
+	if from := n.cfg.Ledger.IndexedFrom(); from > 1 {
+		return connect.NewError(connect.CodeNotFound, fmt.Errorf("%s was not found, and is %w", what, refusal.UnknownBelow(from)))
+	}
+	return connect.NewError(connect.CodeNotFound, errors.New(certain))
 }
 
 // answerCost returns the maximum memory for an answer with a block.

@@ -16,6 +16,7 @@ import (
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/refusal"
 )
 
 // Client is a client of a node's API. It is safe for concurrent use. All calls of a Client share one
@@ -29,28 +30,27 @@ type Client struct {
 }
 
 // Dial returns a client of the node at addr, which is host:port, or a URL that begins with http:// or
-// https://. The client connects at the first call. There may be a proxy between the client and the node.
+// https://. The client connects at the first call. There may be a proxy between the client and the node. If addr has
+// user:password@ before the host, the client sends them by basic authentication, and never prints the password.
 func Dial(addr string) *Client { return dial(addr, nil) }
 
 func dial(addr string, conn func(ctx context.Context, network, addr string) (net.Conn, error)) *Client {
-	url := addr
-	if !strings.Contains(addr, "://") {
-		url = "http://" + addr
-	}
-	t := newTransport(conn)
-	c := &Client{transport: t, http: &http.Client{Transport: t, CheckRedirect: noRedirect}, url: strings.TrimSuffix(url, "/"), addr: addr}
+	a, t := parseAddress(addr), newTransport(conn)
+	t.user = a.user
+	c := &Client{transport: t, http: &http.Client{Transport: t, CheckRedirect: noRedirect}, url: a.url, addr: a.shown}
 	c.node = apipbconnect.NewNodeClient(c.http, c.url, connect.WithReadMaxBytes(maxAnswerBytes), connect.WithInterceptors(connect.UnaryInterceptorFunc(withCookie)))
 	return c
 }
 
-// Addr returns the address that Dial was given.
+// Addr returns the address that Dial was given, with xxxxx in place of a password.
 func (c *Client) Addr() string { return c.addr }
 
 // Close closes the connection. Open streams are not closed.
 func (c *Client) Close() { c.transport.closeIdle() }
 
 // Submit submits transactions, in as many requests as necessary. It returns the node's verdict on each
-// transaction. If a request fails, it returns the error, and the verdicts from the requests before.
+// transaction. If a request fails, it returns the error, and the verdicts from the requests before. Nodes of earlier releases
+// send no codes: Submit adds Code and Retry to their temporary refusals.
 func (c *Client) Submit(ctx context.Context, txs ...*block.Tx) ([]*apipb.TxVerdict, error) {
 	verdicts := make([]*apipb.TxVerdict, 0, len(txs))
 	for len(txs) > 0 {
@@ -65,6 +65,12 @@ func (c *Client) Submit(ctx context.Context, txs ...*block.Tx) ([]*apipb.TxVerdi
 		}
 		if len(res.Msg.Verdicts) != n {
 			return verdicts, fmt.Errorf("node at %s: %d verdicts on %d transactions", c.addr, len(res.Msg.Verdicts), n)
+		}
+		for _, v := range res.Msg.Verdicts {
+			if v.Status == StatusRefused && v.Code == "" {
+				code := refusal.OfEarlierRelease(v.Reason)
+				v.Code, v.Retry = string(code), code.Retry()
+			}
 		}
 		verdicts, txs = append(verdicts, res.Msg.Verdicts...), txs[n:]
 	}
@@ -90,7 +96,7 @@ func submitBatch(txs []*block.Tx) int {
 }
 
 // Tx looks up a transaction. If the node does not know the transaction, Tx returns no error, but the status
-// StatusUnknown.
+// StatusUnknown or StatusUndetermined.
 func (c *Client) Tx(ctx context.Context, id block.ID) (*apipb.GetTxResponse, error) {
 	return call(ctx, c, c.node.GetTx, &apipb.GetTxRequest{Id: id.String()})
 }
@@ -273,6 +279,12 @@ func (c *Client) explain(err error) error {
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || isNetErr {
 		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("the peer at %s has closed the connection: is it running, also behind a tunnel or proxy? %w", c.addr, err))
+	}
+	if e, ok := errors.AsType[*connect.Error](err); ok && connect.IsWireError(err) && e.Code() == connect.CodeUnimplemented {
+		if path, isUnknownMethod := strings.CutPrefix(e.Message(), "no method "); isUnknownMethod {
+			path, _, _ = strings.Cut(path, ":")
+			return connect.NewError(e.Code(), fmt.Errorf("the software of the node at %s is older than this program, and lacks the method %s: upgrade the node, or ask another one", c.addr, path))
+		}
 	}
 	if !connect.IsWireError(err) { // the answer does not come from a node, but maybe from a proxy
 		for status, advice := range proxyErrors {

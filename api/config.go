@@ -16,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
 	"grapevine/genesis"
+	"grapevine/internal/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
@@ -48,7 +49,7 @@ type Config struct {
 	Ledger  *ledger.Ledger
 	Pool    *mempool.Pool
 	// Submit checks decoded transactions, adds the valid ones to the pool, and returns a verdict
-	// on each transaction.
+	// on each transaction. A refusal may match block.ErrExpired only if no block has the transaction.
 	Submit func(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error)
 
 	// Status, Members, Member, Network and Facts return the node's data for answers. Facts returns
@@ -187,7 +188,14 @@ const (
 const (
 	StatusPending = "pending" // the transaction is in the pool
 	StatusUnknown = "unknown" // the transaction is neither in the pool nor in the chain
+	// StatusUndetermined means that the transaction is neither in the pool nor in a block that the node has indexed. An older
+	// block may have it.
+	StatusUndetermined = "undetermined"
 )
+
+// CodeExpired is the code of the only refusal after which a payload can be signed again without the risk that it is committed twice.
+// docs/clients.md lists the other codes.
+const CodeExpired = string(refusal.Expired)
 
 // The forms in which an answer includes a block's transactions: not at all, as IDs, or with all fields.
 const (

@@ -101,7 +101,7 @@ func page[Res proto.Message](s *Server, method func(context.Context, *http.Reque
 	}
 }
 
-// txPage serves GetTx. For an unknown transaction the HTTP status is 404.
+// txPage serves GetTx. For a transaction that is not found, the HTTP status is 404.
 func (s *Server) txPage(n *node) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		req := &apipb.GetTxRequest{Id: r.PathValue("id")}
@@ -109,7 +109,7 @@ func (s *Server) txPage(n *node) http.HandlerFunc {
 		switch {
 		case err != nil:
 			s.refuse(w, r, err)
-		case res.Status == StatusUnknown:
+		case res.Status == StatusUnknown || res.Status == StatusUndetermined:
 			s.writeJSON(w, r, http.StatusNotFound, res)
 		default:
 			s.writeJSON(w, r, http.StatusOK, res)

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"connectrpc.com/connect"
 
@@ -16,7 +15,7 @@ import (
 
 // GetTxProof implements apipbconnect.NodeHandler.
 func (n *node) GetTxProof(ctx context.Context, req *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error) {
-	id, err := completeID("transaction", req.Msg.Id, n.cfg.Ledger.TxID)
+	id, err := n.completeID("transaction", req.Msg.Id, n.cfg.Ledger.TxID)
 	if err != nil {
 		return nil, err
 	}
@@ -44,11 +43,11 @@ func (n *node) GetTxProof(ctx context.Context, req *connect.Request[apipb.GetTxP
 
 // notCommitted returns the error for the proof of a transaction that is in no block.
 func (n *node) notCommitted(id block.ID) error {
-	where := "neither in the chain nor in the pool"
+	what := "transaction " + id.String()
 	if _, pending := n.cfg.Pool.Get(id); pending {
-		where = "in the pool, and in no block yet: ask again when a block has it"
+		return connect.NewError(connect.CodeNotFound, errors.New(what+" is in the pool, and in no block yet: ask again when a block has it"))
 	}
-	return connect.NewError(connect.CodeNotFound, fmt.Errorf("transaction %s is %s", id, where))
+	return n.notInChain(what, what+" is neither in the chain nor in the pool")
 }
 
 // txProof returns the proof of the transaction at a place. The chain's tip may be later than that of the state.

@@ -12,6 +12,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
@@ -53,7 +54,7 @@ func (n *node) SubmitTxs(ctx context.Context, req *connect.Request[apipb.SubmitT
 	for i, b := range raw {
 		t, err := block.DecodeTx(b)
 		if err != nil {
-			verdicts[i] = &apipb.TxVerdict{Status: StatusRefused, Reason: err.Error()}
+			verdicts[i] = &apipb.TxVerdict{Status: StatusRefused, Reason: err.Error(), Code: string(refusal.Malformed)}
 			continue
 		}
 		txs, indexes = append(txs, t), append(indexes, i)
@@ -83,22 +84,24 @@ func (n *node) submit(ctx context.Context, txs []*block.Tx, indexes []int, verdi
 		return connect.NewError(connect.CodeInternal, fmt.Errorf("%d verdicts on %d transactions", len(got), len(txs)))
 	}
 	for i, v := range got {
-		verdicts[indexes[i]] = verdictView(txs[i].ID(), v)
+		verdicts[indexes[i]] = verdictView(txs[i], v)
 	}
 	return nil
 }
 
-func verdictView(id block.ID, v mempool.Verdict) *apipb.TxVerdict {
-	out := &apipb.TxVerdict{Id: id.String(), Status: v.Status.String()}
+func verdictView(t *block.Tx, v mempool.Verdict) *apipb.TxVerdict {
+	out := &apipb.TxVerdict{Id: t.ID().String(), Status: v.Status.String()}
 	if v.Err != nil {
-		out.Reason = v.Err.Error()
+		code := refusal.Of(t.Kind, v.Err)
+		unknownBelow, _ := errors.AsType[refusal.UnknownBelow](v.Err)
+		out.Reason, out.Code, out.Retry, out.KnownFrom = v.Err.Error(), string(code), code.Retry(), uint64(unknownBelow)
 	}
 	return out
 }
 
 // GetTx implements apipbconnect.NodeHandler.
 func (n *node) GetTx(ctx context.Context, req *connect.Request[apipb.GetTxRequest]) (*connect.Response[apipb.GetTxResponse], error) {
-	id, err := completeID("transaction", req.Msg.Id, n.cfg.Ledger.TxID)
+	id, err := n.completeID("transaction", req.Msg.Id, n.cfg.Ledger.TxID)
 	if err != nil {
 		return nil, err
 	}
@@ -122,29 +125,35 @@ func (n *node) findTx(id block.ID) (*apipb.GetTxResponse, error) {
 	if t, ok := n.cfg.Pool.Get(id); ok {
 		return &apipb.GetTxResponse{Id: id.String(), Status: StatusPending, Tx: txView(t, true)}, nil
 	}
-	res, err = n.committedTx(id)
-	if errors.Is(err, ledger.ErrNotFound) {
-		res = &apipb.GetTxResponse{Id: id.String(), Status: StatusUnknown}
-		if reason := n.cfg.Pool.Dropped(id); reason != nil {
-			res.Reason = reason.Error()
-		}
-		return res, nil
+	from, to := n.cfg.Ledger.IndexedFrom(), n.cfg.Ledger.Tip().Height
+	if res, err = n.committedTx(id); !errors.Is(err, ledger.ErrNotFound) {
+		return res, err
 	}
-	return res, err
+	from = max(from, n.cfg.Ledger.IndexedFrom()) // a part of the index may have been pruned meanwhile
+	res = &apipb.GetTxResponse{Id: id.String(), Status: StatusUnknown, KnownFrom: from, KnownTo: to}
+	if from > 1 {
+		res.Status, res.Reason = StatusUndetermined, refusal.UnknownBelow(from).Error()
+	}
+	if reason := n.cfg.Pool.Dropped(id); reason != nil {
+		res.Reason, res.Code = reason.Error(), string(refusal.Of(block.KindPayload, reason))
+	}
+	return res, nil
 }
 
+// committedTx returns the answer for a transaction in the ledger's index. It lacks the transaction itself if the block was pruned.
 func (n *node) committedTx(id block.ID) (*apipb.GetTxResponse, error) {
-	t, place, err := n.cfg.Ledger.Tx(id)
+	place, err := n.cfg.Ledger.FindTx(id)
 	if err != nil {
 		return nil, err
 	}
-	return &apipb.GetTxResponse{
-		Id:     id.String(),
-		Status: StatusCommitted,
-		Height: place.Height,
-		Index:  uint32(place.Index),
-		Tx:     txView(t, true),
-	}, nil
+	res := &apipb.GetTxResponse{Id: id.String(), Status: StatusCommitted, Height: place.Height, Index: uint32(place.Index)}
+	t, _, err := n.cfg.Ledger.Tx(id)
+	if err == nil {
+		res.Tx = txView(t, true)
+	} else if !errors.Is(err, ledger.ErrNotFound) {
+		return nil, err
+	}
+	return res, nil
 }
 
 // GetMembers implements apipbconnect.NodeHandler.

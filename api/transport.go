@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"sync/atomic"
 )
 
@@ -13,8 +14,9 @@ import (
 // negotiate the version. So transport first tries HTTP/2, to which nginx may answer with an error.
 type transport struct {
 	http2, http1 *http.Transport
-	http2Seen    atomic.Bool // the server has answered in HTTP/2
-	http1Only    atomic.Bool // the server has answered only in HTTP/1.1
+	user         *url.Userinfo // credentials for a proxy; nil: none
+	http2Seen    atomic.Bool   // the server has answered in HTTP/2
+	http1Only    atomic.Bool   // the server has answered only in HTTP/1.1
 }
 
 func newTransport(dial func(ctx context.Context, network, addr string) (net.Conn, error)) *transport {
@@ -38,6 +40,11 @@ func newTransport(dial func(ctx context.Context, network, addr string) (net.Conn
 
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if t.user != nil && r.Header.Get("Authorization") == "" {
+		password, _ := t.user.Password()
+		r = r.Clone(r.Context())
+		r.SetBasicAuth(t.user.Username(), password)
+	}
 	if r.URL.Scheme != "http" || t.http1Only.Load() {
 		return t.http1.RoundTrip(r)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
@@ -29,27 +30,56 @@ type Intake struct {
 // means that a transaction is in the journal, and stays in the pool until it is committed or expires. An error means
 // that this node has failed, or is stopping. Then some of the transactions may have been accepted.
 //
+// A transaction that the ledger knows is Committed, whatever else speaks against it. A refusal matches block.ErrExpired only if no
+// block has the transaction, and none ever will.
+//
 // Admission control comes before the verification of signatures, which is the most expensive check. So an overloaded
 // node does not verify transactions that it then refuses. A change of the rules that is submitted alone is exempt: it may be
 // the remedy for the overload, it is valid only with the signatures of administrators or of an orderer, and the pool holds
 // only a few.
 func (in *Intake) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
+	verdicts, err := in.submit(ctx, txs)
+	in.reviewRefusals(txs, verdicts)
+	return verdicts, err
+}
+
+// reviewRefusals looks the refused transactions up in the ledger, and corrects their verdicts. It comes last, since a block may
+// include a transaction during any other check.
+func (in *Intake) reviewRefusals(txs []*block.Tx, verdicts []mempool.Verdict) {
+	for i, v := range verdicts {
+		// A change has no lifetime, so its look-up reads the whole index. A request may cause only one of these.
+		if v.Status != mempool.Refused || txs[i].Kind == block.KindConfig && len(txs) > 1 {
+			continue
+		}
+		committed, unknownBelow, err := in.Ledger.EverCommitted(txs[i])
+		switch isExpired := errors.Is(v.Err, block.ErrExpired); {
+		case committed:
+			verdicts[i] = mempool.Verdict{Status: mempool.Committed}
+		case isExpired && err != nil:
+			verdicts[i].Err = refusal.With(refusal.Undetermined, fmt.Errorf("transaction %s is past its expiry height, and may have been committed: %w", txs[i].ID().Short(), err))
+		case isExpired && unknownBelow > 0:
+			verdicts[i].Err = fmt.Errorf("transaction %s is past its expiry height, and may have been committed: it is %w", txs[i].ID().Short(), refusal.UnknownBelow(unknownBelow))
+		}
+	}
+}
+
+func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
 	s := in.checkStateless(txs)
 	if len(s.txs) == 0 {
 		return s.verdicts, nil
 	}
 	bytes := sizeOf(s.txs)
-	refusal := in.Driver.cannotPublish()
-	if isChange := len(txs) == 1 && txs[0].Kind == block.KindConfig; refusal == nil && isChange {
+	reason := in.Driver.cannotPublish()
+	if isChange := len(txs) == 1 && txs[0].Kind == block.KindConfig; reason == nil && isChange {
 		in.Driver.admission.exempt(bytes)
-	} else if refusal == nil {
-		refusal = in.Driver.AwaitAdmission(ctx, bytes)
-		if refusal != nil && !errors.Is(refusal, ErrBusy) {
-			return nil, refusal
+	} else if reason == nil {
+		reason = in.Driver.AwaitAdmission(ctx, bytes)
+		if reason != nil && !errors.Is(reason, ErrBusy) {
+			return nil, reason
 		}
 	}
-	if refusal != nil {
-		s.refuseIf(func(int) error { return refusal })
+	if reason != nil {
+		s.refuseIf(func(int) error { return reason })
 		return s.verdicts, nil
 	}
 	if in.Driver.draining.Load() { // after the admission, so that Drain waits for every submission that gets further
@@ -92,6 +122,7 @@ func (in *Intake) Offer(at time.Time, txs []*block.Tx) []mempool.Verdict {
 			in.Driver.reportPooled(s.txs[i])
 		}
 	}
+	in.reviewRefusals(txs, s.verdicts)
 	return s.verdicts
 }
 
@@ -149,9 +180,16 @@ func checkTx(state *chain.State, t *block.Tx) error {
 func (in *Intake) verifySignatures(s *candidates) {
 	errs := in.Ledger.State().Rules().VerifyTxs(s.txs)
 	s.refuseIf(func(i int) error {
-		if errs[i] != nil || in.Check == nil || s.txs[i].Kind == block.KindConfig {
+		switch {
+		case s.txs[i].Kind == block.KindConfig:
 			return errs[i]
+		case errs[i] != nil || in.Check == nil:
+			return refusal.With(refusal.BadSignature, errs[i])
 		}
-		return in.Check(s.txs[i])
+		err := in.Check(s.txs[i])
+		if errors.Is(err, block.ErrExpired) { // only the chain decides that
+			return refusal.With(refusal.Rejected, errors.New(err.Error()))
+		}
+		return err
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
+	"grapevine/internal/refusal"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -113,9 +114,9 @@ func (d *Driver) admits(p wire.PeerID) bool { return d.admittedUntil(p) == math.
 // cannotPublish returns the reason why this peer's transactions would reach no other peer, or no block. It returns nil if there is none.
 func (d *Driver) cannotPublish() error {
 	if !d.admits(d.cfg.Self) {
-		return fmt.Errorf("the network's rules after block %d do not admit this peer, so nobody would get the transaction: submit it to another peer", d.cfg.Ledger.Tip().Height)
+		return refusal.With(refusal.NotAdmitted, fmt.Errorf("the network's rules after block %d do not admit this peer, so nobody would get the transaction: submit it to another peer", d.cfg.Ledger.Tip().Height))
 	}
-	return d.Halted()
+	return refusal.With(refusal.Halted, d.Halted())
 }
 
 // PeerUp implements p2p.Handler.

@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
+	"grapevine/internal/refusal"
 	"grapevine/ledger"
 	"grapevine/p2p/wire"
 )
@@ -42,11 +43,10 @@ func (d *Driver) checkUncommitted(t *block.Tx) error {
 	if last == 0 || t.Kind == block.KindConfig { // the rules tell whether a change is committed
 		return nil
 	}
-	until := d.cfg.Ledger.State().LatestExpiry(last)
-	if t.Expiry > until {
+	if t.Expiry > d.cfg.Ledger.State().LatestExpiry(last) {
 		return nil
 	}
-	return fmt.Errorf("transaction %s may be in the chain already, and this peer does not have the blocks that would tell: submit it to another peer, or sign it anew with an expiry height above %d", t.ID().Short(), until)
+	return refusal.With(refusal.CatchingUp, fmt.Errorf("transaction %s may be in the chain already, and this peer does not yet have the transaction IDs that would tell: submit the same bytes again later, or to another peer", t.ID().Short()))
 }
 
 // fetchTxLists fetches transaction IDs until the ledger has those of all unexpired transactions.

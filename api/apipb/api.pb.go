@@ -130,9 +130,12 @@ func (x *SubmitTxsResponse) GetNote() string {
 // TxVerdict says what became of a submitted transaction.
 type TxVerdict struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`         // empty when the bytes are no transaction
-	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"` // accepted, duplicate (it is in the pool already), committed (it is in the chain already) or refused
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"` // why it was refused
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                 // empty when the bytes are no transaction
+	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`                         // accepted, duplicate (it is in the pool already), committed (it is in the chain already) or refused
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                         // why it was refused, for people
+	Code          string                 `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`                             // why it was refused, for programs: docs/clients.md lists the codes; empty in earlier releases
+	Retry         bool                   `protobuf:"varint,5,opt,name=retry,proto3" json:"retry,omitempty"`                          // it was refused, and this node may accept the same bytes a little later
+	KnownFrom     uint64                 `protobuf:"varint,6,opt,name=known_from,json=knownFrom,proto3" json:"known_from,omitempty"` // with the code undetermined: no block from this height on has it; else 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -188,6 +191,27 @@ func (x *TxVerdict) GetReason() string {
 	return ""
 }
 
+func (x *TxVerdict) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *TxVerdict) GetRetry() bool {
+	if x != nil {
+		return x.Retry
+	}
+	return false
+}
+
+func (x *TxVerdict) GetKnownFrom() uint64 {
+	if x != nil {
+		return x.KnownFrom
+	}
+	return 0
+}
+
 type GetTxRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // or its first 8 digits or more, when in the chain
@@ -235,11 +259,14 @@ func (x *GetTxRequest) GetId() string {
 type GetTxResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`  // pending, committed or unknown
-	Height        uint64                 `protobuf:"varint,3,opt,name=height,proto3" json:"height,omitempty"` // of its block, when committed
-	Index         uint32                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`   // in its block, when committed
-	Tx            *Tx                    `protobuf:"bytes,5,opt,name=tx,proto3" json:"tx,omitempty"`          // unless unknown
-	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`  // if unknown because the node has dropped it after a limit was lowered
+	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`                         // pending, committed, unknown (no block has it) or undetermined (a block below known_from may have it)
+	Height        uint64                 `protobuf:"varint,3,opt,name=height,proto3" json:"height,omitempty"`                        // of its block, when committed
+	Index         uint32                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`                          // in its block, when committed
+	Tx            *Tx                    `protobuf:"bytes,5,opt,name=tx,proto3" json:"tx,omitempty"`                                 // when pending, or committed in a block that the node still holds
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                         // when undetermined, or if the node has dropped it after a limit was lowered
+	Code          string                 `protobuf:"bytes,7,opt,name=code,proto3" json:"code,omitempty"`                             // if the node has dropped it: too_large or expiry_too_far, as in TxVerdict
+	KnownFrom     uint64                 `protobuf:"varint,8,opt,name=known_from,json=knownFrom,proto3" json:"known_from,omitempty"` // when unknown or undetermined: no block from this height up to known_to has it; 0 in earlier releases
+	KnownTo       uint64                 `protobuf:"varint,9,opt,name=known_to,json=knownTo,proto3" json:"known_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -314,6 +341,27 @@ func (x *GetTxResponse) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *GetTxResponse) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *GetTxResponse) GetKnownFrom() uint64 {
+	if x != nil {
+		return x.KnownFrom
+	}
+	return 0
+}
+
+func (x *GetTxResponse) GetKnownTo() uint64 {
+	if x != nil {
+		return x.KnownTo
+	}
+	return 0
 }
 
 type Tx struct {
@@ -3675,20 +3723,28 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x03txs\x18\x01 \x03(\fR\x03txs\"\\\n" +
 	"\x11SubmitTxsResponse\x123\n" +
 	"\bverdicts\x18\x01 \x03(\v2\x17.grapevine.v1.TxVerdictR\bverdicts\x12\x12\n" +
-	"\x04note\x18\x02 \x01(\tR\x04note\"K\n" +
+	"\x04note\x18\x02 \x01(\tR\x04note\"\x94\x01\n" +
 	"\tTxVerdict\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x1e\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04code\x18\x04 \x01(\tR\x04code\x12\x14\n" +
+	"\x05retry\x18\x05 \x01(\bR\x05retry\x12\x1d\n" +
+	"\n" +
+	"known_from\x18\x06 \x01(\x04R\tknownFrom\"\x1e\n" +
 	"\fGetTxRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x9f\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xed\x01\n" +
 	"\rGetTxResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
 	"\x06height\x18\x03 \x01(\x04R\x06height\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\rR\x05index\x12 \n" +
 	"\x02tx\x18\x05 \x01(\v2\x10.grapevine.v1.TxR\x02tx\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xe4\x01\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04code\x18\a \x01(\tR\x04code\x12\x1d\n" +
+	"\n" +
+	"known_from\x18\b \x01(\x04R\tknownFrom\x12\x19\n" +
+	"\bknown_to\x18\t \x01(\x04R\aknownTo\"\xe4\x01\n" +
 	"\x02Tx\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x16\n" +

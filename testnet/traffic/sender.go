@@ -22,7 +22,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,7 +29,6 @@ import (
 	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/block"
-	"grapevine/mempool"
 )
 
 // Peer is a peer that accepts transactions.
@@ -174,7 +172,7 @@ func (s *Sender) count(out *Outcome, txs []*block.Tx, verdicts []*apipb.TxVerdic
 			ids = append(ids, txs[i].ID())
 		default:
 			out.noteReason(v.Reason, txs[i])
-			if temporary(v.Reason) {
+			if v.Retry {
 				out.Busy = append(out.Busy, txs[i])
 			} else {
 				out.refusePermanently(txs[i])
@@ -186,13 +184,6 @@ func (s *Sender) count(out *Outcome, txs []*block.Tx, verdicts []*apipb.TxVerdic
 		defer s.ackMu.Unlock()
 		s.Acknowledged(ids)
 	}
-}
-
-// temporary says whether a refusal is due to the peer's current state and not to the transaction.
-func temporary(reason string) bool {
-	return slices.ContainsFunc([]error{mempool.ErrFull, mempool.ErrSenderFull, mempool.ErrEarly, mempool.ErrBusy}, func(err error) bool {
-		return strings.Contains(reason, err.Error())
-	})
 }
 
 // The number of transactions in each of Spread's requests, and the number of concurrent requests.
@@ -370,7 +361,7 @@ func Settle(ctx context.Context, node *api.Client, txs []*block.Tx, patience tim
 		answers, err := node.Submit(ctx, batch...)
 		for k, v := range answers {
 			verdicts[open[k]] = v
-			if v.Status == api.StatusRefused && temporary(v.Reason) {
+			if v.Retry {
 				busy = append(busy, open[k])
 			}
 		}

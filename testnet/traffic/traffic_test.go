@@ -204,17 +204,23 @@ func spreadInsistsWhereAPoolIsFull(t *testing.T) {
 	}
 }
 
-// Refusals because of a peer's state are temporary, so that the transactions are submitted again.
+// Refusals because of a peer's state are temporary, so that the transactions are submitted again. The reason's text does not count.
 func TestTemporaryRefusals(t *testing.T) {
-	for reason, want := range map[string]bool{
-		"transaction 1234: " + mempool.ErrFull.Error(): true,
-		mempool.ErrBusy.Error() + ": try again in 1s":  true,
-		block.ErrExpired.Error():                       false,
-		"wrong signature":                              false,
+	for reason, want := range map[error]bool{
+		fmt.Errorf("transaction 1234: %w", mempool.ErrFull): true,
+		fmt.Errorf("%w: try again in 1s", mempool.ErrBusy):  true,
+		block.ErrExpired:                                false,
+		errors.New("wrong signature"):                   false,
+		errors.New("the account is busy, says CheckTx"): false,
 	} {
-		if got := temporary(reason); got != want {
-			t.Errorf("the refusal %q is temporary: %v, want %v", reason, got, want)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			g := network(t)
+			d := &desk{answer: each(mempool.Verdict{Status: mempool.Refused, Err: reason})}
+			out, err := (&Sender{Peers: []Peer{d.open(t, g)}}).Deliver(t.Context(), 0, txs(g, 1))
+			if got := len(out.Busy) == 1; got != want || err != nil {
+				t.Errorf("the refusal %q is temporary: %v, want %v (%v)", reason, got, want, err)
+			}
+		})
 	}
 }
 

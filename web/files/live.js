@@ -14,9 +14,11 @@ const LONGEST_PAUSE = 5000;
 
 /** An answer that is no success, in the API's words. */
 export class Refusal extends Error {
-	constructor(status, message) {
+	/** Answer is the body, if it is JSON. */
+	constructor(status, message, answer = null) {
 		super(message);
 		this.status = status;
+		this.answer = answer;
 	}
 }
 
@@ -25,11 +27,12 @@ export async function ask(path, options = {}) {
 	const res = await fetch(path, { cache: "no-store", redirect: "error", ...options });
 	if (res.ok) return res;
 	const text = await res.text();
-	let message = text;
+	let message = text, answer = null;
 	try {
-		message = JSON.parse(text).message ?? text;
+		answer = JSON.parse(text);
+		message = answer.message ?? text;
 	} catch { /* a proxy's answer, say */ }
-	throw new Refusal(res.status, message.trim().slice(0, 500) || `the answer is ${res.status}`);
+	throw new Refusal(res.status, message.trim().slice(0, 500) || `the answer is ${res.status}`, answer);
 }
 
 /** What an error has of the API's words. */

@@ -50,7 +50,7 @@ export class Transaction {
 			const { verdicts: [verdict], note } = await askJSON("v1/txs", {
 				method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ txs: [base64(bytes)] }),
 			});
-			if (verdict.status === "refused") throw new Error(`This peer refuses it: ${verdict.reason}`);
+			if (verdict.status === "refused") throw new Error(`This peer refuses it${verdict.retry ? " for now" : ""}: ${verdict.reason}`);
 			history.replaceState(null, "", `#tx/${id}`);
 			this.show(id, sent);
 			byId("payload").value = "";
@@ -81,7 +81,8 @@ export class Transaction {
 			} catch (error) {
 				if (signal.aborted) return;
 				if (error instanceof Refusal && error.status === 404) {
-					write(byId("outcome"), `This peer knows no transaction ${this.#id}${this.#sent === null ? "" : " any more: it has expired"}.`);
+					const why = error.answer?.reason || error.answer?.message;
+					write(byId("outcome"), `This peer knows no transaction ${this.#id}${this.#sent === null ? "" : " any more"}${why ? `: ${why}` : ""}.`);
 					this.#found = null;
 					this.#changed();
 					return;
@@ -114,7 +115,7 @@ export class Transaction {
 			}
 		});
 		const { tx } = found;
-		const facts = [["ID", found.id], ["Payload", contentOf(tx)], ["Sender", tx.sender], ["Nonce", tx.nonce_text], ["Expires", changesRules(tx) ? "never" : `after block ${count(tx.expiry)}`]];
+		const facts = !tx ? [["ID", found.id], ["Content", "This peer no longer holds the block."]] : [["ID", found.id], ["Payload", contentOf(tx)], ["Sender", tx.sender], ["Nonce", tx.nonce_text], ["Expires", changesRules(tx) ? "never" : `after block ${count(tx.expiry)}`]];
 		keep(byId("tx-facts"), facts, f => f[0], ([name]) => make("div", {}, make("dt", {}, name), make("dd", { dir: name === "Payload" ? "auto" : undefined })), (e, [, text]) => write(e.lastElementChild, text));
 	}
 

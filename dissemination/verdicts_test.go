@@ -1,0 +1,94 @@
+package dissemination
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"grapevine/block"
+	"grapevine/block/sig"
+	"grapevine/chain"
+	"grapevine/internal/refusal"
+	"grapevine/ledger"
+	"grapevine/mempool"
+)
+
+// wantVerdict submits a transaction, and checks the verdict's status, or the code if it is refused.
+func wantVerdict(t *testing.T, what string, in *Intake, tx *block.Tx, want string) mempool.Verdict {
+	t.Helper()
+	verdicts, err := in.Submit(t.Context(), []*block.Tx{tx})
+	if err != nil {
+		t.Fatal(err)
+	}
+	v := verdicts[0]
+	got := v.Status.String()
+	if v.Status == mempool.Refused {
+		got = string(refusal.Of(tx.Kind, v.Err))
+	}
+	if got != want {
+		t.Errorf("%s is %s (%v), want %s", what, got, v.Err, want)
+	}
+	return v
+}
+
+// A transaction in the chain is called committed, whatever would speak against a new one: a client that believed a refusal would sign
+// its payload again.
+func TestCommittedComesBeforeEveryRefusal(t *testing.T) {
+	runHarnessWith(t, harnessConfig{seed: 1, maxLifetime: 100}, func(d *harness) {
+		t := d.t
+		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
+		sign := func(nonce, expiry uint64, size int) *block.Tx {
+			return sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Nonce: nonce, Expiry: expiry, Payload: make([]byte, size)})
+		}
+		commit := func(txs ...*block.Tx) {
+			if err := d.driver.Propose(t.Context(), d.block(txs)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		txs := func(nonce uint64) map[string]*block.Tx {
+			return map[string]*block.Tx{
+				"expired": sign(nonce, 1, 0), "too_large": sign(nonce, 9, 2000), "expiry_too_far": sign(nonce, 90, 0),
+				"rejected": sign(nonce, 8, 0), "busy": sign(nonce, 9, 800),
+			}
+		}
+		old, fresh := txs(1), txs(2)
+		commit(old["expired"], old["too_large"], old["expiry_too_far"], old["rejected"], old["busy"])
+		tip := d.ledger.Tip()
+		old["outdated_change"] = d.change(tip, chain.Step{Action: chain.SetMaxTxBytes, Value: 1024}, chain.Step{Action: chain.SetMaxLifetime, Value: 10})
+		fresh["outdated_change"] = d.change(tip, chain.Step{Action: chain.SetMaxBlockTxs, Value: 100})
+		commit(old["outdated_change"])
+		wantVerdict(t, "a transaction of another network", in, sig.NewKey([32]byte{2}).SignTx(block.ID{9}, block.TxFields{Expiry: 5}), "bad_signature")
+		in.Check = func(*block.Tx) error { return fmt.Errorf("the offer has %w", block.ErrExpired) }
+		for _, code := range []string{"expired", "too_large", "expiry_too_far", "outdated_change", "rejected", "busy"} {
+			if code == "busy" {
+				for range 200 {
+					go d.driver.AwaitAdmission(t.Context(), 60_000)
+				}
+				d.settle()
+			}
+			wantVerdict(t, "a new transaction", in, fresh[code], code)
+			wantVerdict(t, "a committed transaction that would be "+code, in, old[code], "committed")
+		}
+	})
+}
+
+// A peer without the old blocks does not call a transaction expired that one of them may have.
+func TestExpiredOnlyIfNoBlockHasIt(t *testing.T) {
+	runRecentSnapshot(t, func(d *harness, source *ledger.Ledger) {
+		t := d.t
+		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
+		at := func(height uint64) *block.Tx {
+			b, _ := source.Block(height)
+			return b.Txs[0]
+		}
+		wantVerdict(t, "an unexpired transaction below the snapshot", in, at(37), "catching_up")
+		wantVerdict(t, "an expired transaction below the snapshot", in, at(33), "undetermined")
+		d.serve(d.meetPruned("a", source), source)
+		wantVerdict(t, "an expired transaction whose ID was fetched", in, at(33), "committed")
+		v := wantVerdict(t, "a transaction below all IDs", in, at(20), "undetermined")
+		if errors.Is(v.Err, block.ErrExpired) || !strings.Contains(v.Err.Error(), "not known below height 29") {
+			t.Errorf("the reason is %v", v.Err)
+		}
+	})
+}

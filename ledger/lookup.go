@@ -1,0 +1,57 @@
+package ledger
+
+import (
+	"errors"
+
+	"grapevine/block"
+)
+
+// IndexedFrom returns the lowest height from which on FindTx finds every transaction. It is 1 if the index covers the whole chain, and
+// never above Base, since the index outlives pruned blocks.
+func (l *Ledger) IndexedFrom() uint64 {
+	from := l.db.list()[0].first
+	if unindexed := l.unindexed.Load(); unindexed != nil && unindexed.Height < from && l.needsOldTxs() {
+		from = unindexed.Height + 1
+	}
+	if from <= l.FirstHeight() {
+		return 1
+	}
+	return from
+}
+
+// EverCommitted reports whether the chain has a transaction. Unlike Committed, it also finds transactions that expired long ago. If
+// it does not find the transaction, and a block below IndexedFrom could have included it, unknownBelow is that height. Otherwise
+// unknownBelow is 0, and the result is certain.
+func (l *Ledger) EverCommitted(t *block.Tx) (committed bool, unknownBelow uint64, err error) {
+	earliest, indexedFrom := earliestHeight(t, l.lifetime.Load()), l.IndexedFrom()
+	if !l.recentTxs.mayHave(t.ID(), earliest) {
+		return false, 0, nil
+	}
+	latest := t.Expiry
+	if l.needsOldTxs() { // their entries are in a span above their blocks
+		latest = block.MaxHeight
+	}
+	if err := l.findBetween(t.ID(), earliest, latest); !errors.Is(err, ErrNotFound) {
+		return err == nil, 0, err
+	}
+	if indexedFrom = max(indexedFrom, l.IndexedFrom()); indexedFrom > max(earliest, 1) { // a span may have been pruned meanwhile
+		unknownBelow = indexedFrom
+	}
+	return false, unknownBelow, nil
+}
+
+// findBetween looks for a transaction in the spans with the blocks between two heights. So the cost does not grow with the chain.
+func (l *Ledger) findBetween(id block.ID, from, to uint64) error {
+	l.closeLock.RLock()
+	defer l.closeLock.RUnlock()
+	if l.closed {
+		return ErrClosed
+	}
+	all := l.db.list()
+	err := newSpans(all[:spanOf(all, to)+1]).view(from, func(r reader) error {
+		_, err := l.readTxEntry(r, idKey(prefixTx, id))
+		return err
+	})
+	l.readErrors.report(err)
+	return err
+}

@@ -17,6 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/logwatch"
 	"grapevine/testnet/report"
 )
 
@@ -99,7 +100,7 @@ func blockTable(w io.Writer, b *apipb.Block) {
 	if b.Fact != nil {
 		fmt.Fprintf(w, "arrived\t%s\n", factText(b.Fact))
 		if f := b.Fact; f.ShardsIn > 0 {
-			fmt.Fprintf(w, "with\t%s\n", shardsText(int(f.ShardsIn), int(f.ShardsFrom), int(f.ShardsVain)))
+			fmt.Fprintf(w, "with\t%s\n", logwatch.ShardsText(int(f.ShardsIn), int(f.ShardsFrom), int(f.ShardsVain)))
 		}
 		if b.Fact.From != "" {
 			fmt.Fprintf(w, "from\t%s\n", b.Fact.From)
@@ -129,11 +130,6 @@ func factText(f *apipb.Fact) string {
 		text += fmt.Sprintf(", hop %d", f.Hop)
 	}
 	return text + fmt.Sprintf(", %d fetched, %.2f duplicates", f.Missing, f.Duplicates)
-}
-
-// shardsText describes the shards of a block: their number, the number of their senders, and the redundant bytes.
-func shardsText(shards, senders, redundantBytes int) string {
-	return fmt.Sprintf("%s from %s, %s in vain", report.Count(shards, "shard"), report.Count(senders, "peer"), report.Size(redundantBytes))
 }
 
 // contentText returns the payload of a transaction, or what the transaction changes in the network's rules, for one line of a
@@ -216,7 +212,7 @@ func blockLine(w io.Writer, b *apipb.Block) {
 	if b.Fact != nil {
 		fmt.Fprintf(w, "  %s", b.Fact.Via)
 		if f := b.Fact; f.ShardsIn > 0 {
-			fmt.Fprintf(w, "  %s", shardsText(int(f.ShardsIn), int(f.ShardsFrom), int(f.ShardsVain)))
+			fmt.Fprintf(w, "  %s", logwatch.ShardsText(int(f.ShardsIn), int(f.ShardsFrom), int(f.ShardsVain)))
 		}
 	}
 	fmt.Fprintln(w)

@@ -14,6 +14,7 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/submit"
 	"grapevine/testnet/report"
 )
 
@@ -212,8 +213,8 @@ func (c *changeFile) commit(ctx context.Context, client *api.Client) (uint64, er
 	}
 	reason := verdicts[0].Reason
 	if verdicts[0].Status != api.StatusRefused {
-		t := submittedTx{ID: tx.ID().String()}
-		if err := awaitTx(ctx, client, &t); err != nil {
+		t, err := submit.Await(ctx, client, tx, 0)
+		if err != nil {
 			return 0, fmt.Errorf("waiting for a block with the change: %w", err)
 		}
 		if t.Height > 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
+	"grapevine/internal/submit"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/testnet/ledgers"
@@ -31,8 +33,9 @@ type desk struct {
 	key    sig.Key // the orderer's
 	ledger *ledger.Ledger
 
-	mu   sync.Mutex
-	seen []string // payloads
+	mu    sync.Mutex
+	seen  []string // payloads
+	hurry bool     // each request makes the chain grow beyond the expiry of its transactions
 }
 
 func newDesk(t *testing.T) *desk {
@@ -92,7 +95,11 @@ func (d *desk) take(g *genesis.Genesis, txs []*block.Tx) ([]mempool.Verdict, err
 			ordered = append(ordered, t.Clone())
 		}
 	}
-	return verdicts, d.append(g, ordered...)
+	err := d.append(g, ordered...)
+	for err == nil && d.hurry && d.ledger.Tip().Height < txs[0].Expiry {
+		err = d.append(g, d.key.SignTx(g.ID(), block.TxFields{Expiry: d.ledger.Tip().Height + 1}))
+	}
+	return verdicts, err
 }
 
 func (d *desk) append(g *genesis.Genesis, txs ...*block.Tx) error {
@@ -130,6 +137,7 @@ func TestPayloadsAsPeopleSaveThem(t *testing.T) {
 	}{
 		{"\uFEFFpay Zoé 12,50\r\n \r\npay Jim 3\r\n", []string{"-"}, []string{"pay Zoé 12,50", "pay Jim 3"}},
 		{"\uFEFFone\r\n\xFF\x00", []string{"-", "--binary"}, []string{"\uFEFFone\r\n\xFF\x00"}},
+		{"Zo\xEB\r\n\n\x00\n", []string{"-", "--raw-lines"}, []string{"Zo\xEB", "\x00"}},
 		{"", []string{"-", "--binary"}, []string{""}},
 		{"", []string{" as\r\n it is\xFF "}, []string{" as\r\n it is\xFF "}},
 		{"", []string{"-"}, nil},
@@ -145,7 +153,7 @@ func TestPayloadsAsPeopleSaveThem(t *testing.T) {
 		words []string
 	}{
 		{"\xFF\xFEo\x00n\x00e\x00", []string{"-"}, cli.ExitUsage, []string{"the standard input", "UTF-16", "save it", "--binary"}},
-		{"one\nZo\xEB\n", []string{"-"}, cli.ExitUsage, []string{"line 2", "0xEB"}},
+		{"one\nZo\xEB\n", []string{"-"}, cli.ExitUsage, []string{"line 2", "0xEB", "--raw-lines"}},
 		{strings.Repeat("x", 1001), []string{"-", "--binary"}, cli.ExitRefused, []string{"at most"}},
 		{"", []string{""}, cli.ExitUsage, []string{"the payload is empty", "variable"}},
 		{"", []string{"--file", ""}, cli.ExitUsage, []string{"name is empty", "variable"}},
@@ -163,16 +171,19 @@ func TestPayloadsAsPeopleSaveThem(t *testing.T) {
 
 func TestLinesThatAreRefusedCanBeSentAgain(t *testing.T) {
 	d := newDesk(t)
+	d.mu.Lock()
+	d.hurry = true
+	d.mu.Unlock()
 	file := filepath.Join(t.TempDir(), "lines.txt")
 	clitest.Write(t, "one\n\nodd 3\nlate 4\r\nlate 5\nsix\n", file)
 	r, _ := d.submit(t, "", "--file", file, "--wait", "--rejects", file, "-o", "json")
-	r.Want(t, cli.ExitRefused, "3 of 5 transactions were refused or have expired", "lines 3-5,", file)
+	r.Want(t, cli.ExitRefused, "3 of 5 transactions were refused or have expired", "lines 3-5,", file, "created a new key in")
 	var res submitResult
 	if err := json.Unmarshal([]byte(r.Out), &res); err != nil || res.Accepted != 4 || res.Refused != 1 || res.Expired != 2 || len(res.Txs) != 5 {
 		t.Fatalf("it printed %s, %v", r.Out, err)
 	}
 	for i, want := range []submittedTx{
-		{Line: 1, Status: api.StatusCommitted, Height: 1}, {Line: 3, Status: api.StatusRefused}, {Line: 4, Status: api.StatusAccepted, Expired: true},
+		{Line: 1, Status: api.StatusCommitted, Height: 1}, {Line: 3, Status: api.StatusRefused, Code: "rejected"}, {Line: 4, Status: api.StatusAccepted, Expired: true},
 		{Line: 5, Status: api.StatusAccepted, Expired: true}, {Line: 6, Status: api.StatusCommitted, Height: 1},
 	} {
 		got := res.Txs[i]
@@ -202,7 +213,7 @@ func TestEmptyPoolsDoNotSayThatLinesAreCommitted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := lineSubmission{startHeight: status.Height, expiry: signer.Expiry, wait: true, peers: 1, rejects: &rejects{}}
+	s := lineSubmission{startHeight: status.Height, expiry: signer.Expiry, wait: true, peers: 1, rejects: &submit.Rejects{}}
 	for i, payload := range []string{"one", "late 2", "three"} {
 		s.lines = append(s.lines, traffic.Line{Number: i + 1, Payload: []byte(payload)})
 		s.txs = append(s.txs, signer.Sign([]byte(payload)))
@@ -230,4 +241,30 @@ func TestEmptyPoolsDoNotSayThatLinesAreCommitted(t *testing.T) {
 		}
 	}
 	look(1, 0, cli.ExitRefused, "1 have expired before a block had them: line 2")
+}
+
+// A check of an empty list is refused, and no message shows the password in the node's address.
+func TestMistakesOfClients(t *testing.T) {
+	addr := "http://bob:s3cret@" + newDesk(t).addr
+	t.Setenv("GRAPEVINE_API", addr)
+	for _, c := range []struct {
+		args []string
+		code int
+		says string
+	}{
+		{[]string{"tx", "check", os.DevNull}, cli.ExitRefused, "nothing was checked"},
+		{[]string{"tx", "get", block.ID{1}.String()}, cli.ExitNotFound, "bob:xxxxx@"},
+		{[]string{"status", "--api", addr, "--peer", "1"}, cli.ExitUsage, "bob:xxxxx@"},
+		{[]string{"status", "--help"}, cli.ExitOK, "bob:xxxxx@"},
+	} {
+		var out strings.Builder
+		root := newRoot()
+		root.SetArgs(c.args)
+		root.SetOut(&out)
+		root.SetErr(&out)
+		err := root.ExecuteContext(t.Context())
+		if fmt.Fprint(&out, err); cli.ExitCode(err) != c.code || !strings.Contains(out.String(), c.says) || strings.Contains(out.String(), "s3cret") {
+			t.Errorf("%q: exit code %d, and it printed %s", c.args, cli.ExitCode(err), &out)
+		}
+	}
 }

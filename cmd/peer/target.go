@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -35,7 +36,7 @@ func (t *target) dial() (*api.Client, error) {
 		return api.Dial(*t.addr), nil
 	}
 	if given("api") {
-		return nil, cli.Usagef("--api %s and a testnet's peer: select the node in one way", *t.addr)
+		return nil, cli.Usagef("--api %s and a testnet's peer: select the node in one way", api.Dial(*t.addr).Addr())
 	}
 	n, err := local.Open(*t.dir)
 	if err != nil {
@@ -67,5 +68,9 @@ func (t *target) downError(n *local.Network, p local.Peer) error {
 // apiFlag adds the flag --api, whose default can be set by an environment variable.
 func apiFlag(cmd *cobra.Command) *string {
 	addr := cmp.Or(os.Getenv("GRAPEVINE_API"), defaultAPI)
-	return cmd.Flags().String("api", addr, "address of the node's API (GRAPEVINE_API)")
+	cmd.Flags().StringVar(&addr, "api", addr, "address of the node's API (GRAPEVINE_API)")
+	if strings.Contains(addr, "@") { // the help must not show a password
+		cmd.Flags().Lookup("api").DefValue = api.Dial(addr).Addr()
+	}
+	return &addr
 }

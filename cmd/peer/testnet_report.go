@@ -22,7 +22,7 @@ func testnetReport() *cobra.Command {
 		Use:   "report",
 		Short: "Show how each block spread, and compare the ledgers",
 		Long: `Show how each block spread, according to the logs of all peers, and compare the ledgers.
-For the comparison the command requests the block at every height from each peer. The
+For the comparison the command requests from each peer every block that it holds. The
 exit code is 6 if ledgers differ, or if a peer does not reach the height of the others
 before the time limit --timeout.
 
@@ -131,6 +131,7 @@ func (n *network) facts() ([]report.Fact, error) {
 type checkResult struct {
 	Peers    int      `json:"peers"`
 	Height   uint64   `json:"height"`
+	Base     uint64   `json:"base"` // from this height on every ledger has all blocks
 	Agree    bool     `json:"agree"`
 	Wanted   int      `json:"wanted"` // number of expected transactions
 	Once     bool     `json:"once"`   // every ledger has each expected transaction exactly once
@@ -147,12 +148,14 @@ equally often. With --acknowledged, check that each ledger has every transaction
 peer acknowledged to peer testnet submit or load, exactly once.
 
 The command first waits until all pools are empty and all peers have the same height. All
-peers must run. The exit code is 6 if a check fails.`,
+peers must run. Of a pruned peer it checks the blocks that it holds. The exit code is 6 if
+a check fails, or if no peer has the blocks that would tell.`,
 		Example: `  peer testnet check go.sum
   peer testnet check --acknowledged --timeout 2m`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
+	from := rawLinesFlag(cmd)
 	acknowledged := cmd.Flags().Bool("acknowledged", false, "check the transactions that peers have acknowledged")
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long to wait for empty pools and equal heights")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -171,7 +174,7 @@ peers must run. The exit code is 6 if a check fails.`,
 		if err := n.awaitIdle(cmd.Context(), up, *timeout); err != nil {
 			return err
 		}
-		res, err := n.check(cmd, args, *acknowledged)
+		res, err := n.check(cmd, from, args, *acknowledged)
 		if err != nil {
 			return err
 		}
@@ -187,13 +190,13 @@ peers must run. The exit code is 6 if a check fails.`,
 }
 
 // check compares the ledgers, and looks for the lines of a file and for the acknowledged transactions in them.
-func (n *network) check(cmd *cobra.Command, args []string, acknowledged bool) (checkResult, error) {
+func (n *network) check(cmd *cobra.Command, from *payloads, args []string, acknowledged bool) (checkResult, error) {
 	ctx, peers := cmd.Context(), n.ledgerPeers()
 	agree, err := ledgers.Agree(ctx, peers, 0)
 	if err != nil {
 		return checkResult{}, err
 	}
-	res := checkResult{Peers: len(peers), Height: agree.Height, Agree: agree.OK(), Once: true, Problems: []string{}}
+	res := checkResult{Peers: len(peers), Height: agree.Height, Base: agree.Base, Agree: agree.OK(), Once: true, Problems: []string{}}
 	res.Problems = append(res.Problems, agree.Problems...)
 	addFinding := func(wanted int, f ledgers.Finding) {
 		res.Wanted += wanted
@@ -201,7 +204,10 @@ func (n *network) check(cmd *cobra.Command, args []string, acknowledged bool) (c
 		res.Problems = append(res.Problems, f.Problems...)
 	}
 	if len(args) > 0 {
-		lines, err := readLines(cmd, args[0], math.MaxInt)
+		lines, err := from.readFile(cmd, args[0], math.MaxInt)
+		if err == nil && len(lines) == 0 {
+			err = cli.Refused(fmt.Errorf("%s has no lines, so nothing was checked", args[0]))
+		}
 		if err != nil {
 			return res, err
 		}
@@ -239,6 +245,9 @@ func checkTable(w io.Writer, r checkResult) {
 		fmt.Fprintf(w, "1 ledger at height %d, compared with no other\n", r.Height)
 	} else {
 		fmt.Fprintf(w, "%d ledgers at height %d agree:\t%s\n", r.Peers, r.Height, yesNo(r.Agree))
+	}
+	if r.Base > 1 {
+		fmt.Fprintf(w, "blocks below height %d were read only where they are not pruned\n", r.Base)
 	}
 	if r.Wanted > 0 {
 		fmt.Fprintf(w, "%s has %s exactly once:\t%s\n", subject, report.Count(r.Wanted, "expected transaction"), yesNo(r.Once))

@@ -15,6 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/submit"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"
@@ -26,7 +27,7 @@ func testnetSubmit() *cobra.Command {
 		Short: "Submit each line of a file to random peers",
 		Long: `Submit each line of a text file, or with - each line of the standard input, as the payload
 of a transaction. Each transaction goes to a random peer, or to another one if that peer
-is down. Empty lines are skipped.
+is down. Empty lines are skipped. With --raw-lines the lines may have any bytes.
 
 The command ends when peers have accepted or refused all lines; with --wait, when every
 running peer also has the accepted lines in its ledger. It then names the peers that are
@@ -40,7 +41,7 @@ each peer accepts each block, like peer testnet watch.`,
 		Args: cobra.ExactArgs(1),
 	}
 	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
-	s := &lineSubmission{rejects: rejectsFlag(cmd)}
+	s := &lineSubmission{from: rawLinesFlag(cmd), rejects: rejectsFlag(cmd)}
 	cmd.Flags().BoolVar(&s.wait, "wait", false, "wait until every running peer has the lines in its ledger")
 	watch := cmd.Flags().Bool("watch", false, "wait, and show how the blocks spread")
 	cmd.Flags().DurationVar(&s.timeout, "timeout", time.Minute, "time limit for --wait, and for retries while no peer accepts transactions")
@@ -61,7 +62,7 @@ each peer accepts each block, like peer testnet watch.`,
 		if err != nil {
 			return err
 		}
-		return errors.Join(s.rejects.write(s.rejected), out.Print(cmd, s.res, s.print), s.verdict())
+		return errors.Join(s.rejects.Write(s.rejected), out.Print(cmd, s.res, s.print), s.verdict())
 	}
 	return cmd
 }
@@ -81,7 +82,8 @@ type submitLinesResult struct {
 // lineSubmission submits the lines of a file to a testnet.
 type lineSubmission struct {
 	network *network
-	rejects *rejects
+	from    *payloads
+	rejects *submit.Rejects
 	timeout time.Duration
 	wait    bool
 
@@ -129,11 +131,11 @@ func (s *lineSubmission) sign(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	if s.lines, err = readLines(cmd, path, int(status.Limits.GetMaxTxBytes())-block.TxOverhead); err != nil {
+	if s.lines, err = s.from.readFile(cmd, path, int(status.Limits.GetMaxTxBytes())-block.TxOverhead); err != nil {
 		return err
 	}
 	if len(s.lines) == 0 {
-		return fmt.Errorf("no lines in %s: want one payload per line", inputName(path))
+		return fmt.Errorf("no lines in %s: want one payload per line", submit.InputName(path))
 	}
 	key, err := sig.LoadOrCreateKey(s.network.KeyPath())
 	if err != nil {
@@ -147,7 +149,7 @@ func (s *lineSubmission) sign(cmd *cobra.Command, path string) error {
 	for _, l := range s.lines {
 		s.txs = append(s.txs, signer.Sign(l.Payload))
 	}
-	return s.rejects.open()
+	return s.rejects.Open()
 }
 
 // submit submits the transactions, and returns those that were refused.
@@ -252,7 +254,7 @@ func (s *lineSubmission) verdict() error {
 	}
 	switch {
 	case len(failures) > 0:
-		return cli.Refused(fmt.Errorf("of %d lines %s%s", s.res.Lines, strings.Join(failures, ", and "), s.rejects.describe(s.rejected)))
+		return cli.Refused(fmt.Errorf("of %d lines %s%s", s.res.Lines, strings.Join(failures, ", and "), s.rejects.Describe(s.rejected)))
 	case s.res.Missing > 0:
 		return cli.CheckFailed(fmt.Errorf("%d of %d lines are in no block yet, and in no pool of a running peer: start the peers that are down, since they may have these lines", s.res.Missing, s.res.Lines))
 	}

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"time"
 
@@ -16,6 +16,8 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/refusal"
+	"grapevine/internal/submit"
 	"grapevine/testnet/traffic"
 )
 
@@ -30,7 +32,7 @@ type submission struct {
 	at      *target   // the node that gets the transactions
 	from    *payloads // the source of the payloads
 	keyPath *string
-	rejects *rejects
+	rejects *submit.Rejects
 	wait    *bool
 	timeout *time.Duration
 	out     *cli.Output
@@ -44,8 +46,8 @@ func txSubmitCommand() *cobra.Command {
 
 The argument is the payload of one transaction. With --file, each line of the file is a
 payload; with -, each line of the standard input. The text is UTF-8, with or without a
-byte order mark; empty lines are skipped. With --binary the whole file is one payload, of
-any bytes. The signing key is created if its file does not exist. Each transaction gets a
+byte order mark; empty lines are skipped. With --raw-lines the lines may have any bytes.
+With --binary the whole file is one payload. The signing key is created if its file does not exist. Each transaction gets a
 random nonce, so submitting a payload twice makes two transactions. A transaction expires
 after nine tenths of the network's max_lifetime.
 
@@ -77,13 +79,13 @@ node may have accepted some of them.`,
 
 // checkArgs refuses contradictory flags and arguments, before any request to the node.
 func (s submission) checkArgs(cmd *cobra.Command, args []string) error {
-	if s.from.binary && s.rejects.path != "" {
+	if s.from.binary && s.rejects.Path != "" {
 		return cli.Usagef("--rejects is for payloads that are lines, and --binary makes the file one payload: leave one of them out")
 	}
 	if err := s.from.check(cmd, args); err != nil {
 		return err
 	}
-	if s.rejects.path != "" && len(args) > 0 && args[0] != "-" {
+	if s.rejects.Path != "" && len(args) > 0 && args[0] != "-" {
 		return cli.Usagef("--rejects is for payloads that are lines: use it with --file FILE, or with - for the standard input")
 	}
 	return nil
@@ -97,6 +99,16 @@ func keyFlag(cmd *cobra.Command) *string {
 	return &path
 }
 
+// loadClientKey reads the key of --key. If the file does not exist, it creates a key and says so, since the path may be mistyped.
+func loadClientKey(cmd *cobra.Command, path string) (sig.Key, error) {
+	_, missing := os.Stat(path)
+	key, err := sig.LoadOrCreateKey(path)
+	if err == nil && missing != nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "created a new key in %s: the sender is %s\n", path, key.Public())
+	}
+	return key, err
+}
+
 // submitResult is the output of peer tx submit.
 type submitResult struct {
 	Accepted  int           `json:"accepted"`
@@ -105,6 +117,13 @@ type submitResult struct {
 	Expired   int           `json:"expired"` // accepted transactions that have expired; known only with --wait
 	Txs       []submittedTx `json:"txs"`
 	Note      string        `json:"note,omitempty"` // the reason if the network orders no transactions at present
+	signed    []signedTx    // for each in Txs; only with --wait
+}
+
+// signedTx is a transaction, and the chain's height when it was signed.
+type signedTx struct {
+	tx *block.Tx
+	at uint64
 }
 
 // submittedTx is a transaction that the node has answered.
@@ -112,6 +131,7 @@ type submittedTx struct {
 	ID      string `json:"id"`
 	Status  string `json:"status"`
 	Reason  string `json:"reason,omitempty"`
+	Code    string `json:"code,omitempty"`    // of a refusal
 	Height  uint64 `json:"height,omitempty"`  // height of the transaction's block; known only with --wait
 	Expired bool   `json:"expired,omitempty"` // known only with --wait
 	Line    int    `json:"line,omitempty"`    // line number in the file; 0: the payload was an argument
@@ -135,11 +155,11 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	key, err := sig.LoadOrCreateKey(*s.keyPath)
+	key, err := loadClientKey(cmd, *s.keyPath)
 	if err != nil {
 		return err
 	}
-	if err := s.rejects.open(); err != nil {
+	if err := s.rejects.Open(); err != nil {
 		return err
 	}
 	res, err := s.submit(ctx, client, key, lines)
@@ -167,7 +187,7 @@ func (s submission) finish(cmd *cobra.Command, res *submitResult, lines []traffi
 		}
 	}
 	unanswered := lines[len(res.Txs):]
-	if err := errors.Join(s.rejects.write(slices.Concat(rejected, unanswered)), s.print(cmd, res)); err != nil || cause != nil {
+	if err := errors.Join(s.rejects.Write(slices.Concat(rejected, unanswered)), s.print(cmd, res)); err != nil || cause != nil {
 		return errors.Join(cause, err)
 	}
 	if len(rejected) > 0 {
@@ -175,7 +195,7 @@ func (s submission) finish(cmd *cobra.Command, res *submitResult, lines []traffi
 		if res.Expired > 0 {
 			reason = "refused or have expired"
 		}
-		return cli.Refused(fmt.Errorf("%d of %d transactions were %s%s", len(rejected), len(res.Txs), reason, s.rejects.describe(rejected)))
+		return cli.Refused(fmt.Errorf("%d of %d transactions were %s%s", len(rejected), len(res.Txs), reason, s.rejects.Describe(rejected)))
 	}
 	return nil
 }
@@ -217,6 +237,9 @@ func (s submission) submit(ctx context.Context, client *api.Client, key sig.Key,
 			if v != nil {
 				res.add(txs[i], v, batch[i].Number)
 			}
+			if v != nil && *s.wait {
+				res.signed = append(res.signed, signedTx{txs[i], status.Height})
+			}
 		}
 		if err != nil {
 			return res, res.incomplete(lines, err)
@@ -233,7 +256,7 @@ func (r *submitResult) incomplete(lines []traffic.Line, err error) error {
 
 // add records the node's verdict on a transaction.
 func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line int) {
-	r.Txs = append(r.Txs, submittedTx{ID: t.ID().String(), Status: v.Status, Reason: v.Reason, Line: line})
+	r.Txs = append(r.Txs, submittedTx{ID: t.ID().String(), Status: v.Status, Reason: v.Reason, Code: v.Code, Line: line})
 	switch v.Status {
 	case api.StatusAccepted:
 		r.Accepted++
@@ -243,9 +266,6 @@ func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line int) {
 		r.Refused++
 	}
 }
-
-// awaitInterval is the interval between requests for the status of a transaction that is not in a block yet.
-const awaitInterval = 50 * time.Millisecond
 
 // await waits until every transaction that was not refused is in a block, or has expired.
 func (s submission) await(ctx context.Context, client *api.Client, res *submitResult) error {
@@ -259,45 +279,19 @@ func (s submission) await(ctx context.Context, client *api.Client, res *submitRe
 		if t.Status == api.StatusRefused {
 			continue
 		}
-		if err := awaitTx(ctx, client, t); err != nil {
+		outcome, err := submit.Await(ctx, client, res.signed[i].tx, res.signed[i].at)
+		if err != nil {
 			return fmt.Errorf("waiting for %d of %d transactions: %w", len(res.Txs)-i, len(res.Txs), err)
 		}
-		if t.Expired {
+		if t.Height = outcome.Height; t.Height > 0 {
+			t.Status = api.StatusCommitted
+		} else {
+			t.Expired, t.Reason = true, outcome.Reason
 			res.Expired++
 		}
 		bar.Update(i+1, len(res.Txs), "")
 	}
 	return nil
-}
-
-// awaitTx waits until a transaction is in a block, or has expired, and records which.
-func awaitTx(ctx context.Context, client *api.Client, t *submittedTx) error {
-	id, err := block.ParseID(t.ID)
-	if err != nil {
-		return err
-	}
-	for {
-		got, err := client.Tx(ctx, id)
-		if err != nil && ctx.Err() != nil {
-			return fmt.Errorf("%s: %w", t.ID, context.Cause(ctx))
-		}
-		if err != nil {
-			return err
-		}
-		if got.Status == api.StatusCommitted {
-			t.Status, t.Height = got.Status, got.Height
-			return nil
-		}
-		if got.Status == api.StatusUnknown {
-			t.Expired, t.Reason = true, cmp.Or(got.Reason, "in no block, and no longer in the node's pool: submit it again")
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s: %w", t.ID, context.Cause(ctx))
-		case <-time.After(awaitInterval):
-		}
-	}
 }
 
 func (s submission) print(cmd *cobra.Command, res *submitResult) error {
@@ -358,11 +352,16 @@ digits of its ID are enough, as long as no other ID begins with them.`,
 		if err != nil {
 			return err
 		}
-		if t.Reason != "" {
-			return cli.NotFound(fmt.Errorf("the node at %s has dropped transaction %s: %s", *at.addr, args[0], t.Reason))
-		}
-		if t.Status == api.StatusUnknown {
-			return cli.NotFound(fmt.Errorf("transaction %s is neither in the chain nor in the pool of the node at %s", args[0], *at.addr))
+		switch {
+		case t.Code != "":
+			return cli.NotFound(fmt.Errorf("the node at %s has dropped transaction %s: %s", client.Addr(), args[0], t.Reason))
+		case t.Status == api.StatusUndetermined:
+			return cli.NotFound(fmt.Errorf("the node at %s has not found transaction %s: it is %s", client.Addr(), args[0], t.Reason))
+		case t.Status == api.StatusUnknown:
+			if s, err := client.Status(cmd.Context()); err == nil && t.KnownFrom == 0 && s.Base > 1 { // a pruned node of an earlier release
+				return cli.NotFound(fmt.Errorf("the node at %s has not found transaction %s: it is %w", client.Addr(), args[0], refusal.UnknownBelow(s.Base)))
+			}
+			return cli.NotFound(fmt.Errorf("transaction %s is neither in the chain nor in the pool of the node at %s", args[0], client.Addr()))
 		}
 		return printMessage(out, cmd, t, func(w io.Writer) { txTable(w, t) })
 	}
@@ -373,6 +372,10 @@ func txTable(w io.Writer, t *apipb.GetTxResponse) {
 	status := t.Status
 	if t.Status == api.StatusCommitted {
 		status = fmt.Sprintf("committed in block %d, at index %d", t.Height, t.Index)
+	}
+	if t.Tx == nil {
+		fmt.Fprintf(w, "ID\t%s\nstatus\t%s\npayload\tnot available: the node no longer holds the block\n", t.Id, status)
+		return
 	}
 	expiry := fmt.Sprintf("height %d", t.Tx.GetExpiry())
 	if t.Tx.GetKind() == uint32(block.KindConfig) {

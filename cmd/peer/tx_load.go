@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/submit"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/traffic"
 )
@@ -52,20 +53,24 @@ func txCheckCommand() *cobra.Command {
 		Use:   "check FILE",
 		Short: "Check that each listed transaction is committed exactly once",
 		Long: `Check that the chain of a node has each transaction of a file exactly once. The file has an ID
-on each line, as peer tx load --acknowledged writes them. The command first waits until the
-node's pool is empty, and then reads all blocks. The exit code is 6 if the check fails.`,
+on each line, as peer tx load --acknowledged and peer tx submit --wait write them. The command
+first waits until the node's pool is empty, and then reads all blocks. If the node is pruned,
+it looks the other transactions up in the node's index. The exit code is 6 if the check
+fails, or if the node cannot tell.`,
 		Example: "  peer tx check ids.txt --api 127.0.0.1:9710",
 		Args:    cobra.ExactArgs(1),
 	}
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long to wait for an empty pool")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if _, err := os.Stat(args[0]); errors.Is(err, fs.ErrNotExist) {
+		ids, err := submit.ReadIDs(args[0])
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
 			return cli.NotFound(fmt.Errorf("%w: name the file of peer tx load --acknowledged", err))
-		}
-		ids, err := traffic.ReadLog(args[0])
-		if err != nil {
+		case err != nil:
 			return err
+		case len(ids) == 0:
+			return cli.Refused(fmt.Errorf("%s has no transaction IDs, so nothing was checked", args[0]))
 		}
 		client, err := at.dial()
 		if err != nil {
@@ -80,7 +85,7 @@ node's pool is empty, and then reads all blocks. The exit code is 6 if the check
 		if err != nil {
 			return err
 		}
-		res := checkResult{Peers: 1, Height: found.Height, Agree: true, Wanted: len(ids), Once: found.OK(), Problems: append([]string{}, found.Problems...)}
+		res := checkResult{Peers: 1, Height: found.Height, Base: found.Base, Agree: true, Wanted: len(ids), Once: found.OK(), Problems: append([]string{}, found.Problems...)}
 		if err := out.Print(cmd, res, func(w io.Writer) { checkTable(w, res) }); err != nil || res.Once {
 			return err
 		}

@@ -90,7 +90,7 @@ func (s *signing) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if signer.Key, err = sig.LoadOrCreateKey(*s.keyPath); err != nil {
+	if signer.Key, err = loadClientKey(cmd, *s.keyPath); err != nil {
 		return err
 	}
 	txs := make([]*block.Tx, len(lines))

@@ -10,10 +10,12 @@
 //	Present   every ledger has each transaction exactly once
 //	Missing   returns the transactions that are in no block
 //
-// The checks read every block of every peer's ledger through the peers' APIs.
+// The checks read every block that each peer holds, through the peers' APIs. What a pruned peer no longer holds has to be confirmed by its
+// index of transactions, or by another peer.
 package ledgers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +36,7 @@ type Peer = traffic.Peer
 // Finding is the result of a check.
 type Finding struct {
 	Height   uint64   // the greatest height of the checked ledgers
+	Base     uint64   // the greatest base: below it, some ledger lacks blocks
 	Problems []string // at most mostProblems
 }
 
@@ -60,19 +63,22 @@ func Agree(ctx context.Context, peers []Peer, patience time.Duration) (Finding, 
 	if err != nil {
 		return f, err
 	}
-	for _, s := range states {
-		f.Height = max(f.Height, s.Height)
+	longest := 0 // the peer with the oldest blocks, so that every other one is compared with it at as many heights as possible
+	for i, s := range states {
+		f.Height, f.Base = max(f.Height, s.Height), max(f.Base, s.Base)
+		if s.Base < states[longest].Base {
+			longest = i
+		}
 	}
 	heights, err := reach(ctx, peers, f.Height, patience)
 	if err != nil {
 		return f, err
 	}
-	ids := make([][]string, len(peers))
+	ids := make([]map[uint64]string, len(peers))
 	err = Each(peers, func(i int, p Peer) error {
-		ids[i] = make([]string, 0, heights[i])
-		return blocks(ctx, p, 1, heights[i], api.TxsNone, func(b *apipb.Block) {
-			ids[i] = append(ids[i], b.Header.Id)
-		})
+		ids[i] = map[uint64]string{}
+		_, err := heldBlocks(ctx, p, 1, heights[i], api.TxsNone, func(b *apipb.Block) { ids[i][b.Header.Height] = b.Header.Id })
+		return err
 	})
 	if err != nil {
 		return f, err
@@ -81,16 +87,16 @@ func Agree(ctx context.Context, peers []Peer, patience time.Duration) (Finding, 
 		if heights[i] < f.Height {
 			f.add("%s is at height %d, another peer at %d", p.Name, heights[i], f.Height)
 		}
-		compare(&f, p, ids[i], peers[0], ids[0])
+		compare(&f, p, ids[i], peers[longest], ids[longest])
 	}
 	return f, nil
 }
 
 // compare reports the first height at which two peers differ.
-func compare(f *Finding, p Peer, got []string, q Peer, want []string) {
-	for h := range min(len(got), len(want)) {
-		if got[h] != want[h] {
-			f.add("at height %d %s has block %s, %s has %s", h+1, p.Name, got[h], q.Name, want[h])
+func compare(f *Finding, p Peer, got map[uint64]string, q Peer, want map[uint64]string) {
+	for _, h := range slices.Sorted(maps.Keys(got)) {
+		if want[h] != "" && got[h] != want[h] {
+			f.add("at height %d %s has block %s, %s has %s", h, p.Name, got[h], q.Name, want[h])
 			return
 		}
 	}
@@ -156,6 +162,29 @@ func Statuses(ctx context.Context, peers []Peer) ([]*apipb.GetStatusResponse, er
 		return nil
 	})
 	return states, err
+}
+
+// heldBlocks is like blocks, but skips the blocks that the peer has pruned, also meanwhile. If it has skipped any, it returns the height
+// from which on it has read all, and otherwise 0.
+func heldBlocks(ctx context.Context, p Peer, next, upto uint64, txs string, with func(*apipb.Block)) (base uint64, err error) {
+	for {
+		s, statusErr := p.Client.Status(ctx)
+		switch {
+		case statusErr != nil:
+			return 0, fmt.Errorf("%s: %w", p.Name, statusErr)
+		case s.Base > next:
+			next, base = s.Base, s.Base
+		case err != nil:
+			return 0, err
+		}
+		err = blocks(ctx, p, next, upto, txs, func(b *apipb.Block) {
+			with(b)
+			next++
+		})
+		if !api.NotFound(err) {
+			return base, err
+		}
+	}
 }
 
 // blocks calls a function with each of a peer's blocks, from height next to height upto. The format of the
@@ -238,14 +267,74 @@ func Missing(ctx context.Context, p Peer, above uint64, ids []block.ID) (map[blo
 	for _, id := range ids {
 		missing[id] = true
 	}
-	err = blocks(ctx, p, above+1, states[0].Height, api.TxsIDs, func(b *apipb.Block) {
+	base, err := heldBlocks(ctx, p, above+1, states[0].Height, api.TxsIDs, func(b *apipb.Block) {
 		for _, text := range b.Body.GetTxIds() {
 			if id, err := block.ParseID(text); err == nil {
 				delete(missing, id)
 			}
 		}
 	})
-	return missing, err
+	if err != nil || base == 0 {
+		return missing, err
+	}
+	for id := range missing {
+		committed, knownFrom, err := lookUp(ctx, p, id.String(), base)
+		switch {
+		case err != nil:
+			return nil, err
+		case committed:
+			delete(missing, id)
+		case knownFrom > above+1:
+			return nil, fmt.Errorf("%s: transaction %s is not known below height %d, and may have been committed", p.Name, id, knownFrom)
+		}
+	}
+	return missing, nil
+}
+
+// lookUp asks the index of a pruned peer for a transaction. If it is not there, the peer knows that of the heights from knownFrom on.
+func lookUp(ctx context.Context, p Peer, id string, base uint64) (committed bool, knownFrom uint64, err error) {
+	got, err := p.Client.FindTx(ctx, id)
+	if err != nil {
+		return false, 0, fmt.Errorf("%s: %w", p.Name, err)
+	}
+	return got.Status == api.StatusCommitted, cmp.Or(got.KnownFrom, base), nil // earlier releases search only the blocks that they hold
+}
+
+// tally has how often keys occur in a peer's ledger.
+type tally struct {
+	times map[string]int
+	// unknownBelow has, for each key that occurs too rarely, the height below which the ledger may have it; 0 or 1: none.
+	unknownBelow map[string]uint64
+}
+
+// readTally counts the wanted keys in a peer's ledger up to a height. For the arguments, see count.
+func readTally(ctx context.Context, p Peer, upto uint64, want map[string]int, txs string, list func(b *apipb.Body, saw func(string))) (tally, error) {
+	t := tally{make(map[string]int, len(want)), map[string]uint64{}}
+	base, err := heldBlocks(ctx, p, 1, upto, txs, func(b *apipb.Block) {
+		list(b.Body, func(key string) {
+			if _, wanted := want[key]; wanted {
+				t.times[key]++
+			}
+		})
+	})
+	if err != nil || base == 0 {
+		return t, err
+	}
+	for key, n := range want {
+		committed, knownFrom := false, base
+		if t.times[key] >= n {
+			continue
+		}
+		if txs == api.TxsIDs {
+			if committed, knownFrom, err = lookUp(ctx, p, key, base); err != nil {
+				return t, err
+			}
+		}
+		if t.unknownBelow[key] = knownFrom; committed {
+			t.times[key]++
+		}
+	}
+	return t, nil
 }
 
 // count reads every ledger up to its tip, and checks that each key occurs as often as want says. The keys
@@ -256,26 +345,24 @@ func count(ctx context.Context, peers []Peer, want map[string]int, txs string, l
 	if err != nil {
 		return f, err
 	}
-	got := make([]map[string]int, len(peers))
-	err = Each(peers, func(i int, p Peer) error {
-		got[i] = make(map[string]int, len(want))
-		return blocks(ctx, p, 1, states[i].Height, txs, func(b *apipb.Block) {
-			list(b.Body, func(key string) {
-				if _, wanted := want[key]; wanted {
-					got[i][key]++
-				}
-			})
-		})
+	got := make([]tally, len(peers))
+	err = Each(peers, func(i int, p Peer) (err error) {
+		got[i], err = readTally(ctx, p, states[i].Height, want, txs, list)
+		return err
 	})
 	if err != nil {
 		return f, err
 	}
 	keys := slices.Sorted(maps.Keys(want))
 	for i, p := range peers {
-		f.Height = max(f.Height, states[i].Height)
+		f.Height, f.Base = max(f.Height, states[i].Height), max(f.Base, states[i].Base)
 		for _, key := range keys {
-			if n := got[i][key]; n != want[key] {
+			switch n, below := got[i].times[key], got[i].unknownBelow[key]; {
+			case n == want[key]:
+			case below <= 1:
 				f.add("%s has %s %s, want %s", p.Name, quote(key), times(n), times(want[key]))
+			case !slices.ContainsFunc(got, func(other tally) bool { return other.times[key] == want[key] }):
+				f.add("%s has %s %s from height %d on, want %s: it is not known below that height", p.Name, quote(key), times(n), below, times(want[key]))
 			}
 		}
 	}

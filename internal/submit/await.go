@@ -1,0 +1,70 @@
+package submit
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"grapevine/api"
+	"grapevine/api/apipb"
+	"grapevine/block"
+	"grapevine/internal/refusal"
+)
+
+// pollInterval is the interval between look-ups of a transaction that is not in a block yet.
+const pollInterval = 50 * time.Millisecond
+
+// Outcome is what became of an accepted transaction.
+type Outcome struct {
+	Height uint64 // of its block; 0: it has expired, or the node has dropped it
+	Reason string // why it is in no block
+}
+
+// Await waits until a transaction is in a block, has expired, or is dropped. SignedAt is the chain's height when it was signed. A node
+// that does not have the transaction proves no expiry: it must have indexed every block from signedAt up to the expiry height. If it has
+// not, Await returns an error. A change of the rules has no expiry height, and ends when the node no longer has it.
+func Await(ctx context.Context, node *api.Client, t *block.Tx, signedAt uint64) (Outcome, error) {
+	for {
+		got, err := lookUp(ctx, node, t.ID())
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return Outcome{}, fmt.Errorf("%s: %w", t.ID(), context.Cause(ctx))
+		case err != nil:
+			return Outcome{}, err
+		case got.Status == api.StatusCommitted:
+			return Outcome{Height: got.Height}, nil
+		case got.Status == api.StatusPending:
+		case t.Kind == block.KindConfig:
+			return Outcome{Reason: "in no block, and no longer in the node's pool"}, nil
+		case got.KnownFrom > signedAt+1:
+			return Outcome{}, fmt.Errorf("transaction %s may have been committed: at %s it is %w", t.ID(), node.Addr(), refusal.UnknownBelow(got.KnownFrom))
+		case got.KnownTo >= t.Expiry:
+			return Outcome{Reason: "in no block up to its expiry height: submit it again"}, nil
+		case got.Code != "":
+			return Outcome{Reason: fmt.Sprintf("%s; another peer may still have it, up to height %d", got.Reason, t.Expiry)}, nil
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pollInterval):
+		}
+	}
+}
+
+// lookUp looks a transaction up. Nodes of earlier releases do not report which heights they have searched, so lookUp derives these from
+// their status before and after a second look-up.
+func lookUp(ctx context.Context, node *api.Client, id block.ID) (*apipb.GetTxResponse, error) {
+	got, err := node.Tx(ctx, id)
+	if err != nil || got.Status != api.StatusUnknown || got.KnownFrom > 0 {
+		return got, err
+	}
+	before, err := node.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if got, err = node.Tx(ctx, id); err != nil {
+		return nil, err
+	}
+	after, err := node.Status(ctx)
+	got.KnownFrom, got.KnownTo = after.GetBase(), before.Height
+	return got, err
+}

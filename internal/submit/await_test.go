@@ -1,0 +1,80 @@
+package submit
+
+import (
+	"context"
+	"fmt"
+	"net/http/httptest"
+	"regexp"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"grapevine/api"
+	"grapevine/api/apipb"
+	"grapevine/api/apipb/apipbconnect"
+	"grapevine/block"
+)
+
+// scripted is a node that gives the answers of a list to look-ups, and then repeats the last one.
+type scripted struct {
+	apipbconnect.UnimplementedNodeHandler
+	answers chan *apipb.GetTxResponse
+	last    *apipb.GetTxResponse
+	status  *apipb.GetStatusResponse
+}
+
+func (s scripted) GetTx(context.Context, *connect.Request[apipb.GetTxRequest]) (*connect.Response[apipb.GetTxResponse], error) {
+	select {
+	case answer := <-s.answers:
+		return connect.NewResponse(answer), nil
+	default:
+		return connect.NewResponse(s.last), nil
+	}
+}
+
+func (s scripted) GetStatus(context.Context, *connect.Request[apipb.GetStatusRequest]) (*connect.Response[apipb.GetStatusResponse], error) {
+	return connect.NewResponse(s.status), nil
+}
+
+// A transaction is called expired only if the node has searched every block that could have it, since its payload is then signed again.
+// This one was signed at height 10, and expires at height 20.
+func TestAwait(t *testing.T) {
+	type answers = []*apipb.GetTxResponse
+	committed, earlier := &apipb.GetTxResponse{Status: api.StatusCommitted, Height: 15}, &apipb.GetTxResponse{Status: api.StatusUnknown}
+	missing := func(status string, from, to uint64) *apipb.GetTxResponse {
+		return &apipb.GetTxResponse{Status: status, KnownFrom: from, KnownTo: to}
+	}
+	for name, c := range map[string]struct {
+		answers      answers
+		base, height uint64 // in the status of an earlier release
+		want         string
+	}{
+		"committed":                     {answers: answers{{Status: api.StatusPending}, committed}, want: "{15 }"},
+		"another node behind a proxy":   {answers: answers{missing(api.StatusUnknown, 1, 19), committed}, want: "{15 }"},
+		"expired":                       {answers: answers{missing(api.StatusUnknown, 1, 20)}, want: "submit it again"},
+		"expired at a pruned node":      {answers: answers{missing(api.StatusUndetermined, 11, 20)}, want: "submit it again"},
+		"pruned meanwhile":              {answers: answers{missing(api.StatusUndetermined, 12, 30)}, want: "{0 } transaction .* not known below height 12"},
+		"dropped":                       {answers: answers{{Status: api.StatusUnknown, KnownFrom: 1, Code: "too_large", Reason: "lowered"}}, want: "lowered; another peer"},
+		"earlier release, not expired":  {answers{earlier, earlier, committed}, 1, 19, "{15 }"},
+		"earlier release, just in time": {answers{earlier, committed}, 1, 20, "{15 }"},
+		"earlier release, expired":      {answers{earlier}, 1, 20, "submit it again"},
+		"earlier release, pruned":       {answers{earlier}, 12, 30, "not known below height 12"},
+	} {
+		node := scripted{
+			answers: make(chan *apipb.GetTxResponse, len(c.answers)), last: c.answers[len(c.answers)-1],
+			status: &apipb.GetStatusResponse{Base: c.base, Height: c.height},
+		}
+		for _, answer := range c.answers {
+			node.answers <- answer
+		}
+		_, handler := apipbconnect.NewNodeHandler(node)
+		server := httptest.NewServer(handler)
+		client := api.Dial(server.URL)
+		outcome, err := Await(t.Context(), client, block.TxFields{Expiry: 20}.WithSignature(block.Signature{}), 10)
+		if got := fmt.Sprint(outcome, err); !regexp.MustCompile(c.want).MatchString(got) {
+			t.Errorf("%s: the outcome is %s, want %s", name, got, c.want)
+		}
+		client.Close()
+		server.Close()
+	}
+}

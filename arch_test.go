@@ -68,6 +68,8 @@ var packages = []struct {
 		"the composition root imports every part, and no part imports it"},
 	{"home", "block/sig genesis internal/errkind internal/homefile internal/newhome internal/shellword node", "a home is the files of a node, for commands and programs alike"},
 
+	{"internal/change", "api api/apipb block block/sig chain durable genesis internal/errkind internal/textfile", "administrators know a network by a node's API, and know no flags' values and no terminal"},
+	{"internal/recovery", "api api/apipb block chain durable genesis internal/change internal/errkind internal/textfile", "which chain survives is decided in one place, over an interface behind which tests put members that lie"},
 	{"internal/logline", "", "who writes a line and who reads it share its words, and nothing else"},
 	{"internal/ledgerhook", "ledger", "a test reaches a node's ledger without a place in any exported configuration"},
 	{"internal/dirglob", "", "a path is never a pattern, whoever looks for files"},
@@ -115,7 +117,7 @@ var packages = []struct {
 		"simulated peers are the cores and what stands between them: no network, no disk, no clock"},
 	{"cmd/internal/cli", "api internal/amount internal/errkind internal/shellword", "what the programs have in common is the command line, not what they do"},
 	{"cmd/internal/cli/clitest", "", "a program is tested from outside"},
-	{"cmd/peer", "internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
+	{"cmd/peer", "internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",
 		"the laboratory knows networks of peers, and starts the peers' program as anybody would"},
@@ -130,11 +132,11 @@ var packages = []struct {
 // testImports is what tests import beyond the table, by directory; those of every
 // directory may use the data.
 var testImports = map[string]string{
-	"internal/generators/life": "internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
+	"internal/generators/life": "internal/recovery internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
 
 	"":                       "block block/sig chain genesis",
 	"api":                    "api/apipb api/apipb/apipbconnect",
-	"node":                   "api p2p p2p/wire",
+	"node":                   "api internal/recovery p2p p2p/wire",
 	"p2p/membership":         "internal/transcript",
 	"dissemination/protocol": "coding internal/transcript",
 	"ordering":               "ledger",
@@ -170,7 +172,7 @@ var guards = []struct {
 	{"github.com/multiformats", "internal/libp2phost p2p testnet/packets testnet/baseline", "addresses are text everywhere else"},
 	{"github.com/quic-go", "internal/libp2phost p2p", "transports are libp2p's business"},
 	{"github.com/marcopolo/simnet", "internal/generators/malicious internal/generators/life p2p node dissemination testnet/packets testnet/baseline", "simulated links are for tests and testnets; a check below keeps it out of the node itself"},
-	{"connectrpc.com/connect", "api api/apipb/apipbconnect cmd/internal/cli cmd/peer internal/submit", "RPC is the API's business, and the exit codes'"},
+	{"connectrpc.com/connect", "internal/change api api/apipb/apipbconnect cmd/internal/cli cmd/peer internal/submit", "RPC is the API's business, and the exit codes'"},
 	{"connectrpc.com/grpcreflect", "api", "RPC is the API's business"},
 	{"github.com/prometheus", "api internal/generators/malicious node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},
 	{"github.com/spf13", "cmd/internal/cli cmd/internal/cli/clitest cmd/lab cmd/peer", "flags exist in the command line alone"},

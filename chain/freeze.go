@@ -136,7 +136,7 @@ func DecodeFrozen(raw []byte) (*Frozen, error) {
 	}, nil
 }
 
-// IsBehind reports whether the log of f ends before that of other. The administrators continue the chain from the furthest log. Signed
+// IsBehind reports whether the log of f ends before that of other. A recovery uses it to break ties between logs. Signed
 // blocks count first: a log may have been emptied by a repair, or have got a later term from a faulty orderer.
 func (f *Frozen) IsBehind(other *Frozen) bool {
 	if f.SignedHeight != other.SignedHeight {

@@ -2,6 +2,7 @@ package genesis
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -26,7 +27,10 @@ func PeerID(key block.PublicKey) string {
 func ParsePeerID(s string) (block.PublicKey, error) {
 	id, err := peer.Decode(s)
 	if err != nil {
-		return block.PublicKey{}, fmt.Errorf("peer ID %q: %w", s, err)
+		if _, last, isAddress := strings.Cut(s, "/p2p/"); isAddress {
+			return block.PublicKey{}, fmt.Errorf("peer ID %q is an address: want a peer ID alone, here %s", s, last)
+		}
+		return block.PublicKey{}, fmt.Errorf("peer ID %q is invalid: want a peer ID of 52 characters that begins with 12D3KooW, as peer key show and peer members print it", s)
 	}
 	if id.String() != s {
 		return block.PublicKey{}, fmt.Errorf("peer ID %q: write it as %q", s, id)

@@ -13,6 +13,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/recovery"
 	"grapevine/node"
 )
 
@@ -32,8 +33,7 @@ func (w *testNetwork) replaceLost(running int, survivors []int, steps ...chain.S
 	w.t.Helper()
 	request := &chain.FreezeRequest{Set: w.genesis.ID()}
 	request.Sign(administrator, w.genesis.ID())
-	var furthest *chain.Frozen
-	var unsealed []*block.Block
+	var logs []recovery.Log
 	for _, i := range survivors {
 		f, blocks, err := w.nodes[i].FreezeOrderer(w.t.Context(), request)
 		if err != nil {
@@ -42,12 +42,13 @@ func (w *testNetwork) replaceLost(running int, survivors []int, steps ...chain.S
 		if !f.Verify(w.genesis.ID()) || f.Orderer != w.configs[i].Key.Public() {
 			w.t.Errorf("node %d has not signed its answer", i)
 		}
-		if furthest == nil || furthest.IsBehind(f) {
-			furthest, unsealed = f, blocks
-		}
+		logs = append(logs, recovery.Log{Frozen: f, Blocks: blocks})
 	}
 	top := slices.MaxFunc(w.nodes[running:], func(a, b *node.Node) int { return int(a.Tip().Height) - int(b.Tip().Height) })
-	unsealed = slices.DeleteFunc(unsealed, func(b *block.Block) bool { return b.Height <= top.Tip().Height })
+	unsealed, err := recovery.Choose(chain.FromGenesis(w.genesis), top.Tip(), time.Now(), logs)
+	if err != nil {
+		w.t.Fatal(err)
+	}
 	w.t.Logf("the chain ends at height %d, and %d blocks are not sealed", top.Tip().Height, len(unsealed))
 	tx := w.change(0, steps...)
 	h, err := top.DraftRecovery(time.Now(), unsealed, tx, administrator.Public())

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"syscall"
 
@@ -13,6 +12,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/change"
 	"grapevine/internal/outdir"
 )
 
@@ -42,7 +42,7 @@ func (d *networkDefinition) administration() genesis.Administrators {
 	}
 	a := genesis.Administrators{Keys: ids, Threshold: d.threshold}
 	if a.Threshold == 0 {
-		a.Threshold = len(ids)/2 + 1
+		a.Threshold = change.Majority(len(ids))
 	}
 	return a
 }
@@ -53,21 +53,16 @@ func (d *networkDefinition) findAdministrators(home string) (*administratorKey, 
 	if d.path != "" || d.fixedRules {
 		return nil, nil
 	}
-	for _, name := range d.administrators {
-		found, err := readAdministrators(name)
-		if err != nil {
-			return nil, err
-		}
-		d.administratorIDs = append(d.administratorIDs, found...)
-	}
-	if len(d.administratorIDs) > 0 {
-		return nil, nil
+	var err error
+	d.administratorIDs, d.administratorKeys, err = readAdministrators("administrator", d.administrators)
+	if err != nil || len(d.administratorIDs) > 0 {
+		return nil, err
 	}
 	a, err := newAdministratorKey(home)
 	if err != nil {
 		return nil, err
 	}
-	d.administratorIDs = []string{genesis.PeerID(a.key.Public())}
+	d.administratorIDs, d.administratorKeys = []string{genesis.PeerID(a.key.Public())}, []change.Key{{Key: a.key, Path: a.path}}
 	return a, nil
 }
 
@@ -82,31 +77,22 @@ func (d *networkDefinition) findAdministratorsOrNone(w io.Writer, home string) (
 	return key, err
 }
 
-// readAdministrators returns the IDs for a value of --administrator: an ID, a key file, or a file with IDs.
-func readAdministrators(name string) ([]string, error) {
-	_, idErr := genesis.ParsePeerID(name)
-	if idErr == nil {
-		return []string{name}, nil
+// readAdministrators is change.ReadAdministrators for values whose paths may begin with ~.
+func readAdministrators(flag string, values []string) (ids []string, keys []change.Key, err error) {
+	var names []string
+	for _, value := range values {
+		if err := cli.Paths(&names).Set(value); err != nil {
+			return nil, nil, cli.Usagef("--%s %s: %w", flag, value, err)
+		}
 	}
-	var path string
-	if err := cli.Path(&path).Set(name); err != nil {
-		return nil, cli.Usagef("--administrator %s: %w", name, err)
+	return change.ReadAdministrators(flag, names)
+}
+
+// warnUnproven warns if the administrators of a new network could not change its rules with the keys that the command has seen.
+func (d *networkDefinition) warnUnproven(w io.Writer) {
+	if len(d.administratorKeys) < d.administration().Threshold {
+		fmt.Fprintln(w, "an administrator's ID does not prove that its key exists, and if IDs are mistyped the rules can never change: before the network is used, let each administrator compare the ID in genesis.json with what peer key show --file prints")
 	}
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.NotFound(fmt.Errorf("--administrator %s: this is neither a file nor an ID (%w); peer key new --file FILE creates a key", name, idErr))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("--administrator: %w", err)
-	}
-	if ids, err := genesis.ParsePeers(text); err == nil {
-		return ids, nil
-	}
-	key, err := sig.LoadKey(path)
-	if err != nil {
-		return nil, cli.Usagef("--administrator %s: want a file with one ID per line, or a key file: %w", name, err)
-	}
-	return []string{genesis.PeerID(key.Public())}, nil
 }
 
 // newAdministratorKey returns the key for the administrator of a network whose first peer has a home. The file is beside the home:

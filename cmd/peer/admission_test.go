@@ -205,3 +205,18 @@ func TestInitFillsADirectoryInPlace(t *testing.T) {
 		t.Errorf("the directory is another one, %v, or holds %q", err, list(mount))
 	}
 }
+
+// peer init reports who may connect, and does not make an open network because a script's variable is empty.
+func TestNoOpenNetworkByMistake(t *testing.T) {
+	dir := t.TempDir()
+	for _, flag := range []string{"--admit", "--admit-file", "--genesis"} {
+		peer(t, "init", "--home", filepath.Join(dir, "none"), flag, "").Want(t, cli.ExitUsage, flag)
+	}
+	bob := newKey(t, filepath.Join(dir, "bob"))
+	if r := peer(t, "init", "--home", filepath.Join(dir, "open"), "--orderer", bob).Want(t, cli.ExitOK); !strings.Contains(r.Out, "open: every peer") {
+		t.Errorf("of an open network it prints %s", r.Out)
+	}
+	if c := inited(t, "--home", filepath.Join(dir, "closed"), "--orderer", bob, "--permissioned"); c.Admission != "list" {
+		t.Errorf("with --permissioned the network is %+v", c)
+	}
+}

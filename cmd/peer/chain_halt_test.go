@@ -78,6 +78,9 @@ func TestRecoverAfterAHalt(t *testing.T) {
 				n.until(t, "it has halted", func(_ bool, status string) bool { return strings.Contains(status, `"halted":"halted at height 1`) })
 			}
 			peer(t, run("--add-orderer", bob.id(t), "--key", key)...).Want(t, cli.ExitRefused, "--remove-orderer", "has halted")
+			if fixed {
+				peer(t, run(append(replace, "--key", key, "--administrator", bob.id(t))...)...).Want(t, cli.ExitRefused, "--confirm-administrators")
+			}
 			r := peer(t, run(append(replace, "--key", key)...)...).Want(t, cli.ExitOK)
 			if !strings.Contains(r.Out, "the next orderers begin at height 3") {
 				t.Errorf("the command printed %s", r.Out)

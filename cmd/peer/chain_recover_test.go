@@ -1,17 +1,12 @@
 package main
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
-	"grapevine/block"
-	"grapevine/block/sig"
-	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/testnet/local"
@@ -47,21 +42,18 @@ func (n testnet) submitTo(t *testing.T, i int, payload string) {
 
 // Two of four orderers are lost with their homes. One command replaces them, and shows before what it will do.
 func TestLargeRecoverOrderers(t *testing.T) {
-	n := newTestnet(t, 6, "--orderers", "4")
+	n := newTestnet(t, 5, "--orderers", "4")
 	open, err := local.Open(n.dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.submitTo(t, 5, "by four")
+	n.submitTo(t, 4, "by four")
 	run := n.recoverer(t)
 	run().Want(t, cli.ExitRefused, "4 of 4 orderers answer", "peer chain propose")
-	twoOfFour := []string{"chain", "recover", "--api", open.Peers[0].API + "," + open.Peers[1].API, "--add-orderer", open.Peers[4].ID}
-	peer(t, twoOfFour...).Want(t, cli.ExitRefused, " runs: the node at ", "Add the address of its API to --api")
-	peer(t, append(twoOfFour, "--destroyed", open.Peers[2].ID+","+open.Peers[3].ID)...).Want(t, cli.ExitRefused, " runs: the node at ")
 	n.lose(t, 0, 1)
-	add := []string{"--add-orderer", open.Peers[4].ID + "," + open.Peers[5].ID}
+	add := []string{"--add-orderer", open.Peers[4].ID}
 	r := run(add...).Want(t, cli.ExitOK)
-	for _, words := range []string{"lost           12D3KooW", open.Peers[0].ID, open.Peers[1].ID, "3 of them must sign a block", "will stop", "--key FILE"} {
+	for _, words := range []string{"lost           12D3KooW", open.Peers[0].ID, open.Peers[1].ID, "2 of them must sign a block", "will stop", "--key FILE"} {
 		if !strings.Contains(r.Out, words) {
 			t.Errorf("without a key, the command does not print %q:\n%s", words, r.Out)
 		}
@@ -72,8 +64,8 @@ func TestLargeRecoverOrderers(t *testing.T) {
 		t.Errorf("the command printed %s", r.Out)
 	}
 	n.submitTo(t, 3, "by the next orderers")
-	run("--key", key).Want(t, cli.ExitRefused, "4 of 4 orderers answer")
-	for _, i := range []int{2, 5} {
+	run("--key", key).Want(t, cli.ExitRefused, "3 of 3 orderers answer")
+	for _, i := range []int{2, 4} {
 		peer(t, "ledger", "verify", "--api", open.Peers[i].API).Want(t, cli.ExitOK)
 	}
 	n.do(t, "down").Want(t, cli.ExitOK)
@@ -92,8 +84,8 @@ func TestLargeSeveralAdministratorsRecoverTheOrderer(t *testing.T) {
 	keys := []string{filepath.Join(n.dir, local.AdministratorKey), filepath.Join(t.TempDir(), "bob.key"), filepath.Join(t.TempDir(), "carol.key")}
 	propose := []string{"chain", "propose", "--set", "administrator_threshold=2", "--submit", "--dir", n.dir}
 	for _, path := range keys[1:] {
-		fields := strings.Fields(peer(t, "key", "new", "--file", path).Want(t, cli.ExitOK).Out)
-		propose = append(propose, "--add-administrator", fields[slices.Index(fields, "ID")+1])
+		newAdministrator(t, path)
+		propose = append(propose, "--add-administrator", path)
 	}
 	peer(t, propose...).Want(t, cli.ExitOK)
 	n.submitTo(t, 2, "by the first orderer")
@@ -127,38 +119,5 @@ func TestTrustedBlock(t *testing.T) {
 		if _, err := parseTrust(text); cli.ExitCode(err) != cli.ExitUsage {
 			t.Errorf("--trust %s has the error %v", text, err)
 		}
-	}
-}
-
-// An interrupted recovery goes on from its file. A key seals the same blocks again, and no others for the same set of orderers.
-func TestAKeySealsOneRecovery(t *testing.T) {
-	key, keyPath, path := sig.NewKey([32]byte{1}), filepath.Join(t.TempDir(), "a.key"), filepath.Join(t.TempDir(), "recovery.json")
-	network := block.ID{7}
-	begin := func(payload string) *recovery {
-		tx := key.SignTx(network, block.TxFields{Expiry: 9, Payload: []byte(payload)})
-		b := block.New(key.SignHeader(block.Draft(network, block.Limits{}, block.Tip{ID: network}, 1, key.Public(), []*block.Tx{tx})), []*block.Tx{tx})
-		r := &recovery{set: network, freeze: chain.FreezeRequest{Set: network}, destroyed: []block.PublicKey{key.Public()}, blocks: []recoveredBlock{{b, map[block.PublicKey]block.Signature{}}}}
-		r.change = changeFile{network, chain.SignedChange{Change: chain.Change{Steps: []chain.Step{{Action: chain.AddOrderer, Key: key.Public()}}}}}
-		return r
-	}
-	first := begin("first")
-	for range 2 {
-		if err := errors.Join(first.seal(key, keyPath), first.save(path)); err != nil {
-			t.Fatal(err)
-		}
-		read, err := readRecovery(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if read.last().ID() != first.last().ID() || len(read.blocks[0].signatures) != 1 || read.set != network || len(read.destroyed) != 1 {
-			t.Errorf("the file has %+v", read)
-		}
-		first = read
-	}
-	if err := begin("second").seal(key, keyPath); cli.ExitCode(err) != cli.ExitRefused {
-		t.Errorf("the error for a second recovery is %v", err)
-	}
-	if _, err := decodeRecovery([]byte("{}")); err == nil {
-		t.Error("an empty object is a recovery")
 	}
 }

@@ -1,23 +1,20 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"grapevine/api"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
-	"grapevine/genesis"
+	"grapevine/internal/change"
 )
 
 // changeSigning has the flags of peer chain sign.
 type changeSigning struct {
 	at          *target
-	genesisPath string // genesis file of the network, if no node is asked
-	keyPath     string // empty: only print the change
+	genesisPath string   // genesis file of the network, if no node is asked
+	keyPaths    []string // empty: only print the change
 	out         *cli.Output
 }
 
@@ -27,6 +24,7 @@ func chainSignCommand() *cobra.Command {
 		Short: "Show a change of the rules, and sign it as an administrator",
 		Long: `Show a change that peer chain propose has written, and sign it with --key. What the command
 shows is what it signs. Without --key it only shows the change: read it before you sign.
+An administrator that the change adds signs too, which proves that the key exists.
 
 If there are several files, they must be copies of one change. The command adds all their
 signatures to the first file. So administrators can sign copies at the same time.
@@ -41,7 +39,7 @@ network's genesis.json.`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	s := &changeSigning{at: targetFlags(cmd)}
-	administratorKeyFlag(cmd, &s.keyPath)
+	administratorKeyFlag(cmd, &s.keyPaths)
 	cmd.Flags().Var(cli.Path(&s.genesisPath), "genesis", "genesis file of the network, for signing without a node")
 	s.out = cli.OutputFlag(cmd)
 	cmd.RunE = s.run
@@ -54,25 +52,23 @@ func (s *changeSigning) run(cmd *cobra.Command, files []string) error {
 			return cli.Usagef("--%s with --genesis %s: use only one of them", name, s.genesisPath)
 		}
 	}
-	c, err := readChanges(files)
+	c, err := change.Read(files)
 	if err != nil {
 		return err
 	}
-	current, err := s.rules(cmd.Context(), c)
+	current, err := s.rules(cmd, c)
 	if err != nil {
 		return err
 	}
-	if s.keyPath != "" {
-		key, err := loadKey(s.keyPath)
-		if err != nil {
-			return err
-		}
-		if err := c.sign(key, s.keyPath, current.Rules); err != nil {
-			return err
-		}
+	keys, err := loadKeys(s.keyPaths)
+	if err != nil {
+		return err
 	}
-	if s.keyPath != "" || len(files) > 1 {
-		if err := c.replace(files[0]); err != nil {
+	if err := c.SignWith(keys, current.Rules); err != nil {
+		return err
+	}
+	if len(keys) > 0 || len(files) > 1 {
+		if err := c.Replace(files[0]); err != nil {
 			return err
 		}
 	}
@@ -84,48 +80,29 @@ func (s *changeSigning) run(cmd *cobra.Command, files []string) error {
 
 // rules returns the rules that the change replaces. It returns an error if the change does not apply to them. Without a node, only
 // the rules of the genesis are known, so the result may have no rules.
-func (s *changeSigning) rules(ctx context.Context, c *changeFile) (networkRules, error) {
-	if s.genesisPath == "" {
-		client, err := s.at.dial()
+func (s *changeSigning) rules(cmd *cobra.Command, c *change.File) (change.Current, error) {
+	if s.genesisPath != "" {
+		g, err := (&networkDefinition{path: s.genesisPath}).existing()
 		if err != nil {
-			return networkRules{}, err
+			return change.Current{}, err
 		}
-		defer client.Close()
-		current, err := fetchRules(ctx, client)
-		if cli.ExitCode(err) == cli.ExitUnreachable {
-			return current, fmt.Errorf("%w; to sign without a node, use --genesis", err)
-		}
-		if err != nil {
-			return current, err
-		}
-		return current, c.check(ctx, client, current)
+		return c.CheckOffline(change.Current{Rules: chain.FromGenesis(g), ChainID: g.ChainID}, s.genesisPath)
 	}
-	g, err := (&networkDefinition{path: s.genesisPath}).existing()
+	client, current, err := dialForRules(cmd, s.at)
+	if cli.ExitCode(err) == cli.ExitUnreachable {
+		err = fmt.Errorf("%w; to sign without a node, use --genesis", err)
+	}
 	if err != nil {
-		return networkRules{}, err
+		return current, err
 	}
-	return rulesOfGenesis(g, c, s.genesisPath)
-}
-
-func rulesOfGenesis(g *genesis.Genesis, c *changeFile, path string) (networkRules, error) {
-	r := chain.FromGenesis(g)
-	if c.network != r.Network {
-		return networkRules{}, cli.Refused(fmt.Errorf("the change is for the network with genesis %s, and %s is that of %s with genesis %s", c.network.Short(), path, g.ChainID, r.Network.Short()))
-	}
-	if c.Change.Rules != r.Number {
-		return networkRules{chainID: g.ChainID}, nil
-	}
-	if _, err := r.Preview(&c.Change); err != nil {
-		return networkRules{}, cli.Refused(err)
-	}
-	return networkRules{Rules: r, chainID: g.ChainID}, nil
+	defer client.Close()
+	return current, c.Check(cmd.Context(), client, current)
 }
 
 // changeSubmission has the flags of peer chain submit.
 type changeSubmission struct {
-	at      *target
-	timeout *time.Duration
-	out     *cli.Output
+	at *target
+	submission
 }
 
 func chainSubmitCommand() *cobra.Command {
@@ -139,51 +116,39 @@ of one change, and the signatures of all count. It does no harm to submit a chan
   peer chain submit change-1.pem from-bob.pem from-carol.pem`,
 		Args: cobra.MinimumNArgs(1),
 	}
-	s := &changeSubmission{at: targetFlags(cmd), timeout: commitTimeoutFlag(cmd), out: cli.OutputFlag(cmd)}
+	s := &changeSubmission{at: targetFlags(cmd)}
+	s.addFlags(cmd)
 	cmd.RunE = s.run
 	return cmd
 }
 
 func (s *changeSubmission) run(cmd *cobra.Command, files []string) error {
-	c, err := readChanges(files)
+	c, err := change.Read(files)
 	if err != nil {
 		return err
 	}
-	client, err := s.at.dial()
+	client, current, err := dialForRules(cmd, s.at)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	current, err := fetchRules(cmd.Context(), client)
-	if err != nil {
-		return err
-	}
-	if c.network == current.Network && c.Change.Rules < current.Number {
-		if done, err := s.committed(cmd, client, c, current); done || err != nil {
+	if c.Network == current.Network && c.Change.Rules < current.Number {
+		height, err := c.CommittedAt(cmd.Context(), client)
+		if err != nil {
 			return err
 		}
+		if height > 0 {
+			r := newChangeResult(c, change.Current{ChainID: current.ChainID})
+			r.Height, r.From = height, height+1
+			return s.out.Print(cmd, r, r.table)
+		}
 	}
-	if err := c.check(cmd.Context(), client, current); err != nil {
+	if err := c.Check(cmd.Context(), client, current); err != nil {
 		return err
 	}
 	r := newChangeResult(c, current)
 	if r.missing() > 0 {
 		r.File = files[0]
-		return r.errIncomplete()
 	}
-	if _, err := current.Amend(&c.SignedChange); err != nil {
-		return cli.Refused(err)
-	}
-	return r.commit(cmd, client, *s.timeout, s.out)
-}
-
-// committed prints the result if the change has been committed before, and reports whether it has.
-func (s *changeSubmission) committed(cmd *cobra.Command, client *api.Client, c *changeFile, current networkRules) (bool, error) {
-	height, err := findCommitted(cmd.Context(), client, &c.Change)
-	if height == 0 || err != nil {
-		return false, err
-	}
-	r := newChangeResult(c, networkRules{chainID: current.chainID})
-	r.Height, r.From = height, height+1
-	return true, s.out.Print(cmd, r, r.table)
+	return s.commit(cmd, client, r)
 }

@@ -78,6 +78,18 @@ func TestOneAdministrator(t *testing.T) {
 	propose("--add-orderer", member).Want(t, cli.ExitRefused, "no live member "+member)
 	propose("--add-orderer", member, "--remove-orderer", n.id(t), "--remove", member).Want(t, cli.ExitRefused, "no live member "+member)
 
+	propose("--admit", member, member).Want(t, cli.ExitUsage, "unexpected argument", "--admit by commas")
+	propose("--set", "max_tx_bytes", "1MiB").Want(t, cli.ExitUsage, "--set max_tx_bytes=1MiB")
+	propose("--admit", "/ip4/127.0.0.1/tcp/9701/p2p/"+member).Want(t, cli.ExitUsage, "want a peer ID alone, here "+member)
+	propose("--admit", member[44:]).Want(t, cli.ExitUsage, "want a peer ID of 52 characters")
+
+	// A new administrator signs too, or the submitter vouches for the key. Each --key signs.
+	second, third := filepath.Join(t.TempDir(), "2.key"), filepath.Join(t.TempDir(), "3.key")
+	secondID, thirdID := newAdministrator(t, second), newAdministrator(t, third)
+	propose("--add-administrator", secondID).Want(t, cli.ExitRefused, secondID, "--confirm-administrators")
+	propose("--add-administrator", second).Want(t, cli.ExitOK)
+	propose("--add-administrator", thirdID, "--remove-administrator", secondID, "--key", second, "--confirm-administrators").Want(t, cli.ExitOK)
+
 	if r = peer(t, "ledger", "verify", "--api", n.api).Want(t, cli.ExitOK); !strings.Contains(r.Out, "all is well") {
 		t.Errorf("verifying the running node printed %s", r.Out)
 	}

@@ -40,6 +40,7 @@ func TestUpgradeOfANetwork(t *testing.T) {
 	bob.launch(t)
 	bob.neighbours(t, "1")
 
+	peer(t, upgrade("--key", key, "--administrator", bobID)...).Want(t, cli.ExitRefused, bobID, "--confirm-administrators")
 	peer(t, upgrade("--key", key)...).Want(t, cli.ExitOK, "alice-administrator.key")
 	submit("with a new header")
 	peer(t, upgrade("--key", key)...).Want(t, cli.ExitRefused, "has administrators already")

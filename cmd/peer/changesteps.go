@@ -8,16 +8,9 @@ import (
 
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
-	"grapevine/genesis"
+	"grapevine/internal/change"
 	"grapevine/internal/spelling"
 )
-
-// keyFlags has the flag of peer chain propose for each action with a key.
-var keyFlags = map[chain.Action]string{
-	chain.AddMember: "admit", chain.RemoveMember: "remove", chain.Exclude: "exclude", chain.Readmit: "readmit",
-	chain.AddOrderer: "add-orderer", chain.RemoveOrderer: "remove-orderer",
-	chain.AddAdministrator: "add-administrator", chain.RemoveAdministrator: "remove-administrator",
-}
 
 // keyFlagTexts has the help texts of these flags.
 var keyFlagTexts = map[chain.Action]string{
@@ -27,13 +20,8 @@ var keyFlagTexts = map[chain.Action]string{
 	chain.Readmit:             "excluded peer IDs that may connect again",
 	chain.AddOrderer:          "peer IDs of new orderers",
 	chain.RemoveOrderer:       "peer IDs of orderers to remove",
-	chain.AddAdministrator:    "IDs of new administrators' keys",
+	chain.AddAdministrator:    "new administrators, as IDs, key files, or files with IDs",
 	chain.RemoveAdministrator: "IDs of administrators' keys to remove",
-}
-
-// settingName returns the name by which --set knows an action, such as "max_tx_bytes".
-func settingName(a chain.Action) (name string, isSetting bool) {
-	return strings.CutPrefix(a.String(), "set ")
 }
 
 // settings returns the actions of --set.
@@ -50,16 +38,18 @@ type stepFlags struct {
 	files map[chain.Action]*string // files with more IDs
 	set   []string                 // name=value
 	given func(flag string) bool
+
+	newKeys []change.Key // the key files of --add-administrator, after steps
 }
 
 func addStepFlags(cmd *cobra.Command) *stepFlags {
 	f := &stepFlags{ids: map[chain.Action]*[]string{}, files: map[chain.Action]*string{}, given: cmd.Flags().Changed}
 	for a := chain.AddMember; a <= chain.RemoveAdministrator; a++ {
 		f.ids[a] = new([]string)
-		cmd.Flags().Var(cli.List(f.ids[a]), keyFlags[a], keyFlagTexts[a])
+		cmd.Flags().Var(cli.List(f.ids[a]), change.KeyFlags[a], keyFlagTexts[a])
 		if a <= chain.Readmit {
 			f.files[a] = new(string)
-			cmd.Flags().Var(cli.Path(f.files[a]), keyFlags[a]+"-file", "file with more peer IDs for --"+keyFlags[a]+", one per line")
+			cmd.Flags().Var(cli.Path(f.files[a]), change.KeyFlags[a]+"-file", "file with more peer IDs for --"+change.KeyFlags[a]+", one per line")
 		}
 	}
 	cmd.Flags().Var(cli.List(&f.set), "set", "settings to change, as name=value; the names are "+strings.Join(settingNames(), ", "))
@@ -68,7 +58,7 @@ func addStepFlags(cmd *cobra.Command) *stepFlags {
 
 func settingNames() (names []string) {
 	for _, a := range settingActions() {
-		name, _ := settingName(a)
+		name, _ := change.SettingName(a)
 		names = append(names, name)
 	}
 	return names
@@ -79,21 +69,27 @@ func (f *stepFlags) steps() ([]chain.Step, error) {
 	var steps []chain.Step
 	for a := chain.AddMember; a <= chain.RemoveAdministrator; a++ {
 		ids := *f.ids[a]
-		if f.given(keyFlags[a]) && len(ids) == 0 { // for example because a variable of a script is empty
-			return nil, cli.Usagef("--%s names nobody: want one or more IDs", keyFlags[a])
+		if f.given(change.KeyFlags[a]) && len(ids) == 0 { // for example because a variable of a script is empty
+			return nil, cli.Usagef("--%s names nobody: want one or more IDs", change.KeyFlags[a])
 		}
-		if path := f.files[a]; path != nil && *path != "" {
-			listed, err := readPeers(keyFlags[a]+"-file", *path)
+		if a == chain.AddAdministrator {
+			var err error
+			if ids, f.newKeys, err = readAdministrators(change.KeyFlags[a], ids); err != nil {
+				return nil, err
+			}
+		}
+		if path := f.files[a]; path != nil && f.given(change.KeyFlags[a]+"-file") {
+			listed, err := readPeers(change.KeyFlags[a]+"-file", *path)
 			if err != nil {
 				return nil, err
 			}
 			ids = append(ids, listed...)
 		}
-		for _, id := range ids {
-			key, err := genesis.ParsePeerID(id)
-			if err != nil {
-				return nil, cli.Usagef("--%s: %w", keyFlags[a], err)
-			}
+		keys, err := change.ParseIDs(change.KeyFlags[a], ids)
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range keys {
 			steps = append(steps, chain.Step{Action: a, Key: key})
 		}
 	}
@@ -104,26 +100,7 @@ func (f *stepFlags) steps() ([]chain.Step, error) {
 		}
 		steps = append(steps, s)
 	}
-	return steps, checkDuplicates(steps)
-}
-
-func checkDuplicates(steps []chain.Step) error {
-	type target struct {
-		chain.Action
-		key string
-	}
-	seen := map[target]bool{}
-	for _, s := range steps {
-		of := target{Action: s.Action}
-		if _, isSetting := settingName(s.Action); !isSetting {
-			of.key = s.Operand()
-		}
-		if seen[of] {
-			return cli.Usagef("%s: the change has this twice", s)
-		}
-		seen[of] = true
-	}
-	return nil
+	return steps, change.CheckDuplicates(steps)
 }
 
 // parseSetting parses a value of --set, such as "max_tx_bytes=1MiB".
@@ -133,7 +110,7 @@ func parseSetting(text string) (chain.Step, error) {
 		return chain.Step{}, fmt.Errorf("want name=value, such as max_tx_bytes=64KiB")
 	}
 	for _, a := range settingActions() {
-		if known, _ := settingName(a); known == strings.ReplaceAll(name, "-", "_") {
+		if known, _ := change.SettingName(a); known == strings.ReplaceAll(name, "-", "_") {
 			n, err := parseSettingValue(a, value)
 			return chain.Step{Action: a, Value: n}, err
 		}
@@ -168,26 +145,4 @@ func formatSetting(a chain.Action, value uint64) string {
 		return cli.Size(&size).String()
 	}
 	return chain.Step{Action: a, Value: value}.Operand()
-}
-
-// currentSetting returns the value of a setting in the rules.
-func currentSetting(r *chain.Rules, a chain.Action) uint64 {
-	switch a {
-	case chain.SetAdmission:
-		if r.Permissioned {
-			return chain.AdmitMembers
-		}
-		return chain.AdmitAll
-	case chain.SetOrdererThreshold:
-		return uint64(r.Threshold)
-	case chain.SetAdministratorThreshold:
-		return uint64(r.AdministratorThreshold)
-	case chain.SetMaxTxBytes:
-		return uint64(r.Limits.MaxTxBytes)
-	case chain.SetMaxBodyBytes:
-		return uint64(r.Limits.MaxBodyBytes)
-	case chain.SetMaxBlockTxs:
-		return uint64(r.Limits.MaxBlockTxs)
-	}
-	return r.Limits.MaxLifetime
 }

@@ -14,6 +14,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/change"
 )
 
 // networkDefinition defines the network of a home: an existing network by its genesis file, or a new one by its parameters.
@@ -21,10 +22,11 @@ type networkDefinition struct {
 	path string // the genesis file of an existing network; empty: a new network
 
 	// The parameters of a new network.
-	chainID   string
-	admit     []string // peer IDs
-	admitFile string   // path of a file with more peer IDs
-	limits    genesis.Limits
+	chainID      string
+	admit        []string // peer IDs
+	admitFile    string   // path of a file with more peer IDs
+	permissioned bool     // only orderers and admitted peers may connect, even if none is admitted
+	limits       genesis.Limits
 
 	orderers         []string // peer IDs of the other orderers; empty: the new peer is the only one
 	ordererThreshold int      // how many orderers must sign a block; 0: the default
@@ -33,7 +35,8 @@ type networkDefinition struct {
 	threshold      int      // how many administrators must sign a change; 0: the least possible number
 	fixedRules     bool     // there are no administrators
 
-	administratorIDs []string // see findAdministrators
+	administratorIDs  []string     // see findAdministrators
+	administratorKeys []change.Key // those of their keys that are at hand
 }
 
 func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
@@ -42,6 +45,7 @@ func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
 	flags.Var(cli.Text(&d.chainID), "chain-id", "name of the new network")
 	flags.Var(cli.List(&d.admit), "admit", "peer IDs that may join the new network, besides its orderer; none: all peers may join")
 	flags.Var(cli.Path(&d.admitFile), "admit-file", "file with more peer IDs for --admit, one per line")
+	flags.BoolVar(&d.permissioned, "permissioned", false, "new network: only the orderers and the peers of --admit may connect, until administrators admit others")
 	addLimits(flags, &d.limits)
 	flags.Var(cli.List(&d.orderers), "orderer", "new network: peer IDs of its other orderers; none: this peer is the only orderer")
 	flags.Var(cli.Count(&d.ordererThreshold, 0, block.MaxSigners), "orderer-threshold", "new network: how many of several orderers must sign a block; 0: 2 of 3, 3 of 4, 4 of 5, 5 of 7")
@@ -51,7 +55,7 @@ func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
 }
 
 // newNetworkFlags are the flags that define a new network.
-var newNetworkFlags = append([]string{"admit", "admit-file", "orderer", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules"}, limitFlags...)
+var newNetworkFlags = append([]string{"admit", "admit-file", "permissioned", "orderer", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules"}, limitFlags...)
 
 // limitFlags are the flags of addLimits.
 var limitFlags = []string{"max-tx-bytes", "max-body-bytes", "max-block-txs", "max-lifetime"}
@@ -68,7 +72,14 @@ func addLimits(flags *pflag.FlagSet, l *genesis.Limits) {
 // check returns an error if parameters of a new network are given together with a genesis file.
 func (d *networkDefinition) check(cmd *cobra.Command) error {
 	given := cmd.Flags().Changed
-	if !given("genesis") {
+	switch { // a value is empty if a variable of a script is not set
+	case given("genesis") && d.path == "":
+		return cli.Usagef("--genesis is empty: name the genesis file of the network to join, or leave it out to define a new network")
+	case given("admit") && len(d.admit) == 0 && d.admitFile == "":
+		return cli.Usagef("--admit names nobody: want one or more peer IDs; --permissioned admits only the orderers, and without both every peer may connect")
+	case given("admit-file") && d.admitFile == "" && len(d.admit) == 0:
+		return cli.Usagef("--admit-file is empty: want a file with one peer ID per line")
+	case !given("genesis"):
 		return errors.Join(d.checkOrderers(), d.checkAdministrators())
 	}
 	if given("chain-id") {
@@ -133,6 +144,12 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 		}
 		d.admit = append(d.admit, listed...)
 	}
+	if _, err := change.ParseIDs("admit", d.admit); err != nil {
+		return nil, err
+	}
+	if d.permissioned && len(d.admit) == 0 { // a genesis cannot have an empty list
+		d.admit = []string{genesis.PeerID(key.Public())}
+	}
 	if len(d.admit) > 0 {
 		admission = genesis.Admission{Type: "list", Peers: d.admit}
 	}
@@ -153,6 +170,9 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 
 // readPeers reads the peer IDs in the file of a flag.
 func readPeers(flag, path string) ([]string, error) {
+	if path == "" {
+		return nil, cli.Usagef("--%s is empty: want a file with one peer ID per line", flag)
+	}
 	file, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.NotFound(fmt.Errorf("--%s: %w", flag, err))

@@ -24,6 +24,7 @@ type initResult struct {
 	ChainID   string `json:"chain_id"`
 	GenesisID string `json:"genesis_id"`
 	Orderer   bool   `json:"orderer"`
+	Admission string `json:"admission"` // open or list, as in the genesis
 	// AdministratorKey is the path of the key of the new network's administrator, if the command has created or found one.
 	AdministratorKey string `json:"administrator_key,omitempty"`
 
@@ -35,7 +36,8 @@ settings (config.toml), and the genesis of its network (genesis.json).
 
 With --genesis the peer joins the network of that file. Without --genesis the command
 defines a new network, whose orderer is this peer; the other peers need a copy of its
-genesis.json. With --admit only the orderer and the listed peers may connect. Each of them
+genesis.json. The network is open to every peer that has this file. With --admit or
+--permissioned only the orderers and the listed peers may connect. Each of them
 first creates its identity with peer key new, and later the rest of its home with
 --genesis.
 
@@ -69,7 +71,7 @@ func initCommand() *cobra.Command {
 		Example: `  peer init --home alice
   peer init --home alice --admit 12D3KooW…,12D3KooW…
   peer init --home alice --admit-file peers.txt --max-tx-bytes 256KiB
-  peer init --home alice --orderer 12D3KooW…,12D3KooW…,12D3KooW…
+  peer init --home alice --orderer 12D3KooW…,12D3KooW…,12D3KooW… --permissioned
   peer init --home alice --administrator 12D3KooW…,12D3KooW…,12D3KooW…
   peer init --home bob --genesis alice/genesis.json --api 127.0.0.1:9710 \
       --listen /ip4/127.0.0.1/udp/9711/quic-v1 \
@@ -109,7 +111,7 @@ func initCommand() *cobra.Command {
 		if err := cfg.Check(); err != nil {
 			return cli.Usagef("%w", err)
 		}
-		c := initResult{Home: home, PeerID: genesis.PeerID(key.Public()), ChainID: g.ChainID, GenesisID: g.ID().String(), Orderer: g.Produces(key.Public())}
+		c := initResult{Home: home, PeerID: genesis.PeerID(key.Public()), ChainID: g.ChainID, GenesisID: g.ID().String(), Orderer: g.Produces(key.Public()), Admission: g.Admission.Type}
 		c.orderers, c.signatures = len(g.Ordering.PeerIDs()), g.Ordering.Signatures()
 		if administrator != nil { // before the home, so that no network exists whose administrator's key is lost
 			if err := administrator.create(); err != nil {
@@ -121,6 +123,7 @@ func initCommand() *cobra.Command {
 			return err
 		}
 		network.warnEquivalent(cmd.ErrOrStderr(), g)
+		network.warnUnproven(cmd.ErrOrStderr())
 		c.warnNoPeers(cmd.ErrOrStderr(), s)
 		c.warnNotAdmitted(cmd.ErrOrStderr(), chain.FromGenesis(g), key)
 		return out.Print(cmd, c, func(w io.Writer) { c.table(w, s.Alone) })
@@ -150,6 +153,7 @@ func (c initResult) warnNotAdmitted(w io.Writer, r *chain.Rules, key sig.Key) {
 // table prints the result, and the next command.
 func (c initResult) table(w io.Writer, alone bool) {
 	fmt.Fprintf(w, "home\t%s\npeer ID\t%s\nnetwork\t%s\ngenesis\t%s\norderer\t%s\n", c.Home, c.PeerID, c.ChainID, c.GenesisID, yesNo(c.Orderer))
+	fmt.Fprintf(w, "admission\t%s\n", admissionText(c.Admission))
 	when := "after another peer has answered; if the genesis lists peers, after most of them have"
 	if c.orderers > 1 {
 		when = fmt.Sprintf("while %d of the %d orderers run", c.signatures, c.orderers)
@@ -166,6 +170,14 @@ func (c initResult) table(w io.Writer, alone bool) {
 		next = "sudo systemctl start grapevine"
 	}
 	fmt.Fprintf(w, "next\t%s\n", next)
+}
+
+// admissionText explains the type of admission in a genesis.
+func admissionText(admission string) string {
+	if admission == "list" {
+		return "permissioned: only the orderers and admitted peers may connect"
+	}
+	return "open: every peer that has the genesis may connect, and read the chain"
 }
 
 // homeFlag adds the flag --home, whose default can be set by an environment variable.

@@ -11,6 +11,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/change"
 )
 
 // servedVerifier verifies the chain that a running node serves.
@@ -35,12 +36,12 @@ func (f servedFault) Unwrap() error { return f.error }
 func firstRules(ctx context.Context, client *api.Client, s *apipb.GetStatusResponse) (*chain.Rules, error) {
 	got, err := client.Rules(ctx, 1, 0)
 	if connect.CodeOf(err) == connect.CodeUnimplemented { // an earlier release, whose networks have rules that never change
-		return parseRules(s.GenesisId, &apipb.Rules{Orderers: []string{s.Orderer}, OrdererThreshold: 1, Limits: s.Limits})
+		return change.ParseRules(s.GenesisId, &apipb.Rules{Orderers: []string{s.Orderer}, OrdererThreshold: 1, Limits: s.Limits})
 	}
 	if err != nil {
 		return nil, err
 	}
-	return parseRules(s.GenesisId, got.Rules)
+	return change.ParseRules(s.GenesisId, got.Rules)
 }
 
 // run verifies the blocks up to the height that the node reports at the start.

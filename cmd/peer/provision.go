@@ -47,6 +47,7 @@ type provisionedNetwork struct {
 	PeerIDs          []string `json:"peer_ids"` // by index
 	Orderers         []int    `json:"orderers"` // indexes of the peers that the genesis names as orderers
 	OrdererThreshold int      `json:"orderer_threshold"`
+	Admission        string   `json:"admission"`                   // as in initResult
 	AdministratorKey string   `json:"administrator_key,omitempty"` // as in initResult
 }
 
@@ -109,7 +110,7 @@ func provisionNetworkCommand() *cobra.Command {
 
 // check returns an error for contradictory flags, and sets the default of --orderers.
 func (p *provisioning) check(cmd *cobra.Command) error {
-	if p.network.path != "" {
+	if cmd.Flags().Changed("genesis") {
 		if p.orderers > 0 || p.permissioned {
 			return cli.Usagef("--orderers or --permissioned with --genesis %s: the genesis says who orders and who may connect, so leave them out", p.network.path)
 		}
@@ -166,6 +167,8 @@ func (p *provisioning) run(warnings io.Writer, dir string) (res provisionedNetwo
 		}
 	}
 	res.ChainID, res.GenesisID, res.OrdererThreshold = g.ChainID, g.ID().String(), g.Ordering.Signatures()
+	res.Admission = g.Admission.Type
+	p.network.warnUnproven(warnings)
 	for i, key := range keys {
 		if g.Produces(key.Public()) {
 			res.Orderers = append(res.Orderers, i)
@@ -239,7 +242,7 @@ func createKeys(dir string, keys []sig.Key, isNew []bool) error {
 }
 
 func (r provisionedNetwork) table(w io.Writer) {
-	fmt.Fprintf(w, "directory\t%s\nnetwork\t%s\ngenesis\t%s\n", r.Dir, r.ChainID, r.GenesisID)
+	fmt.Fprintf(w, "directory\t%s\nnetwork\t%s\ngenesis\t%s\nadmission\t%s\n", r.Dir, r.ChainID, r.GenesisID, admissionText(r.Admission))
 	for i, id := range r.PeerIDs {
 		fmt.Fprintf(w, "peer %d\t%s\n", i, id)
 	}

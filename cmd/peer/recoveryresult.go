@@ -8,7 +8,8 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
-	"grapevine/genesis"
+	"grapevine/internal/change"
+	"grapevine/internal/recovery"
 )
 
 // recoveryResult is the output of peer chain recover.
@@ -25,41 +26,33 @@ type recoveryResult struct {
 	File      string       `json:"file,omitempty"`
 	Height    uint64       `json:"height,omitempty"` // of the last block that the administrators have sealed; 0: not submitted
 
-	recovery *recovery
-	rules    *chain.Rules // of the lost orderers
-	tip      uint64
-	silent   []string          // addresses of nodes that do not answer
-	open     []block.PublicKey // administrators that have not signed the current step
+	run  *recovery.Result
+	open []block.PublicKey // administrators that have not signed the current step
 }
 
-func newRecoveryResult(r *recovery, current networkRules, nodes reachedNodes, silent []string) *recoveryResult {
-	out := &recoveryResult{
-		ChainID: current.chainID, GenesisID: current.Network.String(), Destroyed: peerIDs(r.destroyed), Required: current.AdministratorThreshold,
-		recovery: r, rules: current.Rules, tip: nodes[0].status.Height, silent: silent,
+func newRecoveryResult(run *recovery.Result) *recoveryResult {
+	out := &recoveryResult{ChainID: run.Current.ChainID, GenesisID: run.Network.String(), File: run.File, Height: run.Height, run: run}
+	rules, c := run.Current.Rules, &run.State.Change
+	if rules == nil {
+		return out
 	}
-	for _, s := range r.change.Change.Steps {
-		out.Steps = append(out.Steps, changeStep{s.Action.String(), s.Operand()})
-		if s.Action == chain.RemoveOrderer {
-			out.Lost = append(out.Lost, genesis.PeerID(s.Key))
-		}
+	signed, open := run.State.Signers(rules)
+	out.Signers, out.open, out.Required = change.IDs(signed), open, rules.AdministratorThreshold
+	out.Steps, out.Lost, out.Destroyed = changeSteps(c), change.IDs(c.Keys(chain.RemoveOrderer)), change.IDs(run.State.Destroyed)
+	if next, err := rules.Preview(&c.Change); err == nil {
+		out.Orderers, out.Threshold = change.IDs(next.Orderers), next.Threshold
 	}
-	if next, err := current.Preview(&r.change.Change); err == nil {
-		out.Orderers, out.Threshold = peerIDs(next.Orderers), next.Threshold
-	}
-	out.update()
 	return out
-}
-
-// update sets the administrators that have signed.
-func (r *recoveryResult) update() {
-	signed, open := r.recovery.signers(r.rules)
-	r.Signers, r.open = peerIDs(signed), open
 }
 
 // table says what the recovery does, and who has to sign it.
 func (r *recoveryResult) table(w io.Writer) {
-	fmt.Fprintf(w, "network\t%s, with genesis %s\n", r.ChainID, r.recovery.change.network.Short())
-	for _, addr := range r.silent {
+	if r.run.Current.Rules == nil {
+		r.committedLine(w)
+		return
+	}
+	fmt.Fprintf(w, "network\t%s, with genesis %s\n", r.ChainID, r.run.Network.Short())
+	for _, addr := range r.run.Silent {
 		fmt.Fprintf(w, "note\tno node answers at %s\n", addr)
 	}
 	printKeys(w, "lost", r.Lost)
@@ -71,14 +64,14 @@ func (r *recoveryResult) table(w io.Writer) {
 		fmt.Fprintf(w, "may be lost\tblocks that only the destroyed orderers have; if these return, the network can split\n")
 	}
 	stopping := r.stopping()
-	if len(r.recovery.blocks) == 0 {
+	if !r.run.State.HasBlocks() {
 		orLater := ""
 		if len(stopping) > 0 {
 			orLater = ", or a later one in the log of an orderer"
 		}
-		fmt.Fprintf(w, "chain\tgoes on after block %d%s\n", r.tip, orLater)
+		fmt.Fprintf(w, "chain\tgoes on after block %d%s\n", r.run.Tip, orLater)
 	}
-	if len(r.recovery.blocks) == 0 && len(stopping) > 0 {
+	if !r.run.State.HasBlocks() && len(stopping) > 0 {
 		printKeys(w, "will stop", stopping)
 		fmt.Fprintf(w, "\tuntil the recovery is complete: they cannot go on without it\n")
 	}
@@ -88,7 +81,7 @@ func (r *recoveryResult) table(w io.Writer) {
 
 // stopping returns the present orderers that go on.
 func (r *recoveryResult) stopping() (ids []string) {
-	for _, id := range peerIDs(r.rules.Orderers) {
+	for _, id := range change.IDs(r.run.Current.Orderers) {
 		if !slices.Contains(r.Lost, id) {
 			ids = append(ids, id)
 		}
@@ -101,7 +94,7 @@ func (r *recoveryResult) committedLine(w io.Writer) {
 }
 
 func (r *recoveryResult) printNext(w io.Writer) {
-	isWholeSet := r.Height > 0 && !r.recovery.isClosing(r.recovery.last())
+	isWholeSet := r.Height > 0 && !r.run.State.EndsWithChange()
 	switch missing := r.Required - len(r.Signers); {
 	case isWholeSet:
 		fmt.Fprintf(w, "committed\tup to block %d, by which the lost orderers have changed the rules\nnext\tthe same command again, for the rules from then on\n", r.Height)
@@ -111,13 +104,13 @@ func (r *recoveryResult) printNext(w io.Writer) {
 		fmt.Fprintf(w, "next\tthe same command with --key FILE, by an administrator\n")
 	default:
 		label, what := "must sign", "the request that the remaining orderers stop"
-		if len(r.recovery.blocks) > 0 {
+		if r.run.State.HasBlocks() {
 			what = "the seal of the block with the next orderers"
 		}
 		if len(r.open) > missing {
 			label = fmt.Sprintf("%d of these must sign", missing)
 		}
-		printKeys(w, label, peerIDs(r.open))
+		printKeys(w, label, change.IDs(r.open))
 		fmt.Fprintf(w, "\t%s\nfile\t%s\n", what, r.File)
 		fmt.Fprintf(w, "next\tpeer chain recover --file %s --key FILE, with the same --api, by each of them\n", cli.ShellQuoted(r.File))
 	}

@@ -9,13 +9,16 @@ import (
 
 // The kinds that io/fs lacks.
 var (
-	ErrRefused = errors.New("refused")
-	ErrInvalid = errors.New("invalid")
+	ErrRefused     = errors.New("refused")
+	ErrInvalid     = errors.New("invalid")
+	ErrUsage       = errors.New("wrong usage")
+	ErrUnreachable = errors.New("unreachable")
+	ErrTimedOut    = errors.New("timed out")
 )
 
 // Error is an error that also matches its kind.
 type Error struct {
-	Kind error // ErrRefused, ErrInvalid or fs.ErrNotExist
+	Kind error // one of the above, or fs.ErrNotExist
 	Err  error
 }
 
@@ -35,4 +38,19 @@ func Invalidf(format string, args ...any) error {
 // NotFoundf formats an error which means that a path that the caller has named does not exist.
 func NotFoundf(format string, args ...any) error {
 	return Error{fs.ErrNotExist, fmt.Errorf(format, args...)}
+}
+
+// Usagef formats an error which means that an argument, or a file that it names, is wrong.
+func Usagef(format string, args ...any) error {
+	return Error{ErrUsage, fmt.Errorf(format, args...)}
+}
+
+// Unreachablef formats an error which means that no node answers.
+func Unreachablef(format string, args ...any) error {
+	return Error{ErrUnreachable, fmt.Errorf(format, args...)}
+}
+
+// TimedOutf formats an error which means that a condition was not met in time.
+func TimedOutf(format string, args ...any) error {
+	return Error{ErrTimedOut, fmt.Errorf(format, args...)}
 }

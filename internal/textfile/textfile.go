@@ -86,3 +86,15 @@ func invalidByte(file []byte) int {
 
 // lineAt returns the number of the line that contains the byte at an offset. The first line has number 1.
 func lineAt(file []byte, at int) int { return bytes.Count(file[:at], []byte("\n")) + 1 }
+
+// Unquote removes what e-mail programs add to a text: empty lines, and spaces and signs of quotation before each line.
+func Unquote(text []byte) []byte {
+	var b bytes.Buffer
+	for line := range bytes.Lines(text) {
+		if line = bytes.TrimSpace(bytes.TrimLeft(line, "> \t")); len(line) > 0 {
+			b.Write(line)
+			b.WriteByte('\n')
+		}
+	}
+	return b.Bytes()
+}

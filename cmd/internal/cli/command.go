@@ -120,7 +120,7 @@ func execute(ctx context.Context, root *cobra.Command, args []string, report []f
 	}
 	code := ExitCode(err)
 	if !parsed {
-		code = ExitUsage
+		code, err = ExitUsage, explainStrayArgument(cmd, err)
 	}
 	for _, reported := range report {
 		if reported(cmd, err) {
@@ -132,6 +132,24 @@ func execute(ctx context.Context, root *cobra.Command, args []string, report []f
 		fmt.Fprintf(os.Stderr, "See %s --help.\n", cmd.CommandPath())
 	}
 	return code
+}
+
+// explainStrayArgument replaces cobra's "unknown command" for a command that has no subcommands. The argument is usually the second value
+// of a flag.
+func explainStrayArgument(cmd *cobra.Command, err error) error {
+	if cmd.HasSubCommands() || cmd.Flags().NArg() == 0 || !strings.HasPrefix(err.Error(), "unknown command") {
+		return err
+	}
+	stray, advice := cmd.Flags().Arg(0), ""
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		switch value := f.Value.String(); {
+		case f.Name == "set" && !strings.Contains(value, "="):
+			advice += fmt.Sprintf("; a setting is name=value, as in --set %s=%s", value, stray)
+		case f.Value.Type() == "list":
+			advice += fmt.Sprintf("; separate several values of --%s by commas, without spaces", f.Name)
+		}
+	})
+	return fmt.Errorf("unexpected argument %q: the command takes only flags%s", stray, advice)
 }
 
 // Group returns a command that does nothing itself, and has subcommands.

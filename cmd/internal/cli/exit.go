@@ -57,7 +57,10 @@ func TimedOut(err error) error    { return exitError{ExitTimeout, err} }
 func Usagef(format string, args ...any) error { return Usage(fmt.Errorf(format, args...)) }
 
 // kindCodes are the exit codes for errors of packages that know no exit codes.
-var kindCodes = map[error]int{fs.ErrNotExist: ExitNotFound, errkind.ErrRefused: ExitRefused, errkind.ErrInvalid: ExitCheckFailed}
+var kindCodes = map[error]int{
+	fs.ErrNotExist: ExitNotFound, errkind.ErrRefused: ExitRefused, errkind.ErrInvalid: ExitCheckFailed,
+	errkind.ErrUsage: ExitUsage, errkind.ErrUnreachable: ExitUnreachable, errkind.ErrTimedOut: ExitTimeout,
+}
 
 // ExitCode returns the exit code for a command's error.
 func ExitCode(err error) int {

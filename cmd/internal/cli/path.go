@@ -34,6 +34,22 @@ func (v pathValue) Set(text string) error {
 	return nil
 }
 
+// Paths returns a value for a flag that names one path each time it is given. An empty path is skipped.
+func Paths(to *[]string) Value { return pathsValue{Path(new(string)), to} }
+
+type pathsValue struct {
+	Value // the last path
+	to    *[]string
+}
+
+func (v pathsValue) Set(text string) error {
+	err := v.Value.Set(text)
+	if path := v.String(); err == nil && path != "" {
+		*v.to = append(*v.to, path)
+	}
+	return err
+}
+
 // DefaultFrom makes the value of an environment variable the default of a flag, if the variable is set. If the
 // variable is invalid, the command returns an error when it runs, unless the flag is given.
 func DefaultFrom(cmd *cobra.Command, flag, variable string) {

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/recovery"
 )
 
 // recoverOrderers kills more orderers than may be down, and replaces them as peer chain recover does. They remain members, and later
@@ -58,8 +59,8 @@ func (w *network) replacements(r *chain.Rules, lost []*peer, add int) (steps []c
 	return append(steps, chain.Step{Action: chain.SetOrdererThreshold, Value: uint64(block.DefaultThreshold(count))})
 }
 
-// freezeOrderers stops the running orderers, and returns the unsealed blocks in the furthest log.
-func (w *network) freezeOrderers(r *chain.Rules) (unsealed []*block.Block) {
+// freezeOrderers stops the running orderers, and returns the unsealed blocks with which the chain continues.
+func (w *network) freezeOrderers(r *chain.Rules) []*block.Block {
 	request, l := &chain.FreezeRequest{Set: r.Network}, w.anchor().ledger()
 	if closing := l.State().ChangedAt(); len(closing) > 0 {
 		h, err := l.Header(closing[len(closing)-1])
@@ -69,7 +70,7 @@ func (w *network) freezeOrderers(r *chain.Rules) (unsealed []*block.Block) {
 	for _, key := range signers(r) {
 		request.Sign(key, r.Network)
 	}
-	var furthest *chain.Frozen
+	var logs []recovery.Log
 	for _, p := range w.peers() {
 		if !p.runs() || !r.IsOrderer(p.key.Public()) {
 			continue
@@ -78,12 +79,14 @@ func (w *network) freezeOrderers(r *chain.Rules) (unsealed []*block.Block) {
 		if err != nil {
 			w.fail("an orderer refuses to freeze: "+withoutDetails(err.Error()), "%v: %v", p, err)
 		}
-		if furthest == nil || furthest.IsBehind(frozen) {
-			furthest, unsealed = frozen, blocks
-		}
+		logs = append(logs, recovery.Log{Frozen: frozen, Blocks: blocks})
 	}
 	w.pass(2 * time.Second) // for the blocks that were sealed meanwhile
-	return slices.DeleteFunc(unsealed, func(b *block.Block) bool { return b.Height <= w.anchor().height() })
+	unsealed, err := recovery.Choose(r, w.anchor().ledger().Tip(), time.Now(), logs)
+	if err != nil {
+		w.fail("no log can be chosen", "%v", err)
+	}
+	return unsealed
 }
 
 // sealRecovery has the administrators seal blocks, and a closing block above them. The anchor gets them, and passes them on.

@@ -1,4 +1,4 @@
-package main
+package recovery
 
 import (
 	"bytes"
@@ -10,21 +10,21 @@ import (
 	"slices"
 
 	"grapevine/block"
-	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/change"
+	"grapevine/internal/errkind"
+	"grapevine/internal/textfile"
 )
 
-// recovery is the state of a recovery, which is stored in a file. So several administrators can sign it one after another, and an
+// State is the state of a recovery, which is stored in a file. So several administrators can sign it one after another, and an
 // interrupted command can be repeated. The administrators first sign the change and the request that the remaining orderers stop. When
 // these have stopped, the file gets the blocks, which the administrators seal.
-type recovery struct {
-	set       block.ID // last block before the lost orderers' set
-	change    changeFile
+type State struct {
+	Change    change.File
 	freeze    chain.FreezeRequest
-	destroyed []block.PublicKey // orderers that can never return
+	Destroyed []block.PublicKey // orderers that can never return
 	removed   []block.PublicKey // orderers whose keys others have
 	blocks    []recoveredBlock  // the last one has the change, unless it is an orderer's closing block; empty: the orderers have not stopped yet
 }
@@ -53,8 +53,8 @@ type recoveryBlockJSON struct {
 
 const recoveryVersion = 1
 
-func (r *recovery) encode() ([]byte, error) {
-	out := recoveryJSON{Version: recoveryVersion, Network: r.change.network, Change: r.change.Bytes(), Freeze: r.freeze.Bytes(), Destroyed: peerIDs(r.destroyed), Removed: peerIDs(r.removed)}
+func (r *State) encode() ([]byte, error) {
+	out := recoveryJSON{Version: recoveryVersion, Network: r.Change.Network, Change: r.Change.Bytes(), Freeze: r.freeze.Bytes(), Destroyed: change.IDs(r.Destroyed), Removed: change.IDs(r.removed)}
 	for _, b := range r.blocks {
 		signatures := map[string][]byte{}
 		for key, s := range b.signatures {
@@ -66,17 +66,25 @@ func (r *recovery) encode() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-func decodeRecovery(text []byte) (*recovery, error) {
+// decodeState decodes a file, also as editors and e-mail programs leave it: with text around it, quoted, or with wrapped lines. No value
+// in it has white space.
+func decodeState(file []byte) (*State, error) {
+	text, err := textfile.Decode(file)
+	if err != nil {
+		return nil, err
+	}
+	text = bytes.Join(bytes.Fields(textfile.Unquote(text)), nil)
+	text = text[max(0, bytes.Index(text, []byte(`{"`))):]
 	var in recoveryJSON
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&in); err != nil {
-		return nil, fmt.Errorf("it is no file of peer chain recover: %w", err)
+		return nil, fmt.Errorf("it is damaged, or no file of peer chain recover: get the file again (%w)", err)
 	}
 	if in.Version != recoveryVersion {
 		return nil, fmt.Errorf("it has version %d, and this software reads version %d", in.Version, recoveryVersion)
 	}
-	change, err := chain.DecodeSignedChange(in.Change)
+	signed, err := chain.DecodeSignedChange(in.Change)
 	if err != nil {
 		return nil, err
 	}
@@ -84,9 +92,9 @@ func decodeRecovery(text []byte) (*recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &recovery{set: request.Set, change: changeFile{in.Network, *change}, freeze: *request}
-	if r.destroyed, err = parseIDs("destroyed", in.Destroyed); err == nil {
-		r.removed, err = parseIDs("remove-orderer", in.Removed)
+	r := &State{Change: change.File{Network: in.Network, SignedChange: *signed}, freeze: *request}
+	if r.Destroyed, err = change.ParseIDs("destroyed", in.Destroyed); err == nil {
+		r.removed, err = change.ParseIDs("remove-orderer", in.Removed)
 	}
 	if err != nil {
 		return nil, err
@@ -114,20 +122,20 @@ func (b *recoveryBlockJSON) decode() (recoveredBlock, error) {
 	return out, err
 }
 
-// readRecovery reads a file. The error is fs.ErrNotExist if there is none.
-func readRecovery(path string) (*recovery, error) {
+// readState reads a file. The error is fs.ErrNotExist if there is none.
+func readState(path string) (*State, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	r, err := decodeRecovery(text)
+	r, err := decodeState(text)
 	if err != nil {
-		return nil, cli.Usagef("%s: %w", path, err)
+		return nil, errkind.Usagef("%s: %w", path, err)
 	}
 	return r, nil
 }
 
-func (r *recovery) save(path string) error {
+func (r *State) save(path string) error {
 	text, err := r.encode()
 	if err != nil {
 		return err
@@ -136,29 +144,60 @@ func (r *recovery) save(path string) error {
 }
 
 // lost returns the orderers that do not take part in the recovery, though some may answer.
-func (r *recovery) lost() []block.PublicKey { return slices.Concat(r.destroyed, r.removed) }
+func (r *State) lost() []block.PublicKey { return slices.Concat(r.Destroyed, r.removed) }
 
 // isClosing reports whether a block has the change of this recovery.
-func (r *recovery) isClosing(b *block.Block) bool {
-	if !b.Closing {
+func (r *State) isClosing(b *block.Block) bool {
+	if !b.Closing || len(b.Txs) != 1 {
 		return false
 	}
 	c, err := chain.DecodeSignedChange(b.Txs[0].Payload)
-	return err == nil && bytes.Equal(c.Change.Bytes(), r.change.Change.Bytes())
+	return err == nil && bytes.Equal(c.Change.Bytes(), r.Change.Change.Bytes())
 }
 
-// last returns the ID of the last block.
-func (r *recovery) last() *block.Block { return r.blocks[len(r.blocks)-1].Block }
+// HasBlocks reports whether the orderers are frozen, and the blocks are made.
+func (r *State) HasBlocks() bool { return len(r.blocks) > 0 }
+
+// EndsWithChange reports whether the last block has the change of this recovery. Otherwise it has a change by the lost orderers.
+func (r *State) EndsWithChange() bool { return r.HasBlocks() && r.isClosing(r.last()) }
+
+// follows reports whether one of the blocks has the given parent.
+func (r *State) follows(parent block.ID) bool {
+	return slices.ContainsFunc(r.blocks, func(b recoveredBlock) bool { return b.Parent == parent })
+}
+
+// check returns an error if an administrator should not sign a state, which comes from another one.
+func (r *State) check(rules *chain.Rules) error {
+	if _, err := rules.Preview(&r.Change.Change); err != nil {
+		return errkind.Refusedf("%w", err)
+	}
+	for i, b := range r.blocks {
+		isRecovery := r.isClosing(b.Block)
+		if i > 0 && b.CheckParent(r.blocks[i-1].Tip()) != nil || isRecovery && i < len(r.blocks)-1 {
+			return errkind.Refusedf("the file is damaged: its blocks do not follow each other")
+		}
+		if isRecovery {
+			continue
+		}
+		if _, err := rules.Check(b.Block, chain.Verified{}); err != nil {
+			return errkind.Refusedf("the file has a block that is neither by an orderer nor has the file's change: %w", err)
+		}
+	}
+	return nil
+}
+
+// last returns the last block.
+func (r *State) last() *block.Block { return r.blocks[len(r.blocks)-1].Block }
 
 // seal adds an administrator's signature to all seals. An administrator must not seal two recoveries of one set, which would fork the
 // chain. So a file beside the key has the ID of the last block that the key has sealed.
-func (r *recovery) seal(key sig.Key, keyPath string) error {
-	path, id := fmt.Sprintf("%s.sealed-%s", keyPath, r.set.Short()), r.last().ID()
+func (r *State) seal(key change.Key) error {
+	path, id := fmt.Sprintf("%s.sealed-%s", key.Path, r.freeze.Set.Short()), r.last().ID()
 	err := durable.Create(path, []byte(id.String()+"\n"), 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		var known []byte
 		if known, err = os.ReadFile(path); err == nil && string(bytes.TrimSpace(known)) != id.String() {
-			err = cli.Refused(fmt.Errorf("this key has sealed another recovery of the same orderers, which ends with block %.8s: go on with the file of that recovery. Two of them would split the network. Only if nobody has the seal of the other one, delete %s", known, path))
+			err = errkind.Refusedf("this key has sealed another recovery of the same orderers, which ends with block %.8s: go on with the file of that recovery. Two of them would split the network. Only if nobody has the seal of the other one, delete %s", known, path)
 		}
 	}
 	if err != nil {
@@ -166,13 +205,13 @@ func (r *recovery) seal(key sig.Key, keyPath string) error {
 	}
 	for _, b := range r.blocks {
 		id := b.ID()
-		b.signatures[key.Public()] = key.Sign(block.DomainAdministratorSeal, r.change.network, id[:])
+		b.signatures[key.Public()] = key.Sign(block.DomainAdministratorSeal, r.Change.Network, id[:])
 	}
 	return nil
 }
 
 // sealed returns the encoded blocks with their seals. It returns an error if a signature is wrong or missing.
-func (r *recovery) sealed(rules *chain.Rules) (raw [][]byte, err error) {
+func (r *State) sealed(rules *chain.Rules) (raw [][]byte, err error) {
 	for _, b := range r.blocks {
 		s := &block.Seal{Kind: block.SealByAdministrators}
 		for i, key := range rules.Administrators {
@@ -182,15 +221,15 @@ func (r *recovery) sealed(rules *chain.Rules) (raw [][]byte, err error) {
 			}
 		}
 		if err := rules.VerifySeal(b.ID(), s); err != nil {
-			return nil, cli.Refused(err)
+			return nil, errkind.Refusedf("%w", err)
 		}
 		raw = append(raw, block.AppendSeal(b.Bytes(), s))
 	}
 	return raw, nil
 }
 
-// signers returns the administrators that have signed the current step of the recovery.
-func (r *recovery) signers(rules *chain.Rules) (signed, open []block.PublicKey) {
+// Signers returns the administrators that have signed the current step of the recovery.
+func (r *State) Signers(rules *chain.Rules) (signed, open []block.PublicKey) {
 	for _, key := range rules.Administrators {
 		_, hasSigned := r.freeze.Signatures[key]
 		if len(r.blocks) > 0 {

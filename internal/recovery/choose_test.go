@@ -1,4 +1,4 @@
-package main
+package recovery
 
 import (
 	"math"
@@ -14,11 +14,11 @@ func TestRecoveryChoosesTheLogWithTheSignedBlocks(t *testing.T) {
 	at := func(height uint64, timeNano int64) *block.Block {
 		return block.New(block.SignedHeader{Header: block.Header{Height: height, TimeNano: timeNano}}, nil)
 	}
-	answer := func(signed *block.Block, term uint64, blocks ...*block.Block) frozenLog {
-		return frozenLog{&chain.Frozen{SignedHeight: signed.Height, SignedID: signed.ID(), Term: term}, blocks}
+	answer := func(signed *block.Block, term uint64, blocks ...*block.Block) Log {
+		return Log{&chain.Frozen{SignedHeight: signed.Height, SignedID: signed.ID(), Term: term}, blocks}
 	}
 	tip, next, rival := at(7, 1), at(8, 2), at(8, 3)
-	for name, logs := range map[string][]frozenLog{
+	for name, logs := range map[string][]Log{
 		"the signer has lost the block":       {answer(next, 0), answer(tip, 1, next)},
 		"a height is claimed without a block": {answer(next, 1, next), answer(at(math.MaxInt64, 4), 9)},
 		"fewer orderers have signed a rival":  {answer(next, 1, next), answer(next, 1, next), answer(rival, 9, rival)},

@@ -1,7 +1,9 @@
-package main
+package change
 
 import (
 	"bytes"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,10 +15,10 @@ import (
 
 func TestChangeFile(t *testing.T) {
 	one, two := sig.NewKey([32]byte{1}), sig.NewKey([32]byte{2})
-	newChange := func(value uint64, keys ...sig.Key) *changeFile {
-		c := &changeFile{block.ID{7}, chain.SignedChange{Change: chain.Change{Rules: 3, Steps: []chain.Step{{Action: chain.SetMaxTxBytes, Value: value}}}}}
+	newChange := func(value uint64, keys ...sig.Key) *File {
+		c := &File{block.ID{7}, chain.SignedChange{Change: chain.Change{Rules: 3, Steps: []chain.Step{{Action: chain.SetMaxTxBytes, Value: value}}}}}
 		for _, k := range keys {
-			c.Sign(k, c.network)
+			c.Sign(k, c.Network)
 		}
 		return c
 	}
@@ -34,10 +36,12 @@ func TestChangeFile(t *testing.T) {
 		"forwarded":            {"> " + strings.ReplaceAll(text, "\n", "\n>> "), 1},
 		"indented":             {strings.ReplaceAll(text, "\n", "\n\t"), 1},
 		"two copies in a file": {text + string(newChange(1000, two).encode()), 2},
+		"wrapped at a space":   {strings.Replace(text, "Network: ", "Network: \n", 1), 1},
+		"wrapped within words": {regexp.MustCompile(`.{72}`).ReplaceAllString(text, "$0\r\n"), 1},
 		"unsigned":             {string(newChange(1000).encode()), 0},
 	} {
-		got, err := decodeChange([]byte(c.text))
-		if err != nil || got.network != (block.ID{7}) || len(got.Signatures) != c.signers || !bytes.Equal(got.Change.Bytes(), newChange(1000).Change.Bytes()) {
+		got, err := decode([]byte(c.text))
+		if err != nil || got.Network != (block.ID{7}) || len(got.Signatures) != c.signers || !bytes.Equal(got.Change.Bytes(), newChange(1000).Change.Bytes()) {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}
@@ -50,10 +54,11 @@ func TestChangeFile(t *testing.T) {
 		"another network": {strings.Replace(text, "Network: 07", "Network: 08", 1), "does not match the change"},
 		"no network":      {strings.Replace(text, "Network: 07", "Net: 07", 1), `"Network: ID"`},
 		"an edited step":  {string(forged.encode()), "does not match the change"},
+		"a line is lost":  {regexp.MustCompile(`(?m)^\S{64}\n(\S+\n-----END)`).ReplaceAllString(text, "$1"), "damaged, as if a line were lost: get the file again"},
 		"two changes":     {text + string(newChange(1001).encode()), "copies of one change"},
 		"other content":   {strings.ReplaceAll(text, pemType, "CERTIFICATE"), "no complete change"},
 	} {
-		if got, err := decodeChange([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.says) {
+		if got, err := decode([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: got %+v, %v: want an error that says %q", name, got, err, c.says)
 		}
 	}
@@ -61,7 +66,7 @@ func TestChangeFile(t *testing.T) {
 
 // Each administrator can add a signature, so the change must leave room for all of them.
 func TestSizeOfAChange(t *testing.T) {
-	c := &changeFile{}
+	c := &File{}
 	for i := range 31_500 { // of 33 bytes each
 		c.Change.Steps = append(c.Change.Steps, chain.Step{Action: chain.AddMember, Key: block.PublicKey{byte(i), byte(i >> 8)}})
 	}
@@ -76,13 +81,12 @@ func TestSizeOfAChange(t *testing.T) {
 // Where no node can be asked, somebody may sign with the key of no administrator. This must not spoil the file.
 func TestSignatureOfNoAdministrator(t *testing.T) {
 	one, other := sig.NewKey([32]byte{1}), sig.NewKey([32]byte{2})
-	c := &changeFile{block.ID{7}, chain.SignedChange{Change: chain.Change{Steps: []chain.Step{{Action: chain.SetMaxTxBytes, Value: 1000}}}}}
-	c.Sign(one, c.network)
-	c.Sign(other, c.network)
-	r := newChangeResult(c, networkRules{Rules: &chain.Rules{Administrators: []block.PublicKey{one.Public()}, AdministratorThreshold: 1}})
-	var text strings.Builder
-	r.table(&text)
-	if len(r.Signers) != 1 || r.missing() != 0 || !strings.Contains(text.String(), "the signature of "+genesis.PeerID(other.Public())+" does not count") {
-		t.Errorf("the result is %+v, and prints\n%s", r, &text)
+	c := &File{block.ID{7}, chain.SignedChange{Change: chain.Change{Steps: []chain.Step{{Action: chain.SetMaxTxBytes, Value: 1000}}}}}
+	c.Sign(one, c.Network)
+	c.Sign(other, c.Network)
+	rules := &chain.Rules{Administrators: []block.PublicKey{one.Public()}, AdministratorThreshold: 1}
+	signers, notes := c.ByAdministrators(rules).Signers(), strings.Join(c.Notes(rules), "; ")
+	if !slices.Equal(signers, rules.Administrators) || !strings.Contains(notes, "the signature of "+genesis.PeerID(other.Public())+" does not count") {
+		t.Errorf("the signers are %v, and the notes %q", signers, notes)
 	}
 }

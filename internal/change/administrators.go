@@ -1,0 +1,118 @@
+package change
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"grapevine/block"
+	"grapevine/block/sig"
+	"grapevine/chain"
+	"grapevine/genesis"
+	"grapevine/internal/errkind"
+	"grapevine/internal/textfile"
+)
+
+// administratorActions are the actions that change who can change the rules.
+var administratorActions = []chain.Action{chain.AddAdministrator, chain.RemoveAdministrator, chain.SetAdministratorThreshold}
+
+// Key is a private key with the path of its file.
+type Key struct {
+	sig.Key
+	Path string
+}
+
+// SignWith adds the signatures of administrators. A key that the change adds signs too, which proves that it exists. If the rules are
+// nil, they are unknown, and every key signs.
+func (c *File) SignWith(keys []Key, r *chain.Rules) error {
+	for _, key := range keys {
+		if r != nil && !c.maySign(key.Public(), r) {
+			return errkind.Refusedf("the key in %s is that of %s, which is no administrator of this network: want the key of %s", key.Path, genesis.PeerID(key.Public()), strings.Join(IDs(r.Administrators), " or "))
+		}
+		c.Sign(key.Key, c.Network)
+	}
+	return nil
+}
+
+func (c *File) maySign(key block.PublicKey, r *chain.Rules) bool {
+	return r.IsAdministrator(key) || slices.Contains(c.Keys(chain.AddAdministrator), key)
+}
+
+// ByAdministrators returns the change as a block has it: with only the signatures of the present administrators.
+func (c *File) ByAdministrators(r *chain.Rules) *chain.SignedChange {
+	signatures := maps.Clone(c.Signatures)
+	maps.DeleteFunc(signatures, func(key block.PublicKey, _ block.Signature) bool { return !r.IsAdministrator(key) })
+	return &chain.SignedChange{Change: c.Change, Signatures: signatures}
+}
+
+// unsigned returns those of the keys that have not signed.
+func (c *File) unsigned(keys []block.PublicKey) []block.PublicKey {
+	return slices.DeleteFunc(slices.Clone(keys), func(key block.PublicKey) bool {
+		_, signed := c.Signatures[key]
+		return signed
+	})
+}
+
+// ConfirmFlag is the flag by which the submitter of a change vouches for keys that have not signed it.
+const ConfirmFlag = "confirm-administrators"
+
+// CheckAdministrators returns an error if the change replaces the administrators, or their threshold, and no quorum of the next ones has
+// signed it. Only a signature proves that an ID is typed correctly and that its key is not lost, and without such a quorum no later
+// change could correct the mistake.
+func (c *File) CheckAdministrators(r *chain.Rules) error {
+	if !has(c.Change.Steps, administratorActions...) {
+		return nil
+	}
+	next, err := r.Preview(&c.Change)
+	if err != nil {
+		return errkind.Refusedf("%w", err)
+	}
+	unproven := c.unsigned(next.Administrators)
+	proven := len(next.Administrators) - len(unproven)
+	if proven >= next.AdministratorThreshold {
+		return nil
+	}
+	return errkind.Refusedf("%d of the next administrators must sign later changes, and %d of them have signed this one. If a key of %s is mistyped or lost, the rules can never change again. Let them sign too, or name their key files in place of the IDs; or compare the IDs with what peer key show prints, and add --%s", next.AdministratorThreshold, proven, strings.Join(IDs(unproven), ", "), ConfirmFlag)
+}
+
+// ReadAdministrators resolves the values of a flag that names administrators: IDs, key files, and files with IDs. It returns all IDs, and
+// the keys in the key files.
+func ReadAdministrators(flag string, names []string) (ids []string, keys []Key, err error) {
+	for _, name := range names {
+		_, idErr := genesis.ParsePeerID(name)
+		if idErr == nil {
+			ids = append(ids, name)
+			continue
+		}
+		file, err := os.ReadFile(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, nil, errkind.NotFoundf("--%s %s: this is neither a file nor an ID (%w); peer key new --file FILE creates a key", flag, name, idErr)
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("--%s: %w", flag, err)
+		}
+		text, err := textfile.Decode(file)
+		if err != nil {
+			return nil, nil, errkind.Usagef("--%s %s: %w", flag, name, err)
+		}
+		if _, err := hex.DecodeString(strings.TrimSpace(string(text))); err != nil || len(text) == 0 {
+			listed, err := genesis.ParsePeers(text)
+			if err != nil {
+				return nil, nil, errkind.Usagef("--%s %s: want a file with one ID per line, or a key file: %w", flag, name, err)
+			}
+			ids = append(ids, listed...)
+			continue
+		}
+		key, err := sig.LoadKey(name)
+		if err != nil {
+			return nil, nil, errkind.Usagef("--%s: %w", flag, err)
+		}
+		ids, keys = append(ids, genesis.PeerID(key.Public())), append(keys, Key{key, name})
+	}
+	return ids, keys, nil
+}

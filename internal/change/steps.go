@@ -1,0 +1,168 @@
+package change
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/genesis"
+	"grapevine/internal/errkind"
+)
+
+// KeyFlags has the flag of peer chain propose for each action with a key.
+var KeyFlags = map[chain.Action]string{
+	chain.AddMember: "admit", chain.RemoveMember: "remove", chain.Exclude: "exclude", chain.Readmit: "readmit",
+	chain.AddOrderer: "add-orderer", chain.RemoveOrderer: "remove-orderer",
+	chain.AddAdministrator: "add-administrator", chain.RemoveAdministrator: "remove-administrator",
+}
+
+// SettingName returns the name by which --set knows an action, such as "max_tx_bytes".
+func SettingName(a chain.Action) (name string, isSetting bool) {
+	return strings.CutPrefix(a.String(), "set ")
+}
+
+// Setting returns the value of a setting in the rules.
+func Setting(r *chain.Rules, a chain.Action) uint64 {
+	switch a {
+	case chain.SetAdmission:
+		if r.Permissioned {
+			return chain.AdmitMembers
+		}
+		return chain.AdmitAll
+	case chain.SetOrdererThreshold:
+		return uint64(r.Threshold)
+	case chain.SetAdministratorThreshold:
+		return uint64(r.AdministratorThreshold)
+	case chain.SetMaxTxBytes:
+		return uint64(r.Limits.MaxTxBytes)
+	case chain.SetMaxBodyBytes:
+		return uint64(r.Limits.MaxBodyBytes)
+	case chain.SetMaxBlockTxs:
+		return uint64(r.Limits.MaxBlockTxs)
+	}
+	return r.Limits.MaxLifetime
+}
+
+// CheckDuplicates returns an error if a step, or a setting, occurs twice.
+func CheckDuplicates(steps []chain.Step) error {
+	type target struct {
+		chain.Action
+		key string
+	}
+	seen := map[target]bool{}
+	for _, s := range steps {
+		of := target{Action: s.Action}
+		if _, isSetting := SettingName(s.Action); !isSetting {
+			of.key = s.Operand()
+		}
+		if seen[of] {
+			return errkind.Usagef("%s: the change has this twice", s)
+		}
+		seen[of] = true
+	}
+	return nil
+}
+
+// flags returns the flags of peer chain propose for the change, or "…" if there are many.
+func (c *File) flags() string {
+	const maxSteps = 5
+	if len(c.Change.Steps) > maxSteps {
+		return "…"
+	}
+	var flags []string
+	for _, s := range c.Change.Steps {
+		if setting, isSetting := SettingName(s.Action); isSetting {
+			flags = append(flags, "--set "+setting+"="+s.Operand())
+		} else {
+			flags = append(flags, "--"+KeyFlags[s.Action]+" "+s.Operand())
+		}
+	}
+	return strings.Join(flags, " ")
+}
+
+// Keys returns the keys of the steps with an action.
+func (c *File) Keys(a chain.Action) (keys []block.PublicKey) {
+	for _, s := range c.Change.Steps {
+		if s.Action == a {
+			keys = append(keys, s.Key)
+		}
+	}
+	return keys
+}
+
+// has reports whether a step has one of the actions.
+func has(steps []chain.Step, actions ...chain.Action) bool {
+	return slices.ContainsFunc(steps, func(s chain.Step) bool { return slices.Contains(actions, s.Action) })
+}
+
+// WithThresholds adds a threshold if the steps change the number of orderers or administrators, and do not set it. Orderers get the
+// default. Administrators get a majority, unless they have chosen a higher threshold: that stays, as far as it can.
+func WithThresholds(steps []chain.Step, r *chain.Rules) []chain.Step {
+	growth := map[chain.Action]int{}
+	for _, s := range steps {
+		growth[s.Action]++
+	}
+	follow := func(set chain.Action, before, after, threshold int) {
+		if after != before && uint64(threshold) != Setting(r, set) && !has(steps, set) && after > 0 {
+			steps = append(steps, chain.Step{Action: set, Value: uint64(threshold)})
+		}
+	}
+	count := len(r.Orderers) + growth[chain.AddOrderer] - growth[chain.RemoveOrderer]
+	follow(chain.SetOrdererThreshold, len(r.Orderers), count, block.DefaultThreshold(count))
+
+	count = len(r.Administrators) + growth[chain.AddAdministrator] - growth[chain.RemoveAdministrator]
+	threshold := Majority(count)
+	if r.AdministratorThreshold > Majority(len(r.Administrators)) {
+		threshold = min(max(threshold, r.AdministratorThreshold), count)
+	}
+	follow(chain.SetAdministratorThreshold, len(r.Administrators), count, threshold)
+	return steps
+}
+
+// Majority returns the default threshold for a number of administrators.
+func Majority(administrators int) int { return administrators/2 + 1 }
+
+// Notes returns the consequences of a change of the given rules that its steps do not show.
+func (c *File) Notes(r *chain.Rules) (notes []string) {
+	for _, key := range c.Signers() {
+		if !c.maySign(key, r) { // somebody has signed with a wrong key where no node could be asked
+			notes = append(notes, fmt.Sprintf("the signature of %s does not count, since this is no administrator", genesis.PeerID(key)))
+		}
+	}
+	next, err := r.Preview(&c.Change)
+	if err != nil {
+		return notes
+	}
+	steps := c.Change.Steps
+	if !next.Permissioned && has(steps, chain.AddMember, chain.RemoveMember) {
+		notes = append(notes, "every peer may connect, so the list of members has no effect until admission is list")
+	}
+	if next.Permissioned && !r.Permissioned {
+		notes = append(notes, fmt.Sprintf("peers other than the orderer and %s lose their connections", count(len(next.Members), "member")))
+	}
+	if has(steps, ordererActions...) {
+		down := "none"
+		if spare := len(next.Orderers) - next.Threshold; spare > 0 {
+			down = strconv.Itoa(spare)
+		}
+		notes = append(notes, fmt.Sprintf("%d of %s must then sign a block, so that %s may be down", next.Threshold, count(len(next.Orderers), "orderer"), down))
+	}
+	if has(steps, administratorActions...) {
+		notes = append(notes, fmt.Sprintf("%d of %d administrators must sign later changes", next.AdministratorThreshold, len(next.Administrators)))
+	}
+	for _, key := range c.unsigned(c.Keys(chain.AddAdministrator)) {
+		notes = append(notes, fmt.Sprintf("the new administrator %s has not signed, so nothing proves that this key exists", genesis.PeerID(key)))
+	}
+	return notes
+}
+
+// count returns a number with a noun, as in "2 members".
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}

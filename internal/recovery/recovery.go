@@ -1,0 +1,309 @@
+// Package recovery is the coordinator by which administrators replace orderers when too few are left to order a block. It decides which
+// chain survives.
+//
+// The administrators sign a request that freezes the remaining orderers. The coordinator takes the highest sealed block of the members,
+// continues it with the unsealed blocks that may have a seal elsewhere (see Choose), and adds a closing block that names the next
+// orderers. The administrators seal these blocks, and the members append them. A file holds the state in between, so that several
+// administrators can sign one after another, and an interrupted run can be repeated.
+//
+// What a member reports is a claim. The coordinator believes a block because of its signatures, and the rules and the history of a draft
+// because all members agree on them. Otherwise it stops before anything is sealed, and names the member; Options.Ignored passes over it.
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/genesis"
+	"grapevine/internal/change"
+	"grapevine/internal/errkind"
+)
+
+// Options describe a recovery. Error messages name them as the flags of peer chain recover.
+type Options struct {
+	Add       []block.PublicKey // new orderers
+	Destroyed []block.PublicKey // orderers that can never return
+	Removed   []block.PublicKey // orderers whose keys others have
+	Ignored   []block.PublicKey // members whose reports do not count
+	Trust     block.Tip         // block with which the chain continues, if the members have different ones
+
+	File string // holds the state; empty: a file in Dir, named after the lost set of orderers
+	Dir  string
+
+	Keys []change.Key // of the administrators that sign; none: Run changes nothing
+	// FirstAdministrators returns the administrators for a network that has none, and those of their keys that are at hand.
+	FirstAdministrators func() (genesis.Administrators, []change.Key, error)
+	Confirmed           bool      // the caller vouches for first administrators whose keys are not at hand
+	Progress            io.Writer // gets a line if Run waits long
+}
+
+// Result is the outcome of Run.
+type Result struct {
+	Current change.Current // the rules of the lost orderers; without rules if the recovery was complete before
+	Network block.ID
+	State   *State
+	File    string   // empty: nothing was signed
+	Tip     uint64   // greatest height of the members
+	Silent  []string // addresses of the members that do not answer
+	Height  uint64   // of the last block that the administrators have sealed; 0: it is not committed
+}
+
+// coordinator is the state of one run.
+type coordinator struct {
+	Options
+	all       members // all that answer
+	branch    members // those that have the trusted block
+	witnesses members // those of the branch whose reports count
+	current   change.Current
+	set       block.ID // last block before the lost orderers' set
+	state     *State
+}
+
+// Run adds the signatures of Options.Keys to a recovery, and does everything that is possible with the signatures so far. Given are all
+// members that may still run.
+func Run(ctx context.Context, given []Member, o Options) (*Result, error) {
+	c, res := &coordinator{Options: o}, &Result{}
+	var err error
+	if c.all, res.Silent, err = reach(ctx, given); err != nil {
+		return nil, err
+	}
+	if err := c.selectWitnesses(ctx); err != nil {
+		return nil, err
+	}
+	if r := c.committed(ctx); r != nil {
+		current := change.Current{ChainID: c.witnesses[0].status.ChainId}
+		return &Result{Current: current, Network: r.Change.Network, State: r, File: c.File, Height: r.last().Height}, nil
+	}
+	if err := c.agreeOnRules(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.checkKeys(); err != nil {
+		return nil, err
+	}
+	if err := c.open(ctx); err != nil {
+		return nil, err
+	}
+	if !c.state.HasBlocks() {
+		if _, err := c.provenTip(ctx); err != nil {
+			return nil, err
+		}
+	}
+	res.Current, res.Network, res.State, res.Tip = c.current, c.current.Network, c.state, c.witnesses[0].status.Height
+	if len(c.Keys) == 0 {
+		return res, nil
+	}
+	if err := c.advance(ctx); err != nil {
+		return nil, err
+	}
+	res.File = c.File
+	res.Height, err = c.submit(ctx)
+	return res, err
+}
+
+// selectWitnesses sets branch and witnesses. Members on other branches are ignored from then on.
+func (c *coordinator) selectWitnesses(ctx context.Context) (err error) {
+	if c.branch, err = c.all.onBranch(ctx, c.Trust); err != nil {
+		return err
+	}
+	c.Ignored = slices.Clone(c.Ignored)
+	for _, m := range c.all {
+		if !slices.Contains(c.branch, m) {
+			c.Ignored = append(c.Ignored, m.key)
+		}
+	}
+	c.witnesses = c.branch.without(func(m *member) bool { return slices.Contains(c.Ignored, m.key) })
+	if len(c.witnesses) == 0 {
+		return errkind.Usagef("--ignore names all nodes that answer: add the address of another member to --api")
+	}
+	return nil
+}
+
+// committed returns the state in Options.File if its blocks are in the chain, and otherwise nil. If some members have them and others
+// wait for them, only the latter remain witnesses: the former may lie, and the blocks are submitted again.
+func (c *coordinator) committed(ctx context.Context) *State {
+	r, err := readState(c.File)
+	if err != nil || !r.HasBlocks() { // open reports the error
+		return nil
+	}
+	lacking := c.witnesses.without(func(m *member) bool {
+		id, err := m.blockID(ctx, r.last().Height)
+		return err == nil && id == r.last().ID()
+	})
+	switch {
+	case len(lacking) == len(c.witnesses):
+		return nil
+	case slices.ContainsFunc(lacking, func(m *member) bool { return r.follows(m.tip) }):
+		c.witnesses = lacking
+		return nil
+	}
+	return r
+}
+
+// agreeOnRules waits until all witnesses report the same rules and the same set of orderers.
+func (c *coordinator) agreeOnRules(ctx context.Context) error {
+	return poll(ctx, func() (pending, err error) {
+		var first *member
+		for _, m := range slices.Clone(c.witnesses) {
+			current, set, err := m.rules(ctx)
+			switch {
+			case errors.As(err, new(change.OldSoftwareError)) && len(c.witnesses) > 1:
+				c.witnesses = c.witnesses.without(func(other *member) bool { return other == m })
+			case err != nil:
+				return nil, err
+			case first == nil:
+				first, c.current, c.set = m, current, set
+			case set != c.set || !reflect.DeepEqual(current.Rules, c.current.Rules):
+				return fmt.Errorf("the nodes at %s and %s report different rules: wait until both have caught up, compare them with peer chain show, or %s", first.Addr(), m.Addr(), ignoreOneOf(first, m)), nil
+			}
+		}
+		return nil, nil
+	})
+}
+
+// checkKeys returns an error unless the keys may sign.
+func (c *coordinator) checkKeys() error {
+	if !c.current.Amendable() && len(c.Keys) == 0 {
+		return errkind.Refusedf("network %s has no administrators, so only its orderer's key can decide: give it with --key, identity.key in the orderer's home", c.current.ChainID)
+	}
+	for _, key := range c.Keys {
+		if !c.current.IsAdministrator(key.Public()) {
+			return errkind.Refusedf("the key in %s is that of %s, which is no administrator of this network", key.Path, genesis.PeerID(key.Public()))
+		}
+	}
+	return nil
+}
+
+// open reads the state of the recovery. If there is none yet, open creates it from the options.
+func (c *coordinator) open(ctx context.Context) error {
+	if c.File == "" {
+		c.File = filepath.Join(c.Dir, fmt.Sprintf("recovery-%s.json", c.set.Short()))
+	}
+	r, err := readState(c.File)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return c.begin(ctx)
+	case err != nil:
+		return err
+	case r.Change.Network != c.current.Network:
+		return errkind.Refusedf("%s belongs to another network", c.File)
+	case r.freeze.Set != c.set:
+		return errkind.Refusedf("%s replaces the orderers after block %s, and the current ones began after block %s: the recovery is complete, or another change was committed; peer chain show lists it", c.File, r.freeze.Set.Short(), c.set.Short())
+	case len(c.Add)+len(c.Destroyed)+len(c.Removed) > 0 && !c.describes(r):
+		remedy := "or begin again with another --file"
+		if r.HasBlocks() {
+			remedy = "its block may be sealed already, and a second one would split the network"
+		}
+		return errkind.Refusedf("%s has another change already: go on without --add-orderer, --remove-orderer and --destroyed; %s", c.File, remedy)
+	}
+	c.state = r
+	return r.check(c.current.Rules)
+}
+
+// describes reports whether the options describe an existing recovery, as when the same command is repeated.
+func (c *coordinator) describes(r *State) bool {
+	isSame := func(a, b []block.PublicKey) bool {
+		return slices.Equal(slices.Sorted(slices.Values(change.IDs(a))), slices.Sorted(slices.Values(change.IDs(b))))
+	}
+	return isSame(c.Add, r.Change.Keys(chain.AddOrderer)) && isSame(c.Destroyed, r.Destroyed) && isSame(c.Removed, r.removed)
+}
+
+// begin creates the state of a recovery that nobody has signed.
+func (c *coordinator) begin(ctx context.Context) error {
+	c.state = &State{freeze: chain.FreezeRequest{Set: c.set}, Destroyed: c.Destroyed, removed: c.Removed}
+	rules := c.current.Rules
+	answering := c.all.orderers(rules, c.state.lost())
+	if err := c.checkNeeded(answering); err != nil {
+		return err
+	}
+	if err := c.checkLost(ctx, answering); err != nil {
+		return err
+	}
+	if len(answering)+len(c.Add) == 0 {
+		return errkind.Usagef("no orderer answers: name at least one new orderer with --add-orderer")
+	}
+	var steps []chain.Step
+	for _, key := range rules.Orderers {
+		if answering[key] == nil {
+			steps = append(steps, chain.Step{Action: chain.RemoveOrderer, Key: key})
+		}
+	}
+	for _, key := range c.Add {
+		steps = append(steps, chain.Step{Action: chain.AddOrderer, Key: key})
+	}
+	steps = change.WithThresholds(steps, rules)
+	if !rules.Amendable() {
+		first, keys, err := c.FirstAdministrators()
+		if err != nil {
+			return err
+		}
+		steps = append(change.UpgradeSteps(first, rules), steps...)
+		proof := change.New(rules, steps)
+		if err := proof.SignWith(slices.Concat(c.Keys, keys), rules); err != nil {
+			return err
+		}
+		if err := proof.CheckAdministrators(rules); err != nil && !c.Confirmed {
+			return err
+		}
+	}
+	c.state.Change = *change.New(rules, steps)
+	if _, err := rules.Preview(&c.state.Change.Change); err != nil {
+		return errkind.Refusedf("%w", err)
+	}
+	if len(c.Keys) == 0 {
+		return c.state.Change.CheckOrderers(ctx, c.witnesses[0], c.current)
+	}
+	if _, err := c.provenTip(ctx); err != nil { // the new orderers have to reach this height
+		return err
+	}
+	return c.state.Change.AwaitOrderers(ctx, c.witnesses[0], c.current, c.Progress)
+}
+
+// checkNeeded returns an error if the options contradict the network, or if the orderers can change the rules without a recovery.
+func (c *coordinator) checkNeeded(answering map[block.PublicKey]*member) error {
+	for _, key := range c.state.lost() {
+		if !c.current.IsOrderer(key) {
+			return errkind.Usagef("%s is no orderer", genesis.PeerID(key))
+		}
+	}
+	for _, m := range c.all {
+		switch {
+		case slices.Contains(c.Destroyed, m.key):
+			return errkind.Refusedf("--destroyed %s: this orderer answers at %s", m.status.PeerId, m.Addr())
+		case len(c.Removed) > 0 && m.status.Halted == "":
+			return errkind.Refusedf("the node at %s has not halted, and goes on with the present orderers: replace them with peer chain propose --remove-orderer", m.Addr())
+		}
+	}
+	if len(answering) < c.current.Threshold {
+		return nil
+	}
+	remedy := "they are enough, so replace the others with peer chain propose; if one of them takes no part (peer status says so), stop it, and repeat this command"
+	if reason := c.witnesses[0].status.Halted; reason != "" {
+		remedy = fmt.Sprintf("name the one whose key others may have with --remove-orderer, since the network has halted (%s)", reason)
+	}
+	return errkind.Refusedf("%d of %d orderers answer, and %d must sign a block: %s", len(answering), len(c.current.Orderers), c.current.Threshold, remedy)
+}
+
+// checkLost returns an error if an orderer that does not answer is running, or if such orderers could still seal blocks and are not
+// declared destroyed.
+func (c *coordinator) checkLost(ctx context.Context, answering map[block.PublicKey]*member) error {
+	silent := slices.DeleteFunc(slices.Clone(c.current.Orderers), func(key block.PublicKey) bool {
+		return answering[key] != nil || slices.Contains(c.state.removed, key)
+	})
+	if err := c.witnesses.awaitSilence(ctx, silent); err != nil {
+		return err
+	}
+	undeclared := change.IDs(slices.DeleteFunc(silent, func(key block.PublicKey) bool { return slices.Contains(c.state.Destroyed, key) }))
+	if !c.current.CanSeal(len(answering)) || len(undeclared) == 0 {
+		return nil
+	}
+	return errkind.Refusedf("none of the addresses in --api is that of these orderers, and they could go on ordering blocks without the others: %s. If they run, add the addresses of their APIs. If they are only off or cut off, bring them back. If they can never return, declare that with --destroyed %s: blocks that only they have are lost", strings.Join(undeclared, ", "), strings.Join(undeclared, ","))
+}

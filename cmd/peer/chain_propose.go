@@ -22,7 +22,7 @@ type proposal struct {
 	file     string // empty: named after the new rules
 	keyPaths []string
 	submit   bool
-	submission
+	submitFlags
 }
 
 func chainProposeCommand() *cobra.Command {

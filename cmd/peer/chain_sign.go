@@ -102,7 +102,7 @@ func (s *changeSigning) rules(cmd *cobra.Command, c *change.File) (change.Curren
 // changeSubmission has the flags of peer chain submit.
 type changeSubmission struct {
 	at *target
-	submission
+	submitFlags
 }
 
 func chainSubmitCommand() *cobra.Command {

@@ -18,7 +18,7 @@ type chainUpgrade struct {
 	network  networkDefinition // only the administrators
 	keyPaths []string
 	force    bool
-	submission
+	submitFlags
 }
 
 func chainUpgradeCommand() *cobra.Command {

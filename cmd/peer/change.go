@@ -129,14 +129,14 @@ func (r *changeResult) errIncomplete() error {
 	return cli.Refused(fmt.Errorf("%d of %d administrators have signed, so the change was not submitted: send %s to the others, who sign it with peer chain sign", len(r.Signers), r.Required, r.File))
 }
 
-// submission has the flags of the commands that submit a change.
-type submission struct {
+// submitFlags has the flags of the commands that submit a change.
+type submitFlags struct {
 	confirmed bool
 	timeout   *time.Duration
 	out       *cli.Output
 }
 
-func (s *submission) addFlags(cmd *cobra.Command) {
+func (s *submitFlags) addFlags(cmd *cobra.Command) {
 	confirmFlag(cmd, &s.confirmed)
 	s.timeout = cmd.Flags().Duration("timeout", time.Minute, "how long to wait until a block has the change")
 	s.out = cli.OutputFlag(cmd)
@@ -147,7 +147,7 @@ func confirmFlag(cmd *cobra.Command, confirmed *bool) {
 }
 
 // check returns an error unless a change has the signatures that it needs.
-func (s *submission) check(r *changeResult) error {
+func (s *submitFlags) check(r *changeResult) error {
 	if r.missing() > 0 {
 		return r.errIncomplete()
 	}
@@ -158,7 +158,7 @@ func (s *submission) check(r *changeResult) error {
 }
 
 // commit submits a change, waits until it is in a block, and prints the result.
-func (s *submission) commit(cmd *cobra.Command, client *api.Client, r *changeResult) error {
+func (s *submitFlags) commit(cmd *cobra.Command, client *api.Client, r *changeResult) error {
 	if err := s.check(r); err != nil {
 		return err
 	}

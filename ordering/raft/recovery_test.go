@@ -119,3 +119,33 @@ func TestRecoveryKeepsASignedBlock(t *testing.T) {
 		t.Errorf("with a log of term %d: %s", misled.frozen.Term, w.check.failure)
 	}
 }
+
+// A faulty orderer empties another orderer's log, and offers a rival. That orderer still gives the administrators the block that it has
+// signed, since it may have a seal.
+func TestFrozenOrdererReportsItsSignedBlock(t *testing.T) {
+	w, leader := runningWorld(4)
+	w.links.raftOnly = true // without signatures the next block is not sealed
+	w.run(time.Second)
+	faulty, victim := w.followers(leader)
+	lock := victim.core.lock
+	if lock.Height <= victim.disk.height() {
+		t.Fatalf("the orderer has signed no unsealed block: %v", victim)
+	}
+	w.check.thief, w.links.side = faulty.index, []int{0, 1, 2, 3}
+	w.emptyLog(faulty, victim)
+	parent := victim.core.sealed
+	rival := &block.SignedHeader{Header: block.Header{Version: block.HeaderVersion3, Height: lock.Height, Parent: parent.ID, TimeNano: parent.TimeNano + 1}}
+	base, e := Base{Index: 1, Term: 100, Tip: parent}, Entry{Index: 2, Term: 100, Header: rival}
+	w.tell(faulty, victim, &raftpb.Message{Type: raftpb.MsgSnap.Enum(), Term: new(e.Term), Snapshot: base.snapshot(nil)})
+	w.run(100 * time.Millisecond)
+	victim.core.BodyChecked(w.now, &rival.Header, true)
+	victim.take(&rival.Header)
+	w.tell(faulty, victim, &raftpb.Message{Type: raftpb.MsgApp.Enum(), Term: new(e.Term), LogTerm: new(e.Term), Index: new(base.Index), Entries: []*raftpb.Entry{e.toRaft()}})
+	w.run(100 * time.Millisecond)
+	victim.core.Freeze(w.now)
+	victim.apply()
+	w.run(100 * time.Millisecond)
+	if f := victim.frozen; f.Lock != lock || len(f.Blocks) != 1 || f.Blocks[0].ID() != lock.ID {
+		t.Errorf("the orderer has signed block %s, and reports %d blocks without it", lock.ID.Short(), len(f.Blocks))
+	}
+}

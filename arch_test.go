@@ -68,7 +68,7 @@ var packages = []struct {
 		"the composition root imports every part, and no part imports it"},
 	{"home", "block/sig genesis internal/errkind internal/homefile internal/newhome internal/shellword node", "a home is the files of a node, for commands and programs alike"},
 
-	{"internal/change", "api api/apipb block block/sig chain durable genesis internal/errkind internal/textfile", "administrators know a network by a node's API, and know no flags' values and no terminal"},
+	{"internal/change", "api api/apipb block block/sig chain durable genesis internal/errkind internal/submit internal/textfile", "administrators know a network by a node's API, and know no flags' values and no terminal"},
 	{"internal/recovery", "api api/apipb block chain durable genesis internal/change internal/errkind internal/textfile", "which chain survives is decided in one place, over an interface behind which tests put members that lie"},
 	{"internal/logline", "", "who writes a line and who reads it share its words, and nothing else"},
 	{"internal/ledgerhook", "ledger", "a test reaches a node's ledger without a place in any exported configuration"},

@@ -2,12 +2,10 @@ package change
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"grapevine/api"
 	"grapevine/api/apipb"
@@ -15,6 +13,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/internal/errkind"
+	"grapevine/internal/submit"
 )
 
 // Check returns an error unless the change applies to the current rules of the node's network, and leaves it with enough running
@@ -121,12 +120,12 @@ func (c *File) Commit(ctx context.Context, client *api.Client, r *chain.Rules) (
 	}
 	reason := verdicts[0].Reason
 	if verdicts[0].Status != api.StatusRefused {
-		height, err := awaitTx(ctx, client, tx.ID())
+		t, err := submit.Await(ctx, client, tx, 0)
 		if err != nil {
-			return 0, fmt.Errorf("waiting for a block with the change: %w", cmp.Or(context.Cause(ctx), err))
+			return 0, fmt.Errorf("waiting for a block with the change: %w", err)
 		}
-		if height > 0 {
-			return height, nil
+		if t.Height > 0 {
+			return t.Height, nil
 		}
 		reason = "another change was committed first: peer chain show lists it. Propose this one again: peer chain propose " + c.flags()
 	}
@@ -136,19 +135,4 @@ func (c *File) Commit(ctx context.Context, client *api.Client, r *chain.Rules) (
 		return height, err
 	}
 	return 0, errkind.Refusedf("%s", reason)
-}
-
-// awaitTx waits until a transaction has left the pool. It returns the height of its block, or 0 if the pool has dropped it.
-func awaitTx(ctx context.Context, client *api.Client, id block.ID) (uint64, error) {
-	for {
-		got, err := client.Tx(ctx, id)
-		if err != nil || got.Status != api.StatusPending {
-			return got.GetHeight(), err
-		}
-		select {
-		case <-ctx.Done():
-			return 0, ctx.Err()
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
 }

@@ -30,7 +30,7 @@ var packages = []struct {
 	{"genesis", "block block/sig internal/textfile", "a network's definition is data: what holds when it begins"},
 	{"chain", "block block/sig coding genesis", "a core: what holds at each height, and which block is valid, for everybody who asks; no disk, no network, no clock"},
 
-	{"archive", "block chain genesis", "a file of blocks is read and written without knowing where the blocks come from or go to"},
+	{"archive", "block chain durable genesis internal/errkind internal/homefile internal/outdir ledger", "blocks go between files and a ledger, without a network"},
 	{"proof", "block block/sig chain", "a core: a proof is verified years later, with the genesis alone"},
 
 	{"p2p/wire", "block p2p/wire/wirepb", "what peers say to each other must be usable by cores and decoders, without a network"},
@@ -55,7 +55,7 @@ var packages = []struct {
 		"the driver joins the cores to network, pool and ledger"},
 
 	{"ledger", "internal/dirglob block chain durable genesis internal/amount", "it keeps the bytes of what the chain takes: it knows no rules, no peers and no pool"},
-	{"mempool", "block block/sig durable", "the pool learns of the chain through a function, so that it can be used without one"},
+	{"mempool", "internal/homefile block block/sig durable", "the pool learns of the chain through a function, so that it can be used without one"},
 	{"ordering", "block block/sig chain durable genesis mempool ordering/raft ordering/wal", "an orderer takes from the pool and hands to a function: how blocks travel is not its business"},
 	{"ordering/raft", "block", "a core: headers, signatures and times; no bodies, no network, no disk"},
 	{"ordering/wal", "block durable ordering/raft", "what an orderer must not forget is on the disk before the core goes on: it knows files, and no time"},
@@ -64,9 +64,9 @@ var packages = []struct {
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
 	{"api/apipb", "", "generated"},
 	{"api/apipb/apipbconnect", "api/apipb", "generated"},
-	{"node", "internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
+	{"node", "archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
 		"the composition root imports every part, and no part imports it"},
-	{"home", "block/sig genesis internal/errkind internal/homefile internal/newhome internal/shellword node", "a home is the files of a node, for commands and programs alike"},
+	{"home", "api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
 
 	{"internal/change", "api api/apipb block block/sig chain durable genesis internal/errkind internal/submit internal/textfile", "administrators know a network by a node's API, and know no flags' values and no terminal"},
 	{"internal/recovery", "api api/apipb block chain durable genesis internal/change internal/errkind internal/textfile", "which chain survives is decided in one place, over an interface behind which tests put members that lie"},
@@ -75,7 +75,8 @@ var packages = []struct {
 	{"internal/dirglob", "", "a path is never a pattern, whoever looks for files"},
 	{"internal/homefile", "", "the files of a home are named once, so that backups know all of them"},
 	{"internal/newhome", "block/sig durable genesis internal/errkind internal/homefile internal/outdir internal/shellword ordering", "commands and programs create the same home"},
-	{"internal/outdir", "", "it knows files and their owners, and nothing of what is in them"},
+	{"internal/served", "api api/apipb archive block chain internal/errkind", "it knows a node by its API alone"},
+	{"internal/outdir", "durable internal/errkind internal/homefile", "it knows files and their owners, and nothing of what is in them"},
 	{"internal/errkind", "", "a package says what kind of failure it was, and the command line chooses the exit code"},
 	{"internal/shellword", "", "a suggested command can be pasted, whoever suggests it"},
 	{"internal/refusal", "block chain mempool", "who refuses a transaction and who reports it share one list of codes"},
@@ -117,7 +118,7 @@ var packages = []struct {
 		"simulated peers are the cores and what stands between them: no network, no disk, no clock"},
 	{"cmd/internal/cli", "api internal/amount internal/errkind internal/shellword", "what the programs have in common is the command line, not what they do"},
 	{"cmd/internal/cli/clitest", "", "a program is tested from outside"},
-	{"cmd/peer", "internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
+	{"cmd/peer", "internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",
 		"the laboratory knows networks of peers, and starts the peers' program as anybody would"},
@@ -140,6 +141,7 @@ var testImports = map[string]string{
 	"p2p/membership":         "internal/transcript",
 	"dissemination/protocol": "coding internal/transcript",
 	"ordering":               "ledger",
+	"home":                   "internal/dirglob",
 	"ordering/wal":           "block/sig",
 	"cmd/peer":               "api/apipb/apipbconnect cmd/internal/cli/clitest",
 	"testnet/events":         "block/sig genesis",
@@ -208,7 +210,7 @@ var coreCalls = map[string]string{
 // genesisUsers are the directories, and single files, that may name the type genesis.Genesis.
 const genesisUsers = "genesis chain node home internal/newhome cmd/peer" + // what holds when a network begins
 	" testnet/local testnet/packets testnet/processes testnet/adversary" + // they make networks
-	" api/config.go ledger/ledger.go ledger/verify.go ordering/solo.go ordering/deprecated.go" // releases offered it there
+	" archive/verify.go api/config.go ledger/ledger.go ledger/verify.go ordering/solo.go ordering/deprecated.go" // releases offered it there
 
 const genesisWhy = "what holds in a network can change with every block: ask the chain"
 

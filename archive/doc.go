@@ -3,5 +3,7 @@
 //
 //	header │ snapshot │ block, seal │ block, seal │ … │ end: last height, its block ID, SHA-256
 //
+// Export, Verify and Import work with directories of such files, as the commands of peer ledger do.
+//
 // The page docs/archives.md describes the format. testdata/vectors.json has an example.
 package archive

@@ -1,4 +1,10 @@
-// Package home creates and loads the home directory of a peer, as peer init and peer start do.
+// Package home creates, loads, backs up and restores the home directory of a peer, as the program peer does.
+//
+// A backup is a directory:
+//
+//	blocks-*.gva   the chain, as files of package archive
+//	home.tar       the key, genesis, settings, journal and orderer's lock, and backup.json with a checksum of each part
+//	backup-of-ID   an empty file that names the peer
 package home
 
 import (
@@ -16,8 +22,13 @@ import (
 	"grapevine/node"
 )
 
-// ErrRefused is matched if the content of a directory does not allow an operation.
-var ErrRefused = errkind.ErrRefused
+// Errors that callers distinguish. They are those of package archive.
+var (
+	// ErrRefused is matched if the content of a directory does not allow an operation.
+	ErrRefused = errkind.ErrRefused
+	// ErrInvalid is matched if a part of a backup or of a home is missing or damaged. The error names the part.
+	ErrInvalid = errkind.ErrInvalid
+)
 
 // Create creates the home of the peer with a key, completely or not at all. The directory must not exist, or be empty. Its config.toml
 // has no settings.

@@ -16,6 +16,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
+	"grapevine/internal/homefile"
 )
 
 // Open opens a pool. All transactions in the journal that are neither committed nor expired are available again.
@@ -169,6 +170,9 @@ func (j *journal) scanDir() (scan, error) {
 	}
 	base := uint64(0) // number of the lowest current segment
 	for _, file := range files {
+		if homefile.IsLitter(file.Name()) {
+			continue
+		}
 		path := filepath.Join(j.dir, file.Name())
 		isSegment := strings.HasSuffix(path, ".journal")
 		isUnfinished := strings.HasSuffix(path, ".journal"+durable.Unfinished) // a crash has interrupted the creation of the segment

@@ -1,25 +1,36 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
-	"grapevine/archive"
 	"grapevine/block"
 	"grapevine/block/sig"
-	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
+	"grapevine/internal/homefile"
+	"grapevine/ledger"
 )
+
+func archiveName(first uint64) string { return fmt.Sprintf("blocks-%012d.gva", first) }
+
+// openHomeLedger opens the ledger in a home whose node does not run.
+func openHomeLedger(home string) (*ledger.Ledger, *genesis.Genesis, error) {
+	cfg, err := homeLedger(home)
+	if err != nil {
+		return nil, nil, err
+	}
+	l, err := ledger.Open(cfg)
+	return l, cfg.Genesis, err
+}
 
 // grow appends blocks with a few transactions to the ledger in an orderer's home, whose node does not run.
 func grow(t *testing.T, home string, blocks int) {
@@ -84,6 +95,9 @@ func TestArchives(t *testing.T) {
 
 	inited(t, "--home", filepath.Join(dir, "other"))
 	peer(t, "ledger", "import", files, "--home", filepath.Join(dir, "other")).Want(t, cli.ExitRefused, "it belongs to the network with genesis")
+	if r := peer(t, "ledger", "verify", files, "--genesis", filepath.Join(dir, "other", genesisFile)).Want(t, cli.ExitCheckFailed, "is intact"); strings.Contains(r.Out, "DAMAGED") {
+		t.Errorf("with another genesis it printed %s", r.Out)
+	}
 	grow(t, filepath.Join(dir, "other"), 1)
 	peer(t, append(export, "--home", filepath.Join(dir, "other"))...).Want(t, cli.ExitRefused, "this chain belongs to", "name another directory")
 	text := []byte(clitest.Read(t, last))
@@ -132,110 +146,44 @@ func TestArchivesOfAPartOfTheChain(t *testing.T) {
 	printed(t, peer(t, "restore", backup, "--home", carol), "up to height 20")
 	printed(t, peer(t, "ledger", "verify", "--home", carol), "20\n", "all is well")
 
-	if err := os.Rename(filepath.Join(dir, archiveName(16)), filepath.Join(backup, archiveName(7))); err != nil {
+	erin, dave, short := filepath.Join(dir, "erin"), filepath.Join(dir, "dave"), filepath.Join(dir, "short")
+	inited(t, "--home", erin, "--genesis", genesisPath)
+	peer(t, "ledger", "import", "--home", erin, "--skip-earlier", filepath.Join(dir, archiveName(11)), filepath.Join(dir, archiveName(16))).Want(t, cli.ExitOK)
+	peer(t, "backup", short, "--home", erin).Want(t, cli.ExitOK, "the backup has 9 blocks")
+	printed(t, peer(t, "restore", short, "--home", dave).Want(t, cli.ExitOK, "the peer will fetch it from other peers"), "up to height 0")
+	printed(t, peer(t, "ledger", "verify", "--home", dave), "height        0", "all is well")
+
+	printed(t, peer(t, "ledger", "verify", backup), "home.tar", "blocks 7 to 20", "all is well")
+	if err := os.Truncate(filepath.Join(backup, homefile.BackupTar), 1024); err != nil {
 		t.Fatal(err)
 	}
-	peer(t, "restore", backup, "--home", filepath.Join(dir, "dave")).Want(t, cli.ExitOK, "the peer will fetch it from other peers")
-	printed(t, peer(t, "ledger", "verify", "--home", filepath.Join(dir, "dave")), "height        0", "all is well")
+	peer(t, "ledger", "verify", backup, "--genesis", genesisPath).Want(t, cli.ExitCheckFailed, "home.tar is damaged")
 }
 
-// Archives also add blocks before the first one of a ledger.
-func TestArchivesOfEarlierBlocks(t *testing.T) {
+// What root imports into the home of another user belongs to this user.
+func TestImportByRoot(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("for root alone")
+	}
+	const user = 61184 // an ID that no account has
 	dir := t.TempDir()
 	alice, bob, files := filepath.Join(dir, "alice"), filepath.Join(dir, "bob"), filepath.Join(dir, "archive")
-	inited(t, "--home", alice, "--max-lifetime", "10")
-	grow(t, alice, 25)
-	peer(t, "ledger", "export", files, "--home", alice, "--blocks", "5").Want(t, cli.ExitOK)
-	file := func(first uint64) string { return filepath.Join(files, archiveName(first)) }
-
-	inited(t, "--home", bob, "--genesis", filepath.Join(alice, genesisFile))
-	imports := []string{"ledger", "import", "--home", bob}
-	printed(t, peer(t, append(imports, "--skip-earlier", file(16), file(21))...), "base      16")
-	peer(t, append(imports, file(6))...).Want(t, cli.ExitRefused, "begins at height 16, and the files end at height 10")
-	peer(t, append(imports, file(1), file(11))...).Want(t, cli.ExitRefused, "the files do not have the blocks from 6 to 10")
-	printed(t, peer(t, append(imports, file(6), file(11))...), "10 blocks with 30", "base      6")
-	printed(t, peer(t, append(imports, files)...), "5 blocks with 15", "base      1", "height    25")
-	printed(t, peer(t, "ledger", "verify", "--home", bob), "25\n", "all is well")
-	printed(t, peer(t, append(imports, files)...), "0 blocks with 0")
-}
-
-// Two branches of a chain, each of which is valid, do not go together.
-func TestArchivesOfTwoBranches(t *testing.T) {
-	dir := t.TempDir()
-	alice, files := filepath.Join(dir, "alice"), filepath.Join(dir, "archive")
 	inited(t, "--home", alice)
-	grow(t, alice, 2)
+	grow(t, alice, 1)
 	peer(t, "ledger", "export", files, "--home", alice).Want(t, cli.ExitOK)
-	if err := os.RemoveAll(filepath.Join(alice, ledgerDir)); err != nil {
+	clitest.Write(t, clitest.Read(t, alice, genesisFile), dir, genesisFile)
+	if err := errors.Join(os.Mkdir(bob, 0o700), os.Chown(bob, user, user), os.Rename(filepath.Join(dir, genesisFile), filepath.Join(bob, genesisFile))); err != nil {
 		t.Fatal(err)
 	}
-	growWith(t, alice, 4, []byte("another branch"))
-	peer(t, "ledger", "export", files, "--home", alice).Want(t, cli.ExitRefused, "at height 2, and this chain has", "name another directory")
-	other := filepath.Join(dir, "other")
-	peer(t, "ledger", "export", other, "--home", alice, "--blocks", "2").Want(t, cli.ExitOK)
-	verify := []string{"ledger", "verify", "--genesis", filepath.Join(alice, genesisFile), filepath.Join(other, archiveName(3))}
-	printed(t, peer(t, verify...), "all is well")
-	peer(t, append(verify, files)...).Want(t, cli.ExitCheckFailed, "height 3", "fork")
-}
-
-// In a network with several orderers, a block without its seal is not valid.
-func TestArchivesNeedSeals(t *testing.T) {
-	keys := []sig.Key{sig.NewKey([32]byte{1}), sig.NewKey([32]byte{2})}
-	slices.SortFunc(keys, func(a, b sig.Key) int { return strings.Compare(a.Public().String(), b.Public().String()) })
-	ids := []string{genesis.PeerID(keys[0].Public()), genesis.PeerID(keys[1].Public())}
-	g, err := genesis.New(genesis.Genesis{
-		ChainID: "two", Ordering: genesis.Ordering{Type: "raft", Orderers: genesis.NewPeerList(ids...)}, Admission: genesis.Admission{Type: "open"},
-		Administrators: genesis.Administrators{Keys: ids[:1], Threshold: 1},
+	peer(t, "ledger", "import", files, "--home", bob).Want(t, cli.ExitOK)
+	err := filepath.Walk(filepath.Join(bob, ledgerDir), func(path string, info os.FileInfo, err error) error {
+		if err == nil && info.Sys().(*syscall.Stat_t).Uid != user {
+			t.Errorf("%s does not belong to the owner of the home", path)
+		}
+		return err
 	})
 	if err != nil {
 		t.Fatal(err)
-	}
-	txs := []*block.Tx{keys[0].SignTx(g.ID(), block.TxFields{Expiry: 9})}
-	b := block.New(keys[1].SignHeader(chain.AtGenesis(g).Draft(1, keys[1].Public(), txs)), txs)
-	id := b.ID()
-	seal := &block.Seal{Kind: block.SealByOrderers, Signers: 3}
-	for _, key := range keys {
-		seal.Signatures = append(seal.Signatures, key.Sign(block.DomainSeal, g.ID(), id[:]))
-	}
-	for want, s := range map[string]*block.Seal{"": seal, "it has no seal, and 2 orderers must sign it": nil} {
-		var raw bytes.Buffer
-		w, err := archive.NewWriter(&raw, archive.Header{Network: g.ID(), First: 1})
-		if err == nil {
-			err = errors.Join(w.Add(chain.Sealed{Block: b, Seal: s}), w.Close())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		dir := t.TempDir()
-		clitest.Write(t, raw.String(), dir, archiveName(1))
-		if res, err := verifyArchives(g, []string{dir}, func(uint64, uint64) {}); res.OK != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("with the seal %v the result is %+v, %v", s, res, err)
-		}
-	}
-}
-
-// The import for a backup ends within an archive.
-func TestImportUpToAHeight(t *testing.T) {
-	dir := t.TempDir()
-	alice, bob, archives := filepath.Join(dir, "alice"), filepath.Join(dir, "bob"), filepath.Join(dir, "archive")
-	inited(t, "--home", alice)
-	grow(t, alice, 10)
-	inited(t, "--home", bob, "--genesis", filepath.Join(alice, genesisFile))
-	peer(t, "ledger", "export", archives, "--home", alice).Want(t, cli.ExitOK)
-	files, err := findArchives([]string{archives})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, _, err := openHomeLedger(bob)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	for _, to := range []uint64{7, 5, 9} {
-		i := &importer{ledger: l, to: to, bar: cli.NoProgress()}
-		if err := i.run(t.Context(), files); err != nil || l.Tip().Height != max(to, 7) {
-			t.Errorf("after the import up to height %d the ledger ends at height %d, %v", to, l.Tip().Height, err)
-		}
 	}
 }
 

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"archive/tar"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -74,7 +72,7 @@ func TestBackupOfARunningPeer(t *testing.T) {
 	n.cmd.Process.Kill()
 	n.cmd.Wait()
 	stop()
-	if info, err := os.Stat(filepath.Join(backup, backupTar)); err != nil || info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(filepath.Join(backup, homefile.BackupTar)); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the file with the secret key has the mode %v, %v", info.Mode(), err)
 	}
 	peer(t, "restore", backup, "--home", n.home).Want(t, cli.ExitRefused, "already belongs to a peer")
@@ -133,32 +131,4 @@ func TestBackupHasPendingTransactions(t *testing.T) {
 	restored.until(t, "transaction "+id+" is committed", func(bool, string) bool {
 		return strings.Contains(peer(t, "tx", "get", id, "--api", n.api).Out, "committed")
 	})
-}
-
-// A transaction that was acknowledged belongs to the backup, whatever the name of the home is.
-func TestGuardBackupOfAHomeWithBrackets(t *testing.T) {
-	n := started(t, "--block-timeout", "1h")
-	dir := t.TempDir()
-	peer(t, "tx", "submit", "pending", "--api", n.api, "--key", filepath.Join(dir, "client.key")).Want(t, cli.ExitOK)
-	n.stop(t)
-	home, backup := filepath.Join(dir, "peer[1]"), filepath.Join(dir, "backup")
-	if err := os.Rename(n.home, home); err != nil {
-		t.Fatal(err)
-	}
-	peer(t, "backup", backup, "--home", home).Want(t, cli.ExitOK)
-	f, err := os.Open(filepath.Join(backup, backupTar))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	var names []string
-	for r := tar.NewReader(f); ; {
-		h, err := r.Next()
-		if err != nil {
-			t.Fatalf("the backup has succeeded, and has no journal: %v", names)
-		}
-		if names = append(names, h.Name); path.Dir(h.Name) == homefile.Journal {
-			return
-		}
-	}
 }

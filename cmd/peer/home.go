@@ -1,6 +1,9 @@
 package main
 
 import (
+	"path/filepath"
+
+	"grapevine/cmd/internal/cli"
 	"grapevine/internal/homefile"
 	"grapevine/internal/newhome"
 )
@@ -22,4 +25,12 @@ func inspectHome(home string) (newhome.Dir, error) {
 		return newhome.Dir{}, err
 	}
 	return newhome.Inspect(home)
+}
+
+// startCommandText returns the command that starts the peer of a home.
+func startCommandText(home string) string {
+	if filepath.Clean(home) == serviceHome {
+		return "sudo systemctl start grapevine"
+	}
+	return "peer start --home " + cli.ShellQuoted(home)
 }

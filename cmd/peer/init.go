@@ -165,11 +165,7 @@ func (c initResult) table(w io.Writer, alone bool) {
 		fmt.Fprintf(w, "administrator\t%s\n\tThis key changes the rules of the network, such as who may connect: see peer chain.\n", c.AdministratorKey)
 		fmt.Fprint(w, "\tMove it to another machine, and keep a copy. Without it the rules can never change.\n")
 	}
-	next := "peer start --home " + cli.ShellQuoted(c.Home)
-	if filepath.Clean(c.Home) == serviceHome {
-		next = "sudo systemctl start grapevine"
-	}
-	fmt.Fprintf(w, "next\t%s\n", next)
+	fmt.Fprintf(w, "next\t%s\n", startCommandText(c.Home))
 }
 
 // admissionText explains the type of admission in a genesis.

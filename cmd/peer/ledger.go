@@ -7,13 +7,25 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"connectrpc.com/connect"
+
 	"grapevine/api"
+	"grapevine/api/apipb"
+	"grapevine/archive"
+	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/change"
+	homes "grapevine/home"
+	"grapevine/internal/homefile"
+	"grapevine/internal/served"
 	"grapevine/ledger"
 	"grapevine/node"
 )
@@ -28,7 +40,7 @@ func ledgerVerifyCommand() *cobra.Command {
 	network := networkDefinition{path: genesisFile}
 	cmd := &cobra.Command{
 		Use:   "verify --home DIR | --api ADDR | PATH…",
-		Short: "Verify a complete ledger and the other files of a home, or exported blocks",
+		Short: "Verify a complete ledger and the other files of a home, exported blocks, or a backup",
 		Long: `Verify all files of a home, without changing them. The node must not run. In the ledger
 the command verifies every hash, signature, parent and index entry, and that there is no
 other data. It also checks that configuration, genesis, identity, orderer's lock,
@@ -45,7 +57,8 @@ changes of the rules in them, and all blocks after the first one that is left.
 
 With paths the command verifies files of peer ledger export, or all such files in a
 directory. It needs the network's genesis.json, and no connection. It does not detect a
-transaction that two blocks have; peer ledger import does.`,
+transaction that two blocks have; peer ledger import does. In a directory of peer backup it
+also checks home.tar, and that no part is missing; a backup has its own genesis.`,
 		Example: `  peer ledger verify --home alice
   peer ledger verify --api 127.0.0.1:9700
   peer ledger verify archive --genesis genesis.json`,
@@ -58,14 +71,16 @@ transaction that two blocks have; peer ledger import does.`,
 			return err
 		}
 		bar := cli.NewProgress("verifying")
-		progress := func(height, tip uint64) { bar.Update(int(height), int(tip), "blocks") }
+		progress := blockProgress(bar)
 		var res verifyResult
 		var err error
 		switch {
+		case len(paths) == 1 && homefile.IsBackup(paths[0]) && !cmd.Flags().Changed("genesis"):
+			res, err = verifyPaths(cmd, nil, paths, progress)
 		case len(paths) > 0:
 			var g *genesis.Genesis
 			if g, err = network.forFile(cmd); err == nil {
-				res, err = verifyArchives(g, paths, progress)
+				res, err = verifyPaths(cmd, g, paths, progress)
 			}
 		case cmd.Flags().Changed("api"):
 			res, err = verifyServed(cmd.Context(), *addr, progress)
@@ -80,6 +95,11 @@ transaction that two blocks have; peer ledger import does.`,
 		return err
 	}
 	return cmd
+}
+
+// blockProgress returns a function that shows numbers of blocks on a bar.
+func blockProgress(bar *cli.Progress) func(done, total uint64) {
+	return func(done, total uint64) { bar.Update(int(done), int(total), "blocks") }
 }
 
 // checkVerifyArgs returns an error unless the command line names one thing to verify.
@@ -125,7 +145,9 @@ func verifiedTable(w io.Writer, r verifyResult) {
 		fmt.Fprintf(w, "%s\t%s\n", c.What, c.Found)
 	}
 	verdict := "all is well"
-	if !r.OK {
+	if !r.OK && r.Height == 0 {
+		verdict = "fault: " + r.Fault
+	} else if !r.OK {
 		verdict = fmt.Sprintf("the ledger is valid up to height %d; fault: %s", r.Height, r.Fault)
 	}
 	fmt.Fprintf(w, "verdict\t%s\n", verdict)
@@ -191,13 +213,65 @@ func onlyMissing(parts []node.Part) bool {
 func verifyServed(ctx context.Context, addr string, progress func(height, tip uint64)) (verifyResult, error) {
 	client := api.Dial(addr)
 	defer client.Close()
-	v := servedVerifier{client: client, progress: progress}
-	err := v.run(ctx)
-	var fault servedFault
-	if errors.As(err, &fault) {
-		v.res.Fault = err.Error()
-		err = cli.CheckFailed(err)
+	status, err := client.Status(ctx)
+	if err != nil {
+		return verifyResult{}, err
 	}
-	v.res.OK = err == nil
-	return v.res, err
+	rules, err := firstRules(ctx, client, status)
+	if err != nil {
+		return verifyResult{}, err
+	}
+	v, err := served.Verify(ctx, client, status, rules, progress)
+	return chainResult(v, err), err
+}
+
+// firstRules returns the rules for a network's first block, as a node reports them.
+func firstRules(ctx context.Context, client *api.Client, s *apipb.GetStatusResponse) (*chain.Rules, error) {
+	got, err := client.Rules(ctx, 1, 0)
+	if connect.CodeOf(err) == connect.CodeUnimplemented { // an earlier release, whose networks have rules that never change
+		return change.ParseRules(s.GenesisId, &apipb.Rules{Orderers: []string{s.Orderer}, OrdererThreshold: 1, Limits: s.Limits})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return change.ParseRules(s.GenesisId, got.Rules)
+}
+
+// verifyPaths verifies archives and backups. If g is nil, the only path is a backup, which has its genesis.
+func verifyPaths(cmd *cobra.Command, g *genesis.Genesis, paths []string, progress func(height, tip uint64)) (verifyResult, error) {
+	var parts []checkedPart
+	for _, dir := range slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return !homefile.IsBackup(path) }) {
+		info, v, err := homes.VerifyBackup(cmd.Context(), dir, g, progress)
+		if err != nil {
+			return chainResult(v, err), err
+		}
+		printWarnings(cmd, info)
+		parts = append(parts, checkedPart{What: filepath.Join(dir, homefile.BackupTar), Found: fmt.Sprintf("peer %s, at %s", info.PeerID, info.Time)})
+		if len(paths) == 1 {
+			return chainResult(v, nil, parts...), nil
+		}
+	}
+	v, err := archive.Verify(cmd.Context(), g, paths, progress)
+	return chainResult(v, err, parts...), err
+}
+
+// chainResult returns the output for verified blocks, after other parts.
+func chainResult(v archive.Verified, err error, parts ...checkedPart) verifyResult {
+	res := verifyResult{OK: err == nil, Height: v.Tip.Height, Blocks: v.Blocks, Txs: v.Txs, Bytes: v.Bytes, Checked: parts}
+	if v.Tip.ID != (block.ID{}) {
+		res.TipID = v.Tip.ID.String()
+	}
+	for i, f := range v.Files {
+		if i > 0 && f.First > v.Files[i-1].Last+1 {
+			res.Checked = append(res.Checked, checkedPart{What: "in no file", Found: fmt.Sprintf("blocks %d to %d", v.Files[i-1].Last+1, f.First-1)})
+		}
+		res.Checked = append(res.Checked, checkedPart{What: f.Path, Found: fmt.Sprintf("blocks %d to %d", f.First, f.Last)})
+	}
+	if errors.Is(err, archive.ErrInvalid) {
+		res.Fault = err.Error()
+	}
+	if v.Invalid != "" {
+		res.Checked = append(res.Checked, checkedPart{What: v.Invalid, Fault: strings.TrimPrefix(res.Fault, v.Invalid+": ")})
+	}
+	return res
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"grapevine/api"
 	"grapevine/cmd/internal/cli"
 	"grapevine/ledger"
 	"grapevine/testnet/report"
@@ -29,16 +28,20 @@ To keep the ledger at this size, change the setting keep, and send the node SIGH
 
 Before you delete blocks that no other peer has, write them to files with peer ledger export.`,
 		Example: `  peer ledger prune 50GiB
-  peer ledger prune 30d --api 127.0.0.1:9700`,
+  peer ledger prune 30d --api 127.0.0.1:9700
+  peer ledger prune 1000 --dir testnet --peer 1`,
 		Args: cobra.ExactArgs(1),
 	}
-	addr, out := apiFlag(cmd), cli.OutputFlag(cmd)
+	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		keep, err := ledger.ParseKeep(args[0])
 		if err != nil {
 			return cli.Usage(err)
 		}
-		client := api.Dial(*addr)
+		client, err := at.dial()
+		if err != nil {
+			return err
+		}
 		defer client.Close()
 		got, err := client.PruneLedger(cmd.Context(), keep.String())
 		if err != nil {

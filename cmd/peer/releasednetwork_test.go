@@ -36,6 +36,10 @@ func TestLargeReleasedNetwork(t *testing.T) {
 	peer(t, "proof", "verify", path("proof.pem"), "--genesis", genesis).Want(t, cli.ExitOK)
 	peer(t, "restore", path("backup"), "--home", path("restored")).Want(t, cli.ExitOK)
 	wantHeight(109, "--home", path("restored"))
+	wantHeight(109, path("backup"), "--genesis", genesis)
+	peer(t, "backup", path("backup"), "--home", home(0)).Want(t, cli.ExitRefused, "has the backup of peer")
+	printed(t, peer(t, "backup", path("backup"), "--home", home(4)), "from height 76 up to height 109")
+	wantHeight(109, path("backup"))
 
 	var nodes []*runningNode
 	var addrs []string

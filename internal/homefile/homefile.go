@@ -1,7 +1,12 @@
 // Package homefile declares the names of the files in a peer's home, and which of them a backup has.
 package homefile
 
-import "strings"
+import (
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+)
 
 // The entries of a home. Each has a row in Entries.
 const (
@@ -54,4 +59,20 @@ func IsLitter(name string) bool {
 	}
 	// macOS keeps the attributes of a file in ._NAME, and Kubernetes the files of a mounted Secret in ..data.
 	return strings.HasPrefix(name, "._") || strings.HasPrefix(name, "..")
+}
+
+// The files of a backup, besides its archives.
+const (
+	// BackupTar has all entries of the home but the ledger.
+	BackupTar = "home.tar"
+	// BackupMarkPrefix, followed by a peer ID, names an empty file. It identifies the backup also if BackupTar is lost or damaged.
+	BackupMarkPrefix = "backup-of-"
+)
+
+// IsBackup reports whether a path is a directory into which a backup was written.
+func IsBackup(path string) bool {
+	entries, _ := os.ReadDir(path) // whoever reads the path next reports the error
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() == BackupTar || strings.HasPrefix(e.Name(), BackupMarkPrefix)
+	})
 }

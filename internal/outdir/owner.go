@@ -40,10 +40,27 @@ func ChownToParent(path string) error {
 	if err != nil {
 		return err
 	}
+	return walk(path, owner.Give)
+}
+
+// walk calls use for a path, and for all that it contains. It follows no symbolic link.
+func walk(path string, use func(path string) error) error {
 	return filepath.WalkDir(path, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		return owner.Give(path)
+		return use(path)
 	})
+}
+
+// KeepOwner returns a function that gives all that a directory contains by then to its present owner, or if it does not exist yet, to the
+// owner of its parent: see Owner.Give.
+func KeepOwner(dir string) func() error {
+	owner, err := OwnerOf(dir)
+	return func() error {
+		if err != nil {
+			return ChownToParent(dir)
+		}
+		return walk(dir+string(filepath.Separator), owner.Give) // dir itself may be a link
+	}
 }

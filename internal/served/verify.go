@@ -1,66 +1,41 @@
-package main
+package served
 
 import (
 	"context"
 	"errors"
 	"fmt"
 
-	"connectrpc.com/connect"
-
 	"grapevine/api"
 	"grapevine/api/apipb"
+	"grapevine/archive"
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/change"
+	"grapevine/internal/errkind"
 )
 
-// servedVerifier verifies the chain that a running node serves.
-type servedVerifier struct {
+// Verify verifies the blocks that a node serves, up to the height in its status. First are the rules for the network's first block. The error
+// matches errkind.ErrInvalid if the chain has a fault.
+func Verify(ctx context.Context, client *api.Client, s *apipb.GetStatusResponse, first *chain.Rules, progress func(height, tip uint64)) (archive.Verified, error) {
+	v := verifier{client: client, progress: progress, state: chain.New(first)}
+	err := v.run(ctx, s)
+	return v.res, err
+}
+
+// verifier is the state of Verify.
+type verifier struct {
 	client   *api.Client
 	progress func(height, tip uint64)
-	res      verifyResult
-
-	state *chain.State // the chain's state after the last verified block
+	state    *chain.State // after the last verified block
+	res      archive.Verified
 }
 
-// servedFault is the first fault in the chain that a node serves.
-type servedFault struct {
-	height uint64
-	error
-}
-
-func (f servedFault) Error() string { return fmt.Sprintf("height %d: %v", f.height, f.error) }
-func (f servedFault) Unwrap() error { return f.error }
-
-// firstRules returns the rules for a network's first block, as a node reports them.
-func firstRules(ctx context.Context, client *api.Client, s *apipb.GetStatusResponse) (*chain.Rules, error) {
-	got, err := client.Rules(ctx, 1, 0)
-	if connect.CodeOf(err) == connect.CodeUnimplemented { // an earlier release, whose networks have rules that never change
-		return change.ParseRules(s.GenesisId, &apipb.Rules{Orderers: []string{s.Orderer}, OrdererThreshold: 1, Limits: s.Limits})
-	}
-	if err != nil {
-		return nil, err
-	}
-	return change.ParseRules(s.GenesisId, got.Rules)
-}
-
-// run verifies the blocks up to the height that the node reports at the start.
-func (v *servedVerifier) run(ctx context.Context) error {
-	s, err := v.client.Status(ctx)
-	if err != nil {
-		return err
-	}
-	rules, err := firstRules(ctx, v.client, s)
-	if err != nil {
-		return err
-	}
-	v.state = chain.New(rules)
+func (v *verifier) run(ctx context.Context, s *apipb.GetStatusResponse) error {
 	if s.Base > 1 { // the node lacks the blocks below
 		if err := v.begin(ctx, min(s.Base, s.Height)); err != nil {
 			return err
 		}
 	}
-	v.res.Height, v.res.TipID = v.state.Tip.Height, v.state.Tip.ID.String()
+	v.res.Tip = v.state.Tip
 	if v.state.Tip.Height == s.Height {
 		return nil
 	}
@@ -69,7 +44,7 @@ func (v *servedVerifier) run(ctx context.Context) error {
 			return err
 		}
 		if err := v.check(ctx, served); err != nil {
-			return servedFault{v.state.Tip.Height + 1, err}
+			return errkind.Invalidf("height %d: %w", v.state.Tip.Height+1, err)
 		}
 		v.progress(v.state.Tip.Height, s.Height)
 		if v.state.Tip.Height == s.Height {
@@ -80,21 +55,21 @@ func (v *servedVerifier) run(ctx context.Context) error {
 }
 
 // begin verifies the block at a height by the changes of the rules since the genesis, and continues after it.
-func (v *servedVerifier) begin(ctx context.Context, height uint64) error {
+func (v *verifier) begin(ctx context.Context, height uint64) error {
 	s, err := v.client.Snapshot(ctx, height)
 	if err != nil {
 		return err
 	}
 	state, err := v.state.Join(s)
 	if err != nil {
-		return servedFault{height, err}
+		return errkind.Invalidf("height %d: %w", height, err)
 	}
 	v.state = state
 	return nil
 }
 
 // check verifies the next block, and adds it to the state and to the result.
-func (v *servedVerifier) check(ctx context.Context, served *apipb.Block) error {
+func (v *verifier) check(ctx context.Context, served *apipb.Block) error {
 	raw := served.Body.GetRaw()
 	b, err := block.Decode(raw)
 	if err != nil {
@@ -113,7 +88,7 @@ func (v *servedVerifier) check(ctx context.Context, served *apipb.Block) error {
 	if err != nil {
 		return err
 	}
-	// Apply looks up each transaction in earlier blocks. This command has no index of transactions, so it reports
+	// Apply looks up each transaction in earlier blocks. The verifier has no index of transactions, so it reports
 	// none, and duplicate transactions are not detected.
 	findNone := func(block.ID) (uint64, error) { return 0, nil }
 	next, err := v.state.Apply(checked, findNone)
@@ -128,7 +103,7 @@ func (v *servedVerifier) check(ctx context.Context, served *apipb.Block) error {
 		return fmt.Errorf("the node finds the block's ID at height %d", found.Header.GetHeight())
 	}
 	v.state = next
-	v.res.Height, v.res.TipID = next.Tip.Height, next.Tip.ID.String()
+	v.res.Tip = next.Tip
 	v.res.Blocks++
 	v.res.Txs += uint64(len(b.Txs))
 	v.res.Bytes += uint64(len(raw))

@@ -1,0 +1,114 @@
+package home
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"grapevine/block"
+	"grapevine/genesis"
+	"grapevine/internal/homefile"
+	"grapevine/mempool"
+	"grapevine/ordering"
+)
+
+// The parts of a home are the files that home.tar has. Their names are relative to the home, with slashes.
+
+// singleParts returns the names of the parts besides the journal's segments.
+func singleParts() (names []string) {
+	for _, e := range homefile.Entries {
+		if e.Omitted == "" && e.Name != homefile.Ledger && e.Name != homefile.Journal {
+			names = append(names, e.Name)
+		}
+	}
+	return names
+}
+
+func isSegment(name string) bool {
+	return name == path.Join(homefile.Journal, path.Base(name)) && path.Ext(name) == homefile.SegmentSuffix && !homefile.IsLitter(path.Base(name))
+}
+
+func isPart(name string) bool { return isSegment(name) || slices.Contains(singleParts(), name) }
+
+// segments returns the names of the segments of a home's journal, in ascending order.
+func segments(home string) (names []string, err error) {
+	entries, err := os.ReadDir(filepath.Join(home, homefile.Journal))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if name := path.Join(homefile.Journal, e.Name()); isSegment(name) {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
+
+// openPart opens a part for reading. Only the settings may be a symbolic link: root must not copy another file for the peer's user.
+func openPart(home, name string) (*os.File, error) {
+	flags := os.O_RDONLY
+	if name != homefile.Config {
+		flags |= syscall.O_NOFOLLOW
+	}
+	return os.OpenFile(filepath.Join(home, name), flags, 0)
+}
+
+// openSegments opens all segments of a home's journal. If the peer deletes one meanwhile, others have replaced it, and openSegments begins
+// again. Files that are deleted after that can still be read.
+func openSegments(home string) ([]*os.File, error) {
+	for {
+		names, err := segments(home)
+		var files []*os.File
+		for i := 0; err == nil && i < len(names); i++ {
+			var f *os.File
+			if f, err = openPart(home, names[i]); err == nil {
+				files = append(files, f)
+			}
+		}
+		if err == nil {
+			return files, nil
+		}
+		closeAll(files)
+		if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+}
+
+func closeAll(files []*os.File) {
+	for _, f := range files {
+		f.Close()
+	}
+}
+
+// createCopy writes a part into a temporary directory.
+func createCopy(dir, name string, content io.Reader) error {
+	to := filepath.Join(dir, name)
+	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, content)
+	return errors.Join(err, f.Close())
+}
+
+// checkParts returns an error if a node would refuse the journal or the orderer's lock in a directory. If there is a lock, hasLock is
+// true, and signed is its height.
+func checkParts(dir string, g *genesis.Genesis) (signed uint64, hasLock bool, err error) {
+	if _, err := mempool.Verify(filepath.Join(dir, homefile.Journal), g.ID()); err != nil {
+		return 0, false, err
+	}
+	signed, err = ordering.VerifyLock(filepath.Join(dir, homefile.Lock), g.ID(), block.Tip{ID: g.ID()})
+	if errors.Is(err, ordering.ErrNoLock) {
+		return 0, false, nil
+	}
+	return signed, true, err
+}

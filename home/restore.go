@@ -1,0 +1,202 @@
+package home
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"grapevine/archive"
+	"grapevine/durable"
+	"grapevine/internal/errkind"
+	"grapevine/internal/homefile"
+	"grapevine/internal/newhome"
+	"grapevine/internal/outdir"
+	"grapevine/ledger"
+)
+
+// RestoreOptions are the options of Restore. The zero value is valid.
+type RestoreOptions struct {
+	// Progress is called while the blocks are imported.
+	Progress func(done, total uint64)
+}
+
+// Restore makes a home from a backup, and returns what it has restored. The directory must not exist, or be empty; a config.toml in it is
+// kept. If root calls Restore, the files belong to the owner of the directory, or for a new directory to the owner of the backup.
+//
+// If a part of the backup is missing or damaged, Restore writes nothing, and the error names the part and matches ErrInvalid. It writes the
+// key last, so that no peer starts with an incomplete home. After an interruption, call it again.
+//
+// The original peer must never run again: two orderers with one key can halt the network.
+func Restore(ctx context.Context, backup, dir string, o RestoreOptions) (Info, error) {
+	r := &restorer{home: filepath.Clean(dir), options: o}
+	if err := r.checkNames(); err != nil { // before the backup is read, which may take long
+		return Info{}, err
+	}
+	var err error
+	if r.tar, r.files, err = openBackup(ctx, backup); err != nil {
+		return Info{}, err
+	}
+	defer r.tar.close()
+	owner, err := outdir.OwnerOf(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		owner, err = outdir.OwnerOf(r.tar.file.Name())
+	}
+	if err != nil {
+		return Info{}, err
+	}
+	if r.out, err = outdir.Open(dir, 0o700, owner, restoring); err != nil {
+		return Info{}, err
+	}
+	info, err := r.run(ctx)
+	return info, errors.Join(err, r.out.Close())
+}
+
+// restoring names the operation that locks the home.
+const restoring = "restore"
+
+// restorer is the state of Restore.
+type restorer struct {
+	tar     *homeTar
+	files   []archive.File
+	home    string
+	out     *outdir.Dir
+	options RestoreOptions
+}
+
+func (r *restorer) run(ctx context.Context) (info Info, err error) {
+	if err := r.checkNames(); err != nil { // again, since another restore may have ended meanwhile
+		return info, err
+	}
+	if err := r.checkContents(); err != nil {
+		return info, err
+	}
+	if err := r.out.MkdirAll(filepath.Join(r.home, homefile.Journal), 0o700); err != nil {
+		return info, err
+	}
+	if err := r.writeParts(func(name string) bool { return name != homefile.Key }); err != nil {
+		return info, err
+	}
+	if info, err = r.restoreChain(ctx); err != nil {
+		return Info{}, err
+	}
+	return info, r.writeParts(func(name string) bool { return name == homefile.Key })
+}
+
+// checkNames returns an error if the home has a peer, or other files than an interrupted restore leaves.
+func (r *restorer) checkNames() error {
+	entries, err := os.ReadDir(r.home)
+	if errors.Is(err, fs.ErrNotExist) {
+		_, err = newhome.Inspect(r.home)
+	}
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == homefile.Key }) {
+		return errkind.Refusedf("home %s already belongs to a peer, and nothing was changed: name a new directory", r.home)
+	}
+	for _, e := range entries {
+		name := strings.TrimSuffix(e.Name(), durable.Unfinished)
+		if !isPart(name) && name != homefile.Journal && name != homefile.Ledger && name != outdir.LockName(restoring) && !homefile.IsLitter(name) {
+			return errkind.Refusedf("home %s has other files (%s, …): name a new directory", r.home, e.Name())
+		}
+	}
+	return nil
+}
+
+// checkContents returns an error if the home has a part that is not from this backup. It may be the only copy of a later lock or journal.
+func (r *restorer) checkContents() error {
+	names, err := segments(r.home)
+	if err != nil {
+		return err
+	}
+	for _, name := range append(names, singleParts()...) {
+		if name == homefile.Config {
+			continue
+		}
+		f, err := openPart(r.home, name)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		sum, err := checksumOf(f)
+		if err = errors.Join(err, f.Close()); err != nil {
+			return err
+		}
+		if sum != r.tar.sums[name] {
+			return errkind.Refusedf("%s is not from this backup, and nothing was changed: name a new directory, or empty this one", f.Name())
+		}
+	}
+	return nil
+}
+
+func (r *restorer) writeParts(wanted func(name string) bool) error {
+	return r.tar.each(func(name string, content io.Reader) error {
+		fill := func(w io.Writer) error {
+			_, err := io.Copy(w, content)
+			return err
+		}
+		switch {
+		case name == manifestName || !wanted(name):
+			return nil
+		case name == homefile.Config:
+			return r.writeConfig(fill)
+		case name == homefile.Genesis:
+			return r.out.Write(filepath.Join(r.home, name), 0o644, fill)
+		}
+		return r.out.Write(filepath.Join(r.home, name), 0o600, fill)
+	})
+}
+
+// writeConfig writes config.toml, unless it exists. If it is a link, the file is written where the link points: the Debian package has the
+// settings in /etc, where they belong to root, and the peer's user must be able to read them whatever the umask is.
+func (r *restorer) writeConfig(fill func(io.Writer) error) error {
+	path, err := newhome.ConfigPath(r.home)
+	if err != nil || path == "" {
+		return err
+	}
+	if err := r.out.Write(path, 0o644, fill); err != nil || filepath.Dir(path) == r.home {
+		return err
+	}
+	return errors.Join(os.Chmod(path, 0o644), outdir.ChownToParent(path))
+}
+
+// restoreChain imports the blocks that belong to the backup, and returns the description of the home.
+func (r *restorer) restoreChain(ctx context.Context) (info Info, err error) {
+	info = r.tar.manifest.Info
+	if info.Warnings, err = chainWarnings(r.tar.genesis, r.files, info.Height); err != nil {
+		return info, err
+	}
+	if tooShort := len(info.Warnings) > 0; tooShort {
+		info.First, info.Height, r.files = 0, 0, nil
+		if err := r.removeNewLock(); err != nil {
+			return info, err
+		}
+	}
+	dir := filepath.Join(r.home, homefile.Ledger)
+	l, err := ledger.Open(ledger.Config{Dir: dir, Genesis: r.tar.genesis})
+	if err != nil {
+		return info, err
+	}
+	_, err = archive.Import(ctx, l, paths(r.files), archive.ImportOptions{SkipEarlier: true, Last: info.Height, Progress: r.options.Progress})
+	if tip := l.Tip().Height; err == nil && tip != info.Height {
+		err = errkind.Refusedf("%s ends at height %d, and is not from this backup: name a new directory, or empty this one", dir, tip)
+	}
+	return info, errors.Join(err, l.Close(), r.out.GiveAll(dir))
+}
+
+// removeNewLock removes a lock at height 0, as one of several orderers has it for ever. Beside an empty ledger it would mean that the
+// orderer has signed nothing.
+func (r *restorer) removeNewLock() error {
+	signed, hasLock, err := checkParts(r.home, r.tar.genesis)
+	if err != nil || !hasLock || signed > 0 {
+		return err
+	}
+	return os.Remove(filepath.Join(r.home, homefile.Lock))
+}

@@ -74,7 +74,8 @@ var packages = []struct {
 	{"internal/ledgerhook", "ledger", "a test reaches a node's ledger without a place in any exported configuration"},
 	{"internal/dirglob", "", "a path is never a pattern, whoever looks for files"},
 	{"internal/homefile", "", "the files of a home are named once, so that backups know all of them"},
-	{"internal/newhome", "block/sig durable genesis internal/errkind internal/homefile internal/outdir internal/shellword ordering", "commands and programs create the same home"},
+	{"internal/newhome", "block/sig chain durable genesis internal/errkind internal/homefile internal/outdir internal/shellword ledger node ordering", "commands and programs create the same home"},
+	{"internal/verification", "archive block genesis home internal/errkind internal/homefile ledger node", "whatever is verified, the result has one form"},
 	{"internal/served", "api api/apipb archive block chain internal/errkind", "it knows a node by its API alone"},
 	{"internal/outdir", "durable internal/errkind internal/homefile", "it knows files and their owners, and nothing of what is in them"},
 	{"internal/errkind", "", "a package says what kind of failure it was, and the command line chooses the exit code"},
@@ -118,7 +119,7 @@ var packages = []struct {
 		"simulated peers are the cores and what stands between them: no network, no disk, no clock"},
 	{"cmd/internal/cli", "api internal/amount internal/errkind internal/shellword", "what the programs have in common is the command line, not what they do"},
 	{"cmd/internal/cli/clitest", "", "a program is tested from outside"},
-	{"cmd/peer", "internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
+	{"cmd/peer", "internal/verification internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",
 		"the laboratory knows networks of peers, and starts the peers' program as anybody would"},
@@ -208,7 +209,7 @@ var coreCalls = map[string]string{
 }
 
 // genesisUsers are the directories, and single files, that may name the type genesis.Genesis.
-const genesisUsers = "genesis chain node home internal/newhome cmd/peer" + // what holds when a network begins
+const genesisUsers = "genesis chain node home internal/newhome internal/verification cmd/peer" + // what holds when a network begins
 	" testnet/local testnet/packets testnet/processes testnet/adversary" + // they make networks
 	" archive/verify.go api/config.go ledger/ledger.go ledger/verify.go ordering/solo.go ordering/deprecated.go" // releases offered it there
 

@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -17,17 +14,13 @@ import (
 
 	"grapevine/api"
 	"grapevine/api/apipb"
-	"grapevine/archive"
-	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
 	"grapevine/internal/change"
-	homes "grapevine/home"
 	"grapevine/internal/homefile"
 	"grapevine/internal/served"
-	"grapevine/ledger"
-	"grapevine/node"
+	"grapevine/internal/verification"
 )
 
 func ledgerCommand() *cobra.Command {
@@ -76,11 +69,11 @@ also checks home.tar, and that no part is missing; a backup has its own genesis.
 		var err error
 		switch {
 		case len(paths) == 1 && homefile.IsBackup(paths[0]) && !cmd.Flags().Changed("genesis"):
-			res, err = verifyPaths(cmd, nil, paths, progress)
+			res, err = verification.Paths(cmd.Context(), nil, paths, progress)
 		case len(paths) > 0:
 			var g *genesis.Genesis
 			if g, err = network.forFile(cmd); err == nil {
-				res, err = verifyPaths(cmd, g, paths, progress)
+				res, err = verification.Paths(cmd.Context(), g, paths, progress)
 			}
 		case cmd.Flags().Changed("api"):
 			res, err = verifyServed(cmd.Context(), *addr, progress)
@@ -117,24 +110,7 @@ func checkVerifyArgs(cmd *cobra.Command, paths []string) error {
 }
 
 // verifyResult is the output of peer ledger verify.
-type verifyResult struct {
-	OK       bool          `json:"ok"`
-	Height   uint64        `json:"height"` // all blocks up to this height are valid
-	TipID    string        `json:"tip_id"`
-	Blocks   uint64        `json:"blocks"`
-	Txs      uint64        `json:"txs"`
-	Bytes    uint64        `json:"bytes"`
-	Recovery string        `json:"recovery"` // description of what the next start will recover; empty: nothing
-	Checked  []checkedPart `json:"checked"`  // the parts of a home, with the result of each
-	Fault    string        `json:"fault"`    // description of the damage; empty: none
-}
-
-// checkedPart is a part of a home, with the result of its check.
-type checkedPart struct {
-	What  string `json:"what"`  // name of the part
-	Found string `json:"found"` // description of its content; empty if it is damaged
-	Fault string `json:"fault"` // description of the damage; empty: none
-}
+type verifyResult = verification.Result
 
 func verifiedTable(w io.Writer, r verifyResult) {
 	fmt.Fprintf(w, "height\t%d\ntip\t%s\nblocks\t%d\ntransactions\t%d\nbytes\t%d\n", r.Height, r.TipID, r.Blocks, r.Txs, r.Bytes)
@@ -170,43 +146,7 @@ func verifyHome(home string, progress func(height, tip uint64)) (verifyResult, e
 		}
 		return verifyResult{}, err
 	}
-	v, err := node.Verify(cfg, progress)
-	r := v.Ledger
-	res := verifyResult{
-		OK: err == nil, Height: r.Tip.Height, TipID: r.Tip.ID.String(),
-		Blocks: r.Blocks, Txs: r.Txs, Bytes: r.Bytes, Recovery: r.Recovery.String(),
-	}
-	for _, p := range v.Parts {
-		c := checkedPart{What: p.Name, Found: p.Found}
-		if p.Err != nil {
-			c.Fault = p.Err.Error()
-		}
-		res.Checked = append(res.Checked, c)
-	}
-	switch {
-	case errors.Is(err, ledger.ErrHeld):
-		return res, cli.Refused(fmt.Errorf("%w; to verify the ledger of a running node, use --api", err))
-	case errors.Is(err, fs.ErrNotExist) && onlyMissing(v.Parts):
-		return res, cli.NotFound(err)
-	case len(v.Parts) == 0:
-		return res, err
-	case err != nil:
-		res.Fault = err.Error()
-		err = cli.CheckFailed(err)
-	}
-	return res, err
-}
-
-// onlyMissing reports whether all faults of a home are missing parts, such as a ledger, which the next start creates.
-// A ledger that lacks one of its files is damaged, not missing.
-func onlyMissing(parts []node.Part) bool {
-	for _, p := range parts {
-		missing := errors.Is(p.Err, fs.ErrNotExist) && !errors.Is(p.Err, ledger.ErrCorrupt)
-		if p.Err != nil && !missing {
-			return false
-		}
-	}
-	return true
+	return verification.Home(cfg, progress)
 }
 
 // verifyServed verifies the chain that the node at addr serves.
@@ -222,7 +162,7 @@ func verifyServed(ctx context.Context, addr string, progress func(height, tip ui
 		return verifyResult{}, err
 	}
 	v, err := served.Verify(ctx, client, status, rules, progress)
-	return chainResult(v, err), err
+	return verification.OfChain(v, err), err
 }
 
 // firstRules returns the rules for a network's first block, as a node reports them.
@@ -235,43 +175,4 @@ func firstRules(ctx context.Context, client *api.Client, s *apipb.GetStatusRespo
 		return nil, err
 	}
 	return change.ParseRules(s.GenesisId, got.Rules)
-}
-
-// verifyPaths verifies archives and backups. If g is nil, the only path is a backup, which has its genesis.
-func verifyPaths(cmd *cobra.Command, g *genesis.Genesis, paths []string, progress func(height, tip uint64)) (verifyResult, error) {
-	var parts []checkedPart
-	for _, dir := range slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return !homefile.IsBackup(path) }) {
-		info, v, err := homes.VerifyBackup(cmd.Context(), dir, g, progress)
-		if err != nil {
-			return chainResult(v, err), err
-		}
-		printWarnings(cmd, info)
-		parts = append(parts, checkedPart{What: filepath.Join(dir, homefile.BackupTar), Found: fmt.Sprintf("peer %s, at %s", info.PeerID, info.Time)})
-		if len(paths) == 1 {
-			return chainResult(v, nil, parts...), nil
-		}
-	}
-	v, err := archive.Verify(cmd.Context(), g, paths, progress)
-	return chainResult(v, err, parts...), err
-}
-
-// chainResult returns the output for verified blocks, after other parts.
-func chainResult(v archive.Verified, err error, parts ...checkedPart) verifyResult {
-	res := verifyResult{OK: err == nil, Height: v.Tip.Height, Blocks: v.Blocks, Txs: v.Txs, Bytes: v.Bytes, Checked: parts}
-	if v.Tip.ID != (block.ID{}) {
-		res.TipID = v.Tip.ID.String()
-	}
-	for i, f := range v.Files {
-		if i > 0 && f.First > v.Files[i-1].Last+1 {
-			res.Checked = append(res.Checked, checkedPart{What: "in no file", Found: fmt.Sprintf("blocks %d to %d", v.Files[i-1].Last+1, f.First-1)})
-		}
-		res.Checked = append(res.Checked, checkedPart{What: f.Path, Found: fmt.Sprintf("blocks %d to %d", f.First, f.Last)})
-	}
-	if errors.Is(err, archive.ErrInvalid) {
-		res.Fault = err.Error()
-	}
-	if v.Invalid != "" {
-		res.Checked = append(res.Checked, checkedPart{What: v.Invalid, Fault: strings.TrimPrefix(res.Fault, v.Invalid+": ")})
-	}
-	return res
 }

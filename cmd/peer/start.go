@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log"
 	"log/slog"
 	"net"
@@ -22,14 +21,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/block"
-	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/coding"
 	"grapevine/dissemination/protocol"
 	"grapevine/genesis"
 	homes "grapevine/home"
 	"grapevine/internal/newhome"
-	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"
 )
@@ -101,10 +98,10 @@ func startCommand() *cobra.Command {
 		}
 		switch {
 		case newChain:
-			err = writeNewLock(home, cfg)
+			err = newhome.CreateLock(cfg)
 		case resetLock:
 			cfg.ResetLock = true
-			err = checkResetLock(home, cfg)
+			err = newhome.CheckResetLock(cfg)
 		}
 		if err != nil {
 			return err
@@ -263,55 +260,4 @@ func newNode(cfg node.Config) (*node.Node, error) {
 		}
 	}
 	return n, err
-}
-
-// writeNewLock creates the lock of an orderer whose key has signed no block yet.
-func writeNewLock(home string, cfg node.Config) error {
-	state, err := savedState(home, cfg)
-	if err == nil {
-		err = checkOrderer(home, cfg, state)
-	}
-	if err != nil {
-		return err
-	}
-	path := filepath.Join(home, lockFile)
-	if _, err := os.Stat(path); err == nil {
-		return cli.Refused(fmt.Errorf("%s exists, so this key may have signed blocks: start without --new-chain", path))
-	}
-	if height := state.Tip.Height; height > 0 {
-		return cli.Refused(fmt.Errorf("the ledger in %s has %d blocks, so the chain is not new: start with --reset-lock if the key has signed no block above height %d", home, height, height))
-	}
-	return ordering.CreateLock(path, cfg.Genesis.ID())
-}
-
-// savedState returns the state of the chain in the home's ledger, or the state at the genesis if the home has no ledger. It does
-// not create a ledger, which would remain even if the node is not started.
-func savedState(home string, cfg node.Config) (*chain.State, error) {
-	if _, err := os.Stat(filepath.Join(home, ledgerDir)); errors.Is(err, fs.ErrNotExist) {
-		return chain.AtGenesis(cfg.Genesis), nil
-	}
-	l, err := ledger.Open(ledger.Config{Dir: filepath.Join(home, ledgerDir), Genesis: cfg.Genesis, Logger: cfg.Logger})
-	if err != nil {
-		return nil, err
-	}
-	return l.State(), l.Close()
-}
-
-// checkResetLock returns an error if the peer has no lock to reset, since it is not an orderer.
-func checkResetLock(home string, cfg node.Config) error {
-	state, err := savedState(home, cfg)
-	if err != nil {
-		return err
-	}
-	return checkOrderer(home, cfg, state)
-}
-
-// checkOrderer returns an error unless the peer is an orderer in a state of the chain.
-func checkOrderer(home string, cfg node.Config, state *chain.State) error {
-	rules := state.Rules()
-	if rules.IsOrderer(cfg.Key.Public()) {
-		return nil
-	}
-	return cli.Refused(fmt.Errorf("the peer in %s, %s, is not the orderer, which is %s at height %d of its ledger: only the orderer has a lock",
-		home, genesis.PeerID(cfg.Key.Public()), rules.OrdererIDs(), state.Tip.Height))
 }

@@ -87,7 +87,7 @@ var packages = []struct {
 	{"internal/libp2phost", "", "hosts are opened in one place, whoever speaks by them"},
 	{"internal/intercept", "p2p/wire", "a test's hooks reach the host without a place in any exported configuration"},
 	{"internal/spelling", "", "errors that say what was probably meant, for whatever has names"},
-	{"internal/transcript", "", "what cores do is written down in one form, whatever they do"},
+	{"internal/transcript", "internal/dirglob", "what cores do is written down in one form, whatever they do"},
 	{"internal/textfile", "", "files that people save are read in one place, which knows nothing of what is in them"},
 
 	{"internal/generators/malicious", "", "only tests: the member knows the formats of messages, and nothing of what honest peers do with them"},
@@ -118,7 +118,7 @@ var packages = []struct {
 	{"testnet/events", "block chain internal/finality coding dissemination/arrival dissemination/catchup dissemination/effect dissemination/fresh dissemination/message dissemination/protocol ordering/raft p2p/membership p2p/wire testnet/baseline/fabric testnet/outcome testnet/scenario",
 		"simulated peers are the cores and what stands between them: no network, no disk, no clock"},
 	{"cmd/internal/cli", "api internal/amount internal/errkind internal/shellword", "what the programs have in common is the command line, not what they do"},
-	{"cmd/internal/cli/clitest", "", "a program is tested from outside"},
+	{"cmd/internal/cli/clitest", "internal/dirglob", "a program is tested from outside"},
 	{"cmd/peer", "internal/verification internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",
@@ -136,13 +136,12 @@ var packages = []struct {
 var testImports = map[string]string{
 	"internal/generators/life": "internal/recovery internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
 
-	"":                       "block block/sig chain genesis",
+	"":                       "block block/sig chain genesis internal/dirglob",
 	"api":                    "api/apipb api/apipb/apipbconnect",
 	"node":                   "api internal/recovery p2p p2p/wire",
 	"p2p/membership":         "internal/transcript",
 	"dissemination/protocol": "coding internal/transcript",
 	"ordering":               "ledger",
-	"home":                   "internal/dirglob",
 	"ordering/wal":           "block/sig",
 	"cmd/peer":               "api/apipb/apipbconnect cmd/internal/cli/clitest",
 	"testnet/events":         "block/sig genesis",
@@ -255,6 +254,7 @@ func broken(f file) []string {
 	if !f.test && f.dir != "durable" {
 		out = append(out, brokenNames(f)...)
 	}
+	out = append(out, brokenGlobs(f)...)
 	if users := strings.Fields(genesisUsers); !f.test && !slices.Contains(users, f.dir) && !slices.Contains(users, f.path) && f.uses("genesis", "Genesis") {
 		say("uses genesis.Genesis: %s", genesisWhy)
 	}

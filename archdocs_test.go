@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"grapevine/internal/dirglob"
 )
 
 var (
@@ -56,7 +58,7 @@ func readPath(name string) ([]byte, error) {
 }
 
 func TestDocumentsLinkToWhatIsThere(t *testing.T) {
-	pages, err := filepath.Glob("docs/*.md")
+	pages, err := dirglob.Match("docs", "*.md")
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("found %d pages in docs, %v", len(pages), err)
 	}

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"grapevine/internal/dirglob"
 )
 
 var (
@@ -62,7 +64,7 @@ func staleTests(text string, testsOf func(dir string) []string) (out []string) {
 
 // testsOf returns the names of a folder's tests.
 func testsOf(t *testing.T, dir string) (names []string) {
-	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
+	files, err := dirglob.Match(dir, "*_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +82,7 @@ func testsOf(t *testing.T, dir string) (names []string) {
 
 // TestDocumentsNameWhatExists: whoever moves a file or renames a test corrects the pages that lead to it.
 func TestDocumentsNameWhatExists(t *testing.T) {
-	pages, err := filepath.Glob("docs/*.md")
+	pages, err := dirglob.Match("docs", "*.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,11 +3,12 @@ package grapevine
 import (
 	"maps"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"grapevine/internal/dirglob"
 )
 
 var (
@@ -25,7 +26,7 @@ func routePath(url string) string {
 // TestReferenceHasEveryRoute holds the API's table against the URLs that the API serves.
 func TestReferenceHasEveryRoute(t *testing.T) {
 	served, shown := map[string]bool{}, map[string]bool{}
-	files, err := filepath.Glob("api/*.go")
+	files, err := dirglob.Match("api", "*.go")
 	if err != nil {
 		t.Fatal(err)
 	}

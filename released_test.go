@@ -16,6 +16,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"grapevine/internal/dirglob"
 )
 
 // record writes what this code offers beside what releases offered: for a new release.
@@ -31,7 +33,7 @@ func TestReleasedAPI(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	releases, err := filepath.Glob("testdata/released/*/api.txt")
+	releases, err := dirglob.Match("testdata/released", "*/api.txt")
 	if err != nil || len(releases) < 3 {
 		t.Fatalf("releases are %q, %v: want three or more", releases, err)
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/bufbuild/protocompile"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"grapevine/internal/dirglob"
 )
 
 // Peers and clients of each release are understood, and understand: a field of a message keeps its number and its type,
@@ -25,7 +27,7 @@ func TestReleasedMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	releases, err := filepath.Glob("testdata/released/*/messages.txt") // before the second one, peers of two releases did not work together
+	releases, err := dirglob.Match("testdata/released", "*/messages.txt") // before the second one, peers of two releases did not work together
 	if err != nil || len(releases) < 2 {
 		t.Fatalf("releases are %q, %v: want two or more", releases, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"grapevine/block"
+	"grapevine/internal/dirglob"
 )
 
 const chart = "helm/grapevine"
@@ -28,7 +29,7 @@ func render(flags ...string) (string, error) {
 
 // The objects are valid by the schemas that test.sh has taken from releases of Kubernetes and of the Prometheus Operator.
 func TestChartIsValid(t *testing.T) {
-	releases, err := filepath.Glob(filepath.Join(prepared(t), "kubernetes-*.json"))
+	releases, err := dirglob.Match(prepared(t), "kubernetes-*.json")
 	if err != nil || len(releases) == 0 {
 		t.Fatalf("the schemas are %q, %v", releases, err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 // A byte of a table or of the value log is damaged after the ledger was closed cleanly. Verify
@@ -38,7 +39,7 @@ func TestLargeFlippedBytes(t *testing.T) {
 	}
 	var paths []string
 	for _, pattern := range []string{"*.sst", "*.vlog"} {
-		found, err := filepath.Glob(filepath.Join(intact, pattern))
+		found, err := dirglob.Match(intact, pattern)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,6 +18,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 var errDisk = errors.New("the disk is gone")
@@ -391,7 +392,7 @@ func TestLargeKilledWhileOpeningOrClosing(t *testing.T) {
 // onlyFile returns the only file that matches a pattern.
 func onlyFile(tb testing.TB, dir, pattern string) string {
 	tb.Helper()
-	paths, err := filepath.Glob(filepath.Join(dir, pattern))
+	paths, err := dirglob.Match(dir, pattern)
 	if err != nil || len(paths) != 1 {
 		tb.Fatalf("%s in %s: %v, %v; want one", pattern, dir, paths, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 // prunedLimits are limits with which a span is full after 20 blocks.
@@ -112,7 +113,7 @@ func TestLargeKillWhilePruning(t *testing.T) {
 			return
 		}
 	}
-	left, _ := filepath.Glob(filepath.Join(dir, "0*"))
+	left, _ := dirglob.Match(dir, "0*")
 	t.Logf("%d blocks, at the end there are %d files and spans besides the oldest", len(reported), len(left))
 }
 

@@ -18,6 +18,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 // newLargeBlocks makes a chain whose blocks have 300 KiB each, so that a file has four of them. Two blocks change the rules.
@@ -126,7 +127,7 @@ func TestLargePruneOneLargeSpan(t *testing.T) {
 		t.Errorf("the spans begin at %s", got)
 	}
 	c.checkFrom(l, l.Base())
-	if tables, _ := filepath.Glob(filepath.Join(l.name, "*.vlog")); len(tables) > 2 {
+	if tables, _ := dirglob.Match(l.name, "*.vlog"); len(tables) > 2 {
 		t.Errorf("the first span has left %v", tables)
 	}
 	if err := l.Close(); err != nil {

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 // A ledger of each release opens, and its files are not given another format. Once it is limited, it continues with a second span.
 func TestReleasedLedgers(t *testing.T) {
-	archives, err := filepath.Glob("../testdata/released/*/home.tar.gz")
+	archives, err := dirglob.Match("../testdata/released", "*/home.tar.gz")
 	if err != nil || len(archives) < 2 {
 		t.Fatalf("there are the homes %q: %v", archives, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 // heightsIn returns the heights of the bodies in a file of the value log, in the order of its entries.
@@ -53,7 +54,7 @@ func TestLargeBadgerWritesEachBlockToOneFile(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	paths, err := filepath.Glob(filepath.Join(l.name, "*.vlog"))
+	paths, err := dirglob.Match(l.name, "*.vlog")
 	if err != nil || len(paths) < 10 {
 		t.Fatalf("there are %d files, want 10 or more: %v", len(paths), err)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/dirglob"
 )
 
 var errDisk = errors.New("input/output error")
@@ -75,7 +75,7 @@ func (d *disk) durable(step string, do func() error) error {
 }
 
 func (d *disk) files() []string {
-	names, err := filepath.Glob(filepath.Join(d.dir, "*"))
+	names, err := dirglob.Match(d.dir, "*")
 	if err != nil {
 		panic(err)
 	}

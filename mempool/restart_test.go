@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/dirglob"
 )
 
 // While its disk is full a journal refuses transactions, and then continues by itself. It logs both once.
@@ -46,7 +46,7 @@ func TestFullDiskIsRecoveredFrom(t *testing.T) {
 		if v, err := p.Submit(t0, txs[2:3]); !errors.Is(err, syscall.ENOSPC) || v[0].Status != Refused || !errors.Is(p.Failed(), syscall.ENOSPC) {
 			t.Fatalf("still on a full disk: %v, %v", v, err)
 		}
-		if left, _ := filepath.Glob(filepath.Join(dir, "*.new")); len(left) > 0 {
+		if left, _ := dirglob.Match(dir, "*.new"); len(left) > 0 {
 			t.Errorf("files of failed writes are left: %v", left)
 		}
 		full.Store(false)

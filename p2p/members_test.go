@@ -16,6 +16,7 @@ import (
 
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -404,7 +405,7 @@ func TestIncarnationOnlyGrows(t *testing.T) {
 	if _, err := nextIncarnation(dir, now, nil); err == nil || !strings.Contains(err.Error(), "remove the file") {
 		t.Errorf("a corrupt file: %v", err)
 	}
-	if files, _ := filepath.Glob(filepath.Join(dir, ".*")); len(files) > 0 {
+	if files, _ := dirglob.Match(dir, ".*"); len(files) > 0 {
 		t.Errorf("files are left: %v", files)
 	}
 }

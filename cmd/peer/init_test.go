@@ -11,6 +11,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 // inited makes a home and returns the output of peer init.
@@ -102,7 +103,7 @@ func TestInitTwiceHarmsNothing(t *testing.T) {
 	if clitest.Read(t, home, keyFile) != key || clitest.Read(t, home, lockFile) != lock {
 		t.Error("the second init changed the home")
 	}
-	if rest, err := filepath.Glob(filepath.Join(filepath.Dir(home), ".peer-init-*")); err != nil || len(rest) > 0 {
+	if rest, err := dirglob.Match(filepath.Dir(home), ".peer-init-*"); err != nil || len(rest) > 0 {
 		t.Errorf("init left %q behind, %v", rest, err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/dirglob"
 )
 
 // unpack writes an archive's files below a directory.
@@ -70,7 +71,7 @@ func writeSparse(path string, r io.Reader, h *tar.Header) error {
 // released returns the paths of a file in all releases that have it, from the oldest release to the latest.
 func released(t *testing.T, name string) []string {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(clitest.Releases, "*", name))
+	paths, err := dirglob.Match(clitest.Releases, "*/"+name)
 	if err != nil || len(paths) < 2 {
 		t.Fatalf("of %s there are %q, %v: want one of each release", name, paths, err)
 	}

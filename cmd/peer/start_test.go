@@ -19,6 +19,7 @@ import (
 	"grapevine/api/codec"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/dirglob"
 	"grapevine/testnet/local"
 )
 
@@ -324,7 +325,7 @@ func TestDamagedLedger(t *testing.T) {
 		peer(t, "tx", "submit", strings.Repeat("x", 3000), "--wait", "--api", n.api, "--key", filepath.Join(n.home, "client.key")).Want(t, cli.ExitOK)
 	}
 	n.stop(t)
-	files, err := filepath.Glob(filepath.Join(n.home, "ledger", "*.vlog"))
+	files, err := dirglob.Match(filepath.Join(n.home, "ledger"), "*.vlog")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no value log in the ledger, %v", err)
 	}

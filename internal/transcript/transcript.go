@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"grapevine/internal/dirglob"
 )
 
 var rewrite = flag.Bool("rewrite", false, "replace the outputs in transcripts by the current ones")
@@ -20,7 +22,7 @@ var rewrite = flag.Bool("rewrite", false, "replace the outputs in transcripts by
 // In a transcript each command is followed by a line with "----", the output of the command, and an empty line. Lines that begin
 // with # are comments. After a change of the protocol, run the test with -rewrite, and review the difference.
 func Test(t *testing.T, start func(*testing.T) func(command []string) string) {
-	files, err := filepath.Glob("testdata/*.txt")
+	files, err := dirglob.Match("testdata", "*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no transcripts: %v", err)
 	}

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"grapevine/internal/dirglob"
 )
 
 // sleeper starts a process that sleeps, and which the test's end kills.
@@ -326,7 +328,7 @@ func TestMakingHomes(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "peer 2: making its home: "+program+" init: exit status 1:\nno room") {
 		t.Errorf("%v, want an error that shows what the program said", err)
 	}
-	left, err := filepath.Glob(filepath.Join(cfg.Dir, "*"))
+	left, err := dirglob.Match(cfg.Dir, "*")
 	if err != nil || len(left) != 1 || filepath.Base(left[0]) != "testnet.lock" {
 		t.Errorf("left are %q, %v", left, err)
 	}

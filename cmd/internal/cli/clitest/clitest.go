@@ -18,6 +18,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"grapevine/internal/dirglob"
 )
 
 // Built is the environment variable with the path of a directory that has the programs already, so that the tests of
@@ -199,7 +201,7 @@ func WatchTempDirs(t *testing.T) func() []string {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
 	return func() []string {
-		found, err := filepath.Glob(filepath.Join(dir, "*"))
+		found, err := dirglob.Match(dir, "*")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"grapevine/internal/dirglob"
 )
 
 // Releases is the path of a directory with a subdirectory for each release, whose files list the release's commands,
@@ -35,7 +37,7 @@ func CheckReleased(t *testing.T, kind, name string, lines []string) {
 			t.Fatal(err)
 		}
 	}
-	files, err := filepath.Glob(filepath.Join(Releases, "*", kind+".txt"))
+	files, err := dirglob.Match(Releases, "*/"+kind+".txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("there is no release with %s.txt in %s, %v", kind, Releases, err)
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	faultSeeds     = flag.Uint64("seeds", 24, "number of cases of TestLargeBackupsUnderFaults")
+	faultSeeds     = flag.Uint64("seeds", 20, "number of cases of TestLargeBackupsUnderFaults")
 	firstFaultSeed = flag.Uint64("first-seed", 1, "seed of its first case")
 )
 

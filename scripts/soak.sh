@@ -11,6 +11,7 @@ usage() {
 Usage: scripts/soak.sh --ledger
        scripts/soak.sh --orderers
        scripts/soak.sh --flips
+       scripts/soak.sh --backups
        scripts/soak.sh --lives [D]
        scripts/soak.sh --scenarios
        scripts/soak.sh --simulate [N]
@@ -34,6 +35,9 @@ Usage: scripts/soak.sh --ledger
   --flips       instead of a testnet: each byte of a small home's files goes bad, one at a
                 time: the same is found in it, or it is refused with the file's name; and
                 some bytes of a ledger with several spans
+  --backups     instead of a testnet: 2,000 new cases in which an update of a backup is killed,
+                fails or overlaps with another, and a file is deleted, cut or changed. A restore
+                gives the same peer and chain, or names the file
   --lives D     instead of a testnet: new random lives of a network for the time D (default
                 10m), in virtual time: operators do all that the manual allows, under load
   --scenarios   instead of a load: the scenarios crash (20 peers) and crowd (10), with
@@ -206,6 +210,7 @@ while (($#)); do
 	--ledger) alone "$@" && GRAPEVINE_SOAK=1 exec go test -count=1 -v -run '^TestLargeKill|KilledAtAnyMoment' -timeout 60m ./ledger ./cmd/peer ;;
 	--orderers) alone "$@" && orderers ;;
 	--flips) alone "$@" && GRAPEVINE_FLIPS=1 exec go test -count=1 -v -run '^TestLargeFlips$|^TestLargeFlippedBytesInSpans$' -timeout 60m ./cmd/peer ./ledger ;;
+	--backups) alone "$@" && exec go test -count=1 -run '^TestLargeBackupsUnderFaults$' -timeout 60m ./home -seeds 2000 -first-seed "$(date +%s)" ;;
 	--lives) lives "${@:2}" ;;
 	--worlds) alone "$@" && worlds ;;
 	--members) alone "$@" && members ;;

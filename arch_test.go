@@ -54,8 +54,9 @@ var packages = []struct {
 	{"dissemination", "internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",
 		"the driver joins the cores to network, pool and ledger"},
 
-	{"ledger", "internal/dirglob block chain durable genesis internal/amount", "it keeps the bytes of what the chain takes: it knows no rules, no peers and no pool"},
+	{"ledger", "ledger/internal/badgerfiles internal/dirglob block chain durable genesis internal/amount", "it keeps the bytes of what the chain takes: it knows no rules, no peers and no pool"},
 	{"mempool", "internal/homefile block block/sig durable", "the pool learns of the chain through a function, so that it can be used without one"},
+	{"ledger/internal/badgerfiles", "internal/dirglob", "Badger's private formats are read in one place, which knows nothing of blocks"},
 	{"ordering", "block block/sig chain durable genesis mempool ordering/raft ordering/wal", "an orderer takes from the pool and hands to a function: how blocks travel is not its business"},
 	{"ordering/raft", "block", "a core: headers, signatures and times; no bodies, no network, no disk"},
 	{"ordering/wal", "block durable ordering/raft", "what an orderer must not forget is on the disk before the core goes on: it knows files, and no time"},
@@ -141,6 +142,7 @@ var testImports = map[string]string{
 	"node":                   "api internal/recovery p2p p2p/wire",
 	"p2p/membership":         "internal/transcript",
 	"dissemination/protocol": "coding internal/transcript",
+	"ledger":                 "internal/logline",
 	"ordering":               "ledger",
 	"ordering/wal":           "block/sig",
 	"cmd/peer":               "api/apipb/apipbconnect cmd/internal/cli/clitest",
@@ -166,7 +168,7 @@ var guards = []struct {
 	may    string
 	why    string
 }{
-	{"github.com/dgraph-io", "ledger", "one package knows the store, so that it can be replaced and its traps are in one place"},
+	{"github.com/dgraph-io", "ledger ledger/internal/badgerfiles", "one package knows the store, so that it can be replaced and its traps are in one place"},
 	{"github.com/libp2p/go-libp2p/core/peer", "genesis internal/libp2phost p2p testnet/packets testnet/baseline testnet/adversary", "peer IDs are text everywhere else"},
 	{"go.etcd.io/raft", "ordering/raft", "one package knows the library, and its traps"},
 	{"github.com/klauspost/reedsolomon", "coding", "what peers agree on is computed in one place, and held by vectors there"},

@@ -147,11 +147,11 @@ func (l *Ledger) fail(b *block.Block, err error) error {
 	return fmt.Errorf("%w: %w", ErrFailed, l.failed)
 }
 
-// committed sets the state after a commit, and prepares the database for the current limits if they have changed. The caller must hold
-// commitLock.
+// committed sets the state after a commit, and reopens the database if the limits have changed, or if compaction may begin. The caller
+// must hold commitLock.
 func (l *Ledger) committed(before, after *chain.State) error {
 	l.setState(after)
-	if after.Rules() == before.Rules() {
+	if after.Rules() == before.Rules() && !l.awaitsCompaction() {
 		return nil
 	}
 	if err := l.resize(); err != nil { // the block is durable nevertheless: it is the tip after the next start

@@ -19,7 +19,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/durable"
-	"grapevine/internal/dirglob"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 const (
@@ -54,6 +54,9 @@ type badgerStore struct {
 	log      *badgerLog
 	recovery Recovery     // state of the logs when the database was opened
 	release  func() error // called after Badger is closed
+	// unverified has the tables that were not verified before Badger opened them; nil: there are none. Otherwise Badger does not compact.
+	unverified *tableCheck
+	reads      readTxns
 
 	reservations reservations // reserved disk space; guarded by Ledger.commitLock
 	commitSpace  uint64       // minimum free disk space for a commit
@@ -74,7 +77,7 @@ func openDir(dir string, rules *chain.Rules, logger *slog.Logger) (*badgerStore,
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("making ledger directory: %w", err)
 	}
-	recovery, err := prepareFiles(dir, rules)
+	recovery, unverified, err := prepareFiles(dir, rules)
 	if err != nil {
 		return nil, err
 	}
@@ -85,11 +88,12 @@ func openDir(dir string, rules *chain.Rules, logger *slog.Logger) (*badgerStore,
 		}
 		logger.Log(context.Background(), level, "opening ledger", "dir", dir, "recovery", recovery.String())
 	}
-	s := &badgerStore{dir: dir, recovery: recovery, release: releaseNothing, log: newBadgerLog(logger),
+	s := &badgerStore{dir: dir, recovery: recovery, unverified: unverified, release: releaseNothing, log: newBadgerLog(logger),
 		commitTxn: (*badger.Txn).Commit, syncDir: durable.SyncDir, freeSpace: freeSpace}
 	if err := s.openDB(rules.Limits); err != nil {
-		return nil, err
+		return nil, errors.Join(err, unverified.close())
 	}
+	unverified.start(logger)
 	return s, nil
 }
 
@@ -99,7 +103,11 @@ func (s *badgerStore) openDB(l block.Limits) (err error) {
 	if err := s.checkFree(s.closeSpace + 2*reserveStep); err != nil { // Open checks the space for commits, after it has pruned the ledger
 		return fmt.Errorf("opening ledger: %w", err)
 	}
-	if s.db, err = badger.Open(badgerOptions(s.dir, l, s.log)); err != nil {
+	o := badgerOptions(s.dir, l, s.log)
+	if s.unverified != nil {
+		disableCompaction(&o)
+	}
+	if s.db, err = badger.Open(o); err != nil {
 		return openError(s.dir, err)
 	}
 	if err := s.log.takeError(); err != nil {
@@ -111,56 +119,26 @@ func (s *badgerStore) openDB(l block.Limits) (err error) {
 	return nil
 }
 
-// resize reopens the database with larger memtables, if blocks within the given limits need them.
+// resize reopens the database with larger memtables, if blocks within the given limits need them. It also reopens the database if its
+// tables have been verified meanwhile, since Badger cannot begin to compact otherwise.
 func (s *badgerStore) resize(l block.Limits) error {
-	if s.checkBatchSize(l) == nil {
+	isVerified := s.unverified.hasPassed()
+	if s.checkBatchSize(l) == nil && !isVerified {
 		return nil
 	}
 	err := s.log.limitRetries(s.db.Close)
+	if err != nil || isVerified {
+		err = errors.Join(err, s.unverified.close())
+		s.unverified = nil
+	}
 	if err == nil {
 		s.reservations, s.lastSynced = reservations{}, time.Time{} // Badger creates new files
 		err = s.openDB(l)
 	}
 	if err != nil {
-		return fmt.Errorf("reopening ledger %s for larger blocks: %w: start the node again", s.dir, err)
+		return errors.Join(fmt.Errorf("reopening ledger %s: %w: start the node again", s.dir, err), s.unverified.close())
 	}
 	return nil
-}
-
-// prepareFiles checks the files before Badger opens them, and removes empty logs, which Badger cannot read. It locks the
-// directory, and unlocks it at the end, since Badger then locks the directory itself.
-func prepareFiles(dir string, rules *chain.Rules) (Recovery, error) {
-	release, err := lockDirectory(dir, false)
-	if err != nil {
-		return Recovery{}, err
-	}
-	recovery, err := checkFiles(dir, rules)
-	if err == nil {
-		err = removeEmptyLogs(dir)
-	}
-	return recovery, errors.Join(err, release())
-}
-
-// checkFiles returns an error if files are damaged. Otherwise it returns a description of the logs that Badger will recover.
-func checkFiles(dir string, rules *chain.Rules) (Recovery, error) {
-	r, logs, err := scanLogs(dir)
-	if err != nil {
-		return Recovery{}, corruptError(dir, err)
-	}
-	tables, err := checkManifest(dir, r.Closed(), logs)
-	if err == nil {
-		err = checkTables(dir, tables)
-	}
-	if err == nil {
-		err = checkLogs(dir, rules, logs, tables)
-	}
-	if err == nil {
-		err = r.checkValueLog(dir, logs, tables)
-	}
-	if err != nil {
-		return Recovery{}, corruptError(dir, err)
-	}
-	return r, nil
 }
 
 // badgerOptions returns options for low memory use, since a chain of blocks does not need a high
@@ -177,12 +155,18 @@ func badgerOptions(dir string, l block.Limits, log badger.Logger) badger.Options
 	o.BlockCacheSize = 0
 	o.ChecksumVerificationMode = options.OnBlockRead
 	o.VerifyValueChecksum = true
-	o.MemTableSize = max(memTableSize(l), walMemTableSize(dir))
+	o.MemTableSize = max(memTableSize(l), badgerfiles.WALMemTableSize(dir))
 	o.NumMemtables = 1
 	o.NumCompactors = 2
 	o.ValueThreshold = valueThreshold
 	o.ValueLogFileSize = valueLogFileSize
 	return o
+}
+
+// disableCompaction makes Badger leave its tables as they are.
+func disableCompaction(o *badger.Options) {
+	o.NumCompactors = 0
+	o.NumLevelZeroTablesStall = math.MaxInt // otherwise Badger would wait for a compaction
 }
 
 // largestBatch returns the number of keys and the size of the Badger transaction that appends
@@ -218,19 +202,6 @@ func memTableSize(l block.Limits) int64 {
 	return (tableSize/unit + 1) * unit
 }
 
-// walMemTableSize returns the size of the memtables that belonged to the write-ahead logs in a directory. It is half of a
-// log's size. Badger replays each log to a new memtable, which must not be smaller than the old one. The old memtable was
-// larger if the network had higher limits at that time.
-func walMemTableSize(dir string) (size int64) {
-	logs, _ := dirglob.Match(dir, "*.mem") // the only possible error is an invalid pattern
-	for _, path := range logs {
-		if info, err := os.Stat(path); err == nil {
-			size = max(size, info.Size()/2)
-		}
-	}
-	return size
-}
-
 // checkBatchSize returns an error if a Badger transaction cannot contain the largest valid block.
 func (s *badgerStore) checkBatchSize(l block.Limits) error {
 	count, size := largestBatch(l)
@@ -246,8 +217,11 @@ func (s *badgerStore) checkBatchSize(l block.Limits) error {
 }
 
 func (s *badgerStore) begin() (reader, func()) {
-	txn := s.db.NewTransaction(false)
+	txn, end := s.reads.begin(s.db)
 	return func(key []byte, use func([]byte) error) error {
+		if err := s.unverified.verify((*badgerfiles.Tables).VerifyKey, key); err != nil {
+			return err
+		}
 		item, err := txn.Get(key)
 		if errors.Is(err, badger.ErrKeyNotFound) {
 			return errNoKey
@@ -256,20 +230,26 @@ func (s *badgerStore) begin() (reader, func()) {
 			return err
 		}
 		return item.Value(func(value []byte) error {
+			if len(value) == 0 && item.ValueSize() > 0 { // Badger only logs the error of reading from the value log
+				return s.log.readError(key)
+			}
 			if len(value) >= minRelease { // then it is in the value log, since it is larger than valueThreshold
 				defer releasePages(value)
 			}
 			return use(value)
 		})
-	}, txn.Discard
+	}, end
 }
 
 // minRelease is the minimum size of values whose memory is released after a read. Small ones have few whole pages, if any.
 const minRelease = 32 << 10
 
 func (s *badgerStore) eachKey(prefix []byte, fn func([]byte) bool) error {
-	txn := s.db.NewTransaction(false)
-	defer txn.Discard()
+	if err := s.unverified.verify((*badgerfiles.Tables).VerifyPrefix, prefix); err != nil {
+		return corruptError(s.dir, err)
+	}
+	txn, end := s.reads.begin(s.db)
+	defer end()
 	it := txn.NewIterator(badger.IteratorOptions{Prefix: prefix})
 	defer it.Close()
 	for it.Rewind(); it.Valid(); it.Next() {
@@ -285,6 +265,9 @@ func (s *badgerStore) eachKey(prefix []byte, fn func([]byte) bool) error {
 // Badger only logs an error if syncing the value log fails, it does not sync the directory after
 // it has created files, and it retries a failed write forever.
 func (s *badgerStore) commit(writes []write) error {
+	if err := s.unverified.damage(); err != nil {
+		return err
+	}
 	if err := s.checkSpace(); err != nil {
 		return err
 	}
@@ -299,7 +282,11 @@ func (s *badgerStore) commit(writes []write) error {
 		}
 	}
 	s.log.takeError() // ignore earlier errors, for example of a read
-	err := s.log.limitRetries(func() error { return s.commitTxn(txn) })
+	committed := s.reads.hold(s.db)
+	err := s.log.limitRetries(func() error {
+		defer committed()
+		return s.commitTxn(txn)
+	})
 	return errors.Join(err, s.log.takeError(), s.syncChangedDir())
 }
 
@@ -354,7 +341,7 @@ func (s *badgerStore) close() error {
 		return fmt.Errorf("%w: %d MiB are free below %s, and closing cleanly needs %d: make room; the next start recovers the ledger from its logs",
 			errStillOpen, free>>20, s.dir, s.closeSpace>>20)
 	}
-	return s.log.limitRetries(func() error { return errors.Join(s.db.Close(), s.release()) })
+	return s.log.limitRetries(func() error { return errors.Join(s.unverified.close(), s.db.Close(), s.release()) })
 }
 
 // openError converts an error of badger.Open. Badger does not wrap errors, so that openError has

@@ -17,6 +17,8 @@ type badgerLog struct {
 	errorLogged chan struct{} // buffered; receives a value when firstError is set
 	mu          sync.Mutex
 	firstError  error // guarded by mu; the first error that Badger has logged since takeError was last called
+
+	readErrors map[string]error // guarded by mu; by key: why its value could not be read
 }
 
 func newBadgerLog(l *slog.Logger) *badgerLog {
@@ -27,7 +29,8 @@ func newBadgerLog(l *slog.Logger) *badgerLog {
 // all errors: if it cannot sync its value log, or drops a table with a wrong checksum, it only logs this.
 func (b *badgerLog) Errorf(format string, args ...any) {
 	if isReadError(format) {
-		b.debug(format, args) // Badger also returns the error of the read, which readErrorLog logs
+		b.debug(format, args)
+		b.noteReadError(args) // the read returns it, and readErrorLog logs it with the remedy
 		return
 	}
 	text := formatLine(format, args)
@@ -50,6 +53,34 @@ func isReadError(format string) bool {
 		}
 	}
 	return false
+}
+
+// noteReadError stores the cause of a failed read, given the arguments of a log line. Badger does not return the cause, but an empty value.
+func (b *badgerLog) noteReadError(args []any) {
+	if len(args) == 0 {
+		return
+	}
+	key, hasKey := args[0].([]byte)
+	cause, hasCause := args[len(args)-1].(error)
+	if !hasKey || !hasCause {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.readErrors == nil || len(b.readErrors) >= maxReadErrors {
+		b.readErrors = map[string]error{}
+	}
+	b.readErrors[string(key)] = cause
+}
+
+// readError returns why Badger could not read the value of a key from the value log.
+func (b *badgerLog) readError(key []byte) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if cause := b.readErrors[string(key)]; cause != nil {
+		return fmt.Errorf("value log: %s", strings.Join(strings.Fields(cause.Error()), " "))
+	}
+	return errors.New("the value log cannot be read")
 }
 
 // takeError returns the first error that Badger has logged since the last call of takeError.

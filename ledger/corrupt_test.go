@@ -17,6 +17,7 @@ import (
 	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 // A byte of a table or of the value log is damaged after the ledger was closed cleanly. Verify
@@ -50,12 +51,12 @@ func TestLargeFlippedBytes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info.Size() <= logHeaderSize {
+		if info.Size() <= badgerfiles.LogHeaderSize {
 			continue
 		}
-		offsets := []int64{logHeaderSize, info.Size() - 1, info.Size() - 5}
+		offsets := []int64{badgerfiles.LogHeaderSize, info.Size() - 1, info.Size() - 5}
 		for range 7 {
-			offsets = append(offsets, logHeaderSize+rng.Int64N(info.Size()-logHeaderSize))
+			offsets = append(offsets, badgerfiles.LogHeaderSize+rng.Int64N(info.Size()-badgerfiles.LogHeaderSize))
 		}
 		for _, at := range offsets {
 			name := filepath.Base(path)
@@ -110,7 +111,7 @@ func TestDamagedBodyFailsNoAppend(t *testing.T) {
 	l = c.open(dir) // another value log file, so that the first is looked at no more
 	c.append(l, c.next(5, 2000))
 	l.Close()
-	flipBit(t, filepath.Join(dir, "000001.vlog"), logHeaderSize+500)
+	flipBit(t, filepath.Join(dir, "000001.vlog"), badgerfiles.LogHeaderSize+500)
 	l = c.open(dir)
 	defer l.Close()
 	d := badgerOf(l)
@@ -127,7 +128,7 @@ func TestDamagedBodyFailsNoAppend(t *testing.T) {
 	}
 }
 
-// A node's log has one line for each damaged block that was requested, with the remedy, and none of Badger's own lines
+// A node's log has one line for each damaged block that was requested, with cause and remedy, and none of Badger's own lines
 // about it.
 func TestReadErrorsAreLoggedOnceWithTheRemedy(t *testing.T) {
 	c := newChain(t, genesis.Limits{MaxBlockTxs: 20})
@@ -139,7 +140,7 @@ func TestReadErrorsAreLoggedOnceWithTheRemedy(t *testing.T) {
 	c.append(l, c.next(5, 2000))
 	l.Close()
 	for _, at := range []int64{500, 11_000} {
-		flipBit(t, filepath.Join(dir, "000001.vlog"), logHeaderSize+at)
+		flipBit(t, filepath.Join(dir, "000001.vlog"), badgerfiles.LogHeaderSize+at)
 	}
 	var log bytes.Buffer
 	l, err := Open(Config{Dir: dir, Genesis: c.genesis, Logger: slog.New(slog.NewTextHandler(&log, nil))})
@@ -164,7 +165,7 @@ func TestReadErrorsAreLoggedOnceWithTheRemedy(t *testing.T) {
 		t.Fatalf("the log says %q, want a line for each damaged block", lines)
 	}
 	for i, line := range lines {
-		if !strings.Contains(line, "level=ERROR") || !strings.Contains(line, fmt.Sprintf("height %d", i+1)) || !strings.Contains(line, "move the directory away") {
+		if !strings.Contains(line, "level=ERROR") || !strings.Contains(line, fmt.Sprintf("height %d", i+1)) || !strings.Contains(line, "move the directory away") || !strings.Contains(line, "checksum mismatch") {
 			t.Errorf("the log says %q of block %d", line, i+1)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 var errDisk = errors.New("the disk is gone")
@@ -208,16 +209,16 @@ func TestLargeTornWriteAheadLog(t *testing.T) {
 	c.append(l, c.next(3, 2000))
 	killed := c.closeOrKill(l, true)
 	start, end := scanOnlyLog(t, before, "*.mem"), scanOnlyLog(t, killed, "*.mem")
-	if start.txns != 3 || end.txns != 4 || end.tailSize != 0 { // one created the ledger
-		t.Fatalf("the logs have %d and %d transactions, and %d bytes over", start.txns, end.txns, end.tailSize)
+	if start.Txns != 3 || end.Txns != 4 || end.TailSize != 0 { // one created the ledger
+		t.Fatalf("the logs have %d and %d transactions, and %d bytes over", start.Txns, end.Txns, end.TailSize)
 	}
-	for _, cut := range []int64{start.validEnd, start.validEnd + 1, (start.validEnd + end.validEnd) / 2, end.validEnd - 1} {
-		for _, lost := range []int64{20, end.validEnd} { // some bytes, or all from there on
+	for _, cut := range []int64{start.ValidEnd, start.ValidEnd + 1, (start.ValidEnd + end.ValidEnd) / 2, end.ValidEnd - 1} {
+		for _, lost := range []int64{20, end.ValidEnd} { // some bytes, or all from there on
 			dir := t.TempDir()
 			copyDir(t, killed, dir)
-			overwrite(t, onlyFile(t, dir, "*.mem"), cut, make([]byte, min(lost, end.validEnd-cut)))
+			overwrite(t, onlyFile(t, dir, "*.mem"), cut, make([]byte, min(lost, end.ValidEnd-cut)))
 			r := c.verify(dir, 2)
-			if r.Recovery.Closed() || r.Recovery.Transactions != 3 || (r.Recovery.Dropped == 0) != (cut == start.validEnd && lost > 20) {
+			if r.Recovery.Closed() || r.Recovery.Transactions != 3 || (r.Recovery.Dropped == 0) != (cut == start.ValidEnd && lost > 20) {
 				t.Errorf("cut at %d, %d lost: recovery is %+v", cut, lost, r.Recovery)
 			}
 			l := c.open(dir)
@@ -235,10 +236,11 @@ func TestLargeTornWriteAheadLog(t *testing.T) {
 func TestPayloadsThatLookLikeLogEntries(t *testing.T) {
 	t.Parallel()
 	logged := func(key, value []byte) []byte {
+		const metaTxn = 1 << 6
 		e := append([]byte{metaTxn, 0}, byte(len(key)))
 		e = append(binary.AppendUvarint(e, uint64(len(value))), 0)
 		e = append(append(e, key...), value...)
-		return binary.BigEndian.AppendUint32(e, crc32.Checksum(e, castagnoli))
+		return binary.BigEndian.AppendUint32(e, crc32.Checksum(e, crc32.MakeTable(crc32.Castagnoli)))
 	}
 	c := newChain(t, genesis.Limits{MaxBlockTxs: 10})
 	l := c.open(t.TempDir())
@@ -249,7 +251,7 @@ func TestPayloadsThatLookLikeLogEntries(t *testing.T) {
 	c.append(l, c.seal(c.tip, []*block.Tx{c.sender.SignTx(c.genesis.ID(), block.TxFields{Nonce: 99, Expiry: 10, Payload: payload})}))
 	dir := c.closeOrKill(l, true)
 	path := onlyFile(t, dir, "*.mem")
-	overwrite(t, path, scanOnlyLog(t, dir, "*.mem").validEnd-12, make([]byte, 12)) // the last commit's end
+	overwrite(t, path, scanOnlyLog(t, dir, "*.mem").ValidEnd-12, make([]byte, 12)) // the last commit's end
 	c.verify(dir, 2)
 	c.check(c.open(dir), 2)
 }
@@ -340,12 +342,12 @@ func TestLargeDamagedValueLogIsNotChanged(t *testing.T) {
 func TestLargeKilledWhileOpeningOrClosing(t *testing.T) {
 	t.Parallel()
 	torn := func(t *testing.T, path string, version uint64) {
-		e := logEntry{key: y.KeyWithTs(bodyKey(3, 0), version), value: make([]byte, 5000)}
+		key := y.KeyWithTs(bodyKey(3, 0), version)
 		head := []byte{0, 0}
-		for _, n := range []int{len(e.key), len(e.value), 0} {
+		for _, n := range []int{len(key), 5000, 0} {
 			head = binary.AppendUvarint(head, uint64(n))
 		}
-		overwrite(t, path, scanOnlyLog(t, filepath.Dir(path), "*.vlog").validEnd, append(append(head, e.key...), 1, 2, 3))
+		overwrite(t, path, scanOnlyLog(t, filepath.Dir(path), "*.vlog").ValidEnd, append(append(head, key...), 1, 2, 3))
 	}
 	for _, test := range []struct {
 		name   string
@@ -399,9 +401,9 @@ func onlyFile(tb testing.TB, dir, pattern string) string {
 	return paths[0]
 }
 
-func scanOnlyLog(tb testing.TB, dir, pattern string) logScan {
+func scanOnlyLog(tb testing.TB, dir, pattern string) badgerfiles.Log {
 	tb.Helper()
-	s, err := scanLog(onlyFile(tb, dir, pattern))
+	s, err := badgerfiles.ScanLog(onlyFile(tb, dir, pattern))
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -75,7 +75,8 @@
 //  6. Append updates the tip in memory, adds the block to the cache, closes the channel of
 //     Advanced, and returns.
 //
-// Reads never return blocks above the tip of step 6. If step 3, 4 or 5 fails, the state on
+// Reads never wait for these steps, and never return blocks above the tip of step 6.
+// If step 3, 4 or 5 fails, the state on
 // disk is unknown. Then the ledger accepts no further blocks (ErrFailed), and the process has
 // to be restarted. Opening the ledger recovers it: the tip is then either the old one, or the
 // new one with its complete block.
@@ -92,12 +93,18 @@
 // changes nothing:
 //
 //   - a manifest that is missing or has lost tables;
-//   - a table with a wrong checksum (Open reads all tables; for an index of 10 million
-//     transactions these are 1 GB);
+//   - a table with a wrong checksum;
 //   - a write-ahead log with complete transactions after a damaged entry;
 //   - a value log that ends before the last entry in use.
 //
 // For this, Open reads the two newest spans. The others are checked when they are first read.
+//
+// The tables of 10 million transactions have 0.8 GB. So if a span has more than 32 MiB of tables, Open verifies only the parts that Badger reads to
+// open them, which are 3 %. The rest is verified in the background. Meanwhile each read first verifies the blocks that it needs, and Badger does not
+// compact, since that would drop the keys after a damaged block. The first commit after the check reopens the database with compaction. If the check
+// finds damage, commits fail, Damaged returns the error, and an empty file NUMBER.sst.damaged makes the next Open verify that table first.
+//
+// Package ledger/internal/badgerfiles reads Badger's files for these checks, and names the supported release of Badger.
 //
 // A torn write at the end of a log is truncated: it belongs to a block that was being
 // written during a crash, and that was not acknowledged. After these checks Open also checks

@@ -29,7 +29,7 @@ func TestLargeDamageWithCommitsThatAreNoBlocks(t *testing.T) {
 			if closed { // then a table has the blocks
 				l = reopen(c, l, l.name)
 			}
-			at := scanOnlyLog(t, c.snapshot(l), "*.mem").validEnd
+			at := scanOnlyLog(t, c.snapshot(l), "*.mem").ValidEnd
 			c.append(l, c.next(1, 10), c.next(1, 10), c.next(1, 10), c.next(1, 10))
 			dir := c.closeOrKill(l, true)
 			flipBit(t, onlyFile(t, dir, "*.mem"), at+50) // in block 3
@@ -53,7 +53,7 @@ func TestDamageBelowBlocksOfANewOrderer(t *testing.T) {
 	c.append(l, c.change(chain.Step{Action: chain.AddOrderer, Key: second.Public()}, chain.Step{Action: chain.RemoveOrderer, Key: c.orderer.Public()}))
 	c.orderer = second
 	c.append(l, c.next(1, 10))
-	at := scanOnlyLog(t, c.snapshot(l), "*.mem").validEnd
+	at := scanOnlyLog(t, c.snapshot(l), "*.mem").ValidEnd
 	c.append(l, c.next(1, 10), c.next(1, 10))
 	cfg.Dir = c.closeOrKill(l, true)
 	flipBit(t, onlyFile(t, cfg.Dir, "*.mem"), at+50)
@@ -76,7 +76,7 @@ func TestTornWriteOfAChainThatBeginsHigher(t *testing.T) {
 	}
 	c.append(l, c.next(1, 10), c.next(1, 10))
 	cfg.Dir = c.closeOrKill(l, true)
-	overwrite(t, onlyFile(t, cfg.Dir, "*.mem"), scanOnlyLog(t, cfg.Dir, "*.mem").validEnd-12, make([]byte, 12)) // the last commit's end
+	overwrite(t, onlyFile(t, cfg.Dir, "*.mem"), scanOnlyLog(t, cfg.Dir, "*.mem").ValidEnd-12, make([]byte, 12)) // the last commit's end
 	if l, err = Open(cfg); err != nil {
 		t.Fatal(err)
 	}

@@ -7,9 +7,6 @@ import (
 	"os"
 )
 
-// nextData returns the argument from, since holes cannot be detected.
-func nextData(_ *os.File, from int64) int64 { return from }
-
 // firstHole returns the size of the file, since holes cannot be detected.
 func firstHole(f *os.File) int64 {
 	at, _ := f.Seek(0, io.SeekEnd)

@@ -120,7 +120,7 @@ type Ledger struct {
 // Open opens the ledger of a network, or creates it. The error matches ErrWrongNetwork if the
 // directory belongs to another network, ErrHeld if another process has locked it, and
 // ErrCorrupt if its files are damaged. Open checks only the tables, the ends of the logs and the
-// last block. Verify checks everything.
+// last block, and large tables only in part: see Damaged. Verify checks everything.
 func Open(cfg Config) (*Ledger, error) {
 	l, err := open(cfg, openDirectory)
 	if err != nil {

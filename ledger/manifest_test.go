@@ -10,6 +10,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"grapevine/genesis"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 // fileSizes returns the files of a directory, by name, with their sizes.
@@ -115,21 +116,21 @@ func TestLargeFlippedWriteAheadLog(t *testing.T) {
 	var lastBegins int64
 	for i := range 6 {
 		if i == 5 {
-			s, err := scanLog(onlyFile(t, l.name, "*.mem"))
+			s, err := badgerfiles.ScanLog(onlyFile(t, l.name, "*.mem"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			lastBegins = s.validEnd
+			lastBegins = s.ValidEnd
 		}
 		c.append(l, c.next(3, 50))
 	}
 	intact := c.snapshot(l)
 	l.Close()
-	end, err := scanLog(onlyFile(t, intact, "*.mem"))
+	end, err := badgerfiles.ScanLog(onlyFile(t, intact, "*.mem"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for at := int64(logHeaderSize); at < end.validEnd; at += 151 {
+	for at := int64(badgerfiles.LogHeaderSize); at < end.ValidEnd; at += 151 {
 		dir := t.TempDir()
 		copyDir(t, intact, dir)
 		flipBit(t, onlyFile(t, dir, "*.mem"), at)

@@ -3,17 +3,15 @@ package ledger
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/dgraph-io/badger/v4"
 
 	"grapevine/chain"
-	"grapevine/internal/dirglob"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 // openReadOnly opens a database for reading, and changes nothing in its directory.
@@ -39,7 +37,7 @@ func openReadOnly(dir string, rules *chain.Rules, logger *slog.Logger) (_ *badge
 			err = errors.Join(err, release())
 		}
 	}()
-	recovery, err := checkFiles(dir, rules)
+	recovery, _, err := checkFiles(dir, rules, math.MaxInt64)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +46,7 @@ func openReadOnly(dir string, rules *chain.Rules, logger *slog.Logger) (_ *badge
 		return nil, fmt.Errorf("making a directory for copies: %w: name a writable place with TMPDIR", err)
 	}
 	release = func() error { return errors.Join(os.RemoveAll(copyDir), unlock()) }
-	if err := fillCopy(dir, copyDir, recovery.Closed()); err != nil {
+	if err := badgerfiles.FillCopy(dir, copyDir, recovery.Closed()); err != nil {
 		return nil, fmt.Errorf("copying the logs of ledger %s to %s: %w: make room there, or name another place with TMPDIR", dir, copyDir, err)
 	}
 	s := &badgerStore{dir: copyDir, recovery: recovery, log: newBadgerLog(logger), release: release, commitSpace: commitSpace(rules.Limits), freeSpace: freeSpace}
@@ -57,8 +55,7 @@ func openReadOnly(dir string, rules *chain.Rules, logger *slog.Logger) (_ *badge
 	}
 	o := badgerOptions(copyDir, rules.Limits, s.log)
 	o.ReadOnly = recovery.Closed()
-	o.NumCompactors = 0
-	o.NumLevelZeroTablesStall = math.MaxInt // otherwise Badger would wait for a compaction
+	disableCompaction(&o)
 	if s.db, err = badger.Open(o); err == nil {
 		if err = s.log.takeError(); err != nil {
 			err = errors.Join(err, s.db.Close())
@@ -73,80 +70,22 @@ func openReadOnly(dir string, rules *chain.Rules, logger *slog.Logger) (_ *badge
 // openIdle opens the store of a span that gets no more blocks. If the store was not closed cleanly, openIdle recovers it, and Badger can
 // write to it. Otherwise Badger opens it in read-only mode, which takes less memory.
 func openIdle(dir string, rules *chain.Rules, logger *slog.Logger) (*badgerStore, error) {
-	recovery, err := checkFiles(dir, rules)
+	recovery, unverified, err := checkFiles(dir, rules, maxVerifiedAtOpen)
 	if err != nil {
 		return nil, err
 	}
 	if !recovery.Closed() {
+		if err := unverified.close(); err != nil {
+			return nil, err
+		}
 		return openDir(dir, rules, logger)
 	}
-	s := &badgerStore{dir: dir, recovery: recovery, release: releaseNothing, log: newBadgerLog(logger), freeSpace: freeSpace}
+	s := &badgerStore{dir: dir, recovery: recovery, unverified: unverified, release: releaseNothing, log: newBadgerLog(logger), freeSpace: freeSpace}
 	o := badgerOptions(dir, rules.Limits, s.log)
 	o.ReadOnly = true
 	if s.db, err = badger.Open(o); err != nil {
-		return nil, openError(dir, err)
+		return nil, errors.Join(openError(dir, err), unverified.close())
 	}
+	unverified.start(logger)
 	return s, nil
-}
-
-// fillCopy puts a copy of each file in a store's directory, or a link to it, into copyDir. If the store was closed cleanly, Badger will write
-// to none of its logs.
-func fillCopy(dir, copyDir string, closed bool) error {
-	dir, err := filepath.Abs(dir)
-	if err != nil {
-		return err
-	}
-	logs, err := nonEmptyFiles(dir, "*.vlog")
-	if err != nil {
-		return err
-	}
-	lastLog := ""
-	if len(logs) > 0 {
-		lastLog = logs[len(logs)-1]
-	}
-	all, err := dirglob.Match(dir, "*")
-	if err != nil {
-		return err
-	}
-	for _, from := range all {
-		info, err := os.Stat(from)
-		if err != nil {
-			return err
-		}
-		to, kind := filepath.Join(copyDir, filepath.Base(from)), filepath.Ext(from)
-		isTable := kind == ".sst"
-		hasEntries := info.Size() > logHeaderSize // Badger removes value log files without entries, and so needs copies of them
-		isOldValueLog := kind == ".vlog" && (closed || from != lastLog && hasEntries)
-		switch {
-		case !info.Mode().IsRegular(): // omit directories
-		case kind != "" && info.Size() == 0: // omit a log or table whose creation was interrupted by a crash
-		case isTable, isOldValueLog:
-			err = os.Symlink(from, to)
-		default:
-			err = copyPages(from, to)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// copyPages copies a file as a sparse file: pages that contain only zeros become holes.
-func copyPages(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	err = eachPage(in, 0, func(at int64, page []byte) error {
-		_, err := out.WriteAt(page, at)
-		return err
-	})
-	size, serr := in.Seek(0, io.SeekEnd)
-	return errors.Join(err, serr, out.Truncate(size), out.Close())
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"grapevine/genesis"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 // fileHashes returns a hash of each file's bytes.
@@ -22,7 +23,7 @@ func fileHashes(t *testing.T, dir string) map[string][32]byte {
 			t.Fatal(err)
 		}
 		h := sha256.New()
-		err = eachPage(f, 0, func(at int64, page []byte) error {
+		err = badgerfiles.EachPage(f, 0, func(at int64, page []byte) error {
 			binary.Write(h, binary.BigEndian, at)
 			h.Write(page)
 			return nil
@@ -53,7 +54,7 @@ func TestVerifyChangesNothing(t *testing.T) {
 	torn := t.TempDir()
 	copyDir(t, killed, torn)
 	s := scanOnlyLog(t, torn, "*.mem")
-	overwrite(t, onlyFile(t, torn, "*.mem"), s.validEnd, []byte{0x40, 1, 2, 3})
+	overwrite(t, onlyFile(t, torn, "*.mem"), s.ValidEnd, []byte{0x40, 1, 2, 3})
 	half := t.TempDir()
 	copyDir(t, killed, half)
 	for _, name := range []string{"00099.mem", "000099.vlog"} { // created in a crash, and still empty

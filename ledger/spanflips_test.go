@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 // A byte of any file of a pruned ledger with several spans is damaged. The ledger then opens with all its blocks, or an error names the file or
@@ -32,7 +34,7 @@ func TestLargeFlippedBytesInSpans(t *testing.T) {
 			return err
 		}
 		info, err := e.Info()
-		if err != nil || info.Size() <= logHeaderSize || allocatedBytes(info) == 0 {
+		if err != nil || info.Size() <= badgerfiles.LogHeaderSize || allocatedBytes(info) == 0 {
 			return err
 		}
 		name, err := filepath.Rel(intact, path)

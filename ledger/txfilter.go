@@ -15,8 +15,7 @@ const (
 	// maxFilterParts bounds the memory to 32 MiB. The filter then has at least 7 million transactions, or those of the last 11 minutes
 	// if there are 10,000 a second.
 	maxFilterParts = 8
-	// filterBitsPerTx and filterProbes give one false positive for 10,000 look-ups in a full part. A false positive is expensive: a read
-	// of Badger waits for the commit that is under way.
+	// filterBitsPerTx and filterProbes give one false positive for 10,000 look-ups in a full part. A false positive costs a read of Badger.
 	filterBitsPerTx = 32
 	filterProbes    = 7
 )

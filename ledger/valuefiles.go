@@ -1,10 +1,8 @@
 package ledger
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -14,6 +12,7 @@ import (
 
 	"grapevine/durable"
 	"grapevine/internal/dirglob"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 // errNoHoles is matched if the file system cannot free the space of a part of a file. Then the space is free after the next start.
@@ -67,29 +66,14 @@ func (v *valueFiles) firstHeight(path string) (uint64, error) {
 	if first, ok := v.firsts[path]; ok {
 		return first, nil
 	}
-	f, err := os.Open(path)
-	if err != nil {
+	key, err := badgerfiles.FirstKey(path, partSize)
+	if len(key) < headerKeySize || key[0] != prefixBody && key[0] != prefixSeal {
 		return 0, err
-	}
-	defer f.Close()
-	if _, err := f.Seek(logHeaderSize, io.SeekStart); err != nil {
-		return 0, err
-	}
-	const maxSize = partSize + maxLogKey // more than an entry with a part of a body has
-	e, err := readEntry(bufio.NewReader(f), maxSize)
-	if errors.Is(err, errBadEntry) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, fmt.Errorf("reading %s: %w", filepath.Base(path), err)
-	}
-	if kind := e.key[0]; len(e.key) < headerKeySize || kind != prefixBody && kind != prefixSeal {
-		return 0, nil
 	}
 	if v.firsts == nil {
 		v.firsts = map[string]uint64{}
 	}
-	v.firsts[path] = binary.BigEndian.Uint64(e.key[1:])
+	v.firsts[path] = binary.BigEndian.Uint64(key[1:])
 	return v.firsts[path], nil
 }
 

@@ -3,11 +3,8 @@
 package ledger
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/binary"
 	"errors"
-	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -18,25 +15,25 @@ import (
 
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 // heightsIn returns the heights of the bodies in a file of the value log, in the order of its entries.
 func heightsIn(t *testing.T, path string) (heights []uint64) {
 	t.Helper()
-	raw, err := os.ReadFile(path)
+	log, err := badgerfiles.ScanLog(path)
+	if err == nil {
+		err = log.Each(func(e badgerfiles.Entry) {
+			if e.Key[0] != prefixBody {
+				t.Fatalf("%s has an entry %x", path, e.Key)
+			}
+			heights = append(heights, binary.BigEndian.Uint64(e.Key[1:]))
+		})
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	for r := bufio.NewReader(bytes.NewReader(raw[min(logHeaderSize, len(raw)):])); ; {
-		e, err := readEntry(r, int64(len(raw)))
-		if errors.Is(err, errBadEntry) || errors.Is(err, io.EOF) {
-			return heights
-		}
-		if err != nil || e.key[0] != prefixBody {
-			t.Fatalf("%s has an entry %x: %v", path, e.key, err)
-		}
-		heights = append(heights, binary.BigEndian.Uint64(e.key[1:]))
-	}
+	return heights
 }
 
 // Prune relies on this habit of Badger: the bodies are in ascending order, and all parts of a body are in one file, however large it is.

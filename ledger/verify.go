@@ -13,6 +13,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 // Report is the result of Verify.
@@ -72,7 +73,7 @@ func Verify(dir string, g *genesis.Genesis, progress func(height, tip uint64)) (
 func VerifyFrom(cfg Config, progress func(height, tip uint64)) (Report, error) {
 	dir := cfg.Dir
 	if _, err := os.Stat(filepath.Join(dir, badger.ManifestFilename)); err != nil {
-		if lostManifest := checkNoFiles(dir); lostManifest != nil {
+		if lostManifest := badgerfiles.CheckNoFiles(dir); lostManifest != nil {
 			return Report{}, corruptError(dir, lostManifest)
 		}
 		return Report{}, fmt.Errorf("there is no ledger in %s: %w", dir, err)
@@ -101,18 +102,18 @@ func Hold(dir string) (release func() error, err error) {
 // damagedValueLogs returns an error that names all value log files with a damaged entry. It returns nil
 // if there is no such file. After a damaged entry, bytes that are not zero follow the last valid entry.
 func damagedValueLogs(dir string) error {
-	files, err := nonEmptyFiles(dir, "*.vlog")
+	files, err := badgerfiles.NonEmpty(dir, "*.vlog")
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for _, path := range files {
-		s, err := scanLog(path)
+		s, err := badgerfiles.ScanLog(path)
 		if err != nil {
 			return err
 		}
-		if s.tailSize > 0 {
-			errs = append(errs, fmt.Errorf("value log %s: the entry at byte %d%s does not match its checksum", filepath.Base(path), s.validEnd, describeBodyKey(s.badKey)))
+		if s.TailSize > 0 {
+			errs = append(errs, fmt.Errorf("value log %s: the entry at byte %d%s does not match its checksum", filepath.Base(path), s.ValidEnd, describeBodyKey(s.Bad.Key)))
 		}
 	}
 	return errors.Join(errs...)

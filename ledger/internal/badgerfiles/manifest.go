@@ -1,4 +1,4 @@
-package ledger
+package badgerfiles
 
 import (
 	"encoding/binary"
@@ -16,57 +16,57 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 )
 
-// checkManifest returns the numbers of the tables that the manifest lists. It returns an error if
-// the manifest is missing or has lost tables. Badger itself would treat a missing manifest as a new
+// listedTables returns the numbers of the tables that the manifest lists, and of the others. It returns an error if
+// the manifest is missing or damaged. Badger itself would treat a missing manifest as a new
 // database, and a truncated manifest as a torn write. In both cases it would remove the tables that
 // are not listed.
 //
 // After a crash there may be tables that are not listed yet. Their content is still in other files:
 // in a write-ahead log if a memtable was being flushed, or in the listed tables that were being
 // compacted. The last record of the manifest may also be a torn write.
-func checkManifest(dir string, closed bool, logs []logScan) ([]uint64, error) {
+func listedTables(dir string, closed bool) (listed, unlisted []uint64, err error) {
 	name := badger.ManifestFilename
 	raw, err := os.ReadFile(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, checkNoFiles(dir)
+		return nil, nil, CheckNoFiles(dir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w", name, err)
+		return nil, nil, fmt.Errorf("reading %s: %w", name, err)
 	}
 	f, err := os.Open(filepath.Join(dir, name))
 	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w", name, err)
+		return nil, nil, fmt.Errorf("reading %s: %w", name, err)
 	}
 	defer f.Close()
 	m, end, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(dir).WithLogger(nil))
 	if err != nil {
-		return nil, fmt.Errorf("list of tables %s: %w", name, err)
+		return nil, nil, fmt.Errorf("list of tables %s: %w", name, err)
 	}
 	rest := raw[min(int(end), len(raw)):] // the bytes that Badger cannot read
 	if tornWrite := !closed && !hasRecord(rest); len(rest) > 0 && !tornWrite {
-		return nil, fmt.Errorf("list of tables %s: the record at byte %d is damaged, and the %d bytes from there on were in use", name, end, len(rest))
+		return nil, nil, fmt.Errorf("list of tables %s: the record at byte %d is damaged, and the %d bytes from there on were in use", name, end, len(rest))
 	}
-	var listed, unlisted []uint64
 	paths, err := dirglob.Match(dir, "*.sst")
 	if err != nil {
-		return nil, fmt.Errorf("listing tables: %w", err)
+		return nil, nil, fmt.Errorf("listing tables: %w", err)
 	}
 	for id := range m.Tables {
 		listed = append(listed, id)
 	}
 	slices.Sort(listed)
 	for _, path := range paths {
-		if id, ok := table.ParseFileID(filepath.Base(path)); ok && !slices.Contains(listed, id) {
+		id, ok := table.ParseFileID(filepath.Base(path))
+		if _, isListed := m.Tables[id]; ok && !isListed {
 			unlisted = append(unlisted, id)
 		}
 	}
-	return listed, checkUnlisted(dir, listed, unlisted, logs)
+	return listed, unlisted, nil
 }
 
-// checkNoFiles returns an error if a directory without a manifest has tables or logs.
-func checkNoFiles(dir string) error {
+// CheckNoFiles returns an error if a directory without a manifest has tables or logs.
+func CheckNoFiles(dir string) error {
 	for _, pattern := range []string{"*.sst", "*.vlog", "*.mem"} {
-		paths, err := nonEmptyFiles(dir, pattern)
+		paths, err := NonEmpty(dir, pattern)
 		if err != nil {
 			return err
 		}
@@ -78,18 +78,18 @@ func checkNoFiles(dir string) error {
 }
 
 // checkUnlisted returns an error if the content of an unlisted table is neither in a log nor in a listed table.
-func checkUnlisted(dir string, listed, unlisted []uint64, logs []logScan) error {
-	maxListed, err := maxVersion(dir, nil, listed)
-	if err != nil {
-		return err
-	}
+func checkUnlisted(dir string, maxListed uint64, unlisted []uint64, logs []Log) error {
 	for _, id := range unlisted {
 		path := table.NewFilename(id, dir)
-		version, err := tableMaxVersion(path)
+		t, err := openTable(path)
 		if err != nil {
 			continue // the table is incomplete: the process was killed while it wrote the table
 		}
-		inLog := slices.ContainsFunc(logs, func(s logScan) bool { return s.firstVersion <= version && version <= s.lastVersion })
+		version := t.index.MaxVersion()
+		if err := t.close(); err != nil {
+			return err
+		}
+		inLog := slices.ContainsFunc(logs, func(s Log) bool { return s.firstVersion <= version && version <= s.LastVersion })
 		if version > maxListed && !inLog {
 			return fmt.Errorf("list of tables %s: %s is not in it, and no log or listed table has that table's contents", badger.ManifestFilename, filepath.Base(path))
 		}

@@ -1,0 +1,101 @@
+package badgerfiles
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"grapevine/internal/dirglob"
+)
+
+// NonEmpty returns the non-empty files that match a pattern, sorted by name. If a process is
+// killed after it has created a log and before it has set the size, an empty file remains.
+func NonEmpty(dir, pattern string) ([]string, error) {
+	paths, err := dirglob.Match(dir, pattern) // sorted
+	if err != nil {
+		return nil, fmt.Errorf("listing files: %w", err)
+	}
+	return slices.DeleteFunc(paths, isEmpty), nil
+}
+
+func isEmpty(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Size() == 0
+}
+
+// RemoveEmptyLogs removes empty logs. This is necessary because Badger cannot open a directory with
+// an empty log: it treats the log as a file that it has just created.
+func RemoveEmptyLogs(dir string) error {
+	for _, pattern := range []string{"*.mem", "*.vlog"} {
+		all, err := dirglob.Match(dir, pattern)
+		if err != nil {
+			return fmt.Errorf("listing logs: %w", err)
+		}
+		for _, path := range all {
+			if !isEmpty(path) {
+				continue
+			}
+			if err := os.Remove(path); err != nil {
+				return fmt.Errorf("removing an empty log: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// WALMemTableSize returns the size of the memtables that belonged to the write-ahead logs in a directory. It is half of a
+// log's size. Badger replays each log to a new memtable, which must not be smaller than the old one. The old memtable was
+// larger if the network had higher limits at that time.
+func WALMemTableSize(dir string) (size int64) {
+	logs, _ := dirglob.Match(dir, "*.mem") // the only possible error is an invalid pattern
+	for _, path := range logs {
+		if info, err := os.Stat(path); err == nil {
+			size = max(size, info.Size()/2)
+		}
+	}
+	return size
+}
+
+// FillCopy puts a copy of each file in a store's directory, or a link to it, into copyDir. If the store was closed cleanly, Badger will write
+// to none of its logs.
+func FillCopy(dir, copyDir string, closed bool) error {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	logs, err := NonEmpty(dir, "*.vlog")
+	if err != nil {
+		return err
+	}
+	lastLog := ""
+	if len(logs) > 0 {
+		lastLog = logs[len(logs)-1]
+	}
+	all, err := dirglob.Match(dir, "*")
+	if err != nil {
+		return err
+	}
+	for _, from := range all {
+		info, err := os.Stat(from)
+		if err != nil {
+			return err
+		}
+		to, kind := filepath.Join(copyDir, filepath.Base(from)), filepath.Ext(from)
+		isTable := kind == ".sst"
+		hasEntries := info.Size() > LogHeaderSize // Badger removes value log files without entries, and so needs copies of them
+		isOldValueLog := kind == ".vlog" && (closed || from != lastLog && hasEntries)
+		switch {
+		case !info.Mode().IsRegular(): // omit directories
+		case kind != "" && info.Size() == 0: // omit a log or table whose creation was interrupted by a crash
+		case isTable, isOldValueLog:
+			err = os.Symlink(from, to)
+		default:
+			err = copyPages(from, to)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,142 @@
+package ledger
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/block"
+	"grapevine/genesis"
+	"grapevine/internal/dirglob"
+)
+
+// verifyTablesLater makes every ledger leave its tables to the background, where the check waits for runTableCheck. Only tests that do not
+// run in parallel may call it.
+func verifyTablesLater(t *testing.T) {
+	size, delay := maxVerifiedAtOpen, tableCheckDelay
+	maxVerifiedAtOpen, tableCheckDelay = 0, 24*time.Hour
+	t.Cleanup(func() { maxVerifiedAtOpen, tableCheckDelay = size, delay })
+}
+
+func runTableCheck(l *Ledger) {
+	c := badgerOf(l).unverified
+	c.timer.Reset(0)
+	c.running.Wait()
+}
+
+// largeIndex returns a closed ledger with many transactions and a small last block, and the path of its only table.
+func largeIndex(t *testing.T, txs int) (c *blockMaker, dir, table string) {
+	c, dir = newChain(t, genesis.Limits{}), t.TempDir()
+	l := c.open(dir)
+	for _, n := range []int{txs / 2, txs / 2, 1} {
+		b := c.seal(c.tip, c.unsignedTxs(n, block.TxOverhead+1))
+		c.tip, c.blocks = b.Tip(), append(c.blocks, b)
+		c.append(l, b)
+	}
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return c, dir, onlyFile(t, dir, "*.sst")
+}
+
+// Open reads a small part of a large index. The rest is verified later, and only then does Badger compact.
+func TestOpenReadsLittleOfTheIndex(t *testing.T) {
+	verifyTablesLater(t)
+	c, dir, _ := largeIndex(t, 20_000)
+	l := c.open(dir)
+	tables := badgerOf(l).unverified.tables
+	if size, read := tables.Bytes(); read > size/10 {
+		t.Errorf("Open has read %d of the %d bytes in tables, want at most a tenth", read, size)
+	}
+	c.append(l, c.next(1, 10))
+	if n := badgerOf(l).db.Opts().NumCompactors; n != 0 {
+		t.Errorf("%d compactors run on tables that are not verified", n)
+	}
+	runTableCheck(l)
+	if size, read := tables.Bytes(); read < size*99/100 || l.Damaged() != nil {
+		t.Errorf("the check has read %d of %d bytes: %v", read, size, l.Damaged())
+	}
+	c.append(l, c.next(1, 10))
+	if badgerOf(l).db.Opts().NumCompactors == 0 {
+		t.Error("Badger does not compact after the check")
+	}
+	c.append(l, c.next(1, 10))
+	if place, err := l.FindTx(c.blocks[1].Txs[7].ID()); err != nil || place != (Place{2, 7}) || l.Tip() != c.tip {
+		t.Errorf("after the check a transaction is at %v: %v; the tip is %v", place, err, l.Tip())
+	}
+}
+
+// Wherever a table is damaged, a look-up before the check has the right answer or names the table. It never misses a transaction.
+func TestReadsBeforeTheCheckFindDamage(t *testing.T) {
+	verifyTablesLater(t)
+	c, intact, table := largeIndex(t, 600)
+	info, err := os.Stat(table)
+	if err != nil {
+		t.Fatal(err)
+	}
+	name, failedReads := filepath.Base(table), 0
+	isNamed := func(err error) bool { return errors.Is(err, ErrCorrupt) && strings.Contains(err.Error(), name) }
+	for at := int64(10); at < info.Size(); at += 4000 { // about one place in each block
+		dir := t.TempDir()
+		copyDir(t, intact, dir)
+		flipBit(t, filepath.Join(dir, name), at)
+		l, err := Open(Config{Dir: dir, Genesis: c.genesis})
+		if err != nil {
+			if !isNamed(err) {
+				t.Errorf("damage at byte %d: Open: %v", at, err)
+			}
+			continue
+		}
+		for _, b := range c.blocks {
+			for i, tx := range b.Txs {
+				id := tx.ID()
+				if place, err := l.FindTx(id); isNamed(err) {
+					failedReads++
+				} else if err != nil || place != (Place{b.Height, i}) {
+					t.Fatalf("damage at byte %d: transaction %d at height %d is at %v: %v", at, i, b.Height, place, err)
+				}
+				if got, err := l.TxID(id[:8]); got != id && !isNamed(err) {
+					t.Fatalf("damage at byte %d: the prefix of %s gives %s: %v", at, id, got, err)
+				}
+			}
+		}
+		if !isNamed(l.Damaged()) {
+			t.Errorf("damage at byte %d: Damaged returns %v", at, l.Damaged())
+		}
+		l.Close()
+	}
+	if failedReads == 0 {
+		t.Error("no look-up has met the damage")
+	}
+}
+
+// The check finds damage that no read has met. Then commits fail, and the next Open refuses the ledger without a change, until the table is intact.
+func TestDamageFoundAfterOpen(t *testing.T) {
+	verifyTablesLater(t)
+	c, dir, table := largeIndex(t, 600)
+	const at = 25_000
+	flipBit(t, table, at)
+	isNamed := func(err error) bool {
+		return errors.Is(err, ErrCorrupt) && strings.Contains(err.Error(), filepath.Base(table))
+	}
+	l := c.open(dir)
+	runTableCheck(l)
+	next := c.next(1, 10)
+	if damage, err := l.Damaged(), l.Append(next); !isNamed(damage) || !isNamed(err) {
+		t.Errorf("Damaged returns %v, and Append %v", damage, err)
+	}
+	l.Close()
+	before := fileHashes(t, dir)
+	if _, err := Open(Config{Dir: dir, Genesis: c.genesis}); !isNamed(err) || !maps.Equal(before, fileHashes(t, dir)) {
+		t.Errorf("the next Open has changed files, or returns %v", err)
+	}
+	flipBit(t, table, at)
+	c.append(c.open(dir), next)
+	if marks, err := dirglob.Match(dir, "*"+markSuffix); len(marks) > 0 || err != nil {
+		t.Errorf("marks of intact tables remain: %v, %v", marks, err)
+	}
+}

@@ -3,13 +3,13 @@ package p2p
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
+	ma "github.com/multiformats/go-multiaddr"
 )
 
 const (
@@ -187,25 +187,22 @@ func (d *dials) search(p peer.ID) (int, bool) {
 	return slices.BinarySearchFunc(d.targets, p, func(t *target, p peer.ID) int { return cmp.Compare(t.info.ID, p) })
 }
 
-// dial makes one attempt to connect to a peer. It first clears libp2p's back-off for the peer.
+// dial makes one attempt to connect to a peer.
+func (h *Host) dial(ctx context.Context, info peer.AddrInfo) {
+	h.post(dialDone{info.ID, h.reach(ctx, info)})
+}
+
+// dialAddrs dials addresses without DNS names. It first clears libp2p's back-off for the peer.
 // network.WithForceDirectDial would bypass the back-off too, but libp2p v0.51.0 panics if the host is
 // closed during such a dial.
-func (h *Host) dial(ctx context.Context, info peer.AddrInfo) {
+func (h *Host) dialAddrs(ctx context.Context, p peer.ID, addrs []ma.Multiaddr) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	addrs, resolveErr := h.resolve(ctx, info.Addrs)
-	if len(addrs) == 0 && resolveErr != nil {
-		h.post(dialDone{info.ID, resolveErr})
-		return
-	}
-	h.libp2p.Peerstore().ClearAddrs(info.ID) // the stored addresses may be outdated
-	h.libp2p.Peerstore().AddAddrs(info.ID, addrs, peerstore.PermanentAddrTTL)
-	h.swarm.Backoff().Clear(info.ID)
-	_, err := h.swarm.DialPeer(ctx, info.ID)
-	if err != nil && resolveErr != nil {
-		err = fmt.Errorf("%w; %w", resolveErr, err)
-	}
-	h.post(dialDone{info.ID, err})
+	h.libp2p.Peerstore().ClearAddrs(p) // the stored addresses may be outdated
+	h.libp2p.Peerstore().AddAddrs(p, addrs, peerstore.PermanentAddrTTL)
+	h.swarm.Backoff().Clear(p)
+	_, err := h.swarm.DialPeer(ctx, p)
+	return err
 }
 
 // dialEnded handles the result of a dial.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -55,40 +56,89 @@ func otherTransport(a ma.Multiaddr) (other ma.Multiaddr, isQUIC bool) {
 	return other, isQUIC
 }
 
-// lookupTimeout is the time-out for all DNS look-ups of a dial. It is shorter than dialTimeout, so that time remains for
-// dialling the other addresses.
-const lookupTimeout = 5 * time.Second
+const (
+	// lookupTimeout is the time-out of a DNS look-up. It is not a part of dialTimeout. By default a resolver waits 5 s for each of up to
+	// three name servers, and always begins with the first one.
+	lookupTimeout = 20 * time.Second
+	// lookupPatience is how long the IP addresses of a peer wait for the look-ups of its names.
+	lookupPatience = time.Second
+)
 
-// resolve resolves the DNS names in addresses. It omits names that cannot be resolved, and returns an error that lists
+// reach connects to a peer by any of its addresses. If the look-ups of its names are slow, it dials its IP addresses meanwhile.
+func (h *Host) reach(ctx context.Context, info peer.AddrInfo) error {
+	literal := slices.DeleteFunc(slices.Clone(info.Addrs), func(a ma.Multiaddr) bool { return nameOf(a) != dnsName{} })
+	if len(literal) == len(info.Addrs) {
+		return h.dialAddrs(ctx, info.ID, literal)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var addrs []ma.Multiaddr
+	var resolveErr error
+	resolved := make(chan struct{})
+	go func() {
+		defer close(resolved)
+		addrs, resolveErr = h.resolve(ctx, info.Addrs)
+	}()
+	select {
+	case <-resolved:
+	case <-time.After(lookupPatience):
+		if len(literal) > 0 && h.dialAddrs(ctx, info.ID, literal) == nil {
+			cancel()
+			<-resolved
+			return nil
+		}
+		<-resolved
+	}
+	if len(addrs) == 0 && resolveErr != nil {
+		return resolveErr
+	}
+	err := h.dialAddrs(ctx, info.ID, addrs)
+	if err != nil && resolveErr != nil {
+		err = fmt.Errorf("%w; %w", resolveErr, err)
+	}
+	return err
+}
+
+// dnsName is a name to look up, with the IP versions as in net.Resolver.LookupNetIP.
+type dnsName struct{ family, name string }
+
+// nameOf returns the name with which an address begins, or the zero value.
+func nameOf(a ma.Multiaddr) dnsName {
+	if host, _ := ma.SplitFirst(a); host != nil {
+		if family, ok := map[int]string{ma.P_DNS: "ip", ma.P_DNS4: "ip4", ma.P_DNS6: "ip6"}[host.Protocol().Code]; ok {
+			return dnsName{family, host.Value()}
+		}
+	}
+	return dnsName{}
+}
+
+// resolve resolves the DNS names in addresses, all at the same time. It omits names that cannot be resolved, and returns an error that lists
 // these names with the causes. libp2p could resolve the names too, but its errors do not contain the causes.
 func (h *Host) resolve(ctx context.Context, addrs []ma.Multiaddr) (out []ma.Multiaddr, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	type answer struct {
-		ips []netip.Addr
-		err error
-	}
-	answers := make(map[string]answer) // by IP version and name
-	for _, a := range addrs {
-		host, rest := ma.SplitFirst(a)
-		family := ""
-		if host != nil {
-			family = map[int]string{ma.P_DNS: "ip", ma.P_DNS4: "ip4", ma.P_DNS6: "ip6"}[host.Protocol().Code]
+	names := make([]dnsName, len(addrs))
+	ips, errs := make([][]netip.Addr, len(addrs)), make([]error, len(addrs)) // at the index of a name's first address
+	var lookups sync.WaitGroup
+	for i, a := range addrs {
+		n := nameOf(a)
+		if names[i] = n; n == (dnsName{}) || slices.Index(names, n) < i {
+			continue
 		}
-		if family == "" {
+		lookups.Go(func() {
+			if ips[i], errs[i] = h.lookup(ctx, n.family, n.name); errs[i] != nil {
+				errs[i] = fmt.Errorf("the name %s cannot be resolved: %w", n.name, errs[i])
+			}
+		})
+	}
+	lookups.Wait()
+	for i, a := range addrs {
+		if names[i] == (dnsName{}) {
 			out = append(out, a)
 			continue
 		}
-		key := family + " " + host.Value()
-		got, found := answers[key]
-		if !found {
-			got.ips, got.err = h.lookup(ctx, family, host.Value())
-			answers[key] = got
-			if got.err != nil {
-				err = errors.Join(err, fmt.Errorf("the name %s cannot be resolved: %w", host.Value(), got.err))
-			}
-		}
-		for _, ip := range got.ips {
+		_, rest := ma.SplitFirst(a)
+		for _, ip := range ips[slices.Index(names, names[i])] {
 			ip = ip.Unmap().WithZone("")
 			protocol := "/ip6/"
 			if ip.Is4() {
@@ -99,5 +149,5 @@ func (h *Host) resolve(ctx context.Context, addrs []ma.Multiaddr) (out []ma.Mult
 			}
 		}
 	}
-	return out, err
+	return out, errors.Join(errs...)
 }

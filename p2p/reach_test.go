@@ -93,6 +93,51 @@ func TestUnresolvedNameIsReported(t *testing.T) {
 	}
 }
 
+// A resolver asks the next name server only after 5 s without an answer. A peer still connects by name, and does not wait for a name if it has
+// an IP address too.
+func TestSilentNameServers(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		withIP bool
+		within time.Duration
+	}{{"names", false, 12 * time.Second}, {"names and an address", true, 3 * time.Second}} {
+		t.Run(test.name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, p *packets) {
+				b := listen(t, 2, p.at(2))
+				at := b.Addrs()[0]
+				ip := strings.Split(at, "/")[2]
+				a := listen(t, 1, p.at(1, func(c *Config) {
+					for _, name := range []string{"gone.example", "old.example", "peer.example"} {
+						c.Bootstrap = append(c.Bootstrap, strings.Replace(at, "/ip4/"+ip, "/dns4/"+name, 1))
+					}
+					if test.withIP {
+						c.Bootstrap = append(c.Bootstrap, at)
+					}
+				}))
+				a.lookup = func(ctx context.Context, _, name string) ([]netip.Addr, error) {
+					select {
+					case <-ctx.Done():
+						return nil, ctx.Err()
+					case <-time.After(10*time.Second + time.Millisecond): // the third server answers
+					}
+					if name != "peer.example" {
+						return nil, errors.New("no such host")
+					}
+					return []netip.Addr{netip.MustParseAddr(ip)}, nil
+				}
+				p.net.Start()
+				a.start()
+				b.start()
+				defer a.stop(t)
+				defer b.stop(t)
+				if time.Sleep(test.within); len(a.Neighbours()) != 1 {
+					t.Errorf("no neighbour after %v:\n%s", test.within, a.logs.String())
+				}
+			})
+		})
+	}
+}
+
 // everywhere is a socket that listens on the unspecified address.
 type everywhere struct{ net.PacketConn }
 

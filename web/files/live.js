@@ -80,6 +80,8 @@ export class Live {
 	why = ""; // and what was said instead
 	refused = ""; // why there is no stream of arrivals
 	skew = 0; // by how much the node's clock is ahead of the browser's, in ms
+	#polled = false; // the model has the status and the members
+	#fetched = false; // and the last blocks, unless the node refuses them
 	#model;
 	#changed;
 	#stop = null;
@@ -93,6 +95,9 @@ export class Live {
 		document.addEventListener("visibilitychange", () => this.#turn());
 		this.#turn();
 	}
+
+	/** Whether the model still lacks a part of its first data. What it has would be shown as no peers, and no blocks a second. */
+	get loading() { return !this.#polled || !this.#fetched; }
 
 	/** The time by the node's clock, which is the one that blocks have. */
 	now() { return Date.now() + this.skew; }
@@ -139,6 +144,7 @@ export class Live {
 				if (turn % (many ? 5 : 2) === 0) this.#model.setMembers((await get("v1/members")).members);
 				if (turn % 5 === 0) this.#model.setNetwork(await get("v1/network"));
 				this.since = null;
+				this.#polled = true;
 				this.#changed();
 				await new Promise(done => setTimeout(done, POLL));
 			}
@@ -158,6 +164,7 @@ export class Live {
 			} catch (error) {
 				if (reopen.signal.aborted) continue;
 				this.refused = said(error);
+				this.#fetched ||= this.refused !== "";
 				throw error;
 			}
 		}
@@ -167,7 +174,9 @@ export class Live {
 		const { height } = await askJSON("v1/status", { signal });
 		const { top, pooled } = this.#model;
 		const from = Math.max(1, height - HISTORY + 1, Math.min(top, height) - OVERLAP);
-		if (height > top + OVERLAP || top === 0 && height > 0) await this.history(from, height, signal);
+		if (height > top + OVERLAP || (top === 0 || !this.#fetched) && height > 0) await this.history(from, height, signal);
+		this.#fetched = true;
+		this.#changed();
 		const path = `v1/arrivals?from=${from}` + (pooled.id && `&tx=${pooled.id}`);
 		for await (const line of lines(path, signal, () => {
 			this.refused = "";

@@ -18,13 +18,14 @@ export class Network {
 	}
 
 	draw(now) {
-		const { status } = this.#model, { recorded } = this.#source;
+		const { status } = this.#model, { recorded, loading } = this.#source;
 		const away = this.#source.trouble();
+		if (loading && !away) return;
 		const messages = away ? [{ kind: "silent", grave: true, text: away }] : this.#model.troubles().map(t => ({ ...t, text: t.text ?? absent(t.away) }));
 		if (!messages.length && status && !recorded) messages.push({ kind: "fine", text: `Ready: ${things(this.#model.live.length, "peer takes", "peers take")} part, and nothing is wrong.` });
 		if (messages.length || recorded) keep(byId("state"), messages, m => m.kind, build, (e, m) => write(e, m.text[0].toUpperCase() + m.text.slice(1)));
 		this.#announce(messages);
-		if (!status) return;
+		if (!status || loading) return;
 		keep(byId("figures"), this.#figures(now), f => f.name, buildFigure, updateFigure);
 		if (recorded) return;
 		write(byId("chain"), status.chain_id);

@@ -2,7 +2,8 @@
 //
 // A source says where a view's model comes from. It has now(), the time by the blocks' clock; clock(), which writes a time;
 // trouble(), what keeps the model from being right; history() and block(), which fetch blocks; and ask(), which asks the node for
-// anything else. Of a recorded network, recorded is true, and there is nobody to ask.
+// anything else. While loading is true, the model is incomplete, and only the source's trouble is shown.
+// Of a recorded network, recorded is true, and there is nobody to ask.
 
 import { OneBlock } from "./block.js";
 import { Blocks } from "./blocks.js";
@@ -12,6 +13,7 @@ import { Peers } from "./peers.js";
 
 export class Views {
 	#views;
+	#network;
 	#source;
 	/** What the address can name after its #, besides sections. */
 	places = {
@@ -31,7 +33,7 @@ export class Views {
 	/** Has the page drawn soon. */
 	changed = throttled(() => {
 		const now = this.#source.now();
-		for (const view of this.#views) view.draw(now);
+		for (const view of this.#source.loading ? [this.#network] : this.#views) view.draw(now);
 	});
 
 	/** Views of the model, and others that are drawn with them. */
@@ -41,7 +43,8 @@ export class Views {
 		this.peers = new Peers(model, source, this.changed);
 		const blocks = new Blocks(model, source, this.changed);
 		blocks.selected = () => this.block.height;
-		this.#views = [...others, new Network(model, source), this.block, blocks, this.peers];
+		this.#network = new Network(model, source);
+		this.#views = [...others, this.#network, this.block, blocks, this.peers];
 		addEventListener("hashchange", () => this.#go());
 		this.#go();
 	}

@@ -26,7 +26,7 @@ var packages = []struct {
 	{"coding", "", "a code is of bytes, and knows nothing of what they are"},
 	{"block", "coding", "the data is at the bottom: whoever wants to check a block needs the standard library and the code alone"},
 	{"block/sig", "block durable internal/textfile", "signatures are of data, and know nothing of what it is for"},
-	{"durable", "", "files that survive a power loss are made in one place, which knows nothing of what is in them"},
+	{"durable", "internal/diskwatch", "files that survive a power loss are made in one place, which knows nothing of what is in them"},
 	{"genesis", "block block/sig internal/textfile", "a network's definition is data: what holds when it begins"},
 	{"chain", "block block/sig coding genesis", "a core: what holds at each height, and which block is valid, for everybody who asks; no disk, no network, no clock"},
 
@@ -54,18 +54,18 @@ var packages = []struct {
 	{"dissemination", "internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",
 		"the driver joins the cores to network, pool and ledger"},
 
-	{"ledger", "ledger/internal/badgerfiles internal/dirglob block chain durable genesis internal/amount", "it keeps the bytes of what the chain takes: it knows no rules, no peers and no pool"},
-	{"mempool", "internal/homefile block block/sig durable", "the pool learns of the chain through a function, so that it can be used without one"},
+	{"ledger", "internal/diskwatch ledger/internal/badgerfiles internal/dirglob block chain durable genesis internal/amount", "it keeps the bytes of what the chain takes: it knows no rules, no peers and no pool"},
+	{"mempool", "internal/diskwatch internal/homefile block block/sig durable", "the pool learns of the chain through a function, so that it can be used without one"},
 	{"ledger/internal/badgerfiles", "internal/dirglob", "Badger's private formats are read in one place, which knows nothing of blocks"},
 	{"ordering", "block block/sig chain durable genesis mempool ordering/raft ordering/wal", "an orderer takes from the pool and hands to a function: how blocks travel is not its business"},
 	{"ordering/raft", "block", "a core: headers, signatures and times; no bodies, no network, no disk"},
-	{"ordering/wal", "block durable ordering/raft", "what an orderer must not forget is on the disk before the core goes on: it knows files, and no time"},
+	{"ordering/wal", "internal/diskwatch block durable ordering/raft", "what an orderer must not forget is on the disk before the core goes on: it knows files, and no time"},
 	{"web", "", "the page knows the node by its API alone, as any client does"},
 	{"api", "internal/refusal internal/homefile durable api/apipb api/apipb/apipbconnect api/codec block chain dissemination/arrival genesis ledger mempool proof web", "the face reads ledger and pool, and gets the rest as functions, so that it can be tested without a node"},
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
 	{"api/apipb", "", "generated"},
 	{"api/apipb/apipbconnect", "api/apipb", "generated"},
-	{"node", "archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
+	{"node", "internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
 		"the composition root imports every part, and no part imports it"},
 	{"home", "api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
 
@@ -84,6 +84,8 @@ var packages = []struct {
 	{"internal/refusal", "block chain mempool", "who refuses a transaction and who reports it share one list of codes"},
 	{"internal/submit", "api api/apipb block internal/refusal internal/textfile testnet/traffic", "a client knows a node by its API, and nothing of flags or exit codes"},
 	{"internal/logwatch", "dissemination/arrival testnet/local testnet/report", "it knows peers by their logs, and gets the terminal as a writer"},
+	{"internal/diskwatch", "", "whoever writes and whoever watches the disk share paths, and nothing else"},
+	{"internal/systemd", "node", "a program reports to its service manager what the node says of itself"},
 	{"internal/amount", "", "the same text means the same size wherever it is given"},
 	{"internal/libp2phost", "", "hosts are opened in one place, whoever speaks by them"},
 	{"internal/intercept", "p2p/wire", "a test's hooks reach the host without a place in any exported configuration"},
@@ -120,7 +122,8 @@ var packages = []struct {
 		"simulated peers are the cores and what stands between them: no network, no disk, no clock"},
 	{"cmd/internal/cli", "api internal/amount internal/errkind internal/shellword", "what the programs have in common is the command line, not what they do"},
 	{"cmd/internal/cli/clitest", "internal/dirglob", "a program is tested from outside"},
-	{"cmd/peer", "internal/verification internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
+	{"cmd/peer", "cmd/internal/rstable internal/systemd internal/verification internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
+		{"cmd/internal/rstable", "coding", linknameWhy},
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",
 		"the laboratory knows networks of peers, and starts the peers' program as anybody would"},
@@ -180,7 +183,7 @@ var guards = []struct {
 	{"connectrpc.com/grpcreflect", "api", "RPC is the API's business"},
 	{"github.com/prometheus", "api internal/generators/malicious node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},
 	{"github.com/spf13", "cmd/internal/cli cmd/internal/cli/clitest cmd/lab cmd/peer", "flags exist in the command line alone"},
-	{"github.com/coreos/go-systemd", "cmd/peer", "a program has a service manager; a node that is embedded has its program's"},
+	{"github.com/coreos/go-systemd", "internal/systemd", "a program has a service manager; a node that is embedded has its program's"},
 	{"github.com/BurntSushi", "cmd/peer testnet/scenario", "config files exist in the command line alone; a scenario is a file too"},
 	{"gonum.org", "testnet/plot", "one package draws"},
 	{"github.com/go-echarts", "testnet/plot", "one package draws"},
@@ -221,6 +224,8 @@ const namers = "Rename Link"
 
 const namersWhy = "a name is on the disk only when its directory is synced, which durable does: durable.Replace, Create or Rename"
 
+const linknameWhy = "a library's private variables belong to the whole process: only a program may change them, never an embedder's import"
+
 const (
 	maxLines = 500
 	// maxFunction is how long a function may be that is no test.
@@ -252,6 +257,9 @@ func broken(f file) []string {
 		if f.dir == "block" && strings.Contains(path, ".") && !strings.HasPrefix(path, modulePrefix) {
 			say("imports %s: %s", path, packages[row].why)
 		}
+	}
+	if f.dir != "cmd/internal/rstable" && f.hasDirective("//go:linkname") { // Go lets only our programs import it
+		say("uses go:linkname: %s", linknameWhy)
 	}
 	if !f.test && f.dir != "durable" {
 		out = append(out, brokenNames(f)...)

@@ -27,6 +27,18 @@ type file struct {
 	positions *token.FileSet
 }
 
+// hasDirective reports whether a comment begins with a directive.
+func (f file) hasDirective(directive string) bool {
+	for _, group := range f.syntax.Comments {
+		for _, c := range group.List {
+			if strings.HasPrefix(c.Text, directive) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // linesOf returns how many lines something takes.
 func (f file) linesOf(n ast.Node) int {
 	return f.positions.Position(n.End()).Line - f.positions.Position(n.Pos()).Line + 1

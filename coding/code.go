@@ -46,7 +46,6 @@ func (g Geometry) encoder() reedsolomon.Encoder {
 	if err != nil {
 		panic(fmt.Sprintf("coding: %d data and %d parity symbols: %v", g.Data, g.Parity, err)) // the geometry is bounded, so this cannot happen
 	}
-	tablesBuilt.Do(freeUnusedTable)
 	return e
 }
 

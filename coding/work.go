@@ -6,12 +6,9 @@ import (
 	"github.com/klauspost/reedsolomon"
 )
 
-// Prepare builds the tables for the Galois field, which takes a third of a second. The tables take 8 MiB, and 72 MiB on processors
-// without AVX2. Without Prepare, the first call of New or Rebuild builds them. Further calls of Prepare return at once.
+// Prepare builds the tables for the Galois field, which takes a third of a second. The tables take 72 MiB.
+// Without Prepare, the first call of New or Rebuild builds them. Further calls of Prepare return at once.
 func Prepare() { geometry(minSymbol, 1).encoder() }
-
-// tablesBuilt is done when the library has built its tables, and freeUnusedTable was called.
-var tablesBuilt sync.Once
 
 // buffers is a pool of working memory for the library, which needs twice the size of the parity. All encoders share
 // this pool. The library's own pool belongs to a single encoder, and each geometry needs an encoder of its own.

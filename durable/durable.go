@@ -18,6 +18,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
+
+	"grapevine/internal/diskwatch"
 )
 
 // Unfinished is the suffix of the temporary files of Replace and Open. After a crash such a file may remain. The next
@@ -93,6 +96,7 @@ func writeAll(content []byte) func(io.Writer) error {
 // commitFile carries out all steps for a temporary file. SetName gives the file its final name: it is os.Rename or
 // os.Link.
 func (s Steps) commitFile(file *os.File, path string, fill func(io.Writer) error, setName func(from, to string) error) error {
+	defer diskwatch.Begin(path)()
 	err := s.Do(StepWrite, func() error { return fill(file) })
 	if err == nil {
 		err = s.Do(StepSync, file.Sync)
@@ -108,6 +112,7 @@ func (s Steps) commitFile(file *os.File, path string, fill func(io.Writer) error
 
 // Rename durably renames a file or directory within its parent directory. Its content must already be synced.
 func (s Steps) Rename(from, to string) error {
+	defer diskwatch.Begin(to)()
 	if err := s.Do(StepName, func() error { return os.Rename(from, to) }); err != nil {
 		return err
 	}
@@ -127,8 +132,9 @@ func (s Steps) MkdirAll(dir string, mode fs.FileMode) error {
 		return &fs.PathError{Op: "mkdir", Path: dir, Err: errors.New("there is a file of this name")}
 	case err == nil:
 		err = s.SyncDir(filepath.Dir(dir))
-		if errors.Is(err, fs.ErrPermission) {
-			err = nil // another user has created the directory, since this process cannot read the parent
+		// If this process cannot read the parent, or the parent is in a read-only image, somebody else has created the directory.
+		if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EROFS) {
+			err = nil
 		}
 		return err
 	case !errors.Is(err, fs.ErrNotExist):
@@ -146,6 +152,7 @@ func (s Steps) MkdirAll(dir string, mode fs.FileMode) error {
 
 // SyncDir syncs a directory, which makes the names of its files durable.
 func (s Steps) SyncDir(dir string) error {
+	defer diskwatch.Begin(dir)()
 	return s.Do(StepSyncDir, func() error {
 		d, err := os.Open(dir)
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 )
 
@@ -198,5 +199,15 @@ func TestRename(t *testing.T) {
 	}
 	if err := SyncDir(from); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("syncing what is not there: %v", err)
+	}
+}
+
+// A directory may be a mount point in a read-only image, whose file system cannot sync. Other errors of the sync are reported.
+func TestMkdirAllInAReadOnlyImage(t *testing.T) {
+	for errno, isForgiven := range map[syscall.Errno]bool{syscall.EINVAL: true, syscall.EROFS: true, syscall.EIO: false} {
+		image := Steps(func(string, func() error) error { return &fs.PathError{Op: "sync", Err: errno} })
+		if err := image.MkdirAll(t.TempDir(), 0o700); (err == nil) != isForgiven {
+			t.Errorf("the sync fails with %v, and MkdirAll returns %v", errno, err)
+		}
 	}
 }

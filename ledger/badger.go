@@ -19,6 +19,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/durable"
+	"grapevine/internal/diskwatch"
 	"grapevine/ledger/internal/badgerfiles"
 )
 
@@ -126,6 +127,7 @@ func (s *badgerStore) resize(l block.Limits) error {
 	if s.checkBatchSize(l) == nil && !isVerified {
 		return nil
 	}
+	defer diskwatch.Begin(s.dir)()
 	err := s.log.limitRetries(s.db.Close)
 	if err != nil || isVerified {
 		err = errors.Join(err, s.unverified.close())
@@ -268,6 +270,7 @@ func (s *badgerStore) commit(writes []write) error {
 	if err := s.unverified.damage(); err != nil {
 		return err
 	}
+	defer diskwatch.Begin(s.dir)()
 	if err := s.checkSpace(); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"grapevine/chain"
 	"grapevine/durable"
 	"grapevine/internal/dirglob"
+	"grapevine/internal/diskwatch"
 )
 
 const (
@@ -191,6 +192,7 @@ func (d *directory) open(first uint64, newest bool) (store, error) {
 
 func (d *directory) create(first uint64, l block.Limits, content []write) (store, error) {
 	path := d.path(first)
+	defer diskwatch.Begin(path)()
 	if err := d.write(path, l, content); err != nil {
 		return nil, fmt.Errorf("creating a span of ledger %s: %w", d.dir, err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
+	"grapevine/internal/diskwatch"
 )
 
 // journal is a write-ahead log of transactions. It is a directory of segment files. Writes use group commit: callers join
@@ -143,6 +144,7 @@ func (j *journal) write(b *batch) (*segment, error) {
 	s.live += int64(len(b.buf))
 	j.mu.Unlock()
 	j.seed.endBatch(b.buf, b.last)
+	defer diskwatch.Begin(j.dir)()
 	if err := j.steps.Do("append", func() error { _, err := j.file.Write(b.buf); return err }); err != nil {
 		return nil, fmt.Errorf("appending to %s: %w", j.path(s.number), withoutPath(err))
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"grapevine/block"
@@ -58,6 +59,9 @@ func (n *Node) Neighbours() []wire.PeerID { return n.host.Neighbours() }
 // means that a transaction is in the journal, and stays in the pool until it is committed or expires. An error means
 // that this node has failed, or is stopping. Some of the transactions may have been accepted nevertheless.
 func (n *Node) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
+	if err := n.disk.Err(); err != nil { // otherwise the caller would wait for the disk too
+		return nil, fmt.Errorf("%w: %w", mempool.ErrJournal, err)
+	}
 	return n.intake.Submit(ctx, txs)
 }
 
@@ -74,6 +78,7 @@ func (n *Node) Offer(at time.Time, txs []*block.Tx) []mempool.Verdict {
 //
 //   - the node is not running;
 //   - the orderer broke the rules;
+//   - the disk does not answer;
 //   - the pool's journal has failed;
 //   - the clock is wrong;
 //   - the network does not admit the node;
@@ -92,6 +97,9 @@ func (n *Node) Ready() error {
 	}
 	if !n.running.Load() {
 		return errors.New("the node is not running")
+	}
+	if err := n.disk.Err(); err != nil {
+		return err
 	}
 	if err := n.pool.Failed(); err != nil {
 		return err

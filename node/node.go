@@ -16,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination"
+	"grapevine/internal/diskwatch"
 	"grapevine/internal/logline"
 	"grapevine/ledger"
 	"grapevine/mempool"
@@ -27,7 +28,8 @@ import (
 // Node is one peer of a network.
 type Node struct {
 	cfg      Config
-	started  time.Time // when New was called
+	started  time.Time        // when New was called
+	disk     *diskwatch.Watch // nil: this node has no data directory
 	ledger   *ledger.Ledger
 	pool     *mempool.Pool
 	host     *p2p.Host
@@ -79,12 +81,24 @@ func New(cfg Config) (_ *Node, err error) {
 			err = errors.Join(err, n.Close(), n.removeCreated())
 		}
 	}()
-	for _, open := range []func() error{n.openDir, n.openLedger, n.openPool, n.openHost, n.openDriver, n.openOrderer, n.addMetrics, n.openAPI, n.writeOwner} {
+	for _, open := range []func() error{n.watchDisk, n.openParts, n.openAPI, n.writeOwner} {
 		if err := open(); err != nil {
 			return nil, err
 		}
 	}
 	return n, nil
+}
+
+// openParts opens all that the API needs.
+func (n *Node) openParts() error {
+	stop := n.answerWhileStarting()
+	defer stop()
+	for _, open := range []func() error{n.openDir, n.openLedger, n.openPool, n.openHost, n.openDriver, n.openOrderer, n.addMetrics} {
+		if err := open(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (n *Node) openLedger() error {
@@ -272,6 +286,9 @@ func (n *Node) Run(ctx context.Context) error {
 	part("catch-up", n.reportProgress)
 	part("journal", n.pool.RetryJournal)
 	part("pruning", n.pruneLedger)
+	if n.cfg.Dir != "" {
+		part("ledger", n.awaitDamage)
+	}
 	if n.cfg.Orderer == nil {
 		part("watch", n.monitorOrderers)
 	}

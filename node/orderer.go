@@ -109,9 +109,10 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
 		New: n.cfg.NewChain || n.cfg.Dir == "" || hasSignedNothing, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.ledger.Check, CanCheck: n.canCheck,
-		Send:   func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },
-		Submit: func(t *block.Tx) { go n.submitOwn(t) },
-		Charge: func(peer block.PublicKey, why string) { n.host.Charge(p2p.PeerIDFromKey(peer), p2p.Invalid, why) },
+		MayLead: func() bool { return n.disk.Err() == nil },
+		Send:    func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },
+		Submit:  func(t *block.Tx) { go n.submitOwn(t) },
+		Charge:  func(peer block.PublicKey, why string) { n.host.Charge(p2p.PeerIDFromKey(peer), p2p.Invalid, why) },
 	})
 	if err != nil {
 		return nil, err

@@ -45,14 +45,16 @@ func (n *Node) monitorOrderers(ctx context.Context) error {
 			switch {
 			case height != lastHeight:
 				lastHeight, waitingSince = height, now
-			case poolEmpty:
+			case poolEmpty, n.disk.Err() != nil: // the orderers may make blocks that this node cannot store
 				waitingSince = now
 			case oldest.After(waitingSince):
 				waitingSince = oldest
 			}
 			since := waitingSince // a copy, since other goroutines read it by the pointer
 			n.waitingSince.Store(&since)
-			log.update(s)
+			if !n.disk.IsSlow() { // otherwise the disk may be the cause, which has its own line
+				log.update(s)
+			}
 		}
 	}
 }
@@ -63,6 +65,9 @@ func (n *Node) monitorOrderers(ctx context.Context) error {
 func (n *Node) DegradedReason() string {
 	if !n.running.Load() {
 		return ""
+	}
+	if err := n.disk.Err(); err != nil { // that is why this node sees no blocks: nobody else is to blame
+		return err.Error()
 	}
 	if n.isOrderer() {
 		if err := n.Ready(); err != nil {

@@ -29,7 +29,7 @@ type Blocks interface {
 	Seal(h uint64, id block.ID, s *block.Seal)
 }
 
-// RaftConfig configures a Raft. All functions are required, but for CanCheck and KnownHeight.
+// RaftConfig configures a Raft. All functions are required, but for CanCheck, MayLead and KnownHeight.
 type RaftConfig struct {
 	Key    sig.Key
 	Pool   *mempool.Pool // for each block, the caller must call Pool.Committed after the ledger has appended the block
@@ -54,6 +54,9 @@ type RaftConfig struct {
 	// CanCheck returns an error, with cause and remedy, while Check may miss that a transaction has been committed before. Meanwhile
 	// the orderer neither leads nor confirms blocks. Nil means that Check is always complete.
 	CanCheck func() error
+	// MayLead reports whether this peer is healthy enough to lead. While it is not, a leader hands over, and the orderer does not stand for
+	// election. It still confirms and signs blocks. Nil means that it may always lead.
+	MayLead func() bool
 	// Wait returns nil as soon as this peer has caught up with the others after its start, as SoloConfig.Wait does.
 	Wait func(now time.Time, height uint64) error
 	// KnownHeight returns the height that the chain had when the others answered: see StartupQuorum.KnownHeight. Nil or zero means
@@ -132,6 +135,9 @@ func NewRaft(cfg RaftConfig) (*Raft, error) {
 	}
 	if cfg.CanCheck == nil {
 		cfg.CanCheck = func() error { return nil }
+	}
+	if cfg.MayLead == nil {
+		cfg.MayLead = func() bool { return true }
 	}
 	state := cfg.State()
 	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, cfg.Check, state.Rules())

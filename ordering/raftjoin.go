@@ -229,7 +229,7 @@ func (r *Raft) createCore(now time.Time, state *chain.State, start block.Tip, is
 		Verify: func(by block.PublicKey, id block.ID, s block.Signature) bool {
 			return sig.Verify(by, block.DomainSeal, network, id[:], s)
 		},
-		SealedBlock: r.sealedBlock, CanCheck: func() bool { return r.cfg.CanCheck() == nil }, Pending: r.hasEligible,
+		SealedBlock: r.sealedBlock, CanCheck: func() bool { return r.cfg.CanCheck() == nil && r.cfg.MayLead() }, Pending: r.hasEligible,
 		MaxIdle: minIdle + 2*r.drafter.cutterConfig.Timeout,
 	}
 	r.cfg.Seed++

@@ -9,6 +9,7 @@ cd "$(dirname "$0")/.."
 usage() {
 	cat <<'HELP'
 Usage: scripts/soak.sh --ledger
+       scripts/soak.sh --start DIR
        scripts/soak.sh --orderers
        scripts/soak.sh --flips
        scripts/soak.sh --backups
@@ -28,6 +29,9 @@ Usage: scripts/soak.sh --ledger
   --ledger      instead of a testnet: a process that appends to a ledger, and then a node
                 that starts and stops, are ended with SIGKILL 200 times, and nothing that
                 they acknowledged may be lost
+  --start DIR   instead of a testnet: does a peer with 20 million transactions start within
+                twice the time of one with 200,000, with a warm and with a cold page cache?
+                Both homes stay in DIR for the next run: they take 5 GB, and some minutes
   --orderers    instead of a testnet: 200 times one of four orderers is ended with SIGKILL
                 under load, the leader most often, and comes back, sometimes with its key
                 alone. How long does the next block take? Then 20,000 random schedules of
@@ -131,6 +135,12 @@ orderers() {
 	exit "$code"
 }
 
+start() {
+	(($# == 1)) || die "--start wants a directory, and nothing after it"
+	go build -o bin/ ./cmd/peer
+	GRAPEVINE_SOAK_START=$(realpath -m "$1") GRAPEVINE_BIN=$PWD/bin exec go test -count=1 -v -run '^TestSoakStart$' -timeout 2h ./ledger
+}
+
 lives() {
 	(($# < 2)) || die "--lives wants nothing after the time, not $2"
 	exec go test -count=1 -v -run '^TestLargeLives$' -timeout 0 ./internal/generators/life -explore.all -explore.for "${1:-10m}"
@@ -211,6 +221,7 @@ while (($#)); do
 	--orderers) alone "$@" && orderers ;;
 	--flips) alone "$@" && GRAPEVINE_FLIPS=1 exec go test -count=1 -v -run '^TestLargeFlips$|^TestLargeFlippedBytesInSpans$' -timeout 60m ./cmd/peer ./ledger ;;
 	--backups) alone "$@" && exec go test -count=1 -run '^TestLargeBackupsUnderFaults$' -timeout 60m ./home -seeds 2000 -first-seed "$(date +%s)" ;;
+	--start) start "${@:2}" ;;
 	--lives) lives "${@:2}" ;;
 	--worlds) alone "$@" && worlds ;;
 	--members) alone "$@" && members ;;

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"grapevine/internal/systemd"
 	"grapevine/ledger"
 	"grapevine/node"
 )
@@ -74,6 +75,7 @@ func (h sighupHandler) handle(ctx context.Context, closed, reload func()) {
 
 // startedNode is a running node with its settings, some of which can be reloaded.
 type startedNode struct {
+	systemd  *systemd.Notifier
 	settings *settings      // the settings in force
 	flags    *pflag.FlagSet // the command's flags, which override config.toml
 	cfg      node.Config

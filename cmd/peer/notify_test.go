@@ -1,59 +1,18 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/node"
 )
-
-// The watchdog is pinged while the node's loops run: not before, and not while they are stuck.
-func TestWatchdogHearsOfLoopsThatTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		turn, told := make(chan struct{}), []string{}
-		s := &systemdNotifier{every: time.Second, status: func() string { return "well\nnow" }, checkAlive: func(ctx context.Context) error {
-			select {
-			case <-turn:
-				return nil
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}, send: func(state string) error {
-			told = append(told, state)
-			return nil
-		}}
-		ctx, stop := context.WithCancel(t.Context())
-		go s.run(ctx)
-		want := func(then ...string) {
-			t.Helper()
-			time.Sleep(time.Hour) // virtual
-			if synctest.Wait(); !slices.Equal(told, then) {
-				t.Fatalf("told was %q, want %q", told, then)
-			}
-		}
-		want()
-		s.reloading(func() {}) // before the start a reload is not reported
-		want()
-		turn <- struct{}{}
-		all := []string{"READY=1\nSTATUS=well now"}
-		want(all...)
-		turn <- struct{}{}
-		all = append(all, "WATCHDOG=1\nSTATUS=well now")
-		want(all...)
-		stop()
-		want(append(all, "STOPPING=1\nSTATUS=stopping")...)
-	})
-}
 
 // A node reports its start, its status, reloads of its settings, and its stop to systemd.
 func TestNodeTellsSystemd(t *testing.T) {

@@ -22,11 +22,12 @@ import (
 
 	"grapevine/block"
 	"grapevine/cmd/internal/cli"
-	"grapevine/coding"
+	"grapevine/cmd/internal/rstable"
 	"grapevine/dissemination/protocol"
 	"grapevine/genesis"
 	homes "grapevine/home"
 	"grapevine/internal/newhome"
+	"grapevine/internal/systemd"
 	"grapevine/node"
 	"grapevine/ordering"
 )
@@ -96,6 +97,9 @@ func startCommand() *cobra.Command {
 		if err := checkSettings(home, cfg); err != nil {
 			return err
 		}
+		r.systemd = systemd.New(cfg.Logger)
+		opened := r.systemd.Opening()
+		defer opened()
 		switch {
 		case newChain:
 			err = newhome.CreateLock(cfg)
@@ -107,7 +111,7 @@ func startCommand() *cobra.Command {
 			return err
 		}
 		r.cfg = cfg
-		return r.run(cmd.Context(), hup)
+		return r.run(cmd.Context(), hup, opened)
 	}
 	return cmd
 }
@@ -203,30 +207,30 @@ func gcPercent(g *genesis.Genesis) int {
 // 30 s with 20 peers on two cores.
 const prepareCodingAfter = 2 * time.Second
 
-// run runs the node until ctx is done, or until the node's terminal is closed.
-func (r *startedNode) run(ctx context.Context, hup sighupHandler) error {
+// run runs the node until ctx is done, or until the node's terminal is closed. It calls opened when the node is open.
+func (r *startedNode) run(ctx context.Context, hup sighupHandler, opened func()) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent(r.cfg.Genesis))
 	}
 	n, err := newNode(r.cfg)
+	opened()
 	if err != nil {
 		return err
 	}
 	if r.cfg.Genesis.Coding != 0 {
-		defer time.AfterFunc(prepareCodingAfter, coding.Prepare).Stop()
+		defer time.AfterFunc(prepareCodingAfter, rstable.Prepare).Stop()
 	}
 	r.setHosts, r.setKeep = n.SetAPIHosts, n.SetKeep
 	startTime := time.Now()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	systemd := newNotifier(n, r.cfg.Logger)
 	var notifying sync.WaitGroup
-	notifying.Go(func() { systemd.run(ctx) })
+	notifying.Go(func() { r.systemd.Run(ctx, n) })
 	terminalClosed := func() {
 		r.cfg.Logger.Info("the terminal has closed: the node stops")
 		stop()
 	}
-	reload := func() { systemd.reloading(r.reload) }
+	reload := func() { r.systemd.Reloading(r.reload) }
 	go hup.handle(ctx, terminalClosed, reload)
 	err = n.Run(ctx)
 	stopped := ctx.Err() != nil

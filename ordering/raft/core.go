@@ -35,7 +35,7 @@ type Config struct {
 	// SealedBlock returns the ID of the ledger's block at a height, or the genesis ID at height 0. It returns zero if the ledger
 	// does not have the block. It is called rarely.
 	SealedBlock func(height uint64) block.ID
-	// CanCheck reports whether the driver can check blocks. While it cannot, this orderer does not lead. Nil means that it can.
+	// CanCheck reports whether the driver can check and store blocks. While it cannot, this orderer does not lead. Nil means that it can.
 	CanCheck func() bool
 	// Pending reports whether the pool has a transaction that the next block may include. It is called about twice in an election
 	// time-out. If it is nil, this orderer never asks for another leader because of transactions that wait.

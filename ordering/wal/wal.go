@@ -11,6 +11,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
+	"grapevine/internal/diskwatch"
 	"grapevine/ordering/raft"
 )
 
@@ -168,6 +169,7 @@ func (l *Log) apply(sealed uint64, u update) {
 func (l *Log) append(u update) error {
 	l.number++
 	r := l.head.record(l.number, u)
+	defer diskwatch.Begin(l.path)()
 	err := l.steps.Do("append", func() error { _, err := l.file.WriteAt(r, l.size); return err })
 	if err == nil {
 		err = l.steps.Do("sync appended", l.file.Sync)

@@ -1,6 +1,6 @@
 //go:build !noasm && !appengine && !gccgo && !nopshufb
 
-package coding
+package rstable
 
 import (
 	"runtime/debug"

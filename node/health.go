@@ -1,0 +1,50 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"grapevine/durable"
+	"grapevine/internal/diskwatch"
+)
+
+// watchDisk begins to watch the writes to the data directory. A node with an API also probes an idle disk, since its readiness decides where
+// clients go.
+func (n *Node) watchDisk() error {
+	if n.cfg.Dir == "" {
+		return nil
+	}
+	var probe func()
+	if n.cfg.API != "" {
+		probe = n.probeDisk
+	}
+	n.disk = diskwatch.Start(n.cfg.Dir, probe, n.cfg.Logger)
+	n.closers = append(n.closers, n.disk.Close)
+	return nil
+}
+
+// probeDisk syncs the directories that may be on volumes of their own.
+func (n *Node) probeDisk() {
+	for _, dir := range []string{n.cfg.Dir, n.path(ledgerDir), n.path(journalDir)} {
+		durable.SyncDir(dir) // an error is an answer too: the next write reports it
+	}
+}
+
+// damageInterval is the interval at which a node asks its ledger whether it has found damage.
+const damageInterval = time.Second
+
+// awaitDamage returns an error if the ledger finds damage for which it would have refused the start, had it read its whole index then.
+func (n *Node) awaitDamage(ctx context.Context) error {
+	ticker := time.NewTicker(damageInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+			if err := n.ledger.Damaged(); err != nil {
+				return err
+			}
+		}
+	}
+}

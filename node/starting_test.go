@@ -1,0 +1,65 @@
+package node_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/api"
+	"grapevine/block/sig"
+	"grapevine/genesis"
+	"grapevine/internal/ledgerhook"
+	"grapevine/ledger"
+	"grapevine/node"
+)
+
+// While the ledger opens, /healthz answers, and clients are told why the node is not ready. Then the API takes over the address.
+func TestHealthzAnswersWhileTheLedgerOpens(t *testing.T) {
+	key := sig.NewKey([32]byte{1})
+	g, err := genesis.New(genesis.Genesis{ChainID: "test", Ordering: genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(key.Public())}, Admission: genesis.Admission{Type: "open"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	addr := free.Addr().String()
+	free.Close()
+	client := api.Dial(addr)
+	defer client.Close()
+	defer func() { ledgerhook.Open = ledger.Open }()
+	ledgerhook.Open = func(cfg ledger.Config) (*ledger.Ledger, error) {
+		res, err := http.Get("http://" + addr + "/healthz")
+		for end := time.Now().Add(time.Minute); err != nil && time.Now().Before(end); res, err = http.Get("http://" + addr + "/healthz") {
+			time.Sleep(20 * time.Millisecond)
+		}
+		if err != nil {
+			return nil, err
+		}
+		defer res.Body.Close()
+		if body, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK || string(body) != "ok\n" {
+			t.Errorf("/healthz answers %s: %s", res.Status, body)
+		}
+		if reason, err := client.NotReady(t.Context()); !strings.Contains(reason, "opens its ledger") {
+			t.Errorf("/readyz answers %q: %v", reason, err)
+		}
+		if _, err := client.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "opens its ledger") {
+			t.Errorf("the status is refused with %v", err)
+		}
+		return ledger.Open(cfg)
+	}
+	n, err := node.New(node.Config{Genesis: g, Key: key, API: addr, Alone: true, Listen: []string{"/ip4/127.0.0.1/udp/0/quic-v1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	go n.Run(context.Background())
+	if _, err := client.Status(t.Context()); err != nil {
+		t.Errorf("after the start: %v", err)
+	}
+}

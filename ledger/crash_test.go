@@ -91,7 +91,7 @@ func TestCrashMatrix(t *testing.T) {
 func (c *blockMaker) failAppend(l *Ledger, inject func(*badgerStore), height int) {
 	c.tb.Helper()
 	d := badgerOf(l)
-	working := *d
+	commitTxn, syncDir, freeSpace := d.commitTxn, d.syncDir, d.freeSpace
 	inject(d)
 	refused := func(what string) {
 		c.tb.Helper()
@@ -104,7 +104,7 @@ func (c *blockMaker) failAppend(l *Ledger, inject func(*badgerStore), height int
 		c.check(l, height-1)
 	}
 	refused("failing")
-	d.commitTxn, d.syncDir, d.freeSpace = working.commitTxn, working.syncDir, working.freeSpace
+	d.commitTxn, d.syncDir, d.freeSpace = commitTxn, syncDir, freeSpace
 	refused("healed, but not opened again")
 }
 

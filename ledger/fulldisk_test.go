@@ -95,11 +95,10 @@ func TestLargeDiskFilledByAnother(t *testing.T) {
 	if err := l.Close(); err == nil || !strings.Contains(err.Error(), "make room") {
 		t.Errorf("closing on a full disk: %v", err)
 	}
-	left := *d // its process would have ended
 	if err := os.Remove(filepath.Join(dir, "another's")); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(left.db.Close(), l.storage.unlock()); err != nil {
+	if err := errors.Join(d.db.Close(), l.storage.unlock()); err != nil { // its process would have ended
 		t.Fatal(err)
 	}
 	fillDisk(t, dir, 1<<20)

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/ledger/internal/badgerfiles"
 )
 
 // Reader has the methods of a Ledger with which its chain can be copied.
@@ -26,7 +27,7 @@ type Reader interface {
 // directory. If there is no ledger, the chain is empty. The errors are those of Open.
 func OpenReader(cfg Config) (Reader, error) {
 	if _, err := os.Stat(filepath.Join(cfg.Dir, badger.ManifestFilename)); errors.Is(err, fs.ErrNotExist) {
-		if lostManifest := checkNoFiles(cfg.Dir); lostManifest != nil {
+		if lostManifest := badgerfiles.CheckNoFiles(cfg.Dir); lostManifest != nil {
 			return nil, corruptError(cfg.Dir, lostManifest)
 		}
 		cfg.Dir, cfg.Memory = "", nil

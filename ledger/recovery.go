@@ -84,6 +84,7 @@ func checkFiles(dir string, rules *chain.Rules, maxTables int64) (Recovery, *tab
 	if err != nil {
 		return Recovery{}, nil, corruptError(dir, err)
 	}
+	badgerfiles.PreloadValueLog(dir)
 	size, _ := tables.Bytes()
 	err = tables.VerifyAll(context.Background(), func(path string) bool { return size <= maxTables || isMarked(path) })
 	if err == nil {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"grapevine/internal/dirglob"
 )
 
@@ -98,4 +100,24 @@ func FillCopy(dir, copyDir string, closed bool) error {
 		}
 	}
 	return nil
+}
+
+// PreloadValueLog reads the headers of all value log files into the page cache. Badger reads them one after the other through mappings, for
+// which the kernel would read hundreds of KiB from each file. Errors are left to Badger.
+func PreloadValueLog(dir string) {
+	paths, _ := dirglob.Match(dir, "*.vlog")
+	var reading errgroup.Group
+	reading.SetLimit(parallelOpens)
+	for _, path := range paths {
+		reading.Go(func() error {
+			f, err := os.Open(path)
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			_, err = f.Read(make([]byte, LogHeaderSize))
+			return err
+		})
+	}
+	reading.Wait()
 }

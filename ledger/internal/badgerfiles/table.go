@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"sort"
+	"sync"
 	"sync/atomic"
 
 	"github.com/dgraph-io/badger/v4/fb"
@@ -57,6 +58,7 @@ func openTable(path string) (*tableFile, error) {
 	if t.data, err = z.Mmap(f, false, info.Size()); err != nil {
 		return nil, err
 	}
+	z.Madvise(t.data, false) // an error would only mean that the kernel reads many pages for each block
 	t.read.Store(to - from)
 	t.index = fb.GetRootAsTableIndex(t.data[from:to], 0)
 	if err := t.readBounds(f); err != nil {
@@ -66,6 +68,8 @@ func openTable(path string) (*tableFile, error) {
 }
 
 func (t *tableFile) close() error { return z.Munmap(t.data) }
+
+var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
 
 // verifyIndex verifies the checksum of the index in a table of the given size, and returns the place of the index. It does not read from the
 // mapping, where an error of the disk would end the process.
@@ -83,7 +87,9 @@ func verifyIndex(f *os.File, size int64) (from, to int64, err error) {
 		_, err = f.ReadAt(sum, sumFrom)
 	}
 	if err == nil {
-		_, err = io.Copy(crc, io.NewSectionReader(f, from, to-from))
+		buf := buffers.Get().(*[bufferSize]byte)
+		_, err = io.CopyBuffer(crc, io.NewSectionReader(f, from, to-from), buf[:])
+		buffers.Put(buf)
 	}
 	if err == nil {
 		err = compareChecksum(crc.Sum32(), sum)

@@ -22,6 +22,7 @@ type world struct {
 	blocks   []chain.Sealed // by height - 1
 	nodes    map[[2]uint64]block.ID
 	nonce    uint64
+	verified chain.Verified // what append does not check
 }
 
 var administrator, sender = sig.NewKey([32]byte{50}), sig.NewKey([32]byte{60})
@@ -75,7 +76,7 @@ func (w *world) append(txs ...*block.Tx) {
 			s.Seal.Signatures = append(s.Seal.Signatures, key.Sign(block.DomainSeal, w.genesis.ID(), id[:]))
 		}
 	}
-	c, err := r.CheckSealed(b, s.Seal, chain.Verified{})
+	c, err := r.CheckSealed(b, s.Seal, w.verified)
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -3,8 +3,11 @@ package proof
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
+
+	"grapevine/block"
 )
 
 const (
@@ -26,11 +29,13 @@ func (p *Proof) Text() []byte {
 	return b.Bytes()
 }
 
-// ParseText returns the proof in a text. It verifies nothing.
+// ParseText returns the proof in a text, which is what Text returns, or the API's answer in JSON. It verifies nothing.
 func ParseText(text []byte) (*Proof, error) {
 	_, rest, hasBegin := bytes.Cut(text, []byte(beginMark))
 	content, after, hasEnd := bytes.Cut(rest, []byte(endMark))
-	if !hasBegin || !hasEnd {
+	if answer := (struct{ Proof string }{}); !hasBegin && json.Unmarshal(text, &answer) == nil && answer.Proof != "" {
+		content = []byte(answer.Proof)
+	} else if !hasBegin || !hasEnd {
 		return nil, fmt.Errorf("it has no complete proof, which begins with the line %s and ends with the line %s", beginMark, endMark)
 	}
 	if bytes.Contains(after, []byte(beginMark)) {
@@ -44,8 +49,15 @@ func ParseText(text []byte) (*Proof, error) {
 		return r
 	}, content)
 	raw, err := base64.StdEncoding.Strict().DecodeString(string(content))
-	if err != nil {
-		return nil, fmt.Errorf("the proof is damaged: %w", err)
+	var p *Proof
+	if err == nil {
+		p, err = Decode(raw)
 	}
-	return Decode(raw)
+	switch {
+	case err == nil:
+		return p, nil
+	case errors.Is(err, block.ErrUnsupported):
+		return nil, fmt.Errorf("the proof is damaged, or of a later release: get the file again, or upgrade this program: %w", err)
+	}
+	return nil, fmt.Errorf("the proof is damaged, and may have lost a line: get the file again: %w", err)
 }

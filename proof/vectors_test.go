@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"flag"
 	"os"
 	"os/exec"
@@ -15,7 +16,7 @@ import (
 	"grapevine/genesis"
 )
 
-var update = flag.Bool("update", false, "write testdata/vectors.json anew, after a new version of the format")
+var update = flag.Bool("update", false, "write the vectors in testdata anew, after a new version of the format")
 
 // vector is a proof with what it proves. IDs, keys and bytes are hexadecimal.
 type vector struct {
@@ -51,12 +52,14 @@ func makeVectors(t *testing.T) []vector {
 	old.upgrade()
 	old.extend(3)
 	old.extend(1)
-	return append(vectors, newVector("the network began with headers of version 2, and the history with the block at height 3", old.genesis, old.prove(5, 4, 1)))
+	vectors = append(vectors, newVector("the network began with headers of version 2, and the history with the block at height 3", old.genesis, old.prove(5, 4, 1)))
+	return append(vectors, oddVectors(t, validSignatures, true)...)
 }
 
-func TestVectors(t *testing.T) {
-	const path = "testdata/vectors.json"
-	want, err := json.MarshalIndent(makeVectors(t), "", " ")
+// holdVectors checks that a file has the vectors, and returns its content.
+func holdVectors(t *testing.T, path string, vectors []vector) []byte {
+	t.Helper()
+	want, err := json.MarshalIndent(vectors, "", " ")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +76,11 @@ func TestVectors(t *testing.T) {
 	if !bytes.Equal(raw, want) {
 		t.Errorf("the proofs are not those of %s any more: peers of other releases could not verify them", path)
 	}
-	for _, v := range readVectors(t, raw) {
+	return raw
+}
+
+func TestVectors(t *testing.T) {
+	for _, v := range readVectors(t, holdVectors(t, "testdata/vectors.json", makeVectors(t))) {
 		g, err := genesis.Parse([]byte(v.Genesis))
 		if err != nil {
 			t.Fatal(err)
@@ -92,10 +99,6 @@ func TestVectors(t *testing.T) {
 
 // The second implementation, which knows only the text of docs/proofs.md, gets the same result.
 func TestSecondImplementation(t *testing.T) {
-	python, err := exec.LookPath("python3")
-	if err != nil {
-		t.Skip("there is no python3")
-	}
 	raw, err := os.ReadFile("testdata/vectors.json")
 	if err != nil {
 		t.Fatal(err)
@@ -107,28 +110,35 @@ func TestSecondImplementation(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			run := func(p *Proof) ([]byte, error) {
-				dir := t.TempDir()
-				genesisPath, proofPath := filepath.Join(dir, "genesis.json"), filepath.Join(dir, "proof.pem")
-				if err := os.WriteFile(genesisPath, []byte(v.Genesis), 0o600); err != nil {
-					t.Fatal(err)
-				}
-				if err := os.WriteFile(proofPath, p.Text(), 0o600); err != nil {
-					t.Fatal(err)
-				}
-				return exec.CommandContext(t.Context(), python, "testdata/verify.py", genesisPath, proofPath).CombinedOutput()
-			}
-			out, err := run(p)
+			out, err := runPython(t, v.Genesis, p.Text())
 			got := vector{About: v.About, Genesis: v.Genesis, Proof: v.Proof}
 			if err != nil || json.Unmarshal(out, &got) != nil || got != v {
 				t.Errorf("it printed %s, %v", out, err)
 			}
+			if len(p.TxPath) == 0 { // the block has no other index
+				return
+			}
 			p.Index ^= 1
-			if out, err := run(p); err == nil || !bytes.Contains(out, []byte("invalid proof: ")) {
+			if out, err := runPython(t, v.Genesis, apiAnswer(p)); err == nil || !bytes.Contains(out, []byte("invalid proof: ")) {
 				t.Errorf("for a proof with another index it printed %s, %v", out, err)
 			}
 		})
 	}
+}
+
+// runPython runs the second implementation with the content of its two files.
+func runPython(t *testing.T, genesisFile string, proofFile []byte) ([]byte, error) {
+	t.Helper()
+	python, err := exec.LookPath("python3")
+	if err != nil {
+		t.Skip("there is no python3")
+	}
+	dir := t.TempDir()
+	genesisPath, proofPath := filepath.Join(dir, "genesis.json"), filepath.Join(dir, "proof.pem")
+	if err := errors.Join(os.WriteFile(genesisPath, []byte(genesisFile), 0o600), os.WriteFile(proofPath, proofFile, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return exec.CommandContext(t.Context(), python, "testdata/verify.py", genesisPath, proofPath).CombinedOutput()
 }
 
 func readVectors(t *testing.T, raw []byte) (vectors []vector) {

@@ -7,31 +7,37 @@ with nothing but Python's standard library.
 It checks who orders and administers the network at each height, all hashes and all signatures.
 Unlike peer proof verify it does not check the limits of sizes and numbers in the closing blocks.
 """
+from __future__ import annotations
+
 import base64
 import hashlib
 import json
 import sys
+from typing import Tuple
 
 
-def sha256(*parts): return hashlib.sha256(b"".join(parts)).digest()
+def sha256(*parts: bytes) -> bytes: return hashlib.sha256(b"".join(parts)).digest()
 
 
-def number(b): return int.from_bytes(b, "big")
+def number(b: bytes) -> int: return int.from_bytes(b, "big")
 
 
-def require(condition, message):
+def require(condition: object, message: str) -> None:
     if not condition:
         sys.exit("invalid proof: " + message)
 
 
-# Ed25519 (RFC 8032, section 5.1). ZIP 215 differs from it only for keys and signatures that no signer makes.
+# Ed25519 (RFC 8032, section 5.1) by the rules of ZIP 215, without keys of small order. A signer can choose a signature that is
+# valid by these rules, and that OpenSSL refuses.
 
+Point = Tuple[int, int, int, int]
+NEUTRAL: Point = (0, 1, 1, 0)
 P = 2**255 - 19
 ORDER = 2**252 + 27742317777372353535851937790883648493
 D = -121665 * pow(121666, P - 2, P) % P
 
 
-def add(a, b):
+def add(a: Point, b: Point) -> Point:
     """The sum of two points, in extended homogeneous coordinates (RFC 8032, section 5.1.4)."""
     (x1, y1, z1, t1), (x2, y2, z2, t2) = a, b
     e, f = (y1 - x1) * (y2 - x2) % P, (y1 + x1) * (y2 + x2) % P
@@ -39,8 +45,8 @@ def add(a, b):
     return ((f - e) * (d - c) % P, (d + c) * (f + e) % P, (d - c) * (d + c) % P, (f - e) * (f + e) % P)
 
 
-def multiply(n, a):
-    out = (0, 1, 1, 0)
+def multiply(n: int, a: Point) -> Point:
+    out = NEUTRAL
     while n:
         if n & 1:
             out = add(out, a)
@@ -48,16 +54,17 @@ def multiply(n, a):
     return out
 
 
-def equal(a, b): return (a[0] * b[2] - b[0] * a[2]) % P == 0 == (a[1] * b[2] - b[1] * a[2]) % P
+def equal(a: Point, b: Point) -> bool: return (a[0] * b[2] - b[0] * a[2]) % P == 0 == (a[1] * b[2] - b[1] * a[2]) % P
 
 
-def point(b):
-    y = int.from_bytes(b, "little") & ((1 << 255) - 1)
+def point(b: bytes) -> Point | None:
+    """Decodes a point. Encodings that are not canonical are valid."""
+    y = (int.from_bytes(b, "little") & ((1 << 255) - 1)) % P
     square = (y * y - 1) * pow(D * y * y + 1, P - 2, P) % P
     x = pow(square, (P + 3) // 8, P)
     if x * x % P != square:
         x = x * pow(2, (P - 1) // 4, P) % P
-    if y >= P or x * x % P != square:
+    if x * x % P != square:
         return None
     if x & 1 != b[31] >> 7:
         x = P - x
@@ -67,18 +74,18 @@ def point(b):
 BASE = point((4 * pow(5, P - 2, P) % P).to_bytes(32, "little"))
 
 
-def signed(key, domain, network, content, signature):
+def signed(key: bytes, domain: bytes, network: bytes, content: bytes, signature: bytes) -> bool:
     a, r, s = point(key), point(signature[:32]), int.from_bytes(signature[32:], "little")
-    if a is None or r is None or s >= ORDER:
+    if a is None or r is None or s >= ORDER or equal(multiply(8, a), NEUTRAL):
         return False
     message = b"grapevine " + domain + b" 1\0" + network + content
     k = int.from_bytes(hashlib.sha512(signature[:32] + key + message).digest(), "little") % ORDER
-    return equal(multiply(s, BASE), add(r, multiply(k, a)))
+    return equal(multiply(8 * s, BASE), multiply(8, add(r, multiply(k, a))))
 
 
 # Merkle trees (RFC 6962, section 2.1).
 
-def root(leaf_hash, index, size, path):
+def root(leaf_hash: bytes, index: int, size: int, path: list[bytes]) -> bytes:
     """The root of the tree with size leaves in which the leaf with an index has this audit path."""
     if size == 1:
         require(not path, "an inclusion proof is too long")
@@ -92,29 +99,29 @@ def root(leaf_hash, index, size, path):
     return sha256(b"\1", path[-1], root(leaf_hash, index - left, size - left, path[:-1]))
 
 
-def included(id, index, size, path, expected):
+def included(id: bytes, index: int, size: int, path: list[bytes], expected: bytes | None) -> bool:
     return index < size and root(sha256(b"\0", id), index, size, path) == expected
 
 
 # Formats.
 
 class Reader:
-    def __init__(self, b): self.b = b
+    def __init__(self, b: bytes) -> None: self.b = b
 
-    def take(self, n):
+    def take(self, n: int) -> bytes:
         require(n <= len(self.b), "it ends too early")
         out, self.b = self.b[:n], self.b[n:]
         return out
 
-    def sized(self): return self.take(number(self.take(4)))
+    def sized(self) -> bytes: return self.take(number(self.take(4)))
 
-    def path(self): return [self.take(32) for _ in range(self.take(1)[0])]
+    def path(self) -> list[bytes]: return [self.take(32) for _ in range(self.take(1)[0])]
 
 
 class Header:
     SIZES = {1: 222, 2: 230, 3: 263}
 
-    def __init__(self, b):
+    def __init__(self, b: bytes) -> None:
         require(b and len(b) == self.SIZES.get(b[0]), "a header has a wrong size")
         self.bytes, self.id, self.version = b, sha256(b), b[0]
         self.network, self.rules, self.height, self.time = b[1:33], number(b[33:37]), number(b[37:45]), number(b[77:85])
@@ -123,13 +130,13 @@ class Header:
         self.closing = self.version == 3 and b[230] == 1
 
 
-def signed_header(r):
+def signed_header(r: Reader) -> tuple[Header, bytes]:
     header = Header(r.take(Header.SIZES.get(r.b[0] if r.b else 0, 0)))
     return header, r.take(64)
 
 
 class Tx:
-    def __init__(self, b):
+    def __init__(self, b: bytes) -> None:
         require(len(b) >= 118 and b[0] == 1 and number(b[50:54]) == len(b) - 118, "the transaction has a wrong size")
         self.id, self.signed, self.signature = sha256(b), b[:-64], b[-64:]
         self.sender, self.payload = b[2:34], b[54:-64]
@@ -138,7 +145,7 @@ class Tx:
 class Rules:
     """The orderers and administrators, and how many of them must sign."""
 
-    def __init__(self, genesis):
+    def __init__(self, genesis: bytes) -> None:
         g = json.loads(genesis)
         self.network, self.number, self.amendable = sha256(genesis), 0, "administrators" in g
         o = g["ordering"]
@@ -150,7 +157,7 @@ class Rules:
             a = g["administrators"]
             self.administrators, self.administrator_threshold = sorted(map(key_of, a["keys"])), a["threshold"]
 
-    def change(self, payload):
+    def change(self, payload: bytes) -> None:
         r = Reader(payload)
         change, signatures = r.sized(), {}
         while r.b:
@@ -176,7 +183,7 @@ class Rules:
                 self.amendable = True
         self.orderers, self.administrators, self.number = sorted(self.orderers), sorted(self.administrators), self.number + 1
 
-    def check(self, header, signature, seal):
+    def check(self, header: Header, signature: bytes, seal: bytes) -> None:
         """Checks that enough orderers, or enough administrators, have signed a block."""
         require(header.network == self.network, "it is for another network")
         require(header.rules == self.number, "a closing block is missing, or one too many")
@@ -200,7 +207,7 @@ class Rules:
         require(seal or self.threshold == 1, "a seal is missing")
 
 
-def key_of(peer_id):
+def key_of(peer_id: str) -> bytes:
     """The public key in a peer ID, which is base58."""
     n = 0
     for c in peer_id:
@@ -208,7 +215,7 @@ def key_of(peer_id):
     return n.to_bytes(38, "big")[6:]
 
 
-def verify(genesis, proof):
+def verify(genesis: bytes, proof: bytes) -> dict[str, object]:
     rules, r, last_height, first = Rules(genesis), Reader(proof), 0, 1
     require(r.take(1) == b"\1", "it has another version")
     for _ in range(number(r.take(4))):
@@ -243,11 +250,15 @@ def verify(genesis, proof):
             "block": block.id.hex(), "time": block.time, "head": header.id.hex()}
 
 
-def main():
+def main() -> None:
     with open(sys.argv[1], "rb") as f:
         genesis = f.read()
     with open(sys.argv[2]) as f:
-        text = f.read().split("-----BEGIN GRAPEVINE PROOF-----")[1].split("-----END GRAPEVINE PROOF-----")[0]
+        text = f.read()
+    if "-----BEGIN GRAPEVINE PROOF-----" in text:
+        text = text.split("-----BEGIN GRAPEVINE PROOF-----")[1].split("-----END GRAPEVINE PROOF-----")[0]
+    else:  # the answer of the API
+        text = json.loads(text)["proof"]
     print(json.dumps(verify(genesis, base64.b64decode("".join(text.replace(">", "").split()), validate=True))))
 
 

@@ -71,7 +71,8 @@ func (b *Block) Compact() *Block {
 }
 
 // Draft returns the header for a block with the given parent and transactions. The transactions must not exceed the
-// network's limits. For headers of version 3 the caller must set Params and History.
+// network's limits. It does not set Params and History, which networks with administrators require: an embedded orderer calls
+// Node.Draft of package node, which works in every network.
 func Draft(genesis ID, l Limits, parent Tip, nowNano int64, producer PublicKey, txs []*Tx) Header {
 	return DraftBlock(genesis, l, parent, nowNano, producer, txs).Header
 }

@@ -44,6 +44,9 @@ func (d *Driver) Propose(ctx context.Context, b *block.Block) error {
 
 // startProposal checks a block of this peer, and passes it to the loop. The channel receives nil when the block is durable, or an error.
 func (d *Driver) startProposal(b *block.Block) (<-chan error, error) {
+	if lacksHistory(d.cfg.Ledger.State(), &b.Header) { // before any peer sees the block, which would halt all of them
+		return nil, fmt.Errorf("proposing the block at height %d: its header lacks the history that this network requires, since block.Draft does not know the chain: draft it with Node.Draft, or with chain.State.Draft", b.Height)
+	}
 	var coded *codedBlock
 	if b.Coding != 0 {
 		coded = encodedBlock(b)
@@ -57,6 +60,12 @@ func (d *Driver) startProposal(b *block.Block) (<-chan error, error) {
 	done := make(chan error, 1)
 	d.post(func(l *loop, now time.Time) { l.propose(now, checked, coded, done) })
 	return done, nil
+}
+
+// lacksHistory reports whether a header should commit to the chain's history, and does not. No history has the root zero.
+func lacksHistory(s *chain.State, h *block.Header) bool {
+	isRequired := h.Version == block.HeaderVersion3 || s.Amendable() && h.Height > s.Tip.Height
+	return isRequired && h.History == block.ID{}
 }
 
 // awaitBlock waits until the ledger has a block at b's height, and returns an error if that block is not b.

@@ -51,7 +51,7 @@ var packages = []struct {
 	{"dissemination/protocol", "block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival dissemination/fresh dissemination/spread dissemination/catchup dissemination/observe", "a peer's behaviour, once: no driver decides"},
 	{"dissemination/txs", "block p2p/wire", "a core: hashes, no transactions, no network"},
 	{"internal/finality", "block chain p2p/wire dissemination/message", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
-	{"dissemination", "internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",
+	{"dissemination", "genesis internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",
 		"the driver joins the cores to network, pool and ledger"},
 
 	{"ledger", "internal/diskwatch ledger/internal/badgerfiles internal/dirglob block chain durable genesis internal/amount", "it keeps the bytes of what the chain takes: it knows no rules, no peers and no pool"},
@@ -215,7 +215,8 @@ var coreCalls = map[string]string{
 // genesisUsers are the directories, and single files, that may name the type genesis.Genesis.
 const genesisUsers = "genesis chain node home internal/newhome internal/verification cmd/peer" + // what holds when a network begins
 	" testnet/local testnet/packets testnet/processes testnet/adversary" + // they make networks
-	" archive/verify.go api/config.go ledger/ledger.go ledger/verify.go ordering/solo.go ordering/deprecated.go" // releases offered it there
+	" archive/verify.go api/config.go ledger/ledger.go ledger/verify.go ordering/solo.go ordering/deprecated.go" + // releases offered it there
+	" p2p/config.go p2p/deprecated.go dissemination/driver.go dissemination/intake.go" // and there, in deprecated names
 
 const genesisWhy = "what holds in a network can change with every block: ask the chain"
 

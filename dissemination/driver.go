@@ -20,6 +20,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
 	"grapevine/dissemination/txs"
+	"grapevine/genesis"
 	"grapevine/internal/finality"
 	"grapevine/ledger"
 	"grapevine/mempool"
@@ -88,6 +89,17 @@ type Config struct {
 	Trust      block.Tip
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer // nil: no metrics
+
+	// Genesis is not needed any more, since the ledger knows the rules.
+	//
+	// Deprecated: leave it out.
+	Genesis *genesis.Genesis
+	// Halted is like OnHalted, but is not called when a halt ends.
+	//
+	// Deprecated: use OnHalted.
+	Halted func(error)
+	// Deprecated: use OnOrdering.
+	Hear func(from wire.PeerID, msg []byte) error
 }
 
 // Driver disseminates blocks and transactions for one node. It is safe for concurrent use: the state that only one goroutine may use is
@@ -141,6 +153,7 @@ type Driver struct {
 
 // New returns a driver whose cores begin at the ledger's tip.
 func New(cfg Config) *Driver {
+	cfg = cfg.withDeprecated()
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -9,13 +9,14 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/genesis"
 	"grapevine/internal/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
 
 // Intake accepts transactions from clients. It checks the transactions, adds them to the pool, and passes them to the
-// driver. All fields except Check are required, and must not change. Its methods are safe for concurrent use.
+// driver. Ledger, Pool and Driver are required, and no field may change. Its methods are safe for concurrent use.
 type Intake struct {
 	Ledger *ledger.Ledger
 	Pool   *mempool.Pool
@@ -24,6 +25,11 @@ type Intake struct {
 	// configuration transactions.
 	// Optional.
 	Check func(*block.Tx) error
+
+	// Genesis is not needed any more, since the ledger knows the rules.
+	//
+	// Deprecated: leave it out.
+	Genesis *genesis.Genesis
 }
 
 // Submit checks transactions, adds the valid ones to the pool and sends them to all members. The verdict Accepted

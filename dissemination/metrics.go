@@ -46,6 +46,10 @@ func newMetrics(r prometheus.Registerer, d *Driver) metrics {
 			Name: "grapevine_message_bytes_total", Help: "Bytes of messages about blocks and transactions, by type and direction.",
 		}, []string{"type", "direction"}),
 	}
+	for _, direction := range []string{"in", "out"} { // small networks send none
+		m.messages.WithLabelValues("gossip", direction)
+		m.bytes.WithLabelValues("gossip", direction)
+	}
 	if r != nil {
 		r.MustRegister(m.latency, m.missing, m.duplicates, m.busy, m.messages, m.bytes, collector{d})
 	}

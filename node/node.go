@@ -182,7 +182,7 @@ func (n *Node) openDriver() error {
 		evidence, storeEvidence = stored, func(proof []byte) error { return ordering.WriteEvidence(path, proof) }
 	}
 	protocol := n.cfg.Protocol
-	protocol.FullMeshMax = 2 * n.cfg.Neighbours
+	protocol.FullMeshMax = cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)
 	n.driver = dissemination.New(dissemination.Config{
 		Self: n.host.ID(), Ledger: n.ledger, Pool: n.pool, Host: n.host,
 		Protocol: protocol, Seed: n.cfg.Seed,

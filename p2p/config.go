@@ -13,6 +13,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/genesis"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -79,6 +80,15 @@ type Config struct {
 	Logger *slog.Logger
 	// Registerer registers the metrics. Nil means that no metrics are registered.
 	Registerer prometheus.Registerer
+
+	// Genesis is the network to join, unless Network is set. The host then does not follow changes of the rules.
+	//
+	// Deprecated: use Network.
+	Genesis *genesis.Genesis
+	// Limits is not needed any more: the maximum sizes of messages suffice for the limits of every network.
+	//
+	// Deprecated: leave it out.
+	Limits block.Limits
 }
 
 // Handler is notified of neighbours and their messages. For each connection to a
@@ -221,7 +231,7 @@ func (c Config) parseBootstrap(self peer.ID) ([]peer.AddrInfo, error) {
 // Check returns an error if the configuration is invalid, for example if an address is invalid or
 // a bootstrap address has no peer ID. Listen does the same check before it opens a socket.
 func (c Config) Check() error {
-	c = c.withDefaults()
+	c = c.withDeprecated().withDefaults()
 	if err := c.validate(); err != nil {
 		return err
 	}

@@ -78,6 +78,7 @@ type Host struct {
 // Listen opens the sockets and returns a host. Run then joins the network. If the caller
 // does not call Run, it must call Close.
 func Listen(cfg Config) (*Host, error) {
+	cfg = cfg.withDeprecated()
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}

@@ -193,6 +193,7 @@ func (h *Host) handle(now time.Time, ev any) error {
 	case getTotals:
 		t := Totals{FromView: h.members.Totals()}
 		t.Estimated, t.Known = h.members.Estimate()
+		t.Seen = t.FromView
 		ev.answer <- t
 	case broadcastEvent:
 		err := h.broadcast(now, ev.event)

@@ -41,6 +41,13 @@ type Member struct {
 	ClockOffset time.Duration
 	Protocol    uint32 // highest protocol version of a neighbour; 0: the member is no neighbour
 	Selected    bool   // the member is a neighbour that this host has dialled, or that bootstrap or the genesis names
+
+	// Deprecated: use LastHeard.
+	Word time.Time
+	// Deprecated: use ClockOffset.
+	Ahead time.Duration
+	// Deprecated: use Selected.
+	Named bool
 }
 
 // Silent returns the time since the last sign of life of a suspect or dead member. It returns zero for other members.
@@ -100,39 +107,11 @@ func (h *Host) Diagnose(p wire.PeerID) Diagnosis {
 	return query(h, func(answer chan<- Diagnosis) any { return getDiagnosis{p, answer} })
 }
 
-// Census has totals that are cheap to determine, even if there are many members.
-type Census struct {
-	Alive  int                   // number of live members, this host included
-	Chains map[wire.PeerID]Chain // the neighbours' ledgers
-}
-
-// Chain describes which blocks a member's ledger has.
-type Chain struct {
-	Tip, Base uint64 // heights of the last and the first block
-}
-
-// Census returns the current totals. It returns the zero value unless the host runs.
-func (h *Host) Census() Census {
-	return query(h, func(answer chan<- Census) any { return getCensus{answer} })
-}
-
 // FindBlock connects this host to members that have the block at a height, if no neighbour has it. The connections last until FindBlock
 // is called for a block that these members do not have. Height zero means that no block is needed. FindBlock returns false if no live
 // member has the block.
 func (h *Host) FindBlock(height uint64) (found bool) {
 	return query(h, func(answer chan<- bool) any { return findBlock{height, answer} })
-}
-
-// Totals are sums over all live members, this host included.
-type Totals struct {
-	FromView  membership.Totals // computed from the membership table
-	Estimated membership.Totals // estimated by push-sum
-	Known     bool              // whether Estimated is valid, that is, push-sum has completed an epoch
-}
-
-// Totals returns the sums. It returns the zero value unless the host runs.
-func (h *Host) Totals() Totals {
-	return query(h, func(answer chan<- Totals) any { return getTotals{answer} })
 }
 
 // Event is a message that a member has broadcast to all others.
@@ -218,20 +197,6 @@ func (h *Host) listMembers(now time.Time) []Member {
 	return out
 }
 
-func (h *Host) census() Census {
-	c := Census{Alive: h.members.Size(), Chains: map[wire.PeerID]Chain{}}
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	for p, l := range h.neighbours {
-		hello := l.peerHello()
-		c.Chains[p] = Chain{hello.Tip, hello.Base}
-		if m, ok := h.members.Member(l.key()); ok && m.Height >= hello.Tip { // otherwise the record is older than the connection
-			c.Chains[p] = Chain{m.Height, m.Base}
-		}
-	}
-	return c
-}
-
 func (h *Host) diagnose(now time.Time, p wire.PeerID) Diagnosis {
 	member := h.findMember(now, p)
 	if member.Peer == "" {
@@ -278,6 +243,7 @@ func (h *Host) describeMember(now time.Time, m membership.Member) Member {
 		out.Height = max(out.Height, l.peerHello().Tip) // the record may be some seconds old
 		out.ClockOffset, out.Selected, out.Protocol = l.clockOffsetAt(now).estimate(), l.selected, l.peerHello().VersionHigh
 	}
+	out.Word, out.Ahead, out.Named = out.LastHeard, out.ClockOffset, out.Selected
 	return out
 }
 

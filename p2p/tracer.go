@@ -24,6 +24,12 @@ type tracer struct {
 }
 
 func newTracer(m *metrics) *tracer {
+	// These series exist also in small networks, which send transactions without GossipSub.
+	for _, event := range []string{"accepted", "duplicate", "undeliverable", "throttled", "dropped: queue full", "rejected: " + pubsub.RejectValidationFailed, "rejected: " + pubsub.RejectValidationIgnored} {
+		m.pubsub.WithLabelValues(event)
+	}
+	m.pubsubBytes.WithLabelValues("in")
+	m.pubsubBytes.WithLabelValues("out")
 	return &tracer{
 		m:       m,
 		streams: make(map[peer.ID]bool),

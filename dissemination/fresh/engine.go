@@ -72,6 +72,17 @@ type Config struct {
 	// CatchupGap is the number of blocks by which a peer may be behind its neighbours. Package catchup closes a
 	// larger gap. Zero means that this package closes every gap.
 	CatchupGap uint64
+
+	// Deprecated: use FullMeshMax, which takes precedence.
+	Full int
+	// PullHeaders is the initial value of Engine.SetPullHeaders.
+	//
+	// Deprecated: call that method.
+	PullHeaders bool
+	// Producer has no effect. The driver takes the orderers from the chain.
+	//
+	// Deprecated: call Engine.SetOrderers.
+	Producer wire.PeerID
 }
 
 // Defaults and bounds of Config.
@@ -140,6 +151,7 @@ const (
 )
 
 func (c Config) withDefaults() Config {
+	c.FullMeshMax = cmp.Or(c.FullMeshMax, c.Full)
 	c.PullEvery = cmp.Or(c.PullEvery, DefaultPullEvery)
 	c.FetchTimeout = min(cmp.Or(c.FetchTimeout, DefaultFetchTimeout), MaxFetchTimeout)
 	return c
@@ -199,7 +211,7 @@ func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Engine {
 		peers:  make([]*neighbour, 0, wire.UsualNeighbours),
 		byID:   make(map[wire.PeerID]*neighbour, wire.UsualNeighbours),
 	}
-	e.timeout = e.cfg.FetchTimeout
+	e.timeout, e.pullHeaders = e.cfg.FetchTimeout, cfg.PullHeaders
 	e.schedulePull(now)
 	return e
 }

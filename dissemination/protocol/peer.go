@@ -21,6 +21,7 @@
 package protocol
 
 import (
+	"cmp"
 	"time"
 
 	"grapevine/block"
@@ -35,18 +36,6 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// Config configures a Peer. Its zero value is valid.
-type Config struct {
-	Fresh fresh.Config
-	// Self is the ID of this peer.
-	Self wire.PeerID
-	// FullMeshMax is the largest number of members that form a full mesh; zero means wire.FullMeshMax. It must be
-	// the same at all peers.
-	FullMeshMax int
-	// NoCatchup disables catch-up, for comparison. Then a peer that falls behind depends on push and pull alone.
-	NoCatchup bool
-}
-
 // Peer is the state of one peer's protocol.
 type Peer struct {
 	fresh   *fresh.Engine
@@ -60,6 +49,7 @@ type Peer struct {
 
 // New returns a peer whose chain ends at tip.
 func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
+	cfg.FullMeshMax = cmp.Or(cfg.FullMeshMax, cfg.Full, wire.FullMeshMax)
 	p := &Peer{observe: observe.New(cfg.Self, cfg.FullMeshMax, seed), commits: commitQueue{next: tip.Height + 1, waiting: map[uint64]candidate{}}}
 	if !cfg.NoCatchup {
 		p.catchup = catchup.New(seed, tip.Height, p.Preferred)

@@ -403,6 +403,3 @@ func inTOML(s Scenario) ([]byte, error) {
 	}
 	return bytes.TrimSpace(append(b.Bytes(), '\n')), nil
 }
-
-// Parse reads a scenario that is no file.
-func Parse(name string, text []byte) (Scenario, error) { return parseFile("", name, text) }

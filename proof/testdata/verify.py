@@ -258,7 +258,8 @@ def main() -> None:
     if "-----BEGIN GRAPEVINE PROOF-----" in text:
         text = text.split("-----BEGIN GRAPEVINE PROOF-----")[1].split("-----END GRAPEVINE PROOF-----")[0]
     else:  # the answer of the API
-        text = json.loads(text)["proof"]
+        text = json.loads(text).get("proof") if text.lstrip().startswith("{") else None
+        require(text, "the file has no proof")
     print(json.dumps(verify(genesis, base64.b64decode("".join(text.replace(">", "").split()), validate=True))))
 
 

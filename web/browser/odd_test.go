@@ -83,6 +83,11 @@ func (n *madeUp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case path == "txs/zz":
 		w.WriteHeader(http.StatusBadRequest)
 		put(map[string]any{"code": "invalid_argument", "message": "no ID"})
+	case path == "txs/aaaaaaaa":
+		put(map[string]any{"id": "aaaaaaaa", "status": "committed", "height": 1})
+	case path == "txs/bbbbbbbb":
+		w.WriteHeader(http.StatusNotFound)
+		put(map[string]any{"id": "bbbbbbbb", "status": "undetermined", "reason": "not known below height 5"})
 	default:
 		w.WriteHeader(http.StatusNotFound)
 		put(map[string]any{"code": "not_found", "message": "there is no " + path})
@@ -140,6 +145,13 @@ func TestOddNodes(t *testing.T) {
 	t.Run("no ID of a transaction", func(t *testing.T) {
 		p.run(t, `location.hash = "#tx/zz"`, nil)
 		p.await(t, `document.getElementById("outcome").textContent.includes("zz")`)
+		p.run(t, `location.hash = ""`, nil)
+	})
+	t.Run("transactions of pruned blocks", func(t *testing.T) {
+		p.run(t, `location.hash = "#tx/aaaaaaaa"`, nil)
+		p.await(t, `document.getElementById("steps").textContent.includes("In block 1") && document.getElementById("tx-facts").textContent.includes("no longer holds")`)
+		p.run(t, `location.hash = "#tx/bbbbbbbb"`, nil)
+		p.await(t, `document.getElementById("outcome").textContent.includes("not known below height 5")`)
 		p.run(t, `location.hash = ""`, nil)
 	})
 	t.Run("no stream", func(t *testing.T) {

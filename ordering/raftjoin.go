@@ -67,6 +67,9 @@ const notCaughtUp = "it has not caught up with the other peers since its start"
 // ledgerBehind is why an orderer whose log belongs to a later set does not take part yet.
 const ledgerBehind = "its ledger is behind orderer.wal, and has to catch up first"
 
+// logAhead is the same for an orderer that has caught up with the other peers.
+const logAhead = "orderer.wal is ahead of the chain that the other peers have: start a peer that has the later blocks; if they are of a branch that the administrators have left out, start this orderer once with --reset-lock"
+
 // joinsLater is the remedy for an orderer that takes no part in its set.
 const joinsLater = "it takes part again after the next change of the network's rules"
 
@@ -112,8 +115,15 @@ func (r *Raft) join(now time.Time, state *chain.State) error {
 	}
 	// The base of a log is a sealed block of its set, or the one before the set.
 	if r.log != nil && r.log.State().Group != start.ID && r.log.State().Base.Tip.Height > state.Tip.Height {
-		r.absent = ledgerBehind
-		return nil
+		switch {
+		case !r.caughtUp:
+			r.absent = ledgerBehind
+			return nil
+		case !r.cfg.Reset:
+			r.absent = logAhead
+			return nil
+		}
+		r.stateInvalid = true
 	}
 	isLost := false
 	isNewChain := r.cfg.New && state.Tip.Height == 0

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -341,5 +342,34 @@ func TestResetKeepsTheSignedBlockInACrash(t *testing.T) {
 			}
 			left.Close()
 		}
+	})
+}
+
+// An orderer has followed a branch that the administrators have left out, and its log is above the end of their chain. The chain cannot
+// grow without it. It names the remedy, and takes part at the operator's word.
+func TestRaftResetOfALogFromAnotherBranch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		defer c.stop()
+		c.offer()
+		c.committed(5 * time.Second)
+		p := c.peers[1]
+		p.loseState()
+		branch := block.Tip{Height: 50, ID: block.ID{7}}
+		log, err := wal.Create(p.log, c.rules.Network, raft.State{Group: branch.ID, Base: raft.Base{Tip: branch}, Lock: raft.Lock{Height: 51, ID: block.ID{8}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		log.Close()
+		p.start()
+		time.Sleep(time.Minute)
+		if err := p.raft.Ready(); !strings.Contains(fmt.Sprint(err), "--reset-lock") {
+			t.Errorf("Ready returns %v", err)
+		}
+		p.stop()
+		p.reset = true
+		p.start()
+		c.offer()
+		c.committed(time.Minute)
 	})
 }

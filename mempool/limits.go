@@ -14,7 +14,7 @@ type limitWatch struct {
 	// replayedUntil is the arrival of the newest transaction that the journal had at the start. A ledger whose tip is not newer may be
 	// an old copy, or may be catching up, so that its limits and its height say nothing about these transactions.
 	replayedUntil time.Time
-	// postponed is set if a check was due while the ledger's tip was older than that.
+	// postponed is set if a check was due while the ledger's tip was older than that, or than a transaction that exceeds a limit.
 	postponed bool
 	// dropped has the reason for each acknowledged transaction that was dropped last.
 	dropped map[block.ID]error
@@ -53,6 +53,9 @@ func (p *Pool) limitsToCheck(limits block.Limits) (size, lifetime bool) {
 // dropOverLimit removes the transactions that exceed a lowered limit. It returns the number of acknowledged ones among them. The
 // caller must hold mu.
 func (p *Pool) dropOverLimit() (acknowledged int) {
+	if p.cfg.TipHeight != nil && p.table.height < p.cfg.TipHeight() { // the current limits are those after a later block
+		return 0
+	}
 	limits, next := p.cfg.CurrentLimits(), p.table.height+1
 	bySize, byLifetime := p.limitsToCheck(limits)
 	if !bySize && !byLifetime {
@@ -61,6 +64,7 @@ func (p *Pool) dropOverLimit() (acknowledged int) {
 	tooLarge := fmt.Errorf("%w: max_tx_bytes was lowered to %d while the transaction was pending", block.ErrTooLarge, limits.MaxTxBytes)
 	tooEarly := fmt.Errorf("%w: max_lifetime was lowered to %d while the transaction was pending", ErrEarly, limits.MaxLifetime)
 	dropped := map[block.ID]error{}
+	tipTime, isBehind := p.cfg.TipTime(), p.cfg.CaughtUp != nil && !p.cfg.CaughtUp()
 	for id, e := range p.table.entries {
 		var reason error
 		switch t := e.tx; {
@@ -71,6 +75,10 @@ func (p *Pool) dropOverLimit() (acknowledged int) {
 		case byLifetime && t.Expiry > next && t.Expiry-next > limits.MaxLifetime:
 			reason = tooEarly
 		default:
+			continue
+		}
+		if isBehind && e.receivedAt.After(tipTime) { // the limit may have been raised again before the transaction arrived
+			p.limits.postponed = true
 			continue
 		}
 		p.table.remove(e)

@@ -134,3 +134,41 @@ func TestClockSkewDropsNothingFromTheJournal(t *testing.T) {
 		}
 	}
 }
+
+// A peer that is behind acknowledges a transaction, and then passes an old lowering. It judges the transaction by the limits that it has
+// when it has caught up.
+func TestOldLoweringDropsNoLaterTransaction(t *testing.T) {
+	for atEnd, want := range map[block.Limits]error{highLimits: nil, lowLimits: block.ErrTooLarge} {
+		c := &changingLimits{limits: highLimits, tip: t0.Add(-time.Hour), behind: true}
+		p := mustOpen(t, c.config(t.TempDir(), 0))
+		tx := newTx(1, 0, 20, 1000)
+		mustSubmit(t, p, t0, tx)
+		c.limits, c.tip = lowLimits, t0.Add(-time.Minute)
+		p.Committed(t0, 1, nil)
+		c.limits, c.tip, c.behind = atEnd, t0.Add(-time.Second), false
+		p.Committed(t0, 2, nil)
+		if err := p.Dropped(tx.ID()); !errors.Is(err, want) || p.Has(tx.ID()) != (want == nil) {
+			t.Errorf("with %+v at the end, the reason is %v, want %v", atEnd, err, want)
+		}
+	}
+}
+
+// A ledger that is fetched again appends its last blocks at once, and the pool learns of them one by one. A transaction with the longest
+// lifetime is not judged by the height of the first one.
+func TestBlocksThatAreAppendedAtOnceDropNothing(t *testing.T) {
+	c, dir := &changingLimits{limits: highLimits}, t.TempDir()
+	p := mustOpen(t, c.config(dir, 500))
+	tx := newTx(1, 0, 1500, 0)
+	mustSubmit(t, p, t0, tx)
+	p.Close()
+	tip, cfg := uint64(0), c.config(dir, 0)
+	c.tip, cfg.TipHeight = t0.Add(-time.Hour), func() uint64 { return tip }
+	p = mustOpen(t, cfg)
+	c.tip, tip = t0.Add(time.Second), 501
+	for height := uint64(495); height <= tip; height++ {
+		p.Committed(c.tip, height, nil)
+	}
+	if !p.Has(tx.ID()) {
+		t.Errorf("the transaction was dropped: %v", p.Dropped(tx.ID()))
+	}
+}

@@ -30,6 +30,9 @@ type Config struct {
 	// TipTime returns the time of the ledger's last block. The pool needs it to drop transactions that exceed a lowered limit. Nil
 	// means that they stay until they expire.
 	TipTime func() time.Time
+	// TipHeight returns the height of the ledger's last block. It is above the height of Committed while the caller reports several
+	// blocks that the ledger has appended at once. Nil means that this does not happen.
+	TipHeight func() uint64
 	// CaughtUp reports whether no later blocks are known than those of the ledger. The pool needs it to drop transactions that exceed
 	// a limit that was lowered while the ledger was behind. Nil means that they stay until they expire.
 	CaughtUp func() bool

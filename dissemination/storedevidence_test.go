@@ -1,7 +1,9 @@
 package dissemination
 
 import (
+	"fmt"
 	"math"
+	"strings"
 	"testing"
 
 	"grapevine/block"
@@ -43,26 +45,32 @@ func (d *harness) txAt(height, nonce uint64) *block.Tx {
 	return sig.NewKey([32]byte{5}).SignTx(d.genesis.ID(), block.TxFields{Nonce: nonce, Expiry: height})
 }
 
+// endHaltIn appends the administrators' closing block to a ledger, and blocks of the new orderer up to a height.
+func (d *harness) endHaltIn(source *ledger.Ledger, upto uint64) {
+	d.t.Helper()
+	next := sig.NewKey([32]byte{30})
+	change := d.change(source.Tip(), chain.Step{Action: chain.AddOrderer, Key: next.Public()}, chain.Step{Action: chain.RemoveOrderer, Key: d.orderer.Public()})
+	d.orderer = administrator
+	closing := d.blockOn(source.Tip(), []*block.Tx{change})
+	checked, err := source.State().Rules().CheckSealed(closing, sealByAdministrator(administrator, closing), chain.Verified{})
+	if err == nil {
+		err = source.CommitAll([]*chain.Checked{checked})
+	}
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	d.orderer = next
+	for height := closing.Height + 1; height <= upto; height++ {
+		d.commitTo(source, d.txAt(height, height))
+	}
+}
+
 // The administrators have ended a halt long ago. A peer whose ledger is moved away catches up, with or without a snapshot, although it still
 // has the evidence, and cannot verify their block by the first rules.
 func TestEvidenceOfAnEndedHaltAfterTheLossOfTheLedger(t *testing.T) {
 	for _, maxSnapshot := range []uint64{0, math.MaxUint64} {
 		runWithStoredEvidence(t, maxSnapshot, func(d *harness, source *ledger.Ledger) {
-			next := sig.NewKey([32]byte{30})
-			change := d.change(source.Tip(), chain.Step{Action: chain.AddOrderer, Key: next.Public()}, chain.Step{Action: chain.RemoveOrderer, Key: d.orderer.Public()})
-			d.orderer = administrator
-			closing := d.blockOn(source.Tip(), []*block.Tx{change})
-			checked, err := source.State().Rules().CheckSealed(closing, sealByAdministrator(administrator, closing), chain.Verified{})
-			if err == nil {
-				err = source.CommitAll([]*chain.Checked{checked})
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			d.orderer = next
-			for height := uint64(7); height <= 40; height++ {
-				d.commitTo(source, d.txAt(height, height))
-			}
+			d.endHaltIn(source, 40)
 			d.ledger.SetKeep(ledger.Keep{Blocks: 10})
 			d.serve(d.meet("a", source), source)
 			if err := d.driver.Halted(); err != nil || d.ledger.Tip() != source.Tip() {
@@ -79,6 +87,45 @@ func TestEvidenceOfALastingHaltAfterTheLossOfTheLedger(t *testing.T) {
 		d.serve(d.meet("a", source), source)
 		if err := d.driver.Halted(); err == nil || d.ledger.Tip().Height != 4 {
 			t.Errorf("the peer is at height %d, want 4; halted by %v", d.ledger.Tip().Height, err)
+		}
+	})
+}
+
+// The evidence is about a branch that the administrators have left out, above the height of their block. A peer that has given up its ledger
+// to follow them passes the height of the evidence.
+func TestEvidenceOfAnAbandonedBranch(t *testing.T) {
+	runWithStoredEvidence(t, 0, func(d *harness, branch *ledger.Ledger) {
+		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer source.Close()
+		for height := uint64(1); height <= 3; height++ {
+			b, err := branch.Block(height)
+			if err == nil {
+				err = source.Append(b)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		d.endHaltIn(source, 40)
+		d.serve(d.meet("a", source), source)
+		if err := d.driver.Halted(); err != nil || d.ledger.Tip() != source.Tip() {
+			t.Errorf("the peer is at height %d of 40, and halted by %v", d.ledger.Tip().Height, err)
+		}
+	})
+}
+
+// The rules have changed between the evidence and the end of the halt, so that a peer without a ledger cannot verify the administrators'
+// block. It names the remedy.
+func TestEvidenceBelowAChangeAfterTheLossOfTheLedger(t *testing.T) {
+	runWithStoredEvidence(t, 0, func(d *harness, source *ledger.Ledger) {
+		d.commitTo(source, d.change(source.Tip(), chain.Step{Action: chain.SetMaxBlockTxs, Value: 99}))
+		d.endHaltIn(source, 40)
+		d.serve(d.meet("a", source), source)
+		if err := d.driver.Halted(); !strings.Contains(fmt.Sprint(err), "--trust") {
+			t.Errorf("the peer is at height %d of 40, and halted by %v", d.ledger.Tip().Height, err)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/ordering"
 )
@@ -91,5 +92,17 @@ func TestDataDirectoryBelongsToOnePeer(t *testing.T) {
 	}
 	if err := start(dir, orderer); err != nil {
 		t.Error(err)
+	}
+}
+
+// Verify does not report a halt because of evidence against an orderer that has been replaced.
+func TestEvidenceAgainstAFormerOrdererIsDescribed(t *testing.T) {
+	former, next := sig.NewKey([32]byte{1}).Public(), sig.NewKey([32]byte{2}).Public()
+	e := &chain.Evidence{First: block.SignedHeader{Header: block.Header{Height: 1, Producer: former}}}
+	for orderer, halts := range map[block.PublicKey]bool{former: true, next: false} {
+		state := chain.New(&chain.Rules{Orderers: []block.PublicKey{orderer}, Threshold: 1})
+		if text := describeEvidence(e, state); strings.Contains(text, "appends no more blocks") != halts {
+			t.Errorf("halts: %v, and the text is %q", halts, text)
+		}
 	}
 }

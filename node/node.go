@@ -124,6 +124,7 @@ func (n *Node) openPool() error {
 		Genesis:       n.cfg.Genesis.ID(),
 		CurrentLimits: func() block.Limits { return n.rules().Limits },
 		TipTime:       func() time.Time { return time.Unix(0, n.ledger.Tip().TimeNano) },
+		TipHeight:     func() uint64 { return n.ledger.Tip().Height },
 		CaughtUp:      func() bool { return n.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height },
 		CheckConfig:   n.checkConfig,
 		Height:        n.ledger.Tip().Height,
@@ -168,11 +169,7 @@ func (n *Node) openDriver() error {
 	var evidence *chain.Evidence
 	var storeEvidence func([]byte) error
 	if path := n.path(evidenceFile); path != "" { // with the stored evidence, the node stays halted after a restart
-		isSettled := true // the ledger knows who ordered at the height of the evidence
-		stored, err := ordering.ReadEvidence(path, func(height uint64) (r *chain.Rules) {
-			r, isSettled = n.ledger.State().RulesAt(height)
-			return r
-		})
+		stored, isSettled, err := readEvidence(path, n.ledger.State())
 		switch {
 		case err != nil && isSettled:
 			return err

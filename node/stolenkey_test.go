@@ -218,3 +218,39 @@ func TestEvidenceAboveTheLedger(t *testing.T) {
 		w.wantReady()
 	})
 }
+
+// A node has evidence about a branch that the administrators have left out, above the height of their block. It starts, and its files
+// verify, also when their chain has reached the height of the evidence.
+func TestEvidenceOfAnAbandonedBranchAllowsAStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNetwork(t, 3, func(i int, c *node.Config) {
+			if c.Dir = t.TempDir(); i == 0 {
+				home(t, c)
+			}
+		})
+		defer w.stop()
+		w.commit(1, w.tx("the first"), time.Minute)
+		w.stopNode(0)
+		thief := w.configs[0].Key
+		signed := func(payload string) block.SignedHeader {
+			branch := chain.AtGenesis(w.genesis).WithTip(block.Tip{Height: 2, ID: block.ID{1}})
+			return thief.SignHeader(branch.Draft(time.Now().UnixNano(), thief.Public(), []*block.Tx{w.tx(payload)}))
+		}
+		w.replaceThief(1, administrator, w.change(0, chain.Step{Action: chain.RemoveOrderer, Key: thief.Public()}, chain.Step{Action: chain.AddOrderer, Key: w.configs[1].Key.Public()}))
+		reach := func(height uint64) {
+			t.Helper()
+			w.submit(1, w.tx(fmt.Sprint("at height ", height)))
+			w.waitFor(5*time.Minute, "the node has the next block", func() bool { return w.nodes[2].Tip().Height == height })
+		}
+		reach(3)
+		w.stopNode(2)
+		if err := os.WriteFile(filepath.Join(w.configs[2].Dir, "evidence"), chain.Equivocation(signed("a"), signed("b")).Encode(), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := node.Verify(w.configs[2], nil); err != nil {
+			t.Error(err)
+		}
+		w.restart(2, func(*node.Config) {})
+		reach(4)
+	})
+}

@@ -72,14 +72,11 @@ func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 		return text, err
 	})
 	v.add("evidence", func() (string, error) {
-		e, err := ordering.ReadEvidence(path(evidenceFile), func(height uint64) *chain.Rules {
-			rules, _ := state.RulesAt(height)
-			return rules
-		})
+		e, _, err := readEvidence(path(evidenceFile), state)
 		if e == nil {
 			return "none", err
 		}
-		return fmt.Sprintf("a proof against the orderer, at height %d: this node appends no more blocks", e.Height()), err
+		return describeEvidence(e, state), err
 	})
 	v.add("incarnation", func() (string, error) {
 		n, err := p2p.SavedIncarnation(cfg.Dir)

@@ -45,7 +45,8 @@ func (c *Core) Closed(s *chain.SealedHeader) {
 	}
 	c.decisions.Recovered, c.recovery = max(c.decisions.Recovered, s.Height), s.Encode()
 	c.send("", c.recovery)
-	if c.halt.isAhead && c.halt.height <= s.Height { // the ledger has continued at a snapshot above the end of the halt
+	// The ledger has continued at a snapshot above the end of the halt, or the evidence is about a branch without this block.
+	if c.halt.isAhead && (c.halt.height <= s.Height || c.halt.rules <= s.Params) {
 		c.emit(Resumed{&s.Header, c.halt.reason})
 		c.halt = halt{}
 	}

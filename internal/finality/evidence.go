@@ -135,11 +135,17 @@ func (c *Core) OnEvidence(e *chain.Evidence) {
 // Restore handles evidence that an earlier run has stored.
 func (c *Core) Restore(e *chain.Evidence) {
 	reason := fmt.Errorf("this node has stored evidence that the orderer broke the rules at height %d", e.Height())
-	_, settled := c.state().RulesAt(e.Height()) // if not, the ledger was lost since
+	r, settled := c.state().RulesAt(e.Height()) // if not, the ledger was lost since
+	if e.First.Params < r.Number {              // it is about a branch that this peer has left
+		return
+	}
+	if !settled { // the rules may have changed between that height and the administrators' block, so that this peer cannot verify the block
+		reason = fmt.Errorf("%w; if the administrators have ended that halt, and this lasts, start the peer with --trust HEIGHT:ID of a later block of their chain", reason)
+	}
 	if !c.decisions.Covers(e.Height()) && (!settled || c.mayHalt(e.Height(), reason, producer(&e.First))) {
 		c.halt.evidence = e.Encode()
 		c.haltAt(e.Height(), reason)
-		c.halt.isAhead = !settled
+		c.halt.isAhead, c.halt.rules = !settled, e.First.Params
 	}
 }
 

@@ -20,6 +20,7 @@ type halt struct {
 	isLeftOut bool   // the administrators' chain has other blocks than this peer's
 	evidence  []byte // encoded; nil: none
 	isAhead   bool   // the only reason is stored evidence about a height that the ledger had not reached at the start
+	rules     uint32 // if isAhead: the number of the rules that the evidence follows
 
 	storeErr error     // of the last attempt to store the evidence
 	storeAt  time.Time // of the next attempt; zero: none

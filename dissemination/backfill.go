@@ -326,11 +326,34 @@ func (d *Driver) isOld(m *message.GetRange) bool {
 	return l.Tip().Height >= l.FirstHeight() && m.Upto < l.Base()
 }
 
-// checkOldBlock decodes and checks an old block. Since the ledger has all closing blocks, an invalid block is always the sender's fault.
+// errOtherRules means that an old header names other rules than this peer has for its height. The sender may be honest: a former
+// orderer can sign a genuine change again at another height, and put that block into the snapshot at which this peer has begun.
+var errOtherRules = errors.New("an old header names other rules")
+
+// checkOldRules returns errOtherRules unless an old header names the rules that this peer has for its height.
+func (d *Driver) checkOldRules(h *block.Header) error {
+	if rules, _ := d.cfg.Ledger.State().RulesAt(h.Height); h.Params != rules.Number {
+		return errOtherRules
+	}
+	return nil
+}
+
+// addOldPage verifies the snapshot below old blocks.
+func (d *Driver) addOldPage(p *snapshotPages, raw []byte, height uint64) (*snapshotPages, error) {
+	if page, err := chain.DecodeSnapshot(raw); err == nil && d.checkOldRules(&page.Last.Header) != nil {
+		return nil, errOtherRules
+	}
+	return p.add(raw, height)
+}
+
+// checkOldBlock decodes and checks an old block. Since the ledger has all closing blocks, any error but errOtherRules is the sender's fault.
 func (d *Driver) checkOldBlock(raw []byte, height uint64) (*chain.Checked, error) {
 	b, seal, err := block.DecodeSealed(raw)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", wire.ErrMalformed, err)
+	}
+	if err := d.checkOldRules(&b.Header); err != nil {
+		return nil, err
 	}
 	rules, _ := d.cfg.Ledger.State().RulesAt(height)
 	if b.Height != height || rules.NeedsSealFor(&b.Header) && seal == nil {

@@ -161,6 +161,9 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 	if err != nil {
 		d.rangeReplies.discard(from, m.RequestID)
 		d.post(func(l *loop, now time.Time) { l.core.RangeFailed(now, from, m.RequestID) })
+		if errors.Is(err, errOtherRules) {
+			return nil
+		}
 		return err
 	}
 	// The core gets the chunk, then the block or the page of a snapshot if it is complete, and then the end of the answer.
@@ -182,11 +185,12 @@ func (d *Driver) addChunk(from wire.PeerID, r *rangeReply, m *message.Chunk) (ev
 	if err != nil || raw == nil {
 		return nil, err
 	}
+	if r.pages != nil && r.isOld {
+		pages, err := d.addOldPage(r.pages, raw, m.Height)
+		return func(l *loop, _ time.Time) { l.handleOldSnapshot(from, m.RequestID, pages) }, err
+	}
 	if r.pages != nil {
 		pages, err := r.pages.add(raw, m.Height)
-		if r.isOld {
-			return func(l *loop, _ time.Time) { l.handleOldSnapshot(from, m.RequestID, pages) }, err
-		}
 		return func(l *loop, now time.Time) { l.handleSnapshotPage(now, from, m.RequestID, pages) }, err
 	}
 	if r.txIDs {

@@ -170,3 +170,30 @@ func TestLedgerRefusesASnapshot(t *testing.T) {
 		}
 	})
 }
+
+// The first orderer signs a genuine change again at a later height, and puts that block into a snapshot. The newcomer then has wrong rules
+// for some old blocks. It does not penalize the honest neighbours that send these, or the snapshot below them.
+func TestSafetySnapshotWithAMovedChange(t *testing.T) {
+	for _, keep := range []ledger.Keep{{}, {Blocks: 36}} {
+		runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+			m := find[*message.GetRange](d.meet("former", source), "former")[0]
+			s, err := source.Snapshot(m.Upto)
+			if err != nil {
+				t.Fatal(err)
+			}
+			moved := chain.AtGenesis(d.genesis).WithTip(block.Tip{Height: 4}).Draft(s.Closing[0].TimeNano, d.orderer.Public(), s.Closing[0].Txs)
+			s.Closing[0].Block = block.New(d.orderer.SignHeader(moved), s.Closing[0].Txs)
+			d.serve(d.answer("former", m, source, [][]byte{s.Encode()}), source)
+			if got := d.ledger.State().ChangedAt(); !slices.Equal(got, []uint64{5, 6}) || d.ledger.Tip() != source.Tip() {
+				t.Fatalf("the closing blocks are %v, and the tip is at height %d", got, d.ledger.Tip().Height)
+			}
+			d.driver.PeerDown("former")
+			sent := d.meet("honest", source)
+			d.ledger.SetKeep(keep)
+			if pages := d.serve(sent, source); (pages > 0) != (keep.Blocks > 0) {
+				t.Errorf("keep %v: requested %d snapshots", keep, pages)
+			}
+			d.wantNoCharge()
+		})
+	}
+}

@@ -169,6 +169,9 @@ func (d *Driver) checkTxList(raw []byte, height uint64) (*ledger.TxList, error) 
 	}
 	rules, _ := d.cfg.Ledger.State().RulesAt(height)
 	if list.Header.Height != height || len(list.IDs) > rules.Limits.MaxBlockTxs {
+		if err := d.checkOldRules(&list.Header.Header); err != nil {
+			return nil, err
+		}
 		return nil, fmt.Errorf("%w: %d transaction IDs at height %d, sent as height %d", wire.ErrMalformed, len(list.IDs), list.Header.Height, height)
 	}
 	return list, nil

@@ -101,14 +101,37 @@ func closeObjects(schema any) {
 func TestChartRefusesWhatWouldNotRun(t *testing.T) {
 	prepared(t)
 	for values, want := range map[string]string{
-		"replicas=3":                 "pod 3 is in network.orderers",
-		"network.existingSecret=":    "peer provision network",
-		"network.ordererThreshold=5": "at most that many",
-		"settings.kep=1GiB":          "kep",
-		"settings.api=off":           "api",
+		"replicas=3":                  "pod 3 is in network.orderers",
+		"network.existingSecret=":     "peer provision network",
+		"network.ordererThreshold=5":  "at most that many",
+		"settings.kep=1GiB":           "kep",
+		"image.tag=1234567":           "tag",
+		"persistence.size=20GiB":      "size",
+		"settings.keep=100GiB":        "the volume would fill up",
+		"settings.keep=20Gi":          "the volume would fill up",
+		"settings.pool_max_bytes=1Gb": "pool_max_bytes",
+		"network.chain=old":           "chain",
+		"settings.api=off":            "api",
 	} {
 		if _, err := render("--set", values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("with %s: %v, want an error with %q", values, err, want)
+		}
+	}
+}
+
+// Sizes may be spelt as the values around them are, and other values reach the peer unchanged.
+func TestChartPassesValuesOn(t *testing.T) {
+	prepared(t)
+	for values, want := range map[string]string{
+		"settings.keep=16Gi":                     `"16GiB"`,
+		"settings.keep=1Ti,persistence.size=2Ti": `"1099511627776B"`,
+		"settings.keep=30d":                      `"30d"`,
+		"settings.keep=50000000000":              `"50000000000"`,
+		"settings.pool_max_bytes=256Mi":          `"256MiB"`,
+		"network.chain=existing":                 "- --chain=existing",
+	} {
+		if objects, err := render("--set", values); err != nil || !strings.Contains(objects, want) {
+			t.Errorf("with %s there is no %s: %v", values, want, err)
 		}
 	}
 }

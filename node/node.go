@@ -17,6 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination"
 	"grapevine/internal/diskwatch"
+	"grapevine/internal/founders"
 	"grapevine/internal/logline"
 	"grapevine/ledger"
 	"grapevine/mempool"
@@ -51,6 +52,7 @@ type Node struct {
 	catchupStart    atomic.Pointer[catchupStart]  // nil: not known yet
 	waitingSince    atomic.Pointer[time.Time]     // when transactions began to wait for the next block: see monitorOrderers
 	arrivalsWatched atomic.Bool                   // at least one client streams arrivals
+	founders        *founders.Gate                // nil: the orderer waits for no founders
 	ordererSeen     atomic.Pointer[ordererStatus] // the status of the orderers at the last check; nil: there was none
 	lastLiveBlock   atomic.Pointer[time.Time]     // when the last block arrived other than by catch-up
 	closers         []func() error                // close the opened parts; called in reverse order

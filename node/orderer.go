@@ -10,6 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination"
+	"grapevine/internal/founders"
 	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -37,6 +38,11 @@ func (n *Node) isOrderer() bool {
 
 // openOrderer creates the orderer, which signs nothing until the chain's rules name this node's key.
 func (n *Node) openOrderer() (err error) {
+	if n.cfg.Dir != "" && !n.cfg.Alone {
+		if n.founders, err = founders.Load(n.cfg.Dir, string(n.ID())); err != nil {
+			return err
+		}
+	}
 	n.orderer = n.cfg.Orderer
 	if c, ok := n.orderer.(Consenter); ok {
 		c.Join(n.driver.SendOrdering)

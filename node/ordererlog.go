@@ -56,7 +56,8 @@ func (l *ordererLog) logWaiting(s *ordererStatus) {
 	reason := l.node.DegradedReason()
 	if l.node.isOrderer() {
 		reason = ""
-		logsItself := isSolo || l.node.takesNoPart()
+		missesFounders := l.node.founders.Err() != nil && time.Since(l.node.started) >= startupGrace
+		logsItself := isSolo || l.node.takesNoPart() && !missesFounders
 		if err := l.node.ordererReady(); err != nil && !logsItself {
 			reason = err.Error()
 		}

@@ -159,6 +159,9 @@ func (n *Node) ordererReady() error {
 	if !ok {
 		return nil
 	}
+	if err := n.founders.Err(); err != nil {
+		return fmt.Errorf("the orderer signs nothing: %w", err)
+	}
 	err := o.Ready()
 	if err == nil || n.takesNoPart() {
 		return err

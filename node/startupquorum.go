@@ -45,6 +45,9 @@ func (n *Node) startupQuorum() (wait func(now time.Time, height uint64) error, k
 		if quorum.Reached() {
 			return nil
 		}
+		if err := n.founders.Wait(height, n.reportedHeights); err != nil {
+			return err
+		}
 		quorum.Listed, quorum.Growing = n.rules().Permissioned, len(n.rules().Orderers) > 1
 		if quorum.NoKnownPeers && !n.isOrderer() {
 			return errNotOrderer
@@ -63,6 +66,17 @@ func (n *Node) startupQuorum() (wait func(now time.Time, height uint64) error, k
 		return err
 	}
 	return wait, quorum.KnownHeight
+}
+
+// reportedHeights returns the heights of the live members that have reported one since the start, by peer ID.
+func (n *Node) reportedHeights() map[string]uint64 {
+	heights := map[string]uint64{}
+	for _, m := range n.host.Members() {
+		if m.State == "alive" && !m.LastHeard.IsZero() {
+			heights[string(m.Peer)] = m.Height
+		}
+	}
+	return heights
 }
 
 // quorumMembers returns the members that are known or expected to exist, for the startup quorum.

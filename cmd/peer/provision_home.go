@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +18,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/founders"
 	"grapevine/internal/newhome"
 	"grapevine/internal/outdir"
 )
@@ -43,12 +45,17 @@ that the home has this peer's key and this network's genesis, and keeps it. So a
 starts with a copy of another peer's disk. A home whose creation was interrupted is completed.
 
 --host is the DNS name of each peer, with {index} for its number. The command writes the
-home's config.toml each time: the peer advertises its name, and its bootstrap peers are the
-first four. Give peer start all other settings as environment variables or flags.`
+home's config.toml each time: the peer listens on IPv4 and IPv6, advertises its name, and its
+bootstrap peers are the first four. Give peer start all other settings as environment
+variables or flags.
+
+An empty volume may replace a lost one. So an orderer begins a chain only after all orderers,
+and the first four peers, have reported that they have none. --chain changes that.`
 
 func provisionHomeCommand() *cobra.Command {
 	var home, host string
 	var index int
+	chain := "auto"
 	cmd := &cobra.Command{
 		Use:     "home DIR --index N --home HOME --host NAME",
 		Short:   "Create the home of a numbered peer, or check that a home is this peer's",
@@ -59,6 +66,7 @@ func provisionHomeCommand() *cobra.Command {
 	homeFlag(cmd, &home)
 	cmd.Flags().Var(cli.Count(&index, 0, maxProvisioned-1), "index", "number of the peer, from 0")
 	cmd.Flags().Var(cli.Text(&host), "host", "DNS name of each peer, with "+indexPlaceholder+" for its number")
+	cmd.Flags().Var(cli.Text(&chain, "auto", "new", "existing"), "chain", "when an orderer with an empty home begins a chain: auto, if none of the first peers has one; new, at once; existing, never")
 	out := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var dir string
@@ -69,8 +77,10 @@ func provisionHomeCommand() *cobra.Command {
 			return cli.Usagef("no --index: give the number of the peer, from 0")
 		case !strings.Contains(host, indexPlaceholder):
 			return cli.Usagef("--host %q: want the peers' DNS name with %[2]s for the number, such as peer-%[2]s.example.org", host, indexPlaceholder)
+		case strings.ContainsAny(host, ":/@ "):
+			return cli.Usagef("--host %s: want a DNS name alone, without a scheme or a port; peers use port 9701", host)
 		}
-		res, err := provisionHome(dir, index, home, host)
+		res, err := provisionHome(dir, index, home, host, chain)
 		if err != nil {
 			return err
 		}
@@ -82,7 +92,7 @@ func provisionHomeCommand() *cobra.Command {
 }
 
 // provisionHome creates or checks the home of a provisioned peer, and writes its settings.
-func provisionHome(dir string, index int, home, host string) (res provisionedHome, err error) {
+func provisionHome(dir string, index int, home, host, chain string) (res provisionedHome, err error) {
 	if err := checkHome(home); err != nil {
 		return res, err
 	}
@@ -110,11 +120,14 @@ func provisionHome(dir string, index int, home, host string) (res provisionedHom
 	if err != nil {
 		return res, err
 	}
-	given := slices.DeleteFunc(s.table(), func(row setting) bool { return row.key != "advertise" && row.key != "bootstrap" })
+	given := slices.DeleteFunc(s.table(), func(row setting) bool { return !slices.Contains([]string{"listen", "advertise", "bootstrap"}, row.key) })
 	if !isComplete {
 		if err := target.Create(key, g, writeConfig(defaultSettings().table(), given)); err != nil {
 			return res, err
 		}
+	}
+	if err := writeFounders(dir, home, chain, key, g); err != nil {
+		return res, err
 	}
 	res = provisionedHome{Home: home, PeerID: genesis.PeerID(key.Public()), GenesisID: g.ID().String(), Created: !isComplete}
 	path := filepath.Join(home, configFile)
@@ -124,10 +137,31 @@ func provisionHome(dir string, index int, home, host string) (res provisionedHom
 	return res, outdir.ChownToParent(path)
 }
 
+// writeFounders lists the peers without whose answer an orderer begins no chain: the orderers, and the bootstrap peers.
+func writeFounders(dir, home, chain string, key sig.Key, g *genesis.Genesis) error {
+	switch {
+	case chain == "new" || !g.Produces(key.Public()):
+		return founders.Remove(home)
+	case chain == "existing":
+		return founders.Write(home, nil)
+	}
+	ids := slices.Clone(g.Ordering.PeerIDs())
+	for i := range provisionedBootstrap {
+		if key, err := sig.LoadKey(provisionedKey(dir, i)); err == nil && !g.Produces(key.Public()) { // provisionedSettings reports errors
+			ids = append(ids, genesis.PeerID(key.Public()))
+		}
+	}
+	return founders.Write(home, ids)
+}
+
 // provisionedSettings returns settings with the addresses of a provisioned peer, and of its bootstrap peers.
 func provisionedSettings(dir string, index int, host string) (*settings, error) {
 	name := func(i int) string { return "/dns/" + strings.ReplaceAll(host, indexPlaceholder, strconv.Itoa(i)) }
 	s := defaultSettings()
+	if fd, err := syscall.Socket(syscall.AF_INET6, syscall.SOCK_DGRAM, 0); err == nil { // the kernel has IPv6, as the names may have
+		syscall.Close(fd)
+		s.Listen = append(s.Listen, "/ip6/::/udp/9701/quic-v1", "/ip6/::/tcp/9701")
+	}
 	s.Advertise = []string{name(index) + "/udp/9701/quic-v1", name(index) + "/tcp/9701"}
 	for i := range provisionedBootstrap {
 		key, err := sig.LoadKey(provisionedKey(dir, i))

@@ -2,6 +2,8 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +12,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/founders"
 )
 
 // outputOf runs a command that must succeed, and decodes its output.
@@ -80,10 +83,25 @@ func TestProvisionedHomeIsOfOnePeer(t *testing.T) {
 			t.Errorf("the settings lack %s:\n%s", want, config)
 		}
 	}
+	if l, err := net.Listen("tcp6", "[::1]:0"); err == nil { // this machine has IPv6
+		if l.Close(); !strings.Contains(config, `"/ip4/0.0.0.0/tcp/9701", "/ip6/::/udp/9701/quic-v1"`) {
+			t.Errorf("the peer does not listen on both families:\n%s", config)
+		}
+	}
 	peer(t, args("2", "p-{index}")...).Want(t, cli.ExitRefused, network.PeerIDs[1], "an empty one")
 	peer(t, args("4", "p-{index}")...).Want(t, cli.ExitNotFound, "peer 4 has no key", "--peers 5")
 	peer(t, args("1", "p")...).Want(t, cli.ExitUsage, "{index}")
 	peer(t, args("1", "p/{index}")...).Want(t, cli.ExitUsage, "--host p/{index}")
+	peer(t, args("1", "p-{index}:9701")...).Want(t, cli.ExitUsage, "without a scheme or a port")
+
+	// The orderer waits for all founders, unless the operator knows whether the chain exists.
+	for chain, want := range map[string]string{"auto": "at 3 of the peers", "existing": "the chain exists", "new": "<nil>"} {
+		peer(t, append(args("1", "p-{index}"), "--chain", chain)...).Want(t, cli.ExitOK)
+		gate, err := founders.Load(home, network.PeerIDs[1])
+		if got := fmt.Sprint(gate.Wait(0, func() map[string]uint64 { return nil })); err != nil || !strings.Contains(got, want) {
+			t.Errorf("with --chain %s the orderer waits because %s, want %q: %v", chain, got, want, err)
+		}
+	}
 
 	// A home without a genesis is completed, and the orderer's lock stays.
 	clitest.Write(t, "what was signed", home, lockFile)

@@ -22,6 +22,7 @@ const (
 	Neighbours  = "neighbours"
 	Incarnation = "incarnation"
 	Alone       = "alone"
+	Founders    = "founders"
 	Cookie      = "api.cookie"
 )
 
@@ -48,6 +49,7 @@ var Entries = []Entry{
 	{RaftLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
 	{Incarnation, "the clock gives a higher one"},
 	{Alone, "a restored orderer must wait for other peers, since its lock may be old"},
+	{Founders, "the deployment writes it again"},
 	{Cookie, "each start writes a new one"},
 }
 

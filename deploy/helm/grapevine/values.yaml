@@ -2,7 +2,7 @@
 
 image:
   repository: "" # required: where you have pushed the image
-  tag: "" # "": the chart's appVersion
+  tag: "" # in quotes, since YAML reads some commit IDs as numbers; "": the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -16,6 +16,9 @@ network:
   # These change nothing in the chain: they tell the disruption budget what the chain's rules are.
   orderers: [0, 1, 2, 3]
   ordererThreshold: 0
+  # When orderers with empty volumes begin a chain. auto: if all orderers and the first four pods report that they have none.
+  # existing: never; set this after the first block. new: as soon as a quorum runs, which can begin a second chain.
+  chain: auto
 
 # The peer's settings, by their names in config.toml: see peer help settings.
 settings:
@@ -55,7 +58,7 @@ podDisruptionBudget:
 
 updateStrategy:
   type: RollingUpdate
-minReadySeconds: 5
+minReadySeconds: 5 # older StatefulSet controllers ignore it, since the pods start in parallel
 terminationGracePeriodSeconds: 30
 # How long a pod serves on after it has left the Service, until clients have turned to others.
 preStopSeconds: 5

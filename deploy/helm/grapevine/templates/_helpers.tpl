@@ -35,11 +35,26 @@ grapevine/{{ .Release.Namespace }}/{{ include "grapevine.fullname" . }}
 
 {{/* What the two containers have in common. */}}
 {{- define "grapevine.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion | toString) | quote }}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
 resources: {{- toYaml .Values.resources | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* The bytes of a size with a unit, as Kubernetes or the peer spells it. It is 0 for any other value. */}}
+{{- define "grapevine.bytes" -}}
+{{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- $number := regexFind "^[0-9.]+" (toString .) -}}
+{{- $unit := toString . | trimPrefix $number | trim | trimSuffix "B" -}}
+{{- mulf (float64 $number) (get $units $unit | default 0) | int64 -}}
+{{- end }}
+
+{{/* A setting, with a size in the spelling of Kubernetes (16Gi) converted to that of the peer. */}}
+{{- define "grapevine.size" -}}
+{{- if regexMatch "^[0-9.]+ ?([kMGT]|[KMGT]i)$" (toString .) -}}
+{{- if regexMatch "[KMG]i$" . }}{{ . }}B{{ else }}{{ include "grapevine.bytes" . }}B{{ end -}}
+{{- else }}{{ . }}{{ end -}}
 {{- end }}
 
 {{/* The settings as environment variables. */}}
@@ -60,6 +75,8 @@ terminationMessagePolicy: FallbackToLogsOnError
   value: {{ join "," $value | quote }}
   {{- else if kindIs "float64" $value }}
   value: {{ int64 $value | quote }}
+  {{- else if has $key (list "keep" "pool_max_bytes" "block_preferred_bytes") }}
+  value: {{ include "grapevine.size" $value | quote }}
   {{- else }}
   value: {{ quote $value }}
   {{- end }}
@@ -74,6 +91,10 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- if and (int $.Values.replicas) (ge (int .) (int $.Values.replicas)) -}}
 {{- fail (printf "replicas is %v, but pod %v is in network.orderers: raise replicas, or first take the orderer out of the chain's rules (peer chain propose --remove-orderer), and then out of network.orderers" $.Values.replicas .) -}}
 {{- end -}}
+{{- end -}}
+{{- $volume := include "grapevine.bytes" .Values.persistence.size | int64 -}}
+{{- if and $volume (ge (include "grapevine.bytes" .Values.settings.keep | int64) $volume) -}}
+{{- fail (printf "settings.keep is %v, and persistence.size is %v: the volume would fill up; want about four fifths of it, or set persistence.size to the size of volumes that have grown" .Values.settings.keep .Values.persistence.size) -}}
 {{- end -}}
 {{- $n := len .Values.network.orderers -}}
 {{- if and .Values.network.ordererThreshold (gt (int .Values.network.ordererThreshold) $n) -}}

@@ -53,6 +53,9 @@ spec:
             - /keys
             - --index=$(POD_INDEX)
             - --host={{ $name }}-{index}.{{ include "grapevine.peerDomain" . }}
+            {{- if ne (.Values.network.chain | default "auto") "auto" }}
+            - --chain={{ .Values.network.chain }}
+            {{- end }}
           env:
             - name: POD_INDEX
               valueFrom:

@@ -84,6 +84,15 @@
         cmd: peer init --home {{ peer_home }} --genesis /etc/grapevine/genesis.json
         creates: "{{ peer_home }}/genesis.json"
 
+# A new home may replace a lost one. With this file, its orderer begins a chain only if all hosts report that they have none.
+- name: List the founders
+  ansible.builtin.copy:
+    content: |
+      {{ groups.peers | map('extract', hostvars, ['peer_id', 'stdout']) | sort | join(' ') }}
+    dest: "{{ peer_home }}/founders"
+    mode: "0644"
+  when: inventory_hostname in groups.orderers
+
 - name: Start the peer
   ansible.builtin.systemd:
     name: grapevine

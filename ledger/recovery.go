@@ -88,6 +88,9 @@ func checkFiles(dir string, rules *chain.Rules, maxTables int64) (Recovery, *tab
 	size, _ := tables.Bytes()
 	err = tables.VerifyAll(context.Background(), func(path string) bool { return size <= maxTables || isMarked(path) })
 	if err == nil {
+		err = tables.VerifyNewest(maxTables) // Open looks up all transactions of the last block
+	}
+	if err == nil {
 		err = checkLogs(rules, logs, tables)
 	}
 	if err == nil {

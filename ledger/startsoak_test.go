@@ -59,6 +59,10 @@ func TestSoakStart(t *testing.T) {
 			t.Errorf("%s page cache: the long chain takes %.1f times as long, want at most 2", cache, float64(long)/float64(short))
 		}
 	}
+	for _, home := range homes {
+		fillCache(t, home)
+		timeLookups(t, home)
+	}
 }
 
 // fillHome creates a home whose ledger has the given number of unsigned transactions, in blocks of 1,000. It continues an earlier run.
@@ -86,6 +90,38 @@ func fillHome(t *testing.T, program, home string, txs int) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// timeLookups logs how long FindTx takes, before and after the index is verified.
+func timeLookups(t *testing.T, home string) {
+	verifyTablesLater(t)
+	l := newChain(t, genesis.Limits{}).open(filepath.Join(home, "ledger"))
+	defer l.Close()
+	var ids []block.ID
+	for height := uint64(1); height <= l.Tip().Height; height += l.Tip().Height / 100 {
+		b, err := l.Block(height)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ids = append(ids, b.TxIDs()[:100]...)
+	}
+	median := func() time.Duration {
+		times := make([]time.Duration, len(ids))
+		for i, id := range ids {
+			begun := time.Now()
+			if _, err := l.FindTx(id); err != nil {
+				t.Fatal(err)
+			}
+			times[i] = time.Since(begun)
+		}
+		slices.Sort(times)
+		return times[len(times)/2]
+	}
+	median() // maps the pages
+	before, begun := median(), time.Now()
+	runTableCheck(l)
+	took := time.Since(begun)
+	t.Logf("%s transactions: a look-up takes %v before the check of the index, which takes %v, and %v after it", filepath.Base(home), before, took.Round(time.Millisecond), median())
 }
 
 // timeStart returns the time from the start of a process until its node runs. It then stops the process.

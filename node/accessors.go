@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"grapevine/block"
@@ -60,7 +59,7 @@ func (n *Node) Neighbours() []wire.PeerID { return n.host.Neighbours() }
 // that this node has failed, or is stopping. Some of the transactions may have been accepted nevertheless.
 func (n *Node) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
 	if err := n.disk.Err(); err != nil { // otherwise the caller would wait for the disk too
-		return nil, fmt.Errorf("%w: %w", mempool.ErrJournal, err)
+		return nil, diskError{err}
 	}
 	return n.intake.Submit(ctx, txs)
 }

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/durable"
 	"grapevine/internal/diskwatch"
+	"grapevine/mempool"
 )
 
 // watchDisk begins to watch the writes to the data directory. A node with an API also probes an idle disk, since its readiness decides where
@@ -29,6 +30,11 @@ func (n *Node) probeDisk() {
 		durable.SyncDir(dir) // an error is an answer too: the next write reports it
 	}
 }
+
+// diskError is the error of a submission while the disk does not answer. It matches mempool.ErrJournal, after which clients retry.
+type diskError struct{ error }
+
+func (diskError) Is(target error) bool { return target == mempool.ErrJournal }
 
 // damageInterval is the interval at which a node asks its ledger whether it has found damage.
 const damageInterval = time.Second

@@ -106,6 +106,18 @@ func (ts *Tables) VerifyAll(ctx context.Context, selected func(path string) bool
 	})
 }
 
+// VerifyNewest verifies the tables that have keys of the last transaction, up to a total size. This is faster than verifying these keys one by one.
+func (ts *Tables) VerifyNewest(maxBytes int64) error {
+	newest := ts.MaxVersion()
+	return ts.each(func(t *tableFile) error {
+		if size := int64(len(t.data)); t.index.MaxVersion() == newest && size <= maxBytes {
+			maxBytes -= size
+			return t.verifyAll(context.Background())
+		}
+		return nil
+	})
+}
+
 // VerifyKey verifies the blocks that Badger reads to get a key.
 func (ts *Tables) VerifyKey(key []byte) error {
 	hash := y.Hash(key)

@@ -18,10 +18,10 @@ import (
 	"grapevine/internal/dirglob"
 )
 
-// listFile names a file with the TxLists of consecutive blocks.
+// listFile names a file with the transaction IDs of consecutive blocks, one TxList for each block.
 type listFile struct{ first, last uint64 }
 
-// listFiles is the part of a storage that has the TxLists of blocks below Base. Files may overlap.
+// listFiles stores the transaction IDs of blocks below Base, by which the ledger recognizes a repeated transaction. Files may overlap.
 type listFiles interface {
 	// all returns all files, ascending by their first height.
 	all() ([]listFile, error)

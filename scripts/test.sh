@@ -58,6 +58,10 @@ trap 'rm -rf -- "$work"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
+# Paths are never patterns or lists of words: the tests' temporary directories have brackets, a space and a letter that is not ASCII.
+export TMPDIR="$work/t [é]"
+mkdir -m 1777 "$TMPDIR" && chmod a+x "$work" || exit
+
 # Go files that people wrote, whether or not they are committed yet; but not those of the arguments.
 sources() { git ls-files --cached --others --exclude-standard -z -- '*.go' ':!*.pb.go' ':!*.connect.go' "${@/#/:!}"; }
 
@@ -224,7 +228,7 @@ browser() {
 
 # Programs that the tests of several packages start are built once. If that fails, the tests say why.
 programs() {
-	go build -o bin/ ./cmd/peer ./cmd/lab >/dev/null 2>&1 && mkdir "$work/programs" && cp bin/peer bin/lab "$work/programs/" && chmod a+x "$work" "$work/programs" &&
+	go build -o bin/ ./cmd/peer ./cmd/lab >/dev/null 2>&1 && mkdir "$work/programs" && cp bin/peer bin/lab "$work/programs/" && chmod a+x "$work/programs" &&
 		export CLITEST_PROGRAMS=$work/programs
 }
 

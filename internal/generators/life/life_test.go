@@ -17,6 +17,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,7 +51,7 @@ type step struct {
 }
 
 func TestLargeLives(t *testing.T) {
-	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() && os.Getenv("TMPDIR") == "" {
+	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() && !strings.HasPrefix(os.TempDir(), "/dev/shm") {
 		t.Setenv("TMPDIR", "/dev/shm") // syncs to a disk would take most of the time
 	}
 	counts := explore.Generator[setup, step]{

@@ -72,6 +72,7 @@ func TestLargeLives(t *testing.T) {
 func live(t *testing.T, c explore.Case[setup, step]) {
 	w := newNetwork(t, c.Seed, c.Setup)
 	w.converge()
+	w.isUp.Store(true)
 	for _, s := range c.Steps {
 		w.logf("step %+v", s)
 		if actionNamed(t, s.Action).run(w, s) {

@@ -50,7 +50,7 @@ func (l *logChecker) Handle(_ context.Context, r slog.Record) error {
 		l.process.isStranded.Store(true)
 	case r.Message == "node fails, and ends": // Run returns the error
 	case strings.HasPrefix(r.Message, "orderer signs nothing") && l.peer.hasForgot.Load():
-	case r.Message == "orderer signs nothing" && awaitsRenewal.MatchString(line.String()) && l.peer.joinedEarly.Load():
+	case r.Message == "orderer signs nothing" && awaitsRenewal.MatchString(line.String()) && l.peer.mayHaveJoinedEarly():
 	case r.Level >= slog.LevelError || slices.Contains(accusations, r.Message):
 		l.peer.w.fail("a peer logs: "+withoutDetails(r.Message), "%s", &line)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +33,7 @@ type network struct {
 	links   *simnet.Simnet
 	history history
 	clients *clients
+	isUp    atomic.Bool // all peers have been ready once
 
 	mu   sync.Mutex
 	all  []*peer          // guarded by mu

@@ -73,6 +73,10 @@ func (p *peer) isConnected() bool { return time.Now().UnixNano() >= p.connectedA
 func (p *peer) isReachable() bool { return p.runs() && p.isConnected() }
 func (p *peer) isReady() bool     { return p.isReachable() && p.node().Ready() == nil }
 
+// mayHaveJoinedEarly reports whether a set of orderers may have sealed blocks before the peer could record that it has signed nothing.
+// An orderer of the genesis races with the first block.
+func (p *peer) mayHaveJoinedEarly() bool { return p.joinedEarly.Load() || !p.w.isUp.Load() }
+
 func (p *peer) disconnectFor(d time.Duration) { p.connectedAt.Store(time.Now().Add(d).UnixNano()) }
 
 func (p *peer) reachableSince() time.Time {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -89,5 +90,24 @@ func TestReportOfRefusals(t *testing.T) {
 				t.Errorf("after connections that end with code %d, the host reports %v", code, err)
 			}
 		})
+	}
+}
+
+// An orderer waits for most of its last neighbours before it signs. One that a block has excluded since can never answer.
+func TestExcludedNeighbourIsNotExpected(t *testing.T) {
+	n := amendable(t)
+	rules := *n.rules()
+	rules.Permissioned, rules.Excluded = false, []block.PublicKey{testKey(2).Public()}
+	n.State = func() *chain.State { return chain.New(&rules) }
+	h := &Host{cfg: Config{Network: n}}
+	for _, i := range []int{2, 3} {
+		id, err := peer.Decode(string(PeerIDFromKey(testKey(i).Public())))
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.lastNeighbours = append(h.lastNeighbours, peer.AddrInfo{ID: id})
+	}
+	if got, want := h.Expected(), PeerIDFromKey(testKey(3).Public()); len(got) != 1 || got[0] != want {
+		t.Errorf("the host expects %v, want only %v", got, want)
 	}
 }

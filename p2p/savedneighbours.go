@@ -90,13 +90,16 @@ func (h *Host) NeverConnected() error {
 }
 
 // Expected returns the other peers that are expected to be members. In a permissioned network these are the peers that the
-// network's rules name. In a permissionless network they are the stored neighbours of the last run.
+// network's rules name. In a permissionless network they are the stored neighbours of the last run, unless a block has
+// excluded them.
 func (h *Host) Expected() (list []wire.PeerID) {
 	if h.cfg.Network.rules().Permissioned {
 		return slices.DeleteFunc(h.cfg.Network.named(), func(p wire.PeerID) bool { return p == h.ID() })
 	}
 	for _, info := range h.lastNeighbours {
-		list = append(list, wire.PeerID(info.ID.String()))
+		if h.cfg.Network.admits(info.ID) {
+			list = append(list, wire.PeerID(info.ID.String()))
+		}
 	}
 	return list
 }

@@ -71,6 +71,7 @@ network gets an administrator.`,
 	c := &chainRecovery{addrs: []string{cmp.Or(os.Getenv("GRAPEVINE_API"), defaultAPI)}, dir: dirFlag(cmd)}
 	cmd.Flags().Lookup("dir").Usage = "ask all running peers of the testnet in this directory, instead of --api"
 	cmd.Flags().Var(cli.List(&c.addrs), "api", "addresses of the APIs of all members that still run (GRAPEVINE_API)")
+	hidePassword(cmd, c.addrs[0])
 	cmd.Flags().Var(cli.List(&c.add), "add-orderer", "peer IDs of new orderers, which must be running")
 	cmd.Flags().Var(cli.List(&c.destroyed), "destroyed", "peer IDs of lost orderers that can never return")
 	cmd.Flags().Var(cli.List(&c.removed), "remove-orderer", "after a halt: peer IDs of orderers whose keys others may have")

@@ -256,6 +256,7 @@ func TestMistakesOfClients(t *testing.T) {
 		{[]string{"tx", "get", block.ID{1}.String()}, cli.ExitNotFound, "bob:xxxxx@"},
 		{[]string{"status", "--api", addr, "--peer", "1"}, cli.ExitUsage, "bob:xxxxx@"},
 		{[]string{"status", "--help"}, cli.ExitOK, "bob:xxxxx@"},
+		{[]string{"chain", "recover", "--help"}, cli.ExitOK, "bob:xxxxx@"},
 	} {
 		var out strings.Builder
 		root := newRoot()

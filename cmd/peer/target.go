@@ -69,8 +69,13 @@ func (t *target) downError(n *local.Network, p local.Peer) error {
 func apiFlag(cmd *cobra.Command) *string {
 	addr := cmp.Or(os.Getenv("GRAPEVINE_API"), defaultAPI)
 	cmd.Flags().StringVar(&addr, "api", addr, "address of the node's API (GRAPEVINE_API)")
-	if strings.Contains(addr, "@") { // the help must not show a password
+	hidePassword(cmd, addr)
+	return &addr
+}
+
+// hidePassword keeps the password in the default of --api out of the command's help.
+func hidePassword(cmd *cobra.Command, addr string) {
+	if strings.Contains(addr, "@") {
 		cmd.Flags().Lookup("api").DefValue = api.Dial(addr).Addr()
 	}
-	return &addr
 }

@@ -130,6 +130,21 @@ func TestImportNamesADamagedHeight(t *testing.T) {
 	wantError(t, err, ErrInvalid, file(6))
 }
 
+// Whichever byte of an archive is changed, the import names the file as invalid.
+func TestImportNamesAnyDamage(t *testing.T) {
+	g := soloGenesis(t, "damage")
+	dir, file := exported(t, grown(t, g, 6, "x"))
+	info, err := os.Stat(file(6))
+	must(t, err)
+	l := grown(t, g, 5, "x")
+	for fromEnd := int(info.Size()); fromEnd > 0; fromEnd -= 13 {
+		flip(t, file(6), fromEnd)
+		_, err := Import(t.Context(), l, []string{dir}, ImportOptions{})
+		wantError(t, err, ErrInvalid, file(6))
+		flip(t, file(6), fromEnd)
+	}
+}
+
 // Two branches of a chain, each of which is valid, do not go together, whichever is longer.
 func TestTwoBranches(t *testing.T) {
 	g := soloGenesis(t, "branches")

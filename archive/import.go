@@ -40,9 +40,9 @@ func Import(ctx context.Context, l *ledger.Ledger, paths []string, o ImportOptio
 		i.progress = func(_, _ uint64) {}
 	}
 	err = i.run(ctx, files)
-	if errors.Is(err, ErrRefused) { // the heights or the network may be wrong because a file is damaged
-		if _, damage := List(ctx, paths...); damage != nil {
-			err = damage
+	if err != nil && !errors.Is(err, ErrInvalid) { // a damaged file can cause any error, such as a gap or another network
+		if _, damage := List(ctx, paths...); errors.Is(damage, ErrInvalid) {
+			err = errors.Join(damage, err)
 		}
 	}
 	return i.res, err

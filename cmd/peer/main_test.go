@@ -100,6 +100,7 @@ func TestNobodyThere(t *testing.T) {
 	} {
 		peer(t, append(append([]string{"testnet"}, args...), "--dir", dir)...).Want(t, cli.ExitNotFound, dir, "peer testnet up")
 	}
+	peer(t, "ledger", "prune", "10", "--dir", dir, "--peer", "1").Want(t, cli.ExitNotFound, dir, "peer testnet up")
 	if _, err := os.Stat(dir); err == nil {
 		t.Errorf("%s was made", dir)
 	}

@@ -74,7 +74,7 @@ func (h *history) testStoppedPeer(t *testing.T) {
 			must(t, os.WriteFile(filepath.Join(dir, name), []byte("\x00\x05\x16\x07"), 0o644))
 		}
 	}
-	litter(peer.Dir, "journal/._0000000000000001.journal")
+	litterBeside(t, peer.Dir)
 	litter(dir, ".DS_Store", "._"+archiveName(1), "._home.tar", "._backup-of-somebody")
 	before := tree(t, peer.Dir)
 	_, err := Backup(t.Context(), peer, dir, BackupOptions{})
@@ -86,8 +86,9 @@ func (h *history) testStoppedPeer(t *testing.T) {
 	_, err = Restore(t.Context(), dir, home, RestoreOptions{})
 	must(t, err)
 	wantHome(t, home, h.parts[9], h.tips[9])
-	_, _, err = checkParts(peer.Dir, peer.Genesis) // as a node does at its start
-	must(t, err)
+	if tip := start(t, peer).Tip(); tip != h.tips[9] {
+		t.Errorf("among the files of macOS the node starts at %v", tip)
+	}
 }
 
 // A home with which no node would start does not replace a good backup.
@@ -322,4 +323,14 @@ func source(t *testing.T, pkg string) (text string) {
 		}
 	}
 	return text
+}
+
+// litterBeside puts a file of macOS beside each file below a directory.
+func litterBeside(t *testing.T, dir string) {
+	for _, name := range names(t, dir) {
+		if info, err := os.Stat(filepath.Join(dir, name)); err == nil && info.IsDir() {
+			litterBeside(t, filepath.Join(dir, name))
+		}
+		must(t, os.WriteFile(filepath.Join(dir, "._"+name), bytes.Repeat([]byte("\x00\x05\x16\x07"), 20), 0o644))
+	}
 }

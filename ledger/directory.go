@@ -179,7 +179,7 @@ func (d *directory) open(first uint64, newest bool) (store, error) {
 		open = d.openNewest
 	}
 	if !d.readOnly {
-		if err := d.removeEmptied(first); err != nil {
+		if err := errors.Join(removeAttributeFiles(d.path(first)), d.removeEmptied(first)); err != nil {
 			return nil, corruptError(d.dir, err)
 		}
 	}

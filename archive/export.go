@@ -204,6 +204,7 @@ func (e *exporter) writeFile(ctx context.Context, s span) (File, error) {
 		return File{}, errkind.Invalidf("%s begins at height %d: rename it to %s", path, first, fileName(first))
 	}
 	if err := e.out.Write(path, 0o644, func(w io.Writer) error { return e.write(ctx, w, s) }); err != nil {
+		os.Remove(path) // it exists if only the sync of the directory has failed, and then it is not durable
 		return File{}, err
 	}
 	return inspect(path)

@@ -54,7 +54,14 @@ func newHistory(t *testing.T) *history {
 // the next update makes the backup whole, or names the file.
 func TestLargeBackupsUnderFaults(t *testing.T) {
 	h := newHistory(t)
-	for seed := *firstFaultSeed; seed < *firstFaultSeed+*faultSeeds && !t.Failed(); seed++ {
+	seeds := []uint64{171} // the disk is full when an archive has its name already
+	for i := range *faultSeeds {
+		seeds = append(seeds, *firstFaultSeed+i)
+	}
+	for _, seed := range seeds {
+		if t.Failed() {
+			return
+		}
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			c := faultCase{history: h, t: t, random: rand.New(rand.NewPCG(seed, 0)), dir: copyOf(t, h.backup)}
 			c.disturbedUpdate(int(seed % 5))
@@ -104,7 +111,8 @@ func (c *faultCase) disturbedUpdate(kind int) {
 		func(do func() error) error { return errors.Join(do(), syscall.EIO) },
 		func(do func() error) error { cancel(); return do() },
 		func(do func() error) error {
-			if _, err := c.update(ctx, c.dir); err != nil { // it succeeds before the other one has the lock
+			isLocked := slices.Contains(names(t, c.dir), outdir.LockName("backup"))
+			if _, err := c.update(ctx, c.dir); isLocked || err != nil {
 				wantError(t, err, ErrRefused, "another backup")
 			}
 			_, _, err := VerifyBackup(ctx, c.dir, nil, nil)

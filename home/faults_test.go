@@ -136,9 +136,11 @@ func (c *faultCase) disturbedUpdate(kind int) {
 	}
 }
 
-func (c *faultCase) wantNoTemporaryFiles() {
+// wantNoTemporaryFiles checks all files but the given ones.
+func (c *faultCase) wantNoTemporaryFiles(but ...string) {
 	c.t.Helper()
-	if all := names(c.t, c.dir); slices.ContainsFunc(all, func(name string) bool { return strings.HasSuffix(name, durable.Unfinished) || name[0] == '.' }) {
+	all := slices.DeleteFunc(names(c.t, c.dir), func(name string) bool { return slices.Contains(but, name) })
+	if slices.ContainsFunc(all, func(name string) bool { return strings.HasSuffix(name, durable.Unfinished) || name[0] == '.' }) {
 		c.t.Fatalf("temporary files remain: %q", all)
 	}
 }
@@ -218,10 +220,11 @@ func (c *faultCase) interruptedRestore(home string) string {
 func (c *faultCase) checkUpdate(damaged string) {
 	t := c.t
 	_, _, fault := VerifyBackup(t.Context(), c.dir, nil, nil)
+	before := names(t, c.dir)
 	info, err := c.update(t.Context(), c.dir)
 	if err != nil && damaged != "" {
 		wantError(t, err, ErrInvalid, damaged, "delete the file")
-		c.wantNoTemporaryFiles()
+		c.wantNoTemporaryFiles(before...) // those of a killed run may remain until an update succeeds
 		must(t, os.Remove(filepath.Join(c.dir, damaged)))
 		info, err = c.update(t.Context(), c.dir)
 	}

@@ -1,9 +1,12 @@
 package ledger
 
 import (
+	"errors"
+	"sync"
 	"testing"
 
 	"grapevine/block"
+	"grapevine/genesis"
 )
 
 // A ledger finds an expired transaction as long as its index has it, also without the block. It calls a transaction uncommitted only
@@ -41,4 +44,49 @@ func TestEverCommitted(t *testing.T) {
 	}
 	l.recentTxs.reset(56) // as after a start
 	check(41)
+}
+
+// interruptedStore calls a function when a read begins.
+type interruptedStore struct {
+	store
+	interrupt func()
+}
+
+func (s interruptedStore) begin() (reader, func()) {
+	s.interrupt()
+	return s.store.begin()
+}
+
+// A ledger knows a transaction by its fetched ID, until a backfilled span has the block. A read that overlaps this moment finds it too.
+func TestLookupWhileABackfillFinishes(t *testing.T) {
+	c := newAmendableChain(t, genesis.Limits{MaxLifetime: 20})
+	for height := uint64(1); height <= 35; height++ {
+		c.add(c.seal(c.tip, []*block.Tx{c.sender.SignTx(c.genesis.ID(), block.TxFields{Nonce: height, Expiry: height + 10})}))
+	}
+	full := c.open("")
+	c.append(full, c.blocks...)
+	finishing := func() *Ledger {
+		l := c.joined(Config{Genesis: c.genesis}, full, 28)
+		t.Cleanup(func() { l.Close() })
+		if _, err := l.AddTxLists(c.txLists(full, 11, 28), func(*TxList) {}); err != nil {
+			t.Fatal(err)
+		}
+		b := c.startBackfill(l, full, 1)
+		if err := b.Commit(c.checked(l, 1, 28)); err != nil {
+			t.Fatal(err)
+		}
+		newest := l.db.newest()
+		newest.store = interruptedStore{newest.store, sync.OnceFunc(func() {
+			if err := b.Finish(); err != nil {
+				t.Error(err)
+			}
+		})}
+		return l
+	}
+	if committed, unknownBelow, err := finishing().EverCommitted(c.blocks[22].Txs[0]); !committed {
+		t.Errorf("an expired transaction is not found: unknown below %d, %v", unknownBelow, err)
+	}
+	if err := finishing().Check(c.seal(c.tip, c.blocks[27].Txs)); !errors.Is(err, ErrInvalid) {
+		t.Errorf("the check of a block that repeats a transaction returns %v", err)
+	}
 }

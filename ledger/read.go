@@ -397,7 +397,8 @@ func (l *Ledger) readPart(r reader, height uint64, part int, use func([]byte) er
 func (l *Ledger) readTxEntry(r reader, key []byte) (txEntry, error) {
 	var buf [entrySize]byte
 	v, err := l.appendValue(r, buf[:0], key)
-	if errors.Is(err, ErrNotFound) && l.unindexed.Load() != nil && l.needsOldTxs() {
+	// Also if needsOldTxs is false by now: r may have begun before Backfill.Finish added the span with the block.
+	if errors.Is(err, ErrNotFound) && l.unindexed.Load() != nil {
 		v, err = l.appendValue(r, buf[:0], idKey(prefixOldTx, block.ID(key[1:])))
 	}
 	if err != nil {

@@ -140,3 +140,26 @@ func TestDamageFoundAfterOpen(t *testing.T) {
 		t.Errorf("marks of intact tables remain: %v, %v", marks, err)
 	}
 }
+
+// The first commit after the check reopens the database, whose oldest bodies may have been pruned since the start.
+func TestReopenAfterPruning(t *testing.T) {
+	smallSpans(t)
+	verifyTablesLater(t)
+	c, dir := newChain(t, genesis.Limits{}), t.TempDir()
+	l := c.open(dir)
+	for range 8 {
+		c.append(l, c.next(10, 50<<10))
+	}
+	l.Close()
+	l = c.open(dir)
+	if c.prune(l, Keep{Blocks: 2}, noLimit); l.Base() == 1 {
+		t.Fatal("nothing was pruned")
+	}
+	runTableCheck(l)
+	c.append(l, c.next(1, 10))
+	c.append(l, c.next(1, 10))
+	l.cache.clear()
+	if blocks, err := l.Range(l.Base(), 10, 1<<30); err != nil || blocks[len(blocks)-1].Tip() != c.tip || badgerOf(l).unverified != nil {
+		t.Errorf("the ledger was not reopened, or has %d blocks: %v", len(blocks), err)
+	}
+}

@@ -58,9 +58,11 @@ func (in *Intake) reviewRefusals(txs []*block.Tx, verdicts []mempool.Verdict) {
 			continue
 		}
 		committed, unknownBelow, err := in.Ledger.EverCommitted(txs[i])
-		switch isExpired := errors.Is(v.Err, block.ErrExpired); {
+		switch isExpired, halt := errors.Is(v.Err, block.ErrExpired), in.Driver.Halted(); {
 		case committed:
 			verdicts[i] = mempool.Verdict{Status: mempool.Committed}
+		case isExpired && halt != nil: // the chain may continue on another branch, which has the transaction
+			verdicts[i].Err = refusal.With(refusal.Halted, errors.New(halt.Error()))
 		case isExpired && err != nil:
 			verdicts[i].Err = refusal.With(refusal.Undetermined, fmt.Errorf("transaction %s is past its expiry height, and may have been committed: %w", txs[i].ID().Short(), err))
 		case isExpired && unknownBelow > 0:

@@ -92,3 +92,23 @@ func TestExpiredOnlyIfNoBlockHasIt(t *testing.T) {
 		}
 	})
 }
+
+// A halted peer may have the branch that the administrators will leave out. So it does not call a transaction expired that the other branch has.
+func TestHaltedPeerCallsNothingExpired(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		tx := sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Expiry: 1})
+		own, other := d.block(d.txs(1)), d.block([]*block.Tx{tx})
+		if err := d.driver.Propose(d.t.Context(), own); err != nil {
+			d.t.Fatal(err)
+		}
+		d.receive("b", announce(other))
+		if len(d.halted) != 1 {
+			d.t.Fatal("two blocks at one height do not halt the peer")
+		}
+		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
+		if v := wantVerdict(d.t, "a transaction of the other branch", in, tx, "halted"); errors.Is(v.Err, block.ErrExpired) {
+			d.t.Errorf("the reason is %v", v.Err)
+		}
+		wantVerdict(d.t, "a transaction of the peer's branch", in, own.Txs[0], "committed")
+	})
+}

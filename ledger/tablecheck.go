@@ -129,7 +129,9 @@ func removeMarks(dir string) error {
 func (l *Ledger) Damaged() (err error) {
 	all := l.db.list()
 	for _, s := range all[max(len(all)-2, 0):] {
-		s.mu.RLock()
+		if !s.mu.TryRLock() { // the store is being opened or closed, for which an orderer's loop must not wait
+			continue
+		}
 		if db, ok := s.store.(*badgerStore); ok {
 			err = errors.Join(err, db.unverified.damage())
 		}

@@ -88,7 +88,7 @@ func (n *Node) canCheck() error {
 	if !n.ledger.KnowsUnexpired() {
 		return errLacksTxIDs
 	}
-	return nil
+	return n.ledger.Damaged()
 }
 
 // chainOrderer orders transactions as the rules of the chain say. Both parts run all the time. Solo makes blocks while the rules name

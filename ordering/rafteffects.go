@@ -163,7 +163,10 @@ func (r *Raft) checkOnParent(ctx context.Context, b *block.Block) error {
 		var poll <-chan time.Time
 		if r.cfg.State().Tip.Height+1 >= b.Height {
 			if r.cfg.CanCheck() == nil {
-				break
+				// The check may find this peer's own ledger damaged, which is no fault of the block.
+				if err := r.checkNext(b); err == nil || r.cfg.CanCheck() == nil {
+					return err
+				}
 			}
 			poll = time.After(quorumPollInterval)
 		}
@@ -174,6 +177,10 @@ func (r *Raft) checkOnParent(ctx context.Context, b *block.Block) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// checkNext checks a block whose parent the ledger has.
+func (r *Raft) checkNext(b *block.Block) error {
 	isEarliest := b.TimeNano == r.cfg.State().Tip.TimeNano+1 // then the parent's time has left the leader no choice
 	if ahead := time.Until(b.Time()); ahead > maxTimeAhead && !isEarliest {
 		return fmt.Errorf("its time is %v ahead of this machine's clock", ahead)

@@ -57,6 +57,7 @@ type clusterPeer struct {
 	// checkTime is how long the peer checks a draft of its own, in nanoseconds. It is not guarded.
 	checkTime atomic.Int64
 	lacksIDs  atomic.Bool // see RaftConfig.CanCheck; not guarded
+	damaged   atomic.Bool // the next check fails, and sets lacksIDs; not guarded
 	raft      *Raft
 	cancel    context.CancelFunc // nil: the peer is down
 	ended     chan error
@@ -358,6 +359,10 @@ func (p *clusterPeer) seal(height uint64) (*block.Seal, error) {
 func (p *clusterPeer) check(b *block.Block) error {
 	if p.lies {
 		return nil
+	}
+	if p.damaged.Load() {
+		p.lacksIDs.Store(true)
+		return errors.New("the index is damaged")
 	}
 	if b.Producer == p.key.Public() {
 		time.Sleep(time.Duration(p.checkTime.Load()))

@@ -99,3 +99,18 @@ func TestDraftDropsCommittedTransaction(t *testing.T) {
 		}
 	})
 }
+
+// The check of a proposed block finds the orderer's own ledger damaged. The orderer does not penalize the leader for it.
+func TestRaftWithDamagedLedgerBlamesNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, 4)
+		defer c.stop() // reports penalties
+		p := c.peers[(c.leader().index+1)%4]
+		p.damaged.Store(true)
+		c.offer()
+		c.committed(5 * time.Second)
+		if !p.lacksIDs.Load() {
+			t.Error("the orderer has checked no block")
+		}
+	})
+}

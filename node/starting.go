@@ -62,6 +62,7 @@ func (n *Node) answerStarting(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, reason, http.StatusServiceUnavailable)
 	default:
 		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusServiceUnavailable)
 		json.NewEncoder(w).Encode(map[string]string{"code": "unavailable", "message": reason})
 	}

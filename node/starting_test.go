@@ -51,6 +51,14 @@ func TestHealthzAnswersWhileTheLedgerOpens(t *testing.T) {
 		if _, err := client.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "opens its ledger") {
 			t.Errorf("the status is refused with %v", err)
 		}
+		refused, err := http.Post("http://"+addr+"/v1/txs", "application/json", nil)
+		if err != nil {
+			return nil, err
+		}
+		defer refused.Body.Close()
+		if refused.StatusCode != http.StatusServiceUnavailable || refused.Header.Get("Retry-After") == "" {
+			t.Errorf("a submission is refused with %s, and the headers %v", refused.Status, refused.Header)
+		}
 		return ledger.Open(cfg)
 	}
 	n, err := node.New(node.Config{Genesis: g, Key: key, API: addr, Alone: true, Listen: []string{"/ip4/127.0.0.1/udp/0/quic-v1"}})

@@ -34,7 +34,8 @@ import (
 //	   h  signed header
 //	   n  the symbols of its data
 //
-// where h is 286 or 294, depending on the header's version. Kind 5 is a SealedHeader.
+// where h is 286 or 294, depending on the header's version. Kind 5 is a SealedHeader, kind 6 a refutation,
+// and kind 7 an inquiry.
 //
 // Evidence does not cover rules that depend on the chain: the parent, the parent's time, and transactions that were
 // committed before. Peers that have the chain check these rules themselves.

@@ -145,7 +145,7 @@ func (d *Driver) commitLoop(ctx context.Context, in <-chan []*chain.Checked) err
 			}
 			continue
 		case r := <-d.recoveries:
-			d.endHalt(r.closing)
+			d.endHalt(r.call)
 			close(r.done)
 			continue
 		}

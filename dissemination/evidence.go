@@ -28,7 +28,13 @@ func (l *loop) handleInvalid(e *chain.Evidence, reason error) {
 }
 
 // onEvidence verifies evidence from a peer.
-func (d *Driver) onEvidence(m *message.Evidence) error {
+func (d *Driver) onEvidence(from wire.PeerID, m *message.Evidence) error {
+	if snapshot, ok := chain.CutRefutation(m.Proof); ok {
+		return d.onRefutation(from, snapshot)
+	}
+	if header, ok := chain.CutInquiry(m.Proof); ok {
+		return d.onInquiry(from, header)
+	}
 	if chain.IsSealedHeader(m.Proof) {
 		return d.onSealedHeader(m.Proof)
 	}
@@ -36,11 +42,15 @@ func (d *Driver) onEvidence(m *message.Evidence) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 	}
+	d.refute(from, &e.First)
 	rules := d.decisions.Load().WantsEvidence(d.cfg.Ledger.State(), e.Height())
 	if rules == nil {
 		return nil
 	}
 	if err := e.VerifyWith(rules); err != nil {
+		if e.First.Params != rules.Number { // it may be valid in a branch that the sender has followed
+			return nil
+		}
 		return err
 	}
 	d.post(func(l *loop, _ time.Time) { l.finality.OnEvidence(e) })

@@ -51,6 +51,13 @@ func (l *loop) applyFinality(now time.Time, x finality.Effect) {
 		for _, to := range recipients {
 			l.send(to, &message.Evidence{Proof: x.Proof})
 		}
+	case finality.Repeat:
+		for _, to := range l.neighbours {
+			l.sendIfCurrent(to, x.Proof)
+		}
+		for _, to := range l.unadmitted.list() {
+			l.sendIfCurrent(to, x.Inquiry)
+		}
 	case finality.Refuse:
 		l.refuseProposal(x.Header, x.Reason)
 	case finality.Store:

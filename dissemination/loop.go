@@ -41,6 +41,8 @@ type loop struct {
 	memberCount int  // number of members, including this peer; 0: unknown
 	nextDeleted bool // no member has the next block any more: see SetNextBlockFound
 
+	knowsRefutations map[wire.PeerID]bool // the neighbours whose software can send and read them
+
 	highestSigner block.PublicKey // the producer of the header at the height highestSigned
 	earlyResetAt  time.Time       // see earlyResetInterval
 
@@ -53,7 +55,7 @@ type loop struct {
 // newLoop returns a loop whose cores begin at the ledger's tip.
 func newLoop(d *Driver, now time.Time) *loop {
 	cfg := &d.cfg
-	l := &loop{Driver: d, core: protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip())}
+	l := &loop{Driver: d, core: protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip()), knowsRefutations: map[wire.PeerID]bool{}}
 	l.reconciler = newReconciler(l, now)
 	l.setRules(cfg.Ledger.State().Rules())
 	l.allowSnapshot()

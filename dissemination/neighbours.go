@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/internal/refusal"
 	"grapevine/p2p"
@@ -161,6 +162,7 @@ func (l *loop) removeNeighbour(now time.Time, p wire.PeerID) {
 	l.updateReach()
 	l.core.PeerDown(now, p)
 	l.finality.PeerDown(p)
+	delete(l.knowsRefutations, p)
 	l.reconciler.peerDown(p)
 	l.rangeReplies.remove(p)
 }
@@ -197,7 +199,7 @@ func (l *loop) updateAdmitted(now time.Time) {
 }
 
 // handleUnadmitted handles a message of a neighbour that is not admitted. Of such a neighbour, this peer only fetches
-// ranges of blocks, and it answers only requests for ranges.
+// ranges of blocks and refutations, and it answers only requests for ranges.
 func (d *Driver) handleUnadmitted(from wire.PeerID, m message.Message) error {
 	switch m := m.(type) {
 	case *message.Chunk:
@@ -208,6 +210,10 @@ func (d *Driver) handleUnadmitted(from wire.PeerID, m message.Message) error {
 		d.setSourceTip(from, max(m.Block.Height, 1)-1) // the neighbour has at least the blocks below the announced one
 	case *message.Tip:
 		d.setSourceTip(from, m.Height)
+	case *message.Evidence:
+		if snapshot, ok := chain.CutRefutation(m.Proof); ok {
+			return d.onRefutation(from, snapshot)
+		}
 	default:
 	}
 	return nil

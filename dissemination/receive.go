@@ -43,7 +43,7 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 	case *message.Tip, *message.Observe, *message.Arrivals:
 		d.toCore(from, m)
 	case *message.Evidence:
-		return d.onEvidence(m)
+		return d.onEvidence(from, m)
 	case *message.Ordering:
 		if d.cfg.OnOrdering != nil {
 			return d.cfg.OnOrdering(from, m.Data)

@@ -39,19 +39,23 @@ func (d *Driver) checkTrust(b *block.Block) error {
 	return nil
 }
 
-// recovery is the header of a closing block that may end a halt. Done is closed when endHalt has returned.
+// recovery is a call of the finality core that may end a halt. Done is closed when endHalt has returned.
 type recovery struct {
-	closing *block.Header
-	done    chan struct{}
+	call func(*finality.Core)
+	done chan struct{}
 }
 
 // recovered ends a halt, given the header of a closing block that the administrators have sealed. It returns when the halt has ended. The
 // driver's loop must not call it.
 func (d *Driver) recovered(closing *block.Header) {
-	if d.Halted() == nil {
-		return
+	if d.Halted() != nil {
+		d.betweenCommits(func(c *finality.Core) { c.EndHalt(closing) })
 	}
-	r := recovery{closing, make(chan struct{})}
+}
+
+// betweenCommits calls the finality core while no block is being appended, and waits for that. The driver's loop must not call it.
+func (d *Driver) betweenCommits(call func(*finality.Core)) {
+	r := recovery{call, make(chan struct{})}
 	select {
 	case d.recoveries <- r:
 		<-r.done
@@ -59,10 +63,10 @@ func (d *Driver) recovered(closing *block.Header) {
 	}
 }
 
-// endHalt passes the administrators' closing block to the core. It runs in commitLoop, so that no block is on the way there.
-func (d *Driver) endHalt(closing *block.Header) {
+// endHalt calls the finality core. It runs in commitLoop, so that no block is on the way there.
+func (d *Driver) endHalt(call func(*finality.Core)) {
 	d.inLoop(func(l *loop, now time.Time) {
-		l.finality.EndHalt(closing)
+		call(l.finality)
 		l.drainFinality(now)
 	})
 }

@@ -133,6 +133,7 @@ func (p *snapshotPages) add(raw []byte, height uint64) (*snapshotPages, error) {
 func (l *loop) noteCatchupVersion(now time.Time, p wire.PeerID, hello wire.Hello) {
 	if hello.VersionHigh >= p2p.VersionTxIDs {
 		l.core.SupportsTxIDs(now, p)
+		l.knowsRefutations[p] = true
 	}
 	if hello.VersionHigh >= p2p.VersionSnapshot {
 		l.core.SupportsSnapshots(now, p)
@@ -217,6 +218,7 @@ func (d *Driver) install(p *snapshotPages) error {
 		if recovery != nil {
 			l.finality.Closed(recovery)
 		}
+		l.finality.Advanced(&p.complete.Last.Header)
 		l.core.SnapshotInstalled(now, tip)
 		l.updateAdmitted(now)
 	})

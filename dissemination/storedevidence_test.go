@@ -118,7 +118,7 @@ func TestEvidenceOfAnAbandonedBranch(t *testing.T) {
 }
 
 // The rules have changed between the evidence and the end of the halt, so that a peer without a ledger cannot verify the administrators'
-// block. It names the remedy.
+// block unless a neighbour refutes the evidence. It names the remedy.
 func TestEvidenceBelowAChangeAfterTheLossOfTheLedger(t *testing.T) {
 	runWithStoredEvidence(t, 0, func(d *harness, source *ledger.Ledger) {
 		d.commitTo(source, d.change(source.Tip(), chain.Step{Action: chain.SetMaxBlockTxs, Value: 99}))

@@ -29,7 +29,8 @@ const VersionUpgrade = 12
 // VersionSnapshot is the lowest protocol version of peers that send snapshots: see message.GetRange.
 const VersionSnapshot = 13
 
-// VersionTxIDs is the lowest protocol version of peers that send the transaction IDs of blocks: see message.GetRange.
+// VersionTxIDs is the lowest protocol version of peers that send the transaction IDs of blocks: see message.GetRange. They also
+// know refutations of evidence: see chain.CutRefutation.
 const VersionTxIDs = 14
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the

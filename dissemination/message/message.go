@@ -144,7 +144,8 @@ type Pull struct {
 // Tip contains the height of the sender's chain.
 type Tip struct{ Height uint64 }
 
-// Evidence carries evidence against a producer. Proof is the canonical encoding of a chain.Evidence.
+// Evidence carries evidence against a producer. Proof is the canonical encoding of a chain.Evidence, or of one of the
+// other kinds that are listed there.
 type Evidence struct{ Proof []byte }
 
 // Ordering is a message between orderers. Only orderers interpret its content.

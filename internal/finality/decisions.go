@@ -16,8 +16,8 @@ import (
 // Decisions are the choices between branches that the operator and the administrators have made. A copy is safe for concurrent use.
 type Decisions struct {
 	Trust     block.Tip     // see Config.Trust
-	Recovered uint64        // height of the administrators' last closing block; 0: none
-	Closing   *block.Header // the closing block that has ended a halt; nil: none has
+	Recovered uint64        // height of the administrators' last closing block, or of Closing; 0: none
+	Closing   *block.Header // the block that has ended a halt: see Resumed; nil: none has
 }
 
 // Decisions returns the decisions so far.
@@ -40,16 +40,14 @@ func (d Decisions) Check(height uint64, id block.ID) error {
 // Closed handles a closing block that the ledger has. Its seal may be nil. If the administrators have made the block, all neighbours
 // get the proof, since they may have halted.
 func (c *Core) Closed(s *chain.SealedHeader) {
-	if s.Seal == nil || !IsRecovery(c.state(), s) {
-		return
+	if s.Seal != nil && IsRecovery(c.state(), s) {
+		c.decisions.Recovered, c.recovery = max(c.decisions.Recovered, s.Height), s.Encode()
+		c.send("", c.recovery)
+		if c.halt.isAhead && c.halt.faulty.Params <= s.Params { // the evidence may be about a branch without this block
+			c.resume(&s.Header)
+		}
 	}
-	c.decisions.Recovered, c.recovery = max(c.decisions.Recovered, s.Height), s.Encode()
-	c.send("", c.recovery)
-	// The ledger has continued at a snapshot above the end of the halt, or the evidence is about a branch without this block.
-	if c.halt.isAhead && (c.halt.height <= s.Height || c.halt.rules <= s.Params) {
-		c.emit(Resumed{&s.Header, c.halt.reason})
-		c.halt = halt{}
-	}
+	c.Advanced(&s.Header)
 }
 
 // IsRecovery reports whether the administrators have made a closing block of a chain. In a network without administrators, the orderer's
@@ -72,7 +70,16 @@ func (c *Core) EndHalt(closing *block.Header) {
 		c.leaveOut(tip.Height, closing.Parent)
 		return
 	}
-	c.emit(Resumed{closing, c.halt.reason})
-	c.decisions.Recovered, c.decisions.Closing = max(c.decisions.Recovered, closing.Height), closing
+	c.decide(closing)
+}
+
+// decide ends the halt in favour of the branch with a block that the ledger does not have.
+func (c *Core) decide(right *block.Header) {
+	c.decisions.Recovered, c.decisions.Closing = max(c.decisions.Recovered, right.Height), right
+	c.resume(right)
+}
+
+func (c *Core) resume(by *block.Header) {
+	c.emit(Resumed{by, c.halt.reason})
 	c.halt = halt{}
 }

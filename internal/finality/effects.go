@@ -30,6 +30,12 @@ type Send struct {
 	Proof []byte
 }
 
+// Repeat sends this peer's evidence again, or an inquiry, to the neighbours whose software can refute it. Others may penalize it.
+type Repeat struct {
+	Proof   []byte // the evidence if it fits into a message, and otherwise Inquiry
+	Inquiry []byte // for neighbours that only missing blocks may admit
+}
+
 // Refuse reports that a proposed block is invalid. That is no evidence, since a quorum has not signed the block.
 type Refuse struct {
 	Header *block.SignedHeader
@@ -60,7 +66,8 @@ type LeftOut struct {
 	Tip   block.Tip // this peer's last block
 }
 
-// Resumed reports that a closing block of the administrators has ended the halt. The driver forgets all blocks above the tip.
+// Resumed reports that a closing block of the administrators, or a block of the next orderers, has ended the halt. The driver forgets all
+// blocks above the tip.
 type Resumed struct {
 	Closing *block.Header
 	Halt    error // why the peer had halted
@@ -75,6 +82,7 @@ type Superseded struct {
 func (Final) effect()          {}
 func (Missing) effect()        {}
 func (Send) effect()           {}
+func (Repeat) effect()         {}
 func (Refuse) effect()         {}
 func (Store) effect()          {}
 func (StoreFailed) effect()    {}

@@ -139,13 +139,10 @@ func (c *Core) Restore(e *chain.Evidence) {
 	if e.First.Params < r.Number {              // it is about a branch that this peer has left
 		return
 	}
-	if !settled { // the rules may have changed between that height and the administrators' block, so that this peer cannot verify the block
-		reason = fmt.Errorf("%w; if the administrators have ended that halt, and this lasts, start the peer with --trust HEIGHT:ID of a later block of their chain", reason)
-	}
 	if !c.decisions.Covers(e.Height()) && (!settled || c.mayHalt(e.Height(), reason, producer(&e.First))) {
-		c.halt.evidence = e.Encode()
+		c.halt.evidence, c.halt.faulty = e.Encode(), &e.First
 		c.haltAt(e.Height(), reason)
-		c.halt.isAhead, c.halt.rules = !settled, e.First.Params
+		c.halt.isAhead = !settled
 	}
 }
 
@@ -155,6 +152,7 @@ func (c *Core) convict(h *block.SignedHeader, e *chain.Evidence, reason error) {
 		return
 	}
 	c.haltAt(h.Height, reason)
+	c.halt.faulty = h
 	if e != nil {
 		c.halt.evidence = e.Encode()
 		c.emit(Store{c.halt.evidence})
@@ -183,4 +181,7 @@ func (c *Core) Refused(h *block.Header, isFork bool, reason error) {
 		return
 	}
 	c.haltAt(h.Height, fmt.Errorf("the orderer signed block %s, which is invalid in this chain: %w", h.ID(), reason))
+	if faulty := (&block.SignedHeader{Header: *h}); c.halt.faulty == nil && producer(faulty).areQuorum(state.Rules()) {
+		c.halt.faulty = faulty
+	}
 }

@@ -62,7 +62,13 @@ func (c *Core) PeerUp(p wire.PeerID) {
 func (c *Core) PeerDown(p wire.PeerID) { delete(c.claims, p) }
 
 // Deadline returns when Tick is due next; the zero time means never.
-func (c *Core) Deadline() time.Time { return c.halt.storeAt }
+func (c *Core) Deadline() time.Time {
+	store, repeat := c.halt.storeAt, c.halt.repeatAt
+	if store.IsZero() || !repeat.IsZero() && repeat.Before(store) {
+		return repeat
+	}
+	return store
+}
 
 // Tick handles the deadline if it has passed.
 func (c *Core) Tick(now time.Time) {
@@ -70,6 +76,7 @@ func (c *Core) Tick(now time.Time) {
 		c.halt.storeAt = time.Time{}
 		c.emit(Store{c.halt.evidence})
 	}
+	c.repeat(now)
 }
 
 // Effects returns the effects since the last call, in order.

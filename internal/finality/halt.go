@@ -17,10 +17,11 @@ const StoreInterval = 10 * time.Second
 type halt struct {
 	reason    error // nil: the peer has not halted
 	height    uint64
-	isLeftOut bool   // the administrators' chain has other blocks than this peer's
-	evidence  []byte // encoded; nil: none
-	isAhead   bool   // the only reason is stored evidence about a height that the ledger had not reached at the start
-	rules     uint32 // if isAhead: the number of the rules that the evidence follows
+	isLeftOut bool                // the administrators' chain has other blocks than this peer's
+	evidence  []byte              // encoded; nil: none
+	faulty    *block.SignedHeader // by the key that has halted the peer alone; nil: there is no such key
+	repeatAt  time.Time           // when the evidence is sent again; zero: not scheduled yet
+	isAhead   bool                // the only reason is stored evidence about a height that the ledger had not reached at the start
 
 	storeErr error     // of the last attempt to store the evidence
 	storeAt  time.Time // of the next attempt; zero: none
@@ -44,7 +45,7 @@ func (c *Core) StoreErr() error { return c.halt.storeErr }
 func (c *Core) haltAt(height uint64, reason error) {
 	c.halt.isAhead = false
 	if c.halt.reason == nil {
-		c.halt.height, c.halt.reason = height, fmt.Errorf("halted at height %d: %w", height, reason)
+		c.halt.height, c.halt.reason = height, fmt.Errorf("halted at height %d: %w; %s", height, reason, trustAdvice)
 		c.emit(Halted{height, reason})
 	}
 }
@@ -75,7 +76,9 @@ func (c *Core) Stored(now time.Time, err error) {
 
 // send sends a proof, if there is one that fits into a message.
 func (c *Core) send(to wire.PeerID, proof []byte) {
-	if len(proof) > 0 && len(proof) <= message.MaxProof {
+	if fits(proof) {
 		c.emit(Send{to, proof})
 	}
 }
+
+func fits(proof []byte) bool { return len(proof) > 0 && len(proof) <= message.MaxProof }

@@ -1,0 +1,83 @@
+package dissemination
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/dissemination/message"
+	"grapevine/internal/finality"
+	"grapevine/p2p/wire"
+)
+
+// A refutation answers evidence against an orderer that has been replaced: see finality.Decisions.Refutation.
+
+// onInquiry answers a halted neighbour that cannot send evidence.
+func (d *Driver) onInquiry(from wire.PeerID, raw []byte) error {
+	h, err := block.DecodeSignedHeader(raw)
+	if err != nil {
+		return fmt.Errorf("%w: %w", wire.ErrMalformed, err)
+	}
+	d.refute(from, &h)
+	return nil
+}
+
+// refute answers a neighbour's evidence, if this peer's chain has gone on after it.
+func (d *Driver) refute(to wire.PeerID, faulty *block.SignedHeader) {
+	height, known := d.decisions.Load().Refutation(d.cfg.Ledger.State(), faulty)
+	height, isRefuted := max(height, d.cfg.Ledger.Base()), height > 0
+	if !isRefuted || height > d.admittedUntil(to) {
+		return
+	}
+	d.diskReadLimit.wait(to, snapshotInterval)
+	d.answers.readers <- struct{}{}
+	proof := d.readRefutation(height, known)
+	<-d.answers.readers
+	d.post(func(l *loop, _ time.Time) { l.sendIfCurrent(to, proof) })
+}
+
+// readRefutation returns the encoded snapshot at a height, with the changes from certain rules on. It returns nil if that cannot be read,
+// or is too large for a message.
+func (d *Driver) readRefutation(height uint64, known uint32) []byte {
+	s, err := d.cfg.Ledger.Snapshot(height)
+	if err != nil {
+		return nil // the block is pruned, or the ledger has logged the error
+	}
+	state := d.cfg.Ledger.State()
+	s.Closing = slices.DeleteFunc(s.Closing, func(c chain.Sealed) bool {
+		after, _ := state.RulesAt(c.Height + 1)
+		isRenewal := after.Number == c.Params
+		return c.Params < known || isRenewal && c.Height < height
+	})
+	if proof := s.EncodeRefutation(); len(proof) <= message.MaxProof {
+		return proof
+	}
+	return nil
+}
+
+// sendIfCurrent sends a proof, which may be nil, unless the neighbour's software knows no refutations.
+func (l *loop) sendIfCurrent(to wire.PeerID, proof []byte) {
+	if proof != nil && l.knowsRefutations[to] {
+		l.send(to, &message.Evidence{Proof: proof})
+	}
+}
+
+// onRefutation verifies a refutation. One that is not valid by this peer's rules is ignored, since the sender's chain may have other rules.
+func (d *Driver) onRefutation(from wire.PeerID, raw []byte) error {
+	s, err := chain.DecodeSnapshot(raw)
+	if err != nil {
+		return fmt.Errorf("%w: %w", wire.ErrMalformed, err)
+	}
+	if d.Halted() == nil {
+		return nil
+	}
+	d.diskReadLimit.wait(from, snapshotInterval)
+	state := d.cfg.Ledger.State()
+	s.Closing = slices.DeleteFunc(s.Closing, func(c chain.Sealed) bool { return c.Height <= state.Tip.Height })
+	if ahead, err := state.Join(s); err == nil {
+		d.betweenCommits(func(c *finality.Core) { c.OnRefutation(s, ahead) })
+	}
+	return nil
+}

@@ -64,7 +64,7 @@ func (s Steps) Open(path string, content []byte, mode fs.FileMode) (*os.File, er
 
 // OpenFilled is like Open, but calls fill to write the content. So the content need not be in memory at once.
 func (s Steps) OpenFilled(path string, fill func(io.Writer) error, mode fs.FileMode) (*os.File, error) {
-	file, err := os.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_RDWR, mode)
+	file, err := os.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_RDWR|syscall.O_NOFOLLOW, mode)
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ type BackupOptions struct {
 
 // Backup writes a peer into a directory: its key, genesis, settings, pending transactions, the orderer's lock, and the chain. Of the
 // configuration it uses Key, Genesis, Dir and API. The peer may be running, and its home may be read-only. If root calls Backup, the files
-// belong to the owner of the home.
+// belong to the owner of the home, provided that the home has the key.
 //
 // If the directory has a backup of the peer, Backup checks all its parts, writes missing ones again, and adds the new blocks. If it fails or
 // is killed, the last backup remains valid. The error matches ErrRefused if the directory has the backup of another peer, lies in a home,
@@ -46,7 +46,7 @@ func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) 
 		return Info{}, errors.New("home: a backup needs Config.Dir, Config.Genesis and Config.Key")
 	}
 	self := genesis.PeerID(peer.Key.Public())
-	owner, err := outdir.OwnerOf(peer.Dir)
+	owner, err := backupOwner(peer.Dir, self)
 	if err != nil {
 		return Info{}, err
 	}
@@ -73,6 +73,28 @@ func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) 
 		info, err = b.run(ctx)
 	}
 	return info, errors.Join(err, out.Close())
+}
+
+// backupOwner returns the user to whom root gives a backup: the owner of the home, unless that user would gain the key by it.
+func backupOwner(home, self string) (outdir.Owner, error) {
+	var root outdir.Owner
+	owner, err := outdir.OwnerOf(home)
+	if err != nil || !owner.IsServedByRoot() {
+		return owner, err
+	}
+	f, err := openPart(home, homefile.Key)
+	if errors.Is(err, fs.ErrNotExist) {
+		return root, nil
+	}
+	if err != nil {
+		return root, err
+	}
+	defer f.Close()
+	raw, err := io.ReadAll(f)
+	if err != nil || peerIDOfKey(raw) != self {
+		return root, err
+	}
+	return owner, nil
 }
 
 // checkKey returns an error if a home has run with another key, as it has if its key file is damaged.
@@ -105,6 +127,7 @@ type backup struct {
 
 	last     *manifest // of the last backup; nil: there is none
 	missing  []string  // paths of the last backup's parts that did not exist
+	height   uint64    // of the peer's chain before the lock was copied
 	copied   []string  // names of the parts in copyDir
 	added    []archive.File
 	warnings []string
@@ -203,20 +226,24 @@ func (b *backup) collect(ctx context.Context) (m manifest, err error) {
 	if len(b.missing) > 0 {
 		b.warnings = append(b.warnings, enumerate(b.missing)+" written again: the backup was incomplete")
 	}
+	if len(files) == 0 && b.height > 0 {
+		b.warnings = append(b.warnings, fmt.Sprintf("the backup has no blocks, since the peer has deleted all below height %d: a restored peer will fetch the chain from other peers", b.height))
+	}
 	short, err := chainWarnings(b.peer.Genesis, files, m.Height)
 	m.Warnings = slices.Concat(b.warnings, short)
 	return m, err
 }
 
-// checkNothingLost returns an error if a backup would have fewer blocks than the last one.
+// checkNothingLost returns an error if a backup would have fewer blocks than the last one, or the journal of a peer that is behind it.
 func (b *backup) checkNothingLost(m manifest) error {
+	height := min(m.Height, b.height)
 	switch last := b.last; {
-	case last == nil || m.Height >= last.Height && (last.First == 0 || m.First <= last.First):
+	case last == nil || height >= last.Height && (last.First == 0 || m.First <= last.First):
 		return nil
 	case len(b.missing) > 0:
 		return errkind.Invalidf("%s missing from the backup, and this peer does not have all these blocks: put back a copy, or delete %s to continue without them", enumerate(b.missing), homefile.BackupTar)
 	default:
-		return errkind.Refusedf("the backup in %s reaches height %d, and this peer only height %d: wait until it has caught up, or name another directory", b.dir, last.Height, m.Height)
+		return errkind.Refusedf("the backup in %s reaches height %d, and this peer only height %d: wait until it has caught up, or name another directory", b.dir, last.Height, height)
 	}
 }
 
@@ -229,8 +256,7 @@ func (b *backup) copyParts(ctx context.Context) (limit uint64, err error) {
 	if err := b.copyJournal(); err != nil {
 		return 0, err
 	}
-	_, _, before, err := b.options.Chain.Extent(ctx)
-	if err != nil {
+	if _, _, b.height, err = b.options.Chain.Extent(ctx); err != nil {
 		return 0, err
 	}
 	for _, name := range singleParts() {
@@ -252,7 +278,7 @@ func (b *backup) copyParts(ctx context.Context) (limit uint64, err error) {
 	if err != nil {
 		return 0, errkind.Invalidf("the home is damaged, and the backup was not changed: %s", strings.ReplaceAll(err.Error(), b.copyDir(), b.peer.Dir))
 	}
-	if !hasLock || signed < before {
+	if !hasLock || signed < b.height {
 		return block.MaxHeight, nil
 	}
 	return signed, nil

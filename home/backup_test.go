@@ -29,6 +29,7 @@ func TestBackups(t *testing.T) {
 		"of another peer": h.testOtherPeer, "into a home": h.testIntoAHome, "of a stopped peer": h.testStoppedPeer, "of a damaged home": h.testDamagedHome,
 		"of a peer that is behind": h.testBehind, "of a part of the chain": h.testPartOfTheChain, "by root": h.testByRoot,
 		"of an earlier release": h.testEarlierRelease, "over other files": h.testOverOtherFiles,
+		"of the tip alone": h.testOnlyTheTip, "of a peer that is behind and has no lock": h.testBehindWithoutLock,
 	} {
 		t.Run(name, test)
 	}

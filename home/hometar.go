@@ -45,9 +45,9 @@ func (w tarWriter) addBytes(name string, content []byte) error {
 	return w.add(name, int64(len(content)), bytes.NewReader(content))
 }
 
-// addPart adds a file from a directory.
+// addPart adds a file that createCopy has written.
 func (w tarWriter) addPart(dir, name string) error {
-	f, err := os.Open(filepath.Join(dir, name))
+	f, err := os.OpenInRoot(filepath.Dir(dir), filepath.Join(filepath.Base(dir), name))
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,9 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/errkind"
 	"grapevine/internal/homefile"
+	"grapevine/internal/outdir"
 	"grapevine/mempool"
 	"grapevine/ordering"
 )
@@ -49,13 +51,29 @@ func segments(home string) (names []string, err error) {
 	return names, err
 }
 
-// openPart opens a part for reading. Only the settings may be a symbolic link: root must not copy another file for the peer's user.
+// openPart opens a part for reading. Only the settings and the key may be symbolic links. Root must not copy another file for the peer's
+// user, so it follows them only to files that the owner of the home may read.
 func openPart(home, name string) (*os.File, error) {
-	flags := os.O_RDONLY
-	if name != homefile.Config {
-		flags |= syscall.O_NOFOLLOW
+	path := filepath.Join(home, name)
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW, 0)
+	if !errors.Is(err, syscall.ELOOP) || name != homefile.Config && name != homefile.Key {
+		return f, err
 	}
-	return os.OpenFile(filepath.Join(home, name), flags, 0)
+	owner, err := outdir.OwnerOf(home)
+	if err != nil {
+		return nil, err
+	}
+	if f, err = os.Open(path); err != nil || !owner.IsServedByRoot() {
+		return f, err
+	}
+	info, err := f.Stat()
+	if err == nil && !owner.MayRead(info) {
+		err = errkind.Refusedf("%s is a link to a file whose mode does not let the owner of the home read it: run this command as that user", path)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
 }
 
 // openSegments opens all segments of a home's journal. If the peer deletes one meanwhile, others have replaced it, and openSegments begins
@@ -86,13 +104,18 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// createCopy writes a part into a temporary directory.
+// createCopy writes a part into a temporary directory. It follows no link out of the parent directory, which may be another user's.
 func createCopy(dir, name string, content io.Reader) error {
-	to := filepath.Join(dir, name)
-	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+	parent, err := os.OpenRoot(filepath.Dir(dir))
+	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	defer parent.Close()
+	to := filepath.Join(filepath.Base(dir), name)
+	if err := parent.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	f, err := parent.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}

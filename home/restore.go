@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"grapevine/archive"
 	"grapevine/durable"
@@ -72,6 +73,9 @@ func (r *restorer) run(ctx context.Context) (info Info, err error) {
 	if err := r.checkNames(); err != nil { // again, since another restore may have ended meanwhile
 		return info, err
 	}
+	if err := r.checkLinks(); err != nil {
+		return info, err
+	}
 	if err := r.checkContents(); err != nil {
 		return info, err
 	}
@@ -104,6 +108,27 @@ func (r *restorer) checkNames() error {
 		if !isPart(name) && name != homefile.Journal && name != homefile.Ledger && name != outdir.LockName(restoring) && !homefile.IsLitter(name) {
 			return errkind.Refusedf("home %s has other files (%s, …): name a new directory", r.home, e.Name())
 		}
+	}
+	return nil
+}
+
+// checkLinks returns an error if root would write through a link in another user's home. That user may own the backup too, and could
+// then have root create any file. Root's own link to the settings is allowed, as the Debian package makes it.
+func (r *restorer) checkLinks() error {
+	owner, err := outdir.OwnerOf(r.home)
+	if err != nil || !owner.IsServedByRoot() {
+		return err
+	}
+	for _, name := range []string{homefile.Config, homefile.Journal, homefile.Ledger} {
+		path := filepath.Join(r.home, name)
+		info, err := os.Lstat(path)
+		if err != nil || info.Mode()&fs.ModeSymlink == 0 {
+			continue
+		}
+		if _, err := os.Stat(path); name == homefile.Config && (err == nil || outdir.BelongsToRoot(info)) { // settings that exist are kept
+			continue
+		}
+		return errkind.Refusedf("%s is a symbolic link in the home of another user, and nothing was changed: run this command as that user", path)
 	}
 	return nil
 }
@@ -164,7 +189,11 @@ func (r *restorer) writeConfig(fill func(io.Writer) error) error {
 	if err := r.out.Write(path, 0o644, fill); err != nil || filepath.Dir(path) == r.home {
 		return err
 	}
-	return errors.Join(os.Chmod(path, 0o644), outdir.ChownToParent(path))
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW, 0) // the peer's user may write to this directory
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Chmod(0o644), f.Close(), outdir.ChownToParent(path))
 }
 
 // restoreChain imports the blocks that belong to the backup, and returns the description of the home.
@@ -173,10 +202,17 @@ func (r *restorer) restoreChain(ctx context.Context) (info Info, err error) {
 	if info.Warnings, err = chainWarnings(r.tar.genesis, r.files, info.Height); err != nil {
 		return info, err
 	}
-	if tooShort := len(info.Warnings) > 0; tooShort {
+	tooShort := len(info.Warnings) > 0
+	if tooShort {
 		info.First, info.Height, r.files = 0, 0, nil
-		if err := r.removeNewLock(); err != nil {
+	}
+	if tooShort || info.Height == 0 && len(r.tar.genesis.Ordering.PeerIDs()) > 1 {
+		removed, err := r.removeNewLock()
+		if err != nil {
 			return info, err
+		}
+		if removed && !tooShort {
+			info.Warnings = []string{"the backup has no blocks, and this orderer may have signed some: it takes part when other peers have given it the chain; only if the network has never had a block, start it once with --reset-lock"}
 		}
 	}
 	dir := filepath.Join(r.home, homefile.Ledger)
@@ -193,10 +229,10 @@ func (r *restorer) restoreChain(ctx context.Context) (info Info, err error) {
 
 // removeNewLock removes a lock at height 0, as one of several orderers has it for ever. Beside an empty ledger it would mean that the
 // orderer has signed nothing.
-func (r *restorer) removeNewLock() error {
+func (r *restorer) removeNewLock() (removed bool, err error) {
 	signed, hasLock, err := checkParts(r.home, r.tar.genesis)
 	if err != nil || !hasLock || signed > 0 {
-		return err
+		return false, err
 	}
-	return os.Remove(filepath.Join(r.home, homefile.Lock))
+	return true, os.Remove(filepath.Join(r.home, homefile.Lock))
 }

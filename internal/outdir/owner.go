@@ -16,12 +16,28 @@ func OwnerOf(path string) (Owner, error) {
 	if err != nil {
 		return Owner{}, err
 	}
+	return ownerIn(info), nil
+}
+
+func ownerIn(info fs.FileInfo) Owner {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
-		return Owner{}, nil
+		return Owner{}
 	}
-	return Owner{int(stat.Uid), int(stat.Gid)}, nil
+	return Owner{int(stat.Uid), int(stat.Gid)}
 }
+
+// IsServedByRoot reports whether this process is root's, and o is another user, who must not gain root's access to other files by it.
+func (o Owner) IsServedByRoot() bool { return os.Geteuid() == 0 && o.uid != 0 }
+
+// MayRead reports whether the mode of a file lets o read it.
+func (o Owner) MayRead(info fs.FileInfo) bool {
+	file := ownerIn(info)
+	return file.uid == o.uid || file.gid == o.gid && info.Mode()&0o040 != 0 || info.Mode()&0o004 != 0
+}
+
+// BelongsToRoot reports whether root is the owner of a file.
+func BelongsToRoot(info fs.FileInfo) bool { return ownerIn(info).uid == 0 }
 
 // Give makes o the owner of a file. It does so only for root, who may create files for a service that runs as another user.
 func (o Owner) Give(path string) error {

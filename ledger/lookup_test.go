@@ -2,11 +2,13 @@ package ledger
 
 import (
 	"errors"
+	"path/filepath"
 	"sync"
 	"testing"
 
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/dirglob"
 )
 
 // A ledger finds an expired transaction as long as its index has it, also without the block. It calls a transaction uncommitted only
@@ -88,5 +90,41 @@ func TestLookupWhileABackfillFinishes(t *testing.T) {
 	}
 	if err := finishing().Check(c.seal(c.tip, c.blocks[27].Txs)); !errors.Is(err, ErrInvalid) {
 		t.Errorf("the check of a block that repeats a transaction returns %v", err)
+	}
+}
+
+// A request may have thousands of expired transactions. Their look-ups do not each check the files of a damaged span again.
+func TestLookupsInADamagedSpan(t *testing.T) {
+	smallSpans(t)
+	c := newSpanChain(t, 55)
+	dir := c.prunedLedger(t)
+	tables, err := dirglob.Match(filepath.Join(dir, spanName(21)), "*.sst")
+	if err != nil {
+		t.Fatal(err)
+	}
+	flipBit(t, tables[0], 10)
+	l := c.open(dir)
+	damaged, opens := l.db.list()[0], 0
+	open := damaged.open
+	damaged.open = func() (store, error) {
+		opens++
+		return open()
+	}
+	lookUp := func() error {
+		_, _, err := l.EverCommitted(c.sender.SignTx(c.genesis.ID(), block.TxFields{Expiry: 28}))
+		return err
+	}
+	for range 100 {
+		if err := lookUp(); !errors.Is(err, ErrCorrupt) {
+			t.Fatalf("a look-up returns %v", err)
+		}
+	}
+	if opens > 1 {
+		t.Errorf("the span was opened %d times", opens)
+	}
+	flipBit(t, tables[0], 10)
+	damaged.damagedAt = damaged.damagedAt.Add(-reopenDamagedAfter)
+	if err := lookUp(); err != nil {
+		t.Errorf("some time after the repair, a look-up returns %v", err)
 	}
 }

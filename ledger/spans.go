@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"grapevine/block"
 )
@@ -18,7 +19,13 @@ type span struct {
 	mu     sync.RWMutex // each read holds it shared, so that the store is not closed meanwhile
 	store  store        // guarded by mu; nil until the first read
 	closed error        // guarded by mu; why the store cannot be opened again; nil: it can be
+
+	damage    error     // guarded by mu; the last error of open that matches ErrCorrupt
+	damagedAt time.Time // guarded by mu
 }
+
+// reopenDamagedAfter is the time for which a damaged span is not opened again. Each attempt reads its files, and clients can cause many.
+const reopenDamagedAfter = time.Minute
 
 // begin returns a reader of the span's store. It opens the store if necessary. Unless there is an error, the caller must call end
 // after the last read.
@@ -42,7 +49,12 @@ func (s *span) openStore() (err error) {
 	if s.store != nil || s.closed != nil {
 		return s.closed
 	}
-	s.store, err = s.open()
+	if s.damage != nil && time.Since(s.damagedAt) < reopenDamagedAfter {
+		return s.damage
+	}
+	if s.store, err = s.open(); errors.Is(err, ErrCorrupt) {
+		s.damage, s.damagedAt = err, time.Now()
+	}
 	return err
 }
 

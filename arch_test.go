@@ -111,7 +111,7 @@ var packages = []struct {
 	{"testnet/baseline", "block dissemination/arrival internal/libp2phost p2p/wire testnet/baseline/fabric", "what we are measured against has nothing of ours but the seam for its sockets, frames, and the names of the ways"},
 	{"testnet/packets", "block block/sig dissemination/arrival genesis ledger node p2p/membership p2p/wire testnet/baseline testnet/baseline/fabric testnet/outcome testnet/scenario testnet/schedule testnet/traffic",
 		"whole nodes on simulated links: it knows their doors, and nothing of what is behind"},
-	{"testnet/local", "internal/dirglob api block block/sig durable genesis p2p/membership testnet/report",
+	{"testnet/local", "internal/dirglob internal/shellword api block block/sig durable genesis p2p/membership testnet/report",
 		"a network of processes is looked after by hand as well as by a scenario, and knows of none"},
 	{"testnet/processes", "api api/apipb block block/sig dissemination/arrival genesis internal/logline testnet/ledgers testnet/local testnet/outcome testnet/report testnet/scenario testnet/schedule testnet/traffic",
 		"processes are real peers: what is known of them comes through their API and from their logs"},

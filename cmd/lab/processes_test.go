@@ -128,7 +128,7 @@ func TestProcessesNamesBreaches(t *testing.T) {
 	left := clitest.WatchTempDirs(t)
 	file := scene(t, 1, "world = \"processes\"\nchecks.p99 = \"1us\"\n")
 	r := onPeers(t, file, "--seed", "5").Want(t, cli.ExitCheckFailed, "grapevine, processes, seed 5: p99 of the latency is ",
-		"want at most 0.001 ms", "to run it again: lab run "+file+" --world processes --protocol grapevine --seed 5\n")
+		"want at most 0.001 ms", "to run it again: lab run "+cli.ShellQuoted(file)+" --world processes --protocol grapevine --seed 5\n")
 	dirs := left()
 	if len(dirs) != 1 || !strings.Contains(r.Err, "logs included, are in "+dirs[0]) {
 		t.Fatalf("left are %q, and standard error says\n%s", dirs, r.Err)
@@ -158,7 +158,7 @@ func TestProcessesOfAPeerThatEnds(t *testing.T) {
 	if err := syscall.Kill(pids[2], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	wait().Want(t, cli.ExitFailed, "peer 2 ended by itself", log, "to run it again: ", " --seed 1 --dir "+dir+"\n", "are in "+dir)
+	wait().Want(t, cli.ExitFailed, "peer 2 ended by itself", log, "to run it again: ", " --seed 1 --dir "+cli.ShellQuoted(dir)+"\n", "are in "+dir)
 	clitest.CheckExited(t, pids)
 }
 
@@ -208,7 +208,7 @@ func TestProcessesUsage(t *testing.T) {
 		}
 	}
 	file := scene(t, 4, "world = \"packets\"\nload.tx_rate = 5\nfault = [{kind = \"loss\", at = \"1s\", loss = 0.1}]\n")
-	onPeers(t, file).Want(t, cli.ExitUsage, "fault[0] (loss)", "lab run "+file+" --world packets")
+	onPeers(t, file).Want(t, cli.ExitUsage, "fault[0] (loss)", "lab run "+cli.ShellQuoted(file)+" --world packets")
 	if left := left(); len(left) != 0 {
 		t.Errorf("left are %q", left)
 	}

@@ -172,7 +172,7 @@ func TestRunUsage(t *testing.T) {
 		{"run --world packets --protocol grapevine --timeout 5s", cli.ExitUsage, []string{`--timeout means nothing in the world "packets"`}},
 		{"run a b", cli.ExitFailed, []string{"at most 1"}},
 	} {
-		r := simulate(t.Context(), of, strings.Fields(c.args)...).Want(t, c.code, c.says...)
+		r := simulate(t.Context(), of, clitest.Fields(c.args, dir)...).Want(t, c.code, c.says...)
 		if r.Out != "" || len(*played) > 0 {
 			t.Errorf("lab %s: standard output is %q, and %d plans were played", c.args, r.Out, len(*played))
 		}

@@ -65,7 +65,7 @@ func TestBackupOfARunningPeer(t *testing.T) {
 	for range 3 { // the later backups add to the first one
 		clitest.Eventually(t, func() bool { return len(acknowledged()) > len(before)+200 }, "the node takes transactions")
 		before = acknowledged()
-		printed(t, peer(t, "backup", backup, "--home", n.home), "peer restore "+backup)
+		printed(t, peer(t, "backup", backup, "--home", n.home), "peer restore "+cli.ShellQuoted(backup))
 	}
 	clitest.Eventually(t, func() bool { return len(acknowledged()) > len(before)+50 }, "the node takes transactions")
 	printed(t, peer(t, "ledger", "export", backup, "--api", n.api), "new files") // an interrupted backup leaves such later blocks

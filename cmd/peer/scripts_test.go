@@ -62,7 +62,7 @@ func TestScriptsCheckFirst(t *testing.T) {
 		{"package.sh", "--fast", "unknown flag --fast"},
 		{"package.sh", "--test a.deb b.deb", "not b.deb"},
 	} {
-		r := script(t, c.script, strings.Fields(c.args)...).Want(t, cli.ExitUsage, "scripts/"+c.script+": ", c.says, "Usage: scripts/"+c.script)
+		r := script(t, c.script, clitest.Fields(c.args, dir)...).Want(t, cli.ExitUsage, "scripts/"+c.script+": ", c.says, "Usage: scripts/"+c.script)
 		if r.Out != "" {
 			t.Errorf("scripts/%s %s: standard output is %q", c.script, c.args, r.Out)
 		}

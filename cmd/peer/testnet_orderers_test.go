@@ -107,7 +107,7 @@ func TestLargeTestnetLosesItsLeader(t *testing.T) {
 		}
 		return false
 	}, "a peer does not say that the first leader lacks a block")
-	n.do(t, "kill", "leader").Want(t, cli.ExitRefused, "have no leader now", "peer testnet status --dir "+n.dir)
+	n.do(t, "kill", "leader").Want(t, cli.ExitRefused, "have no leader now", "peer testnet status --dir "+cli.ShellQuoted(n.dir))
 	n.do(t, "start", strconv.Itoa(first)).Want(t, cli.ExitOK)
 	n.do(t, "start", strconv.Itoa(second)).Want(t, cli.ExitOK)
 	n.do(t, "check", file).Want(t, cli.ExitOK)

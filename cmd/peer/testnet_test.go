@@ -172,10 +172,10 @@ func TestTestnet(t *testing.T) {
 		t.Errorf("the second down printed %q", r.Out)
 	}
 	const again = "start it with peer testnet up --dir "
-	n.do(t, "report").Want(t, cli.ExitUnreachable, "peer 3 is down", again+n.dir)
-	n.do(t, "submit", file).Want(t, cli.ExitUnreachable, again+n.dir)
+	n.do(t, "report").Want(t, cli.ExitUnreachable, "peer 3 is down", again+cli.ShellQuoted(n.dir))
+	n.do(t, "submit", file).Want(t, cli.ExitUnreachable, again+cli.ShellQuoted(n.dir))
 
-	peer(t, "status", "--dir", n.dir, "--peer", "2").Want(t, cli.ExitUnreachable, again+n.dir)
+	peer(t, "status", "--dir", n.dir, "--peer", "2").Want(t, cli.ExitUnreachable, again+cli.ShellQuoted(n.dir))
 	n.do(t, "up", "-n", "5").Want(t, cli.ExitRefused, "has 4 peers, not 5", "--fresh")
 	n.do(t, "up", "--base-port", "9800").Want(t, cli.ExitRefused, "--base-port", "--fresh")
 	n.do(t, "up", "--mode", "pull").Want(t, cli.ExitRefused, "--mode=pull", "config.toml", "--fresh")
@@ -209,12 +209,12 @@ func TestTestnetLosesNothing(t *testing.T) {
 	for _, victim := range []string{"2", "0"} {
 		goesOn()
 		n.do(t, "kill", victim).Want(t, cli.ExitOK)
-		n.do(t, "kill", victim).Want(t, cli.ExitRefused, "does not run", "peer testnet start "+victim+" --dir "+n.dir)
-		n.do(t, "up").Want(t, cli.ExitRefused, "3 of its 4", "peer testnet start "+victim+" --dir "+n.dir)
+		n.do(t, "kill", victim).Want(t, cli.ExitRefused, "does not run", "peer testnet start "+victim+" --dir "+cli.ShellQuoted(n.dir))
+		n.do(t, "up").Want(t, cli.ExitRefused, "3 of its 4", "peer testnet start "+victim+" --dir "+cli.ShellQuoted(n.dir))
 		if r := n.do(t, "status", "-o", "json").Want(t, cli.ExitOK); strings.Count(r.Out, `"state":"down"`) != 1 {
 			t.Errorf("status with peer %s killed printed %s", victim, r.Out)
 		}
-		peer(t, "status", "--dir", n.dir, "--peer", victim).Want(t, cli.ExitUnreachable, "is down", "peer testnet start "+victim+" --dir "+n.dir)
+		peer(t, "status", "--dir", n.dir, "--peer", victim).Want(t, cli.ExitUnreachable, "is down", "peer testnet start "+victim+" --dir "+cli.ShellQuoted(n.dir))
 		goesOn()
 		n.do(t, "start", victim).Want(t, cli.ExitOK)
 		n.do(t, "start", victim).Want(t, cli.ExitRefused, "running already")
@@ -235,7 +235,7 @@ func TestTestnetLosesNothing(t *testing.T) {
 	if r = n.do(t, "submit", file, "--wait").Want(t, cli.ExitOK, "peer 1 is down"); !strings.Contains(r.Out, "20 lines accepted in ") || !strings.Contains(r.Out, ", and committed by 3 of 4 peers\n") {
 		t.Errorf("submit with a dead peer printed %s", r.Out)
 	}
-	n.do(t, "check", file).Want(t, cli.ExitUnreachable, "peer testnet start 1 --dir "+n.dir)
+	n.do(t, "check", file).Want(t, cli.ExitUnreachable, "peer testnet start 1 --dir "+cli.ShellQuoted(n.dir))
 	if r = n.do(t, "report").Want(t, cli.ExitOK, "peer 1 is down"); !strings.Contains(r.Out, "\n3 of 4 peers, height ") || !strings.Contains(r.Out, ": their ledgers agree (peer 1 was not asked)\n") {
 		t.Errorf("report with a dead peer printed %s", r.Out)
 	}

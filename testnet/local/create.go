@@ -16,6 +16,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
+	"grapevine/internal/shellword"
 )
 
 // create makes a new network with its home directories, and saves it.
@@ -89,7 +90,7 @@ func Vacant(dir string) error {
 	_, err := Open(dir)
 	switch {
 	case err == nil:
-		return fmt.Errorf("%s %w: name another directory, or remove it with peer testnet down --remove --dir %s", dir, ErrThere, dir)
+		return fmt.Errorf("%s %w: name another directory, or remove it with peer testnet down --remove --dir %s", dir, ErrThere, shellword.Quote(dir))
 	case !errors.Is(err, ErrNone):
 		return err
 	}

@@ -317,7 +317,7 @@ func TestBootstrap(t *testing.T) {
 func TestMakingHomes(t *testing.T) {
 	dir := t.TempDir()
 	program := filepath.Join(dir, "peer")
-	text := "#!/bin/sh\ncase $3 in *peer-2) echo no room >&2; exit 1 ;; esac\nmkdir $3 && cp $5 $7 $3 && shift 7 && echo $* >$PEERS/args\n"
+	text := "#!/bin/sh\ncase $3 in *peer-2) echo no room >&2; exit 1 ;; esac\nmkdir \"$3\" && cp \"$5\" \"$7\" \"$3\" && shift 7 && echo \"$*\" >\"$PEERS/args\"\n"
 	if err := os.WriteFile(program, []byte(text), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -246,7 +246,7 @@ func TestLogs(t *testing.T) {
 func script(t *testing.T, text string) local.Config {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "peer")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\n[ $1 = init ] && exec mkdir $3\n"+text+"\n"), 0o755); err != nil {
+	if err := os.WriteFile(path, []byte("#!/bin/sh\n[ $1 = init ] && exec mkdir \"$3\"\n"+text+"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	return local.Config{Dir: filepath.Join(t.TempDir(), "net"), Binary: path, Patience: hang}

@@ -185,7 +185,7 @@ func recording(t *testing.T, p *page, n testnet) {
 	if out, err := exec.CommandContext(t.Context(), n.binary, "testnet", "report", "--dir", n.dir, "--html", file).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	p.visit(t, "file://"+file)
+	p.visit(t, fileURL(file))
 	const rows = `document.querySelectorAll("#blocks-rows tr").length`
 	p.await(t, rows+` > 2 && document.querySelector("#block-line .name")`)
 	p.await(t, `document.querySelectorAll("#peers-rows .absent").length === 1`) // who was killed

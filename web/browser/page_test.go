@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"os"
 	"strings"
 	"sync"
@@ -125,9 +126,14 @@ func (p *page) await(t *testing.T, expression string) {
 	}
 }
 
+// fileURL returns the address of a file, spelt as Chromium reports it.
+func fileURL(path string) string {
+	return strings.NewReplacer("%5B", "[", "%5D", "]").Replace((&url.URL{Scheme: "file", Path: path}).String())
+}
+
 // visit opens an address.
-func (p *page) visit(t *testing.T, url string) {
+func (p *page) visit(t *testing.T, address string) {
 	t.Helper()
-	p.call(t, "Page.navigate", map[string]any{"url": url}, nil)
-	p.await(t, fmt.Sprintf("location.href.startsWith(%q) && document.readyState === 'complete'", url))
+	p.call(t, "Page.navigate", map[string]any{"url": address}, nil)
+	p.await(t, fmt.Sprintf("location.href.startsWith(%q) && document.readyState === 'complete'", address))
 }

@@ -33,7 +33,7 @@ func TestReplay(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := openPage(t)
-	p.visit(t, "file://"+file)
+	p.visit(t, fileURL(file))
 	const newest = `document.querySelector("#blocks-rows a")?.textContent`
 	p.await(t, newest+` === "30" && document.querySelector("#blocks-rows tr").innerText.includes("2 of 2")`)
 	p.await(t, `document.querySelectorAll("#compare .curves .run").length === 2 && document.querySelectorAll("#compare tbody tr").length === 2`)
@@ -48,7 +48,7 @@ func TestReplay(t *testing.T) {
 		t.Error(trouble)
 	}
 	for url := range p.asked {
-		if url != "file://"+file && !strings.HasPrefix(url, "data:") {
+		if url != fileURL(file) && !strings.HasPrefix(url, "data:") {
 			t.Errorf("it asked for %s", url)
 		}
 	}

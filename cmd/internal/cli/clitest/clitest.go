@@ -194,6 +194,15 @@ func CheckExited(t *testing.T, pids []int) {
 	}
 }
 
+// Fields splits a command line at spaces, except for those within a path.
+func Fields(line, path string) []string {
+	words := strings.Fields(strings.ReplaceAll(line, path, "\x00"))
+	for i, word := range words {
+		words[i] = strings.ReplaceAll(word, "\x00", path)
+	}
+	return words
+}
+
 // WatchTempDirs sets TMPDIR to an empty directory for the test and the programs that it starts. It returns a function
 // that lists the files in this directory.
 func WatchTempDirs(t *testing.T) func() []string {

@@ -253,6 +253,7 @@ func (d *Driver) rulesChanged(before, r *chain.Rules, closing block.Tip) {
 	d.inLoop(func(l *loop, now time.Time) {
 		if header != nil {
 			l.finality.Closed(header)
+			l.publishFinality()
 			l.drainFinality(now)
 		}
 		l.setRules(r)

@@ -219,6 +219,7 @@ func (d *Driver) install(p *snapshotPages) error {
 			l.finality.Closed(recovery)
 		}
 		l.finality.Advanced(&p.complete.Last.Header)
+		l.publishFinality()
 		l.core.SnapshotInstalled(now, tip)
 		l.updateAdmitted(now)
 	})

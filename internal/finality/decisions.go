@@ -17,24 +17,35 @@ import (
 type Decisions struct {
 	Trust     block.Tip     // see Config.Trust
 	Recovered uint64        // height of the administrators' last closing block, or of Closing; 0: none
-	Closing   *block.Header // the block that has ended a halt: see Resumed; nil: none has
+	Closing   *block.Header // the administrators' block that has ended a halt: see Resumed; nil: none has
+	refuted   *refuted      // nil: none
 }
 
 // Decisions returns the decisions so far.
 func (c *Core) Decisions() Decisions { return c.decisions }
 
 // Covers reports whether the operator or the administrators have decided which block is right at a height.
-func (d Decisions) Covers(height uint64) bool { return height <= max(d.Recovered, d.Trust.Height) }
+func (d Decisions) Covers(height uint64) bool {
+	return height <= max(d.Recovered, d.Trust.Height) || d.refuted != nil && height <= d.refuted.by.Height
+}
 
 // Check returns an error if the operator or the administrators have decided for another block at the same height.
 func (d Decisions) Check(height uint64, id block.ID) error {
 	if t := d.Trust; t.Height == height && t.ID != id {
 		return fmt.Errorf("the operator trusts block %s at height %d", t.ID, t.Height)
 	}
-	if h := d.Closing; h != nil && (height == h.Height && id != h.ID() || height+1 == h.Height && id != h.Parent) {
+	if h := d.Closing; h != nil && excludes(h, height, id) {
 		return fmt.Errorf("the administrators have ended a halt with block %s at height %d", h.ID(), h.Height)
 	}
+	if r := d.refuted; r != nil && excludes(r.by, height, id) {
+		return fmt.Errorf("the next orderers have ended a halt with block %s at height %d", r.by.ID(), r.by.Height)
+	}
 	return nil
+}
+
+// excludes reports whether a header shows that its chain has another block at a height.
+func excludes(h *block.Header, height uint64, id block.ID) bool {
+	return height == h.Height && id != h.ID() || height+1 == h.Height && id != h.Parent
 }
 
 // Closed handles a closing block that the ledger has. Its seal may be nil. If the administrators have made the block, all neighbours
@@ -70,13 +81,8 @@ func (c *Core) EndHalt(closing *block.Header) {
 		c.leaveOut(tip.Height, closing.Parent)
 		return
 	}
-	c.decide(closing)
-}
-
-// decide ends the halt in favour of the branch with a block that the ledger does not have.
-func (c *Core) decide(right *block.Header) {
-	c.decisions.Recovered, c.decisions.Closing = max(c.decisions.Recovered, right.Height), right
-	c.resume(right)
+	c.decisions.Recovered, c.decisions.Closing, c.decisions.refuted = max(c.decisions.Recovered, closing.Height), closing, nil
+	c.resume(closing)
 }
 
 func (c *Core) resume(by *block.Header) {

@@ -1,6 +1,7 @@
 package finality
 
 import (
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -16,6 +17,13 @@ const RepeatInterval = 30 * time.Second
 
 // trustAdvice is for a peer whose neighbours cannot prove that the network goes on.
 const trustAdvice = "if the network goes on, and this lasts, start the peer with --trust HEIGHT:ID of the last block of a peer that you trust"
+
+// refuted is a halt that a header of the next orderers has ended. It counts as a decision only until the ledger has replaced the faulty
+// key: the neighbour has chosen the header, and the next orderers may be faulty too.
+type refuted struct {
+	faulty *block.SignedHeader
+	by     *block.Header
+}
 
 // repeat repeats the evidence if that is due. If there is none, or it is too large, the faulty header asks for a refutation.
 func (c *Core) repeat(now time.Time) {
@@ -75,9 +83,13 @@ func (c *Core) OnRefutation(s *chain.Snapshot, ahead *chain.State) {
 		}
 	}
 	last := &s.Last.Header
+	if slices.ContainsFunc(s.Closing, func(b chain.Sealed) bool { return excludes(last, b.Height, b.ID()) }) {
+		return
+	}
 	r, _ := ahead.RulesAt(last.Height)
 	if f := c.halt.faulty; f != nil && !c.halt.isLeftOut && last.Height > c.state().Tip.Height && isReplacedBy(c.state(), f, r) {
-		c.decide(last)
+		c.decisions.refuted = &refuted{f, last}
+		c.resume(last)
 	}
 }
 
@@ -85,6 +97,9 @@ func (c *Core) OnRefutation(s *chain.Snapshot, ahead *chain.State) {
 // there if the block was being written when the evidence arrived, or if it had no ledger. The driver must not be appending a block.
 func (c *Core) Advanced(last *block.Header) {
 	f, state := c.halt.faulty, c.state()
+	if r := c.decisions.refuted; r != nil && isReplacedBy(state, r.faulty, state.Rules()) {
+		c.decisions.refuted = nil
+	}
 	if f != nil && !c.halt.isLeftOut && (f.Height <= c.decisions.Recovered || isReplacedBy(state, f, state.Rules())) {
 		c.resume(last)
 	}

@@ -38,6 +38,10 @@ func (m *member) recordSamples(history []*chain.Checked) {
 		add(&message.Evidence{Proof: chain.InvalidBlock(b).Encode()})
 	}
 
+	for _, proof := range laterEvidence(history) {
+		add(&message.Evidence{Proof: proof})
+	}
+
 	// These are rare, and a run must not depend on them for its coverage.
 	add(&message.Arrivals{Observer: 1, Pooled: []message.Pooled{{ShortTxID: 1}}})
 	add(&message.BlockComplete{ShortBlockID: 1})
@@ -69,4 +73,24 @@ func (m *member) recordSamples(history []*chain.Checked) {
 	} {
 		record(frame{wire.Control, wire.EncodeControl(x)})
 	}
+}
+
+// laterEvidence returns what is sent like evidence: inquiries about the first and the last block, and a refutation and a sealed header with
+// the last block.
+func laterEvidence(history []*chain.Checked) [][]byte {
+	last := history[len(history)-1]
+	s := chain.Snapshot{Last: chain.SealedHeader{SignedHeader: last.Block.SignedHeader, Seal: last.Seal}}
+	var below block.History
+	for _, c := range history {
+		if c.Block.Closing {
+			s.Closing = append(s.Closing, chain.Sealed{Block: c.Block, Seal: c.Seal})
+		}
+		s.Roots = below.Roots()
+		below, _ = below.Append(c.Block.ID())
+	}
+	proofs := [][]byte{chain.EncodeInquiry(&history[0].Block.SignedHeader), chain.EncodeInquiry(&s.Last.SignedHeader), s.EncodeRefutation()}
+	if last.Seal != nil {
+		proofs = append(proofs, s.Last.Encode())
+	}
+	return proofs
 }

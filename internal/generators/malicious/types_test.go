@@ -32,6 +32,7 @@ var envelopes = map[wire.Lane]proto.Message{
 const (
 	membershipType = "Control.membership" // contains a memberpb.Message, whose types count in its place
 	orderingType   = "Blocks.ordering"    // contains a raftMessage or a raftSignature
+	evidenceType   = "Blocks.evidence"    // contains one of the kinds that chain.Evidence lists
 	txsType        = "Pool.txs"           // may also be gossiped
 )
 
@@ -115,6 +116,9 @@ func (d decoded) shape() (shape uint64) {
 	if d.chosen.Message() == nil {
 		if data := value.Bytes(); d.name() == orderingType && len(data) > raftKindOffset {
 			return uint64(data[raftKindOffset]) | uint64(len(data)/block.SignedHeaderSize)<<8
+		}
+		if data := value.Bytes(); d.name() == evidenceType && len(data) > 1 {
+			return uint64(data[1]) // the kind
 		}
 		return 0
 	}

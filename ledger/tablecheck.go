@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"grapevine/internal/dirglob"
@@ -50,7 +51,7 @@ func (c *tableCheck) start(log *slog.Logger) {
 	c.timer = time.AfterFunc(tableCheckDelay, func() {
 		defer c.running.Done()
 		begun := time.Now()
-		switch err := c.tables.VerifyAll(ctx, nil); {
+		switch err := c.verifyAll(ctx, log); {
 		case err == nil:
 			size, _ := c.tables.Bytes()
 			log.Info("the ledger's index is verified", "dir", c.dir, "bytes", size, "took", time.Since(begun).Round(time.Millisecond))
@@ -60,6 +61,27 @@ func (c *tableCheck) start(log *slog.Logger) {
 			c.fail(err)
 		}
 	})
+}
+
+// shortageRetry is the interval between attempts to verify the tables while the process cannot open files.
+const shortageRetry = 250 * time.Millisecond
+
+// verifyAll verifies all tables. A lack of file descriptors or memory says nothing about them, so it logs that once, and tries again.
+func (c *tableCheck) verifyAll(ctx context.Context, log *slog.Logger) error {
+	for isFirst := true; ; isFirst = false {
+		err := c.tables.VerifyAll(ctx, nil)
+		if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) && !errors.Is(err, syscall.ENOMEM) {
+			return err
+		}
+		if isFirst {
+			log.Error("reading the ledger", "err", corruptError(c.dir, err))
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(shortageRetry):
+		}
+	}
 }
 
 // verify verifies the blocks that Badger needs for a key or a prefix, with the given method.

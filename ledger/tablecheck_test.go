@@ -2,10 +2,13 @@ package ledger
 
 import (
 	"errors"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -139,6 +142,45 @@ func TestDamageFoundAfterOpen(t *testing.T) {
 	if marks, err := dirglob.Match(dir, "*"+markSuffix); len(marks) > 0 || err != nil {
 		t.Errorf("marks of intact tables remain: %v, %v", marks, err)
 	}
+}
+
+// onWrite is a log that calls a function for each line.
+type onWrite func(line string)
+
+func (f onWrite) Write(line []byte) (int, error) {
+	f(string(line))
+	return len(line), nil
+}
+
+// A process that cannot open a file for a moment has no damaged ledger: the check is repeated.
+func TestCheckOutlastsTooManyOpenFiles(t *testing.T) {
+	verifyTablesLater(t)
+	c, dir, table := largeIndex(t, 600)
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	restore := func() { syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit) }
+	defer restore()
+	var isLogged atomic.Bool
+	l, err := Open(Config{Dir: dir, Genesis: c.genesis, Logger: slog.New(slog.NewTextHandler(onWrite(func(line string) {
+		if strings.Contains(line, "ulimit") {
+			isLogged.Store(true)
+			restore()
+		}
+	}), nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: limit.Max}); err != nil {
+		t.Fatal(err)
+	}
+	runTableCheck(l)
+	if !isLogged.Load() || l.Damaged() != nil || isMarked(table) || !badgerOf(l).unverified.hasPassed() {
+		t.Fatalf("the error is logged: %t; the table is marked: %t; Damaged returns %v", isLogged.Load(), isMarked(table), l.Damaged())
+	}
+	c.append(l, c.next(1, 10))
 }
 
 // The first commit after the check reopens the database, whose oldest bodies may have been pruned since the start.

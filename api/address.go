@@ -1,6 +1,7 @@
 package api
 
 import (
+	"net"
 	"net/url"
 	"strings"
 )
@@ -14,12 +15,12 @@ type address struct {
 
 func parseAddress(addr string) address {
 	scheme, rest := "", addr
-	if before, after, ok := strings.Cut(addr, "://"); ok {
+	if before, after, ok := strings.Cut(addr, "://"); ok && (isHTTP(before) || !strings.Contains(after, "@")) { // else a password may begin with //
 		scheme, rest = before+"://", after
 	}
 	a := address{shown: addr}
 	at := strings.LastIndex(rest, "@") // if the address is no valid URL, its password may have any characters
-	if u, err := url.Parse("http://" + rest); err == nil {
+	if u, err := url.Parse("http://" + rest); err == nil && !hasSlashInPassword(rest) {
 		authority, _, _ := strings.Cut(rest, "/")
 		at, a.user = strings.LastIndex(authority, "@"), u.User
 	}
@@ -37,4 +38,22 @@ func parseAddress(addr string) address {
 	}
 	a.url = strings.TrimSuffix(scheme+rest, "/")
 	return a
+}
+
+func isHTTP(scheme string) bool {
+	return strings.EqualFold(scheme, "http") || strings.EqualFold(scheme, "https")
+}
+
+// hasSlashInPassword reports whether the last @ of an address without its scheme ends a password, although it follows a slash. Since
+// "a:1/b@c" may also be a host, a port and a path, it decides by which of a and c looks like a host.
+func hasSlashInPassword(rest string) bool {
+	authority, path, _ := strings.Cut(rest, "/")
+	at := strings.LastIndex(path, "@")
+	name, _, hasColon := strings.Cut(authority, ":")
+	if at < 0 || !hasColon || strings.HasPrefix(name, "[") || net.ParseIP(name) != nil {
+		return false
+	}
+	isHost := func(s string) bool { return strings.ContainsAny(s, ".:") || s == "localhost" }
+	after, _, _ := strings.Cut(path[at+1:], "/")
+	return isHost(after) || after != "" && !isHost(name) && !strings.Contains(authority, "@")
 }

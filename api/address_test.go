@@ -26,7 +26,15 @@ func TestPasswordIsSentAndNeverShown(t *testing.T) {
 		"http://bob:a@s3cret@" + host + "/a@": "bob a@s3cret /a@",
 		"http://" + host + "/a@b":             "  /a@b",
 		"http://bob:s3cret@" + host + ":x y":  "",
+		"http://bob:/s3cret@" + host:          "bob /s3cret ",
+		"http://b.b:12/s3cret@" + host:        "b.b 12/s3cret ",
+		"bob://s3cret@" + host:                "bob //s3cret ",
+		"http://bob:a@b/s3cret@" + host:       "bob a@b/s3cret ",
 	} {
+		if a := parseAddress(addr); !strings.HasPrefix(a.url, "http://"+host) || strings.Contains(a.shown, "s3cret") {
+			t.Errorf("%s is shown as %s, and leads to %s", addr, a.shown, a.url)
+			continue
+		}
 		c := Dial(addr)
 		_, err := c.Status(t.Context())
 		if c.Close(); err == nil || strings.Contains(err.Error()+c.Addr(), "s3cret") || !strings.Contains(err.Error(), host) {

@@ -52,11 +52,20 @@ func (in *Intake) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 // reviewRefusals looks the refused transactions up in the ledger, and corrects their verdicts. It comes last, since a block may
 // include a transaction during any other check.
 func (in *Intake) reviewRefusals(txs []*block.Tx, verdicts []mempool.Verdict) {
+	searchedAll := false
 	for i, v := range verdicts {
-		// A change has no lifetime, so its look-up reads the whole index. A request may cause only one of these.
-		if v.Status != mempool.Refused || txs[i].Kind == block.KindConfig && len(txs) > 1 {
+		if v.Status != mempool.Refused {
 			continue
 		}
+		// A change has no lifetime, so its look-up reads the whole index. A request may cause only one of these.
+		isChange := txs[i].Kind == block.KindConfig
+		if isChange && searchedAll {
+			if errors.Is(v.Err, chain.ErrOutdated) {
+				verdicts[i].Err = refusal.With(refusal.Undetermined, fmt.Errorf("%w: submit it alone to learn whether it has been committed", v.Err))
+			}
+			continue
+		}
+		searchedAll = searchedAll || isChange
 		committed, unknownBelow, err := in.Ledger.EverCommitted(txs[i])
 		switch isExpired, halt := errors.Is(v.Err, block.ErrExpired), in.Driver.Halted(); {
 		case committed:

@@ -41,8 +41,9 @@ One command can have several flags, and each flag several values. All take effec
 together, from the block after the one with the change. peer chain show lists the current
 values of --set. The thresholds follow the numbers of orderers and administrators.
 
-A change of the administrators needs the signatures of enough of the next ones too, which
-proves that their keys exist. A key file in --add-administrator signs at once.`,
+A change of the administrators needs the signatures of enough of the next ones too, and of
+each new one, which proves that their keys exist. A key file in --add-administrator signs
+at once.`,
 		Example: `  peer chain propose --admit 12D3KooW… --key alice-administrator.key --submit
   peer chain propose --admit-file peers.txt --set admission=list --file members.pem
   peer chain propose --set max_tx_bytes=1MiB,max_block_txs=5000

@@ -87,7 +87,7 @@ func (r *changeResult) table(w io.Writer) {
 		}
 		printKeys(w, label, open)
 	case r.change.CheckAdministrators(r.current.Rules) != nil:
-		fmt.Fprintf(w, "must sign\tenough of the next administrators, to prove that their keys exist; or submit with --%s\n", change.ConfirmFlag)
+		fmt.Fprintf(w, "must sign\tenough of the next administrators and each new one, to prove that their keys exist; or submit with --%s\n", change.ConfirmFlag)
 	default:
 		fmt.Fprintf(w, "must sign\tnobody else\n")
 	}
@@ -143,7 +143,7 @@ func (s *submitFlags) addFlags(cmd *cobra.Command) {
 }
 
 func confirmFlag(cmd *cobra.Command, confirmed *bool) {
-	cmd.Flags().BoolVar(confirmed, change.ConfirmFlag, false, "confirm that the next administrators have their keys, although too few of them have signed")
+	cmd.Flags().BoolVar(confirmed, change.ConfirmFlag, false, "confirm that the next administrators have their keys, although some of them have not signed")
 }
 
 // check returns an error unless a change has the signatures that it needs.

@@ -63,7 +63,7 @@ const ConfirmFlag = "confirm-administrators"
 
 // CheckAdministrators returns an error if the change replaces the administrators, or their threshold, and no quorum of the next ones has
 // signed it. Only a signature proves that an ID is typed correctly and that its key is not lost, and without such a quorum no later
-// change could correct the mistake.
+// change could correct the mistake. Each new administrator must sign too: the others rely on this key when they lose one of theirs.
 func (c *File) CheckAdministrators(r *chain.Rules) error {
 	if !has(c.Change.Steps, administratorActions...) {
 		return nil
@@ -75,6 +75,9 @@ func (c *File) CheckAdministrators(r *chain.Rules) error {
 	unproven := c.unsigned(next.Administrators)
 	proven := len(next.Administrators) - len(unproven)
 	if proven >= next.AdministratorThreshold {
+		if added := c.unsigned(c.Keys(chain.AddAdministrator)); len(added) > 0 {
+			return errkind.Refusedf("each new administrator must sign, which proves that the key exists, and %s has not. Let them sign too, or name their key files in place of the IDs; or compare the IDs with what peer key show prints, and add --%s", strings.Join(IDs(added), ", "), ConfirmFlag)
+		}
 		return nil
 	}
 	return errkind.Refusedf("%d of the next administrators must sign later changes, and %d of them have signed this one. If a key of %s is mistyped or lost, the rules can never change again. Let them sign too, or name their key files in place of the IDs; or compare the IDs with what peer key show prints, and add --%s", next.AdministratorThreshold, proven, strings.Join(IDs(unproven), ", "), ConfirmFlag)

@@ -29,8 +29,8 @@ func TestThresholdFollowsTheAdministrators(t *testing.T) {
 	}
 }
 
-// A change of the administrators is submitted only if a quorum of the next ones has signed it. A block has only the signatures of the
-// present ones, as every release requires.
+// A change of the administrators is submitted only if each new one and a quorum of the next ones have signed it. A block has only the
+// signatures of the present ones, as every release requires.
 func TestNextAdministratorsProveTheirKeys(t *testing.T) {
 	var all []Key
 	for i := range 4 {
@@ -46,7 +46,7 @@ func TestNextAdministratorsProveTheirKeys(t *testing.T) {
 	}{
 		"the only one is replaced":    {1, 1, []chain.Step{add, remove(0)}, 3},
 		"a second one is added":       {1, 1, []chain.Step{add}, 3},
-		"a lost key is replaced":      {3, 2, []chain.Step{add, remove(2)}, 0},
+		"a lost key is replaced":      {3, 2, []chain.Step{add, remove(2)}, 3},
 		"a signer is removed":         {3, 2, []chain.Step{remove(0)}, 2},
 		"the threshold rises to all":  {3, 2, []chain.Step{{Action: chain.SetAdministratorThreshold, Value: 3}}, 2},
 		"the administrators are kept": {3, 2, []chain.Step{step(chain.AddMember, 7)}, 0},

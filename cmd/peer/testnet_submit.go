@@ -33,8 +33,9 @@ The command ends when peers have accepted or refused all lines; with --wait, whe
 running peer also has the accepted lines in its ledger. It then names the peers that are
 down. If lines are refused, or expire before a block has them, the command prints their
 numbers, and the exit code is 5. With --rejects it writes these lines to a file, from
-which they can be submitted again. With --watch it waits as with --wait, and shows when
-each peer accepts each block, like peer testnet watch.`,
+which they can be submitted again; it omits lines that a peer has got without answering.
+With --watch it waits as with --wait, and shows when each peer accepts each block, like
+peer testnet watch.`,
 		Example: `  peer testnet submit go.sum
   peer testnet submit go.sum --watch
   seq 1000 | peer testnet submit - --wait --rejects rest.txt`,
@@ -92,9 +93,11 @@ type lineSubmission struct {
 	startHeight uint64      // the chain's height when the transactions were signed
 	expiry      uint64      // height of the last block that may contain the transactions
 	res         submitLinesResult
-	reason      string         // the reason for one of the refusals
-	rejected    []traffic.Line // lines that were refused or have expired
-	peers       int            // number of running peers; known only with --wait
+	reason      string            // the reason for one of the refusals
+	rejected    []traffic.Line    // lines that were refused or have expired
+	doubtful    map[block.ID]bool // see traffic.Outcome.Doubtful
+	inDoubt     []traffic.Line    // refused lines that another peer may have accepted
+	peers       int               // number of running peers; known only with --wait
 }
 
 // run submits the lines of a file, and waits for them with --wait.
@@ -118,7 +121,9 @@ func (s *lineSubmission) run(cmd *cobra.Command, path string) error {
 // reject records the lines whose transactions have failed: they were refused or have expired.
 func (s *lineSubmission) reject(failed map[block.ID]bool) {
 	for i, t := range s.txs {
-		if failed[t.ID()] {
+		if failed[t.ID()] && s.doubtful[t.ID()] {
+			s.inDoubt = append(s.inDoubt, s.lines[i])
+		} else if failed[t.ID()] {
 			s.rejected = append(s.rejected, s.lines[i])
 			s.res.Rejects = append(s.res.Rejects, s.lines[i].Number)
 		}
@@ -167,9 +172,9 @@ func (s *lineSubmission) submit(ctx context.Context) (failed map[block.ID]bool, 
 	if err := errors.Join(err, closeLog()); err != nil {
 		return nil, fmt.Errorf("%d of %d lines were accepted: %w", s.res.Accepted, s.res.Lines, err)
 	}
-	failed = make(map[block.ID]bool, len(out.Lost))
+	failed, s.doubtful = make(map[block.ID]bool, len(out.Lost)), map[block.ID]bool{}
 	for _, t := range out.Lost {
-		failed[t.ID()] = true
+		failed[t.ID()], s.doubtful[t.ID()] = true, out.Doubtful[t.ID()]
 	}
 	for reason := range out.Reasons {
 		s.reason = reason // any one of the reasons is enough for the message
@@ -254,7 +259,7 @@ func (s *lineSubmission) verdict() error {
 	}
 	switch {
 	case len(failures) > 0:
-		return cli.Refused(fmt.Errorf("of %d lines %s%s", s.res.Lines, strings.Join(failures, ", and "), s.rejects.Describe(s.rejected)))
+		return cli.Refused(errors.Join(fmt.Errorf("of %d lines %s%s", s.res.Lines, strings.Join(failures, ", and "), s.rejects.Describe(s.rejected)), submit.InDoubt(s.inDoubt)))
 	case s.res.Missing > 0:
 		return cli.CheckFailed(fmt.Errorf("%d of %d lines are in no block yet, and in no pool of a running peer: start the peers that are down, since they may have these lines", s.res.Missing, s.res.Lines))
 	}

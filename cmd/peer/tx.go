@@ -56,7 +56,8 @@ accepted or refused every transaction; with --wait, when every transaction is in
 It lists refused and expired transactions with their line numbers, and the exit code is
 then 5. With --rejects it writes these lines to a file, from which they can be submitted
 again. If the node stops answering, this file also has the lines without an answer; the
-node may have accepted some of them.`,
+node may have accepted some of them. The file omits transactions that the node has dropped
+for a lowered limit, since another peer may still commit them.`,
 		Example: `  peer tx submit 'hello, world'
   peer tx submit --file go.sum --wait --rejects rest.txt
   peer tx submit --file photo.jpg --binary
@@ -134,6 +135,7 @@ type submittedTx struct {
 	Code    string `json:"code,omitempty"`    // of a refusal
 	Height  uint64 `json:"height,omitempty"`  // height of the transaction's block; known only with --wait
 	Expired bool   `json:"expired,omitempty"` // known only with --wait
+	Dropped bool   `json:"dropped,omitempty"` // by this node, for a lowered limit; known only with --wait
 	Line    int    `json:"line,omitempty"`    // line number in the file; 0: the payload was an argument
 }
 
@@ -180,10 +182,12 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 // finish prints the result, and writes the lines of --rejects. It returns the command's error. Cause is the error that
 // ended the submission early, or nil.
 func (s submission) finish(cmd *cobra.Command, res *submitResult, lines []traffic.Line, cause error) error {
-	var rejected []traffic.Line
+	var rejected, dropped []traffic.Line
 	for i, t := range res.Txs {
 		if t.failed() {
 			rejected = append(rejected, lines[i])
+		} else if t.Dropped {
+			dropped = append(dropped, lines[i])
 		}
 	}
 	unanswered := lines[len(res.Txs):]
@@ -195,7 +199,10 @@ func (s submission) finish(cmd *cobra.Command, res *submitResult, lines []traffi
 		if res.Expired > 0 {
 			reason = "refused or have expired"
 		}
-		return cli.Refused(fmt.Errorf("%d of %d transactions were %s%s", len(rejected), len(res.Txs), reason, s.rejects.Describe(rejected)))
+		return cli.Refused(errors.Join(fmt.Errorf("%d of %d transactions were %s%s", len(rejected), len(res.Txs), reason, s.rejects.Describe(rejected)), submit.InDoubt(dropped)))
+	}
+	if len(dropped) > 0 {
+		return cli.Refused(submit.InDoubt(dropped))
 	}
 	return nil
 }
@@ -283,10 +290,10 @@ func (s submission) await(ctx context.Context, client *api.Client, res *submitRe
 		if err != nil {
 			return fmt.Errorf("waiting for %d of %d transactions: %w", len(res.Txs)-i, len(res.Txs), err)
 		}
-		if t.Height = outcome.Height; t.Height > 0 {
+		if t.Height, t.Reason, t.Dropped = outcome.Height, outcome.Reason, outcome.Dropped; t.Height > 0 {
 			t.Status = api.StatusCommitted
-		} else {
-			t.Expired, t.Reason = true, outcome.Reason
+		} else if !t.Dropped {
+			t.Expired = true
 			res.Expired++
 		}
 		bar.Update(i+1, len(res.Txs), "")
@@ -318,11 +325,13 @@ func (t submittedTx) statusText() string {
 	text := t.Status
 	if t.Expired {
 		text = "expired"
+	} else if t.Dropped {
+		text = "dropped"
 	}
 	if t.Reason != "" {
 		text += ": " + t.Reason
 	}
-	if t.failed() && t.Line > 0 {
+	if (t.failed() || t.Dropped) && t.Line > 0 {
 		text = fmt.Sprintf("line %d, %s", t.Line, text)
 	}
 	return text

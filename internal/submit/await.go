@@ -18,6 +18,9 @@ const pollInterval = 50 * time.Millisecond
 type Outcome struct {
 	Height uint64 // of its block; 0: it has expired, or the node has dropped it
 	Reason string // why it is in no block
+	// Dropped means that only this node has given the transaction up. Another peer may still commit it, so its payload must not be
+	// signed again.
+	Dropped bool
 }
 
 // Await waits until a transaction is in a block, has expired, or is dropped. SignedAt is the chain's height when it was signed. A node
@@ -41,7 +44,7 @@ func Await(ctx context.Context, node *api.Client, t *block.Tx, signedAt uint64) 
 		case got.KnownTo >= t.Expiry:
 			return Outcome{Reason: "in no block up to its expiry height: submit it again"}, nil
 		case got.Code != "":
-			return Outcome{Reason: fmt.Sprintf("%s; another peer may still have it, up to height %d", got.Reason, t.Expiry)}, nil
+			return Outcome{Reason: fmt.Sprintf("%s; another peer may still have it, up to height %d", got.Reason, t.Expiry), Dropped: true}, nil
 		}
 		select {
 		case <-ctx.Done():

@@ -49,15 +49,15 @@ func TestAwait(t *testing.T) {
 		base, height uint64 // in the status of an earlier release
 		want         string
 	}{
-		"committed":                     {answers: answers{{Status: api.StatusPending}, committed}, want: "{15 }"},
-		"another node behind a proxy":   {answers: answers{missing(api.StatusUnknown, 1, 19), committed}, want: "{15 }"},
-		"expired":                       {answers: answers{missing(api.StatusUnknown, 1, 20)}, want: "submit it again"},
-		"expired at a pruned node":      {answers: answers{missing(api.StatusUndetermined, 11, 20)}, want: "submit it again"},
-		"pruned meanwhile":              {answers: answers{missing(api.StatusUndetermined, 12, 30)}, want: "{0 } transaction .* not known below height 12"},
-		"dropped":                       {answers: answers{{Status: api.StatusUnknown, KnownFrom: 1, Code: "too_large", Reason: "lowered"}}, want: "lowered; another peer"},
-		"earlier release, not expired":  {answers{earlier, earlier, committed}, 1, 19, "{15 }"},
-		"earlier release, just in time": {answers{earlier, committed}, 1, 20, "{15 }"},
-		"earlier release, expired":      {answers{earlier}, 1, 20, "submit it again"},
+		"committed":                     {answers: answers{{Status: api.StatusPending}, committed}, want: "{15  false}"},
+		"another node behind a proxy":   {answers: answers{missing(api.StatusUnknown, 1, 19), committed}, want: "{15  false}"},
+		"expired":                       {answers: answers{missing(api.StatusUnknown, 1, 20)}, want: "submit it again false"},
+		"expired at a pruned node":      {answers: answers{missing(api.StatusUndetermined, 11, 20)}, want: "submit it again false"},
+		"pruned meanwhile":              {answers: answers{missing(api.StatusUndetermined, 12, 30)}, want: "{0  false} transaction .* not known below height 12"},
+		"dropped":                       {answers: answers{{Status: api.StatusUnknown, KnownFrom: 1, Code: "too_large", Reason: "lowered"}}, want: "lowered; another peer.* true"},
+		"earlier release, not expired":  {answers{earlier, earlier, committed}, 1, 19, "{15  false}"},
+		"earlier release, just in time": {answers{earlier, committed}, 1, 20, "{15  false}"},
+		"earlier release, expired":      {answers{earlier}, 1, 20, "submit it again false"},
 		"earlier release, pruned":       {answers{earlier}, 12, 30, "not known below height 12"},
 	} {
 		node := scripted{

@@ -47,14 +47,29 @@ func (r *Rejects) Describe(lines []traffic.Line) string {
 	if len(lines) == 0 || lines[0].Number == 0 {
 		return "" // the payload was an argument
 	}
-	label := "lines"
-	if len(lines) == 1 {
-		label = "line"
-	}
 	if r.Path != "" {
-		return fmt.Sprintf(": %s %s, now in %s", label, lineRanges(lines), r.Path)
+		return fmt.Sprintf(": %s, now in %s", nameLines(lines), r.Path)
 	}
-	return fmt.Sprintf(": %s %s (--rejects FILE writes such lines to a file)", label, lineRanges(lines))
+	return fmt.Sprintf(": %s (--rejects FILE writes such lines to a file)", nameLines(lines))
+}
+
+// InDoubt returns an error for lines that have failed at one peer, while another one may have them. It returns nil if there are none.
+func InDoubt(lines []traffic.Line) error {
+	if len(lines) == 0 {
+		return nil
+	}
+	name := "the transaction"
+	if lines[0].Number > 0 {
+		name = nameLines(lines)
+	}
+	return fmt.Errorf("another peer may still commit %s, which --rejects therefore omits: submit the payload again only if no block up to the expiry height has it", name)
+}
+
+func nameLines(lines []traffic.Line) string {
+	if len(lines) == 1 {
+		return "line " + lineRanges(lines)
+	}
+	return "lines " + lineRanges(lines)
 }
 
 // lineRanges lists the numbers of lines, with a range such as 3-7 for consecutive lines. After maxRanges it only

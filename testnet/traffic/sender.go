@@ -21,6 +21,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -65,6 +66,9 @@ const (
 	busyPause = 200 * time.Millisecond
 )
 
+// codeExpired is the code of the only refusal which proves that no block will ever have a transaction.
+const codeExpired = "expired"
+
 // Count returns how many peers there are.
 func (s *Sender) Count() int { return len(s.Peers) }
 
@@ -81,6 +85,9 @@ type Outcome struct {
 	// Busy has the transactions that were refused temporarily, since a pool was full or the
 	// peer was behind. They can be submitted again.
 	Busy []*block.Tx
+	// Doubtful has the IDs of transactions that were refused after a request without an answer. The peer that did not answer
+	// may have accepted them, so their payloads must not be signed again.
+	Doubtful map[block.ID]bool
 	// Reasons has the distinct reasons of refusals, each with one transaction as an example.
 	Reasons map[string]*block.Tx
 }
@@ -93,9 +100,19 @@ func (o *Outcome) Add(p Outcome) {
 	o.Retried += p.Retried
 	o.Lost = append(o.Lost, p.Lost...)
 	o.Busy = append(o.Busy, p.Busy...)
+	for id := range p.Doubtful {
+		o.doubt(id)
+	}
 	for reason, t := range p.Reasons {
 		o.noteReason(reason, t)
 	}
+}
+
+func (o *Outcome) doubt(id block.ID) {
+	if o.Doubtful == nil {
+		o.Doubtful = map[block.ID]bool{}
+	}
+	o.Doubtful[id] = true
 }
 
 func (o *Outcome) refusePermanently(txs ...*block.Tx) {
@@ -120,17 +137,20 @@ func (s *Sender) Deliver(ctx context.Context, first int, txs []*block.Tx) (Outco
 	deadline := time.Now().Add(s.patience())
 	var out Outcome
 	var last error
+	mayBeAccepted := false
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
 		for _, i := range s.order(first) {
 			verdicts, err := s.call(ctx, s.Peers[i], txs)
 			if err == nil {
-				s.count(&out, txs, verdicts)
+				s.count(&out, txs, verdicts, mayBeAccepted)
 				return out, nil
 			}
 			if ctx.Err() != nil {
 				return out, context.Cause(ctx)
 			}
 			out.Retried++
+			netErr, isNetErr := errors.AsType[*net.OpError](err)
+			mayBeAccepted = mayBeAccepted || len(verdicts) > 0 || !isNetErr || netErr.Op != "dial"
 			last = fmt.Errorf("%s: %w", s.Peers[i].Name, err)
 		}
 		if time.Now().Add(pause).After(deadline) {
@@ -160,7 +180,8 @@ func (s *Sender) call(ctx context.Context, p Peer, txs []*block.Tx) ([]*apipb.Tx
 }
 
 // count adds a peer's verdicts to an outcome, and reports the acknowledged transactions.
-func (s *Sender) count(out *Outcome, txs []*block.Tx, verdicts []*apipb.TxVerdict) {
+// MayBeAccepted means that an earlier request with the transactions may have reached a peer.
+func (s *Sender) count(out *Outcome, txs []*block.Tx, verdicts []*apipb.TxVerdict, mayBeAccepted bool) {
 	var ids []block.ID
 	for i, v := range verdicts {
 		switch v.Status {
@@ -172,6 +193,9 @@ func (s *Sender) count(out *Outcome, txs []*block.Tx, verdicts []*apipb.TxVerdic
 			ids = append(ids, txs[i].ID())
 		default:
 			out.noteReason(v.Reason, txs[i])
+			if mayBeAccepted && v.Code != codeExpired {
+				out.doubt(txs[i].ID())
+			}
 			if v.Retry {
 				out.Busy = append(out.Busy, txs[i])
 			} else {

@@ -224,6 +224,24 @@ func TestTemporaryRefusals(t *testing.T) {
 	}
 }
 
+// A refusal does not show that a transaction is in no pool, if another peer has got it and has not answered.
+func TestRefusalAfterNoAnswerIsDoubtful(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := network(t)
+		failing := (&desk{answer: func([]*block.Tx) ([]mempool.Verdict, error) { return nil, api.ErrStopping }}).open(t, g)
+		for reason, want := range map[error]int{errors.New("too odd"): 2, mempool.ErrFull: 2, block.ErrExpired: 0} {
+			refusing := (&desk{answer: each(mempool.Verdict{Status: mempool.Refused, Err: reason})}).open(t, g)
+			s := &Sender{Peers: []Peer{failing, refusing}, Patience: time.Second}
+			if out, err := s.Insist(t.Context(), 0, txs(g, 2)); err != nil || out.Refused != 2 || len(out.Doubtful) != want {
+				t.Errorf("after the refusal %q the outcome is %+v, %v: want %d doubtful", reason, out, err, want)
+			}
+			if out, err := s.Deliver(t.Context(), 1, txs(g, 2)); err != nil || len(out.Doubtful) > 0 {
+				t.Errorf("after only the refusal %q the outcome is %+v, %v", reason, out, err)
+			}
+		}
+	})
+}
+
 func TestLoad(t *testing.T) { synctest.Test(t, load) }
 
 func load(t *testing.T) {

@@ -30,6 +30,8 @@ type BackupOptions struct {
 	// Chain is the chain of the peer, if it runs in this process: see node.Node.Chain. Nil means the ledger in the home, or the API of
 	// the peer if another process runs it.
 	Chain archive.Source
+	// AllowNoChain makes Backup succeed although the peer keeps too few blocks for its chain to be restored.
+	AllowNoChain bool
 	// Progress is called after each block that is written.
 	Progress func(done, total uint64)
 }
@@ -41,6 +43,9 @@ type BackupOptions struct {
 // If the directory has a backup of the peer, Backup checks all its parts, writes missing ones again, and adds the new blocks. If it fails or
 // is killed, the last backup remains valid. The error matches ErrRefused if the directory has the backup of another peer, lies in a home,
 // or is being written by another backup. It matches ErrInvalid if a part is damaged.
+//
+// If the peer keeps too few blocks for its chain to be restored, Backup writes all that there is, so that later updates can complete the
+// chain. Unless BackupOptions.AllowNoChain is set, it then returns an error that matches ErrRefused.
 func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) (Info, error) {
 	if peer.Dir == "" || peer.Genesis == nil || peer.Key.IsZero() {
 		return Info{}, errors.New("home: a backup needs Config.Dir, Config.Genesis and Config.Key")
@@ -71,6 +76,9 @@ func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) 
 		warnings := b.warnings
 		b, b.warnings = start, warnings
 		info, err = b.run(ctx)
+	}
+	if err == nil && b.noChain != "" && !o.AllowNoChain {
+		err = errkind.Refusedf("%s. The key, settings and pending transactions are saved in %s. Raise the setting keep, or accept such a backup with --allow-no-chain", b.noChain, dir)
 	}
 	return info, errors.Join(err, out.Close())
 }
@@ -126,11 +134,13 @@ type backup struct {
 	options BackupOptions
 
 	last     *manifest // of the last backup; nil: there is none
+	hadLock  bool      // the last backup has the orderer's lock
 	missing  []string  // paths of the last backup's parts that did not exist
 	height   uint64    // of the peer's chain before the lock was copied
 	copied   []string  // names of the parts in copyDir
 	added    []archive.File
 	warnings []string
+	noChain  string // why the chain cannot be restored; empty: it can
 }
 
 // copyDir is the temporary directory in which the parts are checked.
@@ -200,7 +210,7 @@ func (b *backup) readLast() error {
 	case t.genesis.ID() != b.peer.Genesis.ID():
 		return errkind.Refusedf("%s belongs to the network with genesis %s, and this home to %s: name another directory", t.file.Name(), t.genesis.ID(), b.peer.Genesis.ID())
 	}
-	b.last, b.missing = &t.manifest, missingFiles(t.manifest.archivePaths(b.dir))
+	b.last, b.hadLock, b.missing = &t.manifest, t.sums[homefile.Lock] != "", missingFiles(t.manifest.archivePaths(b.dir))
 	return nil
 }
 
@@ -223,15 +233,26 @@ func (b *backup) collect(ctx context.Context) (m manifest, err error) {
 	if err := b.checkNothingLost(m); err != nil {
 		return m, err
 	}
+	if err := b.checkLockKept(); err != nil {
+		return m, errors.Join(err, b.removeAdded())
+	}
 	if len(b.missing) > 0 {
 		b.warnings = append(b.warnings, enumerate(b.missing)+" written again: the backup was incomplete")
 	}
-	if len(files) == 0 && b.height > 0 {
-		b.warnings = append(b.warnings, fmt.Sprintf("the backup has no blocks, since the peer has deleted all below height %d: a restored peer will fetch the chain from other peers", b.height))
-	}
 	short, err := chainWarnings(b.peer.Genesis, files, m.Height)
-	m.Warnings = slices.Concat(b.warnings, short)
+	if len(files) == 0 && b.height > 0 {
+		short = []string{fmt.Sprintf("the backup has no blocks, since the peer has deleted all below height %d: a restored peer will fetch the chain from other peers", b.height)}
+	}
+	m.Warnings, b.noChain = slices.Concat(b.warnings, short), strings.Join(short, "; ")
 	return m, err
+}
+
+// checkLockKept returns an error if the only orderer has lost the lock that the last backup has. One of several orderers needs no lock.
+func (b *backup) checkLockKept() error {
+	if !b.hadLock || slices.Contains(b.copied, homefile.Lock) || !slices.Equal(b.peer.Genesis.Ordering.PeerIDs(), []string{b.self}) {
+		return nil
+	}
+	return errkind.Invalidf("%s is missing, and the last backup has it, so %s was not replaced: put the lock back or start the orderer once with --reset-lock; if this peer is no orderer any more, delete %[2]s", filepath.Join(b.peer.Dir, homefile.Lock), filepath.Join(b.dir, homefile.BackupTar))
 }
 
 // checkNothingLost returns an error if a backup would have fewer blocks than the last one, or the journal of a peer that is behind it.

@@ -30,6 +30,7 @@ func TestBackups(t *testing.T) {
 		"of a peer that is behind": h.testBehind, "of a part of the chain": h.testPartOfTheChain, "by root": h.testByRoot,
 		"of an earlier release": h.testEarlierRelease, "over other files": h.testOverOtherFiles,
 		"of the tip alone": h.testOnlyTheTip, "of a peer that is behind and has no lock": h.testBehindWithoutLock,
+		"of an orderer that has lost its lock": h.testLostLock,
 	} {
 		t.Run(name, test)
 	}
@@ -138,7 +139,13 @@ func (h *history) testPartOfTheChain(t *testing.T) {
 		return BackupOptions{Chain: archive.FromLedger(l)}
 	}
 	for _, c := range []struct{ base, warnings, first, height int }{{5, 1, 0, 0}, {3, 0, 4, 14}} {
-		saved, err := Backup(t.Context(), peer, dir, from(c.base))
+		o := from(c.base)
+		if c.height == 0 {
+			_, err := Backup(t.Context(), peer, dir, o)
+			wantError(t, err, ErrRefused, "--allow-no-chain")
+			o.AllowNoChain = true
+		}
+		saved, err := Backup(t.Context(), peer, dir, o)
 		must(t, err)
 		home := t.TempDir()
 		got, err := Restore(t.Context(), dir, home, RestoreOptions{})

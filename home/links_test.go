@@ -49,6 +49,11 @@ func TestRootBacksUpOnlyWhatTheUserMayRead(t *testing.T) {
 
 			must(t, os.Chown(secret, 0, peerUser))
 			must(t, os.Chmod(secret, 0o640))
+			must(t, os.Chmod(filepath.Dir(secret), 0o700))
+			_, err = Backup(t.Context(), peer, t.TempDir(), BackupOptions{})
+			wantError(t, err, ErrRefused, name)
+
+			must(t, os.Chmod(filepath.Dir(secret), 0o711))
 			_, err = Backup(t.Context(), peer, t.TempDir(), BackupOptions{})
 			must(t, err)
 		})

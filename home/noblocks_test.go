@@ -11,6 +11,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/homefile"
+	"grapevine/ledger"
 )
 
 // One of several orderers has a lock at height 0 for ever. A home that is restored without blocks does not get it: the key may have
@@ -41,9 +42,14 @@ func (c onlyTip) Extent(ctx context.Context) (network block.ID, base, last uint6
 	return network, last, last, err
 }
 
-// A backup that has none of the peer's blocks says so.
+// A backup that has none of the peer's blocks fails, unless the caller allows it. It has the other parts in both cases.
 func (h *history) testOnlyTheTip(t *testing.T) {
-	info, err := Backup(t.Context(), h.peer, t.TempDir(), BackupOptions{Chain: onlyTip{h.options.Chain}})
+	dir := t.TempDir()
+	_, err := Backup(t.Context(), h.peer, dir, BackupOptions{Chain: onlyTip{h.options.Chain}})
+	wantError(t, err, ErrRefused, "--allow-no-chain")
+	_, _, err = VerifyBackup(t.Context(), dir, nil, nil)
+	must(t, err)
+	info, err := Backup(t.Context(), h.peer, dir, BackupOptions{Chain: onlyTip{h.options.Chain}, AllowNoChain: true})
 	if err != nil || info.Height != 0 || len(info.Warnings) != 1 {
 		t.Errorf("the backup is %+v, %v: want a warning", info, err)
 	}
@@ -55,4 +61,24 @@ func (h *history) testBehindWithoutLock(t *testing.T) {
 	must(t, os.Remove(filepath.Join(peer.Dir, homefile.Lock)))
 	_, err := Backup(t.Context(), peer, copyOf(t, h.backup), BackupOptions{})
 	wantError(t, err, ErrRefused, "reaches height 6, and this peer only height 0")
+}
+
+// The backup of the only orderer keeps its lock if the home has lost it: it may be the only record of the last signed block.
+func (h *history) testLostLock(t *testing.T) {
+	peer, dir := h.peer, copyOf(t, h.backup)
+	peer.Dir = copyOf(t, peer.Dir)
+	must(t, os.Remove(filepath.Join(peer.Dir, homefile.Lock)))
+	before := tree(t, dir)
+	_, err := Backup(t.Context(), peer, dir, h.options)
+	if wantError(t, err, ErrInvalid, homefile.Lock); tree(t, dir) != before {
+		t.Error("the backup has changed")
+	}
+}
+
+// A ledger that has lost the files of its first span is damaged, and is not backed up as an empty chain.
+func TestLedgerWithOnlyLaterSpans(t *testing.T) {
+	peer := newOrderer(t)
+	must(t, os.MkdirAll(filepath.Join(peer.Dir, homefile.Ledger, "0000000000000100"), 0o700))
+	_, err := Backup(t.Context(), peer, t.TempDir(), BackupOptions{})
+	wantError(t, err, ledger.ErrCorrupt, "MANIFEST")
 }

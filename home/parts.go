@@ -67,8 +67,8 @@ func openPart(home, name string) (*os.File, error) {
 		return f, err
 	}
 	info, err := f.Stat()
-	if err == nil && !owner.MayRead(info) {
-		err = errkind.Refusedf("%s is a link to a file whose mode does not let the owner of the home read it: run this command as that user", path)
+	if err == nil && !(owner.MayRead(info) && owner.MayReach(path, home)) {
+		err = errkind.Refusedf("%s is a link to a file that the owner of the home may not read, by its mode or that of a directory: run this command as that user", path)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

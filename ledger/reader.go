@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -27,7 +28,7 @@ type Reader interface {
 // directory. If there is no ledger, the chain is empty. The errors are those of Open.
 func OpenReader(cfg Config) (Reader, error) {
 	if _, err := os.Stat(filepath.Join(cfg.Dir, badger.ManifestFilename)); errors.Is(err, fs.ErrNotExist) {
-		if lostManifest := badgerfiles.CheckNoFiles(cfg.Dir); lostManifest != nil {
+		if lostManifest := errors.Join(badgerfiles.CheckNoFiles(cfg.Dir), checkNoSpans(cfg.Dir)); lostManifest != nil {
 			return nil, corruptError(cfg.Dir, lostManifest)
 		}
 		cfg.Dir, cfg.Memory = "", nil
@@ -46,4 +47,18 @@ func OpenReader(cfg Config) (Reader, error) {
 		return nil, errors.Join(err, l.Close())
 	}
 	return struct{ Reader }{l}, nil // hides the methods that write
+}
+
+// checkNoSpans returns an error if a ledger's directory without a manifest has the directory of a span.
+func checkNoSpans(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if isSpanName(e.Name()) {
+			return fmt.Errorf("the list of tables %s is missing, and the span %s is there", badger.ManifestFilename, e.Name())
+		}
+	}
+	return err
 }

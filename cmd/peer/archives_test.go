@@ -149,7 +149,8 @@ func TestArchivesOfAPartOfTheChain(t *testing.T) {
 	erin, dave, short := filepath.Join(dir, "erin"), filepath.Join(dir, "dave"), filepath.Join(dir, "short")
 	inited(t, "--home", erin, "--genesis", genesisPath)
 	peer(t, "ledger", "import", "--home", erin, "--skip-earlier", filepath.Join(dir, archiveName(11)), filepath.Join(dir, archiveName(16))).Want(t, cli.ExitOK)
-	peer(t, "backup", short, "--home", erin).Want(t, cli.ExitOK, "the backup has 9 blocks")
+	peer(t, "backup", short, "--home", erin).Want(t, cli.ExitRefused, "the backup has 9 blocks", "--allow-no-chain")
+	peer(t, "backup", short, "--home", erin, "--allow-no-chain").Want(t, cli.ExitOK, "the backup has 9 blocks")
 	printed(t, peer(t, "restore", short, "--home", dave).Want(t, cli.ExitOK, "the peer will fetch it from other peers"), "up to height 0")
 	printed(t, peer(t, "ledger", "verify", "--home", dave), "height        0", "all is well")
 

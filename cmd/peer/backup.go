@@ -28,6 +28,7 @@ The backup contains the peer's secret key. Keep it where nobody else can read it
 		Args: cobra.ExactArgs(1),
 	}
 	homeFlag(cmd, &home)
+	allowNoChain := cmd.Flags().Bool("allow-no-chain", false, "succeed although the peer keeps too few blocks for its chain to be restored")
 	out := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		s, flags := defaultSettings(), pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -37,7 +38,7 @@ The backup contains the peer's secret key. Keep it where nobody else can read it
 			return err
 		}
 		bar := cli.NewProgress("backing up")
-		info, err := homes.Backup(cmd.Context(), cfg, args[0], homes.BackupOptions{Progress: blockProgress(bar)})
+		info, err := homes.Backup(cmd.Context(), cfg, args[0], homes.BackupOptions{AllowNoChain: *allowNoChain, Progress: blockProgress(bar)})
 		bar.End()
 		if err != nil {
 			return err

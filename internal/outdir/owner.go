@@ -31,9 +31,41 @@ func ownerIn(info fs.FileInfo) Owner {
 func (o Owner) IsServedByRoot() bool { return os.Geteuid() == 0 && o.uid != 0 }
 
 // MayRead reports whether the mode of a file lets o read it.
-func (o Owner) MayRead(info fs.FileInfo) bool {
+func (o Owner) MayRead(info fs.FileInfo) bool { return o.may(info, 0o4) }
+
+// may reports whether the mode of a file gives o a permission, which is one of the three bits for others.
+func (o Owner) may(info fs.FileInfo, permission fs.FileMode) bool {
 	file := ownerIn(info)
-	return file.uid == o.uid || file.gid == o.gid && info.Mode()&0o040 != 0 || info.Mode()&0o004 != 0
+	return file.uid == o.uid || file.gid == o.gid && info.Mode()&(permission<<3) != 0 || info.Mode()&permission != 0
+}
+
+// MayReach reports whether the modes of the directories above a file let o search them. It follows links, and assumes that o may search
+// the directory home and those above it.
+func (o Owner) MayReach(path, home string) bool {
+	path, err := resolve(path)
+	if err != nil {
+		return false
+	}
+	if home, err = resolve(home); err != nil {
+		return false
+	}
+	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) {
+		if below, err := filepath.Rel(dir, home); err == nil && filepath.IsLocal(below) { // at the latest for the root directory
+			return true
+		}
+		if info, err := os.Stat(dir); err != nil || !o.may(info, 0o1) {
+			return false
+		}
+	}
+}
+
+// resolve returns an absolute path without links.
+func resolve(path string) (string, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(path)
 }
 
 // BelongsToRoot reports whether root is the owner of a file.

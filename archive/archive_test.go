@@ -150,7 +150,7 @@ func TestArchives(t *testing.T) {
 }
 
 // An archive with any other bit, or without its last bytes, is refused.
-func TestDamagedArchives(t *testing.T) {
+func TestLargeDamagedArchives(t *testing.T) {
 	w := newWorld(t)
 	for _, raw := range [][]byte{w.write(1, 2), w.write(5, 6)} {
 		for i := range raw {

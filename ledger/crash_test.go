@@ -55,7 +55,7 @@ var failures = []struct {
 // After each failure the tip does not move, and retries are refused even when the disk works
 // again. Opening the ledger again, after Close or a kill, finds it intact, and it accepts
 // blocks.
-func TestCrashMatrix(t *testing.T) {
+func TestLargeCrashMatrix(t *testing.T) {
 	for _, failure := range failures {
 		for _, height := range []int{1, 3} {
 			for _, killed := range []bool{false, true} {

@@ -38,7 +38,7 @@ func fileHashes(t *testing.T, dir string) map[string][32]byte {
 }
 
 // Verify reports what Open would recover after a crash, and changes nothing.
-func TestVerifyChangesNothing(t *testing.T) {
+func TestLargeVerifyChangesNothing(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	c := newChain(t, genesis.Limits{MaxBlockTxs: 20})
 	closed := t.TempDir()

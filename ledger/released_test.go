@@ -11,7 +11,7 @@ import (
 )
 
 // A ledger of each release opens, and its files are not given another format. Once it is limited, it continues with a second span.
-func TestReleasedLedgers(t *testing.T) {
+func TestLargeReleasedLedgers(t *testing.T) {
 	archives, err := dirglob.Match("../testdata/released", "*/home.tar.gz")
 	if err != nil || len(archives) < 2 {
 		t.Fatalf("there are the homes %q: %v", archives, err)

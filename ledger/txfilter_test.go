@@ -8,7 +8,7 @@ import (
 )
 
 // The filter never says that a transaction is not in the chain if it is, and seldom says that it may be if it is not.
-func TestTxFilter(t *testing.T) {
+func TestLargeTxFilter(t *testing.T) {
 	c := newChain(t, genesis.Limits{})
 	var f txFilter
 	f.reset(1)

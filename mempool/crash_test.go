@@ -220,7 +220,7 @@ func (s *story) check(t *testing.T) {
 
 // Each durable step of a node's life fails, with or without effect, and the process crashes or continues. All that
 // it acknowledged is there after the next start.
-func TestCrashMatrix(t *testing.T) {
+func TestLargeCrashMatrix(t *testing.T) {
 	d := newDisk(t.TempDir())
 	s := newStory(d.dir)
 	s.live(d)

@@ -119,7 +119,7 @@ func (w *testNetwork) liveMembers(i int) int {
 }
 
 // All members of the genesis have left. A newcomer knows only the genesis and the address of a later member.
-func TestNewcomerAfterAllFoundersHaveLeft(t *testing.T) {
+func TestLargeNewcomerAfterAllFoundersHaveLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newPermissionedNetwork(t, 2)
 		defer w.stop()
@@ -175,7 +175,7 @@ func (w *testNetwork) leave(i int) {
 }
 
 // A member is removed while it receives nothing. It still gets the closing block, and nothing above it.
-func TestRemovedMemberGetsTheClosingBlock(t *testing.T) {
+func TestLargeRemovedMemberGetsTheClosingBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newPermissionedNetwork(t, 4)
 		defer w.stop()

@@ -123,7 +123,7 @@ func TestLargeMissingOrderersAreReported(t *testing.T) {
 
 // If the orderers do not reach each other, although all other peers reach them, each of them says why it is not ready. The other peers
 // report that there are no blocks.
-func TestDisconnectedOrderersAreReported(t *testing.T) {
+func TestLargeDisconnectedOrderersAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newRaftNetwork(t, 6, 4)
 		defer w.stop()

@@ -12,7 +12,7 @@ import (
 
 // Transactions that were submitted while the orderer was unavailable reach it at the speed of its links after its
 // return, and not only one megabyte per exchange.
-func TestPoolsReconcileQuicklyAfterOutage(t *testing.T) {
+func TestLargePoolsReconcileQuicklyAfterOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, nil)
 		defer w.stop()

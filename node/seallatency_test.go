@@ -59,7 +59,7 @@ func latencies(t *testing.T, orderers int, warm bool) (all []time.Duration) {
 
 // With four orderers a block takes at most two round trips between them longer than with one. Warm blocks are only tried if GRAPEVINE_SOAK
 // is set, since testnet/packets always tries both.
-func TestLargeLatencyOfSeveralOrderers(t *testing.T) {
+func TestSoakLatencyOfSeveralOrderers(t *testing.T) {
 	cases := map[string]bool{"cold": false}
 	if os.Getenv("GRAPEVINE_SOAK") != "" {
 		cases["warm"] = true

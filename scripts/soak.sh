@@ -8,7 +8,8 @@ cd "$(dirname "$0")/.."
 
 usage() {
 	cat <<'HELP'
-Usage: scripts/soak.sh --ledger
+Usage: scripts/soak.sh --long
+       scripts/soak.sh --ledger
        scripts/soak.sh --start DIR
        scripts/soak.sh --orderers
        scripts/soak.sh --flips
@@ -26,6 +27,8 @@ Usage: scripts/soak.sh --ledger
                        [--upgrade REVISION] [--restores N] [--peer I] [--dir DIR]
                        [-- FLAGS OF testnet up]
 
+  --long        instead of a testnet: the tests named TestSoak…, which scripts/test.sh skips.
+                They measure large simulated networks, and take a few minutes
   --ledger      instead of a testnet: a process that appends to a ledger, and then a node
                 that starts and stops, are ended with SIGKILL 200 times, and nothing that
                 they acknowledged may be lost
@@ -158,8 +161,8 @@ members() {
 	local size code=0 play=(go test -count=1 -v -timeout 24h ./p2p/membership)
 	export GOMEMLIMIT=${GOMEMLIMIT:-7500MiB}
 	"${play[@]}" -run '^TestLarge(Churn|LiarsHaveNoEffect|Estimates)$' -churns 20 -lyings 2 -totals-size 150 || code=$?
-	"${play[@]}" -run '^TestLargeNoFalsePositives$' -watch-size 200 -watch-for 2h || code=$?
-	"${play[@]}" -run '^TestLargeNoFalsePositives$/^nothing$' -watch-size 2000 -watch-for 15m || code=$?
+	"${play[@]}" -run '^TestSoakNoFalsePositives$' -watch-size 200 -watch-for 2h || code=$?
+	"${play[@]}" -run '^TestSoakNoFalsePositives$/^nothing$' -watch-size 2000 -watch-for 15m || code=$?
 	for size in 1000 5000; do
 		"${play[@]}" -run '^TestLargeCrashesAreDetectedSoon$' -crash-size "$size" || code=$?
 		"${play[@]}" -run '^TestLargeRecordsSpread$' -news-sizes "$size" || code=$?
@@ -217,6 +220,7 @@ while (($#)); do
 		shift
 		;;
 	--kill) kills=true ;;
+	--long) alone "$@" && exec go test -count=1 -run '^TestSoak' -timeout 60m ./node ./p2p/... ./testnet/... ;;
 	--ledger) alone "$@" && GRAPEVINE_SOAK=1 exec go test -count=1 -v -run '^TestLargeKill|KilledAtAnyMoment' -timeout 60m ./ledger ./cmd/peer ;;
 	--orderers) alone "$@" && orderers ;;
 	--flips) alone "$@" && GRAPEVINE_FLIPS=1 exec go test -count=1 -v -run '^TestLargeFlips$|^TestLargeFlippedBytesInSpans$' -timeout 60m ./cmd/peer ./ledger ;;

@@ -6,7 +6,8 @@
 #
 # Tests named TestLarge… take much memory or are slowed too much by the race
 # detector (large bubbles, bursts): they run without it, in a step of their own. So do all
-# tests of packages that start no goroutines: it could find nothing there.
+# tests of packages that start no goroutines: it could find nothing there. Tests named
+# TestSoak… take too long for every change: scripts/soak.sh --long runs them.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 
@@ -144,7 +145,7 @@ yielding() ( renice -n 4 "$BASHPID" >/dev/null; "$@" )
 # it is looked for in the order of events, not in what happens to coincide.
 race() {
 	compiler && cryptography || return
-	local in_bubbles others failed=0 test=(go test -vet=off -race -shuffle=on -skip '^TestLarge' -timeout "$hang")
+	local in_bubbles others failed=0 test=(go test -vet=off -race -shuffle=on -skip '^Test(Large|Soak)' -timeout "$hang")
 	mapfile -t in_bubbles < <(comm -12 <(concurrent) <(packages_where '^\s*"testing/synctest"$') | longest_first)
 	mapfile -t others < <(comm -13 <(printf '%s\n' "${in_bubbles[@]}" | sort) <(concurrent) | longest_first)
 	# Both at once, for many of the others wait for processes and disks.
@@ -176,7 +177,7 @@ longest_first() {
 }
 
 large() {
-	local packages others failed=0 test=(go test -vet=off -shuffle=on -timeout "$hang")
+	local packages others failed=0 test=(go test -vet=off -shuffle=on -skip '^TestSoak' -timeout "$hang")
 	mapfile -t packages < <(comm -12 <(concurrent) <(packages_where "^func TestLarge") | longest_first)
 	mapfile -t others < <(comm -13 <(concurrent) <(packages_where '^func Test') | longest_first)
 	# Side by side: each ends with a single long package, which leaves a processor idle.

@@ -81,7 +81,7 @@ func TestVerifyHeader(t *testing.T) {
 
 // In batches of each small size, with invalid signatures at each index, the results are those of single
 // verification.
-func TestVerifyTxsAgreesWithVerifyTx(t *testing.T) {
+func TestLargeVerifyTxsAgreesWithVerifyTx(t *testing.T) {
 	for n := range 12 {
 		txs := make([]*block.Tx, n)
 		for i := range txs {

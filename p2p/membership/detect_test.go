@@ -137,7 +137,7 @@ var disturbances = []struct {
 
 // During disturbances no live member is considered dead, and hardly any is suspected. For comparison, the test also counts
 // the false positives of a failure detector with a fixed time-out that detects crashes equally fast.
-func TestLargeNoFalsePositives(t *testing.T) {
+func TestSoakNoFalsePositives(t *testing.T) {
 	for _, d := range disturbances {
 		t.Run(d.name, func(t *testing.T) {
 			s := begun(t, 1, *watchSize)

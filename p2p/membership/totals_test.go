@@ -61,7 +61,7 @@ func TestLargeEstimates(t *testing.T) {
 }
 
 // All of the weight is from one member, which may die at any time.
-func TestLargeEstimatesOutliveTheLabelOwner(t *testing.T) {
+func TestSoakEstimatesOutliveTheLabelOwner(t *testing.T) {
 	const size = 60
 	for _, after := range []time.Duration{2 * time.Second, 8 * time.Second, 14 * time.Second, 24 * time.Second} {
 		s := acquainted(t, 1, size, func(c *Config) {

@@ -79,7 +79,7 @@ func TestLargeNetworksHaveTwoOrderers(t *testing.T) {
 }
 
 // The other orderers are the roots of the stripes while the one that the network names is away, and no longer.
-func TestLargeNetworksOutliveTheirRoot(t *testing.T) {
+func TestSoakNetworksOutliveTheirRoot(t *testing.T) {
 	w := opened(t, func(s *scenario.Scenario) { s.Peers, s.Load.BlockSizes = 150, []scenario.Bytes{500_000} })
 	w.play(w.now + int64(2*time.Second))
 	named, other := w.peers[0], w.peers[1]

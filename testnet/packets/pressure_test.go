@@ -25,7 +25,7 @@ func TestLargeTransactionsComeOnce(t *testing.T) {
 // Users submit nearly as much as the links take, and at times more comes. What is let in keeps to what
 // those who are behind can follow: without a look at them the last was 37 s behind, at the end, and the
 // more the longer it lasted. Now it is 5 to 10 s, and 22 s in one play of thirty.
-func TestLargeLoadFollowsThoseBehind(t *testing.T) {
+func TestSoakLoadFollowsThoseBehind(t *testing.T) {
 	t.Parallel()
 	p := planned(t, func(s *scenario.Scenario) {
 		s.World = scenario.Packets

@@ -37,7 +37,7 @@ func TestLargeEveryProtocolReachesEverybody(t *testing.T) {
 }
 
 // Where there are too many for all to be neighbours nodes draw some, and blocks come as well.
-func TestLargeDrawnNeighboursAreEnough(t *testing.T) {
+func TestSoakDrawnNeighboursAreEnough(t *testing.T) {
 	t.Parallel()
 	const drawn = 5
 	p := planned(t, func(s *scenario.Scenario) {

@@ -54,7 +54,7 @@ func TestLargeKnownFabricPushMissesSome(t *testing.T) {
 }
 
 // The rest comes by pull, up to a period and the wait later, or by state transfer.
-func TestLargeKnownFabricPullBringsTheRest(t *testing.T) {
+func TestSoakKnownFabricPullBringsTheRest(t *testing.T) {
 	const blocks, peers = 100, 100
 	w := newNetwork(t, 2, peers, Fabric())
 	made := make([]time.Time, blocks)
@@ -90,7 +90,7 @@ func TestLargeKnownFabricPullBringsTheRest(t *testing.T) {
 
 // Bodies in the first hops and digests afterwards reach everybody, with one body for each
 // and 2,112 digests a block.
-func TestLargeKnownEnhancedReachesAll(t *testing.T) {
+func TestSoakKnownEnhancedReachesAll(t *testing.T) {
 	const blocks = 400
 	w := newNetwork(t, 3, 100, Enhanced())
 	whole := 0

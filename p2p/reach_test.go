@@ -125,7 +125,6 @@ func TestSilentNameServers(t *testing.T) {
 					}
 					return []netip.Addr{netip.MustParseAddr(ip)}, nil
 				}
-				p.net.Start()
 				a.start()
 				b.start()
 				defer a.stop(t)

@@ -15,8 +15,11 @@ import (
 // finality decides which of them is appended.
 
 // Spread checks a block that this peer's orderer has proposed, and sends it to all peers. The block is kept until a block is sealed at
-// its height.
+// its height. Spread does nothing if this peer disseminates the block already.
 func (d *Driver) Spread(_ context.Context, b *block.Block) error {
+	if id := b.ID(); d.blocks.isAnnounced(id) && d.blocks.checked(id) != nil {
+		return nil
+	}
 	_, err := d.startProposal(b)
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"grapevine/block"
 	"grapevine/block/sig"
@@ -233,6 +234,36 @@ func TestProposedBlocksForAnOrderer(t *testing.T) {
 		}
 		if d.ledger.Tip() != own.Tip() {
 			t.Errorf("the chain ends with %+v, want the own block", d.ledger.Tip())
+		}
+	})
+}
+
+// A block that an orderer waits for displaces an earlier one. Spread brings that one back, and does not repeat a block that is there.
+func TestSpreadOfADisplacedBlock(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		set, txs := d.severalOrderers(), d.txs(5)
+		var blocks []*block.Block
+		for _, tx := range txs {
+			blocks = append(blocks, d.propose(set[3], tx))
+		}
+		first, wanted := blocks[0], blocks[len(blocks)-1]
+		d.driver.post(func(l *loop, _ time.Time) { l.finality.Want(wanted.ID()) })
+		for _, b := range blocks {
+			d.receive("a", announce(b, 0))
+		}
+		if d.driver.blocks.checked(first.ID()) != nil {
+			t.Fatal("the first block was not displaced")
+		}
+		for _, want := range []int{3, 0} {
+			if err := d.driver.Spread(t.Context(), first); err != nil {
+				t.Fatal(err)
+			}
+			if sent := find[*message.Announce](d.settle(), ""); len(sent) != want {
+				t.Errorf("the block was announced %d times, want %d", len(sent), want)
+			}
+		}
+		if d.receive("b", set.seal(first, 0, 1, 2)); d.ledger.Tip() != first.Tip() {
+			t.Errorf("the chain ends with %+v, want the first block", d.ledger.Tip())
 		}
 	})
 }

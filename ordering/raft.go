@@ -20,7 +20,8 @@ import (
 
 // Blocks spreads proposed blocks, and appends sealed ones.
 type Blocks interface {
-	// Spread checks a proposed block, keeps it until a block is sealed at its height, and sends it to all peers.
+	// Spread checks a proposed block, keeps it until a block is sealed at its height, and sends it to all peers. It is called
+	// again for a block that gets no seal.
 	Spread(ctx context.Context, b *block.Block) error
 	// Proposed returns the proposed block with a header, as soon as this peer has it and has checked it. If no peer sends it,
 	// it is requested from its producer. Unless ctx is done, an error means that the block is invalid.
@@ -106,6 +107,9 @@ type Raft struct {
 	checks   map[block.ID]check
 	// unspread has the blocks that the log had at the start, and whose parents the ledger lacks, in ascending order.
 	unspread []*block.Block
+	// unsealed is the next block in the log at the last look of spreadUnsealed, and respreadAt is the time of the next look.
+	unsealed   block.ID
+	respreadAt time.Time
 	// early has the last message of each orderer that has arrived while core was nil: this peer may be about to join the set.
 	early map[block.PublicKey]*raft.Message
 	// caughtUpAt is the height that the chain had when enough peers had answered this process. No earlier process with this key can have
@@ -290,7 +294,9 @@ func (r *Raft) step(ctx context.Context, now time.Time) error {
 			return err
 		}
 		r.endStaleChecks(now)
+		r.dropUnused()
 		r.spreadStored(ctx)
+		r.spreadUnsealed(ctx, now)
 		if err := r.draft(ctx, now, state); err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 
 const (
 	// maxProposed is the maximum number of valid blocks of one producer that are kept above the ledger. All of them have the height
-	// after the ledger's, and an honest leader proposes one in a term.
+	// after the ledger's, and an honest leader proposes one in a term. See also dropUnused.
 	maxProposed = 32
 	// maxChecks is the number of running checks above which those that the core no longer needs end at once. Otherwise they end after
 	// checkGrace, since the leader may ask for the same block again.

@@ -56,9 +56,9 @@
 //   - It passes what it receives to Decode, and then to Receive with the key of the connection's peer. No honest orderer sends
 //     a message that Decode refuses.
 //   - It stores the State as State.With defines, with the bodies of the blocks, and syncs both before it calls Persisted.
-//     It keeps the bodies until a block is sealed at their height. State and bodies are in one place, so that a backup has
-//     both or neither.
-//   - It keeps proposed blocks aside until a block is sealed at their height.
+//     It keeps the bodies until a block is sealed at their height, or it calls BodyDropped. State and bodies are in one place, so
+//     that a backup has both or neither.
+//   - It keeps proposed blocks aside until a block is sealed at their height. A leader spreads those in its log again if they get no seal.
 //   - It appends sealed blocks to the ledger, whether a Seal effect or another peer has brought the seal, and calls Appended
 //     for each. An orderer that is behind gets its blocks as any other peer does.
 //   - After it has called Appended for a closing block, it calls Begin with the next set.

@@ -141,6 +141,13 @@ func (c *Core) Awaits(id block.ID) bool {
 	return missing && c.gate.held != nil && c.node != nil
 }
 
+// BodyDropped tells the core that the driver has deleted a checked block, which is neither in the log nor signed. The core asks for
+// another check if it needs the block.
+func (c *Core) BodyDropped(id block.ID) {
+	delete(c.gate.valid, id)
+	delete(c.repairs.signed, id)
+}
+
 // BodyChecked is the answer to CheckBody. An invalid block is one that no honest orderer proposes.
 func (c *Core) BodyChecked(now time.Time, h *block.Header, valid bool) {
 	defer c.finish(now)

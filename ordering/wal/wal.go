@@ -123,6 +123,11 @@ func (l *Log) Blocks(height uint64) []*block.Block {
 	return slices.Clone(l.blocks[i:])
 }
 
+// Drop deletes a block that the state no longer refers to. The file has the block until a new one replaces it.
+func (l *Log) Drop(id block.ID) {
+	l.blocks = slices.DeleteFunc(l.blocks, func(b *block.Block) bool { return b.ID() == id })
+}
+
 // Torn returns the size of the last write if a crash had interrupted it, and otherwise zero.
 func (l *Log) Torn() int { return l.torn }
 

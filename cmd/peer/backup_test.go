@@ -79,7 +79,7 @@ func TestBackupOfARunningPeer(t *testing.T) {
 	peer(t, "restore", dir, "--home", filepath.Join(dir, "none")).Want(t, cli.ExitNotFound, "is no backup")
 
 	restored := &runningNode{home: filepath.Join(dir, "restored"), api: n.api}
-	printed(t, peer(t, "restore", backup, "--home", restored.home), "peer start --home "+restored.home)
+	printed(t, peer(t, "restore", backup, "--home", restored.home), "peer start --home "+cli.ShellQuoted(restored.home))
 	printed(t, peer(t, "ledger", "verify", "--home", restored.home), "all is well")
 	restored.start(t)
 	client := api.Dial(n.api)

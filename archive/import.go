@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -63,7 +64,7 @@ func (i *importer) run(ctx context.Context, files []File) error {
 			return errkind.Refusedf("%s: it belongs to the network with genesis %s, and the home to %s", f.Path, f.Network, network)
 		}
 	}
-	last := min(i.to, files[len(files)-1].Last)
+	last := min(i.to, slices.MaxFunc(files, func(a, b File) int { return cmp.Compare(a.Last, b.Last) }).Last)
 	if err := i.begin(files[0], last); err != nil {
 		return fmt.Errorf("%s: %w", files[0].Path, err)
 	}

@@ -73,7 +73,7 @@ func Verify(dir string, g *genesis.Genesis, progress func(height, tip uint64)) (
 func VerifyFrom(cfg Config, progress func(height, tip uint64)) (Report, error) {
 	dir := cfg.Dir
 	if _, err := os.Stat(filepath.Join(dir, badger.ManifestFilename)); err != nil {
-		if lostManifest := badgerfiles.CheckNoFiles(dir); lostManifest != nil {
+		if lostManifest := errors.Join(badgerfiles.CheckNoFiles(dir), checkNoSpans(dir)); lostManifest != nil {
 			return Report{}, corruptError(dir, lostManifest)
 		}
 		return Report{}, fmt.Errorf("there is no ledger in %s: %w", dir, err)

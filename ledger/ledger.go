@@ -247,6 +247,9 @@ func (l *Ledger) openSpans() error {
 	for i, first := range firsts {
 		isNewest := i == len(firsts)-1
 		all[i] = &span{first: first, open: func() (store, error) { return l.storage.open(first, isNewest) }}
+		if i < len(firsts)-2 { // checkPrevious checks the span before the newest one
+			all[i].uncheckedLast.Store(firsts[i+1] - 1)
+		}
 	}
 	l.db = newSpans(all)
 	return l.db.newest().openStore()

@@ -1,8 +1,10 @@
 package ledger
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +17,8 @@ type span struct {
 	first uint64 // height of its first block
 	open  func() (store, error)
 	idle  bool // guarded by Ledger.pruneLock; see Ledger.closeOldSpans
+	// uncheckedLast is the height at which the span should end, until checkEnd has found that it does. Zero needs no check.
+	uncheckedLast atomic.Uint64
 
 	mu     sync.RWMutex // each read holds it shared, so that the store is not closed meanwhile
 	store  store        // guarded by mu; nil until the first read
@@ -80,6 +84,22 @@ func (s *span) close(reason error) error {
 	return err
 }
 
+// checkEnd returns an error if the span ends too early, as it does if the directory of the next one is lost.
+func (s *span) checkEnd(read reader) error {
+	last := s.uncheckedLast.Load()
+	if last == 0 {
+		return nil
+	}
+	err := read(headerKey(last), func([]byte) error { return nil })
+	if errors.Is(err, errNoKey) {
+		return fmt.Errorf("a span is missing between those from height %d on and from height %d on", s.first, last+1)
+	}
+	if err == nil {
+		s.uncheckedLast.Store(0)
+	}
+	return err
+}
+
 // errPruned is the error of reads from a span that was deleted meanwhile.
 var errPruned = errors.New("the span was pruned")
 
@@ -142,6 +162,7 @@ func (v *spansView) read(key []byte, use func([]byte) error) error {
 		v.begun = make([]begunSpan, len(v.all))
 	}
 	oldest, newest := holders(v.all, key)
+	var gap error // a lost span may have had the transaction
 	for i := newest; i >= oldest; i-- {
 		b := &v.begun[i]
 		if b.read == nil {
@@ -157,8 +178,11 @@ func (v *spansView) read(key []byte, use func([]byte) error) error {
 		if err := b.read(key, use); !errors.Is(err, errNoKey) {
 			return err
 		}
+		if key[0] == prefixTx && gap == nil {
+			gap = v.all[i].checkEnd(b.read)
+		}
 	}
-	return errNoKey
+	return cmp.Or(gap, errNoKey)
 }
 
 func (v *spansView) end() {

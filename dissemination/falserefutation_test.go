@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/ledger"
@@ -67,4 +68,24 @@ func TestAFalseHeaderInARefutationDoesNotHoldAPeer(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A neighbour sends a refutation from a branch that the administrators have abandoned. The peer takes their block nevertheless.
+func TestARefutationDoesNotKeepOutTheAdministrators(t *testing.T) {
+	runRefuted(t, func(d *harness, abandoned *ledger.Ledger) {
+		d.refuteAt(abandoned, 7, func(*block.Header) {})
+		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer source.Close()
+		d.orderer = sig.NewKey([32]byte{1})
+		d.extend(source, 6)
+		d.endHaltIn(source, 12)
+		d.receive("a", &message.Evidence{Proof: (&Driver{cfg: Config{Ledger: source}}).lastRecovery().Encode()})
+		d.serve(d.meet("d", source), source)
+		if tip, halt := d.ledger.Tip(), d.driver.Halted(); tip != source.Tip() || halt != nil {
+			t.Errorf("the peer is at height %d of %d, and halted by %v", tip.Height, source.Tip().Height, halt)
+		}
+	})
 }

@@ -48,7 +48,7 @@ type recovery struct {
 // recovered ends a halt, given the header of a closing block that the administrators have sealed. It returns when the halt has ended. The
 // driver's loop must not call it.
 func (d *Driver) recovered(closing *block.Header) {
-	if d.Halted() != nil {
+	if d.Halted() != nil || d.decisions.Load().IsProvisional() {
 		d.betweenCommits(func(c *finality.Core) { c.EndHalt(closing) })
 	}
 }

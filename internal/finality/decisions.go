@@ -29,6 +29,9 @@ func (d Decisions) Covers(height uint64) bool {
 	return height <= max(d.Recovered, d.Trust.Height) || d.refuted != nil && height <= d.refuted.by.Height
 }
 
+// IsProvisional reports whether only a refutation has ended the last halt, so that the administrators may still decide otherwise.
+func (d Decisions) IsProvisional() bool { return d.refuted != nil }
+
 // Check returns an error if the operator or the administrators have decided for another block at the same height.
 func (d Decisions) Check(height uint64, id block.ID) error {
 	if t := d.Trust; t.Height == height && t.ID != id {
@@ -72,9 +75,12 @@ func IsRecovery(state *chain.State, s *chain.SealedHeader) bool {
 // orderer has signed up to that height, the blocks below the closing block are right. If this peer's last block is not one of them,
 // only its operator can decide to give it up. The driver must not be appending a block.
 func (c *Core) EndHalt(closing *block.Header) {
-	tip := c.state().Tip
-	isOlder := closing.Height < c.halt.height // it has ended an earlier halt
-	if c.halt.reason == nil || c.halt.isLeftOut || !closing.Closing || isOlder || closing.Height <= tip.Height {
+	tip, height, isOpen := c.state().Tip, c.halt.height, c.halt.reason != nil
+	if r := c.decisions.refuted; r != nil && !isOpen { // the refutation may be from a branch that the administrators have abandoned
+		height, isOpen = r.faulty.Height, true
+	}
+	isOlder := closing.Height < height // it has ended an earlier halt
+	if !isOpen || c.halt.isLeftOut || !closing.Closing || isOlder || closing.Height <= tip.Height {
 		return
 	}
 	if closing.Height == tip.Height+1 && closing.Parent != tip.ID {

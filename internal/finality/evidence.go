@@ -176,7 +176,9 @@ func (c *Core) OnSealedHeader(s *chain.SealedHeader, own block.ID) {
 // Refused handles a final block that is valid by itself, but not on top of the ledger. IsFork means that it has another parent.
 func (c *Core) Refused(h *block.Header, isFork bool, reason error) {
 	state := c.state()
-	if isFork && (c.decisions.Covers(h.Height) || state.Rules().IsRecovery(h)) {
+	// A refutation does not show which of the former key's blocks are right, so that the parent may be of that key's choice.
+	isDecided := h.Height <= max(c.decisions.Recovered, c.decisions.Trust.Height)
+	if isFork && (isDecided || state.Rules().IsRecovery(h)) {
 		c.leaveOut(state.Tip.Height, h.Parent)
 		return
 	}

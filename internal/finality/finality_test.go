@@ -153,3 +153,19 @@ func TestEvidenceIsStoredAgain(t *testing.T) {
 		t.Errorf("after the end of the halt: %v, %v, next write at %v", p.Halted(), p.StoreErr(), p.Deadline())
 	}
 }
+
+// The former key signs a block with a wrong parent below the header of a refutation. The next refutation ends that halt too, and the
+// operator is not told to trust the false parent.
+func TestWrongParentBelowARefutation(t *testing.T) {
+	p := newPeer(1, 1)
+	next := chain.New(&chain.Rules{Number: 1, Threshold: 1, Orderers: []block.PublicKey{{9}}})
+	refutation := &chain.Snapshot{}
+	refutation.Last.Header = block.Header{Height: 9, Params: 1}
+	p.Contradicts(proposal(1, 0), proposal(1, 1))
+	for range 2 {
+		if p.OnRefutation(refutation, next); p.Halted() != nil {
+			t.Fatalf("after a refutation the peer is halted by %v", p.Halted())
+		}
+		p.Refused(&block.Header{Height: 1, Parent: block.ID{6}}, true, errors.New("wrong parent"))
+	}
+}

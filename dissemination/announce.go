@@ -150,7 +150,7 @@ func (l *loop) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 		if l.contradicts(&m.Header, m.Block.ID) {
 			return false
 		}
-		if l.makeRoom(now, m) { // otherwise the ledger may have the block
+		if l.makeRoom(now, &m.Block, &m.Header.Header) { // otherwise the ledger may have the block
 			l.addAnnounced(m, matched)
 		}
 	case b.idList != nil && !b.stored:

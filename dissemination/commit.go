@@ -95,7 +95,12 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 			txs[i].Arrived = at
 		}
 	}
-	if !l.core.Propose(now, message.Describe(&b.Header), txs) {
+	described := message.Describe(&b.Header)
+	if !l.core.Known(id) && !l.core.HasRoom(&described) { // a faulty orderer can have this one propose any number of blocks at a height
+		l.finality.Want(id)
+		l.makeRoom(now, &described, &b.Header)
+	}
+	if !l.core.Propose(now, described, txs) {
 		done <- errHeightTaken
 		return
 	}

@@ -17,7 +17,9 @@ import (
 // Spread checks a block that this peer's orderer has proposed, and sends it to all peers. The block is kept until a block is sealed at
 // its height. Spread does nothing if this peer disseminates the block already.
 func (d *Driver) Spread(_ context.Context, b *block.Block) error {
-	if id := b.ID(); d.blocks.isAnnounced(id) && d.blocks.checked(id) != nil {
+	id := b.ID()
+	lacksShards := b.Coding != 0 && d.blocks.coded(message.ShortID(id)) == nil // other peers may wait for them
+	if d.blocks.isAnnounced(id) && d.blocks.checked(id) != nil && !lacksShards {
 		return nil
 	}
 	_, err := d.startProposal(b)
@@ -74,18 +76,18 @@ func (l *loop) refuseProposal(h *block.SignedHeader, reason error) {
 	}
 }
 
-// makeRoom reports whether the core would add an announced block, if necessary in place of another proposed one.
-func (l *loop) makeRoom(now time.Time, m *message.Announce) bool {
-	if l.core.HasRoom(&m.Block) {
+// makeRoom reports whether the core would add a new block, if necessary in place of another proposed one.
+func (l *loop) makeRoom(now time.Time, b *message.Block, h *block.Header) bool {
+	if l.core.HasRoom(b) {
 		return true
 	}
-	other, ok := l.finality.Displaces(m.Block.ID, &m.Header.Header)
+	other, ok := l.finality.Displaces(b.ID, h)
 	if !ok || l.blocks.seal(other) != nil { // catch-up has brought its seal
 		return false
 	}
 	l.blocks.uncheck(other)
 	l.core.Rejected(now, other)
-	return l.core.HasRoom(&m.Block)
+	return l.core.HasRoom(b)
 }
 
 // maxRefused is the number of invalid proposed blocks that are remembered. An orderer waits only for the latest ones.

@@ -103,10 +103,16 @@ func (b *entry) retrySources() {
 	}
 }
 
-// Proposed adds a block that this peer has produced. Txs describes the transactions of the block.
+// Proposed adds a block that this peer has produced. Txs describes the transactions of the block. If neighbours have
+// announced the block, and its body or its shards are missing, this peer's copy replaces theirs.
 func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, sending Sending) {
-	if e.blocks[d.ID] != nil || d.Height <= e.tip.Height {
+	old := e.blocks[d.ID]
+	if d.Height <= e.tip.Height || old != nil && old.complete() && old.asShards == e.SendsShards(d) {
 		return
+	}
+	if old != nil {
+		e.refusePending(old)
+		e.above = slices.DeleteFunc(e.above, func(x *entry) bool { return x == old })
 	}
 	b := e.add(now, d)
 	b.setStage(Complete)

@@ -97,7 +97,7 @@ func (e *Engine) pullPeriodic(now time.Time) {
 func (e *Engine) pullFrom(now time.Time, n *neighbour) {
 	known := make([]block.ID, 0, len(e.above))
 	for _, b := range e.above {
-		if !b.isStalled() {
+		if !b.isStalled() && len(known) < message.MaxKnown { // there may be several proposed blocks at each height
 			known = append(known, b.block.ID)
 		}
 	}
@@ -127,7 +127,7 @@ func (e *Engine) OnPull(now time.Time, from wire.PeerID, m *message.Pull) {
 		known[id] = true
 	}
 	sent := 0
-	for _, list := range [][]*entry{e.accepted, e.above} {
+	for _, list := range [][]*entry{e.accepted, e.offered()} {
 		for _, b := range list {
 			inRange := b.block.Height > m.Tip && b.block.Height <= m.Upto
 			canAnnounce := b.complete() || m.Headers && b.stage != Refused

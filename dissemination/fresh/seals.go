@@ -1,6 +1,7 @@
 package fresh
 
 import (
+	"slices"
 	"time"
 
 	"grapevine/dissemination/message"
@@ -36,6 +37,18 @@ func (e *Engine) HasRoom(d *message.Block) bool {
 		}
 	}
 	return d.Height <= e.tip.Height+maxUnsealedHeights && proposals < maxProposals
+}
+
+// offered returns the blocks above the tip in the order in which they answer a pull. If an answer cannot hold all proposed blocks, those at
+// one height come in random order: the requester may have no room for the first ones, and would get them again and again.
+func (e *Engine) offered() []*entry {
+	if !e.orderers.NeedSeal || len(e.above) <= pullSpan {
+		return e.above
+	}
+	list := slices.Clone(e.above)
+	e.rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+	slices.SortStableFunc(list, func(a, b *entry) int { return byHeight(a, b.block.Height) })
+	return list
 }
 
 // Sealed sends the seal of a block to neighbours. From is the neighbour that has sent the seal to this peer, or empty if this peer is

@@ -277,6 +277,7 @@ func (p *Peer) Propose(now time.Time, b message.Block, txs []fresh.ProposedTx) b
 	}
 	var sending fresh.Sending
 	if p.fresh.SendsShards(b) {
+		p.spread.Forget(b.ID) // a neighbour may have announced the block
 		sending.PlannedShards = p.spread.Proposed(now, b, unpooledAtPeers(now, b, txs))
 		sending.Idle, sending.IdleWait = p.spread.IdleNeighbours(b.ID)
 	}

@@ -80,9 +80,8 @@ func TestARefutationDoesNotKeepOutTheAdministrators(t *testing.T) {
 		}
 		defer source.Close()
 		d.orderer = sig.NewKey([32]byte{1})
-		d.extend(source, 6)
+		d.extend(source, 5)
 		d.endHaltIn(source, 12)
-		d.receive("a", &message.Evidence{Proof: (&Driver{cfg: Config{Ledger: source}}).lastRecovery().Encode()})
 		d.serve(d.meet("d", source), source)
 		if tip, halt := d.ledger.Tip(), d.driver.Halted(); tip != source.Tip() || halt != nil {
 			t.Errorf("the peer is at height %d of %d, and halted by %v", tip.Height, source.Tip().Height, halt)

@@ -74,7 +74,7 @@ func (d *Driver) endHalt(call func(*finality.Core)) {
 // checkRecovered checks a block with a seal of the administrators. The error matches errUnsettled if missing blocks may still change
 // the rules.
 func (d *Driver) checkRecovered(b *block.Block, s *block.Seal) (*chain.Checked, error) {
-	if err := d.checkTrust(b); err != nil {
+	if err := d.checkTrust(b); err != nil && !d.decisions.Load().IsProvisional() {
 		return nil, err
 	}
 	r, settled := d.cfg.Ledger.State().RulesAt(b.Height)
@@ -89,6 +89,9 @@ func (d *Driver) checkRecovered(b *block.Block, s *block.Seal) (*chain.Checked, 
 		return nil, err
 	}
 	d.recovered(&b.Header)
+	if err := d.checkTrust(b); err != nil {
+		return nil, err
+	}
 	return c, nil
 }
 

@@ -233,7 +233,7 @@ func (b *backup) collect(ctx context.Context) (m manifest, err error) {
 	if err := b.checkNothingLost(m); err != nil {
 		return m, err
 	}
-	if err := b.checkLockKept(); err != nil {
+	if err := b.checkLockKept(ctx); err != nil {
 		return m, errors.Join(err, b.removeAdded())
 	}
 	if len(b.missing) > 0 {
@@ -247,9 +247,17 @@ func (b *backup) collect(ctx context.Context) (m manifest, err error) {
 	return m, err
 }
 
-// checkLockKept returns an error if the only orderer has lost the lock that the last backup has. One of several orderers needs no lock.
-func (b *backup) checkLockKept() error {
-	if !b.hadLock || slices.Contains(b.copied, homefile.Lock) || !slices.Equal(b.peer.Genesis.Ordering.PeerIDs(), []string{b.self}) {
+// checkLockKept returns an error if the only orderer has lost the lock that the last backup has. One of several orderers needs no lock,
+// nor does one that has signed nothing since a change has made it the only one.
+func (b *backup) checkLockKept(ctx context.Context) error {
+	if !b.hadLock || slices.Contains(b.copied, homefile.Lock) {
+		return nil
+	}
+	state, err := stateAt(ctx, b.options.Chain, b.peer.Genesis, b.height)
+	if err != nil {
+		return err
+	}
+	if since := state.SoloSince(b.peer.Key.Public()); since == 0 || since > max(b.height, 1) {
 		return nil
 	}
 	return errkind.Invalidf("%s is missing, and the last backup has it, so %s was not replaced: put the lock back or start the orderer once with --reset-lock; if this peer is no orderer any more, delete %[2]s", filepath.Join(b.peer.Dir, homefile.Lock), filepath.Join(b.dir, homefile.BackupTar))
@@ -327,7 +335,11 @@ func (b *backup) copyPart(name string, f *os.File) error {
 
 // export writes the blocks up to a height, and returns the archives of the backup. It verifies those that no backup has verified.
 func (b *backup) export(ctx context.Context, limit uint64) ([]archive.File, error) {
-	exported, err := archive.Export(ctx, limitedChain{b.options.Chain, limit}, b.dir, archive.ExportOptions{Earlier: b.addsEarlier(), Progress: b.options.Progress})
+	from := limitedChain{b.options.Chain, limit}
+	if limit == block.MaxHeight { // the peer may have become the only orderer, and signed blocks, after its lock was copied
+		from.limit = b.height
+	}
+	exported, err := archive.Export(ctx, from, b.dir, archive.ExportOptions{Earlier: b.addsEarlier(), Progress: b.options.Progress})
 	b.added = exported.Added
 	if errors.Is(err, ErrRefused) && len(b.missing) > 0 {
 		err = fmt.Errorf("%s missing from the backup: %w", enumerate(b.missing), err)

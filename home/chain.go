@@ -9,6 +9,7 @@ import (
 	"grapevine/api"
 	"grapevine/archive"
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/errkind"
 	"grapevine/internal/homefile"
@@ -37,6 +38,18 @@ func openChain(ctx context.Context, peer node.Config) (from archive.Source, rele
 	}
 	client.Close()
 	return nil, nil, fmt.Errorf("the peer does not answer at %q, and its ledger cannot be opened: %w", peer.API, err)
+}
+
+// stateAt returns the state of a chain after the block at a height.
+func stateAt(ctx context.Context, from archive.Source, g *genesis.Genesis, height uint64) (*chain.State, error) {
+	if height == 0 {
+		return chain.AtGenesis(g), nil
+	}
+	s, err := from.Snapshot(ctx, height)
+	if err != nil {
+		return nil, err
+	}
+	return chain.AtGenesis(g).Join(s)
 }
 
 // limitedChain is a chain without its blocks above a height.

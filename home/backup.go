@@ -333,7 +333,7 @@ func (b *backup) copyPart(name string, f *os.File) error {
 	return createCopy(b.copyDir(), name, io.LimitReader(f, info.Size()))
 }
 
-// export writes the blocks up to a height, and returns the archives of the backup. It verifies those that no backup has verified.
+// export writes the blocks up to a height, and returns the backup's archives. It verifies those that earlier runs have not verified.
 func (b *backup) export(ctx context.Context, limit uint64) ([]archive.File, error) {
 	from := limitedChain{b.options.Chain, limit}
 	if limit == block.MaxHeight { // the peer may have become the only orderer, and signed blocks, after its lock was copied

@@ -24,7 +24,7 @@ import (
 
 // Errors that callers distinguish. They are those of package archive.
 var (
-	// ErrRefused is matched if the content of a directory does not allow an operation.
+	// ErrRefused matches, by errors.Is, the error of an operation that the directory's content does not allow.
 	ErrRefused = errkind.ErrRefused
 	// ErrInvalid is matched if a part of a backup or of a home is missing or damaged. The error names the part.
 	ErrInvalid = errkind.ErrInvalid

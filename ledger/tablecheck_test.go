@@ -152,7 +152,7 @@ func (f onWrite) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// A process that cannot open a file for a moment has no damaged ledger: the check is repeated.
+// A temporary failure to open a file is not corruption: the check is retried.
 func TestCheckOutlastsTooManyOpenFiles(t *testing.T) {
 	verifyTablesLater(t)
 	c, dir, table := largeIndex(t, 600)

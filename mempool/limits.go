@@ -42,7 +42,7 @@ func (p *Pool) limitsToCheck(limits block.Limits) (size, lifetime bool) {
 		w.postponed = w.postponed || size || lifetime
 		return false, false
 	}
-	// Clocks differ, so the tip's time alone does not show that the ledger has caught up.
+	// Because of clock skew, the timestamp of the last block does not prove that the ledger has caught up.
 	if w.postponed && p.cfg.CaughtUp != nil && p.cfg.CaughtUp() {
 		w.postponed = false
 		return true, true

@@ -8,7 +8,7 @@ import (
 	"grapevine/internal/newhome"
 )
 
-// Short names for the files of a home that commands name.
+// Aliases for the names of the home's files that the commands use.
 const (
 	genesisFile = homefile.Genesis
 	keyFile     = homefile.Key

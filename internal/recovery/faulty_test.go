@@ -37,7 +37,7 @@ func TestMemberDraftsAnotherBlock(t *testing.T) {
 	}
 }
 
-// A member's height counts only if its last block is final. No orderer is frozen because of such a claim.
+// A member's reported height counts only if its last block is final. An unproven height freezes no orderer.
 func TestMemberClaimsABlock(t *testing.T) {
 	for name, seal := range map[string]*block.Seal{
 		"without a seal":     nil,

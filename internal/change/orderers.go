@@ -47,8 +47,8 @@ func (c *File) CheckOrderers(ctx context.Context, n Node, current Current) error
 
 // AwaitOrderers is CheckOrderers for a change that is about to take effect. An orderer that has just crashed counts as reachable for some
 // seconds, so it waits for new signs of life. It also waits until the new orderers have caught up. One that is behind cannot know whether
-// it has signed blocks in its new set, and the others have to confirm that in a block. If they are too few for that, AwaitOrderers gives
-// the new ones time to ask. It reports a long wait to progress.
+// it has signed blocks in its new set, and the others have to confirm that in a block. If they are too few for that without faulty ones,
+// AwaitOrderers gives the new ones time to ask. It reports a long wait to progress.
 func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progress io.Writer) error {
 	if !has(c.Change.Steps, ordererActions...) {
 		return nil
@@ -60,7 +60,7 @@ func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progr
 	for start, reported := time.Now(), false; ; {
 		got, err := takeCensus(ctx, n, current, next, start)
 		waited := time.Since(start)
-		mustAsk := has(c.Change.Steps, chain.AddOrderer) && got.remaining < next.Threshold && next.Threshold > 1
+		mustAsk := has(c.Change.Steps, chain.AddOrderer) && got.remaining-tolerated(next) < next.Threshold && next.Threshold > 1
 		switch {
 		case err != nil:
 			return err
@@ -80,6 +80,14 @@ func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progr
 		case <-time.After(pollInterval):
 		}
 	}
+}
+
+// tolerated returns the number of orderers that may answer, and yet refuse to vote.
+func tolerated(r *chain.Rules) int {
+	if !r.BFT {
+		return 0
+	}
+	return (len(r.Orderers) - 1) / 3
 }
 
 // takeCensus counts the next orderers. It returns the errors of CheckOrderers.

@@ -109,3 +109,29 @@ func TestEnoughOrderersRemain(t *testing.T) {
 		})
 	}
 }
+
+// With BFT an orderer that answers may be faulty, and order no marker. So a new one gets time to ask, unless the others are enough without
+// the faulty ones.
+func TestNewOrdererOfBFTDependsOnNoFaultyOne(t *testing.T) {
+	add, remove := step(chain.AddOrderer, 5), step(chain.RemoveOrderer, 1)
+	for name, c := range map[string]struct {
+		isBFT bool
+		steps []chain.Step
+		waits bool
+	}{
+		"one is added":                       {true, []chain.Step{add}, true},
+		"one is replaced":                    {true, []chain.Step{add, remove}, true},
+		"one is replaced with the switch":    {false, []chain.Step{add, remove, {Action: chain.SetOrdering, Value: chain.OrderByBFT}}, true},
+		"one is removed":                     {true, []chain.Step{remove}, false},
+		"three remain, who tolerate no liar": {true, []chain.Step{add, remove, step(chain.RemoveOrderer, 2)}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			rules, start := fourOrderers(keys(9), 1), time.Now()
+			rules.BFT = c.isBFT
+			err := New(rules, c.steps).AwaitOrderers(t.Context(), fakeNode{}, Current{Rules: rules}, io.Discard)
+			if waited := time.Since(start); err != nil || waited >= startupQuorumTime != c.waits {
+				t.Errorf("%s: it has waited for %v: %v", name, waited, err)
+			}
+		})
+	}
+}

@@ -117,7 +117,11 @@ func TestProcessesOfUsers(t *testing.T) {
 	r := onPeers(t, file, "--peers", "3", "--blocks", "1", "-o", "json").Want(t, cli.ExitOK)
 	var rows []outcome.Row
 	if err := json.Unmarshal([]byte(r.Out), &rows); err != nil || len(rows) != 1 || rows[0].Protocol != "grapevine" || rows[0].Blocks == 0 {
-		t.Errorf("printed %s, %v: want a row of grapevine", r.Out, err)
+		t.Fatalf("printed %s, %v: want a row of grapevine", r.Out, err)
+	}
+	o := rows[0].Txs
+	if o == nil || o.Acknowledged == 0 || o.Refused > 0 || !(0 < o.OwnP50 && o.OwnP50 <= o.AllP50 && o.Copies > 1) {
+		t.Errorf("printed %s: want the figures of the transactions", r.Out)
 	}
 	if left := left(); len(left) != 0 {
 		t.Errorf("left are %q", left)

@@ -35,6 +35,15 @@ scenario's values.
   drift          p99 of the last quarter of the blocks, divided by that of the
                  first quarter
 
+A scenario with a tx_rate has users' transactions, and a table of their figures comes first:
+
+  own p50, p99   time from the request until the transaction is durable at the
+                 peer that got the request
+  all p50, p99   the same, until it is durable at all peers
+  drift          all p99 of the last quarter of the transactions, divided by that
+                 of the first quarter
+  copies         all bytes that a peer received, per committed byte
+
 If there are blocks of different sizes, pools with different shares of a block's
 transactions, or classes of peers, additional rows have the figures of each kind of
 blocks at each class of peers.

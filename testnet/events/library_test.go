@@ -36,7 +36,7 @@ func TestSoakLibraryKeepsItsBounds(t *testing.T) { playLibrary(t, nil) }
 
 func playLibrary(t *testing.T, changes map[string]func(*scenario.Scenario)) {
 	for _, s := range scenario.Library() {
-		if s.Peers > 200 {
+		if s.Peers > 200 || s.World != scenario.Events {
 			continue
 		}
 		if less, is := changes[s.Name]; is {

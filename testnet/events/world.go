@@ -93,6 +93,9 @@ func Check(plan *scenario.Plan, protocol string) error {
 	if plan.Orderers > 1 && protocol != scenario.Grapevine {
 		return fmt.Errorf("orderers %d: protocol %q has one orderer: leave orderers out, or use protocol %s", plan.Orderers, protocol, scenario.Grapevine)
 	}
+	if plan.Orderers > 1 && plan.OrderingType() != scenario.Raft {
+		return fmt.Errorf("ordering = %q: the event world's orderers use %s: want that, or world = %q", plan.Ordering, scenario.Raft, scenario.Packets)
+	}
 	if plan.Load.TxRate > 0 {
 		return fmt.Errorf("tx_rate is %v: the event world does not simulate users' transactions: want the packet world", plan.Load.TxRate)
 	}

@@ -273,31 +273,33 @@ func (j *judge) bounds() {
 		return
 	}
 	r, c := j.o.Row(), j.plan.Checks
-	atMost := func(name string, got, want Figure, unit string) {
-		if want != 0 && !(got <= want) { // also true for an unknown figure (NaN)
-			j.breach("%s is %v%s: want at most %v%s", name, got, unit, want, unit)
-		}
-	}
-	millis := func(d scenario.Duration) Figure {
-		return Figure(d.D().Seconds() * 1000)
-	}
+	j.txBounds(r.Txs)
 	for _, part := range bounded(r) {
 		scope := ""
 		if name := part.Part(); name != "" {
 			scope = " (" + name + ")"
 		}
-		atMost("p99 of the latency"+scope, part.P99, millis(c.P99), " ms")
-		atMost("the largest latency"+scope, part.Max, millis(c.Max), " ms")
+		j.atMost("p99 of the latency"+scope, part.P99, millis(c.P99), " ms")
+		j.atMost("the largest latency"+scope, part.Max, millis(c.Max), " ms")
 		if part.Drift != nil {
-			atMost("drift (the last quarter's p99 over the first's)"+scope, *part.Drift, Figure(c.Drift), "")
+			j.atMost("drift (the last quarter's p99 over the first's)"+scope, *part.Drift, Figure(c.Drift), "")
 		}
 		if want := Figure(c.Coverage); want != 0 && !(part.Coverage >= want) {
 			j.breach("coverage by push%s is %v: want at least %v", scope, part.Coverage, want)
 		}
 	}
-	atMost("redundancy (bytes received per body byte)", r.Redundancy, Figure(c.Redundancy), "")
-	atMost("traffic received per peer and block", r.BytesPerPeer, Figure(c.Bytes), " bytes")
+	j.atMost("redundancy (bytes received per body byte)", r.Redundancy, Figure(c.Redundancy), "")
+	j.atMost("traffic received per peer and block", r.BytesPerPeer, Figure(c.Bytes), " bytes")
 }
+
+// atMost checks a figure against its bound; zero means no bound.
+func (j *judge) atMost(name string, got, want Figure, unit string) {
+	if want != 0 && !(got <= want) { // also true for an unknown figure (NaN)
+		j.breach("%s is %v%s: want at most %v%s", name, got, unit, want, unit)
+	}
+}
+
+func millis(d scenario.Duration) Figure { return Figure(d.D().Seconds() * 1000) }
 
 // bounded returns the rows to which the bounds on latencies and coverage apply. These are the rows of each kind of
 // blocks, without the rows of named classes of peers: a class has its own figures just because it differs.

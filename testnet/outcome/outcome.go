@@ -40,6 +40,9 @@ type Outcome struct {
 	Standstill time.Duration
 	// Leaders has the peer that each fault of the leader affected, by the fault's index in the scenario.
 	Leaders map[int]int
+	// Requests has the users' acknowledged transactions in order of time, and Refused is the number of the others.
+	Requests []Request
+	Refused  int
 	// LostTxs describes the acknowledged transactions that the chain does not have exactly once.
 	LostTxs []string
 	// NoChain says that the peers have no chain and no catch-up. A peer never gets a block that it
@@ -77,9 +80,12 @@ type Arrival struct {
 type Peer struct {
 	Class    string // peers of each class have their own figures
 	Alive    bool   // the peer runs, and no partition separates it from the orderer
+	Hostile  bool   // the peer is malicious at some time
 	Height   uint64
 	ID       block.ID // of the block at Height
 	Downtime []Span   // when the peer was down, in order; written by Down and Up
+	// Durable has when each block became durable at the peer, by height from 1. Only runs with users' transactions have it.
+	Durable []time.Duration
 	// Received and Sent are bytes. The packet world counts UDP payload. The event world counts
 	// encoded frames with the overhead of their datagrams. With processes it is encoded frames plus 5 %.
 	Received, Sent int64
@@ -134,7 +140,7 @@ type Drop struct {
 func New(plan *scenario.Plan, world, protocol string) *Outcome {
 	o := &Outcome{Protocol: protocol, World: world, Seed: plan.Seed, Peers: make([]Peer, len(plan.PeerPlans))}
 	for i, p := range plan.PeerPlans {
-		o.Peers[i].Class = p.Class
+		o.Peers[i].Class, o.Peers[i].Hostile = p.Class, p.Hostile
 		if p.Joins > 0 {
 			o.Peers[i].Down(0)
 		}

@@ -60,6 +60,8 @@ type Row struct {
 	// there is one orderer.
 	Standstill *Figure `json:"standstill_ms,omitempty"`
 	Trace      string  `json:"trace"` // 16 hex digits; empty in a world that is not deterministic
+	// Txs has the end-to-end figures of users' transactions, if the run has any. The other figures are of blocks alone.
+	Txs *TxFigures `json:"txs,omitempty"`
 	// Parts has the figures of each kind of blocks at each class of peers, if there are
 	// several. Kind and Class are set only in a part.
 	Parts []Row  `json:"parts,omitempty"`
@@ -90,7 +92,7 @@ type Figure = report.Figure
 // Row computes the figures. It ignores arrivals of unknown blocks.
 func (o *Outcome) Row() Row {
 	r := o.whole()
-	r.Parts = o.parts()
+	r.Parts, r.Txs = o.parts(), o.txFigures()
 	return r
 }
 
@@ -358,8 +360,16 @@ func WithParts(rows []Row) []Row {
 }
 
 // WriteTable writes a table with a row for each run and each of its parts. It omits columns that exceed the width in
-// characters, and lists them below the table. A width of 0 means no limit.
+// characters, and lists them below the table. A width of 0 means no limit. Runs with users' transactions first get a table of their
+// end-to-end figures.
 func WriteTable(w io.Writer, width int, rows []Row) error {
+	if withTxs := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.Txs == nil }); len(withTxs) > 0 {
+		var table strings.Builder
+		_ = report.WriteAligned(&table, width, TxColumns, withTxs) // a Builder never fails
+		if _, err := fmt.Fprintf(w, "transactions, from the request until durable at their own peer and at all peers:\n%s\nblocks alone:\n", &table); err != nil {
+			return err
+		}
+	}
 	rows = WithParts(rows)
 	return report.WriteAligned(w, width, columnsOf(rows), rows)
 }

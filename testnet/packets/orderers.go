@@ -20,7 +20,7 @@ import (
 func (ns *nodes) defineOrderers(g *genesis.Genesis) {
 	ns.due = make(chan int, ns.w.plan.Load.Blocks)
 	administrator := sig.NewKey(ns.seed("administrator", 0))
-	g.Ordering = genesis.Ordering{Type: "raft", Orderers: genesis.NewPeerList(ns.ids[:ns.w.plan.Orderers]...)}
+	g.Ordering = genesis.Ordering{Type: ns.w.plan.OrderingType(), Orderers: genesis.NewPeerList(ns.ids[:ns.w.plan.Orderers]...)}
 	g.Administrators = genesis.Administrators{Keys: []string{genesis.PeerID(administrator.Public())}, Threshold: 1}
 }
 
@@ -180,6 +180,7 @@ func (ns *nodes) acknowledge(txs ...*block.Tx) {
 	for _, t := range txs {
 		ns.acknowledged = append(ns.acknowledged, t.ID())
 	}
+	ns.w.txs.Acknowledged(ns.acknowledged[len(ns.acknowledged)-len(txs):])
 }
 
 // lostTxs implements peerSet. It reads only the longest chain: another check compares the chains.

@@ -105,6 +105,14 @@ func (ns *nodes) open(i int) (runner, error) {
 		Protocol:         ns.w.plan.Settings.Protocol(),
 		Neighbours:       ns.w.plan.Settings.Neighbours,
 	}
+	if ns.w.plan.Load.TxRate > 0 {
+		cfg.Cutter.Timeout = ns.w.plan.Settings.BlockTimeout.D()
+		cfg.OnBlock = func(_ context.Context, b *block.Block) error {
+			ns.w.txs.Committed(b.Height, b.TxIDs)
+			ns.w.txs.Durable(i, b.Height, time.Now())
+			return nil
+		}
+	}
 	if i < len(ns.orderers) {
 		cfg.Orderer = ns.orderers[i]
 	}
@@ -269,7 +277,7 @@ func (ns *nodes) load(ctx context.Context) error {
 		return nil
 	}
 	load := schedule.Users(ns.w.plan)
-	load.Sender, load.Senders, load.Genesis = ns, 1, ns.genesis.ID()
+	load.Sender, load.Senders, load.Genesis = schedule.Clients(ns.w.plan, ns, &ns.w.txs), 1, ns.genesis.ID()
 	load.Expiry = func() uint64 {
 		_, height := ns.w.recorder.Tip()
 		return height + lifetime

@@ -155,15 +155,24 @@ func TestLargeUsersSubmit(t *testing.T) {
 	if first := o.Blocks[0].At; first < time.Second || first > 2*time.Second {
 		t.Errorf("the first block was made at %v", first)
 	}
+	// A transaction needs two trips of 50 ms, and the peer that is cut off for a second is the last.
+	if f := o.Row().Txs; f.Acknowledged != 150 || f.OwnP50 < 100 || f.OwnP50 > f.AllP50 || f.AllP99 < 1000 || f.Copies < 1 {
+		t.Errorf("the transactions' figures are %+v", *f)
+	}
 }
 
 // Between two transactions the network has nothing to do, and the run is not over.
 func TestLargeUsersTakeTheirTime(t *testing.T) {
-	p := planned(t, func(s *scenario.Scenario) { s.Peers, s.Load.Blocks, s.Load.TxRate = 3, 12, 0.25 })
+	p := planned(t, func(s *scenario.Scenario) {
+		s.Peers, s.Load.Blocks, s.Load.TxRate, s.Load.TxPeers = 3, 12, 0.25, []int{2}
+	})
 	o := playing(t, p, grapevine)
 	judge(t, p, o)
 	if len(o.Blocks) != 3 {
 		t.Errorf("%d blocks, want one for each of 3 transactions", len(o.Blocks))
+	}
+	if len(o.Requests) != 3 || slices.ContainsFunc(o.Requests, func(r outcome.Request) bool { return r.Peer != 2 }) {
+		t.Errorf("the requests are %+v, want 3 to peer 2", o.Requests)
 	}
 }
 

@@ -63,6 +63,7 @@ type world struct {
 	protocol       string
 	schedule       *schedule.Schedule
 	recorder       *outcome.Recorder
+	txs            outcome.TxRecorder
 	network        *network
 	peers          peerSet
 	running        []*process        // by peer; nil: the peer is down
@@ -187,6 +188,7 @@ func (w *world) run(plan *scenario.Plan, progress func(float64)) (*outcome.Outco
 		}
 	}
 	out.SetStandstill(plan)
+	w.txs.Fill(out, w.schedule.Began())
 	var err error
 	out.LostTxs, err = w.peers.lostTxs(reachable)
 	return out, err

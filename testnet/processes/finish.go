@@ -43,6 +43,9 @@ func (w *world) finish(ctx context.Context) error {
 		return err
 	}
 	w.out.SetStandstill(w.plan)
+	if err := w.recordUsers(ctx, running[0]); err != nil {
+		return err
+	}
 	return w.checkAcknowledged(ctx, running)
 }
 

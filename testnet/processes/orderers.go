@@ -60,6 +60,7 @@ func (w *world) acknowledge(ids []block.ID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.acknowledged = append(w.acknowledged, ids...)
+	w.txs.Acknowledged(ids)
 }
 
 // checkAcknowledged checks that the ledgers of the given peers have each acknowledged transaction exactly once.

@@ -18,7 +18,8 @@
 //   - Links, classes and regions are ignored. Faults that need links are refused.
 //   - A crash is SIGKILL. A peer counts as running from the start of its process, so its
 //     latencies include its start-up time.
-//   - The peers measure the latencies. All of them read the same machine's clock.
+//   - The peers measure the latencies of blocks. All of them read the same machine's clock.
+//   - A user's transaction counts as durable at a peer when the peer's API has streamed its block.
 //   - Traffic is what the peers' metrics count: the bytes of frames and of GossipSub's
 //     messages, with 5 % added for QUIC's overhead. The gossip of transactions is included.
 //     Counting begins just before the first block's transactions are submitted, and ends a
@@ -59,6 +60,7 @@ type world struct {
 	pastTraffic []outcome.Traffic // by peer: the traffic before its last crash
 	due         chan int          // numbers of the blocks whose transactions are due for submission
 	out         *outcome.Outcome
+	txs         outcome.TxRecorder
 
 	mu           sync.Mutex
 	acknowledged []block.ID // guarded by mu; transactions
@@ -91,6 +93,7 @@ func Run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol st
 	if err := w.connect(ctx); err != nil {
 		return nil, err
 	}
+	defer w.watchLedgers(ctx)()
 	if err := w.schedule.Run(ctx, w.out); err != nil {
 		return nil, err
 	}
@@ -100,7 +103,7 @@ func Run(ctx context.Context, cfg local.Config, plan *scenario.Plan, protocol st
 func newWorld(cfg local.Config, plan *scenario.Plan, protocol string, progress func(float64)) (*world, error) {
 	plan = plan.WithLeaders(nil)
 	cfg.Peers, cfg.Orderers, cfg.Settings = plan.Peers, plan.Orderers, settings(plan)
-	cfg.Ordering = "raft" // as in the event world, with which a scenario's results are compared
+	cfg.Ordering = plan.OrderingType()
 	cfg.Own = func(peer int) map[string]string {
 		return map[string]string{"seed": fmt.Sprint(plan.Random("node", uint64(peer)).Int64())}
 	}
@@ -287,6 +290,9 @@ func settings(plan *scenario.Plan) map[string]string {
 		}
 		// The orderer cuts a block as soon as it has all transactions of the planned block.
 		s["block_max_txs"], s["block_preferred_bytes"] = strconv.Itoa(most), "4MiB"
+		s["block_timeout"] = "300ms"
+	} else if timeout := plan.Settings.BlockTimeout; timeout != 0 {
+		s["block_timeout"] = timeout.String()
 	}
 	planned := plan.Settings
 	if planned.Mode != "" {
@@ -361,34 +367,4 @@ func (w *world) submit(ctx context.Context, orderers *traffic.Sender, txs []*blo
 		return fmt.Errorf("%d of %d transactions were refused: %s", out.Refused, len(txs), reason)
 	}
 	return fmt.Errorf("%d of %d transactions were refused", out.Refused, len(txs))
-}
-
-// usersPatience is how long a request is retried at one peer after another. It is long enough to
-// find a running peer, and short enough to end an interrupted run soon.
-const usersPatience = 5 * time.Second
-
-// users submits transactions at the plan's rate, each to a random peer.
-func (w *world) users(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(w.plan.Load.First.D() - w.schedule.Now()):
-	}
-	sender := &traffic.Sender{Peers: w.peers, Patience: usersPatience, Acknowledged: w.acknowledge}
-	status, err := sender.Status(ctx)
-	if err != nil {
-		return fmt.Errorf("reading the chain's height: %w", err)
-	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	load := schedule.Users(w.plan)
-	load.Sender, load.Genesis, load.Expiry = sender, w.net.GenesisID, sender.Follow(ctx, status)
-	res, err := load.Run(ctx)
-	if err == nil {
-		err = res.Err()
-	}
-	if err != nil {
-		return fmt.Errorf("submitting %v transactions a second: %w", w.plan.Load.TxRate, err)
-	}
-	return nil
 }

@@ -88,7 +88,7 @@ func TestSettings(t *testing.T) {
 		s.Load.BlockSizes, s.Load.TxSize = []scenario.Bytes{10_000, 30_000, 20_000}, 1000
 		s.Settings = scenario.Settings{Mode: "pull", Fanout: 3, NoCatchup: true, PullEvery: second, FetchTimeout: 2 * second, Neighbours: 9}
 	})
-	const load = "block_max_txs:30 block_preferred_bytes:4MiB "
+	const load = "block_max_txs:30 block_preferred_bytes:4MiB block_timeout:300ms "
 	const want = "map[" + load + "catchup:false fanout:3 fetch_timeout:2s mode:pull neighbours:9 pull_every:1s]"
 	if got := fmt.Sprint(settings(plan)); got != want {
 		t.Errorf("they are %s, want %s", got, want)

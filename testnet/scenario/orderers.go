@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +11,15 @@ import (
 
 // MaxOrderers is the maximum number of orderers.
 const MaxOrderers = block.MaxSigners
+
+// The values of Scenario.Ordering.
+const (
+	BFT  = "bft"
+	Raft = "raft"
+)
+
+// OrderingType returns how several orderers agree on each block: by BFT or by Raft.
+func (s Scenario) OrderingType() string { return cmp.Or(s.Ordering, Raft) }
 
 // isOrderer says whether a peer is an orderer.
 func (s Scenario) isOrderer(peer int) bool { return peer < s.Orderers }

@@ -25,13 +25,14 @@ import (
 // Scenario is the content of a TOML file. Missing keys have the values of Defaults. Go code should
 // start from Defaults too, because a zero field means zero unless its comment says otherwise.
 type Scenario struct {
-	Name      string   `toml:"name,omitempty"`  // by default the file's name without .toml
-	About     string   `toml:"about,omitempty"` // a description in one line
-	Seed      uint64   `toml:"seed"`            // determines all random choices
-	Peers     int      `toml:"peers"`           // including peers that join later
-	Orderers  int      `toml:"orderers"`        // number of orderers; several agree on each block by Raft, which only Grapevine supports
-	World     string   `toml:"world"`           // the default world: events, packets or processes
-	Protocols []string `toml:"protocols"`       // the default protocols
+	Name      string   `toml:"name,omitempty"`     // by default the file's name without .toml
+	About     string   `toml:"about,omitempty"`    // a description in one line
+	Seed      uint64   `toml:"seed"`               // determines all random choices
+	Peers     int      `toml:"peers"`              // including peers that join later
+	Orderers  int      `toml:"orderers"`           // number of orderers; only Grapevine supports several
+	Ordering  string   `toml:"ordering,omitempty"` // how several orderers agree: bft or raft; "" means raft
+	World     string   `toml:"world"`              // the default world: events, packets or processes
+	Protocols []string `toml:"protocols"`          // the default protocols
 	// Membership is how peers learn of each other. Live runs the membership core, static
 	// draws random neighbours before the run, and auto selects live for small networks.
 	Membership string `toml:"membership"`
@@ -68,6 +69,8 @@ type Settings struct {
 	// never one of those that most often delivered blocks first (KeepFirst) or that are nearest (KeepNear).
 	KeepFirst float64 `toml:"keep_first,omitzero"`
 	KeepNear  float64 `toml:"keep_near,omitzero"`
+	// BlockTimeout is the nodes' block_timeout, for users' transactions. 0 means that the orderers cut blocks as they do by default.
+	BlockTimeout Duration `toml:"block_timeout,omitzero"`
 }
 
 // Protocol returns the configuration of the peers' protocol cores.
@@ -92,10 +95,11 @@ type Load struct {
 	// Young is the probability that a transaction reached the orderer just before its block was
 	// made. No other peer has a young transaction, however warm the pools are.
 	Young float64 `toml:"young,omitzero"`
-	// TxRate is the number of transactions per second that users submit, each to a random peer. The
+	// TxRate is the number of transactions per second that users submit, in 50 requests a second, each to a random peer. The
 	// load starts at First and lasts for Blocks × Every. The orderer then cuts blocks by its own rules, and
-	// BlockSizes, Warm and Young are ignored. The event world does not support it.
-	TxRate float64 `toml:"tx_rate,omitzero"`
+	// BlockSizes, Warm and Young are ignored.
+	TxRate  float64 `toml:"tx_rate,omitzero"`
+	TxPeers []int   `toml:"tx_peers,omitempty"` // the peers to which users submit; by default all
 }
 
 // Link describes a peer's network connection.
@@ -197,6 +201,12 @@ type Checks struct {
 	Noticed Duration `toml:"noticed,omitzero"`
 	// Estimated is the largest allowed relative error of the peers' estimates of the network's size at the end.
 	Estimated float64 `toml:"estimated,omitzero"`
+
+	// The bounds on users' transactions: see outcome.TxFigures.
+	AllP99  Duration `toml:"all_p99,omitzero"`  // from the request until durable at all peers
+	OwnP99  Duration `toml:"own_p99,omitzero"`  // from the request until durable at the peer that got it
+	TxDrift float64  `toml:"tx_drift,omitzero"` // AllP99 of the last quarter over that of the first
+	Copies  float64  `toml:"copies,omitzero"`   // bytes received per committed byte
 }
 
 // Bounds that also apply to command-line flags.
@@ -270,7 +280,8 @@ func (s Scenario) Validate() error {
 	s.Settings.validate(v)
 	v.require(s.World == Events && s.Membership == Live || s.Settings.KeepFirst+s.Settings.KeepNear == 0,
 		"settings.keep_first %v, keep_near %v: want world = %q and membership = %q, where neighbours are drawn by the settings", s.Settings.KeepFirst, s.Settings.KeepNear, Events, Live)
-	s.Load.validate(v, s.World)
+	s.Load.validate(v)
+	s.validateUsers(v)
 	s.Link.validate(v, "link")
 	s.validateClasses(v)
 	s.validateRegions(v)
@@ -293,6 +304,7 @@ func (s Scenario) validateHead(v *validation) {
 	v.require(s.Seed <= math.MaxInt64, "seed %d: want 0 to 2^63-1: TOML's integers have a sign", s.Seed)
 	v.require(s.Peers >= MinPeers && s.Peers <= MaxPeers, "peers %d: want %d to %d", s.Peers, MinPeers, MaxPeers)
 	v.require(s.Orderers >= 1 && s.Orderers <= min(s.Peers, MaxOrderers), "orderers %d: want 1 to %d", s.Orderers, min(s.Peers, MaxOrderers))
+	v.oneOf(s.OrderingType(), "ordering", []string{BFT, Raft})
 	v.require(s.Uneven >= 0 && s.Uneven < 1, "uneven %v: want 0 to less than 1", s.Uneven)
 	v.oneOf(s.World, "world", worlds)
 	v.oneOf(s.Membership, "membership", memberships)
@@ -322,7 +334,7 @@ func (s Settings) validate(v *validation) {
 	v.duration(s.FetchTimeout, "settings.fetch_timeout", Duration(fresh.MaxFetchTimeout))
 }
 
-func (l Load) validate(v *validation, world string) {
+func (l Load) validate(v *validation) {
 	v.require(l.Blocks >= 0 && l.Blocks <= MaxBlocks, "load.blocks %d: want 0 to %d", l.Blocks, MaxBlocks)
 	v.duration(l.First, "load.first", maxTime)
 	v.require(l.Every > 0 && l.Every <= maxTime, "load.every %s: want more than 0s, and %s at most", l.Every, maxTime)
@@ -335,13 +347,6 @@ func (l Load) validate(v *validation, world string) {
 	}
 	l.Warm.validate(v, "load.warm")
 	v.share(l.Young, "load.young")
-	v.require(l.TxRate >= 0 && l.TxRate <= maxTxRate, "load.tx_rate %v: want 0 to %d a second", l.TxRate, maxTxRate)
-	if l.TxRate > 0 {
-		v.require(world != Events, "load.tx_rate %v in the event world: its blocks have the sizes in block_sizes: leave it out, or use world %q or %q", l.TxRate, Packets, Processes)
-		v.require(!l.Warm.any(), "load.warm %v with a tx_rate: gossip brings users' transactions to the pools: leave one of them out", l.Warm)
-		v.require(l.Young == 0, "load.young %v with a tx_rate: users submit at any time: leave one of them out", l.Young)
-		v.require(l.Blocks > 0, "load.tx_rate %v with no blocks: nothing would be submitted: want blocks", l.TxRate)
-	}
 }
 
 func (t Cycle) validate(v *validation, what string) {

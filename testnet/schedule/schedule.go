@@ -249,12 +249,3 @@ func (s *Schedule) done(ctx context.Context) bool {
 func Transactions(p *scenario.Plan, number int, by traffic.Signer) []*block.Tx {
 	return by.Batch(p.TxCount(number), int(p.Load.TxSize), p.Random("payload", uint64(number)))
 }
-
-// Users returns the load of a plan with a tx_rate, which begins at Load.First. The world must set the
-// load's Sender, Genesis and Expiry.
-func Users(p *scenario.Plan) traffic.Load {
-	return traffic.Load{
-		Rate: p.Load.TxRate, Duration: time.Duration(p.Load.Blocks) * p.Load.Every.D(), Size: int(p.Load.TxSize) - block.TxOverhead,
-		Random: p.Random,
-	}
-}

@@ -166,14 +166,14 @@ func (f *flow) pump(w *world) {
 		if wait := f.pace(w.now, size); wait > 0 && !probe {
 			if !f.paced {
 				f.paced = true
-				w.queue.push(w.now+wait, f)
+				w.schedule(f.from, w.now+wait, f)
 			}
 			return
 		}
 		if probe {
 			f.nextProbe = w.now + (f.rtt+maxAckDelay)<<min(f.probes-1, maxProbes)
 			f.probes++
-			w.queue.push(f.nextProbe, handlerFunc(f.pump))
+			w.schedule(f.from, f.nextProbe, handlerFunc(f.pump))
 		}
 		p := f.next(w, size, retransmit)
 		f.inflight += p.bytes
@@ -256,7 +256,7 @@ func (f *flow) depart(w *world, p *segment) {
 	}
 	f.lastLanding = max(f.lastLanding, w.now+f.latency+w.jitter(f.to))
 	p.stage = flying
-	w.queue.push(f.lastLanding, p)
+	w.schedule(f.to, f.lastLanding, p)
 }
 
 // reorderingWait returns how long after a round trip the sender waits before it declares a packet lost
@@ -266,7 +266,7 @@ func (f *flow) reorderingWait() int64 { return f.rtt / 8 }
 // lose schedules when the sender detects the loss of a whole segment.
 func (f *flow) lose(w *world, p *segment) {
 	p.stage, p.at = lossUndetected, w.now+2*f.latency+f.reorderingWait()
-	w.queue.push(p.at, p)
+	w.schedule(f.from, p.at, p)
 }
 
 // arrive handles a segment that has passed the receiver's downlink.
@@ -293,7 +293,7 @@ func (f *flow) arrive(w *world, p *segment) {
 		p.at += f.reorderingWait()
 	}
 	if p.lost > 0 || f.windowLimited || f.probes > 0 {
-		w.queue.push(p.at, p)
+		w.schedule(f.from, p.at, p)
 	} else {
 		f.acks.push(w, p)
 	}
@@ -344,7 +344,7 @@ func (f *flow) takeAcks(w *world) {
 func (f *flow) awaitAcks(w *world) {
 	for f.acks.first != nil {
 		p := f.acks.pop(w, f)
-		w.queue.push(p.at, p)
+		w.schedule(f.from, p.at, p)
 	}
 }
 

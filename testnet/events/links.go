@@ -150,10 +150,11 @@ func (a *accessLink) next(w *world) {
 // transmit begins to transmit a segment.
 func (a *accessLink) transmit(w *world, p *segment) {
 	a.busy, p.stage = true, onDownlink
+	owner := p.flow.to
 	if a.up {
-		p.stage = onUplink
+		p.stage, owner = onUplink, p.flow.from
 	}
-	w.queue.push(w.now+onWire(p.bytes-p.lost)*8*1e9/a.rate, p)
+	w.schedule(owner, w.now+onWire(p.bytes-p.lost)*8*1e9/a.rate, p)
 }
 
 // handle moves a segment to its next stage.

@@ -184,7 +184,7 @@ func (p *peer) setTimer(w *world) {
 	next := max(at.UnixNano()-w.start, w.now)
 	if p.wakeAt == 0 || next < p.wakeAt {
 		p.wakeAt = next
-		w.queue.push(next, p)
+		w.schedule(p, next, p)
 	}
 }
 

@@ -281,7 +281,8 @@ func (s *staticTopology) tick(w *world, p *peer) {
 	now := w.time()
 	p.recordHeight, p.nextRecord = p.tip.Height, now.Add(recordEvery)
 	for _, f := range p.flows {
-		if f.to.recordHeight > p.tip.Height && w.reachable(p, f.to) {
+		isWritten := !f.to.nextRecord.After(p.nextRecord) // the neighbour may be ahead in time: see windows
+		if f.to.recordHeight > p.tip.Height && isWritten && w.reachable(p, f.to) {
 			p.driver.heightReported(now, f.to, f.to.recordHeight)
 		}
 	}

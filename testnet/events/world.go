@@ -22,6 +22,7 @@ import (
 type world struct {
 	plan       *scenario.Plan
 	queue      queue
+	windows    *windows // nil: queue has all events
 	memory     memory
 	now        instant
 	start      int64      // Unix time of instant zero, in nanoseconds
@@ -134,6 +135,7 @@ func newWorld(plan *scenario.Plan, protocol string) (*world, error) {
 		w.orderers = newOrderers(w)
 	}
 	w.topology = newTopology(w)
+	w.windows = newWindows(w)
 	return w, nil
 }
 
@@ -173,7 +175,7 @@ func (w *world) run(ctx context.Context, progress func(float64)) (*outcome.Outco
 	}
 	end := w.zero + int64(w.plan.End())
 	for n := 0; ; n++ {
-		if n%(1<<14) == 0 {
+		if n%(1<<14) == 0 || w.windows != nil {
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
 			}
@@ -181,10 +183,10 @@ func (w *world) run(ctx context.Context, progress func(float64)) (*outcome.Outco
 				progress(float64(w.now-w.zero) / float64(end-w.zero))
 			}
 		}
-		if at, ok := w.queue.peek(); !ok || at > end || w.done(lastEvent, at) {
+		if at, ok := w.peek(); !ok || at > end || w.done(lastEvent, at) {
 			break
 		}
-		w.step()
+		w.step(end)
 	}
 	if progress != nil {
 		progress(1)
@@ -192,17 +194,10 @@ func (w *world) run(ctx context.Context, progress func(float64)) (*outcome.Outco
 	return w.close(), nil
 }
 
-// step handles the next event.
-func (w *world) step() {
-	ev := w.queue.pop()
-	w.now = ev.at
-	ev.do.handle(w)
-}
-
 // play handles all events up to an instant.
 func (w *world) play(until instant) {
-	for at, ok := w.queue.peek(); ok && at <= until; at, ok = w.queue.peek() {
-		w.step()
+	for at, ok := w.peek(); ok && at <= until; at, ok = w.peek() {
+		w.step(until)
 	}
 	w.now = until
 }
@@ -344,7 +339,7 @@ func (w *world) tipAt(b *simBlock) block.Tip {
 
 // accepted records that a peer has accepted a block.
 func (w *world) accepted(p *peer, a arrival.Accepted) {
-	w.last = w.now
+	w.last = max(w.last, w.now)
 	w.trace = mix(mix(w.trace, uint64(w.now)), uint64(p.number)<<32|a.Height)
 	if w.mustHaveBlocks(p) {
 		w.pending--

@@ -64,19 +64,22 @@ func (p *publisher) run(ctx context.Context) error {
 		}
 		now := time.Now()
 		if batch := p.batcher.Peek(now); len(batch) > 0 {
-			p.batcher.Sent(now, len(batch))
-			overflows = p.publish(batch, overflows)
+			overflows = p.publish(now, batch, overflows)
 		}
 	}
 }
 
 // publish sends a batch, and returns GossipSub's overflow count. Overflows is the previous count.
-func (p *publisher) publish(batch []*block.Tx, overflows uint64) uint64 {
+func (p *publisher) publish(now time.Time, batch []*block.Tx, overflows uint64) uint64 {
 	m := &message.Txs{Txs: batch, Pushed: true}
 	b := message.Encode(m)
 	if p.sendToAll(m, b) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.batcher.SentTo(now, len(batch), len(p.directPeers))
 		return overflows
 	}
+	p.batcher.Sent(now, len(batch))
 	p.metrics.message("gossip", "out", len(b))
 	if err := p.host.Publish(b); err != nil {
 		p.log.Warn("gossip of transactions failed, pool reconciliation will deliver them", "txs", len(batch), "err", err)

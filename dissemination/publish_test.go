@@ -175,3 +175,19 @@ func TestPeerThatIsBehindDoesNotComparePools(t *testing.T) {
 		})
 	}
 }
+
+// On a lightly loaded network no transaction waits for a batch at its own peer, or for a group at the receiver.
+func TestSingleTxsDoNotWait(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		list := d.txs(poolMax)
+		for i := 0; i < len(list); i += 2 {
+			d.driver.Publish(list[i : i+1])
+			sent := find[*message.Txs](d.settle(), "")
+			d.receive("a", &message.Txs{Txs: list[i+1 : i+2], Pushed: true})
+			if pooled := d.pool.Has(list[i+1].ID()); len(sent) != 3 || !pooled {
+				t.Fatalf("round %d: sent to %d neighbours, in the pool: %v; want 3 and true at once", i/2, len(sent), pooled)
+			}
+			time.Sleep(3 * time.Millisecond) // virtual
+		}
+	})
+}

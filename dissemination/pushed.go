@@ -3,12 +3,11 @@ package dissemination
 import (
 	"context"
 	"time"
+
+	"grapevine/dissemination/txs"
 )
 
 const (
-	// groupEvery is the minimum interval between two groups that are not full. It is half of the interval at which a neighbour
-	// sends batches, and less than a third of the time for which transactions settle before the orderer puts them into a block.
-	groupEvery = 25 * time.Millisecond
 	// fullGroup is the number of transactions at which a group is full. With 100 senders, a signature takes 15 µs in a group of 100
 	// transactions, 9 µs in one of 300, and 7.5 µs in one of 1,000 (measured).
 	fullGroup = 1000
@@ -18,7 +17,7 @@ const (
 )
 
 // pushedTxs collects the transactions that neighbours push, and adds them to the pool in groups. The first message after a pause
-// is a group by itself, and is added at once.
+// is a group by itself, and is added at once. The pause grows with the load: see txs.GroupPause.
 type pushedTxs struct {
 	queue chan *receivedTxs
 	done  <-chan struct{} // closed when the driver ends
@@ -70,7 +69,11 @@ func (d *Driver) pushedLoop(ctx context.Context) error {
 		if group == nil {
 			return nil
 		}
-		due = time.Now().Add(groupEvery)
+		count := 0
+		for _, r := range group {
+			count += len(r.txs)
+		}
+		due = time.Now().Add(txs.GroupPause(count))
 		d.addPushedTxs(group...)
 		for _, r := range group {
 			if r.err != nil {

@@ -1,6 +1,8 @@
 package txs
 
 import (
+	"cmp"
+	"math"
 	"time"
 
 	"grapevine/block"
@@ -10,18 +12,40 @@ const (
 	// BatchBytes is the size at which a batch is full. It is less than a frame, and large enough that a hundred
 	// transactions share the cost of a message.
 	BatchBytes = 32 << 10
-	// BatchEvery is the minimum interval between two batches that are not full. With twenty nodes on two cores and
-	// 500 tx/s, a message for each transaction took 1.5 cores, and a batch every 100 ms took 0.9 cores. A batch every
-	// 50 ms costs little more and halves the delay.
+	// BatchEvery is the longest pause after a batch, and the pause after a batch that all members relay. With twenty nodes on
+	// two cores and 500 tx/s, a message for each transaction took 1.5 cores, and a batch every 100 ms took 0.9 cores. A batch
+	// every 50 ms costs little more and halves the delay.
 	BatchEvery = 50 * time.Millisecond
+	// The pause after a single transaction is pausePerReceiver for each message that it took, and at least minBatchPause. That is
+	// several times the processor time of the messages, and less than a client needs to see its transaction committed.
+	pausePerReceiver = 500 * time.Microsecond
+	minBatchPause    = 2 * time.Millisecond
+	// The pause between two groups of received transactions is between these bounds.
+	minGroupPause = 1500 * time.Microsecond
+	maxGroupPause = 25 * time.Millisecond
 )
 
+// BatchPause returns how long to gather transactions after a batch of n has been sent to a number of receivers. The pause grows
+// with the square root of n. So under a steady load it is proportional to the rate, and a burst delays the next batch only a little.
+func BatchPause(n, receivers int) time.Duration {
+	return scalePause(max(time.Duration(receivers)*pausePerReceiver, minBatchPause), n, BatchEvery)
+}
+
+// GroupPause returns how long to gather received transactions after the signatures of a group of n have been verified together.
+// It grows as BatchPause does, and reaches its maximum at about 10,000 transactions a second.
+func GroupPause(n int) time.Duration { return scalePause(minGroupPause, n, maxGroupPause) }
+
+func scalePause(single time.Duration, n int, limit time.Duration) time.Duration {
+	return min(time.Duration(float64(single)*math.Sqrt(float64(n))), limit)
+}
+
 // Batcher groups transactions into batches and decides when a batch is sent. The first transaction after a pause is
-// sent at once. Later transactions wait until BatchEvery has passed or BatchBytes are queued. The Batcher is sans-IO.
+// sent at once. Later transactions wait until the pause has ended or BatchBytes are queued. The Batcher is sans-IO.
 type Batcher struct {
 	queue      []*block.Tx
 	bytes      int // size of the queued transactions
 	lastSentAt time.Time
+	pause      time.Duration // after the last batch; zero: there was none
 }
 
 // Add queues transactions.
@@ -40,7 +64,7 @@ func (b *Batcher) Deadline() time.Time {
 	case b.bytes >= BatchBytes:
 		return later(b.lastSentAt, time.Unix(0, 0)) // a time in the past, but not the zero time, which means never
 	}
-	return b.lastSentAt.Add(BatchEvery)
+	return b.lastSentAt.Add(cmp.Or(b.pause, BatchEvery))
 }
 
 // later returns the later of two times.
@@ -65,10 +89,15 @@ func (b *Batcher) Peek(now time.Time) []*block.Tx {
 	return b.queue[:n:n]
 }
 
-// Sent removes the first n transactions from the queue after the driver has sent them.
-func (b *Batcher) Sent(now time.Time, n int) {
+// Sent removes the first n transactions from the queue after the driver has sent them, and begins a pause of BatchEvery.
+func (b *Batcher) Sent(now time.Time, n int) { b.remove(now, n, BatchEvery) }
+
+// SentTo is like Sent for a batch that only its receivers handle. The pause is BatchPause.
+func (b *Batcher) SentTo(now time.Time, n, receivers int) { b.remove(now, n, BatchPause(n, receivers)) }
+
+func (b *Batcher) remove(now time.Time, n int, pause time.Duration) {
 	for _, t := range b.queue[:n] {
 		b.bytes -= t.Size()
 	}
-	b.queue, b.lastSentAt = b.queue[n:], now
+	b.queue, b.lastSentAt, b.pause = b.queue[n:], now, pause
 }

@@ -249,3 +249,24 @@ func TestBatcher(t *testing.T) {
 		t.Errorf("%d transactions are due, want only the one larger than a batch", len(got))
 	}
 }
+
+// Batches grow with the load and with the number of receivers.
+func TestBatchSizes(t *testing.T) {
+	for _, c := range []struct{ perSecond, receivers, least, most int }{
+		{333, 3, 1, 1}, {2500, 3, 20, 30}, {17, 29, 1, 1}, {333, 29, 15, 18}, {100, 127, 5, 6},
+	} {
+		var b Batcher
+		last := 0
+		for i := range 2 * c.perSecond {
+			now := start.Add(time.Duration(i) * time.Second / time.Duration(c.perSecond))
+			b.Add(tx(200))
+			if n := len(b.Peek(now)); n > 0 {
+				b.SentTo(now, n, c.receivers)
+				last = n
+			}
+		}
+		if last < c.least || last > c.most {
+			t.Errorf("%d tx/s to %d receivers: batches of %d, want %d to %d", c.perSecond, c.receivers, last, c.least, c.most)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -27,6 +28,7 @@ type Client struct {
 	http      *http.Client
 	url       string // without a final slash
 	addr      string
+	wait      *int64 // nanoseconds, see WithWait; nil: none
 }
 
 // Dial returns a client of the node at addr, which is host:port, or a URL that begins with http:// or
@@ -45,6 +47,15 @@ func dial(addr string, conn func(ctx context.Context, network, addr string) (net
 // Addr returns the address that Dial was given, with xxxxx in place of a password.
 func (c *Client) Addr() string { return c.addr }
 
+// WithWait returns a client that shares the connection, and whose methods Submit and Tx wait until the transactions are committed: in
+// each request for the given time, which is a minute at most. The answers then have the status StatusCommitted, a height and an index.
+// It is no error if the time passes. Nodes of earlier releases answer at once.
+func (c *Client) WithWait(wait time.Duration) *Client {
+	waiting := *c
+	waiting.wait = new(wait.Nanoseconds())
+	return &waiting
+}
+
 // Close closes the connection. Open streams are not closed.
 func (c *Client) Close() { c.transport.closeIdle() }
 
@@ -55,7 +66,7 @@ func (c *Client) Submit(ctx context.Context, txs ...*block.Tx) ([]*apipb.TxVerdi
 	verdicts := make([]*apipb.TxVerdict, 0, len(txs))
 	for len(txs) > 0 {
 		n := submitBatch(txs)
-		req := &apipb.SubmitTxsRequest{Txs: make([][]byte, n)}
+		req := &apipb.SubmitTxsRequest{Txs: make([][]byte, n), Wait: c.wait}
 		for i, t := range txs[:n] {
 			req.Txs[i] = t.Bytes()
 		}
@@ -98,7 +109,7 @@ func submitBatch(txs []*block.Tx) int {
 // Tx looks up a transaction. If the node does not know the transaction, Tx returns no error, but the status
 // StatusUnknown or StatusUndetermined.
 func (c *Client) Tx(ctx context.Context, id block.ID) (*apipb.GetTxResponse, error) {
-	return call(ctx, c, c.node.GetTx, &apipb.GetTxRequest{Id: id.String()})
+	return call(ctx, c, c.node.GetTx, &apipb.GetTxRequest{Id: id.String(), Wait: c.wait})
 }
 
 // FindTx is like Tx, for an ID in hexadecimal. For a transaction in the chain, the first 8 or more digits

@@ -187,7 +187,7 @@ type Member struct {
 const (
 	StatusAccepted  = "accepted"  // the transaction is in the node's journal, and is sent to all pools
 	StatusDuplicate = "duplicate" // the transaction was already in the pool
-	StatusCommitted = "committed" // the transaction was already in the chain; also the status of a looked-up transaction
+	StatusCommitted = "committed" // the transaction is in the chain; also the status of a looked-up transaction
 	StatusRefused   = "refused"
 )
 

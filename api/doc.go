@@ -12,8 +12,8 @@
 //	GET  /v1/arrivals             WatchArrivals, some arrivals a line; ?from=HEIGHT, ?tx=ID
 //	GET  /v1/blocks/{block}       GetBlock, by height or ID, or "tip"
 //	GET  /v1/blocks?from=HEIGHT   WatchBlocks, one block a line
-//	GET  /v1/txs/{id}             GetTx
-//	POST /v1/txs                  SubmitTxs, {"txs":["<base64>", …]}
+//	GET  /v1/txs/{id}             GetTx; ?wait=10s
+//	POST /v1/txs                  SubmitTxs, {"txs":["<base64>", …]}; ?wait=10s
 //	GET  /metrics /healthz /readyz
 //	GET  /                        a web page for browsers, and its files below /web/ (package web)
 //	GET  /debug/pprof/            profiles, unless Config.Public
@@ -39,7 +39,7 @@
 //
 // The server limits:
 //
-//   - connections and streams, in total and from one address;
+//   - connections, streams and requests that wait for blocks, in total and from one address;
 //   - the bytes and the transactions of a request, and the bytes of all requests together;
 //   - the time for headers, for a request's body, and for reading an answer;
 //   - the memory for making and sending answers, with one limit for large answers and another

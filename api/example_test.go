@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"time"
 
 	"grapevine/api"
-	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/block/sig"
 )
@@ -29,19 +29,12 @@ func Example() {
 		Expiry:  status.Height + 1 + status.Limits.MaxLifetime,
 		Payload: []byte("hello"),
 	})
-	verdicts, err := node.Submit(ctx, tx)
+	verdicts, err := node.WithWait(30*time.Second).Submit(ctx, tx)
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(verdicts[0].Status, verdicts[0].Reason)
-
-	for b, err := range node.Watch(ctx, &apipb.WatchBlocksRequest{From: status.Height + 1}) {
-		if err != nil {
-			log.Fatal(err)
-		}
-		if found, err := node.Tx(ctx, tx.ID()); err == nil && found.Status == api.StatusCommitted {
-			fmt.Println("in block", found.Height, "of", b.Header.Height)
-			return
-		}
+	if v := verdicts[0]; v.Status != api.StatusCommitted {
+		log.Fatalln("in no block:", v.Status, v.Reason)
 	}
+	fmt.Println("in block", verdicts[0].Height)
 }

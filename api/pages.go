@@ -61,7 +61,7 @@ func (s *Server) handlePages(mux *http.ServeMux, n *node) {
 	mux.HandleFunc("GET /v1/blocks", s.watchPage(n))
 	mux.HandleFunc("POST /v1/events", page(s, func(ctx context.Context, r *http.Request) (*apipb.SendEventResponse, error) {
 		req := &apipb.SendEventRequest{}
-		err := readRequest(r, req, `{"name":"deploy","payload":"<base64>"}`)
+		err := cmp.Or(checkQuery(r), readRequest(r, req, `{"name":"deploy","payload":"<base64>"}`))
 		return callMethod(ctx, n.SendEvent, req, err)
 	}))
 	mux.HandleFunc("GET /v1/events", s.eventsPage(n))
@@ -104,8 +104,9 @@ func page[Res proto.Message](s *Server, method func(context.Context, *http.Reque
 // txPage serves GetTx. For a transaction that is not found, the HTTP status is 404.
 func (s *Server) txPage(n *node) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		req := &apipb.GetTxRequest{Id: r.PathValue("id")}
-		res, err := callMethod(r.Context(), n.GetTx, req, checkQuery(r))
+		wait, err := queryWait(r)
+		req := &apipb.GetTxRequest{Id: r.PathValue("id"), Wait: &wait}
+		res, err := callMethod(r.Context(), n.GetTx, req, cmp.Or(checkQuery(r, "wait"), err))
 		switch {
 		case err != nil:
 			s.refuse(w, r, err)
@@ -221,15 +222,18 @@ func (s *Server) writeJSON(w http.ResponseWriter, r *http.Request, status int, m
 }
 
 func submitRequest(r *http.Request) (*apipb.SubmitTxsRequest, error) {
+	wait, err := queryWait(r)
+	if err = cmp.Or(checkQuery(r, "wait"), err); err != nil {
+		return nil, err
+	}
 	req := &apipb.SubmitTxsRequest{}
-	return req, readRequest(r, req, `{"txs":["<base64>", …]}`)
+	err = readRequest(r, req, `{"txs":["<base64>", …]}`)
+	req.Wait = new(cmp.Or(wait, req.GetWait()))
+	return req, err
 }
 
 // readRequest reads the body of a request as JSON. The argument example is a valid body, for the error.
 func readRequest(r *http.Request, req proto.Message, example string) error {
-	if err := checkQuery(r); err != nil {
-		return err
-	}
 	body, err := io.ReadAll(r.Body) // guard has checked the size
 	if err != nil {
 		return err

@@ -22,6 +22,7 @@ type node struct {
 	cfg        Config
 	openStream func(context.Context) (done func(), err error)
 	stopping   context.Context // done at shutdown, which ends all streams
+	waiting    *limiter        // limits the number of requests that wait for blocks
 	lastCount  atomic.Int64    // number of members in the last answer, to estimate the memory for the next answer
 }
 
@@ -59,10 +60,26 @@ func (n *node) SubmitTxs(ctx context.Context, req *connect.Request[apipb.SubmitT
 		}
 		txs, indexes = append(txs, t), append(indexes, i)
 	}
-	if err := n.submit(ctx, txs, indexes, verdicts); err != nil {
+	if err := n.submitAndWait(ctx, req.Msg.GetWait(), txs, indexes, verdicts); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&apipb.SubmitTxsResponse{Verdicts: verdicts, Note: n.cfg.Note()}), nil
+}
+
+// submitAndWait calls submit, and then waits for the given nanoseconds until the transactions are committed.
+func (n *node) submitAndWait(ctx context.Context, wait int64, txs []*block.Tx, indexes []int, verdicts []*apipb.TxVerdict) error {
+	if wait == 0 {
+		return n.submit(ctx, txs, indexes, verdicts)
+	}
+	waiting, done, err := n.startWait(ctx, wait) // first, since a refused request must have no effect
+	if err != nil {
+		return err
+	}
+	defer done()
+	if err := n.submit(ctx, txs, indexes, verdicts); err != nil {
+		return err
+	}
+	return n.awaitVerdicts(waiting, txs, indexes, verdicts)
 }
 
 // submit submits transactions to the node, and stores the verdict on txs[i] in verdicts[indexes[i]].
@@ -104,6 +121,11 @@ func (n *node) GetTx(ctx context.Context, req *connect.Request[apipb.GetTxReques
 	id, err := n.completeID("transaction", req.Msg.Id, n.cfg.Ledger.TxID)
 	if err != nil {
 		return nil, err
+	}
+	if req.Msg.GetWait() != 0 {
+		if err := n.awaitPending(ctx, id, req.Msg.GetWait()); err != nil {
+			return nil, err
+		}
 	}
 	res, err := n.findTx(id)
 	if err != nil {

@@ -33,7 +33,8 @@ const (
 
 type SubmitTxsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Txs           [][]byte               `protobuf:"bytes,1,rep,name=txs,proto3" json:"txs,omitempty"` // canonical bytes; at most Limits.max_submit_txs and max_submit_bytes
+	Txs           [][]byte               `protobuf:"bytes,1,rep,name=txs,proto3" json:"txs,omitempty"`          // canonical bytes; at most Limits.max_submit_txs and max_submit_bytes
+	Wait          *int64                 `protobuf:"varint,2,opt,name=wait,proto3,oneof" json:"wait,omitempty"` // wait this long, a minute at most, until they are committed; earlier releases do not wait
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -73,6 +74,13 @@ func (x *SubmitTxsRequest) GetTxs() [][]byte {
 		return x.Txs
 	}
 	return nil
+}
+
+func (x *SubmitTxsRequest) GetWait() int64 {
+	if x != nil && x.Wait != nil {
+		return *x.Wait
+	}
+	return 0
 }
 
 type SubmitTxsResponse struct {
@@ -131,11 +139,13 @@ func (x *SubmitTxsResponse) GetNote() string {
 type TxVerdict struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                 // empty when the bytes are no transaction
-	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`                         // accepted, duplicate (it is in the pool already), committed (it is in the chain already) or refused
+	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`                         // accepted, duplicate (it is in the pool already), committed (it is in the chain) or refused
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                         // why it was refused, for people
 	Code          string                 `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`                             // why it was refused, for programs: docs/clients.md lists the codes; empty in earlier releases
 	Retry         bool                   `protobuf:"varint,5,opt,name=retry,proto3" json:"retry,omitempty"`                          // it was refused, and this node may accept the same bytes a little later
 	KnownFrom     uint64                 `protobuf:"varint,6,opt,name=known_from,json=knownFrom,proto3" json:"known_from,omitempty"` // with the code undetermined: no block from this height on has it; else 0
+	Height        uint64                 `protobuf:"varint,7,opt,name=height,proto3" json:"height,omitempty"`                        // with wait: of its block, when committed
+	Index         uint32                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"`                          // with wait: in its block, when committed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -212,9 +222,24 @@ func (x *TxVerdict) GetKnownFrom() uint64 {
 	return 0
 }
 
+func (x *TxVerdict) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *TxVerdict) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type GetTxRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // or its first 8 digits or more, when in the chain
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`            // or its first 8 digits or more, when in the chain
+	Wait          *int64                 `protobuf:"varint,2,opt,name=wait,proto3,oneof" json:"wait,omitempty"` // wait this long, a minute at most, while it is pending; earlier releases do not wait
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,6 +279,13 @@ func (x *GetTxRequest) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *GetTxRequest) GetWait() int64 {
+	if x != nil && x.Wait != nil {
+		return *x.Wait
+	}
+	return 0
 }
 
 type GetTxResponse struct {
@@ -3989,12 +4021,14 @@ var File_api_apipb_api_proto protoreflect.FileDescriptor
 
 const file_api_apipb_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/apipb/api.proto\x12\fgrapevine.v1\"$\n" +
+	"\x13api/apipb/api.proto\x12\fgrapevine.v1\"F\n" +
 	"\x10SubmitTxsRequest\x12\x10\n" +
-	"\x03txs\x18\x01 \x03(\fR\x03txs\"\\\n" +
+	"\x03txs\x18\x01 \x03(\fR\x03txs\x12\x17\n" +
+	"\x04wait\x18\x02 \x01(\x03H\x00R\x04wait\x88\x01\x01B\a\n" +
+	"\x05_wait\"\\\n" +
 	"\x11SubmitTxsResponse\x123\n" +
 	"\bverdicts\x18\x01 \x03(\v2\x17.grapevine.v1.TxVerdictR\bverdicts\x12\x12\n" +
-	"\x04note\x18\x02 \x01(\tR\x04note\"\x94\x01\n" +
+	"\x04note\x18\x02 \x01(\tR\x04note\"\xc2\x01\n" +
 	"\tTxVerdict\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
@@ -4002,9 +4036,13 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04code\x18\x04 \x01(\tR\x04code\x12\x14\n" +
 	"\x05retry\x18\x05 \x01(\bR\x05retry\x12\x1d\n" +
 	"\n" +
-	"known_from\x18\x06 \x01(\x04R\tknownFrom\"\x1e\n" +
+	"known_from\x18\x06 \x01(\x04R\tknownFrom\x12\x16\n" +
+	"\x06height\x18\a \x01(\x04R\x06height\x12\x14\n" +
+	"\x05index\x18\b \x01(\rR\x05index\"@\n" +
 	"\fGetTxRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xed\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
+	"\x04wait\x18\x02 \x01(\x03H\x00R\x04wait\x88\x01\x01B\a\n" +
+	"\x05_wait\"\xed\x01\n" +
 	"\rGetTxResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
@@ -4494,6 +4532,8 @@ func file_api_apipb_api_proto_init() {
 	if File_api_apipb_api_proto != nil {
 		return
 	}
+	file_api_apipb_api_proto_msgTypes[0].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[3].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[5].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}

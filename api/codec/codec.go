@@ -97,15 +97,19 @@ func (Proto) Unmarshal(data []byte, m any) error {
 	return proto.Unmarshal(data, msg)
 }
 
-// countFields returns the number of fields in an encoded message before the first malformed field.
+// countFields returns the number of fields in an encoded message before the first malformed field. It skips integers, of which no
+// request has a list.
 func countFields(data []byte) int {
 	n := 0
 	for len(data) > 0 {
-		_, _, size := protowire.ConsumeField(data)
+		_, wireType, size := protowire.ConsumeField(data)
 		if size < 0 {
 			return n
 		}
-		n, data = n+1, data[size:]
+		if wireType != protowire.VarintType {
+			n++
+		}
+		data = data[size:]
 	}
 	return n
 }

@@ -27,7 +27,7 @@ func TestJSONWritesNumbersAndNames(t *testing.T) {
 			`{"via":"push","from":"","hop":0,"latency":-5,"missing":0,"duplicates":0,"accepted":"","shards_in":0,"shards_from":0,"shards_vain":0}`},
 		{"digits in a string stay a string", &apipb.GetTxRequest{Id: "12345"}, `{"id":"12345"}`},
 		{"escapes", &apipb.TxVerdict{Reason: "\"a\\\" b\n,}]"},
-			`{"id":"","status":"","reason":"\"a\\\" b\n,}]","code":"","retry":false,"known_from":0}`},
+			`{"id":"","status":"","reason":"\"a\\\" b\n,}]","code":"","retry":false,"known_from":0,"height":0,"index":0}`},
 		{"lists of messages", &apipb.GetMembersResponse{Members: []*apipb.Member{{Height: 3, Addrs: []string{"a", "b"}}, {}}},
 			`{"members":[{"peer_id":"","state":"","neighbour":false,"addrs":["a","b"],"height":3,"base":0,"software":"","silent":0,"self":false,"clock_ahead":0,"round_trip":0,"protocol":0},` +
 				`{"peer_id":"","state":"","neighbour":false,"addrs":[],"height":0,"base":0,"software":"","silent":0,"self":false,"clock_ahead":0,"round_trip":0,"protocol":0}],"note":""}`},
@@ -83,7 +83,7 @@ func TestCodecsRefuse(t *testing.T) {
 			t.Errorf("%s: error %v, want one with %q", tt.name, tt.err, tt.want)
 		}
 	}
-	full := &apipb.SubmitTxsRequest{Txs: make([][]byte, MaxTxs)}
+	full := &apipb.SubmitTxsRequest{Txs: make([][]byte, MaxTxs), Wait: new(int64(1))}
 	text, err := Line(full)
 	if err != nil {
 		t.Fatal(err)

@@ -69,14 +69,14 @@ func TestClientsOfThePage(t *testing.T) {
 	}
 	committed := func(t *testing.T, out, payload string) {
 		t.Helper()
-		id, _, _ := strings.Cut(out, " accepted")
-		if want := regexp.MustCompile(`(?s)^` + id + ` accepted\ncommitted in block (\d+)\nblock \d+ \[.*'` + payload + `'.*\]\n$`); len(id) != 64 || !want.MatchString(out) {
-			t.Errorf("it printed\n%s\nwant it accepted, committed, and %s in its block", out, payload)
+		id, _, _ := strings.Cut(out, " committed")
+		if want := regexp.MustCompile(`(?s)^` + id + ` committed in block (\d+)\nblock \d+ \[.*'` + payload + `'.*\]\n$`); len(id) != 64 || !want.MatchString(out) {
+			t.Errorf("it printed\n%s\nwant it committed, and %s in its block", out, payload)
 		}
 	}
 	t.Run("sh", func(t *testing.T) {
 		interpreter(t, "--version", "", "curl")
-		if out := run(t, programIn(t, page, "sh"), "a.sh", "sh"); !strings.Contains(out, `"status":"accepted"`) {
+		if out := run(t, programIn(t, page, "sh"), "a.sh", "sh"); !strings.Contains(out, `"status":"committed"`) {
 			t.Errorf("it printed %s", out)
 		}
 	})

@@ -233,12 +233,19 @@ func signerFor(key sig.Key, s *apipb.GetStatusResponse) (traffic.Signer, error) 
 // milliseconds.
 const submitBatch = 1000
 
+// submitWait is how long the node holds the submission of a single batch with --wait. It usually suffices for the commit. If not, the
+// command reports what delays the block, and continues to wait.
+const submitWait = time.Second
+
 // submit signs and submits a transaction for each line. If it returns an error, the result has only the transactions
 // that may have reached the node, in the order of their lines.
 func (s submission) submit(ctx context.Context, client *api.Client, key sig.Key, lines []traffic.Line) (*submitResult, error) {
 	bar := cli.NewProgress("submitting")
 	defer bar.End()
 	res := &submitResult{Txs: make([]submittedTx, 0, len(lines))}
+	if *s.wait && len(lines) <= submitBatch {
+		client = client.WithWait(max(0, min(submitWait, *s.timeout)))
+	}
 	for batch := range slices.Chunk(lines, submitBatch) {
 		status, err := client.Status(ctx) // for each batch, since the expiry depends on the current height
 		if err != nil {
@@ -279,13 +286,13 @@ func (r *submitResult) incomplete(lines []traffic.Line, err error) error {
 
 // add records the node's verdict on a transaction.
 func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line int) {
-	r.Txs = append(r.Txs, submittedTx{ID: t.ID().String(), Status: v.Status, Reason: v.Reason, Code: v.Code, Line: line})
-	switch v.Status {
-	case api.StatusAccepted:
+	r.Txs = append(r.Txs, submittedTx{ID: t.ID().String(), Status: v.Status, Reason: v.Reason, Code: v.Code, Height: v.Height, Line: line})
+	switch {
+	case v.Status == api.StatusAccepted, v.Height > 0: // only a submission that has waited gets a height
 		r.Accepted++
-	case api.StatusDuplicate, api.StatusCommitted:
+	case v.Status == api.StatusDuplicate, v.Status == api.StatusCommitted:
 		r.Duplicate++
-	case statusUnanswered:
+	case v.Status == statusUnanswered:
 		r.Unanswered++
 	default:
 		r.Refused++
@@ -301,7 +308,7 @@ func (s submission) await(ctx context.Context, client *api.Client, res *submitRe
 	defer bar.End()
 	for i := range res.Txs {
 		t := &res.Txs[i]
-		if t.Status == api.StatusRefused {
+		if t.Status == api.StatusRefused || t.Height > 0 {
 			continue
 		}
 		outcome, err := submit.Await(ctx, client, res.signed[i].tx, res.signed[i].at)

@@ -11,8 +11,12 @@ import (
 	"grapevine/internal/refusal"
 )
 
-// pollInterval is the interval between look-ups of a transaction that is not in a block yet.
-const pollInterval = 50 * time.Millisecond
+const (
+	// lookUpWait is how long the node holds a look-up while the transaction is pending. It is below the time-outs of proxies.
+	lookUpWait = 20 * time.Second
+	// pollInterval is the minimum interval between look-ups. It matters if the node lacks the transaction, or is too old to wait.
+	pollInterval = 50 * time.Millisecond
+)
 
 // Outcome is what became of an accepted transaction.
 type Outcome struct {
@@ -28,6 +32,7 @@ type Outcome struct {
 // not, Await returns an error. A change of the rules has no expiry height, and ends when the node no longer has it.
 func Await(ctx context.Context, node *api.Client, t *block.Tx, signedAt uint64) (Outcome, error) {
 	for {
+		next := time.Now().Add(pollInterval)
 		got, err := lookUp(ctx, node, t.ID())
 		switch {
 		case err != nil && ctx.Err() != nil:
@@ -48,7 +53,7 @@ func Await(ctx context.Context, node *api.Client, t *block.Tx, signedAt uint64) 
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(pollInterval):
+		case <-time.After(time.Until(next)):
 		}
 	}
 }
@@ -65,10 +70,10 @@ func pastExpiry(ctx context.Context, node *api.Client) (Outcome, error) {
 	return Outcome{Reason: "in no block up to its expiry height: submit it again"}, nil
 }
 
-// lookUp looks a transaction up. Nodes of earlier releases do not report which heights they have searched, so lookUp derives these from
+// lookUp looks a transaction up, and waits while it is pending. Nodes of earlier releases do not report which heights they have searched, so lookUp derives these from
 // their status before and after a second look-up.
 func lookUp(ctx context.Context, node *api.Client, id block.ID) (*apipb.GetTxResponse, error) {
-	got, err := node.Tx(ctx, id)
+	got, err := node.WithWait(lookUpWait).Tx(ctx, id)
 	if err != nil || got.Status != api.StatusUnknown || got.KnownFrom > 0 {
 		return got, err
 	}

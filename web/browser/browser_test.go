@@ -119,7 +119,7 @@ func client(t *testing.T, p *page, api string) {
 	p.run(t, "(async () => {\n"+program.String()+"\n})()", nil)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !slices.ContainsFunc(p.said, func(line string) bool { return strings.HasPrefix(line, "committed in block ") }) {
+	if !slices.ContainsFunc(p.said, func(line string) bool { return strings.Contains(line, " committed in block ") }) {
 		t.Errorf("it said %q: want that it is committed", p.said)
 	}
 }

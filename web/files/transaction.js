@@ -6,8 +6,12 @@ import { key, obstacle } from "./key.js";
 import { askJSON, Refusal } from "./live.js";
 import { base64, changesRules, contentOf, expiryAt, idOf, signed } from "./tx.js";
 
-/** How often it is looked for while it waits, in ms. */
+/** The minimum interval between two look-ups, in ms. */
 const LOOK = 300;
+/** How long the peer holds a submission until it is committed. After that the page shows that the transaction is pending. */
+const SUBMIT_WAIT = "1s";
+/** How long the peer holds a look-up while the transaction is pending. */
+const LOOK_WAIT = "20s";
 
 export class Transaction {
 	#model;
@@ -47,12 +51,13 @@ export class Transaction {
 			const id = await idOf(bytes);
 			await this.#live.seek(id);
 			const sent = performance.now();
-			const { verdicts: [verdict], note } = await askJSON("v1/txs", {
+			const { verdicts: [verdict], note } = await askJSON(`v1/txs?wait=${SUBMIT_WAIT}`, {
 				method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ txs: [base64(bytes)] }),
 			});
 			if (verdict.status === "refused") throw new Error(`This peer refuses it${verdict.retry ? " for now" : ""}: ${verdict.reason}`);
 			history.replaceState(null, "", `#tx/${id}`);
 			this.show(id, sent);
+			if (verdict.status === "committed") this.#committed = performance.now() - sent;
 			byId("payload").value = "";
 			if (note) write(byId("outcome"), note);
 		} catch (error) {
@@ -75,8 +80,9 @@ export class Transaction {
 
 	async #look(signal) {
 		while (!signal.aborted) {
+			const next = performance.now() + (document.hidden ? 10 * LOOK : LOOK), wait = this.#found ? `?wait=${LOOK_WAIT}` : "";
 			try {
-				this.#found = await askJSON(`v1/txs/${encodeURIComponent(this.#id)}`, { signal });
+				this.#found = await askJSON(`v1/txs/${encodeURIComponent(this.#id)}${wait}`, { signal });
 				this.#id = this.#found.id;
 			} catch (error) {
 				if (signal.aborted) return;
@@ -92,12 +98,12 @@ export class Transaction {
 			if (this.#found?.status === "pending") this.#live.seek(this.#found.id);
 			if (this.#found?.status === "committed") {
 				if (this.#sent !== null) {
-					this.#committed = performance.now() - this.#sent;
+					this.#committed ??= performance.now() - this.#sent;
 					this.#onBlock(this.#found.height);
 				}
 				return;
 			}
-			await new Promise(done => setTimeout(done, document.hidden ? 10 * LOOK : LOOK));
+			await new Promise(done => setTimeout(done, next - performance.now()));
 		}
 	}
 

@@ -83,7 +83,8 @@ const (
 // NodeClient is a client for the grapevine.v1.Node service.
 type NodeClient interface {
 	// SubmitTxs hands in signed transactions, and answers for each of them. A bad
-	// transaction does not affect the others of its request.
+	// transaction does not affect the others of its request. With wait, it answers
+	// when the transactions are committed.
 	SubmitTxs(context.Context, *connect.Request[apipb.SubmitTxsRequest]) (*connect.Response[apipb.SubmitTxsResponse], error)
 	// GetTx looks a transaction up in the chain and in the pool.
 	GetTx(context.Context, *connect.Request[apipb.GetTxRequest]) (*connect.Response[apipb.GetTxResponse], error)
@@ -366,7 +367,8 @@ func (c *nodeClient) WatchArrivals(ctx context.Context, req *connect.Request[api
 // NodeHandler is an implementation of the grapevine.v1.Node service.
 type NodeHandler interface {
 	// SubmitTxs hands in signed transactions, and answers for each of them. A bad
-	// transaction does not affect the others of its request.
+	// transaction does not affect the others of its request. With wait, it answers
+	// when the transactions are committed.
 	SubmitTxs(context.Context, *connect.Request[apipb.SubmitTxsRequest]) (*connect.Response[apipb.SubmitTxsResponse], error)
 	// GetTx looks a transaction up in the chain and in the pool.
 	GetTx(context.Context, *connect.Request[apipb.GetTxRequest]) (*connect.Response[apipb.GetTxResponse], error)

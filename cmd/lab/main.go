@@ -7,6 +7,7 @@
 //	adversary.go    lab adversary: hostile peers in a testnet of real processes
 //	experiments.go  lab reconcile and lab forward: two self-contained simulations
 //	throughput.go   lab bench --throughput: the transactions per second of real peers, beside CometBFT
+//	latency.go      lab latency: the time of a single write at real peers, beside etcd
 //	main.go         lab list; lab bench, whose comparisons are in package bench
 //
 // The program of the node is cmd/peer. It does not depend on cmd/lab.
@@ -51,7 +52,7 @@ machine.`,
   lab run loss --protocol grapevine --plot loss.html
   lab run crash --world processes --peers 10
   lab adversary`,
-	}, runCommand(worlds, p), listCommand(), benchCommand(), adversaryCommand(p), reconcileCommand(), forwardCommand())
+	}, runCommand(worlds, p), listCommand(), benchCommand(), latencyCommand(p), adversaryCommand(p), reconcileCommand(), forwardCommand())
 }
 
 func listCommand() *cobra.Command {

@@ -7,8 +7,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 
+	"grapevine/internal/median"
 	"grapevine/testnet/report"
 )
 
@@ -49,7 +49,7 @@ func writeProtocols(w io.Writer, o Options, runs [2][]Row) error {
 			for _, r := range rows {
 				values = append(values, of(r))
 			}
-			return medianAndRange(format, values)
+			return median.WithRange(format, values)
 		}}
 	}
 	if err := report.WriteMarkdown(w, []report.Column[[]Row]{
@@ -64,20 +64,11 @@ func writeProtocols(w io.Writer, o Options, runs [2][]Row) error {
 	for i, bft := range runs[0] {
 		shares = append(shares, bft.Rate()/max(runs[1][i].Rate(), 1))
 	}
-	if _, err := fmt.Fprintf(w, "\nRatio of BFT to Raft within a pair: %s\n", medianAndRange("%.2f", shares)); err != nil {
+	if _, err := fmt.Fprintf(w, "\nRatio of BFT to Raft within a pair: %s\n", median.WithRange("%.2f", shares)); err != nil {
 		return err
 	}
-	if median(shares) < leastShare {
-		return fmt.Errorf("BFT commits %.0f %% of what Raft commits: want at least %.0f %%", 100*median(shares), 100*leastShare)
+	if median.Of(shares) < leastShare {
+		return fmt.Errorf("BFT commits %.0f %% of what Raft commits: want at least %.0f %%", 100*median.Of(shares), 100*leastShare)
 	}
 	return nil
-}
-
-func median(values []float64) float64 {
-	sorted := slices.Sorted(slices.Values(values))
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
-}
-
-func medianAndRange(format string, values []float64) string {
-	return fmt.Sprintf(format+" ("+format+" to "+format+")", median(values), slices.Min(values), slices.Max(values))
 }

@@ -39,6 +39,7 @@ type settings struct {
 	Neighbours          int
 	MaxMembers          int
 	LogLevel            string
+	LogBlocks           string
 	LogFormat           string
 	BlockTimeout        time.Duration
 	RoundTimeout        time.Duration
@@ -67,6 +68,7 @@ func defaultSettings() *settings {
 		Catchup:   true,
 		LogLevel:  "info",
 		LogFormat: "text",
+		LogBlocks: "auto",
 	}
 }
 
@@ -106,6 +108,7 @@ func (s *settings) table() []setting {
 		{"max_members", cli.WithDefault(cli.Count(&s.MaxMembers, 0, 1<<20), cli.Count(new(membership.DefaultMaxMembers), 0, 0)), "maximum number of members of the network that this peer remembers"},
 		{"log_level", cli.Text(&s.LogLevel, "debug", "info", "warn", "error"), "minimum severity of log lines: debug, info, warn or error"},
 		{"log_format", cli.Text(&s.LogFormat, "text", "json"), "format of the log on standard error: text or json"},
+		{"log_blocks", cli.Text(&s.LogBlocks, "auto", "all", "summary"), "lines about accepted blocks: all; summary, which is one line a second above ten blocks a second; or auto, which is summary in text and all in JSON"},
 		{"block_timeout", cli.WithDefault(cli.Duration(&s.BlockTimeout), cli.Duration(new(ordering.DefaultTimeout))), "orderer: maximum time from the arrival of a block's first transaction until the block is cut"},
 		{"round_timeout", cli.Duration(&s.RoundTimeout), "orderer with BFT: how long to wait for a block before the leader is replaced; should be the same for all orderers; 0s means block_timeout plus 700ms"},
 		{"block_max_txs", cli.WithDefault(cli.Count(&s.BlockMaxTxs, 0, math.MaxInt32), cli.Count(new(ordering.DefaultMaxTxs), 0, 0)), "orderer: number of transactions at which a block is full; the network's rules have an upper limit"},

@@ -26,6 +26,7 @@ import (
 	"grapevine/dissemination/protocol"
 	"grapevine/genesis"
 	homes "grapevine/home"
+	"grapevine/internal/blocklog"
 	"grapevine/internal/newhome"
 	"grapevine/internal/systemd"
 	"grapevine/node"
@@ -93,6 +94,11 @@ func startCommand() *cobra.Command {
 		signal.Ignore(syscall.SIGPIPE) // the process that reads the log may exit before the node
 		hup := catchSIGHUP()
 		cfg.Logger = newLogger(newLossyLog(cmd.ErrOrStderr(), s.LogFormat), s.LogFormat, r.level)
+		if s.LogBlocks == "summary" || s.LogBlocks == "auto" && s.LogFormat != "json" {
+			summarizing := &blocklog.Handler{Handler: cfg.Logger.Handler()}
+			defer summarizing.Flush()
+			cfg.Logger = slog.New(summarizing)
+		}
 		// Some libraries use Go's standard logger. Its lines get the level DEBUG.
 		log.SetFlags(0)
 		log.SetOutput(slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug).Writer())

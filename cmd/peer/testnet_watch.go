@@ -16,12 +16,13 @@ func testnetWatch() *cobra.Command {
 		Use:   "watch",
 		Short: "Follow the merged logs of all peers",
 		Long: `Follow the merged logs of all peers, until interrupted. The command prints a line when a
-peer accepts a block, and all warnings and errors.`,
+peer accepts a block, and all warnings and errors. Above ten blocks a second, one line
+summarizes each second: the heights, and how long the blocks took to the peers.`,
 		Example: "  peer testnet watch\n  peer testnet watch --all --from-start",
 		Args:    cobra.NoArgs,
 	}
 	dir := dirFlag(cmd)
-	all := cmd.Flags().Bool("all", false, "print every line of the logs")
+	all := cmd.Flags().Bool("all", false, "print every line of the logs, and summarize none")
 	fromStart := cmd.Flags().Bool("from-start", false, "also print the lines that the logs already have")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		n, err := openNetwork(*dir)

@@ -17,6 +17,7 @@ import (
 	"unicode"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/blocklog"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
@@ -41,7 +42,7 @@ const watchInterval = 50 * time.Millisecond
 type Config struct {
 	Out       io.Writer
 	Paint     func(code, text string) string // adds an ANSI code to a text
-	All       bool                           // print every line, not only blocks, warnings and errors
+	All       bool                           // print every line, not only blocks, warnings and errors, and summarize none
 	FromStart bool                           // also print the lines that the logs already have
 	// Width is the width of the terminal; 0: unlimited. Below fullWidth, lines about blocks omit
 	// the fields that peer testnet report also shows. The lines then fit into 80 characters, for up to
@@ -54,6 +55,8 @@ type Watcher struct {
 	cfg   Config
 	names map[string]string // by peer ID
 	logs  []*logFollower
+
+	summarizer blocklog.Summarizer
 }
 
 // New returns a watcher of the peers' logs, and prints its headings.
@@ -105,7 +108,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 			return err
 		}
 		if lastPoll {
-			return nil
+			return w.printSummary(w.summarizer.Flush())
 		}
 		select {
 		case <-ctx.Done():
@@ -118,11 +121,13 @@ func (w *Watcher) Run(ctx context.Context) error {
 type shownLine struct {
 	at   time.Time
 	text string
+	fact *report.Fact // nil unless the line is about a block
 }
 
 // poll prints the lines that were added to the logs since the last call, sorted by time.
 func (w *Watcher) poll() error {
 	var lines []shownLine
+	begun := time.Now()
 	for _, l := range w.logs {
 		added, err := l.read()
 		if err != nil {
@@ -138,11 +143,43 @@ func (w *Watcher) poll() error {
 		return cmp.Compare(a.at.UnixNano(), b.at.UnixNano())
 	})
 	for _, line := range lines {
-		if _, err := fmt.Fprintln(w.cfg.Out, line.text); err != nil {
+		if err := w.print(line); err != nil {
 			return err
 		}
 	}
-	return nil
+	return w.printSummary(w.summarizer.Due(begun))
+}
+
+// print prints a line, unless it is about one of so many blocks that they are summarized.
+func (w *Watcher) print(line shownLine) error {
+	if err := w.printSummary(w.summarizer.Due(cmp.Or(line.at, time.Now()))); err != nil {
+		return err
+	}
+	if f := line.fact; f != nil && !w.cfg.All {
+		if !w.summarizer.Add(line.at, blocklog.Arrival{Height: f.Height, Txs: f.Txs, Bytes: f.Bytes, Latency: f.Latency, Own: f.Via == arrival.Own}) {
+			return nil
+		}
+	}
+	_, err := fmt.Fprintln(w.cfg.Out, line.text)
+	return err
+}
+
+// printSummary prints a summary if there is one.
+func (w *Watcher) printSummary(s blocklog.Summary, exists bool) error {
+	if !exists {
+		return nil
+	}
+	text := fmt.Sprintf("%s  %s %5d txs", w.clock(s.At), w.cfg.Paint(bold, fmt.Sprintf("blocks %d-%d", s.From, s.To)), s.Txs)
+	if s.Max > 0 {
+		text += fmt.Sprintf("  p50 %.1f ms  max %.1f ms", 1000*s.P50.Seconds(), 1000*s.Max.Seconds())
+	}
+	_, err := fmt.Fprintln(w.cfg.Out, text)
+	return err
+}
+
+// clock formats the time of a line.
+func (w *Watcher) clock(at time.Time) string {
+	return w.cfg.Paint(faint, at.Local().Format("15:04:05.000"))
 }
 
 // read returns the complete lines that were added to the log since the last call.
@@ -177,15 +214,15 @@ func (w *Watcher) show(peer int, raw []byte) (shownLine, bool) {
 		isEmpty := len(bytes.TrimSpace(raw)) == 0
 		return shownLine{text: fmt.Sprintf("%12s  %s  %s", "", name, w.cfg.Paint(red, printable(raw)))}, !isEmpty
 	}
-	head := fmt.Sprintf("%s  %s  ", w.cfg.Paint(faint, line.Time.Local().Format("15:04:05.000")), name)
+	head := fmt.Sprintf("%s  %s  ", w.clock(line.Time), name)
 	severe := line.Level == "WARN" || line.Level == "ERROR"
 	switch {
 	case line.Fact != nil:
-		return shownLine{line.Time, head + w.fact(line.Fact)}, true
+		return shownLine{line.Time, head + w.fact(line.Fact), line.Fact}, true
 	case severe:
-		return shownLine{line.Time, head + w.cfg.Paint(red, line.Level) + " " + line.Msg + attributes(raw)}, true
+		return shownLine{line.Time, head + w.cfg.Paint(red, line.Level) + " " + line.Msg + attributes(raw), nil}, true
 	}
-	return shownLine{line.Time, head + line.Msg + attributes(raw)}, w.cfg.All
+	return shownLine{line.Time, head + line.Msg + attributes(raw), nil}, w.cfg.All
 }
 
 // colours are the ANSI colours of the peers.

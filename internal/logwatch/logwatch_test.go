@@ -1,7 +1,11 @@
 package logwatch
 
 import (
+	"context"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,5 +34,43 @@ func TestWatchedLinesFit(t *testing.T) {
 				t.Errorf("in %d characters it says of shards: %s", width, line)
 			}
 		}
+	}
+}
+
+// Fifty blocks a second at two peers take a line a second, unless every line is wanted. No block is left out.
+func TestFrequentBlocksAreSummarized(t *testing.T) {
+	begun := time.Date(2026, 1, 1, 0, 0, 0, 0, time.Local)
+	var logs []*logFollower
+	for peer, via := range []string{"own", "push"} {
+		var text strings.Builder
+		for height := 1; height <= 100; height++ {
+			at := begun.Add(time.Duration(20*(height-1)+peer) * time.Millisecond).Format(time.RFC3339Nano)
+			fmt.Fprintf(&text, `{"time":%q,"level":"INFO","msg":"block accepted","height":%d,"id":"%064d","txs":3,"via":%q,"latency":%d}`+"\n", at, height, height, via, peer*height*1e6)
+		}
+		logs = append(logs, &logFollower{peer: peer, path: filepath.Join(t.TempDir(), "log")})
+		if err := os.WriteFile(logs[peer].path, []byte(text.String()), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	watch := func(all bool) []string {
+		var out strings.Builder
+		logs[0].offset, logs[1].offset = 0, 0
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		w := Watcher{cfg: Config{Out: &out, Paint: func(_, text string) string { return text }, All: all}, logs: logs}
+		if err := w.Run(ended); err != nil {
+			t.Fatal(err)
+		}
+		return strings.Split(strings.TrimSpace(out.String()), "\n")
+	}
+	want := []string{
+		"00:00:00.981  blocks 11-50   120 txs  p50 30.0 ms  max 50.0 ms",
+		"00:00:01.981  blocks 51-100   150 txs  p50 75.0 ms  max 100.0 ms",
+	}
+	if got := watch(false); len(got) != 22 || !slices.Equal(got[20:], want) {
+		t.Errorf("it printed\n%s\nwant 20 lines, and then\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+	if got := watch(true); len(got) != 200 {
+		t.Errorf("%d lines of all 200", len(got))
 	}
 }

@@ -70,7 +70,7 @@ export class OneBlock {
 	#newest(now) {
 		const { top } = this.#model;
 		if (this.#source.recorded) return top;
-		for (let height = top; height > top - 20; height--) {
+		for (let height = top; height > top - 500; height--) {
 			const block = this.#model.block(height);
 			if (!block?.seen) break;
 			const { on, of } = this.#model.reach(block);

@@ -8,6 +8,8 @@ const ROWS = 14;
 const PATIENCE = 10_000;
 /** How long, in ms, after a block all have told that will. */
 const SETTLED = 10_000;
+/** How long the rows stay, in ms, while blocks are so frequent that a list that followed them could not be read. */
+const DWELL = 2000;
 
 // All curves have one scale of time, so that they can be compared: each of its four parts is ten times the one before.
 const LEAST = 1, MOST = 10_000, WIDTH = 240, HEIGHT = 24;
@@ -28,6 +30,8 @@ export class Blocks {
 	#source;
 	#first = null; // height of the first row; null: the newest
 	#held = null; // likewise, while somebody points at the list
+	#shown = 0; // height of the first row when the list last followed the chain
+	#since = -Infinity; // when that was
 	#asked = new Set(); // pages that were fetched
 	#begun = null; // when the page was opened
 	#settled = Infinity; // when all have told of a block that has come since
@@ -37,7 +41,7 @@ export class Blocks {
 		this.#model = model;
 		this.#source = source;
 		const rows = byId("blocks-rows");
-		const hold = () => this.#held ??= this.#first ?? this.#model.top;
+		const hold = () => this.#held ??= this.#first ?? this.#shown;
 		const release = () => {
 			if (rows.matches(":hover") || rows.contains(document.activeElement)) return;
 			this.#held = null;
@@ -48,7 +52,7 @@ export class Blocks {
 		rows.addEventListener("pointerleave", () => setTimeout(release));
 		rows.addEventListener("focusout", () => setTimeout(release));
 		const turn = to => () => {
-			this.#first = to(this.#held ?? this.#first ?? this.#model.top);
+			this.#first = to(this.#held ?? this.#first ?? this.#shown);
 			if (this.#first >= this.#model.top) this.#first = null;
 			this.#held = null;
 			changed();
@@ -62,7 +66,7 @@ export class Blocks {
 
 	draw(now) {
 		const { top, status } = this.#model;
-		const first = Math.min(this.#held ?? this.#first ?? top, top), base = status?.base || 1;
+		const first = Math.min(this.#held ?? this.#first ?? this.#follow(now), top), base = status?.base || 1;
 		const heights = [];
 		for (let h = first; h >= base && heights.length < ROWS; h--) heights.push(h);
 		const none = !status || this.#model.tip === 0;
@@ -70,10 +74,23 @@ export class Blocks {
 		byId("blocks-table").hidden = none;
 		keep(byId("blocks-rows"), heights, h => h, build, (e, h) => this.#update(e, h, now));
 		this.#complete(heights);
-		const newer = top - first;
+		const newer = this.#held === null && this.#first === null ? 0 : top - first;
 		write(byId("blocks-note"), newer > 0 ? `${things(newer, "newer block")}` : this.#silent(now));
 		byId("blocks-newest").disabled = byId("blocks-newer").disabled = newer === 0 && this.#first === null;
 		byId("blocks-older").disabled = first - ROWS < base;
+	}
+
+	/**
+	 * Returns the height of the first row of a list that follows the chain. If more than a page of blocks has come within DWELL, the list
+	 * moves only once in that time.
+	 * @param {number} now the time by the blocks' clock, in ms
+	 * @returns {number}
+	 */
+	#follow(now) {
+		const { top } = this.#model, at = performance.now();
+		const isBusy = !this.#source.recorded && this.#model.block(top - ROWS)?.time > now - DWELL;
+		if (!isBusy || at - this.#since >= DWELL) [this.#shown, this.#since] = [top, at];
+		return this.#shown;
 	}
 
 	/** Says why counts are low: peers of older releases do not tell. Of others that shows once a block comes. */

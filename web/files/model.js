@@ -320,7 +320,7 @@ export class Model {
 		if (idle.length && !s.warning) out.push({ kind: "votes", idle });
 		// One member's word is not enough.
 		const said = this.#live.map(m => m.height).sort((a, b) => b - a)[1] ?? 0;
-		if (s && said > s.height + 20) out.push({ kind: "behind", text: `This peer is ${said - s.height} blocks behind.` });
+		if (s && said > this.tip + 20) out.push({ kind: "behind", text: `This peer is ${said - this.tip} blocks behind.` });
 		const away = this.members.filter(isAway);
 		if (away.length) out.push({ kind: "away", away });
 		return out;

@@ -9,8 +9,8 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/bft"
 	"grapevine/mempool"
-	"grapevine/ordering/internal/bft"
 )
 
 var toBFT = chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT}

@@ -7,7 +7,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/ordering/internal/bft"
+	"grapevine/internal/bft"
 )
 
 // sendVote sends a message of a stopped orderer, whose key the test uses, to running ones.

@@ -11,7 +11,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/ordering/internal/bft"
+	"grapevine/internal/bft"
 )
 
 // roundMargin is how much longer the default time-out of a round is than the time for which a leader collects transactions. It

@@ -18,8 +18,8 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/bft"
 	"grapevine/mempool"
-	"grapevine/ordering/internal/bft"
 )
 
 var administrator = sig.NewKey([32]byte{50})

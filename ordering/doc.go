@@ -37,7 +37,7 @@
 //	                               └─ wants a block ─▶ fetch, check
 //
 // The rules name the protocol. BFT tolerates orderers that do anything, as long as they are fewer than a third: see the package comment of
-// ordering/internal/bft. Raft tolerates only crashes, and remains for the networks that have it: see package raft. The goroutine of
+// internal/bft. Raft tolerates only crashes, and remains for the networks that have it: see package raft. The goroutine of
 // Replica.Run owns the protocol's core, and carries out its effects. Only writes to the log, checks of blocks and their dissemination run
 // in other goroutines. A program can replace the Replica by a Consensus of its own.
 package ordering

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"grapevine/block"
-	"grapevine/ordering/internal/bft"
+	"grapevine/internal/bft"
 	"grapevine/ordering/internal/logfile"
 )
 

@@ -262,9 +262,9 @@ while (($#)); do
 	--orderers) alone "$@" && orderers ;;
 	--schedules)
 		(($# <= 2)) && [[ ${2-1} =~ ^[1-9][0-9]*$ ]] || die "--schedules wants a number, and nothing after it"
-		GOGC=800 exec go test -count=1 -v -run '^TestRandomSchedules$' -timeout 0 ./ordering/internal/bft -schedules "${2-100000}" -first-seed "$(date +%s)000"
+		GOGC=800 exec go test -count=1 -v -run '^TestRandomSchedules$' -timeout 0 ./internal/bft -schedules "${2-100000}" -first-seed "$(date +%s)000"
 		;;
-	--model) alone "$@" && exec ordering/internal/bft/model/check.sh ;;
+	--model) alone "$@" && exec internal/bft/model/check.sh ;;
 	--flips) alone "$@" && GRAPEVINE_FLIPS=1 exec go test -count=1 -v -run '^TestLargeFlips$|^TestLargeFlippedBytesInSpans$' -timeout 60m ./cmd/peer ./ledger ;;
 	--backups) alone "$@" && exec go test -count=1 -run '^TestLargeBackupsUnderFaults$' -timeout 60m ./home -seeds 2000 -first-seed "$(date +%s)" ;;
 	--byzantine) byzantine "${@:2}" ;;

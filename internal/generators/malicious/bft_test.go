@@ -10,7 +10,7 @@ import (
 	"grapevine/block"
 )
 
-// ordering/internal/bft/codec.go describes the messages of BFT. As with Raft, each one that the member varies is compared with its
+// internal/bft/codec.go describes the messages of BFT. As with Raft, each one that the member varies is compared with its
 // encoding here.
 
 // bftTag is the first byte of a message. The second one is its kind.

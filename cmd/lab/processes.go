@@ -55,12 +55,8 @@ func (s *simulation) checkFlags(given *pflag.FlagSet) error {
 }
 
 // suggestWorld adds another world, which supports the scenario, to an error of the world "processes".
-func suggestWorld(err error, name string, s scenario.Scenario) error {
-	other := scenario.Events
-	if s.Load.TxRate > 0 {
-		other = scenario.Packets
-	}
-	return fmt.Errorf("%w; the world %q supports it: lab run %s --world %s", err, other, cli.ShellQuoted(name), other)
+func suggestWorld(err error, name string) error {
+	return fmt.Errorf("%w; the world %q supports it: lab run %s --world %[2]s", err, scenario.Events, cli.ShellQuoted(name))
 }
 
 // run runs a scenario with one protocol, in a network of peer processes.

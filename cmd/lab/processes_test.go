@@ -212,7 +212,7 @@ func TestProcessesUsage(t *testing.T) {
 		}
 	}
 	file := scene(t, 4, "world = \"packets\"\nload.tx_rate = 5\nfault = [{kind = \"loss\", at = \"1s\", loss = 0.1}]\n")
-	onPeers(t, file).Want(t, cli.ExitUsage, "fault[0] (loss)", "lab run "+cli.ShellQuoted(file)+" --world packets")
+	onPeers(t, file).Want(t, cli.ExitUsage, "fault[0] (loss)", "lab run "+cli.ShellQuoted(file)+" --world events")
 	if left := left(); len(left) != 0 {
 		t.Errorf("left are %q", left)
 	}

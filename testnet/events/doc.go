@@ -12,8 +12,11 @@
 // signatures are valid, and disk writes take no time. There is a driver for
 // dissemination/protocol, and one for Fabric's gossip. Messages have the sizes of the real
 // encoding (message.Size, which a test compares with it). If there are several orderers, they also
-// run the core of ordering/raft (orderers.go).
+// run the core of internal/bft or of ordering/raft (orderers.go).
 //
-// The simulation omits processor time, the bytes of handshakes, name resolution, routing, and the
-// gossip of transactions. The scenario says how warm the pools are (Plan.Warm).
+// Users' transactions (users.go, txs.go): with a tx_rate each peer also has a pool (txpool.go), and runs the cores
+// that admit (intake.go), send and reconcile (poolsync.go) transactions. The orderers cut blocks from their pools
+// (cutter.go). GossipSub is a model (gossip.go). Without a tx_rate the scenario says how warm the pools are (Plan.Warm).
+//
+// The simulation omits processor time, the bytes of handshakes, name resolution, and the routing of packets.
 package events

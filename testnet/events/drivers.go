@@ -1,12 +1,10 @@
 package events
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
 	"grapevine/block"
-	"grapevine/coding"
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/effect"
@@ -35,6 +33,7 @@ type grapevine struct {
 
 	finality *finality.Core // nil: the network has one orderer
 	orderer  *orderer       // nil: the peer is not one of several orderers
+	txs      *txDriver      // nil: the plan has no users' transactions
 }
 
 func newGrapevine(w *world, p *peer, seed uint64) driver {
@@ -42,6 +41,9 @@ func newGrapevine(w *world, p *peer, seed uint64) driver {
 	cfg.Self = p.id
 	core := protocol.New(cfg, seed, w.time(), p.tip)
 	g := &grapevine{core: core, loop: core, peer: p}
+	if w.users != nil {
+		g.txs = newTxDriver(w, g, seed)
+	}
 	if w.orderers == nil {
 		core.SetOrderers(message.Orderers{Peers: map[block.PublicKey]wire.PeerID{{}: w.peers[0].id}, Root: w.peers[0].id}) // the only orderer's headers have the zero key
 		return g
@@ -62,6 +64,9 @@ func (g *grapevine) peerUp(now time.Time, other *peer) {
 		g.core.SupportsForests(now, other.id)
 	}
 	g.core.SetPath(other.id, g.peer.flow(other.number).path())
+	if g.txs != nil {
+		g.txs.peerUp(now, other)
+	}
 }
 
 func (g *grapevine) peerDown(now time.Time, other *peer) {
@@ -69,20 +74,33 @@ func (g *grapevine) peerDown(now time.Time, other *peer) {
 	if g.finality != nil {
 		g.finality.PeerDown(other.id)
 	}
+	if g.txs != nil {
+		g.txs.peerDown(now, other)
+	}
 }
 
 func (g *grapevine) heightReported(now time.Time, other *peer, height uint64) {
 	g.core.PeerTip(now, other.id, height)
 }
 
-func (g *grapevine) setMembers(n int)      { g.core.SetMembers(n) }
+func (g *grapevine) setMembers(n int) {
+	g.core.SetMembers(n)
+	if g.txs != nil {
+		g.txs.setMembers(n)
+	}
+}
+
 func (g *grapevine) duplicateBytes() int64 { return int64(g.core.Stats().DuplicateBytes) }
 
 func (g *grapevine) deadline() time.Time {
+	at := g.loop.Deadline()
 	if g.orderer != nil {
-		return earliest(g.loop.Deadline(), g.orderer.deadline())
+		at = earliest(at, g.orderer.deadline())
 	}
-	return g.loop.Deadline()
+	if g.txs != nil {
+		at = earliest(at, g.txs.deadline())
+	}
+	return at
 }
 
 func (g *grapevine) tick(now time.Time) {
@@ -90,13 +108,20 @@ func (g *grapevine) tick(now time.Time) {
 	if g.orderer != nil {
 		g.orderer.tick(now)
 	}
+	if g.txs != nil {
+		g.txs.tick(now)
+	}
 }
 
 func (g *grapevine) propose(w *world, b *simBlock) {
-	g.core.Propose(w.time(), b.header, proposedTxs(w, b))
+	if g.txs != nil {
+		g.core.Propose(w.time(), b.header, g.txs.proposedTxs(w, b))
+	} else {
+		g.core.Propose(w.time(), b.header, proposedTxs(w, b))
+	}
 }
 
-// proposedTxs describes the transactions of a block to the core of the block's producer.
+// proposedTxs describes the transactions of a planned block to the core of the block's producer.
 func proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
 	pooled := make([]fresh.ProposedTx, b.txs)
 	for i := range pooled {
@@ -113,59 +138,12 @@ func proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
 // base is the lowest height in a ledger: no ledger is ever pruned.
 const base = 1
 
-// inPool compares a coded block with a peer's pool. It returns how many of the block's transactions
-// are missing from the pool, and which of the body's symbols the pool has.
-func (b *simBlock) inPool(w *world, p *peer) (missing int, has func(symbol int) bool) {
-	code := b.header.BodyCode
-	have := make([]bool, code.Data)
-	for i := range have {
-		have[i] = true
-	}
-	layout := coding.Layout{Symbol: code.Symbol}
-	for i := range b.txs {
-		at := layout.Add(b.txSize)
-		if w.plan.Warm(b.index, p.number, i) {
-			continue
-		}
-		missing++
-		for s := at / code.Symbol; s*code.Symbol < at+b.txSize; s++ { // the symbols that the transaction overlaps
-			have[s] = false
-		}
-	}
-	return missing, func(symbol int) bool { return have[symbol] }
-}
-
-// describe returns the description of the block that protocol messages carry.
-func (b *simBlock) describe() message.Block {
-	d := message.Block{
-		ID: b.id, Height: b.height, Parent: b.parent, Txs: b.txs, BodyBytes: b.bytes,
-		IDListBytes: block.ShortSize * b.txs, HeaderBytes: block.SignedHeaderSize,
-	}
-	if b.signed != nil {
-		d.Signer = b.signed.Producer
-	}
-	if b.bytes <= block.CodedAbove {
-		return d
-	}
-	d.IDListBytes = block.ListBytes(b.sizes)
-	layout := coding.Layout{Symbol: coding.SymbolSize(b.bytes)}
-	for range b.txs {
-		layout.Add(b.txSize)
-	}
-	var errs [2]error
-	d.IDListCode, errs[0] = coding.ForBytes(d.IDListBytes)
-	d.BodyCode, errs[1] = coding.WithLayout(b.bytes, layout.Symbols())
-	if err := errors.Join(errs[:]...); err != nil {
-		panic(fmt.Sprintf("events: block %d: %v", b.height, err)) // cannot happen: a scenario's blocks have valid sizes
-	}
-	return d
-}
-
 // protocolMessage is a message of Grapevine's protocol in flight.
 type protocolMessage struct{ message.Message }
 
 func (g *grapevine) applyEffects(w *world) bool {
-	ordered := g.orderer != nil && g.orderer.applyEffects(w)
+	pooled := g.txs != nil && g.txs.applyEffects(w)
+	ordered := g.orderer != nil && g.orderer.member.applyEffects(w)
 	decided := g.finality != nil && g.applyFinality(w)
 	list := g.loop.Effects()
 	for _, x := range list {
@@ -188,17 +166,7 @@ func (g *grapevine) applyEffects(w *world) bool {
 				g.core.Receive(w.time(), x.From, x.Msg, nil)
 			}
 		case effect.Append:
-			b := w.blocksByID[x.Block]
-			facts := g.core.Accepted(w.time(), w.tipAt(b))
-			g.core.ReportArrival(w.time(), arrival.Accepted{Height: b.height, ID: b.id, Latency: time.Duration(w.now - b.at), At: w.time(), Facts: facts})
-			g.peer.accept(w, b, facts)
-			g.core.Durable(x.Block)
-			if g.finality != nil {
-				g.finality.Accepted(g.peer.tip)
-			}
-			if g.orderer != nil {
-				g.orderer.appended(w, b)
-			}
+			g.append(w, w.blocksByID[x.Block])
 		case effect.VerifyFullIDs:
 			panic(fmt.Sprintf("events: peer %d checks the full IDs of block %s: cannot happen, since simulated short IDs never collide", g.peer.number, x.Block))
 		case effect.Observed:
@@ -211,10 +179,27 @@ func (g *grapevine) applyEffects(w *world) bool {
 			if g.finality != nil {
 				g.finality.Forget(x.Block)
 			}
-		case effect.Discard, effect.WatchPool: // nothing to do: there are no bytes, and no transactions outside of blocks
+		case effect.Discard, effect.WatchPool: // nothing to do: there are no bytes, and nobody watches a pool
 		}
 	}
-	return ordered || decided || len(list) > 0
+	return pooled || ordered || decided || len(list) > 0
+}
+
+// append appends a block to the ledger.
+func (g *grapevine) append(w *world, b *simBlock) {
+	facts := g.core.Accepted(w.time(), w.tipAt(b))
+	g.core.ReportArrival(w.time(), arrival.Accepted{Height: b.height, ID: b.id, Latency: time.Duration(w.now - b.at), At: w.time(), Facts: facts})
+	g.peer.accept(w, b, facts)
+	g.core.Durable(b.id)
+	if g.txs != nil {
+		g.txs.committed(w, b)
+	}
+	if g.finality != nil {
+		g.finality.Accepted(g.peer.tip)
+	}
+	if g.orderer != nil {
+		g.orderer.appended(w, b)
+	}
 }
 
 // bodyComplete tells the cores that a block is complete. All simulated blocks are valid.
@@ -307,7 +292,10 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 	case *message.Ordering:
 		g.orderer.receive(w, from, m)
 		return
-	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Inventory, *message.Want, *message.Txs: // only the core handles these
+	case *message.Inventory, *message.Want, *message.Txs:
+		g.txs.receive(w, from, m)
+		return
+	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.Stripes, *message.Graft, *message.AvailableShards: // only the core handles these
 	}
 	g.core.Receive(w.time(), from.id, m.Message, nil)
 }
@@ -316,11 +304,11 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 // pool has none of them, or when the block is not new.
 func (g *grapevine) pool(w *world, d message.Block) fresh.PoolSize {
 	b := w.blocksByID[d.ID]
-	if w.plan.PeerPlans[g.peer.number].Warm.Of(b.index) == 0 || d.Height <= g.peer.tip.Height || g.core.Known(d.ID) {
+	if b.body == nil && w.plan.PeerPlans[g.peer.number].Warm.Of(b.index) == 0 || d.Height <= g.peer.tip.Height || g.core.Known(d.ID) {
 		return nil
 	}
 	return func(place uint32) int {
-		if w.plan.Warm(b.index, g.peer.number, int(place)) {
+		if b.isPooled(w, g.peer, int(place)) {
 			return b.txSize
 		}
 		return 0

@@ -9,12 +9,13 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/internal/finality"
 	"grapevine/p2p/wire"
+	"grapevine/testnet/scenario"
 )
 
 // newFinality returns the finality core of a peer in a network with several orderers. With one orderer, who is honest in this
 // simulation, the core has nothing to decide.
 func newFinality(w *world, p *peer) *finality.Core {
-	start := chain.New(&chain.Rules{Network: genesisID, Orderers: w.orderers.set.Orderers, Threshold: w.orderers.set.Threshold})
+	start := chain.New(&chain.Rules{Network: genesisID, Orderers: w.orderers.set.Orderers, Threshold: w.orderers.set.Threshold, BFT: w.plan.OrderingType() == scenario.BFT})
 	return finality.New(finality.Config{State: func() *chain.State { return start.WithTip(p.tip) }}, p.tip.Height)
 }
 

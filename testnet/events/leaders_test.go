@@ -78,7 +78,8 @@ func (r rotation) crash(peer int) {
 func (r rotation) spread(producer, signer int) time.Duration {
 	r.t.Helper()
 	p, began, before := r.peers[producer], r.elapsed(), len(r.out.Arrivals)
-	b := r.newBlock(len(r.blocks), uint64(len(r.blocks))+1, p.tip.ID)
+	b := r.plannedBlock(len(r.blocks), p)
+	b.height = uint64(len(r.blocks)) + 1
 	b.signed = &block.SignedHeader{Header: block.Header{Height: b.height, TimeNano: int64(r.plan.Seed), Producer: ordererKey(signer)}}
 	b.id = b.signed.Header.ID()
 	b.header = b.describe()

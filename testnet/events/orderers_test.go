@@ -116,9 +116,16 @@ func playOrderers(t *testing.T, change func(*scenario.Scenario)) (*scenario.Plan
 
 // Each planned block is made once, whatever happens to the leaders, and one seed gives one trace.
 func TestLeadersGoAway(t *testing.T) {
+	for _, ordering := range []string{scenario.BFT, scenario.Raft} {
+		t.Run(ordering, func(t *testing.T) { leadersGoAway(t, ordering) })
+	}
+}
+
+func leadersGoAway(t *testing.T, ordering string) {
 	run := func() (*scenario.Plan, *outcome.Outcome) {
 		return playOrderers(t, func(s *scenario.Scenario) {
 			s.Peers, s.Load.Blocks, s.Load.Every, s.Load.BlockSizes = 12, 30, scenario.Duration(time.Second), []scenario.Bytes{100_000}
+			s.Ordering = ordering
 			for i, kind := range []string{scenario.Crash, scenario.Cut, scenario.Crash, scenario.Cut} {
 				s.Faults = append(s.Faults, scenario.Fault{
 					Kind: kind, Leader: true, At: scenario.Duration(3900+6000*i) * scenario.Duration(time.Millisecond), For: scenario.Duration(4 * time.Second),

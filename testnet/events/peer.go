@@ -7,29 +7,9 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
-	"grapevine/dissemination/message"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
-
-// simBlock is a block of the simulation: sizes without content.
-type simBlock struct {
-	index  int // number of the block in the plan
-	height uint64
-	id     block.ID
-	parent block.ID
-	txs    int     // number of transactions
-	txSize int     // bytes of each transaction
-	bytes  int     // bytes of the body
-	at     instant // when it was proposed
-	sizes  []int   // txSize for each transaction, for functions that need a list of sizes
-
-	header message.Block
-
-	// If there are several orderers:
-	signed *block.SignedHeader
-	seal   *block.Seal // nil: the block is only proposed
-}
 
 // driver runs the protocol core of one peer and carries out the core's effects.
 type driver interface {
@@ -68,6 +48,7 @@ type peer struct {
 	nextFlow   int     // index of the flow after the last one that was looked for: most messages go to all neighbours in turn
 	driver     driver  // since the peer's last start; nil: it never started
 	tip        block.Tip
+	pool       txPool  // empty without users' transactions
 	wakeAt     instant // when the timer fires; 0: it is not set
 
 	id         wire.PeerID
@@ -155,7 +136,7 @@ func (p *peer) handle(w *world) {
 	}
 	now := w.time()
 	p.driver.tick(now)
-	if at := w.topology.deadline(p); !at.IsZero() && !at.After(now) {
+	if isDue(w.topology.deadline(p), now) {
 		w.topology.tick(w, p)
 	}
 	p.applyEffects(w)
@@ -200,6 +181,9 @@ func (p *peer) accept(w *world, b *simBlock, facts arrival.Facts) {
 	}
 	w.accepted(p, arrival.Accepted{Height: b.height, ID: b.id, Bytes: b.bytes, Latency: time.Duration(w.now - b.at), At: w.time(), Facts: facts})
 }
+
+// isDue says whether a deadline has come. The zero time means never.
+func isDue(deadline, now time.Time) bool { return !deadline.IsZero() && !deadline.After(now) }
 
 // earliest returns the earlier of two times. The zero time means never.
 func earliest(a, b time.Time) time.Time {

@@ -2,8 +2,6 @@ package events
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -32,6 +30,7 @@ type world struct {
 	proposed   []*simBlock // all blocks, in the order in which they were proposed
 	blocksByID map[block.ID]*simBlock
 	orderers   *orderers // nil: peer 0 is the only orderer
+	users      *users    // nil: the plan has no tx_rate
 
 	newDriver func(w *world, p *peer, seed uint64) driver
 	topology  topology
@@ -48,7 +47,7 @@ type world struct {
 	out        *outcome.Outcome
 	recorder   *outcome.Recorder
 	trace      uint64
-	first      instant // when the first block was proposed
+	first      instant // when the counting of traffic began
 	last       instant // when a block was last accepted
 	counting   bool    // the traffic will be counted later
 	counted    bool    // the traffic has been counted
@@ -94,13 +93,7 @@ func Check(plan *scenario.Plan, protocol string) error {
 	if plan.Orderers > 1 && protocol != scenario.Grapevine {
 		return fmt.Errorf("orderers %d: protocol %q has one orderer: leave orderers out, or use protocol %s", plan.Orderers, protocol, scenario.Grapevine)
 	}
-	if plan.Orderers > 1 && plan.OrderingType() != scenario.Raft {
-		return fmt.Errorf("ordering = %q: the event world's orderers use %s: want that, or world = %q", plan.Ordering, scenario.Raft, scenario.Packets)
-	}
-	if plan.Load.TxRate > 0 {
-		return fmt.Errorf("tx_rate is %v: the event world does not simulate users' transactions: want the packet world", plan.Load.TxRate)
-	}
-	return nil
+	return checkUsers(plan, protocol)
 }
 
 func newWorld(plan *scenario.Plan, protocol string) (*world, error) {
@@ -134,6 +127,9 @@ func newWorld(plan *scenario.Plan, protocol string) (*world, error) {
 	if plan.Orderers > 1 {
 		w.orderers = newOrderers(w)
 	}
+	if plan.Load.TxRate > 0 {
+		w.users = newUsers(plan)
+	}
 	w.topology = newTopology(w)
 	w.windows = newWindows(w)
 	return w, nil
@@ -151,7 +147,9 @@ func newTopology(w *world) topology {
 	return newStaticTopology(w)
 }
 
-func (w *world) time() time.Time { return time.Unix(0, w.start+w.now) }
+func (w *world) time() time.Time { return w.timeAt(w.now) }
+
+func (w *world) timeAt(at instant) time.Time { return time.Unix(0, w.start+at) }
 
 // seedOf returns a different seed for each start of each peer.
 func (w *world) seedOf(p *peer) uint64 { return mix(mix(w.plan.Seed, uint64(p.number)), w.starts) }
@@ -172,6 +170,9 @@ func (w *world) run(ctx context.Context, progress func(float64)) (*outcome.Outco
 			w.findLeader(w.plan.Events[i])
 			w.apply(w.plan.Events[i])
 		}))
+	}
+	if w.users != nil {
+		lastEvent = max(lastEvent, w.users.begin(w))
 	}
 	end := w.zero + int64(w.plan.End())
 	for n := 0; ; n++ {
@@ -208,14 +209,15 @@ func (w *world) elapsed() time.Duration { return time.Duration(w.now - w.zero) }
 // done says whether the run is over: no event of the plan is left, all blocks are delivered, and the
 // traffic is counted.
 func (w *world) done(lastEvent, next instant) bool {
-	return len(w.blocks) > 0 && next > lastEvent && w.pending == 0 && !w.hasDueBlocks() && next > w.last+int64(time.Second) && !w.counting
+	return len(w.blocks) > 0 && next > lastEvent && w.pending == 0 && !w.hasDueBlocks() && next > w.last+int64(time.Second) && !w.counting &&
+		(w.users == nil || w.users.isServed(w))
 }
 
 // apply carries out an event of the plan.
 func (w *world) apply(ev scenario.Event) {
 	w.trace = mix(mix(w.trace, uint64(w.now)), uint64(ev.Kind))
 	if ev.Kind == scenario.Propose && w.orderers != nil {
-		w.orderers.due++
+		w.orderers.due = append(w.orderers.due, w.now)
 		for _, p := range w.peers[:w.plan.Orderers] {
 			p.applyEffects(w)
 		}
@@ -271,38 +273,8 @@ func (p *peer) setRate(rate int64) {
 	}
 }
 
-// propose makes a peer propose the next block.
-func (w *world) propose(p *peer, index int) {
-	if !p.alive {
-		return
-	}
-	b := w.newBlock(index, uint64(len(w.blocks))+1, p.tip.ID)
-	var seed [16]byte
-	binary.BigEndian.PutUint64(seed[:], w.plan.Seed)
-	binary.BigEndian.PutUint64(seed[8:], b.height)
-	b.id = sha256.Sum256(seed[:])
-	b.header = b.describe()
-	w.add(b)
-	w.blocks = append(w.blocks, b)
-	w.recount()
-	p.driver.propose(w, b)
-	p.applyEffects(w)
-}
-
-// newBlock returns a planned block, without its ID and its description.
-func (w *world) newBlock(index int, height uint64, parent block.ID) *simBlock {
-	b := &simBlock{index: index, height: height, parent: parent, at: w.now, txs: w.plan.TxCount(index), txSize: int(w.plan.Load.TxSize)}
-	b.bytes = b.txs * b.txSize
-	b.sizes = slices.Repeat([]int{b.txSize}, b.txs)
-	return b
-}
-
-// add adds a proposed block. The traffic counts from the first one.
-func (w *world) add(b *simBlock) {
-	w.proposed, w.blocksByID[b.id] = append(w.proposed, b), b
-	if len(w.proposed) > 1 {
-		return
-	}
+// resetTraffic begins the counting of traffic.
+func (w *world) resetTraffic() {
 	w.first = w.now
 	for _, q := range w.peers {
 		q.received, q.sent, q.pastDuplicates, q.linked, q.linkedUntil = 0, 0, 0, 0, w.now
@@ -396,6 +368,9 @@ func (w *world) close() *outcome.Outcome {
 	}
 	w.out.Healed, w.out.End, w.out.Trace, w.out.Estimated = w.plan.Quiet(), w.elapsed(), w.trace, w.estimated()
 	w.out.SetStandstill(w.plan)
+	if w.users != nil {
+		w.users.finish(w)
+	}
 	return w.out
 }
 

@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -19,7 +20,7 @@ type Request struct {
 // safe for concurrent use.
 type TxRecorder struct {
 	mu       sync.Mutex
-	requests []request           // guarded by mu; in order of time
+	requests []request           // guarded by mu
 	txs      map[block.ID]txFate // guarded by mu
 	durable  map[int][]time.Time // guarded by mu; by peer and by height from 1
 	highest  uint64              // guarded by mu; the greatest height for which Committed was called
@@ -88,6 +89,7 @@ func (r *TxRecorder) Durable(peer int, height uint64, now time.Time) {
 func (r *TxRecorder) Fill(o *Outcome, began time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	slices.SortStableFunc(r.requests, func(a, b request) int { return a.at.Compare(b.at) })
 	for _, q := range r.requests {
 		first := len(o.Requests)
 		for _, id := range q.ids {

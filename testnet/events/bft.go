@@ -1,0 +1,132 @@
+package events
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/internal/bft"
+	"grapevine/ordering"
+)
+
+// roundMargin is how much longer a round lasts than the leader may wait for transactions, as in package ordering.
+const roundMargin = 700 * time.Millisecond
+
+// bftMember drives the core of internal/bft.
+type bftMember struct {
+	*orderer
+	core *bft.Core
+}
+
+func newBFTMember(w *world, o *orderer) *bftMember {
+	sign := func(v *bft.Vote) block.Signature { return fakeSignature(v.Block) }
+	cfg := bft.Config{
+		Self: o.key, Timeout: cmp.Or(w.plan.Settings.BlockTimeout.D(), ordering.DefaultTimeout) + roundMargin, Sign: sign,
+		Verify: func(_ block.PublicKey, v *bft.Vote, s block.Signature) bool { return s == sign(v) },
+	}
+	m, state := &bftMember{orderer: o}, w.orderers.bftStates[o.peer.number]
+	m.core = bft.New(w.time(), cfg, m.set(w), m.parent(w), &state)
+	if b := w.blocksByID[state.Body()]; b != nil && b.height > o.peer.tip.Height { // it is stored with the state
+		o.complete = append(o.complete, b)
+		m.core.Checked(&b.signed.Header)
+	}
+	return m
+}
+
+func (m *bftMember) set(w *world) bft.Set {
+	return bft.Set{Orderers: w.orderers.set.Orderers, Start: genesisID}
+}
+
+// parent returns the last block of the ledger.
+func (m *bftMember) parent(w *world) bft.Parent {
+	parent := bft.Parent{Tip: m.tip()}
+	if parent.Height > 0 {
+		parent.Producer = w.blocks[parent.Height-1].signed.Producer
+	}
+	return parent
+}
+
+func (m *bftMember) deadline() time.Time { return m.core.Deadline() }
+
+func (*bftMember) tick(time.Time) {} // applyEffects follows
+
+func (m *bftMember) applyEffects(w *world) bool {
+	m.core.SetPending(m.oldestPending(w))
+	m.core.Step(w.time())
+	changed := m.checkBodies(w)
+	if m.core.WantsDraft() {
+		if b := m.draft(w); b != nil {
+			m.core.Propose(&b.signed.Header)
+			m.proposed(w, b)
+			changed = true
+		}
+	}
+	list := m.core.Effects()
+	for _, x := range list {
+		switch x := x.(type) {
+		case bft.Send:
+			m.send(w, x.To, x.Msg.Bytes())
+		case bft.Persist:
+			w.orderers.bftStates[m.peer.number] = x.State
+			m.core.Persisted()
+		case bft.Seal:
+			m.spreadAgain(w, x.ID) // a restarted orderer has the block only in its state
+			m.seal(w, x.ID, x.Seal)
+		case bft.Spread:
+			m.spreadAgain(w, x.ID)
+		case bft.ShareTxs:
+			if t := m.protocol.txs; t != nil {
+				t.compareWithOrderers(w)
+			}
+		case bft.Penalize:
+			w.charge(m.peer, w.orderers.peer(w, x.Orderer), x.Why)
+		case bft.Equivocation:
+			panic(fmt.Sprintf("events: orderer %d: %+v, although no orderer breaks the rules", m.peer.number, x))
+		case bft.RoundChanged: // a node only logs it
+		}
+	}
+	return changed || len(list) > 0
+}
+
+// checkBodies gives the core the wanted blocks that have arrived, and says whether there were any.
+func (m *bftMember) checkBodies(w *world) (found bool) {
+	lacks := false
+	for _, id := range m.core.Wanted() {
+		if b := w.blocksByID[id]; slices.Contains(m.complete, b) {
+			m.core.Checked(&b.signed.Header)
+			found = true
+		} else {
+			lacks = true
+		}
+	}
+	m.setLacksBlocks(w, lacks)
+	return found
+}
+
+// spreadAgain sends a block that this orderer holds to all peers, unless it is doing so already.
+func (m *bftMember) spreadAgain(w *world, id block.ID) {
+	if m.core.Holds(id) && !m.protocol.core.Known(id) {
+		m.spread(w, w.blocksByID[id])
+	}
+}
+
+func (m *bftMember) appended(w *world, _ *simBlock) {
+	m.core.Appended(w.time(), m.set(w), m.parent(w))
+}
+
+func (m *bftMember) receive(_ *world, from block.PublicKey, raw []byte) error {
+	msg, err := bft.Decode(raw)
+	if err == nil {
+		m.core.Receive(from, msg)
+	}
+	return err
+}
+
+func (m *bftMember) leadsIn(time.Time) uint64 {
+	if !m.core.Leads() {
+		return 0
+	}
+	return (m.peer.tip.Height+1)<<32 | uint64(m.core.Round())
+}

@@ -1,0 +1,107 @@
+package events
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/dissemination/txs"
+)
+
+// This file reconciles pools as package dissemination does. A transaction's number stands for its salted hash.
+
+// maxBehind is the number of blocks by which a peer may be behind its neighbours and still compare pools.
+const maxBehind = 4
+
+// isBehind says whether the peer skips a comparison with another one.
+func (t *txDriver) isBehind(other *peer) bool { return other.tip.Height > t.peer.tip.Height+maxBehind }
+
+// inventory returns the hashes of the pool in a range, and the end of the range that they cover. It omits the transactions that may still be on
+// their way to a neighbour, unless that is new.
+func (t *txDriver) inventory(w *world, isNew bool, low, high uint64) (hashes []uint64, covered uint64) {
+	entries := t.peer.pool.entries
+	if !isNew {
+		entries = t.peer.pool.arrivedBy(w.now - int64(t.settleAge()))
+	}
+	for _, e := range entries {
+		if n := uint64(e.number); low <= n && n <= high {
+			hashes = append(hashes, n)
+		}
+	}
+	if slices.Sort(hashes); len(hashes) > message.MaxHashes {
+		return hashes[:message.MaxHashes], hashes[message.MaxHashes-1]
+	}
+	return hashes, high
+}
+
+// reconcile carries out the reconciler's pending effects, and says whether there were any.
+func (t *txDriver) reconcile(w *world) bool {
+	list := t.reconciler.Effects()
+	for _, x := range list {
+		switch x := x.(type) {
+		case txs.SendInventory:
+			to := w.peer(x.To)
+			if !x.First && t.isBehind(to) {
+				t.reconciler.Skip(x.To)
+				continue
+			}
+			hashes, covered := t.inventory(w, x.First, x.Low, math.MaxUint64)
+			t.reconciler.InventorySent(x.To, covered)
+			t.reply(w, to, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
+		case txs.RequestTxs:
+			t.reply(w, w.peer(x.From), &message.Want{Salt: x.Salt, Hashes: x.Hashes})
+		}
+	}
+	return len(list) > 0
+}
+
+// onInventory compares a neighbour's inventory with the pool.
+func (t *txDriver) onInventory(w *world, from *peer, m *message.Inventory) {
+	var own, missing []uint64
+	covered := m.High
+	if !t.isBehind(from) {
+		own, covered = t.inventory(w, w.time().Sub(t.connectedAt[from]) < txs.SettleAge, m.Low, m.High)
+		missing = slices.DeleteFunc(slices.Clone(m.Hashes), func(n uint64) bool { return n > covered || !w.lacks(t.peer, n) })
+	}
+	t.reconciler.OnInventory(w.time(), from.id, m.Salt, m.Reply, missing)
+	if !m.Reply {
+		lacking := slices.DeleteFunc(own, func(n uint64) bool { _, has := slices.BinarySearch(m.Hashes, n); return has })
+		t.reply(w, from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
+	}
+}
+
+// onWant sends the requested transactions that are still in the pool.
+func (t *txDriver) onWant(w *world, from *peer, m *message.Want) {
+	var found []*block.Tx
+	size := int(w.plan.Load.TxSize)
+	for _, n := range m.Hashes {
+		if t.peer.pool.seen.has(n) && !w.users.isCommitted(t.peer, n) && (len(found)+1)*size <= txs.WantBytes {
+			found = append(found, w.users.txs[n].Tx)
+		}
+	}
+	for batch := range slices.Chunk(found, max(message.PayloadBytes/size, 1)) {
+		if !t.reply(w, from, &message.Txs{Txs: batch}) {
+			return
+		}
+	}
+	t.reply(w, from, &message.Txs{}) // ends the answer
+}
+
+// onAnswer adds requested transactions to the pool.
+func (t *txDriver) onAnswer(w *world, from *peer, m *message.Txs) {
+	size := int(w.plan.Load.TxSize)
+	t.reconciler.OnTxs(w.time(), from.id, len(m.Txs)*size, w.addTxs(t.peer, m.Txs, false), size)
+}
+
+// compareWithOrderers compares the pool with those of the other orderers, if it has transactions that they should have by now.
+func (t *txDriver) compareWithOrderers(w *world) {
+	if len(t.peer.pool.arrivedBy(w.now-int64(txs.SettleAge))) > 0 {
+		for _, other := range w.peers[:w.plan.Orderers] {
+			t.reconciler.CompareWith(w.time(), other.id)
+		}
+	}
+}
+
+func (t *txDriver) settleAge() time.Duration { return txs.SettleAge }

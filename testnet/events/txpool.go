@@ -1,0 +1,98 @@
+package events
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/block"
+)
+
+// txPool is a peer's pool of users' transactions. It takes one bit for each transaction of the run, and an entry for each pending one. Unlike
+// a node's pool it has no limits, and no transaction expires.
+type txPool struct {
+	seen    bitset   // by number: the transaction has entered the pool since the peer's start
+	entries []poolTx // the pending transactions, in order of arrival
+	own     int      // number of entries that are from this peer's clients
+}
+
+type poolTx struct {
+	at     instant
+	number uint32
+	own    bool // it is in the journal
+}
+
+// bitset is a set of small numbers. The zero value is empty.
+type bitset []uint64
+
+func (s bitset) has(n uint64) bool { return n/64 < uint64(len(s)) && s[n/64]&(1<<(n%64)) != 0 }
+
+func (s *bitset) add(n uint64) {
+	for uint64(len(*s)) <= n/64 {
+		*s = append(*s, 0)
+	}
+	(*s)[n/64] |= 1 << (n % 64)
+}
+
+// has says whether the pool has a transaction that is not in the peer's ledger.
+func (l *txPool) has(t *block.Tx) bool { return l.seen.has(t.Nonce) }
+
+// lacks says whether a transaction is neither in a peer's pool nor in its ledger.
+func (w *world) lacks(p *peer, number uint64) bool {
+	return !p.pool.seen.has(number) && !w.users.isCommitted(p, number)
+}
+
+// addTxs adds to a peer's pool the transactions that it lacks, and returns their number.
+func (w *world) addTxs(p *peer, txs []*block.Tx, own bool) (added int) {
+	for _, t := range txs {
+		if w.lacks(p, t.Nonce) {
+			p.pool.seen.add(t.Nonce)
+			p.pool.entries = append(p.pool.entries, poolTx{w.now, uint32(t.Nonce), own})
+			added++
+		}
+	}
+	if own {
+		p.pool.own += added
+	}
+	return added
+}
+
+// removeCommitted removes from a peer's pool the transactions of its ledger. It returns their number, and their mean time in the pool.
+func (w *world) removeCommitted(p *peer) (count int, waited time.Duration) {
+	p.pool.entries = slices.DeleteFunc(p.pool.entries, func(e poolTx) bool {
+		if !w.users.isCommitted(p, uint64(e.number)) {
+			return false
+		}
+		if count, waited = count+1, waited+time.Duration(w.now-e.at); e.own {
+			p.pool.own--
+		}
+		return true
+	})
+	return count, waited / time.Duration(max(count, 1))
+}
+
+// restart leaves only the transactions of the journal.
+func (l *txPool) restart() {
+	l.seen, l.entries = nil, slices.DeleteFunc(l.entries, func(e poolTx) bool { return !e.own })
+	for _, e := range l.entries {
+		l.seen.add(uint64(e.number))
+	}
+}
+
+// arrivedBy returns the entries that had arrived at an instant.
+func (l *txPool) arrivedBy(at instant) []poolTx {
+	n, _ := slices.BinarySearchFunc(l.entries, at, func(e poolTx, at instant) int {
+		if e.at <= at {
+			return -1
+		}
+		return 1
+	})
+	return l.entries[:n]
+}
+
+// oldest returns the arrival of the oldest transaction; zero: the pool is empty.
+func (l *txPool) oldest(w *world) time.Time {
+	if len(l.entries) == 0 {
+		return time.Time{}
+	}
+	return w.timeAt(l.entries[0].at)
+}

@@ -1,0 +1,165 @@
+package events
+
+import (
+	"fmt"
+	"time"
+
+	"grapevine/block"
+	"grapevine/testnet/outcome"
+	"grapevine/testnet/scenario"
+)
+
+const (
+	// requestEvery is the time between two requests, as in package traffic.
+	requestEvery = 20 * time.Millisecond
+	// maxTxBytes bounds the memory for the transactions of a run, which all peers share.
+	maxTxBytes = 2 << 30
+	// txMemory is what a transaction takes besides its bytes, with its entries in tables.
+	txMemory = 400
+)
+
+// users is the load of a plan with a tx_rate. Its requests have the same times, sizes and peers as in the other worlds. A transaction has no
+// signature, and its nonce is its number.
+type users struct {
+	txs      []userTx // by number
+	payload  []byte
+	recorder outcome.TxRecorder
+	height   uint64 // of the last block whose transactions are marked
+	served   int    // the run need not wait for the transactions before this one
+}
+
+type userTx struct {
+	*block.Tx        // nil: not submitted yet
+	peer      *peer  // to which it was submitted
+	height    uint64 // of its block; zero: it is in none
+	repeats   int32  // how many more blocks have it
+	accepted  bool   // the peer has acknowledged it
+	failed    bool   // the peer has not answered
+}
+
+// txCount returns the number of users' transactions in a plan.
+func txCount(plan *scenario.Plan) int {
+	return int(plan.Load.TxRate * (time.Duration(plan.Load.Blocks) * plan.Load.Every.D()).Seconds())
+}
+
+// checkUsers refuses a load of transactions that this world cannot run.
+func checkUsers(plan *scenario.Plan, protocol string) error {
+	switch count, most := txCount(plan), maxTxBytes/(int(plan.Load.TxSize)+txMemory); {
+	case plan.Load.TxRate == 0:
+	case protocol != scenario.Grapevine:
+		return fmt.Errorf("load.tx_rate with protocol %q, which has no transactions: leave it out, or use protocol %s", protocol, scenario.Grapevine)
+	case count < 1 || count > most:
+		return fmt.Errorf("load.tx_rate %v for %d times %s gives %d transactions: the event world runs 1 to %d of %s", plan.Load.TxRate, plan.Load.Blocks, plan.Load.Every, count, most, plan.Load.TxSize)
+	}
+	return nil
+}
+
+func newUsers(plan *scenario.Plan) *users {
+	return &users{txs: make([]userTx, txCount(plan)), payload: make([]byte, plan.Load.TxSize-block.TxOverhead)}
+}
+
+// begin schedules all requests, and returns the instant of the last one.
+func (u *users) begin(w *world) (last instant) {
+	start := w.zero + int64(w.plan.Load.First)
+	w.queue.push(start, handlerFunc((*world).resetTraffic))
+	w.after(0, handlerFunc((*world).maintainMeshes))
+	targets, rng := w.plan.TxPeers(), w.plan.Random("peers", 0)
+	for offered, since := 0, requestEvery; offered < len(u.txs); since += requestEvery {
+		from, to := offered, min(len(u.txs), int(since.Seconds()*w.plan.Load.TxRate)+1)
+		if from == to {
+			continue
+		}
+		p := w.peers[targets[rng.IntN(len(targets))]]
+		offered, last = to, start+int64(since)
+		w.schedule(p, last, handlerFunc(func(w *world) { u.request(w, p, from, to) }))
+	}
+	return last
+}
+
+// request submits the transactions with a range of numbers to a peer.
+func (u *users) request(w *world, p *peer, from, to int) {
+	var txs []*block.Tx
+	for n := from; n < to; n++ {
+		t := block.TxFields{Nonce: uint64(n), Payload: u.payload}.WithSignature(block.Signature{})
+		u.txs[n], txs = userTx{Tx: t, peer: p}, append(txs, t)
+	}
+	u.recorder.Requested(p.number, w.time(), txIDs(txs))
+	if !p.alive {
+		u.fail(txs)
+		return
+	}
+	p.driver.(*grapevine).txs.intake.add(w.time(), txs)
+	p.applyEffects(w)
+}
+
+func txIDs(txs []*block.Tx) []block.ID {
+	ids := make([]block.ID, len(txs))
+	for i, t := range txs {
+		ids[i] = t.ID()
+	}
+	return ids
+}
+
+// acknowledge records that a peer has accepted transactions.
+func (u *users) acknowledge(txs []*block.Tx) {
+	for _, t := range txs {
+		u.txs[t.Nonce].accepted = true
+	}
+	u.recorder.Acknowledged(txIDs(txs))
+}
+
+// fail records that a request gets no answer.
+func (u *users) fail(txs []*block.Tx) {
+	for _, t := range txs {
+		u.txs[t.Nonce].failed = true
+	}
+}
+
+// durable records that a block is in a peer's ledger.
+func (u *users) durable(w *world, p *peer, b *simBlock) {
+	u.recorder.Durable(p.number, b.height, w.time())
+	if b.height <= u.height {
+		return
+	}
+	u.height = b.height
+	u.recorder.Committed(b.height, func() []block.ID { return txIDs(b.body) })
+	for _, t := range b.body {
+		if x := &u.txs[t.Nonce]; x.height == 0 {
+			x.height = b.height
+		} else {
+			x.repeats++
+		}
+	}
+}
+
+// isCommitted says whether a peer's ledger has a transaction.
+func (u *users) isCommitted(p *peer, number uint64) bool {
+	height := u.txs[number].height
+	return height != 0 && height <= p.tip.Height
+}
+
+// isOwed says whether a transaction has to get into a block yet. One whose peer is down or cut off stays in that peer's journal.
+func (t *userTx) isOwed(w *world) bool {
+	return t.Tx != nil && t.height == 0 && !t.failed && w.mustHaveBlocks(t.peer)
+}
+
+// isServed says whether no transaction is owed. It may be called only after the last request and the plan's last event.
+func (u *users) isServed(w *world) bool {
+	for u.served < len(u.txs) && !u.txs[u.served].isOwed(w) {
+		u.served++
+	}
+	return u.served == len(u.txs)
+}
+
+// finish adds the transactions to the outcome.
+func (u *users) finish(w *world) {
+	u.recorder.Fill(w.out, w.timeAt(w.zero))
+	for _, t := range u.txs {
+		switch {
+		case t.accepted && t.isOwed(w):
+			w.out.LostTxs = append(w.out.LostTxs, fmt.Sprintf("number %d of peer %d is there 0 times", t.Nonce, t.peer.number))
+		case t.repeats > 0:
+			w.out.LostTxs = append(w.out.LostTxs, fmt.Sprintf("number %d of peer %d is there %d times", t.Nonce, t.peer.number, 1+t.repeats))
+		}
+	}
+}

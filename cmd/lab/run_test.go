@@ -167,7 +167,7 @@ func TestRunUsage(t *testing.T) {
 		{"run --plot " + dir + "/none/a.svg", cli.ExitUsage, []string{"none"}},
 		{"run --plot a.svg membership", cli.ExitUsage, []string{"a.svg", "membership has no blocks"}},
 		{"run growth --world packets --protocol grapevine", cli.ExitUsage, []string{"10000 peers", "1000 at most"}},
-		{"run --world packets --protocol grapevine,gossipsub " + rate, cli.ExitUsage, []string{"tx_rate", `"gossipsub"`}},
+		{"run --protocol grapevine,fabric " + rate, cli.ExitUsage, []string{"tx_rate", `"fabric"`}},
 		{"run --dir x", cli.ExitUsage, []string{`--dir means nothing in the world "events"`}},
 		{"run --world packets --protocol grapevine --timeout 5s", cli.ExitUsage, []string{`--timeout means nothing in the world "packets"`}},
 		{"run a b", cli.ExitFailed, []string{"at most 1"}},

@@ -1,5 +1,5 @@
 // Package baseline has the protocols that Grapevine is compared with. Its peers are libp2p hosts
-// that spread blocks and do nothing else. They have the same sockets as a node (Config), so they
+// that spread blocks, and with GossipSub also transactions (Config.OnTxs). They have the same sockets as a node (Config), so they
 // run on the same links. Peer speaks GossipSub (go-libp2p-pubsub). FabricPeer speaks Hyperledger
 // Fabric's gossip, whose protocol core is package fabric.
 //

@@ -28,7 +28,7 @@ import (
 	"grapevine/testnet/baseline/fabric"
 )
 
-// Config configures a peer. All fields except Dial are required.
+// Config configures a peer. All fields except Dial and OnTxs are required.
 type Config struct {
 	Seed         [32]byte // of the peer's private key
 	Listen       string   // a QUIC multiaddr
@@ -39,6 +39,8 @@ type Config struct {
 	// OnBlock is called for every block that the peer accepts, its own included. The call must
 	// return quickly.
 	OnBlock func(arrival.Accepted)
+	// OnTxs makes a GossipSub peer also join a topic for transactions. It is called for each batch, the peer's own included.
+	OnTxs func(batch []byte)
 }
 
 // identity returns the private key for a seed.
@@ -229,7 +231,9 @@ type tracer struct{ *node }
 
 // DuplicateMessage implements pubsub.RawTracer.
 func (t tracer) DuplicateMessage(m *pubsub.Message) {
-	t.duplicates.Add(int64(len(m.GetData()) - headBytes))
+	if m.GetTopic() == topicName {
+		t.duplicates.Add(int64(len(m.GetData()) - headBytes))
+	}
 }
 
 // DropRPC implements pubsub.RawTracer: a neighbour's queue was full.
@@ -268,6 +272,7 @@ type Peer struct {
 	pubsub  *pubsub.PubSub
 	topic   *pubsub.Topic
 	sub     *pubsub.Subscription
+	txs     txTopic // zero without Config.OnTxs
 }
 
 // New opens a peer's socket and joins the topic. Largest is the size of the network's largest block in bytes. The
@@ -318,7 +323,7 @@ func (p *Peer) join(largest int) error {
 	if p.sub, err = p.topic.Subscribe(pubsub.WithBufferSize(queue)); err != nil {
 		return fmt.Errorf("subscribing: %w", err)
 	}
-	return nil
+	return p.joinTxs()
 }
 
 // contentID returns the hash of a message as its GossipSub message ID.
@@ -339,7 +344,13 @@ func (p *Peer) Close() error {
 // to the peers in Config.Dial. Call Run only when the host is idle (synctest.Wait): after an earlier
 // dial GossipSub may never send anything to that neighbour.
 func (p *Peer) Run(ctx context.Context) error {
-	return errors.Join(p.runConnected(ctx, 0, p.receive), p.Close())
+	ctx, cancel := context.WithCancel(ctx)
+	var txs sync.WaitGroup
+	txs.Go(func() { p.receiveTxs(ctx) })
+	err := p.runConnected(ctx, 0, p.receive)
+	cancel()
+	txs.Wait()
+	return errors.Join(err, p.Close())
 }
 
 // Each message of a block has a header: the block's height (8 bytes, big-endian), the message's index

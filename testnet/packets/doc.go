@@ -44,6 +44,6 @@
 //
 // A GossipSub peer accepts a block when it has all of the block's messages. Its height is the
 // highest one up to which no block is missing, so its height never grows past a missed block. Its
-// hops are unknown. A peer that speaks Fabric's gossip accepts blocks in order and keeps its
+// hops are unknown. With a tx_rate it also publishes its clients' transactions (baselinetxs.go). A peer that speaks Fabric's gossip accepts blocks in order and keeps its
 // chain over a crash. It has no pool: its blocks have a size and no transactions.
 package packets

@@ -56,8 +56,8 @@ func Check(plan *scenario.Plan, protocol string) error {
 	if plan.Load.TxRate == 0 {
 		return nil
 	}
-	if protocol != grapevine {
-		return fmt.Errorf("load.tx_rate with protocol %q, which has no transactions: leave it out, or use protocol %s", protocol, grapevine)
+	if protocol == fabricProtocol || protocol == enhanced {
+		return fmt.Errorf("load.tx_rate with protocol %q, which has no transactions: leave it out, or use protocol %s, %s or %s", protocol, grapevine, gossipsub, chunked)
 	}
 	for _, e := range plan.Events {
 		if plan.Orderers == 1 && e.Kind == scenario.Kill && slices.Contains(e.Peers, 0) {

@@ -161,6 +161,17 @@ func TestLargeUsersSubmit(t *testing.T) {
 	}
 }
 
+// GossipSub carries each transaction twice, alone and in its block, and each message comes from several neighbours.
+func TestLargeUsersOfGossipSub(t *testing.T) {
+	t.Parallel()
+	p := planned(t, func(s *scenario.Scenario) { s.Peers, s.Load.Blocks, s.Load.TxRate = 4, 1, 50 })
+	o := playing(t, p, gossipsub)
+	judge(t, p, o)
+	if f := o.Row().Txs; f.Acknowledged != 50 || f.AllP50 < 40 || f.AllP99 > 150 || f.Copies < 4 {
+		t.Errorf("the transactions' figures are %+v", *f)
+	}
+}
+
 // Between two transactions the network has nothing to do, and the run is not over.
 func TestLargeUsersTakeTheirTime(t *testing.T) {
 	p := planned(t, func(s *scenario.Scenario) {
@@ -181,7 +192,7 @@ func TestLargeRefusals(t *testing.T) {
 		`protocol "chaos"`:               func(*scenario.Scenario) string { return "chaos" },
 		`1001 peers`:                     func(s *scenario.Scenario) string { s.Peers = 1001; return grapevine },
 		`membership = "static"`:          func(s *scenario.Scenario) string { s.Membership = scenario.Static; return grapevine },
-		`load.tx_rate with protocol "go`: func(s *scenario.Scenario) string { s.Load.TxRate = 1; return gossipsub },
+		`load.tx_rate with protocol "fa`: func(s *scenario.Scenario) string { s.Load.TxRate = 1; return fabricProtocol },
 		`which has no transactions: leave it out, or use protocol grapevine`: func(s *scenario.Scenario) string {
 			s.Load.TxRate = 1
 			return enhanced

@@ -32,7 +32,7 @@ func TestCompatibilityHasTheVersions(t *testing.T) {
 		"`genesis.json`": fmt.Sprint(g.Version), "transaction": fmt.Sprint(tx.Bytes()[0]), "block header": fmt.Sprint(a.Bytes()[0]),
 		"evidence": fmt.Sprint(chain.Equivocation(a, b).Encode()[0]),
 	}
-	for format, in := range map[string]struct{ file, magic string }{"journal": {"mempool/record.go", "GVJ"}, "orderer's lock": {"ordering/lock.go", "GVL"},
+	for format, in := range map[string]struct{ file, magic string }{"journal": {"mempool/record.go", "GVJ"}, "orderer's lock": {"ordering/lockformat.go", "GVL"},
 		"log of an orderer of Raft": {"ordering/wal/record.go", "GVR"}, "log of an orderer of BFT": {"ordering/votelog.go", "GVB"}} {
 		text, err := os.ReadFile(in.file)
 		if err != nil {

@@ -1,9 +1,6 @@
 package ordering
 
 import (
-	"bytes"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,21 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
-)
-
-// The lock file, integers big-endian:
-//
-//	offset  size  field
-//	     0     4  "GVL" and the version, 1
-//	     4    32  genesis ID
-//	    36     8  height
-//	    44    32  ID of the block at that height; at height 0 the genesis ID
-//	    76     4  size n of the block; 0 at height 0 or after a reset
-//	    80     n  canonical encoding of the signed block
-//	  80+n    32  SHA-256 of all bytes before it
-const (
-	lockMagic    = "GVL\x01"
-	lockOverhead = 80 + sha256.Size // the size of a lock file without a block
+	"grapevine/ordering/internal/logfile"
 )
 
 // Lock stores the last block that the orderer has signed. The file is beside the key and not in
@@ -34,17 +17,13 @@ const (
 type Lock struct {
 	path  string        // path of the file; empty: the lock is only in memory
 	steps durable.Steps // for fault injection by tests
+	log   *logfile.File // the open file; nil: the file has version 1, or does not exist
 	state lockState
 	err   error // the error of a failed write; the file then has either the old or the new state
 }
 
-// lockState is the content of a lock file.
-type lockState struct {
-	genesis block.ID
-	height  uint64
-	id      block.ID
-	block   *block.Block // nil at height 0, or after a reset
-}
+// lockGrowth is how much the log of a lock grows before a new one replaces it. Backups copy all of it.
+const lockGrowth = 4 << 20
 
 // ErrNoLock is matched if there is no lock file.
 var ErrNoLock = errors.New("no orderer lock")
@@ -71,42 +50,42 @@ func LostLock(path string, genesisID block.ID) *Lock {
 }
 
 // OpenLock reads the lock file and writes it again. This is necessary because the last process may
-// have been killed between the rename of the file and the sync of the directory: a power failure
-// could then still undo the rename. If there is no file, the error matches ErrNoLock.
+// have been killed between a write and its sync: a power failure could then still undo the
+// write. If there is no file, the error matches ErrNoLock.
 func OpenLock(path string) (*Lock, error) { return openLock(path, nil) }
 
 func openLock(path string, steps durable.Steps) (*Lock, error) {
-	s, raw, err := readLockFile(path)
+	s, err := readLockFile(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := steps.Replace(path, raw, 0o600); err != nil {
+	if err := steps.Replace(path, s.bytes(), 0o600); err != nil {
 		return nil, fmt.Errorf("writing orderer lock %s: %w", path, err)
 	}
 	return &Lock{path: path, steps: steps, state: s}, nil
 }
 
-func readLockFile(path string) (lockState, []byte, error) {
+func readLockFile(path string) (lockState, error) {
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return lockState{}, nil, fmt.Errorf("%w at %s: without it this key signs nothing. If it has never signed a block in this network, run peer start --new-chain; "+
+		return lockState{}, fmt.Errorf("%w at %s: without it this key signs nothing. If it has never signed a block in this network, run peer start --new-chain; "+
 			"else put the lock file back, or, if no other node has the key, start with --reset-lock, which catches up from peers first", ErrNoLock, path)
 	}
 	if err != nil {
-		return lockState{}, nil, fmt.Errorf("reading orderer lock: %w", err)
+		return lockState{}, fmt.Errorf("reading orderer lock: %w", err)
 	}
-	s, err := decodeLock(raw)
+	s, err := decodeLockFile(raw)
 	if err != nil {
-		return lockState{}, nil, fmt.Errorf("orderer lock %s: %w: put back an undamaged copy of the latest lock, or, if no other node has the key, move the file away and start with --reset-lock, which catches up from peers first", path, err)
+		return lockState{}, fmt.Errorf("orderer lock %s: %w: put back an undamaged copy of the latest lock, or, if no other node has the key, move the file away and start with --reset-lock, which catches up from peers first", path, err)
 	}
-	return s, raw, nil
+	return s, nil
 }
 
 // VerifyLock checks a lock file without changing it, and returns the height of the lock. It returns
 // an error if the file is damaged, belongs to another network, or contradicts a ledger with the given
 // tip. If there is no file, the error matches ErrNoLock.
 func VerifyLock(path string, genesisID block.ID, tip block.Tip) (height uint64, err error) {
-	s, _, err := readLockFile(path)
+	s, err := readLockFile(path)
 	if err != nil {
 		return 0, err
 	}
@@ -158,12 +137,29 @@ func (l *Lock) advance(b *block.Block) error {
 		l.state = next
 		return nil
 	}
-	if err := l.steps.Replace(l.path, next.bytes(), 0o600); err != nil {
-		l.err = fmt.Errorf("writing orderer lock %s: %w; nothing more is signed until the node is started again", l.path, err)
+	if l.log == nil {
+		l.log = logfile.New(l.path, lockLogMagic, l.state.genesis)
+		l.log.Steps, l.log.Growth = l.steps, lockGrowth
+	}
+	if err := l.log.Save(next, next); err != nil {
+		l.err = fmt.Errorf("writing orderer lock %s: %w; nothing more is signed until the node is started again", l.path, errors.Unwrap(err))
 		return l.err
 	}
 	l.state = next
 	return nil
+}
+
+// closeLog closes the log, and replaces it by a file of version 1, which is smaller, and which earlier releases can read. After a failed
+// write it leaves the file as it is. The lock remains usable.
+func (l *Lock) closeLog() error {
+	if l.log == nil {
+		return nil
+	}
+	err := l.log.Close()
+	if l.log = nil; err != nil || l.err != nil {
+		return err
+	}
+	return l.steps.Replace(l.path, l.state.bytes(), 0o600)
 }
 
 // reset sets the lock to the ledger's tip, which must be higher than the lock. Before that, the operator
@@ -175,57 +171,13 @@ func (l *Lock) reset(tip block.Tip) error {
 		l.state = next
 		return nil
 	}
-	if err := l.steps.Replace(l.path, next.bytes(), 0o600); err != nil {
+	err := l.closeLog()
+	if err == nil {
+		err = l.steps.Replace(l.path, next.bytes(), 0o600)
+	}
+	if err != nil {
 		return fmt.Errorf("resetting orderer lock %s: %w", l.path, err)
 	}
 	l.state = next
 	return nil
-}
-
-// bytes returns the content of the lock file.
-func (s lockState) bytes() []byte {
-	var body []byte
-	if s.block != nil {
-		body = s.block.Bytes()
-	}
-	b := append(make([]byte, 0, lockOverhead+len(body)), lockMagic...)
-	b = append(b, s.genesis[:]...)
-	b = binary.BigEndian.AppendUint64(b, s.height)
-	b = append(b, s.id[:]...)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(body)))
-	b = append(b, body...)
-	sum := sha256.Sum256(b)
-	return append(b, sum[:]...)
-}
-
-func decodeLock(raw []byte) (lockState, error) {
-	if len(raw) < lockOverhead {
-		return lockState{}, fmt.Errorf("%d bytes, want at least %d", len(raw), lockOverhead)
-	}
-	content, sum := raw[:len(raw)-sha256.Size], raw[len(raw)-sha256.Size:]
-	if want := sha256.Sum256(content); !bytes.Equal(sum, want[:]) {
-		return lockState{}, errors.New("its checksum is wrong")
-	}
-	if string(raw[:4]) != lockMagic {
-		return lockState{}, fmt.Errorf("it begins with %q: this software reads %q", raw[:4], lockMagic)
-	}
-	s := lockState{genesis: block.ID(raw[4:36]), height: binary.BigEndian.Uint64(raw[36:]), id: block.ID(raw[44:76])}
-	body := content[80:]
-	if n := binary.BigEndian.Uint32(raw[76:]); uint64(n) != uint64(len(body)) {
-		return lockState{}, fmt.Errorf("it has %d bytes for a block of %d bytes", len(body), n)
-	}
-	if s.height == 0 && s.id != s.genesis {
-		return lockState{}, fmt.Errorf("at height 0 its block ID is %s, not the genesis ID", s.id.Short())
-	}
-	if len(body) == 0 {
-		return s, nil
-	}
-	var err error
-	if s.block, err = block.Decode(body); err != nil {
-		return lockState{}, err
-	}
-	if s.block.Genesis != s.genesis || s.block.Height != s.height || s.block.ID() != s.id {
-		return lockState{}, fmt.Errorf("its fields have height %d and block %s, but its block has height %d and ID %s", s.height, s.id.Short(), s.block.Height, s.block.ID().Short())
-	}
-	return s, nil
 }

@@ -138,7 +138,7 @@ func TestLockDecoding(t *testing.T) {
 		{"nothing", nil, "0 bytes, want at least 112"},
 		{"cut", good[:len(good)-1], "checksum"},
 		{"longer", append(slices.Clone(good), 0), "checksum"},
-		{"another version", edit(func(b []byte) []byte { b[3] = 2; return b }), "this software reads"},
+		{"another version", edit(func(b []byte) []byte { b[3] = 3; return b }), "this software reads"},
 		{"more than the block", edit(func(b []byte) []byte { return append(b, 0) }), "a block of "},
 		{"a block cut short", edit(func(b []byte) []byte {
 			binary.BigEndian.PutUint32(b[76:], uint32(len(b)-81))
@@ -188,54 +188,89 @@ func (f *fault) durable(step string, do func() error) error {
 	return errDisk
 }
 
-// Each step of writing the lock fails. The file then has the old or the new content, complete, and
-// this process signs nothing more, since it does not know which.
+// Each step of writing the lock fails: those that begin the log, and those that append to it. The file then has the old or the new
+// content, complete, and this process signs nothing more, since it does not know which.
 func TestLockCrashMatrix(t *testing.T) {
 	n := newNetwork()
 	one := n.on(n.start(), 1)
-	two, other := n.on(one.Tip(), 2), n.on(one.Tip(), 3)
-	steps := []string{"write", "sync", "name", "sync directory"}
+	blocks := []*block.Block{one, n.on(one.Tip(), 2)}
+	opening := []string{"write", "sync", "name", "sync directory"}
+	steps := append(slices.Clone(opening), "append", "sync appended")
 	for i, step := range steps {
 		for _, done := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, done=%v", step, done), func(t *testing.T) {
 				path := newLock(t, n)
-				f := &fault{n: 2*len(steps) + i + 1, done: done} // after opening and one write
+				f := &fault{n: len(opening) + i + 1, done: done}
 				l, err := openLock(path, f.durable)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if err := l.advance(one); err != nil {
-					t.Fatal(err)
+				before, failing := n.start(), blocks[i/len(opening)]
+				if failing != one {
+					if err := l.advance(one); err != nil {
+						t.Fatal(err)
+					}
+					before = one.Tip()
 				}
-				err = l.advance(two)
+				err = l.advance(failing)
 				if !errors.Is(err, errDisk) || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "nothing more is signed") {
 					t.Fatalf("error is %v", err)
 				}
-				if !slices.Equal(f.steps, slices.Concat(steps, steps, steps[:i+1])) {
-					t.Fatalf("steps are %q", f.steps)
-				}
-				if l.ID() != one.ID() {
+				if l.ID() != before.ID {
 					t.Error("the lock claims what may not be on the disk")
 				}
-				if err := l.advance(other); !errors.Is(err, errDisk) {
+				if err := l.advance(n.on(before, 3)); !errors.Is(err, errDisk) {
 					t.Fatalf("another block after a failed write: %v", err)
 				}
-				want, err := one, error(nil)
-				if step == "sync directory" || step == "name" && done {
-					want = two
+				if err := l.closeLog(); err != nil || !slices.Equal(f.steps, slices.Concat(opening, steps[:i+1])) {
+					t.Fatalf("steps are %q, %v", f.steps, err)
 				}
 				l = mustOpenLock(t, path)
-				if l.ID() != want.ID() || !bytes.Equal(l.Block().Bytes(), want.Bytes()) {
-					t.Fatalf("the file has height %d, %s, want %d, %s", l.Height(), l.ID(), want.Height, want.ID())
+				if isWritten := strings.HasPrefix(step, "sync ") || done && (step == "name" || step == "append"); !isWritten {
+					if l.ID() != before.ID {
+						t.Fatalf("the file has height %d, %s, want %d, %s", l.Height(), l.ID(), before.Height, before.ID)
+					}
+					if err := l.advance(failing); err != nil {
+						t.Fatalf("opened again, it cannot continue: %v", err)
+					}
+					l = mustOpenLock(t, path)
 				}
-				if want == one {
-					err = l.advance(two)
-				}
-				if err != nil || mustOpenLock(t, path).Height() < want.Height {
-					t.Errorf("opened again, it cannot go on: %v", err)
+				if l.ID() != failing.ID() || !bytes.Equal(l.Block().Bytes(), failing.Bytes()) {
+					t.Errorf("the file has height %d, %s, want %d, %s", l.Height(), l.ID(), failing.Height, failing.ID())
 				}
 			})
 		}
+	}
+}
+
+// The log of a killed orderer has the last block whose record is complete, and is refused if a bit has changed. A stop leaves version 1.
+func TestLockLog(t *testing.T) {
+	n := newNetwork()
+	path := newLock(t, n)
+	l, one := mustOpenLock(t, path), n.on(n.start(), 1)
+	two := n.on(one.Tip(), 2)
+	if err := errors.Join(l.advance(one), l.advance(two)); err != nil {
+		t.Fatal(err)
+	}
+	raw, err := os.ReadFile(path)
+	if s, decodeErr := decodeLockFile(raw); err != nil || decodeErr != nil || s.id != two.ID() || string(raw[:4]) != lockLogMagic {
+		t.Fatalf("the log is at height %d: %v, %v", s.height, err, decodeErr)
+	}
+	if s, err := decodeLockFile(raw[:len(raw)-1]); err != nil || s.id != one.ID() {
+		t.Errorf("with a torn record the log is at height %d, %v", s.height, err)
+	}
+	for i := range raw {
+		raw[i] ^= 1
+		if s, err := decodeLockFile(raw); err == nil {
+			t.Fatalf("with a changed bit at %d the log is at height %d", i, s.height)
+		}
+		raw[i] ^= 1
+	}
+	if err := l.closeLog(); err != nil {
+		t.Fatal(err)
+	}
+	if raw, err := os.ReadFile(path); err != nil || !bytes.Equal(raw, l.state.bytes()) {
+		t.Errorf("after a stop the file has %x, %v: want version 1", raw, err)
 	}
 }
 

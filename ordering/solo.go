@@ -97,6 +97,7 @@ func NewSolo(cfg SoloConfig) (*Solo, error) {
 func (s *Solo) Run(ctx context.Context, propose func(context.Context, *block.Block) error) error {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
+	defer s.closeLock()
 	for {
 		// Get the channels before the state is read, so that no change is missed.
 		advanced, changed := s.cfg.Advanced(), s.cfg.Pool.Changed()
@@ -130,6 +131,13 @@ func (s *Solo) Run(ctx context.Context, propose func(context.Context, *block.Blo
 		case <-changed:
 		case <-due:
 		}
+	}
+}
+
+// closeLock ends the writes to the lock. A failure loses nothing, since the next start reads the lock's log as well.
+func (s *Solo) closeLock() {
+	if err := s.cfg.Lock.closeLog(); err != nil {
+		s.cfg.Logger.Info("the orderer's lock remains a log, which earlier releases cannot read", "lock", s.cfg.Lock.path, "err", err)
 	}
 }
 

@@ -162,23 +162,24 @@ func TestSoloTimeGoesForward(t *testing.T) {
 // transactions each time.
 func TestSoloCrashMatrix(t *testing.T) {
 	const opening, writes = 4, 4
-	for step := range 3 * writes {
+	for step := range 3 * 2 * writes { // each run begins the lock's log, and closes it
+		crashes := 1 - step/writes%2 // a failure while the log is closed is harmless
 		for _, done := range []bool{false, true} {
 			t.Run(fmt.Sprintf("step %d, done=%v", step, done), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { soloCrash(t, &fault{n: opening + step + 1, done: done}, 0) })
+				synctest.Test(t, func(t *testing.T) { soloCrash(t, &fault{n: opening + step + 1, done: done}, 0, crashes) })
 			})
 		}
 	}
 	for height := uint64(1); height <= 3; height++ {
 		t.Run(fmt.Sprintf("block %d has left", height), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { soloCrash(t, &fault{}, height) })
+			synctest.Test(t, func(t *testing.T) { soloCrash(t, &fault{}, height, 1) })
 		})
 	}
 }
 
 // soloCrash makes three blocks, with a fault in the lock, or with a crash after the block at height
 // left was proposed.
-func soloCrash(t *testing.T, f *fault, left uint64) {
+func soloCrash(t *testing.T, f *fault, left uint64, wantCrashes int) {
 	b := newBench(t)
 	var err error
 	if b.cfg.Lock, err = openLock(b.path, f.durable); err != nil {
@@ -205,7 +206,7 @@ func soloCrash(t *testing.T, f *fault, left uint64) {
 			b.restart(t)
 		}
 	}
-	if b.Tip().Height < 3 || crashes != 1 {
+	if b.Tip().Height < 3 || crashes != wantCrashes {
 		t.Fatalf("the chain is at %d after %d crashes", b.Tip().Height, crashes)
 	}
 	at := make(map[uint64]block.ID)

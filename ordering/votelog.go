@@ -75,6 +75,9 @@ func readVoteLog(path string, network block.ID) (l *voteLog, err error) {
 	return l, nil
 }
 
+// voteReserve is the logfile.File.Reserve of a log: it suffices for some fifty small blocks.
+const voteReserve = 128 << 10
+
 // save stores a state and its block, which may be nil. When it returns nil, both are synced.
 func (l *voteLog) save(state bft.State, body *block.Block) error {
 	change := voteRecord{state, body}
@@ -82,5 +85,6 @@ func (l *voteLog) save(state bft.State, body *block.Block) error {
 		change.body = nil
 	}
 	l.voteRecord = voteRecord{state, body}
+	l.file.Reserve = voteReserve
 	return l.file.Save(change, l.voteRecord)
 }

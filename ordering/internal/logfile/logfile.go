@@ -1,4 +1,4 @@
-// Package logfile is the file in which one of several orderers stores its state, whatever its protocol. Each change is one record, one
+// Package logfile is the file in which an orderer stores its state, whatever its protocol. Each change is one record, one
 // write and one sync. When the file has grown enough, a new one replaces it, which begins with the whole state.
 //
 // # Invariants
@@ -48,12 +48,17 @@ type File struct {
 	Growth int64         // see maxGrowth
 	Torn   int           // the size of the last write if a crash had interrupted it, and otherwise zero
 
+	// Reserve is the number of zeros by which a small record extends the file. The next records then change no metadata of the file
+	// system, so that their sync takes a third of the time. A copy that is made during such a write may be damaged.
+	Reserve int
+
 	head   head
 	file   *os.File // nil until Rewrite
 	number uint64   // of the last record
-	size   int64
-	first  int64 // size of the file after its first record
-	err    error // of a failed write: the file then has either the old or the new state
+	size   int64    // without the reserve
+	end    int64    // size with the reserve
+	first  int64    // size of the file after its first record
+	err    error    // of a failed write: the file then has either the old or the new state
 }
 
 // New returns a log whose first write replaces an existing file. Only the owner may read it, as for the orderer's lock.
@@ -85,23 +90,35 @@ func Read(path, magic string, network block.ID, apply func(content []byte) error
 // Err returns the error of a failed write. Nothing can be written after it, until the file is read again.
 func (f *File) Err() error { return f.err }
 
-// Size returns the size of the file.
+// Size returns the size of the file, without the reserve.
 func (f *File) Size() int64 { return f.size }
 
 // Save appends a change, or replaces the file by one with the whole state. When it returns nil, everything is synced.
 func (f *File) Save(change, whole Content) error {
-	if f.err != nil || f.file == nil || f.size-f.first >= f.Growth || f.number >= MaxRecords {
+	if f.err != nil || f.file == nil || f.size-f.first >= f.Growth || f.number >= MaxRecords || f.isDetached() {
 		return f.Rewrite(whole)
 	}
 	f.number++
 	r := f.head.record(f.number, change)
 	defer diskwatch.Begin(f.Path)()
-	err := f.Steps.Do("append", func() error { _, err := f.file.WriteAt(r, f.size); return err })
-	if err == nil {
-		err = f.Steps.Do("sync appended", f.file.Sync)
+	at := f.size
+	if f.size += int64(len(r)); f.size > f.end && len(r) < f.Reserve/8 {
+		r = append(r, make([]byte, f.Reserve)...)
 	}
-	f.size += int64(len(r))
+	f.end = max(f.end, at+int64(len(r)))
+	err := f.Steps.Do("append", func() error { _, err := f.file.WriteAt(r, at); return err })
+	if err == nil {
+		err = f.Steps.Do("sync appended", func() error { return syncData(f.file) })
+	}
 	return f.fail(err)
+}
+
+// isDetached reports whether the open file has been deleted or replaced, so that the next start would not find what is appended to it.
+func (f *File) isDetached() bool {
+	defer diskwatch.Begin(f.Path)()
+	open, openErr := f.file.Stat()
+	named, namedErr := os.Stat(f.Path)
+	return openErr != nil || namedErr != nil || !os.SameFile(open, named)
 }
 
 // Rewrite replaces the file by one that has the whole state in a single record. A crash leaves either the old file or the new one.
@@ -122,7 +139,7 @@ func (f *File) Rewrite(whole Content) error {
 	}
 	old := f.file
 	f.file, f.number, f.size = file, 1, int64(sector+len(r))
-	f.first = f.size
+	f.first, f.end = f.size, f.size
 	if old != nil {
 		return f.fail(old.Close()) // everything in it has been synced
 	}

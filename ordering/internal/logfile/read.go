@@ -64,7 +64,9 @@ func Parse(raw []byte, magic string, apply func(content []byte) error) (*File, e
 		content, size, err := h.recordAt(raw[min(at, len(raw)):], number)
 		if errors.Is(err, errTorn) {
 			if number > 1 && h.isLast(raw[at:]) { // the first one was synced before the file got its name
-				f.Torn = len(raw) - at
+				if rest := raw[at:]; int(zeroSectors(rest))*sector < len(rest) { // otherwise it is the reserve
+					f.Torn = len(rest)
+				}
 				break
 			}
 			err = ErrDamaged

@@ -1,0 +1,52 @@
+package logfile
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"grapevine/block"
+)
+
+type text string
+
+func (t text) Size() int                { return len(t) }
+func (t text) AppendTo(b []byte) []byte { return append(b, t...) }
+
+// Records in the reserve are read like others. The reserve is no torn write, and hides neither one nor damage.
+func TestReserve(t *testing.T) {
+	const magic = "TST\x01"
+	f := New(filepath.Join(t.TempDir(), "log"), magic, block.ID{1})
+	f.Reserve = 32 * sector
+	defer f.Close()
+	long := strings.Repeat("x", 2*sector)
+	saved := []string{"first", "extends", "inside", strings.Repeat("beyond the reserve", sector*2), "extends again", long}
+	for _, s := range saved {
+		if err := f.Save(text(s), text(s)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	raw, err := os.ReadFile(f.Path)
+	if want := int(f.Size()) + f.Reserve - padded(len(long)); err != nil || len(raw) != want {
+		t.Fatalf("the file has %d bytes, %v: want %d", len(raw), err, want)
+	}
+	parse := func() (records []string, torn bool, err error) {
+		f, err := Parse(raw, magic, func(c []byte) error { records = append(records, string(c)); return nil })
+		return records, err == nil && f.Torn > 0, err
+	}
+	if got, torn, err := parse(); err != nil || torn || !slices.Equal(got, saved) {
+		t.Errorf("%d records, torn: %v, %v", len(got), torn, err)
+	}
+	middle := raw[f.Size()-2*sector:][:sector] // of the last record
+	middle[0]++
+	if _, _, err := parse(); !errors.Is(err, ErrDamaged) {
+		t.Errorf("with a changed byte: %v", err)
+	}
+	clear(middle)
+	if got, torn, err := parse(); err != nil || !torn || !slices.Equal(got, saved[:len(saved)-1]) {
+		t.Errorf("with a sector that was not written: %d records, torn: %v, %v", len(got), torn, err)
+	}
+}

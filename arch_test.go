@@ -50,8 +50,9 @@ var packages = []struct {
 	{"dissemination/observe", "block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival", "a core: what blocks' arrivals are told to whom, no clock, no network"},
 	{"dissemination/protocol", "block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival dissemination/fresh dissemination/spread dissemination/catchup dissemination/observe", "a peer's behaviour, once: no driver decides"},
 	{"dissemination/txs", "block p2p/wire", "a core: hashes, no transactions, no network"},
+	{"internal/txroute", "block p2p/wire dissemination/message dissemination/deadline dissemination/txs", "a core: which way transactions take, no signatures, no pool, no network"},
 	{"internal/finality", "block chain p2p/wire dissemination/message", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
-	{"dissemination", "genesis internal/intercept internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",
+	{"dissemination", "internal/txroute genesis internal/intercept internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",
 		"the driver joins the cores to network, pool and ledger"},
 
 	{"ledger", "internal/diskwatch ledger/internal/badgerfiles internal/dirglob block chain durable genesis internal/amount", "it keeps the bytes of what the chain takes: it knows no rules, no peers and no pool"},
@@ -208,7 +209,7 @@ var guards = []struct {
 var cores = []string{
 	"block", "chain", "proof", "coding/code.go", "coding/cap.go", "coding/geometry.go", "coding/tree.go", "p2p/wire", "p2p/membership", "dissemination/message", "dissemination/arrival", "dissemination/effect",
 	"dissemination/deadline", "dissemination/fresh", "dissemination/spread", "dissemination/catchup", "dissemination/observe", "dissemination/protocol", "dissemination/txs", "p2p/pairing.go", "p2p/score.go", "ordering/cutter.go", "ordering/quorum.go", "ordering/raft",
-	"internal/finality", "testnet/baseline/fabric",
+	"internal/finality", "internal/txroute", "testnet/baseline/fabric",
 }
 
 const coreWhy = "a core gets time, randomness and bytes as arguments, so that a seed replays it exactly"

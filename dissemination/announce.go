@@ -7,6 +7,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/internal/txroute"
 	"grapevine/p2p/wire"
 )
 
@@ -137,6 +138,9 @@ const earlyResetInterval = time.Second
 // noteSigned records a verified header that this peer does not have.
 func (l *loop) noteSigned(now time.Time, h *block.Header) {
 	isHighest := h.Height > l.highestSigned.Load()
+	if h.Height > l.cfg.Ledger.Tip().Height {
+		l.publisher.with((*txroute.Core).BlockPending)
+	}
 	if isHighest {
 		l.highestSigner = h.Producer
 		l.highestSignedAt.Store(now.UnixNano())

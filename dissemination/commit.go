@@ -12,6 +12,7 @@ import (
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
+	"grapevine/internal/txroute"
 	"grapevine/ledger"
 	"grapevine/p2p"
 )
@@ -95,6 +96,11 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 			txs[i].Arrived = at
 		}
 	}
+	l.publisher.with(func(c *txroute.Core, _ time.Time) {
+		for i, t := range b.Txs {
+			txs[i].Routed = c.IsRouted(t.ID())
+		}
+	})
 	described := message.Describe(&b.Header)
 	if !l.makeRoomForOwn(now, &described, &b.Header) || !l.core.Propose(now, described, txs) {
 		done <- errHeightTaken
@@ -242,6 +248,7 @@ func (d *Driver) finishCommit(before *chain.Rules, b *block.Block) {
 		d.rulesChanged(before, r, b.Tip())
 	}
 	d.cfg.Pool.Committed(time.Now(), b.Height, b.Txs)
+	d.publisher.committed(b, d.highestSigned.Load() <= b.Height)
 	d.admission.onCommitted(time.Now(), d.createdAt(b), b)
 	d.post(func(l *loop, now time.Time) { l.handleDurable(now, b) })
 }

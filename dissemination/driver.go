@@ -61,6 +61,8 @@ type Config struct {
 	Host     Host
 	Protocol protocol.Config
 	Txs      txs.Config
+	// GossipTxs sends the transactions of this node's clients to every pool, instead of routing them to the orderers.
+	GossipTxs bool
 	// Seed makes the cores' random choices repeatable.
 	Seed uint64
 	// OnAccepted is called for each accepted block, in height order, from the driver's loop, and must not block.
@@ -182,10 +184,10 @@ func New(cfg Config) *Driver {
 	d.relayLimit = newRateLimit(laneBurst, d.done)
 	d.answers = newAnswerBudget(cfg.Host)
 	d.credits = newCredits()
-	d.poolSync = newPoolSync(d)
 	d.pushed = newPushedTxs(d.done)
 	d.admission = newAdmission(cfg.Pool, now)
 	d.publisher = newPublisher(d)
+	d.poolSync = newPoolSync(d)
 	d.loop = newLoop(d, now)
 	return d
 }

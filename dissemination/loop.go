@@ -222,7 +222,7 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 		}
 	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards:
 		// These messages are complete already.
-	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs:
+	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
 		// The core never sends these messages. Other methods of the driver do.
 	}
 	l.sendToAll(now, x.To, x.Msg)

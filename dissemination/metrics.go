@@ -124,6 +124,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(heightDesc, float64(c.d.cfg.Ledger.Tip().Height), "durable")
 	gauge(inProgressDesc, float64(s.Pending))
 	ch <- prometheus.MustNewConstMetric(duplicateBytesDesc, prometheus.CounterValue, float64(s.DuplicateBytes))
+	sent := c.d.publisher.stats()
 	for _, x := range []struct {
 		core, event string
 		n           uint64
@@ -140,6 +141,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		{"catch-up", "request", s.Catchup.Requests}, {"catch-up", "timeout", s.Catchup.Timeouts}, {"catch-up", "failure", s.Catchup.Failures},
 		{"catch-up", "block", s.Catchup.Blocks}, {"catch-up", "double", s.Catchup.Duplicates},
 		{"txs", "exchange", s.txs.Exchanges}, {"txs", "timeout", s.txs.Timeouts}, {"txs", "lacked", s.txs.Missing},
+		{"txs", "direct", sent.Direct}, {"txs", "routed", sent.Routed}, {"txs", "gossiped", sent.Gossiped}, {"txs", "fell-back", sent.FellBack},
+		{"txs", "relayed", sent.Relayed}, {"txs", "not-relayed", sent.Dropped},
 	} {
 		ch <- prometheus.MustNewConstMetric(eventsDesc, prometheus.CounterValue, float64(x.n), x.core, x.event)
 	}

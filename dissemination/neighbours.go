@@ -10,6 +10,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/internal/refusal"
+	"grapevine/internal/txroute"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -142,6 +143,8 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	l.unadmitted.remove(p)
 	l.neighbours = append(l.neighbours, p)
 	l.updateReach()
+	delay := l.cfg.Host.Path(p).Delay
+	l.publisher.with(func(c *txroute.Core, now time.Time) { c.PeerUp(now, p, hello.VersionHigh >= p2p.VersionRouting, delay) })
 	l.core.PeerUp(now, p, hello.Tip, hello.Base)
 	if hello.VersionHigh >= p2p.VersionObserve {
 		l.core.SupportsObserve(now, p)
@@ -163,6 +166,7 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 func (l *loop) removeNeighbour(now time.Time, p wire.PeerID) {
 	l.neighbours = slices.DeleteFunc(l.neighbours, func(q wire.PeerID) bool { return q == p })
 	l.updateReach()
+	l.publisher.with(func(c *txroute.Core, now time.Time) { c.PeerDown(now, p) })
 	l.core.PeerDown(now, p)
 	l.finality.PeerDown(p)
 	delete(l.knowsRefutations, p)

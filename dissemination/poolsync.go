@@ -22,7 +22,8 @@ type poolSync struct {
 	addTxs func(...*receivedTxs)
 	post   func(event)
 
-	isBehind func() bool // see Driver.isBehind
+	isBehind  func() bool // see Driver.isBehind
+	settleAge func() time.Duration
 
 	answerLimit *rateLimit // limits answers to Inventory and Want
 	limits      func() block.Limits
@@ -38,7 +39,7 @@ type outstanding struct{ txs, answers int }
 func newPoolSync(d *Driver) *poolSync {
 	return &poolSync{
 		pool: d.cfg.Pool,
-		send: d.sendAnswer, addTxs: d.addTxs, post: d.post, isBehind: d.isBehind,
+		send: d.sendAnswer, addTxs: d.addTxs, post: d.post, isBehind: d.isBehind, settleAge: d.publisher.settleAge,
 		answerLimit: newRateLimit(0, d.done), limits: d.limits, outstanding: map[wire.PeerID]outstanding{}, connectedAt: map[wire.PeerID]time.Time{},
 	}
 }
@@ -138,14 +139,14 @@ func (d *Driver) isBehind() bool {
 	return d.HighestSigned() > d.cfg.Ledger.Tip().Height+maxBehind && time.Since(time.Unix(0, d.highestSignedAt.Load())) < behindTTL
 }
 
-// settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Gossip may
-// still be delivering later ones. A new neighbour has missed that gossip: the result is then zero, so that the comparison considers
+// settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Later ones may
+// still be on their way, by gossip or towards the orderers. A new neighbour has missed that gossip: the result is then zero, so that the comparison considers
 // all transactions.
-func settledBy(now time.Time, isNew bool) time.Time {
+func (p *poolSync) settledBy(now time.Time, isNew bool) time.Time {
 	if isNew {
 		return time.Time{}
 	}
-	return now.Add(-txs.SettleAge)
+	return now.Add(-p.settleAge())
 }
 
 // sendInventory sends the hashes of a range of the pool.
@@ -154,7 +155,7 @@ func (p reconciler) sendInventory(now time.Time, x txs.SendInventory) {
 		p.core.Skip(x.To)
 		return
 	}
-	hashes, covered := p.pool.InventoryBefore(x.Salt, settledBy(now, x.First), x.Low, math.MaxUint64, message.MaxHashes)
+	hashes, covered := p.pool.InventoryBefore(x.Salt, p.settledBy(now, x.First), x.Low, math.MaxUint64, message.MaxHashes)
 	p.core.InventorySent(x.To, covered)
 	p.send(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
 }
@@ -171,7 +172,7 @@ func (p *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
 		return
 	}
 	now := time.Now()
-	own, covered := p.pool.InventoryBefore(m.Salt, settledBy(now, p.isNew(now, from)), m.Low, m.High, message.MaxHashes)
+	own, covered := p.pool.InventoryBefore(m.Salt, p.settledBy(now, p.isNew(now, from)), m.Low, m.High, message.MaxHashes)
 	var missing []uint64
 	if p.pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
 		missing = p.pool.Unknown(m.Salt, difference(atMost(m.Hashes, covered), own))

@@ -1,15 +1,15 @@
 package dissemination
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
-	"grapevine/dissemination/txs"
+	"grapevine/internal/txroute"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -18,134 +18,153 @@ import (
 // submitters wait.
 const maxQueuedSubmissions = 256
 
-// publisher sends submitted transactions to all members. It collects them into batches, and sends each batch either to
-// all neighbours directly or by GossipSub, whose Publish may block for a while.
+// publisher drives the core that sends and relays new transactions. It has a goroutine of its own, since GossipSub's Publish may
+// block for a while, and since the driver's loop should not do work for each transaction.
 type publisher struct {
 	send       func(to wire.PeerID, m message.Message, encoded []byte) bool
 	host       Host
 	metrics    metrics
 	log        *slog.Logger
 	queue      chan []*block.Tx
+	wake       chan struct{} // the core has something to do before wakeAt
 	done       chan struct{} // closed when run ends
-	batcher    txs.Batcher   // owned by run
 	overflowed func()        // called when most queues to neighbours are full, or GossipSub has dropped messages
+	overflows  uint64        // owned by run; GossipSub's count after the last batch
 
-	mu          sync.Mutex
-	uplink      txs.Uplink    // guarded by mu
-	directPeers []wire.PeerID // guarded by mu; all neighbours if nearly all members are neighbours, otherwise nil
+	mu      sync.Mutex
+	core    *txroute.Core    // guarded by mu
+	effects []txroute.Effect // guarded by mu; not carried out yet
+	wakeAt  time.Time        // guarded by mu; the deadline that run waits for; zero: none
 }
 
 func newPublisher(d *Driver) *publisher {
+	cfg := txroute.Config{
+		Self: d.cfg.Self, FullMeshMax: cmp.Or(d.cfg.Protocol.FullMeshMax, d.cfg.Protocol.Full), MeshDegree: p2p.MeshDegree, Gossip: d.cfg.GossipTxs,
+		Preferred: d.cfg.Host.Selected, InPool: d.cfg.Pool.Has,
+	}
 	return &publisher{
-		send: d.sendBytes, host: d.cfg.Host, metrics: d.metrics, log: d.log, overflowed: d.admission.overflowed,
-		queue: make(chan []*block.Tx, maxQueuedSubmissions), done: make(chan struct{}),
+		send: d.sendBytes, host: d.cfg.Host, metrics: d.metrics, log: d.log, overflowed: d.admission.overflowed, core: txroute.New(cfg, d.cfg.Seed),
+		queue: make(chan []*block.Tx, maxQueuedSubmissions), wake: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 }
 
-// run publishes until ctx ends.
+// with calls fn with the core, and leaves the effects to run. Any goroutine may call it.
+func (p *publisher) with(fn func(c *txroute.Core, now time.Time)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fn(p.core, time.Now())
+	p.effects = append(p.effects, p.core.Effects()...)
+	if at := p.core.Deadline(); len(p.effects) > 0 || !at.IsZero() && (p.wakeAt.IsZero() || at.Before(p.wakeAt)) {
+		select {
+		case p.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// run carries out the core's effects until ctx ends.
 func (p *publisher) run(ctx context.Context) error {
 	defer close(p.done)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var overflows uint64
 	for {
-		var due <-chan time.Time // nil while no batch is queued, so that the select below never chooses it
-		if at := p.batcher.Deadline(); !at.IsZero() {
-			timer.Reset(time.Until(at))
-			due = timer.C
-		}
+		var submitted []*block.Tx
 		select {
 		case <-ctx.Done():
 			return nil
-		case list := <-p.queue:
-			p.batcher.Add(list...)
-			continue // other submissions may be queued, and fit into the same batch
-		case <-due:
+		case submitted = <-p.queue:
+		case <-p.wake:
+		case <-timer.C:
 		}
-		now := time.Now()
-		if batch := p.batcher.Peek(now); len(batch) > 0 {
-			overflows = p.publish(now, batch, overflows)
+		effects, next := p.tick(submitted)
+		for _, x := range effects {
+			switch x := x.(type) {
+			case txroute.Send:
+				p.sendToEach(x)
+			case txroute.Gossip:
+				p.gossip(x.Txs)
+			}
+		}
+		if timer.Stop(); !next.IsZero() {
+			timer.Reset(time.Until(next))
 		}
 	}
 }
 
-// publish sends a batch, and returns GossipSub's overflow count. Overflows is the previous count.
-func (p *publisher) publish(now time.Time, batch []*block.Tx, overflows uint64) uint64 {
-	m := &message.Txs{Txs: batch, Pushed: true}
-	b := message.Encode(m)
-	if p.sendToAll(m, b) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.batcher.SentTo(now, len(batch), len(p.directPeers))
-		return overflows
+// tick passes submitted transactions to the core, and returns its effects and its next deadline.
+func (p *publisher) tick(submitted []*block.Tx) ([]txroute.Effect, time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	p.core.Submit(now, submitted)
+	for range len(p.queue) { // other submissions fit into the same batch
+		p.core.Submit(now, <-p.queue)
 	}
-	p.batcher.Sent(now, len(batch))
+	p.core.Tick(now)
+	effects := append(p.effects, p.core.Effects()...)
+	p.effects, p.wakeAt = nil, p.core.Deadline()
+	return effects, p.wakeAt
+}
+
+// sendToEach sends a message. Transactions for which a queue has no room arrive by gossip or reconciliation.
+func (p *publisher) sendToEach(x txroute.Send) {
+	b := message.Encode(x.Msg)
+	full := 0 // number of neighbours whose queue is full
+	for _, to := range x.To {
+		if !p.send(to, x.Msg, b) {
+			full++
+		}
+	}
+	if x.Own && 2*full > len(x.To) { // a few dead or slow neighbours must not throttle this node's clients
+		p.overflowed()
+	}
+}
+
+// gossip publishes a batch by GossipSub.
+func (p *publisher) gossip(batch []*block.Tx) {
+	b := message.Encode(&message.Txs{Txs: batch, Pushed: true})
 	p.metrics.message("gossip", "out", len(b))
 	if err := p.host.Publish(b); err != nil {
 		p.log.Warn("gossip of transactions failed, pool reconciliation will deliver them", "txs", len(batch), "err", err)
 	}
-	n := p.host.Overflows()
-	if n > overflows {
+	if n := p.host.Overflows(); n > p.overflows {
+		p.overflows = n
 		p.overflowed()
 	}
-	return n
 }
 
-// sendToAll sends a batch to each neighbour directly, and returns true. If too few members are neighbours, or if the
-// uplink has too little credit, it sends nothing and returns false. Neighbours whose queues are full get the batch by
-// reconciliation.
-func (p *publisher) sendToAll(m *message.Txs, b []byte) bool {
-	now := time.Now()
-	p.mu.Lock()
-	peers := p.directPeers
-	// With so few neighbours, GossipSub would send as many copies, and the neighbours would forward them to each other.
-	isCheapest := len(peers) > 0 && len(peers) <= p2p.MeshDegree
-	allowed := isCheapest || len(peers) > 0 && p.uplink.Allow(now, len(peers)*len(b))
-	p.mu.Unlock()
-	if !allowed {
-		return false
-	}
-	full := 0 // number of neighbours whose queue is full
-	for _, to := range peers {
-		if !p.send(to, m, b) {
-			full++
-		}
-	}
-	if 2*full > len(peers) { // a few dead or slow neighbours must not throttle this node's clients
-		p.overflowed()
-	}
-	return true
-}
-
-// received records the size of a batch that other peers have pushed, directly or by GossipSub.
-func (p *publisher) received(bytes int) {
+// settleAge returns the minimum age of the transactions that pool reconciliation considers.
+func (p *publisher) settleAge() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.uplink.Received(bytes)
+	return p.core.SettleAge()
 }
 
-// membersPerDistant is the condition for direct sending (a guess): for each distant member, which is not a neighbour,
-// there are at least membersPerDistant other members. Distant members get the transactions by reconciliation.
-const membersPerDistant = 8
+// stats returns the core's counters.
+func (p *publisher) stats() txroute.Stats {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.core.Stats()
+}
 
-// updateReach updates the neighbours to which the publisher sends directly. After a start, the neighbours are the
-// only known members, so that the publisher sends directly while GossipSub has no mesh yet.
+// committed passes a durable block to the core. IsLast means that no higher block has been announced.
+func (p *publisher) committed(b *block.Block, isLast bool) {
+	producer := p2p.PeerIDFromKey(b.Producer)
+	p.with(func(c *txroute.Core, now time.Time) {
+		if c.Committed(now, producer, b.Txs); !isLast {
+			c.BlockPending(now)
+		}
+	})
+}
+
+// updateReach is called when the neighbours or the number of members have changed.
 func (l *loop) updateReach() {
 	l.neighbourCount.Store(int32(len(l.neighbours)))
-	others := max(l.memberCount-1, len(l.neighbours)) // all members except this peer
-	distant := others - len(l.neighbours)
-	var directPeers []wire.PeerID
-	if others > 0 && others >= membersPerDistant*distant {
-		directPeers = slices.Clone(l.neighbours)
-	}
 	l.admission.setMembers(l.memberCount)
-	p := l.publisher
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.directPeers = directPeers
+	l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetMembers(now, l.memberCount) })
 }
 
-// Publish sends transactions that are in this peer's pool to all members. While the queue is full, Publish waits. But
+// Publish sends transactions that are in this peer's pool to all members, or towards the orderers. While the queue is full, Publish waits. But
 // before Run nothing empties the queue. Then Publish drops transactions that do not fit into the queue, and leaves them
 // to reconciliation.
 func (d *Driver) Publish(list []*block.Tx) {

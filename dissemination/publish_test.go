@@ -49,11 +49,15 @@ func TestFewNeighboursGetAllBatchesDirectly(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		d.driver.SetMembers(4, nil)
 		d.settle()
-		m := &message.Txs{Txs: d.txs(200), Pushed: true}
-		for n := range 50 {
-			if !d.driver.publisher.sendToAll(m, message.Encode(m)) {
+		list := d.txs(200)
+		for n := range 100 {
+			d.driver.Publish(list)
+			if d.settle(); d.published.Load() > 0 {
 				t.Fatalf("after %d batches at once, a batch is left to GossipSub", n)
 			}
+		}
+		if got := d.driver.publisher.stats().Direct; got < 99*uint64(len(list)) {
+			t.Errorf("%d transactions were sent directly, want those of all full batches", got)
 		}
 	})
 }

@@ -143,7 +143,9 @@ func (c *randomPeers) sendRandom(r *rand.Rand, from wire.PeerID, lane wire.Lane)
 			&message.Inventory{Salt: salt, High: ^uint64(0), Hashes: hash, Reply: r.IntN(2) == 0},
 			&message.Want{Salt: salt, Hashes: hash},
 			&message.Txs{Txs: b.Txs},
-		}[r.IntN(3)])
+			&message.Txs{Txs: b.Txs, Pushed: true, Orderers: []uint64{r.Uint64()}},
+			&message.Routes{List: []message.Route{{Orderer: r.Uint64(), Hops: 1 + r.IntN(message.MaxRouteHops)}}},
+		}[r.IntN(5)])
 	}
 }
 

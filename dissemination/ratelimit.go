@@ -84,7 +84,7 @@ func laneCost(m message.Message, bytes int) time.Duration {
 		for _, r := range m.Leaves { // the answer is encoded even if there is no room to send it
 			bytes += r.Count << 10 // a leaf has at least 1 KiB
 		}
-	case *message.Observe, *message.Arrivals, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.AvailableShards:
+	case *message.Observe, *message.Arrivals, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Routes:
 		d = tipCost
 	case *message.MissingShards:
 		d = missingShardsCost

@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/dissemination/message"
+	"grapevine/internal/txroute"
 	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -70,15 +71,19 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 		d.poolSync.onWant(from, m)
 	case *message.Txs:
 		return d.onTxs(from, m)
+	case *message.Routes: // in the loop, which may not have added the neighbour yet
+		d.post(func(l *loop, _ time.Time) {
+			l.publisher.with(func(c *txroute.Core, now time.Time) { c.OnRoutes(now, from, m) })
+		})
 	}
 	return nil
 }
 
-// onTxs adds gossiped or requested transactions to the pool.
+// onTxs adds pushed, routed or requested transactions to the pool.
 func (d *Driver) onTxs(from wire.PeerID, m *message.Txs) error {
 	if m.Pushed {
 		if !d.staleGossipLimit.exceeded(from) {
-			d.pushed.add(&receivedTxs{from: from, txs: m.Txs})
+			d.pushed.add(&receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers})
 		}
 		return nil
 	}
@@ -189,6 +194,15 @@ func (d *Driver) ignoreGossip(from wire.PeerID) {
 // addPushedTxs adds transactions that neighbours have pushed or gossiped.
 func (d *Driver) addPushedTxs(batches ...*receivedTxs) {
 	d.addTxs(batches...)
+	d.publisher.with(func(c *txroute.Core, now time.Time) {
+		for _, b := range batches {
+			if len(b.orderers) > 0 {
+				b.forwarded = c.OnRouted(now, b.from, b.orderers, b.valid)
+			} else if b.added > 0 {
+				c.Received(sizeOf(b.txs))
+			}
+		}
+	})
 	for _, b := range batches {
 		d.countPushed(b)
 	}
@@ -198,28 +212,30 @@ func (d *Driver) addPushedTxs(batches ...*receivedTxs) {
 // without new transactions, or transactions that are verified in vain, is ignored for a while. It is not penalized, since an honest
 // neighbour may send its batches late, and does not know that the pool is full.
 func (d *Driver) countPushed(b *receivedTxs) {
-	bytes := sizeOf(b.txs)
-	if b.wasted > 0 {
-		d.staleGossipLimit.spend(b.from, time.Duration(b.wasted)*signatureCost)
+	if wasted := b.wasted - b.forwarded; wasted > 0 { // a relay forwards what its full pool refuses
+		d.staleGossipLimit.spend(b.from, time.Duration(wasted)*signatureCost)
 	}
 	if b.added > 0 {
 		d.preferFromReader(b.from)
-		d.publisher.received(bytes)
-	} else {
-		d.staleGossipLimit.spend(b.from, staleGossipCost+time.Duration(bytes)*time.Second/bytesPerSec)
+	} else if b.forwarded == 0 || b.wasted == 0 {
+		d.staleGossipLimit.spend(b.from, staleGossipCost+time.Duration(sizeOf(b.txs))*time.Second/bytesPerSec)
 	}
 }
 
 // receivedTxs has transactions that a neighbour has sent, and the result of adding them to the pool.
 type receivedTxs struct {
-	from wire.PeerID
-	txs  []*block.Tx
+	from     wire.PeerID
+	txs      []*block.Tx
+	orderers []uint64 // see message.Txs
+
+	forwarded int // number of routed transactions that this peer forwards
 
 	// The results of addTxs.
-	added      int   // number of transactions that were new
-	wasted     int   // number of transactions that were verified, and not added
-	unverified int   // number of transactions that were refused without verification, and so must not be relayed
-	err        error // the errors of invalid signatures; no honest peer relays an invalid signature
+	valid      []*block.Tx // of routed transactions: those that are verified and not committed, whether or not the pool had room
+	added      int         // number of transactions that were new
+	wasted     int         // number of transactions that were verified, and not added
+	unverified int         // number of transactions that were refused without verification, and so must not be relayed
+	err        error       // the errors of invalid signatures; no honest peer relays an invalid signature
 }
 
 // addTxs adds transactions from other peers to the pool, unless their signatures are invalid. It verifies all signatures together.
@@ -252,12 +268,16 @@ func (d *Driver) addTxs(batches ...*receivedTxs) {
 	for i, b := range batches {
 		for k, v := range verdicts[i] {
 			t := eligible[i].Txs[k]
-			if len(verified) > 0 && verified[0] == t {
+			isVerified := len(verified) > 0 && verified[0] == t
+			if isVerified {
 				if verified = verified[1:]; v.Status != mempool.Accepted {
 					b.wasted++
 				}
 			} else if v.Status == mempool.Refused { // the ledger could not be read
 				b.unverified++
+			}
+			if isValid := v.Status == mempool.Duplicate || isVerified && invalid[t] == nil; isValid && len(b.orderers) > 0 && v.Status != mempool.Committed {
+				b.valid = append(b.valid, t)
 			}
 			if v.Status == mempool.Accepted {
 				b.added++

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/txroute"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -82,9 +84,12 @@ func alwaysVerified(*block.Tx) bool { return true }
 // setRules passes the network's orderers to the core, and whether this peer is one of them.
 func (l *loop) setRules(r *chain.Rules) {
 	o := message.Orderers{Peers: map[block.PublicKey]wire.PeerID{}, Root: p2p.PeerIDFromKey(r.Orderers[0]), NeedSeal: r.NeedsSeal(), Threshold: r.Threshold}
+	var ids []wire.PeerID
 	for _, key := range r.Orderers {
 		o.Peers[key] = p2p.PeerIDFromKey(key)
+		ids = append(ids, o.Peers[key])
 	}
+	l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetOrderers(now, ids) })
 	if !slices.Contains(r.Orderers, l.highestSigner) { // a faulty orderer can sign a header at any height
 		l.highestSigned.Store(0)
 	}

@@ -69,6 +69,9 @@ type Config struct {
 
 	// Protocol configures how blocks are disseminated. The zero value suits all networks.
 	Protocol protocol.Config
+	// GossipTxs sends the transactions of this node's clients to every pool at once. Otherwise, in a large network, they are routed to the
+	// orderers, and most peers first see them in a block.
+	GossipTxs bool
 
 	// Alone means that the network has no other peer. If Alone is false, an orderer with a data directory signs nothing
 	// after a start until other peers have reported their heights, since the directory may be an old backup.

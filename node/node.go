@@ -185,7 +185,7 @@ func (n *Node) openDriver() error {
 	protocol.FullMeshMax = cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)
 	n.driver = dissemination.New(dissemination.Config{
 		Self: n.host.ID(), Ledger: n.ledger, Pool: n.pool, Host: n.host,
-		Protocol: protocol, Seed: n.cfg.Seed,
+		Protocol: protocol, GossipTxs: n.cfg.GossipTxs, Seed: n.cfg.Seed,
 		OnAccepted: n.onAccepted, OnRules: func(*chain.Rules) { n.host.RulesChanged() }, OnReported: n.onReported,
 		OnHalted: n.onHalted, KeepEvidence: storeEvidence, Evidence: evidence, OnOrdering: n.onOrdering, Trust: n.cfg.Trust, MaxSnapshot: n.cfg.maxSnapshot(),
 		Logger: n.cfg.Logger, Registerer: n.metrics,

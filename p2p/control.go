@@ -17,7 +17,7 @@ import (
 // The protocol versions that this software speaks.
 const (
 	versionLow  = 10
-	versionHigh = VersionBFT
+	versionHigh = VersionRouting
 )
 
 // VersionObserve is the lowest protocol version with message.Observe and message.Arrivals.
@@ -36,6 +36,9 @@ const VersionTxIDs = 14
 // VersionBFT is the lowest protocol version of peers that know BFT ordering and its markers: see chain.SetOrdering.
 // They also keep trees for each of several orderers: see message.Stripes.
 const VersionBFT = 15
+
+// VersionRouting is the lowest protocol version of peers that route transactions towards the orderers: see message.Routes.
+const VersionRouting = 16
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.

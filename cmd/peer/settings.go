@@ -37,6 +37,7 @@ type settings struct {
 	Catchup             bool
 	Fresh               fresh.Config
 	Neighbours          int
+	GossipTxs           bool
 	MaxMembers          int
 	LogLevel            string
 	LogBlocks           string
@@ -105,6 +106,7 @@ func (s *settings) table() []setting {
 		{"pull_every", cli.Duration(&s.Fresh.PullEvery), "mean time between periodic pulls of new blocks; 0s means " + cli.FormatDuration(fresh.DefaultPullEvery)},
 		{"fetch_timeout", cli.Duration(&s.Fresh.FetchTimeout), "initial time-out of a request for a block's transactions, restarted by progress, at most " + cli.FormatDuration(fresh.MaxFetchTimeout) + "; 0s means " + cli.FormatDuration(fresh.DefaultFetchTimeout)},
 		{"neighbours", cli.WithDefault(cli.Count(&s.Neighbours, 0, 1<<10), cli.Count(new(membership.DefaultActive), 0, 0)), "number of neighbours in a large network, at most 192; in a network of up to twice as many peers, all peers are neighbours; must be the same for all peers"},
+		{"gossip_txs", cli.Bool(&s.GossipTxs), "send the transactions of this peer's clients to every pool at once; otherwise a large network routes them to the orderers, which takes about half the traffic"},
 		{"max_members", cli.WithDefault(cli.Count(&s.MaxMembers, 0, 1<<20), cli.Count(new(membership.DefaultMaxMembers), 0, 0)), "maximum number of members of the network that this peer remembers"},
 		{"log_level", cli.Text(&s.LogLevel, "debug", "info", "warn", "error"), "minimum severity of log lines: debug, info, warn or error"},
 		{"log_format", cli.Text(&s.LogFormat, "text", "json"), "format of the log on standard error: text or json"},

@@ -182,7 +182,7 @@ func (s *settings) nodeConfig() node.Config {
 		API: s.API, APIPublic: s.APIPublic, APIHosts: s.APIHosts, APIOpenPrune: s.APIOpenPrune, APIRestricted: s.APIRestricted,
 		Alone:    s.Alone,
 		Software: cli.Software(),
-		Protocol: protocol.Config{Fresh: s.Fresh, NoCatchup: !s.Catchup}, MaxMembers: s.MaxMembers, Neighbours: s.Neighbours,
+		Protocol: protocol.Config{Fresh: s.Fresh, NoCatchup: !s.Catchup}, GossipTxs: s.GossipTxs, MaxMembers: s.MaxMembers, Neighbours: s.Neighbours,
 		Cutter: ordering.CutterConfig{
 			Timeout:        s.BlockTimeout,
 			MaxTxs:         s.BlockMaxTxs,

@@ -38,11 +38,12 @@ func (p *prefill) add(index uint32, size, limit int) {
 type ProposedTx struct {
 	Arrived time.Time // when the transaction entered the pool; zero: it never was in the pool
 	Size    int       // in bytes
+	Routed  bool      // the transaction was sent only towards the orderers
 }
 
 // LikelyUnknown reports whether other peers probably lack the transaction.
 func (t ProposedTx) LikelyUnknown(now time.Time) bool {
-	return t.Arrived.IsZero() || now.Sub(t.Arrived) < recentAge
+	return t.Routed || t.Arrived.IsZero() || now.Sub(t.Arrived) < recentAge
 }
 
 // likelyUnknown returns the transactions that the announcement of this peer's own block includes. A small block in a full

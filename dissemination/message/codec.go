@@ -177,5 +177,5 @@ func (m *Want) envelope() proto.Message {
 }
 
 func (m *Txs) envelope() proto.Message {
-	return &pb.Pool{Message: &pb.Pool_Txs{Txs: &pb.Txs{Txs: PackTxs(m.Txs), Pushed: m.Pushed}}}
+	return &pb.Pool{Message: &pb.Pool_Txs{Txs: &pb.Txs{Txs: PackTxs(m.Txs), Pushed: m.Pushed, Orderers: packHashes(m.Orderers)}}}
 }

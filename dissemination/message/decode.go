@@ -108,7 +108,8 @@ func kindsOf(lane wire.Lane, l block.Limits) []kind {
 		return []kind{
 			{decodeInventory, []wire.FieldRule{fixed64(1), fixed64(2), fixed64(3), fixed64(4), bytesField(5, 8*MaxHashes), boolean(6)}},
 			{decodeWant, []wire.FieldRule{fixed64(1), fixed64(2), bytesField(3, 8*MaxHashes)}},
-			{decodeTxs, []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2)}},
+			{decodeTxs, []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2), bytesField(3, 8*MaxRoutes)}},
+			{decodeRoutes, []wire.FieldRule{bytesField(1, routeSize*MaxRoutes)}},
 		}
 	default:
 		return nil
@@ -431,5 +432,13 @@ func decodeTxs(b []byte, l block.Limits) (Message, error) {
 		return nil, err
 	}
 	txs, err := unpackTxs(m.Txs, l)
-	return &Txs{Txs: txs, Pushed: m.Pushed}, err
+	out := &Txs{Txs: txs, Pushed: m.Pushed}
+	if err != nil || len(m.Orderers) == 0 {
+		return out, err
+	}
+	if !m.Pushed {
+		return nil, malformed("requested transactions that are to be routed")
+	}
+	out.Orderers, err = unpackHashes(m.Orderers, 0, math.MaxUint64)
+	return out, err
 }

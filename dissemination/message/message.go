@@ -335,6 +335,9 @@ type Want struct {
 type Txs struct {
 	Txs    []*block.Tx
 	Pushed bool // sent unrequested, by the peer that accepted the transactions from a client, or by GossipSub
+	// Orderers has the ShortPeerIDs, ascending, of the orderers towards which pushed transactions are routed. It is empty if they are sent
+	// to all peers. It was added in protocol version 16.
+	Orderers []uint64
 }
 
 // Limits that keep every message within the maximum size of its lane.

@@ -90,6 +90,9 @@ func samples() []Message {
 		&Inventory{Salt: block.SipKey{K0: 1, K1: 2}, Low: 5, High: 100, Hashes: []uint64{5, 7, 100}, Reply: true},
 		&Want{Salt: block.SipKey{K0: 1, K1: 2}, Hashes: []uint64{1, 9}},
 		&Txs{Txs: txs, Pushed: true},
+		&Txs{Txs: txs, Pushed: true, Orderers: []uint64{3, 8}},
+		&Routes{List: []Route{{Orderer: 8, Hops: 1}, {Orderer: 3, Hops: MaxRouteHops}}},
+		&Routes{},
 	}
 }
 
@@ -191,6 +194,10 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 		{"prefill beyond the count", wire.Blocks, Encode(&Announce{PrefillIndexes: []uint32{3}, Prefill: []*block.Tx{testTx(1)}})},
 		{"IDs beyond the count", wire.Bodies, Encode(&FetchReply{FirstID: 100, IDs: []block.ID{{}}})},
 		{"too many known blocks", wire.Blocks, Encode(&Pull{Known: make([]block.ID, MaxKnown+1)})},
+		{"a route without a hop", wire.Txs, Encode(&Routes{List: []Route{{Orderer: 1}}})},
+		{"a route that is too long", wire.Txs, Encode(&Routes{List: []Route{{Orderer: 1, Hops: MaxRouteHops + 1}}})},
+		{"a routed answer", wire.Txs, Encode(&Txs{Orderers: []uint64{1}})},
+		{"an orderer twice", wire.Txs, Encode(&Txs{Pushed: true, Orderers: []uint64{1, 1}})},
 		{"hashes out of order", wire.Txs, Encode(&Want{Hashes: []uint64{2, 1}})},
 		{"hashes out of range", wire.Txs, Encode(&Inventory{Low: 5, High: 6, Hashes: []uint64{7}})},
 		{"range in descending order", wire.Catchup, Encode(&GetRange{From: 5, Upto: 4})},

@@ -121,7 +121,7 @@ func (m *Txs) size() int {
 	for _, t := range m.Txs {
 		n += t.Size()
 	}
-	return sizeOfBytes(n) + sizeOfBool(m.Pushed)
+	return sizeOfBytes(n) + sizeOfBool(m.Pushed) + sizeOfBytes(8*len(m.Orderers))
 }
 
 // Sizes of protobuf fields. Fields with their zero value are not written.

@@ -231,7 +231,7 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 		}
 	case *message.Seal: // of an unknown block, so that the height is only a reason to pull: see Sealed
 		p.fresh.PeerTip(now, from, m.Height)
-	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs:
+	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
 		// The driver handles these messages itself.
 	}
 }
@@ -263,7 +263,7 @@ func (p *Peer) Dropped(now time.Time, to wire.PeerID, m message.Message) {
 	case *message.Shards:
 		p.spread.Dropped(to, m)
 	case *message.Announce, *message.Pull, *message.Tip, *message.FetchReply, *message.Chunk, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards,
-		*message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory, *message.Want, *message.Txs:
+		*message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
 		// Pulls and time-outs repair the loss of these messages.
 	}
 }

@@ -292,7 +292,7 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 	case *message.Ordering:
 		g.orderer.receive(w, from, m)
 		return
-	case *message.Inventory, *message.Want, *message.Txs:
+	case *message.Inventory, *message.Want, *message.Txs, *message.Routes:
 		g.txs.receive(w, from, m)
 		return
 	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.Stripes, *message.Graft, *message.AvailableShards: // only the core handles these
@@ -371,7 +371,7 @@ func classify(m message.Message) (isReply, hasBody bool) {
 	case *message.Chunk:
 		return true, m.Size > 0
 	case *message.Announce, *message.Pull, *message.Tip, *message.Fetch, *message.GetShards, *message.BlockComplete, *message.ShardsAck, *message.Stripes,
-		*message.Graft, *message.MissingShards, *message.AvailableShards, *message.GetRange, *message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory, *message.Want, *message.Txs: // neither
+		*message.Graft, *message.MissingShards, *message.AvailableShards, *message.GetRange, *message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory, *message.Want, *message.Txs, *message.Routes: // neither
 	}
 	return false, false
 }

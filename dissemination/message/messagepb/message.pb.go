@@ -2002,7 +2002,8 @@ func (x *Want) GetHashes() []byte {
 type Txs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Txs           []byte                 `protobuf:"bytes,1,opt,name=txs,proto3" json:"txs,omitempty"`
-	Pushed        bool                   `protobuf:"varint,2,opt,name=pushed,proto3" json:"pushed,omitempty"` // unrequested, from the peer that took them from a client
+	Pushed        bool                   `protobuf:"varint,2,opt,name=pushed,proto3" json:"pushed,omitempty"`    // unrequested, from the peer that took them from a client
+	Orderers      []byte                 `protobuf:"bytes,3,opt,name=orderers,proto3" json:"orderers,omitempty"` // with pushed: forward them to these orderers; short peer IDs of 8 bytes each, ascending; since version 16
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2051,6 +2052,58 @@ func (x *Txs) GetPushed() bool {
 	return false
 }
 
+func (x *Txs) GetOrderers() []byte {
+	if x != nil {
+		return x.Orderers
+	}
+	return nil
+}
+
+// Routes has the sender's distances to the orderers; since protocol version 16.
+type Routes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	List          []byte                 `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"` // for each orderer its short peer ID in 8 bytes, and the number of hops in one
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Routes) Reset() {
+	*x = Routes{}
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Routes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Routes) ProtoMessage() {}
+
+func (x *Routes) ProtoReflect() protoreflect.Message {
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Routes.ProtoReflect.Descriptor instead.
+func (*Routes) Descriptor() ([]byte, []int) {
+	return file_dissemination_message_messagepb_message_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *Routes) GetList() []byte {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
 // Pool is the content of a frame of the transactions lane.
 type Pool struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2059,6 +2112,7 @@ type Pool struct {
 	//	*Pool_Inventory
 	//	*Pool_Want
 	//	*Pool_Txs
+	//	*Pool_Routes
 	Message       isPool_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2066,7 +2120,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[24]
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2132,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[24]
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2145,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_dissemination_message_messagepb_message_proto_rawDescGZIP(), []int{24}
+	return file_dissemination_message_messagepb_message_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Pool) GetMessage() isPool_Message {
@@ -2128,6 +2182,15 @@ func (x *Pool) GetTxs() *Txs {
 	return nil
 }
 
+func (x *Pool) GetRoutes() *Routes {
+	if x != nil {
+		if x, ok := x.Message.(*Pool_Routes); ok {
+			return x.Routes
+		}
+	}
+	return nil
+}
+
 type isPool_Message interface {
 	isPool_Message()
 }
@@ -2144,11 +2207,17 @@ type Pool_Txs struct {
 	Txs *Txs `protobuf:"bytes,3,opt,name=txs,proto3,oneof"`
 }
 
+type Pool_Routes struct {
+	Routes *Routes `protobuf:"bytes,4,opt,name=routes,proto3,oneof"`
+}
+
 func (*Pool_Inventory) isPool_Message() {}
 
 func (*Pool_Want) isPool_Message() {}
 
 func (*Pool_Txs) isPool_Message() {}
+
+func (*Pool_Routes) isPool_Message() {}
 
 var File_dissemination_message_messagepb_message_proto protoreflect.FileDescriptor
 
@@ -2307,14 +2376,18 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\x04Want\x12\x14\n" +
 	"\x05salt0\x18\x01 \x01(\x06R\x05salt0\x12\x14\n" +
 	"\x05salt1\x18\x02 \x01(\x06R\x05salt1\x12\x16\n" +
-	"\x06hashes\x18\x03 \x01(\fR\x06hashes\"/\n" +
+	"\x06hashes\x18\x03 \x01(\fR\x06hashes\"K\n" +
 	"\x03Txs\x12\x10\n" +
 	"\x03txs\x18\x01 \x01(\fR\x03txs\x12\x16\n" +
-	"\x06pushed\x18\x02 \x01(\bR\x06pushed\"\xb3\x01\n" +
+	"\x06pushed\x18\x02 \x01(\bR\x06pushed\x12\x1a\n" +
+	"\borderers\x18\x03 \x01(\fR\borderers\"\x1c\n" +
+	"\x06Routes\x12\x12\n" +
+	"\x04list\x18\x01 \x01(\fR\x04list\"\xeb\x01\n" +
 	"\x04Pool\x12?\n" +
 	"\tinventory\x18\x01 \x01(\v2\x1f.grapevine.message.v1.InventoryH\x00R\tinventory\x120\n" +
 	"\x04want\x18\x02 \x01(\v2\x1a.grapevine.message.v1.WantH\x00R\x04want\x12-\n" +
-	"\x03txs\x18\x03 \x01(\v2\x19.grapevine.message.v1.TxsH\x00R\x03txsB\t\n" +
+	"\x03txs\x18\x03 \x01(\v2\x19.grapevine.message.v1.TxsH\x00R\x03txs\x126\n" +
+	"\x06routes\x18\x04 \x01(\v2\x1c.grapevine.message.v1.RoutesH\x00R\x06routesB\t\n" +
 	"\amessageB+Z)grapevine/dissemination/message/messagepbb\x06proto3"
 
 var (
@@ -2329,7 +2402,7 @@ func file_dissemination_message_messagepb_message_proto_rawDescGZIP() []byte {
 	return file_dissemination_message_messagepb_message_proto_rawDescData
 }
 
-var file_dissemination_message_messagepb_message_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_dissemination_message_messagepb_message_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_dissemination_message_messagepb_message_proto_goTypes = []any{
 	(*Announce)(nil),        // 0: grapevine.message.v1.Announce
 	(*Pull)(nil),            // 1: grapevine.message.v1.Pull
@@ -2355,7 +2428,8 @@ var file_dissemination_message_messagepb_message_proto_goTypes = []any{
 	(*Inventory)(nil),       // 21: grapevine.message.v1.Inventory
 	(*Want)(nil),            // 22: grapevine.message.v1.Want
 	(*Txs)(nil),             // 23: grapevine.message.v1.Txs
-	(*Pool)(nil),            // 24: grapevine.message.v1.Pool
+	(*Routes)(nil),          // 24: grapevine.message.v1.Routes
+	(*Pool)(nil),            // 25: grapevine.message.v1.Pool
 }
 var file_dissemination_message_messagepb_message_proto_depIdxs = []int32{
 	0,  // 0: grapevine.message.v1.Blocks.announce:type_name -> grapevine.message.v1.Announce
@@ -2379,11 +2453,12 @@ var file_dissemination_message_messagepb_message_proto_depIdxs = []int32{
 	21, // 18: grapevine.message.v1.Pool.inventory:type_name -> grapevine.message.v1.Inventory
 	22, // 19: grapevine.message.v1.Pool.want:type_name -> grapevine.message.v1.Want
 	23, // 20: grapevine.message.v1.Pool.txs:type_name -> grapevine.message.v1.Txs
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	24, // 21: grapevine.message.v1.Pool.routes:type_name -> grapevine.message.v1.Routes
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_dissemination_message_messagepb_message_proto_init() }
@@ -2417,10 +2492,11 @@ func file_dissemination_message_messagepb_message_proto_init() {
 		(*Catchup_GetRange)(nil),
 		(*Catchup_Chunk)(nil),
 	}
-	file_dissemination_message_messagepb_message_proto_msgTypes[24].OneofWrappers = []any{
+	file_dissemination_message_messagepb_message_proto_msgTypes[25].OneofWrappers = []any{
 		(*Pool_Inventory)(nil),
 		(*Pool_Want)(nil),
 		(*Pool_Txs)(nil),
+		(*Pool_Routes)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2428,7 +2504,7 @@ func file_dissemination_message_messagepb_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_dissemination_message_messagepb_message_proto_rawDesc), len(file_dissemination_message_messagepb_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -8,6 +8,7 @@ import (
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/observe"
+	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -55,6 +56,9 @@ func (m *member) recordSamples(history []*chain.Checked) {
 	add(&message.GetShards{ShortBlockID: 1, Leaves: []message.Run{{Count: 1}}, Wait: time.Second})
 	add(&message.Graft{Stripes: 1})
 	add(&message.Stripes{})
+	orderer := message.ShortPeerID(p2p.PeerIDFromKey(history[len(history)-1].Block.Producer))
+	add(&message.Routes{List: []message.Route{{Orderer: orderer, Hops: 1}}})
+	add(&message.Txs{Txs: history[0].Block.Txs, Pushed: true, Orderers: []uint64{orderer}})
 	add(&message.Want{Hashes: []uint64{1}})
 
 	observer := observe.New(m.w.ids[0], 0, 1)

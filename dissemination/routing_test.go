@@ -1,0 +1,87 @@
+package dissemination
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/p2p"
+	"grapevine/p2p/wire"
+)
+
+// joinLargeNetwork adds the neighbours origin and next, which route. Next is a neighbour of the orderer, whose short ID is returned.
+func (d *harness) joinLargeNetwork() (orderers []uint64) {
+	orderer := message.ShortPeerID(p2p.PeerIDFromKey(d.orderer.Public()))
+	d.driver.SetMembers(1000, nil)
+	for _, p := range []wire.PeerID{"origin", "next"} {
+		d.driver.PeerUp(p, wire.Hello{Base: 1, VersionHigh: p2p.VersionRouting})
+	}
+	d.receive("next", &message.Routes{List: []message.Route{{Orderer: orderer, Hops: 1}}})
+	time.Sleep(2 * time.Second) // virtual
+	sent := d.settle()
+	if len(find[*message.Routes](sent, "origin")) != 1 || len(find[*message.Routes](sent, "")) != 2 {
+		d.t.Fatal("the route must be advertised once, and to no older peer")
+	}
+	return []uint64{orderer}
+}
+
+// forwarded returns how many transactions the peer forwards of those that origin routes through it.
+func (d *harness) forwarded(orderers []uint64, list ...*block.Tx) (count int) {
+	time.Sleep(2 * groupEvery) // virtual
+	for _, m := range find[*message.Txs](d.receive("origin", &message.Txs{Txs: list, Pushed: true, Orderers: orderers}), "next") {
+		count += len(m.Txs)
+	}
+	return count
+}
+
+func TestRelayForwardsAllValidTxs(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		orderers, list := d.joinLargeNetwork(), d.txs(poolMax+4)
+		d.push("a", list[0])
+		if d.forwarded(orderers, list[0]) != 1 {
+			t.Error("a transaction that another peer has put into the pool first is not forwarded")
+		}
+		d.pool.Offer(time.Now(), list[:poolMax])
+		if got := d.forwarded(orderers, list[poolMax:poolMax+2]...); got != 2 || d.pool.Has(list[poolMax].ID()) {
+			t.Errorf("forwarded %d transactions that the full pool refuses, want 2", got)
+		}
+		if d.forwarded(orderers, list[0], list[poolMax]) != 0 {
+			t.Error("repeated transactions are forwarded again")
+		}
+		d.wantNoCharge()
+		forged := list[poolMax+2].TxFields.WithSignature(list[0].Signature)
+		if got := d.forwarded(orderers, forged, list[poolMax+3]); got != 1 {
+			t.Errorf("forwarded %d, want only the transaction with a valid signature", got)
+		}
+		d.wantCharge("origin: ")
+	})
+}
+
+// A routed transaction is left to its block. If there is none, gossip and reconciliation spread it.
+func TestRoutedTxFallsBackToGossip(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.joinLargeNetwork()
+		list := d.txs(2)
+		listed := func() int {
+			return len(find[*message.Inventory](d.receive("a", &message.Inventory{High: math.MaxUint64}), "a")[0].Hashes)
+		}
+		d.pool.Offer(time.Now(), list)
+		d.driver.Publish(list)
+		if sent := find[*message.Txs](d.settle(), ""); len(sent) != 1 || len(sent[0].Orderers) != 1 {
+			t.Fatalf("sent %v, want one routed batch", sent)
+		}
+		d.receive("a", announce(d.block(list[:1])))
+		time.Sleep(900 * time.Millisecond) // virtual
+		if d.settle(); d.published.Load() != 0 || listed() != 0 {
+			t.Error("a transaction is spread while it may be on its way to a block")
+		}
+		time.Sleep(time.Second) // virtual
+		d.settle()
+		if fellBack := d.driver.publisher.stats().FellBack; d.published.Load() != 1 || fellBack != 1 || listed() != 1 {
+			t.Errorf("published %d batches with %d transactions, want the one that is not committed", d.published.Load(), fellBack)
+		}
+		d.wantNoCharge()
+	})
+}

@@ -1,0 +1,228 @@
+// Package txroute is the core that decides how new transactions leave a peer: to all neighbours directly, towards the
+// orderers, or by GossipSub.
+//
+// In a network that is no full mesh, gossip costs each peer about three copies of a transaction. So a transaction is routed to the
+// orderers, and its block brings it to all other peers:
+//
+//	origin              relay                  leader
+//	  │◀── Routes ────────│◀── (a neighbour) ────│   hops to each orderer, when they change (table.go)
+//	  │── Txs ───────────▶│── Txs ──────────────▶│   gathered with those of other origins (relay.go)
+//	  │◀─────────────────────────────── block ───│   the only acknowledgement
+//	  :                                          :
+//	  │── GossipSub ─▶ all pools                 │   if no block has it in time (timeout.go)
+//
+// With several orderers one copy goes to the leader, which is the producer of the last block. Another copy goes to the nearest
+// other orderer, which sends it to the rest. So the leader cannot hide a transaction from those who watch it.
+//
+// Invariants:
+//
+//   - Each transaction of this peer's clients is sent to all neighbours, or gossiped, or leaves the pool.
+//   - A peer forwards a transaction to an orderer once while it tracks the transaction, so a loop ends at its first repetition.
+//   - Distances are claims. They only choose the next hop, and nobody is penalized for a transaction that is late.
+//   - The memory for each neighbour's transactions is bounded.
+//
+// The core is sans-IO: it is told the time, and returns its effects as values. It is not safe for concurrent use.
+package txroute
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/deadline"
+	"grapevine/dissemination/message"
+	"grapevine/dissemination/txs"
+	"grapevine/p2p/wire"
+)
+
+// Config configures a Core.
+type Config struct {
+	Self wire.PeerID
+	// FullMeshMax is the largest number of members that form a full mesh; zero means wire.FullMeshMax.
+	FullMeshMax int
+	// MeshDegree is the number of neighbours to which GossipSub sends a message.
+	MeshDegree int
+	// Gossip sends the transactions of this peer's clients to every pool. Those of other peers are still relayed.
+	Gossip bool
+	// Preferred reports whether a neighbour is less likely to be an attacker's identity. Optional.
+	Preferred func(wire.PeerID) bool
+	// InPool reports whether the pool has a transaction. It may have expired, or been committed before the core learned of it.
+	// Nil means that neither happens.
+	InPool func(block.ID) bool
+}
+
+// Effect is an action that the core leaves to the driver.
+//
+//sumtype:decl
+type Effect interface{ effect() }
+
+// Send sends a message to neighbours.
+type Send struct {
+	To  []wire.PeerID
+	Msg message.Message
+	Own bool // the message has transactions of this peer's clients
+}
+
+// Gossip publishes a batch by GossipSub.
+type Gossip struct{ Txs []*block.Tx }
+
+func (Send) effect()   {}
+func (Gossip) effect() {}
+
+// Stats counts transactions.
+type Stats struct {
+	Direct   uint64 // of this peer's clients, sent to all neighbours
+	Routed   uint64 // of this peer's clients, sent towards the orderers
+	Gossiped uint64 // of this peer's clients, gossiped at once
+	FellBack uint64 // routed first, and gossiped later
+	Relayed  uint64 // of other peers, forwarded
+	Dropped  uint64 // of other peers, not forwarded for lack of a route or of room
+}
+
+// Core is the state of one peer.
+type Core struct {
+	cfg     Config
+	table   table
+	members int
+
+	batcher txs.Batcher // the transactions of this peer's clients that have not left yet
+	uplink  txs.Uplink
+	relay   relayQueue
+	flights flights
+	timeout timeout
+
+	effects []Effect
+	stats   Stats
+}
+
+// New returns a core.
+func New(cfg Config, seed uint64) *Core {
+	rng := rand.New(rand.NewPCG(seed, 0x726f757465)) // "route", so that other cores with this seed draw other numbers
+	return &Core{cfg: cfg, table: newTable(cfg, rng), flights: newFlights()}
+}
+
+// Effects returns the effects since the last call, in order.
+func (c *Core) Effects() []Effect {
+	out := c.effects
+	c.effects = nil
+	return out
+}
+
+// Stats returns the counts so far.
+func (c *Core) Stats() Stats { return c.stats }
+
+// SetOrderers sets the network's orderers.
+func (c *Core) SetOrderers(now time.Time, orderers []wire.PeerID) {
+	if c.table.hasOrderers(orderers) {
+		return
+	}
+	c.flushRelayed(now) // sets of orderers are indexes into the former list
+	c.flights.forgetDestinations()
+	c.table.setOrderers(orderers)
+	c.reroute(now)
+}
+
+// SetMembers sets the number of members, including this peer.
+func (c *Core) SetMembers(now time.Time, n int) {
+	if c.members != n {
+		c.members = n
+		c.reroute(now)
+	}
+}
+
+// PeerUp adds a neighbour. Routes says whether its software routes transactions. Delay is the link's latency; zero means unknown.
+func (c *Core) PeerUp(now time.Time, id wire.PeerID, routes bool, delay time.Duration) {
+	if !c.table.add(id, routes, delay) {
+		return
+	}
+	if routes && len(c.table.advertised) > 0 {
+		c.effects = append(c.effects, Send{To: []wire.PeerID{id}, Msg: &message.Routes{List: c.table.advertised}})
+	}
+	c.reroute(now)
+}
+
+// PeerDown removes a neighbour.
+func (c *Core) PeerDown(now time.Time, id wire.PeerID) {
+	if n := c.table.remove(id); n != nil {
+		c.fallBackIf(func(f *flight) bool { return f.via == n })
+		c.reroute(now)
+	}
+}
+
+// OnRoutes handles the distances that a neighbour advertises.
+func (c *Core) OnRoutes(now time.Time, from wire.PeerID, m *message.Routes) {
+	if c.table.setRoutes(from, m.List) {
+		c.reroute(now)
+	}
+}
+
+// reroute chooses the next hops after any change.
+func (c *Core) reroute(now time.Time) {
+	hadRoute := c.table.reachesLeader()
+	c.table.choose()
+	c.table.scheduleAdvertise(now, c.fullMesh())
+	if hadRoute && !c.table.reachesLeader() {
+		c.fallBackIf(func(*flight) bool { return true })
+	}
+}
+
+func (c *Core) fullMesh() bool {
+	return wire.FullMesh(c.members, len(c.table.neighbours), c.cfg.FullMeshMax)
+}
+
+// Committed handles a block that is durable at this peer.
+func (c *Core) Committed(now time.Time, producer wire.PeerID, list []*block.Tx) {
+	c.timeout.blockCommitted(now)
+	if c.table.setLeader(producer) {
+		c.reroute(now)
+	}
+	oldest := c.flights.commit(list)
+	if oldest == nil {
+		return
+	}
+	latency := now.Sub(oldest.at)
+	c.timeout.sample(now, latency)
+	if latency > minTimeout && c.table.markSlow(now, oldest.via, oldest.at) {
+		c.reroute(now)
+	}
+}
+
+// BlockPending records that a block above this peer's ledger has been announced. The driver also calls it after Committed if
+// another one has.
+func (c *Core) BlockPending(now time.Time) { c.timeout.blockPending(now) }
+
+// IsRouted reports whether a transaction has come, or left, by routing. Most pools then lack it.
+func (c *Core) IsRouted(id block.ID) bool { return c.flights.byID[id] != nil }
+
+// SettleAge returns the minimum age of the transactions that pool reconciliation considers. Younger ones may still be on their way
+// to a block, or to this peer by gossip.
+func (c *Core) SettleAge() time.Duration { return txs.SettleAge + c.timeout.extra }
+
+// Deadline returns when Tick is due next; the zero time means never.
+func (c *Core) Deadline() time.Time {
+	at := deadline.Earliest(c.batcher.Deadline(), c.relay.deadline(), c.table.advertiseAt, c.table.forgiveAt, c.flights.expiry())
+	if f := c.flights.oldest(); f != nil {
+		at = deadline.Earliest(at, c.timeout.deadline(f.at))
+	}
+	return at
+}
+
+// Tick handles the deadlines that have passed.
+func (c *Core) Tick(now time.Time) {
+	if c.table.forgive(now) {
+		c.reroute(now)
+	}
+	c.handleOverdue(now)
+	c.flights.expire(now)
+	for batch := c.batcher.Peek(now); len(batch) > 0; batch = c.batcher.Peek(now) {
+		c.publish(now, batch)
+	}
+	if deadline.Due(c.relay.deadline(), now) {
+		c.flushRelayed(now)
+	}
+	if deadline.Due(c.table.advertiseAt, now) {
+		if to, m := c.table.advertise(now, c.fullMesh()); len(to) > 0 {
+			c.effects = append(c.effects, Send{To: to, Msg: m})
+		}
+	}
+}

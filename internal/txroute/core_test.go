@@ -1,0 +1,276 @@
+package txroute
+
+import (
+	"testing"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/dissemination/txs"
+	"grapevine/p2p/wire"
+)
+
+var toA = []uint64{message.ShortPeerID("A")}
+
+func TestTxTakesTheFewestHops(t *testing.T) {
+	n := newNet(t, "ab", "bc", "cA", "ad", "dA")
+	id := n.submit("a")
+	n.wantCommitted(4*delay + 2*ms)
+	if got := n.holders(id); got != "Aad" || n.copies != 2 {
+		t.Errorf("the pools of %s have it after %d messages, want Aad and 2", got, n.copies)
+	}
+	n.run(time.Minute)
+	n.wantStats("a", Stats{Routed: 1})
+	for id, p := range n.peers {
+		if !p.Deadline().IsZero() || len(p.flights.byID) > 0 || p.flights.relayedBytes != 0 {
+			t.Errorf("%s has a timer, or tracks a transaction, in an idle network", id)
+		}
+	}
+}
+
+// The other orderers get each transaction by a way that does not lead through the leader.
+func TestEveryOrdererGetsEachTx(t *testing.T) {
+	n := newNet(t, "AB", "AC", "AD", "BC", "BD", "CD", "aA", "ab", "bC")
+	n.peers["A"].hold = drop
+	id := n.submit("a")
+	n.run(500 * ms)
+	if got := n.holders(id); got != "BCDab" || n.copies != 5 {
+		t.Errorf("the pools of %s have it after %d messages, want BCDab and 5", got, n.copies)
+	}
+	for _, orderer := range []wire.PeerID{"B", "C", "D"} {
+		if !n.peers[orderer].IsRouted(id) {
+			t.Errorf("%s would take a block with the transaction for warm", orderer)
+		}
+	}
+}
+
+func TestRoutesFollowTheLeader(t *testing.T) {
+	n := newNet(t, "AB", "AC", "BC", "aA", "aC", "ab", "bB")
+	n.leader = "B"
+	n.submit("a")
+	n.wantCommitted(5 * delay)
+	if got := n.peers["a"].table; got.orderers[got.leader].id != "B" {
+		t.Errorf("the leader is %s, want the producer of the last block", got.orderers[got.leader].id)
+	}
+}
+
+func TestOlderPeers(t *testing.T) {
+	t.Run("a route goes around them", func(t *testing.T) {
+		n := newNet(t, "a1", "1A", "ab", "bc", "cA")
+		id := n.submit("a")
+		if n.wantCommitted(6 * delay); n.holders(id) != "Aabc" {
+			t.Errorf("the pools of %s have it, want Aabc", n.holders(id))
+		}
+	})
+	t.Run("gossip if there is none", func(t *testing.T) {
+		n := newNet(t, "a1", "1A")
+		n.submit("a")
+		n.wantCommitted(5 * delay)
+		n.wantStats("a", Stats{Gossiped: 1})
+	})
+	t.Run("an older orderer gets them from another one", func(t *testing.T) {
+		n := newNet(t, "aA", "A1")
+		for _, p := range n.peers {
+			p.SetOrderers(n.now, []wire.PeerID{"A", "1"})
+		}
+		id := n.submit("a")
+		if n.wantCommitted(4 * delay); n.holders(id) != "1Aa" {
+			t.Errorf("the pools of %s have it, want 1Aa", n.holders(id))
+		}
+	})
+}
+
+func TestWhatIsGossipedAtOnce(t *testing.T) {
+	n := newNet(t, "ab", "bA")
+	n.peers["b"].cfg.Gossip = true
+	n.submit("a")
+	n.submit("b")
+	n.wantCommitted(5 * delay)
+	n.wantStats("b", Stats{Gossiped: 1, Relayed: 1})
+	n.peers["a"].Submit(n.now, []*block.Tx{block.TxFields{Kind: block.KindMarker, Expiry: 1}.WithSignature(block.Signature{})})
+	n.run(ms)
+	n.wantStats("a", Stats{Routed: 1, Gossiped: 1})
+}
+
+// In a full mesh nothing is advertised. A batch goes to all, or to the orderer alone if the uplink cannot carry so many copies.
+func TestFullMesh(t *testing.T) {
+	c, now := New(Config{Self: "a", MeshDegree: 3}, 1), time.Unix(1000, 0)
+	c.SetOrderers(now, []wire.PeerID{"A"})
+	for _, id := range "Abcdefghij" {
+		c.PeerUp(now, wire.PeerID(id), true, delay)
+	}
+	for i := range 10 {
+		c.Submit(now, []*block.Tx{testTx(i, txs.BatchBytes)})
+	}
+	c.Tick(now.Add(advertiseInterval))
+	if got, effects := c.Stats(), c.Effects(); got != (Stats{Direct: 3, Routed: 7}) || len(effects) != 10 {
+		t.Errorf("counts %+v with %d effects, want 3 direct and 7 routed batches, and nothing else", got, len(effects))
+	}
+}
+
+func TestFaultyRelayIsAvoided(t *testing.T) {
+	for name, links := range map[string][]string{
+		"it drops":                   {"ax", "xA", "ab", "bc", "cA"},
+		"it claims a false distance": {"ax", "ab", "bc", "cd", "dA"},
+		"it is two hops away":        {"ab", "bx", "xA", "bc", "cd", "dA"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNet(t, links...)
+			x := n.peers["x"]
+			x.hold, x.lie = drop, []message.Route{{Orderer: toA[0], Hops: 1}}
+			for _, neighbour := range x.table.neighbours {
+				n.deliver("x", neighbour.id, &message.Routes{})
+			}
+			n.load("a", 4*time.Second)
+			before := n.peers["a"].Stats()
+			n.load("a", 4*time.Second)
+			n.wantCommitted(2*minTimeout + 5*delay)
+			if got := n.peers["a"].Stats(); got.FellBack != before.FellBack || got.FellBack == 0 || got.Routed != 80 {
+				t.Errorf("counts %+v, and %+v after four seconds: want all routed, and only early ones gossiped", got, before)
+			}
+		})
+	}
+}
+
+func TestDroppedTxIsGossipedAfterASecond(t *testing.T) {
+	n := newNet(t, "ab", "bA", "ac", "cA")
+	n.nextHop("a").hold = drop
+	n.load("a", 2*time.Second)
+	n.wantCommitted(minTimeout + 5*delay)
+	n.wantStats("a", Stats{Routed: 20, FellBack: 10})
+}
+
+// A relay that delays each transaction a little more than the last would otherwise stretch the time-out to its maximum.
+func TestRelayCannotStretchTheTimeout(t *testing.T) {
+	n := newNet(t, "ab", "bA", "ac", "cA")
+	held := time.Duration(0)
+	n.nextHop("a").hold = func() time.Duration { held += 30 * ms; return held }
+	n.load("a", 20*time.Second)
+	n.wantCommitted(2 * minTimeout)
+}
+
+func TestLoopEndsAtItsFirstRepetition(t *testing.T) {
+	n := newNet(t, "ab", "bc", "Az")
+	route := &message.Routes{List: []message.Route{{Orderer: toA[0], Hops: 1}}}
+	for _, link := range [][2]wire.PeerID{{"a", "b"}, {"b", "c"}, {"c", "b"}} {
+		n.peers[link[1]].lie = route.List
+		n.deliver(link[1], link[0], route)
+	}
+	n.peers["a"].lie = []message.Route{}
+	n.submit("a")
+	if n.wantCommitted(minTimeout + 5*delay); n.copies != 3 {
+		t.Errorf("%d messages, want 3", n.copies)
+	}
+}
+
+// If all ways fail, transactions are gossiped without a wait, and routed again later.
+func TestRoutingIsSuspendedAndResumed(t *testing.T) {
+	n := newNet(t, "aA")
+	n.peers["A"].hold = drop
+	n.load("a", 8*time.Second)
+	last := n.submit("a")
+	if n.wantCommitted(4*minTimeout + 5*delay); n.latency[last] > 5*delay {
+		t.Errorf("the last transaction took %v, want it gossiped at once", n.latency[last])
+	}
+	n.peers["A"].hold = nil
+	n.run(suspension)
+	last = n.submit("a")
+	if n.run(time.Second); !n.peers["A"].pool[last] || n.latency[last] > 3*delay+ms {
+		t.Errorf("after the suspension a transaction took %v, want it routed", n.latency[last])
+	}
+}
+
+func TestLostRouteIsNotWaitedFor(t *testing.T) {
+	n := newNet(t, "ab", "bc", "ca", "bA")
+	n.censors = true
+	n.submit("a")
+	n.run(delay)
+	n.peers["a"].PeerDown(n.now, "b")
+	n.peers["b"].PeerDown(n.now, "a")
+	n.wantStats("a", Stats{Routed: 1, FellBack: 1})
+
+	n.peers["b"].PeerDown(n.now, "A") // the remaining peers count up until they have no route
+	n.run(2 * time.Second)
+	n.submit("c")
+	n.run(ms)
+	if got := n.peers["c"].Stats(); got.Gossiped != 1 {
+		t.Errorf("counts %+v while no orderer is reachable, want the transaction gossiped", got)
+	}
+}
+
+func TestOverloadCausesNoGossip(t *testing.T) {
+	t.Run("the queue grows", func(t *testing.T) {
+		n := newNet(t, "ab", "bA", "ac", "cA")
+		for ; n.queueing < 3*time.Second; n.queueing += 30 * ms {
+			n.load("a", 100*ms)
+		}
+		if got := n.peers["A"].SettleAge(); got < 4*time.Second {
+			t.Errorf("reconciliation would spread what has waited for %v at the orderer", got)
+		}
+		n.wantCommitted(4 * time.Second)
+		n.wantStats("a", Stats{Routed: 100})
+	})
+	t.Run("the queue is long at once", func(t *testing.T) {
+		n := newNet(t, "ab", "bA")
+		n.queueing = 1500 * ms
+		n.load("a", 20*time.Second)
+		n.wantCommitted(2 * time.Second)
+		n.wantStats("a", Stats{Routed: 200, FellBack: 10})
+	})
+	t.Run("a block is slow", func(t *testing.T) {
+		n := newNet(t, "ab", "bA")
+		n.queueing = 3 * time.Second
+		n.load("a", 500*ms)
+		n.peers["a"].BlockPending(n.now)
+		n.wantCommitted(4 * time.Second)
+		n.wantStats("a", Stats{Routed: 5})
+	})
+}
+
+// A block may be committed before the core learns of one of its transactions.
+func TestTxThatHasLeftThePoolIsNoFailure(t *testing.T) {
+	n := newNet(t, "ab", "bA")
+	n.censors, n.peers["a"].cfg.InPool = true, func(block.ID) bool { return false }
+	n.load("a", 10*time.Second)
+	n.run(maxFlightAge + 2*expiryStep)
+	if n.wantStats("a", Stats{Routed: 100}); len(n.peers["b"].flights.byID) > 0 {
+		t.Error("the relay still tracks transactions that no block has brought")
+	}
+}
+
+// Identities that flood a relay take bounded memory, and leave room for others.
+func TestFloodIsBounded(t *testing.T) {
+	n := newNet(t, "rA", "ra", "rs", "rt", "ru", "rv", "rw", "rx")
+	r, nonce := n.peers["r"], 0
+	const size = 100 << 10
+	for _, from := range "stuvwx" {
+		forwarded := 0
+		for range maxNeighbourBytes/size + 5 {
+			nonce++
+			list := []*block.Tx{testTx(nonce, size)}
+			forwarded += r.OnRouted(n.now, wire.PeerID(from), toA, list) + r.OnRouted(n.now, wire.PeerID(from), toA, list)
+		}
+		if forwarded*size > maxNeighbourBytes {
+			t.Errorf("%d bytes of %c are forwarded", forwarded*size, from)
+		}
+	}
+	if r.flights.relayedBytes > maxRelayedBytes+2*reservedBytes || r.OnRouted(n.now, "a", toA, []*block.Tx{testTx(0, size)}) != 1 {
+		t.Errorf("the relay tracks %d bytes, or refuses an honest neighbour", r.flights.relayedBytes)
+	}
+}
+
+func TestRelayGathersTxs(t *testing.T) {
+	n := newNet(t, "rA", "ra")
+	r, messages := n.peers["r"], 0
+	for i := range 1000 { // 5,000 a second
+		now := n.now.Add(time.Duration(i) * 200 * time.Microsecond)
+		r.OnRouted(now, "a", toA, []*block.Tx{testTx(i, 250)})
+		r.Tick(now)
+		if messages += len(r.Effects()); messages == 0 {
+			t.Fatal("the first transaction waits")
+		}
+	}
+	if messages > 30 {
+		t.Errorf("%d messages, want at most 30", messages)
+	}
+}

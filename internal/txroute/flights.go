@@ -1,0 +1,132 @@
+package txroute
+
+import (
+	"time"
+
+	"grapevine/block"
+)
+
+const (
+	// maxFlightAge is how long a routed transaction that no block brings is tracked. By then gossip and reconciliation have spread it.
+	maxFlightAge = 2 * maxTimeout
+	// expiryStep is the interval at which such transactions are forgotten.
+	expiryStep = time.Second
+	// A peer tracks, and so forwards, at most maxNeighbourBytes of uncommitted transactions for one neighbour, and maxRelayedBytes for all.
+	// The first is what a link of 50 Mbit/s carries in more than a second. Beyond the second, each neighbour still has reservedBytes, so that
+	// a few identities cannot crowd out the others.
+	maxNeighbourBytes = 8 << 20
+	maxRelayedBytes   = 32 << 20
+	reservedBytes     = 128 << 10
+)
+
+// flight is a routed transaction that no block has brought yet.
+type flight struct {
+	id   block.ID
+	at   time.Time  // when it left its origin, which is this peer, or arrived here
+	to   ordererSet // the orderers towards which it has been sent or queued
+	via  *neighbour // the next hop towards the leader; nil: none
+	own  *block.Tx  // the transaction, if this peer has to gossip it when it is overdue
+	from *neighbour // who pays for size; nil: this peer is the origin
+	size int
+
+	retired bool // it is overdue, or its way has failed: its latency says nothing about routing
+	ended   bool // it has been committed, forgotten or replaced
+}
+
+func (f *flight) isWaiting() bool { return !f.retired && !f.ended }
+
+// flights tracks routed transactions. Its lists are in order of time, and may contain flights that have ended.
+type flights struct {
+	byID         map[block.ID]*flight
+	waiting      []*flight // the first one is waiting, after oldest has been called
+	retired      []*flight
+	relayedBytes int
+}
+
+func newFlights() flights { return flights{byID: map[block.ID]*flight{}} }
+
+// hasRoom reports whether a neighbour may add a transaction. One that has none may add any, since transactions can be large.
+func (s *flights) hasRoom(n *neighbour, size int) bool {
+	bytes := n.relayedBytes + size
+	return bytes <= reservedBytes || s.relayedBytes+size <= maxRelayedBytes && (n.relayedBytes == 0 || bytes <= maxNeighbourBytes)
+}
+
+// add tracks a transaction, in place of an earlier flight.
+func (s *flights) add(f *flight) {
+	if old := s.byID[f.id]; old != nil {
+		s.end(old)
+	}
+	s.byID[f.id], s.waiting = f, append(s.waiting, f)
+	if f.from != nil {
+		f.from.relayedBytes += f.size
+		s.relayedBytes += f.size
+	}
+}
+
+func (s *flights) end(f *flight) {
+	f.ended, f.own = true, nil
+	delete(s.byID, f.id)
+	if f.from != nil {
+		f.from.relayedBytes -= f.size
+		s.relayedBytes -= f.size
+	}
+}
+
+// oldest returns the flight that has waited for the longest time, or nil.
+func (s *flights) oldest() *flight {
+	for len(s.waiting) > 0 && !s.waiting[0].isWaiting() {
+		s.waiting[0], s.waiting = nil, s.waiting[1:]
+	}
+	if len(s.waiting) == 0 {
+		return nil
+	}
+	return s.waiting[0]
+}
+
+// retire ends the wait for a transaction, and returns it if this peer is its origin.
+func (s *flights) retire(f *flight) (own *block.Tx) {
+	own, f.own, f.retired = f.own, nil, true
+	s.retired = append(s.retired, f)
+	return own
+}
+
+// commit ends the flights of a block's transactions, and returns the oldest one that was waiting, or nil.
+func (s *flights) commit(list []*block.Tx) (oldest *flight) {
+	for _, t := range list {
+		if len(s.byID) == 0 {
+			break
+		}
+		if f := s.byID[t.ID()]; f != nil {
+			if f.isWaiting() && (oldest == nil || f.at.Before(oldest.at)) {
+				oldest = f
+			}
+			s.end(f)
+		}
+	}
+	return oldest
+}
+
+// expiry returns when expire is due; zero means never.
+func (s *flights) expiry() time.Time {
+	if len(s.retired) == 0 {
+		return time.Time{}
+	}
+	return s.retired[0].at.Add(maxFlightAge + expiryStep)
+}
+
+// expire forgets the flights that are older than maxFlightAge.
+func (s *flights) expire(now time.Time) {
+	for len(s.retired) > 0 && (s.retired[0].ended || now.Sub(s.retired[0].at) >= maxFlightAge) {
+		if f := s.retired[0]; !f.ended {
+			s.end(f)
+		}
+		s.retired[0], s.retired = nil, s.retired[1:]
+	}
+}
+
+// forgetDestinations is called when the orderers change. Each transaction may then be forwarded once more.
+func (s *flights) forgetDestinations() {
+	for _, f := range s.byID {
+		f.to = 0
+	}
+}

@@ -1,0 +1,80 @@
+package txroute
+
+import "slices"
+
+// leg is a next hop, and the orderers towards which it forwards a copy.
+type leg struct {
+	hop *neighbour
+	to  ordererSet
+
+	relaysToLeader bool // to includes the leader, which is not the hop itself
+}
+
+// firstHop returns the next hop towards the leader, if that is a relay, and otherwise nil. Only the leader's blocks show whether a
+// relay delivers.
+func firstHop(legs []leg) *neighbour {
+	if len(legs) == 0 || !legs[0].relaysToLeader {
+		return nil
+	}
+	return legs[0].hop
+}
+
+func (t *table) all() ordererSet { return 1<<len(t.orderers) - 1 }
+
+// setOf returns the orderers with the given short IDs. It ignores others, which the sender may know at another height.
+func (t *table) setOf(shortIDs []uint64) (s ordererSet) {
+	for i, d := range t.orderers {
+		if slices.Contains(shortIDs, d.shortID) {
+			s |= 1 << i
+		}
+	}
+	return s
+}
+
+// shortIDs returns the short IDs of orderers, in ascending order.
+func (t *table) shortIDs(s ordererSet) (ids []uint64) {
+	for i, d := range t.orderers {
+		if s&(1<<i) != 0 {
+			ids = append(ids, d.shortID)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// split divides the way to some orderers among next hops. An orderer sends a copy to each of the others, which are its neighbours. Any other peer
+// sends at most two: to the leader, and to the nearest of the rest.
+func (t *table) split(to ordererSet) (legs []leg) {
+	to &^= t.self
+	add := func(hop *neighbour, to ordererSet) {
+		if i := slices.IndexFunc(legs, func(l leg) bool { return l.hop == hop }); i >= 0 {
+			legs[i].to |= to
+		} else {
+			legs = append(legs, leg{hop: hop, to: to})
+		}
+	}
+	if bit := ordererSet(1) << t.leader; to&bit != 0 && t.orderers[t.leader].hop != nil {
+		d := t.orderers[t.leader]
+		legs, to = []leg{{hop: d.hop, to: bit, relaysToLeader: d.hop.id != d.id}}, to&^bit
+	}
+	var nearest *destination
+	for i := range t.orderers {
+		switch d := &t.orderers[i]; {
+		case to&(1<<i) == 0:
+		case t.self != 0 && t.byID[d.id] != nil:
+			add(t.byID[d.id], 1<<i)
+		case d.hop == nil:
+		case t.self != 0:
+			add(d.hop, 1<<i)
+		case nearest == nil || d.hops < nearest.hops || d.hops == nearest.hops && d.hop.delay < nearest.hop.delay:
+			nearest = d
+		}
+	}
+	switch {
+	case nearest != nil:
+		add(nearest.hop, to)
+	case t.self == 0 && len(legs) > 0: // the others are down, or their software is older
+		legs[0].to |= to
+	}
+	return legs
+}

@@ -1,0 +1,131 @@
+package txroute
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/dissemination/txs"
+)
+
+// membersPerDistant is the condition for direct sending (a guess): for each distant member, which is not a neighbour,
+// there are at least membersPerDistant other members. Distant members get the transactions by reconciliation.
+const membersPerDistant = 8
+
+// Submit queues transactions that this peer has accepted from its clients. They leave at the next Tick that is due.
+func (c *Core) Submit(_ time.Time, list []*block.Tx) { c.batcher.Add(list...) }
+
+// Received records the size of new transactions that other peers have sent to all, directly or by GossipSub.
+func (c *Core) Received(bytes int) { c.uplink.Received(bytes) }
+
+// publish sends the batcher's next batch.
+func (c *Core) publish(now time.Time, batch []*block.Tx) {
+	// Changes of the rules and markers are rare, and often the remedy for a faulty orderer.
+	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
+	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !c.timeout.isSuspended(now)
+	m := &message.Txs{Txs: batch, Pushed: true}
+	switch {
+	case canRoute && !c.fullMesh():
+		c.route(now, batch)
+	case c.maySendToAll(now, m):
+		c.stats.Direct += uint64(len(batch))
+		c.effects = append(c.effects, Send{To: c.table.ids(func(*neighbour) bool { return true }), Msg: m, Own: true})
+		c.batcher.SentTo(now, len(batch), len(c.table.neighbours))
+	case canRoute && c.reachesMost(): // the uplink is too small for a copy to each neighbour
+		c.route(now, batch)
+	default:
+		c.stats.Gossiped += uint64(len(batch))
+		c.effects = append(c.effects, Gossip{Txs: batch})
+		c.batcher.Sent(now, len(batch))
+	}
+}
+
+// reachesMost reports whether nearly all members are neighbours. After a start, the neighbours are the only known members, so that
+// batches are sent directly while GossipSub has no mesh yet.
+func (c *Core) reachesMost() bool {
+	neighbours := len(c.table.neighbours)
+	others := max(c.members-1, neighbours)
+	return neighbours > 0 && others >= membersPerDistant*(others-neighbours)
+}
+
+// maySendToAll reports whether a batch is sent to each neighbour, and if so pays for it. With as few neighbours as MeshDegree, GossipSub would
+// send as many copies, and the neighbours would forward them to each other.
+func (c *Core) maySendToAll(now time.Time, m *message.Txs) bool {
+	n := len(c.table.neighbours)
+	return c.reachesMost() && (n <= c.cfg.MeshDegree || c.uplink.Allow(now, n*message.Size(m)))
+}
+
+// route sends the batcher's next batch towards all orderers.
+func (c *Core) route(now time.Time, batch []*block.Tx) {
+	all := c.table.all()
+	legs := c.table.split(all)
+	for _, t := range batch {
+		c.flights.add(&flight{id: t.ID(), own: t, at: now, to: all, via: firstHop(legs)})
+	}
+	c.stats.Routed += uint64(len(batch))
+	for _, l := range legs {
+		c.sendLeg(l, batch, true)
+	}
+	c.batcher.SentTo(now, len(batch), c.gatherFactor())
+}
+
+// handleOverdue gossips the transactions of this peer's clients that no block has brought in time, and avoids the next hops of all
+// overdue transactions.
+func (c *Core) handleOverdue(now time.Time) {
+	c.timeout.update(now)
+	var own []*block.Tx
+	isRerouted := false
+	for f := c.flights.oldest(); f != nil && !c.timeout.deadline(f.at).After(now); f = c.flights.oldest() {
+		t := c.flights.retire(f)
+		if !c.inPool(f.id) {
+			continue
+		}
+		if t != nil {
+			own = append(own, t)
+		}
+		c.timeout.failed(now, f.at, t != nil)
+		isRerouted = c.table.strike(now, f.via, f.at) || isRerouted
+	}
+	c.fallBack(own)
+	if isRerouted {
+		c.reroute(now)
+	}
+}
+
+func (c *Core) inPool(id block.ID) bool { return c.cfg.InPool == nil || c.cfg.InPool(id) }
+
+// fallBackIf gossips the routed transactions of this peer's clients whose way is known to have failed.
+func (c *Core) fallBackIf(hasFailed func(*flight) bool) {
+	var own []*block.Tx
+	for _, f := range c.flights.waiting {
+		if f.isWaiting() && hasFailed(f) {
+			if t := c.flights.retire(f); t != nil && c.inPool(f.id) {
+				own = append(own, t)
+			}
+		}
+	}
+	c.fallBack(own)
+}
+
+func (c *Core) fallBack(list []*block.Tx) {
+	c.stats.FellBack += uint64(len(list))
+	for _, batch := range batches(list) {
+		c.effects = append(c.effects, Gossip{Txs: batch})
+	}
+}
+
+// batches divides transactions into batches of at most txs.BatchBytes, or of a single larger transaction.
+func batches(list []*block.Tx) (out [][]*block.Tx) {
+	first, size := 0, 0
+	for i, t := range list {
+		if i > first && size+t.Size() > txs.BatchBytes {
+			out, first, size = append(out, list[first:i:i]), i, 0
+		}
+		size += t.Size()
+	}
+	if first < len(list) {
+		out = append(out, list[first:])
+	}
+	return out
+}

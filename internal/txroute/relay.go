@@ -1,0 +1,121 @@
+package txroute
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/dissemination/txs"
+	"grapevine/p2p/wire"
+)
+
+// neighboursPerReceiver relates the pause between routed batches to the number of neighbours (see txs.BatchPause). An orderer receives
+// from each of its neighbours, so its work grows with their number. With 128 of them the pause after a single transaction is 16 ms.
+const neighboursPerReceiver = 4
+
+// gatherFactor returns the number of receivers with which the pause after a routed batch is computed.
+func (c *Core) gatherFactor() int { return len(c.table.neighbours) / neighboursPerReceiver }
+
+// relayQueue gathers the transactions of other peers that wait to be forwarded.
+type relayQueue struct {
+	groups     []relayGroup
+	bytes      int
+	firstAt    time.Time // when the oldest transaction was queued
+	pauseUntil time.Time
+}
+
+// relayGroup has the queued transactions for one set of orderers.
+type relayGroup struct {
+	to      ordererSet
+	txs     []*block.Tx
+	flights []*flight
+}
+
+func (q *relayQueue) add(now time.Time, to ordererSet, t *block.Tx, f *flight) {
+	if len(q.groups) == 0 {
+		q.firstAt = now
+	}
+	i := slices.IndexFunc(q.groups, func(g relayGroup) bool { return g.to == to })
+	if i < 0 {
+		i, q.groups = len(q.groups), append(q.groups, relayGroup{to: to})
+	}
+	g := &q.groups[i]
+	g.txs, g.flights = append(g.txs, t), append(g.flights, f)
+	q.bytes += t.Size()
+}
+
+// deadline returns when the queue is due; zero means never.
+func (q *relayQueue) deadline() time.Time {
+	switch {
+	case len(q.groups) == 0:
+		return time.Time{}
+	case q.bytes >= txs.BatchBytes || q.pauseUntil.Before(q.firstAt):
+		return q.firstAt
+	}
+	return q.pauseUntil
+}
+
+// OnRouted handles transactions that a neighbour has routed towards some orderers, which are named by their short peer IDs. The
+// driver has verified the transactions, and offered them to the pool. They are forwarded whether or not the pool has taken them. OnRouted returns
+// how many are.
+func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list []*block.Tx) (forwarded int) {
+	n := c.table.byID[from]
+	if n == nil {
+		return 0
+	}
+	wanted := c.table.setOf(orderers) &^ c.table.self
+	for _, t := range list {
+		f := c.flights.byID[t.ID()]
+		switch {
+		case t.Kind != block.KindPayload: // its validity depends on the rules, which the next hop may know at another height
+			continue
+		case f == nil && !c.flights.hasRoom(n, t.Size()):
+			c.stats.Dropped++
+			continue
+		case f == nil:
+			f = &flight{id: t.ID(), at: now, from: n, size: t.Size()}
+			c.flights.add(f)
+		}
+		if to := wanted &^ f.to; to != 0 {
+			f.to |= to
+			c.relay.add(now, to, t, f)
+			forwarded++
+		}
+	}
+	return forwarded
+}
+
+// flushRelayed forwards the queued transactions. Those without a route stay in the pool, and their origin gossips them.
+func (c *Core) flushRelayed(now time.Time) {
+	count := 0
+	for _, g := range c.relay.groups {
+		legs := c.table.split(g.to)
+		if len(legs) == 0 {
+			c.stats.Dropped += uint64(len(g.txs))
+			continue
+		}
+		count += len(g.txs)
+		if via := firstHop(legs); via != nil {
+			for _, f := range g.flights {
+				f.via = via
+			}
+		}
+		for _, l := range legs {
+			c.sendLeg(l, g.txs, false)
+		}
+	}
+	c.stats.Relayed += uint64(count)
+	c.relay = relayQueue{pauseUntil: now.Add(txs.BatchPause(count, c.gatherFactor()))}
+}
+
+// sendLeg sends transactions to a next hop. An orderer whose software does not route gets them as pushed ones.
+func (c *Core) sendLeg(l leg, list []*block.Tx, own bool) {
+	var orderers []uint64
+	if l.hop.routes {
+		orderers = c.table.shortIDs(l.to)
+	}
+	for _, batch := range batches(list) {
+		c.effects = append(c.effects, Send{To: []wire.PeerID{l.hop.id}, Msg: &message.Txs{Txs: batch, Pushed: true, Orderers: orderers}, Own: own})
+	}
+}

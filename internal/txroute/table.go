@@ -1,0 +1,272 @@
+package txroute
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"grapevine/dissemination/deadline"
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// The table is that of a distance-vector protocol like RIP (RFC 2453), whose destinations are the orderers. Only peers that route
+// advertise, so that no route leads through an older peer. When an orderer fails, distances count up to noRoute.
+
+const (
+	noRoute = message.MaxRouteHops + 1
+	// A change is advertised after advertiseDelay, which gathers others, and at least advertiseInterval after the last one.
+	advertiseDelay    = 20 * time.Millisecond
+	advertiseInterval = 100 * time.Millisecond
+	// strikeHops is added to the distance through a neighbour for each time that its transactions were overdue, and once if they were
+	// slow. The neighbour may be honest, and the only way, so it is not excluded at once. After avoidFor without another strike it is forgiven.
+	strikeHops = 2
+	avoidFor   = 2 * time.Minute
+	// dither is the maximum random delay that is added to a link's latency, so that peers choose different ones among equally good next hops.
+	dither = 10 * time.Millisecond
+	// defaultDelay is assumed for links whose latency is unknown (a guess).
+	defaultDelay = 50 * time.Millisecond
+)
+
+type neighbour struct {
+	id           wire.PeerID
+	routes       bool            // its software routes transactions
+	delay        time.Duration   // of the link, with dither
+	advertised   []message.Route // it may know other orderers than this peer
+	strikes      int
+	struckAt     time.Time
+	relayedBytes int // see flights.hasRoom
+}
+
+// destination is an orderer, and this peer's route to it.
+type destination struct {
+	id      wire.PeerID
+	shortID uint64
+	hop     *neighbour // nil: there is no route, or this peer is the orderer
+	hops    int
+}
+
+// ordererSet has bit i set for table.orderers[i].
+type ordererSet uint64
+
+// table holds the neighbours, and the routes to the orderers.
+type table struct {
+	cfg        Config
+	rng        *rand.Rand
+	neighbours []*neighbour // in order of connection
+	byID       map[wire.PeerID]*neighbour
+	orderers   []destination
+	self       ordererSet // empty unless this peer is an orderer
+	leader     int        // index of the producer of the last block
+
+	slow      *neighbour // the last next hop whose transactions were slow; only one, since overload makes all of them slow
+	slowAt    time.Time
+	forgiveAt time.Time // when forgive is due; zero: never
+
+	advertised   []message.Route // the last message to the neighbours
+	advertisedAt time.Time
+	advertiseAt  time.Time // zero: nothing has changed
+}
+
+func newTable(cfg Config, rng *rand.Rand) table {
+	return table{cfg: cfg, rng: rng, byID: map[wire.PeerID]*neighbour{}}
+}
+
+func (t *table) hasOrderers(ids []wire.PeerID) bool {
+	return slices.EqualFunc(t.orderers, ids, func(d destination, id wire.PeerID) bool { return d.id == id })
+}
+
+func (t *table) setOrderers(ids []wire.PeerID) {
+	var leader wire.PeerID
+	if len(t.orderers) > 0 {
+		leader = t.orderers[t.leader].id
+	}
+	before := t.orderers
+	t.orderers, t.self, t.leader = nil, 0, 0
+	for i, id := range ids[:min(len(ids), message.MaxRoutes)] {
+		d := destination{id: id, shortID: message.ShortPeerID(id), hops: noRoute}
+		if k := slices.IndexFunc(before, func(d destination) bool { return d.id == id }); k >= 0 {
+			d = before[k]
+		}
+		t.orderers = append(t.orderers, d)
+		if id == t.cfg.Self {
+			t.self = 1 << i
+		}
+	}
+	t.setLeader(leader)
+}
+
+// setLeader reports whether an orderer is a new leader.
+func (t *table) setLeader(id wire.PeerID) bool {
+	i := slices.IndexFunc(t.orderers, func(d destination) bool { return d.id == id })
+	if i < 0 || i == t.leader {
+		return false
+	}
+	t.leader = i
+	return true
+}
+
+func (t *table) reachesLeader() bool {
+	return len(t.orderers) > 0 && t.orderers[t.leader].hops < noRoute
+}
+
+// add adds a neighbour, and reports whether it is new.
+func (t *table) add(id wire.PeerID, routes bool, delay time.Duration) bool {
+	if t.byID[id] != nil {
+		return false
+	}
+	n := &neighbour{id: id, routes: routes, delay: cmp.Or(delay, defaultDelay) + time.Duration(t.rng.Int64N(int64(dither)))}
+	t.byID[id], t.neighbours = n, append(t.neighbours, n)
+	return true
+}
+
+// remove removes a neighbour, and returns it or nil.
+func (t *table) remove(id wire.PeerID) *neighbour {
+	n := t.byID[id]
+	delete(t.byID, id)
+	t.neighbours = slices.DeleteFunc(t.neighbours, func(other *neighbour) bool { return other == n })
+	return n
+}
+
+// ids returns the IDs of the neighbours that pass a filter.
+func (t *table) ids(pass func(*neighbour) bool) []wire.PeerID {
+	ids := make([]wire.PeerID, 0, len(t.neighbours))
+	for _, n := range t.neighbours {
+		if pass(n) {
+			ids = append(ids, n.id)
+		}
+	}
+	return ids
+}
+
+// setRoutes stores a neighbour's distances, and reports whether they may change a route.
+func (t *table) setRoutes(id wire.PeerID, list []message.Route) bool {
+	n := t.byID[id]
+	if n == nil {
+		return false
+	}
+	n.advertised = list
+	return slices.ContainsFunc(t.orderers, func(d destination) bool { return d.hop == n || t.hopsVia(n, &d) < d.hops })
+}
+
+// hopsVia returns the distance to an orderer through a neighbour.
+func (t *table) hopsVia(n *neighbour, d *destination) int {
+	switch {
+	case !n.routes:
+		return noRoute
+	case n.id == d.id:
+		return 1
+	}
+	i := slices.IndexFunc(n.advertised, func(r message.Route) bool { return r.Orderer == d.shortID })
+	if i < 0 {
+		return noRoute
+	}
+	strikes := n.strikes
+	if n == t.slow || n.id == t.orderers[t.leader].id { // other orderers watch the leader, and must not depend on it
+		strikes++
+	}
+	return min(n.advertised[i].Hops+1+strikes*strikeHops, noRoute)
+}
+
+// choose sets the next hop to each orderer: the neighbour with the fewest hops. It keeps the present one unless another has fewer. Among
+// others it takes a preferred one, and then the nearest.
+func (t *table) choose() {
+	for i := range t.orderers {
+		d := &t.orderers[i]
+		present := d.hop
+		d.hop, d.hops = nil, noRoute
+		if d.id == t.cfg.Self {
+			d.hops = 0
+			continue
+		}
+		for _, n := range t.neighbours {
+			hops := t.hopsVia(n, d)
+			if hops < d.hops || hops == d.hops && hops < noRoute && d.hop != present && (n == present || t.isBetter(n, d.hop)) {
+				d.hop, d.hops = n, hops
+			}
+		}
+	}
+}
+
+func (t *table) isBetter(a, b *neighbour) bool {
+	if a.strikes != b.strikes {
+		return a.strikes < b.strikes
+	}
+	if t.cfg.Preferred != nil && t.cfg.Preferred(a.id) != t.cfg.Preferred(b.id) {
+		return t.cfg.Preferred(a.id)
+	}
+	return a.delay < b.delay
+}
+
+// strike records that a transaction that left through a neighbour at a time is overdue, and reports whether that is news.
+func (t *table) strike(now time.Time, n *neighbour, sent time.Time) bool {
+	if n == nil || sent.Before(n.struckAt) {
+		return false
+	}
+	n.strikes, n.struckAt = min(n.strikes+1, noRoute), now
+	t.forgiveAt = deadline.Earliest(t.forgiveAt, now.Add(avoidFor))
+	return true
+}
+
+// markSlow is like strike for a transaction that was committed late. Otherwise a relay could stretch the time-out by delaying
+// transactions a little more each time.
+func (t *table) markSlow(now time.Time, n *neighbour, sent time.Time) bool {
+	if n == nil || sent.Before(t.slowAt) {
+		return false
+	}
+	t.slow, t.slowAt = n, now
+	t.forgiveAt = deadline.Earliest(t.forgiveAt, now.Add(avoidFor))
+	return true
+}
+
+// forgive clears old strikes if that is due, and reports whether it was.
+func (t *table) forgive(now time.Time) bool {
+	if !deadline.Due(t.forgiveAt, now) {
+		return false
+	}
+	t.forgiveAt = time.Time{}
+	holds := func(since time.Time) bool {
+		until := since.Add(avoidFor)
+		if until.After(now) {
+			t.forgiveAt = deadline.Earliest(t.forgiveAt, until)
+		}
+		return until.After(now)
+	}
+	for _, n := range t.neighbours {
+		if !holds(n.struckAt) {
+			n.strikes = 0
+		}
+	}
+	if !holds(t.slowAt) {
+		t.slow = nil
+	}
+	return true
+}
+
+// routes returns what this peer advertises. In a full mesh that is nothing. An orderer need not advertise itself.
+func (t *table) routes(fullMesh bool) (list []message.Route) {
+	for _, d := range t.orderers {
+		if d.hop != nil && !fullMesh {
+			list = append(list, message.Route{Orderer: d.shortID, Hops: d.hops})
+		}
+	}
+	return list
+}
+
+func (t *table) scheduleAdvertise(now time.Time, fullMesh bool) {
+	if t.advertiseAt.IsZero() && !slices.Equal(t.routes(fullMesh), t.advertised) {
+		t.advertiseAt = now.Add(max(advertiseDelay, advertiseInterval-now.Sub(t.advertisedAt)))
+	}
+}
+
+// advertise returns the message with this peer's distances and its receivers, if the distances have changed.
+func (t *table) advertise(now time.Time, fullMesh bool) ([]wire.PeerID, *message.Routes) {
+	t.advertiseAt = time.Time{}
+	list := t.routes(fullMesh)
+	if slices.Equal(list, t.advertised) {
+		return nil, nil
+	}
+	t.advertised, t.advertisedAt = list, now
+	return t.ids(func(n *neighbour) bool { return n.routes }), &message.Routes{List: list}
+}

@@ -1,0 +1,103 @@
+package txroute
+
+import "time"
+
+const (
+	// minTimeout and maxTimeout bound how long a routed transaction may wait for its block. The minimum is two to three times the usual
+	// latency on wide-area links. The maximum limits what a faulty relay or orderer gains by stretching the estimates.
+	minTimeout = time.Second
+	maxTimeout = 8 * time.Second
+	// The time-out is at least latencyFactor times the recent latency of routed transactions, and blockFactor times as long as recent blocks
+	// took from their announcement to the ledger: a transaction may wait for the block under way, another full one, and its own.
+	latencyFactor = 2
+	blockFactor   = 4
+	// peakTTL is how long the highest of these measurements counts.
+	peakTTL = 5 * time.Second
+	// After maxFailures time-outs without a success between them, all transactions are gossiped for suspension.
+	maxFailures = 3
+	suspension  = 30 * time.Second
+)
+
+// timeout estimates when a routed transaction is overdue. Overload and slow links must not look like a failed route, since gossip would add
+// to their load. So the time-out follows the latency, and doubles after each failure, as TCP's does (RFC 6298). As there, a transaction
+// that has been sent again is not measured (Karn's algorithm).
+type timeout struct {
+	latency, blockTime peak
+	pendingSince       time.Time     // since when this peer waits for an announced block; zero: it does not
+	extra              time.Duration // by how much the estimates exceed minTimeout
+
+	failures       int
+	failedAt       time.Time
+	suspendedUntil time.Time
+}
+
+// peak is the maximum of recent measurements.
+type peak struct {
+	value time.Duration
+	at    time.Time
+}
+
+func (p *peak) add(now time.Time, d time.Duration) {
+	if d >= p.get(now) {
+		p.value, p.at = d, now
+	}
+}
+
+func (p *peak) get(now time.Time) time.Duration {
+	if now.Sub(p.at) > max(peakTTL, latencyFactor*p.value) {
+		return 0
+	}
+	return p.value
+}
+
+// update computes extra.
+func (t *timeout) update(now time.Time) {
+	blockTime := t.blockTime.get(now)
+	if !t.pendingSince.IsZero() {
+		blockTime = max(blockTime, now.Sub(t.pendingSince))
+	}
+	t.extra = min(max(latencyFactor*t.latency.get(now), blockFactor*blockTime, minTimeout), maxTimeout) - minTimeout
+}
+
+// deadline returns when a transaction that left at a time is overdue. A failure prolongs only the wait for those that left after it, on
+// another way.
+func (t *timeout) deadline(sent time.Time) time.Time {
+	backoff := t.failures
+	if backoff > 0 && sent.Before(t.failedAt) {
+		backoff--
+	}
+	return sent.Add(max(minTimeout+t.extra, minTimeout<<min(backoff, maxFailures-1)))
+}
+
+// sample records the latency of a transaction that was committed in time.
+func (t *timeout) sample(now time.Time, latency time.Duration) {
+	t.failures = 0
+	t.latency.add(now, latency)
+	t.update(now)
+}
+
+// failed records that a transaction is overdue. Those that left before the last failure share its cause.
+func (t *timeout) failed(now, sent time.Time, own bool) {
+	if !sent.Before(t.failedAt) {
+		t.failures, t.failedAt = t.failures+1, now
+	}
+	if own && t.failures >= maxFailures {
+		t.suspendedUntil = now.Add(suspension)
+	}
+}
+
+func (t *timeout) isSuspended(now time.Time) bool { return now.Before(t.suspendedUntil) }
+
+func (t *timeout) blockPending(now time.Time) {
+	if t.pendingSince.IsZero() {
+		t.pendingSince = now
+	}
+}
+
+func (t *timeout) blockCommitted(now time.Time) {
+	if !t.pendingSince.IsZero() {
+		t.blockTime.add(now, min(now.Sub(t.pendingSince), maxTimeout/blockFactor))
+	}
+	t.pendingSince = time.Time{}
+	t.update(now)
+}

@@ -44,21 +44,22 @@ var packages = []struct {
 	{"dissemination/arrival", "block p2p/wire", "how a block came is said in one vocabulary, whoever says it"},
 	{"dissemination/effect", "block dissemination/arrival dissemination/message p2p/wire", "what cores want is data, so that every driver must know all of it"},
 	{"dissemination/deadline", "", "cores reckon deadlines and time-outs alike, and it knows nothing of what is due"},
-	{"dissemination/fresh", "block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival", "a core: IDs, places and sizes, no payloads, no network"},
+	{"dissemination/fresh", "internal/cutting block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival", "a core: IDs, places and sizes, no payloads, no network"},
 	{"dissemination/catchup", "p2p/wire dissemination/message dissemination/deadline dissemination/effect", "a core: heights and peers, no blocks, no network"},
 	{"dissemination/spread", "block coding p2p/wire dissemination/message dissemination/deadline dissemination/effect", "a core: numbers of leaves, no bytes, no network"},
 	{"dissemination/observe", "block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival", "a core: what blocks' arrivals are told to whom, no clock, no network"},
-	{"dissemination/protocol", "block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival dissemination/fresh dissemination/spread dissemination/catchup dissemination/observe", "a peer's behaviour, once: no driver decides"},
+	{"dissemination/protocol", "internal/cutting block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival dissemination/fresh dissemination/spread dissemination/catchup dissemination/observe", "a peer's behaviour, once: no driver decides"},
 	{"dissemination/txs", "block p2p/wire", "a core: hashes, no transactions, no network"},
 	{"internal/txroute", "block p2p/wire dissemination/message dissemination/deadline dissemination/txs", "a core: which way transactions take, no signatures, no pool, no network"},
 	{"internal/finality", "block chain p2p/wire dissemination/message", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
-	{"dissemination", "internal/txroute genesis internal/intercept internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",
+	{"dissemination", "internal/cutting internal/txroute genesis internal/intercept internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",
 		"the driver joins the cores to network, pool and ledger"},
 
 	{"ledger", "internal/diskwatch ledger/internal/badgerfiles internal/dirglob block chain durable genesis internal/amount", "it keeps the bytes of what the chain takes: it knows no rules, no peers and no pool"},
 	{"mempool", "internal/diskwatch internal/homefile block block/sig durable", "the pool learns of the chain through a function, so that it can be used without one"},
 	{"ledger/internal/badgerfiles", "internal/dirglob", "Badger's private formats are read in one place, which knows nothing of blocks"},
-	{"ordering", "block block/sig chain durable genesis mempool internal/bft ordering/internal/logfile ordering/raft ordering/wal", "an orderer takes from the pool and hands to a function: how blocks travel is not its business"},
+	{"internal/cutting", "block", "a core: counts, heights and times; no pool, no network"},
+	{"ordering", "internal/cutting block block/sig chain durable genesis mempool internal/bft ordering/internal/logfile ordering/raft ordering/wal", "an orderer takes from the pool and hands to a function: how blocks travel is not its business"},
 	{"ordering/raft", "block", "a core: headers, signatures and times; no bodies, no network, no disk"},
 	{"internal/bft", "block", "a core: votes, IDs and times; no bodies, no network, no disk"},
 	{"ordering/internal/logfile", "internal/diskwatch block durable", "what an orderer must not forget is on the disk before the core goes on: it knows files, and no protocol"},
@@ -209,7 +210,7 @@ var guards = []struct {
 var cores = []string{
 	"block", "chain", "proof", "coding/code.go", "coding/cap.go", "coding/geometry.go", "coding/tree.go", "p2p/wire", "p2p/membership", "dissemination/message", "dissemination/arrival", "dissemination/effect",
 	"dissemination/deadline", "dissemination/fresh", "dissemination/spread", "dissemination/catchup", "dissemination/observe", "dissemination/protocol", "dissemination/txs", "p2p/pairing.go", "p2p/score.go", "ordering/cutter.go", "ordering/quorum.go", "ordering/raft",
-	"internal/finality", "internal/txroute", "testnet/baseline/fabric",
+	"internal/cutting", "internal/finality", "internal/txroute", "testnet/baseline/fabric",
 }
 
 const coreWhy = "a core gets time, randomness and bytes as arguments, so that a seed replays it exactly"

@@ -153,6 +153,7 @@ type Driver struct {
 	pushed             *pushedTxs
 	publisher          *publisher
 	admission          *admission
+	pacing             *pacing
 }
 
 // New returns a driver whose cores begin at the ledger's tip.
@@ -188,6 +189,7 @@ func New(cfg Config) *Driver {
 	d.admission = newAdmission(cfg.Pool, now)
 	d.publisher = newPublisher(d)
 	d.poolSync = newPoolSync(d)
+	d.pacing = &pacing{driver: d}
 	d.loop = newLoop(d, now)
 	return d
 }

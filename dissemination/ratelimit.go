@@ -72,7 +72,9 @@ func laneCost(m message.Message, bytes int) time.Duration {
 	case *message.Fetch:
 		d = fetchCost
 	case *message.Pull:
-		d = pullCost
+		if d = pullCost; m.Upto <= m.Tip { // only asks for the height
+			d = tipCost
+		}
 	case *message.Ordering:
 		d = orderingCost
 	case *message.Seal:

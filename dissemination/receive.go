@@ -107,6 +107,9 @@ func (d *Driver) toCore(from wire.PeerID, m message.Message) {
 		default:
 		}
 		l.core.Receive(now, from, m, nil)
+		if _, isTip := m.(*message.Tip); isTip {
+			l.updatePacing(now)
+		}
 	})
 }
 

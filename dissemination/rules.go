@@ -94,5 +94,6 @@ func (l *loop) setRules(r *chain.Rules) {
 		l.highestSigned.Store(0)
 	}
 	l.core.SetOrderers(o)
-	l.core.SetPullHeaders(o.Has(l.cfg.Self))
+	l.isOrderer = o.Has(l.cfg.Self)
+	l.core.SetPullHeaders(l.isOrderer)
 }

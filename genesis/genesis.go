@@ -111,6 +111,10 @@ const (
 	DefaultMaxLifetime  = 10_000
 )
 
+// NewMaxLifetime is the max_lifetime that commands write into the genesis of a new network. It allows fifty blocks a second under a
+// steady load. A genesis without the key has DefaultMaxLifetime, which allows four.
+const NewMaxLifetime = 100_000
+
 // The maximum limits that a genesis may set. The software is designed and tested up to these values.
 // They ensure that sizes fit into 32 bits, and that the memory use is acceptable.
 const (

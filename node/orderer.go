@@ -83,7 +83,7 @@ func (n *Node) newSolo() (Orderer, error) {
 		return n.canCheck()
 	}
 	return ordering.NewSolo(ordering.SoloConfig{
-		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter,
+		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: n.driver.Peers(),
 		Advanced: n.ledger.Advanced, Await: n.ledger.Await, Check: n.ledger.Check, Logger: n.cfg.Logger,
 		Reset: n.cfg.ResetLock, Wait: mayStart,
 	})
@@ -125,7 +125,7 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 		newConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) { return ordering.NewReplica(cfg) }
 	}
 	consensus, err := newConsensus(ordering.ReplicaConfig{
-		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
+		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: n.driver.Peers(), Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
 		New: n.cfg.NewChain || n.cfg.Dir == "" || hasSignedNothing, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.ledger.Check, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,

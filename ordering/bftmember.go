@@ -76,7 +76,6 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		m.core.Resign()
 	}
 	m.advance(ctx, now)
-	m.drafter.pause()
 	if m.core.WantsDraft() {
 		b, err := m.nextDraft(ctx, now, state)
 		if err != nil {

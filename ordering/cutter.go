@@ -18,6 +18,9 @@ const (
 
 // CutterConfig configures when the orderer cuts a block, as BatchSize and BatchTimeout do in
 // Fabric. The zero value is valid.
+//
+// If Timeout and Settle are both zero, an orderer cuts a block as soon as the network is ready for one: at once if it is idle, and
+// with all that has arrived since the last block under load. Otherwise it follows a Cutter.
 type CutterConfig struct {
 	// MaxTxs is the number of pending transactions at which a block is cut at once. Zero
 	// means 2,000 (a guess), or the network's limit if that is lower.
@@ -30,7 +33,7 @@ type CutterConfig struct {
 	// means the network's limit for a body.
 	AbsoluteBytes int
 	// Timeout is the maximum time from the arrival of the first transaction of a batch until the
-	// block is cut. Zero means 300 ms. With the default of Settle, this results in five blocks a
+	// block is cut. For a Cutter, zero means 300 ms. With the default of Settle, this results in five blocks a
 	// second under a steady load. A shorter time-out would cause more overhead, since each block
 	// costs every peer announcements and a synced write. A longer one would be a noticeable delay.
 	Timeout time.Duration

@@ -8,11 +8,13 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
+	"grapevine/internal/cutting"
 	"grapevine/mempool"
 )
 
 // drafter cuts batches of transactions from the pool, and makes signed blocks of them.
 type drafter struct {
+	schedule
 	key      sig.Key
 	pool     *mempool.Pool
 	settings CutterConfig
@@ -20,13 +22,11 @@ type drafter struct {
 
 	rules        *chain.Rules // the rules for the next block, as of the last call of setRules
 	cutterConfig CutterConfig // settings with defaults, and within the limits of rules
-	cutter       *Cutter
-	settledAt    time.Time // when the pending transactions will have settled, if a block is due then; zero: none is
 }
 
 // newDrafter returns a drafter. It returns an error if the settings are invalid, or exceed limits that can never change. Limits that
 // can change only cap the settings: a block may have lowered them, or the ledger may lack the block that has raised them.
-func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, check func(*block.Block) error, r *chain.Rules) (*drafter, error) {
+func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, peers cutting.Peers, check func(*block.Block) error, r *chain.Rules) (*drafter, error) {
 	effective := settings.withDefaults(r.Limits)
 	if r.Amendable() {
 		effective = settings.clamped(r.Limits)
@@ -37,68 +37,32 @@ func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, check fu
 	if check == nil {
 		check = func(*block.Block) error { return nil }
 	}
-	d := &drafter{key: key, pool: pool, settings: settings, check: check}
+	d := &drafter{schedule: newSchedule(settings, pool, peers), key: key, pool: pool, settings: settings, check: check}
 	d.setRules(r)
 	return d, nil
 }
 
-// setRules sets the rules for the next block. If they have changed, it creates a new cutter.
+// setRules sets the rules for the next block.
 func (d *drafter) setRules(r *chain.Rules) {
-	if r == d.rules {
-		return
+	if r != d.rules {
+		d.rules, d.cutterConfig = r, d.settings.clamped(r.Limits)
 	}
-	d.rules, d.cutterConfig = r, d.settings.clamped(r.Limits)
-	d.cutter = NewCutter(d.cutterConfig)
-}
-
-// pause makes deadline return zero until the next call of next.
-func (d *drafter) pause() {
-	d.cutter.SetPending(time.Time{}, 0, 0)
-	d.settledAt = time.Time{}
-}
-
-// deadline returns the time at which next can return a block, even if no further transaction arrives. It returns zero if no
-// transaction is pending.
-func (d *drafter) deadline() time.Time {
-	at := d.cutter.Deadline()
-	if !d.settledAt.IsZero() && (at.IsZero() || d.settledAt.Before(at)) {
-		return d.settledAt
-	}
-	return at
 }
 
 // next returns the signed next block of a chain if it is time to cut one, and otherwise nil. The rules must be those of the state.
 func (d *drafter) next(now time.Time, state *chain.State) (*block.Block, error) {
-	total, totalBytes, oldest := d.pool.Pending()
-	arrivedBy := d.latestArrival(now, oldest)
-	count, bytes := d.pool.PendingBefore(arrivedBy)
-	d.cutter.SetPending(oldest, count, bytes)
-	if !d.cutter.Cut(now) {
-		if d.cutterConfig.isFull(total, totalBytes) {
-			d.settledAt = now.Add(max(d.cutterConfig.Settle, 0))
-		}
+	d.follow(now, state)
+	arrivedBy, isDue := d.due(now, d.cutterConfig)
+	if !isDue {
 		return nil, nil
 	}
 	b, err := d.makeBlock(now, arrivedBy, state)
-	if b == nil && count < total { // no block can include the settled transactions, and their time-out has passed: wait for the others
-		d.pause()
-		d.settledAt = now.Add(max(d.cutterConfig.Settle, 0))
-	}
+	d.made(now, b)
 	return b, err
 }
 
-// latestArrival returns the latest arrival time of transactions that a block may include now. If the clock
-// was set back, this is an hour after the arrival of the oldest transaction, so that a block can include
-// the transactions whose arrival times seem to be in the future.
-func (d *drafter) latestArrival(now, oldest time.Time) time.Time {
-	if d.cutterConfig.clockSetBack(now, oldest) {
-		return oldest.Add(time.Hour)
-	}
-	return now.Add(-d.cutterConfig.Settle)
-}
-
 // makeBlock drafts, checks and signs the next block of a chain. The block includes only transactions that
-// arrived at the time arrivedBy or earlier. makeBlock returns nil if the pool has no such transactions, or if
+// arrived by the time arrivedBy, unless that is zero. makeBlock returns nil if the pool has no such transactions, or if
 // the pool has not processed the tip yet, or had transactions that are committed.
 func (d *drafter) makeBlock(now, arrivedBy time.Time, state *chain.State) (*block.Block, error) {
 	cfg := d.cutterConfig

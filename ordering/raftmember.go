@@ -104,7 +104,6 @@ func (r *raftMember) receive(now time.Time, m message) {
 
 // draft proposes the next block, if the core wants to propose one, and there are enough transactions.
 func (r *raftMember) draft(ctx context.Context, now time.Time, state *chain.State) error {
-	r.drafter.pause()
 	if !r.core.Leads() {
 		r.draftOn = nil // the core asks again when it leads again
 	}

@@ -16,6 +16,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/internal/bft"
+	"grapevine/internal/cutting"
 	"grapevine/mempool"
 	"grapevine/ordering/internal/logfile"
 	"grapevine/ordering/raft"
@@ -40,8 +41,9 @@ type ReplicaConfig struct {
 	Key    sig.Key
 	Pool   *mempool.Pool // for each block, the caller must call Pool.Committed after the ledger has appended the block
 	Cutter CutterConfig
+	Peers  cutting.Peers // as in SoloConfig; may be nil
 	// RoundTimeout is how long the orderers of BFT wait for a block before they replace the leader. They also replace a leader that
-	// leaves a transaction out for twice that time. Zero means Cutter.Timeout plus 700 ms.
+	// leaves a transaction out for twice that time. Zero means 1 s, or Cutter.Timeout plus 700 ms if that is set.
 	RoundTimeout time.Duration
 	// Log is the path of the file in which the orderer stores its state. If it is empty, the state is only in memory.
 	Log string
@@ -155,7 +157,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 	if cfg.MayLead == nil {
 		cfg.MayLead = func() bool { return true }
 	}
-	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, cfg.Check, cfg.State().Rules())
+	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, cfg.Peers, cfg.Check, cfg.State().Rules())
 	if err != nil {
 		return nil, err
 	}
@@ -277,6 +279,7 @@ func (r *Replica) Run(ctx context.Context, blocks Blocks) error {
 			return context.Cause(ctx)
 		case <-advanced:
 		case <-changed:
+		case <-r.drafter.peersChanged():
 		case <-due:
 		case m := <-r.inbox.messages:
 			r.inbox.release(m)
@@ -300,6 +303,8 @@ func (r *Replica) Run(ctx context.Context, blocks Blocks) error {
 // step does everything that can be done now.
 func (r *Replica) step(ctx context.Context, now time.Time) error {
 	state := r.cfg.State()
+	r.drafter.follow(now, state)
+	r.drafter.pause() // until the member asks for a draft
 	if !r.caughtUp && r.cfg.Wait(now, state.Tip.Height) == nil {
 		r.caughtUp, r.caughtUpAt = true, state.Tip.Height
 		if r.cfg.KnownHeight != nil {

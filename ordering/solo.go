@@ -11,6 +11,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/cutting"
 	"grapevine/mempool"
 )
 
@@ -20,6 +21,8 @@ type SoloConfig struct {
 	Lock   *Lock         // required; owned by Run
 	Pool   *mempool.Pool // required; for each block, the caller must call Pool.Committed after the ledger has appended the block
 	Cutter CutterConfig
+	// Peers is the result of dissemination.Driver.Peers. If it is nil, the orderer does not pace its blocks by the other peers.
+	Peers cutting.Peers
 
 	// State returns the state of the chain: its tip, and the rules for the next block. If State is nil, Genesis and Tip
 	// are required, and the rules never change.
@@ -77,7 +80,7 @@ func NewSolo(cfg SoloConfig) (*Solo, error) {
 	if cfg.Reset && cfg.Lock.isAbandoned(cfg.State()) { // like a lost lock, so that Wait gets the ledger's height
 		cfg.Lock = LostLock(cfg.Lock.path, rules.Network)
 	}
-	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, cfg.Check, rules)
+	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, cfg.Peers, cfg.Check, rules)
 	if err != nil {
 		return nil, err
 	}
@@ -129,6 +132,7 @@ func (s *Solo) Run(ctx context.Context, propose func(context.Context, *block.Blo
 			return context.Cause(ctx)
 		case <-advanced:
 		case <-changed:
+		case <-s.drafter.peersChanged():
 		case <-due:
 		}
 	}
@@ -146,6 +150,7 @@ func (s *Solo) nextBlock(now time.Time) (*block.Block, error) {
 	state := s.cfg.State()
 	tip := state.Tip
 	s.drafter.setRules(state.Rules())
+	s.drafter.follow(now, state)
 	s.drafter.pause() // no deadline, unless the orderer can sign
 	// Wait is called before this peer is the orderer, so that it can sign as soon as the rules name it.
 	err := s.cfg.Wait(now, max(tip.Height, s.cfg.Lock.Height()))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -73,7 +74,7 @@ func addLimits(flags *pflag.FlagSet, l *genesis.Limits) {
 	flags.Var(cli.WithDefault(cli.Size(&l.MaxTxBytes), cli.Size(new(genesis.DefaultMaxTxBytes))), "max-tx-bytes", "new network: maximum size of a transaction")
 	flags.Var(cli.WithDefault(cli.Size(&l.MaxBodyBytes), cli.Size(new(genesis.DefaultMaxBodyBytes))), "max-body-bytes", "new network: maximum size of all transactions in a block")
 	flags.Var(cli.WithDefault(cli.Count(&l.MaxBlockTxs, 0, maxCount), cli.Count(new(genesis.DefaultMaxBlockTxs), 0, 0)), "max-block-txs", "new network: maximum number of transactions in a block")
-	flags.Var(cli.WithDefault(cli.Number(&l.MaxLifetime), cli.Number(new(uint64(genesis.DefaultMaxLifetime)))), "max-lifetime", "new network: maximum number of blocks until a transaction expires")
+	flags.Var(cli.WithDefault(cli.Number(&l.MaxLifetime), cli.Number(new(uint64(genesis.NewMaxLifetime)))), "max-lifetime", "new network: maximum number of blocks until a transaction expires; lower values also lower the sustained rate of blocks")
 }
 
 // check returns an error if parameters of a new network are given together with a genesis file.
@@ -194,6 +195,7 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 	if len(d.admit) > 0 {
 		admission = genesis.Admission{Type: "list", Peers: d.admit}
 	}
+	d.limits.MaxLifetime = cmp.Or(d.limits.MaxLifetime, genesis.NewMaxLifetime)
 	g, err := genesis.New(genesis.Genesis{
 		ChainID:   d.chainID,
 		Ordering:  d.ordering(key),

@@ -169,6 +169,8 @@ type neighbour struct {
 	preferred   bool          // see Prefer
 	lag         time.Duration // the neighbour's lag behind the orderer at lagAt
 	lagAt       time.Time     // when the neighbour last sent its height
+	asked       unconfirmed   // see PollAll
+	delay       time.Duration // one-way delay of the connection
 	wasInSync   bool          // the neighbour has been in sync at least once since it connected
 }
 

@@ -76,7 +76,7 @@ func (e *Engine) Poll(now time.Time) {
 func (e *Engine) Lag(now time.Time) time.Duration {
 	var lags []time.Duration
 	for _, n := range e.peers {
-		if now.Sub(n.lagAt) <= lagTTL && n.wasInSync && (n.preferred || e.preferred == 0) {
+		if now.Sub(n.lagAt) <= lagTTL && n.wasInSync && e.counts(n) {
 			lags = append(lags, n.lag)
 		}
 	}

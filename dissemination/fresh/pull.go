@@ -117,6 +117,10 @@ func (e *Engine) OnPull(now time.Time, from wire.PeerID, m *message.Pull) {
 	n.tip = max(n.tip, m.Tip)
 	e.noteLag(now, n, m.Tip)
 	defer e.watchGap(now)
+	if m.Upto <= m.Tip { // a poll, which must not keep a real pull from being answered
+		e.effects.Send(from, &message.Tip{Height: e.tip.Height})
+		return
+	}
 	if now.Sub(n.servedAt) < pullSpacing {
 		e.stats.PullsIgnored++
 		return

@@ -33,6 +33,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/observe"
 	"grapevine/dissemination/spread"
+	"grapevine/internal/cutting"
 	"grapevine/p2p/wire"
 )
 
@@ -165,12 +166,19 @@ func (p *Peer) SetMemberNames(names map[uint64]wire.PeerID) { p.observe.SetMembe
 
 // SetPath sets the statistics of the connection to a neighbour.
 func (p *Peer) SetPath(id wire.PeerID, path wire.Path) {
+	p.fresh.SetPath(id, path)
 	p.spread.SetPath(id, path)
 	p.observe.SetLatency(id, path.Delay)
 }
 
 // Poll asks some neighbours for their heights, from which Lag is computed.
 func (p *Peer) Poll(now time.Time) { p.fresh.Poll(now) }
+
+// PollAll asks all neighbours that may be behind for their heights, from which Network is computed.
+func (p *Peer) PollAll(now time.Time) { p.fresh.PollAll(now) }
+
+// Network returns the view of the other peers by which an orderer paces its blocks.
+func (p *Peer) Network(now time.Time) cutting.Network { return p.fresh.Network(now) }
 
 // Lag returns how far behind the orderer this peer or the median neighbour is, whichever is further behind.
 func (p *Peer) Lag(now time.Time) time.Duration { return p.fresh.Lag(now) }

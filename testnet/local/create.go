@@ -62,6 +62,7 @@ func create(cfg Config) (_ *Network, err error) {
 		}
 		order = genesis.Ordering{Type: cmp.Or(cfg.Ordering, "bft"), Orderers: genesis.NewPeerList(ids...)}
 	}
+	cfg.Limits.MaxLifetime = cmp.Or(cfg.Limits.MaxLifetime, genesis.NewMaxLifetime)
 	g, err := genesis.New(genesis.Genesis{
 		ChainID:   fmt.Sprintf("testnet-%08x", rand.Uint32()),
 		Ordering:  order,

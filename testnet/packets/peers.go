@@ -65,6 +65,7 @@ func newNodes(w *world) (*nodes, error) {
 		Ordering:  genesis.Ordering{Type: "solo", Orderer: ns.ids[0]},
 		Admission: genesis.Admission{Type: "open"},
 		Coding:    genesis.ReedSolomon,
+		Limits:    genesis.Limits{MaxLifetime: genesis.NewMaxLifetime},
 	}
 	if w.plan.Orderers > 1 {
 		ns.defineOrderers(&definition)

@@ -1,0 +1,70 @@
+package fresh
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/dissemination/message"
+	"grapevine/internal/cutting"
+	"grapevine/p2p/wire"
+)
+
+// stallTime is how long an orderer waits for a neighbour that is behind, and whose chain does not grow (a guess: several times as long as
+// a busy peer takes for a full block).
+const stallTime = 2 * time.Second
+
+// unconfirmed records since when a neighbour has been asked for its height without progress.
+type unconfirmed struct {
+	since time.Time // zero: it has not been asked
+	tip   uint64    // its height then
+}
+
+// SetPath sets the statistics of the connection to a neighbour.
+func (e *Engine) SetPath(p wire.PeerID, path wire.Path) {
+	if n := e.peer(p); n != nil {
+		n.delay = path.Delay
+	}
+}
+
+// PollAll asks all neighbours that may be behind for the heights of their chains. Network uses the answers.
+func (e *Engine) PollAll(now time.Time) {
+	for _, n := range e.peers {
+		if n.tip >= e.tip.Height || !e.counts(n) {
+			continue
+		}
+		if n.asked.since.IsZero() || n.tip > n.asked.tip {
+			n.asked = unconfirmed{now, n.tip}
+		}
+		if !n.pullUntil.After(now) { // a Tip would end that pull
+			e.effects.Send(n.id, &message.Pull{Tip: e.tip.Height, Upto: e.tip.Height})
+		}
+	}
+}
+
+// counts reports whether a neighbour's claims are used. If any neighbour is preferred, only preferred ones count, since the others may be
+// identities of one attacker.
+func (e *Engine) counts(n *neighbour) bool { return n.preferred || e.preferred == 0 }
+
+// Network returns what an orderer needs to know of its neighbours to pace its blocks. A height is confirmed unless half of the peers, this one
+// included, lack it. So a minority has no influence, whatever it claims. Neighbours that catch up or have stalled count as up to date.
+func (e *Engine) Network(now time.Time) cutting.Network {
+	view := cutting.Network{Neighbours: len(e.peers), FullMesh: e.fullMesh(), Confirmed: e.tip.Height, Sealed: e.orderers.NeedSeal}
+	tips, delays := make([]uint64, 0, len(e.peers)), make([]time.Duration, 0, len(e.peers))
+	for _, n := range e.peers {
+		if !e.counts(n) {
+			continue
+		}
+		tip := min(n.tip, e.tip.Height)
+		hasStalled := !n.asked.since.IsZero() && n.tip <= n.asked.tip && now.Sub(n.asked.since) >= stallTime
+		if hasStalled || tip+Window < e.tip.Height {
+			tip = e.tip.Height
+		}
+		tips, delays = append(tips, tip), append(delays, n.delay)
+	}
+	if len(tips) > 0 {
+		slices.Sort(tips)
+		slices.Sort(delays)
+		view.Confirmed, view.RoundTrip = tips[len(tips)/2], 2*delays[(len(delays)-1)/2]
+	}
+	return view
+}

@@ -1,0 +1,114 @@
+// Package cutting decides when an orderer cuts a block, unless its operator has set a time-out.
+//
+// A block takes all pending transactions. On an idle network it is cut at once. Under load it takes what has arrived since the last one,
+// as in a database's group commit, so that blocks grow with the load. The driver asks only when the last block is durable in the orderer's
+// own ledger, so that its disk, and the round trips between several orderers, pace the chain by themselves. Three more rules delay a block:
+//
+//   - The least interval spreads what a block costs the network over more transactions: see interval.go.
+//   - The budget bounds the sustained rate of blocks, since transactions expire by height: see budget.go.
+//   - The backlog is the work that most peers have not finished. It keeps the orderer from outrunning them: see backlog.go.
+//
+// A full block waits only for the backlog. No rule delays a block for more than MaxDelay after the last one, except that a single orderer
+// waits a little longer for the backlog.
+//
+// The package is sans-IO: one goroutine owns the Core, and the time is an argument.
+package cutting
+
+import (
+	"time"
+
+	"grapevine/block"
+)
+
+// MaxDelay is the longest time from one block until one of several orderers may cut the next. The time-outs after which they replace
+// a leader allow for it.
+const MaxDelay = 300 * time.Millisecond
+
+// Network is what an orderer knows of the other peers. The zero value means that there are none.
+type Network struct {
+	Neighbours int
+	FullMesh   bool          // all members are neighbours of each other
+	RoundTrip  time.Duration // to the median neighbour, without queueing
+	Confirmed  uint64        // the greatest height that most peers claim to have, or are not waited for
+	Sealed     bool          // several orderers seal the blocks
+}
+
+// Peers is how an orderer's driver learns of the other peers. It is safe for concurrent use.
+type Peers interface {
+	// Network returns what is known now.
+	Network() Network
+	// Changed returns a channel that is closed when the result of Network changes.
+	Changed() <-chan struct{}
+	// Poll asks the neighbours for their heights, and does not wait for the answers.
+	Poll()
+}
+
+// Pending describes the transactions in the orderer's pool.
+type Pending struct {
+	Txs, Bytes int
+	Full       bool // they fill a block
+}
+
+// Decision is what the driver has to do.
+type Decision struct {
+	Cut  bool      // make a block, and call Core.Cut
+	Poll bool      // ask the neighbours for their heights
+	Next time.Time // when to call Decide again if nothing changes; zero: never
+}
+
+// Core decides when to cut a block. The zero value is ready for use.
+type Core struct {
+	budget  budget
+	backlog backlog
+	lastCut time.Time
+}
+
+// Appended records the tip of the orderer's ledger, and the network's max_lifetime. The driver calls it before the first Decide, and
+// whenever the ledger has grown, also while other orderers make the blocks.
+func (c *Core) Appended(now time.Time, tip block.Tip, maxLifetime uint64) {
+	c.budget.appended(now, tip, maxLifetime)
+}
+
+// Decide returns what to do now. The driver calls it while the orderer may propose a block, and again when the pool or the network has
+// changed.
+func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
+	if p.Txs == 0 {
+		return Decision{}
+	}
+	at := now
+	if !p.Full {
+		at = later(c.budget.nextBlock(), c.lastCut.Add(leastInterval(n, p.Bytes)))
+	}
+	giveUpAt := c.lastCut.Add(maxHold(n))
+	isHeld := c.backlog.isExcessive(now, n) && now.Before(giveUpAt)
+	d := Decision{Poll: c.backlog.takePoll(now, n, isHeld)}
+	switch {
+	case isHeld:
+		d.Next = earlier(giveUpAt, c.backlog.nextPoll(n))
+	case now.Before(at):
+		d.Next = at
+	default:
+		d.Cut = true
+	}
+	return d
+}
+
+// Cut records that this orderer has made a block.
+func (c *Core) Cut(now time.Time, height uint64, txs, bodyBytes int) {
+	c.lastCut = now
+	c.backlog.add(now, height, txs, bodyBytes)
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}

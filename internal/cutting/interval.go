@@ -1,0 +1,30 @@
+package cutting
+
+import "time"
+
+const (
+	// perNeighbour is the share of the least interval for each neighbour. An announcement takes a quarter of it on an uplink of 50 Mbit/s.
+	perNeighbour = 250 * time.Microsecond
+	// maxInterval is the greatest least interval.
+	maxInterval = 200 * time.Millisecond
+	// minRelayedInterval is the least interval in a large network with short round trips.
+	minRelayedInterval = 40 * time.Millisecond
+	// worthRelaying is the size of a body beside which the announcements and the parity of a block in a large network are small.
+	worthRelaying = 64 << 10
+)
+
+// leastInterval returns the least time from the last block to one with a body of the given size.
+//
+// In a full mesh a block costs each peer a few small messages. A transaction takes a round trip from its peer to all ledgers anyway, so
+// that half as much again is little to wait. In a large network each peer gets the announcement from a dozen neighbours, and each part of
+// the block has its own parity. There a small block waits for more transactions, for about as long as it takes to reach all peers.
+func leastInterval(n Network, bytes int) time.Duration {
+	d := max(n.RoundTrip/2, time.Duration(n.Neighbours)*perNeighbour)
+	if !n.FullMesh && n.Neighbours > 0 {
+		d = max(d, minRelayedInterval)
+		if bytes < worthRelaying {
+			d = max(d, 2*n.RoundTrip)
+		}
+	}
+	return min(d, maxInterval)
+}

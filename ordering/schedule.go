@@ -1,0 +1,131 @@
+package ordering
+
+import (
+	"time"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/internal/cutting"
+	"grapevine/mempool"
+)
+
+// schedule decides when a drafter makes a block.
+type schedule interface {
+	// follow records the state of the chain. It is called whenever the chain grows, whoever makes the blocks.
+	follow(now time.Time, state *chain.State)
+	// due reports whether to cut a block now, and the latest arrival of its transactions; zero: any.
+	due(now time.Time, cfg CutterConfig) (arrivedBy time.Time, ok bool)
+	// made records the outcome after due has returned true. The block is nil if no transaction was eligible.
+	made(now time.Time, b *block.Block)
+	// deadline returns when due may return true although nothing has changed; zero: never.
+	deadline() time.Time
+	// peersChanged returns a channel that is closed when due may return true because of other peers; nil: it does not wait for them.
+	peersChanged() <-chan struct{}
+	// pause makes deadline return zero, and peersChanged nil, until the next call of due.
+	pause()
+}
+
+// newSchedule returns the schedule for the operator's settings. Peers may be nil.
+func newSchedule(settings CutterConfig, pool *mempool.Pool, peers cutting.Peers) schedule {
+	if settings.Timeout != 0 || settings.Settle != 0 {
+		return &timedSchedule{pool: pool}
+	}
+	if peers == nil {
+		peers = noPeers{}
+	}
+	return &adaptiveSchedule{pool: pool, peers: peers}
+}
+
+// adaptiveSchedule cuts a block when the network is ready for one.
+type adaptiveSchedule struct {
+	pool    *mempool.Pool
+	peers   cutting.Peers
+	core    cutting.Core
+	next    time.Time
+	changed <-chan struct{}
+}
+
+func (s *adaptiveSchedule) follow(now time.Time, state *chain.State) {
+	s.core.Appended(now, state.Tip, state.Rules().Limits.MaxLifetime)
+}
+
+func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool) {
+	changed := s.peers.Changed() // before the view is read, so that no change is missed
+	count, bytes, _ := s.pool.Pending()
+	d := s.core.Decide(now, cutting.Pending{Txs: count, Bytes: bytes, Full: cfg.isFull(count, bytes)}, s.peers.Network())
+	if d.Poll {
+		s.peers.Poll()
+	}
+	if s.pause(); !d.Next.IsZero() {
+		s.next, s.changed = d.Next, changed
+	}
+	return time.Time{}, d.Cut
+}
+
+func (s *adaptiveSchedule) made(now time.Time, b *block.Block) {
+	if b != nil {
+		s.core.Cut(now, b.Height, len(b.Txs), int(b.BodySize))
+	}
+}
+
+func (s *adaptiveSchedule) deadline() time.Time           { return s.next }
+func (s *adaptiveSchedule) peersChanged() <-chan struct{} { return s.changed }
+func (s *adaptiveSchedule) pause()                        { s.next, s.changed = time.Time{}, nil }
+
+// noPeers is the view of an orderer that knows nothing of other peers.
+type noPeers struct{}
+
+func (noPeers) Network() cutting.Network { return cutting.Network{} }
+func (noPeers) Changed() <-chan struct{} { return nil }
+func (noPeers) Poll()                    {}
+
+// timedSchedule cuts a block as the Cutter says: when it is full, or after the time-out.
+type timedSchedule struct {
+	pool      *mempool.Pool
+	cutter    Cutter
+	unsettled bool      // at the last call of due, some pending transactions had not settled
+	settledAt time.Time // when the pending transactions will have settled, if a block is due then; zero: none is
+}
+
+func (s *timedSchedule) follow(time.Time, *chain.State) {}
+func (s *timedSchedule) peersChanged() <-chan struct{}  { return nil }
+
+func (s *timedSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool) {
+	total, totalBytes, oldest := s.pool.Pending()
+	arrivedBy := now.Add(-cfg.Settle)
+	if cfg.clockSetBack(now, oldest) { // a block may include the transactions whose arrival times seem to be in the future
+		arrivedBy = oldest.Add(time.Hour)
+	}
+	count, bytes := s.pool.PendingBefore(arrivedBy)
+	s.cutter.cfg, s.unsettled = cfg, count < total
+	s.cutter.SetPending(oldest, count, bytes)
+	isDue := s.cutter.Cut(now)
+	if !isDue && cfg.isFull(total, totalBytes) {
+		s.awaitSettled(now)
+	}
+	return arrivedBy, isDue
+}
+
+func (s *timedSchedule) made(now time.Time, b *block.Block) {
+	if b == nil && s.unsettled { // no block can include the settled transactions, and their time-out has passed: wait for the others
+		s.pause()
+		s.awaitSettled(now)
+	}
+}
+
+func (s *timedSchedule) awaitSettled(now time.Time) {
+	s.settledAt = now.Add(max(s.cutter.cfg.Settle, 0))
+}
+
+func (s *timedSchedule) deadline() time.Time {
+	at := s.cutter.Deadline()
+	if !s.settledAt.IsZero() && (at.IsZero() || s.settledAt.Before(at)) {
+		return s.settledAt
+	}
+	return at
+}
+
+func (s *timedSchedule) pause() {
+	s.cutter.SetPending(time.Time{}, 0, 0)
+	s.settledAt = time.Time{}
+}

@@ -15,6 +15,9 @@ const (
 	// A transaction is recent if it has been in the orderer's pool for less than recentAge. Other peers probably do
 	// not have recent transactions yet (a guess: the batching delay, and the time for a few hops of gossip).
 	recentAge = 100 * time.Millisecond
+	// pushedAge replaces recentAge in a full mesh for a transaction that a neighbour has sent to all peers, and includes the block's own
+	// way. The other peers received the transaction at the same time, and need this long at most to verify it in a group.
+	pushedAge = 30 * time.Millisecond
 	// maxPrefillBytes is the maximum total size of the transactions that the orderer prefills. In a large network the
 	// announcement goes to a dozen neighbours, and each neighbour relays the transactions that it lacked.
 	maxPrefillBytes = 16 << 10
@@ -39,11 +42,26 @@ type ProposedTx struct {
 	Arrived time.Time // when the transaction entered the pool; zero: it never was in the pool
 	Size    int       // in bytes
 	Routed  bool      // the transaction was sent only towards the orderers
+	Pushed  bool      // it came from another peer, not from this peer's clients
+
+	isPooled bool // see Engine.MarkPooled
+}
+
+// MarkPooled marks the transactions that the other peers of a full mesh will have when a block arrives that is sent now.
+func (e *Engine) MarkPooled(now time.Time, txs []ProposedTx) {
+	if !e.fullMesh() {
+		return
+	}
+	arrival := now.Add(e.Network(now).RoundTrip / 2)
+	for i := range txs {
+		t := &txs[i]
+		t.isPooled = t.Pushed && arrival.Sub(t.Arrived) >= pushedAge
+	}
 }
 
 // LikelyUnknown reports whether other peers probably lack the transaction.
 func (t ProposedTx) LikelyUnknown(now time.Time) bool {
-	return t.Routed || t.Arrived.IsZero() || now.Sub(t.Arrived) < recentAge
+	return t.Routed || t.Arrived.IsZero() || !t.isPooled && now.Sub(t.Arrived) < recentAge
 }
 
 // likelyUnknown returns the transactions that the announcement of this peer's own block includes. A small block in a full

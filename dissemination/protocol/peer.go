@@ -282,6 +282,7 @@ func (p *Peer) Propose(now time.Time, b message.Block, txs []fresh.ProposedTx) b
 	if p.commits.occupied(b.Height) {
 		return false
 	}
+	p.fresh.MarkPooled(now, txs)
 	var sending fresh.Sending
 	if p.fresh.SendsShards(b) {
 		p.spread.Forget(b.ID) // a neighbour may have announced the block

@@ -122,8 +122,12 @@ func (p *poolSync) isNew(now time.Time, peer wire.PeerID) bool {
 	return !known || now.Sub(connected) < txs.SettleAge
 }
 
-// maxBehind is the number of blocks by which a peer may be behind the orderer and still compare pools (a guess).
-const maxBehind = 4
+// maxBehind is the number of blocks by which a peer may be behind the orderer and still compare pools. While its last block is younger than
+// recentBlock it may be CatchupGap behind, since many blocks are on their way in a fast network (guesses).
+const (
+	maxBehind   = 4
+	recentBlock = time.Second
+)
 
 // behindTTL is how long the highest header shows that a peer is behind (a guess). A faulty orderer can sign one that the chain never reaches.
 const behindTTL = 10 * time.Second
@@ -132,11 +136,16 @@ const behindTTL = 10 * time.Second
 // transactions that others have committed. So to compare pools would cost it much, and find little. With BFT most neighbours have
 // to be ahead instead, since a faulty orderer can sign one higher header after another.
 func (d *Driver) isBehind() bool {
-	if state := d.cfg.Ledger.State(); state.Rules().BFT {
-		p := d.Progress()
-		return p.MostAhead && p.Target > state.Tip.Height+maxBehind
+	state := d.cfg.Ledger.State()
+	limit := state.Tip.Height + maxBehind
+	if time.Since(time.Unix(0, state.Tip.TimeNano)).Abs() < recentBlock {
+		limit = state.Tip.Height + CatchupGap
 	}
-	return d.HighestSigned() > d.cfg.Ledger.Tip().Height+maxBehind && time.Since(time.Unix(0, d.highestSignedAt.Load())) < behindTTL
+	if state.Rules().BFT {
+		p := d.Progress()
+		return p.MostAhead && p.Target > limit
+	}
+	return d.HighestSigned() > limit && time.Since(time.Unix(0, d.highestSignedAt.Load())) < behindTTL
 }
 
 // settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Later ones may

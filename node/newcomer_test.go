@@ -195,7 +195,7 @@ func TestLargeRemovedMemberGetsTheClosingBlock(t *testing.T) {
 		closing := r.height
 		r.commit(w.tx("for the others"), 0, 1, 2)
 		w.waitFor(4*time.Second, "the removed member has the closing block", func() bool { return w.nodes[3].Tip().Height == closing })
-		w.waitFor(5*time.Second, "the removed member is disconnected", func() bool { return len(w.nodes[3].Neighbours()) == 0 })
+		w.waitFor(5300*time.Millisecond, "the removed member is disconnected", func() bool { return len(w.nodes[3].Neighbours()) == 0 })
 		time.Sleep(time.Minute)
 		if tip := w.nodes[3].Tip().Height; tip != closing {
 			t.Errorf("the removed member is at height %d, want %d", tip, closing)

@@ -130,7 +130,7 @@ func TestSeveralAdministrators(t *testing.T) {
 	chain("submit", file).Want(t, cli.ExitRefused, "0 of 2 administrators have signed", "peer chain sign")
 
 	original := clitest.Read(t, file)
-	if r := chain("sign", file).Want(t, cli.ExitOK); !strings.Contains(r.Out, "set max_lifetime to 500; it is 10000 now") || !strings.Contains(r.Out, "2 of these must sign") || clitest.Read(t, file) != original {
+	if r := chain("sign", file).Want(t, cli.ExitOK); !strings.Contains(r.Out, "set max_lifetime to 500; it is 100000 now") || !strings.Contains(r.Out, "2 of these must sign") || clitest.Read(t, file) != original {
 		t.Errorf("without a key chain sign printed %s", r.Out)
 	}
 	quoted := "\uFEFFOn Monday Alice wrote:\r\n> " + strings.ReplaceAll(original, "\n", "\r\n> ") + "\r\nPlease sign."

@@ -13,6 +13,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/cutting"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/traffic"
 )
@@ -118,10 +119,11 @@ func awaitIdle(ctx context.Context, bar *cli.Progress, peers []ledgers.Peer, tim
 }
 
 // signAhead returns how long before their due time transactions can be signed, given their maximum lifetime in blocks. In this time
-// there are blocks for half of the lifetime, if there are ten a second.
+// there are blocks for half of the lifetime at most, if they are not full, or if there are ten a second.
 func signAhead(lifetime uint64) time.Duration {
 	const minInterval = 100 * time.Millisecond // between blocks
-	return time.Duration(min(lifetime, 1_000_000)) * minInterval / 2
+	interval, burst := cutting.Sustained(lifetime)
+	return time.Duration(min(lifetime/2-min(burst, lifetime/2), 1_000_000)) * min(interval, minInterval)
 }
 
 func loadTable(w io.Writer, r traffic.Result) {

@@ -40,8 +40,8 @@ import (
 )
 
 // Gap is the number of blocks by which a peer may be behind its best neighbour. A peer that is further behind begins
-// to catch up at once. A peer that is a second or two behind in a busy network already has the announcements of most
-// blocks, and would only lose time if it fetched whole blocks. Gap is much smaller than the window of package fresh.
+// to catch up at once. A peer that is less behind already has the announcements of most blocks, and would only lose time if it
+// fetched whole blocks. Gap is much smaller than the window of package fresh, and larger than the orderer's lead over most peers.
 const Gap = 24
 
 const (

@@ -115,8 +115,8 @@ func (c Config) Validate() error {
 
 // Bounds that no setting changes.
 const (
-	// Window is the maximum distance of an announced block above the tip. At the usual rates, the orderer produces
-	// this number of blocks in several seconds. A pull can list all known blocks above the tip. Each of them may
+	// Window is the maximum distance of an announced block above the tip. The orderer stays within a third of it from
+	// most peers. A pull can list all known blocks above the tip. Each of them may
 	// occupy as much memory as the largest body.
 	Window = message.MaxKnown
 	// keptBlocks is the number of accepted blocks that are kept to answer pulls: a few windows (a guess).

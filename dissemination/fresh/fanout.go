@@ -85,7 +85,7 @@ func (e *Engine) relay(b *entry, from wire.PeerID) { e.announce(b, from, e.takeR
 // takeReceivers returns the neighbours to which a block's announcement is relayed, and marks the block as relayed.
 // For a block that is marked already it returns none.
 func (e *Engine) takeReceivers(b *entry, from wire.PeerID) (to []wire.PeerID) {
-	if e.cfg.Mode == PullOnly || b.relayed || b.block.Height <= e.tip.Height {
+	if e.cfg.Mode == PullOnly || b.relayed || b.block.Height <= e.tip.Height || from != "" && !e.mayAnnounce(b.block.Height) {
 		return nil
 	}
 	b.relayed = true

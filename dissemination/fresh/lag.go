@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// maxHeights is the number of heights whose first announcement times are kept: five minutes of blocks at the
-	// usual rate. The computed lag of a peer is limited to this time.
+	// maxHeights is the number of heights whose first announcement times are kept: 20 s at fifty blocks a
+	// second. The computed lag of a peer is limited to this time.
 	maxHeights = 1024
 	// maxPolled is the maximum number of neighbours that Poll asks for their heights. It is the fan-out of a small
 	// network. A random sample of this size is enough for a median.

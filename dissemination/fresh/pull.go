@@ -133,7 +133,7 @@ func (e *Engine) OnPull(now time.Time, from wire.PeerID, m *message.Pull) {
 	sent := 0
 	for _, list := range [][]*entry{e.accepted, e.offered()} {
 		for _, b := range list {
-			inRange := b.block.Height > m.Tip && b.block.Height <= m.Upto
+			inRange := b.block.Height > m.Tip && b.block.Height <= m.Upto && e.mayAnnounce(b.block.Height)
 			canAnnounce := b.complete() || m.Headers && b.stage != Refused
 			if inRange && canAnnounce && !known[b.block.ID] && sent < pullSpan {
 				a := b.announcement()

@@ -11,9 +11,12 @@ import (
 // If several orderers must sign a block, a signed header only proposes the block. Then there may be several proposed blocks at one
 // height, of which one is sealed.
 const (
-	// MaxUnsealedHeights is how far above the tip proposed blocks are accepted. Orderers propose a block on top of the last
-	// sealed one, which this peer may not have yet.
+	// MaxUnsealedHeights is how far above the tip proposed blocks are passed on, so that an announcement shows how far its sender's chain
+	// goes at least. Orderers propose a block on top of the last sealed one, which this peer may not have yet.
 	MaxUnsealedHeights = 4
+	// maxQueuedHeights is how far above the tip one proposed block of each orderer is kept. At fifty blocks a second a slow sync puts a
+	// peer more than MaxUnsealedHeights behind, and pulls of so few blocks would never close the gap. Catch-up takes over at 24 blocks.
+	maxQueuedHeights = 28
 	// maxProposals is the maximum number of proposed blocks of one orderer at one height. An honest orderer proposes another
 	// one only if it has lost the leadership and won it again.
 	maxProposals = 4
@@ -36,7 +39,15 @@ func (e *Engine) HasRoom(d *message.Block) bool {
 			proposals++
 		}
 	}
-	return d.Height <= e.tip.Height+MaxUnsealedHeights && proposals < maxProposals
+	if !e.mayAnnounce(d.Height) {
+		return d.Height <= e.tip.Height+maxQueuedHeights && proposals == 0
+	}
+	return proposals < maxProposals
+}
+
+// mayAnnounce reports whether this peer may announce a block at a height.
+func (e *Engine) mayAnnounce(height uint64) bool {
+	return !e.orderers.NeedSeal || height <= e.tip.Height+MaxUnsealedHeights
 }
 
 // offered returns the blocks above the tip in the order in which they answer a pull. If an answer cannot hold all proposed blocks, those at

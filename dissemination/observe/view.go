@@ -15,7 +15,7 @@ import (
 const (
 	// maxAhead and maxBehind are the maximum distances of a reported height above and below the greatest announced
 	// height. Older blocks arrive only at peers that catch up, and are not interesting to viewers.
-	maxAhead  = 8
+	maxAhead  = 64
 	maxBehind = 4096
 	// maxClockSkew is how far in the future a reported arrival may be, by this peer's clock.
 	maxClockSkew = time.Second

@@ -39,6 +39,7 @@ type setup struct {
 	Keeps           []string // the values of keep among which the other peers' operators choose
 	LatencyMillis   []int    // one way, from a peer to the middle of the network; repeated for further peers
 	LoadMillis      int      // time between two new transactions
+	TimeoutMillis   []int    // block_timeout of each peer, repeated for further peers; zero or none: it is not set
 }
 
 // forgets reports whether all peers delete old blocks. Only then does a long absence differ from a short one.
@@ -117,6 +118,7 @@ func generate(seed uint64) (setup, []step) {
 			Millis: rng.IntN(choose(rng, 50, 500, 2000, 6000)),
 		}
 	}
+	s.TimeoutMillis = variant(int(seed/2%4), nil, []int{300}, nil, []int{0, 300, 20})
 	if explore.UsesBFT(seed) {
 		steps = addBFT(rng, &s, steps)
 	}

@@ -101,6 +101,9 @@ func (p *peer) config(proc *process) node.Config {
 			w.fail("an honest peer is disconnected for its score", "%v drops %s: %s", p, other, why)
 		},
 	}
+	if timeouts := w.setup.TimeoutMillis; len(timeouts) > 0 {
+		cfg.Cutter.Timeout = time.Duration(variant(p.number, timeouts...)) * time.Millisecond
+	}
 	for _, other := range w.peers() {
 		if other != p {
 			cfg.Bootstrap = append(cfg.Bootstrap, other.address()+"/p2p/"+genesis.PeerID(other.key.Public()))

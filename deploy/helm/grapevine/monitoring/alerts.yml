@@ -107,9 +107,11 @@ groups:
           summary: "{{ $labels.instance }} has no neighbours"
           description: See that its bootstrap peers run, and can be reached from there.
 
+      # Heights alone differ by hundreds of blocks between two scrapes of a busy network.
       - alert: GrapevinePeerBehind
         expr: |
           - (grapevine_height{job=~"grapevine.*", state="durable"} - on (job) group_left () max by (job) (grapevine_height{job=~"grapevine.*", state="durable"})) > 10
+          and on (job, instance) time() - grapevine_last_block_timestamp_seconds{job=~"grapevine.*"} > 120
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -1,0 +1,114 @@
+package fresh
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// ordererAt100 returns the engine of an orderer at height 100, whose neighbours claim the given heights.
+func ordererAt100(tips ...uint64) *Engine {
+	e := New(Config{}, 1, start, block.Tip{Height: 100})
+	for i, tip := range tips {
+		e.PeerUp(start, wire.PeerID(fmt.Sprint(i)), tip)
+	}
+	return e
+}
+
+func TestMinorityDoesNotChangeTheConfirmedHeight(t *testing.T) {
+	for _, c := range []struct {
+		tips []uint64
+		want uint64
+	}{
+		{nil, 100},
+		{[]uint64{90}, 90},
+		{[]uint64{90, 100}, 100},
+		{[]uint64{90, 100, 100}, 100},
+		{[]uint64{90, 95, 100}, 95},
+		{[]uint64{90, 90, math.MaxUint64}, 90},
+		{[]uint64{90, 90, 100, 100}, 100},
+		{[]uint64{90, 90, 90, 100}, 90},
+		{[]uint64{1, 1, 1}, 100}, // they catch up
+	} {
+		if got := ordererAt100(c.tips...).Network(start).Confirmed; got != c.want {
+			t.Errorf("neighbours at %v confirm height %d, want %d", c.tips, got, c.want)
+		}
+	}
+	e := ordererAt100(100, 90, 90, 90)
+	e.Prefer("0")
+	if got := e.Network(start).Confirmed; got != 100 {
+		t.Errorf("with strangers behind, height %d is confirmed, want 100", got)
+	}
+}
+
+func TestStalledNeighboursAreNotWaitedFor(t *testing.T) {
+	e := ordererAt100(90, 90, 100)
+	e.PollAll(at(0))
+	if polls := messages[*message.Pull](e.Effects()); len(polls) != 2 {
+		t.Errorf("%d neighbours are polled, want the two that are behind", len(polls))
+	}
+	e.OnTip(at(10), "0", &message.Tip{Height: 90})
+	e.PollAll(at(1500))
+	if before, after := e.Network(at(1999)).Confirmed, e.Network(at(2000)).Confirmed; before != 90 || after != 100 {
+		t.Errorf("height %d is confirmed before the time-out, and %d after it: want 90 and 100", before, after)
+	}
+	e.OnTip(at(3000), "0", &message.Tip{Height: 92})
+	e.OnTip(at(3000), "1", &message.Tip{Height: 91})
+	if got := e.Network(at(3000)).Confirmed; got != 92 {
+		t.Errorf("when the neighbours advance again, height %d is confirmed, want 92", got)
+	}
+}
+
+func TestPollDoesNotDisplaceAPull(t *testing.T) {
+	e := engine("a")
+	e.Proposed(at(0), ann(1, 1).Block, nil, Sending{})
+	e.Effects()
+	e.OnPull(at(100), "a", &message.Pull{})
+	only[*message.Tip](t, e)
+	e.OnPull(at(101), "a", &message.Pull{Upto: Window})
+	only[*message.Announce](t, e)
+}
+
+func TestPushedTransactionsAreNotResentInAFullMesh(t *testing.T) {
+	for _, c := range []struct {
+		members        int
+		delay          time.Duration
+		pushed, resent bool
+	}{
+		{4, 50 * time.Millisecond, true, false},
+		{4, 50 * time.Millisecond, false, true},
+		{4, time.Millisecond, true, true}, // the block may overtake it
+		{1000, 50 * time.Millisecond, true, true},
+	} {
+		e := engine("a")
+		e.SetMembers(c.members)
+		e.SetPath("a", wire.Path{Delay: c.delay})
+		txs := []ProposedTx{{Arrived: at(0), Pushed: c.pushed}}
+		if e.MarkPooled(at(1), txs); txs[0].LikelyUnknown(at(1)) != c.resent {
+			t.Errorf("%+v: the transaction is resent: %v", c, !c.resent)
+		}
+	}
+}
+
+// A peer whose disk pauses keeps the next proposed blocks, and does not suggest to others that its chain is longer than it is.
+func TestProposalsAreQueuedWhileThePeerIsBehind(t *testing.T) {
+	e := engine("a", "b")
+	e.SetOrderers(message.Orderers{NeedSeal: true})
+	for height := range uint64(2 * maxQueuedHeights) {
+		hear(e, at(0), "a", ann(byte(height+1), height+1))
+		hear(e, at(0), "a", ann(byte(height+101), height+1))
+	}
+	if want := maxQueuedHeights + MaxUnsealedHeights; e.Pending() != want {
+		t.Errorf("%d blocks are kept, want %d", e.Pending(), want)
+	}
+	e.OnPull(at(1), "b", &message.Pull{Upto: Window, Headers: true})
+	announced := messages[*message.Announce](e.Effects())
+	if len(announced) != 2*2*MaxUnsealedHeights {
+		t.Errorf("%d announcements, want one by push and one by pull for two blocks at each of %d heights", len(announced), MaxUnsealedHeights)
+	}
+}

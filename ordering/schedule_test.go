@@ -1,0 +1,81 @@
+package ordering
+
+import (
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/internal/cutting"
+)
+
+// testPeers is a cutting.Peers whose confirmed height the test sets.
+type testPeers struct {
+	mu        sync.Mutex
+	confirmed uint64
+	changed   chan struct{}
+	polls     int
+}
+
+func (p *testPeers) Network() cutting.Network {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cutting.Network{Neighbours: 3, FullMesh: true, Confirmed: p.confirmed}
+}
+
+func (p *testPeers) Changed() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.changed
+}
+
+func (p *testPeers) Poll() { p.polls++ }
+
+func (p *testPeers) confirm(height uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	close(p.changed)
+	p.confirmed, p.changed = height, make(chan struct{})
+}
+
+// The orderer gets 21 small blocks ahead of its peers. Then it cuts one block a second, until they confirm.
+func TestSoloWaitsForItsPeers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, peers := newBench(t), &testPeers{changed: make(chan struct{})}
+		b.cfg.Lock, b.cfg.Peers, b.cfg.Cutter = MemoryLock(b.net.ID()), peers, CutterConfig{MaxTxs: 1}
+		stop := b.run(t)
+		for nonce := range uint64(25) {
+			b.offer(t, nonce)
+		}
+		const confirmedAt = 2010 * time.Millisecond
+		wait(confirmedAt)
+		peers.confirm(23)
+		wait(time.Minute)
+		wantStop(t, stop())
+		if want := append(make([]time.Duration, 21), time.Second, 2*time.Second, confirmedAt, confirmedAt); !slices.Equal(b.times(), want) {
+			t.Errorf("proposed at %v, want %v", b.times(), want)
+		}
+		if peers.polls < 2 || peers.polls > 100 {
+			t.Errorf("%d polls in two seconds of waiting and a minute without transactions", peers.polls)
+		}
+	})
+}
+
+func TestTimeoutOrSettleKeepsTheTimer(t *testing.T) {
+	for cfg, want := range map[CutterConfig]time.Duration{
+		{}: 0, {Timeout: DefaultTimeout}: DefaultTimeout, {Settle: -1}: DefaultTimeout, {Settle: time.Millisecond}: DefaultTimeout,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBench(t)
+			b.cfg.Lock, b.cfg.Cutter = MemoryLock(b.net.ID()), cfg
+			stop := b.run(t)
+			b.offer(t, 1)
+			wait(time.Minute)
+			wantStop(t, stop())
+			if !slices.Equal(b.times(), []time.Duration{want}) {
+				t.Errorf("%+v: proposed at %v, want one block at %v", cfg, b.times(), want)
+			}
+		})
+	}
+}

@@ -78,7 +78,7 @@ func TestFloodLosesNoMessageOfOthers(t *testing.T) {
 		faulty.stop()
 		leader.checkTime.Store(int64(100 * time.Millisecond))
 		c.offer()
-		time.Sleep(DefaultTimeout + 10*time.Millisecond) // the leader is checking its draft
+		time.Sleep(10 * time.Millisecond) // the leader is checking its draft
 		wish := (&bft.Message{Vote: bft.Vote{Kind: bft.Wish, Height: 1, Round: 1}}).Bytes()
 		for range 2 * maxQueuedMessages {
 			if err := leader.replica.Receive(faulty.key.Public(), wish); err != nil {

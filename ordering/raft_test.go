@@ -76,6 +76,7 @@ func (c *cluster) committed(most time.Duration) time.Duration {
 func (c *cluster) leader() (leader *clusterPeer) {
 	c.t.Helper()
 	c.waitFor(10*time.Second, "there is a leader", func() bool {
+		synctest.Wait() // a former leader may just have caught up
 		for _, p := range c.peers {
 			if p.cancel != nil && p.replica.Status().Leads {
 				leader = p
@@ -345,7 +346,7 @@ func TestRaftSurvivesPowerFailure(t *testing.T) {
 			c.offer()
 			c.committed(5 * time.Second)
 			c.offer()
-			time.Sleep(DefaultTimeout + time.Duration(offset)*time.Millisecond)
+			time.Sleep(time.Duration(offset) * time.Millisecond)
 			for _, p := range c.peers {
 				p.stop()
 			}

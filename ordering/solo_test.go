@@ -115,8 +115,8 @@ func TestSoloWaitsForTheTip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		b.append = func(*block.Block) error { return nil }
-		stop := b.run(t)
 		b.offer(t, 1, 2)
+		stop := b.run(t)
 		wait(time.Second)
 		b.offer(t, 3)
 		wait(time.Minute)
@@ -226,6 +226,7 @@ func TestSoloProposesTheLockedBlockAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.restart(t)
+		b.cfg.Cutter.Timeout = DefaultTimeout // the locked block does not wait for it
 		b.offer(t, 2, 3)
 		stop := b.run(t)
 		if b.blocks() != "1:1" || b.all()[0].ID() != one.ID() || !bytes.Equal(b.all()[0].Bytes(), one.Bytes()) {

@@ -259,6 +259,9 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 	case *message.Announce:
 		g.core.Receive(w.time(), from.id, m, g.pool(w, m.Block))
 		g.announced(w, m.Block.ID)
+		if g.txs != nil {
+			g.txs.noteAnnounced(w, m.Block.Height)
+		}
 		return
 	case *message.Fetch:
 		if b := w.blocksByID[m.Block]; b.height <= to.tip.Height && !g.core.Known(m.Block) { // the block is only in the ledger

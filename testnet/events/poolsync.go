@@ -3,7 +3,6 @@ package events
 import (
 	"math"
 	"slices"
-	"time"
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
@@ -23,7 +22,7 @@ func (t *txDriver) isBehind(other *peer) bool { return other.tip.Height > t.peer
 func (t *txDriver) inventory(w *world, isNew bool, low, high uint64) (hashes []uint64, covered uint64) {
 	entries := t.peer.pool.entries
 	if !isNew {
-		entries = t.peer.pool.arrivedBy(w.now - int64(t.settleAge()))
+		entries = t.peer.pool.arrivedBy(w.now - int64(t.router.SettleAge()))
 	}
 	for _, e := range entries {
 		if n := uint64(e.number); low <= n && n <= high {
@@ -103,5 +102,3 @@ func (t *txDriver) compareWithOrderers(w *world) {
 		}
 	}
 }
-
-func (t *txDriver) settleAge() time.Duration { return txs.SettleAge }

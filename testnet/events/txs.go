@@ -8,20 +8,21 @@ import (
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/txroute"
+	"grapevine/p2p/wire"
 )
 
 // txDriver drives a peer's cores for users' transactions, from its clients' requests to the blocks that it cuts.
 type txDriver struct {
 	*grapevine
+	world       *world
 	intake      intake
+	router      *txroute.Core
+	highest     uint64 // the greatest height that has been announced
 	reconciler  *txs.Reconciler
 	cutter      *cutter             // nil: the peer is no orderer
 	mesh        []*peer             // the neighbours in GossipSub's mesh
 	connectedAt map[*peer]time.Time // by neighbour
-
-	batcher txs.Batcher
-	uplink  txs.Uplink
-	members int
 
 	pushed  []pushedTxs // that wait for their group
 	groupAt time.Time   // when the next group may enter the pool
@@ -42,9 +43,16 @@ func newTxDriver(w *world, g *grapevine, seed uint64) *txDriver {
 	}
 	p.pool.restart()
 	t := &txDriver{
-		grapevine: g, intake: intake{g: g, throttle: txs.NewThrottle(w.time()), accepted: p.pool.own}, connectedAt: map[*peer]time.Time{},
+		grapevine: g, world: w, intake: intake{g: g, throttle: txs.NewThrottle(w.time()), accepted: p.pool.own}, connectedAt: map[*peer]time.Time{},
 		reconciler: txs.NewReconciler(txs.Config{Self: p.id, Preferred: g.core.Preferred}, seed, w.time()),
 	}
+	settings := w.plan.Settings
+	t.router = txroute.New(txroute.Config{Self: p.id, FullMeshMax: settings.Protocol().FullMeshMax, MeshDegree: meshDegree, Gossip: settings.GossipTxs}, seed)
+	orderers := make([]wire.PeerID, w.plan.Orderers)
+	for i := range orderers {
+		orderers[i] = w.peers[i].id
+	}
+	t.router.SetOrderers(w.time(), orderers)
 	if p.number < w.plan.Orderers {
 		t.cutter = newCutter(w, p)
 	}
@@ -57,21 +65,23 @@ func (p *peer) txDriver() *txDriver { return p.driver.(*grapevine).txs }
 func (t *txDriver) peerUp(now time.Time, other *peer) {
 	t.connectedAt[other] = now
 	t.reconciler.PeerUp(now, other.id)
+	t.router.PeerUp(now, other.id, true, t.peer.flow(other.number).path().Delay)
 }
 
-func (t *txDriver) peerDown(_ time.Time, other *peer) {
+func (t *txDriver) peerDown(now time.Time, other *peer) {
 	delete(t.connectedAt, other)
 	t.mesh = slices.DeleteFunc(t.mesh, func(p *peer) bool { return p == other })
 	t.reconciler.PeerDown(other.id)
+	t.router.PeerDown(now, other.id)
 }
 
 func (t *txDriver) setMembers(n int) {
-	t.members = n
+	t.router.SetMembers(t.world.time(), n)
 	t.intake.throttle.Share(n)
 }
 
 func (t *txDriver) deadline() time.Time {
-	at := earliest(earliest(t.reconciler.Deadline(), t.intake.checkAt), t.batcher.Deadline())
+	at := earliest(earliest(t.reconciler.Deadline(), t.intake.checkAt), t.router.Deadline())
 	if len(t.pushed) > 0 {
 		at = earliest(at, t.groupAt)
 	}
@@ -89,9 +99,11 @@ func (t *txDriver) tick(now time.Time) {
 
 // applyEffects does all work that is due, and says whether there was any.
 func (t *txDriver) applyEffects(w *world) bool {
-	t.batcher.Add(t.intake.admit(w)...)
+	if admitted := t.intake.admit(w); len(admitted) > 0 {
+		t.router.Submit(w.time(), admitted)
+	}
 	t.addGroup(w)
-	acted := t.sendBatch(w)
+	acted := t.route(w)
 	if t.cutter != nil {
 		t.cutter.next = time.Time{} // until the orderer may propose a block
 		if w.orderers == nil && int(t.peer.tip.Height) == len(w.blocks) {
@@ -103,25 +115,36 @@ func (t *txDriver) applyEffects(w *world) bool {
 	return t.reconcile(w) || acted
 }
 
-func (t *txDriver) sendBatch(w *world) bool {
-	if t.batcher.Deadline().IsZero() {
-		return false
+// route carries out the router's pending effects, and says whether there were any.
+func (t *txDriver) route(w *world) bool {
+	if isDue(t.router.Deadline(), w.time()) {
+		t.router.Tick(w.time())
 	}
-	batch := t.batcher.Peek(w.time())
-	if len(batch) == 0 {
-		return false
+	list := t.router.Effects()
+	for _, x := range list {
+		switch x := x.(type) {
+		case txroute.Send:
+			t.sendToEach(w, x)
+		case txroute.Gossip:
+			t.publish(w, x.Txs)
+		}
 	}
-	t.batcher.Sent(w.time(), len(batch))
-	m, n := &message.Txs{Txs: batch, Pushed: true}, len(t.peer.flows)
-	others := max(t.members-1, n)
-	if n == 0 || others < 8*(others-n) || n > meshDegree && !t.uplink.Allow(w.time(), n*message.Size(m)) {
-		t.publish(w, batch)
-		return true
+	return len(list) > 0
+}
+
+func (t *txDriver) sendToEach(w *world, x txroute.Send) {
+	if t.peer.misbehave(x.Msg) == nil {
+		return
 	}
-	for _, f := range t.peer.flows {
-		t.reply(w, f.to, m)
+	size, what, full := int64(message.Size(x.Msg)), payload(protocolMessage{x.Msg}), 0
+	for _, to := range x.To {
+		if !t.peer.send(w, w.peer(to), x.Msg.Lane(), size, what) {
+			full++
+		}
 	}
-	return true
+	if x.Own && 2*full > len(x.To) {
+		t.intake.throttle.Overflowed(w.time())
+	}
 }
 
 // receive handles a neighbour's message about transactions.
@@ -129,6 +152,8 @@ func (t *txDriver) receive(w *world, from *peer, m message.Message) {
 	switch m := m.(type) {
 	case *message.Inventory:
 		t.onInventory(w, from, m)
+	case *message.Routes:
+		t.router.OnRoutes(w.time(), from.id, m)
 	case *message.Want:
 		t.onWant(w, from, m)
 	case *message.Txs:
@@ -147,17 +172,34 @@ func (t *txDriver) addGroup(w *world) {
 	if len(t.pushed) == 0 || t.groupAt.After(w.time()) {
 		return
 	}
+	count := 0
 	for _, m := range t.pushed {
-		t.addPushed(w, m.Txs.Txs)
+		if count += len(m.Txs.Txs); len(m.Orderers) == 0 {
+			t.addPushed(w, m.Txs.Txs)
+			continue
+		}
+		valid := slices.DeleteFunc(slices.Clone(m.Txs.Txs), func(tx *block.Tx) bool { return w.users.isCommitted(t.peer, tx.Nonce) })
+		w.addTxs(t.peer, valid, false)
+		t.router.OnRouted(w.time(), m.from.id, m.Orderers, valid)
 	}
-	t.pushed, t.groupAt = t.pushed[:0], w.time().Add(25*time.Millisecond)
+	t.pushed, t.groupAt = t.pushed[:0], w.time().Add(txs.GroupPause(count))
 }
 
 // addPushed adds a batch to the pool, and returns the number of new transactions.
 func (t *txDriver) addPushed(w *world, batch []*block.Tx) int {
 	added := w.addTxs(t.peer, batch, false)
-	t.uplink.Received(added * int(w.plan.Load.TxSize))
+	if added > 0 {
+		t.router.Received(len(batch) * int(w.plan.Load.TxSize))
+	}
 	return added
+}
+
+// noteAnnounced records that a block has been announced.
+func (t *txDriver) noteAnnounced(w *world, height uint64) {
+	if height > max(t.highest, t.peer.tip.Height) {
+		t.highest = height
+		t.router.BlockPending(w.time())
+	}
 }
 
 // committed handles a block that is in the ledger now.
@@ -165,6 +207,9 @@ func (t *txDriver) committed(w *world, b *simBlock) {
 	w.users.durable(w, t.peer, b)
 	count, waited := w.removeCommitted(t.peer)
 	t.intake.committed(w, b, count, waited)
+	if t.router.Committed(w.time(), b.producer.id, b.body); t.highest > b.height {
+		t.router.BlockPending(w.time())
+	}
 }
 
 // proposedTxs describes the transactions of a block to the core of the peer that spreads it.
@@ -175,7 +220,7 @@ func (t *txDriver) proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
 	}
 	list := make([]fresh.ProposedTx, b.txs)
 	for i, tx := range b.body {
-		list[i].Size = b.txSize
+		list[i].Size, list[i].Routed = b.txSize, t.router.IsRouted(tx.ID())
 		if at, ok := arrived[uint32(tx.Nonce)]; ok {
 			list[i].Arrived = w.timeAt(at)
 		}

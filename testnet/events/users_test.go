@@ -64,11 +64,21 @@ func TestUsersWaitForTheTimeout(t *testing.T) {
 	}
 }
 
-// Where the peer with the clients is no neighbour of the orderer, its transactions do not wait for the comparison of pools.
+// Where the peer with the clients is no neighbour of the orderer, its transactions do not wait for the comparison of pools. They are routed,
+// which costs fewer copies than gossip.
 func TestUsersInASparseNetwork(t *testing.T) {
-	o := runUsers(t, func(s *scenario.Scenario) { s.Peers, s.Settings.Neighbours, s.Load.TxPeers = 24, 4, []int{23} })
-	if f := o.Row().Txs; f.Acknowledged != 400 || f.AllP50 > 1200 || o.Requests[0].Peer != 23 {
-		t.Errorf("the figures are %+v, and the first request is %+v", *f, o.Requests[0])
+	copies := map[bool]outcome.Figure{}
+	for _, gossip := range []bool{false, true} {
+		o := runUsers(t, func(s *scenario.Scenario) {
+			s.Peers, s.Settings.Neighbours, s.Settings.GossipTxs, s.Load.TxPeers, s.Load.TxSize = 24, 4, gossip, []int{23}, 1000
+		})
+		f := o.Row().Txs
+		if copies[gossip] = f.Copies; f.Acknowledged != 400 || f.AllP50 > 1200 || o.Requests[0].Peer != 23 {
+			t.Errorf("gossip %v: the figures are %+v, and the first request is %+v", gossip, *f, o.Requests[0])
+		}
+	}
+	if copies[false] >= copies[true] {
+		t.Errorf("routing takes %v copies, and gossip %v", copies[false], copies[true])
 	}
 }
 

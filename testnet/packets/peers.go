@@ -101,7 +101,7 @@ func (ns *nodes) open(i int) (runner, error) {
 		Neighbours:       ns.w.plan.Settings.Neighbours,
 	}
 	if ns.w.plan.Load.TxRate > 0 {
-		cfg.Cutter.Timeout = ns.w.plan.Settings.BlockTimeout.D()
+		cfg.Cutter.Timeout, cfg.GossipTxs = ns.w.plan.Settings.BlockTimeout.D(), ns.w.plan.Settings.GossipTxs
 		cfg.OnBlock = func(_ context.Context, b *block.Block) error {
 			ns.w.txs.Committed(b.Height, b.TxIDs)
 			ns.w.txs.Durable(i, b.Height, time.Now())

@@ -299,6 +299,9 @@ func settings(plan *scenario.Plan) map[string]string {
 		s["mode"] = planned.Mode
 	}
 	s["catchup"] = strconv.FormatBool(!planned.NoCatchup)
+	if planned.GossipTxs {
+		s["gossip_txs"] = "true"
+	}
 	if planned.Neighbours != 0 {
 		s["neighbours"] = strconv.Itoa(planned.Neighbours)
 	}

@@ -71,6 +71,7 @@ type Settings struct {
 	KeepNear  float64 `toml:"keep_near,omitzero"`
 	// BlockTimeout is the nodes' block_timeout, for users' transactions. 0 means that the orderers cut blocks as they do by default.
 	BlockTimeout Duration `toml:"block_timeout,omitzero"`
+	GossipTxs    bool     `toml:"gossip_txs,omitempty"` // the nodes' gossip_txs: transactions go to all pools, also in a large network
 }
 
 // Protocol returns the configuration of the peers' protocol cores.

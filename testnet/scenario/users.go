@@ -31,6 +31,7 @@ func (s Scenario) validateUsers(v *validation) {
 	const remedy = "without load.tx_rate: there are no users' transactions: set a rate, or leave the key out"
 	v.require(l.TxPeers == nil, "load.tx_peers %v %s", l.TxPeers, remedy)
 	v.require(s.Settings.BlockTimeout == 0, "settings.block_timeout %s %s", s.Settings.BlockTimeout, remedy)
+	v.require(!s.Settings.GossipTxs, "settings.gossip_txs %s", remedy)
 	v.require(c.AllP99 == 0, "checks.all_p99 %s %s", c.AllP99, remedy)
 	v.require(c.OwnP99 == 0, "checks.own_p99 %s %s", c.OwnP99, remedy)
 	v.require(c.TxDrift == 0, "checks.tx_drift %v %s", c.TxDrift, remedy)

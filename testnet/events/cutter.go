@@ -1,32 +1,45 @@
 package events
 
 import (
-	"cmp"
 	"time"
 
 	"grapevine/block"
+	"grapevine/genesis"
+	"grapevine/internal/cutting"
 	"grapevine/ordering"
 )
 
 // cutter decides when an orderer cuts a block of users' transactions, with a node's cores and its default sizes.
 type cutter struct {
-	timed  *ordering.Cutter
-	settle time.Duration // see ordering.CutterConfig
-	maxTxs int           // of a full block
-	next   time.Time     // when to decide again; zero: never
+	adaptive cutting.Core
+	timed    *ordering.Cutter // nil: the scenario has no block_timeout
+	settle   time.Duration    // see ordering.CutterConfig
+	maxTxs   int              // of a full block
+	next     time.Time        // when to decide again; zero: never
 }
 
 func newCutter(w *world, p *peer) *cutter {
 	c := &cutter{maxTxs: min(ordering.DefaultMaxTxs, ordering.DefaultPreferredBytes/int(w.plan.Load.TxSize))}
-	timeout := cmp.Or(w.plan.Settings.BlockTimeout.D(), ordering.DefaultTimeout)
-	c.settle = min(timeout/3, ordering.DefaultTimeout)
-	c.timed = ordering.NewCutter(ordering.CutterConfig{Timeout: timeout, Settle: c.settle, MaxTxs: c.maxTxs})
+	if timeout := w.plan.Settings.BlockTimeout.D(); timeout > 0 {
+		c.settle = min(timeout/3, ordering.DefaultTimeout)
+		c.timed = ordering.NewCutter(ordering.CutterConfig{Timeout: timeout, Settle: c.settle, MaxTxs: c.maxTxs})
+	}
+	c.appended(w, p)
 	return c
+}
+
+// appended records the tip of the orderer's ledger.
+func (c *cutter) appended(w *world, p *peer) {
+	c.adaptive.Appended(w.time(), p.tip, genesis.NewMaxLifetime)
 }
 
 // cut returns the next block if it is due, without its ID and its description. It may be called only while the peer may propose a block.
 func (t *txDriver) cut(w *world) *simBlock {
-	c, entries := t.cutter, t.decideTimed(w)
+	c, decide := t.cutter, t.decideAdaptive
+	if c.timed != nil {
+		decide = t.decideTimed
+	}
+	entries := decide(w)
 	if len(entries) == 0 {
 		return nil
 	}
@@ -35,7 +48,25 @@ func (t *txDriver) cut(w *world) *simBlock {
 	for i := range b.body {
 		b.body[i] = w.users.txs[entries[i].number].Tx
 	}
+	c.adaptive.Cut(w.time(), b.height, b.txs, b.bytes)
 	return b
+}
+
+// decideAdaptive returns the transactions that a block may have now, if the network is ready for one.
+func (t *txDriver) decideAdaptive(w *world) []poolTx {
+	c, entries, now := t.cutter, t.peer.pool.entries, w.time()
+	if len(entries) == 0 {
+		return nil
+	}
+	pending := cutting.Pending{Txs: len(entries), Bytes: len(entries) * int(w.plan.Load.TxSize), Full: len(entries) >= c.maxTxs}
+	d := c.adaptive.Decide(now, pending, t.core.Network(now))
+	if d.Poll {
+		t.core.PollAll(now)
+	}
+	if c.next = d.Next; !d.Cut {
+		return nil
+	}
+	return entries
 }
 
 // decideTimed returns the settled transactions, if they fill a block or the time-out has passed.

@@ -210,19 +210,22 @@ func (t *txDriver) committed(w *world, b *simBlock) {
 	if t.router.Committed(w.time(), b.producer.id, b.body); t.highest > b.height {
 		t.router.BlockPending(w.time())
 	}
+	if t.cutter != nil {
+		t.cutter.appended(w, t.peer)
+	}
 }
 
 // proposedTxs describes the transactions of a block to the core of the peer that spreads it.
 func (t *txDriver) proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
-	arrived := make(map[uint32]instant, len(t.peer.pool.entries))
+	pooled := make(map[uint32]poolTx, len(t.peer.pool.entries))
 	for _, e := range t.peer.pool.entries {
-		arrived[e.number] = e.at
+		pooled[e.number] = e
 	}
 	list := make([]fresh.ProposedTx, b.txs)
 	for i, tx := range b.body {
 		list[i].Size, list[i].Routed = b.txSize, t.router.IsRouted(tx.ID())
-		if at, ok := arrived[uint32(tx.Nonce)]; ok {
-			list[i].Arrived = w.timeAt(at)
+		if e, ok := pooled[uint32(tx.Nonce)]; ok {
+			list[i].Arrived, list[i].Pushed = w.timeAt(e.at), !e.own
 		}
 	}
 	return list

@@ -56,6 +56,13 @@ func TestUsersOutliveFaults(t *testing.T) {
 	}
 }
 
+// By default a transaction takes a trip to the orderer, a short wait, and a trip back.
+func TestUsersDoNotWaitForATimer(t *testing.T) {
+	if f := runUsers(t, func(*scenario.Scenario) {}).Row().Txs; f.Acknowledged != 400 || f.AllP50 < 100 || f.AllP99 > 250 {
+		t.Errorf("the figures are %+v", *f)
+	}
+}
+
 // With a time-out, a transaction takes a trip to the orderer, up to the time-out, and a trip back.
 func TestUsersWaitForTheTimeout(t *testing.T) {
 	f := runUsers(t, func(s *scenario.Scenario) { s.Settings.BlockTimeout = after(900) }).Row().Txs

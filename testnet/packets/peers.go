@@ -258,7 +258,7 @@ func (o *orderer) fillPool(nd *node.Node, peer, number int, txs []*block.Tx) {
 	}
 }
 
-// lifetime is the number of blocks for which a transaction stays valid.
+// lifetime is the number of blocks for which a transaction of a planned block stays valid.
 const lifetime = 1000
 
 // load submits transactions at a constant rate, each batch to a random peer. It does not submit
@@ -275,7 +275,7 @@ func (ns *nodes) load(ctx context.Context) error {
 	load.Sender, load.Senders, load.Genesis = schedule.Clients(ns.w.plan, ns, &ns.w.txs), 1, ns.genesis.ID()
 	load.Expiry = func() uint64 {
 		_, height := ns.w.recorder.Tip()
-		return height + lifetime
+		return traffic.Expiry(height, genesis.NewMaxLifetime)
 	}
 	_, err := load.Run(ctx)
 	return err

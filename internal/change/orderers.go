@@ -32,7 +32,7 @@ type census struct {
 }
 
 // CheckOrderers returns an error if a new orderer is not running, or if fewer of the next orderers are running than must sign a block.
-// There would be no more blocks, and no later change could correct that.
+// There would be no more blocks, and no later change could correct that. An orderer that the node knows not to vote is not running.
 func (c *File) CheckOrderers(ctx context.Context, n Node, current Current) error {
 	if !has(c.Change.Steps, ordererActions...) {
 		return nil
@@ -47,8 +47,8 @@ func (c *File) CheckOrderers(ctx context.Context, n Node, current Current) error
 
 // AwaitOrderers is CheckOrderers for a change that is about to take effect. An orderer that has just crashed counts as reachable for some
 // seconds, so it waits for new signs of life. It also waits until the new orderers have caught up. One that is behind cannot know whether
-// it has signed blocks in its new set, and the others have to confirm that in a block. If they are too few for that without faulty ones,
-// AwaitOrderers gives the new ones time to ask. It reports a long wait to progress.
+// it has signed blocks in its new set, and the others have to confirm that in a block. If they are too few for that, AwaitOrderers gives
+// the new ones time to ask. It reports a long wait to progress.
 func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progress io.Writer) error {
 	if !has(c.Change.Steps, ordererActions...) {
 		return nil
@@ -60,7 +60,7 @@ func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progr
 	for start, reported := time.Now(), false; ; {
 		got, err := takeCensus(ctx, n, current, next, start)
 		waited := time.Since(start)
-		mustAsk := has(c.Change.Steps, chain.AddOrderer) && got.remaining-tolerated(next) < next.Threshold && next.Threshold > 1
+		mustAsk := has(c.Change.Steps, chain.AddOrderer) && got.remaining < next.Threshold && next.Threshold > 1
 		switch {
 		case err != nil:
 			return err
@@ -82,14 +82,6 @@ func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progr
 	}
 }
 
-// tolerated returns the number of orderers that may answer, and yet refuse to vote.
-func tolerated(r *chain.Rules) int {
-	if !r.BFT {
-		return 0
-	}
-	return (len(r.Orderers) - 1) / 3
-}
-
 // takeCensus counts the next orderers. It returns the errors of CheckOrderers.
 func takeCensus(ctx context.Context, n Node, current Current, next *chain.Rules, start time.Time) (got census, err error) {
 	elapsed := time.Since(start) // before the requests, so that their duration makes no sign of life look newer
@@ -97,7 +89,7 @@ func takeCensus(ctx context.Context, n Node, current Current, next *chain.Rules,
 	if err != nil {
 		return got, err
 	}
-	var down, added []string
+	var down, idle, added []string
 	for _, key := range next.Orderers {
 		id := genesis.PeerID(key)
 		at := slices.IndexFunc(s.Orderers, func(o *apipb.Orderer) bool { return o.PeerId == id })
@@ -106,6 +98,8 @@ func takeCensus(ctx context.Context, n Node, current Current, next *chain.Rules,
 			added = append(added, id)
 		case at < 0 || !s.Orderers[at].Reachable:
 			down = append(down, id)
+		case s.Orderers[at].NotVoting:
+			idle = append(idle, id)
 		case id == s.PeerId || s.Orderers[at].LastHeard > 0 && time.Duration(s.Orderers[at].LastHeard) <= elapsed:
 			if got.heard++; s.Orderers[at].Behind == 0 {
 				got.remaining++
@@ -115,10 +109,22 @@ func takeCensus(ctx context.Context, n Node, current Current, next *chain.Rules,
 	if err := got.addNew(ctx, n, added, current.Height, elapsed); err != nil {
 		return got, err
 	}
-	if running := len(next.Orderers) - len(down); running < next.Threshold {
-		return got, errkind.Refusedf("after this change %d of %s must sign a block, and only %d are running, so there would be no more blocks: the node at %s does not hear from %s. Start them first, or remove them in the same change", next.Threshold, count(len(next.Orderers), "orderer"), running, n.Addr(), strings.Join(down, ", "))
+	if running := len(next.Orderers) - len(down) - len(idle); running < next.Threshold {
+		return got, errkind.Refusedf("after this change %d of %s must sign a block, and only %d are running, so there would be no more blocks: the node at %s %s. Start or repair them first, or remove them in the same change", next.Threshold, count(len(next.Orderers), "orderer"), running, n.Addr(), absentText(down, idle))
 	}
 	return got, nil
+}
+
+// absentText says which orderers a node cannot reach, and which ones it knows not to vote.
+func absentText(down, idle []string) string {
+	var parts []string
+	if len(down) > 0 {
+		parts = append(parts, "does not hear from "+strings.Join(down, ", "))
+	}
+	if len(idle) > 0 {
+		parts = append(parts, "gets no votes from "+strings.Join(idle, ", "))
+	}
+	return strings.Join(parts, ", and ")
 }
 
 // addNew counts new orderers, which need the blocks up to a height. It returns an error if one is not alive.

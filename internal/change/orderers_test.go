@@ -19,6 +19,7 @@ type fakeNode struct {
 	Node
 	crashed map[byte]time.Time // when a peer has sent its last sign of life
 	behind  byte               // the orderer that lacks blocks
+	idle    byte               // the orderer that is reachable, and does not vote
 }
 
 func id(peer byte) string { return genesis.PeerID(block.PublicKey{peer}) }
@@ -52,7 +53,7 @@ func (n fakeNode) Addr() string { return "alice" }
 func (n fakeNode) Status(context.Context) (*apipb.GetStatusResponse, error) {
 	s := &apipb.GetStatusResponse{PeerId: id(1)}
 	for p := byte(1); p <= 4; p++ {
-		o := &apipb.Orderer{PeerId: id(p), Reachable: n.silence(p) < 4*time.Second, LastHeard: int64(n.silence(p))}
+		o := &apipb.Orderer{PeerId: id(p), Reachable: n.silence(p) < 4*time.Second, LastHeard: int64(n.silence(p)), NotVoting: p == n.idle}
 		if p == n.behind {
 			o.Behind = 1
 		}
@@ -78,14 +79,17 @@ func TestEnoughOrderersRemain(t *testing.T) {
 	add, remove := step(chain.AddOrderer, 5), step(chain.RemoveOrderer, 1)
 	all := chain.Step{Action: chain.SetOrdererThreshold, Value: 4}
 	for name, c := range map[string]struct {
-		steps           []chain.Step
-		crashed, behind byte
-		refusal         string
-		waits           bool
+		steps                 []chain.Step
+		crashed, behind, idle byte
+		refusal               string
+		waits                 bool
 	}{
 		"all run":                           {steps: []chain.Step{all}},
 		"the threshold rises":               {steps: []chain.Step{all}, crashed: 4, refusal: "only 3 are running"},
 		"running ones are removed":          {steps: []chain.Step{remove, step(chain.RemoveOrderer, 2)}, crashed: 4, refusal: "does not hear from " + id(4)},
+		"voting ones are removed":           {steps: []chain.Step{remove, step(chain.RemoveOrderer, 2)}, idle: 4, refusal: "gets no votes from " + id(4)},
+		"the idle one is removed":           {steps: []chain.Step{step(chain.RemoveOrderer, 4)}, idle: 4},
+		"one is replaced while one is idle": {steps: []chain.Step{add, remove}, idle: 3, waits: true},
 		"the crashed one is removed":        {steps: []chain.Step{step(chain.RemoveOrderer, 4)}, crashed: 4},
 		"one is added, and all must sign":   {steps: []chain.Step{add, {Action: chain.SetOrdererThreshold, Value: 5}}, crashed: 4, refusal: "only 4 are running"},
 		"the new one has crashed":           {steps: []chain.Step{add, {Action: chain.SetOrdererThreshold, Value: 5}}, crashed: 5, refusal: "no live member"},
@@ -95,7 +99,7 @@ func TestEnoughOrderersRemain(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			rules, start := fourOrderers(keys(9), 1), time.Now()
-			n, file := fakeNode{crashed: map[byte]time.Time{c.crashed: start}, behind: c.behind}, New(rules, WithThresholds(c.steps, rules))
+			n, file := fakeNode{crashed: map[byte]time.Time{c.crashed: start}, behind: c.behind, idle: c.idle}, New(rules, WithThresholds(c.steps, rules))
 			err := file.AwaitOrderers(t.Context(), n, Current{Rules: rules}, io.Discard)
 			if (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 				t.Errorf("%s: the error is %v, want %q", name, err, c.refusal)
@@ -105,32 +109,6 @@ func TestEnoughOrderersRemain(t *testing.T) {
 			}
 			if later := file.Check(t.Context(), n, Current{Rules: rules}); (later != nil) != (err != nil) {
 				t.Errorf("%s: a later proposal has the error %v", name, later)
-			}
-		})
-	}
-}
-
-// With BFT an orderer that answers may be faulty, and order no marker. So a new one gets time to ask, unless the others are enough without
-// the faulty ones.
-func TestNewOrdererOfBFTDependsOnNoFaultyOne(t *testing.T) {
-	add, remove := step(chain.AddOrderer, 5), step(chain.RemoveOrderer, 1)
-	for name, c := range map[string]struct {
-		isBFT bool
-		steps []chain.Step
-		waits bool
-	}{
-		"one is added":                       {true, []chain.Step{add}, true},
-		"one is replaced":                    {true, []chain.Step{add, remove}, true},
-		"one is replaced with the switch":    {false, []chain.Step{add, remove, {Action: chain.SetOrdering, Value: chain.OrderByBFT}}, true},
-		"one is removed":                     {true, []chain.Step{remove}, false},
-		"three remain, who tolerate no liar": {true, []chain.Step{add, remove, step(chain.RemoveOrderer, 2)}, false},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			rules, start := fourOrderers(keys(9), 1), time.Now()
-			rules.BFT = c.isBFT
-			err := New(rules, c.steps).AwaitOrderers(t.Context(), fakeNode{}, Current{Rules: rules}, io.Discard)
-			if waited := time.Since(start); err != nil || waited >= startupQuorumTime != c.waits {
-				t.Errorf("%s: it has waited for %v: %v", name, waited, err)
 			}
 		})
 	}

@@ -69,7 +69,7 @@ var packages = []struct {
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
 	{"api/apipb", "", "generated"},
 	{"api/apipb/apipbconnect", "api/apipb", "generated"},
-	{"node", "internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
+	{"node", "internal/witness internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
 		"the composition root imports every part, and no part imports it"},
 	{"home", "api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
 
@@ -80,7 +80,8 @@ var packages = []struct {
 	{"internal/ledgerhook", "ledger", "a test reaches a node's ledger without a place in any exported configuration"},
 	{"internal/dirglob", "", "a path is never a pattern, whoever looks for files"},
 	{"internal/homefile", "", "the files of a home are named once, so that backups know all of them"},
-	{"internal/newhome", "block/sig chain durable genesis internal/errkind internal/homefile internal/outdir internal/shellword ledger node ordering", "commands and programs create the same home"},
+	{"internal/witness", "block durable genesis internal/homefile internal/outdir", "who generates a key writes it and a node deletes it, and it knows neither"},
+	{"internal/newhome", "internal/witness block/sig chain durable genesis internal/errkind internal/homefile internal/outdir internal/shellword ledger node ordering", "commands and programs create the same home"},
 	{"internal/verification", "archive block genesis home internal/errkind internal/homefile ledger node", "whatever is verified, the result has one form"},
 	{"internal/served", "api api/apipb archive block chain internal/errkind", "it knows a node by its API alone"},
 	{"internal/outdir", "durable internal/errkind internal/homefile", "it knows files and their owners, and nothing of what is in them"},
@@ -120,7 +121,7 @@ var packages = []struct {
 	{"testnet/baseline", "block dissemination/arrival internal/libp2phost p2p/wire testnet/baseline/fabric", "what we are measured against has nothing of ours but the seam for its sockets, frames, and the names of the ways"},
 	{"testnet/packets", "block block/sig dissemination/arrival genesis ledger node p2p/membership p2p/wire testnet/baseline testnet/baseline/fabric testnet/outcome testnet/scenario testnet/schedule testnet/traffic",
 		"whole nodes on simulated links: it knows their doors, and nothing of what is behind"},
-	{"testnet/local", "internal/dirglob internal/shellword api block block/sig durable genesis p2p/membership testnet/report",
+	{"testnet/local", "internal/witness internal/dirglob internal/shellword api block block/sig durable genesis p2p/membership testnet/report",
 		"a network of processes is looked after by hand as well as by a scenario, and knows of none"},
 	{"testnet/processes", "api api/apipb block block/sig dissemination/arrival genesis internal/logline testnet/ledgers testnet/local testnet/outcome testnet/report testnet/scenario testnet/schedule testnet/traffic",
 		"processes are real peers: what is known of them comes through their API and from their logs"},
@@ -151,7 +152,7 @@ var packages = []struct {
 // testImports is what tests import beyond the table, by directory; those of every
 // directory may use the data.
 var testImports = map[string]string{
-	"internal/generators/life": "internal/recovery internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
+	"internal/generators/life": "internal/witness internal/recovery internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
 
 	"":                       "block block/sig chain genesis internal/dirglob",
 	"api":                    "api/apipb api/apipb/apipbconnect",
@@ -161,7 +162,7 @@ var testImports = map[string]string{
 	"ledger":                 "internal/logline",
 	"ordering":               "ledger",
 	"ordering/wal":           "block/sig",
-	"cmd/peer":               "api/apipb/apipbconnect cmd/internal/cli/clitest",
+	"cmd/peer":               "internal/witness api/apipb/apipbconnect cmd/internal/cli/clitest",
 	"testnet/events":         "block/sig",
 	"cmd/lab":                "block cmd/internal/cli/clitest dissemination/arrival",
 	"cmd/lab/bench":          "testnet/scenario",

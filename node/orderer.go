@@ -12,6 +12,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination"
 	"grapevine/internal/founders"
+	"grapevine/internal/witness"
 	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -72,7 +73,7 @@ func (n *Node) newSolo() (Orderer, error) {
 	case err != nil:
 		return nil, err
 	}
-	wait, _ := n.startupQuorum()
+	wait, _ := n.startupQuorum(false)
 	mayStart := func(now time.Time, height uint64) error {
 		if err := n.driver.Halted(); err != nil { // nobody would append the block
 			return err
@@ -119,14 +120,18 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 	if err != nil {
 		return nil, err
 	}
-	wait, knownHeight := n.startupQuorum()
+	dropWitness, err := n.findWitness()
+	if err != nil {
+		return nil, err
+	}
+	wait, knownHeight := n.startupQuorum(true)
 	newConsensus := n.cfg.NewConsensus
 	if newConsensus == nil {
 		newConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) { return ordering.NewReplica(cfg) }
 	}
 	consensus, err := newConsensus(ordering.ReplicaConfig{
 		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: n.driver.Peers(), Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
-		New: n.cfg.NewChain || n.cfg.Dir == "" || hasSignedNothing, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
+		New: n.cfg.NewChain || n.cfg.Dir == "" || hasSignedNothing, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.ledger.Check, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
 		MayLead: func() bool { return n.disk.Err() == nil },
@@ -141,6 +146,17 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 		n.closers = append(n.closers, c.Close)
 	}
 	return &chainOrderer{solo, consensus, proposals{n.driver}, n.rules}, nil
+}
+
+// findWitness returns ordering.ReplicaConfig.DropWitness.
+func (n *Node) findWitness() (drop func() error, err error) {
+	if n.cfg.Dir == "" {
+		return nil, nil
+	}
+	if exists, err := witness.Exists(n.cfg.Dir, n.cfg.Key.Public()); !exists || err != nil {
+		return nil, err
+	}
+	return func() error { return witness.Drop(n.cfg.Dir) }, nil
 }
 
 // submitOwn submits a transaction of this node's orderer. The orderer submits it again if it is lost.

@@ -24,8 +24,9 @@ const aloneFile = homefile.Alone
 var errNotOrderer = errors.New("this peer is not an orderer")
 
 // startupQuorum returns the functions ReplicaConfig.Wait and ReplicaConfig.KnownHeight of this node's orderer. The first one returns an error until
-// the startup quorum is reached: see ordering.StartupQuorum.
-func (n *Node) startupQuorum() (wait func(now time.Time, height uint64) error, knownHeight func() uint64) {
+// the startup quorum is reached: see ordering.StartupQuorum. IsReplica is false for the solo orderer. A replica always has to reach the height
+// that most peers report: blocks that the ledger lacks may name several orderers, even if the ledger's rules name one.
+func (n *Node) startupQuorum(isReplica bool) (wait func(now time.Time, height uint64) error, knownHeight func() uint64) {
 	quorum := &ordering.StartupQuorum{
 		Alone: n.cfg.Alone || n.cfg.Dir == "", Degree: cmp.Or(n.cfg.Neighbours, membership.DefaultActive),
 	}
@@ -49,7 +50,7 @@ func (n *Node) startupQuorum() (wait func(now time.Time, height uint64) error, k
 			return err
 		}
 		rules := n.rules()
-		quorum.Listed, quorum.Growing, quorum.Byzantine = rules.Permissioned, len(rules.Orderers) > 1, rules.BFT
+		quorum.Listed, quorum.Growing, quorum.Byzantine = rules.Permissioned, isReplica || len(rules.Orderers) > 1, rules.BFT
 		if quorum.NoKnownPeers && !n.isOrderer() {
 			return errNotOrderer
 		}

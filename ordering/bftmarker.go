@@ -33,7 +33,7 @@ func (m *bftMember) admit(now time.Time, state *chain.State) {
 	}
 	switch {
 	case standing == bft.Voting || standing == bft.Frozen || !m.caughtUp || standing == bft.Ahead && !m.isMember():
-	case standing == bft.Outside && (!m.isMember() || m.hasDoneNothing(state, m.start.Height)):
+	case standing == bft.Outside && (!m.isMember() || m.cfg.DropWitness != nil || m.hasDoneNothing(state, m.start.Height)):
 		m.core.Admit()
 	case isReset:
 		m.cfg.Logger.Warn("the orderer forgets what it has signed and voted, at the operator's word", "log", m.cfg.Log)

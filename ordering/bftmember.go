@@ -172,8 +172,7 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 				m.cfg.Send(to, raw)
 			}
 		case bft.Persist:
-			body := m.proposed[e.State.Body()]
-			m.tasks.Go(func() { m.saved <- m.log.save(e.State, body) })
+			m.persist(e.State)
 		case bft.Seal:
 			m.blocks.Seal(e.Height, e.ID, e.Seal)
 		case bft.Spread:
@@ -188,6 +187,25 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 			m.noteRoundChange(now, e)
 		}
 	}
+}
+
+// persist begins to write a state. The first write replaces the witness. If it fails, a peer that does not order continues: it has to
+// write again before it votes.
+func (m *bftMember) persist(state bft.State) {
+	body, isMember, network := m.proposed[state.Body()], m.isMember(), m.rules.Network
+	drop := m.cfg.DropWitness
+	m.tasks.Go(func() {
+		isFirst := m.log.state.Height == 0
+		err := m.log.save(state, body)
+		if err == nil && isFirst && drop != nil {
+			err = drop()
+		}
+		if err != nil && isFirst && !isMember {
+			m.cfg.Logger.Info("cannot save that this peer has signed nothing", "err", errors.Join(err, m.close()))
+			m.log, err = newVoteLog(m.cfg.Log, network), nil
+		}
+		m.saved <- err
+	})
 }
 
 // A comparison of pools costs processor time for each waiting transaction, which an overloaded network lacks. So the pause after one grows

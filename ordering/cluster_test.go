@@ -57,6 +57,8 @@ type clusterPeer struct {
 	waits  bool   // the peer has not caught up with the others after its start
 	lies   bool   // the peer proposes committed transactions again, and checks nothing
 	seed   uint64 // added to the seed of the next start
+	// hasWitness means that its key is new: see ReplicaConfig.DropWitness. It is not guarded.
+	hasWitness atomic.Bool
 	// submitTime is how long the submission of its own transactions takes.
 	submitTime time.Duration
 	// checkTime is how long the peer checks a draft of its own, in nanoseconds. It is not guarded.
@@ -135,8 +137,13 @@ func (p *clusterPeer) start() {
 	if os.Getenv("GRAPEVINE_TEST_LOG") != "" {
 		logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("peer", p.index)
 	}
+	var dropWitness func() error
+	if p.hasWitness.Load() {
+		dropWitness = func() error { p.hasWitness.Store(false); return nil }
+	}
 	r, err := NewReplica(ReplicaConfig{
-		Key: p.key, Pool: p.pool, Cutter: p.cutter, Log: p.log, New: true, Reset: p.reset, Seed: uint64(p.index+1) + p.seed, Logger: logger,
+		DropWitness: dropWitness,
+		Key:         p.key, Pool: p.pool, Cutter: p.cutter, Log: p.log, New: true, Reset: p.reset, Seed: uint64(p.index+1) + p.seed, Logger: logger,
 		State: p.state, Header: p.header, Seal: p.seal, Check: p.check, Fetch: p.fetch, ShareTxs: p.shareTxs,
 		CommittedAt: func(id block.ID) (uint64, error) { c.mu.Lock(); defer c.mu.Unlock(); return p.heightOf(id), nil },
 		Advanced:    func() <-chan struct{} { c.mu.Lock(); defer c.mu.Unlock(); return p.advanced },

@@ -49,6 +49,9 @@ type ReplicaConfig struct {
 	Log string
 	// New is the operator's confirmation that the key has signed and voted nothing in this network yet.
 	New bool
+	// DropWitness is set if the home has a witness: proof that the key was generated for it, and has never voted. An orderer of BFT then
+	// needs no marker. The function deletes the witness durably. It is called when Log exists, and before the first vote leaves.
+	DropWitness func() error
 	// Reset is the operator's confirmation that no other node has the key, and that the peers know all blocks that it has
 	// signed. If the orderer's state is lost, it then takes part in its set again, as soon as Wait has returned nil.
 	Reset bool
@@ -181,12 +184,27 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 	case errors.Is(err, logfile.ErrNone):
 		return r, nil
 	case errors.Is(err, logfile.ErrOtherMagic):
-		return r, m.open()
+		err = m.open()
 	case err == nil:
 		r.logTorn(votes.file.Torn)
 		r.member = newBFTMember(r, votes, &votes.state)
 	}
+	if err == nil { // the last process may have ended right after its first write
+		err = r.dropWitness()
+	}
 	return r, err
+}
+
+// dropWitness deletes the witness, if there is one. The log must exist, and no write may be running.
+func (r *Replica) dropWitness() error {
+	if r.cfg.DropWitness == nil {
+		return nil
+	}
+	if err := r.cfg.DropWitness(); err != nil {
+		return err
+	}
+	r.cfg.DropWitness = nil
+	return nil
 }
 
 // logTorn logs the size of a write that a crash has interrupted, if there was one.

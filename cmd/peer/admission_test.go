@@ -64,7 +64,7 @@ func TestNetworkOfListedPeers(t *testing.T) {
 func TestKeyNew(t *testing.T) {
 	home := filepath.Join(t.TempDir(), "bob")
 	id := newKey(t, home)
-	if entries, err := os.ReadDir(home); err != nil || len(entries) != 1 {
+	if entries, err := os.ReadDir(home); err != nil || len(entries) != 2 { // the key and its witness
 		t.Errorf("the home has %v, %v", entries, err)
 	}
 	if info, err := os.Stat(filepath.Join(home, keyFile)); err != nil || info.Mode().Perm() != 0o600 {
@@ -124,7 +124,7 @@ func TestRefusedStartLeavesTheHome(t *testing.T) {
 		clitest.Write(t, c.genesis, home, genesisFile)
 		peer(t, "start", "--home", home).Want(t, cli.ExitFailed, c.says)
 		entries, err := os.ReadDir(home)
-		if err != nil || len(entries) != 4 {
+		if err != nil || len(entries) != 5 {
 			t.Errorf("%s: the refused start left %v, %v", c.says, entries, err)
 		}
 	}
@@ -145,7 +145,7 @@ func TestStartWithAnotherGenesis(t *testing.T) {
 	inited(t, "--home", other)
 	clitest.Write(t, clitest.Read(t, other, genesisFile), home, genesisFile)
 	peer(t, "start", "--home", home).Want(t, cli.ExitFailed, lockFile, "belongs to network")
-	if entries, err := os.ReadDir(home); err != nil || len(entries) != 4 {
+	if entries, err := os.ReadDir(home); err != nil || len(entries) != 5 {
 		t.Errorf("the refused start left %v, %v", entries, err)
 	}
 }
@@ -153,7 +153,7 @@ func TestStartWithAnotherGenesis(t *testing.T) {
 // peer init fills an existing directory: a mount point, the working directory, or the target of a link.
 func TestInitFillsADirectoryInPlace(t *testing.T) {
 	dir := t.TempDir()
-	full := "config.toml genesis.json identity.key orderer.lock"
+	full := "config.toml genesis.json identity.key never-voted orderer.lock"
 	list := func(path string) string {
 		entries, err := os.ReadDir(path)
 		if err != nil {
@@ -201,7 +201,7 @@ func TestInitFillsADirectoryInPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	inited(t, "--home", mount)
-	if after, err := os.Stat(mount); err != nil || !os.SameFile(before, after) || list(mount) != full[:len(full)-len("orderer.lock")]+"lost+found orderer.lock" {
+	if after, err := os.Stat(mount); err != nil || !os.SameFile(before, after) || list(mount) != strings.Replace(full, "never-voted", "lost+found never-voted", 1) {
 		t.Errorf("the directory is another one, %v, or holds %q", err, list(mount))
 	}
 }

@@ -104,7 +104,7 @@ func initCommand() *cobra.Command {
 		if err := readSettings(target, s, cmd.Flags()); err != nil {
 			return err
 		}
-		key, err := loadOrCreateIdentity(target, keyPath)
+		key, err := loadOrCreateIdentity(&target, keyPath)
 		if err != nil {
 			return err
 		}
@@ -214,14 +214,15 @@ func readSettings(p newhome.Dir, s *settings, flags *pflag.FlagSet) error {
 	return s.load(flags, path)
 }
 
-// loadOrCreateIdentity returns the key in the home, or else the key in the file at path, or else a new key.
-func loadOrCreateIdentity(home newhome.Dir, path string) (sig.Key, error) {
+// loadOrCreateIdentity returns the key in the home, or else the key in the file at path, or else a new key, which it notes in home.
+func loadOrCreateIdentity(home *newhome.Dir, path string) (sig.Key, error) {
 	switch {
 	case home.HasKey && path != "":
 		return sig.Key{}, cli.Refused(fmt.Errorf("home %s has an identity already, %s: leave --key %s out, or name another directory", home.Path, keyFile, path))
 	case home.HasKey:
 		return sig.LoadKey(filepath.Join(home.Path, keyFile))
 	case path == "":
+		home.IsNewKey = true
 		return sig.Generate(), nil
 	}
 	return loadKey(path)

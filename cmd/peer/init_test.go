@@ -12,6 +12,7 @@ import (
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
+	"grapevine/internal/witness"
 )
 
 // inited makes a home and returns the output of peer init.
@@ -43,8 +44,8 @@ func TestInit(t *testing.T) {
 		t.Errorf("the flags are not in config.toml:\n%s", config)
 	}
 	for home, want := range map[string]string{
-		alice: "config.toml genesis.json identity.key orderer.lock",
-		bob:   "config.toml genesis.json identity.key",
+		alice: "config.toml genesis.json identity.key never-voted orderer.lock",
+		bob:   "config.toml genesis.json identity.key never-voted",
 	} {
 		entries, err := os.ReadDir(home)
 		var names []string
@@ -69,6 +70,36 @@ func TestInitTakesAnIdentity(t *testing.T) {
 	}
 	none := filepath.Join(dir, "none.key")
 	peer(t, "init", "--home", filepath.Join(dir, "x"), "--key", none).Want(t, cli.ExitNotFound, none)
+}
+
+// Only a key that was generated for its home has a witness.
+func TestOnlyANewKeyHasAWitness(t *testing.T) {
+	dir := t.TempDir()
+	at := func(names ...string) string { return filepath.Join(append([]string{dir}, names...)...) }
+	move := func(from, to string) {
+		if err := os.Rename(from, to); err != nil {
+			t.Fatal(err)
+		}
+	}
+	inited(t, "--home", at("new"))
+	inited(t, "--home", at("copied"), "--key", at("new", keyFile))
+	for _, home := range []string{"founder", "returned", "replaced", "other"} {
+		newKey(t, at(home))
+	}
+	inited(t, "--home", at("founder"))
+	move(at("returned", keyFile), at("away.key"))
+	inited(t, "--home", at("returned"), "--key", at("away.key"))
+	move(at("other", keyFile), at("replaced", keyFile))
+	inited(t, "--home", at("replaced"))
+	for home, want := range map[string]bool{"new": true, "founder": true, "copied": false, "returned": false, "replaced": false} {
+		key, err := sig.LoadKey(at(home, keyFile))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := witness.Exists(at(home), key.Public()); got != want || err != nil {
+			t.Errorf("the home %q has a witness: %t, %v", home, got, err)
+		}
+	}
 }
 
 // A volume with a Secret of Kubernetes has its files as links to a directory that is replaced when they change.

@@ -18,6 +18,7 @@ const (
 	Journal     = "journal"
 	Lock        = "orderer.lock"
 	RaftLog     = "orderer.wal"
+	Witness     = "never-voted"
 	Evidence    = "evidence"
 	Neighbours  = "neighbours"
 	Incarnation = "incarnation"
@@ -47,6 +48,7 @@ var Entries = []Entry{
 	{Name: Neighbours},
 	{Owner, "a restore or the first start derives it from the key"},
 	{RaftLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
+	{Witness, "the key may have voted since the backup"},
 	{Incarnation, "the clock gives a higher one"},
 	{Alone, "a restored orderer must wait for other peers, since its lock may be old"},
 	{Founders, "the deployment writes it again"},

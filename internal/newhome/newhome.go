@@ -15,16 +15,18 @@ import (
 	"grapevine/internal/homefile"
 	"grapevine/internal/outdir"
 	"grapevine/internal/shellword"
+	"grapevine/internal/witness"
 	"grapevine/ordering"
 )
 
 // Dir is a directory in which a home can be created.
 type Dir struct {
 	Path      string
-	Exists    bool // the directory exists; it may have an identity and a config.toml, but no other files
+	Exists    bool // the directory exists; it may have an identity, its witness and a config.toml, but no other files
 	HasKey    bool
 	HasConfig bool
 	HasLock   bool   // Create writes no lock
+	IsNewKey  bool   // the key for Create has just been generated, and gets a witness
 	config    string // path of the file to create, if config.toml is a link to a file that does not exist
 }
 
@@ -51,7 +53,7 @@ func Inspect(home string) (Dir, error) {
 			if err := p.inspectConfig(); err != nil {
 				return p, err
 			}
-		case homefile.IsLitter(name):
+		case name == homefile.Witness, name == homefile.Witness+durable.Unfinished, homefile.IsLitter(name):
 		default:
 			other = name
 		}
@@ -124,6 +126,7 @@ func (p Dir) writeFiles(dir string, key sig.Key, g *genesis.Genesis, config []by
 		write func(path string) error
 	}{
 		{homefile.Key, func(path string) error { return sig.CreateKey(path, key) }},
+		{homefile.Witness, func(string) error { return witness.Write(dir, key.Public()) }},
 		{homefile.Lock, func(path string) error { return ordering.CreateLock(path, g.ID()) }},
 		{homefile.Config, func(path string) error {
 			return durable.Create(path, config, 0o644)
@@ -131,9 +134,15 @@ func (p Dir) writeFiles(dir string, key sig.Key, g *genesis.Genesis, config []by
 		{homefile.Genesis, func(path string) error { return durable.Create(path, g.Bytes(), 0o644) }},
 	}
 	skip := map[string]bool{
-		homefile.Key:    p.HasKey,
-		homefile.Config: p.HasConfig,
-		homefile.Lock:   p.HasLock || !g.Produces(key.Public()), // only the orderer has a lock
+		homefile.Key:     p.HasKey,
+		homefile.Witness: !p.IsNewKey,
+		homefile.Config:  p.HasConfig,
+		homefile.Lock:    p.HasLock || !g.Produces(key.Public()), // only the orderer has a lock
+	}
+	if !p.HasKey { // a key that has left this directory may have voted elsewhere
+		if err := witness.Drop(dir); err != nil {
+			return fmt.Errorf("making home: %w", err)
+		}
 	}
 	var written []string
 	defer func() {
@@ -163,7 +172,7 @@ func (p Dir) writeFiles(dir string, key sig.Key, g *genesis.Genesis, config []by
 	return nil
 }
 
-// CreateIdentity creates a key, and writes it into a home directory without a key.
+// CreateIdentity creates a key, and writes it and its witness into a home directory without a key.
 func CreateIdentity(home string) (sig.Key, error) {
 	p, err := Inspect(home)
 	if err != nil {
@@ -178,22 +187,21 @@ func CreateIdentity(home string) (sig.Key, error) {
 		return sig.Key{}, errkind.Refusedf("home %s has an identity already, that of peer %s: name another directory, or continue with peer init --home %s", home, genesis.PeerID(key.Public()), shellword.Quote(home))
 	}
 	key := sig.Generate()
-	if p.Exists {
-		if err := sig.CreateKey(path, key); err != nil {
-			return key, err
+	if !p.Exists {
+		if err := durable.MkdirAll(filepath.Dir(p.Path), 0o755); err != nil {
+			return sig.Key{}, fmt.Errorf("making home: %w", err)
 		}
-		return key, outdir.ChownToParent(path)
-	}
-	if err := durable.MkdirAll(filepath.Dir(p.Path), 0o755); err != nil {
-		return sig.Key{}, fmt.Errorf("making home: %w", err)
-	}
-	if err := durable.MkdirAll(p.Path, 0o700); err != nil {
-		return sig.Key{}, fmt.Errorf("making home: %w", err)
+		if err := durable.MkdirAll(p.Path, 0o700); err != nil {
+			return sig.Key{}, fmt.Errorf("making home: %w", err)
+		}
 	}
 	if err := sig.CreateKey(path, key); err != nil {
 		return sig.Key{}, err
 	}
-	return key, nil
+	if err := outdir.ChownToParent(path); err != nil {
+		return sig.Key{}, err
+	}
+	return key, witness.Write(p.Path, key.Public())
 }
 
 // ConfigPath returns the path at which config.toml has to be created in a directory, or "" if the file exists.

@@ -18,6 +18,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
 	"grapevine/internal/shellword"
+	"grapevine/internal/witness"
 )
 
 // create makes a new network with its home directories, and saves it.
@@ -207,6 +208,9 @@ func (n *Network) makeHomes(cfg Config, g *genesis.Genesis, keys []sig.Key) (err
 			return fmt.Errorf("%s: %w", p.Name(), err)
 		}
 		made = append(made, p.Home)
+		if err := witness.Write(p.Home, keys[i].Public()); err != nil { // peer init cannot know that the key is new
+			return fmt.Errorf("%s: %w", p.Name(), err)
+		}
 	}
 	return nil
 }

@@ -45,6 +45,9 @@ func addBFT(rng *rand.Rand, s *setup, steps []step) []step {
 	for range rng.IntN(6) {
 		insert(first+rng.IntN(len(steps)-first+1), choose(rng, wipeAction, wipeAction, copyAction, rollBackAction, rollBackAction))
 	}
+	if s.BFT {
+		s.LateSeconds = choose(rng, 0, 15) // the others wait 10 s for it
+	}
 	return steps
 }
 
@@ -110,13 +113,13 @@ func (w *network) quorumHasState() bool {
 	return ordersByBFT(r) && len(knowing) >= r.Threshold
 }
 
-// mayLackState reports whether a peer has had a reason to lack its state, and has no log of BFT.
+// mayLackState reports whether a peer has had a reason to lack its state, and has no log of BFT. Raft makes no use of a witness.
 func (p *peer) mayLackState() bool {
 	content, err := os.ReadFile(filepath.Join(p.home.dir, ordererLog))
 	if !errors.Is(err, fs.ErrNotExist) {
 		p.w.must(err)
 	}
-	return (p.hasForgot.Load() || p.joinedEarly.Load()) && !bytes.HasPrefix(content, []byte("GVB"))
+	return (p.hasForgot.Load() || p.joinedEarly.Load() && !p.w.setup.BFT) && !bytes.HasPrefix(content, []byte("GVB"))
 }
 
 // checkPayload is the application's check of transactions, which must never see a marker.

@@ -38,6 +38,7 @@ type setup struct {
 	AnchorKeep      uint64   // in blocks; zero: all
 	Keeps           []string // the values of keep among which the other peers' operators choose
 	LatencyMillis   []int    // one way, from a peer to the middle of the network; repeated for further peers
+	LateSeconds     int      // the last orderer of the genesis is disconnected for so long at first
 	LoadMillis      int      // time between two new transactions
 	TimeoutMillis   []int    // block_timeout of each peer, repeated for further peers; zero or none: it is not set
 }
@@ -78,6 +79,9 @@ func TestLargeLives(t *testing.T) {
 func live(t *testing.T, c explore.Case[setup, step]) {
 	w := newNetwork(t, c.Seed, c.Setup)
 	w.converge()
+	if w.history.markers() > 0 {
+		w.fail("an orderer with a new key needs a marker", "the last one was %d s late", c.Setup.LateSeconds)
+	}
 	w.isUp.Store(true)
 	for _, s := range c.Steps {
 		w.logf("step %+v", s)

@@ -17,6 +17,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/generators/explore"
+	"grapevine/internal/witness"
 	"grapevine/ledger"
 	"grapevine/ordering"
 )
@@ -56,6 +57,7 @@ func newNetwork(t *testing.T, seed uint64, s setup) *network {
 		}
 	}
 	w.anchor().keep = ledger.Keep{Blocks: s.AnchorKeep}
+	w.peers()[s.FirstOrderer+s.Orderers-1].disconnectFor(time.Duration(s.LateSeconds) * time.Second)
 	for _, p := range w.peers() {
 		p.start()
 	}
@@ -102,6 +104,7 @@ func (w *network) addPeer(keep string) *peer {
 		w: w, number: number, key: peerKey(number), ip: w.newIP(), keep: w.parseKeep(keep), home: w.newHome(),
 		latency: time.Duration(variant(number, w.setup.LatencyMillis...)) * time.Millisecond,
 	}
+	w.must(witness.Write(p.home.dir, p.key.Public()))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.all, w.byIP[string(p.ip.To4())] = append(w.all, p), p

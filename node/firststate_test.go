@@ -1,0 +1,97 @@
+package node_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/internal/founders"
+	"grapevine/internal/homefile"
+	"grapevine/internal/witness"
+	"grapevine/node"
+	"grapevine/ordering"
+)
+
+// An orderer of the genesis has a new home, and starts after the first block. Another one has stopped. Without a witness the late one
+// reports that it waits for its marker. With a witness it votes, but only after the founders' gate has opened.
+func TestLargeLateFounder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newBFTNetwork(t, 4, 4)
+		defer w.stop()
+		newHome := func(c *node.Config) {
+			home(t, c)
+			if err := founders.Write(c.Dir, nil); err != nil {
+				t.Fatal(err)
+			}
+			if err := witness.Write(c.Dir, c.Key.Public()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		has := func(name string) bool {
+			_, err := os.Stat(filepath.Join(w.configs[3].Dir, name))
+			return err == nil
+		}
+		w.stopNode(3)
+		w.restart(3, newHome)
+		time.Sleep(15 * time.Second)
+		if has(homefile.RaftLog) || !has(homefile.Witness) {
+			t.Fatal("the orderer has passed the founders' gate")
+		}
+		w.stopNode(3)
+		withWitness := w.configs[3].Dir
+		w.submit(0, w.tx("the first"))
+		w.waitFor(time.Minute, "there is a block", func() bool { return w.nodes[0].Tip().Height == 1 && w.nodes[1].Tip().Height == 1 })
+		w.stopNode(2)
+
+		w.restart(3, func(c *node.Config) { home(t, c) })
+		w.waitFor(time.Minute, "the orderer reports its marker", func() bool {
+			err := w.nodes[3].Ready()
+			return err != nil && strings.Contains(err.Error(), "marker") && strings.Contains(w.nodes[3].APIStatus().Warning, "does not vote")
+		})
+		w.stopNode(3)
+
+		w.restart(3, func(c *node.Config) { c.Dir = withWitness })
+		w.waitFor(time.Minute, "there is another block", func() bool { return w.nodes[3].Tip().Height > 1 })
+		if has(homefile.Witness) {
+			t.Error("the orderer has voted, and keeps its witness")
+		}
+		w.restart(2, func(*node.Config) {})
+	})
+}
+
+// A peer without a state stalls in blocks that have one orderer. It may be one of several in later blocks, so it must not record that it
+// has signed nothing. No header proves the greater height, as when the peer cannot verify those of later orderers.
+func TestLargeStalledPeerHasNotCaughtUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNetwork(t, 2, func(_ int, c *node.Config) { c.Dir, c.NewChain = t.TempDir(), true })
+		defer w.stop()
+		w.commit(0, w.tx("the first"), time.Minute)
+		w.stopNode(1)
+		end := time.Now().Add(time.Minute)
+		w.restart(1, func(c *node.Config) {
+			if err := os.RemoveAll(filepath.Join(c.Dir, homefile.RaftLog)); err != nil {
+				t.Fatal(err)
+			}
+			c.NewConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) {
+				wait := cfg.Wait
+				cfg.Wait = func(now time.Time, height uint64) error {
+					if now.Before(end) {
+						height = 0
+					}
+					return wait(now, height)
+				}
+				return ordering.NewReplica(cfg)
+			}
+		})
+		w.waitFor(2*time.Minute, "the peer has a state", func() bool {
+			_, err := os.Stat(filepath.Join(w.configs[1].Dir, homefile.RaftLog))
+			return err == nil
+		})
+		if early := time.Until(end); early > 0 {
+			t.Errorf("the peer counts as caught up %v before the stall ends", early)
+		}
+	})
+}

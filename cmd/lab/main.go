@@ -121,6 +121,12 @@ the figures with the committed results. Standard error lists each figure whose d
 exceeds its tolerance, and the exit code is then 1. Run the command in the root directory
 of the source.
 
+A committed figure is the median of nine seeds from 101 on, or of three where a run takes
+minutes. Seeds 1 to 9 are for tuning. A check repeats the seeds of each committed row. An
+update saves each row when it is complete, also in the documents' tables. It keeps the
+result of each seed in bin/bench-cache, and continues from there while the code is the same.
+All runs together take hours: --estimate lists them with their costs.
+
 The tolerance is 10 % in the world "events" and 30 % in the world "packets", and twice
 that for the largest latency. In the world "events" the traces must be identical as long
 as the code is the same.
@@ -130,17 +136,23 @@ real peers of this source commit, and four validators of CometBFT with its appli
 kvstore. It fetches and builds CometBFT in a temporary directory. With --pairs it compares
 BFT with Raft instead, and fails if BFT commits less than 90 % of what Raft commits.`,
 		Example: `  lab bench --quick
-  lab bench --update && git diff testnet/bench
+  lab bench --estimate
+  lab bench --update --only 'txs-*' --protocol grapevine --jobs 2 && git diff
   lab bench --tables
   lab bench --throughput --duration 1m
   lab bench --throughput --orderers 4 --pairs 5 --rate 20000 --duration 15s`,
 		Args: cobra.NoArgs,
 	}
-	o := bench.Options{File: "testnet/bench/results.json"}
+	o := bench.Options{File: "testnet/bench/results.json", Cache: "bin/bench-cache", Jobs: 1}
 	cmd.Flags().Var(cli.Path(&o.File), "file", "file with the committed results")
 	cmd.Flags().BoolVar(&o.Quick, "quick", false, "run only the benchmarks in the world \"events\"")
 	cmd.Flags().BoolVar(&o.Update, "update", false, "replace the committed results and plots by the new ones; differences are then no error")
-	cmd.Flags().BoolVar(&o.Tables, "tables", false, "print the tables of the committed results, and run no benchmark")
+	cmd.Flags().BoolVar(&o.Tables, "tables", false, "print the tables of the committed results, and run no benchmark; with --update, write them into the documents")
+	cmd.Flags().BoolVar(&o.Estimate, "estimate", false, "print the runs of an update with the processor time that they take, and run none")
+	cmd.Flags().Var(cli.List(&o.Only), "only", "names of the runs to repeat, separated by commas; * matches any text")
+	cmd.Flags().Var(cli.List(&o.Protocols), "protocol", "protocols whose rows are repeated, separated by commas; by default all")
+	cmd.Flags().Var(cli.Count(&o.Seeds, 1, 99), "seeds", "number of seeds for each row of an update; by default as the committed file says")
+	cmd.Flags().Var(cli.Count(&o.Jobs, 1, 99), "jobs", "number of seeds that run at once")
 	var t throughputFlags
 	t.add(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
@@ -149,6 +161,12 @@ BFT with Raft instead, and fails if BFT commits less than 90 % of what Raft comm
 		}
 		if t.enabled {
 			return throughput.Run(cmd.Context(), t.Options, cmd.OutOrStdout(), cmd.ErrOrStderr())
+		}
+		if o.Seeds > 0 && !o.Update && !o.Estimate {
+			return cli.Usagef("--seeds %d without --update: a check repeats the committed seeds: leave --seeds out", o.Seeds)
+		}
+		if !cmd.Flags().Changed("file") {
+			o.Pages = []string{"README.md", "docs/benchmarks.md"}
 		}
 		if o.Lab, err = os.Executable(); err != nil {
 			return fmt.Errorf("finding this program: %w", err)

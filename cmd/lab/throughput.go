@@ -32,7 +32,7 @@ func (t *throughputFlags) add(flags *pflag.FlagSet) {
 func (t *throughputFlags) check(flags *pflag.FlagSet) error {
 	others, hint := []string{"rate", "comet-rate", "duration", "size", "orderers", "ordering", "pairs"}, "needs --throughput"
 	if t.enabled {
-		others, hint = []string{"file", "quick", "update", "tables"}, "means nothing with --throughput"
+		others, hint = []string{"file", "quick", "update", "tables", "estimate", "only", "protocol", "seeds", "jobs"}, "means nothing with --throughput"
 	}
 	if i := slices.IndexFunc(others, flags.Changed); i >= 0 {
 		return cli.Usagef("--%s %s", others[i], hint)

@@ -89,14 +89,25 @@ func TestLargeTheCommittedFiguresAreOfThisCode(t *testing.T) {
 	}
 	var committed struct {
 		Runs []struct {
-			Args string
+			Name string
 			Rows []outcome.Row
 		}
 	}
 	if err := json.Unmarshal(text, &committed); err != nil {
 		t.Fatal(err)
 	}
-	s, err := scenario.Find(scenario.Default)
+	var rows []outcome.Row
+	for _, r := range committed.Runs {
+		for _, row := range r.Rows {
+			if r.Name == "cold-50-events" && row.Protocol == scenario.Grapevine {
+				rows = append(rows, row)
+			}
+		}
+	}
+	if len(rows) != 1 {
+		t.Fatalf("testnet/bench/results.json has %d rows of the default scenario in this world, want one", len(rows))
+	}
+	s, err := scenario.Find(scenario.Default, func(s *scenario.Scenario) { s.Seed = rows[0].Seed })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,18 +122,7 @@ func TestLargeTheCommittedFiguresAreOfThisCode(t *testing.T) {
 	for _, b := range outcome.Judge(p, o) {
 		t.Error(b)
 	}
-	want, seen := o.Row(), 0
-	for _, r := range committed.Runs {
-		for _, row := range r.Rows {
-			if row.World != scenario.Events || row.Protocol != scenario.Grapevine || !strings.HasPrefix(r.Args, scenario.Default+" --protocol") {
-				continue
-			}
-			if seen++; row.Trace != want.Trace {
-				t.Errorf("testnet/bench/results.json has %+v\nand this code makes it %+v\nrun scripts/bench.sh --update", row, want)
-			}
-		}
-	}
-	if seen != 1 {
-		t.Errorf("testnet/bench/results.json has %d rows of the default scenario in this world, want one", seen)
+	if first, _, _ := strings.Cut(rows[0].Trace, " "); first != o.Row().Trace {
+		t.Errorf("testnet/bench/results.json has %+v\nand this code makes its first seed %+v\nrun scripts/bench.sh --update --only cold-50-events --protocol grapevine", rows[0], o.Row())
 	}
 }

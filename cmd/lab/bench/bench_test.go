@@ -2,7 +2,10 @@ package bench
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -11,26 +14,24 @@ import (
 	"testing"
 
 	"grapevine/testnet/outcome"
-	"grapevine/testnet/report"
 	"grapevine/testnet/scenario"
 )
 
-// row is one that every figure of is known.
-func row(protocol, world string) outcome.Row {
-	return outcome.Row{Protocol: protocol, World: world, Peers: 50, Blocks: 5, Seed: 1, Coverage: 0.95, P50: 100, P90: 200, P99: 300, Max: 400,
-		BytesPerPeer: 100000, Redundancy: 1.5, Duplicates: 0.5, HopMax: 3, Trace: "00000000000000aa"}
+// known returns a row whose figures are all known.
+func known(protocol, world string) row {
+	return row{Seeds: 1, Source: "same", Row: outcome.Row{Protocol: protocol, World: world, Peers: 50, Blocks: 5, Seed: 1, Coverage: 0.95, P50: 100, P90: 200, P99: 300, Max: 400,
+		BytesPerPeer: 100000, Redundancy: 1.5, Duplicates: 0.5, HopMax: 3, Trace: "00000000000000aa", Txs: &outcome.TxFigures{AllP99: 500, Copies: 1.5}}}
 }
 
 // runs are one in each world.
-var runs = []run{{Title: "a title", World: packets, Args: "default --peers 5"}, {Title: "a title", World: events, Args: "small"}}
+var runs = []run{{Title: "a title", World: packets, Args: "default --peers 5", Seeds: 1}, {Title: "a title", World: events, Args: "small", Seeds: 1}}
 
 // pair is committed and fresh results that are the same, of a run in each world.
 func pair() (committed, fresh results) {
 	of := func() results {
 		var r results
-		r.Source = "same"
 		for _, at := range runs {
-			r.Runs = append(r.Runs, result{run: at, Rows: []outcome.Row{row("grapevine", at.World)}, Breaches: []string{}})
+			r.Runs = append(r.Runs, result{run: at, Rows: []row{known("grapevine", at.World)}, Breaches: []string{}})
 		}
 		return r
 	}
@@ -52,12 +53,12 @@ func TestCompare(t *testing.T) {
 			r.P50, r.P90, r.P99, r.Max, r.BytesPerPeer, r.Redundancy, r.Duplicates, r.Coverage = 129, 141, 389, 639, 129000, 1.94, 0.36, 0.7
 		}, ""},
 		{"a little, in events", func(c, f *results) {
-			f.Source = "another"
 			r := &f.Runs[inEvents].Rows[0]
+			r.Source = "another"
 			r.P50, r.P99, r.Max, r.BytesPerPeer, r.Trace = 109.9, 329, 479, 90001, "00000000000000bb"
 		}, ""},
 		{"a new run", func(c, _ *results) { c.Runs[0].Rows = nil }, "grapevine, packets (lab run default --peers 5 --world packets): there is no committed row"},
-		{"a new row", func(_, f *results) { f.Runs[1].Rows = append(f.Runs[1].Rows, row("new", events)) }, "new, events (lab run small "},
+		{"a new row", func(_, f *results) { f.Runs[1].Rows = append(f.Runs[1].Rows, known("new", events)) }, "new, events (lab run small "},
 		{"another trace of the same code", func(_, f *results) { f.Runs[inEvents].Rows[0].Trace = "00000000000000bb" },
 			"trace is 00000000000000bb, committed is 00000000000000aa, and the code is the same"},
 		{"p50 in packets", func(_, f *results) { f.Runs[inPackets].Rows[0].P50 = 131 }, "p50_ms is 131, committed is 100: +31.0 %, want at most 30 %"},
@@ -68,22 +69,25 @@ func TestCompare(t *testing.T) {
 		{"bytes in events", func(_, f *results) { f.Runs[inEvents].Rows[0].BytesPerPeer = 1102100 }, "bytes_per_peer is 1102100, committed is 100000"},
 		{"redundancy in packets", func(_, f *results) { f.Runs[inPackets].Rows[0].Redundancy = 1.96 }, "redundancy is 1.96"},
 		{"duplicates in packets", func(_, f *results) { f.Runs[inPackets].Rows[0].Duplicates = 0.7 }, "duplicates is 0.7"},
+		{"another trace of other seeds", func(_, f *results) { r := &f.Runs[inEvents].Rows[0]; r.Seed, r.Trace = 101, "bb" }, ""},
+		{"transactions' p99", func(_, f *results) { f.Runs[inEvents].Rows[0].Txs.AllP99 = 551 }, "all_p99_ms is 551"},
+		{"their copies", func(_, f *results) { f.Runs[inEvents].Rows[0].Txs.Copies = 1.7 }, "copies is 1.7"},
 		{"almost nothing, thrice as much", func(c, f *results) {
 			c.Runs[1].Rows[0].Duplicates, f.Runs[1].Rows[0].Duplicates = 0.005, 0.015
 			c.Runs[1].Rows[0].P50, f.Runs[1].Rows[0].P50 = 0.3, 0.9
 		}, ""},
 		{"a figure that is not known any more", func(_, f *results) { f.Runs[inEvents].Rows[0].P99 = nan }, "p99_ms is NaN, committed is 300"},
 		{"figures that never were", func(c, f *results) { c.Runs[1].Rows[0].P99, f.Runs[1].Rows[0].P99 = nan, nan }, ""},
-		{"a breach", func(_, f *results) { f.Runs[1].Breaches = []string{"bytes from nowhere"} }, "failed check: bytes from nowhere"},
+		{"a breach", func(_, f *results) { f.Runs[1].Breaches = []string{"grapevine, events, seed 1: bytes from nowhere"} }, "failed check: grapevine, events, seed 1: bytes from nowhere"},
 		{"a breach that is known", func(c, f *results) {
-			c.Runs[1].Breaches, f.Runs[1].Breaches = []string{"late by 2 ms"}, []string{"late by 3 ms"}
+			c.Runs[1].Breaches, f.Runs[1].Breaches = []string{"grapevine, events, seed 1: late by 2 ms"}, []string{"grapevine, events, seed 1: late by 3 ms"}
 		}, ""},
 	} {
 		committed, fresh := pair()
 		c.change(&committed, &fresh)
 		var got []string
 		for i, r := range fresh.Runs {
-			got = append(got, compare(committed.Runs[i], r, committed.Source == fresh.Source)...)
+			got = append(got, compare(committed.Runs[i], measured{rows: r.Rows, breaches: r.Breaches})...)
 		}
 		if c.says == "" && len(got) > 0 || c.says != "" && (len(got) != 1 || !strings.Contains(got[0], c.says)) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.says)
@@ -101,24 +105,23 @@ func program(t *testing.T, text string) string {
 	return file
 }
 
+func sameCode(context.Context, string) (string, error) { return "same", nil }
+
 func TestPlay(t *testing.T) {
-	r := run{Title: "a title", World: events, Args: "small --peers 5", Picture: "a.svg"}
-	got, err := r.play(t.Context(), program(t, `
+	args := task{run: run{World: events, Args: "small --protocol a,b --peers 5"}, protocol: "b", firstSeed: 101}.args(1)
+	got, err := player{lab: program(t, `
 echo "grapevine, events, seed 1: p99 of the latency is 2 ms: want at most 1 ms" >&2
 echo "to run it again: lab run" >&2
 echo '[{"protocol":"'"$*"'","p99_ms":2}]'
-exit 6`), true)
-	if err != nil || len(got.Rows) != 1 || got.Rows[0].Protocol != "run small --peers 5 --world events -o json --plot a.svg" || got.Rows[0].P99 != 2 {
+exit 6`)}.play(t.Context(), args)
+	if err != nil || len(got.Rows) != 1 || got.Rows[0].Protocol != "run small --peers 5 --protocol b --world events --seed 102 -o json" || got.Rows[0].P99 != 2 {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	if fmt.Sprint(got.Breaches) != "[grapevine, events, seed 1: p99 of the latency is 2 ms: want at most 1 ms]" {
 		t.Errorf("breaches are %q", got.Breaches)
 	}
-	if got, err := r.play(t.Context(), program(t, `echo '[{"protocol":"'"$*"'"}]'`), false); err != nil || strings.Contains(got.Rows[0].Protocol, "plot") || len(got.Breaches) != 0 {
-		t.Errorf("without a picture, or a breach: %+v, %v", got, err)
-	}
 	for text, says := range map[string]string{"echo no scenario >&2; exit 2": "no scenario", "echo no JSON": "printed no rows"} {
-		if got, err := r.play(t.Context(), program(t, text), false); err == nil || !strings.Contains(err.Error(), says) || !strings.Contains(err.Error(), "small --peers 5") {
+		if got, err := (player{lab: program(t, text)}).play(t.Context(), args); err == nil || !strings.Contains(err.Error(), says) || !strings.Contains(err.Error(), "small --peers 5") {
 			t.Errorf("%q: %+v, %v", text, got, err)
 		}
 	}
@@ -131,7 +134,7 @@ func TestBench(t *testing.T) {
 	do := func(o Options, says, fails string) string {
 		t.Helper()
 		var out, notes bytes.Buffer
-		o.File = file
+		o.File, o.hash = file, sameCode
 		err := Run(t.Context(), o, &out, &notes)
 		if (err == nil) != (fails == "") || err != nil && !strings.Contains(err.Error(), fails) {
 			t.Errorf("%+v: error %v, want %q", o, err, fails)
@@ -188,15 +191,15 @@ func TestRunsCanBePlayed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, r := range committed.Runs {
-		if slices.ContainsFunc(committed.Runs[:i], func(o result) bool { return o.run == r.run }) {
-			t.Errorf("%+v stands there twice", r.run)
+		if slices.ContainsFunc(committed.Runs[:i], func(o result) bool { return o.Name == r.Name }) || r.Name == "" {
+			t.Errorf("%+v has no name of its own", r.run)
 		}
 		name, _, _ := strings.Cut(r.Args, " ")
 		if strings.Contains(name, "/") {
 			name = filepath.Join("..", "..", "..", name) // from the module's root
 		}
-		if _, err := scenario.Find(name); err != nil {
-			t.Error(err)
+		if s, err := scenario.Find(name); err != nil || r.Transactions != (s.Load.TxRate > 0) {
+			t.Errorf("%s: transactions is %v, and the scenario's tx_rate %v: %v", r.Name, r.Transactions, s.Load.TxRate, err)
 		}
 		if r.World != events && r.World != packets {
 			t.Errorf("%q is no world", r.World)
@@ -204,29 +207,65 @@ func TestRunsCanBePlayed(t *testing.T) {
 	}
 }
 
-// A run with several seeds has the median of each figure, the traces of all, and what is published.
-func TestMedians(t *testing.T) {
-	r := result{run: run{Title: "a title", World: events, Args: "small", Seeds: 3}, Published: &published{Network: "ours", P99: 5}}
-	got, err := r.playAll(t.Context(), program(t, `
-case "$*" in
-*"--seed 1"*) echo '[{"p50_ms":1,"p99_ms":9,"trace":"a"}]' ;;
-*"--seed 2"*) echo '[{"p50_ms":2,"p99_ms":7,"trace":"b"}]' ;;
-*"--seed 3"*) echo '[{"p50_ms":3,"p99_ms":8,"trace":"c"}]' ;;
-esac`), false)
-	if err != nil {
+// An update of some rows continues after a failure, and records medians, ranges and seeds. It leaves the other rows as they are.
+func TestUpdateOfSomeRows(t *testing.T) {
+	dir := t.TempDir()
+	file, page, calls := filepath.Join(dir, "results.json"), filepath.Join(dir, "page.md"), filepath.Join(dir, "calls")
+	users := run{Name: "txs-a", Title: "users", World: events, Args: "small --protocol ours,theirs", Seeds: 3, Transactions: true, Picture: "a.svg"}
+	before := results{Runs: []result{{run: users, Seconds: map[string]float64{"ours": 60}, Rows: []row{known("theirs", events)}}, {run: runs[1]}}}
+	if err := errors.Join(save(file, before), os.WriteFile(page, []byte("<!-- lab bench: transactions -->\n\n| old |\n\ntext\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if len(got.Rows) != 1 || got.Rows[0].P50 != 2 || got.Rows[0].P99 != 8 || got.Rows[0].Trace != "a b c" || got.Published != r.Published || got.run != r.run {
-		t.Errorf("the medians are %+v", got)
+	lab := func(last string) string {
+		return program(t, `echo "$*" >>`+calls+`
+case "$*" in
+*"--seed 101"*) echo '[{"protocol":"ours","seed":101,"p50_ms":1,"trace":"a","txs":{"all_p99_ms":900,"copies":1.1}}]' ;;
+*"--seed 102"*) echo '[{"protocol":"ours","seed":102,"p50_ms":2,"trace":"b","txs":{"all_p99_ms":700,"copies":1.3}}]' ;;
+*) `+last+` ;;
+esac`)
+	}
+	o := Options{File: file, Update: true, Only: []string{"txs-*"}, Protocols: []string{"ours"}, Cache: filepath.Join(dir, "cache"), Pages: []string{page}, hash: sameCode}
+	var notes bytes.Buffer
+	if o.Lab = lab("exit 1"); Run(t.Context(), o, io.Discard, &notes) == nil {
+		t.Fatal("the third seed has not failed")
+	}
+	o.Lab = lab(`echo '[{"protocol":"ours","seed":103,"p50_ms":3,"trace":"c","txs":{"all_p99_ms":800,"copies":1.2}}]'`)
+	if err := Run(t.Context(), o, io.Discard, &notes); err != nil {
+		t.Fatal(err)
+	}
+	if n := notes.String(); !strings.Contains(n, "about 3.0 minutes") || !strings.Contains(n, "about 1.0 minutes") {
+		t.Errorf("the estimates are not of three seeds and then of one:\n%s", n)
+	}
+	if text, err := os.ReadFile(calls); err != nil || strings.Count(string(text), "--protocol ours ") != 4 || strings.Count(string(text), "\n") != 4 {
+		t.Errorf("the calls were %s, %v: want one for each seed, and the third again", text, err)
+	}
+	after, err := load(file)
+	if rows := after.Runs[0].Rows; err != nil || len(rows) != 2 || rows[0].P50 != 2 || rows[0].Trace != "a b c" || rows[1].P50 != 100 {
+		t.Errorf("the rows are %+v, %v", rows, err)
+	}
+	const want = "| users | ours | events | 0.00 s | 0.00 s | 0.80 s (0.70–0.90) | 0.00 (0.00–0.00) | 1.20 (1.10–1.30) | 3 |\n" +
+		"| users | theirs | events | 0.00 s | 0.00 s | 0.50 s | 0.00 | 1.50 | 1† |\n\ntext\n"
+	if text, err := os.ReadFile(page); err != nil || !strings.HasSuffix(string(text), want) || strings.Contains(string(text), "old") {
+		t.Errorf("the page is\n%s%v", text, err)
+	}
+	o.Protocols, o.Seeds = nil, 1
+	if err := Run(t.Context(), o, io.Discard, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(calls); err != nil || !strings.HasSuffix(string(text), "--protocol ours,theirs --world events --seed 101 --plot a.svg -o json\n") {
+		t.Errorf("an update of all protocols has not drawn the plot: %s, %v", text, err)
+	}
+	if o.Only = []string{"txs-b"}; !strings.Contains(fmt.Sprint(Run(t.Context(), o, io.Discard, io.Discard)), "--only txs-b matches no run: the names are txs-a") {
+		t.Error("an unknown name is not refused")
 	}
 }
 
 func TestSourceHash(t *testing.T) {
-	a, err := sourceHash(t.Context())
+	a, err := sourceHash(t.Context(), events)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := sourceHash(t.Context())
+	b, err := sourceHash(t.Context(), events)
 	if err != nil || a != b || len(a) != 32 {
 		t.Errorf("hashes %q and %q, %v", a, b, err)
 	}
@@ -250,110 +289,20 @@ func TestDocumentsShowTheCommittedResults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	of := committed.Runs
-	page, err := os.ReadFile("../../../docs/benchmarks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := overview(t, of); !strings.Contains(string(page), "\n"+want+"\n") {
-		t.Errorf("docs/benchmarks.md: there is no table\n%s", want)
-	}
-	var compared bytes.Buffer
-	if err := writeCompared(&compared, slices.DeleteFunc(slices.Clone(of), func(r result) bool { return r.Published == nil })); err != nil {
-		t.Fatal(err)
-	}
-	if _, want, _ := strings.Cut(compared.String(), "\n\n"); !strings.Contains(string(page), "\n\n"+want+"\n") {
-		t.Errorf("docs/benchmarks.md: there is no table\n%s", want)
-	}
-	readme, err := os.ReadFile("../../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := headline(t, of); !strings.Contains(string(readme), "\n"+want+"\n") {
-		t.Errorf("README.md, How fast it is: there is no table\n%s", want)
-	}
-}
-
-// overview is the table of docs/benchmarks.md: a row for each title and number of peers, and a column for each protocol. A
-// figure is that of whole nodes where there is one.
-func overview(t *testing.T, of []result) string {
-	t.Helper()
-	type cell struct{ row, protocol string }
-	played, rows := map[cell]outcome.Row{}, []string(nil)
-	for _, run := range of {
-		if run.Published != nil { // has a table of its own
-			continue
+	var all string
+	for _, file := range []string{"README.md", "docs/benchmarks.md"} {
+		page, err := os.ReadFile("../../../" + file)
+		if err != nil {
+			t.Fatal(err)
 		}
-		for _, r := range run.Rows {
-			row := strings.TrimPrefix(run.Title, "Fabric's push: ")
-			if growing, is := strings.CutPrefix(row, "growth: "); is {
-				row = fmt.Sprintf("%s, %d peers", growing, r.Peers)
-			}
-			if !slices.Contains(rows, row) {
-				rows = append(rows, row)
-			}
-			if at := (cell{row, r.Protocol}); played[at].World != packets {
-				played[at] = r
-			}
+		if want, err := withTables(string(page), committed.Runs); err != nil || want != string(page) {
+			t.Errorf("%s: the tables are not those of the results (%v): run lab bench --tables --update", file, err)
+		}
+		all += string(page)
+	}
+	for name := range pageTables {
+		if !strings.Contains(all, "<!-- lab bench: "+name+" -->\n\n|") {
+			t.Errorf("no document has the table %q", name)
 		}
 	}
-	columns := []report.Column[string]{{Head: "block", Cell: func(row string) string { return row }}}
-	for _, protocol := range []string{"grapevine", "gossipsub-chunked", "gossipsub", "fabric-enhanced", "fabric"} {
-		columns = append(columns, report.Column[string]{Head: protocol, Cell: func(row string) string {
-			r, ok := played[cell{row, protocol}]
-			if !ok {
-				return "–"
-			}
-			return fmt.Sprintf("%s, %.1f ×", seconds(r.P99), r.Redundancy)
-		}})
-	}
-	var table strings.Builder
-	if err := report.WriteMarkdown(&table, columns, 1, rows); err != nil {
-		t.Fatal(err)
-	}
-	return table.String()
-}
-
-// seconds writes a latency, which is in milliseconds.
-func seconds(f outcome.Figure) string { return fmt.Sprintf("%.2f s", f/1000) }
-
-// headline is the README's table: of two runs a few figures each, with a row for each
-// protocol of the second.
-func headline(t *testing.T, of []result) string {
-	t.Helper()
-	shown := []struct{ head, title, world string }{
-		{"warm", "1 MiB of which 95 % is there, 100 peers", events},
-		{"cold", "1 MiB cold, 50 peers", packets},
-	}
-	columns := []report.Column[string]{{Head: "protocol", Cell: func(protocol string) string { return protocol }}}
-	var protocols []string
-	for _, s := range shown {
-		played := map[string]outcome.Row{}
-		protocols = nil
-		for _, run := range of {
-			for _, r := range run.Rows {
-				if run.Title == s.title && run.World == s.world {
-					played[r.Protocol], protocols = r, append(protocols, r.Protocol)
-				}
-			}
-		}
-		if len(played) == 0 {
-			t.Fatalf("the README shows %q in the world %s, which was not played", s.title, s.world)
-		}
-		figure := func(head string, cell func(outcome.Row) string) {
-			columns = append(columns, report.Column[string]{Head: s.head + ", " + head, Cell: func(protocol string) string {
-				if r, ok := played[protocol]; ok {
-					return cell(r)
-				}
-				return "–"
-			}})
-		}
-		figure("p99", func(r outcome.Row) string { return seconds(r.P99) })
-		figure("per body byte", func(r outcome.Row) string { return r.Redundancy.Times() })
-	}
-	var table strings.Builder
-	if err := report.WriteMarkdown(&table, columns, 1, protocols); err != nil {
-		t.Fatal(err)
-	}
-	return table.String()
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // maxDrain is how long a stopping node waits for blocks with the transactions that it has acknowledged. That is enough for a
-// block of the default time-out. It is also enough to send the last batch, in case no block comes.
+// block, even if the orderer delays it. It is also enough to send the last batch, in case no block comes.
 const maxDrain = 600 * time.Millisecond
 
 // leave prepares the node's stop, so that the network does not depend on its return.

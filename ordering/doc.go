@@ -1,4 +1,4 @@
-// Package ordering produces the blocks. Cutter decides when to cut a block. Solo is the
+// Package ordering produces the blocks. Package internal/cutting decides when to cut a block, or the Cutter if a time-out is set. Solo is the
 // orderer of a network with one orderer, and Replica is one of several. Lock is a file that
 // prevents a Solo from signing two blocks at one height. StartupQuorum decides when an
 // orderer may sign after a start.

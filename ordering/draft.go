@@ -8,7 +8,6 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/internal/cutting"
 	"grapevine/mempool"
 )
 
@@ -26,7 +25,7 @@ type drafter struct {
 
 // newDrafter returns a drafter. It returns an error if the settings are invalid, or exceed limits that can never change. Limits that
 // can change only cap the settings: a block may have lowered them, or the ledger may lack the block that has raised them.
-func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, peers cutting.Peers, check func(*block.Block) error, r *chain.Rules) (*drafter, error) {
+func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, when schedule, check func(*block.Block) error, r *chain.Rules) (*drafter, error) {
 	effective := settings.withDefaults(r.Limits)
 	if r.Amendable() {
 		effective = settings.clamped(r.Limits)
@@ -37,7 +36,7 @@ func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, peers cu
 	if check == nil {
 		check = func(*block.Block) error { return nil }
 	}
-	d := &drafter{schedule: newSchedule(settings, pool, peers), key: key, pool: pool, settings: settings, check: check}
+	d := &drafter{schedule: when, key: key, pool: pool, settings: settings, check: check}
 	d.setRules(r)
 	return d, nil
 }

@@ -20,7 +20,7 @@ func TestDrafterWaitsForTransactionsBehindAnIneligibleOne(t *testing.T) {
 	pool.Offer(now.Add(-time.Minute), []*block.Tx{n.tx(1)})
 	limits.MaxLifetime = 10
 	pool.Offer(now, []*block.Tx{n.key.SignTx(n.ID(), block.TxFields{Expiry: 5})})
-	d, err := newDrafter(n.key, pool, CutterConfig{Settle: 100 * time.Millisecond}, nil, nil, state.Rules())
+	d, err := newDrafter(n.key, pool, CutterConfig{Settle: 100 * time.Millisecond}, &timedSchedule{pool: pool}, nil, state.Rules())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -80,7 +80,7 @@ func TestDraftDropsCommittedTransaction(t *testing.T) {
 		}
 		pool.Offer(now, []*block.Tx{old, fresh})
 		known = true
-		d, err := newDrafter(c.peers[0].key, pool, CutterConfig{}, nil, func(b *block.Block) error {
+		d, err := newDrafter(c.peers[0].key, pool, CutterConfig{}, newSchedule(CutterConfig{}, pool, nil, nil), func(b *block.Block) error {
 			if b.Txs[0].ID() == old.ID() {
 				return chain.ErrInvalid
 			}

@@ -160,7 +160,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 	if cfg.MayLead == nil {
 		cfg.MayLead = func() bool { return true }
 	}
-	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, cfg.Peers, cfg.Check, cfg.State().Rules())
+	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, newSchedule(cfg.Cutter, cfg.Pool, cfg.Peers, cfg.Logger), cfg.Check, cfg.State().Rules())
 	if err != nil {
 		return nil, err
 	}

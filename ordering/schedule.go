@@ -1,10 +1,13 @@
 package ordering
 
 import (
+	"fmt"
+	"log/slog"
 	"time"
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/genesis"
 	"grapevine/internal/cutting"
 	"grapevine/mempool"
 )
@@ -26,14 +29,14 @@ type schedule interface {
 }
 
 // newSchedule returns the schedule for the operator's settings. Peers may be nil.
-func newSchedule(settings CutterConfig, pool *mempool.Pool, peers cutting.Peers) schedule {
+func newSchedule(settings CutterConfig, pool *mempool.Pool, peers cutting.Peers, log *slog.Logger) schedule {
 	if settings.Timeout != 0 || settings.Settle != 0 {
 		return &timedSchedule{pool: pool}
 	}
 	if peers == nil {
 		peers = noPeers{}
 	}
-	return &adaptiveSchedule{pool: pool, peers: peers}
+	return &adaptiveSchedule{pool: pool, peers: peers, log: log}
 }
 
 // adaptiveSchedule cuts a block when the network is ready for one.
@@ -43,10 +46,15 @@ type adaptiveSchedule struct {
 	core    cutting.Core
 	next    time.Time
 	changed <-chan struct{}
+
+	log            *slog.Logger
+	maxLifetime    uint64 // of the current rules
+	loggedLifetime uint64 // the last one that logRationed has named
 }
 
 func (s *adaptiveSchedule) follow(now time.Time, state *chain.State) {
-	s.core.Appended(now, state.Tip, state.Rules().Limits.MaxLifetime)
+	s.maxLifetime = state.Rules().Limits.MaxLifetime
+	s.core.Appended(now, state.Tip, s.maxLifetime)
 }
 
 func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool) {
@@ -56,10 +64,23 @@ func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool
 	if d.Poll {
 		s.peers.Poll()
 	}
+	if d.Rationed {
+		s.logRationed()
+	}
 	if s.pause(); !d.Next.IsZero() {
 		s.next, s.changed = d.Next, changed
 	}
 	return time.Time{}, d.Cut
+}
+
+// logRationed tells the operator once that a higher max_lifetime would shorten the wait for a block.
+func (s *adaptiveSchedule) logRationed() {
+	if s.maxLifetime < genesis.NewMaxLifetime && s.maxLifetime != s.loggedLifetime {
+		s.loggedLifetime = s.maxLifetime
+		interval, _ := cutting.Sustained(s.maxLifetime)
+		s.log.Info("max_lifetime limits the rate of blocks", "max_lifetime", s.maxLifetime, "interval", interval.Round(time.Millisecond),
+			"remedy", fmt.Sprint("peer chain propose --set max_lifetime=", genesis.NewMaxLifetime))
+	}
 }
 
 func (s *adaptiveSchedule) made(now time.Time, b *block.Block) {

@@ -2,11 +2,13 @@ package ordering
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"grapevine/chain"
 	"grapevine/internal/cutting"
 )
 
@@ -78,4 +80,32 @@ func TestTimeoutOrSettleKeepsTheTimer(t *testing.T) {
 			}
 		})
 	}
+}
+
+// In a network of an earlier release the budget allows four blocks a second, from the start on, and the log names the remedy once.
+func TestRestartedSoloKeepsToTheSustainedRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		rules := *chain.FromGenesis(b.net.Genesis)
+		rules.Limits.MaxLifetime = 1000 // bursts of 100 blocks
+		b.cfg.Lock, b.cfg.State = MemoryLock(b.net.ID()), func() *chain.State { return chain.New(&rules).WithTip(b.Tip()) }
+		stop := b.run(t)
+		for nonce := range uint64(104) {
+			if nonce == 100 {
+				wantStop(t, stop())
+				stop = b.run(t)
+			}
+			b.offer(t, nonce)
+			for synctest.Wait(); b.Tip().Height <= nonce; {
+				wait(10 * time.Millisecond)
+			}
+		}
+		wantStop(t, stop())
+		if times := b.times(); times[99] != 0 || times[103] != time.Second {
+			t.Errorf("the burst has ended at %v, and four more blocks at %v: want 0s and 1s", times[99], times[103])
+		}
+		if got := strings.Count(b.log.String(), "--set max_lifetime=100000"); got != 1 {
+			t.Errorf("the log says %q", b.log.String())
+		}
+	})
 }

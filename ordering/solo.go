@@ -80,15 +80,15 @@ func NewSolo(cfg SoloConfig) (*Solo, error) {
 	if cfg.Reset && cfg.Lock.isAbandoned(cfg.State()) { // like a lost lock, so that Wait gets the ledger's height
 		cfg.Lock = LostLock(cfg.Lock.path, rules.Network)
 	}
-	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, cfg.Peers, cfg.Check, rules)
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, newSchedule(cfg.Cutter, cfg.Pool, cfg.Peers, cfg.Logger), cfg.Check, rules)
 	if err != nil {
 		return nil, err
 	}
 	if cfg.Wait == nil {
 		cfg.Wait = func(time.Time, uint64) error { return nil }
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Solo{cfg: cfg, drafter: drafter}, nil
 }

@@ -51,9 +51,10 @@ type Pending struct {
 
 // Decision is what the driver has to do.
 type Decision struct {
-	Cut  bool      // make a block, and call Core.Cut
-	Poll bool      // ask the neighbours for their heights
-	Next time.Time // when to call Decide again if nothing changes; zero: never
+	Cut      bool      // make a block, and call Core.Cut
+	Poll     bool      // ask the neighbours for their heights
+	Rationed bool      // the block waits for the budget, longer than for anything else
+	Next     time.Time // when to call Decide again if nothing changes; zero: never
 }
 
 // Core decides when to cut a block. The zero value is ready for use.
@@ -86,7 +87,7 @@ func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 	case isHeld:
 		d.Next = earlier(giveUpAt, c.backlog.nextPoll(n))
 	case now.Before(at):
-		d.Next = at
+		d.Next, d.Rationed = at, at.Equal(c.budget.nextBlock())
 	default:
 		d.Cut = true
 	}

@@ -33,16 +33,6 @@ type Network struct {
 	Sealed     bool          // several orderers seal the blocks
 }
 
-// Peers is how an orderer's driver learns of the other peers. It is safe for concurrent use.
-type Peers interface {
-	// Network returns what is known now.
-	Network() Network
-	// Changed returns a channel that is closed when the result of Network changes.
-	Changed() <-chan struct{}
-	// Poll asks the neighbours for their heights, and does not wait for the answers.
-	Poll()
-}
-
 // Pending describes the transactions in the orderer's pool.
 type Pending struct {
 	Txs, Bytes int

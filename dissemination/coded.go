@@ -24,6 +24,7 @@ type codedBlock struct {
 	mu         sync.Mutex
 	parts      [2]codedPart // guarded by mu; by message.Part
 	hasPoolTxs bool         // guarded by mu; the body has transactions from the pool
+	matched    []*block.Tx  // guarded by mu; the pool's transactions, if it has one for each short ID; see takeMatched
 }
 
 // codedPart is the ID list or the body of a block. As soon as the part is complete, code is set and the other fields
@@ -187,14 +188,25 @@ func (c *codedBlock) addPoolTxs(list block.List, matched []*block.Tx) (partial *
 			partial.MarkFilled(symbol, 1)
 		}
 	}
+	if missing == 0 {
+		c.matched = matched
+	}
 	return partial, missing, func(symbol int) bool { return filled[symbol] }
+}
+
+// takeMatched returns the transactions with which the pool has filled the whole body, or nil. They may be others than the block's.
+func (c *codedBlock) takeMatched() (txs []*block.Tx) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	txs, c.matched = c.matched, nil
+	return txs
 }
 
 // drop frees the code's memory after the ledger has stored the block. Restore encodes the block again.
 func (c *codedBlock) drop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.parts = [2]codedPart{}
+	c.parts, c.matched = [2]codedPart{}, nil
 }
 
 // restore encodes the block again, provided that the ledger still has the block in memory. It takes milliseconds, and so the loop must

@@ -150,12 +150,32 @@ func TestFullGroupIsAddedAtOnce(t *testing.T) {
 	for range 3 {
 		p.add(&receivedTxs{txs: make([]*block.Tx, fullGroup/2)})
 	}
-	if group := p.next(t.Context(), time.Now().Add(time.Hour)); len(group) != 2 {
+	if group, _ := p.next(t.Context(), time.Now().Add(time.Hour)); len(group) != 2 {
 		t.Errorf("the group has %d messages, want 2", len(group))
 	}
-	if group := p.next(t.Context(), time.Now()); len(group) != 1 {
+	if group, _ := p.next(t.Context(), time.Now()); len(group) != 1 {
 		t.Errorf("the next group has %d messages, want the last one", len(group))
 	}
+}
+
+// Under a heavy load transactions wait for a large group, unless a block needs them.
+func TestFlushEndsTheBulkPause(t *testing.T) {
+	runHarnessWith(t, harnessConfig{poolMax: 2 * fullGroup}, func(d *harness) {
+		all := d.txs(1 + int(bulkPause/pausePerTx))
+		many, later := all[1:], all[:1]
+		d.driver.pushed.add(&receivedTxs{from: "a", txs: many})
+		d.settle()
+		d.driver.pushed.add(&receivedTxs{from: "a", txs: later})
+		time.Sleep(bulkPause / 2) // virtual
+		if d.settle(); !d.pool.Has(many[0].ID()) || d.pool.Has(later[0].ID()) {
+			t.Fatal("the pool does not have just the first group")
+		}
+		begun := time.Now()
+		if d.driver.pushed.flush(); !d.pool.Has(later[0].ID()) || time.Since(begun) > 0 {
+			t.Errorf("after a flush of %v the pool has the transaction: %v", time.Since(begun), d.pool.Has(later[0].ID()))
+		}
+		d.driver.pushed.flush() // returns also without a group
+	})
 }
 
 // A peer that is several blocks behind the orderer does not compare its pool with others.

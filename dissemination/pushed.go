@@ -11,20 +11,24 @@ const (
 	// fullGroup is the number of transactions at which a group is full. With 100 senders, a signature takes 15 µs in a group of 100
 	// transactions, 9 µs in one of 300, and 7.5 µs in one of 1,000 (measured).
 	fullGroup = 1000
+	// pausePerTx and bulkPause make groups nearly full under a heavy load.
+	pausePerTx = 200 * time.Microsecond
+	bulkPause  = 100 * time.Millisecond
 	// maxQueuedPushes is the maximum number of messages in the queue. They take 2 MiB. While the queue is full, the goroutines that
 	// read from peers wait.
 	maxQueuedPushes = 64
 )
 
 // pushedTxs collects the transactions that neighbours push, and adds them to the pool in groups. The first message after a pause
-// is a group by itself, and is added at once. The pause grows with the load: see txs.GroupPause.
+// is a group by itself, and is added at once. The pause grows with the load: see pauseAfter.
 type pushedTxs struct {
-	queue chan *receivedTxs
-	done  <-chan struct{} // closed when the driver ends
+	queue   chan *receivedTxs
+	flushes chan chan struct{} // requests for the current group; each channel is closed when the pool has the group
+	done    <-chan struct{}    // closed when the driver ends
 }
 
 func newPushedTxs(done <-chan struct{}) *pushedTxs {
-	return &pushedTxs{queue: make(chan *receivedTxs, maxQueuedPushes), done: done}
+	return &pushedTxs{queue: make(chan *receivedTxs, maxQueuedPushes), flushes: make(chan chan struct{}), done: done}
 }
 
 // add queues a message, and waits while the queue is full.
@@ -35,25 +39,38 @@ func (p *pushedTxs) add(r *receivedTxs) {
 	}
 }
 
-// next returns the next group. It is due at the given time, or as soon as it is full. If ctx ends, next returns nil.
-func (p *pushedTxs) next(ctx context.Context, due time.Time) (group []*receivedTxs) {
+// flush ends the pause, and waits until the pool has the group. The driver's loop must not call it.
+func (p *pushedTxs) flush() {
+	added := make(chan struct{})
+	select {
+	case p.flushes <- added:
+		<-added
+	case <-p.done:
+	}
+}
+
+// next returns the next group. It is due at the given time, when it is full, or after a call of flush, for which the caller has to close
+// the returned channel. If ctx ends, the group is nil.
+func (p *pushedTxs) next(ctx context.Context, due time.Time) (group []*receivedTxs, flushed chan struct{}) {
 	count := 0
 	var timeout <-chan time.Time // nil until the group has a message
-	for {
+	for flushes := p.flushes; ; {
 		select {
 		case <-ctx.Done():
-			return nil
+			return nil, flushed
 		case r := <-p.queue:
 			group = append(group, r)
 			count += len(r.txs)
+		case flushed = <-flushes:
+			flushes, due = nil, time.Time{}
 		case <-timeout:
-			return group
+			return group, flushed
 		}
 		wait := time.Until(due)
 		if count >= fullGroup || wait <= 0 && len(p.queue) == 0 {
-			return group
+			return group, flushed
 		}
-		if timeout == nil {
+		if timeout == nil && wait > 0 {
 			timer := time.NewTimer(wait)
 			defer timer.Stop()
 			timeout = timer.C
@@ -61,24 +78,41 @@ func (p *pushedTxs) next(ctx context.Context, due time.Time) (group []*receivedT
 	}
 }
 
+// pauseAfter returns how long to gather transactions after a group has been added. From some 5,000 transactions a second on, the processors matter more
+// than the delay, so that the pause grows to bulkPause. That does not apply to transactions that this peer has to relay.
+func pauseAfter(group []*receivedTxs) time.Duration {
+	all, bulk := 0, 0
+	for _, r := range group {
+		if all += len(r.txs); len(r.orderers) == 0 {
+			bulk += r.added
+		}
+	}
+	return max(txs.GroupPause(all), min(time.Duration(bulk)*pausePerTx, bulkPause))
+}
+
 // pushedLoop adds pushed transactions to the pool until ctx ends.
 func (d *Driver) pushedLoop(ctx context.Context) error {
 	var due time.Time
-	for {
-		group := d.pushed.next(ctx, due)
-		if group == nil {
-			return nil
+	var pause time.Duration
+	for ctx.Err() == nil {
+		group, flushed := d.pushed.next(ctx, due)
+		if len(group) > 0 {
+			begun := time.Now()
+			d.addPushedTxs(group...)
+			if flushed == nil {
+				pause = 0
+			}
+			pause = max(pauseAfter(group), pause/2) // a flushed group is smaller than the load would make it
+			due = begun.Add(pause)
 		}
-		count := 0
-		for _, r := range group {
-			count += len(r.txs)
+		if flushed != nil {
+			close(flushed)
 		}
-		due = time.Now().Add(txs.GroupPause(count))
-		d.addPushedTxs(group...)
 		for _, r := range group {
 			if r.err != nil {
 				d.charge(r.from, r.err)
 			}
 		}
 	}
+	return nil
 }

@@ -3,6 +3,7 @@ package dissemination
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -229,6 +230,10 @@ func (d *Driver) rebuildList(c *codedBlock) {
 		return
 	}
 	matched := d.cfg.Pool.Match(c.header.ShortKey(), list.Shorts)
+	if slices.Contains(matched, nil) { // the missing transactions may be waiting for their group
+		d.pushed.flush()
+		matched = d.cfg.Pool.Match(c.header.ShortKey(), list.Shorts)
+	}
 	partial, missing, pooled := c.addPoolTxs(list, matched)
 	d.postIfCurrent(c, func(l *loop, now time.Time) {
 		if partial != nil && !c.isCurrent(message.PartBody, partial) { // a failed rebuild has discarded the whole body meanwhile
@@ -258,10 +263,16 @@ func (d *Driver) rebuildBody(c *codedBlock) {
 
 // checkRebuilt checks a block whose body has been rebuilt, and passes the result to the core.
 func (d *Driver) checkRebuilt(c *codedBlock, code *coding.Code) {
-	txs, err := c.header.DecodePaddedBody(code.Bytes())
 	var checked *chain.Checked
-	if err == nil {
-		checked, err = d.check(block.NewFrom(c.header, txs, code), chain.Verified{Header: true, Tx: d.inPool})
+	var err error
+	txs := c.takeMatched()
+	if txs != nil { // this saves decoding and hashing them again; only the body can show that the block is invalid
+		checked, err = d.check(block.NewFrom(c.header, txs, code), chain.Verified{Header: true, Tx: alwaysVerified})
+	}
+	if txs == nil || err != nil {
+		if txs, err = c.header.DecodePaddedBody(code.Bytes()); err == nil {
+			checked, err = d.check(block.NewFrom(c.header, txs, code), chain.Verified{Header: true, Tx: d.inPool})
+		}
 	}
 	if err != nil {
 		d.post(func(l *loop, now time.Time) {

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"grapevine/block"
@@ -73,6 +74,11 @@ func (j *journal) join(entries []*entry) ticket {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	b := j.next
+	size := 0
+	for _, e := range entries {
+		size += recordOverhead + e.tx.Size()
+	}
+	b.buf = slices.Grow(b.buf, size)
 	for _, e := range entries {
 		b.last = len(b.buf)
 		b.buf = j.seed.appendRecord(b.buf, e.tx, e.receivedAt)

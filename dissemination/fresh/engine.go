@@ -198,6 +198,7 @@ type Engine struct {
 	pullAt         time.Time     // when the next periodic pull is due
 	gapAt          time.Time     // when to pull the gap; zero: there is no gap
 	postponed      postponed
+	treeTargets    func(time.Time, message.Block) ([]wire.PeerID, bool) // see SetTrees
 	effects        effect.List
 	duplicateBytes int // bytes of received transactions that this peer already had
 	stats          Stats

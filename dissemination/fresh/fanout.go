@@ -89,6 +89,9 @@ func (e *Engine) takeReceivers(b *entry, from wire.PeerID) (to []wire.PeerID) {
 		return nil
 	}
 	b.relayed = true
+	if to, ok := e.alongTrees(b, from); ok {
+		return to
+	}
 	for _, n := range e.sample(e.relayCount(b, from), func(n *neighbour) bool { return n.id != from && n.tip < b.block.Height }) {
 		to = append(to, n.id)
 	}

@@ -64,6 +64,7 @@ func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 	p.spread = spread.New(spread.Config{
 		Self: cfg.Self, PullOnly: cfg.Fresh.Mode == fresh.PullOnly, Timeout: cfg.Fresh.FetchTimeout, FullMeshMax: cfg.FullMeshMax,
 	}, seed)
+	p.fresh.SetTrees(p.spread.AnnouncementTargets)
 	return p
 }
 

@@ -15,6 +15,7 @@
 // producer and each relay upload about one body. Turbine (Solana) and Alpenglow's Rotor distribute blocks in the same
 // way. Losses that the parity covers need no request. For larger losses the producer sends more parity. It also finds
 // relays that withhold shards, since only the producer knows which relay has received which leaf (extra.go).
+// New relays, and those whose leaves reach nobody, have to pass a probe before cold blocks depend on them (probation.go).
 //
 // How much the producer sends depends on the pools. If most peers probably lack the transactions, the block is cold:
 // the producer sends all data and some parity. If the transactions are in most pools, the block is warm: the producer
@@ -25,14 +26,16 @@
 //
 // If the network is not a full mesh, each leaf travels along the tree of its stripe (stripes.go). Each of several
 // orderers has trees of its own (forest.go). A peer requests overdue leaves from its neighbours.
-// A small body travels only along stripes whose first relays are near the producer.
+// Peers advertise their routes (advertise.go), and move to better parents after they have lost one (improve.go).
+// A small body travels only along stripes whose first relays are near the producer, unless it belongs to a stream
+// of blocks, which is sent with fewer bytes (stream.go).
 // In a full mesh, leaves are overdue after some time without new shards (repair.go):
 //
 //	producer       root of a stripe       a parent                  a child
 //	   │ Shards, striped ──▶│ Shards ───────▶│ Shards ─────────────────▶│
 //	   │◀── ShardsAck ──────│                │                          │
 //	   :                    :                │◀── Graft ────────────────│   to the parent of least latency
-//	   :                    :                │ Stripes ────────────────▶│   latencies, to all neighbours
+//	   :                    :                │ Stripes ────────────────▶│   latencies, to the neighbours
 //	   │◀── MissingShards ─────────────────────────────────────────────│   to all neighbours, if leaves are overdue
 //	   :                                     │ AvailableShards ────────▶│   followed by GetShards, and a Graft
 //

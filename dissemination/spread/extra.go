@@ -25,11 +25,19 @@ func (s *Spreader) onSourceReport(now time.Time, b *entry, from wire.PeerID, m *
 		report.missing.addRun(r, g.Leaves())
 	}
 	b.source.part(m.Part).reports[from] = report
+	if _, completed := b.source.completedAfter[from]; !completed && !b.source.reporters[from] && m.Part == message.PartBody {
+		b.source.reporters[from] = true
+		s.witnessProbes(b.source, s.byID[from], m.Leaves)
+		if 4*len(b.source.reporters) >= b.source.neighbours {
+			s.cautiousUntil = now.Add(cautionTime)
+		}
+	}
 	if m.Part == message.PartBody { // a peer reports on the body only after it has completed the ID list
 		delete(b.source.list.reports, from)
 	}
 	if b.source.reviewAt.IsZero() {
 		b.source.reviewAt = now.Add(gatherDelay)
+		s.watchDeadline(b)
 	}
 }
 
@@ -37,6 +45,7 @@ func (s *Spreader) onSourceReport(now time.Time, b *entry, from wire.PeerID, m *
 // many peers lack some.
 func (s *Spreader) sendMore(now time.Time, b *entry) {
 	b.source.reviewAt = time.Time{}
+	s.doubtRelays(now, b)
 	for _, part := range parts {
 		s.suspectRelays(now, b, b.source.part(part))
 	}
@@ -84,7 +93,7 @@ func (s *Spreader) suspectRelays(now time.Time, b *entry, progress *partProgress
 			source.relays = rest
 		}
 		s.excludeRelay(n, b.block.Height)
-		n.relay.withholdsUntil = n.slowUntil
+		n.relay.withholdsUntil, n.relay.probation = n.slowUntil, &probation{hasWithheld: true}
 	}
 	if len(suspects) > 0 && !s.fullMesh() {
 		s.assignStripes(b.forest)

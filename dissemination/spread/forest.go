@@ -32,7 +32,12 @@ type forest struct {
 	// refusesChildren means that this peer accepts no children, since it produces many blocks and needs its uplink to
 	// send them.
 	refusesChildren bool
-	advertised      message.Stripes // last message to the neighbours
+	advertised      message.Stripes // the latest advertisement; treeLink.untold has what a neighbour lacks of it
+	refreshAt       time.Time       // when to tell all neighbours what they lack; zero: nothing
+	unconfirmed     stripeSet       // stripes whose new parents may still refuse them
+	confirmAt       time.Time       // when to confirm the first of these; zero: none
+	improveUntil    time.Time       // until when this peer looks for better parents
+	improveAt       time.Time       // when it looks next; zero: not scheduled
 	advertiseAt     time.Time       // when to advertise changes; zero: nothing has changed
 	growAt          time.Time       // when to choose parents; zero: not scheduled
 }
@@ -193,8 +198,9 @@ func (s *Spreader) joinForest(f *forest) {
 	if s.fullMesh() || s.cfg.PullOnly {
 		return
 	}
-	s.advertiseStripes(f)
-	if to := s.neighboursIn(f); len(to) > 0 && !s.isRootOrderer(f) {
+	if s.isRootOrderer(f) {
+		s.assignStripes(f)
+	} else if to := s.neighboursIn(f); len(to) > 0 {
 		m := f.advertised
 		m.Resend = true
 		s.effects.Add(effect.Send{To: to, Msg: &m})

@@ -110,9 +110,9 @@ func TestLatePeersJoinForests(t *testing.T) {
 	for _, id := range []uint64{'a', 'x'} {
 		s := inForests(orderers("a", "x"), 4, 4)
 		s.OnStripes(start, "p00", routesIn('a'))
-		sentInForest(s, id, 1000)
-		s.OnStripes(at(1000), "p02", &message.Stripes{Forest: id, Latencies: noRoutes(), Resend: true})
-		if to := sentInForest(s, id, 2000); !slices.Equal(to, []wire.PeerID{"p02"}) {
+		sentInForest(s, id, 2000) // longer than refreshDelay
+		s.OnStripes(at(2000), "p02", &message.Stripes{Forest: id, Latencies: noRoutes(), Resend: true})
+		if to := sentInForest(s, id, 3000); !slices.Equal(to, []wire.PeerID{"p02"}) {
 			t.Errorf("forest %c: the answer goes to %v", id, to)
 		}
 	}

@@ -73,6 +73,7 @@ type shardBatch struct {
 type relayGroup struct {
 	batches []*shardBatch
 	to      wire.PeerID // the relay; empty until the first batch is sent
+	probed  wire.PeerID // the relay for which the batch is a probe; empty: it is none
 	striped bool        // the batches travel along the tree of a stripe
 	stripe  int         // with striped: the stripe
 }
@@ -419,8 +420,8 @@ func (s *Spreader) retrySilentRelays(now time.Time) {
 	}
 	retries := make([]*shardBatch, 0, len(lost))
 	for _, batch := range lost {
-		isExtra := batch.msg.Relay && batch.msg.Striped && !batch.group.striped // see queueForRelays
-		if batch.tries == maxSilentRelays || isExtra {                          // peers that still lack the leaves will report them again
+		isExtra := batch.msg.Relay && batch.msg.Striped && !batch.group.striped    // see queueForRelays
+		if batch.tries == maxSilentRelays || isExtra || batch.group.probed != "" { // peers that still lack the leaves will report them again
 			batch.each(func(state *shardState) { state.pending-- })
 			continue
 		}

@@ -17,8 +17,7 @@ func (s *Spreader) growTrees(now time.Time, f *forest) {
 	if s.isRootOrderer(f) || s.fullMesh() || s.cfg.PullOnly {
 		return
 	}
-	grafts := map[*neighbour]*message.Graft{}
-	var to []*neighbour
+	var grafts graftList
 	for i := range f.byStripe {
 		if f.byStripe[i].parent != nil {
 			continue
@@ -27,17 +26,34 @@ func (s *Spreader) growTrees(now time.Time, f *forest) {
 		if parent == nil {
 			continue
 		}
-		if grafts[parent] == nil {
-			grafts[parent] = &message.Graft{Forest: f.id}
-			to = append(to, parent)
-		}
-		grafts[parent].Stripes |= 1 << i
-		grafts[parent].Urgent = grafts[parent].Urgent || !hasRoom(f.link(parent).children)
+		m := grafts.add(f, parent)
+		m.Stripes |= 1 << i
+		m.Urgent = m.Urgent || !hasRoom(f.link(parent).children)
 		f.link(parent).children++
-		f.scheduleAdvertise(now.Add(2 * parent.distance())) // by then a refusal would have arrived
+		f.awaitRefusal(now, i)
 	}
-	for _, n := range to {
-		s.effects.Send(n.id, grafts[n])
+	grafts.send(s)
+}
+
+// graftList gathers one Graft for each of some neighbours.
+type graftList struct {
+	to     []*neighbour
+	grafts []*message.Graft
+}
+
+// add returns the Graft for a neighbour.
+func (l *graftList) add(f *forest, n *neighbour) *message.Graft {
+	if i := slices.Index(l.to, n); i >= 0 {
+		return l.grafts[i]
+	}
+	m := &message.Graft{Forest: f.id}
+	l.to, l.grafts = append(l.to, n), append(l.grafts, m)
+	return m
+}
+
+func (l *graftList) send(s *Spreader) {
+	for i, n := range l.to {
+		s.effects.Send(n.id, l.grafts[i])
 	}
 }
 
@@ -90,16 +106,11 @@ func (s *Spreader) parentFor(now time.Time, f *forest, stripe int, limit uint8) 
 	for _, n := range s.peers {
 		link := f.link(n)
 		latency := link.latencies[stripe]
-		if !link.advertised || latency >= limit || latency < minRootLatency || f.latencyVia(n, stripe) == message.NoRoute {
-			continue
-		}
-		hasRefused := link.refused.has(stripe) && link.refusedUntil.After(now)
-		isExcluded := link.excludedUntil > s.height() || link.parentIn.count() >= maxPerNeighbour
-		if hasRefused || isExcluded || link.childIn.has(stripe) || n.id == f.root { // the orderer itself chooses its children
+		if !link.routes.has(stripe) || latency >= limit || !s.mayBeParent(now, f, n, stripe) {
 			continue
 		}
 		load, random := time.Duration(link.children)*loadCost, time.Duration(s.rng.Int64N(int64(dither)))
-		cost := time.Duration(latency)*message.LatencyUnit + n.distance() + load + random
+		cost := time.Duration(latency)*message.LatencyUnit + n.distance() + load + random + crowding(link.parentIn.count(), n)
 		if !hasRoom(link.children) {
 			cost += time.Hour // more than any latency
 		}
@@ -110,9 +121,24 @@ func (s *Spreader) parentFor(now time.Time, f *forest, stripe int, limit uint8) 
 	return best
 }
 
+// crowding returns the delay of a stripe from a parent that sends other stripes, too. They share one congestion window, so that each
+// costs a part of a round trip (a guess).
+func crowding(others int, parent *neighbour) time.Duration {
+	return time.Duration(others) * parent.distance() / 5
+}
+
+// mayBeParent reports whether this peer may ask a neighbour that advertises a stripe to be its parent.
+func (s *Spreader) mayBeParent(now time.Time, f *forest, n *neighbour, stripe int) bool {
+	link := f.link(n)
+	if link.latencies[stripe] < minRootLatency || f.latencyVia(n, stripe) == message.NoRoute {
+		return false
+	}
+	hasRefused := link.refused.has(stripe) && link.refusedUntil.After(now)
+	isExcluded := link.excludedUntil > s.height() || link.parentIn.count() >= maxPerNeighbour
+	return !hasRefused && !isExcluded && !link.childIn.has(stripe) && n.id != f.root // the orderer itself chooses its children
+}
+
 // isOffered reports whether any neighbour advertises a route in a stripe.
 func (s *Spreader) isOffered(f *forest, stripe int) bool {
-	return slices.ContainsFunc(s.peers, func(n *neighbour) bool {
-		return f.link(n).advertised && f.link(n).latencies[stripe] != message.NoRoute
-	})
+	return slices.ContainsFunc(s.peers, func(n *neighbour) bool { return f.link(n).routes.has(stripe) })
 }

@@ -147,6 +147,8 @@ type entry struct {
 	planned       int  // number of the body's leaves that the producer sends unrequested
 	poolMisses    int  // number of the body's symbols that the pool lacked; all symbols until the ID list is decoded
 
+	bundleVotes int // number of new shards that were bundles, minus the number of others (stream.go)
+
 	completePeers map[wire.PeerID]bool // neighbours that have the whole block
 	announcers    []wire.PeerID        // neighbours that announced the block before they had completed it, in order of arrival
 
@@ -211,6 +213,9 @@ func (b *entry) progress(now time.Time) {
 	}
 	b.pace.lastAt = now
 }
+
+// isCold reports whether the producer sends all data leaves unrequested.
+func (b *entry) isCold() bool { return b.planned >= b.body.geometry.DataLeaves() }
 
 // plannedRun returns the leaves of the body that the producer sends unrequested. For a cold block, these are all data
 // leaves and some parity. For a warm block, they are only parity.

@@ -11,7 +11,8 @@ import (
 
 // relayState is the producer's state of a neighbour that can relay shards.
 type relayState struct {
-	withholdsUntil uint64 // the neighbour withheld shards, and does not relay blocks below this height
+	withholdsUntil uint64     // the neighbour withheld shards, and does not relay blocks below this height
+	probation      *probation // nil: the neighbour is not on probation
 
 	inFlightBytes int           // size of the batches that are assigned to the neighbour and not acknowledged
 	minRTT        time.Duration // recent minimum time to an acknowledgement; zero: unknown
@@ -72,7 +73,7 @@ func (r *relayState) nextLane() {
 // the next acknowledgement.
 func (r *relayState) hasRoom(batch *shardBatch) bool {
 	switch {
-	case batch.group.striped: // the stripe has no other relay
+	case batch.group.striped || batch.group.probed != "": // there is no other relay
 		return true
 	case r.sentBytes == 0 || r.path.CongestionWindow == 0: // nothing is in flight, or the window is unknown
 		return true
@@ -111,7 +112,9 @@ func (s *Spreader) relays(height uint64) (out []wire.PeerID) {
 // stripe. The result is nil if there is no neighbour.
 func (s *Spreader) relayFor(batch *shardBatch) *neighbour {
 	f := batch.block.forest
-	switch {
+	switch probed := s.byID[batch.group.probed]; {
+	case probed != nil:
+		return probed
 	case !batch.group.striped:
 		return s.nextRelay(batch)
 	case !s.isRootOrderer(f) && !f.byStripe[batch.group.stripe].isStandInRoot(): // another peer is the root of the stripe

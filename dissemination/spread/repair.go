@@ -49,17 +49,18 @@ const (
 
 // repair is the state of a block's missing stripes.
 type repair struct {
-	firstShardAt time.Time          // when the first shard arrived
-	firstLatency uint8              // latency of the stripe to which the first shard belongs
-	lastShardAt  [stripes]time.Time // when the last shard of each stripe arrived
-	fromParent   [stripes]bool      // whether the last shard of each stripe came from the stripe's parent
-	fromChildren stripeSet          // stripes whose shards came from this peer's children: the producer of the block is below this peer
-	sentAt       time.Time          // when MissingShards were last sent
-	rounds       int                // how often MissingShards were sent
-	offers       []offer            // leaves that neighbours have offered, in order of arrival
-	needs        []neighbourNeed    // leaves that neighbours need and this peer has not offered yet
-	announceAt   time.Time          // when to offer newly arrived leaves to the neighbours in needs; zero: no leaf has arrived
-	requestAt    time.Time          // when to request offered leaves; zero: none are offered
+	firstShardAt   time.Time          // when the first shard arrived
+	firstLatency   uint8              // latency of the stripe to which the first shard belongs
+	lastShardAt    [stripes]time.Time // when the last shard of each stripe arrived
+	fromParent     [stripes]bool      // whether the last shard of each stripe came from the stripe's parent
+	fromChildren   stripeSet          // stripes whose shards came from this peer's children: the producer of the block is below this peer
+	sentAt         time.Time          // when MissingShards were last sent
+	rounds         int                // how often MissingShards were sent
+	offers         []offer            // leaves that neighbours have offered, in order of arrival
+	needs          []neighbourNeed    // leaves that neighbours need and this peer has not offered yet
+	overdueParents []*neighbour       // parents, also former ones, whose stripes were overdue
+	announceAt     time.Time          // when to offer newly arrived leaves to the neighbours in needs; zero: no leaf has arrived
+	requestAt      time.Time          // when to request offered leaves; zero: none are offered
 }
 
 // offer holds the leaves that a neighbour offers.
@@ -248,6 +249,7 @@ func (s *Spreader) requestOffered(now time.Time, b *entry, c *codedPart, leaves 
 			requested.add(leaf)
 			o.leaves.remove(leaf)
 		}
+		s.cautiousUntil = now.Add(cautionTime)
 		req := s.sendRequest(now, b, c, o.from.id, share)
 		req.timeout = 2*o.from.distance() + max(offerTimeout, s.answerRTT.upperBound())
 		req.deadline = now.Add(req.timeout)
@@ -276,11 +278,14 @@ func (s *Spreader) regraft(now time.Time, b *entry, n *neighbour, part message.P
 		if s.fullMesh() || b.forest.byStripe[i].parent == n || !canBeParent || s.overdueAt(b, i).After(now) {
 			continue
 		}
+		if p := b.forest.byStripe[i].parent; p != nil && p.id != b.forest.root {
+			b.repair.noteOverdue(p)
+		}
 		s.pruneParent(now, b.forest, i)
 		s.setParent(b.forest, i, n)
 		b.repair.lastShardAt[i], b.repair.fromParent[i] = now, false
 		m.Stripes |= 1 << i
-		b.forest.scheduleAdvertise(now.Add(2 * n.distance()))
+		b.forest.awaitRefusal(now, i)
 	}
 	if m.Stripes != 0 {
 		s.effects.Send(n.id, m)
@@ -392,8 +397,16 @@ func (s *Spreader) OnAvailableShards(now time.Time, from wire.PeerID, m *message
 	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, b.repair.requestAt) // Tick handles all offers together
 }
 
-// forget removes a neighbour's offers and needs.
+// noteOverdue records a parent whose stripe is overdue.
+func (r *repair) noteOverdue(parent *neighbour) {
+	if !slices.Contains(r.overdueParents, parent) {
+		r.overdueParents = append(r.overdueParents, parent)
+	}
+}
+
+// forget removes all state of a neighbour.
 func (r *repair) forget(p wire.PeerID) {
+	r.overdueParents = slices.DeleteFunc(r.overdueParents, func(n *neighbour) bool { return n.id == p })
 	r.offers = slices.DeleteFunc(r.offers, func(o offer) bool { return o.from.id == p })
 	r.needs = slices.DeleteFunc(r.needs, func(need neighbourNeed) bool { return need.from.id == p })
 }

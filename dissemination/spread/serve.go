@@ -65,6 +65,7 @@ func (s *Spreader) OnGetShards(now time.Time, from wire.PeerID, m *message.GetSh
 	b.pending = slices.DeleteFunc(b.pending, func(x *pendingRequest) bool { return x.peer == from && x.part == m.Part })
 	if !s.serve(b, waiting) {
 		b.pending = append(b.pending, waiting)
+		s.watchDeadline(b)
 	}
 }
 

@@ -90,7 +90,7 @@ func (m *sendModel) plan(g coding.Geometry, unpooled Unpooled, viaStripes bool) 
 // Proposed adds a block that this peer has produced, and queues its shards. It returns the number of the body's
 // leaves that are sent unrequested, for the announcement.
 func (s *Spreader) Proposed(now time.Time, d message.Block, unpooled Unpooled) (planned int) {
-	s.rateRelays()
+	s.rateSettled(now)
 	s.pacer.blockAcks, s.pacer.queuedAcks = 0, 0
 	s.dropOldSources()
 	d.Producer = s.cfg.Self
@@ -107,14 +107,13 @@ func (s *Spreader) Proposed(now time.Time, d message.Block, unpooled Unpooled) (
 	if !s.fullMesh() && !s.isRootOrderer(b.forest) {
 		b.forest.scheduleAdvertise(now.Add(refuseChildrenAfter))
 	}
+	s.hasProduced = true
 	planned = s.model.plan(d.BodyCode, unpooled, !s.fullMesh())
-	data := d.BodyCode.DataLeaves()
-	if planned < data { // the block is warm
+	if data := d.BodyCode.DataLeaves(); planned < data { // the block is warm
 		s.queueLeaves(b, message.PartIDList, 0, listLeaves(d.IDListCode))
 		s.queueLeaves(b, message.PartBody, data, planned)
 	} else {
-		s.queueLeaves(b, message.PartBody, 0, data)
-		s.queueLeaves(b, message.PartBody, data, planned-data)
+		planned = s.queueCold(now, b, planned)
 	}
 	b.planned = planned
 	for _, part := range parts {
@@ -126,6 +125,22 @@ func (s *Spreader) Proposed(now time.Time, d message.Block, unpooled Unpooled) (
 	return planned
 }
 
+// queueCold queues the data and the parity of a cold block, and returns the number of these leaves. Planned is the number
+// that a single block needs.
+func (s *Spreader) queueCold(now time.Time, b *entry, planned int) int {
+	data, probes := b.body.geometry.DataLeaves(), 0
+	switch {
+	case s.fullMesh():
+		b.source.relays = s.withoutProbation(b.source.relays, b.block.BodyBytes)
+		probes = s.queueProbes(b, planned) // first, so that they arrive before the block is complete
+	case data <= maxBundledLeaves && s.continuesStream(now, b.block.Height):
+		b.bundleVotes, planned = math.MaxInt32, s.model.streamLeaves(b)
+	}
+	s.queueLeaves(b, message.PartBody, 0, data)
+	s.queueLeaves(b, message.PartBody, data, planned-data)
+	return planned + probes
+}
+
 // listLeaves returns how many leaves of the ID list to send. The result is an eighth more than a peer needs, since a
 // peer cannot use the transactions in its pool before it has the list.
 func listLeaves(g coding.Geometry) int {
@@ -133,8 +148,8 @@ func listLeaves(g coding.Geometry) int {
 	return min(data+(data+7)/8, g.Leaves())
 }
 
-// dropOldSources releases the producer's state of older blocks. It keeps the state of the last block, and of blocks
-// whose shards are still being sent.
+// dropOldSources releases the producer's state of older blocks. It keeps the state of the last block, of blocks
+// whose shards are still being sent, and of blocks on which reports are still expected.
 func (s *Spreader) dropOldSources() {
 	busy := map[*entry]bool{}
 	for _, list := range [][]*shardBatch{s.pacer.queue, s.pacer.inFlight} {
@@ -144,7 +159,7 @@ func (s *Spreader) dropOldSources() {
 	}
 	var last *entry
 	for _, b := range s.byHeight {
-		if last != nil && b.source != nil && !busy[last] && last.source.reviewAt.IsZero() {
+		if last != nil && b.source != nil && !busy[last] && last.source.isRated && last.source.reviewAt.IsZero() {
 			last.source = nil
 		}
 		if b.source != nil {
@@ -156,14 +171,16 @@ func (s *Spreader) dropOldSources() {
 // queueForStripes queues leaves for their stripes, one span of each stripe in turn. If the leaves of a stripe reach
 // few peers, queueForStripes uses another stripe for them.
 func (s *Spreader) queueForStripes(b *entry, part message.Part, first, leaves int) {
-	level := 0 // maximum level of the spans, which have one or two leaves
-	if leaves >= 4*stripes {
+	level, isBundled := 0, part == message.PartBody && b.isBundled() // level is the maximum for the spans
+	if isBundled {
+		level = b.bundleLevel()
+	} else if leaves >= 4*stripes {
 		level = 1
 	}
 	var batches [stripes][]*shardBatch
 	mostBatches := 0 // of any stripe
 	g, working := b.part(part).geometry, s.workingStripes(b, part)
-	if working == nil && b.body.geometry.DataLeaves() <= maxNearLeaves {
+	if working == nil && !isBundled && b.body.geometry.DataLeaves() <= maxNearLeaves {
 		working = s.nearStripes(b.forest)
 	}
 	for leaf := first; leaf < first+leaves; {
@@ -176,6 +193,8 @@ func (s *Spreader) queueForStripes(b *entry, part message.Part, first, leaves in
 		m.Relay, m.Striped = !s.isRootOrderer(b.forest), true // if another peer is the stripe's root, the receiver has to relay the shards towards the root
 		if len(working) > 0 && !slices.Contains(working, stripe) {
 			stripe = working[leaf%len(working)]
+			m.ViaStripe = stripe + 1
+		} else if isBundled {
 			m.ViaStripe = stripe + 1
 		}
 		group := &relayGroup{stripe: stripe, striped: true}
@@ -299,6 +318,9 @@ func (s *Spreader) onSourceComplete(now time.Time, b *entry, from wire.PeerID, m
 		return
 	}
 	source.completedAfter[from] = now.Sub(b.firstSeen)
+	if !source.reporters[from] {
+		s.witnessProbes(source, s.byID[from], m.Outstanding)
+	}
 	if len(source.completedAfter) >= len(s.peers) { // the queued shards are no longer needed
 		s.pacer.drop(func(batch *shardBatch) bool { return batch.block == b })
 	}
@@ -309,97 +331,6 @@ func (s *Spreader) onSourceComplete(now time.Time, b *entry, from wire.PeerID, m
 	for _, r := range m.Outstanding {
 		for leaf := r.First; leaf < min(r.First+r.Count, len(source.body.leaves)); leaf++ {
 			source.body.leaves[leaf].latePeers++
-		}
-	}
-}
-
-const (
-	// minReports is the minimum share of neighbours that must have completed a block before rateRelays rates relays.
-	minReports = 0.5
-	// slowShare is the share of late shards above which a relay counts as slow. If there is enough parity, about a
-	// tenth of a good relay's shards are late.
-	slowShare = 0.5
-	// maxLateShare is the share of late shards of all relays above which rateRelays does not rate relays. Many shards
-	// of a warm block are late although no relay is slow: the producer sends parity for the few peers that lack most
-	// of the block, and the other peers complete the block before this parity arrives.
-	maxLateShare = 0.25
-	// A relay also counts as slow if it took longer to complete the block than slowFactor times the median, plus
-	// slowMargin (guesses).
-	slowFactor = 4
-	slowMargin = 500 * time.Millisecond
-	// minSlowBlocks is the number of blocks for which a relay is excluded when it is slow for the first time. The
-	// number doubles each further time, up to maxSlowBlocks (guesses).
-	minSlowBlocks = 8
-	maxSlowBlocks = 512
-)
-
-// rateRelays estimates from the last block how many shards are lost, and which relays are slow.
-func (s *Spreader) rateRelays() {
-	var b *entry // the last block that this peer has produced
-	for _, other := range s.byHeight {
-		if other.source != nil {
-			b = other
-		}
-	}
-	if b == nil {
-		return
-	}
-	source := b.source
-	for _, n := range s.peers {
-		reported := b.completePeers[n.id] || source.list.reports[n.id] != nil || source.body.reports[n.id] != nil
-		n.relay.silentLastBlock = !reported && !n.connectedAt.After(b.firstSeen)
-	}
-	if source.missingPeers > 0 {
-		s.model.learn(source.missingShare / float64(source.missingPeers))
-	}
-	lossShare := s.model.lossShare / 2
-	congested := s.pacer.congested()
-	if source.sentTooLittle && !congested {
-		lossShare = 2 * s.model.lossShare
-	}
-	isCold := b.planned >= b.body.geometry.DataLeaves()
-	if isCold && !congested { // a warm block has more parity than most peers need, so that packet loss does not matter
-		lossShare = max(lossShare, lossCover*(s.linkLoss()-queueLoss))
-	}
-	s.model.lossShare = min(max(lossShare, minLossShare), maxLossShare)
-	if float64(len(source.completedAfter)) < minReports*float64(len(s.peers)) {
-		return
-	}
-	for _, n := range s.peers { // a peer that completes blocks much later than others also relays shards late
-		if !source.suspects[n.id] && source.completedAfter[n.id] > slowFactor*source.medianCompletion()+slowMargin {
-			source.suspects[n.id] = true
-			s.excludeRelay(n, b.block.Height)
-		}
-	}
-	sentTo, lateFrom := map[wire.PeerID]int{}, map[wire.PeerID]int{} // leaves sent to each relay; how often they were late at a peer
-	sent, late := 0, 0                                               // sums of these numbers over all relays
-	for _, state := range source.body.leaves {
-		if state.relay != "" {
-			sentTo[state.relay]++
-			lateFrom[state.relay] += state.latePeers
-			sent++
-			late += state.latePeers
-		}
-	}
-	isSlow := func(p wire.PeerID) bool {
-		return sentTo[p] > 0 && float64(lateFrom[p]) > slowShare*float64(sentTo[p]*len(source.completedAfter))
-	}
-	slow := 0 // number of slow relays
-	for _, n := range s.peers {
-		if isSlow(n.id) {
-			slow++
-		}
-	}
-	if float64(late) > maxLateShare*float64(sent*len(source.completedAfter)) || slow > len(s.peers)/4 {
-		return // most peers did not need all shards, so that late shards do not show which relays are slow
-	}
-	for _, n := range s.peers {
-		switch {
-		case sentTo[n.id] == 0 || source.suspects[n.id]:
-		case isSlow(n.id):
-			s.excludeRelay(n, b.block.Height)
-		default:
-			n.slowBlocks = 0
 		}
 	}
 }

@@ -139,8 +139,11 @@ func TestOneReportPerPeerAndBlock(t *testing.T) {
 	}
 	lost := s.model.lossShare
 	s.Proposed(at(6000), described(t, 2, 200_000), Unpooled{Symbols: d.BodyCode.Data})
-	if got := len(s.entry(described(t, 2, 200_000).ID).source.relays); got != 11 || s.model.lossShare > lost {
-		t.Errorf("%d of 11 relays are left, and lossShare changes from %v to %v", got, lost, s.model.lossShare)
+	if s.byID["p10"].slowUntil != 0 {
+		t.Error("a neighbour that has connected after the block counts as slow")
+	}
+	if got := len(s.entry(described(t, 2, 200_000).ID).source.relays); got != 10 || s.model.lossShare > lost {
+		t.Errorf("%d of the 10 relays that are not on probation are left, and lossShare changes from %v to %v", got, lost, s.model.lossShare)
 	}
 }
 

@@ -20,6 +20,10 @@ type sourceBlock struct {
 	suspects   map[wire.PeerID]bool // relays that seem to withhold shards
 	reviewAt   time.Time            // when to evaluate the reports of missing leaves; zero: there is no new report
 
+	probes    []probe
+	reporters map[wire.PeerID]bool // peers that have reported missing leaves of the body
+	isRated   bool                 // rateRelays has evaluated the block
+
 	served         map[wire.PeerID]*[2]bitset    // leaves that this peer has sent to each peer on request, by part
 	completedAfter map[wire.PeerID]time.Duration // how long each peer took to complete the block
 	missingShare   float64                       // sum over missingPeers of the share of the body that was missing in the peer's pool
@@ -59,7 +63,8 @@ func newSourceBlock(relays []wire.PeerID, d message.Block, neighbours int) *sour
 	}
 	return &sourceBlock{
 		relays: relays, neighbours: neighbours, list: newProgress(d.IDListCode.Leaves()), body: newProgress(d.BodyCode.Leaves()),
-		suspects: map[wire.PeerID]bool{}, completedAfter: map[wire.PeerID]time.Duration{}, served: map[wire.PeerID]*[2]bitset{},
+		reporters: map[wire.PeerID]bool{},
+		suspects:  map[wire.PeerID]bool{}, completedAfter: map[wire.PeerID]time.Duration{}, served: map[wire.PeerID]*[2]bitset{},
 	}
 }
 

@@ -53,6 +53,8 @@ type neighbour struct {
 	earlyBytes      int    // size of the neighbour's early shards
 	slowUntil       uint64 // the neighbour relayed slowly, and does not relay blocks below this height
 	slowBlocks      int    // number of blocks for which the neighbour was last excluded as a relay
+	hasDelivered    bool   // the neighbour has sent new shards
+	missedBlocks    int    // number of blocks in which it was overdue as a parent, since it last sent shards
 	relay           relayState
 	latency         time.Duration // one-way latency; zero: unknown
 	link            treeLink      // in the shared forest
@@ -71,12 +73,15 @@ type Spreader struct {
 	members        int               // number of the network's members
 	blocks         map[uint64]*entry // by ShortID
 	byHeight       []*entry          // ascending by height
+	timed          []*entry          // those of byHeight that may have a deadline
 	early          []earlyShards     // in order of arrival
 	earlyBytes     int               // size of early
 	timeout        time.Duration     // time-out of the next request
 	answerTime     deadline.AnswerTime
 	answerRTT      rttEstimate   // estimates how much longer an answer takes than the round-trip time to the neighbour
 	maxTimeout     time.Duration // three times the round-trip time to the most distant neighbour
+	hasProduced    bool          // this peer has sent a block of its own to relays
+	cautiousUntil  time.Time     // until when this peer does not rely on the trees for a stream (stream.go)
 	model          sendModel
 	pacer          pacer
 	shared         forest
@@ -137,6 +142,9 @@ func (s *Spreader) SetMembers(n int) {
 func (s *Spreader) PeerUp(now time.Time, p wire.PeerID) {
 	if i, found := s.find(p); !found {
 		n := &neighbour{id: p, connectedAt: now, ownLinks: make([]treeLink, len(s.forests)-1)}
+		if s.hasProduced {
+			n.relay.probation = &probation{}
+		}
 		s.peers = slices.Insert(s.peers, i, n)
 		s.byID[p] = n
 		s.announceStripes(now, &s.shared, n)
@@ -179,6 +187,7 @@ func (s *Spreader) addBlock(now time.Time, d message.Block) *entry {
 	s.blocks[d.ShortID()] = b
 	i, _ := slices.BinarySearchFunc(s.byHeight, d.Height, func(b *entry, h uint64) int { return cmp.Compare(b.block.Height, h) })
 	s.byHeight = slices.Insert(s.byHeight, i, b)
+	s.watchDeadline(b)
 	return b
 }
 
@@ -227,6 +236,7 @@ func (s *Spreader) Forget(id block.ID) {
 func (s *Spreader) forgetBlock(b *entry) {
 	delete(s.blocks, b.block.ShortID())
 	s.byHeight = slices.DeleteFunc(s.byHeight, func(x *entry) bool { return x == b })
+	s.timed = slices.DeleteFunc(s.timed, func(x *entry) bool { return x == b })
 	s.pacer.drop(func(x *shardBatch) bool { return x.block == b })
 }
 
@@ -260,6 +270,7 @@ func (s *Spreader) OnShards(now time.Time, from wire.PeerID, m *message.Shards) 
 	if c.complete {
 		newLeaves = 0
 	}
+	n.missedBlocks = 0
 	redundant := m.Bytes - newLeaves*c.geometry.LeafBytes()
 	s.stats.DuplicateBytes += redundant
 	b.stats.redundantBytes += redundant
@@ -270,6 +281,7 @@ func (s *Spreader) OnShards(now time.Time, from wire.PeerID, m *message.Shards) 
 	}
 	b.stats.messages++
 	b.stats.senders[from]++
+	n.hasDelivered = true
 	s.onNewShards(now, b, n, m)
 	return true
 }
@@ -279,7 +291,7 @@ func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *me
 	s.lateAnswer(now, b, from, m)
 	s.closeRequests(now, b, m)
 	isExtra := m.Relay && m.Striped && s.isProducerOf(b, from.id) // the producer sends these leaves since many peers lack them
-	if !isExtra && m.ViaStripe == 0 {
+	if !isExtra && !b.isDetour(m) {
 		return
 	}
 	out := *m
@@ -287,7 +299,7 @@ func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *me
 	if isExtra {
 		s.relayShards(b, from.id, &out)
 	}
-	if m.ViaStripe > 0 { // children in that stripe may lack the shards
+	if b.isDetour(m) { // children in that stripe may lack the shards
 		s.relayAlongStripe(b, from.id, &out)
 	}
 }
@@ -296,6 +308,7 @@ func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *me
 func (s *Spreader) onNewShards(now time.Time, b *entry, from *neighbour, m *message.Shards) {
 	b.part(m.Part).addSpan(m.Span)
 	b.progress(now)
+	b.noteBundles(m)
 	s.noteStripe(now, b, from, m)
 	s.lateAnswer(now, b, from, m)
 	s.closeRequests(now, b, m)
@@ -382,6 +395,7 @@ func (s *Spreader) Completed(now time.Time, id block.ID) {
 	if to := s.reportsGoTo(b); len(to) > 0 && b.planned > 0 {
 		s.effects.Add(effect.Send{To: to, Msg: &message.BlockComplete{ShortBlockID: b.block.ShortID(), PoolMisses: b.poolMisses, Outstanding: b.outstanding()}})
 	}
+	s.unwatchIdle()
 	for len(s.byHeight) > keptBlocks && s.byHeight[0].body.complete {
 		s.forgetBlock(s.byHeight[0])
 	}
@@ -436,53 +450,5 @@ func (s *Spreader) rebuild(b *entry) {
 		}
 		c.rebuilding = true
 		s.effects.Add(effect.Rebuild{Block: b.block.ID, Part: c.part})
-	}
-}
-
-// Deadline returns when Tick is due next; zero means never.
-func (s *Spreader) Deadline() (at time.Time) {
-	at = s.pacerDeadline()
-	for _, f := range s.forests {
-		at = deadline.Earliest(at, f.advertiseAt, f.growAt)
-	}
-	for _, b := range s.byHeight {
-		at = deadline.Earliest(at, b.deadline())
-	}
-	return at
-}
-
-// Tick handles the deadlines that have passed.
-func (s *Spreader) Tick(now time.Time) {
-	s.retrySilentRelays(now)
-	for _, f := range s.forests {
-		if deadline.Due(f.growAt, now) {
-			s.growTrees(now, f)
-		}
-		if deadline.Due(f.advertiseAt, now) {
-			s.advertiseStripes(f)
-		}
-	}
-	s.sendQueued(now)
-	for _, b := range slices.Clone(s.byHeight) {
-		if deadline.Due(b.deadline(), now) {
-			s.tickBlock(now, b)
-		}
-	}
-}
-
-// tickBlock handles the deadlines of one block that have passed.
-func (s *Spreader) tickBlock(now time.Time, b *entry) {
-	if b.source != nil && deadline.Due(b.source.reviewAt, now) {
-		s.sendMore(now, b)
-	}
-	if deadline.Due(b.repair.announceAt, now) {
-		s.sendAllAvailable(b)
-	}
-	s.expirePending(now, b)
-	s.expireRequests(now, b)
-	s.rescueIfSlow(now, b)
-	if deadline.Due(b.retry.checkAt, now) {
-		b.retry.checkAt = time.Time{}
-		s.proceed(now, b)
 	}
 }

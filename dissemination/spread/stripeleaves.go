@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/coding"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
@@ -21,6 +22,9 @@ func (s stripeSet) count() int          { return bits.OnesCount64(uint64(s)) }
 // of adjacent parity leaves. The groups are small because usually only the first parity leaves are sent. The block's
 // short ID rotates the assignment, so that small blocks load different stripes.
 func (b *entry) stripeOf(part message.Part, leaf int) int {
+	if part == message.PartBody && b.isBundled() {
+		return b.bundleStripe(leaf)
+	}
 	data := b.part(part).geometry.DataLeaves()
 	stripe := leaf // before the rotation
 	switch {
@@ -63,7 +67,7 @@ const maxDetours = 4
 // from a child or from the block's producer, they also go to this peer's parent. So the shards reach the whole tree,
 // whichever peer has produced the block.
 func (s *Spreader) relayAlongStripe(b *entry, from wire.PeerID, m *message.Shards) {
-	if m.ViaStripe > 0 && !b.part(m.Part).allowDetour(m) {
+	if b.isDetour(m) && !b.part(m.Part).allowDetour(m) {
 		return
 	}
 	var to []wire.PeerID
@@ -125,44 +129,80 @@ func (s *Spreader) completeStripes(now time.Time, b *entry) {
 	if s.shared.refusesChildren && !s.producesOften(&s.shared) {
 		s.shared.scheduleAdvertise(now)
 	}
-	notified := map[*neighbour]bool{}
-	var parents []wire.PeerID
+	var awaited stripeSet
 	for _, part := range parts {
-		missing := make([][]int, stripes)
+		if part == message.PartIDList && b.isCold() { // the ID list of a cold block is not sent as shards
+			continue
+		}
+		var missing [stripes][]int
 		for leaf := range b.awaited(b.part(part)) {
 			i := b.stripeOf(part, leaf)
-			missing[i] = append(missing[i], leaf)
+			missing[i], awaited = append(missing[i], leaf), awaited|1<<i
 		}
 		for i, leaves := range missing {
-			t := &b.forest.byStripe[i]
-			if len(leaves) == 0 {
-				continue
-			}
-			if p := t.parent; p != nil && p.id != b.forest.root {
-				if !notified[p] {
-					notified[p] = true
-					parents = append(parents, p.id)
-				}
-				isBelow := b.forest.link(p).parentIn&b.repair.fromChildren != 0 // the producer is below this peer, so that the parent had nothing to send
-				sentNothing := b.stats.senders[p.id] == 0 && b.planned > 0 && !s.overdueAt(b, i).After(now)
-				if sentNothing && !isBelow {
-					s.excludeParent(now, b, p)
-				}
-			}
-			isCold := b.planned >= b.body.geometry.DataLeaves()
-			if part == message.PartIDList && isCold { // the ID list of a cold block is not sent as shards
+			if len(leaves) == 0 || b.isSmooth() && s.overdueAt(b, i).After(now) {
 				continue
 			}
 			for n := range s.receivers(b.forest, i) {
 				if !b.completePeers[n.id] {
-					s.sendShards(b, n.id, part, leaves)
+					s.sendRebuilt(b, n, part, leaves)
 				}
 			}
+		}
+	}
+	s.reviewParents(now, b, awaited)
+}
+
+// isSmooth reports whether a large cold block has arrived without repair. What has not arrived is then mostly the parity that was
+// sent last, which the children do not need either.
+func (b *entry) isSmooth() bool {
+	return b.isCold() && b.body.geometry.DataLeaves() > maxBundledLeaves && b.repair.rounds == 0
+}
+
+// reviewParents reports the completion of a block to the parents of the awaited stripes, and excludes parents that had
+// leaves to send and have sent none.
+func (s *Spreader) reviewParents(now time.Time, b *entry, awaited stripeSet) {
+	var parents []wire.PeerID
+	for i := range stripes {
+		p := b.forest.byStripe[i].parent
+		cameFromOthers := !b.repair.lastShardAt[i].IsZero() && !b.repair.fromParent[i]
+		if p == nil || p.id == b.forest.root || !awaited.has(i) && !cameFromOthers {
+			continue
+		}
+		isOverdue := !s.overdueAt(b, i).After(now)
+		isUnderWay := b.isBundled() && !isOverdue // the parent has nothing else to send in this stripe
+		if awaited.has(i) && !isUnderWay && !slices.Contains(parents, p.id) {
+			parents = append(parents, p.id)
+		}
+		if isOverdue || cameFromOthers && b.repair.rounds > 0 {
+			b.repair.noteOverdue(p)
+		}
+	}
+	for _, p := range b.repair.overdueParents {
+		isBelow := b.forest.link(p).parentIn&b.repair.fromChildren != 0 // the producer is below this peer, so that the parent had nothing to send
+		if b.stats.senders[p.id] > 0 || b.planned == 0 || isBelow {
+			continue
+		}
+		if p.missedBlocks++; !b.isBundled() || p.missedBlocks >= maxMissedBlocks {
+			s.excludeParent(now, b, p)
 		}
 	}
 	if len(parents) > 0 {
 		s.effects.Add(effect.Send{To: parents, Msg: &message.BlockComplete{ShortBlockID: b.block.ShortID()}})
 	}
+}
+
+// sendRebuilt sends a child the rebuilt leaves of one stripe.
+func (s *Spreader) sendRebuilt(b *entry, child *neighbour, part message.Part, leaves []int) {
+	if part != message.PartBody || !b.isBundled() {
+		s.sendShards(b, child.id, part, leaves)
+		return
+	}
+	b.spans(part, leaves, func(span coding.Span) {
+		m := b.shardsOf(part, span)
+		m.Striped, m.ViaStripe = true, b.bundleStripe(span.First)+1
+		s.effects.Send(child.id, m)
+	})
 }
 
 // excludeParent excludes a neighbour as a parent for some blocks, because the neighbour advertises stripes but sends

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"grapevine/dissemination/deadline"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -53,10 +52,8 @@ const (
 	// dither is the maximum random delay that is added to each latency when a peer chooses a parent, so that peers
 	// choose different ones among equally good parents.
 	dither = 10 * time.Millisecond
-	// advertiseDelay is how long this peer's changes are gathered before they are advertised. growDelay is how long
-	// neighbours' changes are gathered before parents are chosen.
-	advertiseDelay = 50 * time.Millisecond
-	growDelay      = 20 * time.Millisecond
+	// growDelay is how long neighbours' changes are gathered before parents are chosen.
+	growDelay = 20 * time.Millisecond
 	// refusedFor is how long a neighbour that has refused a stripe is not asked for this stripe again. feasibleFor is
 	// how long after the loss of a parent the peers below may still advertise latencies that depend on the lost parent
 	// (guesses: some round trips).
@@ -78,6 +75,9 @@ type tree struct {
 	latency  uint8      // from the root to this peer, in units of message.LatencyUnit; NoRoute: the stripe does not reach this peer
 	children []*neighbour
 
+	previous  *neighbour // the parent before a move to a better one, until the move is confirmed; nil: none
+	confirmAt time.Time  // if the stripe is in forest.unconfirmed: when the parent's refusal would have arrived
+
 	feasible      uint8     // latency before the parent was lost: only neighbours with a lower latency may be the next parent
 	feasibleSince time.Time // when the parent was lost
 	urgentAt      time.Time // from when a full neighbour is asked to be the parent; zero: the last candidate had room
@@ -85,13 +85,19 @@ type tree struct {
 
 // treeLink is the state of the link to a neighbour in the trees of one forest.
 type treeLink struct {
-	latencies     message.Latencies // as advertised by the neighbour
-	children      int               // number of the neighbour's children in all stripes, as advertised
-	childIn       stripeSet         // stripes in which the neighbour is this peer's child
-	parentIn      stripeSet         // stripes in which the neighbour is this peer's parent
-	refused       stripeSet         // stripes that the neighbour has refused
-	refusedUntil  time.Time         // when refused expires
-	excludedUntil uint64            // height below which the neighbour is not chosen as a parent
+	latencies      message.Latencies // as advertised by the neighbour
+	routes         stripeSet         // stripes for which latencies has a route
+	earliest       uint8             // the first of the stripes with the lowest latency
+	untold         news
+	tried          stripeSet // stripes that this peer has tried to move to the neighbour, at their current latencies
+	displaced      int       // number of children that the neighbour has displaced
+	displacedUntil time.Time // when displaced expires
+	children       int       // number of the neighbour's children in all stripes, as advertised
+	childIn        stripeSet // stripes in which the neighbour is this peer's child
+	parentIn       stripeSet // stripes in which the neighbour is this peer's parent
+	refused        stripeSet // stripes that the neighbour has refused
+	refusedUntil   time.Time // when refused expires
+	excludedUntil  uint64    // height below which the neighbour is not chosen as a parent
 	// assigned has the latencies that this peer, as a root, last sent to the neighbour; nil: none.
 	assigned   *message.Latencies
 	advertised bool // the neighbour has advertised its latencies
@@ -126,30 +132,16 @@ func (s *Spreader) fullMesh() bool { return wire.FullMesh(s.members, len(s.peers
 // isRootOrderer reports whether this peer is the orderer at the root of a forest. Other peers can produce blocks, too.
 func (s *Spreader) isRootOrderer(f *forest) bool { return s.cfg.Self == f.root }
 
-// announceStripes sends a new neighbour the latencies of all stripes.
-func (s *Spreader) announceStripes(now time.Time, f *forest, n *neighbour) {
-	switch {
-	case s.isRootOrderer(f):
-		f.scheduleAdvertise(now)
-	case f.advertised.Latencies != noRoutes():
-		m := f.advertised
-		s.effects.Send(n.id, &m)
-	}
-}
-
-// noRoutes returns latencies that mean that no stripe reaches the peer.
-func noRoutes() (latencies message.Latencies) {
-	for i := range latencies {
-		latencies[i] = message.NoRoute
-	}
-	return latencies
-}
-
 // leaveTrees removes a neighbour from all trees.
 func (s *Spreader) leaveTrees(now time.Time, f *forest, n *neighbour) {
 	for i := range f.byStripe {
-		if f.byStripe[i].parent == n {
+		t := &f.byStripe[i]
+		if t.previous == n {
+			t.previous = nil
+		}
+		if t.parent == n && !s.revertMove(now, f, i) {
 			s.loseParent(now, f, i)
+			f.beginImproving(now)
 		}
 		s.removeChild(f, i, n)
 	}
@@ -175,19 +167,16 @@ func (s *Spreader) loseParent(now time.Time, f *forest, stripe int) {
 		return
 	}
 	if f.advertised.Latencies[stripe] != message.NoRoute || t.isStandInRoot() { // there may be peers below this peer
-		t.feasible, t.feasibleSince = t.latency, now
+		t.feasible, t.feasibleSince = min(t.latency, f.advertised.Latencies[stripe]), now
 	}
+	s.prunePrevious(f, stripe)
+	f.unconfirmed &^= 1 << stripe
 	if t.parent != nil {
 		f.link(t.parent).parentIn &^= 1 << stripe
 	}
 	t.parent, t.latency = nil, message.NoRoute
 	f.scheduleAdvertise(now)
 	f.scheduleGrow(now)
-}
-
-// scheduleAdvertise makes Tick advertise changes soon.
-func (f *forest) scheduleAdvertise(now time.Time) {
-	f.advertiseAt = deadline.Earliest(f.advertiseAt, now.Add(advertiseDelay))
 }
 
 // scheduleGrow makes Tick choose missing parents soon.
@@ -218,7 +207,11 @@ func (s *Spreader) OnStripes(now time.Time, from wire.PeerID, m *message.Stripes
 	if s.isRootOrderer(f) {
 		return
 	}
-	f.link(n).latencies, f.link(n).children, f.link(n).advertised = m.Latencies, m.Children, true
+	link := f.link(n)
+	link.update(m)
+	if link.mustBeTold(routesOf(&f.advertised.Latencies)) {
+		f.scheduleAdvertise(now)
+	}
 	isRoot := from == f.root
 	for i := range stripes {
 		if isRoot && m.Latencies[i] != message.NoRoute && !f.link(n).parentIn.has(i) { // the orderer assigns the stripe to this peer
@@ -232,12 +225,24 @@ func (s *Spreader) OnStripes(now time.Time, from wire.PeerID, m *message.Stripes
 		t := &f.byStripe[i]
 		if latency := f.latencyVia(n, i); latency == message.NoRoute {
 			s.pruneParent(now, f, i)
+			f.beginImproving(now)
 		} else if t.latency != latency {
 			t.latency = latency
 			f.scheduleAdvertise(now)
 		}
 	}
 	f.scheduleGrow(now)
+}
+
+// update records the neighbour's advertisement.
+func (l *treeLink) update(m *message.Stripes) {
+	for i := 0; l.tried>>i != 0; i++ {
+		if m.Latencies[i] < l.latencies[i] {
+			l.tried &^= 1 << i
+		}
+	}
+	l.latencies, l.routes, l.children, l.advertised = m.Latencies, routesOf(&m.Latencies), m.Children, true
+	l.earliest = uint8(slices.Index(m.Latencies[:], slices.Min(m.Latencies[:])))
 }
 
 // pruneParent removes the parent of a stripe, and sends a Prune to it.
@@ -279,7 +284,10 @@ func (s *Spreader) OnGraft(now time.Time, from wire.PeerID, m *message.Graft) {
 		switch {
 		case stripeSet(m.Prune).has(i):
 			s.removeChild(f, i, n)
-			if t.parent == n {
+			if t.previous == n {
+				t.previous = nil
+			}
+			if t.parent == n && !s.revertMove(now, f, i) {
 				if !f.link(n).refusedUntil.After(now) {
 					f.link(n).refused, f.link(n).refusedUntil = 0, now.Add(refusedFor)
 				}
@@ -287,7 +295,7 @@ func (s *Spreader) OnGraft(now time.Time, from wire.PeerID, m *message.Graft) {
 				s.loseParent(now, f, i)
 			}
 		case !stripeSet(m.Stripes).has(i) || slices.Contains(t.children, n): // nothing to do
-		case !s.acceptsChild(f, i, n, m.Urgent):
+		case !s.acceptsChild(now, f, i, n, m.Urgent):
 			refused |= 1 << i
 		default:
 			t.children = append(t.children, n)
@@ -303,7 +311,7 @@ func (s *Spreader) OnGraft(now time.Time, from wire.PeerID, m *message.Graft) {
 
 // acceptsChild reports whether this peer accepts a neighbour as a child in a stripe. Urgent means that the neighbour
 // finds no parent with room.
-func (s *Spreader) acceptsChild(f *forest, stripe int, n *neighbour, urgent bool) bool {
+func (s *Spreader) acceptsChild(now time.Time, f *forest, stripe int, n *neighbour, urgent bool) bool {
 	if s.isRootOrderer(f) || s.cfg.PullOnly || f.refusesChildren {
 		return false
 	}
@@ -311,45 +319,9 @@ func (s *Spreader) acceptsChild(f *forest, stripe int, n *neighbour, urgent bool
 	if urgent {
 		limit = maxUrgentChildren
 	}
-	receivesStripe := t.latency != message.NoRoute && t.parent != n
-	hasRoom := len(t.children) < maxChildren && f.children < limit && f.link(n).childIn.count() < maxPerNeighbour
-	return receivesStripe && hasRoom
-}
-
-// advertiseStripes sends the latencies of all stripes to the neighbours if the latencies have changed.
-func (s *Spreader) advertiseStripes(f *forest) {
-	f.advertiseAt = time.Time{}
-	if s.fullMesh() || s.cfg.PullOnly {
-		return
-	}
-	if s.isRootOrderer(f) {
-		s.assignStripes(f)
-		return
-	}
-	f.refusesChildren = s.producesOften(f)
-	if f.refusesChildren {
-		defer s.assignStripes(f) // sends each neighbour a separate message
-	}
-	m := message.Stripes{Forest: f.id, Children: f.children}
-	change := max(m.Children, f.advertised.Children) - min(m.Children, f.advertised.Children)
-	changed := change >= stripes/8 || hasRoom(m.Children) != hasRoom(f.advertised.Children) // other small changes are not advertised
-	for i := range f.byStripe {
-		before, latency := f.advertised.Latencies[i], f.byStripe[i].latency
-		m.Latencies[i] = latency
-		routeChanged := (before == message.NoRoute) != (latency == message.NoRoute)
-		changed = changed || routeChanged || max(before, latency)-min(before, latency) > 1
-	}
-	if f.refusesChildren {
-		m = message.Stripes{Latencies: noRoutes()}
-		changed = f.advertised != m
-	}
-	if !changed {
-		return
-	}
-	if to := s.neighboursIn(f); len(to) > 0 {
-		f.advertised = m
-		s.effects.Add(effect.Send{To: to, Msg: &m})
-	}
+	receivesStripe := t.latency != message.NoRoute && t.parent != n && t.previous != n
+	isWithinLimits := len(t.children) < maxChildren && f.link(n).childIn.count() < maxPerNeighbour
+	return receivesStripe && isWithinLimits && (f.children < limit || s.displaceChild(now, f, stripe, n))
 }
 
 // neighboursIn returns the IDs of the neighbours that take part in a forest.

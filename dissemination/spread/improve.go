@@ -1,0 +1,182 @@
+package spread
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/dissemination/deadline"
+	"grapevine/dissemination/message"
+)
+
+// Trees that grow together are fast: each peer gives its room for children to the stripes that reach it first. A peer that loses a
+// parent later finds the good parents full, so the trees would get slower with each connection that ends. Therefore a peer that has
+// lost a parent looks for better parents in all stripes for a while, and a full peer makes room in its early stripes by displacing
+// children from its late ones. The previous parent keeps sending until the new one has had the time to refuse.
+//
+// A latency is a claim. So once there are blocks, a working stripe moves only to a neighbour that has delivered shards.
+const (
+	// improveFor is how long a peer looks for better parents after it has lost one, and improveEvery how often (guesses: the
+	// time in which the depth of a tree settles, and a round trip).
+	improveFor   = 2500 * time.Millisecond
+	improveEvery = 100 * time.Millisecond
+	// minGain is how much earlier a stripe must arrive from a new parent: about hopCost, the uncertainty of the estimate.
+	minGain = 20 * time.Millisecond
+	// maxMoves is the maximum number of stripes that move at a time.
+	maxMoves = 8
+	// earlyStripes is the number of stripes in which a full peer makes room (a guess: their children can take all of it).
+	earlyStripes = stripes / 4
+	// displaceMargin is how much later the stripe of a displaced child must be, in units of message.LatencyUnit (a guess).
+	displaceMargin = 8
+	// displaceWindow is the time in which a neighbour displaces at most maxPerNeighbour children.
+	displaceWindow = time.Minute
+	// confirmMargin is how much longer than a round trip a refusal may take (a guess: a queueing delay).
+	confirmMargin = 20 * time.Millisecond
+)
+
+// isImproving reports whether this peer looks for better parents.
+func (f *forest) isImproving(now time.Time) bool { return now.Before(f.improveUntil) }
+
+// beginImproving makes this peer look for better parents.
+func (f *forest) beginImproving(now time.Time) {
+	f.improveUntil = now.Add(improveFor)
+	f.improveAt = deadline.Earliest(f.improveAt, now.Add(improveEvery))
+}
+
+// earlyLimit returns the latency below which a stripe is among the earlyStripes that reach a peer first.
+func earlyLimit(latencies message.Latencies) uint8 {
+	slices.Sort(latencies[:])
+	return latencies[earlyStripes]
+}
+
+// move is a change of a stripe's parent.
+type move struct {
+	stripe int
+	to     *neighbour
+	gain   time.Duration // for this peer and its children
+}
+
+// improveTrees moves the stripes that gain most to better parents.
+func (s *Spreader) improveTrees(now time.Time, f *forest) {
+	f.improveAt = time.Time{}
+	if !f.isImproving(now) || s.isRootOrderer(f) || s.fullMesh() {
+		return
+	}
+	f.improveAt = now.Add(improveEvery)
+	var best [stripes]move
+	for _, n := range s.peers {
+		if link := f.link(n); link.advertised && (n.hasDelivered || len(s.byHeight) == 0) {
+			s.findMoves(now, f, n, &best)
+		}
+	}
+	slices.SortStableFunc(best[:], func(a, b move) int { return int(b.gain - a.gain) })
+	var grafts graftList
+	for _, m := range best[:maxMoves] {
+		if m.to == nil || f.link(m.to).parentIn.count() >= maxPerNeighbour {
+			continue
+		}
+		t := &f.byStripe[m.stripe]
+		t.previous = t.parent
+		f.link(t.parent).parentIn &^= 1 << m.stripe
+		s.setParent(f, m.stripe, m.to)
+		f.awaitRefusal(now, m.stripe)
+		grafts.add(f, m.to).Stripes |= 1 << m.stripe
+		f.link(m.to).tried |= 1 << m.stripe
+		f.link(m.to).children++
+	}
+	grafts.send(s)
+}
+
+// findMoves replaces the best move of each stripe if a move to a neighbour gains more.
+func (s *Spreader) findMoves(now time.Time, f *forest, n *neighbour, best *[stripes]move) {
+	link, limit := f.link(n), uint8(message.NoRoute)
+	if !hasRoom(link.children) {
+		limit = earlyLimit(link.latencies)
+	}
+	for i := range f.byStripe {
+		t := &f.byStripe[i]
+		if t.parent == nil || t.parent == n || t.parent.id == f.root || f.unconfirmed.has(i) || link.tried.has(i) {
+			continue
+		}
+		gain := time.Duration(int(t.latency)-int(f.latencyVia(n, i))) * message.LatencyUnit
+		gain += crowding(f.link(t.parent).parentIn.count()-1, t.parent) - crowding(link.parentIn.count(), n)
+		if gain < minGain || link.latencies[i] >= min(limit, f.advertised.Latencies[i]) || !s.mayBeParent(now, f, n, i) {
+			continue
+		}
+		if gain *= time.Duration(1 + len(t.children)); gain > best[i].gain {
+			best[i] = move{i, n, gain}
+		}
+	}
+}
+
+// awaitRefusal marks a stripe whose new parent may still refuse it.
+func (f *forest) awaitRefusal(now time.Time, stripe int) {
+	t := &f.byStripe[stripe]
+	t.confirmAt = now.Add(2*t.parent.distance() + confirmMargin)
+	f.unconfirmed |= 1 << stripe
+	f.confirmAt = deadline.Earliest(f.confirmAt, t.confirmAt)
+}
+
+// confirmParents confirms the parents that have not refused their stripes in time.
+func (s *Spreader) confirmParents(now time.Time, f *forest) {
+	f.confirmAt = time.Time{}
+	for i := range f.byStripe {
+		switch t := &f.byStripe[i]; {
+		case !f.unconfirmed.has(i):
+		case t.confirmAt.After(now):
+			f.confirmAt = deadline.Earliest(f.confirmAt, t.confirmAt)
+		default:
+			f.unconfirmed &^= 1 << i
+			s.prunePrevious(f, i)
+			f.scheduleAdvertise(now.Add(-confirmMargin))
+		}
+	}
+}
+
+// prunePrevious ends the link to a stripe's previous parent, if there is one.
+func (s *Spreader) prunePrevious(f *forest, stripe int) {
+	if t := &f.byStripe[stripe]; t.previous != nil {
+		s.effects.Send(t.previous.id, &message.Graft{Forest: f.id, Prune: 1 << stripe})
+		t.previous = nil
+	}
+}
+
+// revertMove returns a stripe to its previous parent. It reports false if there is none that has a route.
+func (s *Spreader) revertMove(now time.Time, f *forest, stripe int) bool {
+	t := &f.byStripe[stripe]
+	if t.previous == nil || f.latencyVia(t.previous, stripe) == message.NoRoute {
+		return false
+	}
+	f.link(t.parent).parentIn &^= 1 << stripe
+	s.setParent(f, stripe, t.previous)
+	t.previous = nil
+	f.unconfirmed &^= 1 << stripe
+	f.scheduleAdvertise(now)
+	return true
+}
+
+// displaceChild makes room for a neighbour in an early stripe, by pruning a child in the latest stripe that has one. It reports
+// whether it has done so. Each neighbour displaces few children, or it could keep all others looking for parents.
+func (s *Spreader) displaceChild(now time.Time, f *forest, stripe int, by *neighbour) bool {
+	link := f.link(by)
+	if !now.Before(link.displacedUntil) {
+		link.displaced, link.displacedUntil = 0, now.Add(displaceWindow)
+	}
+	if link.displaced >= maxPerNeighbour || f.byStripe[stripe].latency >= earlyLimit(f.advertised.Latencies) {
+		return false
+	}
+	latest := stripe
+	for i := range f.byStripe {
+		if t := &f.byStripe[i]; len(t.children) > 0 && t.latency > f.byStripe[latest].latency {
+			latest = i
+		}
+	}
+	t := &f.byStripe[latest]
+	if t.latency-f.byStripe[stripe].latency < displaceMargin {
+		return false
+	}
+	child := t.children[len(t.children)-1]
+	s.removeChild(f, latest, child)
+	s.effects.Send(child.id, &message.Graft{Forest: f.id, Prune: 1 << latest})
+	link.displaced++
+	return true
+}

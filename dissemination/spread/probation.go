@@ -1,0 +1,130 @@
+package spread
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/coding"
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// A relay that withholds shards delays a cold block by several time-outs, however fast the network is. So in a full mesh the producer
+// does not depend on a relay that it has a reason to doubt: one that has connected since its first block, or whose leaves have reached
+// nobody. Such a relay is on probation. It gets only a probe now and then, a parity leaf that no peer needs. The probation ends when
+// other peers have received a probe.
+const (
+	// maxProbationCost is how much longer the other relays may need for a block because they are fewer (a guess: less than the time
+	// to a peer's first report). Above it, only relays that have certainly withheld shards are left out.
+	maxProbationCost = 100 * time.Millisecond
+	// maxProbes is the maximum number of probes in a block.
+	maxProbes = 8
+	// maxProbeInterval is the maximum number of blocks between two probes of a relay. The interval doubles with each probe.
+	maxProbeInterval = 64
+)
+
+// probation is the state of a relay on probation.
+type probation struct {
+	hasWithheld bool   // suspectRelays has excluded the relay
+	probeFrom   uint64 // height of the next probe
+	interval    int    // number of blocks between the last probe and the next
+}
+
+// probe is a leaf that a relay on probation has been sent.
+type probe struct {
+	relay     *neighbour
+	leaf      int
+	witnesses int // number of peers that have received the leaf
+}
+
+// withoutProbation returns the relays for a cold block: those that are not on probation, if they can carry it.
+func (s *Spreader) withoutProbation(relays []wire.PeerID, bodyBytes int) []wire.PeerID {
+	without := func(leftOut func(*probation) bool) []wire.PeerID {
+		return slices.DeleteFunc(slices.Clone(relays), func(p wire.PeerID) bool {
+			n := s.byID[p]
+			return n == nil || n.relay.probation != nil && leftOut(n.relay.probation)
+		})
+	}
+	takes := func(relays int) time.Duration { // each relay sends its share to all peers
+		return time.Duration(float64(bodyBytes) * float64(len(s.peers)) / float64(relays) / s.pacer.rate * float64(time.Second))
+	}
+	if rest := without(func(*probation) bool { return true }); len(rest) > 0 && takes(len(rest))-takes(len(relays)) <= maxProbationCost {
+		return rest
+	}
+	if rest := without(func(p *probation) bool { return p.hasWithheld }); len(rest) > 0 {
+		return rest
+	}
+	return relays
+}
+
+// queueProbes queues the probes that are due, as parity leaves from first on. It returns their number.
+func (s *Spreader) queueProbes(b *entry, first int) int {
+	source := b.source
+	for _, n := range s.peers {
+		state, leaf := n.relay.probation, first+len(source.probes)
+		if len(source.probes) == maxProbes || leaf >= b.body.geometry.Leaves() {
+			break
+		}
+		if state == nil || max(state.probeFrom, n.slowUntil) > b.block.Height {
+			continue
+		}
+		state.interval = min(max(2*state.interval, 1), maxProbeInterval)
+		state.probeFrom = b.block.Height + uint64(state.interval)
+		source.probes = append(source.probes, probe{relay: n, leaf: leaf})
+		m := b.shardsOf(message.PartBody, coding.Span{First: leaf, Leaves: 1})
+		m.Relay = true
+		group := &relayGroup{probed: n.id}
+		group.batches = []*shardBatch{{block: b, msg: m, group: group, size: message.Size(m)}}
+		s.enqueue(group.batches...)
+	}
+	return len(source.probes)
+}
+
+// witnessProbes handles a peer's first report on a block, which lists the leaves that it lacks. Later reports follow repairs. A
+// probation ends on the word of a relay that is not on probation, or of most neighbours.
+func (s *Spreader) witnessProbes(source *sourceBlock, from *neighbour, lacks []message.Run) {
+	for i := range source.probes {
+		p := &source.probes[i]
+		isLacked := slices.ContainsFunc(lacks, func(r message.Run) bool { return r.First <= p.leaf && p.leaf-r.First < r.Count })
+		if state := &source.body.leaves[p.leaf]; isLacked || from == p.relay || state.relays != 1 || source.suspects[p.relay.id] {
+			continue
+		}
+		if p.witnesses++; from.relay.probation == nil || 2*p.witnesses >= len(s.peers) {
+			p.relay.relay.probation = nil
+		}
+	}
+}
+
+// doubtRelays puts the relays of a cold block on probation whose leaves all reporting peers lack. It needs less evidence than
+// suspectRelays, since an honest relay loses nothing but a turn. But one peer that has a leaf, or has completed the block,
+// speaks for the relay. So false reports do not suffice.
+func (s *Spreader) doubtRelays(now time.Time, b *entry) {
+	source, progress := b.source, b.source.body
+	if !s.fullMesh() || !b.isCold() || len(source.completedAfter) > 0 || now.Sub(b.firstSeen) < firstReportAfter+s.pacer.medianRTT {
+		return
+	}
+	missing := progress.missingCounts()
+	doubted := map[wire.PeerID]bool{}
+	for leaf := range progress.leaves {
+		state := &progress.leaves[leaf]
+		if state.relays != 1 || !progress.planned.has(leaf) {
+			continue
+		}
+		others := len(progress.reports)
+		if own := progress.reports[state.relay]; own != nil && !own.missing.has(leaf) {
+			others--
+		}
+		isOverdue := !state.ackedAt.IsZero() && now.Sub(state.ackedAt) > s.pacer.medianRTT+minAckSlack
+		if missing[leaf] < others {
+			doubted[state.relay] = false
+		} else if _, judged := doubted[state.relay]; !judged && isOverdue && others > 0 {
+			doubted[state.relay] = true
+		}
+	}
+	for _, n := range s.peers {
+		if doubted[n.id] && n.relay.probation == nil {
+			n.relay.probation = &probation{}
+		}
+	}
+	source.relays = s.withoutProbation(source.relays, b.block.BodyBytes) // for the additional leaves of this block
+}

@@ -1,0 +1,101 @@
+package spread
+
+import (
+	"time"
+
+	"grapevine/p2p/wire"
+)
+
+const (
+	// minReports is the minimum share of neighbours that must have completed a block before rateRelays rates relays.
+	minReports = 0.5
+	// slowShare is the share of late shards above which a relay counts as slow. If there is enough parity, about a
+	// tenth of a good relay's shards are late.
+	slowShare = 0.5
+	// maxLateShare is the share of late shards of all relays above which rateRelays does not rate relays. Many shards
+	// of a warm block are late although no relay is slow: the producer sends parity for the few peers that lack most
+	// of the block, and the other peers complete the block before this parity arrives.
+	maxLateShare = 0.25
+	// A relay also counts as slow if it took longer to complete the block than slowFactor times the median, plus
+	// slowMargin (guesses).
+	slowFactor = 4
+	slowMargin = 500 * time.Millisecond
+	// minSlowBlocks is the number of blocks for which a relay is excluded when it is slow for the first time. The
+	// number doubles each further time, up to maxSlowBlocks (guesses).
+	minSlowBlocks = 8
+	maxSlowBlocks = 512
+)
+
+// settleTime is how long reports on a block are expected, unless all neighbours have completed it (a guess).
+const settleTime = 750 * time.Millisecond
+
+// rateSettled evaluates this peer's blocks on which no more reports are expected. The last ones may still be under way.
+func (s *Spreader) rateSettled(now time.Time) {
+	for _, b := range s.byHeight {
+		if b.source != nil && !b.source.isRated && (len(b.source.completedAfter) >= len(s.peers) || now.Sub(b.firstSeen) >= settleTime) {
+			b.source.isRated = true
+			s.rateRelays(b)
+		}
+	}
+}
+
+// rateRelays estimates from a block of this peer how many shards are lost, and which relays are slow.
+func (s *Spreader) rateRelays(b *entry) {
+	source := b.source
+	for _, n := range s.peers {
+		reported := b.completePeers[n.id] || source.list.reports[n.id] != nil || source.body.reports[n.id] != nil
+		n.relay.silentLastBlock = !reported && !n.connectedAt.After(b.firstSeen)
+	}
+	if source.missingPeers > 0 {
+		s.model.learn(source.missingShare / float64(source.missingPeers))
+	}
+	lossShare := s.model.lossShare / 2
+	congested := s.pacer.congested()
+	if source.sentTooLittle && !congested {
+		lossShare = 2 * s.model.lossShare
+	}
+	if b.isCold() && !congested { // a warm block has more parity than most peers need, so that packet loss does not matter
+		lossShare = max(lossShare, lossCover*(s.linkLoss()-queueLoss))
+	}
+	s.model.lossShare = min(max(lossShare, minLossShare), maxLossShare)
+	if float64(len(source.completedAfter)) < minReports*float64(len(s.peers)) {
+		return
+	}
+	for _, n := range s.peers { // a peer that completes blocks much later than others also relays shards late
+		if !source.suspects[n.id] && source.completedAfter[n.id] > slowFactor*source.medianCompletion()+slowMargin {
+			source.suspects[n.id] = true
+			s.excludeRelay(n, b.block.Height)
+		}
+	}
+	sentTo, lateFrom := map[wire.PeerID]int{}, map[wire.PeerID]int{} // leaves sent to each relay; how often they were late at a peer
+	sent, late := 0, 0                                               // sums of these numbers over all relays
+	for _, state := range source.body.leaves {
+		if state.relay != "" {
+			sentTo[state.relay]++
+			lateFrom[state.relay] += state.latePeers
+			sent++
+			late += state.latePeers
+		}
+	}
+	isSlow := func(p wire.PeerID) bool {
+		return sentTo[p] > 0 && float64(lateFrom[p]) > slowShare*float64(sentTo[p]*len(source.completedAfter))
+	}
+	slow := 0 // number of slow relays
+	for _, n := range s.peers {
+		if isSlow(n.id) {
+			slow++
+		}
+	}
+	if float64(late) > maxLateShare*float64(sent*len(source.completedAfter)) || slow > len(s.peers)/4 {
+		return // most peers did not need all shards, so that late shards do not show which relays are slow
+	}
+	for _, n := range s.peers {
+		switch {
+		case sentTo[n.id] == 0 || source.suspects[n.id]:
+		case isSlow(n.id):
+			s.excludeRelay(n, b.block.Height)
+		default:
+			n.slowBlocks = 0
+		}
+	}
+}

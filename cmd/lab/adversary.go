@@ -33,6 +33,9 @@ if that is more; so this case always runs first. Hostile peers that violate the 
 must have been disconnected. The command prints each violated condition below the row,
 and the exit code is 6.
 
+The case "hoarders" submits transactions of 32 KiB to the orderer, first without hostile
+peers. The p95 of that run takes the place of the calm case's.
+
 The cases "censor" and "full censor" have a network of their own, with seven peers and
 four orderers. One leader after another is replaced by a program that censors a sender.
 There every transaction must be committed within 5 s, and what the clients have seen must
@@ -111,6 +114,9 @@ func selectCases(names []string) (selected []adversary.Case, err error) {
 // writeCase writes the row of a case, and its breaches below the row.
 func writeCase(w io.Writer, r adversary.Row) error {
 	_, err := fmt.Fprintf(w, "%-16s %6.0f ms %6.0f ms %5d MiB %6d\n", r.Case, r.P50, r.P95, r.Memory>>20, r.Liars)
+	if r.Undisturbed > 0 {
+		fmt.Fprintf(w, "  p95 is %.1f times the undisturbed one, %.0f ms\n", r.P95/r.Undisturbed, r.Undisturbed)
+	}
 	for _, b := range r.Breaches {
 		fmt.Fprintf(w, "  FAILED: %s\n", b)
 	}

@@ -44,7 +44,10 @@ type Case struct {
 
 	leader     leaderfaults.Kind // the leader's fault, instead of hostile peers; empty: none
 	chainBytes int               // how many bytes of transactions are committed before the case begins
-	claimedTip uint64            // height that the hostile peers claim; zero: none
+	// coldBlocks submits large transactions to the orderer alone, so that all blocks travel as shards. The same load first runs
+	// without the hostile peers, and takes the place of the calm case.
+	coldBlocks bool
+	claimedTip uint64 // height that the hostile peers claim; zero: none
 	// run misbehaves until ctx ends. It may be nil.
 	run func(ctx context.Context, h *hostilePeer)
 	// receive handles a received message. It returns true if the lane must not be read any more. It may be nil.
@@ -138,6 +141,7 @@ func Cases() []Case {
 		{Name: "idle", What: "40 identities connect and do nothing", Peers: 40},
 		{Name: "claims", What: "4 claim a height of 2^40, and have no blocks", Peers: 4, claimedTip: 1 << 40, run: repeatedly(claimHeight, time.Second)},
 		{Name: "boasters", What: "8 announce every block as complete, and answer no requests", Peers: 8, receive: announceAll},
+		{Name: "hoarders", What: "7 acknowledge shards of cold blocks, and relay none", Peers: 7, coldBlocks: true, receive: hoard},
 		{Name: "garbage", What: "2 send invalid messages", Peers: 2, Caught: true, run: garbage},
 		{Name: "forgeries", What: "2 announce blocks that the orderer did not sign", Peers: 2, Caught: true, run: repeatedly(ofAnnounced(forge), 10*time.Millisecond), receive: remember},
 		{Name: "unasked", What: "2 send transactions of blocks without a request", Peers: 2, Caught: true, run: repeatedly(unasked, 0)},
@@ -319,6 +323,15 @@ func (h *hostilePeer) validTx(key sig.Key) *block.Tx {
 // stopReading stops reading the catch-up lane at its first message.
 func stopReading(_ *hostilePeer, _ wire.PeerID, lane wire.Lane, _ []byte) bool {
 	return lane == wire.Catchup
+}
+
+// hoard acknowledges the shards that the peer should relay.
+func hoard(h *hostilePeer, from wire.PeerID, lane wire.Lane, msg []byte) bool {
+	decoded, _ := h.decoder.Decode(lane, msg) // nil after an error
+	if m, ok := decoded.(*message.Shards); ok && (m.Relay || m.Striped) {
+		h.send(from, &message.ShardsAck{ShortBlockID: m.ShortBlockID, Part: m.Part, First: m.Span.First})
+	}
+	return false
 }
 
 // remember stores received announcements: the first 99, and the latest one.

@@ -40,6 +40,8 @@ type Row struct {
 	// honest peer's ledger, in milliseconds.
 	P50 float64 `json:"p50_ms"`
 	P95 float64 `json:"p95_ms"`
+	// Undisturbed is P95 without the hostile peers, if the case has a load of its own.
+	Undisturbed float64 `json:"undisturbed_p95_ms,omitempty"`
 	// Memory is the largest growth of an honest peer's memory during the case, in bytes.
 	Memory int `json:"memory"`
 	// Liars is the number of hostile peers that are neighbours of an honest peer at the end.
@@ -118,6 +120,15 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 	if err := h.growChain(ctx, c.chainBytes, expiry); err != nil {
 		return row, err
 	}
+	calm := h.calm
+	if c.coldBlocks {
+		latencies, _, err := h.submit(ctx, c, expiry)
+		if len(latencies) == 0 || err != nil {
+			return row, errors.Join(errors.New("the load fails without hostile peers"), err)
+		}
+		calm = latencies[len(latencies)*95/100]
+		row.Undisturbed = millis(calm)
+	}
 	before := h.memory()
 	ids, stop, err := join(ctx, c, h.genesis, h.addrs)
 	if err != nil {
@@ -126,10 +137,7 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 	sampling, stopSampling := context.WithCancel(ctx)
 	var sampler sync.WaitGroup
 	sampler.Go(func() { row.Memory = h.memoryGrowth(sampling, before) })
-	latencies, lost, err := (&latencyProbe{peers: h.peers}).run(ctx, traffic.Load{
-		Rate: float64(h.cfg.Rate), Duration: h.cfg.Duration, Size: 26, Senders: 1, Genesis: h.genesis.ID(),
-		Expiry: func() uint64 { return expiry },
-	}, patience)
+	latencies, lost, err := h.submit(ctx, c, expiry)
 	stopSampling()
 	sampler.Wait()
 	if ctx.Err() != nil {
@@ -146,27 +154,41 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 		p95 := latencies[n*95/100]
 		row.P50, row.P95 = millis(latencies[n/2]), millis(p95)
 		if h.calm == 0 {
-			h.calm = p95
+			h.calm, calm = p95, p95
 		}
-		if most := max(h.cfg.LeastP95, timesCalm*h.calm); p95 > most {
+		if most := max(h.cfg.LeastP95, timesCalm*calm); p95 > most {
 			breach("p95 is %v, want at most %v", p95.Round(time.Millisecond), most.Round(time.Millisecond))
 		}
 	}
 	if most := mostMemory + c.Peers/crowd*crowdMemory; row.Memory > most {
 		breach("the memory of a peer grew by %d MiB, want at most %d", row.Memory>>20, most>>20)
 	}
-	var breaches []string
-	if row.Liars, breaches, err = h.awaitNeighbours(ctx, c, ids); err != nil {
-		return row, errors.Join(err, stop())
-	}
-	row.Breaches = append(row.Breaches, breaches...)
-	if err := stop(); err != nil {
+	return h.finish(ctx, c, row, ids, stop)
+}
+
+// finish stops a case's hostile peers, and adds the state of the honest ones to its row.
+func (h *honestNetwork) finish(ctx context.Context, c *Case, row Row, hostile []string, stop func() error) (Row, error) {
+	left, breaches, err := h.awaitNeighbours(ctx, c, hostile)
+	row.Liars, row.Breaches = left, append(row.Breaches, breaches...)
+	if err := errors.Join(err, stop()); err != nil {
 		return row, err
 	}
 	if err := h.checkLedgers(ctx); err != nil {
-		breach("%v", err)
+		row.Breaches = append(row.Breaches, err.Error())
 	}
 	return row, nil
+}
+
+// submit submits a case's load. It returns the results of latencyProbe.run.
+func (h *honestNetwork) submit(ctx context.Context, c *Case, expiry uint64) ([]time.Duration, int, error) {
+	load := traffic.Load{
+		Rate: float64(h.cfg.Rate), Duration: h.cfg.Duration, Size: 26, Senders: 1, Genesis: h.genesis.ID(),
+		Expiry: func() uint64 { return expiry },
+	}
+	if c.coldBlocks {
+		load.Size = 4 * block.CodedAbove
+	}
+	return (&latencyProbe{peers: h.peers, toOrderer: c.coldBlocks}).run(ctx, load, patience)
 }
 
 // growChain commits transactions with a total size, a MiB a second.
@@ -277,7 +299,8 @@ func (h *honestNetwork) checkLedgers(ctx context.Context) error {
 
 // latencyProbe submits transactions and measures how long each takes to reach every peer's ledger.
 type latencyProbe struct {
-	peers []traffic.Peer
+	peers     []traffic.Peer
+	toOrderer bool // all transactions go to the first peer
 
 	mu        sync.Mutex
 	submitted map[string]time.Time // guarded by mu; by transaction ID: the time of submission
@@ -317,7 +340,12 @@ func (p *latencyProbe) run(ctx context.Context, load traffic.Load, patience time
 }
 
 // Count implements traffic.Deliverer.
-func (p *latencyProbe) Count() int { return len(p.peers) }
+func (p *latencyProbe) Count() int {
+	if p.toOrderer {
+		return 1
+	}
+	return len(p.peers)
+}
 
 // Deliver implements traffic.Deliverer.
 func (p *latencyProbe) Deliver(ctx context.Context, peer int, txs []*block.Tx) (traffic.Outcome, error) {

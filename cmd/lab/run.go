@@ -26,7 +26,7 @@ scenario's values.
                  producer, that was running when the block was made
   p50 … max      latency of the expected deliveries, from the block's time
   bytes/peer     bytes that a peer received per block, overhead included
-  per body byte  bytes that all peers received, divided by the size of all
+  copies         bytes that all peers received, divided by the size of all
                  bodies that they needed
   duplicates     bytes of duplicate bodies, divided by the same size
   hops           largest number of hops of a delivery

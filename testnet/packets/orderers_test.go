@@ -107,7 +107,7 @@ func TestLargeRandomOrderers(t *testing.T) {
 	}
 }
 
-// In the event world there is time for more of them. Each planned block is made once.
+// In the event world there is time for more of them, with both protocols. Each planned block, or each acknowledged transaction, is in the chain once.
 func TestLargeRandomOrderersInTheEventWorld(t *testing.T) { randomOrderersInEvents(t, 12) }
 func TestSoakRandomOrderersInTheEventWorld(t *testing.T) {
 	randomOrderersInEvents(t, *ordererEventSeeds)
@@ -117,7 +117,13 @@ func randomOrderersInEvents(t *testing.T, seeds int) {
 	var standstill []time.Duration
 	for i := range uint64(seeds) {
 		seed := *firstOrdererSeed + i
-		p := planned(t, func(s *scenario.Scenario) { randomOrderers(s, seed) })
+		p := planned(t, func(s *scenario.Scenario) {
+			s.Ordering = []string{scenario.Raft, scenario.BFT}[seed%2]
+			if seed%4 >= 2 {
+				s.Load.TxRate, s.Load.TxSize = 5, 300
+			}
+			randomOrderers(s, seed)
+		})
 		o := inEventWorld(t, p, grapevine)
 		standstill = append(standstill, o.Standstill)
 		if breaches := outcome.Judge(p, o); len(breaches) > 0 {

@@ -155,8 +155,8 @@ func TestLargeUsersSubmit(t *testing.T) {
 	if first := o.Blocks[0].At; first < time.Second || first > 2*time.Second {
 		t.Errorf("the first block was made at %v", first)
 	}
-	// A transaction needs two trips of 50 ms, and the peer that is cut off for a second is the last.
-	if f := o.Row().Txs; f.Acknowledged != 150 || f.OwnP50 < 100 || f.OwnP50 > f.AllP50 || f.AllP99 < 1000 || f.Copies < 1 {
+	// A transaction needs two trips of 20 ms, and the peer that is cut off for a second is the last.
+	if f := o.Row().Txs; f.Acknowledged != 150 || f.OwnP50 < 40 || f.OwnP50 > f.AllP50 || f.AllP99 < 1000 || f.Copies < 1 {
 		t.Errorf("the transactions' figures are %+v", *f)
 	}
 }

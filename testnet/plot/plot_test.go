@@ -168,7 +168,7 @@ func TestHTML(t *testing.T) {
 	if len(d.Runs) != 2 || d.Runs[1].Name != "two" || len(d.Runs[0].Peers) != 4 || d.Runs[0].Peers[3].Name != "peer 3" {
 		t.Fatalf("the runs are %+v", d.Runs)
 	}
-	if len(d.Rows) != 2 || d.Rows[1][0] != "two" || !slices.Contains(d.Columns, "per body byte") || len(d.Columns) != len(d.Rows[0]) {
+	if len(d.Rows) != 2 || d.Rows[1][0] != "two" || !slices.Contains(d.Columns, "copies") || len(d.Columns) != len(d.Rows[0]) {
 		t.Errorf("the table is %q, %q", d.Columns, d.Rows)
 	}
 	want := "[[0 0 0 -1 0 0] [0 2 1 0 1 10000] [0 1 1 2 2 20000] [0 3 4 -1 3 150000] [1 0 0 -1 0 0] [1 2 1 0 1 20000] [1 1 1 2 2 40000] [1 3 1 1 3 60000]]"

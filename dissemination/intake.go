@@ -107,25 +107,23 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	var verdicts []mempool.Verdict
 	var err error
 	if len(s.txs) > 0 {
-		verdicts, err = in.Pool.Submit(time.Now(), s.txs)
+		verdicts, err = in.Pool.SubmitAndSend(time.Now(), s.txs, in.send)
 	}
 	in.Driver.admission.release(bytes)
 	if err != nil {
 		return nil, err
 	}
-	var accepted []*block.Tx
 	for i, v := range verdicts {
 		s.verdicts[s.indexes[i]] = v
-		if v.Status == mempool.Accepted {
-			accepted = append(accepted, s.txs[i])
-		}
-	}
-	if len(accepted) > 0 {
-		in.Driver.prepareCodingIfNeeded()
-		in.Driver.reportPooled(accepted...)
-		in.Driver.Publish(accepted)
 	}
 	return s.verdicts, nil
+}
+
+// send sends new transactions of this node's clients to other peers.
+func (in *Intake) send(txs []*block.Tx) {
+	in.Driver.prepareCodingIfNeeded()
+	in.Driver.reportPooled(txs...)
+	in.Driver.Publish(txs)
 }
 
 // Offer checks transactions and adds the valid ones to the pool, like transactions that arrive by gossip: they are

@@ -16,7 +16,7 @@
 //   - Submit acknowledges a transaction with Accepted or Duplicate. An acknowledged transaction is
 //     in a synced segment of the journal until it is committed, expired or dropped.
 //   - During its journal write a transaction takes up space, but is not available: no method
-//     returns it.
+//     returns it. SubmitAndSend is the exception.
 //   - After a failed write or sync, Submit acknowledges nothing until all acknowledged transactions
 //     are in a new segment. The pool retries this until it succeeds. The new segment supersedes the
 //     incomplete data of the failed write. If the process ends before that, the next start either

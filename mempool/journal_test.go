@@ -345,7 +345,7 @@ func TestDuringTheJournalWrite(t *testing.T) {
 			_, v := during(t, tx, fail, func(p *Pool) {
 				entered := make(chan struct{})
 				all.Go(func() {
-					claims, own := p.reserve(t0, []*block.Tx{tx}, make([]Verdict, 1))
+					claims, own := p.reserve(t0, []*block.Tx{tx}, make([]Verdict, 1), false)
 					if own.batch != nil || len(claims) != 1 || claims[0].batch == nil {
 						t.Error("the second submitter does not wait for the first's write")
 					}

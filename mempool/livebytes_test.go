@@ -37,7 +37,7 @@ func TestCommittedBetweenRestartAndVerdict(t *testing.T) {
 	stays, committed, later := txs[0], txs[1:2], txs[2:]
 	mustSubmit(t, p, t0, stays)
 	verdicts := make([]Verdict, 1)
-	pending, own := p.reserve(t0, committed, verdicts)
+	pending, own := p.reserve(t0, committed, verdicts, false)
 	p.journal.commit(own)
 	p.journal.fail(errDisk)
 	if err := p.restartJournal(); err != nil {

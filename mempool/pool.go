@@ -220,7 +220,7 @@ func (p *Pool) Arrived(id block.ID) (at time.Time, local bool, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if e, ok := p.table.get(id); ok {
-		return e.receivedAt, e.local, true
+		return e.receivedAt, e.local || e.isSubmitted, true
 	}
 	return time.Time{}, false, false
 }

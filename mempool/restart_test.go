@@ -145,7 +145,7 @@ func TestRestartDuringSubmit(t *testing.T) {
 	}
 	txs := run('a', 3)
 	verdicts := make([]Verdict, 1)
-	claims, own := p.reserve(t0, txs[:1], verdicts)
+	claims, own := p.reserve(t0, txs[:1], verdicts, false)
 	p.journal.commit(own)
 	d.fail = len(d.steps) + 2
 	if _, err := p.Submit(t0, txs[1:2]); err == nil {

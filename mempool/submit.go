@@ -91,8 +91,33 @@ func (p *Pool) offer(now time.Time, t *block.Tx, from string) Verdict {
 // If the journal or the ledger has failed, Submit also returns an error, and refuses the affected transactions with the same
 // error. After a failure of the journal, it refuses all further transactions until RetryJournal has begun a new segment.
 func (p *Pool) Submit(now time.Time, txs []*block.Tx) ([]Verdict, error) {
+	return p.SubmitAndSend(now, txs, nil)
+}
+
+// SubmitAndSend is like Submit, but makes new transactions available at once, and calls send with them before the journal is synced. So
+// they travel to the orderer during the sync. Their verdict is Accepted, even if a block includes them before SubmitAndSend returns. If
+// the sync fails, they are not acknowledged, but stay in the pool like those of Offer. While the journal is known to have failed, the
+// write comes first. If send is nil, SubmitAndSend is the same as Submit.
+func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, send func([]*block.Tx)) ([]Verdict, error) {
 	verdicts, err := p.checkCommitted(txs)
-	pending, t := p.reserve(now, txs, verdicts)
+	isEarly := send != nil && p.Failed() == nil
+	pending, t := p.reserve(now, txs, verdicts, isEarly)
+	sendAccepted := func() {
+		var accepted []*block.Tx
+		for i, v := range verdicts {
+			if v.Status == Accepted {
+				accepted = append(accepted, txs[i])
+			}
+		}
+		if len(accepted) > 0 {
+			send(accepted)
+		}
+	}
+	if isEarly {
+		sendAccepted()
+	} else if send != nil { // the journal may have recovered before the write
+		defer sendAccepted()
+	}
 	if t.batch != nil {
 		p.journal.commit(t)
 	}
@@ -158,14 +183,16 @@ func (p *Pool) known(id block.ID) Verdict {
 
 // pendingVerdict is a verdict that depends on a journal write. The write may be that of an earlier call of Submit.
 type pendingVerdict struct {
-	index int    // index of the transaction in the call of Submit
-	entry *entry // the transaction's entry
-	batch *batch // the batch of the journal write; nil: there is no journal
+	index   int    // index of the transaction in the call of Submit
+	entry   *entry // the transaction's entry
+	batch   *batch // the batch of the journal write; nil: there is no journal
+	isEarly bool   // the entry was made available before the write
 }
 
 // reserve adds entries for the transactions without a verdict, and sets their verdicts. It adds transactions that are not in
-// the journal yet to the next batch. It returns the verdicts that are valid only if a journal write succeeds as pending.
-func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict) ([]pendingVerdict, ticket) {
+// the journal yet to the next batch. It returns the verdicts that are valid only if a journal write succeeds as pending. If
+// early is set, the new entries are available at once.
+func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict, early bool) ([]pendingVerdict, ticket) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var pending []pendingVerdict
@@ -182,12 +209,16 @@ func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict) ([]pe
 				continue
 			}
 			e = p.table.add(t.Clone(), now, "")
-			verdicts[i].Status = Accepted
+			verdicts[i].Status, e.isSubmitted = Accepted, true
+		}
+		isEarly := early && verdicts[i].Status == Accepted
+		if isEarly {
+			p.makeAvailable(e)
 		}
 		if e == nil || e.local {
 			continue // recently committed, or already acknowledged
 		}
-		pending = append(pending, pendingVerdict{index: i, entry: e}) // the batch is set below
+		pending = append(pending, pendingVerdict{index: i, entry: e, isEarly: isEarly}) // the batch is set below
 		if e.batch == nil && p.journal != nil {
 			e.batch = joining // txs may repeat the transaction, and a second record would never be freed
 			fresh = append(fresh, e)
@@ -217,7 +248,7 @@ func (p *Pool) addToBatch(fresh []*entry) ticket {
 
 // finishVerdicts updates the pending verdicts after the journal writes. Entries whose write has succeeded become available,
 // and entries whose write has failed are removed. If an entry was removed during its write, the verdict is the reason for the
-// removal.
+// removal, unless the entry was available before the write.
 func (p *Pool) finishVerdicts(pending []pendingVerdict, verdicts []Verdict) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -226,7 +257,7 @@ func (p *Pool) finishVerdicts(pending []pendingVerdict, verdicts []Verdict) {
 			p.finishWrite(v.entry, v.batch)
 		}
 		switch {
-		case v.entry.isRemoved():
+		case v.entry.isRemoved() && !v.isEarly:
 			verdicts[v.index] = v.entry.removed
 		case v.batch != nil && v.batch.err != nil:
 			verdicts[v.index] = refused(v.batch.err)
@@ -241,7 +272,7 @@ func (p *Pool) finishVerdicts(pending []pendingVerdict, verdicts []Verdict) {
 func (p *Pool) finishWrite(e *entry, b *batch) {
 	e.batch = nil
 	if b != nil && b.err != nil {
-		if !e.isAvailable() && !e.isRemoved() { // an available entry was also received by gossip, and so stays in the pool
+		if !e.isAvailable() && !e.isRemoved() { // an available entry may be in other pools, and so stays in this one
 			p.table.remove(e)
 		}
 		return
@@ -260,6 +291,8 @@ func (p *Pool) finishWrite(e *entry, b *batch) {
 	}
 	if !e.local && !e.isRemoved() {
 		p.local.Pending += e.tx.Size()
+	} else if !e.local && e.isSubmitted && e.removed.Status == Committed {
+		p.local.Committed += uint64(e.tx.Size())
 	}
 	e.local = true
 	if !e.isRemoved() && !e.isAvailable() {

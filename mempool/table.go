@@ -46,10 +46,11 @@ type entry struct {
 	sender     *sender
 	source     *source // the source from which the transaction was first received
 
-	local   bool     // Submit has acknowledged the transaction, so that it is in the journal, if there is one
-	segment *segment // the segment that contains the transaction's record; nil: none
-	batch   *batch   // the batch of the current journal write; nil: none
-	removed Verdict  // set if the entry was committed or has expired: the reason for the removal from the pool
+	isSubmitted bool     // this node has first received the transaction from a client
+	local       bool     // Submit has acknowledged the transaction, so that it is in the journal, if there is one
+	segment     *segment // the segment that contains the transaction's record; nil: none
+	batch       *batch   // the batch of the current journal write; nil: none
+	removed     Verdict  // set if the entry was committed or has expired: the reason for the removal from the pool
 
 	index       int      // index in txTable.available; -1: not available
 	expiryIndex int      // index in txTable.expiries

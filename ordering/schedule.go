@@ -41,11 +41,12 @@ func newSchedule(settings CutterConfig, pool *mempool.Pool, peers cutting.Peers,
 
 // adaptiveSchedule cuts a block when the network is ready for one.
 type adaptiveSchedule struct {
-	pool    *mempool.Pool
-	peers   cutting.Peers
-	core    cutting.Core
-	next    time.Time
-	changed <-chan struct{}
+	pool      *mempool.Pool
+	peers     cutting.Peers
+	core      cutting.Core
+	next      time.Time
+	settledAt time.Time // when more of the pending transactions will have settled; zero: all have
+	changed   <-chan struct{}
 
 	log            *slog.Logger
 	maxLifetime    uint64 // of the current rules
@@ -59,8 +60,22 @@ func (s *adaptiveSchedule) follow(now time.Time, state *chain.State) {
 
 func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool) {
 	changed := s.peers.Changed() // before the view is read, so that no change is missed
-	count, bytes, _ := s.pool.Pending()
-	d := s.core.Decide(now, cutting.Pending{Txs: count, Bytes: bytes, Full: cfg.isFull(count, bytes)}, s.peers.Network())
+	network := s.peers.Network()
+	total, bytes, oldest := s.pool.Pending()
+	count, arrivedBy := total, time.Time{}
+	s.settledAt = time.Time{}
+	if settle := s.core.Settle(oldest, network); settle > 0 && !cfg.clockSetBack(now, oldest) {
+		arrivedBy = now.Add(-settle)
+		if count, bytes = s.pool.PendingBefore(arrivedBy); count == 0 && total > 0 {
+			s.settledAt = oldest.Add(settle)
+		} else if count < total {
+			s.settledAt = now.Add(settle)
+		}
+	}
+	d := s.core.Decide(now, cutting.Pending{Txs: count, Bytes: bytes, Full: cfg.isFull(count, bytes)}, network)
+	if !d.Cut && !s.settledAt.IsZero() && (d.Next.IsZero() || s.settledAt.Before(d.Next)) {
+		d.Next = s.settledAt
+	}
 	if d.Poll {
 		s.peers.Poll()
 	}
@@ -70,7 +85,7 @@ func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool
 	if s.pause(); !d.Next.IsZero() {
 		s.next, s.changed = d.Next, changed
 	}
-	return time.Time{}, d.Cut
+	return arrivedBy, d.Cut
 }
 
 // logRationed tells the operator once that a higher max_lifetime would shorten the wait for a block.
@@ -86,6 +101,8 @@ func (s *adaptiveSchedule) logRationed() {
 func (s *adaptiveSchedule) made(now time.Time, b *block.Block) {
 	if b != nil {
 		s.core.Cut(now, b.Height, len(b.Txs), int(b.BodySize))
+	} else {
+		s.next = s.settledAt // no block can include the settled transactions
 	}
 }
 

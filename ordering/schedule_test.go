@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/cutting"
 )
@@ -106,6 +107,30 @@ func TestRestartedSoloKeepsToTheSustainedRate(t *testing.T) {
 		}
 		if got := strings.Count(b.log.String(), "--set max_lifetime=100000"); got != 1 {
 			t.Errorf("the log says %q", b.log.String())
+		}
+	})
+}
+
+// After a large block that took long, the next one leaves out what has just arrived, and that is cut later without further arrivals.
+func TestBusySoloLetsTransactionsSettle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		b.cfg.Lock, b.cfg.Peers = MemoryLock(b.net.ID()), &testPeers{confirmed: 100}
+		b.append = func(bl *block.Block) error {
+			if bl.Height == 1 {
+				time.Sleep(80 * time.Millisecond) // a quarter of it counts, so that the interval is 80 ms, and the settling 40 ms
+			}
+			return b.testLedger.append(bl)
+		}
+		b.pool.Offer(time.Now(), []*block.Tx{b.net.key.SignTx(b.net.ID(), block.TxFields{Expiry: 1000, Payload: make([]byte, block.CodedAbove)})})
+		stop := b.run(t)
+		b.offer(t, 1)
+		wait(75 * time.Millisecond)
+		b.offer(t, 2)
+		wait(time.Minute)
+		wantStop(t, stop())
+		if want := []time.Duration{0, 80 * time.Millisecond, 120 * time.Millisecond}; b.blocks() != "1:1 2:1 3:1" || !slices.Equal(b.times(), want) {
+			t.Errorf("blocks %q are proposed at %v, want three at %v", b.blocks(), b.times(), want)
 		}
 	})
 }

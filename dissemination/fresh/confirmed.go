@@ -9,9 +9,9 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// stallTime is how long an orderer waits for a neighbour that is behind, and whose chain does not grow (a guess: several times as long as
-// a busy peer takes for a full block).
-const stallTime = 2 * time.Second
+// stallTime is how long an orderer waits for a neighbour that is behind, and whose chain does not grow (a guess). An overloaded peer has
+// needed 7 s for a block, and an orderer that gives up on it then runs away.
+const stallTime = 10 * time.Second
 
 // unconfirmed records since when a neighbour has been asked for its height without progress.
 type unconfirmed struct {

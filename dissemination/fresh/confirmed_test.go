@@ -54,12 +54,12 @@ func TestStalledNeighboursAreNotWaitedFor(t *testing.T) {
 	}
 	e.OnTip(at(10), "0", &message.Tip{Height: 90})
 	e.PollAll(at(1500))
-	if before, after := e.Network(at(1999)).Confirmed, e.Network(at(2000)).Confirmed; before != 90 || after != 100 {
+	if before, after := e.Network(at(9999)).Confirmed, e.Network(at(10_000)).Confirmed; before != 90 || after != 100 {
 		t.Errorf("height %d is confirmed before the time-out, and %d after it: want 90 and 100", before, after)
 	}
-	e.OnTip(at(3000), "0", &message.Tip{Height: 92})
-	e.OnTip(at(3000), "1", &message.Tip{Height: 91})
-	if got := e.Network(at(3000)).Confirmed; got != 92 {
+	e.OnTip(at(11_000), "0", &message.Tip{Height: 92})
+	e.OnTip(at(11_000), "1", &message.Tip{Height: 91})
+	if got := e.Network(at(11_000)).Confirmed; got != 92 {
 		t.Errorf("when the neighbours advance again, height %d is confirmed, want 92", got)
 	}
 }

@@ -4,7 +4,7 @@
 // as in a database's group commit, so that blocks grow with the load. The driver asks only when the last block is durable in the orderer's
 // own ledger, so that its disk, and the round trips between several orderers, pace the chain by themselves. Three more rules delay a block:
 //
-//   - The least interval spreads what a block costs the network over more transactions: see interval.go.
+//   - The least interval spreads what a block costs the network over more transactions: see interval.go and load.go.
 //   - The budget bounds the sustained rate of blocks, since transactions expire by height: see budget.go.
 //   - The backlog is the work that most peers have not finished. It keeps the orderer from outrunning them: see backlog.go.
 //
@@ -33,7 +33,7 @@ type Network struct {
 	Sealed     bool          // several orderers seal the blocks
 }
 
-// Pending describes the transactions in the orderer's pool.
+// Pending describes the transactions in the orderer's pool that have settled: see Core.Settle.
 type Pending struct {
 	Txs, Bytes int
 	Full       bool // they fill a block
@@ -51,6 +51,7 @@ type Decision struct {
 type Core struct {
 	budget  budget
 	backlog backlog
+	load    load
 	lastCut time.Time
 }
 
@@ -58,6 +59,18 @@ type Core struct {
 // whenever the ledger has grown, also while other orderers make the blocks.
 func (c *Core) Appended(now time.Time, tip block.Tip, maxLifetime uint64) {
 	c.budget.appended(now, tip, maxLifetime)
+	c.load.appended(now, tip.Height)
+}
+
+// Settle returns how long a transaction must have been in the pool before a block may include it. Oldest is the arrival of the oldest one.
+//
+// In a full mesh all peers receive a transaction at about the same time, so that it is zero unless their machines are busy. Then some
+// verify it much later than the orderer, and to repair a block costs them more than the wait. In a large network blocks bring the transactions.
+func (c *Core) Settle(oldest time.Time, n Network) time.Duration {
+	if !n.FullMesh || n.Neighbours == 0 || oldest.Sub(c.lastCut) >= MaxDelay {
+		return 0
+	}
+	return min(max(c.load.interval()/2-n.RoundTrip/2, 0), maxSettle)
 }
 
 // Decide returns what to do now. The driver calls it while the orderer may propose a block, and again when the pool or the network has
@@ -66,9 +79,10 @@ func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 	if p.Txs == 0 {
 		return Decision{}
 	}
+	c.load.setNetwork(n)
 	at := now
 	if !p.Full {
-		at = later(c.budget.nextBlock(), c.lastCut.Add(leastInterval(n, p.Bytes)))
+		at = later(c.budget.nextBlock(), c.lastCut.Add(max(leastInterval(n, p.Bytes), c.load.interval())))
 	}
 	giveUpAt := c.lastCut.Add(maxHold(n))
 	isHeld := c.backlog.isExcessive(now, n) && now.Before(giveUpAt)
@@ -87,6 +101,7 @@ func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 // Cut records that this orderer has made a block.
 func (c *Core) Cut(now time.Time, height uint64, txs, bodyBytes int) {
 	c.lastCut = now
+	c.load.cut(now, height, bodyBytes)
 	c.backlog.add(now, height, txs, bodyBytes)
 }
 

@@ -20,6 +20,7 @@ type orderer struct {
 	net      Network
 	answer   func() // called for each poll; nil: no peer answers
 	polls    int
+	commit   time.Duration // from a cut until the block is durable
 }
 
 func newOrderer(lifetime uint64, net Network) *orderer {
@@ -53,8 +54,10 @@ func (o *orderer) cut(p Pending) time.Duration {
 	}
 	o.tip = block.Tip{Height: o.tip.Height + 1, TimeNano: o.now.UnixNano()}
 	o.Cut(o.now, o.tip.Height, p.Txs, p.Bytes)
+	waited := o.now.Sub(begun)
+	o.now = o.now.Add(o.commit)
 	o.Appended(o.now, o.tip, o.lifetime)
-	return o.now.Sub(begun)
+	return waited
 }
 
 var (
@@ -163,6 +166,41 @@ func TestTipFromTheFutureDelaysOneInterval(t *testing.T) {
 	o.restart()
 	if got := o.cut(one); got != 250*ms {
 		t.Errorf("the block has waited %v, want 250ms", got)
+	}
+}
+
+func TestBusyMachinesGetLargerAndWarmerBlocks(t *testing.T) {
+	mesh, large := Network{Neighbours: 3, FullMesh: true}, Pending{Txs: 100, Bytes: 25_000}
+	for _, c := range []struct {
+		name             string
+		net              Network
+		p                Pending
+		commit           time.Duration
+		interval, settle time.Duration
+	}{
+		{"small blocks", mesh, one, 20 * ms, 20 * ms, 0},
+		{"large blocks", mesh, large, 20 * ms, 80 * ms, 40 * ms},
+		{"overload", mesh, large, 150 * ms, maxInterval, maxSettle},
+		{"long links", Network{Neighbours: 3, FullMesh: true, RoundTrip: 100 * ms}, large, 20 * ms, 80 * ms, 0},
+		{"large network", Network{Neighbours: 32}, large, 20 * ms, 80 * ms, 0},
+		{"seals take round trips", Network{Neighbours: 3, FullMesh: true, RoundTrip: 40 * ms, Sealed: true}, large, 100 * ms, 100 * ms, 0},
+	} {
+		o := newOrderer(100_000, c.net)
+		o.commit = c.commit
+		var interval time.Duration
+		for range 100 {
+			o.net.Confirmed = o.tip.Height
+			interval = o.cut(c.p) + c.commit
+		}
+		if settle := o.Settle(o.now, o.net); interval.Round(ms) != c.interval || settle.Round(ms) != c.settle {
+			t.Errorf("%s: the interval is %v, and transactions settle for %v: want %v and %v", c.name, interval, settle, c.interval, c.settle)
+		}
+		o.now = o.now.Add(MaxDelay)
+		for range 2 {
+			if settle, waited := o.Settle(o.now, o.net), o.cut(one); settle > 0 || waited > leastInterval(o.net, one.Bytes) {
+				t.Errorf("%s: after a pause a transaction settles for %v, and waits for %v", c.name, settle, waited)
+			}
+		}
 	}
 }
 

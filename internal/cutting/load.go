@@ -1,0 +1,55 @@
+package cutting
+
+import (
+	"time"
+
+	"grapevine/block"
+)
+
+const (
+	// idleFactor is the least interval as a multiple of what a large block has cost the orderer. Peers need about as long, and the rest of
+	// their time for the transactions' gossip.
+	idleFactor = 4
+	// maxSettle is the longest time for which a transaction is left out of blocks.
+	maxSettle = maxInterval / 2
+	// sealTrips is the number of round trips from a proposal to its seal, for a block that is relayed.
+	sealTrips = 3
+)
+
+// load estimates how busy the machines are, from the time that this orderer's large blocks take until they are durable in its own ledger.
+// It grows with the blocks, and with the competition for processors and disk. A small block costs too little to tell.
+type load struct {
+	cost    time.Duration // moving average, which each small block halves
+	height  uint64        // of the large block that is on its way; zero: there is none
+	cutAt   time.Time
+	network time.Duration // the part of a block's time that round trips explain
+}
+
+func (l *load) cut(now time.Time, height uint64, bodyBytes int) {
+	switch {
+	case bodyBytes > block.CodedAbove:
+		l.height = height
+	case now.Sub(l.cutAt) >= MaxDelay: // the load has ended
+		l.height, l.cost = 0, 0
+	default:
+		l.height, l.cost = 0, l.cost/2
+	}
+	l.cutAt = now
+}
+
+func (l *load) appended(now time.Time, height uint64) {
+	if l.height == 0 || height < l.height {
+		return
+	}
+	took := min(max(now.Sub(l.cutAt)-l.network, 0), maxInterval)
+	l.height, l.cost = 0, (3*l.cost+took)/4
+}
+
+func (l *load) setNetwork(n Network) {
+	if l.network = 0; n.Sealed {
+		l.network = sealTrips * n.RoundTrip
+	}
+}
+
+// interval returns the least interval for the load.
+func (l *load) interval() time.Duration { return min(idleFactor*l.cost, maxInterval) }

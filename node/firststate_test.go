@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/chain"
 	"grapevine/internal/founders"
 	"grapevine/internal/homefile"
 	"grapevine/internal/witness"
@@ -93,5 +94,35 @@ func TestLargeStalledPeerHasNotCaughtUp(t *testing.T) {
 		if early := time.Until(end); early > 0 {
 			t.Errorf("the peer counts as caught up %v before the stall ends", early)
 		}
+	})
+}
+
+// The only orderer of the genesis has become one of four, and claims a false height. The other three dial a new peer before its ledger
+// names them. Their heights count nevertheless, so that the new peer catches up, and carries the quorum as the fifth orderer.
+func TestLargeFalseHeightOnlyDelaysANewOrderer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		newHome := func(c *node.Config) {
+			home(t, c)
+			if err := witness.Write(c.Dir, c.Key.Public()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w := newTestNetwork(t, 4, func(_ int, c *node.Config) { newHome(c) })
+		defer w.stop()
+		addOrderer := func(i int) chain.Step { return chain.Step{Action: chain.AddOrderer, Key: nodeKey(i).Public()} }
+		w.commit(1, w.tx("the first"), time.Minute)
+		w.commit(1, w.change(0, chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT}, addOrderer(1), addOrderer(2), addOrderer(3)), time.Minute)
+		w.commit(1, w.tx("by four"), time.Minute)
+		for i := range 4 {
+			w.stopNode(i)
+		}
+		added := w.joinWith(newHome)
+		_, stop := w.newLiarWith(nodeKey(0), added)
+		defer stop()
+		for i := 1; i < 4; i++ {
+			w.restart(i, func(c *node.Config) { c.Bootstrap = w.nodes[added].Addrs() })
+		}
+		w.commitAt(1, w.change(1, addOrderer(added)))
+		w.commitAt(1, w.tx("by four of five"))
 	})
 }

@@ -326,10 +326,16 @@ func (l *liar) record(what string) {
 // newLiar runs a stranger that dials some nodes, until the returned function is called.
 func (w *testNetwork) newLiar(bootstrap ...int) (*liar, func()) {
 	w.t.Helper()
+	return w.newLiarWith(nodeKey(50), bootstrap...)
+}
+
+// newLiarWith is newLiar for a peer with a given key.
+func (w *testNetwork) newLiarWith(key sig.Key, bootstrap ...int) (*liar, func()) {
+	w.t.Helper()
 	c := w.linkConfig(50)
 	state := chain.AtGenesis(w.genesis)
 	config := p2p.Config{
-		Key: nodeKey(50), Network: p2p.Network{ID: w.genesis.ID(), State: func() *chain.State { return state }},
+		Key: key, Network: p2p.Network{ID: w.genesis.ID(), State: func() *chain.State { return state }},
 		Listen: c.Listen, SourceIP: c.SourceIP, ListenPacket: c.ListenPacket, Logger: logger(w.t, 50),
 		Status: func() (uint64, uint64) { return 1e6, 1 },
 	}

@@ -12,6 +12,7 @@ import (
 	"grapevine/durable"
 	"grapevine/internal/homefile"
 	"grapevine/ordering"
+	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -81,9 +82,10 @@ func (n *Node) reportedHeights() map[string]uint64 {
 	return heights
 }
 
-// quorumMembers returns the members that are known or expected to exist, for the startup quorum.
+// quorumMembers returns the members that are known or expected to exist, for the startup quorum. Those that the ledger's rules name count as
+// named even if they connected before it had these rules. Otherwise a single named member, which may be faulty, could decide.
 func (n *Node) quorumMembers() (list []ordering.Member) {
-	expected := map[wire.PeerID]bool{}
+	expected, rules := map[wire.PeerID]bool{}, n.rules()
 	for _, p := range n.host.Expected() {
 		expected[p] = true
 	}
@@ -92,9 +94,10 @@ func (n *Node) quorumMembers() (list []ordering.Member) {
 		if m.Peer == n.host.ID() || !mayBeReachable {
 			continue
 		}
+		key, err := p2p.KeyFromPeerID(m.Peer)
 		list = append(list, ordering.Member{
 			Name: m.Peer.Short(), Answer: m.Neighbour, Reported: !m.LastHeard.IsZero(), Height: m.Height,
-			Ahead: m.ClockOffset, Named: m.Selected, Expected: expected[m.Peer],
+			Ahead: m.ClockOffset, Named: m.Selected || err == nil && rules.Names(key), Expected: expected[m.Peer],
 		})
 		delete(expected, m.Peer)
 	}

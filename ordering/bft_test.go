@@ -77,7 +77,7 @@ func TestBFTReplacesADeadLeader(t *testing.T) {
 // A planned stop costs no time-out, whether or not a block is in progress.
 func TestBFTHandsOver(t *testing.T) {
 	runBFT(t, func(t *testing.T, c *cluster) {
-		for wait := 280 * time.Millisecond; wait < 330*time.Millisecond; wait += 5 * time.Millisecond {
+		for wait := time.Duration(0); wait < 30*time.Millisecond; wait += 3 * time.Millisecond { // a block takes 20 ms
 			leader := c.leader()
 			c.offer()
 			time.Sleep(wait)
@@ -90,6 +90,28 @@ func TestBFTHandsOver(t *testing.T) {
 			c.offer()
 			c.committed(time.Second)
 		}
+	})
+}
+
+// A leader hands over during its first block, which the others seal nevertheless. That block makes it the leader again, so it has to
+// stay until it has handed over once more.
+func TestBFTHandsOverDuringItsFirstBlock(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		old := c.leader()
+		old.replica.HandOver(t.Context())
+		old.stop()
+		old.start()
+		time.Sleep(time.Second)
+		leader := c.leader()
+		c.drop(func(m *bft.Message) bool { return m.Kind == bft.Sign })
+		c.offer()
+		time.Sleep(200 * time.Millisecond) // the block is decided
+		c.drop(nil)
+		leader.replica.HandOver(t.Context())
+		leader.stop()
+		c.committed(400 * time.Millisecond)
+		c.offer()
+		c.committed(400 * time.Millisecond)
 	})
 }
 

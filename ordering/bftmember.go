@@ -43,6 +43,7 @@ type bftMember struct {
 	invalid     map[block.ID]bool // wanted blocks whose check has failed at the next height
 	waitsForTxs bool              // the next transaction may change what the core does
 	shareAt     time.Time         // pools are not compared before this time
+	drafted     uint64            // the height of its last draft; if that block begins a term, earlier wishes end with it
 	marker      marker
 	history     roundHistory
 }
@@ -82,7 +83,7 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 			return err
 		}
 		if b != nil {
-			m.proposed[b.ID()] = b
+			m.proposed[b.ID()], m.drafted = b, b.Height
 			m.core.Propose(&b.Header)
 			m.spread(ctx, b)
 			m.advance(ctx, now)

@@ -128,6 +128,7 @@ func (m *bftMember) report(now time.Time, state *chain.State, old *ReplicaStatus
 	}
 	s, h := m.core.Status(), &m.history
 	next.Leader, next.Leads, next.Sealed = s.Leader, m.core.Leads(), m.tip.Height
+	next.mayLeadAgain = m.drafted > m.tip.Height
 	if m.isMember() {
 		next.BFT = &BFTStatus{s.Round, map[block.PublicKey]uint64{}, h.last, h.changes, h.equivocations}
 	}

@@ -37,7 +37,7 @@ type Member struct {
 	Height   uint64 // the reported height of the member's chain
 	// Ahead is the time by which the member's clock is ahead of this machine's clock, as measured over the connection.
 	Ahead time.Duration
-	Named bool // the operator or the genesis names the member, or this peer has dialled the member
+	Named bool // the operator or the rules name the member, or this peer has dialled the member
 	// Expected is set if the genesis lists the member. In a permissionless network, it is set if the member was a neighbour
 	// in the last run.
 	Expected bool

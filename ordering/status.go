@@ -37,6 +37,8 @@ type ReplicaStatus struct {
 	cannotCheck bool          // Absent is the error of ReplicaConfig.CanCheck
 	returnsSoon bool          // Absent is unusual, but needs nothing of this peer's operator
 	patience    time.Duration // how long the orderers may take if that is more than maxStall
+
+	mayLeadAgain bool // a block of this orderer may yet be sealed, and make it the leader
 }
 
 // Status returns the status after the last event. It is safe to call Status during Run. RaftStatus is the earlier name of
@@ -75,7 +77,7 @@ func (r *Replica) updateStatus(now time.Time, state *chain.State) {
 	old := r.status.Load()
 	next := r.member.report(now, state, old)
 	r.status.Store(next)
-	if r.leaving && !next.Leads {
+	if r.leaving && !next.Leads && !next.mayLeadAgain {
 		select {
 		case <-r.left:
 		default:

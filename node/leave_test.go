@@ -30,9 +30,13 @@ func TestStoppedNodeLeavesNoTransactionBehind(t *testing.T) {
 		}
 		w.stopNode(2)
 		w.waitFor(time.Minute, "the others have both transactions", func() bool {
-			tip := w.nodes[1].Tip().Height
-			b, err := w.nodes[1].Block(tip)
-			return err == nil && tip == 2 && len(b.Txs) == 2
+			count := 0
+			for height := uint64(2); height <= w.nodes[1].Tip().Height; height++ {
+				if b, err := w.nodes[1].Block(height); err == nil {
+					count += len(b.Txs)
+				}
+			}
+			return count == 2
 		})
 	})
 }

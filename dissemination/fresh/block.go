@@ -24,6 +24,7 @@ type entry struct {
 	txSet                  // the transactions that this peer has; invalid in stage FetchingIDs
 	prefill       prefill  // transactions included in this peer's announcement
 	relayed       bool     // this peer has relayed the announcement
+	pushed        bool     // this peer has sent it along the block's tree: see push.go
 
 	fullIDs        []block.ID // the full transaction IDs received so far
 	fullIDsRequest uint32     // ID of the request that fullIDs answers
@@ -120,6 +121,9 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 	b.facts.Via, b.plannedShards = arrival.Own, sending.PlannedShards
 	b.asShards = e.SendsShards(d)
 	if !b.asShards {
+		if e.pushOwn(now, b, txs) {
+			return
+		}
 		b.prefill = e.likelyUnknown(now, b, txs)
 	}
 	e.announceOwn(now, b, sending)
@@ -170,6 +174,7 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 	e.addSource(now, b, from, m.Complete)
 	newBytes = e.addTxs(b, m.PrefillIndexes, m.PrefillSizes, nil, &b.prefill)
 	b.facts.Missing = b.missingCount
+	e.pushReceived(now, b, from, m)
 	if !m.Pulled {
 		e.relay(b, from)
 	}
@@ -190,6 +195,7 @@ func (e *Engine) duplicateAnnouncement(now time.Time, b *entry, from wire.PeerID
 		return 0
 	}
 	e.addSource(now, b, from, m.Complete)
+	e.pushReceived(now, b, from, m)
 	if !m.Pulled { // the block has not been relayed yet if all earlier announcements answered pulls
 		e.relay(b, from)
 	}

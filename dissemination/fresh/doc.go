@@ -19,13 +19,16 @@
 //
 // Invariants:
 //
-//   - A block's announcement is relayed at most once (infect and die), after the driver has verified its header.
+//   - A block's announcement is relayed at most once (infect and die), and at most once along its tree, after the driver has
+//     verified its header.
 //   - Above the tip, a peer knows at most one block for each height. A second header that the orderer has signed for a height is
 //     evidence against the orderer, which the driver handles.
 //   - For each block at most one request is under way. Requests that have timed out do not count, but their late answers are
 //     still used. Every request from a peer is answered with transactions or a refusal.
 //   - Full transaction IDs are served only after the body has been verified. A transaction is served as soon as it matches
 //     its short ID in the block.
+//
+// In a large network, a small block whose transactions the pools lack travels along a tree instead (push.go).
 //
 // The announcement of a coded block consists of its header and the Merkle cap of its body. Package spread obtains the
 // ID list and the body.

@@ -199,6 +199,7 @@ type Engine struct {
 	gapAt          time.Time     // when to pull the gap; zero: there is no gap
 	postponed      postponed
 	treeTargets    func(time.Time, message.Block) ([]wire.PeerID, bool) // see SetTrees
+	pushes         pushes
 	effects        effect.List
 	duplicateBytes int // bytes of received transactions that this peer already had
 	stats          Stats
@@ -362,7 +363,7 @@ func (e *Engine) interleave(n int, a, b []*neighbour) (out []*neighbour) {
 
 // Deadline returns when Tick is due next; the zero time means never.
 func (e *Engine) Deadline() time.Time {
-	at := deadline.Earliest(e.pullAt, e.gapAt, e.postponed.at)
+	at := deadline.Earliest(e.pullAt, e.gapAt, e.postponed.at, e.pushes.deadline())
 	for _, b := range e.above {
 		at = deadline.Earliest(at, b.deadline())
 	}
@@ -374,6 +375,7 @@ func (e *Engine) Tick(now time.Time) {
 	if deadline.Due(e.postponed.at, now) {
 		e.announcePostponed()
 	}
+	e.announceLazily(now)
 	for _, b := range slices.Clone(e.above) {
 		e.tickBlock(now, b)
 	}

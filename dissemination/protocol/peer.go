@@ -65,6 +65,10 @@ func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 		Self: cfg.Self, PullOnly: cfg.Fresh.Mode == fresh.PullOnly, Timeout: cfg.Fresh.FetchTimeout, FullMeshMax: cfg.FullMeshMax,
 	}, seed)
 	p.fresh.SetTrees(p.spread.AnnouncementTargets)
+	p.fresh.SetPushTrees(func(b message.Block, isOwn bool) (fresh.PushTree, bool) {
+		tree, ok := p.spread.PushTree(b, isOwn)
+		return fresh.PushTree(tree), ok
+	})
 	return p
 }
 

@@ -167,8 +167,8 @@ func TestEveryMessageWithAHeightCounts(t *testing.T) {
 	}
 }
 
-// The producer prefills transactions that its pool has received recently, as far as they fit. Each peer relays those
-// prefilled transactions that it lacked.
+// The producer prefills transactions that its pool has received recently, as far as they fit. In a large network each peer
+// relays them, also those that it has: it may have routed them to the orderer.
 func TestRecentTransactionsArePrefilled(t *testing.T) {
 	p := open(Config{}, 0)
 	p.SetMembers(1000)
@@ -188,8 +188,8 @@ func TestRecentTransactionsArePrefilled(t *testing.T) {
 		return txBytes
 	})
 	relayed, _ := sent[*message.Announce](q)
-	if len(relayed) != 1 || !slices.Equal(relayed[0].PrefillIndexes, []uint32{3}) || relayed[0].Hop != 1 {
-		t.Errorf("the relayed announcements are %+v, want only transaction 3 prefilled, which was new", relayed)
+	if len(relayed) != 1 || !slices.Equal(relayed[0].PrefillIndexes, []uint32{1, 3}) || relayed[0].Hop != 1 {
+		t.Errorf("the relayed announcements are %+v, want transactions 1 and 3 prefilled", relayed)
 	}
 	if got := q.Stats().DuplicateBytes; got != txBytes {
 		t.Errorf("%d duplicate bytes, want the %d of transaction 1", got, txBytes)

@@ -1,0 +1,146 @@
+package fresh
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/dissemination/arrival"
+	"grapevine/dissemination/effect"
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// In a large network the pools lack the transactions of a new block, since these were routed to the orderers. If the announcement of a small
+// block took them to random neighbours, each peer would get a dozen copies. Without them, each peer would have to fetch them. So the
+// announcement travels along a tree with the transactions, and a little later to a few other neighbours without them: the eager and lazy
+// push of Plumtree (Leitão and others, 2007). A peer that the tree has missed fetches the transactions, and relays the announcement as usual.
+const (
+	// maxFloodedBytes is the size of the prefilled transactions up to which an announcement goes to random neighbours. It is about that of
+	// the rest of the announcement.
+	maxFloodedBytes = 512
+	// The lazy push waits for lazyHops times the latency of a link, and for lazyMargin. By then the tree has reached most peers.
+	lazyHops   = 3
+	lazyMargin = 30 * time.Millisecond
+	// lazyFanout is the number of random receivers of the lazy push, besides those in a second tree, if the last block was pushed less
+	// than streamGap ago. The next block then probably reveals a gap soon. Otherwise there are as many receivers as usual.
+	lazyFanout = 1
+	streamGap  = 500 * time.Millisecond
+)
+
+// PushTree is this peer's place in the tree of a small block.
+type PushTree struct {
+	Parent   wire.PeerID // empty: none
+	Children []wire.PeerID
+	Backups  []wire.PeerID // the children in a second tree
+	Delay    time.Duration // the usual latency of a link
+}
+
+// SetPushTrees sets the function that returns the tree of a block, and reports whether there is one. IsOwn means that this peer has produced
+// the block.
+func (e *Engine) SetPushTrees(treeOf func(b message.Block, isOwn bool) (PushTree, bool)) {
+	e.pushes.treeOf = treeOf
+}
+
+// pushes is the state of the pushes along trees.
+type pushes struct {
+	treeOf func(message.Block, bool) (PushTree, bool) // nil: there are no trees
+	lastAt time.Time                                  // when the last block was pushed
+	lazy   []postponed                                // in order of their blocks' arrival
+}
+
+func (p *pushes) deadline() time.Time {
+	if len(p.lazy) == 0 {
+		return time.Time{}
+	}
+	return p.lazy[0].at
+}
+
+// pushTree returns the tree of a block whose announcement has a prefill, and reports whether the block travels along it.
+func (e *Engine) pushTree(b *entry, p prefill) (PushTree, bool) {
+	if e.pushes.treeOf == nil || e.cfg.Mode == PullOnly || e.cfg.Fanout > 0 || !b.isSmall() || p.bytes <= maxFloodedBytes {
+		return PushTree{}, false
+	}
+	return e.pushes.treeOf(b.block, b.facts.Via == arrival.Own)
+}
+
+// pushOwn pushes a block that this peer has produced, and reports whether it has. The other orderers get it at once, since they have to
+// vote on it.
+func (e *Engine) pushOwn(now time.Time, b *entry, txs []ProposedTx) bool {
+	var p prefill
+	for i, t := range txs {
+		if t.LikelyUnknown(now) {
+			p.add(uint32(i), t.Size, maxPrefillBytes)
+		}
+	}
+	tree, ok := e.pushTree(b, p)
+	if !ok {
+		return false
+	}
+	for _, n := range e.peers {
+		if e.orderers.Has(n.id) && !slices.Contains(tree.Children, n.id) {
+			tree.Children = append(tree.Children, n.id)
+		}
+	}
+	e.pushEagerly(b, p, tree.Children)
+	e.pushLazily(now, b, tree)
+	return true
+}
+
+// pushReceived relays an announcement with transactions along the block's tree. Unless the
+// announcement has come the expected way, the caller's relay sends it to random neighbours too.
+func (e *Engine) pushReceived(now time.Time, b *entry, from wire.PeerID, m *message.Announce) {
+	if b.pushed || m.Pulled || b.block.Height <= e.tip.Height || b.stage == FetchingIDs || !e.mayAnnounce(b.block.Height) {
+		return
+	}
+	var p prefill
+	for i, index := range m.PrefillIndexes {
+		p.add(index, m.PrefillSizes[i], maxPrefillBytes)
+	}
+	if p.bytes <= maxFloodedBytes && b.isSmall() && !e.fullMesh() && !b.relayed {
+		b.prefill = p // also what this peer has in its pool, since it may have routed that
+	}
+	tree, ok := e.pushTree(b, p)
+	if !ok {
+		return
+	}
+	e.pushEagerly(b, p, slices.DeleteFunc(tree.Children, func(id wire.PeerID) bool { return id == from }))
+	isFromLeader := e.pullHeaders && from == e.orderers.Peers[b.block.Signer]
+	if !b.relayed && (from == tree.Parent || isFromLeader) {
+		e.pushLazily(now, b, tree)
+	}
+}
+
+func (e *Engine) pushEagerly(b *entry, p prefill, to []wire.PeerID) {
+	if b.pushed = true; len(to) == 0 {
+		return
+	}
+	e.stats.Relayed += uint64(len(to))
+	m := b.announcement()
+	m.PrefillIndexes, m.PrefillSizes = p.indexes, p.sizes
+	e.effects.Add(effect.Send{To: to, Msg: m})
+}
+
+// pushLazily schedules the announcements without transactions, in place of the usual relay.
+func (e *Engine) pushLazily(now time.Time, b *entry, tree PushTree) {
+	count := e.fanout()
+	if now.Sub(e.pushes.lastAt) < streamGap {
+		count = lazyFanout
+	}
+	isOutside := func(id wire.PeerID) bool { return id != tree.Parent && !slices.Contains(tree.Children, id) }
+	to := slices.DeleteFunc(tree.Backups, func(id wire.PeerID) bool { return !isOutside(id) })
+	for _, n := range e.sample(count, func(n *neighbour) bool { return isOutside(n.id) && !slices.Contains(to, n.id) }) {
+		to = append(to, n.id)
+	}
+	b.relayed, b.prefill, e.pushes.lastAt = true, prefill{}, now
+	e.pushes.lazy = append(e.pushes.lazy, postponed{b, to, now.Add(lazyHops*tree.Delay + lazyMargin)})
+}
+
+// announceLazily sends the announcements that are due, to the neighbours that may still lack their blocks.
+func (e *Engine) announceLazily(now time.Time) {
+	for ; len(e.pushes.lazy) > 0 && !e.pushes.lazy[0].at.After(now); e.pushes.lazy = e.pushes.lazy[1:] {
+		x := e.pushes.lazy[0]
+		if b := x.block; e.blocks[b.block.ID] == b {
+			e.announce(b, "", slices.DeleteFunc(x.to, func(p wire.PeerID) bool { return e.peer(p) == nil || e.peer(p).tip >= b.block.Height }))
+		}
+	}
+}

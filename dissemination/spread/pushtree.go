@@ -1,0 +1,45 @@
+package spread
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// PushTree is a peer's place in the tree along which a block that is too small for shards travels with its transactions. It is the tree
+// of one stripe, which depends on the block, so that blocks load different peers.
+type PushTree struct {
+	Parent   wire.PeerID // empty at the producer, and if the stripe does not reach this peer
+	Children []wire.PeerID
+	Backups  []wire.PeerID // the children in another stripe
+	Delay    time.Duration // one way, to the median neighbour
+}
+
+// PushTree returns the tree for a block. It reports false in a full mesh, and for a block of this peer that it cannot send along a tree.
+func (s *Spreader) PushTree(d message.Block, isOwn bool) (PushTree, bool) {
+	f := s.forestFor(d.Signer)
+	stripe := d.ShortID() % stripes
+	t := &f.byStripe[stripe]
+	if s.fullMesh() || len(s.peers) == 0 || isOwn && (!s.isRootOrderer(f) || len(t.children) == 0) {
+		return PushTree{}, false
+	}
+	var tree PushTree
+	if t.parent != nil {
+		tree.Parent = t.parent.id
+	}
+	for n := range s.receivers(f, int(stripe)) {
+		tree.Children = append(tree.Children, n.id)
+	}
+	for n := range s.receivers(f, int(stripe+stripes/2+1)%stripes) { // adjacent stripes often have the same parents
+		tree.Backups = append(tree.Backups, n.id)
+	}
+	delays := make([]time.Duration, len(s.peers))
+	for i, n := range s.peers {
+		delays[i] = n.distance()
+	}
+	slices.Sort(delays)
+	tree.Delay = delays[len(delays)/2]
+	return tree, true
+}

@@ -32,7 +32,7 @@ type Intake struct {
 	Genesis *genesis.Genesis
 }
 
-// Submit checks transactions, adds the valid ones to the pool and sends them to all members. The verdict Accepted
+// Submit checks transactions, adds the valid ones to the pool and sends them to all members, or to the orderers. The verdict Accepted
 // means that a transaction is in the journal, and stays in the pool until it is committed or expires. An error means
 // that this node has failed, or is stopping. Then some of the transactions may have been accepted.
 //

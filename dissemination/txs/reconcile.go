@@ -2,8 +2,8 @@
 // of new transactions is sent, and Uplink decides whether the batch is sent directly or by GossipSub. Reconciler
 // decides when peers compare their pools, which repairs losses. Throttle bounds how much this node's clients may submit.
 //
-// The peer that accepts transactions from a client sends them to all neighbours directly, or publishes them by
-// GossipSub. Both ways lose messages when queues overflow. In a small network all peers are in each other's mesh, and
+// The peer that accepts transactions from a client sends them to all neighbours directly, routes them to the orderers, or publishes them by
+// GossipSub: package txroute decides that. All ways lose messages when queues overflow. In a small network all peers are in each other's mesh, and
 // GossipSub, which gossips IHAVE only to peers outside the mesh, never repairs the loss. Reconciliation therefore
 // compares pools with mesh neighbours, too:
 //

@@ -141,7 +141,7 @@ var packages = []struct {
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench internal/latency testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",
 		"the laboratory knows networks of peers, and starts the peers' program as anybody would"},
-	{"cmd/lab/bench", "cmd/internal/cli testnet/outcome testnet/report", "it starts the program as anybody would, and reads its rows"},
+	{"cmd/lab/bench", "cmd/internal/cli durable testnet/outcome testnet/report", "it starts the program as anybody would, and reads its rows"},
 
 	{"web/browser", "", "the page is looked at from outside, as people do"},
 	{"deploy", "", "containers, clusters and playbooks are tested from outside, as operators use them"},

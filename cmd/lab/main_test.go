@@ -25,8 +25,8 @@ func lab(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot(nil, &processRunner{})); count != 7 {
-		t.Errorf("%d commands: want the 7 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot(nil, &processRunner{})); count != 8 {
+		t.Errorf("%d commands: want the 8 that there are", count)
 	}
 	clitest.ForEachCommand(newRoot(nil, &processRunner{}), func(words []string, c *cobra.Command) {
 		if has := c.Flags().Lookup("output") != nil; has == (words[0] == "bench") {

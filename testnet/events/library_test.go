@@ -25,6 +25,9 @@ var enough = map[string]func(*scenario.Scenario){
 	"slow":       nil, // unequal
 	"small":      func(s *scenario.Scenario) { s.Load.Blocks = 6 },
 	"steady":     nil, // laggard
+	"txs-bft":    nil, // TestSoakLibraryKeepsItsBounds
+	"txs-mesh":   func(s *scenario.Scenario) { s.Load.Blocks = 4 },
+	"txs-sparse": func(s *scenario.Scenario) { s.Load.Blocks = 4 },
 	"txs-minute": nil, // only its full length shows a drift
 	"warm":       func(s *scenario.Scenario) { s.Load.Blocks = 2 },
 }
@@ -37,7 +40,7 @@ func TestSoakLibraryKeepsItsBounds(t *testing.T) { playLibrary(t, nil) }
 
 func playLibrary(t *testing.T, changes map[string]func(*scenario.Scenario)) {
 	for _, s := range scenario.Library() {
-		if s.Peers > 200 || s.World != scenario.Events {
+		if s.Peers > 200 {
 			continue
 		}
 		if less, is := changes[s.Name]; is {

@@ -263,6 +263,7 @@ func Names() []string {
 	for i, f := range files {
 		files[i] = strings.TrimSuffix(f, extension)
 	}
+	slices.Sort(files)
 	return files
 }
 

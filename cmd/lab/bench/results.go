@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/durable"
 	"grapevine/testnet/outcome"
 )
 
@@ -146,10 +147,7 @@ func load(file string) (results, error) {
 func save(file string, v any) error {
 	text, err := json.MarshalIndent(v, "", "\t")
 	if err == nil {
-		err = os.WriteFile(file+".new", append(text, '\n'), 0o644)
-	}
-	if err == nil {
-		err = os.Rename(file+".new", file)
+		err = durable.Replace(file, append(text, '\n'), 0o644)
 	}
 	if err != nil {
 		return fmt.Errorf("writing results: %w", err)

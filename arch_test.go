@@ -159,6 +159,7 @@ var testImports = map[string]string{
 	"node":                   "api internal/intercept internal/recovery p2p p2p/wire",
 	"p2p/membership":         "internal/transcript",
 	"dissemination/protocol": "coding internal/transcript",
+	"dissemination/fresh":    "coding",
 	"ledger":                 "internal/logline",
 	"ordering":               "ledger",
 	"ordering/wal":           "block/sig",

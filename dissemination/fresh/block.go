@@ -107,8 +107,8 @@ func (b *entry) retrySources() {
 // Proposed adds a block that this peer has produced. Txs describes the transactions of the block. If neighbours have
 // announced the block, and its body or its shards are missing, this peer's copy replaces theirs.
 func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, sending Sending) {
-	old := e.blocks[d.ID]
-	if d.Height <= e.tip.Height || old != nil && old.complete() && old.asShards == e.SendsShards(d) {
+	old, asShards := e.blocks[d.ID], e.SendsShards(d) && !sending.NoShards
+	if d.Height <= e.tip.Height || old != nil && old.complete() && old.asShards == asShards {
 		return
 	}
 	if old != nil {
@@ -119,7 +119,7 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 	b.setStage(Complete)
 	b.fill(d.BodyBytes)
 	b.facts.Via, b.plannedShards = arrival.Own, sending.PlannedShards
-	b.asShards = e.SendsShards(d)
+	b.asShards = asShards
 	if !b.asShards {
 		if e.pushOwn(now, b, txs) {
 			return
@@ -226,7 +226,7 @@ func (e *Engine) atHeight(height uint64) *entry {
 	return nil
 }
 
-// SendsShards reports whether this peer sends a block that it has produced as shards.
+// SendsShards reports whether this peer sends a block that it has produced as shards, unless Plan finds a faster way.
 func (e *Engine) SendsShards(d message.Block) bool { return d.Coded() }
 
 // ComesAsShards reports whether package spread obtains a known block, or has obtained it, as shards.

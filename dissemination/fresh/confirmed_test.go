@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"testing"
-	"time"
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
@@ -72,27 +71,6 @@ func TestPollDoesNotDisplaceAPull(t *testing.T) {
 	only[*message.Tip](t, e)
 	e.OnPull(at(101), "a", &message.Pull{Upto: Window})
 	only[*message.Announce](t, e)
-}
-
-func TestPushedTransactionsAreNotResentInAFullMesh(t *testing.T) {
-	for _, c := range []struct {
-		members        int
-		delay          time.Duration
-		pushed, resent bool
-	}{
-		{4, 50 * time.Millisecond, true, false},
-		{4, 50 * time.Millisecond, false, true},
-		{4, time.Millisecond, true, true}, // the block may overtake it
-		{1000, 50 * time.Millisecond, true, true},
-	} {
-		e := engine("a")
-		e.SetMembers(c.members)
-		e.SetPath("a", wire.Path{Delay: c.delay})
-		txs := []ProposedTx{{Arrived: at(0), Pushed: c.pushed}}
-		if e.MarkPooled(at(1), txs); txs[0].LikelyUnknown(at(1)) != c.resent {
-			t.Errorf("%+v: the transaction is resent: %v", c, !c.resent)
-		}
-	}
 }
 
 // A peer whose disk pauses keeps the next proposed blocks, and does not suggest to others that its chain is longer than it is.

@@ -198,6 +198,7 @@ type Engine struct {
 	pullAt         time.Time     // when the next periodic pull is due
 	gapAt          time.Time     // when to pull the gap; zero: there is no gap
 	postponed      postponed
+	listing        listing
 	treeTargets    func(time.Time, message.Block) ([]wire.PeerID, bool) // see SetTrees
 	pushes         pushes
 	effects        effect.List

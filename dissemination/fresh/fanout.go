@@ -15,9 +15,6 @@ const (
 	// A transaction is recent if it has been in the orderer's pool for less than recentAge. Other peers probably do
 	// not have recent transactions yet (a guess: the batching delay, and the time for a few hops of gossip).
 	recentAge = 100 * time.Millisecond
-	// pushedAge replaces recentAge in a full mesh for a transaction that a neighbour has sent to all peers, and includes the block's own
-	// way. The other peers received the transaction at the same time, and need this long at most to verify it in a group.
-	pushedAge = 30 * time.Millisecond
 	// maxPrefillBytes is the maximum total size of the transactions that the orderer prefills. In a large network the
 	// announcement goes to a dozen neighbours, and each neighbour relays the transactions that it lacked.
 	maxPrefillBytes = 16 << 10
@@ -44,19 +41,7 @@ type ProposedTx struct {
 	Routed  bool      // the transaction was sent only towards the orderers
 	Pushed  bool      // it came from another peer, not from this peer's clients
 
-	isPooled bool // see Engine.MarkPooled
-}
-
-// MarkPooled marks the transactions that the other peers of a full mesh will have when a block arrives that is sent now.
-func (e *Engine) MarkPooled(now time.Time, txs []ProposedTx) {
-	if !e.fullMesh() {
-		return
-	}
-	arrival := now.Add(e.Network(now).RoundTrip / 2)
-	for i := range txs {
-		t := &txs[i]
-		t.isPooled = t.Pushed && arrival.Sub(t.Arrived) >= pushedAge
-	}
+	isPooled bool // see Engine.Plan
 }
 
 // LikelyUnknown reports whether other peers probably lack the transaction.
@@ -70,7 +55,7 @@ func (t ProposedTx) LikelyUnknown(now time.Time) bool {
 // A larger block has too many routed ones.
 func (e *Engine) likelyUnknown(now time.Time, b *entry, txs []ProposedTx) prefill {
 	var out prefill
-	onlyRecent := !b.isSmall() || !e.fullMesh()
+	onlyRecent := !b.goesToAll() || !e.fullMesh()
 	for i, t := range txs {
 		if t.LikelyUnknown(now) && !(onlyRecent && t.Arrived.IsZero()) && (b.isSmall() || !t.Routed) {
 			out.add(uint32(i), t.Size, maxPrefillBytes)
@@ -132,7 +117,7 @@ func (e *Engine) relayCount(b *entry, from wire.PeerID) int {
 	switch {
 	case e.cfg.Fanout > 0:
 		return e.fanout()
-	case b.facts.Via == arrival.Own && (b.asShards || b.isSmall() && e.fullMesh()):
+	case b.facts.Via == arrival.Own && (b.asShards || b.goesToAll() && e.fullMesh()):
 		return len(e.peers)
 	case e.fromProducerToAll(b, from):
 		return extraAnnouncements
@@ -143,13 +128,16 @@ func (e *Engine) relayCount(b *entry, from wire.PeerID) int {
 // fromProducerToAll reports whether an announcement came from the block's producer, which has sent it to all other
 // peers, too.
 func (e *Engine) fromProducerToAll(b *entry, from wire.PeerID) bool {
-	isToAll := e.cfg.Fanout == 0 && (b.asShards || b.isSmall()) && e.fullMesh()
+	isToAll := e.cfg.Fanout == 0 && b.goesToAll() && e.fullMesh()
 	return isToAll && from != "" && from == e.orderers.Peers[b.block.Signer]
 }
 
 // isSmall reports whether the announcement of a block is so small that its producer can send it to all peers of a full
 // mesh, with all transactions. In networks without coding there are larger blocks, which are announced with an ID list.
 func (b *entry) isSmall() bool { return b.block.BodyBytes <= block.CodedAbove }
+
+// goesToAll reports whether the producer announces a block to all peers of a full mesh.
+func (b *entry) goesToAll() bool { return b.isSmall() || b.block.Coded() }
 
 // fullMesh reports whether all members are neighbours of each other.
 func (e *Engine) fullMesh() bool { return wire.FullMesh(e.members, len(e.peers), e.cfg.FullMeshMax) }

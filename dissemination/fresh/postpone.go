@@ -7,8 +7,9 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// Sending describes how this peer sends the shards of a block that it has produced. It is zero for a block without shards.
+// Sending describes how this peer sends the shards of a block that it has produced. It is zero for a block without coding.
 type Sending struct {
+	NoShards      bool          // the block is announced with its ID list: see Engine.Plan
 	PlannedShards int           // number of the body's leaves that are sent unrequested
 	Idle          []wire.PeerID // neighbours that relay no shards
 	IdleWait      time.Duration // how long the announcements to Idle wait, so that the shards leave before them

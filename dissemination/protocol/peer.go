@@ -287,9 +287,8 @@ func (p *Peer) Propose(now time.Time, b message.Block, txs []fresh.ProposedTx) b
 	if p.commits.occupied(b.Height) {
 		return false
 	}
-	p.fresh.MarkPooled(now, txs)
-	var sending fresh.Sending
-	if p.fresh.SendsShards(b) {
+	sending := fresh.Sending{NoShards: !p.fresh.Plan(now, b, txs)}
+	if !sending.NoShards {
 		p.spread.Forget(b.ID) // a neighbour may have announced the block
 		sending.PlannedShards = p.spread.Proposed(now, b, unpooledAtPeers(now, b, txs))
 		sending.Idle, sending.IdleWait = p.spread.IdleNeighbours(b.ID)

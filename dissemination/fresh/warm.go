@@ -1,0 +1,61 @@
+package fresh
+
+import (
+	"time"
+
+	"grapevine/dissemination/message"
+)
+
+// Shards take two trips, since they go through relays. If the pools of a full mesh hold a coded block's transactions, only its ID list has
+// to travel, and the producer can announce a short one to all peers in one trip.
+const (
+	// pushedAge replaces recentAge in a full mesh for a transaction that a neighbour has sent to all peers, and includes the block's own
+	// way. The other peers received the transaction at the same time, and need this long at most to verify it in a group.
+	pushedAge = 30 * time.Millisecond
+	// listedRate is the assumed rate of the producer's uplink in bytes a second: 50 Mbit/s. The announcements may take as long as the trip
+	// that they save, and have at most maxListedBytes together.
+	listedRate     = 50e6 / 8
+	maxListedBytes = 256 << 10
+	// shardsAfterMiss is the number of blocks that go as shards after many peers had to request transactions. A request takes a round
+	// trip, while parity replaces what pools lack (a guess).
+	shardsAfterMiss = 32
+)
+
+// listing is the state of the decision between an ID list and shards.
+type listing struct {
+	height uint64 // of the last coded block that was announced with its ID list
+	served uint64 // Stats.Served then
+	resume uint64 // blocks below this height go as shards
+}
+
+// Plan decides how a block that this peer has produced is sent. It marks the transactions that the other peers of a full mesh will have
+// when the block arrives, and reports whether the block goes as shards.
+func (e *Engine) Plan(now time.Time, d message.Block, txs []ProposedTx) (asShards bool) {
+	if !e.fullMesh() {
+		return d.Coded()
+	}
+	trip := e.Network(now).RoundTrip / 2
+	pooled, unknownBytes := 0, 0
+	for i := range txs {
+		t := &txs[i]
+		if t.isPooled = t.Pushed && now.Add(trip).Sub(t.Arrived) >= pushedAge; t.isPooled {
+			pooled++
+		} else {
+			unknownBytes += t.Size
+		}
+	}
+	if l := &e.listing; l.height > 0 {
+		if 4*int(e.stats.Served-l.served) > len(e.peers) {
+			l.resume = d.Height + shardsAfterMiss
+		}
+		l.height = 0
+	}
+	bytes := (d.IDListBytes + unknownBytes) * len(e.peers)
+	isShort := unknownBytes <= maxPrefillBytes && bytes <= min(int(trip.Seconds()*listedRate), maxListedBytes)
+	isNew := e.blocks[d.ID] == nil // a block that is sent again goes as shards, which need no pools
+	if !d.Coded() || !isShort || !isNew || 2*pooled <= len(txs) || d.Height < e.listing.resume || e.cfg.Fanout > 0 || e.cfg.Mode == PullOnly {
+		return d.Coded()
+	}
+	e.listing.height, e.listing.served = d.Height, e.stats.Served
+	return false
+}

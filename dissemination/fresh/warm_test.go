@@ -1,0 +1,98 @@
+package fresh
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"grapevine/block"
+	"grapevine/coding"
+	"grapevine/dissemination/effect"
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+func TestPushedTransactionsAreNotResentInAFullMesh(t *testing.T) {
+	for _, c := range []struct {
+		members        int
+		delay          time.Duration
+		pushed, resent bool
+	}{
+		{4, 50 * time.Millisecond, true, false},
+		{4, 50 * time.Millisecond, false, true},
+		{4, time.Millisecond, true, true}, // the block may overtake it
+		{1000, 50 * time.Millisecond, true, true},
+	} {
+		e := engine("a")
+		e.SetMembers(c.members)
+		e.SetPath("a", wire.Path{Delay: c.delay})
+		txs := []ProposedTx{{Arrived: at(0), Pushed: c.pushed}}
+		if e.Plan(at(1), message.Block{}, txs); txs[0].LikelyUnknown(at(1)) != c.resent {
+			t.Errorf("%+v: the transaction is resent: %v", c, !c.resent)
+		}
+	}
+}
+
+// meshProducer returns the engine of a producer with 29 neighbours.
+func meshProducer(delay time.Duration) *Engine {
+	e := New(Config{}, 1, start, block.Tip{})
+	for i := range 29 {
+		p := wire.PeerID(fmt.Sprint(i))
+		e.PeerUp(start, p, 0)
+		e.SetPath(p, wire.Path{Delay: delay})
+	}
+	return e
+}
+
+// codedBlock returns a block whose first transactions are from the producer's own clients.
+func codedBlock(height uint64, count, own int) (message.Block, []ProposedTx) {
+	txs := make([]ProposedTx, count)
+	for i := range txs {
+		txs[i] = ProposedTx{Arrived: at(0), Size: 250, Pushed: i >= own}
+	}
+	code := coding.Geometry{Symbol: 64, Leaf: 16, Data: 16, Parity: 16}
+	return message.Block{ID: blockID(byte(height)), Height: height, Txs: count, BodyBytes: 250 * count, IDListBytes: 8 * count, IDListCode: code, BodyCode: code}, txs
+}
+
+func TestWarmBlockWithAShortListNeedsNoShards(t *testing.T) {
+	for _, c := range []struct {
+		delay      time.Duration
+		txs, own   int
+		wantShards bool
+	}{
+		{50 * time.Millisecond, 100, 4, false},
+		{50 * time.Millisecond, 100, 60, true},
+		{50 * time.Millisecond, 2000, 0, true},
+		{100 * time.Microsecond, 100, 0, true},
+	} {
+		e := meshProducer(c.delay)
+		b, txs := codedBlock(1, c.txs, c.own)
+		asShards := e.Plan(at(40), b, txs)
+		if asShards != c.wantShards {
+			t.Fatalf("%+v: the block goes as shards: %v", c, asShards)
+		}
+		e.Proposed(at(40), b, txs, Sending{NoShards: !asShards})
+		send := e.Effects()[0].(effect.Send)
+		if m := send.Msg.(*message.Announce); len(send.To) != 29 || m.HasIDList == asShards || !asShards && len(m.PrefillIndexes) != c.own {
+			t.Errorf("%+v: %d neighbours get %+v", c, len(send.To), m)
+		}
+		if !e.Plan(at(2000), b, txs) {
+			t.Errorf("%+v: the block does not go as shards when it is sent again", c)
+		}
+	}
+}
+
+func TestBlocksGoAsShardsAfterPoolsLackedTransactions(t *testing.T) {
+	e := meshProducer(50 * time.Millisecond)
+	b, txs := codedBlock(1, 100, 0)
+	e.Proposed(at(0), b, txs, Sending{NoShards: !e.Plan(at(0), b, txs)})
+	for i := range 8 {
+		e.OnFetch(at(100), wire.PeerID(fmt.Sprint(i)), &message.Fetch{Block: b.ID, RequestID: 1, Indexes: []uint32{0}})
+	}
+	for height := uint64(2); height <= 2+shardsAfterMiss; height++ {
+		b, txs = codedBlock(height, 100, 0)
+		if got, want := e.Plan(at(200), b, txs), height < 2+shardsAfterMiss; got != want {
+			t.Errorf("block %d goes as shards: %v, want %v", height, got, want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -61,8 +62,13 @@ func adversaryCommand(p *processRunner) *cobra.Command {
 	cmd.Flags().DurationVar(&cfg.LeastP95, "p95", adversary.DefaultLeastP95, "p95 that is allowed in every case, even if the case calm is much faster")
 	out := cli.OutputFlag(cmd)
 	list := cmd.Flags().Bool("list", false, "list the cases, and run none")
+	isCrowd := cmd.Flags().Bool("crowd", false, "run the hostile peers of a case for another lab adversary, which starts this process")
+	cmd.Flags().Lookup("crowd").Hidden = true
 	p.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if *isCrowd {
+			return adversary.RunCrowd(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout())
+		}
 		if *list {
 			for _, c := range adversary.Cases() {
 				fmt.Fprintf(cmd.OutOrStdout(), "%-16s %s\n", c.Name, c.What)
@@ -72,6 +78,11 @@ func adversaryCommand(p *processRunner) *cobra.Command {
 		if cfg.Cases, err = selectCases(args); err != nil {
 			return err
 		}
+		self, err := os.Executable()
+		if err != nil {
+			return err
+		}
+		cfg.CrowdCommand = []string{self, "adversary", "--crowd"}
 		return p.withDir("lab-adversary-", func() error {
 			cfg.Network.Dir, cfg.Network.Binary, cfg.Network.Patience = p.dir, p.binary, p.timeout
 			if !out.IsJSON() {

@@ -5,6 +5,7 @@
 //
 //	cases.go    the cases, and hostile peers that are p2p hosts without a node
 //	rawpeer.go  hostile peers that speak libp2p directly, for messages that no p2p host sends
+//	process.go  the process in which a crowd of hostile peers runs
 //	leader.go   cases in which the leader of four orderers is faulty
 //	run.go      plays the cases, the calm one first, and returns a row with figures and breaches
 //	            for each

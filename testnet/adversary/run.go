@@ -27,6 +27,9 @@ type Config struct {
 	Rate     int           // transactions per second
 	// LeastP95 is the least upper bound on the p95. It applies if the bound from the calm case is lower.
 	LeastP95 time.Duration
+	// CrowdCommand is a program and its arguments that call RunCrowd. If it is empty, a crowd of hostile peers runs in this process,
+	// and distorts the measurement.
+	CrowdCommand []string
 }
 
 // DefaultLeastP95 is about the time of three blocks.
@@ -80,7 +83,7 @@ func Run(ctx context.Context, cfg Config, report func(Row)) (err error) {
 		err = errors.Join(err, ended)
 	}()
 	h := &honestNetwork{net: net, cfg: cfg}
-	if h.genesis, err = genesis.Load(filepath.Join(net.Peers[0].Home, "genesis.json")); err != nil {
+	if h.genesis, err = genesis.Load(h.genesisPath()); err != nil {
 		return err
 	}
 	for i, p := range net.Peers {
@@ -130,7 +133,7 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 		row.Undisturbed = millis(calm)
 	}
 	before := h.memory()
-	ids, stop, err := join(ctx, c, h.genesis, h.addrs)
+	ids, stop, err := h.join(ctx, c)
 	if err != nil {
 		return row, errors.Join(err, stop())
 	}
@@ -164,6 +167,18 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 		breach("the memory of a peer grew by %d MiB, want at most %d", row.Memory>>20, most>>20)
 	}
 	return h.finish(ctx, c, row, ids, stop)
+}
+
+func (h *honestNetwork) genesisPath() string {
+	return filepath.Join(h.net.Peers[0].Home, "genesis.json")
+}
+
+// join starts a case's hostile peers. Stop ends them.
+func (h *honestNetwork) join(ctx context.Context, c *Case) (ids []string, stop func() error, err error) {
+	if c.Peers >= crowd && len(h.cfg.CrowdCommand) > 0 {
+		return joinAsProcess(ctx, h.cfg.CrowdCommand, crowdOrder{c.Name, h.genesisPath(), h.addrs})
+	}
+	return join(ctx, c, h.genesis, h.addrs)
 }
 
 // finish stops a case's hostile peers, and adds the state of the honest ones to its row.

@@ -48,10 +48,11 @@ func (s *Spreader) withoutProbation(relays []wire.PeerID, bodyBytes int) []wire.
 	takes := func(relays int) time.Duration { // each relay sends its share to all peers
 		return time.Duration(float64(bodyBytes) * float64(len(s.peers)) / float64(relays) / s.pacer.rate * float64(time.Second))
 	}
-	if rest := without(func(*probation) bool { return true }); len(rest) > 0 && takes(len(rest))-takes(len(relays)) <= maxProbationCost {
+	isResponsive := func(p wire.PeerID) bool { return !s.byID[p].relay.silent }
+	if rest := without(func(*probation) bool { return true }); slices.ContainsFunc(rest, isResponsive) && takes(len(rest))-takes(len(relays)) <= maxProbationCost {
 		return rest
 	}
-	if rest := without(func(p *probation) bool { return p.hasWithheld }); len(rest) > 0 {
+	if rest := without(func(p *probation) bool { return p.hasWithheld }); slices.ContainsFunc(rest, isResponsive) {
 		return rest
 	}
 	return relays

@@ -87,3 +87,14 @@ func TestProbationYieldsToLargeBlocks(t *testing.T) {
 		t.Errorf("a small block has the relays %v, and a large one %v", small, large)
 	}
 }
+
+// Relays on probation are better than relays that no longer acknowledge shards.
+func TestProbationYieldsToSilentRelays(t *testing.T) {
+	s := open(producer, 1)
+	proposeCold(t, s, 1)
+	s.PeerUp(at(1500), "p01")
+	s.byID["p00"].relay.silent = true
+	if _, by := proposeCold(t, s, 2); by["p01"] < 40 {
+		t.Errorf("the leaves go to %v, want all data to p01", by)
+	}
+}

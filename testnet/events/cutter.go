@@ -13,7 +13,7 @@ import (
 type cutter struct {
 	adaptive cutting.Core
 	timed    *ordering.Cutter // nil: the scenario has no block_timeout
-	settle   time.Duration    // see ordering.CutterConfig
+	settle   time.Duration    // of timed: see ordering.CutterConfig
 	maxTxs   int              // of a full block
 	next     time.Time        // when to decide again; zero: never
 }
@@ -54,19 +54,24 @@ func (t *txDriver) cut(w *world) *simBlock {
 
 // decideAdaptive returns the transactions that a block may have now, if the network is ready for one.
 func (t *txDriver) decideAdaptive(w *world) []poolTx {
-	c, entries, now := t.cutter, t.peer.pool.entries, w.time()
-	if len(entries) == 0 {
+	c, pool, now := t.cutter, &t.peer.pool, w.time()
+	if len(pool.entries) == 0 {
 		return nil
 	}
-	pending := cutting.Pending{Txs: len(entries), Bytes: len(entries) * int(w.plan.Load.TxSize), Full: len(entries) >= c.maxTxs}
-	d := c.adaptive.Decide(now, pending, t.core.Network(now))
+	network := t.core.Network(now)
+	settle := c.adaptive.Settle(pool.oldest(w), network)
+	settled := pool.arrivedBy(w.now - int64(settle))
+	d := c.adaptive.Decide(now, cutting.Pending{Txs: len(settled), Bytes: len(settled) * int(w.plan.Load.TxSize), Full: len(settled) >= c.maxTxs}, network)
 	if d.Poll {
 		t.core.PollAll(now)
 	}
-	if c.next = d.Next; !d.Cut {
-		return nil
+	if d.Cut {
+		return settled
 	}
-	return entries
+	if c.next = d.Next; len(settled) < len(pool.entries) {
+		c.next = earliest(c.next, w.timeAt(pool.entries[len(settled)].at).Add(settle))
+	}
+	return nil
 }
 
 // decideTimed returns the settled transactions, if they fill a block or the time-out has passed.

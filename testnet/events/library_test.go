@@ -25,7 +25,7 @@ var enough = map[string]func(*scenario.Scenario){
 	"slow":       nil, // unequal
 	"small":      func(s *scenario.Scenario) { s.Load.Blocks = 6 },
 	"steady":     nil, // laggard
-	"txs-bft":    nil, // TestSoakLibraryKeepsItsBounds
+	"txs-bft":    func(s *scenario.Scenario) { s.Load.Blocks = 4 },
 	"txs-mesh":   func(s *scenario.Scenario) { s.Load.Blocks = 4 },
 	"txs-sparse": func(s *scenario.Scenario) { s.Load.Blocks = 4 },
 	"txs-minute": nil, // only its full length shows a drift

@@ -90,7 +90,7 @@ func TestLeastIntervalFollowsTheCostOfABlock(t *testing.T) {
 		{"many members", Network{Neighbours: 120, FullMesh: true}, one, 30 * ms},
 		{"long links", Network{Neighbours: 29, FullMesh: true, RoundTrip: 100 * ms}, one, 50 * ms},
 		{"very long links", Network{Neighbours: 29, FullMesh: true, RoundTrip: time.Minute}, one, maxInterval},
-		{"large network, small block", Network{Neighbours: 32, RoundTrip: 100 * ms}, one, 200 * ms},
+		{"large network, small block", Network{Neighbours: 32, RoundTrip: 100 * ms}, one, 100 * ms},
 		{"large network, large block", Network{Neighbours: 32, RoundTrip: 100 * ms}, Pending{Txs: 400, Bytes: 100_000}, 50 * ms},
 		{"large network, short links", Network{Neighbours: 32}, one, minRelayedInterval},
 		{"full block", Network{Neighbours: 32, RoundTrip: 100 * ms}, full, 0},

@@ -16,14 +16,15 @@ const (
 // leastInterval returns the least time from the last block to one with a body of the given size.
 //
 // In a full mesh a block costs each peer a few small messages. A transaction takes a round trip from its peer to all ledgers anyway, so
-// that half as much again is little to wait. In a large network each peer gets the announcement from a dozen neighbours, and each part of
-// the block has its own parity. There a small block waits for more transactions, for about as long as it takes to reach all peers.
+// that half as much again is little to wait. In a large network each peer gets the announcement from three neighbours, and each
+// block has its own parity. There a small block waits a round trip for more transactions. With 100 peers and 400 transactions a second,
+// two would save 8 % of the bytes and cost 75 ms, and a half would be no faster.
 func leastInterval(n Network, bytes int) time.Duration {
 	d := max(n.RoundTrip/2, time.Duration(n.Neighbours)*perNeighbour)
 	if !n.FullMesh && n.Neighbours > 0 {
 		d = max(d, minRelayedInterval)
 		if bytes < worthRelaying {
-			d = max(d, 2*n.RoundTrip)
+			d = max(d, n.RoundTrip)
 		}
 	}
 	return min(d, maxInterval)

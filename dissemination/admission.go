@@ -199,7 +199,9 @@ func (a *admission) onCommitted(now, createdAt time.Time, b *block.Block) {
 		return
 	}
 	latency := waited / time.Duration(committed) // mean commit latency
-	a.throttle.Committed(now, a.pool.LocalBytes().Committed, latency)
+	total := a.pool.LocalBytes().Committed
+	a.throttle.ShareOf(now, total, int(b.BodySize))
+	a.throttle.Committed(now, total, latency)
 	// Even without load, a transaction waits for the next block, and the block takes time to arrive at this peer. The
 	// rest of the latency is queueing delay, unless it was caused by an outage.
 	blockLatency := max(now.Sub(createdAt), 0) // the difference is negative if the producer's clock is ahead

@@ -129,6 +129,16 @@ func (a *Throttle) shrink(now time.Time, factor float64) {
 	a.lastDecrease = now
 }
 
+// ShareOf raises the initial window to this node's share of the load, as a block shows it. Share assumes that all nodes are busy, but often a
+// few gateways take all transactions, and slow start alone would make their clients wait for seconds. Total is as for Committed, which the
+// caller calls next.
+func (a *Throttle) ShareOf(now time.Time, total uint64, blockBytes int) {
+	if a.lastDecrease.IsZero() && a.used(now) && blockBytes > 0 {
+		share := float64(total-a.committed) / float64(blockBytes)
+		a.window = max(a.window, min(initialNodes*share, 1)*initialWindow)
+	}
+}
+
 // Committed records the commit latency of the last transactions. Total is the size of all transactions from this node's
 // clients that have been committed since the node started.
 func (a *Throttle) Committed(now time.Time, total uint64, latency time.Duration) {

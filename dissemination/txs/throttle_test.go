@@ -190,3 +190,17 @@ func TestThrottleGrowsWhileItIsUsed(t *testing.T) {
 		t.Errorf("after nine seconds without a block the window is %.0f, want at least %d", a.window, 8*initialWindow)
 	}
 }
+
+// In a large network a node that takes all load gets a full window with its first block, and one among many does not.
+func TestWindowFollowsTheShareOfTheLoad(t *testing.T) {
+	for blockBytes, want := range map[int]bool{minWindow: true, 500 * minWindow: false} {
+		a := NewThrottle(start)
+		a.Share(1000)
+		a.Fits(start, minWindow, 0)
+		a.ShareOf(at(300), minWindow, blockBytes)
+		a.Committed(at(300), minWindow, 300*time.Millisecond)
+		if got := a.Fits(at(300), minWindow, 10*minWindow); got != want {
+			t.Errorf("after a block of %d bytes, eleven initial windows fit: %v, want %v", blockBytes, got, want)
+		}
+	}
+}

@@ -67,7 +67,9 @@ func (in *intake) committed(w *world, b *simBlock, count int, waited time.Durati
 	if count == 0 {
 		return
 	}
-	in.throttle.Committed(now, uint64(max(in.accepted-in.g.peer.pool.own, 0)*b.txSize), waited)
+	total := uint64(max(in.accepted-in.g.peer.pool.own, 0) * b.txSize)
+	in.throttle.ShareOf(now, total, b.txs*b.txSize)
+	in.throttle.Committed(now, total, waited)
 	base := interval + now.Sub(made)
 	in.throttle.Queued(now, min(waited-base, made.Sub(in.resumedAt)), base)
 }

@@ -126,7 +126,7 @@ func (s *Spreader) overdue(b *entry) (at [stripes]time.Time) {
 		switch {
 		case s.fullMesh():
 			at[i] = allOverdue
-		case b.repair.firstShardAt.IsZero():
+		case b.repair.firstShardAt.IsZero() || b.isBundled(): // a stripe has about one bundle, so a pause of a hop is usual
 			at[i] = s.overdueAt(b, i)
 		default:
 			at[i] = deadline.Earliest(s.overdueAt(b, i), allOverdue)

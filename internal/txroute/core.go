@@ -214,8 +214,8 @@ func (c *Core) Tick(now time.Time) {
 	}
 	c.handleOverdue(now)
 	c.flights.expire(now)
-	for batch := c.batcher.Peek(now); len(batch) > 0; batch = c.batcher.Peek(now) {
-		c.publish(now, batch)
+	for i := 0; len(c.batcher.Peek(now)) > 0; i++ {
+		c.publish(now, c.batcher.Peek(now), i)
 	}
 	if deadline.Due(c.relay.deadline(), now) {
 		c.flushRelayed(now)

@@ -274,3 +274,13 @@ func TestRelayGathersTxs(t *testing.T) {
 		t.Errorf("%d messages, want at most 30", messages)
 	}
 }
+
+func TestBurstTakesSeveralRelays(t *testing.T) {
+	n := newNet(t, "ab", "bA", "ac", "cA", "ad", "de", "eA")
+	for i := range 4 {
+		n.peers["a"].Submit(n.now, []*block.Tx{testTx(i, txs.BatchBytes)})
+	}
+	n.run(time.Second)
+	n.wantStats("b", Stats{Relayed: 2})
+	n.wantStats("c", Stats{Relayed: 2})
+}

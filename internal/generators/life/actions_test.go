@@ -189,7 +189,7 @@ func (w *network) disconnect(s step) bool {
 
 // newcomer starts a new peer, and asks the administrators to admit it.
 func (w *network) newcomer(s step) bool {
-	if len(w.peers()) == maxPeers {
+	if len(w.peers()) == max(maxPeers, w.setup.Peers+1) {
 		return false
 	}
 	p := w.addPeer(variant(s.Arg, w.setup.Keeps...))

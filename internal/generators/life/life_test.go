@@ -33,6 +33,7 @@ type setup struct {
 	BFT             bool     // of the genesis
 	Permissioned    bool     // of the genesis
 	Coded           bool     // blocks are erasure-coded
+	Neighbours      int      // how many each peer selects, if the network is no full mesh
 	Lifetime        uint64   // max_lifetime of the genesis
 	MaxLifetime     uint64   // the administrators never set more
 	AnchorKeep      uint64   // in blocks; zero: all
@@ -125,6 +126,9 @@ func generate(seed uint64) (setup, []step) {
 	s.TimeoutMillis = variant(int(seed/2%4), nil, []int{300}, nil, []int{0, 300, 20})
 	if explore.UsesBFT(seed) {
 		steps = addBFT(rng, &s, steps)
+	}
+	if rng.IntN(4) == 0 { // transactions are routed, and blocks follow trees
+		s.Neighbours, s.Peers = 4, 9
 	}
 	return s, steps
 }

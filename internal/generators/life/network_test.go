@@ -22,6 +22,7 @@ import (
 	"grapevine/ordering"
 )
 
+// maxPeers is the limit for newcomers. A network that begins with as many peers can get one more.
 const maxPeers = 7
 
 // network is the peers of a life, and their links. Only the goroutine of the life changes it.

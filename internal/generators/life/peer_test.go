@@ -91,7 +91,7 @@ func (p *peer) address() string { return fmt.Sprintf("/ip4/%s/udp/4001/quic-v1",
 func (p *peer) config(proc *process) node.Config {
 	w := p.w
 	cfg := node.Config{
-		Genesis: w.genesis, Key: p.key, Dir: p.home.dir, Keep: p.keep, ResetLock: p.resetLock,
+		Genesis: w.genesis, Key: p.key, Dir: p.home.dir, Keep: p.keep, ResetLock: p.resetLock, Neighbours: w.setup.Neighbours,
 		Listen: []string{p.address()}, SourceIP: p.ip, Seed: 1 + w.seed<<16 + uint64(p.number)<<8 + p.starts,
 		ListenPacket: func(a *net.UDPAddr) (net.PacketConn, error) { return w.listen(p, a), nil },
 		Cutter:       ordering.CutterConfig{MaxTxs: variant(p.number, 0, 5000)},

@@ -93,7 +93,7 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 	for i, t := range b.Txs {
 		txs[i].Size = t.Size()
 		if at, isLocal, ok := l.cfg.Pool.Arrived(t.ID()); ok {
-			txs[i].Arrived, txs[i].Pushed = at, !isLocal
+			txs[i].Arrived, txs[i].Pushed = at, !isLocal && !l.gossiped.has(t.ID())
 		}
 	}
 	l.publisher.with(func(c *txroute.Core, _ time.Time) {

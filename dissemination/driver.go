@@ -153,6 +153,8 @@ type Driver struct {
 	pushed             *pushedTxs
 	publisher          *publisher
 	admission          *admission
+	isOrderer          atomic.Bool // the rules name this peer
+	gossiped           gossipedTxs
 	pacing             *pacing
 }
 

@@ -39,7 +39,6 @@ type loop struct {
 	commitQueue []*chain.Checked // blocks that wait for commitLoop, in height order
 	neighbours  []wire.PeerID
 	memberCount int  // number of members, including this peer; 0: unknown
-	isOrderer   bool // the rules name this peer
 	nextDeleted bool // no member has the next block any more: see SetNextBlockFound
 
 	knowsRefutations map[wire.PeerID]bool // the neighbours whose software can send and read them

@@ -46,7 +46,7 @@ func (p *pacing) Poll() {
 
 // updatePacing copies the core's view of the network, if this peer is an orderer.
 func (l *loop) updatePacing(now time.Time) {
-	if !l.isOrderer {
+	if !l.isOrderer.Load() {
 		return
 	}
 	view, p := l.core.Network(now), l.pacing

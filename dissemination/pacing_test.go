@@ -1,6 +1,7 @@
 package dissemination
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -10,7 +11,7 @@ import (
 
 func TestOrdererLearnsWhatItsNeighboursHave(t *testing.T) {
 	runHarness(t, func(d *harness) {
-		d.driver.inLoop(func(l *loop, _ time.Time) { l.isOrderer = true })
+		d.driver.isOrderer.Store(true)
 		if err := d.driver.Propose(d.t.Context(), d.block(d.txs(1))); err != nil {
 			t.Fatal(err)
 		}
@@ -52,6 +53,24 @@ func TestBlocksInFlightStopNoReconciliation(t *testing.T) {
 		}
 		if time.Sleep(recentBlock); !isBehindBy(CatchupGap) { // virtual
 			t.Error("the peer does not count as behind although its last block is old")
+		}
+	})
+}
+
+// What a neighbour has sent directly is in all pools by now. What came by GossipSub may still be on its way.
+func TestBlockBringsOnlyGossipedTransactions(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.driver.isOrderer.Store(true)
+		list := d.txs(2)
+		d.receive("a", &message.Txs{Txs: list[:1], Pushed: true})
+		d.driver.Validate(d.t.Context(), "b", message.Encode(&message.Txs{Txs: list, Pushed: true}))
+		time.Sleep(50 * time.Millisecond) // virtual
+		if err := d.driver.Propose(d.t.Context(), d.block(list)); err != nil {
+			t.Fatal(err)
+		}
+		sent := find[*message.Announce](d.settle(), "c")
+		if len(sent) != 1 || !slices.Equal(sent[0].PrefillIndexes, []uint32{1}) {
+			t.Errorf("the announcements are %+v, want one with the second transaction", sent)
 		}
 	})
 }

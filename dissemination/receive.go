@@ -169,6 +169,9 @@ func (d *Driver) Validate(_ context.Context, from wire.PeerID, data []byte) p2p.
 		return p2p.VerdictReject
 	}
 	d.metrics.message("gossip", "in", len(data))
+	if d.isOrderer.Load() { // before the pool has them, since a block may follow at once
+		d.gossiped.add(time.Now(), batch.Txs, func(id block.ID) bool { return !d.cfg.Pool.Has(id) })
+	}
 	received := &receivedTxs{from: from, txs: batch.Txs}
 	d.addPushedTxs(received)
 	switch {

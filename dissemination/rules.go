@@ -94,6 +94,6 @@ func (l *loop) setRules(r *chain.Rules) {
 		l.highestSigned.Store(0)
 	}
 	l.core.SetOrderers(o)
-	l.isOrderer = o.Has(l.cfg.Self)
-	l.core.SetPullHeaders(l.isOrderer)
+	l.isOrderer.Store(o.Has(l.cfg.Self))
+	l.core.SetPullHeaders(o.Has(l.cfg.Self))
 }

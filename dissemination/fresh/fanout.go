@@ -39,7 +39,7 @@ type ProposedTx struct {
 	Arrived time.Time // when the transaction entered the pool; zero: it never was in the pool
 	Size    int       // in bytes
 	Routed  bool      // the transaction was sent only towards the orderers
-	Pushed  bool      // it came from another peer, not from this peer's clients
+	Pushed  bool      // another peer has sent it directly, as it does to all its neighbours
 
 	isPooled bool // see Engine.Plan
 }

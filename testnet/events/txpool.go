@@ -16,9 +16,10 @@ type txPool struct {
 }
 
 type poolTx struct {
-	at     instant
-	number uint32
-	own    bool // it is in the journal
+	at       instant
+	number   uint32
+	own      bool // it is in the journal
+	gossiped bool // it came by GossipSub
 }
 
 // bitset is a set of small numbers. The zero value is empty.
@@ -46,7 +47,7 @@ func (w *world) addTxs(p *peer, txs []*block.Tx, own bool) (added int) {
 	for _, t := range txs {
 		if w.lacks(p, t.Nonce) {
 			p.pool.seen.add(t.Nonce)
-			p.pool.entries = append(p.pool.entries, poolTx{w.now, uint32(t.Nonce), own})
+			p.pool.entries = append(p.pool.entries, poolTx{at: w.now, number: uint32(t.Nonce), own: own})
 			added++
 		}
 	}

@@ -225,7 +225,7 @@ func (t *txDriver) proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
 	for i, tx := range b.body {
 		list[i].Size, list[i].Routed = b.txSize, t.router.IsRouted(tx.ID())
 		if e, ok := pooled[uint32(tx.Nonce)]; ok {
-			list[i].Arrived, list[i].Pushed = w.timeAt(e.at), !e.own
+			list[i].Arrived, list[i].Pushed = w.timeAt(e.at), !e.own && !e.gossiped
 		}
 	}
 	return list

@@ -38,7 +38,7 @@ func (e *Engine) Plan(now time.Time, d message.Block, txs []ProposedTx) (asShard
 	pooled, unknownBytes := 0, 0
 	for i := range txs {
 		t := &txs[i]
-		if t.isPooled = t.Pushed && now.Add(trip).Sub(t.Arrived) >= pushedAge; t.isPooled {
+		if t.isPooled = t.Pushed && !t.Routed && now.Add(trip).Sub(t.Arrived) >= pushedAge; t.isPooled {
 			pooled++
 		} else {
 			unknownBytes += t.Size

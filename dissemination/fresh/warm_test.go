@@ -96,3 +96,14 @@ func TestBlocksGoAsShardsAfterPoolsLackedTransactions(t *testing.T) {
 		}
 	}
 }
+
+// A peer with a busy uplink sends its transactions to the orderers alone, also in a full mesh.
+func TestRoutedTransactionsGoAsShards(t *testing.T) {
+	b, txs := codedBlock(1, 100, 0)
+	for i := range txs {
+		txs[i].Routed = true
+	}
+	if !meshProducer(50*time.Millisecond).Plan(at(40), b, txs) {
+		t.Error("the block is announced with its ID list, although no pool has its transactions")
+	}
+}

@@ -32,6 +32,10 @@ const (
 	rateShare = 0.75
 	// probeBytes is the size of the burst that is sent after a pause to measure the rate.
 	probeBytes = 64 << 10
+	// In stripes few relays get the burst, and their acknowledgements wait behind the shards that they relay. With a burst of probeBytes,
+	// the estimate is up to 30 % too low; with stripesProbeBytes, about 5 %, which stripesRateShare makes up for.
+	stripesProbeBytes = 2 * probeBytes
+	stripesRateShare  = 0.8
 	// measureEvery is the maximum interval between measurements of the rate while there are shards to send (a guess).
 	measureEvery = time.Second
 	// maxQueueing is the queueing delay above which the window shrinks. It equals CoDel's interval (RFC 8289 §4.3).
@@ -86,6 +90,7 @@ type pacer struct {
 	window        int           // maximum of inFlightBytes
 	rttEstimate                 // estimates how much longer an acknowledgement takes than the relay's minimum round-trip time
 
+	inStripes    bool          // the last block was sent along stripes
 	rate         float64       // estimated rate of the uplink, in bytes per second
 	previousRate float64       // value of rate before the current burst
 	nextSendAt   time.Time     // when the next batch may be sent at sendRate
@@ -182,7 +187,7 @@ func (s *Spreader) sendQueued(now time.Time) {
 			p.nextSendAt = earliest
 		}
 		batch.burst = false
-		if wait := p.nextSendAt.Sub(now); p.burstBytes < probeBytes { // the burst is sent without waiting
+		if wait := p.nextSendAt.Sub(now); p.burstBytes < p.burstSize() { // the burst is sent without waiting
 			batch.burst, batch.bytesAhead = true, p.burstBytes
 			p.burstBytes += batch.size
 		} else if wait > 0 {
@@ -208,6 +213,14 @@ func (s *Spreader) sendQueued(now time.Time) {
 		}
 		p.nextSendAt = p.nextSendAt.Add(time.Duration(float64(copies*batch.size) / p.sendRate() * float64(time.Second)))
 	}
+}
+
+// burstSize returns the size of the burst that measures the rate.
+func (p *pacer) burstSize() int {
+	if p.inStripes {
+		return stripesProbeBytes
+	}
+	return probeBytes
 }
 
 // drop removes the batches that match from the queue.
@@ -377,6 +390,9 @@ func (s *Spreader) medianRTT() time.Duration {
 // round-trip time, which keeps the window full, but at most rateShare of the uplink's rate.
 func (p *pacer) sendRate() float64 {
 	rate := rateShare * p.rate
+	if p.inStripes {
+		rate = stripesRateShare * p.rate
+	}
 	if p.medianRTT > 0 {
 		rate = min(rate, 1.25*float64(p.window)/p.medianRTT.Seconds())
 	}

@@ -61,6 +61,7 @@ type codedPart struct {
 	received   bitset // leaves received as shards
 	relayed    bitset // leaves relayed to all neighbours
 	detours    []int8 // for each leaf, how often this peer has relayed it along another stripe than its own; nil: never
+	owed       bitset // leaves that had not arrived when the part was complete, and that the children have not been sent; nil: none
 	pooled     bitset // data symbols that the pool has; nil: unknown
 	symbols    int    // number of data and parity symbols that this peer has, from shards and from the pool
 	checked    int    // symbols at the last check of the progress (rescue.go)
@@ -86,6 +87,27 @@ func (c *codedPart) missing(s coding.Span) (n int) {
 		}
 	}
 	return n
+}
+
+// owe adds leaves to owed.
+func (c *codedPart) owe(leaves []int) {
+	if c.owed == nil {
+		c.owed = newBitset(c.geometry.Leaves())
+	}
+	for _, leaf := range leaves {
+		c.owed.add(leaf)
+	}
+}
+
+// settle removes a span from owed, and reports whether any of its leaves was owed.
+func (c *codedPart) settle(s coding.Span) bool {
+	if c.owed == nil || !c.owed.any(s) {
+		return false
+	}
+	for i := range s.Leaves {
+		c.owed.remove(s.First + i)
+	}
+	return true
 }
 
 // addSpan adds received leaves.

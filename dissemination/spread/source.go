@@ -48,7 +48,7 @@ const (
 	// slowStripes is the minimum number of parity leaves of a cold block whose leaves travel along stripes. So a peer does
 	// not have to wait for the slowest stripes, whose latency is twice that of others. In a simulated network of 500 peers
 	// with 16 neighbours each, 99 % of the peers have 24 KiB after 210 ms, and without this parity after 266 ms; 192 KiB
-	// take 245 and 315 ms. Small blocks have parity for a third of their leaves only.
+	// take 245 and 315 ms. Small blocks have parity for a third of their leaves only. Large ones have it for an eighteenth, up to a leaf in each stripe.
 	slowStripes = 32
 	// decayBlocks is the number of blocks over which missingShare is averaged while it falls (a guess).
 	decayBlocks = 16
@@ -82,7 +82,7 @@ func (m *sendModel) plan(g coding.Geometry, unpooled Unpooled, viaStripes bool) 
 	}
 	spare := int(math.Ceil(m.lossShare * float64(data)))
 	if viaStripes {
-		spare = max(spare, min((data+2)/3, slowStripes))
+		spare = max(spare, min((data+2)/3, slowStripes), min(data/18, stripes))
 	}
 	return data + min(spare, parity)
 }
@@ -103,6 +103,7 @@ func (s *Spreader) Proposed(now time.Time, d message.Block, unpooled Unpooled) (
 	if s.cfg.PullOnly || len(relays) == 0 {
 		return 0
 	}
+	s.pacer.inStripes = !s.fullMesh()
 	s.pacer.begin(now)
 	if !s.fullMesh() && !s.isRootOrderer(b.forest) {
 		b.forest.scheduleAdvertise(now.Add(refuseChildrenAfter))

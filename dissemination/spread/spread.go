@@ -290,8 +290,9 @@ func (s *Spreader) OnShards(now time.Time, from wire.PeerID, m *message.Shards) 
 func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *message.Shards) {
 	s.lateAnswer(now, b, from, m)
 	s.closeRequests(now, b, m)
-	isExtra := m.Relay && m.Striped && s.isProducerOf(b, from.id) // the producer sends these leaves since many peers lack them
-	if !isExtra && !b.isDetour(m) {
+	isExtra := m.Relay && m.Striped && s.isProducerOf(b, from.id)            // the producer sends these leaves since many peers lack them
+	isAwaited := b.isDetour(m) || m.Striped && b.part(m.Part).settle(m.Span) // children in the stripe may lack the shards
+	if !isExtra && !isAwaited {
 		return
 	}
 	out := *m
@@ -299,7 +300,7 @@ func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *me
 	if isExtra {
 		s.relayShards(b, from.id, &out)
 	}
-	if b.isDetour(m) { // children in that stripe may lack the shards
+	if isAwaited {
 		s.relayAlongStripe(b, from.id, &out)
 	}
 }

@@ -140,7 +140,11 @@ func (s *Spreader) completeStripes(now time.Time, b *entry) {
 			missing[i], awaited = append(missing[i], leaf), awaited|1<<i
 		}
 		for i, leaves := range missing {
-			if len(leaves) == 0 || b.isSmooth() && s.overdueAt(b, i).After(now) {
+			if len(leaves) == 0 {
+				continue
+			}
+			if b.isSmooth() && s.overdueAt(b, i).After(now) {
+				b.part(part).owe(leaves)
 				continue
 			}
 			for n := range s.receivers(b.forest, i) {
@@ -154,7 +158,7 @@ func (s *Spreader) completeStripes(now time.Time, b *entry) {
 }
 
 // isSmooth reports whether a large cold block has arrived without repair. What has not arrived is then mostly the parity that was
-// sent last, which the children do not need either.
+// sent last, which few children need. So it is relayed only when it arrives, to those that are not complete by then.
 func (b *entry) isSmooth() bool {
 	return b.isCold() && b.body.geometry.DataLeaves() > maxBundledLeaves && b.repair.rounds == 0
 }

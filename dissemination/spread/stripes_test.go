@@ -328,6 +328,36 @@ func TestParentsThatDeliverNothingAreExcluded(t *testing.T) {
 	}
 }
 
+// The parity that follows the completion of a large block is relayed once, and only when it arrives.
+func TestLateLeavesAreRelayedOnce(t *testing.T) {
+	s, d := wide(9), described(t, 1, 1<<20)
+	for _, p := range names(8) {
+		s.OnStripes(start, p, claims(10))
+	}
+	run(s, 0, 200)
+	data := d.BodyCode.DataLeaves()
+	s.Announced(at(200), "p00", d, data+stripes, false)
+	b, late := s.entry(d.ID), data
+	for !s.byID["p00"].link.parentIn.has(b.stripeOf(message.PartBody, late)) {
+		late++
+	}
+	s.OnGraft(at(200), "p08", &message.Graft{Stripes: 1 << b.stripeOf(message.PartBody, late)})
+	for i := range data {
+		s.OnShards(at(201), "p00", leaf(d, i))
+	}
+	drained(s)
+	s.Completed(at(201), d.ID)
+	for step, want := range []int{0, 1, 0} {
+		list, _ := drained(s)
+		if shards, _ := only[*message.Shards](list); len(shards) != want {
+			t.Errorf("after %d copies of the leaf, %d messages with shards are sent, want %d", step, len(shards), want)
+		}
+		m := leaf(d, late)
+		m.Striped = true
+		s.OnShards(at(202), "p00", m)
+	}
+}
+
 // The producer assigns each stripe to one neighbour, and the stripes of a silent neighbour to others.
 func TestProducerAssignsStripes(t *testing.T) {
 	s := newSpreader(producer)

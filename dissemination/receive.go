@@ -178,7 +178,7 @@ func (d *Driver) Validate(_ context.Context, from wire.PeerID, data []byte) p2p.
 	case received.err != nil:
 		d.charge(from, received.err)
 		return p2p.VerdictReject
-	case received.added == 0 || received.unverified > 0:
+	case received.added == 0 || received.unverified > 0 || !isPlain(batch, data):
 		return p2p.VerdictIgnore
 	case d.relayLimit.exceeded(from) || d.relayLimit.exceeded(d.cfg.Self):
 		return p2p.VerdictIgnore
@@ -186,6 +186,12 @@ func (d *Driver) Validate(_ context.Context, from wire.PeerID, data []byte) p2p.
 	d.relayLimit.spend(from, senderRelayInterval)
 	d.relayLimit.spend(d.cfg.Self, relayInterval)
 	return p2p.VerdictAccept
+}
+
+// isPlain reports whether the encoding of a batch has only the fields that all releases know. GossipSub relays
+// a message unchanged, and an older peer would penalize the relay.
+func isPlain(batch *message.Txs, encoded []byte) bool {
+	return wire.FramedSize(len(encoded)) == message.Size(&message.Txs{Txs: batch.Txs, Pushed: batch.Pushed})
 }
 
 // ignoreGossip charges a neighbour that keeps sending while its gossip is ignored, since GossipSub keeps the ID of

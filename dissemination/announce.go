@@ -7,7 +7,6 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
-	"grapevine/internal/txroute"
 	"grapevine/p2p/wire"
 )
 
@@ -139,7 +138,7 @@ const earlyResetInterval = time.Second
 func (l *loop) noteSigned(now time.Time, h *block.Header) {
 	isHighest := h.Height > l.highestSigned.Load()
 	if h.Height > l.cfg.Ledger.Tip().Height {
-		l.publisher.with((*txroute.Core).BlockPending)
+		l.publisher.announced(h)
 	}
 	if isHighest {
 		l.highestSigner = h.Producer

@@ -248,7 +248,7 @@ func (d *Driver) finishCommit(before *chain.Rules, b *block.Block) {
 		d.rulesChanged(before, r, b.Tip())
 	}
 	d.cfg.Pool.Committed(time.Now(), b.Height, b.Txs)
-	d.publisher.committed(b, d.highestSigned.Load() <= b.Height)
+	d.publisher.committed(b)
 	d.admission.onCommitted(time.Now(), d.createdAt(b), b)
 	d.post(func(l *loop, now time.Time) { l.handleDurable(now, b) })
 }

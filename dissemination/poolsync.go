@@ -23,7 +23,7 @@ type poolSync struct {
 	post   func(event)
 
 	isBehind  func() bool // see Driver.isBehind
-	settleAge func() time.Duration
+	settleAge func(with wire.PeerID) time.Duration
 
 	answerLimit *rateLimit // limits answers to Inventory and Want
 	limits      func() block.Limits
@@ -151,11 +151,11 @@ func (d *Driver) isBehind() bool {
 // settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Later ones may
 // still be on their way, by gossip or towards the orderers. A new neighbour has missed that gossip: the result is then zero, so that the comparison considers
 // all transactions.
-func (p *poolSync) settledBy(now time.Time, isNew bool) time.Time {
+func (p *poolSync) settledBy(now time.Time, with wire.PeerID, isNew bool) time.Time {
 	if isNew {
 		return time.Time{}
 	}
-	return now.Add(-p.settleAge())
+	return now.Add(-p.settleAge(with))
 }
 
 // sendInventory sends the hashes of a range of the pool.
@@ -164,7 +164,7 @@ func (p reconciler) sendInventory(now time.Time, x txs.SendInventory) {
 		p.core.Skip(x.To)
 		return
 	}
-	hashes, covered := p.pool.InventoryBefore(x.Salt, p.settledBy(now, x.First), x.Low, math.MaxUint64, message.MaxHashes)
+	hashes, covered := p.pool.InventoryBefore(x.Salt, p.settledBy(now, x.To, x.First), x.Low, math.MaxUint64, message.MaxHashes)
 	p.core.InventorySent(x.To, covered)
 	p.send(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
 }
@@ -181,7 +181,7 @@ func (p *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
 		return
 	}
 	now := time.Now()
-	own, covered := p.pool.InventoryBefore(m.Salt, p.settledBy(now, p.isNew(now, from)), m.Low, m.High, message.MaxHashes)
+	own, covered := p.pool.InventoryBefore(m.Salt, p.settledBy(now, from, p.isNew(now, from)), m.Low, m.High, message.MaxHashes)
 	var missing []uint64
 	if p.pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
 		missing = p.pool.Unknown(m.Salt, difference(atMost(m.Hashes, covered), own))

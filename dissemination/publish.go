@@ -133,11 +133,11 @@ func (p *publisher) gossip(batch []*block.Tx) {
 	}
 }
 
-// settleAge returns the minimum age of the transactions that pool reconciliation considers.
-func (p *publisher) settleAge() time.Duration {
+// settleAge returns the minimum age of the transactions that pool reconciliation with a neighbour considers.
+func (p *publisher) settleAge(with wire.PeerID) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.core.SettleAge()
+	return p.core.SettleAge(with)
 }
 
 // stats returns the core's counters.
@@ -147,14 +147,16 @@ func (p *publisher) stats() txroute.Stats {
 	return p.core.Stats()
 }
 
-// committed passes a durable block to the core. IsLast means that no higher block has been announced.
-func (p *publisher) committed(b *block.Block, isLast bool) {
+// committed passes a durable block to the core.
+func (p *publisher) committed(b *block.Block) {
 	producer := p2p.PeerIDFromKey(b.Producer)
-	p.with(func(c *txroute.Core, now time.Time) {
-		if c.Committed(now, producer, b.Txs); !isLast {
-			c.BlockPending(now)
-		}
-	})
+	p.with(func(c *txroute.Core, now time.Time) { c.Committed(now, producer, b.Height, b.Txs) })
+}
+
+// announced passes the header of a block above the ledger to the core.
+func (p *publisher) announced(h *block.Header) {
+	producer := p2p.PeerIDFromKey(h.Producer)
+	p.with(func(c *txroute.Core, now time.Time) { c.Announced(now, producer, h.Height) })
 }
 
 // updateReach is called when the neighbours or the number of members have changed.

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/p2p"
@@ -83,5 +85,65 @@ func TestRoutedTxFallsBackToGossip(t *testing.T) {
 			t.Errorf("published %d batches with %d transactions, want the one that is not committed", d.published.Load(), fellBack)
 		}
 		d.wantNoCharge()
+	})
+}
+
+// A faulty orderer can sign a header that no block follows. The time until other blocks are committed then says nothing about blocks.
+func TestHeaderWithoutBlockDoesNotDelayFallback(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.joinLargeNetwork()
+		list := d.txs(2)
+		d.pool.Offer(time.Now(), list[:1])
+		d.receive("a", announce(d.distantBlock(1<<40)))
+		time.Sleep(time.Minute) // virtual
+		d.receive("a", announce(d.block(list[:1])))
+		time.Sleep(3 * time.Second) // virtual
+		d.pool.Offer(time.Now(), list[1:])
+		d.driver.Publish(list[1:])
+		time.Sleep(1100 * time.Millisecond) // virtual
+		if d.settle(); d.ledger.Tip().Height != 1 || d.published.Load() != 1 {
+			t.Errorf("%d batches were gossiped at height %d, want one after a second", d.published.Load(), d.ledger.Tip().Height)
+		}
+	})
+}
+
+// In a full mesh, reconciliation is the only way to the orderer for a transaction that it has missed, for example in a crash.
+func TestLateBlockDoesNotDelayReconciliation(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		list := d.txs(2)
+		late := d.block(list[:1])
+		time.Sleep(2 * time.Second) // virtual; the neighbours are no longer new
+		d.receive("a", announce(d.distantBlock(2)))
+		time.Sleep(2 * time.Second) // virtual
+		d.pool.Offer(time.Now(), list)
+		d.receive("a", announce(late))
+		time.Sleep(1600 * time.Millisecond) // virtual
+		if listed := find[*message.Inventory](d.receive("a", &message.Inventory{High: math.MaxUint64}), "a")[0].Hashes; len(listed) != 1 {
+			t.Errorf("the inventory has %d transactions, want the one that is not committed", len(listed))
+		}
+	})
+}
+
+// GossipSub relays a message unchanged, and peers of protocol versions before VersionRouting penalize the relay for a field that they do not know.
+func TestGossipWithOrderersIsNotRelayed(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		list := d.txs(3)
+		gossip := func(tx *block.Tx, field ...byte) p2p.Verdict {
+			plain := message.Encode(&message.Txs{Txs: []*block.Tx{tx}, Pushed: true})
+			_, _, tagSize := protowire.ConsumeTag(plain)
+			body, _ := protowire.ConsumeBytes(plain[tagSize:])
+			return d.driver.Validate(t.Context(), "a", protowire.AppendBytes(plain[:tagSize:tagSize], append(body, field...)))
+		}
+		const orderersTag = 3<<3 | byte(protowire.BytesType)
+		if gossip(list[0]) != p2p.VerdictAccept {
+			t.Error("a plain batch is not relayed")
+		}
+		if gossip(list[1], orderersTag, 8, 1, 2, 3, 4, 5, 6, 7, 8) == p2p.VerdictAccept {
+			t.Error("a batch with an orderer is relayed")
+		}
+		if gossip(list[2], orderersTag, 0) == p2p.VerdictAccept {
+			t.Error("a batch with an empty list of orderers is relayed")
+		}
+		d.settle()
 	})
 }

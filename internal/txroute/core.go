@@ -89,7 +89,7 @@ type Core struct {
 	uplink  txs.Uplink
 	relay   relayQueue
 	flights flights
-	timeout timeout
+	blocks  blockTime
 
 	effects []Effect
 	stats   Stats
@@ -171,40 +171,58 @@ func (c *Core) fullMesh() bool {
 }
 
 // Committed handles a block that is durable at this peer.
-func (c *Core) Committed(now time.Time, producer wire.PeerID, list []*block.Tx) {
-	c.timeout.blockCommitted(now)
+func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, list []*block.Tx) {
 	if c.table.setLeader(producer) {
+		c.blocks.pendingSince = time.Time{} // the former leader's blocks will not come
 		c.reroute(now)
 	}
-	oldest := c.flights.commit(list)
-	if oldest == nil {
-		return
+	c.blocks.committed(now, height)
+	for i, oldest := range c.flights.commit(list) {
+		if oldest == nil {
+			continue
+		}
+		latency := now.Sub(oldest.at)
+		c.flights.lists()[i].timeout.sample(now, latency)
+		if latency > minTimeout && c.table.markSlow(now, oldest.via, oldest.at) {
+			c.reroute(now)
+		}
 	}
-	latency := now.Sub(oldest.at)
-	c.timeout.sample(now, latency)
-	if latency > minTimeout && c.table.markSlow(now, oldest.via, oldest.at) {
-		c.reroute(now)
+	c.updateTimeouts(now)
+}
+
+func (c *Core) updateTimeouts(now time.Time) {
+	for _, w := range c.flights.lists() {
+		w.timeout.update(now, c.blocks.get(now))
 	}
 }
 
-// BlockPending records that a block above this peer's ledger has been announced. The driver also calls it after Committed if
-// another one has.
-func (c *Core) BlockPending(now time.Time) { c.timeout.blockPending(now) }
+// Announced handles the header of a block above this peer's ledger.
+func (c *Core) Announced(now time.Time, producer wire.PeerID, height uint64) {
+	if c.table.isLeader(producer) {
+		c.blocks.announced(now, height)
+	}
+}
 
 // IsRouted reports whether a transaction has come, or left, by routing. Most pools then lack it.
 func (c *Core) IsRouted(id block.ID) bool { return c.flights.byID[id] != nil }
 
-// SettleAge returns the minimum age of the transactions that pool reconciliation considers. Younger ones may still be on their way
-// to a block, or to this peer by gossip.
-func (c *Core) SettleAge() time.Duration { return txs.SettleAge + c.timeout.extra }
+// SettleAge returns the minimum age of the transactions that pool reconciliation with a neighbour considers. Younger ones may still be
+// on their way to a block, or to the neighbour by gossip. It grows with the time-out only while routed transactions wait, and never
+// for an orderer: every orderer is to have every transaction, and others can stretch the time-out.
+func (c *Core) SettleAge(with wire.PeerID) time.Duration {
+	var extra time.Duration
+	for _, w := range c.flights.lists() {
+		if w.oldest() != nil && !c.table.isOrderer(with) {
+			extra = max(extra, w.timeout.extra)
+		}
+	}
+	return txs.SettleAge + extra
+}
 
 // Deadline returns when Tick is due next; the zero time means never.
 func (c *Core) Deadline() time.Time {
-	at := deadline.Earliest(c.batcher.Deadline(), c.relay.deadline(), c.table.advertiseAt, c.table.forgiveAt, c.flights.expiry())
-	if f := c.flights.oldest(); f != nil {
-		at = deadline.Earliest(at, c.timeout.deadline(f.at))
-	}
-	return at
+	return deadline.Earliest(c.batcher.Deadline(), c.relay.deadline(), c.table.advertiseAt, c.table.forgiveAt,
+		c.flights.expiry(), c.flights.own.deadline(), c.flights.relayed.deadline())
 }
 
 // Tick handles the deadlines that have passed.

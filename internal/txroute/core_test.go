@@ -204,8 +204,11 @@ func TestOverloadCausesNoGossip(t *testing.T) {
 		for ; n.queueing < 3*time.Second; n.queueing += 30 * ms {
 			n.load("a", 100*ms)
 		}
-		if got := n.peers["A"].SettleAge(); got < 4*time.Second {
+		if got := n.peers["A"].SettleAge("b"); got < 4*time.Second {
 			t.Errorf("reconciliation would spread what has waited for %v at the orderer", got)
+		}
+		if got := n.peers["b"].SettleAge("A"); got != txs.SettleAge {
+			t.Errorf("an orderer learns only after %v of a transaction that it lacks", got)
 		}
 		n.wantCommitted(4 * time.Second)
 		n.wantStats("a", Stats{Routed: 100})
@@ -221,7 +224,7 @@ func TestOverloadCausesNoGossip(t *testing.T) {
 		n := newNet(t, "ab", "bA")
 		n.queueing = 3 * time.Second
 		n.load("a", 500*ms)
-		n.peers["a"].BlockPending(n.now)
+		n.peers["a"].Announced(n.now, "A", 1)
 		n.wantCommitted(4 * time.Second)
 		n.wantStats("a", Stats{Routed: 5})
 	})
@@ -283,4 +286,43 @@ func TestBurstTakesSeveralRelays(t *testing.T) {
 	n.run(time.Second)
 	n.wantStats("b", Stats{Relayed: 2})
 	n.wantStats("c", Stats{Relayed: 2})
+}
+
+// A neighbour decides when its transactions are committed: it routes them to nobody, and gives them to the leader later, or never.
+func TestNeighbourCannotStretchTheTimeout(t *testing.T) {
+	for name, waits := range map[string][]time.Duration{
+		"late":  {800 * ms, 1600 * ms, 3200 * ms},
+		"never": {-1100 * ms, -2100 * ms, -4100 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNet(t, "ax", "xA")
+			for i, wait := range waits {
+				list := []*block.Tx{testTx(100+i, 250)}
+				n.peers["a"].OnRouted(n.now, "x", []uint64{1}, list)
+				if n.run(wait.Abs()); wait > 0 {
+					n.peers["a"].Committed(n.now, "A", uint64(i+1), list)
+				}
+			}
+			n.peers["x"].hold = drop
+			n.submit("a")
+			n.wantCommitted(minTimeout + 5*delay)
+		})
+	}
+}
+
+func TestOnlyTheLeadersHeadersStretchTheTimeout(t *testing.T) {
+	n := newNet(t, "ax", "xA", "AB")
+	n.peers["x"].hold = drop
+	n.peers["a"].Announced(n.now, "B", 1)
+	n.submit("a")
+	n.wantCommitted(minTimeout + 5*delay)
+
+	n = newNet(t, "ax", "xA", "AB")
+	n.peers["x"].hold = drop
+	n.peers["a"].Announced(n.now, "A", 1000)
+	n.run(time.Second)
+	n.leader = "B"
+	n.peers["a"].Committed(n.now, "B", 1, nil)
+	n.submit("a")
+	n.wantCommitted(minTimeout + 5*delay)
 }

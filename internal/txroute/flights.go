@@ -35,15 +35,51 @@ type flight struct {
 
 func (f *flight) isWaiting() bool { return !f.retired && !f.ended }
 
+// waitList has flights that wait for their block, and their time-out. Those of this peer's clients and those of other peers are kept
+// apart: a neighbour can choose when its transactions are committed, and must not decide when this peer's own are gossiped.
+type waitList struct {
+	flights []*flight // the first one is waiting, after oldest has been called
+	timeout timeout
+}
+
+// deadline returns when the oldest flight is overdue; zero means never.
+func (w *waitList) deadline() time.Time {
+	if f := w.oldest(); f != nil {
+		return w.timeout.deadline(f.at)
+	}
+	return time.Time{}
+}
+
+// oldest returns the flight that has waited for the longest time, or nil.
+func (w *waitList) oldest() *flight {
+	for len(w.flights) > 0 && !w.flights[0].isWaiting() {
+		w.flights[0], w.flights = nil, w.flights[1:]
+	}
+	if len(w.flights) == 0 {
+		return nil
+	}
+	return w.flights[0]
+}
+
 // flights tracks routed transactions. Its lists are in order of time, and may contain flights that have ended.
 type flights struct {
 	byID         map[block.ID]*flight
-	waiting      []*flight // the first one is waiting, after oldest has been called
+	own, relayed waitList
 	retired      []*flight
 	relayedBytes int
 }
 
 func newFlights() flights { return flights{byID: map[block.ID]*flight{}} }
+
+func (s *flights) lists() [2]*waitList { return [2]*waitList{&s.own, &s.relayed} }
+
+// listOf returns the index of a flight's list in lists.
+func listOf(f *flight) int {
+	if f.from == nil {
+		return 0
+	}
+	return 1
+}
 
 // hasRoom reports whether a neighbour may add a transaction. One that has none may add any, since transactions can be large.
 func (s *flights) hasRoom(n *neighbour, size int) bool {
@@ -56,7 +92,8 @@ func (s *flights) add(f *flight) {
 	if old := s.byID[f.id]; old != nil {
 		s.end(old)
 	}
-	s.byID[f.id], s.waiting = f, append(s.waiting, f)
+	w := s.lists()[listOf(f)]
+	s.byID[f.id], w.flights = f, append(w.flights, f)
 	if f.from != nil {
 		f.from.relayedBytes += f.size
 		s.relayedBytes += f.size
@@ -72,17 +109,6 @@ func (s *flights) end(f *flight) {
 	}
 }
 
-// oldest returns the flight that has waited for the longest time, or nil.
-func (s *flights) oldest() *flight {
-	for len(s.waiting) > 0 && !s.waiting[0].isWaiting() {
-		s.waiting[0], s.waiting = nil, s.waiting[1:]
-	}
-	if len(s.waiting) == 0 {
-		return nil
-	}
-	return s.waiting[0]
-}
-
 // retire ends the wait for a transaction, and returns it if this peer is its origin.
 func (s *flights) retire(f *flight) (own *block.Tx) {
 	own, f.own, f.retired = f.own, nil, true
@@ -90,15 +116,15 @@ func (s *flights) retire(f *flight) (own *block.Tx) {
 	return own
 }
 
-// commit ends the flights of a block's transactions, and returns the oldest one that was waiting, or nil.
-func (s *flights) commit(list []*block.Tx) (oldest *flight) {
+// commit ends the flights of a block's transactions, and returns for each of lists the oldest one that was waiting, or nil.
+func (s *flights) commit(list []*block.Tx) (oldest [2]*flight) {
 	for _, t := range list {
 		if len(s.byID) == 0 {
 			break
 		}
 		if f := s.byID[t.ID()]; f != nil {
-			if f.isWaiting() && (oldest == nil || f.at.Before(oldest.at)) {
-				oldest = f
+			if i := listOf(f); f.isWaiting() && (oldest[i] == nil || f.at.Before(oldest[i].at)) {
+				oldest[i] = f
 			}
 			s.end(f)
 		}

@@ -148,7 +148,7 @@ func (n *testNet) addToPool(id wire.PeerID, list []*block.Tx) {
 			n.latency[t.ID()] = n.now.Sub(n.submitted[t.ID()])
 		}
 		for _, p := range n.peers {
-			p.Committed(n.now, id, list)
+			p.Committed(n.now, id, uint64(len(n.latency)), list)
 		}
 	})
 }

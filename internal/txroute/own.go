@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
 )
@@ -23,7 +24,7 @@ func (c *Core) Received(bytes int) { c.uplink.Received(bytes) }
 func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	// Changes of the rules and markers are rare, and often the remedy for a faulty orderer.
 	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
-	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !c.timeout.isSuspended(now)
+	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !c.flights.own.timeout.isSuspended(now)
 	m := &message.Txs{Txs: batch, Pushed: true}
 	switch {
 	case canRoute && !c.fullMesh():
@@ -78,19 +79,22 @@ func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 // handleOverdue gossips the transactions of this peer's clients that no block has brought in time, and avoids the next hops of all
 // overdue transactions.
 func (c *Core) handleOverdue(now time.Time) {
-	c.timeout.update(now)
+	c.updateTimeouts(now)
 	var own []*block.Tx
 	isRerouted := false
-	for f := c.flights.oldest(); f != nil && !c.timeout.deadline(f.at).After(now); f = c.flights.oldest() {
-		t := c.flights.retire(f)
-		if !c.inPool(f.id) {
-			continue
+	for _, w := range c.flights.lists() {
+		for deadline.Due(w.deadline(), now) {
+			f := w.oldest()
+			t := c.flights.retire(f)
+			if !c.inPool(f.id) {
+				continue
+			}
+			if t != nil {
+				own = append(own, t)
+			}
+			w.timeout.failed(now, f.at)
+			isRerouted = c.table.strike(now, f.via, f.at) || isRerouted
 		}
-		if t != nil {
-			own = append(own, t)
-		}
-		c.timeout.failed(now, f.at, t != nil)
-		isRerouted = c.table.strike(now, f.via, f.at) || isRerouted
 	}
 	c.fallBack(own)
 	if isRerouted {
@@ -103,7 +107,7 @@ func (c *Core) inPool(id block.ID) bool { return c.cfg.InPool == nil || c.cfg.In
 // fallBackIf gossips the routed transactions of this peer's clients whose way is known to have failed.
 func (c *Core) fallBackIf(hasFailed func(*flight) bool) {
 	var own []*block.Tx
-	for _, f := range c.flights.waiting {
+	for _, f := range slices.Concat(c.flights.own.flights, c.flights.relayed.flights) {
 		if f.isWaiting() && hasFailed(f) {
 			if t := c.flights.retire(f); t != nil && c.inPool(f.id) {
 				own = append(own, t)

@@ -107,6 +107,14 @@ func (t *table) setLeader(id wire.PeerID) bool {
 	return true
 }
 
+func (t *table) isLeader(id wire.PeerID) bool {
+	return len(t.orderers) > 0 && t.orderers[t.leader].id == id
+}
+
+func (t *table) isOrderer(id wire.PeerID) bool {
+	return slices.ContainsFunc(t.orderers, func(d destination) bool { return d.id == id })
+}
+
 func (t *table) reachesLeader() bool {
 	return len(t.orderers) > 0 && t.orderers[t.leader].hops < noRoute
 }
@@ -163,7 +171,7 @@ func (t *table) hopsVia(n *neighbour, d *destination) int {
 		return noRoute
 	}
 	strikes := n.strikes
-	if n == t.slow || n.id == t.orderers[t.leader].id { // other orderers watch the leader, and must not depend on it
+	if n == t.slow || t.isLeader(n.id) { // other orderers watch the leader, and must not depend on it
 		strikes++
 	}
 	return min(n.advertised[i].Hops+1+strikes*strikeHops, noRoute)

@@ -22,9 +22,8 @@ const (
 // to their load. So the time-out follows the latency, and doubles after each failure, as TCP's does (RFC 6298). As there, a transaction
 // that has been sent again is not measured (Karn's algorithm).
 type timeout struct {
-	latency, blockTime peak
-	pendingSince       time.Time     // since when this peer waits for an announced block; zero: it does not
-	extra              time.Duration // by how much the estimates exceed minTimeout
+	latency peak
+	extra   time.Duration // by how much the estimates exceed minTimeout
 
 	failures       int
 	failedAt       time.Time
@@ -51,11 +50,7 @@ func (p *peak) get(now time.Time) time.Duration {
 }
 
 // update computes extra.
-func (t *timeout) update(now time.Time) {
-	blockTime := t.blockTime.get(now)
-	if !t.pendingSince.IsZero() {
-		blockTime = max(blockTime, now.Sub(t.pendingSince))
-	}
+func (t *timeout) update(now time.Time, blockTime time.Duration) {
 	t.extra = min(max(latencyFactor*t.latency.get(now), blockFactor*blockTime, minTimeout), maxTimeout) - minTimeout
 }
 
@@ -73,31 +68,16 @@ func (t *timeout) deadline(sent time.Time) time.Time {
 func (t *timeout) sample(now time.Time, latency time.Duration) {
 	t.failures = 0
 	t.latency.add(now, latency)
-	t.update(now)
 }
 
 // failed records that a transaction is overdue. Those that left before the last failure share its cause.
-func (t *timeout) failed(now, sent time.Time, own bool) {
+func (t *timeout) failed(now, sent time.Time) {
 	if !sent.Before(t.failedAt) {
 		t.failures, t.failedAt = t.failures+1, now
 	}
-	if own && t.failures >= maxFailures {
+	if t.failures >= maxFailures {
 		t.suspendedUntil = now.Add(suspension)
 	}
 }
 
 func (t *timeout) isSuspended(now time.Time) bool { return now.Before(t.suspendedUntil) }
-
-func (t *timeout) blockPending(now time.Time) {
-	if t.pendingSince.IsZero() {
-		t.pendingSince = now
-	}
-}
-
-func (t *timeout) blockCommitted(now time.Time) {
-	if !t.pendingSince.IsZero() {
-		t.blockTime.add(now, min(now.Sub(t.pendingSince), maxTimeout/blockFactor))
-	}
-	t.pendingSince = time.Time{}
-	t.update(now)
-}

@@ -260,7 +260,7 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 		g.core.Receive(w.time(), from.id, m, g.pool(w, m.Block))
 		g.announced(w, m.Block.ID)
 		if g.txs != nil {
-			g.txs.noteAnnounced(w, m.Block.Height)
+			g.txs.noteAnnounced(w, w.blocksByID[m.Block.ID])
 		}
 		return
 	case *message.Fetch:

@@ -19,10 +19,10 @@ func (t *txDriver) isBehind(other *peer) bool { return other.tip.Height > t.peer
 
 // inventory returns the hashes of the pool in a range, and the end of the range that they cover. It omits the transactions that may still be on
 // their way to a neighbour, unless that is new.
-func (t *txDriver) inventory(w *world, isNew bool, low, high uint64) (hashes []uint64, covered uint64) {
+func (t *txDriver) inventory(w *world, with *peer, isNew bool, low, high uint64) (hashes []uint64, covered uint64) {
 	entries := t.peer.pool.entries
 	if !isNew {
-		entries = t.peer.pool.arrivedBy(w.now - int64(t.router.SettleAge()))
+		entries = t.peer.pool.arrivedBy(w.now - int64(t.router.SettleAge(with.id)))
 	}
 	for _, e := range entries {
 		if n := uint64(e.number); low <= n && n <= high {
@@ -46,7 +46,7 @@ func (t *txDriver) reconcile(w *world) bool {
 				t.reconciler.Skip(x.To)
 				continue
 			}
-			hashes, covered := t.inventory(w, x.First, x.Low, math.MaxUint64)
+			hashes, covered := t.inventory(w, to, x.First, x.Low, math.MaxUint64)
 			t.reconciler.InventorySent(x.To, covered)
 			t.reply(w, to, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
 		case txs.RequestTxs:
@@ -61,7 +61,7 @@ func (t *txDriver) onInventory(w *world, from *peer, m *message.Inventory) {
 	var own, missing []uint64
 	covered := m.High
 	if !t.isBehind(from) {
-		own, covered = t.inventory(w, w.time().Sub(t.connectedAt[from]) < txs.SettleAge, m.Low, m.High)
+		own, covered = t.inventory(w, from, w.time().Sub(t.connectedAt[from]) < txs.SettleAge, m.Low, m.High)
 		missing = slices.DeleteFunc(slices.Clone(m.Hashes), func(n uint64) bool { return n > covered || !w.lacks(t.peer, n) })
 	}
 	t.reconciler.OnInventory(w.time(), from.id, m.Salt, m.Reply, missing)

@@ -18,7 +18,6 @@ type txDriver struct {
 	world       *world
 	intake      intake
 	router      *txroute.Core
-	highest     uint64 // the greatest height that has been announced
 	reconciler  *txs.Reconciler
 	cutter      *cutter             // nil: the peer is no orderer
 	mesh        []*peer             // the neighbours in GossipSub's mesh
@@ -195,10 +194,9 @@ func (t *txDriver) addPushed(w *world, batch []*block.Tx) int {
 }
 
 // noteAnnounced records that a block has been announced.
-func (t *txDriver) noteAnnounced(w *world, height uint64) {
-	if height > max(t.highest, t.peer.tip.Height) {
-		t.highest = height
-		t.router.BlockPending(w.time())
+func (t *txDriver) noteAnnounced(w *world, b *simBlock) {
+	if b.height > t.peer.tip.Height {
+		t.router.Announced(w.time(), b.producer.id, b.height)
 	}
 }
 
@@ -207,9 +205,7 @@ func (t *txDriver) committed(w *world, b *simBlock) {
 	w.users.durable(w, t.peer, b)
 	count, waited := w.removeCommitted(t.peer)
 	t.intake.committed(w, b, count, waited)
-	if t.router.Committed(w.time(), b.producer.id, b.body); t.highest > b.height {
-		t.router.BlockPending(w.time())
-	}
+	t.router.Committed(w.time(), b.producer.id, b.height, b.body)
 	if t.cutter != nil {
 		t.cutter.appended(w, t.peer)
 	}

@@ -1,0 +1,44 @@
+package txroute
+
+import "time"
+
+// blockTime estimates how long the leader's blocks take from their announcement to this peer's ledger.
+//
+// A header does not prove that a block follows: its orderer may be faulty, or crash. So a header counts for at most maxTimeout, and only
+// while its orderer leads. The leader could as well delay its blocks, and the other orderers watch it.
+type blockTime struct {
+	recent       peak
+	pendingSince time.Time // since when this peer waits for an announced block; zero: it does not
+	highest      uint64    // the greatest height that is announced
+	announcedAt  time.Time // when that height was announced
+}
+
+func (b *blockTime) isPending(now time.Time) bool {
+	return !b.pendingSince.IsZero() && now.Sub(b.announcedAt) < maxTimeout
+}
+
+func (b *blockTime) get(now time.Time) time.Duration {
+	if b.isPending(now) {
+		return max(b.recent.get(now), now.Sub(b.pendingSince))
+	}
+	return b.recent.get(now)
+}
+
+func (b *blockTime) announced(now time.Time, height uint64) {
+	if !b.isPending(now) {
+		b.pendingSince, b.highest = now, 0
+	}
+	if height > b.highest {
+		b.highest, b.announcedAt = height, now
+	}
+}
+
+func (b *blockTime) committed(now time.Time, height uint64) {
+	if !b.isPending(now) {
+		return
+	}
+	b.recent.add(now, min(now.Sub(b.pendingSince), maxTimeout/blockFactor))
+	if b.pendingSince = now; height >= b.highest {
+		b.pendingSince = time.Time{}
+	}
+}

@@ -29,7 +29,7 @@ func (e *Engine) SetPath(p wire.PeerID, path wire.Path) {
 // PollAll asks all neighbours that may be behind for the heights of their chains. Network uses the answers.
 func (e *Engine) PollAll(now time.Time) {
 	for _, n := range e.peers {
-		if n.tip >= e.tip.Height || !e.counts(n) {
+		if n.tip >= e.tip.Height {
 			continue
 		}
 		if n.asked.since.IsZero() || n.tip > n.asked.tip {
@@ -47,11 +47,24 @@ func (e *Engine) counts(n *neighbour) bool { return n.preferred || e.preferred =
 
 // Network returns what an orderer needs to know of its neighbours to pace its blocks. A height is confirmed unless half of the peers, this one
 // included, lack it. So a minority has no influence, whatever it claims. Neighbours that catch up or have stalled count as up to date.
+//
+// The preferred neighbours may be a minority too, and the others one attacker. So only what holds for both all and the preferred ones delays
+// a block.
 func (e *Engine) Network(now time.Time) cutting.Network {
-	view := cutting.Network{Neighbours: len(e.peers), FullMesh: e.fullMesh(), Confirmed: e.tip.Height, Sealed: e.orderers.NeedSeal}
+	view := cutting.Network{Neighbours: len(e.peers), FullMesh: e.fullMesh(), Sealed: e.orderers.NeedSeal}
+	view.Confirmed, view.RoundTrip = e.medians(now, func(*neighbour) bool { return true })
+	if e.preferred > 0 && e.preferred < len(e.peers) {
+		confirmed, roundTrip := e.medians(now, e.counts)
+		view.Confirmed, view.RoundTrip = max(view.Confirmed, confirmed), min(view.RoundTrip, roundTrip)
+	}
+	return view
+}
+
+// medians returns the confirmed height and the round trip of the neighbours that pass a filter.
+func (e *Engine) medians(now time.Time, pass func(*neighbour) bool) (confirmed uint64, roundTrip time.Duration) {
 	tips, delays := make([]uint64, 0, len(e.peers)), make([]time.Duration, 0, len(e.peers))
 	for _, n := range e.peers {
-		if !e.counts(n) {
+		if !pass(n) {
 			continue
 		}
 		tip := min(n.tip, e.tip.Height)
@@ -61,10 +74,10 @@ func (e *Engine) Network(now time.Time) cutting.Network {
 		}
 		tips, delays = append(tips, tip), append(delays, n.delay)
 	}
-	if len(tips) > 0 {
-		slices.Sort(tips)
-		slices.Sort(delays)
-		view.Confirmed, view.RoundTrip = tips[len(tips)/2], 2*delays[(len(delays)-1)/2]
+	if len(tips) == 0 {
+		return e.tip.Height, 0
 	}
-	return view
+	slices.Sort(tips)
+	slices.Sort(delays)
+	return tips[len(tips)/2], 2 * delays[(len(delays)-1)/2]
 }

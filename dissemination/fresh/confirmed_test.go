@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"testing"
+	"time"
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
@@ -88,5 +89,19 @@ func TestProposalsAreQueuedWhileThePeerIsBehind(t *testing.T) {
 	announced := messages[*message.Announce](e.Effects())
 	if len(announced) != 2*2*MaxUnsealedHeights {
 		t.Errorf("%d announcements, want one by push and one by pull for two blocks at each of %d heights", len(announced), MaxUnsealedHeights)
+	}
+}
+
+// All peers have dialled the orderer, and only one has delivered a transaction, so that it alone is preferred.
+func TestOnlyPreferredNeighbourDoesNotSetThePace(t *testing.T) {
+	e := ordererAt100(70, 99, 99, 99)
+	e.Prefer("0")
+	e.SetPath("0", wire.Path{Delay: time.Second})
+	e.PollAll(at(0))
+	if polls := messages[*message.Pull](e.Effects()); len(polls) != 4 {
+		t.Errorf("%d neighbours are polled, want all 4", len(polls))
+	}
+	if got := e.Network(at(0)); got.Confirmed != 99 || got.RoundTrip != 0 {
+		t.Errorf("height %d is confirmed, and the round trip is %v: want 99 and 0s, as most neighbours have", got.Confirmed, got.RoundTrip)
 	}
 }

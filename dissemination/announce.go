@@ -56,10 +56,15 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 	}
 	var matched []*block.Tx
 	if first && h.Height > d.cfg.Ledger.Tip().Height {
-		matched = d.cfg.Pool.Match(h.ShortKey(), m.IDList[:int(h.TxCount)*block.ShortSize])
+		matched = d.matchPool(m)
 	}
 	d.post(func(l *loop, now time.Time) { l.handleAnnounce(now, from, m, first, matched) })
 	return nil
+}
+
+// matchPool returns the pool's transactions by their index in the ID list of an announcement.
+func (d *Driver) matchPool(m *message.Announce) []*block.Tx {
+	return d.cfg.Pool.Match(m.Header.ShortKey(), m.IDList[:int(m.Header.TxCount)*block.ShortSize])
 }
 
 // checkMerkleCap checks an announcement whose ID list and body arrive as shards.
@@ -112,6 +117,10 @@ func (d *Driver) loadCommitted(h *block.SignedHeader) bool {
 func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool, matched []*block.Tx) {
 	if first {
 		l.noteSigned(now, &m.Header.Header)
+	}
+	if l.core.ReplacesShards(from, m) && l.displace(now, m.Block.ID) {
+		l.drain(now) // the table forgets the block before it is added again
+		first, matched = true, l.matchPool(m)
 	}
 	if !l.recordAnnounce(now, from, m, first, matched) {
 		return

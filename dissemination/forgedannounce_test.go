@@ -10,6 +10,8 @@ import (
 	"grapevine/coding"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
+	"grapevine/genesis"
+	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
@@ -140,5 +142,24 @@ func TestWaitingShardsOfABlockThatLosesItsShortID(t *testing.T) {
 		if sent := find[*message.Shards](d.settle(), "b"); len(sent) > 0 {
 			t.Errorf("the peer sends %d messages with shards", len(sent))
 		}
+	})
+}
+
+// The producer sends no shards of a block that it announces with the ID list, and no peer serves any. A neighbour that is the first to
+// announce the block, and without the list, must not leave this peer waiting for shards. Other neighbours' lists replace no shards.
+func TestProducersIDListReplacesShards(t *testing.T) {
+	runHarnessWith(t, harnessConfig{coding: genesis.ReedSolomon, seed: 1, poolMax: 100}, func(d *harness) {
+		producer, txs := p2p.PeerIDFromKey(d.orderer.Public()), d.codedTxs(20)
+		d.driver.PeerUp(producer, wire.Hello{})
+		d.push("b", txs[1:]...)
+		b := d.block(txs)
+		d.receive("a", announceShards(b, 0))
+		if d.receive("b", announce(b, 0)); d.driver.blocks.coded(message.ShortID(b.ID())) == nil {
+			t.Fatal("a neighbour's ID list has replaced the shards")
+		}
+		if d.receive(producer, announce(b, 0)); d.ledger.Tip() != b.Tip() {
+			t.Errorf("the ledger is at height %d, although the pool and the producer's announcement have all transactions", d.ledger.Tip().Height)
+		}
+		d.wantNoCharge()
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
 )
 
 // Shards take two trips, since they go through relays. If the pools of a full mesh hold a coded block's transactions, only its ID list has
@@ -58,4 +59,11 @@ func (e *Engine) Plan(now time.Time, d message.Block, txs []ProposedTx) (asShard
 	}
 	e.listing.height, e.listing.served = d.Height, e.stats.Served
 	return false
+}
+
+// ReplacesShards reports whether an announcement shows that this peer waits for a block's shards in vain, so that it has to begin the block
+// again. No signature covers how a block travels: any neighbour can announce it as shards before the producer's ID list arrives.
+func (e *Engine) ReplacesShards(from wire.PeerID, m *message.Announce) bool {
+	b := e.blocks[m.Block.ID]
+	return b != nil && b.asShards && !b.complete() && m.HasIDList && from == e.orderers.Peers[b.block.Signer]
 }

@@ -1,0 +1,12 @@
+package protocol
+
+import (
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// ReplacesShards reports whether the producer announces a block with its ID list while this peer waits for shards. The driver then calls
+// Rejected, and handles the announcement as the block's first.
+func (p *Peer) ReplacesShards(from wire.PeerID, m *message.Announce) bool {
+	return p.fresh.ReplacesShards(from, m)
+}

@@ -217,7 +217,7 @@ func TestUpdateOfSomeRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	lab := func(last string) string {
-		return program(t, `echo "$*" >>`+calls+`
+		return program(t, `echo "$*" >>'`+calls+`'
 case "$*" in
 *"--seed 101"*) echo '[{"protocol":"ours","seed":101,"p50_ms":1,"trace":"a","txs":{"all_p99_ms":900,"copies":1.1}}]' ;;
 *"--seed 102"*) echo '[{"protocol":"ours","seed":102,"p50_ms":2,"trace":"b","txs":{"all_p99_ms":700,"copies":1.3}}]' ;;

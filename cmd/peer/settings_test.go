@@ -59,6 +59,8 @@ var others = map[string][2]string{
 	"max_members":           {"500", "500"},
 	"log_level":             {"debug", `"debug"`},
 	"log_format":            {"json", `"json"`},
+	"log_blocks":            {"all", `"all"`},
+	"gossip_txs":            {"true", "true"},
 	"block_timeout":         {"1.5s", `"1.5s"`},
 	"round_timeout":         {"2s", `"2s"`},
 	"block_max_txs":         {"77", "77"},

@@ -50,7 +50,7 @@ payload; with -, each line of the standard input. The text is UTF-8, with or wit
 byte order mark; empty lines are skipped. With --raw-lines the lines may have any bytes.
 With --binary the whole file is one payload. The signing key is created if its file does not exist. Each transaction gets a
 random nonce, so submitting a payload twice makes two transactions. A transaction expires
-after nine tenths of the network's max_lifetime.
+after the network's max_lifetime, less a tenth or at most 2,000 blocks.
 
 If the node's pool is full, the command waits and retries. It ends when the node has
 accepted or refused every transaction; with --wait, when every transaction is in a block.

@@ -55,7 +55,7 @@ ordered. The sum may exceed the current height by at most the max_lifetime of th
 	}
 	s.encoding = "base64"
 	cmd.Flags().Var(cli.Path(&s.network.path), "genesis", "genesis file of the network, for signing without a node")
-	cmd.Flags().Var(cli.Number(&s.expiry), "expiry", "height of the last block that may contain the transactions; 0: the node's height plus nine tenths of max_lifetime")
+	cmd.Flags().Var(cli.Number(&s.expiry), "expiry", "height of the last block that may contain the transactions; 0: the node's height plus nearly max_lifetime")
 	cmd.Flags().Var(cli.Text(&s.encoding, "base64", "hex", "raw"), "encoding", "encoding of the printed transactions: base64, hex or raw")
 	cmd.Args = s.checkArgs
 	cmd.RunE = s.run

@@ -161,8 +161,7 @@ func (t *txDriver) receive(w *world, from *peer, m message.Message) {
 		} else {
 			t.onAnswer(w, from, m)
 		}
-	default:
-		panic("events: a message that is not about transactions")
+	default: // the protocol core handles all other messages
 	}
 }
 

@@ -118,7 +118,7 @@ func TestSignedTransactionsDiffer(t *testing.T) {
 			t.Fatal("equal payloads gave equal transactions")
 		}
 	}
-	for _, c := range [][3]uint64{{0, 10_000, 9_000}, {500, 10, 509}, {7, 1_000_000, 900_007}} {
+	for _, c := range [][3]uint64{{0, 10_000, 9_000}, {500, 10, 509}, {7, 1_000_000, 998_007}} {
 		if got := Expiry(c[0], c[1]); got != c[2] {
 			t.Errorf("at height %d with lifetime %d the expiry is %d, want %d", c[0], c[1], got, c[2])
 		}

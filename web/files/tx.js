@@ -38,7 +38,7 @@ export async function signed(keys, genesis, { nonce, expiry, payload }) {
 export const idOf = async bytes => hex(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)));
 
 /** An expiry as peer tx submit chooses it: what others, who may be some blocks behind, take too. */
-export const expiryAt = (height, lifetime) => BigInt(height) + BigInt(lifetime) - BigInt(lifetime) / 10n;
+export const expiryAt = (height, lifetime) => BigInt(height) + BigInt(lifetime) - BigInt(Math.min(Math.floor(lifetime / 10), 2000));
 
 export const base64 = bytes => btoa(Array.from(bytes, b => String.fromCharCode(b)).join(""));
 export const fromBase64 = text => Uint8Array.from(atob(text), c => c.charCodeAt(0));

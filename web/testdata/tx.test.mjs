@@ -26,7 +26,7 @@ test("signed bytes are those of the vectors", async () => {
 	}
 });
 
-test("expiry", () => assert.equal(expiryAt(7, 10_000), 9007n));
+test("expiry", () => assert.deepEqual([expiryAt(7, 10_000), expiryAt(7, 100_000)], [9007n, 98_007n]));
 
 test("payloads as people read them", () => {
 	const text = t => readable(new TextEncoder().encode(t));

@@ -174,6 +174,19 @@ func (l *loop) removeNeighbour(now time.Time, p wire.PeerID) {
 	l.rangeReplies.remove(p)
 }
 
+// PeerLeaving implements p2p.LeavingHandler.
+func (d *Driver) PeerLeaving(p wire.PeerID) {
+	d.post(func(l *loop, now time.Time) {
+		l.core.PeerLeaving(now, p)
+		l.avoidRoute(p)
+	})
+}
+
+// avoidRoute routes transactions around a neighbour whose connection is about to end.
+func (l *loop) avoidRoute(p wire.PeerID) {
+	l.publisher.with(func(c *txroute.Core, now time.Time) { c.PeerLeaving(now, p) })
+}
+
 // PeerDown implements p2p.Handler.
 func (d *Driver) PeerDown(p wire.PeerID) {
 	d.post(func(l *loop, now time.Time) {

@@ -208,6 +208,7 @@ func (c *randomPeers) sendShardMessage(r *rand.Rand, from wire.PeerID, b *block.
 	case 6, 7:
 		m := &message.Graft{Stripes: r.Uint64() & r.Uint64(), Urgent: r.IntN(2) == 0}
 		m.Prune = r.Uint64() & r.Uint64() &^ m.Stripes
+		m.Expiring = []uint64{0, 0, m.Prune >> 1, message.AllStripes}[m.Stripes%4]
 		if m.Stripes|m.Prune != 0 {
 			c.send(from, m)
 		}

@@ -101,7 +101,11 @@ func (d *Driver) onTxs(from wire.PeerID, m *message.Txs) error {
 // toCore passes a message to the core unchanged.
 func (d *Driver) toCore(from wire.PeerID, m message.Message) {
 	d.post(func(l *loop, now time.Time) {
-		switch m.(type) {
+		switch m := m.(type) {
+		case *message.Graft:
+			if m.Expiring == message.AllStripes {
+				l.avoidRoute(from)
+			}
 		case *message.ShardsAck, *message.GetShards, *message.Arrivals: // the core uses the path's latency and bandwidth for these messages
 			l.core.SetPath(from, l.cfg.Host.Path(from))
 		default:

@@ -105,6 +105,13 @@ type Handler interface {
 	Receive(from wire.PeerID, lane wire.Lane, msg []byte)
 }
 
+// LeavingHandler is a Handler that wants to know of planned disconnections.
+type LeavingHandler interface {
+	// PeerLeaving reports that the host has replaced a neighbour, and will disconnect it in some seconds. The call may be
+	// concurrent with all others.
+	PeerLeaving(p wire.PeerID)
+}
+
 // timing has the host's time-outs. The time-outs are fields instead of constants, so that tests
 // can shorten them.
 type timing struct {

@@ -265,6 +265,7 @@ func (h *Host) startMembership(now time.Time) error {
 		Active:       h.cfg.Neighbours,
 		FullMeshMax:  2 * h.cfg.Neighbours,
 		MayDial:      h.mayDial,
+		Drain:        true,
 	}
 	for _, info := range h.addrs.bootstrap {
 		key, err := keyOf(info.ID)
@@ -335,6 +336,8 @@ func (h *Host) applyMembership(now time.Time) error {
 			}
 		case membership.Connect:
 			h.connect(e.Contact)
+		case membership.Drain:
+			h.drain(e.Key)
 		case membership.Release:
 			h.release(e.Key)
 		case membership.Equivocation:
@@ -369,6 +372,16 @@ func (h *Host) connect(c membership.Contact) {
 	}
 	linked := h.pairs[wire.PeerID(id.String())] != nil
 	h.dials.add(info, linked)
+}
+
+// drain tells the handler that release will close the connection to a neighbour.
+func (h *Host) drain(k block.PublicKey) {
+	h.mu.RLock()
+	defer h.mu.RUnlock() // a link waits for its goroutines only after it has been removed
+	l := h.neighbours[PeerIDFromKey(k)]
+	if handler, ok := h.handler.(LeavingHandler); ok && l != nil && l.outbound() {
+		l.wg.Go(func() { handler.PeerLeaving(l.peer) })
+	}
 }
 
 // release stops dialling a peer, and closes the connections to the peer that this host has dialled. It does

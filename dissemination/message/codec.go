@@ -138,7 +138,7 @@ func (m *Stripes) envelope() proto.Message {
 }
 
 func (m *Graft) envelope() proto.Message {
-	return &pb.Bodies{Message: &pb.Bodies_Graft{Graft: &pb.Graft{Stripes: m.Stripes, Prune: m.Prune, Urgent: m.Urgent, Forest: m.Forest}}}
+	return &pb.Bodies{Message: &pb.Bodies_Graft{Graft: &pb.Graft{Stripes: m.Stripes, Prune: m.Prune, Urgent: m.Urgent, Forest: m.Forest, Expiring: m.Expiring}}}
 }
 
 func (m *MissingShards) envelope() proto.Message {

@@ -91,7 +91,7 @@ func kindsOf(lane wire.Lane, l block.Limits) []kind {
 			{decodeBlockComplete, []wire.FieldRule{fixed64(1), varint(2, maxLeaves), bytesField(3, maxRunSize*MaxRuns)}},
 			{decodeShardsAck, []wire.FieldRule{fixed64(1), boolean(2), varint(3, maxLeaves)}},
 			{decodeStripes, []wire.FieldRule{bytesField(1, NumStripes), varint(2, maxChildren), fixed64(3), boolean(4)}},
-			{decodeGraft, []wire.FieldRule{fixed64(1), fixed64(2), boolean(3), fixed64(4)}},
+			{decodeGraft, []wire.FieldRule{fixed64(1), fixed64(2), boolean(3), fixed64(4), fixed64(5)}},
 			{decodeMissingShards, []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, maxLeaves)}},
 			{decodeAvailableShards, []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns)}},
 		}
@@ -350,10 +350,10 @@ func decodeStripes(b []byte, _ block.Limits) (Message, error) {
 func decodeGraft(b []byte, _ block.Limits) (Message, error) {
 	var m pb.Graft
 	err := unmarshal(b, &m)
-	if err == nil && (m.Stripes|m.Prune == 0 || m.Stripes&m.Prune != 0) {
+	if err == nil && (m.Stripes|m.Prune|m.Expiring == 0 || m.Stripes&m.Prune != 0) {
 		err = malformed("the stripes %x to graft and %x to prune are empty or overlap", m.Stripes, m.Prune)
 	}
-	return &Graft{Stripes: m.Stripes, Prune: m.Prune, Urgent: m.Urgent, Forest: m.Forest}, err
+	return &Graft{Stripes: m.Stripes, Prune: m.Prune, Urgent: m.Urgent, Forest: m.Forest, Expiring: m.Expiring}, err
 }
 
 func decodeMissingShards(b []byte, _ block.Limits) (Message, error) {

@@ -270,7 +270,13 @@ type Graft struct {
 	Prune   uint64 // stripes that the sender no longer wants to receive, or no longer sends
 	Urgent  bool   // the sender finds no neighbour with room for a child in one of the stripes
 	Forest  uint64 // as in Stripes
+	// Expiring has the stripes that the sender will stop sending in some seconds. AllStripes means that it will close the connection.
+	// Expiring was added in protocol version 15.
+	Expiring uint64
 }
+
+// AllStripes is the bit set of all stripes.
+const AllStripes = 1<<NumStripes - 1
 
 // MissingShards reports which leaves of an incomplete block the sender lacks.
 type MissingShards struct {

@@ -78,6 +78,7 @@ func samples() []Message {
 		&Stripes{Forest: 1 << 63, Resend: true},
 		&Graft{Prune: 2, Forest: 7},
 		&Graft{Stripes: 1 << 63, Prune: 5, Urgent: true},
+		&Graft{Expiring: AllStripes},
 		&Graft{Stripes: 1},
 		&MissingShards{ShortBlockID: 1, Part: PartBody, Leaves: []Run{{0, 5}, {9, 300}}, MissingSymbols: 40},
 		&MissingShards{ShortBlockID: 1, MissingSymbols: 2},

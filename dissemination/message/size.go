@@ -83,7 +83,7 @@ func (m *Stripes) size() int {
 }
 
 func (m *Graft) size() int {
-	return sizeOfFixed64(m.Stripes) + sizeOfFixed64(m.Prune) + sizeOfBool(m.Urgent) + sizeOfFixed64(m.Forest)
+	return sizeOfFixed64(m.Stripes) + sizeOfFixed64(m.Prune) + sizeOfBool(m.Urgent) + sizeOfFixed64(m.Forest) + sizeOfFixed64(m.Expiring)
 }
 
 func (m *MissingShards) size() int {

@@ -136,6 +136,9 @@ func (p *Peer) Prefer(id wire.PeerID) { p.fresh.Prefer(id) }
 // Preferred reports whether a neighbour is preferred.
 func (p *Peer) Preferred(id wire.PeerID) bool { return p.fresh.Preferred(id) }
 
+// PeerLeaving reports that this peer will close the connection to a neighbour in some seconds.
+func (p *Peer) PeerLeaving(now time.Time, id wire.PeerID) { p.spread.PeerLeaving(now, id) }
+
 // PeerDown removes a neighbour.
 func (p *Peer) PeerDown(now time.Time, id wire.PeerID) {
 	p.fresh.PeerDown(now, id)

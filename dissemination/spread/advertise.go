@@ -72,15 +72,15 @@ func (s *Spreader) advertiseStripes(now time.Time, f *forest) {
 		return
 	}
 	if s.isRootOrderer(f) {
-		s.assignStripes(f)
+		s.assignStripes(now, f)
 		return
 	}
 	f.refusesChildren = s.producesOften(f)
 	if f.refusesChildren {
-		defer s.assignStripes(f) // sends each neighbour a separate message
+		defer s.assignStripes(now, f) // sends each neighbour a separate message
 	}
 	had := routesOf(&f.advertised.Latencies)
-	change := f.updateAdvertised()
+	change := f.updateAdvertised(now)
 	m := f.advertised
 	routes := routesOf(&m.Latencies)
 	toAll := isRefresh || had&^routes != 0 || f.isImproving(now)
@@ -102,12 +102,12 @@ func (s *Spreader) advertiseStripes(now time.Time, f *forest) {
 }
 
 // updateAdvertised brings the advertisement up to date, and returns what has changed. Small changes are not advertised.
-func (f *forest) updateAdvertised() (change news) {
+func (f *forest) updateAdvertised(now time.Time) (change news) {
 	m := message.Stripes{Forest: f.id, Latencies: noRoutes()}
 	if !f.refusesChildren {
 		m.Children = f.children
 		for i := range f.byStripe {
-			if m.Latencies[i] = f.byStripe[i].latency; f.unconfirmed.has(i) {
+			if m.Latencies[i] = f.byStripe[i].latency; f.unconfirmed.has(i) || f.quiet.has(i) && f.isExpiring(i) {
 				m.Latencies[i] = f.advertised.Latencies[i]
 			}
 		}
@@ -116,6 +116,9 @@ func (f *forest) updateAdvertised() (change news) {
 		before := f.advertised.Latencies[i]
 		if (before == message.NoRoute) != (latency == message.NoRoute) || max(before, latency)-min(before, latency) > 1 {
 			change.routes |= 1 << i
+		}
+		if isSteepRise(before, latency) {
+			f.byStripe[i].beforeRise, f.byStripe[i].risenAt = f.moveLimit(now, i), now
 		}
 	}
 	change.room = hasRoom(m.Children) != hasRoom(f.advertised.Children)

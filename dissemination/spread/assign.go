@@ -14,26 +14,28 @@ const maxNearLeaves = 48
 
 // assignStripes assigns each stripe of which this peer is the root to one neighbour, evenly, and sends each neighbour
 // the stripes that it is assigned.
-func (s *Spreader) assignStripes(f *forest) {
+func (s *Spreader) assignStripes(now time.Time, f *forest) {
 	latency := uint8(0)
 	if !s.isRootOrderer(f) {
 		latency = standInLatency
 	}
 	inUse := s.canUse(f)
 	isRoot := func(t *tree) bool { return inUse && s.isRootOrderer(f) || t.isStandInRoot() }
-	isReliable := func(n *neighbour) bool {
+	isWorking := func(n *neighbour) bool {
 		isFellow := !f.isShared() && s.orderers.Has(n.id) // the failure of an orderer is the usual reason for another one to lead
 		return !n.relay.silent && n.slowUntil <= s.height() && !isFellow
 	}
+	isReliable := func(n *neighbour) bool { return isWorking(n) && !n.isLeaving() }
+	load := func(n *neighbour) int { return (f.link(n).childIn &^ f.link(n).lingering).count() }
 	isBetter := func(a, b *neighbour) bool {
 		if isReliable(a) != isReliable(b) {
 			return isReliable(a)
 		}
-		return f.link(a).childIn.count() < f.link(b).childIn.count()
+		return load(a) < load(b)
 	}
-	bestChild := func() (best *neighbour) {
+	bestChild := func(stripe int) (best *neighbour) {
 		for _, i := range s.rng.Perm(len(s.peers)) {
-			if n := s.peers[i]; f.includes(n) && (best == nil || isBetter(n, best)) {
+			if n := s.peers[i]; f.includes(n) && !f.link(n).lingering.has(stripe) && (best == nil || isBetter(n, best)) {
 				best = n
 			}
 		}
@@ -50,19 +52,22 @@ func (s *Spreader) assignStripes(f *forest) {
 		if !isRoot(t) {
 			continue
 		}
-		best := bestChild()
+		best := bestChild(i)
 		if best == nil {
-			return
+			continue
 		}
-		if len(t.children) > 0 {
-			n := t.children[0]
-			if isReliable(n) && f.link(n).childIn.count() <= f.link(best).childIn.count()+1 { // the stripe stays with its child
+		if len(t.children) > 0 && !f.link(t.children[0]).lingering.has(i) {
+			switch n := t.children[0]; {
+			case isReliable(n) && load(n) <= load(best)+1, isWorking(n) && !isReliable(best): // the stripe stays with its child
 				continue
+			case isWorking(n) && s.isRootOrderer(f) && s.mayLinger(n) && len(t.children) == 1 && s.lingeringStripes(f).count() < maxLingering:
+				s.linger(now, f, i, n)
+			default:
+				s.removeChild(f, i, n)
 			}
-			s.removeChild(f, i, n)
 		}
 		t.latency = latency
-		t.children = append(t.children, best)
+		t.children = slices.Insert(t.children, 0, best) // the others linger
 		f.link(best).childIn |= 1 << i
 		f.children++
 	}

@@ -27,6 +27,7 @@
 // If the network is not a full mesh, each leaf travels along the tree of its stripe (stripes.go). Each of several
 // orderers has trees of its own (forest.go). A peer requests overdue leaves from its neighbours.
 // Peers advertise their routes (advertise.go), and move to better parents after they have lost one (improve.go).
+// A link whose end is planned stays in use until its stripes have moved (handover.go).
 // A small body travels only along stripes whose first relays are near the producer, unless it belongs to a stream
 // of blocks, which is sent with fewer bytes (stream.go).
 // In a full mesh, leaves are overdue after some time without new shards (repair.go):

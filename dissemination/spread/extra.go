@@ -96,7 +96,7 @@ func (s *Spreader) suspectRelays(now time.Time, b *entry, progress *partProgress
 		n.relay.withholdsUntil, n.relay.probation = n.slowUntil, &probation{hasWithheld: true}
 	}
 	if len(suspects) > 0 && !s.fullMesh() {
-		s.assignStripes(b.forest)
+		s.assignStripes(now, b.forest)
 	}
 }
 

@@ -39,7 +39,10 @@ type forest struct {
 	improveUntil    time.Time       // until when this peer looks for better parents
 	improveAt       time.Time       // when it looks next; zero: not scheduled
 	advertiseAt     time.Time       // when to advertise changes; zero: nothing has changed
-	growAt          time.Time       // when to choose parents; zero: not scheduled
+	quiet           stripeSet       // stripes whose expiring parents are not advertised yet
+	quietUntil      time.Time
+	handoverAt      time.Time // when endHandovers is due; zero: never
+	growAt          time.Time // when to choose parents; zero: not scheduled
 }
 
 // begin sets the initial latencies.
@@ -131,7 +134,7 @@ func (s *Spreader) receivers(f *forest, stripe int) iter.Seq[*neighbour] {
 	}
 }
 
-// SupportsForests records that a neighbour takes part in the orderers' own forests.
+// SupportsForests records that a neighbour takes part in the orderers' own forests. It then knows Graft.Expiring too.
 func (s *Spreader) SupportsForests(now time.Time, p wire.PeerID) {
 	if n := s.byID[p]; n != nil && !n.supportsForests {
 		n.supportsForests = true
@@ -199,7 +202,7 @@ func (s *Spreader) joinForest(f *forest) {
 		return
 	}
 	if s.isRootOrderer(f) {
-		s.assignStripes(f)
+		s.assignStripes(time.Time{}, f) // there are no children yet that could linger
 	} else if to := s.neighboursIn(f); len(to) > 0 {
 		m := f.advertised
 		m.Resend = true

@@ -74,16 +74,23 @@ func (s *Spreader) improveTrees(now time.Time, f *forest) {
 		if m.to == nil || f.link(m.to).parentIn.count() >= maxPerNeighbour {
 			continue
 		}
-		t := &f.byStripe[m.stripe]
-		t.previous = t.parent
-		f.link(t.parent).parentIn &^= 1 << m.stripe
-		s.setParent(f, m.stripe, m.to)
-		f.awaitRefusal(now, m.stripe)
-		grafts.add(f, m.to).Stripes |= 1 << m.stripe
+		graft := grafts.add(f, m.to)
+		graft.Stripes |= 1 << m.stripe
+		graft.Urgent = graft.Urgent || f.isExpiring(m.stripe)
+		s.moveTo(now, f, m.stripe, m.to)
 		f.link(m.to).tried |= 1 << m.stripe
 		f.link(m.to).children++
 	}
 	grafts.send(s)
+}
+
+// moveTo changes the parent of a stripe. The previous one keeps sending until the move is confirmed.
+func (s *Spreader) moveTo(now time.Time, f *forest, stripe int, n *neighbour) {
+	t := &f.byStripe[stripe]
+	t.previous = t.parent
+	f.link(t.parent).parentIn &^= 1 << stripe
+	s.setParent(f, stripe, n)
+	f.awaitRefusal(now, stripe)
 }
 
 // findMoves replaces the best move of each stripe if a move to a neighbour gains more.
@@ -94,12 +101,19 @@ func (s *Spreader) findMoves(now time.Time, f *forest, n *neighbour, best *[stri
 	}
 	for i := range f.byStripe {
 		t := &f.byStripe[i]
-		if t.parent == nil || t.parent == n || t.parent.id == f.root || f.unconfirmed.has(i) || link.tried.has(i) {
+		if t.parent == nil || t.parent == n || f.unconfirmed.has(i) || link.tried.has(i) {
+			continue
+		}
+		mustMove, isCrowded := f.isExpiring(i), link.latencies[i] >= limit
+		if !mustMove && (isCrowded || t.parent.id == f.root) {
 			continue
 		}
 		gain := time.Duration(int(t.latency)-int(f.latencyVia(n, i))) * message.LatencyUnit
 		gain += crowding(f.link(t.parent).parentIn.count()-1, t.parent) - crowding(link.parentIn.count(), n)
-		if gain < minGain || link.latencies[i] >= min(limit, f.advertised.Latencies[i]) || !s.mayBeParent(now, f, n, i) {
+		if isCrowded {
+			gain -= n.distance() // neighbours with room come first, unless they are a hop later
+		}
+		if gain < minGain || link.latencies[i] >= f.moveLimit(now, i) || !s.mayBeParent(now, f, n, i) {
 			continue
 		}
 		if gain *= time.Duration(1 + len(t.children)); gain > best[i].gain {
@@ -166,7 +180,7 @@ func (s *Spreader) displaceChild(now time.Time, f *forest, stripe int, by *neigh
 	}
 	latest := stripe
 	for i := range f.byStripe {
-		if t := &f.byStripe[i]; len(t.children) > 0 && t.latency > f.byStripe[latest].latency {
+		if t := &f.byStripe[i]; t.latency > f.byStripe[latest].latency && f.lastingChild(i) != nil {
 			latest = i
 		}
 	}
@@ -174,9 +188,12 @@ func (s *Spreader) displaceChild(now time.Time, f *forest, stripe int, by *neigh
 	if t.latency-f.byStripe[stripe].latency < displaceMargin {
 		return false
 	}
-	child := t.children[len(t.children)-1]
-	s.removeChild(f, latest, child)
-	s.effects.Send(child.id, &message.Graft{Forest: f.id, Prune: 1 << latest})
+	if child := f.lastingChild(latest); s.mayLinger(child) {
+		s.linger(now, f, latest, child)
+	} else {
+		s.removeChild(f, latest, child)
+		s.effects.Send(child.id, &message.Graft{Forest: f.id, Prune: 1 << latest})
+	}
 	link.displaced++
 	return true
 }

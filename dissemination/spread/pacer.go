@@ -174,7 +174,7 @@ func (s *Spreader) sendQueued(now time.Time) {
 		n := s.byID[batch.group.to] // the relay to which the group is assigned
 		reassign := n == nil || batch.countedAt != n || n.relay.silent || batch.block.source.suspects[n.id] || !n.relay.hasRoom(batch)
 		if reassign {
-			n = s.relayFor(batch)
+			n = s.relayFor(now, batch)
 		}
 		if n == nil { // there is no neighbour
 			p.drop(func(*shardBatch) bool { return true })

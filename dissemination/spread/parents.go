@@ -134,7 +134,7 @@ func (s *Spreader) mayBeParent(now time.Time, f *forest, n *neighbour, stripe in
 		return false
 	}
 	hasRefused := link.refused.has(stripe) && link.refusedUntil.After(now)
-	isExcluded := link.excludedUntil > s.height() || link.parentIn.count() >= maxPerNeighbour
+	isExcluded := link.excludedUntil > s.height() || link.expiring.has(stripe) || link.parentIn.count() >= maxPerNeighbour
 	return !hasRefused && !isExcluded && !link.childIn.has(stripe) && n.id != f.root // the orderer itself chooses its children
 }
 

@@ -110,7 +110,7 @@ func (s *Spreader) relays(height uint64) (out []wire.PeerID) {
 
 // relayFor returns the relay for a batch. In stripes, this is the peer at which the batch enters the tree of its
 // stripe. The result is nil if there is no neighbour.
-func (s *Spreader) relayFor(batch *shardBatch) *neighbour {
+func (s *Spreader) relayFor(now time.Time, batch *shardBatch) *neighbour {
 	f := batch.block.forest
 	switch probed := s.byID[batch.group.probed]; {
 	case probed != nil:
@@ -122,7 +122,7 @@ func (s *Spreader) relayFor(batch *shardBatch) *neighbour {
 	}
 	t := &f.byStripe[batch.group.stripe]
 	if len(t.children) == 0 || t.children[0].relay.silent || batch.block.source.suspects[t.children[0].id] {
-		s.assignStripes(f)
+		s.assignStripes(now, f)
 	}
 	if len(t.children) == 0 {
 		return nil

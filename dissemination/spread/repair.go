@@ -274,7 +274,7 @@ func (s *Spreader) regraft(now time.Time, b *entry, n *neighbour, part message.P
 	m := &message.Graft{Forest: b.forest.id}
 	for _, leaf := range leaves {
 		i := b.stripeOf(part, leaf)
-		canBeParent := !b.forest.link(n).childIn.has(i) && b.forest.link(n).advertised && hasRoom(b.forest.link(n).children) && b.forest.latencyVia(n, i) != message.NoRoute
+		canBeParent := !b.forest.link(n).expiring.has(i) && !b.forest.link(n).childIn.has(i) && b.forest.link(n).advertised && hasRoom(b.forest.link(n).children) && b.forest.latencyVia(n, i) != message.NoRoute
 		if s.fullMesh() || b.forest.byStripe[i].parent == n || !canBeParent || s.overdueAt(b, i).After(now) {
 			continue
 		}

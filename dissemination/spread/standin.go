@@ -88,8 +88,8 @@ func (f *forest) fromBelow(from *neighbour, m *message.Shards, stripe int) bool 
 }
 
 // sendToChildren sends a batch of this peer's own block to its children in the stripe, except for one neighbour. It
-// returns the number of these children. The only child of a root is the relay, but older peers may depend on the
-// root in the shared forest.
+// returns the number of these children. The only child of a root is the relay, but a former one may linger, and older
+// peers may depend on the root in the shared forest.
 func (s *Spreader) sendToChildren(batch *shardBatch, except *neighbour) int {
 	f := batch.block.forest
 	if !batch.group.striped || batch.tries > 0 {
@@ -97,7 +97,7 @@ func (s *Spreader) sendToChildren(batch *shardBatch, except *neighbour) int {
 	}
 	var to []wire.PeerID
 	for n := range s.receivers(f, batch.group.stripe) {
-		isRelay := n == except || s.isRootOrderer(f) && f.includes(n)
+		isRelay := n == except || s.isRootOrderer(f) && f.includes(n) && !f.link(n).lingering.has(batch.group.stripe)
 		if !isRelay && !batch.block.completePeers[n.id] {
 			to = append(to, n.id)
 		}

@@ -80,6 +80,8 @@ type tree struct {
 
 	feasible      uint8     // latency before the parent was lost: only neighbours with a lower latency may be the next parent
 	feasibleSince time.Time // when the parent was lost
+	beforeRise    uint8     // the advertised latency before it rose steeply
+	risenAt       time.Time // when it did
 	urgentAt      time.Time // from when a full neighbour is asked to be the parent; zero: the last candidate had room
 }
 
@@ -101,6 +103,7 @@ type treeLink struct {
 	// assigned has the latencies that this peer, as a root, last sent to the neighbour; nil: none.
 	assigned   *message.Latencies
 	advertised bool // the neighbour has advertised its latencies
+	handover
 }
 
 // defaultLatency is assumed for neighbours whose latency is unknown (a guess).
@@ -155,8 +158,12 @@ func (s *Spreader) removeChild(f *forest, stripe int, n *neighbour) {
 	t := &f.byStripe[stripe]
 	if i := slices.Index(t.children, n); i >= 0 {
 		t.children = slices.Delete(t.children, i, i+1)
-		f.link(n).childIn &^= 1 << stripe
-		f.children--
+		link := f.link(n)
+		if !link.lingering.has(stripe) {
+			f.children--
+		}
+		link.childIn &^= 1 << stripe
+		link.lingering &^= 1 << stripe
 	}
 }
 
@@ -191,6 +198,9 @@ func (f *forest) latencyVia(n *neighbour, stripe int) uint8 {
 		return message.NoRoute
 	}
 	hop := (n.distance() + hopCost + message.LatencyUnit - 1) / message.LatencyUnit // rounded up
+	if f.link(n).expiring.has(stripe) {
+		return uint8(min(int(latency)+int(hop)+expiringCost, message.NoRoute-1))
+	}
 	return uint8(min(int(latency)+int(hop), message.NoRoute))
 }
 
@@ -212,14 +222,21 @@ func (s *Spreader) OnStripes(now time.Time, from wire.PeerID, m *message.Stripes
 	if link.mustBeTold(routesOf(&f.advertised.Latencies)) {
 		f.scheduleAdvertise(now)
 	}
-	isRoot := from == f.root
+	s.followNeighbour(now, f, n)
+	f.scheduleGrow(now)
+}
+
+// followNeighbour applies a neighbour's latencies to the stripes in which it is the parent, or which it assigns as the root.
+func (s *Spreader) followNeighbour(now time.Time, f *forest, n *neighbour) {
+	link, isRoot := f.link(n), n.id == f.root
+	if isRoot && !n.isLeaving() {
+		link.expiring &= link.routes // these handovers are over, and the orderer may assign the stripes again
+	}
 	for i := range stripes {
-		if isRoot && m.Latencies[i] != message.NoRoute && !f.link(n).parentIn.has(i) { // the orderer assigns the stripe to this peer
-			s.pruneParent(now, f, i)
-			s.setParent(f, i, n)
-			f.scheduleAdvertise(now)
+		if isRoot && (link.routes &^ link.parentIn &^ link.expiring).has(i) {
+			s.acceptAssignment(now, f, i, n)
 		}
-		if !f.link(n).parentIn.has(i) { // does not look at the tree: most neighbours are no parents, and the trees have several KiB
+		if !link.parentIn.has(i) { // does not look at the tree: most neighbours are no parents, and the trees have several KiB
 			continue
 		}
 		t := &f.byStripe[i]
@@ -227,11 +244,25 @@ func (s *Spreader) OnStripes(now time.Time, from wire.PeerID, m *message.Stripes
 			s.pruneParent(now, f, i)
 			f.beginImproving(now)
 		} else if t.latency != latency {
+			if isSteepRise(t.latency, latency) {
+				f.beginImproving(now)
+			}
 			t.latency = latency
 			f.scheduleAdvertise(now)
 		}
 	}
-	f.scheduleGrow(now)
+}
+
+// acceptAssignment makes the orderer the parent of a stripe. The previous parent still delivers the blocks that are under way.
+func (s *Spreader) acceptAssignment(now time.Time, f *forest, stripe int, root *neighbour) {
+	if f.byStripe[stripe].parent != nil && len(s.byHeight) > 0 {
+		s.prunePrevious(f, stripe)
+		s.moveTo(now, f, stripe, root)
+		return
+	}
+	s.pruneParent(now, f, stripe)
+	s.setParent(f, stripe, root)
+	f.scheduleAdvertise(now)
 }
 
 // update records the neighbour's advertisement.
@@ -277,6 +308,12 @@ func (s *Spreader) OnGraft(now time.Time, from wire.PeerID, m *message.Graft) {
 	n, f := s.sender(from, m.Forest)
 	if n == nil {
 		return
+	}
+	if m.Expiring != 0 {
+		s.onExpiring(now, f, n, stripeSet(m.Expiring))
+	}
+	if m.Prune != 0 && s.isRootOrderer(f) {
+		f.scheduleAdvertise(now)
 	}
 	refused := uint64(0)
 	for i := range stripes {

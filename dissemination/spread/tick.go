@@ -25,7 +25,7 @@ func (s *Spreader) unwatchIdle() {
 func (s *Spreader) Deadline() (at time.Time) {
 	at = s.pacerDeadline()
 	for _, f := range s.forests {
-		at = deadline.Earliest(at, f.advertiseAt, f.growAt, f.refreshAt, f.confirmAt, f.improveAt)
+		at = deadline.Earliest(at, f.advertiseAt, f.growAt, f.refreshAt, f.confirmAt, f.improveAt, f.handoverAt)
 	}
 	for _, b := range s.timed {
 		at = deadline.Earliest(at, b.deadline())
@@ -50,6 +50,9 @@ func (s *Spreader) Tick(now time.Time) {
 
 // tickForest handles the deadlines of one forest that have passed.
 func (s *Spreader) tickForest(now time.Time, f *forest) {
+	if deadline.Due(f.handoverAt, now) {
+		s.endHandovers(now, f)
+	}
 	if deadline.Due(f.confirmAt, now) {
 		s.confirmParents(now, f)
 	}

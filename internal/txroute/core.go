@@ -141,6 +141,15 @@ func (c *Core) PeerUp(now time.Time, id wire.PeerID, routes bool, delay time.Dur
 	c.reroute(now)
 }
 
+// PeerLeaving avoids a neighbour whose connection is about to end, so that no transaction is on its way through it by then.
+func (c *Core) PeerLeaving(now time.Time, id wire.PeerID) {
+	if n := c.table.byID[id]; n != nil && n.leavingSince.IsZero() {
+		n.leavingSince = now
+		c.table.forgiveAt = deadline.Earliest(c.table.forgiveAt, now.Add(avoidFor))
+		c.reroute(now)
+	}
+}
+
 // PeerDown removes a neighbour.
 func (c *Core) PeerDown(now time.Time, id wire.PeerID) {
 	if n := c.table.remove(id); n != nil {

@@ -54,6 +54,19 @@ func TestRoutesFollowTheLeader(t *testing.T) {
 	}
 }
 
+func TestRoutesAvoidLeavingNeighbours(t *testing.T) {
+	n := newNet(t, "aA", "ab", "bA")
+	n.peers["a"].PeerLeaving(n.now, "A")
+	id := n.submit("a")
+	if n.wantCommitted(5 * delay); n.holders(id) != "Aab" {
+		t.Errorf("the pools of %s have it, want Aab", n.holders(id))
+	}
+	n.run(avoidFor)
+	if d := n.peers["a"].table.orderers[0]; d.hops != 1 {
+		t.Errorf("an orderer that has stayed is %d hops away", d.hops)
+	}
+}
+
 func TestOlderPeers(t *testing.T) {
 	t.Run("a route goes around them", func(t *testing.T) {
 		n := newNet(t, "a1", "1A", "ab", "bc", "cA")

@@ -36,7 +36,8 @@ type neighbour struct {
 	advertised   []message.Route // it may know other orderers than this peer
 	strikes      int
 	struckAt     time.Time
-	relayedBytes int // see flights.hasRoom
+	leavingSince time.Time // zero unless the connection is about to end, which counts as a strike
+	relayedBytes int       // see flights.hasRoom
 }
 
 // destination is an orderer, and this peer's route to it.
@@ -160,17 +161,21 @@ func (t *table) setRoutes(id wire.PeerID, list []message.Route) bool {
 
 // hopsVia returns the distance to an orderer through a neighbour.
 func (t *table) hopsVia(n *neighbour, d *destination) int {
+	leaving := 0
+	if !n.leavingSince.IsZero() {
+		leaving = 1
+	}
 	switch {
 	case !n.routes:
 		return noRoute
 	case n.id == d.id:
-		return 1
+		return 1 + leaving*strikeHops
 	}
 	i := slices.IndexFunc(n.advertised, func(r message.Route) bool { return r.Orderer == d.shortID })
 	if i < 0 {
 		return noRoute
 	}
-	strikes := n.strikes
+	strikes := n.strikes + leaving
 	if n == t.slow || t.isLeader(n.id) { // other orderers watch the leader, and must not depend on it
 		strikes++
 	}
@@ -244,6 +249,9 @@ func (t *table) forgive(now time.Time) bool {
 	for _, n := range t.neighbours {
 		if !holds(n.struckAt) {
 			n.strikes = 0
+		}
+		if !holds(n.leavingSince) {
+			n.leavingSince = time.Time{}
 		}
 	}
 	if !holds(t.slowAt) {

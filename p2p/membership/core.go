@@ -38,12 +38,8 @@ type Config struct {
 	// KeepFirst and KeepNear are the fractions of the selected neighbours that are exempt from rotation: KeepFirst for
 	// neighbours that deliver blocks first, and KeepNear for neighbours with short round-trip times.
 	KeepFirst, KeepNear float64
-}
-
-// Contact is a peer's key and addresses.
-type Contact struct {
-	Key   block.PublicKey
-	Addrs []string
+	// Drain makes the core announce the Release of a neighbour that it replaces, by a Drain some seconds earlier.
+	Drain bool
 }
 
 // The defaults of Config.

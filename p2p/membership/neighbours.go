@@ -8,6 +8,12 @@ import (
 	"grapevine/block"
 )
 
+// Contact is a peer's key and addresses.
+type Contact struct {
+	Key   block.PublicKey
+	Addrs []string
+}
+
 // selectionState is the state of the selection of neighbours.
 type selectionState struct {
 	wanted     map[block.PublicKey]bool // peers for which a Connect is in effect
@@ -16,6 +22,8 @@ type selectionState struct {
 	retried    block.PublicKey          // the dead member that is dialled at present; zero: none
 	joined     float64                  // fraction of new members, summed up since rotate last released members for them
 	isolatedAt time.Time                // the last time at which this peer had no neighbour
+
+	draining []drainingPeer // replaced neighbours that have not been released yet, oldest first
 
 	neededBlock uint64                   // height of the block that FindBlock looks for; zero: none
 	holders     map[block.PublicKey]bool // members that are selected because they have that block
@@ -57,6 +65,7 @@ func (c *Core) selectNeighbours(now time.Time) {
 		c.emit(Connect{c.withKnownAddrs(want[k])})
 	}
 	c.due.selection = c.due.retry // selectSoon may make the next selection due earlier
+	c.releaseDrained(now)
 }
 
 // without returns the sorted keys that are in all, but not in except.
@@ -122,7 +131,7 @@ func (c *Core) selectMembers(now time.Time, want map[block.PublicKey]Contact) in
 		} else if m.selected {
 			selected = append(selected, m) // and may be released
 		}
-		isNeighbour := m.linked && m != c.self || m.selected
+		isNeighbour := m.linked && m != c.self && !c.isDraining(m.Owner) || m.selected
 		if isNeighbour && m.state != Suspect && m.state != Dead { // suspects are replaced at once
 			neighbours++
 			if !c.selection.bootstrap[m.Owner] {
@@ -184,7 +193,7 @@ func (c *Core) rotate(now time.Time, selected []*member, joined float64) (rest [
 		}
 		selected[i].selected = false
 		delete(c.selection.wanted, selected[i].Owner)
-		c.emit(Release{selected[i].Owner})
+		c.drain(now, selected[i])
 		selected = slices.Delete(selected, i, i+1)
 	}
 	return selected, atLeast

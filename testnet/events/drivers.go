@@ -69,6 +69,13 @@ func (g *grapevine) peerUp(now time.Time, other *peer) {
 	}
 }
 
+func (g *grapevine) peerLeaving(now time.Time, other *peer) {
+	g.core.PeerLeaving(now, other.id)
+	if g.txs != nil {
+		g.txs.router.PeerLeaving(now, other.id)
+	}
+}
+
 func (g *grapevine) peerDown(now time.Time, other *peer) {
 	g.core.PeerDown(now, other.id)
 	if g.finality != nil {
@@ -298,7 +305,11 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 	case *message.Inventory, *message.Want, *message.Txs, *message.Routes:
 		g.txs.receive(w, from, m)
 		return
-	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.Stripes, *message.Graft, *message.AvailableShards: // only the core handles these
+	case *message.Graft:
+		if g.txs != nil && m.Expiring == message.AllStripes {
+			g.txs.router.PeerLeaving(w.time(), from.id)
+		}
+	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.Stripes, *message.AvailableShards: // only the core handles these
 	}
 	g.core.Receive(w.time(), from.id, m.Message, nil)
 }

@@ -76,7 +76,7 @@ func (l *liveMembership) peerStarted(w *world, p *peer) {
 		Self: p.key, Sign: unsigned, Incarnation: d.incarnation, Info: p.info(w),
 		MaxMembers: max(16<<10, 2*len(w.peers)),
 		KeepFirst:  w.plan.Settings.KeepFirst, KeepNear: w.plan.Settings.KeepNear,
-		Active: w.plan.Settings.Neighbours, FullMeshMax: 2 * w.plan.Settings.Neighbours,
+		Active: w.plan.Settings.Neighbours, FullMeshMax: 2 * w.plan.Settings.Neighbours, Drain: true,
 	}
 	for _, orderer := range w.peers[:w.plan.Orderers] {
 		cfg.Orderers = append(cfg.Orderers, orderer.key)
@@ -263,6 +263,11 @@ func (l *liveMembership) applyEffects(w *world, p *peer) bool {
 			} else if d.targets[q.number] == nil {
 				d.targets[q.number] = &dialTarget{}
 				l.dial(w, p, q, 0)
+			}
+		case membership.Drain:
+			q := l.byKey[x.Key]
+			if g, ok := p.driver.(*grapevine); ok && p.flow(q.number) != nil && p.flow(q.number).dialled {
+				g.peerLeaving(w.time(), q)
 			}
 		case membership.Release:
 			q := l.byKey[x.Key]

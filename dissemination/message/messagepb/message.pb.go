@@ -1306,10 +1306,11 @@ func (x *Stripes) GetResend() bool {
 // Graft makes the sender a child of the receiver in some stripes' trees, and ends that in others. Stripe s is bit s.
 type Graft struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Stripes       uint64                 `protobuf:"fixed64,1,opt,name=stripes,proto3" json:"stripes,omitempty"` // the sender wants to receive these
-	Prune         uint64                 `protobuf:"fixed64,2,opt,name=prune,proto3" json:"prune,omitempty"`     // the sender no longer receives, or no longer sends, these
-	Urgent        bool                   `protobuf:"varint,3,opt,name=urgent,proto3" json:"urgent,omitempty"`    // it finds no neighbour with room for a child in one of the stripes
-	Forest        uint64                 `protobuf:"fixed64,4,opt,name=forest,proto3" json:"forest,omitempty"`   // as in Stripes
+	Stripes       uint64                 `protobuf:"fixed64,1,opt,name=stripes,proto3" json:"stripes,omitempty"`   // the sender wants to receive these
+	Prune         uint64                 `protobuf:"fixed64,2,opt,name=prune,proto3" json:"prune,omitempty"`       // the sender no longer receives, or no longer sends, these
+	Urgent        bool                   `protobuf:"varint,3,opt,name=urgent,proto3" json:"urgent,omitempty"`      // it finds no neighbour with room for a child in one of the stripes
+	Forest        uint64                 `protobuf:"fixed64,4,opt,name=forest,proto3" json:"forest,omitempty"`     // as in Stripes
+	Expiring      uint64                 `protobuf:"fixed64,5,opt,name=expiring,proto3" json:"expiring,omitempty"` // the sender will soon stop sending these; all: it will close the connection
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1368,6 +1369,13 @@ func (x *Graft) GetUrgent() bool {
 func (x *Graft) GetForest() uint64 {
 	if x != nil {
 		return x.Forest
+	}
+	return 0
+}
+
+func (x *Graft) GetExpiring() uint64 {
+	if x != nil {
+		return x.Expiring
 	}
 	return 0
 }
@@ -2323,12 +2331,13 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\tlatencies\x18\x01 \x01(\fR\tlatencies\x12\x1a\n" +
 	"\bchildren\x18\x02 \x01(\rR\bchildren\x12\x16\n" +
 	"\x06forest\x18\x03 \x01(\x06R\x06forest\x12\x16\n" +
-	"\x06resend\x18\x04 \x01(\bR\x06resend\"g\n" +
+	"\x06resend\x18\x04 \x01(\bR\x06resend\"\x83\x01\n" +
 	"\x05Graft\x12\x18\n" +
 	"\astripes\x18\x01 \x01(\x06R\astripes\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\x06R\x05prune\x12\x16\n" +
 	"\x06urgent\x18\x03 \x01(\bR\x06urgent\x12\x16\n" +
-	"\x06forest\x18\x04 \x01(\x06R\x06forest\"\xb1\x05\n" +
+	"\x06forest\x18\x04 \x01(\x06R\x06forest\x12\x1a\n" +
+	"\bexpiring\x18\x05 \x01(\x06R\bexpiring\"\xb1\x05\n" +
 	"\x06Bodies\x123\n" +
 	"\x05fetch\x18\x01 \x01(\v2\x1b.grapevine.message.v1.FetchH\x00R\x05fetch\x12C\n" +
 	"\vfetch_reply\x18\x02 \x01(\v2 .grapevine.message.v1.FetchReplyH\x00R\n" +

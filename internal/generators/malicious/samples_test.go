@@ -54,7 +54,7 @@ func (m *member) recordSamples(history []*chain.Checked) {
 	add(&message.BlockComplete{ShortBlockID: 1})
 	add(&message.Fetch{RequestID: 1, Block: history[len(history)-1].Block.ID(), Indexes: []uint32{0}, Wait: time.Second})
 	add(&message.GetShards{ShortBlockID: 1, Leaves: []message.Run{{Count: 1}}, Wait: time.Second})
-	add(&message.Graft{Stripes: 1})
+	add(&message.Graft{Stripes: 1, Expiring: 2})
 	add(&message.Stripes{})
 	orderer := message.ShortPeerID(p2p.PeerIDFromKey(history[len(history)-1].Block.Producer))
 	add(&message.Routes{List: []message.Route{{Orderer: orderer, Hops: 1}}})

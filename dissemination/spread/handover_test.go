@@ -1,0 +1,129 @@
+package spread
+
+import (
+	"slices"
+	"testing"
+
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// withChild returns a peer whose parent in stripe 5 is p00, and whose child is p02. P01 advertises a latency.
+func withChild(latency uint8) *Spreader {
+	s := wide(3)
+	s.OnStripes(start, "p00", claim(5, 20))
+	run(s, 0, 200)
+	s.OnStripes(at(200), "p01", claim(5, latency))
+	s.OnGraft(at(200), "p02", &message.Graft{Stripes: 1 << 5})
+	run(s, 200, 2000)
+	return s
+}
+
+// highest returns the highest latency that was advertised in a stripe.
+func highest(list []sent, stripe int) (latency uint8) {
+	ms, _ := only[*message.Stripes](list)
+	for _, m := range ms {
+		latency = max(latency, m.Latencies[stripe])
+	}
+	return latency
+}
+
+// expiring returns the stripes whose end each neighbour was told.
+func expiring(list []sent) map[wire.PeerID]stripeSet {
+	told := map[wire.PeerID]stripeSet{}
+	ms, to := only[*message.Graft](list)
+	for i, m := range ms {
+		if m.Expiring != 0 {
+			told[to[i]] |= stripeSet(m.Expiring)
+		}
+	}
+	return told
+}
+
+func TestExpiringParentIsReplacedUnnoticed(t *testing.T) {
+	s := withChild(25)
+	s.OnGraft(at(2000), "p00", &message.Graft{Expiring: 1 << 5})
+	if grafts, prunes := grafted(run(s, 2000, 2010), 5); !slices.Equal(grafts, []wire.PeerID{"p01"}) || prunes != nil {
+		t.Fatalf("grafts at %v and prunes at %v, want p01, and none before it could refuse", grafts, prunes)
+	}
+	list := run(s, 2010, 3000)
+	if _, prunes := grafted(list, 5); !slices.Equal(prunes, []wire.PeerID{"p00"}) || highest(list, 5) > 40 {
+		t.Errorf("prunes at %v, and a latency of %d is advertised; want p00, and the usual latency", prunes, highest(list, 5))
+	}
+}
+
+// A neighbour with a higher latency may be in the subtree. It becomes the parent only after it has had the time to follow the rise.
+func TestSubtreeMovesFirst(t *testing.T) {
+	s := withChild(55)
+	s.PeerLeaving(at(2000), "p00")
+	list := run(s, 2000, 2800)
+	if grafts, prunes := grafted(list, 5); grafts != nil || prunes != nil || !isSteepRise(31, highest(list, 5)) {
+		t.Fatalf("grafts at %v and prunes at %v with the latency %d, want only a high latency", grafts, prunes, highest(list, 5))
+	}
+	if grafts, _ := grafted(run(s, 2800, 3200), 5); !slices.Equal(grafts, []wire.PeerID{"p01"}) {
+		t.Errorf("grafts at %v, want p01", grafts)
+	}
+}
+
+func TestNeighbourThatStaysIsUsedAgain(t *testing.T) {
+	s := withChild(message.NoRoute)
+	before := s.shared.byStripe[5].latency
+	s.OnGraft(at(2000), "p00", &message.Graft{Expiring: message.AllStripes})
+	run(s, 2000, 15_000)
+	if got := s.shared.advertised.Latencies[5]; got != before || !s.shared.handoverAt.IsZero() {
+		t.Errorf("the latency is %d and the deadline %v, want %d and none", got, s.shared.handoverAt, before)
+	}
+}
+
+// rootOf returns an orderer that has assigned its stripes to eight neighbours and knows a block. P07 runs an older release.
+func rootOf(t *testing.T) *Spreader {
+	s := newSpreader(producer)
+	s.SetMembers(1000)
+	for _, p := range names(8) {
+		if s.PeerUp(start, p); p != "p07" {
+			s.SupportsForests(start, p)
+		}
+	}
+	s.addBlock(start, described(t, 1, 100_000))
+	run(s, 0, 200)
+	return s
+}
+
+func TestOrdererFeedsBothRelaysForAWhile(t *testing.T) {
+	s := rootOf(t)
+	link := &s.byID["p00"].link
+	had := link.childIn
+	s.OnGraft(at(200), "p00", &message.Graft{Expiring: message.AllStripes})
+	if told := expiring(run(s, 200, 1000)); had == 0 || told["p00"] != had {
+		t.Fatalf("p00 has the stripes %x, and is told that %x expire", had, told["p00"])
+	}
+	for i := range stripes {
+		if list := s.shared.byStripe[i].children; had.has(i) && (len(list) != 2 || list[1].id != "p00") {
+			t.Errorf("stripe %d has %d children, want a new relay and p00", i, len(list))
+		}
+	}
+	if run(s, 1000, 5000); link.childIn != 0 || s.shared.children != stripes {
+		t.Errorf("p00 still has the stripes %x, and there are %d children", link.childIn, s.shared.children)
+	}
+}
+
+func TestOlderPeersAreNotToldOfExpiry(t *testing.T) {
+	s := rootOf(t)
+	s.PeerLeaving(at(200), "p07")
+	if told := expiring(run(s, 200, 1000)); told["p07"] != 0 || s.byID["p07"].link.childIn != 0 {
+		t.Errorf("p07 is told that %x expire, and keeps %x", told["p07"], s.byID["p07"].link.childIn)
+	}
+}
+
+// However many neighbours arrive, handovers add at most half to the orderer's upload.
+func TestOrdererHandsOverFewStripesAtATime(t *testing.T) {
+	s := rootOf(t)
+	for i, p := range names(64)[8:] {
+		s.PeerUp(at(200+10*i), p)
+		s.SupportsForests(at(200+10*i), p)
+		run(s, 200+10*i, 210+10*i)
+	}
+	if got := s.lingeringStripes(&s.shared).count(); got != maxLingering {
+		t.Errorf("%d stripes linger, want %d", got, maxLingering)
+	}
+}

@@ -1,0 +1,31 @@
+package membership
+
+import (
+	"testing"
+	"time"
+
+	"grapevine/block"
+)
+
+// The replacement is dialled at once, and the replaced neighbour is released drainFor later.
+func TestReplacedNeighbourIsDrained(t *testing.T) {
+	c := known(40, func(cfg *Config) { cfg.FullMeshMax, cfg.Active, cfg.Drain = 10, 6, true })
+	c.selectNeighbours(start)
+	before := chosen(c, start, func(block.PublicKey) time.Duration { return time.Millisecond })
+	now := start.Add(rotateEvery)
+	c.selectNeighbours(now)
+	list := c.Effects()
+	if len(list) != 2 {
+		t.Fatalf("effects %v, want a Drain and a Connect", list)
+	}
+	old, next := list[0].(Drain).Key, list[1].(Connect).Key
+	if !before[old] || before[next] || !c.due.selection.Equal(now.Add(drainFor)) {
+		t.Fatalf("%x is replaced by %x, and the next selection is at %v", old[:4], next[:4], c.due.selection)
+	}
+	if c.selectNeighbours(now.Add(drainFor - 1)); len(c.effects) > 0 {
+		t.Fatalf("effects %v before the time", c.effects)
+	}
+	if c.selectNeighbours(now.Add(drainFor)); len(c.effects) != 1 || c.effects[0] != (Release{old}) {
+		t.Errorf("effects %v, want the Release", c.effects)
+	}
+}

@@ -107,7 +107,7 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	var verdicts []mempool.Verdict
 	var err error
 	if len(s.txs) > 0 {
-		verdicts, err = in.Pool.SubmitAndSend(time.Now(), s.txs, in.send)
+		verdicts, err = in.addAndSend(s.txs)
 	}
 	in.Driver.admission.release(bytes)
 	if err != nil {
@@ -117,6 +117,12 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 		s.verdicts[s.indexes[i]] = v
 	}
 	return s.verdicts, nil
+}
+
+// addAndSend adds transactions to the pool, and sends the new ones. A node without neighbours syncs its journal first: if its disk has
+// failed, it then refuses the transactions and keeps running, whereas the write of their block would end it.
+func (in *Intake) addAndSend(txs []*block.Tx) ([]mempool.Verdict, error) {
+	return in.Pool.SubmitAndSend(time.Now(), txs, in.Driver.neighbourCount.Load() > 0, in.send)
 }
 
 // send sends new transactions of this node's clients to other peers.

@@ -20,7 +20,7 @@ func TestSubmitAndSend(t *testing.T) {
 	submit := func(nonce uint64, duringWrite func(*block.Tx)) (tx *block.Tx, sent int, v Verdict, err error) {
 		tx = block.TxFields{Nonce: nonce, Expiry: 100}.WithSignature(block.Signature{})
 		syncs := d.syncs
-		verdicts, err := p.SubmitAndSend(time.Now(), []*block.Tx{tx, tx}, func(txs []*block.Tx) {
+		verdicts, err := p.SubmitAndSend(time.Now(), []*block.Tx{tx, tx}, true, func(txs []*block.Tx) {
 			if _, isLocal, ok := p.Arrived(tx.ID()); !ok || !isLocal || d.syncs != syncs {
 				t.Errorf("transaction %d is sent after %d syncs; available: %v, local: %v", nonce, d.syncs-syncs, ok, isLocal)
 			}

@@ -91,16 +91,15 @@ func (p *Pool) offer(now time.Time, t *block.Tx, from string) Verdict {
 // If the journal or the ledger has failed, Submit also returns an error, and refuses the affected transactions with the same
 // error. After a failure of the journal, it refuses all further transactions until RetryJournal has begun a new segment.
 func (p *Pool) Submit(now time.Time, txs []*block.Tx) ([]Verdict, error) {
-	return p.SubmitAndSend(now, txs, nil)
+	return p.SubmitAndSend(now, txs, false, func([]*block.Tx) {})
 }
 
-// SubmitAndSend is like Submit, but makes new transactions available at once, and calls send with them before the journal is synced. So
-// they travel to the orderer during the sync. Their verdict is Accepted, even if a block includes them before SubmitAndSend returns. If
-// the sync fails, they are not acknowledged, but stay in the pool like those of Offer. While the journal is known to have failed, the
-// write comes first. If send is nil, SubmitAndSend is the same as Submit.
-func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, send func([]*block.Tx)) ([]Verdict, error) {
+// SubmitAndSend is like Submit, and calls send with the accepted transactions. If early is set and the journal is not known to have failed,
+// it makes them available and calls send before the journal is synced, so that they travel to the orderer during the sync. Their verdict is
+// then Accepted even if a block includes them meanwhile. If the sync fails, they are not acknowledged, but stay in the pool like those of Offer.
+func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, early bool, send func([]*block.Tx)) ([]Verdict, error) {
 	verdicts, err := p.checkCommitted(txs)
-	isEarly := send != nil && p.Failed() == nil
+	isEarly := early && p.Failed() == nil
 	pending, t := p.reserve(now, txs, verdicts, isEarly)
 	sendAccepted := func() {
 		var accepted []*block.Tx
@@ -115,7 +114,7 @@ func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, send func([]*block.
 	}
 	if isEarly {
 		sendAccepted()
-	} else if send != nil { // the journal may have recovered before the write
+	} else {
 		defer sendAccepted()
 	}
 	if t.batch != nil {

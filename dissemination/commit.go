@@ -92,8 +92,8 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 	txs := make([]fresh.ProposedTx, len(b.Txs))
 	for i, t := range b.Txs {
 		txs[i].Size = t.Size()
-		if at, isLocal, ok := l.cfg.Pool.Arrived(t.ID()); ok {
-			txs[i].Arrived, txs[i].Pushed = at, !isLocal && !l.gossiped.has(t.ID())
+		if at, _, ok := l.cfg.Pool.Arrived(t.ID()); ok {
+			txs[i].Arrived, txs[i].Pushed = at, l.cfg.Pool.WasBroadcast(t.ID())
 		}
 	}
 	l.publisher.with(func(c *txroute.Core, _ time.Time) {

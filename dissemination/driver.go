@@ -154,7 +154,6 @@ type Driver struct {
 	publisher          *publisher
 	admission          *admission
 	isOrderer          atomic.Bool // the rules name this peer
-	gossiped           gossipedTxs
 	pacing             *pacing
 }
 

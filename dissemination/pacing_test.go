@@ -57,20 +57,22 @@ func TestBlocksInFlightStopNoReconciliation(t *testing.T) {
 	})
 }
 
-// What a neighbour has sent directly is in all pools by now. What came by GossipSub may still be on its way.
-func TestBlockBringsOnlyGossipedTransactions(t *testing.T) {
+// What a neighbour has sent directly is in all pools by now. What came by GossipSub may still be on its way, and what a program
+// has offered may be in no other pool.
+func TestBlockBringsTransactionsThatWereNotBroadcast(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		d.driver.isOrderer.Store(true)
-		list := d.txs(2)
+		list := d.txs(3)
+		d.pool.Offer(time.Now(), list[2:])
 		d.receive("a", &message.Txs{Txs: list[:1], Pushed: true})
-		d.driver.Validate(d.t.Context(), "b", message.Encode(&message.Txs{Txs: list, Pushed: true}))
+		d.driver.Validate(d.t.Context(), "b", message.Encode(&message.Txs{Txs: list[:2], Pushed: true}))
 		time.Sleep(50 * time.Millisecond) // virtual
 		if err := d.driver.Propose(d.t.Context(), d.block(list)); err != nil {
 			t.Fatal(err)
 		}
 		sent := find[*message.Announce](d.settle(), "c")
-		if len(sent) != 1 || !slices.Equal(sent[0].PrefillIndexes, []uint32{1}) {
-			t.Errorf("the announcements are %+v, want one with the second transaction", sent)
+		if len(sent) != 1 || !slices.Equal(sent[0].PrefillIndexes, []uint32{1, 2}) {
+			t.Errorf("the announcements are %+v, want one with the second and third transactions", sent)
 		}
 	})
 }

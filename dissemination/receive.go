@@ -83,7 +83,7 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 func (d *Driver) onTxs(from wire.PeerID, m *message.Txs) error {
 	if m.Pushed {
 		if !d.staleGossipLimit.exceeded(from) {
-			d.pushed.add(&receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers})
+			d.pushed.add(&receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers, isBroadcast: len(m.Orderers) == 0})
 		}
 		return nil
 	}
@@ -173,9 +173,6 @@ func (d *Driver) Validate(_ context.Context, from wire.PeerID, data []byte) p2p.
 		return p2p.VerdictReject
 	}
 	d.metrics.message("gossip", "in", len(data))
-	if d.isOrderer.Load() { // before the pool has them, since a block may follow at once
-		d.gossiped.add(time.Now(), batch.Txs, func(id block.ID) bool { return !d.cfg.Pool.Has(id) })
-	}
 	received := &receivedTxs{from: from, txs: batch.Txs}
 	d.addPushedTxs(received)
 	switch {
@@ -244,6 +241,8 @@ type receivedTxs struct {
 	txs      []*block.Tx
 	orderers []uint64 // see message.Txs
 
+	isBroadcast bool // see mempool.Batch
+
 	forwarded int // number of routed transactions that this peer forwards
 
 	// The results of addTxs.
@@ -260,7 +259,7 @@ func (d *Driver) addTxs(batches ...*receivedTxs) {
 	rules, censor := state.Rules(), d.censor.Load()
 	eligible := make([]mempool.Batch, len(batches))
 	for i, b := range batches {
-		eligible[i] = mempool.Batch{From: string(b.from), Txs: make([]*block.Tx, 0, len(b.txs))}
+		eligible[i] = mempool.Batch{From: string(b.from), Txs: make([]*block.Tx, 0, len(b.txs)), Broadcast: b.isBroadcast}
 		for _, t := range b.txs {
 			if rules.CheckTx(t, state.Tip.Height+1) == nil && d.checkUncommitted(t) == nil && (censor == nil || !(*censor)(t)) {
 				eligible[i].Txs = append(eligible[i].Txs, t)

@@ -225,6 +225,15 @@ func (p *Pool) Arrived(id block.ID) (at time.Time, local bool, ok bool) {
 	return time.Time{}, false, false
 }
 
+// WasBroadcast reports whether an available transaction has first arrived in a batch that its sender has sent to all its neighbours. In a
+// full mesh the other pools have then received it at about the same time.
+func (p *Pool) WasBroadcast(id block.ID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	e, ok := p.table.get(id)
+	return ok && e.isBroadcast
+}
+
 // Room reports whether the pool would accept another transaction of the usual size from a neighbour.
 func (p *Pool) Room(from string) bool {
 	p.mu.Lock()

@@ -25,6 +25,8 @@ func (p *Pool) OfferUnchecked(now time.Time, from string, txs []*block.Tx, check
 type Batch struct {
 	From string // the neighbour
 	Txs  []*block.Tx
+	// Broadcast means that the neighbour has sent them directly to all its neighbours: see Pool.WasBroadcast.
+	Broadcast bool
 }
 
 // OfferBatches is like OfferUnchecked, for the transactions of several neighbours. It calls check once for all of them, since many
@@ -60,7 +62,7 @@ func (p *Pool) OfferBatches(now time.Time, batches []Batch, check func([]*block.
 		for i, t := range b.Txs {
 			v := &byBatch[k][i]
 			if v.Status == 0 {
-				*v = p.offer(now, t, b.From)
+				*v = p.offer(now, t, b)
 			}
 			p.countVerdict(*v)
 		}
@@ -70,17 +72,19 @@ func (p *Pool) OfferBatches(now time.Time, batches []Batch, check func([]*block.
 
 // offer returns the verdict for a valid transaction that was not in the ledger, and adds it if it is accepted. The caller
 // must hold mu.
-func (p *Pool) offer(now time.Time, t *block.Tx, from string) Verdict {
+func (p *Pool) offer(now time.Time, t *block.Tx, b Batch) Verdict {
 	if v := p.known(t.ID()); v.Status != 0 {
 		return v
 	}
-	if err := p.table.admit(t, from); err != nil {
+	if err := p.table.admit(t, b.From); err != nil {
 		if errors.Is(err, ErrFull) {
 			p.wanted.add(t.ID())
 		}
 		return refused(err)
 	}
-	p.makeAvailable(p.table.add(t.Clone(), now, from))
+	e := p.table.add(t.Clone(), now, b.From)
+	e.isBroadcast = b.Broadcast
+	p.makeAvailable(e)
 	return Verdict{Status: Accepted}
 }
 

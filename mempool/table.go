@@ -46,6 +46,7 @@ type entry struct {
 	sender     *sender
 	source     *source // the source from which the transaction was first received
 
+	isBroadcast bool     // see Batch.Broadcast
 	isSubmitted bool     // this node has first received the transaction from a client
 	local       bool     // Submit has acknowledged the transaction, so that it is in the journal, if there is one
 	segment     *segment // the segment that contains the transaction's record; nil: none

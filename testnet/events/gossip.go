@@ -42,10 +42,7 @@ func (t *txDriver) publish(w *world, batch []*block.Tx) {
 // deliver implements payload.
 func (m gossiped) deliver(w *world, from, to *peer) {
 	t := to.txDriver()
-	if added := t.addPushed(w, m.Txs.Txs); added > 0 {
-		for i := range added {
-			to.pool.entries[len(to.pool.entries)-1-i].gossiped = true
-		}
+	if t.addPushed(w, m.Txs.Txs) > 0 {
 		t.gossip(w, m, from)
 	}
 }

@@ -16,10 +16,10 @@ type txPool struct {
 }
 
 type poolTx struct {
-	at       instant
-	number   uint32
-	own      bool // it is in the journal
-	gossiped bool // it came by GossipSub
+	at     instant
+	number uint32
+	own    bool // it is in the journal
+	pushed bool // its peer has sent it directly to all neighbours
 }
 
 // bitset is a set of small numbers. The zero value is empty.

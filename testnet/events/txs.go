@@ -173,7 +173,9 @@ func (t *txDriver) addGroup(w *world) {
 	count := 0
 	for _, m := range t.pushed {
 		if count += len(m.Txs.Txs); len(m.Orderers) == 0 {
-			t.addPushed(w, m.Txs.Txs)
+			for i := range t.addPushed(w, m.Txs.Txs) {
+				t.peer.pool.entries[len(t.peer.pool.entries)-1-i].pushed = true
+			}
 			continue
 		}
 		valid := slices.DeleteFunc(slices.Clone(m.Txs.Txs), func(tx *block.Tx) bool { return w.users.isCommitted(t.peer, tx.Nonce) })
@@ -220,7 +222,7 @@ func (t *txDriver) proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
 	for i, tx := range b.body {
 		list[i].Size, list[i].Routed = b.txSize, t.router.IsRouted(tx.ID())
 		if e, ok := pooled[uint32(tx.Nonce)]; ok {
-			list[i].Arrived, list[i].Pushed = w.timeAt(e.at), !e.own && !e.gossiped
+			list[i].Arrived, list[i].Pushed = w.timeAt(e.at), e.pushed
 		}
 	}
 	return list

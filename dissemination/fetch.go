@@ -20,6 +20,7 @@ func (d *Driver) onFetch(from wire.PeerID, m *message.Fetch) {
 	switch height, err := d.cfg.Ledger.HeightOf(m.Block); {
 	case err == nil:
 		d.serveStored(from, m, height)
+		d.post(func(l *loop, _ time.Time) { l.core.ServedFromLedger() })
 	case errors.Is(err, ledger.ErrNotFound):
 		d.toCore(from, m)
 	default:

@@ -76,3 +76,19 @@ func TestBlockBringsTransactionsThatWereNotBroadcast(t *testing.T) {
 		}
 	})
 }
+
+// A single orderer has stored its block before any request for it arrives. The core needs their number to return to shards.
+func TestCoreCountsRequestsForStoredBlocks(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		b := d.block(d.txs(1))
+		if err := d.driver.Propose(d.t.Context(), b); err != nil {
+			t.Fatal(err)
+		}
+		d.receive("a", &message.Fetch{RequestID: 1, Block: b.ID(), Indexes: []uint32{0}})
+		served := make(chan uint64, 1)
+		d.driver.post(func(l *loop, _ time.Time) { served <- l.core.Stats().Fresh.Served })
+		if got := <-served; got != 1 {
+			t.Errorf("the core counts %d answered requests, want 1", got)
+		}
+	})
+}

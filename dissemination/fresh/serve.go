@@ -58,6 +58,9 @@ func (e *Engine) serve(b *entry, to wire.PeerID, requestID uint32, indexes []uin
 	e.effects.Add(effect.Serve{To: to, Block: b.block.ID, RequestID: requestID, Indexes: indexes, Stored: b.stage == Durable})
 }
 
+// ServedFromLedger counts a request that the driver has answered itself. Such requests show Plan that pools lacked transactions.
+func (e *Engine) ServedFromLedger() { e.stats.Served++ }
+
 func (e *Engine) refuse(to wire.PeerID, requestID uint32, id block.ID) {
 	e.stats.Refused++
 	e.effects.Send(to, message.Refusal(requestID, id))

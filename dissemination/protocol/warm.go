@@ -10,3 +10,6 @@ import (
 func (p *Peer) ReplacesShards(from wire.PeerID, m *message.Announce) bool {
 	return p.fresh.ReplacesShards(from, m)
 }
+
+// ServedFromLedger records that the driver has answered a request for transactions of a stored block.
+func (p *Peer) ServedFromLedger() { p.fresh.ServedFromLedger() }

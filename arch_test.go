@@ -44,7 +44,7 @@ var packages = []struct {
 	{"dissemination/arrival", "block p2p/wire", "how a block came is said in one vocabulary, whoever says it"},
 	{"dissemination/effect", "block dissemination/arrival dissemination/message p2p/wire", "what cores want is data, so that every driver must know all of it"},
 	{"dissemination/deadline", "", "cores reckon deadlines and time-outs alike, and it knows nothing of what is due"},
-	{"dissemination/fresh", "internal/cutting block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival", "a core: IDs, places and sizes, no payloads, no network"},
+	{"dissemination/fresh", "internal/cutting dissemination/txs block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival", "a core: IDs, places and sizes, no payloads, no network"},
 	{"dissemination/catchup", "p2p/wire dissemination/message dissemination/deadline dissemination/effect", "a core: heights and peers, no blocks, no network"},
 	{"dissemination/spread", "block coding p2p/wire dissemination/message dissemination/deadline dissemination/effect", "a core: numbers of leaves, no bytes, no network"},
 	{"dissemination/observe", "block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival", "a core: what blocks' arrivals are told to whom, no clock, no network"},

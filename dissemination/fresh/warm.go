@@ -4,15 +4,15 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
+	"grapevine/dissemination/txs"
 	"grapevine/p2p/wire"
 )
 
 // Shards take two trips, since they go through relays. If the pools of a full mesh hold a coded block's transactions, only its ID list has
 // to travel, and the producer can announce a short one to all peers in one trip.
 const (
-	// pushedAge replaces recentAge in a full mesh for a transaction that a neighbour has sent to all peers, and includes the block's own
-	// way. The other peers received the transaction at the same time, and need this long at most to verify it in a group.
-	pushedAge = 30 * time.Millisecond
+	// pushJitter is how much later than the orderer another peer may receive and verify a pushed transaction (a guess).
+	pushJitter = 5 * time.Millisecond
 	// listedRate is the assumed rate of the producer's uplink in bytes a second: 50 Mbit/s. The announcements may take as long as the trip
 	// that they save, and have at most maxListedBytes together.
 	listedRate     = 50e6 / 8
@@ -21,6 +21,11 @@ const (
 	// trip, while parity replaces what pools lack (a guess).
 	shardsAfterMiss = 32
 )
+
+// pushedAge replaces recentAge in a full mesh for a transaction that a neighbour has sent to all peers, and includes the block's own way.
+// The other peers received the transaction at about the same time, but it may wait there for its group. That pause grows with the
+// load, for which the number of the block's transactions stands.
+func pushedAge(blockTxs int) time.Duration { return txs.GroupPause(blockTxs) + pushJitter }
 
 // listing is the state of the decision between an ID list and shards.
 type listing struct {
@@ -31,15 +36,15 @@ type listing struct {
 
 // Plan decides how a block that this peer has produced is sent. It marks the transactions that the other peers of a full mesh will have
 // when the block arrives, and reports whether the block goes as shards.
-func (e *Engine) Plan(now time.Time, d message.Block, txs []ProposedTx) (asShards bool) {
+func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (asShards bool) {
 	if !e.fullMesh() {
 		return d.Coded()
 	}
-	trip := e.Network(now).RoundTrip / 2
+	trip, minAge := e.Network(now).RoundTrip/2, pushedAge(len(proposed))
 	pooled, unknownBytes := 0, 0
-	for i := range txs {
-		t := &txs[i]
-		if t.isPooled = t.Pushed && !t.Routed && now.Add(trip).Sub(t.Arrived) >= pushedAge; t.isPooled {
+	for i := range proposed {
+		t := &proposed[i]
+		if t.isPooled = t.Pushed && !t.Routed && now.Add(trip).Sub(t.Arrived) >= minAge; t.isPooled {
 			pooled++
 		} else {
 			unknownBytes += t.Size
@@ -54,7 +59,7 @@ func (e *Engine) Plan(now time.Time, d message.Block, txs []ProposedTx) (asShard
 	bytes := (d.IDListBytes + unknownBytes) * len(e.peers)
 	isShort := unknownBytes <= maxPrefillBytes && bytes <= min(int(trip.Seconds()*listedRate), maxListedBytes)
 	isNew := e.blocks[d.ID] == nil // a block that is sent again goes as shards, which need no pools
-	if !d.Coded() || !isShort || !isNew || 2*pooled <= len(txs) || d.Height < e.listing.resume || e.cfg.Fanout > 0 || e.cfg.Mode == PullOnly {
+	if !d.Coded() || !isShort || !isNew || 2*pooled <= len(proposed) || d.Height < e.listing.resume || e.cfg.Fanout > 0 || e.cfg.Mode == PullOnly {
 		return d.Coded()
 	}
 	e.listing.height, e.listing.served = d.Height, e.stats.Served

@@ -2,6 +2,7 @@ package fresh
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,19 +15,21 @@ import (
 
 func TestPushedTransactionsAreNotResentInAFullMesh(t *testing.T) {
 	for _, c := range []struct {
-		members        int
+		members, txs   int
 		delay          time.Duration
 		pushed, resent bool
 	}{
-		{4, 50 * time.Millisecond, true, false},
-		{4, 50 * time.Millisecond, false, true},
-		{4, time.Millisecond, true, true}, // the block may overtake it
-		{1000, 50 * time.Millisecond, true, true},
+		{4, 1, 50 * time.Millisecond, true, false},
+		{4, 1, 50 * time.Millisecond, false, true},
+		{4, 1, time.Millisecond, true, true}, // the block may overtake it
+		{4, 4, 10 * time.Millisecond, true, false},
+		{4, 300, 10 * time.Millisecond, true, true}, // under this load it waits longer for its group
+		{1000, 1, 50 * time.Millisecond, true, true},
 	} {
 		e := engine("a")
 		e.SetMembers(c.members)
 		e.SetPath("a", wire.Path{Delay: c.delay})
-		txs := []ProposedTx{{Arrived: at(0), Pushed: c.pushed}}
+		txs := slices.Repeat([]ProposedTx{{Arrived: at(0), Pushed: c.pushed}}, c.txs)
 		if e.Plan(at(1), message.Block{}, txs); txs[0].LikelyUnknown(at(1)) != c.resent {
 			t.Errorf("%+v: the transaction is resent: %v", c, !c.resent)
 		}

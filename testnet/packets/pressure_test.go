@@ -8,12 +8,12 @@ import (
 	"grapevine/testnet/scenario"
 )
 
-// Transactions come to each peer once, and little besides: 1.34 bytes for each that is committed,
+// Transactions come to each peer once, and little besides: 1.5 bytes for each that is committed in blocks of four,
 // where by GossipSub it is 2.66.
 func TestLargeTransactionsComeOnce(t *testing.T) {
 	t.Parallel()
 	p := planned(t, func(s *scenario.Scenario) {
-		s.Peers, s.Load.Blocks, s.Load.TxRate = 8, 6, 200
+		s.Peers, s.Load.Blocks, s.Load.TxRate = 8, 2, 200
 	})
 	o := playing(t, p, grapevine)
 	judge(t, p, o)

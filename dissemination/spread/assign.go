@@ -57,13 +57,10 @@ func (s *Spreader) assignStripes(now time.Time, f *forest) {
 			continue
 		}
 		if len(t.children) > 0 && !f.link(t.children[0]).lingering.has(i) {
-			switch n := t.children[0]; {
-			case isReliable(n) && load(n) <= load(best)+1, isWorking(n) && !isReliable(best): // the stripe stays with its child
+			n := t.children[0]
+			mayStay := isReliable(n) && load(n) <= load(best)+1 || isWorking(n) && !isReliable(best)
+			if mayStay || !s.releaseRelay(now, f, i, n) {
 				continue
-			case isWorking(n) && s.isRootOrderer(f) && s.mayLinger(n) && len(t.children) == 1 && s.lingeringStripes(f).count() < maxLingering:
-				s.linger(now, f, i, n)
-			default:
-				s.removeChild(f, i, n)
 			}
 		}
 		t.latency = latency
@@ -72,6 +69,24 @@ func (s *Spreader) assignStripes(now time.Time, f *forest) {
 		f.children++
 	}
 	s.sendAssignments(f, latency)
+}
+
+// releaseRelay takes a stripe from its first relay, and reports whether it has done so. If the relay delivers, however slowly, the
+// stripe is handed over. If too many handovers are under way for that, a relay that is not overloaded keeps the stripe until one ends.
+func (s *Spreader) releaseRelay(now time.Time, f *forest, stripe int, n *neighbour) bool {
+	delivers := !n.relay.silent && n.relay.withholdsUntil <= s.height()
+	if delivers && s.isRootOrderer(f) && s.mayLinger(n) {
+		if len(f.byStripe[stripe].children) == 1 && s.lingeringStripes(f).count() < maxLingering {
+			s.linger(now, f, stripe, n)
+			return true
+		}
+		link := f.link(n)
+		if n.slowUntil <= s.height() && (link.childIn&^link.lingering).count() <= 1+2*stripes/len(s.peers) {
+			return false
+		}
+	}
+	s.removeChild(f, stripe, n)
+	return true
 }
 
 // sendAssignments sends each neighbour the stripes that this peer has assigned to it as their root, if they have changed.

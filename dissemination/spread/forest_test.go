@@ -130,7 +130,7 @@ func TestForestsOutliveOtherOrderers(t *testing.T) {
 	s.SetOrderers(orderers("b", "c"))
 	s.OnStripes(at(1000), "p00", routesIn('a'))
 	f := s.forestFor(keyOf("c"))
-	if f.id != 'c' || f.link(s.byID["p01"]).parentIn.count() != maxPerNeighbour || f.link(s.byID["p00"]).advertised {
+	if f.id != 'c' || f.link(s.byID["p01"]).parentIn.count() != 3*maxPerNeighbour || f.link(s.byID["p00"]).advertised {
 		t.Errorf("forest %c has the links %+v and %+v", f.id, f.link(s.byID["p00"]), f.link(s.byID["p01"]))
 	}
 	s.Completed(at(1100), d.ID)

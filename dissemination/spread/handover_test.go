@@ -127,3 +127,15 @@ func TestOrdererHandsOverFewStripesAtATime(t *testing.T) {
 		t.Errorf("%d stripes linger, want %d", got, maxLingering)
 	}
 }
+
+// A slow relay's tree still works, and stays until its peers have moved. That of a silent one is given up at once.
+func TestOnlyRelaysThatDeliverLinger(t *testing.T) {
+	s := rootOf(t)
+	slow, silent := s.byID["p00"], s.byID["p01"]
+	had := slow.link.childIn
+	s.excludeRelay(slow, 1)
+	silent.relay.silent = true
+	if s.assignStripes(at(200), &s.shared); slow.link.lingering != had || silent.link.childIn != 0 {
+		t.Errorf("the slow relay keeps %x of %x, and the silent one %x", slow.link.lingering, had, silent.link.childIn)
+	}
+}

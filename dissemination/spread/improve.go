@@ -71,7 +71,10 @@ func (s *Spreader) improveTrees(now time.Time, f *forest) {
 	slices.SortStableFunc(best[:], func(a, b move) int { return int(b.gain - a.gain) })
 	var grafts graftList
 	for _, m := range best[:maxMoves] {
-		if m.to == nil || f.link(m.to).parentIn.count() >= maxPerNeighbour {
+		if m.to == nil {
+			continue
+		}
+		if has := f.link(m.to).parentIn.count(); has >= s.maxParentIn(m.to) || has >= maxPerNeighbour && !f.isExpiring(m.stripe) {
 			continue
 		}
 		graft := grafts.add(f, m.to)
@@ -104,7 +107,7 @@ func (s *Spreader) findMoves(now time.Time, f *forest, n *neighbour, best *[stri
 		if t.parent == nil || t.parent == n || f.unconfirmed.has(i) || link.tried.has(i) {
 			continue
 		}
-		mustMove, isCrowded := f.isExpiring(i), link.latencies[i] >= limit
+		mustMove, isCrowded := f.isExpiring(i), link.latencies[i] >= limit || link.parentIn.count() >= maxPerNeighbour
 		if !mustMove && (isCrowded || t.parent.id == f.root) {
 			continue
 		}

@@ -11,6 +11,33 @@ import (
 // hasRoom reports whether a peer with a number of children accepts more of them without an urgent request.
 func hasRoom(children int) bool { return children < maxAllChildren }
 
+// maxParentIn returns in how many stripes a neighbour may be the parent if there is no other. With few neighbours, maxPerNeighbour
+// would leave stripes without a parent, and each block with little parity would need a repair. Older peers refuse more.
+func (s *Spreader) maxParentIn(n *neighbour) int {
+	if !n.supportsForests {
+		return maxPerNeighbour
+	}
+	return s.shareOf(stripes * 3 / 2)
+}
+
+// maxChildIn returns in how many stripes a neighbour may be a child. It may have half as many neighbours as this peer.
+func (s *Spreader) maxChildIn(urgent bool) int {
+	if !urgent {
+		return maxPerNeighbour
+	}
+	return s.shareOf(stripes * 3)
+}
+
+// shareOf divides a number of stripes among the neighbours. The result is between one and three times maxPerNeighbour.
+func (s *Spreader) shareOf(total int) int {
+	return min(max(total/len(s.peers), maxPerNeighbour), 3*maxPerNeighbour)
+}
+
+// isFull reports whether the neighbour is the parent in another stripe only on an urgent request.
+func (l *treeLink) isFull() bool {
+	return !hasRoom(l.children) || l.parentIn.count() >= maxPerNeighbour
+}
+
 // growTrees chooses parents for the stripes that have none.
 func (s *Spreader) growTrees(now time.Time, f *forest) {
 	f.growAt = time.Time{}
@@ -28,7 +55,7 @@ func (s *Spreader) growTrees(now time.Time, f *forest) {
 		}
 		m := grafts.add(f, parent)
 		m.Stripes |= 1 << i
-		m.Urgent = m.Urgent || !hasRoom(f.link(parent).children)
+		m.Urgent = m.Urgent || !hasRoom(f.link(parent).children) || f.link(parent).parentIn.count() > maxPerNeighbour
 		f.link(parent).children++
 		f.awaitRefusal(now, i)
 	}
@@ -78,7 +105,7 @@ func (s *Spreader) chooseParent(now time.Time, f *forest, stripe int) *neighbour
 			f.scheduleAdvertise(now)
 		}
 		return nil
-	case hasRoom(f.link(best).children):
+	case !f.link(best).isFull():
 		t.urgentAt = time.Time{}
 	case t.urgentAt.IsZero():
 		t.urgentAt = now.Add(urgentAfter)
@@ -111,7 +138,7 @@ func (s *Spreader) parentFor(now time.Time, f *forest, stripe int, limit uint8) 
 		}
 		load, random := time.Duration(link.children)*loadCost, time.Duration(s.rng.Int64N(int64(dither)))
 		cost := time.Duration(latency)*message.LatencyUnit + n.distance() + load + random + crowding(link.parentIn.count(), n)
-		if !hasRoom(link.children) {
+		if link.isFull() {
 			cost += time.Hour // more than any latency
 		}
 		if best == nil || cost < lowest {
@@ -134,7 +161,7 @@ func (s *Spreader) mayBeParent(now time.Time, f *forest, n *neighbour, stripe in
 		return false
 	}
 	hasRefused := link.refused.has(stripe) && link.refusedUntil.After(now)
-	isExcluded := link.excludedUntil > s.height() || link.expiring.has(stripe) || link.parentIn.count() >= maxPerNeighbour
+	isExcluded := link.excludedUntil > s.height() || link.expiring.has(stripe) || link.parentIn.count() >= s.maxParentIn(n)
 	return !hasRefused && !isExcluded && !link.childIn.has(stripe) && n.id != f.root // the orderer itself chooses its children
 }
 

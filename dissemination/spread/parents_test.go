@@ -59,3 +59,38 @@ func TestBeingFullIsAdvertised(t *testing.T) {
 		}
 	}
 }
+
+// Six neighbours suffice for all stripes. Older peers are asked only for what they accept.
+func TestFewNeighboursCoverAllStripes(t *testing.T) {
+	for isOlder, want := range map[bool]int{false: stripes, true: 6 * maxPerNeighbour} {
+		s := wide(6)
+		for _, p := range names(6) {
+			if s.OnStripes(start, p, claims(20)); !isOlder {
+				s.SupportsForests(start, p)
+			}
+		}
+		run(s, 0, 1000)
+		if got := routesOf(&s.shared.advertised.Latencies).count(); got != want {
+			t.Errorf("older peers: %v; %d stripes have a parent, want %d", isOlder, got, want)
+		}
+	}
+}
+
+// Only a peer with few neighbours gives one of them more stripes, and only on an urgent request.
+func TestUrgentChildrenOfSparsePeers(t *testing.T) {
+	for _, c := range []struct {
+		neighbours int
+		urgent     bool
+		want       int
+	}{{12, false, maxPerNeighbour}, {12, true, 2 * maxPerNeighbour}, {30, true, maxPerNeighbour}} {
+		s := wide(c.neighbours)
+		for _, p := range names(8) {
+			s.OnStripes(start, p, claims(20))
+		}
+		run(s, 0, 200)
+		s.OnGraft(at(200), "p11", &message.Graft{Stripes: message.AllStripes, Urgent: c.urgent})
+		if got := s.byID["p11"].link.childIn.count(); got != c.want {
+			t.Errorf("%+v: the neighbour is a child in %d stripes", c, got)
+		}
+	}
+}

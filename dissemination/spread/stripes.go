@@ -39,7 +39,8 @@ const (
 	// highest upload of a peer is 1.4 times the mean, and 1.8 times without this delay; latency is then 13 % higher.
 	urgentAfter = 100 * time.Millisecond
 	// maxPerNeighbour is the maximum number of stripes in which the same neighbour is this peer's child. It is also
-	// the maximum number of stripes in which the same neighbour is this peer's parent (a guess).
+	// the maximum number of stripes in which the same neighbour is this peer's parent (a guess). Peers with few neighbours
+	// exceed it: see maxParentIn.
 	maxPerNeighbour = 8
 	// loadCost is the delay that each child of a peer adds to a stripe (a guess). It is half of the time that 4 KiB
 	// take at 50 Mbit/s.
@@ -357,7 +358,7 @@ func (s *Spreader) acceptsChild(now time.Time, f *forest, stripe int, n *neighbo
 		limit = maxUrgentChildren
 	}
 	receivesStripe := t.latency != message.NoRoute && t.parent != n && t.previous != n
-	isWithinLimits := len(t.children) < maxChildren && f.link(n).childIn.count() < maxPerNeighbour
+	isWithinLimits := len(t.children) < maxChildren && f.link(n).childIn.count() < s.maxChildIn(urgent)
 	return receivesStripe && isWithinLimits && (f.children < limit || s.displaceChild(now, f, stripe, n))
 }
 

@@ -163,3 +163,35 @@ func TestProducersIDListReplacesShards(t *testing.T) {
 		d.wantNoCharge()
 	})
 }
+
+// Catch-up brings a block that a neighbour has announced as shards, and the block waits for those below it. The producer's ID list must
+// not make this peer drop it.
+func TestProducersIDListKeepsABlockFromCatchup(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		producer := p2p.PeerIDFromKey(d.orderer.Public())
+		d.driver.PeerUp(producer, wire.Hello{})
+		below := find[*message.GetRange](d.receive("a", &message.Tip{Height: 100}), "a")[0]
+		above := find[*message.GetRange](d.receive("b", &message.Tip{Height: 100}), "b")[0]
+		var blocks []*block.Block
+		tip := d.ledger.Tip()
+		for _, tx := range d.txs(int(below.Upto)) {
+			b := d.blockOn(tip, []*block.Tx{tx})
+			blocks, tip = append(blocks, b), b.Tip()
+		}
+		send := func(from wire.PeerID, request *message.GetRange, b *block.Block) {
+			raw := b.Bytes()
+			d.receive(from, &message.Chunk{RequestID: request.RequestID, Height: b.Height, Size: len(raw), Data: raw})
+		}
+		last := d.blockOn(tip, d.codedTxs(20))
+		d.receive("b", announceShards(last, 1))
+		send("b", above, last)
+		d.receive(producer, announce(last))
+		for _, b := range blocks {
+			send("a", below, b)
+		}
+		if d.ledger.Tip() != last.Tip() {
+			t.Errorf("the ledger is at height %d, want %d", d.ledger.Tip().Height, last.Height)
+		}
+		d.wantNoCharge()
+	})
+}

@@ -125,12 +125,26 @@ func (l *loop) makeRoom(now time.Time, b *message.Block, h *block.Header) bool {
 
 // displace drops a proposed block, and reports whether that was possible.
 func (l *loop) displace(now time.Time, id block.ID) bool {
-	if l.blocks.seal(id) != nil { // catch-up may have brought its seal
+	if l.isFinal(id) {
 		return false
 	}
 	l.blocks.uncheck(id)
 	l.core.Rejected(now, id)
 	return true
+}
+
+// isFinal reports whether a block is sealed, or is checked and needs no seal. The core may then have queued it to be appended: catch-up
+// can bring a block whose announced copy is incomplete.
+func (l *loop) isFinal(id block.ID) bool {
+	if l.blocks.seal(id) != nil {
+		return true
+	}
+	c := l.blocks.checked(id)
+	if c == nil {
+		return false
+	}
+	r, _ := l.cfg.Ledger.State().RulesAt(c.Block.Height)
+	return !r.NeedsSeal()
 }
 
 // twin returns another block above the tip whose shards have the short ID of a block, or nil.

@@ -105,6 +105,26 @@ func TestNeededBlockDisplacesItsTwin(t *testing.T) {
 	})
 }
 
+// An orderer makes the seal of a block before the block arrives, and lacks the block below it. The sealed block waits to be appended, and
+// a needed twin must not displace it.
+func TestTwinLeavesABlockThatWasSealedBeforeItArrived(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		set, txs := d.severalOrderers(toBFT), d.txsOfSize(5, 10_000)
+		below := d.propose(set[3], txs[0])
+		b := d.blockOn(below.Tip(), txs[1:])
+		twin, code := d.twinOf(b), b.Code().Body
+		d.driver.Seal(b.Height, b.ID(), set.seal(b, 0, 1, 2).Seal)
+		d.receive("b", announceShards(b, 0))
+		d.deliverData("b", b, code, code.DataLeaves())
+		defer d.await(twin.Block.ID)()
+		d.receiveTwin(twin)
+		d.spread(below)
+		if d.receive("b", set.seal(below, 0, 1, 2)); d.ledger.Tip() != b.Tip() {
+			t.Errorf("the ledger is at height %d, want %d", d.ledger.Tip().Height, b.Height)
+		}
+	})
+}
+
 // An orderer repeats the block that it has prepared. That does not interrupt the transfer of a twin for which it waits.
 func TestSpreadLeavesANeededTwin(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {

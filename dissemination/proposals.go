@@ -144,7 +144,7 @@ func (l *loop) isFinal(id block.ID) bool {
 		return false
 	}
 	r, _ := l.cfg.Ledger.State().RulesAt(c.Block.Height)
-	return !r.NeedsSeal()
+	return !r.NeedsSeal() || l.finality.Seal(c.Block.Height, id) != nil // the table lacks a seal that was made before the block arrived
 }
 
 // twin returns another block above the tip whose shards have the short ID of a block, or nil.

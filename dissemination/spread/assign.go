@@ -58,7 +58,7 @@ func (s *Spreader) assignStripes(now time.Time, f *forest) {
 		}
 		if len(t.children) > 0 && !f.link(t.children[0]).lingering.has(i) {
 			n := t.children[0]
-			mayStay := isReliable(n) && load(n) <= load(best)+1 || isWorking(n) && !isReliable(best)
+			mayStay := n == best || isReliable(n) && load(n) <= load(best)+1 || isWorking(n) && !isReliable(best)
 			if mayStay || !s.releaseRelay(now, f, i, n) {
 				continue
 			}

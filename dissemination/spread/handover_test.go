@@ -139,3 +139,27 @@ func TestOnlyRelaysThatDeliverLinger(t *testing.T) {
 		t.Errorf("the slow relay keeps %x of %x, and the silent one %x", slow.link.lingering, had, silent.link.childIn)
 	}
 }
+
+// If all neighbours are slow, the best relay for a stripe may be the one that has it. The stripe is not handed over from that relay to itself.
+func TestStripeIsNotHandedOverToItsOwnRelay(t *testing.T) {
+	s := rootOf(t)
+	for _, n := range s.peers {
+		s.excludeRelay(n, 1)
+	}
+	s.assignStripes(at(200), &s.shared)
+	for i := range stripes {
+		if list := s.shared.byStripe[i].children; len(list) == 2 && list[0] == list[1] {
+			t.Errorf("%s is a child in stripe %d twice", list[0].id, i)
+		}
+	}
+	s.PeerDown(at(300), "p00")
+	for _, n := range s.peers {
+		n.slowUntil = 0
+	}
+	run(s, 300, 10_000)
+	for i := range stripes {
+		if list := s.shared.byStripe[i].children; len(list) != 1 || s.byID[list[0].id] == nil || !list[0].link.childIn.has(i) {
+			t.Errorf("stripe %d is not assigned to one neighbour", i)
+		}
+	}
+}

@@ -63,6 +63,7 @@ func (s *Spreader) assignStripes(now time.Time, f *forest) {
 				continue
 			}
 		}
+		s.removeChild(f, i, best) // a stand-in may have accepted it as a child
 		t.latency = latency
 		t.children = slices.Insert(t.children, 0, best) // the others linger
 		f.link(best).childIn |= 1 << i

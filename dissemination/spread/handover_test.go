@@ -163,3 +163,17 @@ func TestStripeIsNotHandedOverToItsOwnRelay(t *testing.T) {
 		}
 	}
 }
+
+// A stand-in accepts children, and so its next relay may be a child already.
+func TestChildThatBecomesTheRelayIsListedOnce(t *testing.T) {
+	s := wide(2)
+	f := &s.shared
+	f.byStripe[5].latency = standInLatency
+	s.OnGraft(start, "p00", &message.Graft{Stripes: 1 << 5})
+	s.OnGraft(start, "p01", &message.Graft{Stripes: 1 << 5})
+	s.byID["p00"].relay.silent = true
+	s.assignStripes(at(100), f)
+	if list := f.byStripe[5].children; len(list) != 1 || list[0].id != "p01" || f.children != 1 {
+		t.Errorf("the stripe has %d children, and %d are counted; want only p01", len(list), f.children)
+	}
+}

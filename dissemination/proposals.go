@@ -123,28 +123,13 @@ func (l *loop) makeRoom(now time.Time, b *message.Block, h *block.Header) bool {
 	return ok && l.displace(now, other) && l.core.HasRoom(b)
 }
 
-// displace drops a proposed block, and reports whether that was possible.
+// displace drops a proposed block, and reports whether that was possible. A sealed block stays, and so does one that the core has queued.
 func (l *loop) displace(now time.Time, id block.ID) bool {
-	if l.isFinal(id) {
+	if l.blocks.seal(id) != nil || !l.core.Displace(now, id) {
 		return false
 	}
 	l.blocks.uncheck(id)
-	l.core.Rejected(now, id)
 	return true
-}
-
-// isFinal reports whether a block is sealed, or is checked and needs no seal. The core may then have queued it to be appended: catch-up
-// can bring a block whose announced copy is incomplete.
-func (l *loop) isFinal(id block.ID) bool {
-	if l.blocks.seal(id) != nil {
-		return true
-	}
-	c := l.blocks.checked(id)
-	if c == nil {
-		return false
-	}
-	r, _ := l.cfg.Ledger.State().RulesAt(c.Block.Height)
-	return !r.NeedsSeal() || l.finality.Seal(c.Block.Height, id) != nil // the table lacks a seal that was made before the block arrived
 }
 
 // twin returns another block above the tip whose shards have the short ID of a block, or nil.
@@ -204,7 +189,7 @@ func (t *blockTable) refusal(id block.ID) error {
 	return t.refused[id]
 }
 
-// uncheck marks a block as not checked, so that forget removes it.
+// uncheck marks a block as not checked, so that forget removes it. The core must have given it up: see displace.
 func (t *blockTable) uncheck(id block.ID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,6 +1,10 @@
 package protocol
 
 import (
+	"slices"
+	"time"
+
+	"grapevine/block"
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
@@ -13,7 +17,8 @@ type candidate struct {
 	from  wire.PeerID // empty if this peer has produced the block
 }
 
-// commitQueue holds candidates until they have been appended to the chain, in order of height.
+// commitQueue holds candidates until they have been appended to the chain, in order of height. The driver keeps the block of each
+// candidate. It may drop a checked block above the tip only if Displace allows that, or together with RulesChanged or SnapshotInstalled.
 type commitQueue struct {
 	next       uint64               // lowest height that has no candidate yet
 	waiting    map[uint64]candidate // candidates that wait for a missing block below them, by height
@@ -24,6 +29,16 @@ type commitQueue struct {
 func (l *commitQueue) occupied(height uint64) bool {
 	_, waiting := l.waiting[height]
 	return waiting || height < l.next
+}
+
+// has reports whether a block is a candidate.
+func (l *commitQueue) has(id block.ID) bool {
+	for _, c := range l.waiting {
+		if c.block.ID == id {
+			return true
+		}
+	}
+	return slices.ContainsFunc(l.committing, func(c candidate) bool { return c.block.ID == id })
 }
 
 // push adds a candidate, unless its height is occupied, and returns the candidates that can be appended now.
@@ -52,4 +67,21 @@ func (l *commitQueue) pop() candidate {
 func (l *commitQueue) rejectFrom(height uint64) {
 	l.next, l.committing = height, nil
 	clear(l.waiting)
+}
+
+// Displace forgets a block to make room for another one, and reports whether it has. A block in the commit queue stays, even if its
+// announced copy is incomplete: catch-up may have brought it.
+func (p *Peer) Displace(now time.Time, id block.ID) bool {
+	if p.commits.has(id) {
+		return false
+	}
+	p.Rejected(now, id)
+	return true
+}
+
+// dropCandidates removes everything that could lead to an Append above a tip.
+func (p *Peer) dropCandidates(tip block.Tip) {
+	p.commits.rejectFrom(tip.Height + 1)
+	p.seals.clear()
+	p.appends.Drain()
 }

@@ -45,7 +45,7 @@ type Peer struct {
 	observe *observe.Core
 	commits commitQueue
 	seals   seals
-	effects effect.List
+	appends effect.List
 }
 
 // New returns a peer whose chain ends at tip.
@@ -364,7 +364,7 @@ func (p *Peer) enqueue(c candidate) {
 		p.catchup.BlockPending(c.block.Height)
 	}
 	for _, c := range p.commits.push(c) {
-		p.effects.Add(effect.Append{Block: c.block.ID, Height: c.block.Height})
+		p.appends.Add(effect.Append{Block: c.block.ID, Height: c.block.Height})
 	}
 }
 
@@ -405,8 +405,7 @@ func (p *Peer) Refused(now time.Time, id block.ID) {
 // RulesChanged handles a block that has changed the rules. The block must be the tip, and have been accepted. All blocks above
 // it that this peer knows were checked against the old rules, and so are invalid: their producers are former orderers.
 func (p *Peer) RulesChanged(now time.Time, tip block.Tip) {
-	p.commits.rejectFrom(tip.Height + 1)
-	p.seals.clear()
+	p.dropCandidates(tip)
 	p.fresh.RejectAboveTip(now)
 	if p.catchup != nil {
 		p.catchup.RejectAboveTip(now)
@@ -444,7 +443,7 @@ func (p *Peer) Effects() []effect.Effect {
 	if p.catchup != nil {
 		list = join(list, p.catchup.Effects())
 	}
-	return join(join(list, p.observe.Effects()), p.effects.Drain())
+	return join(join(list, p.observe.Effects()), p.appends.Drain())
 }
 
 // join appends b to a. Mostly one of the lists is empty, so that nothing is copied.

@@ -288,3 +288,18 @@ func TestObserverAcceptsReportsAfterAStart(t *testing.T) {
 		t.Error("the report about the last blocks was ignored")
 	}
 }
+
+// The driver drops the blocks above the tip when the rules change or a snapshot is installed. No Append may name one of them afterwards.
+func TestRejectedBlocksAreNotAppended(t *testing.T) {
+	for name, reject := range map[string]func(*Peer){
+		"rules":    func(p *Peer) { p.RulesChanged(start, block.Tip{}) },
+		"snapshot": func(p *Peer) { p.SnapshotInstalled(start, tipAt(5)) },
+	} {
+		p := open(Config{}, 0)
+		p.Recovered(blockAt(1))
+		reject(p)
+		if got := appended(p); got != nil {
+			t.Errorf("%s: the peer appends the blocks %v", name, got)
+		}
+	}
+}

@@ -46,8 +46,7 @@ func (p *Peer) CompleteSnapshot(now time.Time, from wire.PeerID, requestID uint3
 // SnapshotInstalled records that the chain now begins after a block. All blocks that this peer knows are
 // rejected, since they may be below that block.
 func (p *Peer) SnapshotInstalled(now time.Time, tip block.Tip) {
-	p.commits.rejectFrom(tip.Height + 1)
-	p.seals.clear()
+	p.dropCandidates(tip)
 	p.observe.Announced(tip.Height)
 	p.fresh.RejectAboveTip(now)
 	p.fresh.Accepted(now, tip)

@@ -6,7 +6,7 @@ import (
 )
 
 // ReplacesShards reports whether the producer announces a block with its ID list while this peer waits for shards. The driver then calls
-// Rejected, and handles the announcement as the block's first.
+// Displace, and handles the announcement as the block's first.
 func (p *Peer) ReplacesShards(from wire.PeerID, m *message.Announce) bool {
 	return p.fresh.ReplacesShards(from, m)
 }

@@ -314,7 +314,8 @@ func (t *blockTable) missingShardBytes() (bytes int) {
 }
 
 // completeAnnounce adds the block's data to an announcement: the header, the ID list or Merkle cap, and the prefilled
-// transactions.
+// transactions. It leaves out a transaction whose size is not the one that the core has counted: after a collision of short IDs, this
+// peer may have a much larger one than the neighbour has sent.
 func (b *pendingBlock) completeAnnounce(m *message.Announce) {
 	m.Header = b.header
 	if m.HasIDList {
@@ -322,8 +323,12 @@ func (b *pendingBlock) completeAnnounce(m *message.Announce) {
 	} else {
 		m.MerkleCap = b.merkleCap
 	}
-	for _, i := range m.PrefillIndexes {
-		m.Prefill = append(m.Prefill, b.txs[i])
+	indexes, sizes := m.PrefillIndexes, m.PrefillSizes
+	m.PrefillIndexes, m.PrefillSizes = nil, nil // the core still uses these slices
+	for i, index := range indexes {
+		if t := b.txs[index]; t.Size() == sizes[i] {
+			m.PrefillIndexes, m.PrefillSizes, m.Prefill = append(m.PrefillIndexes, index), append(m.PrefillSizes, sizes[i]), append(m.Prefill, t)
+		}
 	}
 }
 

@@ -2,10 +2,14 @@ package dissemination
 
 import (
 	"bytes"
+	"context"
+	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/coding"
 	"grapevine/dissemination/effect"
@@ -193,5 +197,80 @@ func TestProducersIDListKeepsABlockFromCatchup(t *testing.T) {
 			t.Errorf("the ledger is at height %d, want %d", d.ledger.Tip().Height, last.Height)
 		}
 		d.wantNoCharge()
+	})
+}
+
+// logHook calls a function with each message, in the goroutine that logs it.
+type logHook struct {
+	slog.Handler
+	call func(message string)
+}
+
+func (h logHook) Enabled(context.Context, slog.Level) bool { return true }
+
+func (h logHook) Handle(_ context.Context, r slog.Record) error {
+	h.call(r.Message)
+	return nil
+}
+
+// A single orderer signs blocks above the one that adds other orderers. The ledger has the new rules before the core, whose commit queue
+// still names such a block without a seal. That block must not be displaced.
+func TestQueuedBlockStaysWhileTheRulesChange(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		producer, tip := p2p.PeerIDFromKey(d.orderer.Public()), d.ledger.Tip()
+		d.driver.PeerUp(producer, wire.Hello{})
+		closing := d.block([]*block.Tx{d.change(tip,
+			chain.Step{Action: chain.SetOrdererThreshold, Value: 2}, chain.Step{Action: chain.AddOrderer, Key: sig.NewKey([32]byte{20}).Public()})})
+		delete(d.states, closing.ID()) // the next blocks keep the old rules
+		next := d.blockOn(closing.Tip(), d.txsOfSize(5, 10_000))
+		queued := d.blockOn(next.Tip(), d.codedTxs(20))
+		var checked []*chain.Checked
+		for _, b := range []*block.Block{next, queued} {
+			d.receive("b", announceShards(b, 1))
+			c, err := d.driver.checkRangeBlock(b.Bytes(), b.Height)
+			if err != nil {
+				t.Fatal(err)
+			}
+			checked = append(checked, c)
+		}
+		told := make(chan struct{})
+		d.driver.inLoop(func(l *loop, _ time.Time) {
+			l.blocks.addChecked(checked[1]) // as if catch-up had fetched it
+			l.core.Recovered(message.Describe(&queued.Header))
+			l.log = slog.New(logHook{slog.DiscardHandler, func(message string) {
+				if message == "the network's rules have changed" {
+					<-told
+				}
+			}})
+		})
+		d.receive("a", announce(closing, 0))
+		d.receive(producer, announce(queued))
+		d.driver.inLoop(func(l *loop, now time.Time) { // as if a rebuild had checked it just before the change
+			l.blocks.addChecked(checked[0])
+			l.core.BodyVerified(now, next.ID())
+		})
+		d.settle()
+		close(told)
+		if d.settle(); d.ledger.Tip() != closing.Tip() {
+			t.Errorf("the ledger is at height %d, want %d", d.ledger.Tip().Height, closing.Height)
+		}
+	})
+}
+
+// A faulty orderer can find a small and a large transaction with the same short ID, with about 2^24 hashes. It prefills the small one, and
+// the pool has the large one. If this peer relayed that in its place, neighbours would penalize it for the size of the announcement.
+func TestRelayedPrefillKeepsItsSize(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.driver.SetMembers(1000, nil)
+		b, large := d.block(d.txs(3)), d.txsOfSize(2, d.driver.limits().MaxTxBytes)
+		m := announce(b, 0, 1, 2)
+		m.Block, m.HasIDList, m.PrefillSizes = message.Describe(&b.Header), true, []int{b.Txs[0].Size(), b.Txs[1].Size(), b.Txs[2].Size()}
+		d.driver.inLoop(func(l *loop, now time.Time) {
+			l.handleAnnounce(now, "a", m, true, []*block.Tx{large[0], nil, large[1]}) // in place of the search
+		})
+		sent := find[*message.Announce](d.settle(), "b")
+		if len(sent) != 1 || !slices.Equal(sent[0].PrefillIndexes, []uint32{1}) {
+			t.Errorf("the peer relays %d announcements, want one with only the second transaction", len(sent))
+		}
 	})
 }

@@ -66,10 +66,7 @@ func TestCommittedComesBeforeEveryRefusal(t *testing.T) {
 		in.Check = func(*block.Tx) error { return fmt.Errorf("the offer has %w", block.ErrExpired) }
 		for _, code := range []string{"expired", "too_large", "expiry_too_far", "outdated_change", "rejected", "busy"} {
 			if code == "busy" {
-				for range 200 {
-					go d.driver.AwaitAdmission(t.Context(), 60_000)
-				}
-				d.settle()
+				d.driver.admission.exempt(64 << 20) // far more than the window
 			}
 			wantVerdict(t, "a new transaction", in, fresh[code], code)
 			wantVerdict(t, "a committed transaction that would be "+code, in, old[code], "committed")

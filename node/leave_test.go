@@ -67,6 +67,7 @@ func TestLastOrdererStopsAtOnce(t *testing.T) {
 		defer w.net.Close()
 		defer w.stop()
 		w.commit(2, w.tx("by one orderer"), time.Minute)
+		time.Sleep(15 * time.Second) // virtual: as peer chain submit does, let the new orderer catch up before a change names it
 		w.commit(2, w.change(0, chain.Step{Action: chain.SetOrdererThreshold, Value: 2}, chain.Step{Action: chain.AddOrderer, Key: w.configs[1].Key.Public()}), time.Minute)
 		w.commit(2, w.tx("by two"), time.Minute)
 		leader := w.producer()

@@ -77,3 +77,18 @@ func TestFrequentBlocksAreSummarized(t *testing.T) {
 			"blocks accepted from_height=131 to_height=132 txs=4 bytes=200 latency_p50=131ms latency_max=132ms")...)
 	})
 }
+
+func TestBlockInTwoWindowsCountsOnce(t *testing.T) {
+	var s Summarizer
+	now := time.Unix(1, 0)
+	for height := range uint64(maxShown + 1) {
+		s.Add(now, Arrival{Height: height, Txs: 1})
+	}
+	now = now.Add(window)
+	first, _ := s.Due(now)
+	s.Add(now, Arrival{Height: maxShown, Txs: 1})
+	s.Add(now, Arrival{Height: maxShown + 1, Txs: 1})
+	if second, _ := s.Flush(); first.Txs != 1 || second.Txs != 1 || second.Arrivals != 2 {
+		t.Errorf("the summaries are %+v and %+v: want one transaction in each", first, second)
+	}
+}

@@ -37,6 +37,7 @@ type Summarizer struct {
 	busyUntil time.Time       // a window that begins before this follows a busy one
 	afterBusy bool            // this window follows a busy one, and shows no block
 	shown     map[uint64]bool // the heights in this window, and whether they have lines of their own
+	before    map[uint64]bool // the same for the last window
 	summary   Summary
 	latencies []time.Duration
 }
@@ -59,7 +60,7 @@ func (s *Summarizer) Add(at time.Time, a Arrival) (show bool) {
 		sum.From = a.Height
 	}
 	sum.At, sum.To, sum.Arrivals = at, max(sum.To, a.Height), sum.Arrivals+1
-	if !known {
+	if _, isCounted := s.before[a.Height]; !known && !isCounted {
 		sum.Blocks, sum.Txs, sum.Bytes = sum.Blocks+1, sum.Txs+a.Txs, sum.Bytes+a.Bytes
 	}
 	if !a.Own {
@@ -86,7 +87,7 @@ func (s *Summarizer) Flush() (Summary, bool) {
 		slices.Sort(s.latencies)
 		sum.P50, sum.Max = s.latencies[(n-1)/2], s.latencies[n-1]
 	}
-	next := Summarizer{}
+	next := Summarizer{before: s.shown}
 	if len(s.shown) > maxShown {
 		next.busyUntil = s.end.Add(window / 2)
 	}

@@ -185,7 +185,7 @@ type Member struct {
 
 // The status of a submitted transaction.
 const (
-	StatusAccepted  = "accepted"  // the transaction is in the node's journal, and is sent to all pools
+	StatusAccepted  = "accepted"  // the transaction is in the node's journal, and is sent to other peers
 	StatusDuplicate = "duplicate" // the transaction was already in the pool
 	StatusCommitted = "committed" // the transaction is in the chain; also the status of a looked-up transaction
 	StatusRefused   = "refused"

@@ -28,8 +28,8 @@ func (p *clusterPeer) startBehind() {
 	p.start()
 }
 
-// An orderer of the genesis starts after the first block, and another one falls silent. The late one carries the quorum if its key is
-// new. Otherwise it reports that it waits for its marker.
+// An orderer of the genesis starts after the first block, and another one falls silent. If the late orderer's key has never
+// voted, it completes the quorum. Otherwise it may not vote until its marker transaction is committed, and reports that.
 func TestBFTLateFounderNeedsNoMarker(t *testing.T) {
 	for _, isNew := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

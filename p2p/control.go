@@ -34,7 +34,7 @@ const VersionSnapshot = 13
 const VersionTxIDs = 14
 
 // VersionBFT is the lowest protocol version of peers that know BFT ordering and its markers: see chain.SetOrdering.
-// They also keep trees for each of several orderers, and hand stripes over: see message.Stripes and message.Graft.
+// They also keep separate shard trees for each orderer, and move to a new parent before a planned disconnection: see message.Stripes and message.Graft.
 const VersionBFT = 15
 
 // VersionRouting is the lowest protocol version of peers that route transactions towards the orderers: see message.Routes.

@@ -92,8 +92,8 @@ func (s *Spreader) producerOf(b *entry) wire.PeerID {
 	return cmp.Or(b.block.Producer, s.orderers.Peers[b.block.Signer])
 }
 
-// reportsGoTo returns the neighbours that get this peer's reports on a block: its producer, and the orderer that has signed it. Another
-// orderer's claim to be the producer may be false.
+// reportsGoTo returns the neighbours that get this peer's reports on a block: its producer, and the orderer that has signed it. The two
+// can differ, and an orderer that sends a block which it has not signed may be faulty.
 func (s *Spreader) reportsGoTo(b *entry) []wire.PeerID {
 	to := slices.Compact([]wire.PeerID{s.producerOf(b), s.orderers.Peers[b.block.Signer]})
 	return slices.DeleteFunc(to, func(p wire.PeerID) bool { return s.byID[p] == nil })

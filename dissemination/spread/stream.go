@@ -89,9 +89,13 @@ func (m *sendModel) streamLeaves(b *entry) int {
 	return min(g.DataLeaves()+bundles*size, g.Leaves())
 }
 
-// AnnouncementTargets returns the neighbours to which this peer relays the announcement of a coded block in a stream: its children in
-// two stripes that depend on the block, each child to which it is the parent in the child's earliest stripe, and the neighbours that
-// lack stripes. So each peer gets about three announcements, one of them before any shard. It reports false if the
+// AnnouncementTargets returns the neighbours to which this peer relays the announcement of a coded block in a stream:
+//
+//   - its children in the trees of two stripes, which vary from block to block;
+//   - each child that gets its fastest stripe from this peer;
+//   - neighbours that lack stripes.
+//
+// So each peer gets about three announcements, one of them before any shard. It reports false if the
 // announcement has to go to random neighbours.
 func (s *Spreader) AnnouncementTargets(now time.Time, d message.Block) (to []wire.PeerID, ok bool) {
 	f := s.forestFor(d.Signer)

@@ -54,5 +54,5 @@ func (b *budget) appended(now time.Time, tip block.Tip, maxLifetime uint64) {
 
 func (b *budget) cost(blocks uint64) time.Duration { return time.Duration(blocks) * b.interval }
 
-// nextBlock returns when the budget allows another block.
+// nextBlock returns the earliest time at which the rate limit allows another block.
 func (b *budget) nextBlock() time.Time { return b.paidUntil.Add(b.interval - b.cost(b.burst)) }

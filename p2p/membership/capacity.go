@@ -53,7 +53,7 @@ func (c *Core) makeTentativeRoom(reporter uint32) bool {
 }
 
 // makeRoom reports whether the table has room for another member. If necessary, it evicts a member. A live member is
-// evicted only for a needed one: a connected peer or a fellow.
+// evicted only to make room for a connected peer, or at an orderer for another orderer.
 func (c *Core) makeRoom(isNeeded bool) bool {
 	return len(c.view.order) < c.cfg.MaxMembers || c.evictDeparted() || isNeeded && c.evictFromLargestGroup()
 }

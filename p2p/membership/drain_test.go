@@ -7,7 +7,7 @@ import (
 	"grapevine/block"
 )
 
-// The replacement is dialled at once, and the replaced neighbour is released drainFor later.
+// When a peer rotates a neighbour, it dials the new one at once, and keeps the old connection for the duration drainFor.
 func TestReplacedNeighbourIsDrained(t *testing.T) {
 	c := known(40, func(cfg *Config) { cfg.FullMeshMax, cfg.Active, cfg.Drain = 10, 6, true })
 	c.selectNeighbours(start)

@@ -30,7 +30,7 @@ type baselinePeer interface {
 	runner
 }
 
-// gossip is the peerSet of the baseline's peers, all with the same protocol.
+// gossip is a peerSet whose peers all run one baseline protocol, such as GossipSub.
 type gossip struct {
 	w        *world
 	protocol string

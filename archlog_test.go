@@ -51,7 +51,7 @@ func loggedIn(f file, constants map[string]string) []logged {
 // TestOperatorsAreToldOfEveryWarning: what a node logs at WARN or ERROR stands, by its
 // beginning, in the operators' page, and nothing else does.
 func TestOperatorsAreToldOfEveryWarning(t *testing.T) {
-	page, err := os.ReadFile("docs/operations.md")
+	page, err := os.ReadFile("docs/log-messages.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,16 +73,16 @@ func TestOperatorsAreToldOfEveryWarning(t *testing.T) {
 				}
 			}
 			if !found {
-				t.Errorf("%s: the line %q at %s is not in docs/operations.md: say there what it means, and what its reader is to do", l.at, l.text, l.level)
+				t.Errorf("%s: the line %q at %s is not in docs/log-messages.md: say there what it means, and what its reader is to do", l.at, l.text, l.level)
 			}
 		}
 	}
 	for _, r := range rows {
 		if !used[r] {
-			t.Errorf("docs/operations.md: no line at %s begins with %q", r.level, r.text)
+			t.Errorf("docs/log-messages.md: no line at %s begins with %q", r.level, r.text)
 		}
 	}
 	if len(used) == 0 {
-		t.Errorf("docs/operations.md has %d lines of the log, and the program none", len(rows))
+		t.Errorf("docs/log-messages.md has %d lines of the log, and the program none", len(rows))
 	}
 }

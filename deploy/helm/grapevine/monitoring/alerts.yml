@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has halted: the orderer broke the rules"
-          description: The log names the proof. Keep the homes. The administrators end the halt, see "A network that has halted" in docs/operations.md.
+          description: The log names the proof. Keep the homes. The administrators end the halt, see "A network that has halted" in docs/emergencies.md.
 
       - alert: GrapevineOrdererSilent
         expr: grapevine_orderer_silent_seconds{job=~"grapevine.*"} > 60

@@ -1,4 +1,4 @@
-package grapevine
+package archtest
 
 import (
 	"go/ast"

@@ -1,4 +1,4 @@
-package grapevine
+package archtest
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 )
 
 // modulePrefix is the prefix of this module's import paths. It is not a constant, since scripts/rename.sh can rename the module.
-var modulePrefix = reflect.TypeFor[file]().PkgPath() + "/"
+var modulePrefix = strings.TrimSuffix(reflect.TypeFor[file]().PkgPath(), "internal/archtest")
 
 // The import table. Arrows go one way:
 //
@@ -146,7 +146,8 @@ var packages = []struct {
 	{"web/browser", "", "the page is looked at from outside, as people do"},
 	{"deploy", "", "containers, clusters and playbooks are tested from outside, as operators use them"},
 	{"scripts/genproto", "", "a tool: it may not depend on what it generates"},
-	{".", "", "only this test"},
+	{"internal/archtest", "", "only tests: they read the module as text"},
+	{".", "", "only the comment that says where to start"},
 }
 
 // testImports is what tests import beyond the table, by directory; those of every

@@ -252,6 +252,7 @@ func messages[M any](ctx context.Context, c *Client, open func(context.Context) 
 		defer cancel()
 		stream, err := open(ctx)
 		if err != nil {
+			awaitDeadline(ctx, err)
 			yield(nil, c.explain(err))
 			return
 		}
@@ -265,6 +266,7 @@ func messages[M any](ctx context.Context, c *Client, open func(context.Context) 
 		if err == nil {
 			err = errors.New("the stream ended")
 		}
+		awaitDeadline(ctx, err)
 		yield(nil, c.explain(err))
 	}
 }
@@ -276,6 +278,7 @@ func NotFound(err error) bool { return err != nil && connect.CodeOf(err) == conn
 func call[Req, Res any](ctx context.Context, c *Client, method func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error), req *Req) (*Res, error) {
 	res, err := method(ctx, connect.NewRequest(req))
 	if err != nil {
+		awaitDeadline(ctx, err)
 		return nil, c.explain(err)
 	}
 	return res.Msg, nil

@@ -125,6 +125,11 @@ func (c *Client) TxProof(ctx context.Context, id string) ([]byte, error) {
 	return res.GetProof(), err
 }
 
+// Query reads the state of the node's application. A code other than 0 in the answer is no error.
+func (c *Client) Query(ctx context.Context, req *apipb.QueryRequest) (*apipb.QueryResponse, error) {
+	return call(ctx, c, c.node.Query, req)
+}
+
 // Block returns a block of the chain. If the chain does not have it, NotFound(err) is true.
 func (c *Client) Block(ctx context.Context, req *apipb.GetBlockRequest) (*apipb.Block, error) {
 	res, err := call(ctx, c, c.node.GetBlock, req)

@@ -58,6 +58,8 @@ func (s *Server) handlePages(mux *http.ServeMux, n *node) {
 		req, err := submitRequest(r)
 		return callMethod(ctx, n.SubmitTxs, req, err)
 	}))
+	mux.HandleFunc("GET /v1/query", s.queryPage(n))
+	mux.HandleFunc("POST /v1/query", s.queryPage(n))
 	mux.HandleFunc("GET /v1/blocks", s.watchPage(n))
 	mux.HandleFunc("POST /v1/events", page(s, func(ctx context.Context, r *http.Request) (*apipb.SendEventResponse, error) {
 		req := &apipb.SendEventRequest{}
@@ -72,7 +74,7 @@ func (s *Server) handlePages(mux *http.ServeMux, n *node) {
 			return
 		}
 		s.refuse(w, r, connect.NewError(connect.CodeNotFound, fmt.Errorf(
-			"no page %s %s: there are / for browsers, /v1/status, /v1/members, /v1/members/{peer}, /v1/network, /v1/rules, /v1/blocks?from=HEIGHT, /v1/blocks/{block}, /v1/txs/{id}, /v1/txs/{id}/proof, POST /v1/txs, /v1/events, POST /v1/events, /v1/arrivals, /metrics, /healthz and /readyz", r.Method, r.URL.Path)))
+			"no page %s %s: there are / for browsers, /v1/status, /v1/members, /v1/members/{peer}, /v1/network, /v1/rules, /v1/blocks?from=HEIGHT, /v1/blocks/{block}, /v1/txs/{id}, /v1/txs/{id}/proof, POST /v1/txs, /v1/query, /v1/events, POST /v1/events, /v1/arrivals, /metrics, /healthz and /readyz", r.Method, r.URL.Path)))
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/api"
+	"grapevine/app"
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
@@ -102,6 +103,9 @@ type Config struct {
 	// configuration that ordering.NewReplica would get. The file ReplicaConfig.Log is only for NewReplica, since the checks of a data
 	// directory read it. While the rules name one orderer, the built-in one makes the blocks. Optional, and not together with Orderer.
 	NewConsensus func(ordering.ReplicaConfig) (ordering.Consensus, error)
+	// App is the deterministic application that executes the committed blocks: see package app. The node stores its results, serves its
+	// queries, and deletes no block that it still needs. Optional.
+	App app.Application
 	// CheckTx returns an error for transactions that the application refuses from Submit and Offer; those of neighbours bypass it. It is
 	// called after all other checks, and possibly from several goroutines at once. It does not affect which blocks
 	// are valid. Optional.

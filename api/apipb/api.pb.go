@@ -146,6 +146,8 @@ type TxVerdict struct {
 	KnownFrom     uint64                 `protobuf:"varint,6,opt,name=known_from,json=knownFrom,proto3" json:"known_from,omitempty"` // with the code undetermined: no block from this height on has it; else 0
 	Height        uint64                 `protobuf:"varint,7,opt,name=height,proto3" json:"height,omitempty"`                        // with wait: of its block, when committed
 	Index         uint32                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"`                          // with wait: in its block, when committed
+	Result        *TxResult              `protobuf:"bytes,9,opt,name=result,proto3" json:"result,omitempty"`                         // with wait: of its execution; or of the application's check, if that has refused it
+	Execution     string                 `protobuf:"bytes,10,opt,name=execution,proto3" json:"execution,omitempty"`                  // with wait: as in GetTxResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,6 +238,20 @@ func (x *TxVerdict) GetIndex() uint32 {
 	return 0
 }
 
+func (x *TxVerdict) GetResult() *TxResult {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *TxVerdict) GetExecution() string {
+	if x != nil {
+		return x.Execution
+	}
+	return ""
+}
+
 type GetTxRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`            // or its first 8 digits or more, when in the chain
@@ -299,6 +315,8 @@ type GetTxResponse struct {
 	Code          string                 `protobuf:"bytes,7,opt,name=code,proto3" json:"code,omitempty"`                             // if the node has dropped it: too_large or expiry_too_far, as in TxVerdict
 	KnownFrom     uint64                 `protobuf:"varint,8,opt,name=known_from,json=knownFrom,proto3" json:"known_from,omitempty"` // when unknown or undetermined: no block from this height up to known_to has it; 0 in earlier releases
 	KnownTo       uint64                 `protobuf:"varint,9,opt,name=known_to,json=knownTo,proto3" json:"known_to,omitempty"`
+	Result        *TxResult              `protobuf:"bytes,10,opt,name=result,proto3" json:"result,omitempty"`       // if execution is executed
+	Execution     string                 `protobuf:"bytes,11,opt,name=execution,proto3" json:"execution,omitempty"` // of a committed payload, if the node has an application: pending, executed, or unknown (the node does not have the result)
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -396,6 +414,318 @@ func (x *GetTxResponse) GetKnownTo() uint64 {
 	return 0
 }
 
+func (x *GetTxResponse) GetResult() *TxResult {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *GetTxResponse) GetExecution() string {
+	if x != nil {
+		return x.Execution
+	}
+	return ""
+}
+
+// TxResult is what the node's application has returned for a transaction. No signature covers it.
+type TxResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Code          uint32                 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`           // 0: success; the application defines all others
+	Log           string                 `protobuf:"bytes,2,opt,name=log,proto3" json:"log,omitempty"`              // for people
+	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`            // for programs
+	Truncated     bool                   `protobuf:"varint,4,opt,name=truncated,proto3" json:"truncated,omitempty"` // the log is cut or the data is omitted, since they exceed the limits
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TxResult) Reset() {
+	*x = TxResult{}
+	mi := &file_api_apipb_api_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TxResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TxResult) ProtoMessage() {}
+
+func (x *TxResult) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TxResult.ProtoReflect.Descriptor instead.
+func (*TxResult) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *TxResult) GetCode() uint32 {
+	if x != nil {
+		return x.Code
+	}
+	return 0
+}
+
+func (x *TxResult) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+func (x *TxResult) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *TxResult) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+type QueryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"` // the application defines path and data; at most 16 KiB together
+	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	MinHeight     uint64                 `protobuf:"varint,3,opt,name=min_height,json=minHeight,proto3" json:"min_height,omitempty"` // answer from no earlier state, such as the height of the client's last write
+	Wait          *int64                 `protobuf:"varint,4,opt,name=wait,proto3,oneof" json:"wait,omitempty"`                      // wait this long for min_height, a minute at most; unset: 10 s
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueryRequest) Reset() {
+	*x = QueryRequest{}
+	mi := &file_api_apipb_api_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueryRequest) ProtoMessage() {}
+
+func (x *QueryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueryRequest.ProtoReflect.Descriptor instead.
+func (*QueryRequest) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *QueryRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *QueryRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *QueryRequest) GetMinHeight() uint64 {
+	if x != nil {
+		return x.MinHeight
+	}
+	return 0
+}
+
+func (x *QueryRequest) GetWait() int64 {
+	if x != nil && x.Wait != nil {
+		return *x.Wait
+	}
+	return 0
+}
+
+type QueryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"` // of the last block that the answer reflects
+	Code          uint32                 `protobuf:"varint,2,opt,name=code,proto3" json:"code,omitempty"`     // as in TxResult
+	Log           string                 `protobuf:"bytes,3,opt,name=log,proto3" json:"log,omitempty"`
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueryResponse) Reset() {
+	*x = QueryResponse{}
+	mi := &file_api_apipb_api_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueryResponse) ProtoMessage() {}
+
+func (x *QueryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueryResponse.ProtoReflect.Descriptor instead.
+func (*QueryResponse) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *QueryResponse) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *QueryResponse) GetCode() uint32 {
+	if x != nil {
+		return x.Code
+	}
+	return 0
+}
+
+func (x *QueryResponse) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+func (x *QueryResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+// AppStatus is the state of the node's application.
+type AppStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"`                           // of the last block that it has committed
+	Hash          string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`                                // of its state at that height
+	Problem       string                 `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`                          // why it does not work; else empty
+	DivergedAt    uint64                 `protobuf:"varint,4,opt,name=diverged_at,json=divergedAt,proto3" json:"diverged_at,omitempty"` // the first height at which its hash is known to differ from that of most peers; else 0
+	ComparedAt    uint64                 `protobuf:"varint,5,opt,name=compared_at,json=comparedAt,proto3" json:"compared_at,omitempty"` // the last height at which it was compared with other peers; 0: none
+	Agreeing      uint32                 `protobuf:"varint,6,opt,name=agreeing,proto3" json:"agreeing,omitempty"`                       // other peers with the same hash in that comparison
+	Differing     []string               `protobuf:"bytes,7,rep,name=differing,proto3" json:"differing,omitempty"`                      // peer IDs of those with another hash; the first 16
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppStatus) Reset() {
+	*x = AppStatus{}
+	mi := &file_api_apipb_api_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppStatus) ProtoMessage() {}
+
+func (x *AppStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppStatus.ProtoReflect.Descriptor instead.
+func (*AppStatus) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AppStatus) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *AppStatus) GetHash() string {
+	if x != nil {
+		return x.Hash
+	}
+	return ""
+}
+
+func (x *AppStatus) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *AppStatus) GetDivergedAt() uint64 {
+	if x != nil {
+		return x.DivergedAt
+	}
+	return 0
+}
+
+func (x *AppStatus) GetComparedAt() uint64 {
+	if x != nil {
+		return x.ComparedAt
+	}
+	return 0
+}
+
+func (x *AppStatus) GetAgreeing() uint32 {
+	if x != nil {
+		return x.Agreeing
+	}
+	return 0
+}
+
+func (x *AppStatus) GetDiffering() []string {
+	if x != nil {
+		return x.Differing
+	}
+	return nil
+}
+
 type Tx struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -413,7 +743,7 @@ type Tx struct {
 
 func (x *Tx) Reset() {
 	*x = Tx{}
-	mi := &file_api_apipb_api_proto_msgTypes[5]
+	mi := &file_api_apipb_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -425,7 +755,7 @@ func (x *Tx) String() string {
 func (*Tx) ProtoMessage() {}
 
 func (x *Tx) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[5]
+	mi := &file_api_apipb_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -438,7 +768,7 @@ func (x *Tx) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tx.ProtoReflect.Descriptor instead.
 func (*Tx) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{5}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Tx) GetId() string {
@@ -513,7 +843,7 @@ type GetTxProofRequest struct {
 
 func (x *GetTxProofRequest) Reset() {
 	*x = GetTxProofRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[6]
+	mi := &file_api_apipb_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -525,7 +855,7 @@ func (x *GetTxProofRequest) String() string {
 func (*GetTxProofRequest) ProtoMessage() {}
 
 func (x *GetTxProofRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[6]
+	mi := &file_api_apipb_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -538,7 +868,7 @@ func (x *GetTxProofRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTxProofRequest.ProtoReflect.Descriptor instead.
 func (*GetTxProofRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{6}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetTxProofRequest) GetId() string {
@@ -557,7 +887,7 @@ type GetTxProofResponse struct {
 
 func (x *GetTxProofResponse) Reset() {
 	*x = GetTxProofResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[7]
+	mi := &file_api_apipb_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -569,7 +899,7 @@ func (x *GetTxProofResponse) String() string {
 func (*GetTxProofResponse) ProtoMessage() {}
 
 func (x *GetTxProofResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[7]
+	mi := &file_api_apipb_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -582,7 +912,7 @@ func (x *GetTxProofResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTxProofResponse.ProtoReflect.Descriptor instead.
 func (*GetTxProofResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{7}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetTxProofResponse) GetProof() []byte {
@@ -594,17 +924,18 @@ func (x *GetTxProofResponse) GetProof() []byte {
 
 type GetBlockRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"` // this or id; neither: the last block
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`          // or its first 8 digits or more
-	Txs           string                 `protobuf:"bytes,3,opt,name=txs,proto3" json:"txs,omitempty"`        // none, ids (also when empty) or full
-	Raw           bool                   `protobuf:"varint,4,opt,name=raw,proto3" json:"raw,omitempty"`       // with the block's canonical bytes
+	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"`         // this or id; neither: the last block
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`                  // or its first 8 digits or more
+	Txs           string                 `protobuf:"bytes,3,opt,name=txs,proto3" json:"txs,omitempty"`                // none, ids (also when empty) or full
+	Raw           bool                   `protobuf:"varint,4,opt,name=raw,proto3" json:"raw,omitempty"`               // with the block's canonical bytes
+	Results       *bool                  `protobuf:"varint,5,opt,name=results,proto3,oneof" json:"results,omitempty"` // with the results of its transactions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[8]
+	mi := &file_api_apipb_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +947,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[8]
+	mi := &file_api_apipb_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +960,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{8}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetBlockRequest) GetHeight() uint64 {
@@ -660,6 +991,13 @@ func (x *GetBlockRequest) GetRaw() bool {
 	return false
 }
 
+func (x *GetBlockRequest) GetResults() bool {
+	if x != nil && x.Results != nil {
+		return *x.Results
+	}
+	return false
+}
+
 type GetBlockResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Block         *Block                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`
@@ -669,7 +1007,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[9]
+	mi := &file_api_apipb_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -681,7 +1019,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[9]
+	mi := &file_api_apipb_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -694,7 +1032,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{9}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetBlockResponse) GetBlock() *Block {
@@ -713,7 +1051,7 @@ type GetSnapshotRequest struct {
 
 func (x *GetSnapshotRequest) Reset() {
 	*x = GetSnapshotRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[10]
+	mi := &file_api_apipb_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -725,7 +1063,7 @@ func (x *GetSnapshotRequest) String() string {
 func (*GetSnapshotRequest) ProtoMessage() {}
 
 func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[10]
+	mi := &file_api_apipb_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -738,7 +1076,7 @@ func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*GetSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{10}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetSnapshotRequest) GetHeight() uint64 {
@@ -757,7 +1095,7 @@ type GetSnapshotResponse struct {
 
 func (x *GetSnapshotResponse) Reset() {
 	*x = GetSnapshotResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[11]
+	mi := &file_api_apipb_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +1107,7 @@ func (x *GetSnapshotResponse) String() string {
 func (*GetSnapshotResponse) ProtoMessage() {}
 
 func (x *GetSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[11]
+	mi := &file_api_apipb_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +1120,7 @@ func (x *GetSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*GetSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{11}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetSnapshotResponse) GetSnapshot() []byte {
@@ -804,7 +1142,7 @@ type WatchBlocksRequest struct {
 
 func (x *WatchBlocksRequest) Reset() {
 	*x = WatchBlocksRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[12]
+	mi := &file_api_apipb_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -816,7 +1154,7 @@ func (x *WatchBlocksRequest) String() string {
 func (*WatchBlocksRequest) ProtoMessage() {}
 
 func (x *WatchBlocksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[12]
+	mi := &file_api_apipb_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -829,7 +1167,7 @@ func (x *WatchBlocksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlocksRequest.ProtoReflect.Descriptor instead.
 func (*WatchBlocksRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{12}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchBlocksRequest) GetFrom() uint64 {
@@ -869,7 +1207,7 @@ type WatchBlocksResponse struct {
 
 func (x *WatchBlocksResponse) Reset() {
 	*x = WatchBlocksResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[13]
+	mi := &file_api_apipb_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -881,7 +1219,7 @@ func (x *WatchBlocksResponse) String() string {
 func (*WatchBlocksResponse) ProtoMessage() {}
 
 func (x *WatchBlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[13]
+	mi := &file_api_apipb_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -894,7 +1232,7 @@ func (x *WatchBlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlocksResponse.ProtoReflect.Descriptor instead.
 func (*WatchBlocksResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{13}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchBlocksResponse) GetBlock() *Block {
@@ -915,7 +1253,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_api_apipb_api_proto_msgTypes[14]
+	mi := &file_api_apipb_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -927,7 +1265,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[14]
+	mi := &file_api_apipb_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -940,7 +1278,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{14}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Block) GetHeader() *Header {
@@ -990,7 +1328,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_api_apipb_api_proto_msgTypes[15]
+	mi := &file_api_apipb_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +1340,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[15]
+	mi := &file_api_apipb_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +1353,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{15}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Header) GetId() string {
@@ -1143,13 +1481,14 @@ type Body struct {
 	Transactions  []*Tx                  `protobuf:"bytes,2,rep,name=transactions,proto3" json:"transactions,omitempty"` // when full transactions are asked for; only those of kind 0 are for applications
 	Raw           []byte                 `protobuf:"bytes,3,opt,name=raw,proto3,oneof" json:"raw,omitempty"`             // the block's canonical bytes, header and signature included
 	Seal          []byte                 `protobuf:"bytes,4,opt,name=seal,proto3,oneof" json:"seal,omitempty"`           // its seal, with raw; unset if the block has none
+	Results       []*TxResult            `protobuf:"bytes,5,rep,name=results,proto3" json:"results,omitempty"`           // when asked for, and the node has them: one for each transaction, empty for those that are no payloads
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Body) Reset() {
 	*x = Body{}
-	mi := &file_api_apipb_api_proto_msgTypes[16]
+	mi := &file_api_apipb_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1500,7 @@ func (x *Body) String() string {
 func (*Body) ProtoMessage() {}
 
 func (x *Body) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[16]
+	mi := &file_api_apipb_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1513,7 @@ func (x *Body) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Body.ProtoReflect.Descriptor instead.
 func (*Body) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{16}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Body) GetTxIds() []string {
@@ -1205,6 +1544,13 @@ func (x *Body) GetSeal() []byte {
 	return nil
 }
 
+func (x *Body) GetResults() []*TxResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
 // Fact is what the node saw of a block that it accepted; the names are those of
 // its "block accepted" log line.
 type Fact struct {
@@ -1225,7 +1571,7 @@ type Fact struct {
 
 func (x *Fact) Reset() {
 	*x = Fact{}
-	mi := &file_api_apipb_api_proto_msgTypes[17]
+	mi := &file_api_apipb_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1583,7 @@ func (x *Fact) String() string {
 func (*Fact) ProtoMessage() {}
 
 func (x *Fact) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[17]
+	mi := &file_api_apipb_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1596,7 @@ func (x *Fact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fact.ProtoReflect.Descriptor instead.
 func (*Fact) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{17}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Fact) GetVia() string {
@@ -1331,7 +1677,7 @@ type GetMembersRequest struct {
 
 func (x *GetMembersRequest) Reset() {
 	*x = GetMembersRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[18]
+	mi := &file_api_apipb_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1343,7 +1689,7 @@ func (x *GetMembersRequest) String() string {
 func (*GetMembersRequest) ProtoMessage() {}
 
 func (x *GetMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[18]
+	mi := &file_api_apipb_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1356,7 +1702,7 @@ func (x *GetMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMembersRequest.ProtoReflect.Descriptor instead.
 func (*GetMembersRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{18}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{22}
 }
 
 type GetMembersResponse struct {
@@ -1369,7 +1715,7 @@ type GetMembersResponse struct {
 
 func (x *GetMembersResponse) Reset() {
 	*x = GetMembersResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[19]
+	mi := &file_api_apipb_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1727,7 @@ func (x *GetMembersResponse) String() string {
 func (*GetMembersResponse) ProtoMessage() {}
 
 func (x *GetMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[19]
+	mi := &file_api_apipb_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1740,7 @@ func (x *GetMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMembersResponse.ProtoReflect.Descriptor instead.
 func (*GetMembersResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{19}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetMembersResponse) GetMembers() []*Member {
@@ -1431,7 +1777,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_api_apipb_api_proto_msgTypes[20]
+	mi := &file_api_apipb_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1443,7 +1789,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[20]
+	mi := &file_api_apipb_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1456,7 +1802,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{20}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Member) GetPeerId() string {
@@ -1552,7 +1898,7 @@ type GetMemberRequest struct {
 
 func (x *GetMemberRequest) Reset() {
 	*x = GetMemberRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[21]
+	mi := &file_api_apipb_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1910,7 @@ func (x *GetMemberRequest) String() string {
 func (*GetMemberRequest) ProtoMessage() {}
 
 func (x *GetMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[21]
+	mi := &file_api_apipb_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1923,7 @@ func (x *GetMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMemberRequest.ProtoReflect.Descriptor instead.
 func (*GetMemberRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{21}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetMemberRequest) GetPeerId() string {
@@ -1605,7 +1951,7 @@ type GetMemberResponse struct {
 
 func (x *GetMemberResponse) Reset() {
 	*x = GetMemberResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[22]
+	mi := &file_api_apipb_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1617,7 +1963,7 @@ func (x *GetMemberResponse) String() string {
 func (*GetMemberResponse) ProtoMessage() {}
 
 func (x *GetMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[22]
+	mi := &file_api_apipb_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1630,7 +1976,7 @@ func (x *GetMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMemberResponse.ProtoReflect.Descriptor instead.
 func (*GetMemberResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{22}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetMemberResponse) GetPeerId() string {
@@ -1717,7 +2063,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_api_apipb_api_proto_msgTypes[23]
+	mi := &file_api_apipb_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1729,7 +2075,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[23]
+	mi := &file_api_apipb_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1742,7 +2088,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{23}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Judgement) GetAt() string {
@@ -1788,7 +2134,7 @@ type GetNetworkRequest struct {
 
 func (x *GetNetworkRequest) Reset() {
 	*x = GetNetworkRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[24]
+	mi := &file_api_apipb_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1800,7 +2146,7 @@ func (x *GetNetworkRequest) String() string {
 func (*GetNetworkRequest) ProtoMessage() {}
 
 func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[24]
+	mi := &file_api_apipb_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1813,7 +2159,7 @@ func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkRequest.ProtoReflect.Descriptor instead.
 func (*GetNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{24}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{28}
 }
 
 type GetNetworkResponse struct {
@@ -1826,7 +2172,7 @@ type GetNetworkResponse struct {
 
 func (x *GetNetworkResponse) Reset() {
 	*x = GetNetworkResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[25]
+	mi := &file_api_apipb_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +2184,7 @@ func (x *GetNetworkResponse) String() string {
 func (*GetNetworkResponse) ProtoMessage() {}
 
 func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[25]
+	mi := &file_api_apipb_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +2197,7 @@ func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkResponse.ProtoReflect.Descriptor instead.
 func (*GetNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{25}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetNetworkResponse) GetSeen() *Totals {
@@ -1882,7 +2228,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_api_apipb_api_proto_msgTypes[26]
+	mi := &file_api_apipb_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1894,7 +2240,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[26]
+	mi := &file_api_apipb_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1907,7 +2253,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{26}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Totals) GetMembers() float64 {
@@ -1955,7 +2301,7 @@ type SendEventRequest struct {
 
 func (x *SendEventRequest) Reset() {
 	*x = SendEventRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[27]
+	mi := &file_api_apipb_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2313,7 @@ func (x *SendEventRequest) String() string {
 func (*SendEventRequest) ProtoMessage() {}
 
 func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[27]
+	mi := &file_api_apipb_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2326,7 @@ func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventRequest.ProtoReflect.Descriptor instead.
 func (*SendEventRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{27}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SendEventRequest) GetName() string {
@@ -2005,7 +2351,7 @@ type SendEventResponse struct {
 
 func (x *SendEventResponse) Reset() {
 	*x = SendEventResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[28]
+	mi := &file_api_apipb_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2363,7 @@ func (x *SendEventResponse) String() string {
 func (*SendEventResponse) ProtoMessage() {}
 
 func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[28]
+	mi := &file_api_apipb_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2376,7 @@ func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventResponse.ProtoReflect.Descriptor instead.
 func (*SendEventResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{28}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
 }
 
 type WatchEventsRequest struct {
@@ -2042,7 +2388,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[29]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2400,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[29]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2413,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{29}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WatchEventsRequest) GetHeartbeats() bool {
@@ -2091,7 +2437,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_apipb_api_proto_msgTypes[30]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2103,7 +2449,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[30]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2116,7 +2462,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{30}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Event) GetPeerId() string {
@@ -2165,7 +2511,7 @@ type WatchArrivalsRequest struct {
 
 func (x *WatchArrivalsRequest) Reset() {
 	*x = WatchArrivalsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2177,7 +2523,7 @@ func (x *WatchArrivalsRequest) String() string {
 func (*WatchArrivalsRequest) ProtoMessage() {}
 
 func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2190,7 +2536,7 @@ func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsRequest.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WatchArrivalsRequest) GetFrom() uint64 {
@@ -2225,7 +2571,7 @@ type WatchArrivalsResponse struct {
 
 func (x *WatchArrivalsResponse) Reset() {
 	*x = WatchArrivalsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2583,7 @@ func (x *WatchArrivalsResponse) String() string {
 func (*WatchArrivalsResponse) ProtoMessage() {}
 
 func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2596,7 @@ func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsResponse.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WatchArrivalsResponse) GetArrivals() []*Arrival {
@@ -2286,7 +2632,7 @@ type Pooled struct {
 
 func (x *Pooled) Reset() {
 	*x = Pooled{}
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2644,7 @@ func (x *Pooled) String() string {
 func (*Pooled) ProtoMessage() {}
 
 func (x *Pooled) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2657,7 @@ func (x *Pooled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pooled.ProtoReflect.Descriptor instead.
 func (*Pooled) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Pooled) GetPeerId() string {
@@ -2353,7 +2699,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2365,7 +2711,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2378,7 +2724,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Arrival) GetPeerId() string {
@@ -2456,7 +2802,7 @@ type ArrivedBlock struct {
 
 func (x *ArrivedBlock) Reset() {
 	*x = ArrivedBlock{}
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2814,7 @@ func (x *ArrivedBlock) String() string {
 func (*ArrivedBlock) ProtoMessage() {}
 
 func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2827,7 @@ func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivedBlock.ProtoReflect.Descriptor instead.
 func (*ArrivedBlock) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ArrivedBlock) GetTime() string {
@@ -2513,7 +2859,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2871,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2884,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
 }
 
 type GetStatusResponse struct {
@@ -2572,13 +2918,14 @@ type GetStatusResponse struct {
 	Halted           string                 `protobuf:"bytes,24,opt,name=halted,proto3" json:"halted,omitempty"`                                              // why this node appends no more blocks, until the administrators decide; empty: it goes on
 	Warning          string                 `protobuf:"bytes,28,opt,name=warning,proto3" json:"warning,omitempty"`                                            // that no further orderer may fail, and which ones have failed; else empty
 	Bft              *BFTStatus             `protobuf:"bytes,29,opt,name=bft,proto3" json:"bft,omitempty"`                                                    // absent unless this node is an orderer of BFT
+	App              *AppStatus             `protobuf:"bytes,30,opt,name=app,proto3" json:"app,omitempty"`                                                    // absent unless this node has an application
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2937,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2950,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetStatusResponse) GetPeerId() string {
@@ -2809,6 +3156,13 @@ func (x *GetStatusResponse) GetBft() *BFTStatus {
 	return nil
 }
 
+func (x *GetStatusResponse) GetApp() *AppStatus {
+	if x != nil {
+		return x.App
+	}
+	return nil
+}
+
 // BFTStatus is what an orderer of BFT has seen since its start.
 type BFTStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2821,7 +3175,7 @@ type BFTStatus struct {
 
 func (x *BFTStatus) Reset() {
 	*x = BFTStatus{}
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +3187,7 @@ func (x *BFTStatus) String() string {
 func (*BFTStatus) ProtoMessage() {}
 
 func (x *BFTStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2846,7 +3200,7 @@ func (x *BFTStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BFTStatus.ProtoReflect.Descriptor instead.
 func (*BFTStatus) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *BFTStatus) GetRound() uint32 {
@@ -2886,7 +3240,7 @@ type RoundChange struct {
 
 func (x *RoundChange) Reset() {
 	*x = RoundChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2898,7 +3252,7 @@ func (x *RoundChange) String() string {
 func (*RoundChange) ProtoMessage() {}
 
 func (x *RoundChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2911,7 +3265,7 @@ func (x *RoundChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundChange.ProtoReflect.Descriptor instead.
 func (*RoundChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RoundChange) GetTime() string {
@@ -2977,7 +3331,7 @@ type Equivocation struct {
 
 func (x *Equivocation) Reset() {
 	*x = Equivocation{}
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2989,7 +3343,7 @@ func (x *Equivocation) String() string {
 func (*Equivocation) ProtoMessage() {}
 
 func (x *Equivocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3002,7 +3356,7 @@ func (x *Equivocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Equivocation.ProtoReflect.Descriptor instead.
 func (*Equivocation) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Equivocation) GetOrderer() string {
@@ -3058,7 +3412,7 @@ type Orderer struct {
 
 func (x *Orderer) Reset() {
 	*x = Orderer{}
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3424,7 @@ func (x *Orderer) String() string {
 func (*Orderer) ProtoMessage() {}
 
 func (x *Orderer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3437,7 @@ func (x *Orderer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Orderer.ProtoReflect.Descriptor instead.
 func (*Orderer) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Orderer) GetPeerId() string {
@@ -3165,7 +3519,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3177,7 +3531,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3190,7 +3544,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Limits) GetMaxTxBytes() uint64 {
@@ -3251,7 +3605,7 @@ type PruneLedgerRequest struct {
 
 func (x *PruneLedgerRequest) Reset() {
 	*x = PruneLedgerRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3263,7 +3617,7 @@ func (x *PruneLedgerRequest) String() string {
 func (*PruneLedgerRequest) ProtoMessage() {}
 
 func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3276,7 +3630,7 @@ func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerRequest.ProtoReflect.Descriptor instead.
 func (*PruneLedgerRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PruneLedgerRequest) GetKeep() string {
@@ -3297,7 +3651,7 @@ type PruneLedgerResponse struct {
 
 func (x *PruneLedgerResponse) Reset() {
 	*x = PruneLedgerResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3309,7 +3663,7 @@ func (x *PruneLedgerResponse) String() string {
 func (*PruneLedgerResponse) ProtoMessage() {}
 
 func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3322,7 +3676,7 @@ func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerResponse.ProtoReflect.Descriptor instead.
 func (*PruneLedgerResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PruneLedgerResponse) GetBase() uint64 {
@@ -3356,7 +3710,7 @@ type GetRulesRequest struct {
 
 func (x *GetRulesRequest) Reset() {
 	*x = GetRulesRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3368,7 +3722,7 @@ func (x *GetRulesRequest) String() string {
 func (*GetRulesRequest) ProtoMessage() {}
 
 func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3381,7 +3735,7 @@ func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetRulesRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetRulesRequest) GetHeight() uint64 {
@@ -3409,7 +3763,7 @@ type GetRulesResponse struct {
 
 func (x *GetRulesResponse) Reset() {
 	*x = GetRulesResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3775,7 @@ func (x *GetRulesResponse) String() string {
 func (*GetRulesResponse) ProtoMessage() {}
 
 func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3788,7 @@ func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesResponse.ProtoReflect.Descriptor instead.
 func (*GetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetRulesResponse) GetRules() *Rules {
@@ -3479,7 +3833,7 @@ type Rules struct {
 
 func (x *Rules) Reset() {
 	*x = Rules{}
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3491,7 +3845,7 @@ func (x *Rules) String() string {
 func (*Rules) ProtoMessage() {}
 
 func (x *Rules) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3504,7 +3858,7 @@ func (x *Rules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rules.ProtoReflect.Descriptor instead.
 func (*Rules) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Rules) GetNumber() uint32 {
@@ -3605,7 +3959,7 @@ type RulesChange struct {
 
 func (x *RulesChange) Reset() {
 	*x = RulesChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3971,7 @@ func (x *RulesChange) String() string {
 func (*RulesChange) ProtoMessage() {}
 
 func (x *RulesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3984,7 @@ func (x *RulesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesChange.ProtoReflect.Descriptor instead.
 func (*RulesChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RulesChange) GetHeight() uint64 {
@@ -3679,7 +4033,7 @@ type RulesStep struct {
 
 func (x *RulesStep) Reset() {
 	*x = RulesStep{}
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +4045,7 @@ func (x *RulesStep) String() string {
 func (*RulesStep) ProtoMessage() {}
 
 func (x *RulesStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +4058,7 @@ func (x *RulesStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesStep.ProtoReflect.Descriptor instead.
 func (*RulesStep) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RulesStep) GetAction() string {
@@ -3730,7 +4084,7 @@ type FreezeOrdererRequest struct {
 
 func (x *FreezeOrdererRequest) Reset() {
 	*x = FreezeOrdererRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3742,7 +4096,7 @@ func (x *FreezeOrdererRequest) String() string {
 func (*FreezeOrdererRequest) ProtoMessage() {}
 
 func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3755,7 +4109,7 @@ func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererRequest.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FreezeOrdererRequest) GetRequest() []byte {
@@ -3775,7 +4129,7 @@ type FreezeOrdererResponse struct {
 
 func (x *FreezeOrdererResponse) Reset() {
 	*x = FreezeOrdererResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +4141,7 @@ func (x *FreezeOrdererResponse) String() string {
 func (*FreezeOrdererResponse) ProtoMessage() {}
 
 func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +4154,7 @@ func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererResponse.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FreezeOrdererResponse) GetFrozen() []byte {
@@ -3829,7 +4183,7 @@ type DraftRecoveryRequest struct {
 
 func (x *DraftRecoveryRequest) Reset() {
 	*x = DraftRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3841,7 +4195,7 @@ func (x *DraftRecoveryRequest) String() string {
 func (*DraftRecoveryRequest) ProtoMessage() {}
 
 func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3854,7 +4208,7 @@ func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DraftRecoveryRequest) GetParent() string {
@@ -3894,7 +4248,7 @@ type DraftRecoveryResponse struct {
 
 func (x *DraftRecoveryResponse) Reset() {
 	*x = DraftRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3906,7 +4260,7 @@ func (x *DraftRecoveryResponse) String() string {
 func (*DraftRecoveryResponse) ProtoMessage() {}
 
 func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3919,7 +4273,7 @@ func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DraftRecoveryResponse) GetHeader() []byte {
@@ -3938,7 +4292,7 @@ type SubmitRecoveryRequest struct {
 
 func (x *SubmitRecoveryRequest) Reset() {
 	*x = SubmitRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3950,7 +4304,7 @@ func (x *SubmitRecoveryRequest) String() string {
 func (*SubmitRecoveryRequest) ProtoMessage() {}
 
 func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3963,7 +4317,7 @@ func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SubmitRecoveryRequest) GetBlocks() [][]byte {
@@ -3982,7 +4336,7 @@ type SubmitRecoveryResponse struct {
 
 func (x *SubmitRecoveryResponse) Reset() {
 	*x = SubmitRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3994,7 +4348,7 @@ func (x *SubmitRecoveryResponse) String() string {
 func (*SubmitRecoveryResponse) ProtoMessage() {}
 
 func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4007,7 +4361,7 @@ func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SubmitRecoveryResponse) GetHeight() uint64 {
@@ -4028,7 +4382,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x05_wait\"\\\n" +
 	"\x11SubmitTxsResponse\x123\n" +
 	"\bverdicts\x18\x01 \x03(\v2\x17.grapevine.v1.TxVerdictR\bverdicts\x12\x12\n" +
-	"\x04note\x18\x02 \x01(\tR\x04note\"\xc2\x01\n" +
+	"\x04note\x18\x02 \x01(\tR\x04note\"\x90\x02\n" +
 	"\tTxVerdict\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
@@ -4038,11 +4392,14 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\n" +
 	"known_from\x18\x06 \x01(\x04R\tknownFrom\x12\x16\n" +
 	"\x06height\x18\a \x01(\x04R\x06height\x12\x14\n" +
-	"\x05index\x18\b \x01(\rR\x05index\"@\n" +
+	"\x05index\x18\b \x01(\rR\x05index\x12.\n" +
+	"\x06result\x18\t \x01(\v2\x16.grapevine.v1.TxResultR\x06result\x12\x1c\n" +
+	"\texecution\x18\n" +
+	" \x01(\tR\texecution\"@\n" +
 	"\fGetTxRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\x04wait\x18\x02 \x01(\x03H\x00R\x04wait\x88\x01\x01B\a\n" +
-	"\x05_wait\"\xed\x01\n" +
+	"\x05_wait\"\xbb\x02\n" +
 	"\rGetTxResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x16\n" +
@@ -4053,7 +4410,37 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04code\x18\a \x01(\tR\x04code\x12\x1d\n" +
 	"\n" +
 	"known_from\x18\b \x01(\x04R\tknownFrom\x12\x19\n" +
-	"\bknown_to\x18\t \x01(\x04R\aknownTo\"\xe4\x01\n" +
+	"\bknown_to\x18\t \x01(\x04R\aknownTo\x12.\n" +
+	"\x06result\x18\n" +
+	" \x01(\v2\x16.grapevine.v1.TxResultR\x06result\x12\x1c\n" +
+	"\texecution\x18\v \x01(\tR\texecution\"b\n" +
+	"\bTxResult\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\rR\x04code\x12\x10\n" +
+	"\x03log\x18\x02 \x01(\tR\x03log\x12\x12\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12\x1c\n" +
+	"\ttruncated\x18\x04 \x01(\bR\ttruncated\"w\n" +
+	"\fQueryRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1d\n" +
+	"\n" +
+	"min_height\x18\x03 \x01(\x04R\tminHeight\x12\x17\n" +
+	"\x04wait\x18\x04 \x01(\x03H\x00R\x04wait\x88\x01\x01B\a\n" +
+	"\x05_wait\"a\n" +
+	"\rQueryResponse\x12\x16\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\rR\x04code\x12\x10\n" +
+	"\x03log\x18\x03 \x01(\tR\x03log\x12\x12\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\xcd\x01\n" +
+	"\tAppStatus\x12\x16\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x18\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\x12\x1f\n" +
+	"\vdiverged_at\x18\x04 \x01(\x04R\n" +
+	"divergedAt\x12\x1f\n" +
+	"\vcompared_at\x18\x05 \x01(\x04R\n" +
+	"comparedAt\x12\x1a\n" +
+	"\bagreeing\x18\x06 \x01(\rR\bagreeing\x12\x1c\n" +
+	"\tdiffering\x18\a \x03(\tR\tdiffering\"\xe4\x01\n" +
 	"\x02Tx\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x16\n" +
@@ -4069,12 +4456,15 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x11GetTxProofRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"*\n" +
 	"\x12GetTxProofResponse\x12\x14\n" +
-	"\x05proof\x18\x01 \x01(\fR\x05proof\"]\n" +
+	"\x05proof\x18\x01 \x01(\fR\x05proof\"\x88\x01\n" +
 	"\x0fGetBlockRequest\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x10\n" +
 	"\x03txs\x18\x03 \x01(\tR\x03txs\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\bR\x03raw\"=\n" +
+	"\x03raw\x18\x04 \x01(\bR\x03raw\x12\x1d\n" +
+	"\aresults\x18\x05 \x01(\bH\x00R\aresults\x88\x01\x01B\n" +
+	"\n" +
+	"\b_results\"=\n" +
 	"\x10GetBlockResponse\x12)\n" +
 	"\x05block\x18\x01 \x01(\v2\x13.grapevine.v1.BlockR\x05block\",\n" +
 	"\x12GetSnapshotRequest\x12\x16\n" +
@@ -4115,12 +4505,13 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\aversion\x18\x0f \x01(\rR\aversion\x12\x18\n" +
 	"\asymbols\x18\x10 \x01(\rR\asymbols\x12\x1d\n" +
 	"\n" +
-	"list_bytes\x18\x11 \x01(\rR\tlistBytes\"\x94\x01\n" +
+	"list_bytes\x18\x11 \x01(\rR\tlistBytes\"\xc6\x01\n" +
 	"\x04Body\x12\x15\n" +
 	"\x06tx_ids\x18\x01 \x03(\tR\x05txIds\x124\n" +
 	"\ftransactions\x18\x02 \x03(\v2\x10.grapevine.v1.TxR\ftransactions\x12\x15\n" +
 	"\x03raw\x18\x03 \x01(\fH\x00R\x03raw\x88\x01\x01\x12\x17\n" +
-	"\x04seal\x18\x04 \x01(\fH\x01R\x04seal\x88\x01\x01B\x06\n" +
+	"\x04seal\x18\x04 \x01(\fH\x01R\x04seal\x88\x01\x01\x120\n" +
+	"\aresults\x18\x05 \x03(\v2\x16.grapevine.v1.TxResultR\aresultsB\x06\n" +
 	"\x04_rawB\a\n" +
 	"\x05_seal\"\x8d\x02\n" +
 	"\x04Fact\x12\x10\n" +
@@ -4233,7 +4624,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x10\n" +
 	"\x03txs\x18\x02 \x01(\rR\x03txs\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\rR\x05bytes\"\x12\n" +
-	"\x10GetStatusRequest\"\xc0\x06\n" +
+	"\x10GetStatusRequest\"\xeb\x06\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1a\n" +
 	"\bsoftware\x18\x02 \x01(\tR\bsoftware\x12\x19\n" +
@@ -4269,7 +4660,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\bbackfill\x18\x1b \x01(\tR\bbackfill\x12\x16\n" +
 	"\x06halted\x18\x18 \x01(\tR\x06halted\x12\x18\n" +
 	"\awarning\x18\x1c \x01(\tR\awarning\x12)\n" +
-	"\x03bft\x18\x1d \x01(\v2\x17.grapevine.v1.BFTStatusR\x03bft\"\x9f\x01\n" +
+	"\x03bft\x18\x1d \x01(\v2\x17.grapevine.v1.BFTStatusR\x03bft\x12)\n" +
+	"\x03app\x18\x1e \x01(\v2\x17.grapevine.v1.AppStatusR\x03app\"\x9f\x01\n" +
 	"\tBFTStatus\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\rR\x05round\x12:\n" +
 	"\vlast_change\x18\x02 \x01(\v2\x19.grapevine.v1.RoundChangeR\n" +
@@ -4363,12 +4755,13 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x15SubmitRecoveryRequest\x12\x16\n" +
 	"\x06blocks\x18\x01 \x03(\fR\x06blocks\"0\n" +
 	"\x16SubmitRecoveryResponse\x12\x16\n" +
-	"\x06height\x18\x01 \x01(\x04R\x06height2\xbc\v\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height2\xfe\v\n" +
 	"\x04Node\x12L\n" +
 	"\tSubmitTxs\x12\x1e.grapevine.v1.SubmitTxsRequest\x1a\x1f.grapevine.v1.SubmitTxsResponse\x12@\n" +
 	"\x05GetTx\x12\x1a.grapevine.v1.GetTxRequest\x1a\x1b.grapevine.v1.GetTxResponse\x12O\n" +
 	"\n" +
-	"GetTxProof\x12\x1f.grapevine.v1.GetTxProofRequest\x1a .grapevine.v1.GetTxProofResponse\x12I\n" +
+	"GetTxProof\x12\x1f.grapevine.v1.GetTxProofRequest\x1a .grapevine.v1.GetTxProofResponse\x12@\n" +
+	"\x05Query\x12\x1a.grapevine.v1.QueryRequest\x1a\x1b.grapevine.v1.QueryResponse\x12I\n" +
 	"\bGetBlock\x12\x1d.grapevine.v1.GetBlockRequest\x1a\x1e.grapevine.v1.GetBlockResponse\x12R\n" +
 	"\vGetSnapshot\x12 .grapevine.v1.GetSnapshotRequest\x1a!.grapevine.v1.GetSnapshotResponse\x12O\n" +
 	"\n" +
@@ -4399,132 +4792,142 @@ func file_api_apipb_api_proto_rawDescGZIP() []byte {
 	return file_api_apipb_api_proto_rawDescData
 }
 
-var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_api_apipb_api_proto_goTypes = []any{
 	(*SubmitTxsRequest)(nil),       // 0: grapevine.v1.SubmitTxsRequest
 	(*SubmitTxsResponse)(nil),      // 1: grapevine.v1.SubmitTxsResponse
 	(*TxVerdict)(nil),              // 2: grapevine.v1.TxVerdict
 	(*GetTxRequest)(nil),           // 3: grapevine.v1.GetTxRequest
 	(*GetTxResponse)(nil),          // 4: grapevine.v1.GetTxResponse
-	(*Tx)(nil),                     // 5: grapevine.v1.Tx
-	(*GetTxProofRequest)(nil),      // 6: grapevine.v1.GetTxProofRequest
-	(*GetTxProofResponse)(nil),     // 7: grapevine.v1.GetTxProofResponse
-	(*GetBlockRequest)(nil),        // 8: grapevine.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),       // 9: grapevine.v1.GetBlockResponse
-	(*GetSnapshotRequest)(nil),     // 10: grapevine.v1.GetSnapshotRequest
-	(*GetSnapshotResponse)(nil),    // 11: grapevine.v1.GetSnapshotResponse
-	(*WatchBlocksRequest)(nil),     // 12: grapevine.v1.WatchBlocksRequest
-	(*WatchBlocksResponse)(nil),    // 13: grapevine.v1.WatchBlocksResponse
-	(*Block)(nil),                  // 14: grapevine.v1.Block
-	(*Header)(nil),                 // 15: grapevine.v1.Header
-	(*Body)(nil),                   // 16: grapevine.v1.Body
-	(*Fact)(nil),                   // 17: grapevine.v1.Fact
-	(*GetMembersRequest)(nil),      // 18: grapevine.v1.GetMembersRequest
-	(*GetMembersResponse)(nil),     // 19: grapevine.v1.GetMembersResponse
-	(*Member)(nil),                 // 20: grapevine.v1.Member
-	(*GetMemberRequest)(nil),       // 21: grapevine.v1.GetMemberRequest
-	(*GetMemberResponse)(nil),      // 22: grapevine.v1.GetMemberResponse
-	(*Judgement)(nil),              // 23: grapevine.v1.Judgement
-	(*GetNetworkRequest)(nil),      // 24: grapevine.v1.GetNetworkRequest
-	(*GetNetworkResponse)(nil),     // 25: grapevine.v1.GetNetworkResponse
-	(*Totals)(nil),                 // 26: grapevine.v1.Totals
-	(*SendEventRequest)(nil),       // 27: grapevine.v1.SendEventRequest
-	(*SendEventResponse)(nil),      // 28: grapevine.v1.SendEventResponse
-	(*WatchEventsRequest)(nil),     // 29: grapevine.v1.WatchEventsRequest
-	(*Event)(nil),                  // 30: grapevine.v1.Event
-	(*WatchArrivalsRequest)(nil),   // 31: grapevine.v1.WatchArrivalsRequest
-	(*WatchArrivalsResponse)(nil),  // 32: grapevine.v1.WatchArrivalsResponse
-	(*Pooled)(nil),                 // 33: grapevine.v1.Pooled
-	(*Arrival)(nil),                // 34: grapevine.v1.Arrival
-	(*ArrivedBlock)(nil),           // 35: grapevine.v1.ArrivedBlock
-	(*GetStatusRequest)(nil),       // 36: grapevine.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),      // 37: grapevine.v1.GetStatusResponse
-	(*BFTStatus)(nil),              // 38: grapevine.v1.BFTStatus
-	(*RoundChange)(nil),            // 39: grapevine.v1.RoundChange
-	(*Equivocation)(nil),           // 40: grapevine.v1.Equivocation
-	(*Orderer)(nil),                // 41: grapevine.v1.Orderer
-	(*Limits)(nil),                 // 42: grapevine.v1.Limits
-	(*PruneLedgerRequest)(nil),     // 43: grapevine.v1.PruneLedgerRequest
-	(*PruneLedgerResponse)(nil),    // 44: grapevine.v1.PruneLedgerResponse
-	(*GetRulesRequest)(nil),        // 45: grapevine.v1.GetRulesRequest
-	(*GetRulesResponse)(nil),       // 46: grapevine.v1.GetRulesResponse
-	(*Rules)(nil),                  // 47: grapevine.v1.Rules
-	(*RulesChange)(nil),            // 48: grapevine.v1.RulesChange
-	(*RulesStep)(nil),              // 49: grapevine.v1.RulesStep
-	(*FreezeOrdererRequest)(nil),   // 50: grapevine.v1.FreezeOrdererRequest
-	(*FreezeOrdererResponse)(nil),  // 51: grapevine.v1.FreezeOrdererResponse
-	(*DraftRecoveryRequest)(nil),   // 52: grapevine.v1.DraftRecoveryRequest
-	(*DraftRecoveryResponse)(nil),  // 53: grapevine.v1.DraftRecoveryResponse
-	(*SubmitRecoveryRequest)(nil),  // 54: grapevine.v1.SubmitRecoveryRequest
-	(*SubmitRecoveryResponse)(nil), // 55: grapevine.v1.SubmitRecoveryResponse
+	(*TxResult)(nil),               // 5: grapevine.v1.TxResult
+	(*QueryRequest)(nil),           // 6: grapevine.v1.QueryRequest
+	(*QueryResponse)(nil),          // 7: grapevine.v1.QueryResponse
+	(*AppStatus)(nil),              // 8: grapevine.v1.AppStatus
+	(*Tx)(nil),                     // 9: grapevine.v1.Tx
+	(*GetTxProofRequest)(nil),      // 10: grapevine.v1.GetTxProofRequest
+	(*GetTxProofResponse)(nil),     // 11: grapevine.v1.GetTxProofResponse
+	(*GetBlockRequest)(nil),        // 12: grapevine.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),       // 13: grapevine.v1.GetBlockResponse
+	(*GetSnapshotRequest)(nil),     // 14: grapevine.v1.GetSnapshotRequest
+	(*GetSnapshotResponse)(nil),    // 15: grapevine.v1.GetSnapshotResponse
+	(*WatchBlocksRequest)(nil),     // 16: grapevine.v1.WatchBlocksRequest
+	(*WatchBlocksResponse)(nil),    // 17: grapevine.v1.WatchBlocksResponse
+	(*Block)(nil),                  // 18: grapevine.v1.Block
+	(*Header)(nil),                 // 19: grapevine.v1.Header
+	(*Body)(nil),                   // 20: grapevine.v1.Body
+	(*Fact)(nil),                   // 21: grapevine.v1.Fact
+	(*GetMembersRequest)(nil),      // 22: grapevine.v1.GetMembersRequest
+	(*GetMembersResponse)(nil),     // 23: grapevine.v1.GetMembersResponse
+	(*Member)(nil),                 // 24: grapevine.v1.Member
+	(*GetMemberRequest)(nil),       // 25: grapevine.v1.GetMemberRequest
+	(*GetMemberResponse)(nil),      // 26: grapevine.v1.GetMemberResponse
+	(*Judgement)(nil),              // 27: grapevine.v1.Judgement
+	(*GetNetworkRequest)(nil),      // 28: grapevine.v1.GetNetworkRequest
+	(*GetNetworkResponse)(nil),     // 29: grapevine.v1.GetNetworkResponse
+	(*Totals)(nil),                 // 30: grapevine.v1.Totals
+	(*SendEventRequest)(nil),       // 31: grapevine.v1.SendEventRequest
+	(*SendEventResponse)(nil),      // 32: grapevine.v1.SendEventResponse
+	(*WatchEventsRequest)(nil),     // 33: grapevine.v1.WatchEventsRequest
+	(*Event)(nil),                  // 34: grapevine.v1.Event
+	(*WatchArrivalsRequest)(nil),   // 35: grapevine.v1.WatchArrivalsRequest
+	(*WatchArrivalsResponse)(nil),  // 36: grapevine.v1.WatchArrivalsResponse
+	(*Pooled)(nil),                 // 37: grapevine.v1.Pooled
+	(*Arrival)(nil),                // 38: grapevine.v1.Arrival
+	(*ArrivedBlock)(nil),           // 39: grapevine.v1.ArrivedBlock
+	(*GetStatusRequest)(nil),       // 40: grapevine.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),      // 41: grapevine.v1.GetStatusResponse
+	(*BFTStatus)(nil),              // 42: grapevine.v1.BFTStatus
+	(*RoundChange)(nil),            // 43: grapevine.v1.RoundChange
+	(*Equivocation)(nil),           // 44: grapevine.v1.Equivocation
+	(*Orderer)(nil),                // 45: grapevine.v1.Orderer
+	(*Limits)(nil),                 // 46: grapevine.v1.Limits
+	(*PruneLedgerRequest)(nil),     // 47: grapevine.v1.PruneLedgerRequest
+	(*PruneLedgerResponse)(nil),    // 48: grapevine.v1.PruneLedgerResponse
+	(*GetRulesRequest)(nil),        // 49: grapevine.v1.GetRulesRequest
+	(*GetRulesResponse)(nil),       // 50: grapevine.v1.GetRulesResponse
+	(*Rules)(nil),                  // 51: grapevine.v1.Rules
+	(*RulesChange)(nil),            // 52: grapevine.v1.RulesChange
+	(*RulesStep)(nil),              // 53: grapevine.v1.RulesStep
+	(*FreezeOrdererRequest)(nil),   // 54: grapevine.v1.FreezeOrdererRequest
+	(*FreezeOrdererResponse)(nil),  // 55: grapevine.v1.FreezeOrdererResponse
+	(*DraftRecoveryRequest)(nil),   // 56: grapevine.v1.DraftRecoveryRequest
+	(*DraftRecoveryResponse)(nil),  // 57: grapevine.v1.DraftRecoveryResponse
+	(*SubmitRecoveryRequest)(nil),  // 58: grapevine.v1.SubmitRecoveryRequest
+	(*SubmitRecoveryResponse)(nil), // 59: grapevine.v1.SubmitRecoveryResponse
 }
 var file_api_apipb_api_proto_depIdxs = []int32{
 	2,  // 0: grapevine.v1.SubmitTxsResponse.verdicts:type_name -> grapevine.v1.TxVerdict
-	5,  // 1: grapevine.v1.GetTxResponse.tx:type_name -> grapevine.v1.Tx
-	14, // 2: grapevine.v1.GetBlockResponse.block:type_name -> grapevine.v1.Block
-	14, // 3: grapevine.v1.WatchBlocksResponse.block:type_name -> grapevine.v1.Block
-	15, // 4: grapevine.v1.Block.header:type_name -> grapevine.v1.Header
-	17, // 5: grapevine.v1.Block.fact:type_name -> grapevine.v1.Fact
-	16, // 6: grapevine.v1.Block.body:type_name -> grapevine.v1.Body
-	5,  // 7: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
-	20, // 8: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
-	23, // 9: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
-	23, // 10: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
-	26, // 11: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
-	26, // 12: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
-	34, // 13: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
-	33, // 14: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
-	35, // 15: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
-	42, // 16: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
-	41, // 17: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
-	38, // 18: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
-	39, // 19: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
-	40, // 20: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
-	47, // 21: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
-	48, // 22: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
-	42, // 23: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
-	49, // 24: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
-	0,  // 25: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
-	3,  // 26: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
-	6,  // 27: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
-	8,  // 28: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
-	10, // 29: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
-	18, // 30: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
-	21, // 31: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
-	24, // 32: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
-	36, // 33: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
-	45, // 34: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
-	43, // 35: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
-	50, // 36: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
-	52, // 37: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
-	54, // 38: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
-	12, // 39: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
-	27, // 40: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
-	29, // 41: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
-	31, // 42: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
-	1,  // 43: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
-	4,  // 44: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
-	7,  // 45: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
-	9,  // 46: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
-	11, // 47: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
-	19, // 48: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
-	22, // 49: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
-	25, // 50: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
-	37, // 51: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
-	46, // 52: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
-	44, // 53: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
-	51, // 54: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
-	53, // 55: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
-	55, // 56: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
-	13, // 57: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
-	28, // 58: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
-	30, // 59: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
-	32, // 60: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
-	43, // [43:61] is the sub-list for method output_type
-	25, // [25:43] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	5,  // 1: grapevine.v1.TxVerdict.result:type_name -> grapevine.v1.TxResult
+	9,  // 2: grapevine.v1.GetTxResponse.tx:type_name -> grapevine.v1.Tx
+	5,  // 3: grapevine.v1.GetTxResponse.result:type_name -> grapevine.v1.TxResult
+	18, // 4: grapevine.v1.GetBlockResponse.block:type_name -> grapevine.v1.Block
+	18, // 5: grapevine.v1.WatchBlocksResponse.block:type_name -> grapevine.v1.Block
+	19, // 6: grapevine.v1.Block.header:type_name -> grapevine.v1.Header
+	21, // 7: grapevine.v1.Block.fact:type_name -> grapevine.v1.Fact
+	20, // 8: grapevine.v1.Block.body:type_name -> grapevine.v1.Body
+	9,  // 9: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
+	5,  // 10: grapevine.v1.Body.results:type_name -> grapevine.v1.TxResult
+	24, // 11: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
+	27, // 12: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
+	27, // 13: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
+	30, // 14: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
+	30, // 15: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
+	38, // 16: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
+	37, // 17: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
+	39, // 18: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
+	46, // 19: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
+	45, // 20: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
+	42, // 21: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
+	8,  // 22: grapevine.v1.GetStatusResponse.app:type_name -> grapevine.v1.AppStatus
+	43, // 23: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
+	44, // 24: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
+	51, // 25: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
+	52, // 26: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
+	46, // 27: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
+	53, // 28: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
+	0,  // 29: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
+	3,  // 30: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
+	10, // 31: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
+	6,  // 32: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
+	12, // 33: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
+	14, // 34: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
+	22, // 35: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
+	25, // 36: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
+	28, // 37: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
+	40, // 38: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
+	49, // 39: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
+	47, // 40: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
+	54, // 41: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
+	56, // 42: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
+	58, // 43: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
+	16, // 44: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
+	31, // 45: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
+	33, // 46: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
+	35, // 47: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
+	1,  // 48: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
+	4,  // 49: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
+	11, // 50: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
+	7,  // 51: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
+	13, // 52: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
+	15, // 53: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
+	23, // 54: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
+	26, // 55: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
+	29, // 56: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
+	41, // 57: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
+	50, // 58: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
+	48, // 59: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
+	55, // 60: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
+	57, // 61: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
+	59, // 62: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
+	17, // 63: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
+	32, // 64: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
+	34, // 65: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
+	36, // 66: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
+	48, // [48:67] is the sub-list for method output_type
+	29, // [29:48] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_api_apipb_api_proto_init() }
@@ -4534,15 +4937,17 @@ func file_api_apipb_api_proto_init() {
 	}
 	file_api_apipb_api_proto_msgTypes[0].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[3].OneofWrappers = []any{}
-	file_api_apipb_api_proto_msgTypes[5].OneofWrappers = []any{}
-	file_api_apipb_api_proto_msgTypes[16].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[6].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[9].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[12].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_apipb_api_proto_rawDesc), len(file_api_apipb_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   56,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -48,6 +48,8 @@ const (
 	NodeGetTxProcedure = "/grapevine.v1.Node/GetTx"
 	// NodeGetTxProofProcedure is the fully-qualified name of the Node's GetTxProof RPC.
 	NodeGetTxProofProcedure = "/grapevine.v1.Node/GetTxProof"
+	// NodeQueryProcedure is the fully-qualified name of the Node's Query RPC.
+	NodeQueryProcedure = "/grapevine.v1.Node/Query"
 	// NodeGetBlockProcedure is the fully-qualified name of the Node's GetBlock RPC.
 	NodeGetBlockProcedure = "/grapevine.v1.Node/GetBlock"
 	// NodeGetSnapshotProcedure is the fully-qualified name of the Node's GetSnapshot RPC.
@@ -91,6 +93,9 @@ type NodeClient interface {
 	// GetTxProof returns a proof that a transaction is in a block. Whoever has the network's genesis can
 	// verify the proof without a node.
 	GetTxProof(context.Context, *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error)
+	// Query reads the state of the node's application. It fails with failed_precondition if the node has none, and with
+	// unavailable while the application does not work, or has not reached min_height.
+	Query(context.Context, *connect.Request[apipb.QueryRequest]) (*connect.Response[apipb.QueryResponse], error)
 	// GetBlock answers a block of the chain, or not_found.
 	GetBlock(context.Context, *connect.Request[apipb.GetBlockRequest]) (*connect.Response[apipb.GetBlockResponse], error)
 	// GetSnapshot returns what a peer needs to begin after a block, without the blocks up to it.
@@ -157,6 +162,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			httpClient,
 			baseURL+NodeGetTxProofProcedure,
 			connect.WithSchema(nodeMethods.ByName("GetTxProof")),
+			connect.WithClientOptions(opts...),
+		),
+		query: connect.NewClient[apipb.QueryRequest, apipb.QueryResponse](
+			httpClient,
+			baseURL+NodeQueryProcedure,
+			connect.WithSchema(nodeMethods.ByName("Query")),
 			connect.WithClientOptions(opts...),
 		),
 		getBlock: connect.NewClient[apipb.GetBlockRequest, apipb.GetBlockResponse](
@@ -257,6 +268,7 @@ type nodeClient struct {
 	submitTxs      *connect.Client[apipb.SubmitTxsRequest, apipb.SubmitTxsResponse]
 	getTx          *connect.Client[apipb.GetTxRequest, apipb.GetTxResponse]
 	getTxProof     *connect.Client[apipb.GetTxProofRequest, apipb.GetTxProofResponse]
+	query          *connect.Client[apipb.QueryRequest, apipb.QueryResponse]
 	getBlock       *connect.Client[apipb.GetBlockRequest, apipb.GetBlockResponse]
 	getSnapshot    *connect.Client[apipb.GetSnapshotRequest, apipb.GetSnapshotResponse]
 	getMembers     *connect.Client[apipb.GetMembersRequest, apipb.GetMembersResponse]
@@ -287,6 +299,11 @@ func (c *nodeClient) GetTx(ctx context.Context, req *connect.Request[apipb.GetTx
 // GetTxProof calls grapevine.v1.Node.GetTxProof.
 func (c *nodeClient) GetTxProof(ctx context.Context, req *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error) {
 	return c.getTxProof.CallUnary(ctx, req)
+}
+
+// Query calls grapevine.v1.Node.Query.
+func (c *nodeClient) Query(ctx context.Context, req *connect.Request[apipb.QueryRequest]) (*connect.Response[apipb.QueryResponse], error) {
+	return c.query.CallUnary(ctx, req)
 }
 
 // GetBlock calls grapevine.v1.Node.GetBlock.
@@ -375,6 +392,9 @@ type NodeHandler interface {
 	// GetTxProof returns a proof that a transaction is in a block. Whoever has the network's genesis can
 	// verify the proof without a node.
 	GetTxProof(context.Context, *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error)
+	// Query reads the state of the node's application. It fails with failed_precondition if the node has none, and with
+	// unavailable while the application does not work, or has not reached min_height.
+	Query(context.Context, *connect.Request[apipb.QueryRequest]) (*connect.Response[apipb.QueryResponse], error)
 	// GetBlock answers a block of the chain, or not_found.
 	GetBlock(context.Context, *connect.Request[apipb.GetBlockRequest]) (*connect.Response[apipb.GetBlockResponse], error)
 	// GetSnapshot returns what a peer needs to begin after a block, without the blocks up to it.
@@ -437,6 +457,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		NodeGetTxProofProcedure,
 		svc.GetTxProof,
 		connect.WithSchema(nodeMethods.ByName("GetTxProof")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeQueryHandler := connect.NewUnaryHandler(
+		NodeQueryProcedure,
+		svc.Query,
+		connect.WithSchema(nodeMethods.ByName("Query")),
 		connect.WithHandlerOptions(opts...),
 	)
 	nodeGetBlockHandler := connect.NewUnaryHandler(
@@ -537,6 +563,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeGetTxHandler.ServeHTTP(w, r)
 		case NodeGetTxProofProcedure:
 			nodeGetTxProofHandler.ServeHTTP(w, r)
+		case NodeQueryProcedure:
+			nodeQueryHandler.ServeHTTP(w, r)
 		case NodeGetBlockProcedure:
 			nodeGetBlockHandler.ServeHTTP(w, r)
 		case NodeGetSnapshotProcedure:
@@ -586,6 +614,10 @@ func (UnimplementedNodeHandler) GetTx(context.Context, *connect.Request[apipb.Ge
 
 func (UnimplementedNodeHandler) GetTxProof(context.Context, *connect.Request[apipb.GetTxProofRequest]) (*connect.Response[apipb.GetTxProofResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.GetTxProof is not implemented"))
+}
+
+func (UnimplementedNodeHandler) Query(context.Context, *connect.Request[apipb.QueryRequest]) (*connect.Response[apipb.QueryResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.Query is not implemented"))
 }
 
 func (UnimplementedNodeHandler) GetBlock(context.Context, *connect.Request[apipb.GetBlockRequest]) (*connect.Response[apipb.GetBlockResponse], error) {

@@ -60,6 +60,7 @@ func (s *Server) handlePages(mux *http.ServeMux, n *node) {
 	}))
 	mux.HandleFunc("GET /v1/query", s.queryPage(n))
 	mux.HandleFunc("POST /v1/query", s.queryPage(n))
+	mux.HandleFunc("GET /v1/txs", s.txsPage(n))
 	mux.HandleFunc("GET /v1/blocks", s.watchPage(n))
 	mux.HandleFunc("POST /v1/events", page(s, func(ctx context.Context, r *http.Request) (*apipb.SendEventResponse, error) {
 		req := &apipb.SendEventRequest{}
@@ -74,7 +75,7 @@ func (s *Server) handlePages(mux *http.ServeMux, n *node) {
 			return
 		}
 		s.refuse(w, r, connect.NewError(connect.CodeNotFound, fmt.Errorf(
-			"no page %s %s: there are / for browsers, /v1/status, /v1/members, /v1/members/{peer}, /v1/network, /v1/rules, /v1/blocks?from=HEIGHT, /v1/blocks/{block}, /v1/txs/{id}, /v1/txs/{id}/proof, POST /v1/txs, /v1/query, /v1/events, POST /v1/events, /v1/arrivals, /metrics, /healthz and /readyz", r.Method, r.URL.Path)))
+			"no page %s %s: there are / for browsers, /v1/status, /v1/members, /v1/members/{peer}, /v1/network, /v1/rules, /v1/blocks?from=HEIGHT, /v1/blocks/{block}, /v1/txs?from=HEIGHT, /v1/txs/{id}, /v1/txs/{id}/proof, POST /v1/txs, /v1/query, /v1/events, POST /v1/events, /v1/arrivals, /metrics, /healthz and /readyz", r.Method, r.URL.Path)))
 	})
 }
 
@@ -147,7 +148,7 @@ func (s *Server) eventsPage(n *node) http.HandlerFunc {
 	}
 }
 
-// txParam is the only query parameter that may be repeated.
+// txParam is a query parameter that may be repeated.
 const txParam = "tx"
 
 // arrivalsPage serves WatchArrivals.
@@ -322,7 +323,7 @@ func checkQuery(r *http.Request, known ...string) error {
 			return invalid("unknown query parameter %q: this page takes none", key)
 		case !slices.Contains(known, key):
 			return invalid("unknown query parameter %q: want %s", key, strings.Join(known, ", "))
-		case len(values) > 1 && key != txParam:
+		case len(values) > 1 && key != txParam && key != senderParam:
 			return invalid("query parameter %q is given %d times", key, len(values))
 		}
 	}

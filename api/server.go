@@ -209,7 +209,7 @@ func (s *Server) metrics() http.HandlerFunc {
 
 func (s *Server) routes() *http.ServeMux {
 	mux := http.NewServeMux()
-	n := &node{cfg: s.cfg, openStream: s.openStream, stopping: s.stopping, waiting: newLimiter(maxWaiting)}
+	n := &node{cfg: s.cfg, openStream: s.openStream, stopping: s.stopping, waiting: newLimiter(maxWaiting), scans: newScanLimiter()}
 	_, methods := apipbconnect.NewNodeHandler(n,
 		connect.WithCodec(codec.JSON{}),
 		connect.WithCodec(codec.Proto{}),

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"connectrpc.com/connect"
+	"golang.org/x/time/rate"
 
 	"grapevine/api/apipb"
 	"grapevine/block"
@@ -23,6 +24,7 @@ type node struct {
 	openStream func(context.Context) (done func(), err error)
 	stopping   context.Context // done at shutdown, which ends all streams
 	waiting    *limiter        // limits the number of requests that wait for blocks
+	scans      *rate.Limiter   // see scanRate
 	lastCount  atomic.Int64    // number of members in the last answer, to estimate the memory for the next answer
 }
 

@@ -1242,6 +1242,189 @@ func (x *WatchBlocksResponse) GetBlock() *Block {
 	return nil
 }
 
+type WatchTxsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          uint64                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`      // height of the first block; 0: the next block
+	Index         uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // skip the transactions of that block below this index
+	Senders       []string               `protobuf:"bytes,3,rep,name=senders,proto3" json:"senders,omitempty"` // public keys or peer IDs, 32 at most; none: all senders
+	Prefix        []byte                 `protobuf:"bytes,4,opt,name=prefix,proto3" json:"prefix,omitempty"`   // of the payload, 256 bytes at most
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchTxsRequest) Reset() {
+	*x = WatchTxsRequest{}
+	mi := &file_api_apipb_api_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchTxsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchTxsRequest) ProtoMessage() {}
+
+func (x *WatchTxsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchTxsRequest.ProtoReflect.Descriptor instead.
+func (*WatchTxsRequest) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *WatchTxsRequest) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *WatchTxsRequest) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *WatchTxsRequest) GetSenders() []string {
+	if x != nil {
+		return x.Senders
+	}
+	return nil
+}
+
+func (x *WatchTxsRequest) GetPrefix() []byte {
+	if x != nil {
+		return x.Prefix
+	}
+	return nil
+}
+
+// WatchTxsResponse has the matching transactions of one block. A response without any reports progress: when the stream
+// has reached the tip, each second while it searches, and after each 20 s without a block.
+type WatchTxsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"` // all matches up to this height have been sent: continue from the next height
+	Time          string                 `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`      // of the block, if there are transactions
+	Txs           []*PlacedTx            `protobuf:"bytes,3,rep,name=txs,proto3" json:"txs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchTxsResponse) Reset() {
+	*x = WatchTxsResponse{}
+	mi := &file_api_apipb_api_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchTxsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchTxsResponse) ProtoMessage() {}
+
+func (x *WatchTxsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchTxsResponse.ProtoReflect.Descriptor instead.
+func (*WatchTxsResponse) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *WatchTxsResponse) GetHeight() uint64 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *WatchTxsResponse) GetTime() string {
+	if x != nil {
+		return x.Time
+	}
+	return ""
+}
+
+func (x *WatchTxsResponse) GetTxs() []*PlacedTx {
+	if x != nil {
+		return x.Txs
+	}
+	return nil
+}
+
+// PlacedTx is a transaction with its place in a block.
+type PlacedTx struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint32                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // counts transactions of all kinds
+	Tx            *Tx                    `protobuf:"bytes,2,opt,name=tx,proto3" json:"tx,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacedTx) Reset() {
+	*x = PlacedTx{}
+	mi := &file_api_apipb_api_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacedTx) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacedTx) ProtoMessage() {}
+
+func (x *PlacedTx) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacedTx.ProtoReflect.Descriptor instead.
+func (*PlacedTx) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *PlacedTx) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *PlacedTx) GetTx() *Tx {
+	if x != nil {
+		return x.Tx
+	}
+	return nil
+}
+
 type Block struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1253,7 +1436,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_api_apipb_api_proto_msgTypes[18]
+	mi := &file_api_apipb_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1265,7 +1448,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[18]
+	mi := &file_api_apipb_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1278,7 +1461,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{18}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Block) GetHeader() *Header {
@@ -1328,7 +1511,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_api_apipb_api_proto_msgTypes[19]
+	mi := &file_api_apipb_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1523,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[19]
+	mi := &file_api_apipb_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1536,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{19}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Header) GetId() string {
@@ -1488,7 +1671,7 @@ type Body struct {
 
 func (x *Body) Reset() {
 	*x = Body{}
-	mi := &file_api_apipb_api_proto_msgTypes[20]
+	mi := &file_api_apipb_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1683,7 @@ func (x *Body) String() string {
 func (*Body) ProtoMessage() {}
 
 func (x *Body) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[20]
+	mi := &file_api_apipb_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1696,7 @@ func (x *Body) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Body.ProtoReflect.Descriptor instead.
 func (*Body) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{20}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Body) GetTxIds() []string {
@@ -1571,7 +1754,7 @@ type Fact struct {
 
 func (x *Fact) Reset() {
 	*x = Fact{}
-	mi := &file_api_apipb_api_proto_msgTypes[21]
+	mi := &file_api_apipb_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1766,7 @@ func (x *Fact) String() string {
 func (*Fact) ProtoMessage() {}
 
 func (x *Fact) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[21]
+	mi := &file_api_apipb_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1779,7 @@ func (x *Fact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fact.ProtoReflect.Descriptor instead.
 func (*Fact) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{21}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Fact) GetVia() string {
@@ -1677,7 +1860,7 @@ type GetMembersRequest struct {
 
 func (x *GetMembersRequest) Reset() {
 	*x = GetMembersRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[22]
+	mi := &file_api_apipb_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1872,7 @@ func (x *GetMembersRequest) String() string {
 func (*GetMembersRequest) ProtoMessage() {}
 
 func (x *GetMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[22]
+	mi := &file_api_apipb_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1885,7 @@ func (x *GetMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMembersRequest.ProtoReflect.Descriptor instead.
 func (*GetMembersRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{22}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{25}
 }
 
 type GetMembersResponse struct {
@@ -1715,7 +1898,7 @@ type GetMembersResponse struct {
 
 func (x *GetMembersResponse) Reset() {
 	*x = GetMembersResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[23]
+	mi := &file_api_apipb_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1910,7 @@ func (x *GetMembersResponse) String() string {
 func (*GetMembersResponse) ProtoMessage() {}
 
 func (x *GetMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[23]
+	mi := &file_api_apipb_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1923,7 @@ func (x *GetMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMembersResponse.ProtoReflect.Descriptor instead.
 func (*GetMembersResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{23}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetMembersResponse) GetMembers() []*Member {
@@ -1777,7 +1960,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_api_apipb_api_proto_msgTypes[24]
+	mi := &file_api_apipb_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1789,7 +1972,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[24]
+	mi := &file_api_apipb_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1802,7 +1985,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{24}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Member) GetPeerId() string {
@@ -1898,7 +2081,7 @@ type GetMemberRequest struct {
 
 func (x *GetMemberRequest) Reset() {
 	*x = GetMemberRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[25]
+	mi := &file_api_apipb_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1910,7 +2093,7 @@ func (x *GetMemberRequest) String() string {
 func (*GetMemberRequest) ProtoMessage() {}
 
 func (x *GetMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[25]
+	mi := &file_api_apipb_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1923,7 +2106,7 @@ func (x *GetMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMemberRequest.ProtoReflect.Descriptor instead.
 func (*GetMemberRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{25}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetMemberRequest) GetPeerId() string {
@@ -1951,7 +2134,7 @@ type GetMemberResponse struct {
 
 func (x *GetMemberResponse) Reset() {
 	*x = GetMemberResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[26]
+	mi := &file_api_apipb_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2146,7 @@ func (x *GetMemberResponse) String() string {
 func (*GetMemberResponse) ProtoMessage() {}
 
 func (x *GetMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[26]
+	mi := &file_api_apipb_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2159,7 @@ func (x *GetMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMemberResponse.ProtoReflect.Descriptor instead.
 func (*GetMemberResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{26}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetMemberResponse) GetPeerId() string {
@@ -2063,7 +2246,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_api_apipb_api_proto_msgTypes[27]
+	mi := &file_api_apipb_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2258,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[27]
+	mi := &file_api_apipb_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2271,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{27}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Judgement) GetAt() string {
@@ -2134,7 +2317,7 @@ type GetNetworkRequest struct {
 
 func (x *GetNetworkRequest) Reset() {
 	*x = GetNetworkRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[28]
+	mi := &file_api_apipb_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2329,7 @@ func (x *GetNetworkRequest) String() string {
 func (*GetNetworkRequest) ProtoMessage() {}
 
 func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[28]
+	mi := &file_api_apipb_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2342,7 @@ func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkRequest.ProtoReflect.Descriptor instead.
 func (*GetNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{28}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
 }
 
 type GetNetworkResponse struct {
@@ -2172,7 +2355,7 @@ type GetNetworkResponse struct {
 
 func (x *GetNetworkResponse) Reset() {
 	*x = GetNetworkResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[29]
+	mi := &file_api_apipb_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2367,7 @@ func (x *GetNetworkResponse) String() string {
 func (*GetNetworkResponse) ProtoMessage() {}
 
 func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[29]
+	mi := &file_api_apipb_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2380,7 @@ func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkResponse.ProtoReflect.Descriptor instead.
 func (*GetNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{29}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetNetworkResponse) GetSeen() *Totals {
@@ -2228,7 +2411,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_api_apipb_api_proto_msgTypes[30]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2423,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[30]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2436,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{30}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Totals) GetMembers() float64 {
@@ -2301,7 +2484,7 @@ type SendEventRequest struct {
 
 func (x *SendEventRequest) Reset() {
 	*x = SendEventRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2313,7 +2496,7 @@ func (x *SendEventRequest) String() string {
 func (*SendEventRequest) ProtoMessage() {}
 
 func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2326,7 +2509,7 @@ func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventRequest.ProtoReflect.Descriptor instead.
 func (*SendEventRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SendEventRequest) GetName() string {
@@ -2351,7 +2534,7 @@ type SendEventResponse struct {
 
 func (x *SendEventResponse) Reset() {
 	*x = SendEventResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2363,7 +2546,7 @@ func (x *SendEventResponse) String() string {
 func (*SendEventResponse) ProtoMessage() {}
 
 func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2376,7 +2559,7 @@ func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventResponse.ProtoReflect.Descriptor instead.
 func (*SendEventResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
 }
 
 type WatchEventsRequest struct {
@@ -2388,7 +2571,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2400,7 +2583,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2413,7 +2596,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WatchEventsRequest) GetHeartbeats() bool {
@@ -2437,7 +2620,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2449,7 +2632,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2462,7 +2645,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Event) GetPeerId() string {
@@ -2511,7 +2694,7 @@ type WatchArrivalsRequest struct {
 
 func (x *WatchArrivalsRequest) Reset() {
 	*x = WatchArrivalsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2523,7 +2706,7 @@ func (x *WatchArrivalsRequest) String() string {
 func (*WatchArrivalsRequest) ProtoMessage() {}
 
 func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2536,7 +2719,7 @@ func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsRequest.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchArrivalsRequest) GetFrom() uint64 {
@@ -2571,7 +2754,7 @@ type WatchArrivalsResponse struct {
 
 func (x *WatchArrivalsResponse) Reset() {
 	*x = WatchArrivalsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2583,7 +2766,7 @@ func (x *WatchArrivalsResponse) String() string {
 func (*WatchArrivalsResponse) ProtoMessage() {}
 
 func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2596,7 +2779,7 @@ func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsResponse.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatchArrivalsResponse) GetArrivals() []*Arrival {
@@ -2632,7 +2815,7 @@ type Pooled struct {
 
 func (x *Pooled) Reset() {
 	*x = Pooled{}
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2827,7 @@ func (x *Pooled) String() string {
 func (*Pooled) ProtoMessage() {}
 
 func (x *Pooled) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2840,7 @@ func (x *Pooled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pooled.ProtoReflect.Descriptor instead.
 func (*Pooled) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Pooled) GetPeerId() string {
@@ -2699,7 +2882,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2711,7 +2894,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2724,7 +2907,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Arrival) GetPeerId() string {
@@ -2802,7 +2985,7 @@ type ArrivedBlock struct {
 
 func (x *ArrivedBlock) Reset() {
 	*x = ArrivedBlock{}
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2814,7 +2997,7 @@ func (x *ArrivedBlock) String() string {
 func (*ArrivedBlock) ProtoMessage() {}
 
 func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2827,7 +3010,7 @@ func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivedBlock.ProtoReflect.Descriptor instead.
 func (*ArrivedBlock) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ArrivedBlock) GetTime() string {
@@ -2859,7 +3042,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2871,7 +3054,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2884,7 +3067,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
 }
 
 type GetStatusResponse struct {
@@ -2925,7 +3108,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3120,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3133,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetStatusResponse) GetPeerId() string {
@@ -3175,7 +3358,7 @@ type BFTStatus struct {
 
 func (x *BFTStatus) Reset() {
 	*x = BFTStatus{}
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3187,7 +3370,7 @@ func (x *BFTStatus) String() string {
 func (*BFTStatus) ProtoMessage() {}
 
 func (x *BFTStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3200,7 +3383,7 @@ func (x *BFTStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BFTStatus.ProtoReflect.Descriptor instead.
 func (*BFTStatus) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *BFTStatus) GetRound() uint32 {
@@ -3240,7 +3423,7 @@ type RoundChange struct {
 
 func (x *RoundChange) Reset() {
 	*x = RoundChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3252,7 +3435,7 @@ func (x *RoundChange) String() string {
 func (*RoundChange) ProtoMessage() {}
 
 func (x *RoundChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3265,7 +3448,7 @@ func (x *RoundChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundChange.ProtoReflect.Descriptor instead.
 func (*RoundChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RoundChange) GetTime() string {
@@ -3331,7 +3514,7 @@ type Equivocation struct {
 
 func (x *Equivocation) Reset() {
 	*x = Equivocation{}
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3343,7 +3526,7 @@ func (x *Equivocation) String() string {
 func (*Equivocation) ProtoMessage() {}
 
 func (x *Equivocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3356,7 +3539,7 @@ func (x *Equivocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Equivocation.ProtoReflect.Descriptor instead.
 func (*Equivocation) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Equivocation) GetOrderer() string {
@@ -3412,7 +3595,7 @@ type Orderer struct {
 
 func (x *Orderer) Reset() {
 	*x = Orderer{}
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3424,7 +3607,7 @@ func (x *Orderer) String() string {
 func (*Orderer) ProtoMessage() {}
 
 func (x *Orderer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3437,7 +3620,7 @@ func (x *Orderer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Orderer.ProtoReflect.Descriptor instead.
 func (*Orderer) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Orderer) GetPeerId() string {
@@ -3519,7 +3702,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3531,7 +3714,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3544,7 +3727,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Limits) GetMaxTxBytes() uint64 {
@@ -3605,7 +3788,7 @@ type PruneLedgerRequest struct {
 
 func (x *PruneLedgerRequest) Reset() {
 	*x = PruneLedgerRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3800,7 @@ func (x *PruneLedgerRequest) String() string {
 func (*PruneLedgerRequest) ProtoMessage() {}
 
 func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3813,7 @@ func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerRequest.ProtoReflect.Descriptor instead.
 func (*PruneLedgerRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PruneLedgerRequest) GetKeep() string {
@@ -3651,7 +3834,7 @@ type PruneLedgerResponse struct {
 
 func (x *PruneLedgerResponse) Reset() {
 	*x = PruneLedgerResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3663,7 +3846,7 @@ func (x *PruneLedgerResponse) String() string {
 func (*PruneLedgerResponse) ProtoMessage() {}
 
 func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3676,7 +3859,7 @@ func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerResponse.ProtoReflect.Descriptor instead.
 func (*PruneLedgerResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PruneLedgerResponse) GetBase() uint64 {
@@ -3710,7 +3893,7 @@ type GetRulesRequest struct {
 
 func (x *GetRulesRequest) Reset() {
 	*x = GetRulesRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3905,7 @@ func (x *GetRulesRequest) String() string {
 func (*GetRulesRequest) ProtoMessage() {}
 
 func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3918,7 @@ func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetRulesRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GetRulesRequest) GetHeight() uint64 {
@@ -3763,7 +3946,7 @@ type GetRulesResponse struct {
 
 func (x *GetRulesResponse) Reset() {
 	*x = GetRulesResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3958,7 @@ func (x *GetRulesResponse) String() string {
 func (*GetRulesResponse) ProtoMessage() {}
 
 func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3971,7 @@ func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesResponse.ProtoReflect.Descriptor instead.
 func (*GetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GetRulesResponse) GetRules() *Rules {
@@ -3833,7 +4016,7 @@ type Rules struct {
 
 func (x *Rules) Reset() {
 	*x = Rules{}
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3845,7 +4028,7 @@ func (x *Rules) String() string {
 func (*Rules) ProtoMessage() {}
 
 func (x *Rules) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3858,7 +4041,7 @@ func (x *Rules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rules.ProtoReflect.Descriptor instead.
 func (*Rules) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Rules) GetNumber() uint32 {
@@ -3959,7 +4142,7 @@ type RulesChange struct {
 
 func (x *RulesChange) Reset() {
 	*x = RulesChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3971,7 +4154,7 @@ func (x *RulesChange) String() string {
 func (*RulesChange) ProtoMessage() {}
 
 func (x *RulesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3984,7 +4167,7 @@ func (x *RulesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesChange.ProtoReflect.Descriptor instead.
 func (*RulesChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RulesChange) GetHeight() uint64 {
@@ -4033,7 +4216,7 @@ type RulesStep struct {
 
 func (x *RulesStep) Reset() {
 	*x = RulesStep{}
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4045,7 +4228,7 @@ func (x *RulesStep) String() string {
 func (*RulesStep) ProtoMessage() {}
 
 func (x *RulesStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4058,7 +4241,7 @@ func (x *RulesStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesStep.ProtoReflect.Descriptor instead.
 func (*RulesStep) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RulesStep) GetAction() string {
@@ -4084,7 +4267,7 @@ type FreezeOrdererRequest struct {
 
 func (x *FreezeOrdererRequest) Reset() {
 	*x = FreezeOrdererRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4096,7 +4279,7 @@ func (x *FreezeOrdererRequest) String() string {
 func (*FreezeOrdererRequest) ProtoMessage() {}
 
 func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4109,7 +4292,7 @@ func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererRequest.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FreezeOrdererRequest) GetRequest() []byte {
@@ -4129,7 +4312,7 @@ type FreezeOrdererResponse struct {
 
 func (x *FreezeOrdererResponse) Reset() {
 	*x = FreezeOrdererResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4141,7 +4324,7 @@ func (x *FreezeOrdererResponse) String() string {
 func (*FreezeOrdererResponse) ProtoMessage() {}
 
 func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4154,7 +4337,7 @@ func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererResponse.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FreezeOrdererResponse) GetFrozen() []byte {
@@ -4183,7 +4366,7 @@ type DraftRecoveryRequest struct {
 
 func (x *DraftRecoveryRequest) Reset() {
 	*x = DraftRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[56]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4195,7 +4378,7 @@ func (x *DraftRecoveryRequest) String() string {
 func (*DraftRecoveryRequest) ProtoMessage() {}
 
 func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[56]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4208,7 +4391,7 @@ func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{56}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DraftRecoveryRequest) GetParent() string {
@@ -4248,7 +4431,7 @@ type DraftRecoveryResponse struct {
 
 func (x *DraftRecoveryResponse) Reset() {
 	*x = DraftRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[57]
+	mi := &file_api_apipb_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4260,7 +4443,7 @@ func (x *DraftRecoveryResponse) String() string {
 func (*DraftRecoveryResponse) ProtoMessage() {}
 
 func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[57]
+	mi := &file_api_apipb_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4273,7 +4456,7 @@ func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{57}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DraftRecoveryResponse) GetHeader() []byte {
@@ -4292,7 +4475,7 @@ type SubmitRecoveryRequest struct {
 
 func (x *SubmitRecoveryRequest) Reset() {
 	*x = SubmitRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[58]
+	mi := &file_api_apipb_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4304,7 +4487,7 @@ func (x *SubmitRecoveryRequest) String() string {
 func (*SubmitRecoveryRequest) ProtoMessage() {}
 
 func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[58]
+	mi := &file_api_apipb_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4317,7 +4500,7 @@ func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{58}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SubmitRecoveryRequest) GetBlocks() [][]byte {
@@ -4336,7 +4519,7 @@ type SubmitRecoveryResponse struct {
 
 func (x *SubmitRecoveryResponse) Reset() {
 	*x = SubmitRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[59]
+	mi := &file_api_apipb_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4531,7 @@ func (x *SubmitRecoveryResponse) String() string {
 func (*SubmitRecoveryResponse) ProtoMessage() {}
 
 func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[59]
+	mi := &file_api_apipb_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4544,7 @@ func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{59}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SubmitRecoveryResponse) GetHeight() uint64 {
@@ -4479,7 +4662,19 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"heartbeats\x18\x04 \x01(\bR\n" +
 	"heartbeats\"@\n" +
 	"\x13WatchBlocksResponse\x12)\n" +
-	"\x05block\x18\x01 \x01(\v2\x13.grapevine.v1.BlockR\x05block\"\x85\x01\n" +
+	"\x05block\x18\x01 \x01(\v2\x13.grapevine.v1.BlockR\x05block\"m\n" +
+	"\x0fWatchTxsRequest\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\rR\x05index\x12\x18\n" +
+	"\asenders\x18\x03 \x03(\tR\asenders\x12\x16\n" +
+	"\x06prefix\x18\x04 \x01(\fR\x06prefix\"h\n" +
+	"\x10WatchTxsResponse\x12\x16\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\tR\x04time\x12(\n" +
+	"\x03txs\x18\x03 \x03(\v2\x16.grapevine.v1.PlacedTxR\x03txs\"B\n" +
+	"\bPlacedTx\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\rR\x05index\x12 \n" +
+	"\x02tx\x18\x02 \x01(\v2\x10.grapevine.v1.TxR\x02tx\"\x85\x01\n" +
 	"\x05Block\x12,\n" +
 	"\x06header\x18\x01 \x01(\v2\x14.grapevine.v1.HeaderR\x06header\x12&\n" +
 	"\x04fact\x18\x02 \x01(\v2\x12.grapevine.v1.FactR\x04fact\x12&\n" +
@@ -4755,7 +4950,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x15SubmitRecoveryRequest\x12\x16\n" +
 	"\x06blocks\x18\x01 \x03(\fR\x06blocks\"0\n" +
 	"\x16SubmitRecoveryResponse\x12\x16\n" +
-	"\x06height\x18\x01 \x01(\x04R\x06height2\xfe\v\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height2\xcb\f\n" +
 	"\x04Node\x12L\n" +
 	"\tSubmitTxs\x12\x1e.grapevine.v1.SubmitTxsRequest\x1a\x1f.grapevine.v1.SubmitTxsResponse\x12@\n" +
 	"\x05GetTx\x12\x1a.grapevine.v1.GetTxRequest\x1a\x1b.grapevine.v1.GetTxResponse\x12O\n" +
@@ -4775,7 +4970,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\rFreezeOrderer\x12\".grapevine.v1.FreezeOrdererRequest\x1a#.grapevine.v1.FreezeOrdererResponse\x12X\n" +
 	"\rDraftRecovery\x12\".grapevine.v1.DraftRecoveryRequest\x1a#.grapevine.v1.DraftRecoveryResponse\x12[\n" +
 	"\x0eSubmitRecovery\x12#.grapevine.v1.SubmitRecoveryRequest\x1a$.grapevine.v1.SubmitRecoveryResponse\x12T\n" +
-	"\vWatchBlocks\x12 .grapevine.v1.WatchBlocksRequest\x1a!.grapevine.v1.WatchBlocksResponse0\x01\x12L\n" +
+	"\vWatchBlocks\x12 .grapevine.v1.WatchBlocksRequest\x1a!.grapevine.v1.WatchBlocksResponse0\x01\x12K\n" +
+	"\bWatchTxs\x12\x1d.grapevine.v1.WatchTxsRequest\x1a\x1e.grapevine.v1.WatchTxsResponse0\x01\x12L\n" +
 	"\tSendEvent\x12\x1e.grapevine.v1.SendEventRequest\x1a\x1f.grapevine.v1.SendEventResponse\x12F\n" +
 	"\vWatchEvents\x12 .grapevine.v1.WatchEventsRequest\x1a\x13.grapevine.v1.Event0\x01\x12Z\n" +
 	"\rWatchArrivals\x12\".grapevine.v1.WatchArrivalsRequest\x1a#.grapevine.v1.WatchArrivalsResponse0\x01B\x15Z\x13grapevine/api/apipbb\x06proto3"
@@ -4792,7 +4988,7 @@ func file_api_apipb_api_proto_rawDescGZIP() []byte {
 	return file_api_apipb_api_proto_rawDescData
 }
 
-var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_api_apipb_api_proto_goTypes = []any{
 	(*SubmitTxsRequest)(nil),       // 0: grapevine.v1.SubmitTxsRequest
 	(*SubmitTxsResponse)(nil),      // 1: grapevine.v1.SubmitTxsResponse
@@ -4812,122 +5008,129 @@ var file_api_apipb_api_proto_goTypes = []any{
 	(*GetSnapshotResponse)(nil),    // 15: grapevine.v1.GetSnapshotResponse
 	(*WatchBlocksRequest)(nil),     // 16: grapevine.v1.WatchBlocksRequest
 	(*WatchBlocksResponse)(nil),    // 17: grapevine.v1.WatchBlocksResponse
-	(*Block)(nil),                  // 18: grapevine.v1.Block
-	(*Header)(nil),                 // 19: grapevine.v1.Header
-	(*Body)(nil),                   // 20: grapevine.v1.Body
-	(*Fact)(nil),                   // 21: grapevine.v1.Fact
-	(*GetMembersRequest)(nil),      // 22: grapevine.v1.GetMembersRequest
-	(*GetMembersResponse)(nil),     // 23: grapevine.v1.GetMembersResponse
-	(*Member)(nil),                 // 24: grapevine.v1.Member
-	(*GetMemberRequest)(nil),       // 25: grapevine.v1.GetMemberRequest
-	(*GetMemberResponse)(nil),      // 26: grapevine.v1.GetMemberResponse
-	(*Judgement)(nil),              // 27: grapevine.v1.Judgement
-	(*GetNetworkRequest)(nil),      // 28: grapevine.v1.GetNetworkRequest
-	(*GetNetworkResponse)(nil),     // 29: grapevine.v1.GetNetworkResponse
-	(*Totals)(nil),                 // 30: grapevine.v1.Totals
-	(*SendEventRequest)(nil),       // 31: grapevine.v1.SendEventRequest
-	(*SendEventResponse)(nil),      // 32: grapevine.v1.SendEventResponse
-	(*WatchEventsRequest)(nil),     // 33: grapevine.v1.WatchEventsRequest
-	(*Event)(nil),                  // 34: grapevine.v1.Event
-	(*WatchArrivalsRequest)(nil),   // 35: grapevine.v1.WatchArrivalsRequest
-	(*WatchArrivalsResponse)(nil),  // 36: grapevine.v1.WatchArrivalsResponse
-	(*Pooled)(nil),                 // 37: grapevine.v1.Pooled
-	(*Arrival)(nil),                // 38: grapevine.v1.Arrival
-	(*ArrivedBlock)(nil),           // 39: grapevine.v1.ArrivedBlock
-	(*GetStatusRequest)(nil),       // 40: grapevine.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),      // 41: grapevine.v1.GetStatusResponse
-	(*BFTStatus)(nil),              // 42: grapevine.v1.BFTStatus
-	(*RoundChange)(nil),            // 43: grapevine.v1.RoundChange
-	(*Equivocation)(nil),           // 44: grapevine.v1.Equivocation
-	(*Orderer)(nil),                // 45: grapevine.v1.Orderer
-	(*Limits)(nil),                 // 46: grapevine.v1.Limits
-	(*PruneLedgerRequest)(nil),     // 47: grapevine.v1.PruneLedgerRequest
-	(*PruneLedgerResponse)(nil),    // 48: grapevine.v1.PruneLedgerResponse
-	(*GetRulesRequest)(nil),        // 49: grapevine.v1.GetRulesRequest
-	(*GetRulesResponse)(nil),       // 50: grapevine.v1.GetRulesResponse
-	(*Rules)(nil),                  // 51: grapevine.v1.Rules
-	(*RulesChange)(nil),            // 52: grapevine.v1.RulesChange
-	(*RulesStep)(nil),              // 53: grapevine.v1.RulesStep
-	(*FreezeOrdererRequest)(nil),   // 54: grapevine.v1.FreezeOrdererRequest
-	(*FreezeOrdererResponse)(nil),  // 55: grapevine.v1.FreezeOrdererResponse
-	(*DraftRecoveryRequest)(nil),   // 56: grapevine.v1.DraftRecoveryRequest
-	(*DraftRecoveryResponse)(nil),  // 57: grapevine.v1.DraftRecoveryResponse
-	(*SubmitRecoveryRequest)(nil),  // 58: grapevine.v1.SubmitRecoveryRequest
-	(*SubmitRecoveryResponse)(nil), // 59: grapevine.v1.SubmitRecoveryResponse
+	(*WatchTxsRequest)(nil),        // 18: grapevine.v1.WatchTxsRequest
+	(*WatchTxsResponse)(nil),       // 19: grapevine.v1.WatchTxsResponse
+	(*PlacedTx)(nil),               // 20: grapevine.v1.PlacedTx
+	(*Block)(nil),                  // 21: grapevine.v1.Block
+	(*Header)(nil),                 // 22: grapevine.v1.Header
+	(*Body)(nil),                   // 23: grapevine.v1.Body
+	(*Fact)(nil),                   // 24: grapevine.v1.Fact
+	(*GetMembersRequest)(nil),      // 25: grapevine.v1.GetMembersRequest
+	(*GetMembersResponse)(nil),     // 26: grapevine.v1.GetMembersResponse
+	(*Member)(nil),                 // 27: grapevine.v1.Member
+	(*GetMemberRequest)(nil),       // 28: grapevine.v1.GetMemberRequest
+	(*GetMemberResponse)(nil),      // 29: grapevine.v1.GetMemberResponse
+	(*Judgement)(nil),              // 30: grapevine.v1.Judgement
+	(*GetNetworkRequest)(nil),      // 31: grapevine.v1.GetNetworkRequest
+	(*GetNetworkResponse)(nil),     // 32: grapevine.v1.GetNetworkResponse
+	(*Totals)(nil),                 // 33: grapevine.v1.Totals
+	(*SendEventRequest)(nil),       // 34: grapevine.v1.SendEventRequest
+	(*SendEventResponse)(nil),      // 35: grapevine.v1.SendEventResponse
+	(*WatchEventsRequest)(nil),     // 36: grapevine.v1.WatchEventsRequest
+	(*Event)(nil),                  // 37: grapevine.v1.Event
+	(*WatchArrivalsRequest)(nil),   // 38: grapevine.v1.WatchArrivalsRequest
+	(*WatchArrivalsResponse)(nil),  // 39: grapevine.v1.WatchArrivalsResponse
+	(*Pooled)(nil),                 // 40: grapevine.v1.Pooled
+	(*Arrival)(nil),                // 41: grapevine.v1.Arrival
+	(*ArrivedBlock)(nil),           // 42: grapevine.v1.ArrivedBlock
+	(*GetStatusRequest)(nil),       // 43: grapevine.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),      // 44: grapevine.v1.GetStatusResponse
+	(*BFTStatus)(nil),              // 45: grapevine.v1.BFTStatus
+	(*RoundChange)(nil),            // 46: grapevine.v1.RoundChange
+	(*Equivocation)(nil),           // 47: grapevine.v1.Equivocation
+	(*Orderer)(nil),                // 48: grapevine.v1.Orderer
+	(*Limits)(nil),                 // 49: grapevine.v1.Limits
+	(*PruneLedgerRequest)(nil),     // 50: grapevine.v1.PruneLedgerRequest
+	(*PruneLedgerResponse)(nil),    // 51: grapevine.v1.PruneLedgerResponse
+	(*GetRulesRequest)(nil),        // 52: grapevine.v1.GetRulesRequest
+	(*GetRulesResponse)(nil),       // 53: grapevine.v1.GetRulesResponse
+	(*Rules)(nil),                  // 54: grapevine.v1.Rules
+	(*RulesChange)(nil),            // 55: grapevine.v1.RulesChange
+	(*RulesStep)(nil),              // 56: grapevine.v1.RulesStep
+	(*FreezeOrdererRequest)(nil),   // 57: grapevine.v1.FreezeOrdererRequest
+	(*FreezeOrdererResponse)(nil),  // 58: grapevine.v1.FreezeOrdererResponse
+	(*DraftRecoveryRequest)(nil),   // 59: grapevine.v1.DraftRecoveryRequest
+	(*DraftRecoveryResponse)(nil),  // 60: grapevine.v1.DraftRecoveryResponse
+	(*SubmitRecoveryRequest)(nil),  // 61: grapevine.v1.SubmitRecoveryRequest
+	(*SubmitRecoveryResponse)(nil), // 62: grapevine.v1.SubmitRecoveryResponse
 }
 var file_api_apipb_api_proto_depIdxs = []int32{
 	2,  // 0: grapevine.v1.SubmitTxsResponse.verdicts:type_name -> grapevine.v1.TxVerdict
 	5,  // 1: grapevine.v1.TxVerdict.result:type_name -> grapevine.v1.TxResult
 	9,  // 2: grapevine.v1.GetTxResponse.tx:type_name -> grapevine.v1.Tx
 	5,  // 3: grapevine.v1.GetTxResponse.result:type_name -> grapevine.v1.TxResult
-	18, // 4: grapevine.v1.GetBlockResponse.block:type_name -> grapevine.v1.Block
-	18, // 5: grapevine.v1.WatchBlocksResponse.block:type_name -> grapevine.v1.Block
-	19, // 6: grapevine.v1.Block.header:type_name -> grapevine.v1.Header
-	21, // 7: grapevine.v1.Block.fact:type_name -> grapevine.v1.Fact
-	20, // 8: grapevine.v1.Block.body:type_name -> grapevine.v1.Body
-	9,  // 9: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
-	5,  // 10: grapevine.v1.Body.results:type_name -> grapevine.v1.TxResult
-	24, // 11: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
-	27, // 12: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
-	27, // 13: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
-	30, // 14: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
-	30, // 15: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
-	38, // 16: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
-	37, // 17: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
-	39, // 18: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
-	46, // 19: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
-	45, // 20: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
-	42, // 21: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
-	8,  // 22: grapevine.v1.GetStatusResponse.app:type_name -> grapevine.v1.AppStatus
-	43, // 23: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
-	44, // 24: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
-	51, // 25: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
-	52, // 26: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
-	46, // 27: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
-	53, // 28: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
-	0,  // 29: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
-	3,  // 30: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
-	10, // 31: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
-	6,  // 32: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
-	12, // 33: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
-	14, // 34: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
-	22, // 35: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
-	25, // 36: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
-	28, // 37: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
-	40, // 38: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
-	49, // 39: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
-	47, // 40: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
-	54, // 41: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
-	56, // 42: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
-	58, // 43: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
-	16, // 44: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
-	31, // 45: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
-	33, // 46: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
-	35, // 47: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
-	1,  // 48: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
-	4,  // 49: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
-	11, // 50: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
-	7,  // 51: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
-	13, // 52: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
-	15, // 53: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
-	23, // 54: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
-	26, // 55: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
-	29, // 56: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
-	41, // 57: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
-	50, // 58: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
-	48, // 59: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
-	55, // 60: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
-	57, // 61: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
-	59, // 62: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
-	17, // 63: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
-	32, // 64: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
-	34, // 65: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
-	36, // 66: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
-	48, // [48:67] is the sub-list for method output_type
-	29, // [29:48] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	21, // 4: grapevine.v1.GetBlockResponse.block:type_name -> grapevine.v1.Block
+	21, // 5: grapevine.v1.WatchBlocksResponse.block:type_name -> grapevine.v1.Block
+	20, // 6: grapevine.v1.WatchTxsResponse.txs:type_name -> grapevine.v1.PlacedTx
+	9,  // 7: grapevine.v1.PlacedTx.tx:type_name -> grapevine.v1.Tx
+	22, // 8: grapevine.v1.Block.header:type_name -> grapevine.v1.Header
+	24, // 9: grapevine.v1.Block.fact:type_name -> grapevine.v1.Fact
+	23, // 10: grapevine.v1.Block.body:type_name -> grapevine.v1.Body
+	9,  // 11: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
+	5,  // 12: grapevine.v1.Body.results:type_name -> grapevine.v1.TxResult
+	27, // 13: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
+	30, // 14: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
+	30, // 15: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
+	33, // 16: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
+	33, // 17: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
+	41, // 18: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
+	40, // 19: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
+	42, // 20: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
+	49, // 21: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
+	48, // 22: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
+	45, // 23: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
+	8,  // 24: grapevine.v1.GetStatusResponse.app:type_name -> grapevine.v1.AppStatus
+	46, // 25: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
+	47, // 26: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
+	54, // 27: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
+	55, // 28: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
+	49, // 29: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
+	56, // 30: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
+	0,  // 31: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
+	3,  // 32: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
+	10, // 33: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
+	6,  // 34: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
+	12, // 35: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
+	14, // 36: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
+	25, // 37: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
+	28, // 38: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
+	31, // 39: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
+	43, // 40: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
+	52, // 41: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
+	50, // 42: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
+	57, // 43: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
+	59, // 44: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
+	61, // 45: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
+	16, // 46: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
+	18, // 47: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
+	34, // 48: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
+	36, // 49: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
+	38, // 50: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
+	1,  // 51: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
+	4,  // 52: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
+	11, // 53: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
+	7,  // 54: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
+	13, // 55: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
+	15, // 56: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
+	26, // 57: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
+	29, // 58: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
+	32, // 59: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
+	44, // 60: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
+	53, // 61: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
+	51, // 62: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
+	58, // 63: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
+	60, // 64: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
+	62, // 65: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
+	17, // 66: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
+	19, // 67: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
+	35, // 68: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
+	37, // 69: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
+	39, // 70: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
+	51, // [51:71] is the sub-list for method output_type
+	31, // [31:51] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_api_apipb_api_proto_init() }
@@ -4940,14 +5143,14 @@ func file_api_apipb_api_proto_init() {
 	file_api_apipb_api_proto_msgTypes[6].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[9].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[12].OneofWrappers = []any{}
-	file_api_apipb_api_proto_msgTypes[20].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_apipb_api_proto_rawDesc), len(file_api_apipb_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   60,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

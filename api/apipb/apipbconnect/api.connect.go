@@ -74,6 +74,8 @@ const (
 	NodeSubmitRecoveryProcedure = "/grapevine.v1.Node/SubmitRecovery"
 	// NodeWatchBlocksProcedure is the fully-qualified name of the Node's WatchBlocks RPC.
 	NodeWatchBlocksProcedure = "/grapevine.v1.Node/WatchBlocks"
+	// NodeWatchTxsProcedure is the fully-qualified name of the Node's WatchTxs RPC.
+	NodeWatchTxsProcedure = "/grapevine.v1.Node/WatchTxs"
 	// NodeSendEventProcedure is the fully-qualified name of the Node's SendEvent RPC.
 	NodeSendEventProcedure = "/grapevine.v1.Node/SendEvent"
 	// NodeWatchEventsProcedure is the fully-qualified name of the Node's WatchEvents RPC.
@@ -125,6 +127,9 @@ type NodeClient interface {
 	// goes on as the chain grows. The stream ends when its reader goes, reads
 	// nothing for a while, or the node stops (unavailable).
 	WatchBlocks(context.Context, *connect.Request[apipb.WatchBlocksRequest]) (*connect.ServerStreamForClient[apipb.WatchBlocksResponse], error)
+	// WatchTxs sends the committed payloads that match a filter, from a cursor on, in order and without gaps. It sends
+	// no changes of the rules and no markers. The stream ends as that of WatchBlocks does.
+	WatchTxs(context.Context, *connect.Request[apipb.WatchTxsRequest]) (*connect.ServerStreamForClient[apipb.WatchTxsResponse], error)
 	// SendEvent tells all members of something, in the node's name, once. Those who join
 	// later, or are cut off for half a minute, do not hear of it.
 	SendEvent(context.Context, *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error)
@@ -242,6 +247,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("WatchBlocks")),
 			connect.WithClientOptions(opts...),
 		),
+		watchTxs: connect.NewClient[apipb.WatchTxsRequest, apipb.WatchTxsResponse](
+			httpClient,
+			baseURL+NodeWatchTxsProcedure,
+			connect.WithSchema(nodeMethods.ByName("WatchTxs")),
+			connect.WithClientOptions(opts...),
+		),
 		sendEvent: connect.NewClient[apipb.SendEventRequest, apipb.SendEventResponse](
 			httpClient,
 			baseURL+NodeSendEventProcedure,
@@ -281,6 +292,7 @@ type nodeClient struct {
 	draftRecovery  *connect.Client[apipb.DraftRecoveryRequest, apipb.DraftRecoveryResponse]
 	submitRecovery *connect.Client[apipb.SubmitRecoveryRequest, apipb.SubmitRecoveryResponse]
 	watchBlocks    *connect.Client[apipb.WatchBlocksRequest, apipb.WatchBlocksResponse]
+	watchTxs       *connect.Client[apipb.WatchTxsRequest, apipb.WatchTxsResponse]
 	sendEvent      *connect.Client[apipb.SendEventRequest, apipb.SendEventResponse]
 	watchEvents    *connect.Client[apipb.WatchEventsRequest, apipb.Event]
 	watchArrivals  *connect.Client[apipb.WatchArrivalsRequest, apipb.WatchArrivalsResponse]
@@ -366,6 +378,11 @@ func (c *nodeClient) WatchBlocks(ctx context.Context, req *connect.Request[apipb
 	return c.watchBlocks.CallServerStream(ctx, req)
 }
 
+// WatchTxs calls grapevine.v1.Node.WatchTxs.
+func (c *nodeClient) WatchTxs(ctx context.Context, req *connect.Request[apipb.WatchTxsRequest]) (*connect.ServerStreamForClient[apipb.WatchTxsResponse], error) {
+	return c.watchTxs.CallServerStream(ctx, req)
+}
+
 // SendEvent calls grapevine.v1.Node.SendEvent.
 func (c *nodeClient) SendEvent(ctx context.Context, req *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error) {
 	return c.sendEvent.CallUnary(ctx, req)
@@ -424,6 +441,9 @@ type NodeHandler interface {
 	// goes on as the chain grows. The stream ends when its reader goes, reads
 	// nothing for a while, or the node stops (unavailable).
 	WatchBlocks(context.Context, *connect.Request[apipb.WatchBlocksRequest], *connect.ServerStream[apipb.WatchBlocksResponse]) error
+	// WatchTxs sends the committed payloads that match a filter, from a cursor on, in order and without gaps. It sends
+	// no changes of the rules and no markers. The stream ends as that of WatchBlocks does.
+	WatchTxs(context.Context, *connect.Request[apipb.WatchTxsRequest], *connect.ServerStream[apipb.WatchTxsResponse]) error
 	// SendEvent tells all members of something, in the node's name, once. Those who join
 	// later, or are cut off for half a minute, do not hear of it.
 	SendEvent(context.Context, *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error)
@@ -537,6 +557,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(nodeMethods.ByName("WatchBlocks")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodeWatchTxsHandler := connect.NewServerStreamHandler(
+		NodeWatchTxsProcedure,
+		svc.WatchTxs,
+		connect.WithSchema(nodeMethods.ByName("WatchTxs")),
+		connect.WithHandlerOptions(opts...),
+	)
 	nodeSendEventHandler := connect.NewUnaryHandler(
 		NodeSendEventProcedure,
 		svc.SendEvent,
@@ -589,6 +615,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeSubmitRecoveryHandler.ServeHTTP(w, r)
 		case NodeWatchBlocksProcedure:
 			nodeWatchBlocksHandler.ServeHTTP(w, r)
+		case NodeWatchTxsProcedure:
+			nodeWatchTxsHandler.ServeHTTP(w, r)
 		case NodeSendEventProcedure:
 			nodeSendEventHandler.ServeHTTP(w, r)
 		case NodeWatchEventsProcedure:
@@ -666,6 +694,10 @@ func (UnimplementedNodeHandler) SubmitRecovery(context.Context, *connect.Request
 
 func (UnimplementedNodeHandler) WatchBlocks(context.Context, *connect.Request[apipb.WatchBlocksRequest], *connect.ServerStream[apipb.WatchBlocksResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.WatchBlocks is not implemented"))
+}
+
+func (UnimplementedNodeHandler) WatchTxs(context.Context, *connect.Request[apipb.WatchTxsRequest], *connect.ServerStream[apipb.WatchTxsResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.WatchTxs is not implemented"))
 }
 
 func (UnimplementedNodeHandler) SendEvent(context.Context, *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error) {

@@ -31,11 +31,11 @@ func TestPasswordIsSentAndNeverShown(t *testing.T) {
 		"bob://s3cret@" + host:                "bob //s3cret ",
 		"http://bob:a@b/s3cret@" + host:       "bob a@b/s3cret ",
 	} {
-		if a := parseAddress(addr); !strings.HasPrefix(a.url, "http://"+host) || strings.Contains(a.shown, "s3cret") {
-			t.Errorf("%s is shown as %s, and leads to %s", addr, a.shown, a.url)
+		c := Dial(addr)
+		if !strings.HasPrefix(c.conn.URL, "http://"+host) || strings.Contains(c.Addr(), "s3cret") {
+			t.Errorf("%s is shown as %s, and leads to %s", addr, c.Addr(), c.conn.URL)
 			continue
 		}
-		c := Dial(addr)
 		_, err := c.Status(t.Context())
 		if c.Close(); err == nil || strings.Contains(err.Error()+c.Addr(), "s3cret") || !strings.Contains(err.Error(), host) {
 			t.Errorf("%s is shown as %s, and in the error %v", addr, c.Addr(), err)

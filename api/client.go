@@ -7,7 +7,6 @@ import (
 	"io"
 	"iter"
 	"net"
-	"net/http"
 	"strings"
 	"time"
 
@@ -17,31 +16,61 @@ import (
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/apiconn"
 	"grapevine/internal/refusal"
 )
 
 // Client is a client of a node's API. It is safe for concurrent use. All calls of a Client share one
 // connection.
 type Client struct {
-	node      apipbconnect.NodeClient
-	transport *transport
-	http      *http.Client
-	url       string // without a final slash
-	addr      string
-	wait      *int64 // nanoseconds, see WithWait; nil: none
+	node apipbconnect.NodeClient
+	conn *apiconn.Conn
+	addr string
+	wait *int64 // nanoseconds, see WithWait; nil: none
 }
 
 // Dial returns a client of the node at addr, which is host:port, or a URL that begins with http:// or
 // https://. The client connects at the first call. There may be a proxy between the client and the node. If addr has
 // user:password@ before the host, the client sends them by basic authentication, and never prints the password.
+// On the node's machine, a process that can read the node's cookie file is the operator, and needs no credentials.
 func Dial(addr string) *Client { return dial(addr, nil) }
 
-func dial(addr string, conn func(ctx context.Context, network, addr string) (net.Conn, error)) *Client {
-	a, t := parseAddress(addr), newTransport(conn)
-	t.user = a.user
-	c := &Client{transport: t, http: &http.Client{Transport: t, CheckRedirect: noRedirect}, url: a.url, addr: a.shown}
-	c.node = apipbconnect.NewNodeClient(c.http, c.url, connect.WithReadMaxBytes(maxAnswerBytes), connect.WithInterceptors(connect.UnaryInterceptorFunc(withCookie)))
-	return c
+func dial(addr string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) *Client {
+	conn, err := apiconn.New(addr, apiconn.Config{Dial: dial})
+	if err != nil {
+		panic(err) // only credentials can be invalid
+	}
+	return newClient(conn)
+}
+
+// Credentials are what a client authenticates with, and how it verifies the node. All are optional.
+type Credentials struct {
+	// Token is a token of the node, from peer token create.
+	Token string
+	// CAFile is a PEM file with the certificates to trust instead of the system's.
+	CAFile string
+	// Fingerprint pins the node's certificate by its SHA-256 in hexadecimal. It may list several, with commas between them.
+	Fingerprint string
+	// CertFile and KeyFile are PEM files with a client certificate and its key.
+	CertFile, KeyFile string
+	// AllowCleartext allows a token without TLS to a host that is not loopback.
+	AllowCleartext bool
+}
+
+// DialWith is like Dial, with credentials. An address without a scheme means https:// if there is a CA, a fingerprint or a client
+// certificate, or if the token would otherwise leave the machine in clear text.
+func DialWith(addr string, c Credentials) (*Client, error) {
+	conn, err := apiconn.New(addr, apiconn.Config{
+		Token: c.Token, CAFile: c.CAFile, Fingerprint: c.Fingerprint, CertFile: c.CertFile, KeyFile: c.KeyFile, AllowCleartext: c.AllowCleartext,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return newClient(conn), nil
+}
+
+func newClient(conn *apiconn.Conn) *Client {
+	return &Client{node: apipbconnect.NewNodeClient(conn.HTTP, conn.URL, connect.WithReadMaxBytes(maxAnswerBytes)), conn: conn, addr: conn.Addr}
 }
 
 // Addr returns the address that Dial was given, with xxxxx in place of a password.
@@ -57,7 +86,7 @@ func (c *Client) WithWait(wait time.Duration) *Client {
 }
 
 // Close closes the connection. Open streams are not closed.
-func (c *Client) Close() { c.transport.closeIdle() }
+func (c *Client) Close() { c.conn.Close() }
 
 // Submit submits transactions, in as many requests as necessary. It returns the node's verdict on each
 // transaction. If a request fails, it returns the error, and the verdicts from the requests before. Nodes of earlier releases

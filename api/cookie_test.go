@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"grapevine/api/apipb/apipbconnect"
+	"grapevine/internal/apiconn"
 	"grapevine/ledger"
 )
 
@@ -51,7 +52,7 @@ func TestWhatNeedsTheCookie(t *testing.T) {
 			{http.MethodGet, "/debug/pprof/goroutine", "", changed},
 			{http.MethodGet, "/v1/status", "", false},
 		} {
-			right := readCookie(path, w.server.Addr())
+			right := w.server.cookie.token
 			for _, token := range []string{"", "wrong", right} {
 				r := w.request(c.method, c.path, c.body)
 				r.Header.Set("Content-Type", "application/json")
@@ -72,7 +73,7 @@ func TestCookieGoesOnlyToItsNode(t *testing.T) {
 		if token := r.Header.Get("Authorization"); token != "" {
 			t.Errorf("the other server got %q", token)
 		}
-		w.Header().Set(cookieHeader, filepath.Join(dir, cookieFile))
+		w.Header().Set(apiconn.CookieHeader, filepath.Join(dir, cookieFile))
 		w.WriteHeader(http.StatusForbidden)
 	}))
 	defer other.Close()

@@ -56,7 +56,7 @@ const maxReflectionRequest = 4 << 10
 
 // handleReflection registers gRPC server reflection. The reflection service describes only the API's service, and not the
 // other protobuf files in the program.
-func (s *Server) handleReflection(mux *http.ServeMux) {
+func (s *Server) handleReflection(mux *router) {
 	file := apipb.File_api_apipb_api_proto
 	files := new(protoregistry.Files)
 	if err := files.RegisterFile(file); err != nil {

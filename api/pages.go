@@ -20,7 +20,7 @@ import (
 )
 
 // handlePages registers the pages, which are the service's methods as plain HTTP.
-func (s *Server) handlePages(mux *http.ServeMux, n *node) {
+func (s *Server) handlePages(mux *router, n *node) {
 	mux.HandleFunc("GET /v1/status", page(s, func(ctx context.Context, r *http.Request) (*apipb.GetStatusResponse, error) {
 		return callMethod(ctx, n.GetStatus, &apipb.GetStatusRequest{}, checkQuery(r))
 	}))

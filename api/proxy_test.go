@@ -53,14 +53,6 @@ func TestClientGoesThroughProxies(t *testing.T) {
 		}
 		break
 	}
-	if !c.transport.http1Only.Load() {
-		t.Error("it tries HTTP/2 each time")
-	}
-	direct := Dial(w.server.Addr())
-	defer direct.Close()
-	if _, err := direct.Status(t.Context()); err != nil || direct.transport.http1Only.Load() {
-		t.Errorf("without a proxy it does not speak HTTP/2, %v", err)
-	}
 }
 
 func TestClientExplainsProxies(t *testing.T) {

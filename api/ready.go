@@ -13,11 +13,11 @@ const maxReasonBytes = 16 << 10
 
 // NotReady returns why the node is not ready, or "" if it is. Unlike Status it is answered by an overloaded node too.
 func (c *Client) NotReady(ctx context.Context) (reason string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url+"/readyz", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.conn.URL+"/readyz", nil)
 	if err != nil {
 		return "", c.explain(err)
 	}
-	res, err := c.http.Do(req)
+	res, err := c.conn.HTTP.Do(req)
 	if err != nil {
 		return "", c.explain(err)
 	}

@@ -25,7 +25,7 @@ type Server struct {
 	cfg      Config
 	listener *connLimiter
 	cookie   cookie
-	mux      *http.ServeMux
+	mux      *router
 	http     http.Server
 	errors   *connect.ErrorWriter
 	bodies   *limiter                 // limits the memory for the bodies of requests
@@ -207,8 +207,8 @@ func (s *Server) metrics() http.HandlerFunc {
 	}
 }
 
-func (s *Server) routes() *http.ServeMux {
-	mux := http.NewServeMux()
+func (s *Server) routes() *router {
+	mux := &router{ServeMux: http.NewServeMux()}
 	n := &node{cfg: s.cfg, openStream: s.openStream, stopping: s.stopping, waiting: newLimiter(maxWaiting), scans: newScanLimiter()}
 	_, methods := apipbconnect.NewNodeHandler(n,
 		connect.WithCodec(codec.JSON{}),
@@ -223,7 +223,7 @@ func (s *Server) routes() *http.ServeMux {
 	}
 	s.handleReflection(mux)
 	s.handlePages(mux, n)
-	web.Handle(mux)
+	web.Handle(mux.ServeMux)
 	mux.HandleFunc("GET /metrics", s.metrics())
 	if !s.cfg.Public { // profiles need CPU time, and reveal internals of the process
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)

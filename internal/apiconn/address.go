@@ -1,4 +1,4 @@
-package api
+package apiconn
 
 import (
 	"net"
@@ -6,11 +6,13 @@ import (
 	"strings"
 )
 
-// address is a parsed argument of Dial. Only user has the password, so that no error can contain it.
+// address is a parsed argument of New. Only user has the password, so that no error can contain it.
 type address struct {
 	url   string        // with a scheme, and without a final slash
 	shown string        // as it was given, but for the password
 	user  *url.Userinfo // nil: there are no credentials
+
+	hasScheme bool // the scheme was given
 }
 
 func parseAddress(addr string) address {
@@ -18,7 +20,7 @@ func parseAddress(addr string) address {
 	if before, after, ok := strings.Cut(addr, "://"); ok && (isHTTP(before) || !strings.Contains(after, "@")) { // else a password may begin with //
 		scheme, rest = before+"://", after
 	}
-	a := address{shown: addr}
+	a := address{shown: addr, hasScheme: scheme != ""}
 	at := strings.LastIndex(rest, "@") // if the address is no valid URL, its password may have any characters
 	if u, err := url.Parse("http://" + rest); err == nil && !hasSlashInPassword(rest) {
 		authority, _, _ := strings.Cut(rest, "/")

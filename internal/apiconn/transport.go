@@ -1,12 +1,11 @@
-package api
+package apiconn
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
-	"net/url"
 	"sync/atomic"
 )
 
@@ -14,12 +13,11 @@ import (
 // negotiate the version. So transport first tries HTTP/2, to which nginx may answer with an error.
 type transport struct {
 	http2, http1 *http.Transport
-	user         *url.Userinfo // credentials for a proxy; nil: none
-	http2Seen    atomic.Bool   // the server has answered in HTTP/2
-	http1Only    atomic.Bool   // the server has answered only in HTTP/1.1
+	http2Seen    atomic.Bool // the server has answered in HTTP/2
+	http1Only    atomic.Bool // the server has answered only in HTTP/1.1
 }
 
-func newTransport(dial func(ctx context.Context, network, addr string) (net.Conn, error)) *transport {
+func newTransport(dial func(ctx context.Context, network, addr string) (net.Conn, error), tlsConfig *tls.Config) *transport {
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
@@ -32,7 +30,7 @@ func newTransport(dial func(ctx context.Context, network, addr string) (net.Conn
 		return &http2Detector{Conn: conn, http2Seen: &t.http2Seen}, nil
 	}}
 	t.http2.Protocols.SetUnencryptedHTTP2(true)
-	t.http1 = &http.Transport{Protocols: new(http.Protocols), DialContext: dial}
+	t.http1 = &http.Transport{Protocols: new(http.Protocols), DialContext: dial, TLSClientConfig: tlsConfig}
 	t.http1.Protocols.SetHTTP1(true)
 	t.http1.Protocols.SetHTTP2(true) // only with TLS, which negotiates the version
 	return t
@@ -40,11 +38,6 @@ func newTransport(dial func(ctx context.Context, network, addr string) (net.Conn
 
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if t.user != nil && r.Header.Get("Authorization") == "" {
-		password, _ := t.user.Password()
-		r = r.Clone(r.Context())
-		r.SetBasicAuth(t.user.Username(), password)
-	}
 	if r.URL.Scheme != "http" || t.http1Only.Load() {
 		return t.http1.RoundTrip(r)
 	}
@@ -54,14 +47,16 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	var netErr *net.OpError
 	notConnected := errors.As(err, &netErr) && netErr.Op == "dial"
-	canRepeat := r.Context().Err() == nil && r.GetBody != nil
+	canRepeat := r.Context().Err() == nil && (r.GetBody != nil || r.Body == nil)
 	if notConnected || t.http2Seen.Load() || !canRepeat {
 		return res, err
 	}
 	// The server does not support HTTP/2. So it has not processed the request, and repeating it is safe.
 	retry := r.Clone(r.Context())
-	if retry.Body, err = r.GetBody(); err != nil {
-		return nil, err
+	if r.Body != nil {
+		if retry.Body, err = r.GetBody(); err != nil {
+			return nil, err
+		}
 	}
 	if res, err = t.http1.RoundTrip(retry); err == nil {
 		t.http1Only.Store(true)
@@ -92,9 +87,4 @@ func (c *http2Detector) Read(b []byte) (int, error) {
 		}
 	}
 	return n, err
-}
-
-// noRedirect returns an error for each redirect: net/http would repeat a request without its body.
-func noRedirect(r *http.Request, _ []*http.Request) error {
-	return fmt.Errorf("the server redirects to %s://%s: use that address", r.URL.Scheme, r.URL.Host)
 }

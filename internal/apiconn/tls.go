@@ -1,0 +1,96 @@
+package apiconn
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+)
+
+// Fingerprint returns the fingerprint of a certificate in DER, by which clients pin it.
+func Fingerprint(der []byte) string {
+	sum := sha256.Sum256(der)
+	return hex.EncodeToString(sum[:])
+}
+
+// parseFingerprints parses Config.Fingerprint. It also accepts capitals and colons, as OpenSSL prints them, and the prefix sha256:.
+func parseFingerprints(list string) (pins []string, err error) {
+	for text := range strings.SplitSeq(list, ",") {
+		pin := strings.ReplaceAll(strings.TrimPrefix(strings.ToLower(strings.TrimSpace(text)), "sha256:"), ":", "")
+		if raw, err := hex.DecodeString(pin); err != nil || len(raw) != sha256.Size {
+			return nil, fmt.Errorf("fingerprint of %d characters: want the certificate's SHA-256 as 64 hexadecimal digits, as peer cert show prints it", len(text))
+		}
+		pins = append(pins, pin)
+	}
+	return pins, nil
+}
+
+// tlsConfig returns the TLS configuration for connections to a host.
+func (c Config) tlsConfig(host string) (*tls.Config, error) {
+	t := &tls.Config{ServerName: host}
+	if c.CAFile != "" {
+		text, err := os.ReadFile(c.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("reading the CA: %w", err)
+		}
+		if t.RootCAs = x509.NewCertPool(); !t.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("CA file %s has no certificate in PEM: want the node's certificate, or that of its issuer", c.CAFile)
+		}
+	}
+	if c.Fingerprint != "" {
+		pins, err := parseFingerprints(c.Fingerprint)
+		if err != nil {
+			return nil, err
+		}
+		t.InsecureSkipVerify = c.CAFile == "" // VerifyConnection is called nevertheless
+		t.VerifyConnection = func(s tls.ConnectionState) error {
+			if got := Fingerprint(s.PeerCertificates[0].Raw); !slices.Contains(pins, got) {
+				return fmt.Errorf("the server's certificate has the fingerprint %s, which is not the pinned one: ask the node's operator whether it was replaced", got)
+			}
+			return nil
+		}
+	}
+	var err error
+	t.GetClientCertificate, err = c.clientCertificate()
+	return t, err
+}
+
+// clientCertificate returns a function that reads the client's certificate for each handshake, so that it can be renewed. It returns nil if
+// there is no certificate.
+func (c Config) clientCertificate() (func(*tls.CertificateRequestInfo) (*tls.Certificate, error), error) {
+	if c.CertFile == "" {
+		if c.KeyFile != "" {
+			return nil, fmt.Errorf("there is the key %s, but no client certificate: give both", c.KeyFile)
+		}
+		return nil, nil
+	}
+	keyFile := cmp.Or(c.KeyFile, c.CertFile)
+	first, err := tls.LoadX509KeyPair(c.CertFile, keyFile)
+	if err != nil {
+		return nil, fmt.Errorf("client certificate %s with the key in %s: %w", c.CertFile, keyFile, err)
+	}
+	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if current, err := tls.LoadX509KeyPair(c.CertFile, keyFile); err == nil {
+			return &current, nil
+		}
+		return &first, nil // the files are being replaced
+	}, nil
+}
+
+// explainTLS adds a remedy to an error of the handshake.
+func explainTLS(err error) error {
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return fmt.Errorf("%w: trust the node's certificate with --tls-ca FILE, or pin it with --tls-fingerprint", err)
+	}
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok || errors.Is(err, http.ErrSchemeMismatch) {
+		return errors.New("the server does not use TLS: set api_tls_cert and api_tls_key on the node, or use http://")
+	}
+	return err
+}

@@ -62,16 +62,16 @@ func TestDocumentsLinkToWhatIsThere(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("found %d pages in docs, %v", len(pages), err)
 	}
-	readme, err := os.ReadFile("README.md")
+	index, err := os.ReadFile("docs/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, page := range pages {
-		if !strings.Contains(string(readme), "\n| ["+filepath.ToSlash(page)+"](") {
-			t.Errorf("README.md, Documents: %s has no line", page)
+		if name := filepath.Base(page); name != "README.md" && !strings.Contains(string(index), "]("+name+")") {
+			t.Errorf("docs/README.md, the manual's index, has no link to %s", name)
 		}
 	}
-	for _, page := range append(pages, "README.md", "deploy/helm/grapevine/README.md") {
+	for _, page := range append(pages, "README.md", "CONTRIBUTING.md", "SECURITY.md", "deploy/helm/grapevine/README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

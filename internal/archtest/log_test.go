@@ -57,7 +57,7 @@ func TestOperatorsAreToldOfEveryWarning(t *testing.T) {
 	}
 	type row struct{ level, text string }
 	var rows []row
-	for _, m := range regexp.MustCompile(`(?m)^\| (WARN|ERROR) \| ([^|]+) \| [^|]+ \|$`).FindAllStringSubmatch(string(page), -1) {
+	for _, m := range regexp.MustCompile("(?m)^- (WARN|ERROR) `([^`]+)`: .+$").FindAllStringSubmatch(string(page), -1) {
 		rows = append(rows, row{m[1], m[2]})
 	}
 	used := map[row]bool{}

@@ -15,7 +15,7 @@ import (
 var (
 	codeSpan = regexp.MustCompile("`([^`\n]+)`")
 	pathLike = regexp.MustCompile(`^[\w.-]+/([\w.-]+/)*([\w.-]+\.\w+)?$`)
-	testRun  = regexp.MustCompile(`^go test (.+?)(?: -run (\S+))?(?: -\w.*)?$`)
+	testRun  = regexp.MustCompile(`^go test (\..*?)(?: -run (\S+))?(?: -\w.*)?$`)
 	testFunc = regexp.MustCompile(`(?m)^func (Test\w*)\(`)
 )
 
@@ -86,13 +86,13 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range pages {
+	for _, page := range append(pages, "CONTRIBUTING.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
 		}
 		stale := staleTests(string(text), func(dir string) []string { return testsOf(t, dir) })
-		if filepath.Base(page) == "source.md" { // other pages also name files of a peer's home
+		if name := filepath.Base(page); name == "source.md" || name == "CONTRIBUTING.md" { // other pages also name files of a peer's home
 			stale = append(stale, stalePaths(string(text), func(name string) bool { _, err := os.Stat(name); return err == nil })...)
 		}
 		for _, s := range stale {

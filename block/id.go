@@ -75,6 +75,7 @@ const (
 	DomainTx       Domain = "grapevine transaction 1\x00"
 	DomainHeader   Domain = "grapevine header 1\x00"
 	DomainRecord   Domain = "grapevine member record 1\x00"
+	DomainTags     Domain = "grapevine member tags 1\x00"
 	DomainEvidence Domain = "grapevine evidence 1\x00"
 
 	DomainSeal              Domain = "grapevine seal 1\x00"

@@ -129,6 +129,13 @@ type Config struct {
 	// calls are sequential. If OnEvent is more than 512 events behind, it misses events. Optional.
 	OnEvent func(Event)
 
+	// Tags are key-value pairs that the node publishes to all members, until Node.SetTags changes them: at most 16, of 512 bytes
+	// together. The tag "name" is displayed beside the peer ID. See p2p.CheckTags.
+	Tags map[string]string
+	// OnTags is called with all tags of a member, including this node, when they change. They are nil if the member has none any
+	// more. The calls are sequential. If OnTags is slow, it misses intermediate values, but never the latest. Optional.
+	OnTags func(p wire.PeerID, tags map[string]string)
+
 	// OnDropped is called when a peer is disconnected because of its score. The argument why is the last reason for
 	// which the score was lowered. OnDropped may be called from several goroutines at once. Optional.
 	OnDropped func(p wire.PeerID, why string)
@@ -273,6 +280,9 @@ func (c Config) validate() error {
 	}
 	if blockTimeout := cmp.Or(c.Cutter.Timeout, ordering.DefaultTimeout); c.RoundTimeout != 0 && c.RoundTimeout <= blockTimeout {
 		return fmt.Errorf("round_timeout %v: want more than block_timeout, %v, so that a leader can finish a block, or 0 for the default", c.RoundTimeout, blockTimeout)
+	}
+	if err := p2p.CheckTags(c.Tags); err != nil {
+		return err
 	}
 	if err := api.CheckHosts(c.APIHosts); err != nil {
 		return err

@@ -28,18 +28,19 @@ import (
 
 // Node is one peer of a network.
 type Node struct {
-	cfg      Config
-	started  time.Time        // when New was called
-	disk     *diskwatch.Watch // nil: this node has no data directory
-	ledger   *ledger.Ledger
-	pool     *mempool.Pool
-	host     *p2p.Host
-	driver   *dissemination.Driver
-	intake   *dissemination.Intake
-	orderer  Orderer     // nil: this node can never produce blocks; see isOrderer
-	api      *api.Server // nil: this node has no API
-	accepted acceptedBlocks
-	events   *api.Events
+	cfg        Config
+	started    time.Time        // when New was called
+	disk       *diskwatch.Watch // nil: this node has no data directory
+	ledger     *ledger.Ledger
+	pool       *mempool.Pool
+	host       *p2p.Host
+	driver     *dissemination.Driver
+	intake     *dissemination.Intake
+	orderer    Orderer     // nil: this node can never produce blocks; see isOrderer
+	api        *api.Server // nil: this node has no API
+	accepted   acceptedBlocks
+	events     *api.Events
+	tagChanges *tagChanges
 	// arrivals has the arrivals of blocks at this node. While clients stream arrivals, it also has the arrivals at other
 	// peers.
 	arrivals        *api.Arrivals
@@ -73,7 +74,7 @@ func New(cfg Config) (_ *Node, err error) {
 	}
 	n := &Node{
 		cfg: cfg, started: time.Now(), accepted: newAcceptedBlocks(), events: api.NewEvents(), arrivals: api.NewArrivals(),
-		metrics: prometheus.NewRegistry(), closed: make(chan struct{}), keep: make(chan ledger.Keep),
+		metrics: prometheus.NewRegistry(), closed: make(chan struct{}), keep: make(chan ledger.Keep), tagChanges: newTagChanges(),
 	}
 	n.runContext, n.cancelRun = context.WithCancel(context.Background())
 	if cfg.Seed == 0 {
@@ -157,6 +158,7 @@ func (n *Node) openHost() error {
 		Validate: func(ctx context.Context, from wire.PeerID, data []byte) p2p.Verdict {
 			return n.driver.Validate(ctx, from, data)
 		},
+		Tags: n.cfg.Tags, OnTags: n.onTags,
 		OnEvent: n.onEvent, OnDropped: n.cfg.OnDropped, Logger: n.cfg.Logger, Registerer: n.metrics,
 	})
 	if err != nil {
@@ -300,6 +302,9 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	if n.cfg.OnEvent != nil {
 		part("events", n.deliverEvents)
+	}
+	if n.cfg.OnTags != nil {
+		part("tags", n.deliverTags)
 	}
 	if n.cfg.OnBlock != nil {
 		part("application", n.deliverBlocks)

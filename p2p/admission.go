@@ -80,6 +80,9 @@ func (h *Host) joinMembership(now time.Time, l *link) {
 	}
 	l.inMembership = true
 	h.members.PeerUp(now, l.key(), l.conn.RemoteMultiaddr().String())
+	if l.knowsTags() {
+		h.members.EnableTags(now, l.key())
+	}
 	h.members.SetRoundTrip(l.key(), 2*h.Path(l.peer).Delay) // Delay is the one-way delay
 }
 

@@ -73,6 +73,11 @@ type Config struct {
 	// OnEvent is called with each event that a member broadcasts, this host included. OnEvent runs in the
 	// host's loop. So it must neither block nor call the host's methods. Nil means that events are ignored.
 	OnEvent func(Event)
+	// Tags are the key-value pairs that the host publishes, until SetTags changes them. They must pass CheckTags.
+	Tags map[string]string
+	// OnTags is called with all tags of a member, this host included, when they change. They are nil if the member has none any
+	// more. OnTags runs in the host's loop. So it must neither block nor call the host's methods, other than those for tags.
+	OnTags func(p wire.PeerID, tags map[string]string)
 	// OnDropped is called with the last offence of a peer when the peer is disconnected because its
 	// score is too low. Calls may be concurrent.
 	OnDropped func(p wire.PeerID, why string)
@@ -149,6 +154,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.OnEvent == nil {
 		c.OnEvent = func(Event) {}
+	}
+	if c.OnTags == nil {
+		c.OnTags = func(wire.PeerID, map[string]string) {}
 	}
 	if c.OnDropped == nil {
 		c.OnDropped = func(wire.PeerID, string) {}
@@ -257,5 +265,5 @@ func (c Config) validate() error {
 	if len(c.Software) > wire.MaxSoftware {
 		return fmt.Errorf("software %q has %d bytes, want at most %d", c.Software, len(c.Software), wire.MaxSoftware)
 	}
-	return nil
+	return CheckTags(c.Tags)
 }

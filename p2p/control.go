@@ -11,13 +11,14 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
 
 // The protocol versions that this software speaks.
 const (
 	versionLow  = 10
-	versionHigh = VersionRouting
+	versionHigh = VersionTags
 )
 
 // VersionObserve is the lowest protocol version with message.Observe and message.Arrivals.
@@ -39,6 +40,9 @@ const VersionBFT = 15
 
 // VersionRouting is the lowest protocol version of peers that route transactions towards the orderers: see message.Routes.
 const VersionRouting = 16
+
+// VersionTags is the lowest protocol version of peers that exchange the tags of members: see membership.Tags.
+const VersionTags = 17
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.
@@ -108,7 +112,7 @@ func (l *link) readControl(s network.Stream) error {
 		return err
 	}
 	probes := 0
-	meter := newMeter(time.Now())
+	usualMeter, tagMeter := newMeter(time.Now()), newMeter(time.Now())
 	for first := true; ; first = false {
 		raw, err := l.readMessage(wire.Control, s, r)
 		if err != nil {
@@ -129,6 +133,10 @@ func (l *link) readControl(s network.Stream) error {
 				return fmt.Errorf("%w: more than %d probes", wire.ErrMalformed, maxProbes)
 			}
 		}
+		meter := &usualMeter
+		if b, ok := m.(wire.Membership); ok && membership.IsTags(b) {
+			meter = &tagMeter
+		}
 		if !isGoodbye {
 			switch meter.take(time.Now()) {
 			case farAboveLimit:
@@ -147,7 +155,7 @@ func (l *link) readControl(s network.Stream) error {
 // The rate limit of a neighbour's control messages. The limit is needed because a message may contain signatures
 // to verify. The limit suffices for a few membership exchanges a second, heartbeats, and the selection between
 // duplicate connections. Messages above the limit are ignored. If more than controlTolerance messages are
-// above the limit, the peer is charged with an offence.
+// above the limit, the peer is charged with an offence. Messages about tags are counted separately.
 const (
 	controlBurst     = 64
 	controlPerSec    = 8

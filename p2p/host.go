@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -20,11 +21,11 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/block"
 	"grapevine/internal/intercept"
 	"grapevine/internal/logline"
+	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
 
@@ -44,6 +45,7 @@ type Host struct {
 	lookup        func(ctx context.Context, family, name string) ([]netip.Addr, error) // resolves DNS names; tests replace it
 	topic         *topic
 	gate          *gate
+	tags          tagTable
 
 	versionLow, versionHigh uint32
 
@@ -109,6 +111,8 @@ func Listen(cfg Config) (*Host, error) {
 		versionLow:     versionLow, versionHigh: versionHigh,
 	}
 	h.clocks.started = h.started
+	h.tags.user, h.tags.others = maps.Clone(cfg.Tags), make(map[wire.PeerID][]membership.Tag)
+	h.tags.changed.Store(true)
 	if h.lastNeighbours, err = readNeighbours(cfg.Dir, cfg.Network, self); err != nil {
 		h.log.Warn("cannot read the saved neighbours", "err", err)
 	}
@@ -474,26 +478,4 @@ func (h *Host) isRefused(now time.Time, p wire.PeerID) bool {
 	h.scoreMu.Lock()
 	defer h.scoreMu.Unlock()
 	return h.scores.refused(now, p)
-}
-
-func (h *Host) addGauges() {
-	h.metrics.gauge("neighbours", "Number of neighbours.", nil, func() float64 {
-		h.mu.RLock()
-		defer h.mu.RUnlock()
-		return float64(len(h.neighbours))
-	})
-	h.metrics.gauge("mesh_peers", "Peers in GossipSub's mesh for transactions.", nil, func() float64 {
-		return float64(h.topic.tracer.meshSize())
-	})
-	for lane := range wire.NumLanes {
-		h.metrics.gauge("queue_bytes", "Bytes in the outgoing queues.", prometheus.Labels{"lane": lane.String()}, func() float64 {
-			h.mu.RLock()
-			defer h.mu.RUnlock()
-			sum := 0
-			for _, l := range h.neighbours {
-				sum += l.queues[lane].size()
-			}
-			return float64(sum)
-		})
-	}
 }

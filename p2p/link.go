@@ -53,10 +53,11 @@ type link struct {
 	received  atomic.Uint64 // number of received messages
 	delivered atomic.Int64  // time of the last call of Prefer, in ns since the host started; 0: never
 
-	roundTrips   roundTrips   // round-trip times of the connection
-	records      recordBudget // rate limit of member records; owned by the reader of the control lane
-	inMembership bool         // PeerUp of the membership core was called for the link; owned by the loop
-	upSince      time.Time    // when the peer became a neighbour over this link; zero: never. Set under the host's mu
+	roundTrips    roundTrips   // round-trip times of the connection
+	records       recordBudget // rate limit of member records; owned by the reader of the control lane
+	requestedTags atomic.Int64 // number of tag sets that the peer was asked for and has not sent
+	inMembership  bool         // PeerUp of the membership core was called for the link; owned by the loop
+	upSince       time.Time    // when the peer became a neighbour over this link; zero: never. Set under the host's mu
 }
 
 // promotion tells a link's goroutine to put the link into use.

@@ -64,8 +64,9 @@ type (
 		peer peer.ID
 		err  error
 	}
-	rulesChanged struct{}
-	rivalProven  struct { // an older node runs with this host's identity
+	rulesChanged   struct{}
+	ownTagsChanged struct{}
+	rivalProven    struct { // an older node runs with this host's identity
 		rival wire.ProbeReply // the signed reply of the older node
 		by    wire.PeerID     // the peer that has sent the proof
 	}
@@ -204,6 +205,7 @@ func (h *Host) handle(now time.Time, ev any) error {
 		ev.answer <- h.findMember(now, ev.peer)
 	case peerRefused:
 		h.closeLinksTo(ev.peer, ev.goodbye)
+	case ownTagsChanged: // tickMembership follows
 	case rulesChanged:
 		return h.onRulesChanged(now)
 	case dialDone:

@@ -39,8 +39,10 @@ type Member struct {
 	// ClockOffset estimates the time by which a neighbour's clock is ahead of this machine's clock. It is negative if the
 	// neighbour's clock is behind, and 0 if the measurements are consistent with equal clocks.
 	ClockOffset time.Duration
-	Protocol    uint32 // highest protocol version of a neighbour; 0: the member is no neighbour
-	Selected    bool   // the member is a neighbour that this host has dialled, or that bootstrap or the genesis names
+	Protocol    uint32            // highest protocol version of a neighbour; 0: the member is no neighbour
+	Selected    bool              // the member is a neighbour that this host has dialled, or that bootstrap or the genesis names
+	Name        string            // see Host.Name
+	Tags        map[string]string // see Host.Tags
 
 	// Deprecated: use LastHeard.
 	Word time.Time
@@ -232,6 +234,9 @@ func (h *Host) describeMember(now time.Time, m membership.Member) Member {
 		Height: m.Height, Base: m.Base, Pool: m.Pool, Orderer: m.Orderer,
 		Software: printable(m.Software), API: printable(m.API), LastHeard: m.LastHeard,
 	}
+	if out.Tags = h.Tags(out.Peer); isName(out.Tags[NameTag]) {
+		out.Name = out.Tags[NameTag]
+	}
 	for _, a := range m.Addrs {
 		out.Addrs = append(out.Addrs, printable(a))
 	}
@@ -257,6 +262,7 @@ func (h *Host) startMembership(now time.Time) error {
 	cfg := membership.Config{
 		Self:         h.cfg.Key.Public(),
 		Sign:         func(b []byte) block.Signature { return h.cfg.Key.Sign(block.DomainRecord, h.cfg.Network.ID, b) },
+		SignTags:     func(b []byte) block.Signature { return h.cfg.Key.Sign(block.DomainTags, h.cfg.Network.ID, b) },
 		Incarnation:  incarnation,
 		Orderers:     rules.Orderers,
 		Permissioned: rules.Permissioned,
@@ -317,6 +323,9 @@ func (h *Host) tickMembership(now time.Time) error {
 		h.nextDescribe = now.Add(describeEvery)
 		h.members.Update(now, h.info())
 	}
+	if err := h.publishTags(now); err != nil {
+		return err
+	}
 	if d := h.members.Deadline(); !d.IsZero() && !now.Before(d) {
 		h.members.Tick(now)
 	}
@@ -332,7 +341,7 @@ func (h *Host) applyMembership(now time.Time) error {
 			l := h.neighbours[PeerIDFromKey(e.To)]
 			h.mu.RUnlock()
 			if l != nil {
-				l.sendControl(wire.Membership(membership.Encode(e.Message)))
+				l.sendMembership(e.Message)
 			}
 		case membership.Connect:
 			h.connect(e.Contact)
@@ -345,6 +354,8 @@ func (h *Host) applyMembership(now time.Time) error {
 		case membership.EventReceived:
 			payload := bytes.Clone(e.Payload) // the record, which is still forwarded, shares the original payload
 			h.cfg.OnEvent(Event{PeerIDFromKey(e.From), printable(e.Name), payload})
+		case membership.TagsChanged:
+			h.onTagsChanged(e)
 		case membership.Persist:
 			// Writing a file blocks the loop, but this is rare. The incarnation must be durable before the next effect.
 			if err := saveIncarnation(h.cfg.Dir, e.Incarnation, nil); err != nil {

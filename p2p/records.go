@@ -30,6 +30,12 @@ func (h *Host) onMembership(l *link, raw []byte) {
 			return
 		}
 	}
+	if t, ok := m.(*membership.Tags); ok && len(t.Sets) > 0 {
+		if t.Sets, err = h.checkTagSets(l, t.Sets); err != nil {
+			h.Charge(l.peer, Forged, err.Error())
+			return
+		}
+	}
 	h.post(membershipReceived{l, m})
 }
 

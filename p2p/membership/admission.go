@@ -17,7 +17,7 @@ func (c *Core) AdmissionChanged(now time.Time, admits func(block.PublicKey) bool
 		if m == c.self || admits(m.Owner) {
 			continue
 		}
-		c.view.remove(m.Owner)
+		c.removeMember(m)
 		c.revertFlow(now, m.Owner)
 		c.detector.newSuspects = slices.DeleteFunc(c.detector.newSuspects, func(s *member) bool { return s == m })
 		c.detector.replies = slices.DeleteFunc(c.detector.replies, func(r reply) bool { return r.owner == m.Owner })

@@ -142,6 +142,8 @@ func (x *neighbour) decay(now time.Time) {
 	x.digestsSent = math.Max(0, x.digestsSent-digestsPerSec*elapsed)
 	x.hashesSpent = math.Max(0, x.hashesSpent-hashesPerSec*elapsed)
 	x.urgentSent = math.Max(0, x.urgentSent-urgentPerSec*elapsed)
+	x.tagUnits = math.Max(0, x.tagUnits-tagUnitsPerSec*elapsed)
+	x.fruitlessWants = math.Max(0, x.fruitlessWants-fruitlessWantsPerSec*elapsed)
 	x.decayedAt = now
 }
 

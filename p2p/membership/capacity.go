@@ -74,7 +74,7 @@ func (c *Core) evictTentative(threshold int) bool {
 	if i < 0 {
 		return false
 	}
-	c.view.remove(c.view.order[i].Owner)
+	c.removeMember(c.view.order[i])
 	return true
 }
 
@@ -95,7 +95,7 @@ func (c *Core) evictFromLargestGroup() bool {
 	if fromLargest == nil {
 		return false
 	}
-	c.view.remove(fromLargest.Owner)
+	c.removeMember(fromLargest)
 	return true
 }
 
@@ -113,7 +113,7 @@ func (c *Core) evictDeparted() bool {
 	if oldest == nil {
 		return false
 	}
-	c.view.remove(oldest.Owner)
+	c.removeMember(oldest)
 	return true
 }
 
@@ -123,7 +123,7 @@ func (c *Core) evict(now time.Time, m *member) {
 	if c.isFellow(m.Owner) {
 		return
 	}
-	c.view.remove(m.Owner)
+	c.removeMember(m)
 	if len(c.remembered.tombstones) >= maxTombstones {
 		c.expire(now)
 	}

@@ -17,6 +17,8 @@ type Config struct {
 	Self block.PublicKey
 	// Sign signs a record's content with the private key of Self.
 	Sign func(content []byte) block.Signature
+	// SignTags signs the content of a tag set with the same key. It is needed only for SetTags.
+	SignTags func(content []byte) block.Signature
 	// Incarnation identifies this start of the peer. It must be greater than the incarnation of any earlier start.
 	Incarnation uint64
 	// Info is the initial content of the own record.
@@ -135,6 +137,8 @@ type Stats struct {
 	BeatsNew   uint64 // received heartbeats that were new
 	Deaths     uint64 // members that were considered dead
 	Returns    uint64 // suspect or dead members that were alive again
+	TagSetsIn  uint64 // received tag sets
+	TagSetsNew uint64 // received tag sets that were stored
 	TableFull  uint64 // records that were refused because the table was full
 }
 
@@ -156,6 +160,7 @@ type Core struct {
 
 	own        ownRecord
 	events     eventState
+	tags       tagState
 	selection  selectionState
 	detector   detectorState
 	remembered rememberedPeers
@@ -192,6 +197,7 @@ type neighbour struct {
 	invalidBeats    float64   // counter of invalid heartbeats received from the neighbour
 	decayedAt       time.Time // when the counters were last decayed
 	merit
+	tagLink
 }
 
 // New returns a core that knows only this peer and the bootstrap peers. All random choices and the secrets of the
@@ -344,6 +350,7 @@ func (c *Core) Tick(now time.Time) {
 		return
 	}
 	c.updateOwn(now)
+	c.updateOwnTags(now)
 	if !now.Before(c.due.beat) {
 		c.advanceBeat(now)
 	}
@@ -353,6 +360,7 @@ func (c *Core) Tick(now time.Time) {
 	if !now.Before(c.due.round) {
 		c.due.round = now.Add(c.jitter(roundEvery))
 		c.beginRound(now)
+		c.beginTagExchange(now)
 	}
 	if !now.Before(c.due.selection) {
 		c.selectNeighbours(now)
@@ -381,6 +389,9 @@ func (c *Core) Deadline() time.Time {
 	if len(c.detector.replies) > 0 && c.due.replies.Before(next) {
 		next = c.due.replies
 	}
+	if c.tags.dirty && c.tags.due.Before(next) {
+		next = c.tags.due
+	}
 	return next
 }
 
@@ -393,73 +404,6 @@ func (c *Core) Effects() []Effect {
 
 // Stats returns the counters.
 func (c *Core) Stats() Stats { return c.stats }
-
-// Member is a row of the table.
-type Member struct {
-	Record
-	State     State
-	Linked    bool      // there is a connection to the member
-	LastHeard time.Time // when the member sent its latest sign of life; zero: none
-}
-
-// Members returns the whole table, this peer included, sorted by key.
-func (c *Core) Members() []Member {
-	out := make([]Member, 0, len(c.view.order))
-	for _, m := range c.view.order {
-		out = append(out, c.member(m))
-	}
-	return out
-}
-
-// Neighbours returns the connected members, sorted by key.
-func (c *Core) Neighbours() []Member {
-	var out []Member
-	for _, k := range c.linkedPeers() {
-		if m := c.view.get(k); m != nil {
-			out = append(out, c.member(m))
-		}
-	}
-	return out
-}
-
-// Member returns a member. It returns false if the key is not in the table.
-func (c *Core) Member(k block.PublicKey) (Member, bool) {
-	m := c.view.get(k)
-	if m == nil {
-		return Member{}, false
-	}
-	return c.member(m), true
-}
-
-// member returns the row of the table that the API shows.
-func (c *Core) member(m *member) Member {
-	out := Member{Record: *m.Record, State: m.publicState(), Linked: m.linked}
-	if m == c.self || m.intervals.mean > 0 {
-		out.LastHeard = c.started.Add(m.lastHeard)
-	}
-	return out
-}
-
-// State returns a member's state. It returns false if the key is not in the table.
-func (c *Core) State(k block.PublicKey) (State, bool) {
-	m := c.view.get(k)
-	if m == nil {
-		return 0, false
-	}
-	return m.publicState(), true
-}
-
-// publicState returns the state that the API shows. This is Tentative for a member that was never verified, and Alive for a
-// member in the internal state probing.
-func (m *member) publicState() State {
-	switch {
-	case !m.verified && !m.departed():
-		return Tentative
-	case m.state == probing:
-		return Alive
-	}
-	return m.state
-}
 
 // Size returns the number of live members. It includes this peer, but no tentative members.
 func (c *Core) Size() int { return c.view.live }

@@ -106,6 +106,8 @@ func (c *Core) Receive(now time.Time, from block.PublicKey, m Message) {
 		}
 	case *Delta:
 		c.receiveDelta(now, from, m)
+	case *Tags:
+		c.receiveTags(now, from, x, m)
 	case *Flow:
 		c.receiveFlow(from, m)
 	case *Liveness:
@@ -336,6 +338,7 @@ func (c *Core) mergeRecord(now time.Time, from block.PublicKey, r *Record) (newe
 		}
 		if r.Incarnation != old.Incarnation {
 			c.revertFlow(now, r.Owner)
+			c.dropOutdatedTags(m)
 		}
 		c.deliverEvents(now, m, old)
 	default:
@@ -404,8 +407,16 @@ func (c *Core) supersedeOwn(now time.Time, r *Record) (newer *member) {
 	case r.Incarnation == math.MaxUint64:
 		return nil // no record can supersede this one; only another node with this identity can have written it
 	}
-	c.emit(Persist{r.Incarnation + 1})
-	c.own.chain = nil
-	c.writeOwn(now, r.Incarnation+1, 1)
+	c.raiseIncarnation(now, r.Incarnation+1)
 	return c.self
+}
+
+// raiseIncarnation writes the own record and the own tags again, with a greater incarnation.
+func (c *Core) raiseIncarnation(now time.Time, incarnation uint64) {
+	c.emit(Persist{incarnation})
+	c.own.chain = nil
+	c.writeOwn(now, incarnation, 1)
+	c.dropOutdatedTags(c.self)
+	c.tags.dirty = len(c.tags.own) > 0
+	c.updateOwnTags(now)
 }

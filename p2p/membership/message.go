@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -16,7 +15,7 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// Message is a message between members: a Check, RangeSums, Digest, Delta, Liveness or Flow.
+// Message is a message between members: a Check, RangeSums, Digest, Delta, Liveness, Flow or Tags.
 //
 //sumtype:decl
 type Message interface{ message() }
@@ -66,33 +65,6 @@ type RequestedBeat struct {
 	Index uint32 // index of the heartbeat in the chain
 	Link  chainLink
 	Age   Age
-}
-
-// Age is the encoded age of a heartbeat, as estimated by the sender of the message. Ages below 12.8 s are encoded in units of
-// 0.1 s. Greater ages are encoded in units of 2 s, up to about four and a half minutes. In large networks heartbeats are rare,
-// and so become older.
-type Age uint8
-
-const (
-	fineUnit   = 100 * time.Millisecond
-	fineAges   = 128 // number of ages that are encoded in fineUnit
-	coarseUnit = 2 * time.Second
-)
-
-// ageOf encodes an age.
-func ageOf(d time.Duration) Age {
-	if d < fineAges*fineUnit-fineUnit/2 {
-		return Age(max(0, d.Round(fineUnit)/fineUnit))
-	}
-	return Age(min(fineAges+(d-fineAges*fineUnit).Round(coarseUnit)/coarseUnit, math.MaxUint8))
-}
-
-// duration decodes an age.
-func (a Age) duration() time.Duration {
-	if a < fineAges {
-		return time.Duration(a) * fineUnit
-	}
-	return fineAges*fineUnit + time.Duration(a-fineAges)*coarseUnit
 }
 
 // Mark is a high-water mark: the latest heartbeat that the sender has of a member.
@@ -205,6 +177,7 @@ const (
 	fieldLiveness  protowire.Number = 4
 	fieldFlow      protowire.Number = 5
 	fieldRangeSums protowire.Number = 6
+	fieldTags      protowire.Number = 7
 )
 
 // maxSmallFields is an upper bound of the size of a message's tags, lengths and small fields.
@@ -219,6 +192,7 @@ var messageRules = []wire.FieldRule{
 	{Number: fieldLiveness, Type: protowire.BytesType, Max: maxMarks + maxRequestedBeats + maxSmallFields},
 	{Number: fieldFlow, Type: protowire.BytesType, Max: 8*uint64(len(shares{})) + maxSmallFields},
 	{Number: fieldRangeSums, Type: protowire.BytesType, Max: maxBeats + saltBytes + sumSize*maxRanges + maxSmallFields},
+	{Number: fieldTags, Type: protowire.BytesType, Max: maxRecords + saltBytes + nameSize*MaxTagsWanted + maxSmallFields},
 }
 
 var flowRules = []wire.FieldRule{
@@ -274,6 +248,8 @@ func Encode(m Message) []byte {
 		return wrap(fieldFlow, &memberpb.Flow{Epoch: m.Epoch, Label: m.Label, Sums: m.Sums[:], MaxLag: m.MaxLag, Reply: m.Reply, OwnLabel: m.OwnLabel})
 	case *RangeSums:
 		return wrap(fieldRangeSums, &memberpb.RangeSums{Sums: appendSums(nil, m.Salt, m.Sums), Beats: appendBeats(nil, m.Beats)})
+	case *Tags:
+		return wrap(fieldTags, m.proto())
 	default:
 		panic(fmt.Sprintf("membership: message of type %T", m))
 	}
@@ -297,6 +273,8 @@ func Decode(b []byte) (Message, error) {
 		return decodeLiveness(inner)
 	case fieldRangeSums:
 		return decodeRangeSums(inner)
+	case fieldTags:
+		return decodeTags(inner)
 	default:
 		return decodeFlow(inner)
 	}

@@ -49,7 +49,7 @@ func TestDecodeRefuses(t *testing.T) {
 	beats := func(b []byte) []byte { return wrap(fieldCheck, &memberpb.Check{Sum: make([]byte, 16), Beats: b}) }
 	tests := map[string][]byte{
 		"nothing":            nil,
-		"another message":    protowire.AppendBytes(protowire.AppendTag(nil, 7, protowire.BytesType), nil),
+		"another message":    protowire.AppendBytes(protowire.AppendTag(nil, 8, protowire.BytesType), nil),
 		"two":                append(Encode(&Delta{}), Encode(&Delta{})...),
 		"short sum":          wrap(fieldCheck, &memberpb.Check{Sum: make([]byte, 15)}),
 		"a salt alone":       beats([]byte{7: 1}),

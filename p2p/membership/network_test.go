@@ -169,7 +169,7 @@ func (v *view) checkSums() error {
 	for _, m := range v.order {
 		want.count(m, 1)
 	}
-	if want.live != v.live || want.suspects != v.suspects || !maps.Equal(want.tentativeBy, v.tentativeBy) || want.sum != v.sum || want.gossiped != v.gossiped {
+	if want.live != v.live || want.suspects != v.suspects || !maps.Equal(want.tentativeBy, v.tentativeBy) || want.sum != v.sum || want.gossiped != v.gossiped || want.tagSets != v.tagSets {
 		return fmt.Errorf("%d live members, %d suspects, %d shared: want %d, %d, %d, and the sum of these",
 			v.live, v.suspects, v.gossiped, want.live, want.suspects, want.gossiped)
 	}

@@ -114,14 +114,19 @@ func (c *Core) digest(salt Salt, ranges rangeSet) *Digest {
 		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(b.Version, a.Version), cmp.Compare(a.Fingerprint, b.Fingerprint))
 	})
 	d.Entries = slices.CompactFunc(d.Entries, func(a, b DigestEntry) bool { return a.Owner == b.Owner })
+	d.truncate()
+	return d
+}
+
+// truncate removes the last ranges if the entries do not fit into a message.
+func (d *Digest) truncate() {
 	size := 0
 	for i, k := range d.Entries {
 		if size += k.size(); size > maxDigestBytes {
 			d.truncateFrom(i)
-			break
+			return
 		}
 	}
-	return d
 }
 
 // truncateFrom removes the range that contains the i-th entry, and all later ranges.

@@ -20,21 +20,22 @@ var start = time.Unix(1_700_000_000, 0)
 
 // sim runs many cores on an event queue, with links that have latency and can be cut.
 type sim struct {
-	t     testing.TB
-	rng   *rand.Rand
-	now   time.Time
-	queue events
-	seq   int
-	nodes []*simNode
-	byKey map[block.PublicKey]int
-	links map[[2]int]int      // by pair of nodes, the lower number first: the node that has dialled
-	made  int                 // number of connections since the start
-	cut   func(a, b int) bool // reports whether messages and dials between two nodes fail
-	loss  float64             // fraction of lost packets, which delay their messages
-	trace hash.Hash           // hash of all messages; nil: none
-	sent  int
-	bytes int // of all messages
-	tune  func(*Config)
+	t        testing.TB
+	rng      *rand.Rand
+	now      time.Time
+	queue    events
+	seq      int
+	nodes    []*simNode
+	byKey    map[block.PublicKey]int
+	links    map[[2]int]int      // by pair of nodes, the lower number first: the node that has dialled
+	made     int                 // number of connections since the start
+	cut      func(a, b int) bool // reports whether messages and dials between two nodes fail
+	loss     float64             // fraction of lost packets, which delay their messages
+	trace    hash.Hash           // hash of all messages; nil: none
+	sent     int
+	bytes    int // of all messages
+	tagBytes int // of the messages about tags
+	tune     func(*Config)
 	// address returns the address that others see a node at.
 	address func(i int) string
 }
@@ -48,6 +49,8 @@ type simNode struct {
 	until   time.Time   // end of the current stall
 	heard   []EventReceived
 	exposed []block.PublicKey
+	isOld   bool                      // the node does not know the message Tags
+	told    map[block.PublicKey][]Tag // what TagsChanged has reported since the last start
 }
 
 type event struct {
@@ -125,8 +128,9 @@ func (s *sim) boot(i int) {
 	s.unlinkAll(func(a, b int) bool { return a == i || b == i }) // connections of its last run
 	n.alive, n.inc, n.wants = true, n.inc+1, make(map[int]int)
 	n.life++
+	n.told = make(map[block.PublicKey][]Tag)
 	cfg := Config{
-		Self: simKey(i), Sign: noSign, Incarnation: n.inc,
+		Self: simKey(i), Sign: noSign, SignTags: noSign, Incarnation: n.inc,
 		Info:      Info{Addrs: []string{addrOf(i)}, Software: "sim"},
 		Bootstrap: []Contact{{simKey(0), []string{addrOf(0)}}},
 	}
@@ -217,6 +221,8 @@ func (s *sim) settle(i int) {
 			n.exposed = append(n.exposed, e.Key)
 		case EventReceived:
 			n.heard = append(n.heard, e)
+		case TagsChanged:
+			n.told[e.Key] = e.Tags
 		}
 	}
 }
@@ -236,6 +242,12 @@ func (s *sim) deliver(i, j int, m Message) {
 	s.bytes += size
 	if size > wire.MaxControl-16 {
 		s.t.Fatalf("message of %d bytes", size)
+	}
+	if _, ok := m.(*Tags); ok {
+		s.tagBytes += size
+		if s.nodes[j].isOld {
+			s.t.Fatalf("node %d sends tags to node %d, which would penalize it", i, j)
+		}
 	}
 	got := m
 	if _, check := m.(*Check); !check || s.sent%encodeOne == 0 || s.trace != nil {
@@ -302,6 +314,9 @@ func (s *sim) up(i, j int) {
 	if _, linked := s.links[pair(i, j)]; linked && s.nodes[i].alive {
 		n := s.nodes[i]
 		n.core.PeerUp(s.now, simKey(j), s.address(j))
+		if !n.isOld && !s.nodes[j].isOld {
+			n.core.EnableTags(s.now, simKey(j))
+		}
 		s.settle(i)
 	}
 }

@@ -44,6 +44,8 @@ func Size(m Message) int {
 		}
 	case *RangeSums:
 		inner = bytesFieldSize(saltBytes+sumSize*len(m.Sums)) + m.Beats.size()
+	case *Tags:
+		inner = m.size()
 	default:
 		panic(fmt.Sprintf("membership: message of type %T", m))
 	}

@@ -51,6 +51,7 @@ type member struct {
 	beatRelays  uint8         // number of times that the latest heartbeat was forwarded, counted up to minBeatRelays
 	reporter    uint32        // hash of the reporter of a tentative member: see reporterOf
 	stateSince  time.Duration // when state last changed
+	tags        *heldTags     // nil: the member has never published tags
 	askers      []asker       // neighbours that have probed for the member or suspect it
 }
 
@@ -89,6 +90,7 @@ type view struct {
 	tentativeBy map[uint32]int // number of members that are not verified, by reporter
 	sum         Sum            // checksum of the gossiped records
 	gossiped    uint32         // number of gossiped records
+	tagSets     int            // number of gossiped tag sets
 
 	permissioned bool // see Config.Permissioned
 }
@@ -135,6 +137,9 @@ func (v *view) count(m *member, sign int) {
 	}
 	if !v.gossipsRecordOf(m) {
 		return
+	}
+	if m.tagSet() != nil {
+		v.tagSets += sign
 	}
 	hash := sumOf(m.facts().hash[:])
 	if sign > 0 {

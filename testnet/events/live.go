@@ -281,7 +281,7 @@ func (l *liveMembership) applyEffects(w *world, p *peer) bool {
 			}
 		case membership.Persist:
 			d.incarnation = x.Incarnation
-		case membership.EventReceived, membership.Equivocation: // ignored
+		case membership.EventReceived, membership.Equivocation, membership.TagsChanged: // ignored
 		}
 	}
 	return len(list) > 0

@@ -79,6 +79,12 @@ func (m *member) recordSamples(history []*chain.Checked) {
 		wire.Goodbye{Code: wire.SameIdentity},
 		wire.Membership(membership.Encode(&membership.Liveness{Silent: []membership.Mark{{}}})),
 		wire.Membership(membership.Encode(&membership.RangeSums{Salt: 1, Sums: make([]uint32, 8)})),
+		wire.Membership(membership.Encode(&membership.Tags{Salt: 1, Sums: []uint32{1}})),
+		wire.Membership(membership.Encode(&membership.Tags{Salt: 1, Ranges: []byte{0xff}})),
+		wire.Membership(membership.Encode(&membership.Tags{
+			Salt: 1, Entries: []membership.DigestEntry{{Owner: 1, Version: 1}}, Want: []uint32{1},
+			Sets: []*membership.TagSet{{Version: 1, Tags: []membership.Tag{{Key: p2p.NameTag, Value: "a"}}}},
+		})),
 		wire.Membership(membership.Encode(&membership.Flow{Epoch: uint64(time.Now().Unix() / 30), Label: 1, Sums: [...]float64{1, 1, 1, 1, 1}})),
 	} {
 		record(frame{wire.Control, wire.EncodeControl(x)})

@@ -408,6 +408,84 @@ func (x *Flow) GetOwnLabel() bool {
 	return false
 }
 
+// Tags reconciles the tag sets of two neighbours, from protocol version 17. It has either sums, or entries and ranges, or
+// any of entries, want and sets. Entries and want have the same salt.
+type Tags struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sums          []byte                 `protobuf:"bytes,1,opt,name=sums,proto3" json:"sums,omitempty"`       // salt 8, then for each of 1 or 2ⁿ⁺³ equal ranges of the name space: sum of the hashes of the range's sets 4
+	Entries       []byte                 `protobuf:"bytes,2,opt,name=entries,proto3" json:"entries,omitempty"` // salt 8, then for each set, sorted by name: name of the owner 3, version uvarint, hash of the incarnation 1, hash of the set 1
+	Ranges        []byte                 `protobuf:"bytes,3,opt,name=ranges,proto3" json:"ranges,omitempty"`   // the ranges in which entries is complete: a bit for each of 2ⁿ⁺³ equal ranges; empty: entries is an offer
+	Want          []byte                 `protobuf:"bytes,4,opt,name=want,proto3" json:"want,omitempty"`       // as in Delta
+	Sets          []byte                 `protobuf:"bytes,5,opt,name=sets,proto3" json:"sets,omitempty"`       // for each tag set: length uvarint, then the encoded set
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Tags) Reset() {
+	*x = Tags{}
+	mi := &file_p2p_membership_memberpb_membership_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Tags) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Tags) ProtoMessage() {}
+
+func (x *Tags) ProtoReflect() protoreflect.Message {
+	mi := &file_p2p_membership_memberpb_membership_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Tags.ProtoReflect.Descriptor instead.
+func (*Tags) Descriptor() ([]byte, []int) {
+	return file_p2p_membership_memberpb_membership_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Tags) GetSums() []byte {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
+func (x *Tags) GetEntries() []byte {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *Tags) GetRanges() []byte {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *Tags) GetWant() []byte {
+	if x != nil {
+		return x.Want
+	}
+	return nil
+}
+
+func (x *Tags) GetSets() []byte {
+	if x != nil {
+		return x.Sets
+	}
+	return nil
+}
+
 // Message is a message between members.
 type Message struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -419,6 +497,7 @@ type Message struct {
 	//	*Message_Liveness
 	//	*Message_Flow
 	//	*Message_RangeSums
+	//	*Message_Tags
 	Message       isMessage_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -426,7 +505,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_p2p_membership_memberpb_membership_proto_msgTypes[6]
+	mi := &file_p2p_membership_memberpb_membership_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -438,7 +517,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_p2p_membership_memberpb_membership_proto_msgTypes[6]
+	mi := &file_p2p_membership_memberpb_membership_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -451,7 +530,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_p2p_membership_memberpb_membership_proto_rawDescGZIP(), []int{6}
+	return file_p2p_membership_memberpb_membership_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Message) GetMessage() isMessage_Message {
@@ -515,6 +594,15 @@ func (x *Message) GetRangeSums() *RangeSums {
 	return nil
 }
 
+func (x *Message) GetTags() *Tags {
+	if x != nil {
+		if x, ok := x.Message.(*Message_Tags); ok {
+			return x.Tags
+		}
+	}
+	return nil
+}
+
 type isMessage_Message interface {
 	isMessage_Message()
 }
@@ -543,6 +631,10 @@ type Message_RangeSums struct {
 	RangeSums *RangeSums `protobuf:"bytes,6,opt,name=range_sums,json=rangeSums,proto3,oneof"`
 }
 
+type Message_Tags struct {
+	Tags *Tags `protobuf:"bytes,7,opt,name=tags,proto3,oneof"`
+}
+
 func (*Message_Check) isMessage_Message() {}
 
 func (*Message_Digest) isMessage_Message() {}
@@ -554,6 +646,8 @@ func (*Message_Liveness) isMessage_Message() {}
 func (*Message_Flow) isMessage_Message() {}
 
 func (*Message_RangeSums) isMessage_Message() {}
+
+func (*Message_Tags) isMessage_Message() {}
 
 var File_p2p_membership_memberpb_membership_proto protoreflect.FileDescriptor
 
@@ -585,7 +679,13 @@ const file_p2p_membership_memberpb_membership_proto_rawDesc = "" +
 	"\x04sums\x18\x03 \x03(\x01R\x04sums\x12\x17\n" +
 	"\amax_lag\x18\x04 \x01(\x04R\x06maxLag\x12\x14\n" +
 	"\x05reply\x18\x05 \x01(\bR\x05reply\x12\x1b\n" +
-	"\town_label\x18\x06 \x01(\bR\bownLabel\"\xfa\x02\n" +
+	"\town_label\x18\x06 \x01(\bR\bownLabel\"t\n" +
+	"\x04Tags\x12\x12\n" +
+	"\x04sums\x18\x01 \x01(\fR\x04sums\x12\x18\n" +
+	"\aentries\x18\x02 \x01(\fR\aentries\x12\x16\n" +
+	"\x06ranges\x18\x03 \x01(\fR\x06ranges\x12\x12\n" +
+	"\x04want\x18\x04 \x01(\fR\x04want\x12\x12\n" +
+	"\x04sets\x18\x05 \x01(\fR\x04sets\"\xaf\x03\n" +
 	"\aMessage\x126\n" +
 	"\x05check\x18\x01 \x01(\v2\x1e.grapevine.membership.v1.CheckH\x00R\x05check\x129\n" +
 	"\x06digest\x18\x02 \x01(\v2\x1f.grapevine.membership.v1.DigestH\x00R\x06digest\x126\n" +
@@ -593,7 +693,8 @@ const file_p2p_membership_memberpb_membership_proto_rawDesc = "" +
 	"\bliveness\x18\x04 \x01(\v2!.grapevine.membership.v1.LivenessH\x00R\bliveness\x123\n" +
 	"\x04flow\x18\x05 \x01(\v2\x1d.grapevine.membership.v1.FlowH\x00R\x04flow\x12C\n" +
 	"\n" +
-	"range_sums\x18\x06 \x01(\v2\".grapevine.membership.v1.RangeSumsH\x00R\trangeSumsB\t\n" +
+	"range_sums\x18\x06 \x01(\v2\".grapevine.membership.v1.RangeSumsH\x00R\trangeSums\x123\n" +
+	"\x04tags\x18\a \x01(\v2\x1d.grapevine.membership.v1.TagsH\x00R\x04tagsB\t\n" +
 	"\amessageB#Z!grapevine/p2p/membership/memberpbb\x06proto3"
 
 var (
@@ -608,7 +709,7 @@ func file_p2p_membership_memberpb_membership_proto_rawDescGZIP() []byte {
 	return file_p2p_membership_memberpb_membership_proto_rawDescData
 }
 
-var file_p2p_membership_memberpb_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_p2p_membership_memberpb_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_p2p_membership_memberpb_membership_proto_goTypes = []any{
 	(*Check)(nil),     // 0: grapevine.membership.v1.Check
 	(*RangeSums)(nil), // 1: grapevine.membership.v1.RangeSums
@@ -616,7 +717,8 @@ var file_p2p_membership_memberpb_membership_proto_goTypes = []any{
 	(*Delta)(nil),     // 3: grapevine.membership.v1.Delta
 	(*Liveness)(nil),  // 4: grapevine.membership.v1.Liveness
 	(*Flow)(nil),      // 5: grapevine.membership.v1.Flow
-	(*Message)(nil),   // 6: grapevine.membership.v1.Message
+	(*Tags)(nil),      // 6: grapevine.membership.v1.Tags
+	(*Message)(nil),   // 7: grapevine.membership.v1.Message
 }
 var file_p2p_membership_memberpb_membership_proto_depIdxs = []int32{
 	0, // 0: grapevine.membership.v1.Message.check:type_name -> grapevine.membership.v1.Check
@@ -625,11 +727,12 @@ var file_p2p_membership_memberpb_membership_proto_depIdxs = []int32{
 	4, // 3: grapevine.membership.v1.Message.liveness:type_name -> grapevine.membership.v1.Liveness
 	5, // 4: grapevine.membership.v1.Message.flow:type_name -> grapevine.membership.v1.Flow
 	1, // 5: grapevine.membership.v1.Message.range_sums:type_name -> grapevine.membership.v1.RangeSums
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	6, // 6: grapevine.membership.v1.Message.tags:type_name -> grapevine.membership.v1.Tags
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_p2p_membership_memberpb_membership_proto_init() }
@@ -637,13 +740,14 @@ func file_p2p_membership_memberpb_membership_proto_init() {
 	if File_p2p_membership_memberpb_membership_proto != nil {
 		return
 	}
-	file_p2p_membership_memberpb_membership_proto_msgTypes[6].OneofWrappers = []any{
+	file_p2p_membership_memberpb_membership_proto_msgTypes[7].OneofWrappers = []any{
 		(*Message_Check)(nil),
 		(*Message_Digest)(nil),
 		(*Message_Delta)(nil),
 		(*Message_Liveness)(nil),
 		(*Message_Flow)(nil),
 		(*Message_RangeSums)(nil),
+		(*Message_Tags)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -651,7 +755,7 @@ func file_p2p_membership_memberpb_membership_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_p2p_membership_memberpb_membership_proto_rawDesc), len(file_p2p_membership_memberpb_membership_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

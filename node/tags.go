@@ -1,0 +1,83 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"sync"
+
+	"grapevine/p2p/wire"
+)
+
+// SetTags removes some of this node's tags, and then sets some. If the result is invalid, nothing changes: see Config.Tags. The
+// change lasts until the node ends. SetTags never blocks. The latest tags are published at most once a second.
+func (n *Node) SetTags(set map[string]string, remove ...string) error {
+	return n.host.SetTags(set, remove...)
+}
+
+// Tags returns the tags of a member, which may be this node, or nil if none are known. Tags are the member's own claim. Keys that
+// begin with p2p.ReservedTagPrefix are set by the member's node.
+func (n *Node) Tags(p wire.PeerID) map[string]string { return n.host.Tags(p) }
+
+// onTags is told of each change of a member's tags, this node's included. It runs in the host's loop, and must not block.
+func (n *Node) onTags(p wire.PeerID, tags map[string]string) {
+	if n.cfg.OnTags != nil {
+		n.tagChanges.add(p, tags)
+	}
+}
+
+// tagChanges has the changes that Config.OnTags has not had yet. It keeps only the latest tags of each member. So it has at most
+// one entry for each member in the table, and one for each member whose tags OnTags knows.
+type tagChanges struct {
+	mu      sync.Mutex
+	pending map[wire.PeerID]map[string]string // guarded by mu
+	known   map[wire.PeerID]bool              // guarded by mu; the members whose latest delivered tags are not empty
+	added   chan struct{}                     // has an element after add
+}
+
+func newTagChanges() *tagChanges {
+	return &tagChanges{pending: map[wire.PeerID]map[string]string{}, known: map[wire.PeerID]bool{}, added: make(chan struct{}, 1)}
+}
+
+func (c *tagChanges) add(p wire.PeerID, tags map[string]string) {
+	c.mu.Lock()
+	if len(tags) > 0 || c.known[p] {
+		c.pending[p] = maps.Clone(tags)
+	} else {
+		delete(c.pending, p)
+	}
+	c.mu.Unlock()
+	select {
+	case c.added <- struct{}{}:
+	default:
+	}
+}
+
+// take removes and returns all pending changes.
+func (c *tagChanges) take() map[wire.PeerID]map[string]string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	out := c.pending
+	c.pending = map[wire.PeerID]map[string]string{}
+	for p, tags := range out {
+		if c.known[p] = true; len(tags) == 0 {
+			delete(c.known, p)
+		}
+	}
+	return out
+}
+
+// deliverTags calls Config.OnTags for each change.
+func (n *Node) deliverTags(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-n.tagChanges.added:
+		}
+		for p, tags := range n.tagChanges.take() {
+			if ctx.Err() == nil {
+				n.cfg.OnTags(p, tags)
+			}
+		}
+	}
+}

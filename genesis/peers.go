@@ -3,38 +3,69 @@ package genesis
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
+	"grapevine/block"
+	"grapevine/internal/keytext"
 	"grapevine/internal/textfile"
 )
 
-// ParsePeers parses a file with the IDs of the peers to admit. The IDs are separated by spaces or line ends. ParsePeers ignores
-// empty lines and comments after "#". It also accepts quotes, commas and semicolons, which other programs write in lists.
+// ParsePeers parses a file that lists public keys in the forms of ParsePublicKey, and returns their peer IDs. The keys are separated by
+// spaces or line ends. ParsePeers ignores empty lines and comments after "#". It also accepts quotes, commas and semicolons, which other
+// programs write in lists. It refuses a file that could be a private key, since the list will be public.
 func ParsePeers(file []byte) ([]string, error) {
 	text, err := textfile.Decode(file)
 	if err != nil {
 		return nil, err
 	}
+	if keytext.IsHex(text) {
+		return nil, errors.New("it has only 64 hexadecimal digits, as the file of a private key has: list the peer ID that peer key show prints, or add a comment line if the digits are a public key")
+	}
+	if keytext.IsPrivate(text) {
+		return nil, errors.New("it has a private key: list the peer ID that peer key show --file prints")
+	}
 	var peers []string
-	lines := map[string]int{}
-	number := 0
-	for line := range strings.Lines(string(text)) {
-		number++
-		line, _, _ = strings.Cut(line, "#")
-		for _, id := range strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r\n,;\"'", r) }) {
-			if _, err := ParsePeerID(id); err != nil {
-				return nil, fmt.Errorf("line %d: %w: want a peer ID, as peer key new prints it, and nothing else", number, err)
-			}
-			if at, duplicate := lines[id]; duplicate {
-				return nil, fmt.Errorf("line %d: %s is in line %d already", number, id, at)
-			}
-			lines[id] = number
-			peers = append(peers, id)
+	lines := map[block.PublicKey]int{}
+	for number, entry := range listEntries(string(text)) {
+		key, err := ParsePublicKey(entry)
+		if err != nil {
+			return nil, fmt.Errorf("line %d: %w: want a peer ID, as peer key new prints it, or another form of a public key", number, err)
 		}
+		if at, duplicate := lines[key]; duplicate {
+			return nil, fmt.Errorf("line %d: %s is in line %d already", number, PeerID(key), at)
+		}
+		lines[key] = number
+		peers = append(peers, PeerID(key))
 	}
 	if len(peers) == 0 {
 		return nil, errors.New("there is no peer ID in it")
 	}
 	return slices.Clip(peers), nil
+}
+
+// listEntries yields the text of each key in a list, with the number of its first line.
+func listEntries(text string) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		lines := strings.Split(text, "\n")
+		for i := 0; i < len(lines); i++ {
+			number := i + 1
+			line, _, _ := strings.Cut(lines[i], "#")
+			entries := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r,;\"'", r) })
+			if keytext.IsSSH(line) {
+				entries = []string{line}
+			} else if strings.HasPrefix(line, "-----BEGIN") {
+				for i+1 < len(lines) && !strings.HasPrefix(lines[i], "-----END") {
+					i++
+				}
+				entries = []string{strings.TrimSpace(strings.Join(lines[number-1:i+1], "\n"))}
+			}
+			for _, entry := range entries {
+				if !yield(number, entry) {
+					return
+				}
+			}
+		}
+	}
 }

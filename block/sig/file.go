@@ -4,17 +4,18 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
-	"strings"
 	"syscall"
 
 	"grapevine/durable"
+	"grapevine/internal/keytext"
 	"grapevine/internal/textfile"
 )
 
-// LoadKey reads a key file, which contains the secret seed as 64 hexadecimal digits and a newline. Only the owner may have
-// access to the file. If the owner is root, the file's group may have access too.
+// LoadKey reads a key file. The file has the secret seed as 64 hexadecimal digits, as CreateKey writes it, or an Ed25519 key without a
+// passphrase in PEM or OpenSSH form. Only the owner may have access to the file. If the owner is root, the file's group may have access too.
 func LoadKey(path string) (Key, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -23,22 +24,40 @@ func LoadKey(path string) (Key, error) {
 	if info.IsDir() {
 		return Key{}, fmt.Errorf("key %s is a directory: name the key's file in it", path)
 	}
+	seed, err := readSeed(path)
+	if _, isPublic := errors.AsType[*keytext.NoSecret](err); isPublic { // its mode does not matter
+		return Key{}, err
+	}
 	if err := checkMode(info); err != nil {
 		return Key{}, fmt.Errorf("key %s has mode %04o, %w", path, info.Mode().Perm(), err)
 	}
-	raw, err := os.ReadFile(path)
 	if err != nil {
-		return Key{}, fmt.Errorf("reading key: %w", err)
+		return Key{}, err
+	}
+	return NewKey(seed), nil
+}
+
+// maxKeyFile bounds what is read of a file that may be no key file at all.
+const maxKeyFile = 64 << 10
+
+func readSeed(path string) (seed [32]byte, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return seed, fmt.Errorf("reading key: %w", err)
+	}
+	defer f.Close()
+	raw, err := io.ReadAll(io.LimitReader(f, maxKeyFile))
+	if err != nil {
+		return seed, fmt.Errorf("reading key: %w", err)
 	}
 	text, err := textfile.Decode(raw)
+	if err == nil {
+		seed, err = keytext.Seed(text)
+	}
 	if err != nil {
-		return Key{}, fmt.Errorf("key %s: %w", path, err)
+		return seed, fmt.Errorf("key %s: %w", path, err)
 	}
-	seed, err := hex.DecodeString(strings.TrimSpace(string(text)))
-	if err != nil || len(seed) != 32 {
-		return Key{}, fmt.Errorf("key %s: want 64 hexadecimal digits: put a good copy back", path)
-	}
-	return NewKey([32]byte(seed)), nil
+	return seed, nil
 }
 
 // checkMode returns an error if the mode of a key file gives access to other users than the owner. If the owner is root, the

@@ -80,7 +80,7 @@ network gets an administrator.`,
 	cmd.Flags().Var(cli.List(&c.destroyed), "destroyed", "peer IDs of lost orderers that can never return")
 	cmd.Flags().Var(cli.List(&c.removed), "remove-orderer", "after a halt: peer IDs of orderers whose keys others may have")
 	cmd.Flags().StringVar(&c.trust, "trust", "", "after a halt: HEIGHT:ID of the block with which the chain goes on, if the nodes have different ones")
-	cmd.Flags().Var(cli.List(&c.network.administrators), "administrator", "in a network without administrators: its first ones, as IDs, key files, or files with IDs; none: create a key")
+	cmd.Flags().Var(publicKeys(&c.network.administrators), "administrator", "in a network without administrators: its first ones, as IDs, key files, or files with IDs; none: create a key")
 	cmd.Flags().Var(cli.List(&c.ignored), "ignore", "peer IDs of faulty members, whose heights, rules and logs do not count")
 	cmd.Flags().Var(cli.Path(&c.file), "file", "file with the state of the recovery; none: recovery-ID.json, where ID names the lost set of orderers")
 	switchFlag(cmd, &c.ordering)

@@ -31,10 +31,13 @@ signatures to the first file. So administrators can sign copies at the same time
 
 The command asks a node whether the change still applies, and whose signatures are
 missing. On a machine without a connection to a node, use --genesis with a copy of the
-network's genesis.json.`,
+network's genesis.json.
+
+If --key names a public key, or a key with a passphrase, ssh-agent signs.`,
 		Example: `  peer chain sign change-1.pem
   peer chain sign change-1.pem --key alice-administrator.key
   peer chain sign change-1.pem --key alice-administrator.key --genesis genesis.json
+  peer chain sign change-1.pem --key ~/.ssh/id_ed25519.pub
   peer chain sign change-1.pem from-bob.pem`,
 		Args: cobra.MinimumNArgs(1),
 	}

@@ -42,7 +42,7 @@ software, and names them. --force upgrades nevertheless.`,
 	}
 	u := &chainUpgrade{at: targetFlags(cmd)}
 	cmd.Flags().Var(cli.Paths(&u.keyPaths), "key", "key file of the orderer, identity.key in its home")
-	cmd.Flags().Var(cli.List(&u.network.administrators), "administrator", "administrators, as IDs, key files, or files with IDs; none: create a key")
+	cmd.Flags().Var(publicKeys(&u.network.administrators), "administrator", "administrators, as IDs, key files, or files with IDs; none: create a key")
 	cmd.Flags().Var(cli.Count(&u.network.threshold, 0, block.MaxSigners), "administrator-threshold", "how many administrators must sign a change; 0: just over half of them")
 	cmd.Flags().BoolVar(&u.force, "force", false, "upgrade although members are away or have older software")
 	u.addFlags(cmd)

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -199,17 +201,20 @@ func (s *submitFlags) commit(cmd *cobra.Command, client *api.Client, r *changeRe
 
 // administratorKeyFlag adds the flag --key. It has no default, so that nobody signs a change by mistake.
 func administratorKeyFlag(cmd *cobra.Command, paths *[]string) {
-	cmd.Flags().Var(cli.Paths(paths), "key", "key file of an administrator, who signs the change; repeat the flag for several")
+	cmd.Flags().Var(cli.Paths(paths), "key", "key file of an administrator who signs the change, or the public key file of a key in ssh-agent; repeat the flag for several")
 }
 
 // loadKeys reads the files of --key.
 func loadKeys(paths []string) (keys []change.Key, err error) {
 	for _, path := range paths {
-		key, err := loadKey(path)
+		key, err := change.LoadKey(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = cli.NotFound(err)
+		}
 		if err != nil {
 			return nil, err
 		}
-		keys = append(keys, change.Key{Key: key, Path: path})
+		keys = append(keys, key)
 	}
 	return keys, nil
 }

@@ -46,7 +46,7 @@ func addStepFlags(cmd *cobra.Command) *stepFlags {
 	f := &stepFlags{ids: map[chain.Action]*[]string{}, files: map[chain.Action]*string{}, given: cmd.Flags().Changed}
 	for a := chain.AddMember; a <= chain.RemoveAdministrator; a++ {
 		f.ids[a] = new([]string)
-		cmd.Flags().Var(cli.List(f.ids[a]), change.KeyFlags[a], keyFlagTexts[a])
+		cmd.Flags().Var(publicKeys(f.ids[a]), change.KeyFlags[a], keyFlagTexts[a])
 		if a <= chain.Readmit {
 			f.files[a] = new(string)
 			cmd.Flags().Var(cli.Path(f.files[a]), change.KeyFlags[a]+"-file", "file with more peer IDs for --"+change.KeyFlags[a]+", one per line")

@@ -45,14 +45,14 @@ func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
 	d.chainID = "grapevine"
 	flags.Var(cli.Path(&d.path), "genesis", "genesis file of the network to join; none: define a new network")
 	flags.Var(cli.Text(&d.chainID), "chain-id", "name of the new network")
-	flags.Var(cli.List(&d.admit), "admit", "peer IDs that may join the new network, besides its orderer; none: all peers may join")
+	flags.Var(publicKeys(&d.admit), "admit", "peer IDs that may join the new network, besides its orderer; none: all peers may join")
 	flags.Var(cli.Path(&d.admitFile), "admit-file", "file with more peer IDs for --admit, one per line")
 	flags.BoolVar(&d.permissioned, "permissioned", false, "new network: only the orderers and the peers of --admit may connect, until administrators admit others")
 	addLimits(flags, &d.limits)
-	flags.Var(cli.List(&d.orderers), "orderer", "new network: peer IDs of its other orderers; none: this peer is the only orderer")
+	flags.Var(publicKeys(&d.orderers), "orderer", "new network: peer IDs of its other orderers; none: this peer is the only orderer")
 	orderingFlag(flags, &d.protocol)
 	flags.Var(cli.Count(&d.ordererThreshold, 0, block.MaxSigners), "orderer-threshold", "new network: how many of several orderers must sign a block; 0: 2 of 3, 3 of 4, 4 of 5, 5 of 7; a number other than the quorum of bft implies --ordering raft")
-	flags.Var(cli.List(&d.administrators), "administrator", "new network: administrators, who can change its rules later, as IDs, key files, or files with IDs; none: create a key")
+	flags.Var(publicKeys(&d.administrators), "administrator", "new network: administrators, who can change its rules later, as IDs, key files, or files with IDs; none: create a key")
 	flags.Var(cli.Count(&d.threshold, 0, block.MaxSigners), "administrator-threshold", "new network: how many administrators must sign a change; 0: just over half of them")
 	flags.BoolVar(&d.fixedRules, "fixed-rules", false, "new network: no administrators; its rules cannot change before peer chain upgrade")
 }

@@ -9,9 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/keytext"
 	"grapevine/internal/newhome"
 )
 
@@ -23,7 +25,12 @@ func keyCommand() *cobra.Command {
 type keyResult struct {
 	Home   string `json:"home"`
 	PeerID string `json:"peer_id"`
+	Hex    string `json:"hex"`            // the same key, as blocks show a sender
 	File   string `json:"file,omitempty"` // of --file
+}
+
+func newKeyResult(home, file string, key block.PublicKey) keyResult {
+	return keyResult{Home: home, File: file, PeerID: genesis.PeerID(key), Hex: key.String()}
 }
 
 func keyNewCommand() *cobra.Command {
@@ -61,7 +68,7 @@ fails, and the error message has the ID.`,
 			if err != nil {
 				return err
 			}
-			c := keyResult{PeerID: genesis.PeerID(key.Public()), File: file}
+			c := newKeyResult("", file, key.Public())
 			return out.Print(cmd, c, func(w io.Writer) {
 				fmt.Fprintf(w, "file\t%s\nID\t%s\nnote\tKeep a copy: a lost key cannot be created again.\n", c.File, c.PeerID)
 			})
@@ -73,7 +80,7 @@ fails, and the error message has the ID.`,
 		if err != nil {
 			return err
 		}
-		c := keyResult{Home: home, PeerID: genesis.PeerID(key.Public())}
+		c := newKeyResult(home, "", key.Public())
 		return out.Print(cmd, c, func(w io.Writer) {
 			fmt.Fprintf(w, "home\t%s\npeer ID\t%s\n", c.Home, c.PeerID)
 			fmt.Fprintf(w, "next\tpeer init --home %s --genesis FILE\n", cli.ShellQuoted(home))
@@ -85,34 +92,98 @@ fails, and the error message has the ID.`,
 func keyShowCommand() *cobra.Command {
 	var home, file string
 	cmd := &cobra.Command{
-		Use:   "show --home DIR | --file FILE",
-		Short: "Print the ID of a peer's identity, or of a key file",
+		Use:   "show --home DIR | --file FILE | KEY",
+		Short: "Print a public key as a peer ID and in hexadecimal digits",
+		Long: `Print the public key of a peer's identity, of a key file, or of the argument, in both its
+spellings: the peer ID, and the hexadecimal digits by which blocks show a sender. Every
+command accepts both. A key file may be private or public, in PEM or OpenSSH form too.
+
+Only the peer ID goes to the standard output, so that scripts can use it. The other
+spelling goes to the standard error. With -o json the output has both.`,
 		Example: `  peer key show --home bob
-  peer key show --file mynet/peer-4.key -o json | jq -r .peer_id`,
-		Args: cobra.NoArgs,
+  peer key show --file ~/.ssh/id_ed25519.pub
+  peer key show --file client.key -o json | jq -r .hex
+  peer key show d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a`,
+		Args: cobra.MaximumNArgs(1),
 	}
 	homeFlag(cmd, &home)
-	cmd.Flags().Var(cli.Path(&file), "file", "key file, of a peer or an administrator")
+	cmd.Flags().Var(cli.Path(&file), "file", "key file of a peer, a client or an administrator")
 	out := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, path := keyResult{File: file}, file
-		switch {
-		case file != "" && cmd.Flags().Changed("home"):
-			return cli.Usagef("--home and --file: name the key in one way")
-		case file == "":
-			if err := checkHome(home); err != nil {
-				return err
-			}
-			c.Home, path = home, filepath.Join(home, keyFile)
-		}
-		key, err := loadKey(path)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c, err := shownKey(cmd, home, file, args)
 		if err != nil {
 			return err
 		}
-		c.PeerID = genesis.PeerID(key.Public())
-		return out.Print(cmd, c, func(w io.Writer) { fmt.Fprintln(w, c.PeerID) })
+		isTable := false
+		err = out.Print(cmd, c, func(w io.Writer) {
+			isTable = true
+			fmt.Fprintln(w, c.PeerID)
+		})
+		if isTable {
+			fmt.Fprintln(cmd.ErrOrStderr(), c.Hex)
+		}
+		return err
 	}
 	return cmd
+}
+
+// shownKey returns the key that the flags or the argument of peer key show name.
+func shownKey(cmd *cobra.Command, home, file string, args []string) (keyResult, error) {
+	path, hasHome := file, cmd.Flags().Changed("home")
+	switch {
+	case file != "" && hasHome:
+		return keyResult{}, cli.Usagef("--home and --file: name the key in one way")
+	case len(args) > 0 && (file != "" || hasHome):
+		return keyResult{}, cli.Usagef("an argument with --home or --file: name the key in one way")
+	case len(args) > 0:
+		key, err := genesis.ParsePublicKey(args[0])
+		if err != nil {
+			return keyResult{}, cli.Usagef("%w; for a key file use --file", err)
+		}
+		return newKeyResult("", "", key), nil
+	case file != "":
+		home = ""
+	default:
+		if err := checkHome(home); err != nil {
+			return keyResult{}, err
+		}
+		path = filepath.Join(home, keyFile)
+	}
+	key, err := loadKey(path)
+	if noSecret, ok := errors.AsType[*keytext.NoSecret](err); ok {
+		return newKeyResult(home, file, noSecret.Public), nil
+	}
+	if err != nil {
+		return keyResult{}, err
+	}
+	return newKeyResult(home, file, key.Public()), nil
+}
+
+// publicKeys returns the value of a flag that lists public keys. It stores every valid key as its peer ID, and other items unchanged.
+func publicKeys(to *[]string) cli.Value { return publicKeysValue{cli.List(to), to} }
+
+type publicKeysValue struct {
+	cli.Value
+	to *[]string
+}
+
+func (v publicKeysValue) Set(text string) error {
+	if keytext.IsSSH(text) { // its comment may have commas
+		text = asPeerID(text)
+	}
+	err := v.Value.Set(text)
+	for i, item := range *v.to {
+		(*v.to)[i] = asPeerID(item)
+	}
+	return err
+}
+
+// asPeerID returns the peer ID of a public key in another form, and any other text unchanged.
+func asPeerID(text string) string {
+	if key, recognized, err := keytext.Public(text); recognized && err == nil {
+		return genesis.PeerID(key)
+	}
+	return text
 }
 
 // newKeyFile creates a key, and writes it into a new file.

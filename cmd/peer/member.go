@@ -19,7 +19,7 @@ import (
 func printMember(cmd *cobra.Command, out *cli.Output, client *api.Client, members []*apipb.Member, idPart string) error {
 	var found []*apipb.Member
 	for _, m := range members {
-		if strings.Contains(m.PeerId, idPart) {
+		if strings.Contains(m.PeerId, asPeerID(idPart)) {
 			found = append(found, m)
 		}
 	}

@@ -25,9 +25,11 @@ var packages = []struct {
 }{
 	{"coding", "", "a code is of bytes, and knows nothing of what they are"},
 	{"block", "coding", "the data is at the bottom: whoever wants to check a block needs the standard library and the code alone"},
-	{"block/sig", "block durable internal/textfile", "signatures are of data, and know nothing of what it is for"},
+	{"internal/keytext", "block", "the forms in which other programs write keys are parsed in one place"},
+	{"internal/sshagent", "block", "it knows a socket and bytes to sign, and nothing of what they mean"},
+	{"block/sig", "internal/keytext block durable internal/textfile", "signatures are of data, and know nothing of what it is for"},
 	{"durable", "internal/diskwatch", "files that survive a power loss are made in one place, which knows nothing of what is in them"},
-	{"genesis", "block block/sig internal/textfile", "a network's definition is data: what holds when it begins"},
+	{"genesis", "internal/keytext block block/sig internal/textfile", "a network's definition is data: what holds when it begins"},
 	{"chain", "block block/sig coding genesis", "a core: what holds at each height, and which block is valid, for everybody who asks; no disk, no network, no clock"},
 
 	{"app", "block", "an application knows blocks, and nothing of the node that feeds it"},
@@ -77,8 +79,8 @@ var packages = []struct {
 	{"home", "api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
 
 	{"internal/founders", "durable genesis internal/homefile internal/outdir", "a deployment writes the list and a node reads it, and it knows neither"},
-	{"internal/change", "api api/apipb block block/sig chain durable genesis internal/errkind internal/submit internal/textfile", "administrators know a network by a node's API, and know no flags' values and no terminal"},
-	{"internal/recovery", "api api/apipb block chain durable genesis internal/change internal/errkind internal/textfile", "which chain survives is decided in one place, over an interface behind which tests put members that lie"},
+	{"internal/change", "internal/keytext internal/sshagent api api/apipb block block/sig chain durable genesis internal/errkind internal/submit internal/textfile", "administrators know a network by a node's API, and know no flags' values and no terminal"},
+	{"internal/recovery", "block/sig api api/apipb block chain durable genesis internal/change internal/errkind internal/textfile", "which chain survives is decided in one place, over an interface behind which tests put members that lie"},
 	{"internal/logline", "", "who writes a line and who reads it share its words, and nothing else"},
 	{"internal/ledgerhook", "ledger", "a test reaches a node's ledger without a place in any exported configuration"},
 	{"internal/dirglob", "", "a path is never a pattern, whoever looks for files"},
@@ -140,7 +142,7 @@ var packages = []struct {
 	{"cmd/internal/cli", "api internal/amount internal/errkind internal/shellword", "what the programs have in common is the command line, not what they do"},
 	{"cmd/internal/rstable", "coding", linknameWhy},
 	{"cmd/internal/cli/clitest", "internal/dirglob", "a program is tested from outside"},
-	{"cmd/peer", "internal/cutting internal/blocklog internal/founders cmd/internal/rstable internal/systemd internal/verification internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
+	{"cmd/peer", "internal/keytext internal/cutting internal/blocklog internal/founders cmd/internal/rstable internal/systemd internal/verification internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench internal/latency testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",
 		"the laboratory knows networks of peers, and starts the peers' program as anybody would"},
@@ -207,6 +209,7 @@ var guards = []struct {
 	{"github.com/anishathalye/porcupine", "internal/history", "the checker belongs to the laboratory"},
 	{"gonum.org", "testnet/plot", "one package draws"},
 	{"github.com/go-echarts", "testnet/plot", "one package draws"},
+	{"golang.org/x/crypto/ssh", "internal/keytext internal/sshagent internal/recovery", "Grapevine reads OpenSSH's keys and uses its agent, and speaks no SSH"},
 	{"golang.org/x/term", "cmd/internal/cli", "terminals exist in the command line alone"},
 	{"github.com/stretchr", "", "tests compare with if, and say what they got and wanted"},
 }

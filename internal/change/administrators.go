@@ -1,7 +1,6 @@
 package change
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,21 +10,15 @@ import (
 	"strings"
 
 	"grapevine/block"
-	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/errkind"
+	"grapevine/internal/keytext"
 	"grapevine/internal/textfile"
 )
 
 // administratorActions are the actions that change who can change the rules.
 var administratorActions = []chain.Action{chain.AddAdministrator, chain.RemoveAdministrator, chain.SetAdministratorThreshold}
-
-// Key is a private key with the path of its file.
-type Key struct {
-	sig.Key
-	Path string
-}
 
 // SignWith adds the signatures of administrators. A key that the change adds signs too, which proves that it exists. If the rules are
 // nil, they are unknown, and every key signs.
@@ -34,7 +27,9 @@ func (c *File) SignWith(keys []Key, r *chain.Rules) error {
 		if r != nil && !c.maySign(key.Public(), r) {
 			return errkind.Refusedf("the key in %s is that of %s, which is no administrator of this network: want the key of %s", key.Path, genesis.PeerID(key.Public()), strings.Join(IDs(r.Administrators), " or "))
 		}
-		c.Sign(key.Key, c.Network)
+		if err := c.SignBy(key); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -87,9 +82,9 @@ func (c *File) CheckAdministrators(r *chain.Rules) error {
 // the keys in the key files.
 func ReadAdministrators(flag string, names []string) (ids []string, keys []Key, err error) {
 	for _, name := range names {
-		_, idErr := genesis.ParsePeerID(name)
+		public, idErr := genesis.ParsePublicKey(name)
 		if idErr == nil {
-			ids = append(ids, name)
+			ids = append(ids, genesis.PeerID(public))
 			continue
 		}
 		file, err := os.ReadFile(name)
@@ -103,7 +98,7 @@ func ReadAdministrators(flag string, names []string) (ids []string, keys []Key, 
 		if err != nil {
 			return nil, nil, errkind.Usagef("--%s %s: %w", flag, name, err)
 		}
-		if _, err := hex.DecodeString(strings.TrimSpace(string(text))); err != nil || len(text) == 0 {
+		if !keytext.IsPrivate(text) {
 			listed, err := genesis.ParsePeers(text)
 			if err != nil {
 				return nil, nil, errkind.Usagef("--%s %s: want a file with one ID per line, or a key file: %w", flag, name, err)
@@ -111,11 +106,11 @@ func ReadAdministrators(flag string, names []string) (ids []string, keys []Key, 
 			ids = append(ids, listed...)
 			continue
 		}
-		key, err := sig.LoadKey(name)
+		key, err := LoadKey(name)
 		if err != nil {
 			return nil, nil, errkind.Usagef("--%s: %w", flag, err)
 		}
-		ids, keys = append(ids, genesis.PeerID(key.Public())), append(keys, Key{key, name})
+		ids, keys = append(ids, genesis.PeerID(key.Public())), append(keys, key)
 	}
 	return ids, keys, nil
 }

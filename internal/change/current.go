@@ -120,10 +120,10 @@ func IDs(keys []block.PublicKey) []string {
 	return ids
 }
 
-// ParseIDs returns the keys of the peer IDs that a flag lists.
+// ParseIDs returns the keys that a flag lists, as peer IDs or in another form.
 func ParseIDs(flag string, ids []string) (keys []block.PublicKey, err error) {
 	for _, id := range ids {
-		key, err := genesis.ParsePeerID(id)
+		key, err := genesis.ParsePublicKey(id)
 		if err != nil {
 			return nil, errkind.Usagef("--%s: %w", flag, err)
 		}

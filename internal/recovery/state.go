@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -187,9 +188,10 @@ func (r *State) check(rules *chain.Rules) error {
 func (r *State) last() *block.Block { return r.blocks[len(r.blocks)-1].Block }
 
 // seal adds an administrator's signature to all seals. An administrator must not seal two recoveries of one set, which would fork the
-// chain. So a file beside the key has the ID of the last block that the key has sealed.
+// chain. So a file beside the key has the ID of the last block that the key has sealed. The file is the same for both files of an
+// OpenSSH key.
 func (r *State) seal(key change.Key) error {
-	path, id := fmt.Sprintf("%s.sealed-%s", key.Path, r.freeze.Set.Short()), r.last().ID()
+	path, id := fmt.Sprintf("%s.sealed-%s", strings.TrimSuffix(key.Path, ".pub"), r.freeze.Set.Short()), r.last().ID()
 	err := durable.Create(path, []byte(id.String()+"\n"), 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		var known []byte
@@ -202,7 +204,9 @@ func (r *State) seal(key change.Key) error {
 	}
 	for _, b := range r.blocks {
 		id := b.ID()
-		b.signatures[key.Public()] = key.Sign(block.DomainAdministratorSeal, r.Change.Network, id[:])
+		if err := key.AddSignature(&b.signatures, block.DomainAdministratorSeal, r.Change.Network, id[:]); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/errkind"
@@ -20,8 +21,12 @@ func (c *coordinator) advance(ctx context.Context) error {
 	r := c.state
 	if !r.HasBlocks() {
 		for _, key := range c.Keys {
-			r.Change.Sign(key.Key, c.current.Network)
-			r.freeze.Sign(key.Key, c.current.Network)
+			if err := r.Change.SignBy(key); err != nil {
+				return err
+			}
+			if err := key.AddSignature(&r.freeze.Signatures, block.DomainFreeze, c.current.Network, r.freeze.Set[:]); err != nil {
+				return err
+			}
 		}
 		if err := r.save(c.File); err != nil {
 			return err
@@ -177,12 +182,20 @@ func (c *coordinator) close(ctx context.Context, tip block.Tip, unsealed []*bloc
 		}
 		return unsealed, err
 	}
-	tx := c.state.Change.Tx(key.Key, c.current.Network)
+	carrier := key.Key
+	if carrier.IsZero() { // any key can carry a change, but the same one makes the same block when the command is repeated
+		carrier = sig.NewKey(key.Public())
+	}
+	tx := c.state.Change.Tx(carrier, c.current.Network)
 	h, err := c.draft(ctx, tip, unsealed, tx, key.Public())
 	if err != nil {
 		return nil, err
 	}
-	return append(unsealed, block.New(key.SignHeader(h), []*block.Tx{tx})), nil
+	signature, err := key.Sign(block.DomainHeader, h.Genesis, h.Bytes())
+	if err != nil {
+		return nil, err
+	}
+	return append(unsealed, block.New(block.SignedHeader{Header: h, Signature: signature}, []*block.Tx{tx})), nil
 }
 
 // draft returns the header of a closing block on top of unsealed blocks. Only a member with the chain can check these blocks against it,

@@ -9,6 +9,7 @@ cd "$(dirname "$0")/.."
 usage() {
 	cat <<'HELP'
 Usage: scripts/soak.sh --long
+       scripts/soak.sh --vulnerabilities
        scripts/soak.sh --ledger
        scripts/soak.sh --start DIR
        scripts/soak.sh --orderers
@@ -32,6 +33,10 @@ Usage: scripts/soak.sh --long
 
   --long        instead of a testnet: the tests named TestSoak…, which scripts/test.sh skips.
                 They measure large simulated networks, and take a few minutes
+  --vulnerabilities
+                instead of a testnet: govulncheck looks for known vulnerabilities in the code
+                that the programs call. It needs Go's vulnerability database: vuln.go.dev, or
+                the copy whose URL is in GOVULNDB. --long runs it too, if that can be reached
   --ledger      instead of a testnet: a process that appends to a ledger, and then a node
                 that starts and stops, are ended with SIGKILL 200 times, and nothing that
                 they acknowledged may be lost
@@ -147,6 +152,24 @@ simulate() {
 		exec go test -count=1 -v -run '^TestSoakLibraryKeepsItsBounds$' -timeout 24h ./testnet/events
 }
 
+database=${GOVULNDB:-https://vuln.go.dev}
+has_database() { curl --silent --fail --max-time 20 --output /dev/null "$database/index/db.json"; }
+
+vulnerabilities() {
+	has_database || {
+		echo "govulncheck has not run: curl cannot read $database/index/db.json. Set GOVULNDB to the URL of a copy, such as file:///srv/vulndb" >&2
+		return 1
+	}
+	go run golang.org/x/vuln/cmd/govulncheck@v1.1.4 -db "$database" ./...
+}
+
+long() {
+	local code=0
+	go test -count=1 -run '^TestSoak' -timeout 60m ./node ./p2p/... ./testnet/... || code=$?
+	if has_database; then vulnerabilities || code=$?; else echo "skipped govulncheck: $database cannot be reached"; fi
+	exit "$code"
+}
+
 # orderers kills real orderers, and plays many schedules in virtual time.
 orderers() {
 	local code=0
@@ -257,7 +280,8 @@ while (($#)); do
 		shift
 		;;
 	--kill) kills=true ;;
-	--long) alone "$@" && exec go test -count=1 -run '^TestSoak' -timeout 60m ./node ./p2p/... ./testnet/... ;;
+	--long) alone "$@" && long ;;
+	--vulnerabilities) alone "$@" && { vulnerabilities; exit; } ;;
 	--ledger) alone "$@" && GRAPEVINE_SOAK=1 exec go test -count=1 -v -run '^TestLargeKill|KilledAtAnyMoment' -timeout 60m ./ledger ./cmd/peer ;;
 	--orderers) alone "$@" && orderers ;;
 	--schedules)

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# The one definition of green. It needs Go, a C compiler (for the race detector), Python's
-# cryptography (for a client), Chromium and npm (for the page), which it installs where it
-# may, takes all else from go.mod, and runs every step even when one fails, so that one run
-# tells all there is to mend.
+# The one definition of green. It runs every step even when one fails, so that one run reports
+# all failures. Besides Go it needs a C compiler (for the race detector), Python, Node, Chromium,
+# OpenSSL and OpenSSH. As root it installs what is missing. Otherwise it reports what it has
+# skipped, which is a failure only if the variable CI is set.
 #
 # Tests named TestLarge… take much memory or are slowed too much by the race
 # detector (large bubbles, bursts): they run without it, in a step of their own. So do all
@@ -28,6 +28,9 @@ Runs every step, or the named ones:
   browser    the page that nodes serve, in Chromium, of a testnet under load
   demo       the demo in small: 4 peers, 300 lines
 Large and browser run at the same time as race, and demo at the same time as fuzz.
+
+What needs a missing program is skipped and listed at the end. If CI is set, that is a failure.
+For a quick check with Go alone, run go test -short ./...
 
 Example: scripts/test.sh format vet lint
 HELP
@@ -55,6 +58,9 @@ export GOFLAGS="${GOFLAGS-} -trimpath -ldflags=-w"
 
 # How long the tests of a package may take: it is to end those that hang, and not those on a slow or busy machine.
 hang=1h
+
+# The exit code of a step that has not run.
+skipped=77
 
 work=$(mktemp -d)
 trap 'rm -rf -- "$work"' EXIT
@@ -98,6 +104,9 @@ modules() {
 	go mod tidy -diff && go mod verify
 }
 
+# Records that a part of the tests does not run, and why.
+skip() { printf 'skipped %s\n' "$1" | tee -a "$work/skipped"; }
+
 # Installs packages, by their names in Debian, Alpine and Fedora.
 install_packages() (
 	flock 9 # two steps that run at the same time may both install something
@@ -132,7 +141,16 @@ cryptography() {
 		"$python" -c 'import cryptography' 2>/dev/null && return
 	done
 	echo 'the clients in Python need the package cryptography'
-	[[ $(id -u) != 0 ]] || install_packages python3-cryptography py3-cryptography python3-cryptography
+	install_packages python3-cryptography py3-cryptography python3-cryptography
+}
+
+# Installs the programs that tests start, and without which they skip themselves.
+test_programs() {
+	cryptography || skip 'the tests of Python programs: they need python3 with the package cryptography'
+	command -v node >/dev/null || install_packages nodejs nodejs nodejs || skip 'the tests of JavaScript programs: they need node'
+	command -v openssl >/dev/null || install_packages openssl openssl openssl || skip "the tests with OpenSSL's keys: they need openssl"
+	command -v ssh-agent >/dev/null || install_packages openssh-client openssh-client openssh-clients ||
+		skip "the tests with OpenSSH's keys: they need ssh-keygen and ssh-agent"
 }
 
 # Runs a command or function that gets less of the processors than tests in bubbles, which take longest and never wait.
@@ -161,10 +179,14 @@ race_flags() {
 # then ends by SIGSEGV or a CHECK of its own (golang/go#78156). A race is still found:
 # it is looked for in the order of events, not in what happens to coincide.
 race() {
-	compiler && cryptography || return
-	local flags in_bubbles others failed=0
-	mapfile -t flags < <(race_flags)
-	local test=(go test -vet=off -race "${flags[@]}" -shuffle=on -skip '^Test(Large|Soak)' -timeout "$hang")
+	local flags=() in_bubbles others failed=0
+	if compiler; then
+		mapfile -t flags < <(echo -race && race_flags)
+	else
+		skip 'the race detector: it needs a C compiler, such as gcc'
+		export CGO_ENABLED=0
+	fi
+	local test=(go test -vet=off "${flags[@]}" -shuffle=on -skip '^Test(Large|Soak)' -timeout "$hang")
 	mapfile -t in_bubbles < <(comm -12 <(raced) <(packages_where '^\s*"testing/synctest"$') | longest_first)
 	mapfile -t others < <(comm -13 <(printf '%s\n' "${in_bubbles[@]}" | sort) <(raced) | longest_first)
 	# Both at once, for many of the others wait for processes and disks.
@@ -244,9 +266,9 @@ browser() {
 	local chromium
 	chromium=$(a_chromium) || {
 		echo 'the page is looked at in Chromium; installing it'
-		install_packages chromium chromium chromium && chromium=$(a_chromium) || return
-	}
-	command -v npm >/dev/null || install_packages npm npm npm || return
+		install_packages chromium chromium chromium && chromium=$(a_chromium)
+	} || { skip 'the step browser: it needs Chromium' && return $skipped; }
+	command -v npm >/dev/null || install_packages npm npm npm || { skip 'the step browser: it needs npm' && return $skipped; }
 	(
 		cd "$work" && npm pack --silent --prefer-offline "axe-core@$axe" >/dev/null &&
 			echo "$axe_hash  axe-core-$axe.tgz" | sha512sum --check --quiet && tar -xzf "axe-core-$axe.tgz" package/axe.min.js
@@ -269,7 +291,7 @@ demo() {
 declare -A beside=([large]=race [browser]=race [demo]=fuzz) started=()
 
 summary='' red=0
-case " ${steps[*]} " in *' race '* | *' large '* | *' browser '*) programs ;; esac
+case " ${steps[*]} " in *' race '* | *' large '* | *' browser '*) test_programs && programs ;; esac
 for step in "${steps[@]}"; do
 	printf '\n== %s\n' "$step"
 	begun=$SECONDS
@@ -288,12 +310,20 @@ for step in "${steps[@]}"; do
 		code=$?
 		started[$step]=$$
 	fi
-	if ((code == 0)); then word=ok; else word=FAILED red=1; fi
+	case $code in
+	0) word=ok ;;
+	"$skipped") word=skipped ;;
+	*) word=FAILED red=1 ;;
+	esac
 	line=$(printf '%-10s %-7s %4d s' "$step" "$word" $((SECONDS - begun)))
 	printf -- '-- %s\n' "$line"
 	summary+="$line"$'\n'
 done
 printf '\n%s' "$summary"
+if [[ -s $work/skipped ]]; then
+	cat "$work/skipped"
+	[[ -z ${CI-} ]] || { echo 'CI is set, so nothing may be skipped' && red=1; }
+fi
 if ((red)); then
 	printf 'RED after %d s\n' "$SECONDS"
 	exit 1

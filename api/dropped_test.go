@@ -1,11 +1,14 @@
 package api
 
 import (
+	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/mempool"
 )
 
@@ -27,6 +30,34 @@ func TestDroppedTransactionHasAReason(t *testing.T) {
 	defer c.Close()
 	got, err := c.Tx(t.Context(), tx.ID())
 	if err != nil || got.Status != StatusUnknown || !strings.Contains(got.Reason, "max_tx_bytes was lowered to 400") {
+		t.Errorf("the answer is %v, %v", got, err)
+	}
+}
+
+// A client learns that its key has been removed from the writers: while it waits, and when it asks later.
+func TestRemovedWriterIsTold(t *testing.T) {
+	var rules atomic.Pointer[chain.Rules]
+	rules.Store(&chain.Rules{})
+	pool, err := mempool.Open(mempool.Config{CurrentWriters: func() mempool.Writers { return rules.Load() }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := newWorld(t, func(c *Config) {
+		c.Pool = pool
+		c.Submit = func(_ context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
+			verdicts, err := pool.Submit(time.Now(), txs)
+			rules.Store(&chain.Rules{WritersOnly: true})
+			pool.Committed(time.Now(), 1, nil)
+			return verdicts, err
+		}
+	})
+	c, tx := Dial(w.server.Addr()), w.tx("too late")
+	defer c.Close()
+	verdicts, err := c.WithWait(time.Minute).Submit(t.Context(), tx)
+	if err != nil || verdicts[0].Status != StatusRefused || verdicts[0].Code != "not_writer" || verdicts[0].Retry {
+		t.Errorf("the verdicts are %v, %v", verdicts, err)
+	}
+	if got, err := c.Tx(t.Context(), tx.ID()); err != nil || got.Status != StatusUnknown || got.Code != "not_writer" {
 		t.Errorf("the answer is %v, %v", got, err)
 	}
 }

@@ -96,10 +96,6 @@ func (n *node) change(height uint64) (*apipb.RulesChange, error) {
 }
 
 func rulesView(r *chain.Rules, from uint64) *apipb.Rules {
-	admission := "open"
-	if r.Permissioned {
-		admission = "list"
-	}
 	return &apipb.Rules{
 		Number:                 r.Number,
 		From:                   from,
@@ -108,12 +104,22 @@ func rulesView(r *chain.Rules, from uint64) *apipb.Rules {
 		OrdererThreshold:       uint32(r.Threshold),
 		Administrators:         peerIDs(r.Administrators),
 		AdministratorThreshold: uint32(r.AdministratorThreshold),
-		Admission:              admission,
+		Admission:              accessView(r.Permissioned),
 		Members:                peerIDs(r.Members),
 		Excluded:               peerIDs(r.Excluded),
 		Limits:                 limitsView(r.Limits),
 		Ordering:               orderingView(r),
+		WriteAccess:            accessView(r.WritersOnly),
+		Writers:                peerIDs(r.Writers.Keys()),
 	}
+}
+
+// accessView returns the value of admission or of write_access.
+func accessView(listedOnly bool) string {
+	if listedOnly {
+		return "list"
+	}
+	return "open"
 }
 
 // orderingView returns the name of the ordering protocol, as in a genesis.
@@ -137,7 +143,7 @@ func peerIDs(keys []block.PublicKey) []string {
 
 // rulesCost returns the maximum memory for an answer with rules, and with changes whose transactions have a size.
 func rulesCost(r *chain.Rules, changeBytes int) int {
-	keys := len(r.Orderers) + len(r.Administrators) + len(r.Members) + len(r.Excluded)
+	keys := len(r.Orderers) + len(r.Administrators) + len(r.Members) + len(r.Excluded) + r.Writers.Len()
 	return minAnswerCost + keys*peerIDCost + changeBytes*changeByteCost
 }
 

@@ -9,6 +9,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/ledger"
+	"grapevine/mempool"
 )
 
 const (
@@ -51,8 +52,9 @@ func (n *node) startWait(ctx context.Context, nanoseconds int64) (_ context.Cont
 	return ctx, func() { stopAfterFunc(); cancel(); slot.release() }, nil
 }
 
-// awaitVerdicts waits for each transaction that was not refused, and updates its verdict, verdicts[indexes[i]], if it is committed. It
-// turns no verdict into a refusal, since another peer may still commit a transaction that this one has dropped.
+// awaitVerdicts waits for each transaction that was not refused, and updates its verdict, verdicts[indexes[i]], if it is committed. The
+// verdict becomes a refusal only if the sender has been removed from the writers. Another peer may still commit a transaction that this
+// one has dropped for another reason.
 func (n *node) awaitVerdicts(ctx context.Context, txs []*block.Tx, indexes []int, verdicts []*apipb.TxVerdict) error {
 	for i, t := range txs {
 		v := verdicts[indexes[i]]
@@ -65,6 +67,8 @@ func (n *node) awaitVerdicts(ctx context.Context, txs []*block.Tx, indexes []int
 		}
 		if place.Height > 0 {
 			v.Status, v.Height, v.Index = StatusCommitted, place.Height, uint32(place.Index)
+		} else if reason := n.cfg.Pool.Dropped(t.ID()); errors.Is(reason, block.ErrNotWriter) {
+			verdicts[indexes[i]] = verdictView(t, mempool.Verdict{Status: mempool.Refused, Err: reason})
 		}
 	}
 	return nil

@@ -21,7 +21,8 @@
 //	    54     n  payload
 //	  54+n    64  signature over DomainTx ‖ genesis ID ‖ bytes 0 … 54+n
 //
-// The transaction ID is the SHA-256 of all of these bytes. Only kind 0 is for applications. A marker
+// The transaction ID is the SHA-256 of all of these bytes. Only kind 0 is for applications. If the
+// network's rules have a list of writers, it is valid only if its sender is in the list. A marker
 // has no payload, and is valid only if its sender is an orderer of BFT.
 //
 // Header. In networks whose rules can change it has version 3 and 263 bytes. In other networks

@@ -92,6 +92,9 @@ var (
 	ErrUnsupported = errors.New("unsupported")
 )
 
+// ErrNotWriter is matched if a network's rules have a list of writers, and the sender of a transaction is not in it.
+var ErrNotWriter = errors.New("the sender is not a writer")
+
 // DecodeTx decodes a transaction from all of b, which must not be modified afterwards.
 func DecodeTx(b []byte) (*Tx, error) {
 	t, rest, err := DecodeTxPrefix(b)

@@ -19,22 +19,17 @@ var ErrOutdated = errors.New("a change of other rules")
 // CheckTx returns an error if the block at a height must not include a transaction. It verifies no signatures, and does not try the
 // steps of the administrators' changes, which can take long: see VerifyTxs.
 func (r *Rules) CheckTx(t *block.Tx, height uint64) error {
-	if err := errors.Join(t.Check(r.Limits), t.CheckExpiry(height, r.Limits), r.checkMarker(t)); err != nil || t.Kind != block.KindConfig {
+	if err := errors.Join(t.Check(r.Limits), t.CheckExpiry(height, r.Limits)); err != nil {
 		return err
+	}
+	if t.Kind != block.KindConfig {
+		return r.CheckSender(t)
 	}
 	c, err := r.decodeChange(t)
 	if err == nil && c.Change.isRenewal() { // an honest neighbour may have sent it before it received the last renewal
 		_, err = r.Preview(&c.Change)
 	}
 	return err
-}
-
-// checkMarker returns an error if a transaction is a marker, and its sender is not an orderer of BFT.
-func (r *Rules) checkMarker(t *block.Tx) error {
-	if t.Kind == block.KindMarker && !(r.BFT && r.IsOrderer(t.Sender)) {
-		return fmt.Errorf("transaction %s: %w: it is a marker, and its sender is not an orderer of BFT", t.ID().Short(), block.ErrMalformed)
-	}
-	return nil
 }
 
 // VerifyTxs verifies the signatures of transactions, and for configuration transactions also the signatures of the
@@ -196,9 +191,12 @@ func (r *Rules) noteRenewal(before *Rules, blockTime int64) error {
 	return nil
 }
 
-// keyList returns the list that an action changes, and whether the action adds the key to it.
-func (r *Rules) keyList(a Action) (list *[]block.PublicKey, add bool) {
+// keyList returns the list that a step with a key changes, and whether the step adds the key to it. Of the writers it returns a bucket.
+func (r *Rules) keyList(s *Step) (list *[]block.PublicKey, add bool) {
+	a := s.Action
 	switch a {
+	case AddWriter, RemoveWriter:
+		return &r.Writers.buckets[s.Key[0]], a == AddWriter
 	case AddMember, RemoveMember:
 		return &r.Members, a == AddMember
 	case Exclude, Readmit:
@@ -212,9 +210,12 @@ func (r *Rules) keyList(a Action) (list *[]block.PublicKey, add bool) {
 // copyLists copies each list that the steps change, once, since a change can have thousands of steps. Rules share the other
 // lists with the rules before them.
 func (r *Rules) copyLists(steps []Step) {
+	if slices.ContainsFunc(steps, func(s Step) bool { return s.Action == AddWriter || s.Action == RemoveWriter }) {
+		r.Writers = r.Writers.shallowCopy()
+	}
 	copied := map[*[]block.PublicKey]bool{}
 	for _, s := range steps {
-		if list, _ := r.keyList(s.Action); s.Action.hasKey() && !copied[list] {
+		if list, _ := r.keyList(&s); s.Action.hasKey() && !copied[list] {
 			*list, copied[list] = slices.Clone(*list), true
 		}
 	}
@@ -226,7 +227,7 @@ func (r *Rules) apply(s *Step) error {
 		return errors.New("a new life of an orderer must be the only step")
 	}
 	if s.Action.hasKey() {
-		list, add := r.keyList(s.Action)
+		list, add := r.keyList(s)
 		at, found := slices.BinarySearchFunc(*list, s.Key, compareKeys)
 		switch {
 		case add && found:
@@ -240,6 +241,11 @@ func (r *Rules) apply(s *Step) error {
 		}
 		return nil
 	}
+	return r.set(s)
+}
+
+// set changes the rules by a step with a value.
+func (r *Rules) set(s *Step) error {
 	if s.Value > 1<<31 {
 		return errors.New("the value is too large")
 	}
@@ -249,6 +255,11 @@ func (r *Rules) apply(s *Step) error {
 			return fmt.Errorf("want %d or %d", AdmitAll, AdmitMembers)
 		}
 		r.Permissioned = value == AdmitMembers
+	case SetWriteAccess:
+		if value != WriteAll && value != WriteListed {
+			return fmt.Errorf("want %d or %d", WriteAll, WriteListed)
+		}
+		r.WritersOnly = value == WriteListed
 	case SetOrdererThreshold:
 		r.Threshold = value
 	case SetAdministratorThreshold:
@@ -293,6 +304,9 @@ func (r *Rules) validate(before *Rules) error {
 	}
 	if n := len(r.Orderers); r.BFT && n > 0 && r.Threshold != block.Quorum(n) {
 		return fmt.Errorf("%d of %d orderers must sign: with BFT want %d, the quorum", r.Threshold, n, block.Quorum(n))
+	}
+	if n := r.Writers.Len(); n > genesis.MaxWriters {
+		return fmt.Errorf("the list of writers has %d keys: want at most %d", n, genesis.MaxWriters)
 	}
 	for _, key := range r.Orderers {
 		if contains(r.Excluded, key) {

@@ -49,6 +49,8 @@ const (
 	RemoveOrderer       Action = 6
 	AddAdministrator    Action = 7
 	RemoveAdministrator Action = 8
+	AddWriter           Action = 9 // to Rules.Writers
+	RemoveWriter        Action = 10
 )
 
 // The actions with a value.
@@ -62,6 +64,7 @@ const (
 	SetMaxLifetime            Action = 0x47
 	SetHeaderVersion          Action = 0x48 // from version 1 or 2 to block.HeaderVersion3
 	SetOrdering               Action = 0x49 // OrderByBFT: see Rules.BFT
+	SetWriteAccess            Action = 0x4a // WriteAll or WriteListed: see Rules.WritersOnly
 )
 
 // OrderByBFT is the only value of SetOrdering: a network does not return to Raft.
@@ -78,11 +81,17 @@ const (
 	AdmitMembers = 1
 )
 
+// The values of SetWriteAccess.
+const (
+	WriteAll    = 0
+	WriteListed = 1
+)
+
 const changeVersion = 1
 
-func (a Action) hasKey() bool { return a >= AddMember && a <= RemoveAdministrator || a == RenewOrderer }
+func (a Action) hasKey() bool { return a >= AddMember && a <= RemoveWriter || a == RenewOrderer }
 func (a Action) hasValue() bool {
-	return a >= SetAdmission && a <= SetOrdering || a == RenewOrderer
+	return a >= SetAdmission && a <= SetWriteAccess || a == RenewOrderer
 }
 
 // operandSize returns the size of the operands of an action in bytes, or 0 if the action is unknown.
@@ -112,6 +121,7 @@ var actionNames = map[Action]string{
 	AddMember: "add member", RemoveMember: "remove member", Exclude: "exclude", Readmit: "readmit",
 	AddOrderer: "add orderer", RemoveOrderer: "remove orderer",
 	AddAdministrator: "add administrator", RemoveAdministrator: "remove administrator",
+	AddWriter: "add writer", RemoveWriter: "remove writer", SetWriteAccess: "set write_access",
 	SetAdmission: "set admission", SetOrdererThreshold: "set orderer_threshold", SetAdministratorThreshold: "set administrator_threshold",
 	SetMaxTxBytes: "set max_tx_bytes", SetMaxBodyBytes: "set max_body_bytes", SetMaxBlockTxs: "set max_block_txs", SetMaxLifetime: "set max_lifetime",
 	SetHeaderVersion: "set header_version", SetOrdering: "set ordering", RenewOrderer: "renew orderer",
@@ -125,9 +135,9 @@ func (s Step) Operand() string {
 	switch {
 	case s.Action.hasKey():
 		return genesis.PeerID(s.Key)
-	case s.Action == SetAdmission && s.Value == AdmitAll:
+	case s.Action == SetAdmission && s.Value == AdmitAll, s.Action == SetWriteAccess && s.Value == WriteAll:
 		return "open"
-	case s.Action == SetAdmission && s.Value == AdmitMembers:
+	case s.Action == SetAdmission && s.Value == AdmitMembers, s.Action == SetWriteAccess && s.Value == WriteListed:
 		return "list"
 	case s.Action == SetOrdering && s.Value == OrderByBFT:
 		return "bft"

@@ -33,7 +33,8 @@ type Checked struct {
 }
 
 // Check checks a block without the blocks below it: the header belongs to this network, is signed by one of its
-// orderers, and commits to the body. The block is within the limits, and all signatures are valid.
+// orderers, and commits to the body. The block is within the limits, the rules allow its senders, and all signatures
+// are valid.
 //
 // ErrHeader and block.ErrRoot are the fault of the peer that sent the block. All other errors are the fault of the
 // producer, which has signed an invalid block.
@@ -46,13 +47,8 @@ func (r *Rules) check(b *block.Block, s *block.Seal, verified Verified) (*Checke
 	if err := r.checkHeader(&b.SignedHeader, s, verified.Header); err != nil {
 		return nil, err
 	}
-	if err := b.Check(r.Network, r.Limits); err != nil {
+	if err := r.checkBody(b); err != nil {
 		return nil, err
-	}
-	for _, t := range b.Txs {
-		if err := r.checkMarker(t); err != nil {
-			return nil, fmt.Errorf("block %s: %w", b.ID().Short(), err)
-		}
 	}
 	txs := b.Txs
 	if verified.Tx != nil {
@@ -72,6 +68,19 @@ func (r *Rules) check(b *block.Block, s *block.Seal, verified Verified) (*Checke
 		}
 	}
 	return &Checked{Block: b, rules: r}, nil
+}
+
+// checkBody does all checks of a block's transactions that need no signatures.
+func (r *Rules) checkBody(b *block.Block) error {
+	if err := b.Check(r.Network, r.Limits); err != nil {
+		return err
+	}
+	for _, t := range b.Txs {
+		if err := r.CheckSender(t); err != nil {
+			return fmt.Errorf("block %s: %w", b.ID().Short(), err)
+		}
+	}
+	return nil
 }
 
 // CheckHeader returns ErrHeader if no orderer of this network has signed the header, or if the header exceeds the

@@ -5,11 +5,12 @@
 //	            limits    header, producer,            parent, time,
 //	            orderers  body, signatures             no transaction twice
 //	            members
+//	            writers
 //
 // Every block is checked by Rules.Check, whether it was rebuilt from the pool or from shards, fetched by catch-up,
 // drafted by this node, or read from a disk. Only the result, a Checked, can be committed.
 //
-// No other package keeps copies of limits, orderers or members. State.Rules returns them for the next block, and
+// No other package keeps copies of limits, orderers, members or writers. State.Rules returns them for the next block, and
 // State.RulesAt for any height. Whether a block is valid depends only on the chain, never on the program's version.
 // If two releases disagreed about a block, their nodes would halt.
 //

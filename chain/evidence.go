@@ -223,7 +223,7 @@ func (e *Evidence) verifyMalformedPart(r *Rules) error {
 		if _, err := h.DecodeList(e.Coded); err != nil {
 			return nil
 		}
-	} else if txs, err := h.DecodePaddedBody(e.Coded); err != nil || block.New(e.First, txs).Check(r.Network, r.Limits) != nil {
+	} else if txs, err := h.DecodePaddedBody(e.Coded); err != nil || r.checkBody(block.New(e.First, txs)) != nil {
 		return nil
 	}
 	return fmt.Errorf("evidence: the block at height %d breaks no rule", h.Height)

@@ -35,6 +35,9 @@ type Rules struct {
 	Members      []block.PublicKey
 	// Excluded are keys that may not participate, even if Permissioned is false.
 	Excluded []block.PublicKey
+	// WritersOnly restricts the senders of payload transactions to Writers. Without it Writers has no effect.
+	WritersOnly bool
+	Writers     KeySet
 	// Limits are the maximum sizes of transactions and blocks.
 	Limits block.Limits
 }
@@ -50,6 +53,8 @@ func FromGenesis(g *genesis.Genesis) *Rules {
 		AdministratorThreshold: g.Administrators.Threshold,
 		Permissioned:           g.Admission.Type == "list",
 		Members:                keysOf(g.Admission.Peers),
+		WritersOnly:            len(g.Writers) > 0,
+		Writers:                NewKeySet(keysOf(g.Writers)...),
 		Limits:                 g.BlockLimits(),
 	}
 	if !r.Amendable() {

@@ -177,7 +177,11 @@ func (in *Intake) checkStateless(txs []*block.Tx) *candidates {
 	}
 	state := in.Ledger.State()
 	s.refuseIf(func(i int) error {
-		if err := checkTx(state, txs[i]); err != nil {
+		err := checkTx(state, txs[i])
+		if errors.Is(err, block.ErrNotWriter) && in.Driver.isCatchingUp(CatchupGap) {
+			return refusal.With(refusal.CatchingUp, fmt.Errorf("transaction %s: its sender is not a writer at height %d, and this peer lacks later blocks, which may add it: submit the same bytes again later, or to another peer", txs[i].ID().Short(), state.Tip.Height+1))
+		}
+		if err != nil {
 			return err
 		}
 		return in.Driver.checkUncommitted(txs[i])
@@ -190,7 +194,7 @@ func (in *Intake) checkStateless(txs []*block.Tx) *candidates {
 func checkTx(state *chain.State, t *block.Tx) error {
 	rules, next := state.Rules(), state.Tip.Height+1
 	err := rules.CheckTx(t, next)
-	if err != nil && t.Kind == block.KindPayload && t.Expiry > next && t.Check(rules.Limits) == nil {
+	if errors.Is(err, block.ErrMalformed) && t.Kind == block.KindPayload && t.Expiry > next && t.Check(rules.Limits) == nil {
 		return fmt.Errorf("transaction %s: %w: expiry height %d is %d ahead of %d, the network's limit is %d",
 			t.ID().Short(), mempool.ErrEarly, t.Expiry, t.Expiry-next, next, rules.Limits.MaxLifetime)
 	}

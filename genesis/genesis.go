@@ -1,5 +1,5 @@
 // Package genesis reads and writes the genesis file, which defines a network: its chain ID, its
-// orderers, its administrators, the admitted peers, and the limits of transactions and blocks. The SHA-256 of the file
+// orderers, its administrators, the admitted peers, the writers, and the limits of transactions and blocks. The SHA-256 of the file
 // identifies the network. So two peers whose files differ in a single space are in different
 // networks.
 //
@@ -22,7 +22,7 @@ import (
 
 // Genesis is the definition of a network.
 type Genesis struct {
-	// Version is the version of the file format. It is 2 if there are administrators, and 1 otherwise.
+	// Version is the version of the file format. It is 3 if there are writers, 2 if there are only administrators, and 1 otherwise.
 	Version int `json:"version"`
 	// ChainID is the name of the network, for display.
 	ChainID string `json:"chain_id"`
@@ -32,6 +32,8 @@ type Genesis struct {
 	Administrators Administrators `json:"administrators,omitzero"`
 	// Admission defines which peers may connect.
 	Admission Admission `json:"admission"`
+	// Writers are the only keys that may send payload transactions, written like peer IDs. Without them every key may.
+	Writers []string `json:"writers,omitempty"`
 	// Coding is the erasure code for large bodies, to which headers commit: 1 is Reed–Solomon.
 	// The default is 0, which means none.
 	Coding int `json:"coding,omitempty"`
@@ -45,7 +47,7 @@ type Genesis struct {
 
 // Ordering defines the ordering service.
 type Ordering struct {
-	// Type is the type of the ordering service: "solo" for one orderer, and "bft" or "raft" for several. These two need version 2.
+	// Type is the type of the ordering service: "solo" for one orderer, and "bft" or "raft" for several. These two need version 2 or 3.
 	Type string `json:"type"`
 	// Orderer is the peer ID of the only orderer.
 	Orderer string `json:"orderer,omitempty"`
@@ -140,7 +142,10 @@ const (
 	maxCoding   = ReedSolomon
 )
 
-// MaxFileSize is the maximum size of a genesis file. A list of 10,000 admitted peers takes about 600 KiB.
+// MaxWriters is the maximum number of writers. One change can replace all of them.
+const MaxWriters = 10_000
+
+// MaxFileSize is the maximum size of a genesis file. A list of 10,000 admitted peers or writers takes about 600 KiB.
 const MaxFileSize = 1 << 20
 
 var chainID = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
@@ -185,9 +190,15 @@ func New(g Genesis) (*Genesis, error) {
 	if len(g.Administrators.Keys) > 0 {
 		g.Version = 2
 	}
+	if len(g.Writers) > 0 {
+		g.Version = 3
+	}
 	raw, err := json.MarshalIndent(g, "", "  ")
 	if err != nil {
 		return nil, fmt.Errorf("writing genesis: %w", err)
+	}
+	if len(raw) >= MaxFileSize {
+		return nil, fmt.Errorf("its %d peers and %d writers take %d bytes, want at most %d: list fewer, and add the others later with peer chain propose", len(g.Admission.Peers), len(g.Writers), len(raw)+1, MaxFileSize)
 	}
 	return Parse(append(raw, '\n'))
 }
@@ -222,13 +233,16 @@ func orDefault[T int | uint64](v, defaultValue T) T {
 }
 
 func (g *Genesis) validate() error {
-	if g.Version != 1 && g.Version != 2 {
-		return fmt.Errorf("version is %d: this software reads versions 1 and 2", g.Version)
+	if g.Version < 1 || g.Version > 3 {
+		return fmt.Errorf("version is %d: this software reads versions 1 to 3", g.Version)
 	}
 	if !chainID.MatchString(g.ChainID) {
 		return fmt.Errorf("chain_id %q: want 1 to 63 of a-z, 0-9, '.', '_' and '-', beginning with a letter or digit", g.ChainID)
 	}
 	if err := g.Ordering.validate(g.Version); err != nil {
+		return err
+	}
+	if err := g.validateWriters(); err != nil {
 		return err
 	}
 	if err := g.Administrators.validate(g.Version); err != nil {
@@ -293,6 +307,20 @@ func (a Admission) validate() error {
 		return fmt.Errorf("admission.type is %q: want \"open\" or \"list\"", a.Type)
 	}
 	return checkIDs("admission.peers", a.Peers)
+}
+
+func (g *Genesis) validateWriters() error {
+	switch n := len(g.Writers); {
+	case g.Version < 3 && g.Writers != nil:
+		return fmt.Errorf("writers need version 3 of the file, and version is %d", g.Version)
+	case g.Version < 3:
+		return nil
+	case n == 0 || n > MaxWriters:
+		return fmt.Errorf("writers names %d: want 1 to %d; a file of version 2 without the key lets everybody write", n, MaxWriters)
+	case len(g.Administrators.Keys) == 0:
+		return errors.New("writers need administrators, who can remove a leaked key: name some")
+	}
+	return checkIDs("writers", g.Writers)
 }
 
 // checkIDs returns an error if a list contains an invalid ID or a duplicate. Key is the path of the list in the file.

@@ -12,7 +12,7 @@ import (
 
 // fileKeys has the allowed keys of each object in the file, by the path of the object.
 var fileKeys = map[string][]string{
-	"":               {"version", "chain_id", "ordering", "administrators", "admission", "coding", "limits"},
+	"":               {"version", "chain_id", "ordering", "administrators", "admission", "writers", "coding", "limits"},
 	"ordering":       {"type", "orderer", "orderers", "threshold"},
 	"administrators": {"keys", "threshold"},
 	"admission":      {"type", "peers"},
@@ -21,7 +21,7 @@ var fileKeys = map[string][]string{
 
 // isList reports whether the value of the key with a path is a list. All lists contain strings.
 func isList(path string) bool {
-	return path == "admission.peers" || path == "administrators.keys" || path == "ordering.orderers"
+	return path == "admission.peers" || path == "administrators.keys" || path == "ordering.orderers" || path == "writers"
 }
 
 // explainJSONError adds the line or the key to an error of package encoding/json.

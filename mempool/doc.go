@@ -3,7 +3,8 @@
 // Transactions arrive in two ways. Submit adds transactions of this node's clients. It returns
 // Accepted only after the transaction is durable in the node's journal. From then on the
 // transaction stays in the pool, even across a kill -9, until a block includes it, its expiry
-// height has passed, or a block lowers a limit that it then exceeds. Offer adds transactions from gossip. They are not journalled, since the node
+// height has passed, a block lowers a limit that it then exceeds, or a block removes its sender from the writers.
+// Offer adds transactions from gossip. They are not journalled, since the node
 // that has acknowledged them has them in its own journal.
 //
 //	Submit ─ neither in the pool nor in the ledger ─ space reserved ─ in the journal, synced ─ available, Accepted

@@ -20,11 +20,14 @@ type limitWatch struct {
 	dropped map[block.ID]error
 }
 
-// Dropped returns why an acknowledged transaction has left the pool after a limit was lowered. It returns nil for all other
-// transactions. The pool remembers only those of the last change that has dropped any.
+// Dropped returns why a transaction has left the pool after a change of the rules, or nil. The pool remembers the last 131,072
+// transactions of removed writers, and the acknowledged ones of the last lowered limit that has dropped any.
 func (p *Pool) Dropped(id block.ID) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.writers.dropped.has(id) {
+		return errWriterRemoved
+	}
 	return p.limits.dropped[id]
 }
 

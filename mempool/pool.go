@@ -27,6 +27,9 @@ type Config struct {
 	// CurrentLimits returns the limits for the next block, for networks in which blocks can change them. Nil means
 	// that Limits always applies.
 	CurrentLimits func() block.Limits
+	// CurrentWriters returns who may write to the next block. The result must be comparable, and equal to the last one until a block
+	// changes the rules. Nil means that everybody may write.
+	CurrentWriters func() Writers
 	// TipTime returns the time of the ledger's last block. The pool needs it to drop transactions that exceed a lowered limit. Nil
 	// means that they stay until they expire.
 	TipTime func() time.Time
@@ -99,6 +102,9 @@ func (c Config) withDefaults() Config {
 		limits := c.Limits
 		c.CurrentLimits = func() block.Limits { return limits }
 	}
+	if c.CurrentWriters == nil {
+		c.CurrentWriters = func() Writers { return everybody{} }
+	}
 	if c.CheckConfig == nil {
 		c.CheckConfig = func(*block.Tx) error { return nil }
 	}
@@ -114,7 +120,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Errors that Verdict.Err may match, besides block.ErrExpired and block.ErrTooLarge.
+// Errors that Verdict.Err may match, besides block.ErrExpired, block.ErrTooLarge and block.ErrNotWriter.
 var (
 	ErrFull       = errors.New("the pool is full")
 	ErrSenderFull = errors.New("the sender has too many transactions in the pool")
@@ -153,7 +159,7 @@ func (s Status) String() string {
 // Verdict is the result of Submit or Offer for one transaction.
 type Verdict struct {
 	Status Status
-	Err    error // reason for Refused; matches ErrFull, ErrSenderFull, ErrEarly, block.ErrExpired, block.ErrTooLarge, ErrJournal, or an error of the ledger
+	Err    error // reason for Refused; matches ErrFull, ErrSenderFull, ErrEarly, block.ErrExpired, block.ErrTooLarge, block.ErrNotWriter, ErrJournal, or an error of the ledger
 }
 
 func refused(err error) Verdict { return Verdict{Status: Refused, Err: err} }
@@ -163,7 +169,7 @@ type Stats struct {
 	Accepted  uint64        // transactions that became available, from clients and gossip
 	Refused   uint64        // verdicts with status Refused
 	Committed uint64        // transactions that were removed because a block includes them
-	Expired   uint64        // transactions that were removed because their expiry height has passed, or a limit was lowered
+	Expired   uint64        // transactions that were removed because their expiry height has passed, or the rules have changed
 	Waited    time.Duration // total time that the Committed transactions were in the pool
 }
 
@@ -185,6 +191,7 @@ type Pool struct {
 	changed chan struct{}      // closed at the next change; nil: Changed was not called since the last change
 	freed   map[*segment]int64 // bytes per segment that are no longer live, and not yet reported to the journal
 	limits  limitWatch
+	writers writerWatch
 	stats   Stats
 	local   LocalBytes
 }
@@ -315,13 +322,14 @@ func (p *Pool) Wanted(limit int) []block.ID {
 	return p.wanted.take(min(limit, p.cfg.MaxTxs-len(p.table.entries)))
 }
 
-// Committed removes a block's transactions, all expired transactions, transactions that exceed a lowered limit, and
-// configuration transactions that are no longer valid from the pool. It also deletes segments of the journal that are no longer
+// Committed removes a block's transactions, all expired transactions, transactions that exceed a lowered limit or whose
+// sender is no longer a writer, and configuration transactions that are no longer valid from the pool. It also deletes segments of the journal that are no longer
 // needed. The ledger must already have the block. The pool does not accept the block's
 // transactions again: it stores the IDs of recent ones, and asks the ledger for older ones.
 func (p *Pool) Committed(now time.Time, height uint64, txs []*block.Tx) {
 	freed, expiredLocal, droppedLocal := p.commit(now, height, txs)
 	p.compactJournal(freed)
+	p.DropNonWriters()
 	p.logDropped(droppedLocal, height)
 	if expiredLocal > 0 {
 		p.cfg.Logger.Warn("acknowledged transactions have expired", "count", expiredLocal, "height", height)

@@ -25,11 +25,12 @@ func Open(cfg Config) (*Pool, error) { return open(cfg, nil) }
 func open(cfg Config, steps durable.Steps) (*Pool, error) {
 	cfg = cfg.withDefaults()
 	p := &Pool{
-		cfg:    cfg,
-		table:  newTxTable(cfg),
-		recent: newIDSet(maxRecent),
-		wanted: newIDSet(cfg.MaxWanted),
-		freed:  make(map[*segment]int64),
+		cfg:     cfg,
+		table:   newTxTable(cfg),
+		recent:  newIDSet(maxRecent),
+		wanted:  newIDSet(cfg.MaxWanted),
+		writers: writerWatch{dropped: newIDSet(maxDropped)},
+		freed:   make(map[*segment]int64),
 	}
 	if cfg.Journal == "" {
 		return p, nil

@@ -50,7 +50,10 @@ func (p *Pool) OldestEligible(height uint64) time.Time {
 // selectionAt returns an empty selection that is within the network's limits.
 func (p *Pool) selectionAt(height uint64) selection {
 	limits := p.cfg.CurrentLimits()
-	return selection{height: height, maxLifetime: limits.MaxLifetime, maxTxBytes: limits.MaxTxBytes, absoluteBytes: limits.MaxTxBytes, checkMarker: p.cfg.CheckConfig}
+	return selection{
+		height: height, maxLifetime: limits.MaxLifetime, maxTxBytes: limits.MaxTxBytes, absoluteBytes: limits.MaxTxBytes,
+		checkMarker: p.cfg.CheckConfig, writers: p.cfg.CurrentWriters(),
+	}
 }
 
 // selection is the state of one call of Select.
@@ -63,6 +66,7 @@ type selection struct {
 	absoluteBytes  int       // argument of Select
 	by             time.Time // argument of Select
 	checkMarker    func(*block.Tx) error
+	writers        Writers
 	txs            []*block.Tx
 	bytes          int // total size of txs
 }
@@ -145,7 +149,7 @@ func (s *selection) takeNext(e *entry) *entry {
 
 // isValid reports whether a block at this height may include t among others.
 func (s *selection) isValid(t *block.Tx) bool {
-	if t.Kind == block.KindMarker && s.checkMarker(t) != nil {
+	if t.Kind == block.KindMarker && s.checkMarker(t) != nil || t.Kind == block.KindPayload && !s.writers.MayWrite(t.Sender) {
 		return false
 	}
 	expiryValid := t.Expiry >= s.height && t.Expiry-s.height <= s.maxLifetime

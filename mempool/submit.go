@@ -1,6 +1,7 @@
 package mempool
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -287,7 +288,7 @@ func (p *Pool) finishWrite(e *entry, b *batch) {
 		}
 	}
 	if !e.isRemoved() && !e.isAvailable() {
-		if err := p.table.checkExpired(e.tx); err != nil {
+		if err := cmp.Or(p.table.checkExpired(e.tx), p.table.checkWriter(e.tx)); err != nil {
 			p.table.remove(e)
 			p.recordRemoval(e, refused(err))
 		}
@@ -307,6 +308,7 @@ func (p *Pool) finishWrite(e *entry, b *batch) {
 func (p *Pool) makeAvailable(e *entry) {
 	p.table.makeAvailable(e)
 	p.wanted.remove(e.tx.ID())
+	p.writers.dropped.remove(e.tx.ID())
 	p.notify()
 }
 

@@ -122,11 +122,14 @@ func (s *txTable) admitMarker(t *block.Tx) error {
 	return nil
 }
 
-// admit returns an error if there is no room for a transaction, or if its expiry height does not allow the next block to
-// include it.
+// admit returns an error if there is no room for a transaction, or if its expiry height or its sender does not allow the next
+// block to include it.
 func (s *txTable) admit(t *block.Tx, from string) error {
 	limits := s.cfg.CurrentLimits()
 	if err := s.checkExpired(t); err != nil {
+		return err
+	}
+	if err := s.checkWriter(t); err != nil { // the writer was removed since the caller's check
 		return err
 	}
 	switch next := s.height + 1; {

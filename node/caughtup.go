@@ -145,6 +145,7 @@ func (n *Node) reportProgress(ctx context.Context) error {
 			if wasBehind {
 				n.cfg.Logger.Info("caught up", "height", tip, "took", now.Sub(n.started).Round(time.Millisecond))
 			}
+			n.pool.DropNonWriters() // on an idle network no block would cause that
 			<-ctx.Done()
 			return nil
 		}

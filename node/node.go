@@ -125,19 +125,20 @@ func (n *Node) openLedger() error {
 
 func (n *Node) openPool() error {
 	p, err := mempool.Open(mempool.Config{
-		Genesis:       n.cfg.Genesis.ID(),
-		CurrentLimits: func() block.Limits { return n.rules().Limits },
-		TipTime:       func() time.Time { return time.Unix(0, n.ledger.Tip().TimeNano) },
-		TipHeight:     func() uint64 { return n.ledger.Tip().Height },
-		CaughtUp:      func() bool { return n.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height },
-		CheckConfig:   n.checkConfig,
-		Height:        n.ledger.Tip().Height,
-		Journal:       n.path(journalDir),
-		MaxTxs:        n.cfg.PoolMaxTxs,
-		MaxBytes:      n.cfg.PoolMaxBytes,
-		MaxPerSender:  n.cfg.PoolMaxPerSender,
-		TxCommitted:   n.ledger.Committed,
-		Logger:        n.cfg.Logger,
+		Genesis:        n.cfg.Genesis.ID(),
+		CurrentLimits:  func() block.Limits { return n.rules().Limits },
+		CurrentWriters: func() mempool.Writers { return n.rules() },
+		TipTime:        func() time.Time { return time.Unix(0, n.ledger.Tip().TimeNano) },
+		TipHeight:      func() uint64 { return n.ledger.Tip().Height },
+		CaughtUp:       func() bool { return n.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height },
+		CheckConfig:    n.checkConfig,
+		Height:         n.ledger.Tip().Height,
+		Journal:        n.path(journalDir),
+		MaxTxs:         n.cfg.PoolMaxTxs,
+		MaxBytes:       n.cfg.PoolMaxBytes,
+		MaxPerSender:   n.cfg.PoolMaxPerSender,
+		TxCommitted:    n.ledger.Committed,
+		Logger:         n.cfg.Logger,
 	})
 	if err != nil {
 		return err

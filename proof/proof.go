@@ -1,6 +1,7 @@
 package proof
 
 import (
+	"errors"
 	"fmt"
 
 	"grapevine/block"
@@ -104,6 +105,10 @@ func (p *Proof) Verify(genesis *chain.State) error {
 	}
 	if err := block.VerifyInclusion(b.TxRoot, p.Tx.ID(), uint64(p.Index), uint64(b.TxCount), p.TxPath); err != nil {
 		return fmt.Errorf("transaction %s in the block at height %d: %w", p.Tx.ID().Short(), b.Height, err)
+	}
+	rules, _ := s.RulesAt(b.Height)
+	if err := rules.CheckSender(p.Tx); errors.Is(err, block.ErrNotWriter) {
+		return fmt.Errorf("the block at height %d is invalid: %w", b.Height, err)
 	}
 	return sig.VerifyTx(s.Rules().Network, p.Tx)
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"grapevine/block"
@@ -60,7 +61,7 @@ func makeVectors(t *testing.T) []vector {
 	bft.orderers = bft.orderers[:3]
 	bft.append(bft.orderers[1].SignTx(bft.genesis.ID(), block.TxFields{Kind: block.KindMarker, Nonce: 1, Expiry: 1000}))
 	vectors = append(vectors, newVector("a marker, after a change to BFT with three orderers, whose quorum is two", bft.genesis, bft.prove(3, 3, 0)))
-	return append(vectors, oddVectors(t, validSignatures, true)...)
+	return slices.Concat(vectors, oddVectors(t, validSignatures, true), writerVectors(t))
 }
 
 // holdVectors checks that a file has the vectors, and returns its content.

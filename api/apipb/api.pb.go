@@ -311,8 +311,8 @@ type GetTxResponse struct {
 	Height        uint64                 `protobuf:"varint,3,opt,name=height,proto3" json:"height,omitempty"`                        // of its block, when committed
 	Index         uint32                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`                          // in its block, when committed
 	Tx            *Tx                    `protobuf:"bytes,5,opt,name=tx,proto3" json:"tx,omitempty"`                                 // when pending, or committed in a block that the node still holds
-	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                         // when undetermined, or if the node has dropped it after a limit was lowered
-	Code          string                 `protobuf:"bytes,7,opt,name=code,proto3" json:"code,omitempty"`                             // if the node has dropped it: too_large or expiry_too_far, as in TxVerdict
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                         // when undetermined, or if the node has dropped it after a change of the rules
+	Code          string                 `protobuf:"bytes,7,opt,name=code,proto3" json:"code,omitempty"`                             // if the node has dropped it: too_large, expiry_too_far or not_writer, as in TxVerdict
 	KnownFrom     uint64                 `protobuf:"varint,8,opt,name=known_from,json=knownFrom,proto3" json:"known_from,omitempty"` // when unknown or undetermined: no block from this height up to known_to has it; 0 in earlier releases
 	KnownTo       uint64                 `protobuf:"varint,9,opt,name=known_to,json=knownTo,proto3" json:"known_to,omitempty"`
 	Result        *TxResult              `protobuf:"bytes,10,opt,name=result,proto3" json:"result,omitempty"`       // if execution is executed
@@ -4009,7 +4009,9 @@ type Rules struct {
 	Members                []string               `protobuf:"bytes,9,rep,name=members,proto3" json:"members,omitempty"`
 	Excluded               []string               `protobuf:"bytes,10,rep,name=excluded,proto3" json:"excluded,omitempty"` // may not connect, even if admission is open
 	Limits                 *Limits                `protobuf:"bytes,11,opt,name=limits,proto3" json:"limits,omitempty"`
-	Ordering               string                 `protobuf:"bytes,12,opt,name=ordering,proto3" json:"ordering,omitempty"` // the protocol of the orderers: bft, raft, or solo for one orderer without bft; empty from older nodes
+	Ordering               string                 `protobuf:"bytes,12,opt,name=ordering,proto3" json:"ordering,omitempty"`                          // the protocol of the orderers: bft, raft, or solo for one orderer without bft; empty from older nodes
+	WriteAccess            string                 `protobuf:"bytes,13,opt,name=write_access,json=writeAccess,proto3" json:"write_access,omitempty"` // open: every key may send payload transactions; list: only the writers; empty from older nodes
+	Writers                []string               `protobuf:"bytes,14,rep,name=writers,proto3" json:"writers,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
 }
@@ -4126,6 +4128,20 @@ func (x *Rules) GetOrdering() string {
 		return x.Ordering
 	}
 	return ""
+}
+
+func (x *Rules) GetWriteAccess() string {
+	if x != nil {
+		return x.WriteAccess
+	}
+	return ""
+}
+
+func (x *Rules) GetWriters() []string {
+	if x != nil {
+		return x.Writers
+	}
+	return nil
 }
 
 // RulesChange is a change of the rules. It is the only transaction of its block, and the new rules apply to the next block.
@@ -4911,7 +4927,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x10GetRulesResponse\x12)\n" +
 	"\x05rules\x18\x01 \x01(\v2\x13.grapevine.v1.RulesR\x05rules\x123\n" +
 	"\achanges\x18\x02 \x03(\v2\x19.grapevine.v1.RulesChangeR\achanges\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\x99\x03\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xd6\x03\n" +
 	"\x05Rules\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x1c\n" +
@@ -4925,7 +4941,9 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\bexcluded\x18\n" +
 	" \x03(\tR\bexcluded\x12,\n" +
 	"\x06limits\x18\v \x01(\v2\x14.grapevine.v1.LimitsR\x06limits\x12\x1a\n" +
-	"\bordering\x18\f \x01(\tR\bordering\"\x97\x01\n" +
+	"\bordering\x18\f \x01(\tR\bordering\x12!\n" +
+	"\fwrite_access\x18\r \x01(\tR\vwriteAccess\x12\x18\n" +
+	"\awriters\x18\x0e \x03(\tR\awriters\"\x97\x01\n" +
 	"\vRulesChange\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\tR\x04time\x12\x13\n" +

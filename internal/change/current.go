@@ -76,18 +76,20 @@ func ParseRules(genesisID string, r *apipb.Rules) (*chain.Rules, error) {
 		Threshold: int(r.GetOrdererThreshold()), AdministratorThreshold: int(r.GetAdministratorThreshold()),
 		BFT:          r.GetOrdering() == BFT,
 		Permissioned: r.GetAdmission() == "list",
+		WritersOnly:  r.GetWriteAccess() == "list",
 		Limits:       parseLimits(r.GetLimits()),
 	}
 	if r.GetAmendable() {
 		rules.Limits.HeaderVersion = block.HeaderVersion3
 	}
+	var writers []block.PublicKey
 	for _, list := range []struct {
 		name string
 		to   *[]block.PublicKey
 		ids  []string
 	}{
 		{"orderers", &rules.Orderers, r.GetOrderers()}, {"administrators", &rules.Administrators, r.GetAdministrators()},
-		{"members", &rules.Members, r.GetMembers()}, {"excluded", &rules.Excluded, r.GetExcluded()},
+		{"members", &rules.Members, r.GetMembers()}, {"excluded", &rules.Excluded, r.GetExcluded()}, {"writers", &writers, r.GetWriters()},
 	} {
 		for _, id := range list.ids {
 			key, err := genesis.ParsePeerID(id)
@@ -98,6 +100,7 @@ func ParseRules(genesisID string, r *apipb.Rules) (*chain.Rules, error) {
 		}
 		slices.SortFunc(*list.to, func(a, b block.PublicKey) int { return bytes.Compare(a[:], b[:]) })
 	}
+	rules.Writers = chain.NewKeySet(writers...)
 	return rules, nil
 }
 

@@ -28,6 +28,7 @@ const (
 	TooLarge       Code = "too_large"
 	Malformed      Code = "malformed"
 	BadSignature   Code = "bad_signature"
+	NotWriter      Code = "not_writer"
 	OutdatedChange Code = "outdated_change"
 	InvalidChange  Code = "invalid_change"
 	Rejected       Code = "rejected"
@@ -51,6 +52,7 @@ var causes = []struct {
 	{block.ErrMalformed, Malformed},
 	{block.ErrUnsupported, Malformed},
 	{block.ErrExpired, Expired},
+	{block.ErrNotWriter, NotWriter},
 	{chain.ErrOutdated, OutdatedChange},
 }
 

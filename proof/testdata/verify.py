@@ -4,7 +4,7 @@ with nothing but Python's standard library.
 
     python3 verify.py genesis.json proof-6f0c1a2b.pem
 
-It checks who orders and administers the network at each height, all hashes and all signatures.
+It checks who orders, administers and writes to the network at each height, all hashes and all signatures.
 Unlike peer proof verify it does not check the limits of sizes and numbers in the closing blocks.
 """
 from __future__ import annotations
@@ -143,7 +143,7 @@ class Tx:
 
 
 class Rules:
-    """The orderers and administrators, and how many of them must sign."""
+    """The orderers and administrators, how many of them must sign, and the writers."""
 
     def __init__(self, genesis: bytes) -> None:
         g = json.loads(genesis)
@@ -155,9 +155,12 @@ class Rules:
         self.bft = o["type"] == "bft"
         self.follow_quorum()
         self.administrators, self.administrator_threshold = list(self.orderers), 1
+        self.writers_only, self.writers = "writers" in g, set(map(key_of, g.get("writers", [])))
         if self.amendable:
             a = g["administrators"]
             self.administrators, self.administrator_threshold = sorted(map(key_of, a["keys"])), a["threshold"]
+
+    def may_write(self, key: bytes) -> bool: return not self.writers_only or key in self.writers
 
     def follow_quorum(self) -> None:
         if self.bft:
@@ -177,11 +180,15 @@ class Rules:
         require(r.take(1) == b"\1" and number(r.take(4)) == self.number, "a change is for other rules")
         while r.b:
             action = r.take(1)[0]
-            operand = r.take(32 if action <= 8 else 8)
+            operand = r.take(32 if action <= 10 else 8)
             if action in (5, 7):
                 (self.orderers if action == 5 else self.administrators).append(operand)
             elif action in (6, 8):
                 (self.orderers if action == 6 else self.administrators).remove(operand)
+            elif action == 9:
+                self.writers.add(operand)
+            elif action == 10:
+                self.writers.remove(operand)
             elif action == 0x42:
                 self.threshold = number(operand)
             elif action == 0x43:
@@ -190,6 +197,8 @@ class Rules:
                 self.amendable = True
             elif action == 0x49:
                 self.bft = True
+            elif action == 0x4A:
+                self.writers_only = number(operand) == 1
         self.follow_quorum()
         self.orderers, self.administrators, self.number = sorted(self.orderers), sorted(self.administrators), self.number + 1
 
@@ -228,6 +237,7 @@ def key_of(peer_id: str) -> bytes:
 def verify(genesis: bytes, proof: bytes) -> dict[str, object]:
     rules, r, last_height, first = Rules(genesis), Reader(proof), 0, 1
     require(r.take(1) == b"\1", "it has another version")
+    changes: list[tuple[int, bytes]] = []  # the height and the payload of each closing block
     for _ in range(number(r.take(4))):
         closing = Reader(r.sized())
         header, signature = signed_header(closing)
@@ -240,6 +250,7 @@ def verify(genesis: bytes, proof: bytes) -> dict[str, object]:
             first = header.height  # the history begins with the first header of version 3
         rules.change(tx.payload)
         last_height = header.height
+        changes.append((header.height, tx.payload))
     head = Reader(r.sized())
     header, signature = signed_header(head)
     rules.check(header, signature, head.b)
@@ -256,6 +267,11 @@ def verify(genesis: bytes, proof: bytes) -> dict[str, object]:
     tx = Tx(r.b)
     require(included(tx.id, index, block.tx_count, path, block.tx_root), "the transaction is not in the block")
     require(signed(tx.sender, b"transaction", rules.network, tx.signed, tx.signature), "wrong signature of the sender")
+    then = Rules(genesis)
+    for height, change in changes:
+        if height < block.height:
+            then.change(change)
+    require(tx.kind != 0 or then.may_write(tx.sender), "the sender is not a writer")
     return {"tx": tx.id.hex(), "kind": tx.kind, "sender": tx.sender.hex(), "payload": tx.payload.hex(), "height": block.height,
             "block": block.id.hex(), "time": block.time, "head": header.id.hex()}
 

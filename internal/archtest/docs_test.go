@@ -71,7 +71,11 @@ func TestDocumentsLinkToWhatIsThere(t *testing.T) {
 			t.Errorf("docs/README.md, the manual's index, has no link to %s", name)
 		}
 	}
-	for _, page := range append(pages, "README.md", "CONTRIBUTING.md", "SECURITY.md", "deploy/helm/grapevine/README.md") {
+	specification, err := dirglob.Match("docs/spec", "*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range append(slices.Concat(pages, specification), "README.md", "CONTRIBUTING.md", "SECURITY.md", "deploy/helm/grapevine/README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -152,6 +152,8 @@ var packages = []struct {
 	{"deploy", "", "containers, clusters and playbooks are tested from outside, as operators use them"},
 	{"scripts/genproto", "", "a tool: it may not depend on what it generates"},
 	{"internal/archtest", "", "only tests: they read the module as text"},
+	{"internal/spectest", "archive coding dissemination/message dissemination/message/messagepb internal/bft internal/intercept mempool node p2p p2p/membership p2p/membership/memberpb p2p/wire p2p/wire/wirepb",
+		"only tests: they hold the specification against the code"},
 	{".", "", "only the comment that says where to start"},
 }
 

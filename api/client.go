@@ -2,12 +2,8 @@ package api
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io"
 	"iter"
 	"net"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -16,18 +12,20 @@ import (
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/apicall"
 	"grapevine/internal/apiconn"
-	"grapevine/internal/refusal"
 )
 
 // Client is a client of a node's API. It is safe for concurrent use. All calls of a Client share one
 // connection.
 type Client struct {
+	handle
 	node apipbconnect.NodeClient
 	conn *apiconn.Conn
-	addr string
-	wait *int64 // nanoseconds, see WithWait; nil: none
 }
+
+// handle lets other packages of this module use a Client's connection, without an exported name.
+type handle = apicall.Handle
 
 // Dial returns a client of the node at addr, which is host:port, or a URL that begins with http:// or
 // https://. The client connects at the first call. There may be a proxy between the client and the node. If addr has
@@ -70,18 +68,19 @@ func DialWith(addr string, c Credentials) (*Client, error) {
 }
 
 func newClient(conn *apiconn.Conn) *Client {
-	return &Client{node: apipbconnect.NewNodeClient(conn.HTTP, conn.URL, connect.WithReadMaxBytes(maxAnswerBytes)), conn: conn, addr: conn.Addr}
+	n := apicall.New(conn)
+	return &Client{handle: n.Handle(0), node: n.RPC, conn: conn}
 }
 
 // Addr returns the address that Dial was given, with xxxxx in place of a password.
-func (c *Client) Addr() string { return c.addr }
+func (c *Client) Addr() string { return c.conn.Addr }
 
 // WithWait returns a client that shares the connection, and whose methods Submit and Tx wait until the transactions are committed: in
 // each request for the given time, which is a minute at most. The answers then have the status StatusCommitted, a height and an index.
 // It is no error if the time passes. Nodes of earlier releases answer at once.
 func (c *Client) WithWait(wait time.Duration) *Client {
 	waiting := *c
-	waiting.wait = new(wait.Nanoseconds())
+	waiting.handle = apicall.Of(c).Handle(wait)
 	return &waiting
 }
 
@@ -92,53 +91,13 @@ func (c *Client) Close() { c.conn.Close() }
 // transaction. If a request fails, it returns the error, and the verdicts from the requests before. Nodes of earlier releases
 // send no codes: Submit adds Code and Retry to their temporary refusals.
 func (c *Client) Submit(ctx context.Context, txs ...*block.Tx) ([]*apipb.TxVerdict, error) {
-	verdicts := make([]*apipb.TxVerdict, 0, len(txs))
-	for len(txs) > 0 {
-		n := submitBatch(txs)
-		req := &apipb.SubmitTxsRequest{Txs: make([][]byte, n), Wait: c.wait}
-		for i, t := range txs[:n] {
-			req.Txs[i] = t.Bytes()
-		}
-		res, err := c.node.SubmitTxs(ctx, connect.NewRequest(req))
-		if err != nil {
-			return verdicts, c.explain(err)
-		}
-		if len(res.Msg.Verdicts) != n {
-			return verdicts, fmt.Errorf("node at %s: %d verdicts on %d transactions", c.addr, len(res.Msg.Verdicts), n)
-		}
-		for _, v := range res.Msg.Verdicts {
-			if v.Status == StatusRefused && v.Code == "" {
-				code := refusal.OfEarlierRelease(v.Reason)
-				v.Code, v.Retry = string(code), code.Retry()
-			}
-		}
-		verdicts, txs = append(verdicts, res.Msg.Verdicts...), txs[n:]
-	}
-	return verdicts, nil
-}
-
-// maxRequestSize is the maximum size of the transactions in one request of a client, in bytes. It is less than
-// 1 MiB, since nginx refuses larger requests by default.
-const maxRequestSize = 1<<20 - 4<<10
-
-// submitBatch returns the number of transactions to send in the next request. It is at least one.
-func submitBatch(txs []*block.Tx) int {
-	const fieldOverhead = 5 // maximum size of the field number and the length before a transaction
-	size := 0
-	for i, t := range txs {
-		size += t.Size() + fieldOverhead
-		full := i == MaxSubmitTxs || size > maxRequestSize
-		if i > 0 && full {
-			return i
-		}
-	}
-	return len(txs)
+	return apicall.Of(c).Submit(ctx, apicall.WaitOf(c), txs)
 }
 
 // Tx looks up a transaction. If the node does not know the transaction, Tx returns no error, but the status
 // StatusUnknown or StatusUndetermined.
 func (c *Client) Tx(ctx context.Context, id block.ID) (*apipb.GetTxResponse, error) {
-	return call(ctx, c, c.node.GetTx, &apipb.GetTxRequest{Id: id.String(), Wait: c.wait})
+	return apicall.Of(c).Tx(ctx, id, apicall.WaitOf(c))
 }
 
 // FindTx is like Tx, for an ID in hexadecimal. For a transaction in the chain, the first 8 or more digits
@@ -229,17 +188,7 @@ func (c *Client) SubmitRecovery(ctx context.Context, blocks [][]byte) error {
 // Watch yields every block from a height on, in order and without gaps, until ctx is done or the loop
 // ends. If an error occurs, it is the last item.
 func (c *Client) Watch(ctx context.Context, req *apipb.WatchBlocksRequest) iter.Seq2[*apipb.Block, error] {
-	req = &apipb.WatchBlocksRequest{From: req.From, Txs: req.Txs, Raw: req.Raw, Heartbeats: true}
-	return func(yield func(*apipb.Block, error) bool) {
-		for res, err := range messages(ctx, c, func(ctx context.Context) (*connect.ServerStreamForClient[apipb.WatchBlocksResponse], error) {
-			return c.node.WatchBlocks(ctx, connect.NewRequest(req))
-		}) {
-			isHeartbeat := err == nil && res.Block == nil
-			if !isHeartbeat && !yield(res.GetBlock(), err) {
-				return
-			}
-		}
-	}
+	return apicall.Of(c).Blocks(ctx, req)
 }
 
 // SendEvent sends an event to all members, signed by the node.
@@ -252,9 +201,7 @@ func (c *Client) SendEvent(ctx context.Context, name string, payload []byte) err
 // occurs, it is the last item.
 func (c *Client) WatchEvents(ctx context.Context) iter.Seq2[*apipb.Event, error] {
 	return func(yield func(*apipb.Event, error) bool) {
-		for e, err := range messages(ctx, c, func(ctx context.Context) (*connect.ServerStreamForClient[apipb.Event], error) {
-			return c.node.WatchEvents(ctx, connect.NewRequest(&apipb.WatchEventsRequest{Heartbeats: true}))
-		}) {
+		for e, err := range apicall.Messages(ctx, apicall.Of(c), c.node.WatchEvents, &apipb.WatchEventsRequest{Heartbeats: true}) {
 			isHeartbeat := err == nil && e.PeerId == ""
 			if !isHeartbeat && !yield(e, err) {
 				return
@@ -268,9 +215,7 @@ func (c *Client) WatchEvents(ctx context.Context) iter.Seq2[*apipb.Event, error]
 // pools of the transactions with the given IDs, which can be at most 8. If an error occurs, it is the last item.
 func (c *Client) WatchArrivals(ctx context.Context, from uint64, txs ...string) iter.Seq2[*apipb.WatchArrivalsResponse, error] {
 	return func(yield func(*apipb.WatchArrivalsResponse, error) bool) {
-		for res, err := range messages(ctx, c, func(ctx context.Context) (*connect.ServerStreamForClient[apipb.WatchArrivalsResponse], error) {
-			return c.node.WatchArrivals(ctx, connect.NewRequest(&apipb.WatchArrivalsRequest{From: from, Txs: txs, Heartbeats: true}))
-		}) {
+		for res, err := range apicall.Messages(ctx, apicall.Of(c), c.node.WatchArrivals, &apipb.WatchArrivalsRequest{From: from, Txs: txs, Heartbeats: true}) {
 			isHeartbeat := err == nil && len(res.Arrivals)+len(res.Pooled) == 0
 			if !isHeartbeat && !yield(res, err) {
 				return
@@ -279,77 +224,10 @@ func (c *Client) WatchArrivals(ctx context.Context, from uint64, txs ...string) 
 	}
 }
 
-// messages yields the messages of a stream, and then the error that ended it.
-func messages[M any](ctx context.Context, c *Client, open func(context.Context) (*connect.ServerStreamForClient[M], error)) iter.Seq2[*M, error] {
-	return func(yield func(*M, error) bool) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		stream, err := open(ctx)
-		if err != nil {
-			awaitDeadline(ctx, err)
-			yield(nil, c.explain(err))
-			return
-		}
-		defer stream.Close()
-		for stream.Receive() {
-			if !yield(stream.Msg(), nil) {
-				return
-			}
-		}
-		err = stream.Err()
-		if err == nil {
-			err = errors.New("the stream ended")
-		}
-		awaitDeadline(ctx, err)
-		yield(nil, c.explain(err))
-	}
-}
-
 // NotFound reports whether an error is the answer of a node that does not have the requested object.
 func NotFound(err error) bool { return err != nil && connect.CodeOf(err) == connect.CodeNotFound }
 
 // call calls a method of the service that returns one message.
 func call[Req, Res any](ctx context.Context, c *Client, method func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error), req *Req) (*Res, error) {
-	res, err := method(ctx, connect.NewRequest(req))
-	if err != nil {
-		awaitDeadline(ctx, err)
-		return nil, c.explain(err)
-	}
-	return res.Msg, nil
-}
-
-// explain adds the node's address to an error, and if possible a remedy.
-func (c *Client) explain(err error) error {
-	var netErr *net.OpError
-	isNetErr := errors.As(err, &netErr)
-	if isNetErr && netErr.Op == "dial" && !errors.Is(err, context.Canceled) {
-		return fmt.Errorf("no peer answers at %s: is it running? peer start, or --api ADDR, or --peer I for one of a testnet: %w", c.addr, err)
-	}
-	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || isNetErr {
-		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("the peer at %s has closed the connection: is it running, also behind a tunnel or proxy? %w", c.addr, err))
-	}
-	if e, ok := errors.AsType[*connect.Error](err); ok && connect.IsWireError(err) && e.Code() == connect.CodeUnimplemented {
-		if path, isUnknownMethod := strings.CutPrefix(e.Message(), "no method "); isUnknownMethod {
-			path, _, _ = strings.Cut(path, ":")
-			return connect.NewError(e.Code(), fmt.Errorf("the software of the node at %s is older than this program, and lacks the method %s: upgrade the node, or ask another one", c.addr, path))
-		}
-	}
-	if !connect.IsWireError(err) { // the answer does not come from a node, but maybe from a proxy
-		for status, advice := range proxyErrors {
-			if strings.Contains(err.Error(), status) {
-				return fmt.Errorf("node at %s: %w: %s", c.addr, err, advice)
-			}
-		}
-	}
-	return fmt.Errorf("node at %s: %w", c.addr, err)
-}
-
-// proxyErrors has remedies for errors of proxies, by HTTP status.
-var proxyErrors = map[string]string{
-	"404 Not Found":                "give the address of a node's API, with the path under which a proxy has it",
-	"405 Method Not Allowed":       "give the address of a node's API, with the path under which a proxy has it",
-	"413 Request Entity Too Large": "a proxy refuses requests of this size (nginx: client_max_body_size)",
-	"502 Bad Gateway":              "a proxy does not reach the node behind it: is the node running?",
-	"503 Service Unavailable":      "a proxy has no node that is ready",
-	"504 Gateway Time":             "the node did not answer within the time-out of a proxy (nginx: proxy_read_timeout)",
+	return apicall.Call(ctx, apicall.Of(c), method, req)
 }

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/apicall"
 )
 
 func TestClient(t *testing.T) {
@@ -71,12 +72,6 @@ func TestClientSubmitsInBatches(t *testing.T) {
 			t.Errorf("transaction %d: %v", i, v)
 		}
 	}
-	if n := submitBatch(txs); n != 16 {
-		t.Errorf("the first batch has %d transactions, want 16", n)
-	}
-	if n := submitBatch(make([]*block.Tx, 0)); n != 0 {
-		t.Errorf("a batch of nothing has %d transactions", n)
-	}
 }
 
 func TestClientSaysWhatToDo(t *testing.T) {
@@ -101,7 +96,7 @@ func TestClientSaysWhatToDo(t *testing.T) {
 	if _, err = c.Status(ctx); !errors.Is(err, context.Canceled) || strings.Contains(err.Error(), "no peer") {
 		t.Errorf("cancelled: %v", err)
 	}
-	if err := c.explain(&net.OpError{Op: "dial", Err: context.Canceled}); strings.Contains(err.Error(), "no peer") {
+	if err := apicall.Of(c).Explain(&net.OpError{Op: "dial", Err: context.Canceled}); strings.Contains(err.Error(), "no peer") {
 		t.Errorf("cancelled while dialling: %v", err)
 	}
 	other := httptest.NewServer(http.NotFoundHandler())

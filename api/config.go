@@ -110,9 +110,6 @@ const (
 	// maxRecoveryBytes is the same for requests with the last blocks of lost orderers. It suffices for seven of the largest
 	// blocks with the default limits. Larger requests could exceed an address's share of the memory for requests.
 	maxRecoveryBytes = 32 << 20
-	// maxAnswerBytes is the maximum size of an answer that a client accepts. It suffices for the
-	// largest block that any genesis allows, with 100,000 full transactions and the raw block.
-	maxAnswerBytes = 128 << 20
 	// maxScrapes is the maximum number of concurrent requests for /metrics. One address can have half
 	// of them.
 	maxScrapes = 8

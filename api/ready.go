@@ -6,6 +6,8 @@ import (
 	"io"
 	"net/http"
 	"strings"
+
+	"grapevine/internal/apicall"
 )
 
 // maxReasonBytes is how much of an answer of /readyz is read.
@@ -15,22 +17,22 @@ const maxReasonBytes = 16 << 10
 func (c *Client) NotReady(ctx context.Context) (reason string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.conn.URL+"/readyz", nil)
 	if err != nil {
-		return "", c.explain(err)
+		return "", apicall.Of(c).Explain(err)
 	}
 	res, err := c.conn.HTTP.Do(req)
 	if err != nil {
-		return "", c.explain(err)
+		return "", apicall.Of(c).Explain(err)
 	}
 	defer res.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxReasonBytes))
 	switch text := strings.TrimSpace(string(body)); {
 	case err != nil:
-		return "", c.explain(err)
+		return "", apicall.Of(c).Explain(err)
 	case res.StatusCode == http.StatusOK:
 		return "", nil
 	case res.StatusCode == http.StatusServiceUnavailable && text != "":
 		return text, nil
 	default:
-		return "", fmt.Errorf("node at %s: /readyz answers %s: %.300s", c.addr, res.Status, text)
+		return "", fmt.Errorf("node at %s: /readyz answers %s: %.300s", c.conn.Addr, res.Status, text)
 	}
 }

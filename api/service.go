@@ -14,6 +14,7 @@ import (
 	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/refusal"
+	"grapevine/internal/refusal/cause"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
@@ -111,7 +112,7 @@ func (n *node) submit(ctx context.Context, txs []*block.Tx, indexes []int, verdi
 func verdictView(t *block.Tx, v mempool.Verdict) *apipb.TxVerdict {
 	out := &apipb.TxVerdict{Id: t.ID().String(), Status: v.Status.String()}
 	if v.Err != nil {
-		code := refusal.Of(t.Kind, v.Err)
+		code := cause.Code(t.Kind, v.Err)
 		unknownBelow, _ := errors.AsType[refusal.UnknownBelow](v.Err)
 		out.Reason, out.Code, out.Retry, out.KnownFrom = v.Err.Error(), string(code), code.Retry(), uint64(unknownBelow)
 	}
@@ -159,7 +160,7 @@ func (n *node) findTx(id block.ID) (*apipb.GetTxResponse, error) {
 		res.Status, res.Reason = StatusUndetermined, refusal.UnknownBelow(from).Error()
 	}
 	if reason := n.cfg.Pool.Dropped(id); reason != nil {
-		res.Reason, res.Code = reason.Error(), string(refusal.Of(block.KindPayload, reason))
+		res.Reason, res.Code = reason.Error(), string(cause.Code(block.KindPayload, reason))
 	}
 	return res, nil
 }

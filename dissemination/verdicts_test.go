@@ -10,6 +10,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/internal/refusal"
+	"grapevine/internal/refusal/cause"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
@@ -24,7 +25,7 @@ func wantVerdict(t *testing.T, what string, in *Intake, tx *block.Tx, want strin
 	v := verdicts[0]
 	got := v.Status.String()
 	if v.Status == mempool.Refused {
-		got = string(refusal.Of(tx.Kind, v.Err))
+		got = string(cause.Code(tx.Kind, v.Err))
 	}
 	if got != want {
 		t.Errorf("%s is %s (%v), want %s", what, got, v.Err, want)
@@ -60,7 +61,7 @@ func TestCommittedComesBeforeEveryRefusal(t *testing.T) {
 		commit(old["outdated_change"])
 		wantVerdict(t, "a transaction of another network", in, sig.NewKey([32]byte{2}).SignTx(block.ID{9}, block.TxFields{Expiry: 5}), "bad_signature")
 		together, err := in.Submit(t.Context(), []*block.Tx{old["expired"], old["outdated_change"], old["outdated_change"]})
-		if err != nil || together[1].Status != mempool.Committed || refusal.Of(block.KindConfig, together[2].Err) != refusal.Undetermined {
+		if err != nil || together[1].Status != mempool.Committed || cause.Code(block.KindConfig, together[2].Err) != refusal.Undetermined {
 			t.Errorf("the verdicts on committed changes in one request are %v, %v: want the first one committed, and the next undetermined", together, err)
 		}
 		in.Check = func(*block.Tx) error { return fmt.Errorf("the offer has %w", block.ErrExpired) }

@@ -14,6 +14,9 @@ import (
 	"strings"
 )
 
+// ErrTLS is matched by the errors of a server that fails verification, or does not use TLS. Retries do not cure them.
+var ErrTLS = errors.New("TLS")
+
 // Fingerprint returns the fingerprint of a certificate in DER, by which clients pin it.
 func Fingerprint(der []byte) string {
 	sum := sha256.Sum256(der)
@@ -52,7 +55,7 @@ func (c Config) tlsConfig(host string) (*tls.Config, error) {
 		t.InsecureSkipVerify = c.CAFile == "" // VerifyConnection is called nevertheless
 		t.VerifyConnection = func(s tls.ConnectionState) error {
 			if got := Fingerprint(s.PeerCertificates[0].Raw); !slices.Contains(pins, got) {
-				return fmt.Errorf("the server's certificate has the fingerprint %s, which is not the pinned one: ask the node's operator whether it was replaced", got)
+				return fmt.Errorf("%w: the server's certificate has the fingerprint %s, which is not the pinned one: ask the node's operator whether it was replaced", ErrTLS, got)
 			}
 			return nil
 		}
@@ -87,10 +90,10 @@ func (c Config) clientCertificate() (func(*tls.CertificateRequestInfo) (*tls.Cer
 // explainTLS adds a remedy to an error of the handshake.
 func explainTLS(err error) error {
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("%w: trust the node's certificate with --tls-ca FILE, or pin it with --tls-fingerprint", err)
+		return fmt.Errorf("%w: trust the node's %w certificate with --tls-ca FILE, or pin it with --tls-fingerprint", err, ErrTLS)
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok || errors.Is(err, http.ErrSchemeMismatch) {
-		return errors.New("the server does not use TLS: set api_tls_cert and api_tls_key on the node, or use http://")
+		return fmt.Errorf("the server does not use %w: set api_tls_cert and api_tls_key on the node, or use http://", ErrTLS)
 	}
 	return err
 }

@@ -68,7 +68,12 @@ var packages = []struct {
 	{"ordering/internal/logfile", "internal/diskwatch block durable", "what an orderer must not forget is on the disk before the core goes on: it knows files, and no protocol"},
 	{"ordering/wal", "block durable ordering/internal/logfile ordering/raft", "Raft's state as records"},
 	{"web", "", "the page knows the node by its API alone, as any client does"},
-	{"api", "internal/access internal/apiconn internal/refusal internal/homefile durable api/apipb api/apipb/apipbconnect api/codec block chain dissemination/arrival genesis ledger mempool proof web", "the face reads ledger and pool, and gets the rest as functions, so that it can be tested without a node"},
+	{"api", "internal/refusal/cause internal/apicall internal/access internal/apiconn internal/refusal internal/homefile durable api/apipb api/apipb/apipbconnect api/codec block chain dissemination/arrival genesis ledger mempool proof web", "the face reads ledger and pool, and gets the rest as functions, so that it can be tested without a node"},
+	{"internal/apicall", "api/apipb api/apipb/apipbconnect api/codec block internal/apiconn internal/refusal", "every client calls a node in one way, and links nothing of it"},
+	{"internal/failover", "api/apipb block internal/apicall internal/apiconn internal/errkind internal/refusal", "programs and commands retry and change peers in one way"},
+	{"client", "api/apipb app block block/sig internal/apicall internal/apiconn internal/failover internal/refusal", "an application's client links neither the store nor the network"},
+	{"client/proofs", "block chain client genesis internal/failover internal/proven proof", "only who needs proofs links the chain's rules"},
+	{"internal/proven", "api/apipb chain internal/apicall internal/errkind internal/failover proof", "programs and commands distrust a peer's proof in one way"},
 	{"internal/apiconn", "internal/homefile", "every client connects in one way, and links nothing of a node"},
 	{"internal/access", "durable internal/apiconn internal/homefile internal/outdir", "it knows tokens and certificates, and no route"},
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
@@ -92,7 +97,8 @@ var packages = []struct {
 	{"internal/outdir", "durable internal/errkind internal/homefile", "it knows files and their owners, and nothing of what is in them"},
 	{"internal/errkind", "", "a package says what kind of failure it was, and the command line chooses the exit code"},
 	{"internal/shellword", "", "a suggested command can be pasted, whoever suggests it"},
-	{"internal/refusal", "block chain mempool", "who refuses a transaction and who reports it share one list of codes"},
+	{"internal/refusal/cause", "block chain internal/refusal mempool", "a node knows the causes, and clients link only the codes"},
+	{"internal/refusal", "", "who refuses a transaction and who reports it share one list of codes"},
 	{"internal/submit", "api api/apipb block durable internal/refusal internal/textfile testnet/traffic", "a client knows a node by its API, and nothing of flags or exit codes"},
 	{"internal/blocklog", "dissemination/arrival internal/logline", "it knows blocks by their log lines"},
 	{"internal/logwatch", "dissemination/arrival internal/blocklog testnet/local testnet/report", "it knows peers by their logs, and gets the terminal as a writer"},
@@ -120,7 +126,7 @@ var packages = []struct {
 	{"testnet/schedule", "block testnet/outcome testnet/scenario testnet/traffic", "what is due when is the plan's, whatever network it is played on"},
 	{"testnet/plot", "block dissemination/arrival testnet/outcome web", "a picture is of what happened, and knows no world"},
 	{"testnet/ledgers", "api api/apipb block testnet/traffic", "a check of peers believes what they answer, and nothing else"},
-	{"testnet/traffic", "api api/apipb block block/sig internal/textfile", "traffic comes from outside, as a user's would"},
+	{"testnet/traffic", "internal/apicall internal/failover api api/apipb block block/sig internal/textfile", "traffic comes from outside, as a user's would"},
 	{"testnet/baseline/fabric", "block dissemination/arrival p2p/wire", "a core: Fabric's gossip with IDs and sizes, no bodies, no network, and nothing of our own cores but the names of the ways"},
 	{"testnet/experiments", "testnet/scenario", "an experiment knows peers by their numbers, and nothing of what real ones do"},
 	{"testnet/baseline", "block dissemination/arrival internal/libp2phost p2p/wire testnet/baseline/fabric", "what we are measured against has nothing of ours but the seam for its sockets, frames, and the names of the ways"},
@@ -164,6 +170,8 @@ var testImports = map[string]string{
 
 	"":                       "block block/sig chain genesis internal/dirglob",
 	"api":                    "api/apipb api/apipb/apipbconnect",
+	"client":                 "api client/proofs ledger mempool",
+	"dissemination":          "internal/refusal/cause",
 	"node":                   "api internal/intercept internal/recovery p2p p2p/wire",
 	"p2p/membership":         "internal/transcript",
 	"dissemination/protocol": "coding internal/transcript",
@@ -202,7 +210,7 @@ var guards = []struct {
 	{"github.com/multiformats", "internal/libp2phost p2p testnet/packets testnet/baseline", "addresses are text everywhere else"},
 	{"github.com/quic-go", "internal/libp2phost p2p", "transports are libp2p's business"},
 	{"github.com/marcopolo/simnet", "internal/generators/malicious internal/generators/life p2p node dissemination testnet/packets testnet/baseline", "simulated links are for tests and testnets; a check below keeps it out of the node itself"},
-	{"connectrpc.com/connect", "internal/change api api/apipb/apipbconnect cmd/internal/cli cmd/peer internal/submit internal/latency", "RPC is the API's business, and the exit codes'"},
+	{"connectrpc.com/connect", "internal/apicall internal/failover internal/change api api/apipb/apipbconnect cmd/internal/cli cmd/peer internal/submit internal/latency", "RPC is the API's business, and the exit codes'"},
 	{"connectrpc.com/grpcreflect", "api", "RPC is the API's business"},
 	{"github.com/prometheus", "api internal/generators/malicious node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},
 	{"github.com/spf13", "cmd/internal/cli cmd/internal/cli/clitest cmd/lab cmd/peer", "flags exist in the command line alone"},
@@ -238,7 +246,7 @@ var coreCalls = map[string]string{
 }
 
 // genesisUsers are the directories, and single files, that may name the type genesis.Genesis.
-const genesisUsers = "genesis chain node home internal/newhome internal/verification cmd/peer" + // what holds when a network begins
+const genesisUsers = "client/proofs genesis chain node home internal/newhome internal/verification cmd/peer" + // what holds when a network begins
 	" testnet/local testnet/packets testnet/processes testnet/adversary" + // they make networks
 	" archive/verify.go api/config.go ledger/ledger.go ledger/verify.go ordering/solo.go ordering/deprecated.go" + // releases offered it there
 	" p2p/config.go p2p/deprecated.go dissemination/driver.go dissemination/intake.go" // and there, in deprecated names

@@ -5,10 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-
-	"grapevine/block"
-	"grapevine/chain"
-	"grapevine/mempool"
 )
 
 // Code identifies the cause of a refusal. The meaning of a code never changes.
@@ -39,23 +35,6 @@ func (c Code) Retry() bool {
 	return c == Busy || c == PoolFull || c == SenderFull || c == ExpiryTooFar || c == CatchingUp
 }
 
-// causes has the errors of other packages that determine a code.
-var causes = []struct {
-	err  error
-	code Code
-}{
-	{mempool.ErrBusy, Busy},
-	{mempool.ErrFull, PoolFull},
-	{mempool.ErrSenderFull, SenderFull},
-	{mempool.ErrEarly, ExpiryTooFar},
-	{block.ErrTooLarge, TooLarge},
-	{block.ErrMalformed, Malformed},
-	{block.ErrUnsupported, Malformed},
-	{block.ErrExpired, Expired},
-	{block.ErrNotWriter, NotWriter},
-	{chain.ErrOutdated, OutdatedChange},
-}
-
 // coded is an error with a code.
 type coded struct {
 	code Code
@@ -79,23 +58,15 @@ func (height UnknownBelow) Error() string {
 	return fmt.Sprintf("not known below height %d, since this node has no index of older blocks: ask a node that keeps the whole chain", uint64(height))
 }
 
-// Of returns the code for the error with which a transaction of a kind was refused.
-func Of(kind block.Kind, err error) Code {
+// Given returns the code that With or UnknownBelow has given an error, or "".
+func Given(err error) Code {
 	if e, ok := errors.AsType[coded](err); ok {
 		return e.code
 	}
 	if _, ok := errors.AsType[UnknownBelow](err); ok {
 		return Undetermined
 	}
-	for _, c := range causes {
-		if errors.Is(err, c.err) {
-			return c.code
-		}
-	}
-	if kind == block.KindConfig {
-		return InvalidChange
-	}
-	return Rejected
+	return ""
 }
 
 // OfEarlierRelease returns the code for a temporary refusal by a node that sends only a reason. For other refusals it returns "": such

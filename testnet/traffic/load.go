@@ -19,6 +19,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/internal/failover"
 	"grapevine/internal/textfile"
 )
 
@@ -265,10 +266,8 @@ func fillRandom(text []byte, stream *rand.Rand) {
 }
 
 // Expiry returns the expiry height for a transaction that is signed at a height, in a network with the
-// given maximum lifetime. It leaves a margin of a tenth, since a peer that is a little behind would refuse the
-// full lifetime as too long. The margin has at most 2,000 blocks: peers search as many for an earlier copy of the
-// transaction, and their filters in memory cover little more than that under a full load.
-func Expiry(height, lifetime uint64) uint64 { return height + lifetime - min(lifetime/10, 2000) }
+// given maximum lifetime.
+func Expiry(height, lifetime uint64) uint64 { return failover.Expiry(height, lifetime) }
 
 // Log is a file with the IDs of acknowledged transactions, one per line in hexadecimal. Each call of
 // Add is one write, which is complete when the call returns. So the file survives a kill of the

@@ -21,7 +21,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,6 +29,8 @@ import (
 	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/apicall"
+	"grapevine/internal/failover"
 )
 
 // Peer is a peer that accepts transactions.
@@ -61,9 +62,6 @@ const (
 	// pause doubles each time.
 	firstPause = 50 * time.Millisecond
 	lastPause  = time.Second
-	// busyPause is the pause before temporarily refused transactions are submitted again. It is
-	// about the time between blocks: a new block makes room in a full pool.
-	busyPause = 200 * time.Millisecond
 )
 
 // codeExpired is the code of the only refusal which proves that no block will ever have a transaction.
@@ -149,7 +147,7 @@ func (s *Sender) Deliver(ctx context.Context, first int, txs []*block.Tx) (Outco
 				return out, context.Cause(ctx)
 			}
 			out.Retried++
-			mayBeAccepted = mayBeAccepted || len(verdicts) > 0 || mayHaveArrived(err)
+			mayBeAccepted = mayBeAccepted || len(verdicts) > 0 || failover.MayHaveArrived(err)
 			last = fmt.Errorf("%s: %w", s.Peers[i].Name, err)
 		}
 		if time.Now().Add(pause).After(deadline) {
@@ -161,12 +159,6 @@ func (s *Sender) Deliver(ctx context.Context, first int, txs []*block.Tx) (Outco
 		case <-time.After(pause):
 		}
 	}
-}
-
-// mayHaveArrived reports whether a request that has failed with an error may have reached the peer.
-func mayHaveArrived(err error) bool {
-	netErr, isNetErr := errors.AsType[*net.OpError](err)
-	return !isNetErr || netErr.Op != "dial"
 }
 
 // order returns the peers' indices in random order, but with first at the front.
@@ -265,7 +257,7 @@ func (s *Sender) Spread(ctx context.Context, txs []*block.Tx, done func(answered
 // counts as refused permanently.
 func (s *Sender) Insist(ctx context.Context, first int, txs []*block.Tx) (Outcome, error) {
 	var total Outcome
-	busy, err := insist(ctx, s.patience(), txs, func(txs []*block.Tx) ([]*block.Tx, error) {
+	busy, err := failover.Insist(ctx, s.patience(), txs, func(txs []*block.Tx) ([]*block.Tx, error) {
 		// The reasons of earlier refusals of these transactions no longer apply.
 		maps.DeleteFunc(total.Reasons, func(_ string, t *block.Tx) bool { return slices.Contains(txs, t) })
 		out, err := s.Deliver(ctx, first, txs)
@@ -276,27 +268,6 @@ func (s *Sender) Insist(ctx context.Context, first int, txs []*block.Tx) (Outcom
 	})
 	total.refusePermanently(busy...)
 	return total, err
-}
-
-// insist sends items, and then repeatedly those that were refused temporarily. It gives up when no item was taken
-// for the duration of patience, and returns the refused items.
-func insist[T any](ctx context.Context, patience time.Duration, all []T, send func([]T) (busy []T, err error)) ([]T, error) {
-	deadline := time.Now().Add(patience)
-	for {
-		busy, err := send(all)
-		if len(busy) < len(all) {
-			deadline = time.Now().Add(patience)
-		}
-		if err != nil || len(busy) == 0 || !time.Now().Before(deadline) {
-			return busy, err
-		}
-		all = busy
-		select {
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		case <-time.After(busyPause):
-		}
-	}
 }
 
 // batch has transactions for one peer, by its index.
@@ -377,29 +348,10 @@ func (s *Sender) Follow(ctx context.Context, from *apipb.GetStatusResponse) func
 // each transaction. After an error a verdict may be nil: the node did not answer, and may still have
 // taken the transaction.
 func Settle(ctx context.Context, node *api.Client, txs []*block.Tx, patience time.Duration) ([]*apipb.TxVerdict, error) {
+	settled, err := failover.One(apicall.Of(node)).Submit(ctx, txs, apicall.WaitOf(node), patience)
 	verdicts := make([]*apipb.TxVerdict, len(txs))
-	all := make([]int, len(txs))
-	for i := range all {
-		all[i] = i
+	for i, v := range settled {
+		verdicts[i] = v.TxVerdict
 	}
-	_, err := insist(ctx, patience, all, func(open []int) (busy []int, err error) {
-		batch := make([]*block.Tx, len(open))
-		for k, i := range open {
-			batch[k] = txs[i]
-		}
-		answers, err := node.Submit(ctx, batch...)
-		for k, v := range answers {
-			verdicts[open[k]] = v
-			if v.Retry {
-				busy = append(busy, open[k])
-			}
-		}
-		if err != nil && mayHaveArrived(err) {
-			for _, i := range open[len(answers):] {
-				verdicts[i] = nil // an earlier refusal no longer holds
-			}
-		}
-		return busy, err
-	})
 	return verdicts, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/api"
 	"grapevine/block"
+	"grapevine/internal/failover"
 	"grapevine/mempool"
 )
 
@@ -63,7 +64,7 @@ func settleGivesUp(t *testing.T) {
 	node := d.open(t, g).Client
 	begun := time.Now()
 	verdicts, err := Settle(t.Context(), node, txs(g, 2), time.Second)
-	if waited := time.Since(begun); err != nil || verdicts[1].Status != api.StatusRefused || waited < time.Second || waited > time.Second+2*busyPause {
+	if waited := time.Since(begun); err != nil || verdicts[1].Status != api.StatusRefused || waited < time.Second || waited > time.Second+2*failover.BusyPause {
 		t.Errorf("got %v, %v after %v: want refusals after a second", verdicts, err, waited)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)

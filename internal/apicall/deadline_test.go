@@ -1,4 +1,4 @@
-package api
+package apicall
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+
+	"grapevine/internal/apiconn"
 )
 
 func TestContextHasEndedWhenTheNodeReportsItsDeadline(t *testing.T) {
@@ -23,7 +25,7 @@ func TestContextHasEndedWhenTheNodeReportsItsDeadline(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			_, err := call(ctx, &Client{}, func(context.Context, *connect.Request[int]) (*connect.Response[int], error) {
+			_, err := Call(ctx, &Node{Conn: &apiconn.Conn{}}, func(context.Context, *connect.Request[int]) (*connect.Response[int], error) {
 				time.Sleep(time.Minute - c.early)
 				return nil, connect.NewError(c.code, errors.New("given up"))
 			}, new(int))

@@ -1,4 +1,4 @@
-package api
+package apicall
 
 import (
 	"context"

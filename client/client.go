@@ -1,0 +1,131 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"grapevine/api/apipb"
+	"grapevine/app"
+	"grapevine/block"
+	"grapevine/block/sig"
+	"grapevine/internal/apicall"
+	"grapevine/internal/apiconn"
+	"grapevine/internal/failover"
+)
+
+const defaultPatience = time.Minute
+
+// Config describes a client. Only Peers is required.
+type Config struct {
+	// Peers are the addresses of the peers' APIs, in the order of preference: host:port, or URLs.
+	Peers []string
+	// Key signs transactions. A client without one can only read, and commit what others have signed.
+	Key sig.Key
+	// Network is the ID of the network's genesis. Zero means that of the peers, which must agree.
+	Network block.ID
+	// Patience is how long a call or a stream continues while no peer answers, or all are busy. Zero means a minute.
+	Patience time.Duration
+
+	// Token is a bearer token that all peers accept.
+	Token string
+	// CAFile is a PEM file with the certificates to trust instead of the system's.
+	CAFile string
+	// Fingerprint pins the peers' certificates by their SHA-256 in hexadecimal, with commas between them.
+	Fingerprint string
+	// CertFile and KeyFile are PEM files with a client certificate and its key.
+	CertFile, KeyFile string
+	// AllowCleartext allows a token without TLS to a host that is not loopback.
+	AllowCleartext bool
+	// Dial opens connections, as that of http.Transport does. Nil means TCP.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+}
+
+// Client is a client of a network. It is safe for concurrent use.
+type Client struct {
+	handle
+	peers    *failover.Peers
+	key      sig.Key
+	patience time.Duration
+
+	mu       sync.Mutex               // guards all below
+	status   *apipb.GetStatusResponse // the last one, for signing
+	statusAt time.Time
+	floor    uint64 // the highest height of this client's commits and answers
+}
+
+// handle lets package proofs use a Client's peers, without an exported name.
+type handle = failover.Handle
+
+// New returns a client. It reads the files of cfg, and connects at the first call.
+func New(cfg Config) (*Client, error) {
+	if len(cfg.Peers) == 0 {
+		return nil, errors.New("client.Config.Peers is empty: want the address of a peer's API, such as 127.0.0.1:9700")
+	}
+	if cfg.Patience < 0 {
+		return nil, fmt.Errorf("client.Config.Patience is %v: want a positive time, or 0 for a minute", cfg.Patience)
+	}
+	peers := failover.Config{Network: cfg.Network, Patience: cmp.Or(cfg.Patience, defaultPatience)}
+	for i, addr := range cfg.Peers {
+		if addr == "" {
+			return nil, fmt.Errorf("client.Config.Peers[%d] is empty: want the address of a peer's API, such as 127.0.0.1:9700", i)
+		}
+		conn, err := apiconn.New(addr, apiconn.Config{
+			Token: cfg.Token, CAFile: cfg.CAFile, Fingerprint: cfg.Fingerprint, CertFile: cfg.CertFile, KeyFile: cfg.KeyFile,
+			AllowCleartext: cfg.AllowCleartext, Dial: cfg.Dial,
+		})
+		if err != nil {
+			return nil, err
+		}
+		peers.Nodes = append(peers.Nodes, apicall.New(conn))
+	}
+	p := failover.New(peers)
+	return &Client{handle: p.Handle(), peers: p, key: cfg.Key, patience: peers.Patience}, nil
+}
+
+// Close closes the connections. End calls and streams by their contexts before.
+func (c *Client) Close() { c.peers.Close() }
+
+// Height asks a peer for the height of the chain. It is never lower than a height that a peer has reported before.
+func (c *Client) Height(ctx context.Context) (uint64, error) {
+	_, err := c.peers.Status(ctx)
+	return c.peers.Height(), err
+}
+
+// Query is a request to read the application's state. The application defines Path and Data.
+type Query struct {
+	Path string
+	Data []byte
+	// MinHeight is a height that the state must have reached, such as that of another client's write.
+	MinHeight uint64
+}
+
+// Answer is the application's answer to a query. A code other than 0 is the application's word, and no error.
+type Answer struct {
+	app.Result
+	// Height is that of the last block that the answer reflects.
+	Height uint64
+}
+
+// Query reads the application's state. At whichever peer, the answer reflects every transaction that this client has seen committed, and
+// is not older than its earlier answers.
+func (c *Client) Query(ctx context.Context, q Query) (Answer, error) {
+	res, err := c.peers.Query(ctx, q.Path, q.Data, max(q.MinHeight, c.raiseFloor(0)))
+	if err != nil {
+		return Answer{}, err
+	}
+	c.raiseFloor(res.Height)
+	return Answer{app.Result{Code: res.Code, Log: res.Log, Data: res.Data}, res.Height}, nil
+}
+
+// raiseFloor makes later queries reflect a height. It returns the height that they must reflect.
+func (c *Client) raiseFloor(height uint64) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.floor = max(c.floor, height)
+	return c.floor
+}

@@ -1,0 +1,159 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/block"
+	"grapevine/client"
+)
+
+// streams has both kinds of streams, as the payloads that they yield from a height on.
+var streams = map[string]func(context.Context, *client.Client, uint64) iter.Seq2[string, error]{
+	"blocks": func(ctx context.Context, c *client.Client, from uint64) iter.Seq2[string, error] {
+		return func(yield func(string, error) bool) {
+			c.Blocks(ctx, from)(func(b *block.Block, err error) bool {
+				if err != nil {
+					return yield("", err)
+				}
+				return yield(string(b.Txs[0].Payload), nil)
+			})
+		}
+	},
+	"txs": func(ctx context.Context, c *client.Client, from uint64) iter.Seq2[string, error] {
+		return func(yield func(string, error) bool) {
+			c.Txs(ctx, client.Cursor{Height: from}, client.Filter{})(func(b client.Batch, err error) bool {
+				if err != nil {
+					return yield("", err)
+				}
+				return yield(string(b.Entries[0].Payload), nil)
+			})
+		}
+	},
+}
+
+func TestStreamsHaveNoGapOrRepeat(t *testing.T) {
+	for name, stream := range streams {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNetwork(t, "test", "a", "b", "c")
+				n.grow("1")
+				n.add("pruned")
+				next, stop := iter.Pull2(stream(t.Context(), n.client("pruned", "a", "b", "c"), 0))
+				defer stop()
+				want := func(payload string, within time.Duration) {
+					t.Helper()
+					start := time.Now()
+					if got, err, _ := next(); got != payload || err != nil || time.Since(start) > within {
+						t.Fatalf("got %q, %v after %v, want %s", got, err, time.Since(start), payload)
+					}
+				}
+				want("1", 0)
+				for i, step := range []struct {
+					peer   string
+					fault  func(*peer)
+					within time.Duration
+				}{{"a", (*peer).kill, 0}, {"b", (*peer).cut, 6 * time.Second}, {"pruned", (*peer).hang, 10 * time.Second}} {
+					n.set(step.peer, step.fault)
+					n.grow(fmt.Sprint(i + 2))
+					want(fmt.Sprint(i+2), step.within)
+				}
+
+				// An outage of all peers after a long silence.
+				time.AfterFunc(2*patience, func() {
+					for _, name := range []string{"b", "c", "pruned"} {
+						n.set(name, (*peer).kill)
+					}
+					n.grow("5")
+					time.Sleep(patience / 2)
+					n.set("a", (*peer).restart)
+				})
+				want("5", 3*patience)
+				n.set("a", (*peer).kill)
+				if _, err, _ := next(); err == nil || errors.Is(err, client.ErrPruned) {
+					t.Errorf("without peers: %v", err)
+				}
+			})
+		})
+	}
+}
+
+func TestStreamsDoNotSkipPrunedBlocks(t *testing.T) {
+	for name, stream := range streams {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t, "test")
+			n.grow("1")
+			n.add("a")
+			n.add("b")
+			n.grow("2")
+			next, stop := iter.Pull2(stream(t.Context(), n.client("a", "b"), 1))
+			defer stop()
+			start := time.Now()
+			if got, err, _ := next(); !errors.Is(err, client.ErrPruned) || !strings.Contains(err.Error(), "the lowest is 2") || time.Since(start) > 0 {
+				t.Errorf("%s: got %q, %v after %v", name, got, err, time.Since(start))
+			}
+		})
+	}
+}
+
+func TestBlocksDoNotContinueOnAnotherBranch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, fork := newNetwork(t, "test", "a"), newNetwork(t, "test", "x")
+		n.grow("1")
+		fork.grow("other 1")
+		fork.grow("other 2")
+		n.peers["x"] = fork.peers["x"]
+		next, stop := iter.Pull2(n.client("a", "x").Blocks(t.Context(), 1))
+		defer stop()
+		next()
+		n.set("a", (*peer).kill)
+		if b, err, _ := next(); err == nil || !strings.Contains(err.Error(), "another chain") {
+			t.Errorf("got %v, %v", b, err)
+		}
+	})
+}
+
+func TestTxsResumeAtEveryCursor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, "test", "a", "b")
+		n.grow("k/1", "other", "k/2")
+		n.grow("k/3")
+		n.grow("other")
+		c, filter := n.client("a", "b"), client.Filter{Senders: []block.PublicKey{n.orderer.Public()}, Prefix: []byte("k/")}
+		var got []string
+		for cursor := (client.Cursor{}); cursor.Height <= 3; {
+			for batch, err := range c.Txs(t.Context(), cursor, filter) {
+				if cursor = batch.Next; err != nil {
+					t.Fatal(err)
+				}
+				if len(batch.Entries) > 0 {
+					e := batch.Entries[0]
+					if tx := n.blocks[e.Height-1].Txs[e.Index]; e.ID != tx.ID() || e.Sender != tx.Sender || !e.Time.Equal(n.blocks[e.Height-1].Time()) {
+						t.Errorf("the entry %+v is not the transaction at its place", e)
+					}
+					got, cursor = append(got, string(e.Payload)), client.Cursor{Height: e.Height, Index: e.Index + 1}
+				}
+				break
+			}
+		}
+		if fmt.Sprint(got) != "[k/1 k/2 k/3]" {
+			t.Errorf("got %s", got)
+		}
+
+		// The index applies only to the first block, also after a change of the peer.
+		next, stop := iter.Pull2(c.Txs(t.Context(), client.Cursor{Height: 3, Index: 1}, filter))
+		defer stop()
+		next()
+		n.set("a", (*peer).kill)
+		n.grow("k/4")
+		if batch, err, _ := next(); err != nil || len(batch.Entries) != 1 || batch.Next != (client.Cursor{Height: 5}) {
+			t.Errorf("got %+v, %v", batch, err)
+		}
+	})
+}

@@ -1,0 +1,35 @@
+// Package proofs fetches and verifies proofs that a transaction is in the chain. docs/proofs.md says what a proof shows.
+//
+// It is apart from package client because it needs package genesis, whose API has libp2p's type of peer IDs. It links that type, and
+// nothing of libp2p's network stack.
+package proofs
+
+import (
+	"context"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/client"
+	"grapevine/genesis"
+	"grapevine/internal/failover"
+	"grapevine/internal/proven"
+	"grapevine/proof"
+)
+
+// Fetch returns a proof of a transaction, which it has verified with the network's genesis. Some peer must still have the block. The
+// proof's method Text returns a file for Verify and for peer proof verify.
+func Fetch(ctx context.Context, c *client.Client, g *genesis.Genesis, id block.ID) (*proof.Proof, error) {
+	return proven.Fetch(ctx, failover.Of(c), id.String(), chain.AtGenesis(g))
+}
+
+// Verify reads the file of a proof, and verifies it with the network's genesis alone.
+func Verify(g *genesis.Genesis, file []byte) (*proof.Proof, error) {
+	p, err := proof.ParseText(file)
+	if err == nil {
+		err = p.Verify(chain.AtGenesis(g))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}

@@ -1,0 +1,42 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+
+	"grapevine/api/apipb"
+	"grapevine/block"
+	"grapevine/internal/apicall"
+)
+
+// HasApp reports whether some peer has reported an application.
+func (p *Peers) HasApp() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.hasApp
+}
+
+// Result returns the application's result of a committed transaction. It waits for the execution as it would for a peer that is down.
+func (p *Peers) Result(ctx context.Context, id block.ID) (result *apipb.TxResult, err error) {
+	err = p.newTour().do(ctx, turn, func(ctx context.Context, node *apicall.Node) error {
+		got, err := node.Tx(ctx, id, turn)
+		switch result = got.GetResult(); {
+		case err != nil || result != nil:
+			return err
+		case got.Status == apicall.StatusCommitted && got.Execution != apicall.ExecutionPending, got.Status == apicall.StatusUndetermined && got.KnownTo >= p.Height():
+			return final{fmt.Errorf("the node at %s does not have the result", node.Conn.Addr)}
+		}
+		return fmt.Errorf("the node at %s has not executed the transaction yet", node.Conn.Addr)
+	})
+	return result, err
+}
+
+// Query reads the application's state at a peer that has reached the request's minimum height.
+func (p *Peers) Query(ctx context.Context, path string, data []byte, minHeight uint64) (res *apipb.QueryResponse, err error) {
+	req := &apipb.QueryRequest{Path: path, Data: data, MinHeight: minHeight, Wait: new(turn.Nanoseconds())}
+	err = p.newTour().do(ctx, turn, func(ctx context.Context, node *apicall.Node) error {
+		res, err = apicall.Call(ctx, node, node.RPC.Query, req)
+		return err
+	})
+	return res, err
+}

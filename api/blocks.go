@@ -48,6 +48,9 @@ func (n *node) GetBlock(ctx context.Context, req *connect.Request[apipb.GetBlock
 		return nil, err
 	}
 	b, err := n.block(height, d)
+	if err == nil && req.Msg.GetResults() {
+		err = n.addBlockResults(ctx, b)
+	}
 	if err != nil {
 		return nil, err
 	}

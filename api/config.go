@@ -69,6 +69,8 @@ type Config struct {
 	// TrackTxs is called with the tracked transactions of all streams when these have changed. From then on, the node must
 	// add the arrivals of these transactions in pools to Arrivals. Optional.
 	TrackTxs func(txs []block.ID)
+	// App serves results and queries. Optional.
+	App Application
 	// Recovery lets administrators replace lost orderers. Optional.
 	Recovery Recovery
 	// Prune deletes the blocks that the argument does not keep. Optional.

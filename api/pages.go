@@ -43,7 +43,7 @@ func (s *Server) handlePages(mux *router, n *node) {
 		name := r.PathValue("block")
 		mayBePrefix := len(name) == block.ShortDigits // the prefix of an ID may have only decimal digits, like a height
 		if NotFound(err) && req.Height > 0 && mayBePrefix {
-			byID := &apipb.GetBlockRequest{Id: name, Txs: req.Txs, Raw: req.Raw}
+			byID := &apipb.GetBlockRequest{Id: name, Txs: req.Txs, Raw: req.Raw, Results: req.Results}
 			if found, idErr := callMethod(ctx, n.GetBlock, byID, nil); idErr == nil {
 				res, err = found, nil
 			}
@@ -257,7 +257,7 @@ func watchRequest(r *http.Request) (*apipb.WatchBlocksRequest, error) {
 	}
 	q := r.URL.Query()
 	req := &apipb.WatchBlocksRequest{Txs: q.Get("txs"), From: from}
-	req.Raw, err = queryRaw(q)
+	req.Raw, err = queryFlag(q, "raw")
 	return req, err
 }
 
@@ -275,15 +275,20 @@ func queryHeight(r *http.Request, parameter string) (uint64, error) {
 }
 
 func blockRequest(r *http.Request) (*apipb.GetBlockRequest, error) {
-	if err := checkQuery(r, "txs", "raw"); err != nil {
+	if err := checkQuery(r, "txs", "raw", "results"); err != nil {
 		return nil, err
 	}
 	q := r.URL.Query()
 	req := &apipb.GetBlockRequest{Txs: q.Get("txs")}
 	var err error
-	if req.Raw, err = queryRaw(q); err != nil {
+	if req.Raw, err = queryFlag(q, "raw"); err != nil {
 		return nil, err
 	}
+	results, err := queryFlag(q, "results")
+	if err != nil {
+		return nil, err
+	}
+	req.Results = &results
 	name := r.PathValue("block")
 	height, err := strconv.ParseUint(name, 10, 64)
 	isHeight := err == nil
@@ -300,14 +305,14 @@ func blockRequest(r *http.Request) (*apipb.GetBlockRequest, error) {
 	return req, nil
 }
 
-func queryRaw(q url.Values) (bool, error) {
-	switch raw := q.Get("raw"); raw {
+func queryFlag(q url.Values, parameter string) (bool, error) {
+	switch value := q.Get(parameter); value {
 	case "", "false":
 		return false, nil
 	case "true":
 		return true, nil
 	default:
-		return false, invalid("raw is %q: want true or false", raw)
+		return false, invalid("%s is %q: want true or false", parameter, value)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"grapevine/api/apipb"
+	"grapevine/app"
 	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/refusal"
@@ -116,6 +117,9 @@ func verdictView(t *block.Tx, v mempool.Verdict) *apipb.TxVerdict {
 		unknownBelow, _ := errors.AsType[refusal.UnknownBelow](v.Err)
 		out.Reason, out.Code, out.Retry, out.KnownFrom = v.Err.Error(), string(code), code.Retry(), uint64(unknownBelow)
 	}
+	if r, ok := errors.AsType[*app.Refusal](v.Err); ok {
+		out.Result = &apipb.TxResult{Code: r.Code, Log: r.Log, Data: r.Data}
+	}
 	return out
 }
 
@@ -125,12 +129,21 @@ func (n *node) GetTx(ctx context.Context, req *connect.Request[apipb.GetTxReques
 	if err != nil {
 		return nil, err
 	}
+	waiting := withoutWaiting(ctx)
 	if req.Msg.GetWait() != 0 {
-		if err := n.awaitPending(ctx, id, req.Msg.GetWait()); err != nil {
+		var done func()
+		if waiting, done, err = n.startWait(ctx, req.Msg.GetWait()); err != nil {
+			return nil, err
+		}
+		defer done()
+		if err := n.awaitPending(waiting, id); err != nil {
 			return nil, err
 		}
 	}
 	res, err := n.findTx(id)
+	if err == nil && res.Status == StatusCommitted && res.Tx.GetKind() == uint32(block.KindPayload) {
+		res.Result, res.Execution, err = n.findResults(waiting).find(res.Height, res.Index)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -251,6 +264,9 @@ func (n *node) status() *apipb.GetStatusResponse {
 	}
 	res.Keep, res.DiskBytes = n.cfg.Ledger.Keep().String(), n.cfg.Ledger.DiskBytes()
 	res.Backfill = own.Backfill
+	if n.cfg.App != nil {
+		res.App = n.cfg.App.Status()
+	}
 	if own.Halted != nil {
 		res.Halted = own.Halted.Error()
 	}

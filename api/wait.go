@@ -54,8 +54,9 @@ func (n *node) startWait(ctx context.Context, nanoseconds int64) (_ context.Cont
 
 // awaitVerdicts waits for each transaction that was not refused, and updates its verdict, verdicts[indexes[i]], if it is committed. The
 // verdict becomes a refusal only if the sender has been removed from the writers. Another peer may still commit a transaction that this
-// one has dropped for another reason.
+// one has dropped for another reason. It also waits for the application's results.
 func (n *node) awaitVerdicts(ctx context.Context, txs []*block.Tx, indexes []int, verdicts []*apipb.TxVerdict) error {
+	results := n.findResults(ctx)
 	for i, t := range txs {
 		v := verdicts[indexes[i]]
 		if v.Status == StatusRefused {
@@ -67,6 +68,12 @@ func (n *node) awaitVerdicts(ctx context.Context, txs []*block.Tx, indexes []int
 		}
 		if place.Height > 0 {
 			v.Status, v.Height, v.Index = StatusCommitted, place.Height, uint32(place.Index)
+			if t.Kind == block.KindPayload {
+				v.Result, v.Execution, err = results.find(v.Height, v.Index)
+			}
+			if err != nil {
+				return err
+			}
 		} else if reason := n.cfg.Pool.Dropped(t.ID()); errors.Is(reason, block.ErrNotWriter) {
 			verdicts[indexes[i]] = verdictView(t, mempool.Verdict{Status: mempool.Refused, Err: reason})
 		}
@@ -106,15 +113,10 @@ func (n *node) awaitTx(ctx context.Context, t *block.Tx) error {
 	return nil
 }
 
-// awaitPending waits for at most the given nanoseconds while the pool has the transaction with an ID.
-func (n *node) awaitPending(ctx context.Context, id block.ID, nanoseconds int64) error {
-	waiting, done, err := n.startWait(ctx, nanoseconds)
-	if err != nil {
-		return err
-	}
-	defer done()
+// awaitPending waits until ctx is done while the pool has the transaction with an ID.
+func (n *node) awaitPending(ctx context.Context, id block.ID) (err error) {
 	if t, isPending := n.cfg.Pool.Get(id); isPending {
-		_, err = n.awaitPlace(waiting, t)
+		_, err = n.awaitPlace(ctx, t)
 	}
 	return err
 }

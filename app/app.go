@@ -12,6 +12,8 @@ package app
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"time"
 
 	"grapevine/block"
@@ -44,12 +46,11 @@ type Application interface {
 
 	// Execute applies the block after the last committed one. It is called for every height, also for a block without payloads.
 	// Execute must make nothing durable: after a crash or an error before the end of Commit, the node executes the block again. An
-	// application that keeps its state only in memory can apply the block at once.
+	// application that keeps its state only in memory can apply the block at once, if it cannot fail halfway.
 	Execute(ctx context.Context, b Block) (Outcome, error)
 
 	// Commit makes the executed block durable, atomically with its height and the hash. The node has synced the results before. An
 	// application may store its state less often, or never, since the node replays the blocks after the height that Info reports.
-	// With a node.Config.Keep that deletes blocks, however, Commit must be durable when it returns.
 	Commit(ctx context.Context) error
 
 	// Query reads the last committed state. The node adds the height of that state to the answer.
@@ -72,6 +73,9 @@ type State struct {
 	// Block is the ID of that block. It is optional, and lets the node verify a state that it has not executed itself, such as a copy
 	// from another peer.
 	Block block.ID
+	// Durable is a height below which the application will never restart: Height, if each Commit is durable. The node deletes no
+	// block above it, whatever node.Config.Keep says. So with 0 it keeps all blocks.
+	Durable uint64
 }
 
 // Block is a committed block. The application must not modify it, and may keep references to it.
@@ -98,6 +102,13 @@ type Result struct {
 	Code uint32 // 0: success; the application defines all others
 	Log  string // for people
 	Data []byte // for programs
+}
+
+// Refusal is the error in the verdict of node.Node.Submit on a transaction that Check has refused.
+type Refusal struct{ Result }
+
+func (r *Refusal) Error() string {
+	return strings.TrimSuffix(fmt.Sprintf("the application refuses it with code %d: %s", r.Code, r.Log), ": ")
 }
 
 // Query is a request to read the state. The application defines the meaning of both fields.

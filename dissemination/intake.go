@@ -25,6 +25,9 @@ type Intake struct {
 	// configuration transactions and markers.
 	// Optional.
 	Check func(*block.Tx) error
+	// CheckBatch is called after Check with the remaining payloads of a call of Submit. It returns an error for each, or nil if it
+	// refuses none. A transaction that the pool has already is not refused. Optional.
+	CheckBatch func(context.Context, []*block.Tx) []error
 
 	// Genesis is not needed any more, since the ledger knows the rules.
 	//
@@ -104,6 +107,7 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 		return nil, ErrStopped
 	}
 	in.verifySignatures(s)
+	in.checkBatch(ctx, s)
 	var verdicts []mempool.Verdict
 	var err error
 	if len(s.txs) > 0 {
@@ -214,6 +218,30 @@ func (in *Intake) verifySignatures(s *candidates) {
 		err := in.Check(s.txs[i])
 		if errors.Is(err, block.ErrExpired) { // only the chain decides that
 			return refusal.With(refusal.Rejected, errors.New(err.Error()))
+		}
+		return err
+	})
+}
+
+// checkBatch refuses the payloads that CheckBatch refuses.
+func (in *Intake) checkBatch(ctx context.Context, s *candidates) {
+	if in.CheckBatch == nil {
+		return
+	}
+	payloads := slices.DeleteFunc(slices.Clone(s.txs), func(t *block.Tx) bool { return t.Kind != block.KindPayload })
+	if len(payloads) == 0 {
+		return
+	}
+	errs := in.CheckBatch(ctx, payloads)
+	if errs == nil {
+		return
+	}
+	s.refuseIf(func(i int) (err error) {
+		if s.txs[i].Kind != block.KindPayload {
+			return nil
+		}
+		if err, errs = errs[0], errs[1:]; err != nil && in.Pool.Has(s.txs[i].ID()) {
+			return nil
 		}
 		return err
 	})

@@ -57,12 +57,17 @@ func (l *Ledger) BackfillFrom(available uint64, now time.Time) (first uint64, er
 		}
 		lowest = max(lowest, base-min(base, missing))
 	}
+	retained := l.retained.Load()
+	isRetained := retained > 0 && retained < base
+	if isRetained {
+		lowest = min(lowest, max(retained, available, start))
+	}
 	if lowest >= base {
 		return 0, nil
 	}
 	missing := base - lowest
 	perSpan := uint64(max(int64(blocks+missing)*perBlock/spansKept, minSpanBytes) / perBlock)
-	isWorthASpan := missing >= min(perSpan, blocks/spansKept) || lowest == start
+	isWorthASpan := missing >= min(perSpan, blocks/spansKept) || lowest == start || isRetained
 	switch {
 	case !isWorthASpan:
 		return 0, nil

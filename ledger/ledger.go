@@ -97,6 +97,7 @@ type Ledger struct {
 	lifetime  atomic.Uint64               // the longest lifetime that the rules have ever allowed
 	base      atomic.Uint64               // see Base
 	unindexed atomic.Pointer[block.Tip]   // the block below the lists that AddTxLists has added; nil: it has added none
+	retained  atomic.Uint64               // see Retain
 	keep      atomic.Pointer[Keep]
 	diskSize  atomic.Pointer[diskSize] // the last result of DiskBytes; nil: there is none, or it is outdated
 

@@ -15,6 +15,10 @@ func (l *Ledger) SetKeep(k Keep) { l.keep.Store(&k) }
 // Keep returns how much of the chain Prune keeps.
 func (l *Ledger) Keep() Keep { return *l.keep.Load() }
 
+// Retain makes the ledger keep the blocks from a height on, whatever Keep says: Prune deletes none of them, BackfillFrom asks for those
+// that are missing, and a ledger with blocks skips to no snapshot. Zero, as at first, retains nothing.
+func (l *Ledger) Retain(from uint64) { l.retained.Store(from) }
+
 // sizeMaxAge is how old the result of DiskBytes may be. Reading the sizes takes 50 ms for a ledger of 1 TiB, which has 16,000 files.
 const sizeMaxAge = time.Second
 
@@ -62,6 +66,9 @@ func (l *Ledger) PruneTo(keep Keep, now time.Time, before uint64) error {
 	}
 	if keep == (Keep{}) {
 		return nil
+	}
+	if from := l.retained.Load(); from > 0 {
+		before = min(before, from)
 	}
 	cuts, size, err := l.cuts(min(before, l.Tip().Height))
 	if err != nil {

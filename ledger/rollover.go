@@ -151,7 +151,7 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 		return false
 	case l.Base() > tip.Height: // it has only a snapshot
 		return true
-	case keep == (Keep{}):
+	case keep == (Keep{}), l.retained.Load() > 0:
 		return false
 	case keep.Blocks > 0:
 		return height-tip.Height >= keep.Blocks

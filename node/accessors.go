@@ -84,7 +84,8 @@ func (n *Node) Offer(at time.Time, txs []*block.Tx) []mempool.Verdict {
 //   - the node has never connected to another peer;
 //   - the node has not caught up since its start;
 //   - the node is an orderer, and must not sign yet;
-//   - the node is one of several orderers, and too few of them are reachable.
+//   - the node is one of several orderers, and too few of them are reachable;
+//   - the application fails, hangs, is behind or has diverged.
 //
 // A node that has never connected to another peer is probably configured with wrong addresses. Since the node is not
 // ready, a rolling update of Kubernetes stops at this node. A node that was connected before stays ready without
@@ -119,7 +120,10 @@ func (n *Node) Ready() error {
 	if err := n.notCaughtUp(); err != nil {
 		return err
 	}
-	return n.driver.MissingTxIDs()
+	if err := n.driver.MissingTxIDs(); err != nil || n.app == nil {
+		return err
+	}
+	return n.app.Status().Problem
 }
 
 // SetAPIHosts replaces the host names of Config.APIHosts while the node is running. If a name is invalid, nothing

@@ -106,6 +106,9 @@ type Config struct {
 	// App is the deterministic application that executes the committed blocks: see package app. The node stores its results, serves its
 	// queries, and deletes no block that it still needs. Optional.
 	App app.Application
+	// AppTrust is the operator's confirmation that App's state at this height belongs to this chain. The node needs it for a state that it has
+	// not executed itself, and that names no block: see app.State.
+	AppTrust uint64
 	// CheckTx returns an error for transactions that the application refuses from Submit and Offer; those of neighbours bypass it. It is
 	// called after all other checks, and possibly from several goroutines at once. It does not affect which blocks
 	// are valid. Optional.

@@ -21,6 +21,7 @@ const (
 	ownerFile    = homefile.Owner
 	ledgerDir    = homefile.Ledger
 	journalDir   = homefile.Journal
+	resultsDir   = homefile.Results
 	lockFile     = homefile.Lock
 	raftLogFile  = homefile.RaftLog
 	evidenceFile = homefile.Evidence
@@ -43,7 +44,7 @@ func (n *Node) openDir() error {
 	if err := durable.MkdirAll(n.cfg.Dir, 0o755); err != nil {
 		return fmt.Errorf("creating the data directory: %w", err)
 	}
-	for _, name := range []string{ledgerDir, journalDir, p2p.IncarnationFile} {
+	for _, name := range []string{ledgerDir, journalDir, resultsDir, p2p.IncarnationFile} {
 		if _, err := os.Lstat(n.path(name)); errors.Is(err, fs.ErrNotExist) {
 			n.missingAtStart = append(n.missingAtStart, name)
 		}

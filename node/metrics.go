@@ -38,6 +38,9 @@ func (n *Node) addMetrics() error {
 	)
 	n.metrics.MustRegister(newOrdererMetrics(n))
 	n.metrics.MustRegister(n.healthMetrics()...)
+	if n.app != nil {
+		n.metrics.MustRegister(n.appMetrics()...)
+	}
 	for _, c := range []prometheus.Collector{collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})} {
 		_ = n.cfg.Registry.Register(c) // fails if the embedding program has already registered these metrics
 	}
@@ -83,5 +86,23 @@ func (n *Node) healthMetrics() []prometheus.Collector {
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "grapevine_build_info", Help: "Always 1; the label software is this node's version.", ConstLabels: prometheus.Labels{"software": n.cfg.Software},
 		}, func() float64 { return 1 }),
+	}
+}
+
+// appMetrics returns the metrics of a node with an application.
+func (n *Node) appMetrics() []prometheus.Collector {
+	gauge := func(name, help string, f func() uint64) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(f()) })
+	}
+	counter := func(name, help string, f func() uint64) prometheus.Collector {
+		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(f()) })
+	}
+	return []prometheus.Collector{
+		gauge("grapevine_app_height", "Height of the last block that the application has committed.", func() uint64 { return n.app.Status().Height }),
+		counter("grapevine_app_txs_total", "Transactions in the blocks that the application has executed, replays included.", func() uint64 { return n.app.Status().Txs }),
+		counter("grapevine_app_failures_total", "Failed attempts to use the application.", func() uint64 { return n.app.Status().Failures }),
+		gauge("grapevine_app_differing_members", "Members that report another state of the application.", func() uint64 { return uint64(len(n.verdict().Differing)) }),
+		gauge("grapevine_app_diverged_height", "First height at which the application is known to differ from most members, else 0.",
+			func() uint64 { return apiApp{n}.Status().DivergedAt }),
 	}
 }

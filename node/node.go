@@ -17,8 +17,11 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination"
 	"grapevine/internal/diskwatch"
+	"grapevine/internal/divergence"
+	"grapevine/internal/execution"
 	"grapevine/internal/founders"
 	"grapevine/internal/logline"
+	"grapevine/internal/results"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/ordering"
@@ -36,34 +39,38 @@ type Node struct {
 	host       *p2p.Host
 	driver     *dissemination.Driver
 	intake     *dissemination.Intake
-	orderer    Orderer     // nil: this node can never produce blocks; see isOrderer
-	api        *api.Server // nil: this node has no API
+	orderer    Orderer           // nil: this node can never produce blocks; see isOrderer
+	api        *api.Server       // nil: this node has no API
+	app        *execution.Runner // nil: this node has no application
+	results    *results.Store    // nil if app is
 	accepted   acceptedBlocks
 	events     *api.Events
 	tagChanges *tagChanges
 	// arrivals has the arrivals of blocks at this node. While clients stream arrivals, it also has the arrivals at other
 	// peers.
 	arrivals        *api.Arrivals
-	keep            chan ledger.Keep              // passes changes of Config.Keep to pruneLedger
-	delivered       atomic.Uint64                 // height of the last block that OnBlock has had
-	halted          atomic.Pointer[error]         // the reason why this node appends no more blocks; nil: it appends blocks
-	running         atomic.Bool                   // all parts are running
-	caughtUp        atomic.Bool                   // see notCaughtUp
-	connectedAt     atomic.Pointer[time.Time]     // when this node first had a neighbour; nil: it has had none
-	catchupStart    atomic.Pointer[catchupStart]  // nil: not known yet
-	waitingSince    atomic.Pointer[time.Time]     // when transactions began to wait for the next block: see monitorOrderers
-	arrivalsWatched atomic.Bool                   // at least one client streams arrivals
-	founders        *founders.Gate                // nil: the orderer waits for no founders
-	ordererSeen     atomic.Pointer[ordererStatus] // the status of the orderers at the last check; nil: there was none
-	lastLiveBlock   atomic.Pointer[time.Time]     // when the last block arrived other than by catch-up
-	lastFetched     atomic.Uint64                 // height of the last block that arrived by catch-up, or is older than the start
-	closers         []func() error                // close the opened parts; called in reverse order
-	metrics         *prometheus.Registry          // this node's metrics only
-	startedOrClosed atomic.Bool                   // Run or Close was called
-	cancelRun       context.CancelFunc            // ends Run
-	runContext      context.Context               // cancelled by cancelRun
-	closed          chan struct{}                 // closed when all parts are closed
-	missingAtStart  []string                      // files that the data directory did not have before this start
+	keep            chan ledger.Keep                   // passes changes of Config.Keep to pruneLedger
+	delivered       atomic.Uint64                      // height of the last block that OnBlock has had
+	halted          atomic.Pointer[error]              // the reason why this node appends no more blocks; nil: it appends blocks
+	running         atomic.Bool                        // all parts are running
+	caughtUp        atomic.Bool                        // see notCaughtUp
+	connectedAt     atomic.Pointer[time.Time]          // when this node first had a neighbour; nil: it has had none
+	catchupStart    atomic.Pointer[catchupStart]       // nil: not known yet
+	waitingSince    atomic.Pointer[time.Time]          // when transactions began to wait for the next block: see monitorOrderers
+	arrivalsWatched atomic.Bool                        // at least one client streams arrivals
+	founders        *founders.Gate                     // nil: the orderer waits for no founders
+	ordererSeen     atomic.Pointer[ordererStatus]      // the status of the orderers at the last check; nil: there was none
+	lastLiveBlock   atomic.Pointer[time.Time]          // when the last block arrived other than by catch-up
+	lastFetched     atomic.Uint64                      // height of the last block that arrived by catch-up, or is older than the start
+	lastVerdict     atomic.Pointer[divergence.Verdict] // nil: the application's state has not been compared yet
+	suspectedAt     time.Time                          // owned by compareStates: its last warning
+	closers         []func() error                     // close the opened parts; called in reverse order
+	metrics         *prometheus.Registry               // this node's metrics only
+	startedOrClosed atomic.Bool                        // Run or Close was called
+	cancelRun       context.CancelFunc                 // ends Run
+	runContext      context.Context                    // cancelled by cancelRun
+	closed          chan struct{}                      // closed when all parts are closed
+	missingAtStart  []string                           // files that the data directory did not have before this start
 }
 
 // New creates a node, and opens its data directory and its sockets. The caller must call Run or Close afterwards.
@@ -97,7 +104,7 @@ func New(cfg Config) (_ *Node, err error) {
 func (n *Node) openParts() error {
 	stop := n.answerWhileStarting()
 	defer stop()
-	for _, open := range []func() error{n.openDir, n.openLedger, n.openPool, n.openHost, n.openDriver, n.openOrderer, n.addMetrics} {
+	for _, open := range []func() error{n.openDir, n.openLedger, n.openApp, n.openPool, n.openHost, n.openDriver, n.openOrderer, n.addMetrics} {
 		if err := open(); err != nil {
 			return err
 		}
@@ -107,7 +114,7 @@ func (n *Node) openParts() error {
 
 func (n *Node) openLedger() error {
 	cfg := ledger.Config{Dir: n.path(ledgerDir), Memory: n.cfg.Memory, Genesis: n.cfg.Genesis, Start: n.cfg.initialState(), Logger: n.cfg.Logger}
-	if n.cfg.OnBlock == nil { // otherwise the application may need blocks that Keep does not keep
+	if n.cfg.OnBlock == nil && !n.hasResults() { // otherwise the application may need blocks that Keep does not keep
 		cfg.Keep = n.cfg.Keep
 	}
 	l, err := n.openBranch(cfg)
@@ -194,6 +201,9 @@ func (n *Node) openDriver() error {
 		Logger: n.cfg.Logger, Registerer: n.metrics,
 	})
 	n.intake = &dissemination.Intake{Ledger: n.ledger, Pool: n.pool, Driver: n.driver, Check: n.cfg.CheckTx}
+	if n.app != nil {
+		n.intake.CheckBatch = n.checkWithApp
+	}
 	return nil
 }
 
@@ -216,7 +226,7 @@ func (n *Node) openAPI() error {
 		Status: n.status, Members: n.members, Member: n.memberDetails, Network: n.network, Facts: n.accepted.at,
 		Tell: n.broadcast, Events: n.events,
 		Arrivals: n.arrivals, Observe: n.watchArrivals, TrackTxs: n.driver.WatchTxs,
-		Recovery: n, Prune: n.PruneNow, Ready: n.Ready, Note: n.DegradedReason,
+		App: n.appForAPI(), Recovery: n, Prune: n.PruneNow, Ready: n.Ready, Note: n.DegradedReason,
 		Gatherer: n.cfg.Registry, Logger: n.cfg.Logger,
 	})
 	if err != nil {
@@ -283,6 +293,27 @@ func (n *Node) Run(ctx context.Context) error {
 			return errStopped
 		})
 	}
+	n.startParts(part)
+	n.running.Store(true)
+	n.cfg.Logger.Info(logline.NodeStarted, "peer", n.host.ID(), "network", n.cfg.Genesis.ChainID, "genesis", n.cfg.Genesis.ID(),
+		"height", n.ledger.Tip().Height, "orderer", n.isOrderer(), "mode", n.cfg.Protocol.Fresh.Mode, "addrs", n.host.Addrs(), "api", n.APIAddr())
+	if !n.host.HasPeersToDial() && !n.isOrderer() {
+		n.cfg.Logger.Warn("no bootstrap peers: this peer connects to no other peer by itself, and is alone until another peer connects to it; set the address of a peer with --bootstrap, or use --mdns if other peers are on the same link")
+	}
+	err := g.Wait()
+	n.running.Store(false)
+	if errors.Is(err, errStopped) {
+		err = nil
+	} else { // logged before closing, which may cause more errors
+		n.cfg.Logger.Error("node fails, and ends", "err", err)
+	}
+	err = errors.Join(err, n.driver.EvidenceErr(), n.close())
+	n.cfg.Logger.Info("node stopped", "height", n.ledger.Tip().Height, "err", err)
+	return err
+}
+
+// startParts calls part for each goroutine of the node.
+func (n *Node) startParts(part func(name string, run func(context.Context) error)) {
 	part("network", func(ctx context.Context) error { return n.host.Run(ctx, n.driver) })
 	part("dissemination", n.driver.Run)
 	part("census", n.updateMembers)
@@ -310,22 +341,10 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.cfg.OnBlock != nil {
 		part("application", n.deliverBlocks)
 	}
-	n.running.Store(true)
-	n.cfg.Logger.Info(logline.NodeStarted, "peer", n.host.ID(), "network", n.cfg.Genesis.ChainID, "genesis", n.cfg.Genesis.ID(),
-		"height", n.ledger.Tip().Height, "orderer", n.isOrderer(), "mode", n.cfg.Protocol.Fresh.Mode, "addrs", n.host.Addrs(), "api", n.APIAddr())
-	if !n.host.HasPeersToDial() && !n.isOrderer() {
-		n.cfg.Logger.Warn("no bootstrap peers: this peer connects to no other peer by itself, and is alone until another peer connects to it; set the address of a peer with --bootstrap, or use --mdns if other peers are on the same link")
+	if n.app != nil {
+		part("execution", n.app.Run)
+		part("comparison", n.compareStates)
 	}
-	err := g.Wait()
-	n.running.Store(false)
-	if errors.Is(err, errStopped) {
-		err = nil
-	} else { // logged before closing, which may cause more errors
-		n.cfg.Logger.Error("node fails, and ends", "err", err)
-	}
-	err = errors.Join(err, n.driver.EvidenceErr(), n.close())
-	n.cfg.Logger.Info("node stopped", "height", n.ledger.Tip().Height, "err", err)
-	return err
 }
 
 // The intervals of updateMembers. Member records change at most every 5 s. The first update is earlier, when GossipSub has

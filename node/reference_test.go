@@ -10,13 +10,16 @@ import (
 	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/internal/testapp"
+	"grapevine/node"
 )
 
 // TestReferenceShowsTheMetrics compares the table in docs/reference.md with the metrics that a node registers.
 func TestReferenceShowsTheMetrics(t *testing.T) {
 	var rows []string
 	synctest.Test(t, func(t *testing.T) {
-		w := newTestNetwork(t, 1, nil)
+		w := newTestNetwork(t, 1, func(_ int, c *node.Config) { c.App = new(testapp.App) })
 		defer w.stop()
 		synctest.Wait() // Run registers some metrics
 		descs := make(chan *prometheus.Desc)

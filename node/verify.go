@@ -10,6 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/results"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/ordering"
@@ -31,7 +32,7 @@ type Part struct {
 
 // Verify checks all files of a data directory without changing them. No node may have the directory open. Verify
 // checks the owner, every byte of the ledger, the orderer's lock against the ledger, the log of one of several orderers, the
-// journal, the evidence against the orderer, the incarnation and the saved neighbours. The returned error joins the errors of
+// journal, the application's results, the evidence against the orderer, the incarnation and the saved neighbours. The returned error joins the errors of
 // all parts. The function progress is called after each block. It may be nil.
 func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 	cfg = cfg.withDefaults()
@@ -70,6 +71,9 @@ func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 		}
 		return text, err
 	})
+	if text, err := verifyResults(path(resultsDir), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
+		v.add("results", func() (string, error) { return text, err })
+	}
 	v.add("evidence", func() (string, error) {
 		e, _, err := readEvidence(path(evidenceFile), state)
 		if e == nil {
@@ -89,6 +93,20 @@ func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 		return fmt.Sprintf("%d of the last run", n), err
 	})
 	return v, errors.Join(v.err(), release())
+}
+
+// verifyResults checks the application's results. They may be ahead of the ledger or of another branch: the node serves none of these.
+func verifyResults(path string, network block.ID) (string, error) {
+	blocks, last := 0, (*results.Record)(nil)
+	err := results.Verify(path, network, func(r *results.Record) {
+		if r.Height > 0 {
+			blocks, last = blocks+1, r
+		}
+	})
+	if last == nil {
+		return "of no block", err
+	}
+	return fmt.Sprintf("of %d blocks; the application's hash at height %d is %x", blocks, last.Height, last.Hash), err
 }
 
 // describeLog returns the name and the description of orderer.wal, which rules out signatures above a height. With BFT every peer has this

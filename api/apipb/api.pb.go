@@ -1660,11 +1660,12 @@ func (x *Header) GetListBytes() uint32 {
 
 type Body struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	TxIds         []string               `protobuf:"bytes,1,rep,name=tx_ids,json=txIds,proto3" json:"tx_ids,omitempty"`  // when ids are asked for; of all kinds
-	Transactions  []*Tx                  `protobuf:"bytes,2,rep,name=transactions,proto3" json:"transactions,omitempty"` // when full transactions are asked for; only those of kind 0 are for applications
-	Raw           []byte                 `protobuf:"bytes,3,opt,name=raw,proto3,oneof" json:"raw,omitempty"`             // the block's canonical bytes, header and signature included
-	Seal          []byte                 `protobuf:"bytes,4,opt,name=seal,proto3,oneof" json:"seal,omitempty"`           // its seal, with raw; unset if the block has none
-	Results       []*TxResult            `protobuf:"bytes,5,rep,name=results,proto3" json:"results,omitempty"`           // when asked for, and the node has them: one for each transaction, empty for those that are no payloads
+	TxIds         []string               `protobuf:"bytes,1,rep,name=tx_ids,json=txIds,proto3" json:"tx_ids,omitempty"`             // when ids are asked for; of all kinds
+	Transactions  []*Tx                  `protobuf:"bytes,2,rep,name=transactions,proto3" json:"transactions,omitempty"`            // when full transactions are asked for; only those of kind 0 are for applications
+	Raw           []byte                 `protobuf:"bytes,3,opt,name=raw,proto3,oneof" json:"raw,omitempty"`                        // the block's canonical bytes, header and signature included
+	Seal          []byte                 `protobuf:"bytes,4,opt,name=seal,proto3,oneof" json:"seal,omitempty"`                      // its seal, with raw; unset if the block has none
+	Results       []*TxResult            `protobuf:"bytes,5,rep,name=results,proto3" json:"results,omitempty"`                      // when asked for, and the node has them: one for each transaction, empty for those that are no payloads
+	AppHash       *string                `protobuf:"bytes,6,opt,name=app_hash,json=appHash,proto3,oneof" json:"app_hash,omitempty"` // with results: of the application's state after the block
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1732,6 +1733,13 @@ func (x *Body) GetResults() []*TxResult {
 		return x.Results
 	}
 	return nil
+}
+
+func (x *Body) GetAppHash() string {
+	if x != nil && x.AppHash != nil {
+		return *x.AppHash
+	}
+	return ""
 }
 
 // Fact is what the node saw of a block that it accepted; the names are those of
@@ -4716,15 +4724,17 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\aversion\x18\x0f \x01(\rR\aversion\x12\x18\n" +
 	"\asymbols\x18\x10 \x01(\rR\asymbols\x12\x1d\n" +
 	"\n" +
-	"list_bytes\x18\x11 \x01(\rR\tlistBytes\"\xc6\x01\n" +
+	"list_bytes\x18\x11 \x01(\rR\tlistBytes\"\xf3\x01\n" +
 	"\x04Body\x12\x15\n" +
 	"\x06tx_ids\x18\x01 \x03(\tR\x05txIds\x124\n" +
 	"\ftransactions\x18\x02 \x03(\v2\x10.grapevine.v1.TxR\ftransactions\x12\x15\n" +
 	"\x03raw\x18\x03 \x01(\fH\x00R\x03raw\x88\x01\x01\x12\x17\n" +
 	"\x04seal\x18\x04 \x01(\fH\x01R\x04seal\x88\x01\x01\x120\n" +
-	"\aresults\x18\x05 \x03(\v2\x16.grapevine.v1.TxResultR\aresultsB\x06\n" +
+	"\aresults\x18\x05 \x03(\v2\x16.grapevine.v1.TxResultR\aresults\x12\x1e\n" +
+	"\bapp_hash\x18\x06 \x01(\tH\x02R\aappHash\x88\x01\x01B\x06\n" +
 	"\x04_rawB\a\n" +
-	"\x05_seal\"\x8d\x02\n" +
+	"\x05_sealB\v\n" +
+	"\t_app_hash\"\x8d\x02\n" +
 	"\x04Fact\x12\x10\n" +
 	"\x03via\x18\x01 \x01(\tR\x03via\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x10\n" +

@@ -33,6 +33,10 @@ var packages = []struct {
 	{"chain", "block block/sig coding genesis", "a core: what holds at each height, and which block is valid, for everybody who asks; no disk, no network, no clock"},
 
 	{"app", "block", "an application knows blocks, and nothing of the node that feeds it"},
+	{"internal/results", "app block durable internal/diskwatch", "it keeps what an application has returned, and calls none"},
+	{"internal/execution", "app block internal/results ledger", "an application is fed from the ledger: no pool, no network, so that it can hold up neither"},
+	{"internal/divergence", "", "a core: heights and hashes; no application, no network"},
+	{"internal/testapp", "app block", "only tests: an application that knows whether it has had each block once"},
 	{"archive", "block chain durable genesis internal/errkind internal/homefile internal/outdir ledger", "blocks go between files and a ledger, without a network"},
 	{"proof", "block block/sig chain", "a core: a proof is verified years later, with the genesis alone"},
 
@@ -68,7 +72,7 @@ var packages = []struct {
 	{"ordering/internal/logfile", "internal/diskwatch block durable", "what an orderer must not forget is on the disk before the core goes on: it knows files, and no protocol"},
 	{"ordering/wal", "block durable ordering/internal/logfile ordering/raft", "Raft's state as records"},
 	{"web", "", "the page knows the node by its API alone, as any client does"},
-	{"api", "internal/refusal/cause internal/apicall internal/access internal/apiconn internal/refusal internal/homefile durable api/apipb api/apipb/apipbconnect api/codec block chain dissemination/arrival genesis ledger mempool proof web", "the face reads ledger and pool, and gets the rest as functions, so that it can be tested without a node"},
+	{"api", "app internal/refusal/cause internal/apicall internal/access internal/apiconn internal/refusal internal/homefile durable api/apipb api/apipb/apipbconnect api/codec block chain dissemination/arrival genesis ledger mempool proof web", "the face reads ledger and pool, and gets the rest as functions, so that it can be tested without a node"},
 	{"internal/apicall", "api/apipb api/apipb/apipbconnect api/codec block internal/apiconn internal/refusal", "every client calls a node in one way, and links nothing of it"},
 	{"internal/failover", "api/apipb block internal/apicall internal/apiconn internal/errkind internal/refusal", "programs and commands retry and change peers in one way"},
 	{"client", "api/apipb app block block/sig internal/apicall internal/apiconn internal/failover internal/refusal", "an application's client links neither the store nor the network"},
@@ -79,7 +83,7 @@ var packages = []struct {
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
 	{"api/apipb", "", "generated"},
 	{"api/apipb/apipbconnect", "api/apipb", "generated"},
-	{"node", "app internal/witness internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
+	{"node", "internal/divergence internal/execution internal/refusal internal/results app internal/witness internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
 		"the composition root imports every part, and no part imports it"},
 	{"home", "api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
 
@@ -172,7 +176,7 @@ var testImports = map[string]string{
 	"api":                    "api/apipb api/apipb/apipbconnect",
 	"client":                 "api client/proofs ledger mempool",
 	"dissemination":          "internal/refusal/cause",
-	"node":                   "api internal/intercept internal/recovery p2p p2p/wire",
+	"node":                   "internal/refusal/cause internal/testapp api internal/intercept internal/recovery p2p p2p/wire",
 	"p2p/membership":         "internal/transcript",
 	"dissemination/protocol": "coding internal/transcript",
 	"dissemination/fresh":    "coding",
@@ -229,7 +233,7 @@ var guards = []struct {
 var cores = []string{
 	"block", "chain", "proof", "coding/code.go", "coding/cap.go", "coding/geometry.go", "coding/tree.go", "p2p/wire", "p2p/membership", "dissemination/message", "dissemination/arrival", "dissemination/effect",
 	"dissemination/deadline", "dissemination/fresh", "dissemination/spread", "dissemination/catchup", "dissemination/observe", "dissemination/protocol", "dissemination/txs", "p2p/pairing.go", "p2p/score.go", "ordering/cutter.go", "ordering/quorum.go", "ordering/raft",
-	"internal/cutting/cutting.go", "internal/cutting/interval.go", "internal/cutting/load.go", "internal/cutting/budget.go", "internal/cutting/backlog.go", "internal/finality", "internal/txroute", "testnet/baseline/fabric",
+	"internal/cutting/cutting.go", "internal/cutting/interval.go", "internal/cutting/load.go", "internal/cutting/budget.go", "internal/cutting/backlog.go", "internal/finality", "internal/txroute", "internal/divergence", "testnet/baseline/fabric",
 }
 
 const coreWhy = "a core gets time, randomness and bytes as arguments, so that a seed replays it exactly"

@@ -16,6 +16,7 @@ const (
 	Owner       = "peer-id"
 	Ledger      = "ledger"
 	Journal     = "journal"
+	Results     = "results"
 	Lock        = "orderer.lock"
 	RaftLog     = "orderer.wal"
 	Witness     = "never-voted"
@@ -48,6 +49,7 @@ var Entries = []Entry{
 	{Name: Neighbours},
 	{Owner, "a restore or the first start derives it from the key"},
 	{RaftLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
+	{Results, "they follow from the blocks, and the application's replay gives them again"},
 	{Witness, "the key may have voted since the backup"},
 	{Incarnation, "the clock gives a higher one"},
 	{Alone, "a restored orderer must wait for other peers, since its lock may be old"},

@@ -17,6 +17,7 @@ const (
 	SenderFull     Code = "sender_full"
 	ExpiryTooFar   Code = "expiry_too_far"
 	CatchingUp     Code = "catching_up"
+	AppUnavailable Code = "app_unavailable"
 	Halted         Code = "halted"
 	NotAdmitted    Code = "not_admitted"
 	Undetermined   Code = "undetermined"
@@ -32,7 +33,7 @@ const (
 
 // Retry reports whether the node may accept the same bytes a little later.
 func (c Code) Retry() bool {
-	return c == Busy || c == PoolFull || c == SenderFull || c == ExpiryTooFar || c == CatchingUp
+	return c == Busy || c == PoolFull || c == SenderFull || c == ExpiryTooFar || c == CatchingUp || c == AppUnavailable
 }
 
 // coded is an error with a code.

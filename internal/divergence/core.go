@@ -1,0 +1,163 @@
+// Package divergence finds out whether this replica of an application has another state than most others.
+//
+// Each replica publishes one claim, "HEIGHT:DIGEST", about its latest state. It has stored its own hash for every height, so it compares
+// each claim at the height that the claim names, as soon as it has executed that block. Replicas therefore need no common checkpoints: in
+// an idle network the last claims remain, and in a busy one each member publishes at an interval that grows with the number of members.
+//
+// A claim is its member's word. So a replica counts as diverged only if more than half of all members contradict it. The whole includes
+// this replica, and the members that are silent, down or without an application: otherwise a minority could win while others are away. In
+// an open network identities are free, and more than half of the other orderers must contradict it too. The verdict is not final: it
+// follows the latest claims.
+package divergence
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// minInterval is the mean time between two claims of a member in a small network.
+	minInterval = 2 * time.Second
+	// claimsPerSecond is the mean rate of claims of all members together in a large network. Members rewrite their records as often.
+	claimsPerSecond = 50
+)
+
+// Member is another member of the network.
+type Member struct {
+	Peer    string
+	Claim   string // "": it has published none
+	Orderer bool
+}
+
+// Network is all members but this one.
+type Network struct {
+	Members []Member
+	Open    bool // anybody can become a member
+}
+
+// Verdict is the result of the comparison with the other members' latest comparable claims.
+type Verdict struct {
+	// Diverged means that enough members contradict this replica: see the package comment.
+	Diverged bool
+	// First is the first height at which the hashes are known to differ, or 0 unless more claims differ than agree. If Diverged is set, a
+	// majority has differed at this height or below, so that a minority cannot lower it.
+	First uint64
+	// Compared is the greatest height of a compared claim.
+	Compared  uint64
+	Agreeing  int
+	Differing []string // in the order of Network.Members
+	Members   int      // including this one
+}
+
+// Core is the state of one replica. It has one entry for each member with a claim.
+type Core struct {
+	rng       *rand.Rand
+	published string
+	due       time.Time // of the next claim
+	compared  map[string]comparison
+}
+
+// comparison is the last comparison with one member.
+type comparison struct {
+	claim  string
+	height uint64
+	// differsFrom is the height of the first of its consecutive claims that differ; 0: the last one agrees.
+	differsFrom uint64
+}
+
+// New returns a core.
+func New(seed uint64) *Core { return &Core{rng: rand.New(rand.NewPCG(seed, 0))} }
+
+// Claim returns the claim about a state. It is "" if there is nothing to compare.
+func Claim(height uint64, hash []byte) string {
+	if height == 0 || len(hash) == 0 {
+		return ""
+	}
+	digest := sha256.Sum256(hash)
+	return strconv.FormatUint(height, 10) + ":" + hex.EncodeToString(digest[:8])
+}
+
+// Interval returns the mean time between two claims of a member.
+func Interval(members int) time.Duration {
+	return max(minInterval, time.Duration(members)*time.Second/claimsPerSecond)
+}
+
+// Publish is told this replica's state, and returns its claim. The result changed is true if the claim is to be published now.
+func (c *Core) Publish(now time.Time, members int, height uint64, hash []byte) (claim string, changed bool) {
+	if now.Before(c.due) {
+		return c.published, false
+	}
+	claim = Claim(height, hash)
+	changed, c.published = claim != c.published, claim
+	if claim != "" { // also if it is the same: after an idle time, not all members publish at once
+		interval := Interval(members)
+		c.due = now.Add(interval/2 + time.Duration(c.rng.Int64N(int64(interval))))
+	}
+	return claim, changed
+}
+
+// Forget discards all comparisons. It is called when stored hashes have been replaced.
+func (c *Core) Forget() { c.compared = nil }
+
+// Compare compares the claims with this replica's hashes. The function own returns the hash at a height, or nil if it is not known.
+func (c *Core) Compare(n Network, own func(height uint64) []byte) Verdict {
+	v := Verdict{Members: len(n.Members) + 1}
+	compared := make(map[string]comparison, len(c.compared))
+	var firsts []uint64
+	orderers, differingOrderers := 0, 0
+	for _, m := range n.Members {
+		if m.Orderer {
+			orderers++
+		}
+		last, ok := compare(c.compared[m.Peer], m.Claim, own)
+		if !ok {
+			continue
+		}
+		compared[m.Peer], v.Compared = last, max(v.Compared, last.height)
+		if last.differsFrom == 0 {
+			v.Agreeing++
+			continue
+		}
+		v.Differing, firsts = append(v.Differing, m.Peer), append(firsts, last.differsFrom)
+		if m.Orderer {
+			differingOrderers++
+		}
+	}
+	c.compared = compared
+	slices.Sort(firsts)
+	switch majority := v.Members/2 + 1; {
+	case len(firsts) >= majority:
+		v.First, v.Diverged = firsts[majority-1], !n.Open || 2*differingOrderers > orderers
+	case len(firsts) > v.Agreeing:
+		v.First = firsts[len(firsts)/2]
+	}
+	return v
+}
+
+// compare returns the comparison with a member after a claim. The last one stands while this replica has no hash at the claim's height.
+func compare(last comparison, claim string, own func(uint64) []byte) (_ comparison, ok bool) {
+	digits, _, _ := strings.Cut(claim, ":")
+	height, err := strconv.ParseUint(digits, 10, 64)
+	if err != nil {
+		return comparison{}, false
+	}
+	if claim == last.claim {
+		return last, true
+	}
+	switch wanted := Claim(height, own(height)); {
+	case wanted == "":
+		return last, last.claim != ""
+	case len(wanted) != len(claim): // another format, of later software
+		return comparison{}, false
+	case wanted == claim:
+		return comparison{claim, height, 0}, true
+	case last.differsFrom > 0:
+		return comparison{claim, height, min(last.differsFrom, height)}, true
+	}
+	return comparison{claim, height, height}, true
+}

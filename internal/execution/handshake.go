@@ -1,0 +1,120 @@
+package execution
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"grapevine/app"
+	"grapevine/block"
+	"grapevine/internal/results"
+	"grapevine/ledger"
+)
+
+// synchronize asks the application for its state, and accepts it if it belongs to this chain.
+func (r *Runner) synchronize(ctx context.Context) error {
+	var state app.State
+	err := r.call("Info", func() (err error) {
+		state, err = r.cfg.App.Info(ctx, r.cfg.Network)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	r.health.begin("")
+	if state.Hash = bytes.Clone(state.Hash); state.Height == 0 {
+		state.Hash = nil
+	}
+	// The ledger fetches blocks below its first one only if the application needs them now.
+	retain := min(max(min(state.Durable, state.Height)+1, r.cfg.Ledger.Base()), state.Height+1)
+	if s, _ := r.health.now(); s.started && s.failure == nil && s.height == state.Height && bytes.Equal(s.hash, state.Hash) {
+		r.cfg.Ledger.Retain(retain)
+		if keep := r.cfg.Ledger.Keep(); keep != (ledger.Keep{}) && state.Durable == 0 && s.txs > 0 && !r.warnedOfKeep {
+			r.warnedOfKeep = true
+			r.cfg.Logger.Warn("no blocks are deleted, since the application reports no durable height", "keep", keep)
+		}
+		return nil
+	}
+	err = r.verify(ctx, state)
+	if _, isLack := errors.AsType[lackError](err); err == nil || isLack {
+		r.cfg.Ledger.Retain(retain)
+	}
+	if err == nil {
+		r.health.connected(state.Height, state.Hash, r.cfg.Ledger.Tip().Height)
+	}
+	return err
+}
+
+// verify returns an error unless the application's state is known to follow from the ledger's blocks. The store then has a record of it.
+func (r *Runner) verify(ctx context.Context, state app.State) error {
+	if len(state.Hash) > app.MaxHash {
+		return errLongHash(state.Hash)
+	}
+	id, err := r.blockID(state.Height)
+	if err != nil {
+		return err
+	}
+	if state.Height == 0 {
+		if r.cfg.Store.Next() > 0 {
+			return nil
+		}
+		return r.store(ctx, results.AdoptedRecord(0, id, nil), nil) // so that followsLastRecord applies to block 1
+	}
+	stored, err := r.cfg.Store.Get(state.Height)
+	if err != nil {
+		return err
+	}
+	isStored := stored != nil && bytes.Equal(stored.Hash, state.Hash)
+	namesBlock := state.Block != block.ID{}
+	switch {
+	case namesBlock && state.Block != id && (stored == nil || stored.Block != state.Block):
+		return fmt.Errorf("its state belongs to another network or branch: it has executed block %s at height %d, and this chain has %s: reset the application", state.Block, state.Height, id)
+	case namesBlock && state.Block != id, !namesBlock && isStored && stored.Block != id && state.Height != r.cfg.Trust:
+		return fmt.Errorf("its state is on a branch that this peer has given up: it has executed block %s at height %d, and the chain now has %s: reset the application, or restore an earlier state", stored.Block, state.Height, id)
+	case isStored && stored.Block == id:
+		return nil
+	case namesBlock, state.Height == r.cfg.Trust, r.followsLastRecord(state.Height):
+		r.cfg.Logger.Warn("the application's state is adopted, and the results that led to it are unknown", "height", state.Height, "hash", hexOf(state.Hash))
+		return r.store(ctx, results.AdoptedRecord(state.Height, id, state.Hash), nil)
+	}
+	cause := "this peer has not executed that block"
+	if stored != nil {
+		cause = fmt.Sprintf("this peer has got the hash %x for that block", stored.Hash)
+	}
+	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: reset the application; if the state is a copy from this network, confirm that with the setting app_trust = %[1]d", state.Height, state.Hash, cause)
+}
+
+// followsLastRecord reports whether the node may have been killed after Execute at a height, and before it stored the results. An application
+// in another process that applies a block at once is then at that height.
+func (r *Runner) followsLastRecord(height uint64) bool {
+	last, _ := r.Record(height - 1)
+	return r.cfg.Store.Next() == height && last != nil
+}
+
+// blockID returns the ID of the block at a height, if the ledger has all blocks after it.
+func (r *Runner) blockID(height uint64) (block.ID, error) {
+	tip := r.cfg.Ledger.Tip()
+	switch {
+	case height > tip.Height:
+		return block.ID{}, fmt.Errorf("it is ahead of the ledger: its state is at height %d, and the chain ends at %d: wait if this peer is catching up; otherwise the state belongs to another network or branch, so reset the application", height, tip.Height)
+	case height == tip.Height:
+		return tip.ID, nil
+	}
+	next, err := r.cfg.Ledger.Header(height + 1)
+	if errors.Is(err, ledger.ErrNotFound) || height+1 < r.cfg.Ledger.Base() {
+		return block.ID{}, r.lacksBlocks(height + 1)
+	}
+	return next.Parent, err
+}
+
+// lackError means that the ledger does not have the application's next block.
+type lackError struct{ error }
+
+func (r *Runner) lacksBlocks(height uint64) error {
+	remedy := "no neighbour is sending older blocks: connect a peer that keeps them (bootstrap), import an archive (peer ledger import; move a pruned ledger away first), or give the application a copy of another peer's state"
+	if progress := r.cfg.Backfill(); progress != "" {
+		remedy = progress
+	}
+	return lackError{fmt.Errorf("it needs the blocks from height %d on, and the ledger begins at %d; %s", height, r.cfg.Ledger.Base(), remedy)}
+}

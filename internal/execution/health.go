@@ -1,0 +1,184 @@
+package execution
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+)
+
+const (
+	// maxDelay is how long a call may take, and a block may wait for its execution, before the node is not ready (a guess).
+	maxDelay = 5 * time.Second
+	// sampleInterval is the time between two samples of the ledger's height.
+	sampleInterval = time.Second
+	// repeatInterval is the minimum time between two warnings of failures. An application that fails again and again fills no log.
+	repeatInterval = 10 * time.Second
+)
+
+// state is what the runner knows about the application.
+type state struct {
+	started bool   // Info has succeeded once
+	height  uint64 // of the last committed block
+	hash    []byte
+	target  uint64 // the ledger's height when the application last returned: below it, the application is replaying
+	due     uint64 // the ledger's height maxDelay ago
+
+	failure  error // not nil: Info is the next call
+	diverged error
+	stopped  bool
+
+	call      string // the method for which the loop waits; "": none
+	callSince time.Time
+
+	txs, failures uint64
+}
+
+// broken returns why nobody should wait for the application, or nil.
+func (s *state) broken() error {
+	switch {
+	case s.stopped:
+		return errors.New("the node is stopping")
+	case s.failure != nil:
+		return fmt.Errorf("the application does not work: %w", s.failure)
+	case s.diverged != nil:
+		return s.diverged
+	}
+	return s.hanging()
+}
+
+func (s *state) hanging() error {
+	if s.call != "" && time.Since(s.callSince) > maxDelay {
+		return fmt.Errorf("the application has not returned from %s for %v", s.call, time.Since(s.callSince).Round(time.Second))
+	}
+	return nil
+}
+
+// replaying returns an error while the application has not reached the height that the chain had when it started.
+func (s *state) replaying() error {
+	switch {
+	case !s.started:
+		return errors.New("the application has not started yet")
+	case s.height < s.target:
+		return fmt.Errorf("the application catches up: it is at height %d of %d", s.height, max(s.target, s.due))
+	}
+	return nil
+}
+
+func (s *state) slow() error {
+	if s.height < s.due {
+		return fmt.Errorf("the application is slower than the chain: it is at height %d, and block %d has waited for more than %v", s.height, s.due, maxDelay)
+	}
+	return nil
+}
+
+// health has the state, announces its changes, and logs them.
+type health struct {
+	log *slog.Logger
+
+	mu       sync.Mutex
+	state    state
+	changed  chan struct{} // closed and replaced when waiters should look again
+	tips     [maxDelay / sampleInterval]uint64
+	warnedAt time.Time // of the last failure in the log
+	warned   string    // the last warning since the application was ready; "": none
+}
+
+func newHealth(log *slog.Logger) *health { return &health{log: log, changed: make(chan struct{})} }
+
+// now returns the state, and a channel that is closed when it changes.
+func (h *health) now() (state, <-chan struct{}) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.state, h.changed
+}
+
+// update changes the state, and wakes those who wait.
+func (h *health) update(change func(*state)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	change(&h.state)
+	close(h.changed)
+	h.changed = make(chan struct{})
+}
+
+// begin records that the loop waits for a method from now on, until the next call of begin or of end.
+func (h *health) begin(method string) (end func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.state.call, h.state.callSince = method, time.Now()
+	return func() { h.begin("") }
+}
+
+func (h *health) stop() { h.update(func(s *state) { s.stopped = true }) }
+
+func (h *health) committed(height uint64, hash []byte, txs int) {
+	h.update(func(s *state) { s.height, s.hash, s.txs = height, hash, s.txs+uint64(txs) })
+}
+
+// connected records the state that Info has reported.
+func (h *health) connected(height uint64, hash []byte, tip uint64) {
+	var before state
+	h.update(func(s *state) {
+		before = *s
+		s.started, s.failure, s.height, s.hash, s.target = true, nil, height, hash, tip
+	})
+	if !before.started || height < before.height {
+		h.log.Info("application started", "height", height, "hash", hexOf(hash), "blocks_to_replay", tip-height)
+	}
+}
+
+// fail records a failure. It logs one that differs from the last.
+func (h *health) fail(err error) {
+	isNew := false
+	h.update(func(s *state) {
+		s.failure = err
+		s.failures++
+		if isNew = h.warned != err.Error() && time.Since(h.warnedAt) >= repeatInterval; isNew {
+			h.warned, h.warnedAt = err.Error(), time.Now()
+		}
+	})
+	if !isNew {
+		return
+	}
+	attrs := []any{"err", err}
+	if p, ok := errors.AsType[panicError](err); ok {
+		attrs = append(attrs, "stack", string(p.stack))
+	}
+	h.log.Warn("the application does not work", attrs...)
+}
+
+// sample records the ledger's height. It logs when the application becomes slow, and when it works again.
+func (h *health) sample(tip uint64) {
+	const slow = "slow"
+	var delay error
+	var recovered bool
+	var height uint64
+	h.update(func(s *state) {
+		s.due, height = h.tips[0], s.height
+		copy(h.tips[:], h.tips[1:])
+		h.tips[len(h.tips)-1] = tip
+		if delay = s.hanging(); s.failure != nil || delay == nil && s.replaying() != nil {
+			delay = nil
+			return
+		}
+		if delay == nil {
+			delay = s.slow()
+		}
+		switch {
+		case delay == nil:
+			recovered, h.warned = h.warned != "", ""
+		case h.warned == slow:
+			delay = nil
+		default:
+			h.warned = slow
+		}
+	})
+	if delay != nil {
+		h.log.Warn("the application is slow", "err", delay)
+	}
+	if recovered {
+		h.log.Info("the application works again", "height", height)
+	}
+}

@@ -1,0 +1,290 @@
+// Package execution feeds the committed blocks of a ledger to an application, and serves its checks and queries.
+//
+// For each block the runner calls Execute, syncs the results, and calls Commit. The application's own height says which block is next, so a
+// crash of either side at any point neither skips nor repeats one, and the store has the results of every block that was committed.
+//
+// One goroutine makes these calls. It holds the gate exclusively meanwhile, and Check and Query hold it shared. Nothing else in the node
+// waits for the gate, so an application that hangs stops only itself.
+package execution
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"grapevine/app"
+	"grapevine/block"
+	"grapevine/internal/results"
+	"grapevine/ledger"
+)
+
+// Config configures a runner. All fields but Trust are required.
+type Config struct {
+	App     app.Application
+	Network app.Network
+	Ledger  *ledger.Ledger
+	Store   *results.Store
+	// Trust is the height of a state that the operator vouches for; 0: none.
+	Trust uint64
+	// Backfill describes the old blocks that the node is fetching. It returns "" if the node fetches none.
+	Backfill func() string
+	Logger   *slog.Logger
+}
+
+const (
+	// infoInterval is the time between two calls of Info, and the longest pause after a failure.
+	infoInterval = time.Second
+	// firstPause is the pause after the second failure in a row. There is none after the first, and later ones double.
+	firstPause = 50 * time.Millisecond
+	// stopGrace is the time in which the application can finish a block when the node stops. After as much again, its call is abandoned.
+	stopGrace = time.Second
+	// maxReaders is the maximum number of concurrent calls of Check and Query (a guess).
+	maxReaders = 64
+)
+
+// Runner runs an application. It is safe for concurrent use.
+type Runner struct {
+	cfg  Config
+	gate *semaphore.Weighted
+	// calls is the context of all calls but Info. It does not depend on a client, whose departure must not look like a failure.
+	calls    context.Context
+	endCalls context.CancelFunc
+	health   *health
+
+	// The loop owns these.
+	prunedBelow  uint64
+	warnedOfKeep bool
+}
+
+// New returns a runner. From now on the ledger keeps all its blocks, until the application reports which ones it needs.
+func New(cfg Config) *Runner {
+	r := &Runner{cfg: cfg, gate: semaphore.NewWeighted(maxReaders), health: newHealth(cfg.Logger)}
+	r.calls, r.endCalls = context.WithCancel(context.Background())
+	cfg.Ledger.Retain(cfg.Ledger.Base())
+	return r
+}
+
+// Run executes blocks until ctx is done. No failure of the application ends it.
+func (r *Runner) Run(ctx context.Context) error {
+	defer r.endCalls()
+	idle := make(chan struct{})
+	go func() {
+		r.loop(ctx)
+		r.health.stop()
+		r.gate.Acquire(context.Background(), maxReaders) // waits for the last readers; it fails only by its context
+		close(idle)
+	}()
+	ticker := time.NewTicker(sampleInterval)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		select {
+		case <-ticker.C:
+			r.health.sample(r.cfg.Ledger.Tip().Height)
+		case <-ctx.Done():
+		}
+	}
+	r.health.stop()
+	defer time.AfterFunc(stopGrace, r.endCalls).Stop()
+	select {
+	case <-idle:
+	case <-time.After(2 * stopGrace):
+		r.cfg.Logger.Warn("the application does not return from a call, and the node stops without it")
+	}
+	return nil
+}
+
+// loop alternates between Info and a second of blocks.
+func (r *Runner) loop(ctx context.Context) {
+	for pause := time.Duration(0); ctx.Err() == nil; {
+		err := r.exclusively(ctx, func() error { return r.synchronize(ctx) })
+		if err == nil {
+			err = r.executeUntil(ctx, time.Now().Add(infoInterval))
+		}
+		if err == nil {
+			pause = 0
+			r.prune()
+			continue
+		}
+		sleep(ctx, pause)
+		pause = min(max(2*pause, firstPause), infoInterval)
+	}
+}
+
+// exclusively calls do while no other call of the application runs. It records an error before the next call can begin.
+func (r *Runner) exclusively(ctx context.Context, do func() error) error {
+	defer r.health.begin("Check or Query")()
+	if err := r.gate.Acquire(ctx, maxReaders); err != nil {
+		return err
+	}
+	defer r.gate.Release(maxReaders)
+	err := do()
+	if err != nil && ctx.Err() == nil {
+		r.health.fail(err)
+	}
+	return err
+}
+
+// executeUntil executes blocks as they come, until a time or a failure.
+func (r *Runner) executeUntil(ctx context.Context, end time.Time) error {
+	timer := time.NewTimer(time.Until(end))
+	defer timer.Stop()
+	for ctx.Err() == nil {
+		advanced := r.cfg.Ledger.Advanced()
+		s, changed := r.health.now()
+		if s.failure != nil {
+			return s.failure
+		}
+		if s.height < r.cfg.Ledger.Tip().Height {
+			if err := r.executeNext(ctx, s.height+1); err != nil || !time.Now().Before(end) {
+				return err
+			}
+			continue
+		}
+		select {
+		case <-advanced:
+		case <-changed:
+		case <-timer.C:
+			return nil
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+// executeNext executes and commits the block at a height.
+func (r *Runner) executeNext(ctx context.Context, height uint64) error {
+	b, err := r.cfg.Ledger.Block(height)
+	if errors.Is(err, ledger.ErrNotFound) {
+		err = r.lacksBlocks(height)
+	}
+	var stored *results.Record
+	if err == nil {
+		stored, err = r.cfg.Store.Get(height)
+	}
+	return r.exclusively(ctx, func() error {
+		if err != nil {
+			return err
+		}
+		if s, _ := r.health.now(); s.failure != nil { // of a reader
+			return s.failure
+		}
+		record, err := r.execute(b)
+		if err == nil {
+			err = r.store(ctx, record, stored)
+		}
+		if err == nil {
+			err = r.call("Commit", func() error { return r.cfg.App.Commit(r.calls) })
+		}
+		if err != nil {
+			return fmt.Errorf("block %d: %w", height, err)
+		}
+		r.health.committed(height, bytes.Clone(record.Hash), len(b.Txs))
+		return nil
+	})
+}
+
+func (r *Runner) execute(b *block.Block) (*results.Record, error) {
+	in := app.Block{Height: b.Height, ID: b.ID(), Time: b.Time().UTC(), Producer: b.Producer, Txs: slices.Clip(b.Txs)}
+	if isOther := func(t *block.Tx) bool { return t.Kind != block.KindPayload }; slices.ContainsFunc(b.Txs, isOther) {
+		in.Txs = slices.DeleteFunc(slices.Clone(b.Txs), isOther)
+	}
+	var out app.Outcome
+	err := r.call("Execute", func() (err error) {
+		out, err = r.cfg.App.Execute(r.calls, in)
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(out.Results) != len(in.Txs) && out.Results != nil:
+		return nil, fmt.Errorf("the application returned %d results for %d transactions", len(out.Results), len(in.Txs))
+	case len(out.Hash) > app.MaxHash:
+		return nil, errLongHash(out.Hash)
+	}
+	return results.NewRecord(b, out), nil
+}
+
+func errLongHash(hash []byte) error {
+	return fmt.Errorf("the application returned a hash of %d bytes: want at most %d", len(hash), app.MaxHash)
+}
+
+// store makes a record durable, unless it equals the stored one, as in a replay. It waits for a full disk, so that an application that
+// applies a block at once need not undo it.
+func (r *Runner) store(ctx context.Context, record, stored *results.Record) error {
+	if err := r.calls.Err(); err != nil { // another node may have opened the store
+		return err
+	}
+	if stored != nil && stored.Equal(record) {
+		return nil
+	}
+	if stored != nil && stored.Block == record.Block && !bytes.Equal(stored.Hash, record.Hash) {
+		r.cfg.Logger.Warn("a replayed block gives another hash than before", "height", record.Height, "before", hexOf(stored.Hash), "now", hexOf(record.Hash))
+	}
+	r.health.begin("")
+	for {
+		err := r.cfg.Store.Put(record)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		r.health.fail(err)
+		sleep(ctx, infoInterval)
+	}
+}
+
+// prune deletes the results of deleted blocks. The record below the first block remains, since the application may be at that height.
+func (r *Runner) prune() {
+	s, _ := r.health.now()
+	if below := min(r.cfg.Ledger.Base()-1, s.height); below > r.prunedBelow {
+		r.prunedBelow = below
+		if err := r.cfg.Store.Prune(below); err != nil {
+			r.cfg.Logger.Error("cannot delete old results", "err", err)
+		}
+	}
+}
+
+// call makes a call of the loop to the application.
+func (r *Runner) call(method string, do func() error) error {
+	r.health.begin(method)
+	return protect(method, do)
+}
+
+// protect calls a method of the application, and turns its panic into an error.
+func protect(method string, do func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = panicError{printable("%s panics: %v", method, p), debug.Stack()}
+		}
+	}()
+	if err := do(); err != nil {
+		return printable("%s: %v", method, err)
+	}
+	return nil
+}
+
+// printable returns an error with a text that fits into the API's answers. It matches none of the application's errors, which mean
+// nothing to the node.
+func printable(format string, args ...any) error {
+	return errors.New(results.Bound(app.Result{Log: fmt.Sprintf(format, args...)}, app.MaxLog).Log)
+}
+
+// panicError is a panic of the application.
+type panicError struct {
+	error
+	stack []byte
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
+
+func hexOf(hash []byte) string { return fmt.Sprintf("%x", hash) }

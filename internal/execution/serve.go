@@ -1,0 +1,206 @@
+package execution
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"grapevine/app"
+	"grapevine/block"
+	"grapevine/internal/results"
+	"grapevine/ledger"
+)
+
+const (
+	// checkTimeout is how long a submission waits for Check. Its client then tries again, or turns to another peer.
+	checkTimeout = 3 * time.Second
+	// readTimeout ends the context of Check and Query, during which no block is executed.
+	readTimeout = maxDelay
+)
+
+// Status describes the application.
+type Status struct {
+	Height uint64 // of its last committed block
+	Hash   []byte
+	// Problem is why the node is not ready, or nil.
+	Problem error
+	// Txs counts the transactions of the executed blocks, and Failures the failed attempts to use the application.
+	Txs, Failures uint64
+}
+
+// Status returns the application's status.
+func (r *Runner) Status() Status {
+	s, _ := r.health.now()
+	return Status{s.height, s.hash, cmp.Or(s.broken(), s.replaying(), s.slow()), s.txs, s.failures}
+}
+
+// SetDiverged records why the application's state is wrong. Nil means that it is not known to be. The runner continues to execute blocks,
+// but serves no checks, queries and results meanwhile.
+func (r *Runner) SetDiverged(why error) { r.health.update(func(s *state) { s.diverged = why }) }
+
+// Check has the application check transactions, which it may still read after an error. It returns no results, or one for each. The error
+// means that it cannot check now. A slow application takes no transactions, which is the back-pressure that lets it catch up.
+func (r *Runner) Check(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
+	if s, _ := r.health.now(); s.slow() != nil {
+		return nil, r.Status().problemOr(s.slow())
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	list, _, err := read(ctx, ctx, r, "Check", 0, func(ctx context.Context) ([]app.Result, error) {
+		list, err := r.cfg.App.Check(ctx, txs)
+		if err == nil && list != nil && len(list) != len(txs) {
+			err = fmt.Errorf("%d results for %d transactions", len(list), len(txs))
+		}
+		return list, err
+	})
+	return list, err
+}
+
+func (s Status) problemOr(err error) error { return cmp.Or(s.Problem, err) }
+
+// Query queries the application, and returns the height of the state that has answered. It waits for minHeight until waiting is done, and
+// for the answer until ctx is done.
+func (r *Runner) Query(ctx, waiting context.Context, q app.Query, minHeight uint64) (app.Result, uint64, error) {
+	return read(ctx, waiting, r, "Query", minHeight, func(ctx context.Context) (app.Result, error) {
+		answer, err := r.cfg.App.Query(ctx, q)
+		answer.Data = bytes.Clone(answer.Data) // it may be a part of the state, which the next block changes
+		return answer, err
+	})
+}
+
+// read calls Check or Query on a committed state of at least minHeight, and returns the height of that state. The call has a goroutine
+// of its own, which holds the gate until the call returns.
+func read[T any](ctx, waiting context.Context, r *Runner, method string, minHeight uint64, do func(context.Context) (T, error)) (answer T, height uint64, err error) {
+	if height, err = r.enter(ctx, waiting, minHeight); err != nil {
+		return answer, 0, err
+	}
+	var got T
+	done := make(chan error, 1)
+	go func() {
+		defer r.gate.Release(1)
+		ctx, cancel := context.WithTimeout(r.calls, readTimeout)
+		defer cancel()
+		err := protect(method, func() (err error) {
+			got, err = do(ctx)
+			return err
+		})
+		if err != nil && r.calls.Err() == nil {
+			r.health.fail(err)
+		}
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if err != nil {
+			return answer, 0, fmt.Errorf("the application does not work: %w", err)
+		}
+		return got, height, nil
+	case <-ctx.Done():
+	case <-time.After(readTimeout):
+	}
+	return answer, 0, fmt.Errorf("the application has not returned from %s in time", method)
+}
+
+// enter acquires the gate for a reader when the application is at minHeight or above, and returns its height.
+func (r *Runner) enter(ctx, waiting context.Context, minHeight uint64) (uint64, error) {
+	isNotYet := func(s *state) error {
+		if s.height < minHeight {
+			return fmt.Errorf("the application is at height %d, and has not reached %d: ask again, or ask another peer", s.height, minHeight)
+		}
+		return s.replaying()
+	}
+	for {
+		if err := r.await(waiting, isNotYet); err != nil {
+			return 0, err
+		}
+		if !r.gate.TryAcquire(1) {
+			limited, cancel := context.WithTimeout(ctx, maxDelay)
+			err := r.gate.Acquire(limited, 1)
+			cancel()
+			if err != nil {
+				return 0, r.Status().problemOr(errors.New("the application is busy"))
+			}
+		}
+		if s, _ := r.health.now(); s.broken() == nil && isNotYet(&s) == nil { // it may have restarted meanwhile
+			return s.height, nil
+		}
+		r.gate.Release(1)
+	}
+}
+
+// await waits until isNotYet returns nil. It gives up if ctx is done, or if the application is broken.
+func (r *Runner) await(ctx context.Context, isNotYet func(*state) error) error {
+	for {
+		s, changed := r.health.now()
+		if err := s.broken(); err != nil {
+			return err
+		}
+		err := isNotYet(&s)
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// ErrUnknown means that the node does not have the results of a block, and will not get them.
+var ErrUnknown = errors.New("this peer does not have the result: ask another one")
+
+// ErrPending is matched if the node does not have the results of a block yet.
+var ErrPending = errors.New("not executed yet")
+
+// Results returns the results of the block at a height. It waits for the execution until ctx is done, unless the application is broken.
+func (r *Runner) Results(ctx context.Context, height uint64) (*results.Record, error) {
+	for {
+		s, changed := r.health.now()
+		if s.diverged != nil || height < r.cfg.Ledger.Base() {
+			return nil, ErrUnknown
+		}
+		record, err := r.Record(height)
+		switch {
+		case err != nil:
+			return nil, err
+		case record != nil && !record.Adopted:
+			return record, nil
+		case height <= s.height:
+			return nil, ErrUnknown
+		case s.broken() != nil:
+			return nil, fmt.Errorf("block %d is %w: %w", height, ErrPending, s.broken())
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("block %d is %w", height, ErrPending)
+		}
+	}
+}
+
+// Record returns the record for the ledger's block at a height, or nil. The store may also have those of an abandoned branch.
+func (r *Runner) Record(height uint64) (*results.Record, error) {
+	record, err := r.cfg.Store.Get(height)
+	if record == nil {
+		return nil, err
+	}
+	id := r.cfg.Network.ID
+	if height > 0 {
+		h, err := r.cfg.Ledger.Header(height)
+		if errors.Is(err, ledger.ErrNotFound) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		id = h.Header.ID()
+	}
+	if record.Block != id {
+		return nil, nil
+	}
+	return record, nil
+}

@@ -1,0 +1,181 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"grapevine/api"
+	"grapevine/api/apipb"
+	"grapevine/app"
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/internal/execution"
+	"grapevine/internal/refusal"
+	"grapevine/internal/results"
+	"grapevine/ledger"
+)
+
+// hasResults reports whether this node has an application, or had one at an earlier start.
+func (n *Node) hasResults() bool {
+	_, err := os.Lstat(n.path(resultsDir))
+	return n.cfg.App != nil || n.cfg.Dir != "" && !errors.Is(err, fs.ErrNotExist)
+}
+
+// openApp opens the results, and creates the application's runner. If the application is left out for one start, the ledger keeps its
+// blocks nevertheless.
+func (n *Node) openApp() error {
+	if n.cfg.App == nil {
+		if n.hasResults() {
+			n.ledger.Retain(n.ledger.Base())
+			n.cfg.Logger.Warn("this peer had an application, and has none now: it deletes no blocks", "remedy", "set app again, or stop the peer and delete "+n.path(resultsDir))
+		}
+		return nil
+	}
+	store, err := results.Open(n.path(resultsDir), n.cfg.Genesis.ID())
+	if err != nil {
+		return err
+	}
+	n.closers = append(n.closers, store.Close)
+	n.results = store
+	n.app = execution.New(execution.Config{
+		App: n.cfg.App, Ledger: n.ledger, Store: store, Trust: n.cfg.AppTrust, Logger: n.cfg.Logger,
+		Network: app.Network{ID: n.cfg.Genesis.ID(), Name: n.cfg.Genesis.ChainID, Orderers: chain.FromGenesis(n.cfg.Genesis).Orderers},
+		Backfill: func() string {
+			if b := n.driver.Backfill(); !b.Missing {
+				return b.String()
+			}
+			return ""
+		},
+	})
+	return nil
+}
+
+// maxRefusalBytes limits the logs and data of the refusals in one submission.
+const maxRefusalBytes = 256 << 10
+
+// checkWithApp is dissemination.Intake.CheckBatch.
+func (n *Node) checkWithApp(ctx context.Context, txs []*block.Tx) []error {
+	list, err := n.app.Check(ctx, txs)
+	var errs []error
+	room := maxRefusalBytes
+	for i := range txs {
+		if err == nil && (list == nil || list[i].Code == 0) {
+			continue
+		}
+		if errs == nil {
+			errs = make([]error, len(txs))
+		}
+		if errs[i] = refusal.With(refusal.AppUnavailable, err); err == nil {
+			r := results.Bound(list[i], room).Result
+			errs[i], room = &app.Refusal{Result: r}, room-len(r.Log)-len(r.Data)
+		}
+	}
+	return errs
+}
+
+var errNoApp = errors.New("this node has no application: set Config.App")
+
+// Query reads the state of Config.App, and returns the height of the last block that the answer reflects. It first waits until the
+// application has executed the block at minHeight. It fails at once while the application does not work.
+func (n *Node) Query(ctx context.Context, q app.Query, minHeight uint64) (_ app.Result, height uint64, _ error) {
+	if n.app == nil {
+		return app.Result{}, 0, errNoApp
+	}
+	return n.app.Query(ctx, ctx, q, minHeight)
+}
+
+// Result waits until a payload is committed and Config.App has executed it, and returns its result and the height of its block. A result
+// that exceeds the limits of package app is truncated. The error matches block.ErrExpired if the transaction will never be committed.
+func (n *Node) Result(ctx context.Context, t *block.Tx) (_ app.Result, height uint64, _ error) {
+	if n.app == nil {
+		return app.Result{}, 0, errNoApp
+	}
+	place, err := n.awaitTx(ctx, t)
+	if err != nil {
+		return app.Result{}, 0, fmt.Errorf("transaction %s: %w", t.ID().Short(), err)
+	}
+	record, err := n.app.Results(ctx, place.Height)
+	if err != nil {
+		return app.Result{}, place.Height, fmt.Errorf("transaction %s: %w", t.ID().Short(), err)
+	}
+	return record.Result(place.Index).Result, place.Height, nil
+}
+
+// awaitTx waits until a transaction is committed or has expired.
+func (n *Node) awaitTx(ctx context.Context, t *block.Tx) (ledger.Place, error) {
+	for {
+		tip := n.ledger.Tip().Height
+		committed, unknownBelow, err := n.ledger.EverCommitted(t)
+		switch {
+		case err != nil:
+			return ledger.Place{}, err
+		case committed:
+			place, err := n.ledger.FindTx(t.ID())
+			if err == nil { // the index has a block a moment before the tip does
+				err = n.ledger.Await(ctx, place.Height, n.closed)
+			}
+			return place, err
+		case tip >= t.Expiry && unknownBelow > 0:
+			return ledger.Place{}, refusal.UnknownBelow(unknownBelow)
+		case tip >= t.Expiry && n.driver.Halted() == nil: // a halted chain may continue on another branch
+			return ledger.Place{}, block.ErrExpired
+		}
+		if err := n.ledger.Await(ctx, tip+1, n.closed); err != nil {
+			return ledger.Place{}, err
+		}
+	}
+}
+
+// apiApp implements api.Application.
+type apiApp struct{ n *Node }
+
+// appForAPI returns nil if the node has no application.
+func (n *Node) appForAPI() api.Application {
+	if n.app == nil {
+		return nil
+	}
+	return apiApp{n}
+}
+
+// maxDiffering is the number of differing peers that the status names.
+const maxDiffering = 16
+
+func (a apiApp) Status() *apipb.AppStatus {
+	s, v := a.n.app.Status(), a.n.verdict()
+	status := &apipb.AppStatus{
+		Height: s.Height, Hash: fmt.Sprintf("%x", s.Hash), ComparedAt: v.Compared, Agreeing: uint32(v.Agreeing),
+		Differing: v.Differing[:min(len(v.Differing), maxDiffering)],
+	}
+	if s.Problem != nil {
+		status.Problem = s.Problem.Error()
+	}
+	if v.Diverged {
+		status.DivergedAt = v.First
+	}
+	return status
+}
+
+func (a apiApp) Query(ctx, waiting context.Context, q app.Query, minHeight uint64) (*apipb.QueryResponse, error) {
+	answer, height, err := a.n.app.Query(ctx, waiting, q, minHeight)
+	log := results.Bound(app.Result{Log: answer.Log}, app.MaxLog).Log
+	return &apipb.QueryResponse{Height: height, Code: answer.Code, Log: log, Data: answer.Data}, err
+}
+
+func (a apiApp) Results(ctx context.Context, height uint64) (api.BlockResults, error) {
+	record, err := a.n.app.Results(ctx, height)
+	switch {
+	case errors.Is(err, execution.ErrPending):
+		return api.BlockResults{Execution: api.ExecutionPending}, nil
+	case errors.Is(err, execution.ErrUnknown):
+		return api.BlockResults{Execution: api.ExecutionUnknown}, nil
+	case err != nil:
+		return api.BlockResults{}, err
+	}
+	return api.BlockResults{Execution: api.ExecutionDone, Hash: record.Hash, Of: func(index int) *apipb.TxResult {
+		r := record.Result(index)
+		return &apipb.TxResult{Code: r.Code, Log: r.Log, Data: r.Data, Truncated: r.Truncated}
+	}}, nil
+}

@@ -5,5 +5,6 @@
 //
 // Export, Verify and Import work with directories of such files, as the commands of peer ledger do.
 //
-// The page docs/archives.md describes the format. testdata/vectors.json has an example.
+// The package is for programs that keep or check a copy of a chain. docs/spec/formats.md specifies the format, and
+// docs/spec/validity.md the verification. testdata/vectors.json has an example.
 package archive

@@ -33,8 +33,8 @@ const flagClosing = 1
 // MaxHeight is the greatest height that JSON readers with double-precision numbers represent exactly.
 const MaxHeight = 1<<53 - 1
 
-// Header is the header of a block. The producer signs it, and its hash is the block ID. The package comment describes the
-// fields in the same order.
+// Header is the header of a block. The producer signs it, and its hash is the block ID. docs/spec/formats.md describes the fields
+// in the same order.
 type Header struct {
 	Version   uint8
 	Genesis   ID

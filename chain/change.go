@@ -13,14 +13,7 @@ import (
 )
 
 // Change is a change of a network's rules. It names the rules that it changes by their number, and so is valid until another
-// change has been committed. Its canonical encoding, with big-endian integers, is
-//
-//	size  field
-//	   1  version = 1
-//	   4  number of the rules that it changes
-//	      the steps, in ascending order of their bytes, each only once:
-//	   1  action
-//	   n  a public key of 32 bytes, a value of 8 bytes, or both; see Action
+// change has been committed.
 type Change struct {
 	Rules uint32
 	Steps []Step
@@ -204,15 +197,7 @@ func decodeStep(b []byte) (s Step, size int, err error) {
 	return s, size, nil
 }
 
-// SignedChange is a change with signatures of administrators. It is the payload of a configuration transaction. Its
-// canonical encoding, with big-endian integers, is
-//
-//	size  field
-//	   4  size n of the change
-//	   n  the change
-//	      the signatures, in ascending order of the keys:
-//	  32  an administrator's public key
-//	  64  its signature over block.DomainChange ‖ genesis ID ‖ the change
+// SignedChange is a change with signatures of administrators. It is the payload of a configuration transaction.
 type SignedChange struct {
 	Change     Change
 	Signatures map[block.PublicKey]block.Signature

@@ -16,4 +16,7 @@
 //
 // The package is sans-IO, and has no clock. A function that the caller provides reports whether a transaction has
 // been committed.
+//
+// It is for the node, and for programs that verify a chain or change its rules. docs/spec/validity.md specifies the rules, and
+// docs/spec/formats.md the encodings of changes, snapshots, evidence and freeze requests.
 package chain

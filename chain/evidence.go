@@ -11,34 +11,14 @@ import (
 	"grapevine/genesis"
 )
 
-// Evidence proves that an orderer broke the network's rules: by two signed headers at one height (equivocation), or
-// by a signed block that is invalid in every chain. Anybody who knows the network's rules can verify it. The peer
-// that reports it need not sign it.
+// Evidence proves that an orderer broke the network's rules: by two signed headers at one height (equivocation), or by a signed
+// block that is invalid in every chain. Anybody who knows the network's rules can verify it. The peer that reports it need not
+// sign it.
 //
-// Its canonical encoding, with big-endian integers, is one of
+// Its encoding has the kinds 1 to 4. Kind 5 is a SealedHeader, kind 6 a refutation, and kind 7 an inquiry.
 //
-//	size  field
-//	   1  version = 1
-//	   1  kind = 1: two headers
-//	   h  signed header, the one with the lower ID
-//	   h  signed header
-//
-//	   1  version = 1
-//	   1  kind = 2: an invalid block
-//	   h  signed header
-//	   4  transaction count
-//	   n  the transactions' bytes, none if the header alone is the proof
-//
-//	   1  version = 1
-//	   1  kind = 3 or 4: an ID list or a body that matches its root in the header, and is malformed
-//	   h  signed header
-//	   n  the symbols of its data
-//
-// where h is 286 or 294, depending on the header's version. Kind 5 is a SealedHeader, kind 6 a refutation,
-// and kind 7 an inquiry.
-//
-// Evidence does not cover rules that depend on the chain: the parent, the parent's time, and transactions that were
-// committed before. Peers that have the chain check these rules themselves.
+// Evidence does not cover rules that depend on the chain: the parent, the parent's time, and transactions that were committed
+// before. Peers that have the chain check these rules themselves.
 type Evidence struct {
 	// First and Second are the two headers of an equivocation. First has the lower ID. If the evidence is an invalid
 	// block, First is its header and Second is nil.

@@ -11,14 +11,8 @@ import (
 )
 
 // FreezeRequest is the administrators' request that orderers sign nothing more in their set, so that a closing block of the
-// administrators can replace those that are lost. Its canonical encoding is
-//
-//	size  field
-//	   1  version = 1
-//	  32  ID of the last block before the set of orderers; of the first set the genesis ID
-//	      the signatures, in ascending order of the keys:
-//	  32  an administrator's public key
-//	  64  its signature over block.DomainFreeze ‖ genesis ID ‖ the block ID
+// administrators can replace those that are lost. Set is the ID of the last block before the set of orderers, or the genesis ID
+// for the first set.
 type FreezeRequest struct {
 	Set        block.ID
 	Signatures map[block.PublicKey]block.Signature
@@ -70,17 +64,8 @@ func (r *Rules) VerifyFreeze(f *FreezeRequest) error {
 	return nil
 }
 
-// Frozen is an orderer's signed answer to a FreezeRequest: it signs nothing more in the set. Its canonical encoding, with big-endian
-// integers, is
-//
-//	size  field
-//	   1  version = 1
-//	  32  the orderer's public key
-//	  32  ID of the last block before the set of orderers
-//	  40  the last block that the orderer has signed: height, block ID
-//	  16  the last entry in its log: term, index
-//	  40  the last block in its log: height, block ID
-//	  64  signature over block.DomainFrozen ‖ genesis ID ‖ all bytes before it
+// Frozen is an orderer's signed answer to a FreezeRequest: it signs nothing more in the set. The answer names the last block that
+// the orderer has signed, and the last entry and the last block in its log.
 type Frozen struct {
 	Orderer                  block.PublicKey
 	Set                      block.ID

@@ -6,14 +6,7 @@ import (
 	"grapevine/block"
 )
 
-// SealedHeader proves that a block is final, to a peer whose chain has another block at its height. Peers send it like Evidence. Its
-// canonical encoding is
-//
-//	size  field
-//	   1  version = 1
-//	   1  kind = 5
-//	   h  signed header, whose size depends on its version
-//	      the seal
+// SealedHeader proves that a block is final, to a peer whose chain has another block at its height. Peers send it like Evidence.
 type SealedHeader struct {
 	block.SignedHeader
 	Seal *block.Seal

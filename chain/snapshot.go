@@ -9,17 +9,7 @@ import (
 )
 
 // Snapshot is what a peer needs to continue a chain without the blocks below a height. All of it follows from the genesis: see
-// State.Join. Its canonical encoding, with big-endian integers, is
-//
-//	size  field
-//	   1  version = 1
-//	   4  number of closing blocks, and for each of them
-//	   4    its size, with its seal
-//	   n    the block, followed by its seal if it has one
-//	   1  number of roots
-//	32 r  the roots
-//	   h  signed header, whose size depends on its version
-//	      the seal, if there is one
+// State.Join.
 type Snapshot struct {
 	// Closing are all closing blocks up to the last block, in ascending order.
 	Closing []Sealed

@@ -21,4 +21,7 @@
 // The loop also verifies data that can only be checked against a block in progress.
 //
 // The documentation of dissemination/message lists the steps for adding a message type.
+//
+// The package is for package node. docs/spec specifies the protocol, and docs/spec/penalties.md the rate limits that the driver
+// applies.
 package dissemination

@@ -3,8 +3,8 @@
 // identifies the network. So two peers whose files differ in a single space are in different
 // networks.
 //
-// The file is JSON with strict rules. Unknown keys, duplicate keys, keys with other capitalization
-// and text after the object are errors.
+// The package is for programs that create or join a network. The file is JSON with strict rules, which docs/spec/formats.md
+// specifies.
 package genesis
 
 import (

@@ -1,62 +1,30 @@
 // Package ledger stores the chain: the blocks, an index of their transactions, and the
 // tip. They are in Badger databases, which no other package accesses.
 //
+// The package is for package node, and for programs that read the ledger of a stopped peer.
+//
 // # What is stored
 //
-// A ledger that keeps the whole chain is one database with the following keys.
-//
-//	key                          value
-//	"meta"                       format version (4), genesis ID (32)
-//	"tip"                        height (8), block ID (32)
-//	'h' ‖ height (8)             signed header (286, 294 or 327)
-//	'b' ‖ height (8) ‖ part (2)  body, in parts of 256 KiB
-//	'i' ‖ block ID (32)          height (8)
-//	'x' ‖ transaction ID (32)    height (8), index in the block (4), offset in the body (4), size (4)
-//	'c' ‖ height (8)             nothing; for each closing block
-//	's' ‖ height (8)             the block's seal; only if several orderers must sign
-//	'm' ‖ level (1) ‖ index (8)  hash (32) of a node of the history: see block.HistoryNode
-//
-// Numbers in parentheses are sizes in bytes. Integers are big-endian, so that keys are
-// sorted by height. The database contains no other keys: Verify reports them as faults.
-// Only chains whose rules can change have the last three kinds. With them, a start reads the
-// closing blocks and a few nodes, and not the whole chain.
-//
-// Badger stores values of 1 KiB and more, which are the bodies, in its value log, and so
-// writes them only once. It stores the keys and the smaller values in its LSM tree.
+// docs/spec/storage.md lists the keys and the files. A database contains no other keys: Verify reports them as faults. With the
+// index of closing blocks and the nodes of the history, a start reads a few keys, and not the whole chain. Badger stores values
+// of 1 KiB and more, which are the bodies, in its value log, and so writes them only once. It stores the keys and the smaller
+// values in its LSM tree.
 //
 // # Spans and pruning
 //
 // SetKeep and Prune limit the disk space. The chain is then divided into spans of consecutive heights, and each span has its own
 // database. So Prune can delete the index of old blocks as a whole directory.
 //
-//	ledger/                      the database of the first span
-//	ledger/0000000000016385/     a later span, which is named by its first height
-//	ledger/0000000000012000.base an empty file whose name has the lowest height of a whole block
-//	ledger/pruned/               the first span was deleted, and its database has only the metadata
-//	ledger/….backfill/           a span below the first one that is being backfilled: see Backfill
-//	ledger/ids/FIRST-LAST        the encoded TxLists of blocks below the lowest whole block, and their CRC-32
-//	ledger/….new, ledger/….gone  being created, being deleted; the next start removes them
+// A span begins when the newest one has max_lifetime blocks and a sixteenth of what is kept, at least 256 MiB. So the two newest
+// spans, which are never deleted, have the IDs of all transactions that have not expired. Only these spans are searched for
+// duplicate transactions. Each span can restore the state of the chain without the spans before it.
 //
-// A span begins when the newest one has max_lifetime blocks and a sixteenth of what is kept, at least 256 MiB. So the two newest spans, which
-// are never deleted, have the IDs of all transactions that have not expired. Only these spans are searched for duplicate transactions.
+// A peer that joins at a snapshot begins in the same way: Install creates a span from the snapshot. Later, a Backfill adds spans
+// with older blocks. Before that, AddTxLists indexes the unexpired transactions below the snapshot.
 //
-// Each span can restore the state of the chain without the spans before it. It begins with the parent of its first block, with the nodes
-// from which the history below can be restored, and with all closing blocks:
-//
-//	'k' ‖ height (8) ‖ part (2)  a closing block below the span and its seal, in parts of 1023 bytes
-//
-// A peer that joins at a snapshot begins in the same way: Install creates a span from the snapshot. Later, a Backfill adds spans with
-// older blocks. Before that, AddTxLists indexes the unexpired transactions below the snapshot:
-//
-//	'y' ‖ transaction ID (32)    as 'x', with offset and size 0
-//	'y'                          height (8) and ID (32) of the block below those that are indexed so
-//
-// Bodies are deleted earlier than the index: Prune punches holes into files of Badger's value log. First it makes the new lowest height
-// durable, so that a crash never leaves a hole above that height. On file systems without holes, the files are removed at the next start.
-// Emptied files keep their length until then: du shows their disk space, and ls does not.
-//
-// Ledgers with several spans, and pruned ones, have format version 2. Earlier software refuses them. It can still open all other ledgers,
-// which have version 1.
+// Bodies are deleted earlier than the index: Prune punches holes into files of Badger's value log. First it makes the new lowest
+// height durable, so that a crash never leaves a hole above that height. On file systems without holes, the files are removed at
+// the next start. Emptied files keep their length until then: du shows their disk space, and ls does not.
 //
 // # Appending
 //

@@ -8,7 +8,7 @@ import (
 	"grapevine/block"
 )
 
-// formatVersion is the version of the storage format, which the package comment describes. Each
+// formatVersion is the version of the storage format, which docs/spec/storage.md describes. Each
 // change of the format needs a new version.
 const formatVersion = 1
 

@@ -33,4 +33,7 @@
 // includes a transaction, its sender and its source move to the end of their rings. So every sender
 // has a turn, even if there are more senders than places in a block. A sender's throughput does not
 // grow with its number of pending transactions.
+//
+// The package is for package node. A program that embeds a node needs only Verdict and the errors. docs/spec/storage.md describes
+// the journal.
 package mempool

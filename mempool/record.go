@@ -13,23 +13,7 @@ import (
 	"grapevine/block"
 )
 
-// A segment file has a head and any number of records. Integers are big-endian. The checksums are CRC-32C.
-//
-//	head, 60 bytes:
-//	     0     4  "GVJ" and the version, 3; versions 1 and 2, which have no seed, can be read too
-//	     4    32  genesis ID
-//	    36     8  number of this segment
-//	    44     8  base: number of the lowest current segment; this segment supersedes all lower ones
-//	    52     4  seed of the records' checksums
-//	    56     4  checksum of all bytes before it
-//
-//	record, 16 + n bytes:
-//	     0     4  length 8 + n of the bytes after the checksum; the three highest bits are set
-//	              in the last record of a batch
-//	     4     4  checksum of the length and of the bytes after the checksum; the seed is its
-//	              initial value
-//	     8     8  when the transaction was received, nanoseconds since 1970
-//	    16     n  canonical encoding of the transaction
+// A segment file has a head and any number of records: see docs/spec/storage.md.
 const (
 	headSize       = 60
 	recordOverhead = 16

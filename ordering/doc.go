@@ -9,25 +9,8 @@
 //	                                                                                        │
 //	       the pool removes its transactions ◀──── the ledger appends the block ◀───────────┘
 //
-// The invariants are:
-//
-//   - The orderer proposes a signed block only after the lock file contains the block and is
-//     synced. So after a crash it proposes the same block again, and never another block at
-//     the same height.
-//
-//   - The orderer signs no invalid block: before it signs a draft, it does all checks that
-//     every peer does.
-//
-//   - The orderer signs nothing if its lock does not match the ledger:
-//
-//     last block in the lock      tip of the ledger                  what Solo does
-//     height h                    the same block                     signs a block at h+1
-//     height h+1                  height h, the block's parent       proposes the block again
-//     any other greater height    height h                           waits for catch-up
-//     lower height                height h                           waits for the operator
-//     height h                    another block at height h          waits for the operator
-//
-//     In the last two cases the lock is an old copy, or two nodes have the same key.
+// The orderer signs no invalid block, proposes a signed block only after the lock file contains it and is synced, and signs
+// nothing while its lock does not match the ledger.
 //
 // # Several orderers
 //
@@ -36,8 +19,11 @@
 //	     log file ◀── Persist ──┘  │  └─ Seal ─▶ Blocks.Seal
 //	                               └─ wants a block ─▶ fetch, check
 //
-// The rules name the protocol. BFT tolerates orderers that do anything, as long as they are fewer than a third: see the package comment of
+// The rules name the protocol. BFT tolerates orderers that do anything, as long as they are fewer than a third: see package
 // internal/bft. Raft tolerates only crashes, and remains for the networks that have it: see package raft. The goroutine of
 // Replica.Run owns the protocol's core, and carries out its effects. Only writes to the log, checks of blocks and their dissemination run
 // in other goroutines. A program can replace the Replica by a Consensus of its own.
+//
+// The package is for package node, and for programs that bring their own consensus. docs/spec/ordering.md specifies the
+// protocols, and docs/spec/storage.md the files.
 package ordering

@@ -11,20 +11,9 @@ import (
 	"grapevine/ordering/internal/logfile"
 )
 
-// A lock file has one of two formats. While the orderer signs blocks, it is a log of package logfile with the magic "GVL" 2, since appending
-// takes one sync, and replacing a file takes two and a rename. The content of each record is a whole lock of version 1, and the last
-// record counts. When the orderer starts or stops, it replaces the log by that lock alone.
-//
-// Version 1, integers big-endian:
-//
-//	offset  size  field
-//	     0     4  "GVL" and the version, 1
-//	     4    32  genesis ID
-//	    36     8  height
-//	    44    32  ID of the block at that height; at height 0 the genesis ID
-//	    76     4  size n of the block; 0 at height 0 or after a reset
-//	    80     n  canonical encoding of the signed block
-//	  80+n    32  SHA-256 of all bytes before it
+// A lock file has one of two formats, which docs/spec/storage.md describes. While the orderer signs blocks, it is a log of
+// package logfile, since appending takes one sync, and replacing a file takes two and a rename. When the orderer starts or stops,
+// it replaces the log by its last lock alone.
 const (
 	lockLogMagic = "GVL\x02"
 	lockMagic    = "GVL\x01"

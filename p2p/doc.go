@@ -2,28 +2,14 @@
 // neighbours, their lanes and the GossipSub topic for transactions. It is the node's only
 // package that imports libp2p.
 //
+// The package is for package node. A program that embeds a node needs only its types. docs/spec/transport.md specifies connections, the
+// handshake and admission, and docs/spec/penalties.md the scores.
+//
 // # Connections
 //
-// Connections use QUIC, or TCP with Noise or TLS and yamux. After the handshake the
-// connection gater closes connections to peers that the network's rules do not admit, or whose
-// score is too low. Such peers receive no message. A host whose rules may be outdated also dials
-// peers that they do not admit: see admission.go. All other connections go through the same steps:
-//
-//	A (lower ID)                         B
-//	  opens a control stream               opens a control stream
-//	  ── Hello ──▶                   ◀── Hello ──
-//	  (another network, or no common version: Goodbye, close)
-//	  ── Begin ──▶                                      selects this connection
-//	  PeerUp                               PeerUp
-//	  ◀──────────── messages, a stream for each lane and direction ────────────▶
-//
-// If two peers dial each other at the same time, there are two connections. The peer with
-// the lower ID selects the first one over which Hellos were exchanged, and the other one is
-// closed. If a connection is opened while another one is in use, both are probed. If the old
-// connection replies within a few seconds, it stays in use; otherwise the new one replaces
-// it. If the Hellos on the two connections have different instances and both connections
-// reply, two nodes run with one identity. Then the younger node receives a Goodbye with the
-// signed reply of the older node as proof, and stops.
+// The connection gater closes connections to peers that the network's rules do not admit, or whose score is too low. A host whose
+// rules may be outdated also dials peers that they do not admit: see admission.go. Every other connection becomes a link. PeerUp
+// is called when the handshake has selected it.
 //
 // Three parts are cores, that is, structs without I/O: pairing selects between connections,
 // scores has the peers' scores, and dials schedules dials with back-off. The package

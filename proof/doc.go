@@ -8,6 +8,6 @@
 // The head is a block whose signatures prove all blocks below it. In networks with headers of versions 1 and 2, which have no history,
 // the head is the transaction's own block.
 //
-// The page docs/proofs.md describes the format and how to verify it. testdata/vectors.json has proofs with what they prove, and
-// testdata/verify.py is a second implementation.
+// The package is for programs that verify proofs. docs/spec/formats.md specifies the format, and docs/spec/validity.md the
+// verification. testdata/vectors.json has proofs with what they prove, and testdata/verify.py is a second implementation.
 package proof

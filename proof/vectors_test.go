@@ -105,7 +105,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-// The second implementation, which knows only the text of docs/proofs.md, gets the same result.
+// The second implementation, which knows only the text of docs/spec, gets the same result.
 func TestSecondImplementation(t *testing.T) {
 	raw, err := os.ReadFile("testdata/vectors.json")
 	if err != nil {

@@ -3515,7 +3515,7 @@ type Equivocation struct {
 	Height        uint64                 `protobuf:"varint,2,opt,name=height,proto3" json:"height,omitempty"`
 	Round         uint32                 `protobuf:"varint,3,opt,name=round,proto3" json:"round,omitempty"`
 	Time          string                 `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`   // when this node noticed it
-	Proof         string                 `protobuf:"bytes,5,opt,name=proof,proto3" json:"proof,omitempty"` // hexadecimal, for peer proof verify: docs/proofs.md has the format
+	Proof         string                 `protobuf:"bytes,5,opt,name=proof,proto3" json:"proof,omitempty"` // hexadecimal, for peer proof verify: docs/spec/formats.md has the format
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

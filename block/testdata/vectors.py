@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Writes vectors.json: a second implementation of the formats and hashes of package
-block, made from the text of its package comment and from the papers, with nothing
+block, made from the text of docs/spec/formats.md and from the papers, with nothing
 but Python's standard library. Run it after a change of format, and compare what it
 says with what the Go code does: go test ./block.
 
@@ -141,7 +141,7 @@ def transaction(seed, genesis, nonce, expiry, payload):
 
 
 def equivocation(seed, genesis, height, parent, round, blocks):
-    """Two Prepares, from the text of docs/proofs.md."""
+    """Two Prepares, from the text of docs/spec/formats.md."""
     votes = [be(3, 1) + be(height, 8) + parent + be(round, 4) + block + be(0, 4) for block in blocks]
     return be(1, 1) + public(seed) + b"".join(v + sign(seed, b"grapevine vote 1\0" + genesis + v) for v in votes)
 

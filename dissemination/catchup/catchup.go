@@ -25,6 +25,8 @@
 //
 // The engine is sans-IO: one goroutine owns the engine and passes the current time to its methods. The driver checks
 // each block before it calls OnBlock, keeps the block, and appends blocks to the chain in order of height.
+//
+// The package is for dissemination/protocol. docs/spec/catch-up.md specifies the protocol.
 package catchup
 
 import (

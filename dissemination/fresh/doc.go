@@ -1,21 +1,9 @@
 // Package fresh is the protocol core for fresh blocks. It decides how a peer learns of a block, relays the
 // announcement, fetches the transactions that are missing in its pool, and pulls announcements that it has missed.
 //
-// The protocol is rumor mongering backed by anti-entropy (Demers et al., "Epidemic Algorithms for Replicated Database
-// Maintenance", PODC 1987, §1.3 and §1.4). The rumor is a compact block (BIP 152): the signed header and short
-// transaction IDs. A peer whose pool has all transactions rebuilds the block from them without any request.
-//
-//	orderer            a neighbour                      its neighbours
-//	   │ Announce ──────────▶│ Announce, hop+1 ──────────────▶│   once, to fanout neighbours,
-//	   │                     │                                │   before the body is complete
-//	   │◀── Fetch(indexes) ──│◀──────────── Fetch(indexes) ───│   only of missing transactions
-//	   │─── FetchReply ─────▶│  keeps the request until the   │
-//	   │                     │  txs arrive ── FetchReply ────▶│   or refuses after half of the
-//	   │                     │  Complete, then, in the order  │   requester's time-out
-//	   │                     │  of heights, Accepted          │
-//	   :                     :                                :
-//	   │◀──────────────────────── Pull(tip, known …) ─────────│   at once after a gap, otherwise
-//	   │───────────────────────── Announce, pulled ──────────▶│   every few seconds
+// The package is for dissemination/protocol. docs/spec/blocks.md specifies the protocol. It is rumor mongering backed by
+// anti-entropy (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987, §1.3 and §1.4). The rumor is
+// a compact block (BIP 152).
 //
 // Invariants:
 //

@@ -26,6 +26,8 @@
 // 2.8 s.
 //
 // The core is sans-IO, as package fresh is: one goroutine owns the core and passes the current time to its methods.
+//
+// The package is for dissemination/protocol. docs/spec/blocks.md specifies the messages.
 package observe
 
 import (

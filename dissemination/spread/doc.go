@@ -1,44 +1,23 @@
-// Package spread is the protocol core for coded blocks. A coded block has two parts: the list of short transaction
-// IDs, and the body. This package distributes both parts as shards. Each part has a Merkle root in the signed header
-// (packages block and coding).
+// Package spread is the protocol core for coded blocks, whose ID list and body it distributes as shards. It is for
+// dissemination/protocol. docs/spec/blocks.md specifies the protocol.
 //
-//	producer            a relay                          all other peers
-//	   │ Shards, relay ─────▶│ Shards ────────────────────────▶│   each leaf goes to one relay,
-//	   │◀── ShardsAck ───────│                                 │   which relays it at once
-//	   │                     :                                 │   any k symbols rebuild the part
-//	   │◀── BlockComplete ─────────────────────────────────────│   with pool misses and late leaves
-//	   :                                                       :
-//	   │◀── MissingShards ─────────────────────────────────────│   at intervals until then
-//	   │ Shards, relay ─▶ other relays ── Shards ─────────────▶│   more parity, if many peers lack leaves
+// In a full mesh, the producer sends each leaf to one relay, and this relay sends the leaf to every other peer. So the producer
+// and each relay upload about one body. Turbine (Solana) and Alpenglow's Rotor distribute blocks in the same way. All peers get
+// the same parity, as in Bitcoin FIBRE.
 //
-// In a full mesh, the producer sends each leaf to one relay, and this relay sends the leaf to every other peer. So the
-// producer and each relay upload about one body. Turbine (Solana) and Alpenglow's Rotor distribute blocks in the same
-// way. Losses that the parity covers need no request. For larger losses the producer sends more parity. It also finds
-// relays that withhold shards, since only the producer knows which relay has received which leaf (extra.go).
-// New relays, and those whose leaves reach nobody, have to pass a probe before cold blocks depend on them (probation.go).
+//	source.go     how much parity to send: from the age of the transactions, and from what pools lacked in the last blocks
+//	extra.go      more parity after losses, and relays that withhold shards
+//	probation.go  the probe that a new relay has to pass before cold blocks depend on it
+//	repair.go     overdue leaves
 //
-// How much the producer sends depends on the pools. If most peers probably lack the transactions, the block is cold:
-// the producer sends all data and some parity. If the transactions are in most pools, the block is warm: the producer
-// sends the ID list, and enough parity to replace the transactions that are missing in the pools. All peers get the
-// same parity, as in Bitcoin FIBRE. The producer estimates the number of missing transactions from the age of the
-// transactions in its own pool, and from the number of symbols that peers' pools lacked in the last blocks
-// (source.go).
+// If the network is not a full mesh, each leaf travels along the tree of its stripe.
 //
-// If the network is not a full mesh, each leaf travels along the tree of its stripe (stripes.go). Each of several
-// orderers has trees of its own (forest.go). A peer requests overdue leaves from its neighbours.
-// Peers advertise their routes (advertise.go), and move to better parents after they have lost one (improve.go).
-// A link whose end is planned stays in use until its stripes have moved (handover.go).
-// A small body travels only along stripes whose first relays are near the producer, unless it belongs to a stream
-// of blocks, which is sent with fewer bytes (stream.go).
-// In a full mesh, leaves are overdue after some time without new shards (repair.go):
-//
-//	producer       root of a stripe       a parent                  a child
-//	   │ Shards, striped ──▶│ Shards ───────▶│ Shards ─────────────────▶│
-//	   │◀── ShardsAck ──────│                │                          │
-//	   :                    :                │◀── Graft ────────────────│   to the parent of least latency
-//	   :                    :                │ Stripes ────────────────▶│   latencies, to the neighbours
-//	   │◀── MissingShards ─────────────────────────────────────────────│   to all neighbours, if leaves are overdue
-//	   :                                     │ AvailableShards ────────▶│   followed by GetShards, and a Graft
+//	stripes.go    the trees
+//	forest.go     the trees of each of several orderers
+//	advertise.go  the routes that a peer advertises
+//	improve.go    moves to better parents after one was lost
+//	handover.go   links whose end is planned
+//	stream.go     blocks that closely follow each other
 //
 // Invariants:
 //

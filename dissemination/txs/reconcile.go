@@ -2,26 +2,16 @@
 // of new transactions is sent, and Uplink decides whether the batch is sent directly or by GossipSub. Reconciler
 // decides when peers compare their pools, which repairs losses. Throttle bounds how much this node's clients may submit.
 //
-// The peer that accepts transactions from a client sends them to all neighbours directly, routes them to the orderers, or publishes them by
-// GossipSub: package txroute decides that. All ways lose messages when queues overflow. In a small network all peers are in each other's mesh, and
-// GossipSub, which gossips IHAVE only to peers outside the mesh, never repairs the loss. Reconciliation therefore
-// compares pools with mesh neighbours, too:
+// The package is for the driver in package dissemination, and for the simulator. docs/spec/transactions.md specifies the
+// protocol.
 //
-//	A                                         B
-//	│ Inventory(salt, low, high, hashes) ────▶│  B looks up which of these it lacks
-//	│◀──────────────── Want(salt, hashes) ────│
-//	│◀─ Inventory(reply; what A lacks) ───────│  A looks up which of these it lacks
-//	│ Want(salt, hashes) ────────────────────▶│
-//	│◀───────────────────────────── Txs … ────│
-//	│ Txs … ─────────────────────────────────▶│
+// All ways of sending lose messages when queues overflow. In a small network all peers are in each other's mesh, and GossipSub,
+// which gossips IHAVE only to peers outside the mesh, never repairs the loss. Reconciliation therefore compares pools with mesh
+// neighbours, too.
 //
-// The last Txs message of an answer is empty. A peer has at most two requests under way, one to a preferred neighbour
-// and one to another neighbour. If an answer was truncated, the next request continues there. So reconciliation adapts to
-// the bandwidth of the links, and does not fetch the same transactions from many neighbours when the links are full.
-//
-// An inventory is an ascending list of salted 64-bit hashes in a range. If a pool's inventory does not fit into one
-// message, the pools are compared range by range. Each exchange has a new salt, so that nobody can prepare
-// transactions whose hashes collide.
+// A peer has at most two requests under way, one to a preferred neighbour and one to another neighbour. If an answer was
+// truncated, the next request continues there. So reconciliation adapts to the bandwidth of the links, and does not fetch the
+// same transactions from many neighbours when the links are full.
 package txs
 
 import (

@@ -9,16 +9,9 @@ import (
 	"grapevine/block"
 )
 
-// The encodings, with big-endian integers:
-//
-//	vote         kind (1), height (8), parent (32), round (4), block (32), prepared (4)
-//	certificate  signers (8); unless they are zero: round (4), block (32), and a signature (64) for each signer
-//	message      2 (1), vote, repeated (1), signature (64) if the kind has one, certificate,
-//	             and for each change: signer (1), prepared (4), signature (64)
-//	state        frozen (1), rules (4), set (32), height (8), parent (32), round (4), voted (32), two certificates
-//	equivocation version = 1 (1), key (32), and twice: vote, signature (64)
-//
-// The first byte of a message tells it from one of package raft.
+// docs/spec/ordering.md specifies the encoding of messages, and docs/spec/storage.md that of a State.
+
+// messageTag is the first byte of a message, which tells it from one of package raft.
 const messageTag = 2
 
 // IsMessage reports whether raw claims to be a message of this protocol.

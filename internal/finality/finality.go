@@ -9,6 +9,8 @@
 //   - A seal signs a block's ID, and not its height. The height in a message is a claim until the block's header has arrived.
 //   - Only keys that can still finalize a block can halt a peer. What former orderers or former administrators sign is reported.
 //   - Nothing halts a peer while missing blocks may still change the rules by which it was judged.
+//
+// docs/spec/validity.md specifies finality, evidence and halts.
 package finality
 
 import (

@@ -1,18 +1,9 @@
 // Package txroute is the core that decides how new transactions leave a peer: to all neighbours directly, towards the
 // orderers, or by GossipSub.
 //
-// In a network that is no full mesh, gossip costs each peer about three copies of a transaction. So a transaction is routed to the
-// orderers, and its block brings it to all other peers:
-//
-//	origin              relay                  leader
-//	  │◀── Routes ────────│◀── (a neighbour) ────│   hops to each orderer, when they change (table.go)
-//	  │── Txs ───────────▶│── Txs ──────────────▶│   gathered with those of other origins (relay.go)
-//	  │◀─────────────────────────────── block ───│   the only acknowledgement
-//	  :                                          :
-//	  │── GossipSub ─▶ all pools                 │   if no block has it in time (timeout.go)
-//
-// With several orderers one copy goes to the leader, which is the producer of the last block. Another copy goes to the nearest
-// other orderer, which sends it to the rest. So the leader cannot hide a transaction from those who watch it.
+// In a network that is no full mesh, gossip costs each peer about three copies of a transaction. So a transaction is routed to
+// the orderers, and its block brings it to all other peers. docs/spec/transactions.md specifies the protocol. The routes are in
+// table.go, forwarding in relay.go, and the fallback to gossip in timeout.go.
 //
 // Invariants:
 //

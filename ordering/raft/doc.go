@@ -1,21 +1,10 @@
 // Package raft is the core of one orderer among 1 to 64. The orderers agree on each block by Raft
 // (https://raft.github.io/raft.pdf), and then sign the block. Enough signatures are a seal, which makes the block and all blocks
-// below it final. The package is sans-IO: a Core is told the time, and its wishes are effects. A driver carries them out.
+// below it final.
 //
-//	leader                        followers                      all peers
-//	Draft, Propose
-//	  │── the block, by dissemination ─▶│───────────────────────▶│ kept until it is sealed
-//	  │── append: the header ──────────▶│ CheckBody
-//	Persist                             │ BodyChecked
-//	  │                                 │ Persist: header, body
-//	  │◀── confirmation ────────────────│
-//	  │── commit ──────────────────────▶│
-//	Persist: lock                       Persist: lock
-//	  │◀── signatures ─────────────────▶│
-//	Seal                                Seal ──────────────────▶│ appended to the ledger
-//	Appended                            Appended
-//
-// From the proposal to the seal a block takes two round trips and two synced writes.
+// The package is for package ordering and the simulator. docs/spec/ordering.md specifies the messages and the rules. It is
+// sans-IO: a Core is told the time, and returns effects, which a driver carries out. From the proposal to the seal a block takes
+// two round trips and two synced writes.
 //
 // # Invariants
 //

@@ -26,19 +26,7 @@ type signature struct {
 	reminder  bool // the signature is the receiver's own
 }
 
-// The format, integers big-endian:
-//
-//	offset  size  field
-//	     0     1  version = 1
-//	     1    32  ID of the Raft group
-//	    33     1  type: 0 signature, otherwise the index in raftTypes
-//
-// A signature is followed by height (8), block ID (32), signature (64) and flags (1). Without a signature, the message only asks
-// for signatures.
-//
-// A Raft message is followed by term, log term, index, commit index and reject hint (8 each), flags (1) and the number of
-// entries (2). Each entry has its term (8), and a signed header or a zero byte. The indexes of the entries follow the
-// message's. A snapshot has the tip of its base in place of the entries.
+// The sizes and flags of messages: see docs/spec/ordering.md.
 const (
 	messageVersion = 1
 	messageHead    = 1 + 32 + 1

@@ -8,22 +8,8 @@ import (
 	"grapevine/ordering/raft"
 )
 
-// Package logfile describes the file. The content of a record is a raft.Persist and blocks, with big-endian integers:
-//
-//	  0     1  flags: 1 State.Outside, 2 State.Frozen
-//	  1     8  life
-//	  9    32  group
-//	 41     8  term
-//	 49     8  vote
-//	 57     8  commit index
-//	 65    40  lock: height, block ID
-//	105    64  base: index, term, and the tip's height, block ID and time
-//	169     8  index of the last entry in the log
-//	177     4  number of entries in this record, which are the last ones in the log
-//	           for each entry: its term (8), and its signed header, or a zero byte if it has none
-//	           for each block: its size (4), and its canonical encoding
-//
-// The first record has the whole state. Each later record has the changes: see raft.State.With.
+// docs/spec/storage.md describes the file. The content of a record is a raft.Persist and blocks. The first record has the whole
+// state. Each later record has the changes: see raft.State.With.
 const (
 	magic     = "GVR\x01"
 	stateSize = 181

@@ -36,31 +36,8 @@ type Info struct {
 	API      string   // base URL of the owner's API, if it is public
 }
 
-// Record is the complete published state of an owner, with one version and one signature.
-//
-// The encoding has the following parts, with their offsets and sizes. Numbers are big endian. A text of n bytes has a prefix of
-// one byte with its length.
-//
-//	 0         1    format version, 2
-//	 1        32    owner's key
-//	33         8    incarnation
-//	41         8    version, from 1
-//	49         1    flags: 1 orderer, 2 left
-//	50        32    anchor of the chain of heartbeats
-//	82         8    base
-//	90         8    height
-//	98        32    tip
-//	130        8    pool
-//	138        8    bytes in the pool
-//	146        1+n  software
-//	           1+n  API
-//	           1    number of addresses
-//	           1+n  each address
-//	           8    number of the last event
-//	           1    number of events
-//	           1+n  for each event: name
-//	           2+n                  payload, with a length prefix of two bytes
-//	           64   signature over DomainRecord ‖ genesis ID ‖ all of the above
+// Record is the complete published state of an owner, with one version and one signature. docs/spec/membership.md specifies the
+// encoding.
 type Record struct {
 	Owner       block.PublicKey
 	Incarnation uint64

@@ -15,10 +15,7 @@ const MaxFrame = 64 << 10
 // network's limits determine, and the last transaction or chunk.
 const MaxOverhead = 64 << 10
 
-// A frame has a big-endian header of four bytes and a payload. The top bit of the header
-// is set if the message continues in the next frame. The other bits are the length of the
-// payload. Each message has exactly one encoding, since all frames but the last must be
-// full, and no frame may be empty.
+// The parts of a frame: see docs/spec/transport.md. Each message has exactly one encoding.
 const (
 	headerSize   = 4
 	framePayload = MaxFrame - headerSize

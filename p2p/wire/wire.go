@@ -1,6 +1,9 @@
 // Package wire contains the common parts of all protocols between peers: peer IDs, lanes,
 // message framing, and the messages of the control lane. It opens no connections, so that
 // cores and decoders can import it.
+//
+// It is for the other packages of the node, and for tools that decode traffic. docs/spec/transport.md specifies lanes, frames and
+// messages.
 package wire
 
 import (

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Verifies a proof that peer tx prove has written: a second implementation of docs/proofs.md,
+"""Verifies a proof that peer tx prove has written: a second implementation of docs/spec,
 with nothing but Python's standard library.
 
     python3 verify.py genesis.json proof-6f0c1a2b.pem

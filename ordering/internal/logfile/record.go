@@ -9,22 +9,7 @@ import (
 	"grapevine/block"
 )
 
-// A log file has a head and at least one record. Each begins at a multiple of 512 bytes, and is padded with zeros. Sectors of zeros may
-// follow the last record. Integers are big-endian. The checksums are CRC-32C.
-//
-//	head:
-//	     0     4  the protocol and the version: "GVR" 1 for Raft, "GVB" 1 for BFT, "GVL" 2 for the lock
-//	     4    32  genesis ID
-//	    36     4  seed: the initial value of all checksums in the records
-//	    40     4  checksum of all bytes before it
-//
-//	record:
-//	     0     4  size n of the content
-//	     4     4  number of sectors of this record that contain only zeros
-//	     8     8  number of the record, from 1
-//	    16     4  checksum of the content and the padding
-//	    20     4  checksum of all bytes before it
-//	    24     n  content
+// The sizes in a log file, which docs/spec/storage.md describes.
 const (
 	sector     = 512
 	headSize   = 44

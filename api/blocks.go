@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -250,8 +251,5 @@ func (n *node) streamError(ctx context.Context, err error) error {
 	if n.stopping.Err() != nil {
 		return connect.NewError(connect.CodeUnavailable, ErrStopping)
 	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return err
+	return cmp.Or(lostAccess(ctx), ctx.Err(), err)
 }

@@ -44,6 +44,8 @@ type Config struct {
 	OpenPrune bool
 	// Restricted lets only the operator read profiles and send events.
 	Restricted bool
+	// Access has TLS, tokens and origins. If the node authenticates, OpenPrune and Restricted have no effect.
+	Access Access
 
 	Genesis *genesis.Genesis
 	Ledger  *ledger.Ledger
@@ -83,6 +85,8 @@ type Config struct {
 	Note func() string
 	// Gatherer has the metrics for /metrics. Nil means no metrics.
 	Gatherer prometheus.Gatherer
+	// OnRefusal is called with Connect's code for each request that is refused for its credentials. Optional.
+	OnRefusal func(code string)
 	// Logger receives errors and warnings. Nil discards them.
 	Logger *slog.Logger
 
@@ -254,6 +258,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Gatherer == nil {
 		c.Gatherer = prometheus.NewRegistry()
+	}
+	if c.OnRefusal == nil {
+		c.OnRefusal = func(string) {}
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

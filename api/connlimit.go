@@ -7,6 +7,9 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"grapevine/internal/access"
+	"grapevine/internal/apiconn"
 )
 
 const (
@@ -114,7 +117,7 @@ func (p *connLimiter) oldest(match func(*limitedConn) bool) (oldest *limitedConn
 
 // connState records whether a connection is idle: see http.Server.ConnState.
 func (p *connLimiter) connState(conn net.Conn, state http.ConnState) {
-	c := conn.(*limitedConn)
+	c := access.Unwrap(conn).(*limitedConn)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	idle := state == http.StateIdle || state == http.StateNew
@@ -132,15 +135,17 @@ func (c *limitedConn) Close() error {
 	return c.Conn.Close()
 }
 
-type reserveKey struct{}
+type connKey struct{}
 
-// contextOfConn adds the information whether a connection is in the reserve to the context of its requests:
-// see http.Server.ConnContext.
+// contextOfConn adds a connection to the context of its requests: see http.Server.ConnContext.
 func contextOfConn(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(ctx, reserveKey{}, conn.(*limitedConn).reserve)
+	return context.WithValue(ctx, connKey{}, access.Unwrap(conn))
 }
 
-func inReserve(ctx context.Context) bool { return ctx.Value(reserveKey{}).(bool) }
+func inReserve(ctx context.Context) bool { return ctx.Value(connKey{}).(*limitedConn).reserve }
+
+// isLocal reports whether a request's connection comes from this machine, though maybe from a proxy.
+func isLocal(ctx context.Context) bool { return apiconn.IsLocal(ctx.Value(connKey{}).(*limitedConn)) }
 
 // idleAtShutdown is how long a connection must have been idle to be closed at shutdown: time to flush its last answer.
 const idleAtShutdown = 50 * time.Millisecond

@@ -10,10 +10,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
+
+	"connectrpc.com/connect"
 
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/durable"
-	"grapevine/internal/access"
 	"grapevine/internal/apiconn"
 	"grapevine/internal/homefile"
 )
@@ -47,27 +49,40 @@ func (c cookie) remove() error {
 	return nil
 }
 
-// checkOperator returns an error if a request to a pattern of the mux needs the operator's token, and does not have it.
-func (s *Server) checkOperator(w http.ResponseWriter, r *http.Request, pattern string) error {
+// matches reports whether a bearer token is the cookie.
+func (c cookie) matches(token string) bool {
+	return c.token != "" && subtle.ConstantTimeCompare([]byte(token), []byte(c.token)) == 1
+}
+
+// offerCookie names the cookie file to a client on this machine, which repeats its request if it can read the file.
+func (s *Server) offerCookie(w http.ResponseWriter, r *http.Request) {
+	if s.cookie.token != "" && isLocal(r.Context()) {
+		w.Header().Set(apiconn.CookieHeader, url.PathEscape(s.cookie.path))
+	}
+}
+
+// checkOperator returns an error if a node that does not authenticate refuses a request with the scope operate.
+func (s *Server) checkOperator(c caller, pattern string) error {
 	isPrune := pattern == apipbconnect.NodePruneLedgerProcedure
-	var what, remedy string
+	denied := func(format string, args ...any) error {
+		return connect.NewError(connect.CodePermissionDenied, fmt.Errorf(format, args...))
+	}
+	what, remedy := "read profiles and send events", "unset api_restricted"
 	switch {
-	case s.cfg.Public: // it refuses all of these, even with the token
+	case s.cfg.Public && isPrune:
+		return denied("this API is public, so it deletes no blocks: change the setting keep, and reload the settings with SIGHUP")
+	case s.cfg.Public && strings.HasPrefix(pattern, "GET /debug/pprof/"): // profiles need CPU time, and reveal internals of the process
+		return connect.NewError(connect.CodeNotFound, errors.New("a public API without authentication has no profiles: run peer token create"))
+	case s.cfg.Public:
+		return denied("events are signed by this node, so its public API does not send any")
+	case c.operator, isPrune && s.cfg.OpenPrune, !isPrune && !s.cfg.Restricted:
 		return nil
-	case isPrune && !s.cfg.OpenPrune:
+	case isPrune:
 		what, remedy = "delete blocks", "set api_open_prune"
-	case s.cfg.Restricted && !isPrune && scopeOf(pattern) == access.Operate:
-		what, remedy = "read profiles and send events", "unset api_restricted"
-	default:
-		return nil
 	}
 	if s.cookie.token == "" {
-		return fmt.Errorf("only the operator may %s, and this node has no file %s by which to recognize the operator: to allow it to every client, %s", what, cookieFile, remedy)
+		return denied("only the operator may %s, and this node has no file %s by which to recognize the operator: to allow it to every client, %s", what, cookieFile, remedy)
 	}
-	if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+s.cookie.token)) == 1 {
-		return nil
-	}
-	w.Header().Set(apiconn.CookieHeader, url.PathEscape(s.cookie.path))
-	return fmt.Errorf("only the operator may %s: run the command on the node's machine, as its user or as root, with --api %s; other programs send the first line of %s in the node's home as a bearer token; to allow it to every client, %s",
+	return denied("only the operator may %s: run the command on the node's machine, as its user or as root, with --api %s; other programs send the first line of %s in the node's home as a bearer token; to allow it to every client, %s",
 		what, s.Addr(), cookieFile, remedy)
 }

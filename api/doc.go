@@ -1,7 +1,7 @@
 // Package api is a node's HTTP API, and a client for it.
 //
 // One port serves the service of apipb/api.proto to Connect and gRPC clients, over
-// HTTP/1.1 and unencrypted HTTP/2, and the same methods as plain pages:
+// HTTP/1.1 and HTTP/2, with or without TLS, and the same methods as plain pages:
 //
 //	GET  /v1/status               GetStatus
 //	GET  /v1/members              GetMembers
@@ -17,7 +17,7 @@
 //	POST /v1/txs                  SubmitTxs, {"txs":["<base64>", …]}; ?wait=10s
 //	GET  /metrics /healthz /readyz
 //	GET  /                        a web page for browsers, and its files below /web/ (package web)
-//	GET  /debug/pprof/            profiles, unless Config.Public
+//	GET  /debug/pprof/            profiles
 //	POST /grapevine.v1.Node/…     Connect and gRPC; curl -H 'Content-Type: application/json' -d '{}'
 //	POST /grpc.reflection.v1…     gRPC server reflection, for tools such as grpcurl; v1alpha too
 //
@@ -27,12 +27,13 @@
 //
 // # Access
 //
-// The API has no authentication. It listens on loopback, unless Config.Public allows other
-// addresses. Web pages of other origins, which a browser on the same machine may show, cannot
-// use it:
+// The API listens on loopback, unless Config.Public allows other addresses. With [Access] it has
+// TLS, and authenticates its clients before it reads a body. Each route requires the scope that
+// scopes.go lists. Web pages of origins that Access does not list, which a browser on the same
+// machine may show, cannot use it:
 //
 //   - The Host header must be an address or one of the node's own names, which are localhost,
-//     the host of Config.Listen, and Config.Hosts. This prevents DNS rebinding.
+//     the host of Config.Listen, Config.Hosts, and those of its certificate. This prevents DNS rebinding.
 //   - Requests that a browser marks as cross-origin are refused. A page on one of Config.Hosts
 //     is the node's own, even if a proxy replaces the Host header.
 //
@@ -69,7 +70,8 @@
 //
 // # Goroutines
 //
-// The server has the goroutine of Run, one for the shutdown, and those that net/http starts for
+// The server has the goroutine of Run, one for the shutdown, one that polls the files of Access,
+// with TLS one that accepts and one for each connection until its first byte, and those that net/http starts for
 // connections and requests. All of them have ended when Run returns, except those of requests that
 // take longer than Config.Grace. The contexts of these requests are then done.
 package api

@@ -41,9 +41,6 @@ func (e *Events) Await(ctx context.Context, number uint64) (*apipb.Event, uint64
 
 // SendEvent implements apipbconnect.NodeHandler.
 func (n *node) SendEvent(_ context.Context, req *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error) {
-	if n.cfg.Public {
-		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("events are signed by this node, so its public API does not send any"))
-	}
 	err := n.cfg.Tell(req.Msg.Name, req.Msg.Payload)
 	if errors.Is(err, ErrLater) {
 		return nil, connect.NewError(connect.CodeUnavailable, err)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -26,11 +27,23 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		defer budget.release()
 		p := &pacedWriter{ResponseWriter: w, control: http.NewResponseController(w), stall: s.cfg.Stall, onLargeAnswer: budget.shrinkTo}
 		defer p.finish()
-		if err := s.admit(p, r, budget); err != nil {
+		if s.serveCORS(p, r) {
+			return
+		}
+		ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), requestBudgetKey{}, budget))
+		defer cancel(nil)
+		_, pattern := s.mux.Handler(r)
+		done, err := s.checkClient(p, r, pattern, cancel)
+		if err != nil {
 			s.refuse(p, r, err)
 			return
 		}
-		next.ServeHTTP(p, r.WithContext(context.WithValue(r.Context(), requestBudgetKey{}, budget)))
+		defer done()
+		if err := cmp.Or(s.admit(p, r, pattern, budget), lostAccess(ctx)); err != nil {
+			s.refuse(p, r, err)
+			return
+		}
+		next.ServeHTTP(p, r.WithContext(ctx))
 		if p.stalled {
 			s.cfg.Logger.Info("api client disconnected: it does not read its answer", "remote", r.RemoteAddr, "path", r.URL.Path, "stall", s.cfg.Stall)
 		}
@@ -54,7 +67,7 @@ func (s *Server) checkHost(r *http.Request) error {
 		return nil
 	}
 	isListenHost := host != "" && host == hostName(s.cfg.Listen)
-	if host == "localhost" || isListenHost || s.isConfiguredHost(host) {
+	if host == "localhost" || isListenHost || s.isConfiguredHost(host) || r.TLS != nil && s.authority.Certifies(host) {
 		return nil
 	}
 	return fmt.Errorf("host %q is not a name of this node: use its address, such as %s, or add this name to its setting api_hosts", r.Host, s.listener.Addr())
@@ -82,6 +95,9 @@ func hostName(hostPort string) string {
 // A proxy can replace the Host header by an address, as nginx does by default. So an Origin without a
 // port that is one of Config.Hosts is always valid, even if it differs from the Host header.
 func (s *Server) checkOrigin(r *http.Request) error {
+	if s.isAllowedOrigin(r) {
+		return nil
+	}
 	if origin := r.Header.Get("Origin"); origin != "" {
 		u, err := url.Parse(origin)
 		if err == nil && u.Host == r.Host {
@@ -90,7 +106,7 @@ func (s *Server) checkOrigin(r *http.Request) error {
 		if err == nil && u.Port() == "" && s.isConfiguredHost(u.Hostname()) {
 			return nil
 		}
-		return fmt.Errorf("origin %q: pages of other origins may not use this API; if this is the node's own page behind a proxy, add its host to the setting api_hosts, and configure the proxy to pass on the header Host unchanged (nginx: proxy_set_header Host $http_host)", origin)
+		return fmt.Errorf("origin %q: pages of other origins may not use this API, unless the setting api_origins lists them; if this is the node's own page behind a proxy, add its host to the setting api_hosts, and configure the proxy to pass on the header Host unchanged (nginx: proxy_set_header Host $http_host)", origin)
 	}
 	site := r.Header.Get("Sec-Fetch-Site")
 	if site == "" || site == "none" || site == "same-origin" {
@@ -109,36 +125,42 @@ func isMonitoring(r *http.Request) bool {
 	return r.Method == http.MethodGet && (r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || r.URL.Path == "/metrics")
 }
 
-// admit checks a request and reads its body. If the request must be refused, admit returns the reason.
-func (s *Server) admit(w http.ResponseWriter, r *http.Request, budget *requestBudget) error {
-	reserve := inReserve(r.Context())
-	if reserve {
+// refusedBodyTimeout is how long the server discards the body of a request without the scope, so that its client can read the answer.
+const refusedBodyTimeout = time.Second
+
+// checkClient checks a request's host, origin and credentials, by its headers alone. See authorize for cancel and done.
+func (s *Server) checkClient(w http.ResponseWriter, r *http.Request, pattern string, cancel context.CancelCauseFunc) (done func(), err error) {
+	if inReserve(r.Context()) {
 		w.Header().Set("Connection", "close")
 	}
-	hasBody := r.Body != nil && r.Body != http.NoBody
 	control := http.NewResponseController(w)
-	if hasBody { // set the deadline before any refusal, since the server also reads the rest of a refused request
+	if hasBody(r) { // set the deadline before any refusal, since the server also reads the rest of a refused request
 		control.SetReadDeadline(time.Now().Add(s.cfg.Stall))
 	}
-	for _, check := range []func(*http.Request) error{s.checkHost, s.checkOrigin} {
-		if err := check(r); err != nil {
-			return connect.NewError(connect.CodePermissionDenied, err)
-		}
+	if err := cmp.Or(s.checkHost(r), s.checkOrigin(r)); err != nil {
+		return nil, connect.NewError(connect.CodePermissionDenied, err)
 	}
+	if done, err = s.authorize(w, r, pattern, cancel); err != nil && hasBody(r) {
+		control.SetReadDeadline(time.Now().Add(min(refusedBodyTimeout, s.cfg.Stall)))
+	}
+	return done, err
+}
+
+func hasBody(r *http.Request) bool { return r.Body != nil && r.Body != http.NoBody }
+
+// admit reads the body of a request, within the limits. If the request must be refused, admit returns the reason.
+func (s *Server) admit(w http.ResponseWriter, r *http.Request, pattern string, budget *requestBudget) error {
 	switch {
 	case isMonitoring(r):
 		return nil
-	case reserve:
+	case inReserve(r.Context()):
 		return budget.busyError("connections")
-	}
-	_, pattern := s.mux.Handler(r)
-	if err := s.checkOperator(w, r, pattern); err != nil {
-		return connect.NewError(connect.CodePermissionDenied, err)
 	}
 	// Do not read the body of a bidirectional stream here, since the client sends the rest of it only after
 	// it has received answers. A call of an unknown method may also be such a stream.
 	mayBeBidi := pattern == notFoundPattern || isBidi(pattern)
-	if hasBody && !mayBeBidi {
+	if hasBody(r) && !mayBeBidi {
+		control := http.NewResponseController(w)
 		body, err := s.readBody(control, r.Body, maxRequest(pattern), budget)
 		if err != nil {
 			return err

@@ -87,6 +87,7 @@ func (s *Server) serveBidi(next http.Handler) http.HandlerFunc {
 		interrupt := func() { control.SetReadDeadline(time.Now()) }
 		stopAfterFunc := context.AfterFunc(s.stopping, interrupt) // ends the stream at shutdown
 		defer stopAfterFunc()
+		defer context.AfterFunc(r.Context(), interrupt)() // or when the client loses its scope
 		next.ServeHTTP(w, r)
 	}
 }

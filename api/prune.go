@@ -12,9 +12,6 @@ import (
 
 // PruneLedger implements apipbconnect.NodeHandler.
 func (n *node) PruneLedger(_ context.Context, req *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error) {
-	if n.cfg.Public {
-		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("this API is public, so it deletes no blocks: change the setting keep, and reload the settings with SIGHUP"))
-	}
 	if n.cfg.Prune == nil {
 		return nil, refused(errors.New("this node deletes no blocks"))
 	}

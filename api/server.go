@@ -11,12 +11,14 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/api/codec"
+	"grapevine/internal/access"
 	"grapevine/web"
 )
 
@@ -36,6 +38,11 @@ type Server struct {
 	hosts    atomic.Pointer[[]string] // Config.Hosts, or the argument of the last call of SetHosts
 	stopping context.Context          // done at shutdown, which ends all streams
 	stop     func()                   // cancels stopping
+
+	authority *access.Authority
+	hasTLS    bool
+	guesses   access.Guesses
+	running   sync.Map // its keys are of the type *runningRequest
 }
 
 // Listen opens the API's socket. The server answers requests only after Run is called.
@@ -61,8 +68,13 @@ func Listen(cfg Config) (*Server, error) {
 		streams:  newLimiter(maxStreams),
 		scrapes:  newLimiter(maxScrapes),
 	}
-	if cfg.Dir != "" && !cfg.Public {
-		var err error
+	var err error
+	if s.authority, err = access.Open(access.Settings(cfg.Access), cfg.Dir, cfg.Logger, s.reconsider); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	s.hasTLS = cfg.Access.CertFile != ""
+	s.warnOfExposure()
+	if cfg.Dir != "" {
 		if s.cookie, err = writeCookie(cfg.Dir, s.Addr()); err != nil { // the node has to start on a full disk, to make room
 			cfg.Logger.Warn("cannot write the API's cookie file: peer ledger prune is refused until the next start", "err", err)
 		}
@@ -86,6 +98,7 @@ func Listen(cfg Config) (*Server, error) {
 		},
 	}
 	s.http.Protocols.SetHTTP1(true)
+	s.http.Protocols.SetHTTP2(true)
 	s.http.Protocols.SetUnencryptedHTTP2(true)
 	return s, nil
 }
@@ -104,7 +117,7 @@ func (c Config) address() (*net.TCPAddr, error) {
 		return nil, fmt.Errorf("api address %q: %w: want host:port", c.Listen, err)
 	}
 	if !addr.IP.IsLoopback() && !c.Public {
-		return nil, fmt.Errorf("api address %q is not on loopback, and the API has no passwords: listen on 127.0.0.1, or allow access from the network with --api-public", c.Listen)
+		return nil, fmt.Errorf("api address %q is not on loopback: listen on 127.0.0.1, or allow access from the network with --api-public", c.Listen)
 	}
 	return addr, nil
 }
@@ -157,13 +170,29 @@ func (s *Server) Run(ctx context.Context) error {
 			s.stop()
 		}
 	})
-	err := s.http.Serve(s.listener)
+	defer s.watchAccess()()
+	err := s.http.Serve(access.Listen(s.listener, s.authority.TLS()))
 	close(served)
 	shutdown.Wait()
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
 	return fmt.Errorf("serving the api: %w", err)
+}
+
+// watchAccess polls the files of Config.Access until the server stops. The function that it returns waits for that, unless the disk hangs.
+func (s *Server) watchAccess() (wait func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.authority.Run(s.stopping)
+	}()
+	return func() {
+		select {
+		case <-done:
+		case <-time.After(s.cfg.Grace):
+		}
+	}
 }
 
 // shutdown ends all streams, and waits up to Config.Grace for other requests.
@@ -225,25 +254,12 @@ func (s *Server) routes() *router {
 	s.handlePages(mux, n)
 	web.Handle(mux.ServeMux)
 	mux.HandleFunc("GET /metrics", s.metrics())
-	if !s.cfg.Public { // profiles need CPU time, and reveal internals of the process
-		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	}
+	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, "ok")
 	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := s.cfg.Ready(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ok")
-		// The failure of another peer does not change the HTTP status: this node accepts transactions and
-		// serves the chain, and so must not be restarted or taken out of service.
-		if note := s.cfg.Note(); note != "" {
-			fmt.Fprintln(w, "note: "+note)
-		}
-	})
+	mux.HandleFunc("GET /readyz", s.serveReady)
 	return mux
 }

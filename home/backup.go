@@ -318,7 +318,7 @@ func (b *backup) warnOfDropped() {
 	if path := filepath.Join(b.peer.Dir, homefile.Journal); isMissing(path) && hasRun(b.peer.Dir) {
 		b.warnings = append(b.warnings, path+" is missing although the peer has run, so the backup has no pending transactions")
 	}
-	for _, name := range []string{homefile.Config, homefile.Evidence, homefile.Neighbours} {
+	for _, name := range []string{homefile.Config, homefile.Evidence, homefile.Neighbours, homefile.Tokens, homefile.TLSCert, homefile.TLSKey, homefile.ClientCA} {
 		if slices.Contains(b.lastParts, name) && !slices.Contains(b.copied, name) {
 			b.warnings = append(b.warnings, filepath.Join(b.peer.Dir, name)+" is missing, so the backup no longer has it")
 		}

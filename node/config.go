@@ -20,6 +20,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
 	"grapevine/genesis"
+	"grapevine/internal/access"
 	"grapevine/ledger"
 	"grapevine/ordering"
 	"grapevine/p2p"
@@ -67,6 +68,8 @@ type Config struct {
 	// APIRestricted requires that file for profiles and for sending events, too.
 	APIOpenPrune  bool
 	APIRestricted bool
+	// APIAccess has the API's TLS, tokens and allowed origins.
+	APIAccess api.Access
 
 	// Protocol configures how blocks are disseminated. The zero value suits all networks.
 	Protocol protocol.Config
@@ -288,6 +291,9 @@ func (c Config) validate() error {
 		return err
 	}
 	if err := api.CheckHosts(c.APIHosts); err != nil {
+		return err
+	}
+	if err := access.Settings(c.APIAccess).Check(); err != nil {
 		return err
 	}
 	if c.API != "" {

@@ -36,7 +36,13 @@ func (n *Node) addMetrics() error {
 		counter("grapevine_pool_wait_seconds_total", "Total time that committed transactions spent in the pool.",
 			func(s mempool.Stats) float64 { return s.Waited.Seconds() }),
 	)
-	n.metrics.MustRegister(newOrdererMetrics(n))
+	n.apiRefusals = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "grapevine_api_refusals_total", Help: "API requests refused for their credentials, by code: unauthenticated, permission_denied, resource_exhausted for guessing, unavailable.",
+	}, []string{"code"})
+	for _, code := range []string{"unauthenticated", "permission_denied", "resource_exhausted", "unavailable"} {
+		n.apiRefusals.WithLabelValues(code)
+	}
+	n.metrics.MustRegister(newOrdererMetrics(n), n.apiRefusals)
 	n.metrics.MustRegister(n.healthMetrics()...)
 	if n.app != nil {
 		n.metrics.MustRegister(n.appMetrics()...)

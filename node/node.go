@@ -66,6 +66,7 @@ type Node struct {
 	suspectedAt     time.Time                          // owned by compareStates: its last warning
 	closers         []func() error                     // close the opened parts; called in reverse order
 	metrics         *prometheus.Registry               // this node's metrics only
+	apiRefusals     *prometheus.CounterVec             // by Connect's code
 	startedOrClosed atomic.Bool                        // Run or Close was called
 	cancelRun       context.CancelFunc                 // ends Run
 	runContext      context.Context                    // cancelled by cancelRun
@@ -102,7 +103,10 @@ func New(cfg Config) (_ *Node, err error) {
 
 // openParts opens all that the API needs.
 func (n *Node) openParts() error {
-	stop := n.answerWhileStarting()
+	stop, err := n.answerWhileStarting()
+	if err != nil {
+		return err
+	}
 	defer stop()
 	for _, open := range []func() error{n.openDir, n.openLedger, n.openApp, n.openPool, n.openHost, n.openDriver, n.openOrderer, n.addMetrics} {
 		if err := open(); err != nil {
@@ -222,6 +226,7 @@ func (n *Node) openAPI() error {
 	s, err := api.Listen(api.Config{
 		Listen: n.cfg.API, Public: n.cfg.APIPublic, Hosts: n.cfg.APIHosts,
 		Dir: n.cfg.Dir, OpenPrune: n.cfg.APIOpenPrune, Restricted: n.cfg.APIRestricted,
+		Access: n.cfg.APIAccess, OnRefusal: func(code string) { n.apiRefusals.WithLabelValues(code).Inc() },
 		Genesis: n.cfg.Genesis, Ledger: n.ledger, Pool: n.pool, Submit: n.submitForClient,
 		Status: n.status, Members: n.members, Member: n.memberDetails, Network: n.network, Facts: n.accepted.at,
 		Tell: n.broadcast, Events: n.events,

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/net/netutil"
+
+	"grapevine/internal/access"
 )
 
 const (
@@ -20,13 +23,21 @@ const (
 )
 
 // answerWhileStarting serves the API's address during a slow start, until stop is called. So a supervisor sees that the process is alive, and
-// does not kill it.
-func (n *Node) answerWhileStarting() (stop func()) {
+// does not kill it. It returns an error if the API's certificate cannot be read.
+func (n *Node) answerWhileStarting() (stop func(), err error) {
+	var tlsConfig *tls.Config
+	var secured bool
+	if n.cfg.API != "" {
+		if tlsConfig, secured, err = access.Preview(access.Settings(n.cfg.APIAccess), n.cfg.Dir); err != nil {
+			return nil, err
+		}
+	}
 	server := &http.Server{
-		Handler: http.HandlerFunc(n.answerStarting), Protocols: new(http.Protocols), MaxHeaderBytes: 32 << 10,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { n.answerStarting(w, r, secured) }), Protocols: new(http.Protocols), MaxHeaderBytes: 32 << 10,
 		ReadTimeout: startingTimeout, WriteTimeout: startingTimeout, ErrorLog: slog.NewLogLogger(n.cfg.Logger.Handler(), slog.LevelDebug),
 	}
 	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetHTTP2(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
 	server.SetKeepAlivesEnabled(false)
 	done := make(chan struct{})
@@ -37,7 +48,7 @@ func (n *Node) answerWhileStarting() (stop func()) {
 			return
 		}
 		if l, err := net.Listen("tcp", n.cfg.API); err == nil { // otherwise openAPI reports the error
-			server.Serve(netutil.LimitListener(l, maxStartingConns)) // closes the listener, also after server.Close
+			server.Serve(access.Listen(netutil.LimitListener(l, maxStartingConns), tlsConfig)) // closes the listener, also after server.Close
 		}
 	})
 	return func() {
@@ -45,14 +56,14 @@ func (n *Node) answerWhileStarting() (stop func()) {
 			server.Close()
 			<-done
 		}
-	}
+	}, nil
 }
 
-// answerStarting answers /healthz with "ok", and all other requests with the status 503. It does not check the host or the origin of a request,
-// and so tells nothing about the node.
-func (n *Node) answerStarting(w http.ResponseWriter, r *http.Request) {
+// answerStarting answers /healthz with "ok", and all other requests with the status 503. It does not check the host, the origin or the
+// credentials of a request, and so tells nothing about the node.
+func (n *Node) answerStarting(w http.ResponseWriter, r *http.Request, secured bool) {
 	reason := "the node is starting: it opens its ledger"
-	if n.disk.Err() != nil {
+	if n.disk.Err() != nil && !secured {
 		reason += ", and its disk does not answer"
 	}
 	switch r.URL.Path {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"grapevine/api"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
 	"grapevine/internal/change"
@@ -31,6 +30,7 @@ type chainRecovery struct {
 	file      string
 	keyPaths  []string // empty: only show what the command would do
 	confirmed bool
+	creds     *credentials
 	timeout   *time.Duration
 	out       *cli.Output
 }
@@ -76,6 +76,7 @@ network gets an administrator.`,
 	cmd.Flags().Lookup("dir").Usage = "ask all running peers of the testnet in this directory, instead of --api"
 	cmd.Flags().Var(cli.List(&c.addrs), "api", "addresses of the APIs of all members that still run (GRAPEVINE_API)")
 	hidePassword(cmd, c.addrs[0])
+	c.creds = credentialFlags(cmd)
 	cmd.Flags().Var(cli.List(&c.add), "add-orderer", "peer IDs of new orderers, which must be running")
 	cmd.Flags().Var(cli.List(&c.destroyed), "destroyed", "peer IDs of lost orderers that can never return")
 	cmd.Flags().Var(cli.List(&c.removed), "remove-orderer", "after a halt: peer IDs of orderers whose keys others may have")
@@ -99,7 +100,10 @@ func (c *chainRecovery) run(cmd *cobra.Command, _ []string) error {
 	}
 	var members []recovery.Member
 	for _, addr := range c.addrs {
-		client := api.Dial(addr)
+		client, err := c.creds.dial(addr)
+		if err != nil {
+			return err
+		}
 		defer client.Close()
 		members = append(members, client)
 	}

@@ -58,7 +58,7 @@ also checks home.tar, and that no part is missing; a backup has its own genesis.
 	}
 	homeFlag(cmd, &home)
 	cmd.Flags().Var(cli.Path(&network.path), "genesis", "genesis file of the network, for exported blocks")
-	addr, out := apiFlag(cmd), cli.OutputFlag(cmd)
+	addr, creds, out := apiFlag(cmd), credentialFlags(cmd), cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, paths []string) error {
 		if err := checkVerifyArgs(cmd, paths); err != nil {
 			return err
@@ -76,7 +76,7 @@ also checks home.tar, and that no part is missing; a backup has its own genesis.
 				res, err = verification.Paths(cmd.Context(), g, paths, progress)
 			}
 		case cmd.Flags().Changed("api"):
-			res, err = verifyServed(cmd.Context(), *addr, progress)
+			res, err = verifyServed(cmd.Context(), creds, *addr, progress)
 		default:
 			res, err = verifyHome(home, progress)
 		}
@@ -150,8 +150,11 @@ func verifyHome(home string, progress func(height, tip uint64)) (verifyResult, e
 }
 
 // verifyServed verifies the chain that the node at addr serves.
-func verifyServed(ctx context.Context, addr string, progress func(height, tip uint64)) (verifyResult, error) {
-	client := api.Dial(addr)
+func verifyServed(ctx context.Context, creds *credentials, addr string, progress func(height, tip uint64)) (verifyResult, error) {
+	client, err := creds.dial(addr)
+	if err != nil {
+		return verifyResult{}, err
+	}
 	defer client.Close()
 	status, err := client.Status(ctx)
 	if err != nil {

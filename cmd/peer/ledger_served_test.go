@@ -9,6 +9,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/spf13/cobra"
+
 	"grapevine/api/apipb"
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/block"
@@ -118,7 +120,7 @@ func TestVerifyServedNamesTheFirstThingWrong(t *testing.T) {
 		"lost in an index": {liar{raw: [][]byte{first.Bytes()}, lost: true}, "looking the block up by its ID"},
 	} {
 		c.liar.genesis = g
-		res, err := verifyServed(t.Context(), c.liar.serve(t), func(uint64, uint64) {})
+		res, err := verifyServed(t.Context(), credentialFlags(new(cobra.Command)), c.liar.serve(t), func(uint64, uint64) {})
 		switch {
 		case c.says == "" && (err != nil || !res.OK || res.Height != uint64(len(c.liar.raw))):
 			t.Errorf("%s: got %+v, %v: want all well", name, res, err)

@@ -24,6 +24,8 @@ func newRoot() *cobra.Command {
 	},
 		initCommand(),
 		keyCommand(),
+		tokenCommand(),
+		certCommand(),
 		provisionCommand(),
 		startCommand(),
 		healthCommand(),

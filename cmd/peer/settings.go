@@ -33,6 +33,7 @@ type settings struct {
 	APIOpenPrune        bool
 	APIRestricted       bool
 	APIHosts            []string
+	APIAccess           api.Access
 	Alone               bool
 	Catchup             bool
 	Fresh               fresh.Config
@@ -62,10 +63,14 @@ const defaultAPI = api.DefaultListen
 // noAPI is the value of the setting api that turns the API off.
 const noAPI = "off"
 
+// autoScope is the value of the setting api_anonymous that leaves the choice to the node.
+const autoScope = "auto"
+
 func defaultSettings() *settings {
 	return &settings{
 		Listen:    []string{"/ip4/0.0.0.0/udp/9701/quic-v1", "/ip4/0.0.0.0/tcp/9701"},
 		API:       defaultAPI,
+		APIAccess: api.Access{Anonymous: autoScope},
 		Catchup:   true,
 		LogLevel:  "info",
 		LogFormat: "text",
@@ -95,10 +100,17 @@ func (s *settings) table() []setting {
 		{"bootstrap", cli.List(&s.Bootstrap), "multiaddrs of peers to connect to first, each ending in /p2p/ and the peer ID"},
 		{"mdns", cli.Bool(&s.MDNS), "find peers on the same link without bootstrap, by multicast DNS"},
 		{"api", cli.Text(&s.API), "host:port of the HTTP API; \"off\" for none"},
-		{"api_public", cli.Bool(&s.APIPublic), "allow an API address that other machines can reach; all of them can then submit transactions"},
+		{"api_public", cli.Bool(&s.APIPublic), "allow an API address that other machines can reach; without tokens or client certificates, all of them can then read and submit"},
 		{"api_hosts", cli.List(&s.APIHosts), "host names of this node that API requests may use, besides localhost and addresses; requests with other names are refused, since web pages could forge them"},
 		{"api_open_prune", cli.Bool(&s.APIOpenPrune), "let every client of a loopback API delete blocks, also through a proxy; otherwise only those that can read api.cookie in the home may"},
 		{"api_restricted", cli.Bool(&s.APIRestricted), "require api.cookie for profiles and for sending events, too; set it if a proxy passes requests to a loopback API"},
+		{"api_tls_cert", cli.Path(&s.APIAccess.CertFile), "PEM file with the API's certificate, which turns TLS on; relative paths of the API's files begin in the home"},
+		{"api_tls_key", cli.Path(&s.APIAccess.KeyFile), "PEM file with the key of that certificate"},
+		{"api_tokens", cli.Path(&s.APIAccess.TokenFile), "file with the hashes of the API's tokens; none: api.tokens in the home, once peer token create has made it"},
+		{"api_anonymous", cli.Text(&s.APIAccess.Anonymous, autoScope, "none", "read", "submit"), "scope of API clients without credentials: none, read or submit; auto: none if the node has tokens or api_client_ca"},
+		{"api_client_ca", cli.Path(&s.APIAccess.ClientCAFile), "PEM file with the certificates of API clients, or of their issuers"},
+		{"api_client_scopes", cli.List(&s.APIAccess.ClientScopes), "scopes of client certificates by common name, such as billing=submit or *=read"},
+		{"api_origins", cli.List(&s.APIAccess.Origins), "origins of other web pages that may use the API, such as https://app.example.com; * allows all, and requires api_anonymous"},
 		{"alone", cli.Bool(&s.Alone), "orderer: the network has no other peer; without this setting the orderer signs blocks only after other peers have reported the chain's height"},
 		{"mode", renamedValue{cli.Word(&s.Fresh.Mode, fresh.Modes()...), "preset", fresh.PushPull.String()}, "how new blocks spread: push-pull, push or pull"},
 		{"catchup", cli.Bool(&s.Catchup), "fetch ranges of blocks when this peer is far behind"},
@@ -172,7 +184,7 @@ func (s *settings) load(flags *pflag.FlagSet, path string) error {
 // warnOfUnknownVariables logs the environment variables that have the prefix of settings but belong to no setting.
 // They are no error: Kubernetes sets variables that begin with the name of a service.
 func warnOfUnknownVariables(logger *slog.Logger, environ []string) {
-	known := []string{"home", "key"} // the variables that are not settings
+	known := []string{"token", "token_file", "tls_ca", "tls_fingerprint", "tls_cert", "tls_key", "home", "key"} // the variables that are not settings
 	for _, row := range defaultSettings().table() {
 		known = append(known, row.key)
 	}

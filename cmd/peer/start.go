@@ -192,6 +192,9 @@ func (s *settings) nodeConfig() node.Config {
 		PoolMaxTxs:   s.PoolMaxTxs, PoolMaxBytes: s.PoolMaxBytes, PoolMaxPerSender: s.PoolMaxPerSender,
 		Keep: s.Keep, Seed: s.Seed,
 	}
+	if cfg.APIAccess = s.APIAccess; s.APIAccess.Anonymous == autoScope {
+		cfg.APIAccess.Anonymous = ""
+	}
 	if s.API == noAPI {
 		cfg.API = ""
 	}

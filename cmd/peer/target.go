@@ -15,15 +15,16 @@ import (
 
 // target has the flags that select the node to which a command connects.
 type target struct {
-	cmd  *cobra.Command
-	addr *string // address of the node's API
-	dir  *string // directory of a testnet
-	peer int     // number of a peer of this testnet
+	cmd         *cobra.Command
+	addr        *string // address of the node's API
+	dir         *string // directory of a testnet
+	credentials *credentials
+	peer        int // number of a peer of this testnet
 }
 
 // targetFlags adds the flags that select a node: --api, or --dir and --peer.
 func targetFlags(cmd *cobra.Command) *target {
-	t := &target{cmd: cmd, addr: apiFlag(cmd), dir: dirFlag(cmd)}
+	t := &target{cmd: cmd, addr: apiFlag(cmd), dir: dirFlag(cmd), credentials: credentialFlags(cmd)}
 	cmd.Flags().Lookup("dir").Usage = "connect to a peer of the testnet in this directory, instead of --api"
 	cmd.Flags().Var(cli.Count(&t.peer, 0, local.MaxPeers-1), "peer", "number of the peer in the testnet, from 0")
 	return t
@@ -33,7 +34,7 @@ func targetFlags(cmd *cobra.Command) *target {
 func (t *target) dial() (*api.Client, error) {
 	given := t.cmd.Flags().Changed
 	if !given("dir") && !given("peer") {
-		return api.Dial(*t.addr), nil
+		return t.credentials.dial(*t.addr)
 	}
 	if given("api") {
 		return nil, cli.Usagef("--api %s and a testnet's peer: select the node in one way", api.Dial(*t.addr).Addr())
@@ -50,7 +51,7 @@ func (t *target) dial() (*api.Client, error) {
 		return nil, cli.Unreachable(t.downError(n, p))
 	}
 	*t.addr = p.API
-	return api.Dial(p.API), nil
+	return t.credentials.dial(p.API)
 }
 
 // downError returns the error for a testnet's peer that is down. The error names the command that starts the peer, or

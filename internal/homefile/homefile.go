@@ -26,6 +26,11 @@ const (
 	Alone       = "alone"
 	Founders    = "founders"
 	Cookie      = "api.cookie"
+	Tokens      = "api.tokens"
+	Secured     = "api.secured"
+	TLSCert     = "api.crt"
+	TLSKey      = "api.key"
+	ClientCA    = "api-clients.crt"
 )
 
 // SegmentSuffix ends the names of the files in the directory Journal.
@@ -47,6 +52,11 @@ var Entries = []Entry{
 	{Name: Lock},
 	{Name: Evidence},
 	{Name: Neighbours},
+	{Name: Tokens},
+	{Name: Secured},
+	{Name: TLSCert},
+	{Name: TLSKey},
+	{Name: ClientCA},
 	{Owner, "a restore or the first start derives it from the key"},
 	{RaftLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
 	{Results, "they follow from the blocks, and the application's replay gives them again"},

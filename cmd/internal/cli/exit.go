@@ -76,6 +76,8 @@ func ExitCode(err error) int {
 		return kindCodes[marked.Kind]
 	case api.NotFound(err):
 		return ExitNotFound
+	case connect.CodeOf(err) == connect.CodeUnauthenticated:
+		return ExitRefused
 	case errors.As(err, &netErr) && netErr.Op != "listen":
 		return ExitUnreachable
 	case connect.CodeOf(err) == connect.CodeUnavailable && !connect.IsWireError(err): // a wire error is an answer: the peer is busy

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"grapevine/api"
+	"grapevine/cmd/internal/cli"
+	"grapevine/internal/access"
+	"grapevine/internal/textfile"
+)
+
+// tokenVariable has the token itself. No flag has it, since arguments appear in the list of processes.
+const tokenVariable = "GRAPEVINE_TOKEN"
+
+// credentials has the flags with which a command authenticates, and verifies a node.
+type credentials struct {
+	cmd       *cobra.Command
+	tokenFile string
+	given     api.Credentials
+}
+
+func credentialFlags(cmd *cobra.Command) *credentials {
+	c := &credentials{cmd: cmd}
+	flags := cmd.Flags()
+	flags.Var(cli.Path(&c.tokenFile), "token-file", "file with the node's token, or with lines ADDRESS TOKEN (GRAPEVINE_TOKEN_FILE; "+tokenVariable+" has the token itself)")
+	flags.Var(cli.Path(&c.given.CAFile), "tls-ca", "PEM file with the node's certificate or its issuer, instead of the system's CAs (GRAPEVINE_TLS_CA)")
+	flags.Var(cli.Text(&c.given.Fingerprint), "tls-fingerprint", "SHA-256 of the node's certificate, or several with commas (GRAPEVINE_TLS_FINGERPRINT)")
+	flags.Var(cli.Path(&c.given.CertFile), "tls-cert", "PEM file with a client certificate (GRAPEVINE_TLS_CERT)")
+	flags.Var(cli.Path(&c.given.KeyFile), "tls-key", "PEM file with its key (GRAPEVINE_TLS_KEY)")
+	flags.BoolVar(&c.given.AllowCleartext, "allow-cleartext", false, "send the token without TLS to another machine, as in a VPN")
+	return c
+}
+
+// dial returns a client of the node at an address. Variables apply to flags that are not given, but not to a testnet's peer: they are meant
+// for another node.
+func (c *credentials) dial(addr string) (client *api.Client, err error) {
+	env := os.Getenv
+	if given := c.cmd.Flags().Changed; given("dir") || given("peer") {
+		env = func(string) string { return "" }
+	}
+	creds, tokenFile := c.given, c.tokenFile
+	for flag, value := range map[string]*string{
+		"token-file": &tokenFile, "tls-ca": &creds.CAFile, "tls-fingerprint": &creds.Fingerprint, "tls-cert": &creds.CertFile, "tls-key": &creds.KeyFile,
+	} {
+		variable := setting{key: strings.ReplaceAll(flag, "-", "_")}.env()
+		if !c.cmd.Flags().Changed(flag) {
+			if err := cli.Path(value).Set(env(variable)); err != nil {
+				return nil, cli.Usagef("environment variable %s: %w", variable, err)
+			}
+		}
+		if access.IsToken(*value) {
+			return nil, cli.Usagef("--%s or %s has a token: give it in a file with --token-file, or in the variable %s", flag, variable, tokenVariable)
+		}
+	}
+	if !c.cmd.Flags().Changed("token-file") {
+		creds.Token = strings.TrimSpace(env(tokenVariable))
+	}
+	if creds.Token != "" && tokenFile != "" {
+		return nil, cli.Usagef("%s and %[1]s_FILE are both set: unset one", tokenVariable)
+	}
+	if tokenFile != "" {
+		if creds.Token, err = readToken(tokenFile, addr); err != nil {
+			return nil, err
+		}
+	}
+	if client, err = api.DialWith(addr, creds); err != nil && cli.ExitCode(err) != cli.ExitNotFound {
+		err = cli.Usage(err)
+	}
+	return client, err
+}
+
+// readToken returns the token for an address from a file, which has one token, or lines with an address and a token. If it does not list
+// the address, there is no token: the nodes of other operators must not get each other's.
+func readToken(path, addr string) (token string, err error) {
+	raw, err := os.ReadFile(path)
+	if err == nil {
+		raw, err = textfile.Decode(raw)
+	}
+	if err != nil {
+		return "", fmt.Errorf("reading the token: %w", err)
+	}
+	if fields := strings.Fields(string(raw)); len(fields) == 1 {
+		return fields[0], nil
+	}
+	bare := func(addr string) string {
+		return strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(addr, "https://"), "http://"), "/")
+	}
+	for line := range strings.SplitSeq(strings.TrimSpace(string(raw)), "\n") {
+		fields := strings.Fields(line)
+		if len(fields) != 2 {
+			return "", cli.Usagef("token file %s: want a token alone, or an address and a token in each line", path)
+		}
+		if bare(fields[0]) == bare(addr) {
+			token = cmp.Or(token, fields[1])
+		}
+	}
+	return token, nil
+}

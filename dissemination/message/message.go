@@ -6,8 +6,7 @@
 // data that no core reads. The driver adds this data before it sends the message. The simulator leaves the attached
 // fields empty, and Size computes their size from the counts.
 //
-// The package is for the cores and their drivers, and for tools that decode traffic. docs/spec/transport.md lists the messages.
-// A new type or field needs its table there or on a page that it links to: the tests in internal/spectest fail without it.
+// The package is for the cores, their drivers, and traffic decoders. A test requires each message in docs/spec/transport.md.
 //
 // To add a message type, declare it in message.proto as the last type of its lane, and in this package, with its lane
 // and kind. Add its encoding, decoding and size (codec.go, decode.go, size.go), and a sample to the tests. The tests

@@ -13,14 +13,12 @@
 //	                                 └──────────── Accepted, Durable, Refused ───┘
 //
 // In addition, package observe reports to subscribed peers how blocks arrived at this peer.
+// The package is for the drivers. docs/spec/blocks.md and docs/spec/catch-up.md specify the protocol.
 //
 // The peer is sans-IO: one goroutine owns the peer, passes the current time to its methods, and calls Tick when
 // Deadline is due. After each call the goroutine carries out the effects that Effects returns, until Effects returns
 // none. The driver has verified all data that it passes in: signatures, hashes, and that each transaction matches the
 // short ID at its index.
-//
-// The package is for the drivers: package dissemination and the simulator. docs/spec/blocks.md and docs/spec/catch-up.md specify
-// the protocol.
 package protocol
 
 import (

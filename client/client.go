@@ -31,8 +31,10 @@ type Config struct {
 	// Patience is how long a call or a stream continues while no peer answers, or all are busy. Zero means a minute.
 	Patience time.Duration
 
-	// Token is a bearer token that all peers accept.
+	// Token is a bearer token for all peers.
 	Token string
+	// Tokens has the tokens of peers that need another one, by their addresses in Peers.
+	Tokens map[string]string
 	// CAFile is a PEM file with the certificates to trust instead of the system's.
 	CAFile string
 	// Fingerprint pins the peers' certificates by their SHA-256 in hexadecimal, with commas between them.
@@ -75,7 +77,7 @@ func New(cfg Config) (*Client, error) {
 			return nil, fmt.Errorf("client.Config.Peers[%d] is empty: want the address of a peer's API, such as 127.0.0.1:9700", i)
 		}
 		conn, err := apiconn.New(addr, apiconn.Config{
-			Token: cfg.Token, CAFile: cfg.CAFile, Fingerprint: cfg.Fingerprint, CertFile: cfg.CertFile, KeyFile: cfg.KeyFile,
+			Token: cmp.Or(cfg.Tokens[addr], cfg.Token), CAFile: cfg.CAFile, Fingerprint: cfg.Fingerprint, CertFile: cfg.CertFile, KeyFile: cfg.KeyFile,
 			AllowCleartext: cfg.AllowCleartext, Dial: cfg.Dial,
 		})
 		if err != nil {

@@ -164,7 +164,7 @@ func (c *Client) place(ctx context.Context, signed failover.Signed, r *Receipt) 
 		return nil, ErrExpired
 	}
 	r.Height, r.Index = outcome.Height, int(outcome.Index)
-	return nil, nil
+	return outcome.Result, nil
 }
 
 func resultOf(r *apipb.TxResult) app.Result {

@@ -176,20 +176,21 @@ func blockWatchCommand() *cobra.Command {
 		Use:   "watch",
 		Short: "Show each block when the node accepts it, until interrupted",
 		Example: `  peer block watch
+  peer block watch --api host1:9700,host2:9700    continues at the other node if one fails
   peer block watch --from 1 --count 10 -o json | jq .header.height`,
 		Args: cobra.NoArgs,
 	}
-	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
+	at, out := peerListFlags(cmd), cli.OutputFlag(cmd)
 	cmd.Flags().Uint64Var(&from, "from", 0, "height of the first block to show; 0: the next block")
 	cmd.Flags().IntVar(&count, "count", 0, "number of blocks after which to end; 0: unlimited")
 	txsFlag(cmd, &txs, api.TxsNone)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		client, err := at.dial()
+		peers, err := at.dial()
 		if err != nil {
 			return err
 		}
-		defer client.Close()
-		return printStream(cmd, out, client.Watch(cmd.Context(), &apipb.WatchBlocksRequest{From: from, Txs: txs}), count, blockLine)
+		defer peers.Close()
+		return printStream(cmd, out, peers.Blocks(cmd.Context(), &apipb.WatchBlocksRequest{From: from, Txs: txs}), count, blockLine)
 	}
 	return cmd
 }

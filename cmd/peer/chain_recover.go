@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -72,7 +71,7 @@ network gets an administrator.`,
   peer chain recover --api alice:9700,bob:9700 --remove-orderer 12D3KooW… --add-orderer 12D3KooW… --key alice-administrator.key`,
 		Args: cobra.NoArgs,
 	}
-	c := &chainRecovery{addrs: []string{cmp.Or(os.Getenv("GRAPEVINE_API"), defaultAPI)}, dir: dirFlag(cmd)}
+	c := &chainRecovery{addrs: defaultAddrs(), dir: dirFlag(cmd)}
 	cmd.Flags().Lookup("dir").Usage = "ask all running peers of the testnet in this directory, instead of --api"
 	cmd.Flags().Var(cli.List(&c.addrs), "api", "addresses of the APIs of all members that still run (GRAPEVINE_API)")
 	hidePassword(cmd, c.addrs[0])

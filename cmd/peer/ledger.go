@@ -12,11 +12,11 @@ import (
 
 	"connectrpc.com/connect"
 
-	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/apicall"
 	"grapevine/internal/change"
 	"grapevine/internal/homefile"
 	"grapevine/internal/served"
@@ -160,7 +160,7 @@ func verifyServed(ctx context.Context, creds *credentials, addr string, progress
 	if err != nil {
 		return verifyResult{}, err
 	}
-	rules, err := firstRules(ctx, client, status)
+	rules, err := firstRules(ctx, apicall.Of(client), status)
 	if err != nil {
 		return verifyResult{}, err
 	}
@@ -169,8 +169,8 @@ func verifyServed(ctx context.Context, creds *credentials, addr string, progress
 }
 
 // firstRules returns the rules for a network's first block, as a node reports them.
-func firstRules(ctx context.Context, client *api.Client, s *apipb.GetStatusResponse) (*chain.Rules, error) {
-	got, err := client.Rules(ctx, 1, 0)
+func firstRules(ctx context.Context, node *apicall.Node, s *apipb.GetStatusResponse) (*chain.Rules, error) {
+	got, err := apicall.Call(ctx, node, node.RPC.GetRules, &apipb.GetRulesRequest{Height: 1})
 	if connect.CodeOf(err) == connect.CodeUnimplemented { // an earlier release, whose networks have rules that never change
 		return change.ParseRules(s.GenesisId, &apipb.Rules{Orderers: []string{s.Orderer}, OrdererThreshold: 1, Limits: s.Limits})
 	}

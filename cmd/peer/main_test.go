@@ -24,8 +24,8 @@ func peer(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot()); count != 50 {
-		t.Errorf("%d commands: want the 50 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot()); count != 51 {
+		t.Errorf("%d commands: want the 51 that there are", count)
 	}
 	r := peer(t, "testnet", "load", "--help").Want(t, cli.ExitOK)
 	if !strings.Contains(r.Out, "Examples:") {

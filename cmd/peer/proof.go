@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,13 +12,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/apicall"
+	"grapevine/internal/failover"
+	"grapevine/internal/proven"
 	"grapevine/internal/textfile"
 	"grapevine/proof"
 )
@@ -43,18 +46,18 @@ enough, as long as no other ID begins with them.`,
   peer proof verify receipt.pem --genesis genesis.json`,
 		Args: cobra.ExactArgs(1),
 	}
-	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
+	at, out := peerListFlags(cmd), cli.OutputFlag(cmd)
 	cmd.Flags().Var(cli.Path(&file), "file", "file to write; it must not exist yet; none: proof-ID.pem, with the first 8 digits of the ID")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if _, err := block.ParsePrefix(args[0]); err != nil {
 			return cli.Usage(err)
 		}
-		client, err := at.dial()
+		peers, err := at.dial()
 		if err != nil {
 			return err
 		}
-		defer client.Close()
-		p, chainID, err := fetchProof(cmd, client, args[0])
+		defer peers.Close()
+		p, chainID, err := fetchProof(cmd.Context(), peers, args[0])
 		if err != nil {
 			return err
 		}
@@ -74,27 +77,21 @@ enough, as long as no other ID begins with them.`,
 }
 
 // fetchProof gets a proof from a node, and verifies it by the genesis rules that the node reports. It also returns the network's name.
-func fetchProof(cmd *cobra.Command, client *api.Client, id string) (*proof.Proof, string, error) {
-	status, err := client.Status(cmd.Context())
+func fetchProof(ctx context.Context, peers *failover.Peers, id string) (*proof.Proof, string, error) {
+	status, err := peers.Status(ctx)
 	if err != nil {
 		return nil, "", err
 	}
-	raw, err := client.TxProof(cmd.Context(), id)
+	var rules *chain.Rules
+	err = peers.Do(ctx, func(ctx context.Context, node *apicall.Node) (err error) {
+		rules, err = firstRules(ctx, node, status)
+		return err
+	})
 	if err != nil {
 		return nil, "", err
 	}
-	rules, err := firstRules(cmd.Context(), client, status)
-	if err != nil {
-		return nil, "", err
-	}
-	p, err := proof.Decode(raw)
-	if err == nil {
-		err = p.Verify(chain.New(rules))
-	}
-	if err != nil {
-		return nil, "", cli.CheckFailed(fmt.Errorf("the node at %s has returned an invalid proof: %w", client.Addr(), err))
-	}
-	return p, status.ChainId, nil
+	p, err := proven.Fetch(ctx, peers, id, chain.New(rules))
+	return p, status.ChainId, err
 }
 
 func createProof(path string, p *proof.Proof) error {

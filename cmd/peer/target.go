@@ -1,9 +1,7 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -68,7 +66,7 @@ func (t *target) downError(n *local.Network, p local.Peer) error {
 
 // apiFlag adds the flag --api, whose default can be set by an environment variable.
 func apiFlag(cmd *cobra.Command) *string {
-	addr := cmp.Or(os.Getenv("GRAPEVINE_API"), defaultAPI)
+	addr := defaultAddrs()[0]
 	cmd.Flags().StringVar(&addr, "api", addr, "address of the node's API (GRAPEVINE_API)")
 	hidePassword(cmd, addr)
 	return &addr

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/failover"
 	"grapevine/internal/refusal"
 	"grapevine/internal/submit"
 	"grapevine/testnet/traffic"
@@ -24,13 +24,13 @@ import (
 
 func txCommand() *cobra.Command {
 	return cli.Group("tx", "Submit transactions and look them up",
-		"  peer tx submit 'hello, world' --wait\n  peer tx get 6f0c…", txSubmitCommand(), txSignCommand(), txGetCommand(), txProveCommand(),
-		txLoadCommand(), txCheckCommand())
+		"  peer tx submit 'hello, world' --wait\n  peer tx get 6f0c…", txSubmitCommand(), txSignCommand(), txGetCommand(), txWatchCommand(),
+		txProveCommand(), txLoadCommand(), txCheckCommand())
 }
 
 // submission has the flags of peer tx submit.
 type submission struct {
-	at      *target   // the node that gets the transactions
+	at      *peerList // the nodes that get the transactions
 	from    *payloads // the source of the payloads
 	keyPath *string
 	rejects *submit.Rejects
@@ -52,6 +52,9 @@ With --binary the whole file is one payload. The signing key is created if its f
 random nonce, so submitting a payload twice makes two transactions. A transaction expires
 after the network's max_lifetime, less a tenth or at most 2,000 blocks.
 
+With several addresses in --api, the command sends the same bytes to the next node if one
+fails, is busy or does not get them committed.
+
 If the node's pool is full, the command waits and retries. It ends when the node has
 accepted or refused every transaction; with --wait, when every transaction is in a block.
 It lists refused and expired transactions with their line numbers, and the exit code is
@@ -65,10 +68,11 @@ file: do not submit its input again.`,
   peer tx submit --file go.sum --wait --rejects rest.txt
   peer tx submit --file photo.jpg --binary
   peer tx submit 'hello, testnet' --wait --dir .testnet --peer 3
+  peer tx submit 'hello, world' --wait --api host1:9700,host2:9700
   seq 100 | peer tx submit - --key alice.key -o json | jq -r .txs[].id`,
 	}
 	s := submission{
-		at:      targetFlags(cmd),
+		at:      peerListFlags(cmd),
 		from:    payloadFlags(cmd),
 		rejects: rejectsFlag(cmd),
 		keyPath: keyFlag(cmd),
@@ -115,20 +119,14 @@ func loadClientKey(cmd *cobra.Command, path string) (sig.Key, error) {
 
 // submitResult is the output of peer tx submit.
 type submitResult struct {
-	Accepted   int           `json:"accepted"`
-	Duplicate  int           `json:"duplicate"`
-	Refused    int           `json:"refused"`
-	Expired    int           `json:"expired"`              // accepted transactions that have expired; known only with --wait
-	Unanswered int           `json:"unanswered,omitempty"` // sent transactions that the node may or may not have accepted
-	Txs        []submittedTx `json:"txs"`
-	Note       string        `json:"note,omitempty"` // the reason if the network orders no transactions at present
-	signed     []signedTx    // for each in Txs; empty if neither --wait nor a missing answer needs it
-}
-
-// signedTx is a transaction, and the chain's height when it was signed.
-type signedTx struct {
-	tx *block.Tx
-	at uint64
+	Accepted   int               `json:"accepted"`
+	Duplicate  int               `json:"duplicate"`
+	Refused    int               `json:"refused"`
+	Expired    int               `json:"expired"`              // accepted transactions that have expired; known only with --wait
+	Unanswered int               `json:"unanswered,omitempty"` // sent transactions that the node may or may not have accepted
+	Txs        []submittedTx     `json:"txs"`
+	Note       string            `json:"note,omitempty"` // the reason if the network orders no transactions at present
+	signed     []failover.Signed // for each in Txs; empty if neither --wait nor a missing answer needs it
 }
 
 // statusUnanswered is the status of a transaction that was sent without an answer.
@@ -154,12 +152,12 @@ func (t submittedTx) inDoubt() bool { return t.Status == statusUnanswered || t.D
 
 func (s submission) run(cmd *cobra.Command, args []string) error {
 	ctx := cmd.Context()
-	client, err := s.at.dial()
+	peers, err := s.at.dial()
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	status, err := client.Status(ctx)
+	defer peers.Close()
+	status, err := peers.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -174,14 +172,14 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 	if err := s.rejects.Open(); err != nil {
 		return err
 	}
-	res, err := s.submit(ctx, client, key, lines)
+	res, err := s.submit(ctx, peers, key, lines)
 	if err == nil {
-		if later, err := client.Status(ctx); err == nil {
+		if later, err := peers.Status(ctx); err == nil {
 			res.Note = later.Note
 		}
 		if *s.wait {
 			printNote(cmd.ErrOrStderr(), res.Note)
-			if err = s.await(ctx, client, res); err == nil {
+			if err = s.await(ctx, peers, res); err == nil {
 				res.Note = "" // all transactions are in blocks, so the note is outdated
 			}
 		}
@@ -198,7 +196,7 @@ func (s submission) finish(cmd *cobra.Command, res *submitResult, lines []traffi
 		if t.failed() {
 			rejected = append(rejected, lines[i])
 		} else if t.inDoubt() || *s.wait && t.Status != api.StatusCommitted {
-			doubts = append(doubts, submit.Doubt{Line: lines[i], Tx: res.signed[i].tx})
+			doubts = append(doubts, submit.Doubt{Line: lines[i], Tx: res.signed[i].Tx})
 		}
 	}
 	unsent := lines[len(res.Txs):]
@@ -239,18 +237,20 @@ const submitWait = time.Second
 
 // submit signs and submits a transaction for each line. If it returns an error, the result has only the transactions
 // that may have reached the node, in the order of their lines.
-func (s submission) submit(ctx context.Context, client *api.Client, key sig.Key, lines []traffic.Line) (*submitResult, error) {
+func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.Key, lines []traffic.Line) (*submitResult, error) {
 	bar := cli.NewProgress("submitting")
 	defer bar.End()
 	res := &submitResult{Txs: make([]submittedTx, 0, len(lines))}
+	var wait time.Duration
 	if *s.wait && len(lines) <= submitBatch {
-		client = client.WithWait(max(0, min(submitWait, *s.timeout)))
+		wait = max(0, min(submitWait, *s.timeout))
 	}
 	for batch := range slices.Chunk(lines, submitBatch) {
-		status, err := client.Status(ctx) // for each batch, since the expiry depends on the current height
+		status, err := peers.Status(ctx) // for each batch, since the expiry depends on the current height
 		if err != nil {
 			return res, res.incomplete(lines, err)
 		}
+		status.Height = peers.Height() // this node may be behind the last one
 		signer, err := signerFor(key, status)
 		if err != nil {
 			return res, err
@@ -259,16 +259,18 @@ func (s submission) submit(ctx context.Context, client *api.Client, key sig.Key,
 		for i, l := range batch {
 			txs[i] = signer.Sign(l.Payload)
 		}
-		verdicts, err := traffic.Settle(ctx, client, txs, *s.timeout)
+		verdicts, err := peers.Submit(ctx, txs, wait, *s.timeout)
 		for i, v := range verdicts {
-			if v == nil && !submit.MayHaveArrived(err) {
-				break // the node has got none of the following either
+			if v.InDoubt {
+				v.TxVerdict = &apipb.TxVerdict{Status: statusUnanswered, Reason: v.GetReason()}
+			} else if v.TxVerdict == nil {
+				break // no node has got any of the following either
 			}
-			var signed signedTx
-			if v == nil || *s.wait {
-				signed = signedTx{txs[i], status.Height}
+			var signed failover.Signed
+			if v.InDoubt || *s.wait {
+				signed = failover.Signed{Tx: txs[i], At: status.Height}
 			}
-			res.add(txs[i], cmp.Or(v, &apipb.TxVerdict{Status: statusUnanswered}), batch[i].Number)
+			res.add(txs[i], v.TxVerdict, batch[i].Number)
 			res.signed = append(res.signed, signed)
 		}
 		if err != nil {
@@ -300,30 +302,41 @@ func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line int) {
 }
 
 // await waits until every transaction that was not refused is in a block, or has expired.
-func (s submission) await(ctx context.Context, client *api.Client, res *submitResult) error {
+func (s submission) await(ctx context.Context, peers *failover.Peers, res *submitResult) error {
 	timeoutErr := cli.TimedOut(fmt.Errorf("in no block after %s, as --timeout says; peer tx get shows its current status", *s.timeout))
 	ctx, cancel := context.WithTimeoutCause(ctx, *s.timeout, timeoutErr)
 	defer cancel()
 	bar := cli.NewProgress("waiting for blocks")
 	defer bar.End()
-	for i := range res.Txs {
-		t := &res.Txs[i]
-		if t.Status == api.StatusRefused || t.Height > 0 {
-			continue
+	var open []int // indexes in res.Txs
+	var signed []failover.Signed
+	for i, t := range res.Txs {
+		if t.Status != api.StatusRefused && t.Height == 0 {
+			open, signed = append(open, i), append(signed, res.signed[i])
 		}
-		outcome, err := submit.Await(ctx, client, res.signed[i].tx, res.signed[i].at)
-		if err != nil {
+	}
+	for outcome, err := range peers.Await(ctx, signed) {
+		i := open[0]
+		if open = open[1:]; err != nil {
 			return fmt.Errorf("waiting for %d of %d transactions: %w", len(res.Txs)-i, len(res.Txs), err)
 		}
-		if t.Height, t.Reason, t.Dropped = outcome.Height, outcome.Reason, outcome.Dropped; t.Height > 0 {
-			t.Status = api.StatusCommitted
-		} else if !t.Dropped {
-			t.Expired = true
-			res.Expired++
-		}
+		res.settle(&res.Txs[i], outcome)
 		bar.Update(i+1, len(res.Txs), "")
 	}
 	return nil
+}
+
+// settle records what has become of a transaction.
+func (r *submitResult) settle(t *submittedTx, o failover.Outcome) {
+	if t.Status == statusUnanswered && !o.Dropped {
+		t.Status, r.Unanswered, r.Accepted = api.StatusAccepted, r.Unanswered-1, r.Accepted+1
+	}
+	if t.Height, t.Reason, t.Dropped = o.Height, o.Reason, o.Dropped; t.Height > 0 {
+		t.Status = api.StatusCommitted
+	} else if !t.Dropped {
+		t.Expired = true
+		r.Expired++
+	}
 }
 
 func (s submission) print(cmd *cobra.Command, res *submitResult) error {

@@ -12,8 +12,9 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
+	"grapevine/internal/apicall"
 	"grapevine/internal/errkind"
-	"grapevine/internal/submit"
+	"grapevine/internal/failover"
 )
 
 // Check returns an error unless the change applies to the current rules of the node's network, and leaves it with enough running
@@ -120,7 +121,7 @@ func (c *File) Commit(ctx context.Context, client *api.Client, r *chain.Rules) (
 	}
 	reason := verdicts[0].Reason
 	if verdicts[0].Status != api.StatusRefused {
-		t, err := submit.Await(ctx, client, tx, 0)
+		t, err := failover.One(apicall.Of(client)).AwaitOne(ctx, failover.Signed{Tx: tx})
 		if err != nil {
 			return 0, fmt.Errorf("waiting for a block with the change: %w", err)
 		}

@@ -30,7 +30,8 @@ type Signed struct {
 type Outcome struct {
 	Height uint64 // of its block; 0: it has expired, or is dropped
 	Index  uint32
-	Reason string // why it is in no block
+	Result *apipb.TxResult // the application's, if the peer had it at once
+	Reason string          // why it is in no block
 	// Dropped means that only these peers have given the transaction up. Another peer may still commit it, so its payload must not be
 	// signed again.
 	Dropped bool
@@ -108,7 +109,7 @@ func (w *waiter) ask(ctx context.Context, node *apicall.Node, txs []Signed) (*Ou
 	case err != nil:
 		return nil, err
 	case got.Status == apicall.StatusCommitted:
-		return &Outcome{Height: got.Height, Index: got.Index}, nil
+		return &Outcome{Height: got.Height, Index: got.Index, Result: got.Result}, nil
 	case got.Status == apicall.StatusPending:
 		return nil, nil
 	case t.Tx.Kind == block.KindConfig:

@@ -1,5 +1,5 @@
-// Package submit has the logic of the commands that submit transactions: it reads payloads and transaction IDs from files, waits for
-// the outcome of a transaction, and keeps the lines that can be submitted again.
+// Package submit has the files of the commands that submit transactions: it reads payloads and transaction IDs, and keeps the lines
+// that can be submitted again.
 package submit
 
 import (

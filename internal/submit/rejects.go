@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -113,12 +112,6 @@ func (r *Rejects) Describe(lines []traffic.Line) string {
 type Doubt struct {
 	Line traffic.Line
 	Tx   *block.Tx
-}
-
-// MayHaveArrived reports whether a request that has failed with an error may have reached the node.
-func MayHaveArrived(err error) bool {
-	netErr, isNetErr := errors.AsType[*net.OpError](err)
-	return !isNetErr || netErr.Op != "dial"
 }
 
 // keepDoubts appends the ID, the expiry height and the payload of lines in doubt to a second file. There is none beside a pipe.

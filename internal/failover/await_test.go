@@ -1,4 +1,4 @@
-package submit
+package failover
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/block"
+	"grapevine/internal/apicall"
 )
 
 // scripted is a node that gives the answers of a list to look-ups, and then repeats the last one.
@@ -69,9 +70,9 @@ func TestAwait(t *testing.T) {
 		}
 		_, handler := apipbconnect.NewNodeHandler(node)
 		server := httptest.NewServer(handler)
-		client := api.Dial(server.URL)
-		outcome, err := Await(t.Context(), client, block.TxFields{Expiry: 20}.WithSignature(block.Signature{}), 10)
-		if got := fmt.Sprint(outcome, err); !regexp.MustCompile(c.want).MatchString(got) {
+		client := One(apicall.Of(api.Dial(server.URL)))
+		outcome, err := client.AwaitOne(t.Context(), Signed{block.TxFields{Expiry: 20}.WithSignature(block.Signature{}), 10})
+		if got := fmt.Sprintf("{%d %s %v} %v", outcome.Height, outcome.Reason, outcome.Dropped, err); !regexp.MustCompile(c.want).MatchString(got) {
 			t.Errorf("%s: the outcome is %s, want %s", name, got, c.want)
 		}
 		client.Close()
@@ -87,9 +88,9 @@ func TestAwaitAtAHaltedNode(t *testing.T) {
 	})
 	server := httptest.NewServer(handler)
 	defer server.Close()
-	client := api.Dial(server.URL)
+	client := One(apicall.Of(api.Dial(server.URL)))
 	defer client.Close()
-	if outcome, err := Await(t.Context(), client, block.TxFields{Expiry: 20}.WithSignature(block.Signature{}), 10); err != nil || !outcome.Dropped {
+	if outcome, err := client.AwaitOne(t.Context(), Signed{block.TxFields{Expiry: 20}.WithSignature(block.Signature{}), 10}); err != nil || !outcome.Dropped {
 		t.Errorf("the outcome is %+v, %v: want it in doubt", outcome, err)
 	}
 }

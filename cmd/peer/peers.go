@@ -1,0 +1,71 @@
+package main
+
+import (
+	"cmp"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"grapevine/internal/apicall"
+	"grapevine/internal/failover"
+)
+
+// peerList has the flags of a command that fails over between several nodes.
+type peerList struct {
+	one   *target
+	addrs []string // of --api; nil: it was not given
+}
+
+// peerListFlags adds the flags of targetFlags, with an --api that takes several addresses.
+func peerListFlags(cmd *cobra.Command) *peerList {
+	l := &peerList{one: targetFlags(cmd)}
+	flag := cmd.Flags().Lookup("api")
+	flag.Value, flag.Usage = l, "address of a node's API, or several with commas, to fail over between (GRAPEVINE_API)"
+	return l
+}
+
+// String implements pflag.Value.
+func (l *peerList) String() string { return strings.Join(l.addrs, ",") }
+
+// Type implements pflag.Value.
+func (l *peerList) Type() string { return "string" }
+
+// Set implements pflag.Value.
+func (l *peerList) Set(text string) error {
+	l.addrs = append(l.addrs, splitAddrs(text)...)
+	return nil
+}
+
+// defaultAddrs returns the addresses that apply without --api. A command that uses one node takes the first.
+func defaultAddrs() []string { return splitAddrs(cmp.Or(os.Getenv("GRAPEVINE_API"), defaultAPI)) }
+
+// splitAddrs returns the addresses in a list with commas, at least one. A text with credentials is one address, since a password may have
+// commas.
+func splitAddrs(text string) []string {
+	addrs := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
+	if strings.Contains(text, "@") || len(addrs) == 0 {
+		return []string{text}
+	}
+	return addrs
+}
+
+// dial returns a client that tries each of the nodes once.
+func (l *peerList) dial() (*failover.Peers, error) {
+	addrs := l.addrs
+	if given := l.one.cmd.Flags().Changed; addrs == nil && (given("dir") || given("peer")) {
+		addrs = defaultAddrs()[:1] // the testnet's peer replaces it
+	} else if addrs == nil {
+		addrs = defaultAddrs()
+	}
+	var cfg failover.Config
+	for _, addr := range addrs {
+		*l.one.addr = addr
+		client, err := l.one.dial()
+		if err != nil {
+			return nil, err
+		}
+		cfg.Nodes = append(cfg.Nodes, apicall.Of(client))
+	}
+	return failover.New(cfg), nil
+}

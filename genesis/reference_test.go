@@ -1,46 +1,36 @@
 package genesis
 
 import (
-	"bytes"
-	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
-
-	"grapevine/block"
 )
 
-// TestReferenceShowsTheKeys compares the reference's table of the file's keys with the code.
-func TestReferenceShowsTheKeys(t *testing.T) {
-	page, err := os.ReadFile("../docs/reference.md")
+// TestSpecificationShowsTheKeys compares the specification's table of the file's keys with the code. Package internal/spectest checks the limits.
+func TestSpecificationShowsTheKeys(t *testing.T) {
+	page, err := os.ReadFile("../docs/spec/formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	section, _, _ := strings.Cut(string(page[max(0, bytes.Index(page, []byte("| key of `genesis.json` |"))):]), "\n\n")
-	for _, row := range []string{
-		fmt.Sprintf("`limits.max_tx_bytes` | %d | %d to %d", DefaultMaxTxBytes, block.TxOverhead+1, maxTxBytes),
-		fmt.Sprintf("`limits.max_body_bytes` | %d | `max_tx_bytes` to %d", DefaultMaxBodyBytes, maxBodyBytes),
-		fmt.Sprintf("`limits.max_block_txs` | %d | 1 to %d", DefaultMaxBlockTxs, maxBlockTxs),
-		fmt.Sprintf("`limits.max_lifetime` | %d | %d to %d", DefaultMaxLifetime, minLifetime, maxLifetime),
-	} {
-		if !strings.Contains(section, "\n| "+row+" | ") {
-			t.Errorf("docs/reference.md, Formats: the table of genesis.json has no row that begins with\n| %s | ", row)
-		}
+	_, section, _ := strings.Cut(string(page), "\n## Genesis\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var shown, want []string
+	for _, cell := range regexp.MustCompile("(?m)^\\| `([^|]+)` \\|").FindAllStringSubmatch(section, -1) {
+		shown = append(shown, strings.Split(cell[1], "`, `")...)
 	}
-	rows := 2 // the title, and the line below it
 	for object, names := range fileKeys {
 		for _, name := range names {
 			key := strings.TrimPrefix(object+"."+name, ".")
-			if _, isObject := fileKeys[key]; isObject {
-				continue
-			}
-			rows++
-			if !strings.Contains(section, "\n| `"+key+"` | ") {
-				t.Errorf("docs/reference.md, Formats: the table of genesis.json has no key %s", key)
+			if _, isObject := fileKeys[key]; !isObject {
+				want = append(want, key)
 			}
 		}
 	}
-	if got := strings.Count(section, "\n") + 1; got != rows {
-		t.Errorf("docs/reference.md, Formats: the table of genesis.json has %d lines, want %d", got, rows)
+	slices.Sort(shown)
+	slices.Sort(want)
+	if !slices.Equal(shown, want) {
+		t.Errorf("docs/spec/formats.md, Genesis: the table has the keys %q, want %q", shown, want)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 
 	"grapevine/block"
@@ -13,8 +12,8 @@ import (
 	"grapevine/genesis"
 )
 
-// TestCompatibilityHasTheVersions holds the table of formats against what is written.
-func TestCompatibilityHasTheVersions(t *testing.T) {
+// TestSpecificationHasTheVersions holds the table of formats against what is written.
+func TestSpecificationHasTheVersions(t *testing.T) {
 	key := sig.NewKey([32]byte{1})
 	g, err := genesis.New(genesis.Genesis{
 		ChainID: "x", Ordering: genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(key.Public())},
@@ -29,11 +28,11 @@ func TestCompatibilityHasTheVersions(t *testing.T) {
 	}
 	a, b := header(1), header(2)
 	want := map[string]string{
-		"`genesis.json`": fmt.Sprint(g.Version), "transaction": fmt.Sprint(tx.Bytes()[0]), "block header": fmt.Sprint(a.Bytes()[0]),
+		"genesis": fmt.Sprint(g.Version), "transaction": fmt.Sprint(tx.Bytes()[0]), "header": fmt.Sprint(a.Bytes()[0]),
 		"evidence": fmt.Sprint(chain.Equivocation(a, b).Encode()[0]),
 	}
-	for format, in := range map[string]struct{ file, magic string }{"journal": {"mempool/record.go", "GVJ"}, "orderer's lock": {"ordering/lockformat.go", "GVL"},
-		"log of an orderer of Raft": {"ordering/wal/record.go", "GVR"}, "log of an orderer of BFT": {"ordering/votelog.go", "GVB"}} {
+	for format, in := range map[string]struct{ file, magic string }{"journal": {"mempool/record.go", "GVJ"}, "lock": {"ordering/lockformat.go", "GVL"},
+		"log of Raft": {"ordering/wal/record.go", "GVR"}, "log of IBFT": {"ordering/votelog.go", "GVB"}} {
 		text, err := os.ReadFile(in.file)
 		if err != nil {
 			t.Fatal(err)
@@ -44,13 +43,13 @@ func TestCompatibilityHasTheVersions(t *testing.T) {
 		}
 		want[format] = string(m[1])
 	}
-	page, err := os.ReadFile("docs/compatibility.md")
+	page, err := os.ReadFile("docs/spec/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for format, version := range want {
-		if row := "\n| " + format + " | " + version; !strings.Contains(string(page), row) {
-			t.Errorf("docs/compatibility.md, Formats and versions: version %s of %s is written, and no row says so", version, format)
+		if row := `(?m)^\| [^|]*\[` + format + `\][^|]* \| ` + version + `\b`; !regexp.MustCompile(row).Match(page) {
+			t.Errorf("docs/spec/limits.md, Format versions: version %s of %s is written, and no row says so", version, format)
 		}
 	}
 }

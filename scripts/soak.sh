@@ -10,6 +10,7 @@ usage() {
 	cat <<'HELP'
 Usage: scripts/soak.sh --long
        scripts/soak.sh --vulnerabilities
+       scripts/soak.sh --manual
        scripts/soak.sh --ledger
        scripts/soak.sh --start DIR
        scripts/soak.sh --orderers
@@ -37,6 +38,8 @@ Usage: scripts/soak.sh --long
                 instead of a testnet: govulncheck looks for known vulnerabilities in the code
                 that the programs call. It needs Go's vulnerability database: vuln.go.dev, or
                 the copy whose URL is in GOVULNDB. --long runs it too, if that can be reached
+  --manual      instead of a testnet: runs the manual's commands, from its own text, on
+                small networks of real peers. It needs jq and Python
   --ledger      instead of a testnet: a process that appends to a ledger, and then a node
                 that starts and stops, are ended with SIGKILL 200 times, and nothing that
                 they acknowledged may be lost
@@ -282,6 +285,7 @@ while (($#)); do
 	--kill) kills=true ;;
 	--long) alone "$@" && long ;;
 	--vulnerabilities) alone "$@" && { vulnerabilities; exit; } ;;
+	--manual) alone "$@" && exec go test -count=1 -run '^TestSoak' -timeout 60m ./cmd/internal/manualtest ;;
 	--ledger) alone "$@" && GRAPEVINE_SOAK=1 exec go test -count=1 -v -run '^TestLargeKill|KilledAtAnyMoment' -timeout 60m ./ledger ./cmd/peer ;;
 	--orderers) alone "$@" && orderers ;;
 	--schedules)

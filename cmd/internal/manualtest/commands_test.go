@@ -1,0 +1,88 @@
+package manualtest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/dirglob"
+	"grapevine/testnet/local"
+)
+
+// scripts returns the absolute paths of the scripts that run blocks of the manual.
+func scripts(t *testing.T) []string {
+	t.Helper()
+	files, err := dirglob.Match(absolute(t, "testdata"), "*.sh")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found %d scripts, %v", len(files), err)
+	}
+	return files
+}
+
+func absolute(t *testing.T, path string) string {
+	t.Helper()
+	path, err := filepath.Abs(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+var (
+	peer = clitest.Program{Name: "peer", Package: "../../peer"}
+	lab  = clitest.Program{Name: "lab", Package: "../../lab"}
+)
+
+// writeBlocks writes each shell block of the manual into a file with its name, and returns their directory. Paths below /mnt become relative.
+func writeBlocks(t *testing.T) string {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "docs"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range readManual(t) {
+		for i, commands := range s.blocks {
+			clitest.Write(t, strings.ReplaceAll(commands, " /mnt/", " mnt/"), dir, s.blockName(i))
+		}
+	}
+	return dir
+}
+
+// TestSoakCommands runs the manual's commands with real peers. Each script starts in an empty directory, with the functions of prelude.bash.
+func TestSoakCommands(t *testing.T) {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := writeBlocks(t)
+	path := strings.Join([]string{filepath.Dir(peer.Path(t)), filepath.Dir(lab.Path(t)), os.Getenv("PATH")}, string(filepath.ListSeparator))
+	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GRAPEVINE_") })
+	for _, script := range scripts(t) {
+		t.Run(filepath.Base(script), func(t *testing.T) {
+			ports, err := local.FreePorts(16)
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer cancel()
+			cmd := exec.CommandContext(ctx, "bash", "-c", `source "$1"; source "$2"`, "bash", absolute(t, "testdata/prelude.bash"), script)
+			cmd.Dir = t.TempDir()
+			cmd.Env = append(inherited, "PATH="+path, "ROOT="+absolute(t, root), "BLOCKS="+blocks, "TESTS="+self,
+				"PORTS="+strings.Trim(fmt.Sprint(ports), "[]"))
+			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // so that the script stops its peers
+			cmd.WaitDelay = time.Minute
+			out, err := cmd.CombinedOutput()
+			t.Logf("%s", out)
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}

@@ -1,0 +1,58 @@
+# An open network is created and backed up. Its orderer is then restored carelessly, and finally its key is stolen.
+run docs/operations.md#creating-a-network 1
+cp alice/genesis.json .
+ADDRESS=$(address alice)
+run docs/operations.md#creating-a-network 2
+join dave
+ready alice bob dave
+commit alice bob dave
+
+run docs/proofs.md#proofs 1
+ln -s "$ROOT/proof" .
+run docs/proofs.md#how-to-verify-it 1
+
+stop bob
+rm -r bob/ledger
+run docs/archives.md#archives 1
+peer start --home bob
+ready bob
+
+run docs/operations.md#pruning 1
+mkdir -p mnt/backup
+run docs/operations.md#backups 1
+
+# The backup is current, so the orderer continues.
+stop alice
+run docs/emergencies.md#a-damaged-ledger 1
+rm -r alice
+run docs/emergencies.md#restoring 1
+ready alice
+
+# Only dave gets block 2, and is down when the lock is reset: the manual warns against that.
+stop bob
+commit alice dave
+stop dave alice
+rm -r alice
+peer restore mnt/backup/alice --home alice
+rm -f alice/orderer.lock alice/neighbours # or it might wait for dave
+peer start --home bob
+run docs/emergencies.md#the-orderers-lock 1
+ready alice
+commit alice bob
+peer start --home dave
+ready dave
+commit alice bob
+eventually reports dave halted
+read -r HEIGHT ID < <(peer block get 2 -o json | jq -r '.header | "\(.height) \(.id)"')
+stop dave
+run docs/emergencies.md#after-a-recovery 1
+ready dave
+commit dave
+
+stop bob
+equivocate alice bob
+peer start --home bob
+for name in alice bob dave; do eventually reports "$name" halted; done
+APIS=${api[alice]},${api[bob]},${api[dave]} OLD=$(id --home alice) NEW=$(id --home bob)
+run docs/emergencies.md#a-network-that-has-halted 1
+commit bob alice dave

@@ -1,0 +1,26 @@
+# A network grows from one orderer to four, and then loses two of them.
+identities bob carol dave erin frank grace
+peer init --home alice --admit "$BOB,$CAROL,$DAVE,$ERIN,$GRACE"
+peer start --home alice
+join bob carol dave erin grace
+ready alice bob carol dave erin grace
+
+run docs/operations.md#changing-the-rules 1
+join frank
+run docs/operations.md#adding-and-removing-peers 1
+ready frank
+run docs/operations.md#several-orderers 1
+commit alice bob carol dave
+NEW=$GRACE OLD=$DAVE
+run docs/operations.md#replacing-an-orderer 1
+commit alice bob carol dave erin frank grace
+
+stop carol grace
+eventually reports erin 'transactions wait'
+APIS=${api[alice]},${api[bob]},${api[dave]},${api[erin]},${api[frank]}
+run docs/emergencies.md#lost-quorum 1
+commit alice bob dave erin frank
+
+OLD=$(id --file alice-administrator.key)
+run docs/operations.md#rotating-keys 1
+peer chain propose --set max_block_txs=6000 --key new.key --submit

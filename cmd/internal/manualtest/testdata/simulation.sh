@@ -1,0 +1,4 @@
+# The first runs of the simulator, and the example of a scenario.
+run docs/simulation.md#simulated-networks 1
+sed -n '/^```toml$/,/^```$/{/^```/!p}' "$ROOT/docs/simulation.md" >my.toml
+lab run my.toml --protocol grapevine

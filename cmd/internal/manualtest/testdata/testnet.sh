@@ -1,0 +1,10 @@
+# The README's commands and the tour. The programs are built from the checkout into this directory.
+go() { command go -C "$ROOT" "${@/#bin\//$PWD/bin/}"; }
+run README.md#start-here 1
+
+run docs/testnet.md#a-tour 1
+run docs/testnet.md#a-tour 2
+run docs/testnet.md#a-tour 3
+run docs/testnet.md#how-blocks-have-spread 1
+run docs/testnet.md#the-leader-fails 1
+run docs/testnet.md#the-leader-fails 2

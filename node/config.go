@@ -206,6 +206,9 @@ const VersionUpgrade = p2p.VersionUpgrade
 // VersionBFT is the lowest protocol version of peers that can follow the switch of a network to BFT.
 const VersionBFT = p2p.VersionBFT
 
+// VersionWriters is the lowest protocol version of peers that can follow a change of the writers.
+const VersionWriters = p2p.VersionWriters
+
 // MaxOrdering is the maximum size of a Consenter's message, in bytes.
 const MaxOrdering = message.MaxOrdering
 

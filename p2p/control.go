@@ -44,6 +44,9 @@ const VersionRouting = 16
 // VersionTags is the lowest protocol version of peers that exchange the tags of members: see membership.Tags.
 const VersionTags = 17
 
+// VersionWriters is the lowest protocol version of peers that know changes of the writers: see chain.SetWriteAccess.
+const VersionWriters = 17
+
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.
 var ErrSameIdentity = errors.New("another node runs with this identity")

@@ -19,8 +19,8 @@ func chainCommand() *cobra.Command {
 		`  peer chain show
   peer chain propose --admit 12D3KooW… --key alice-administrator.key --submit`,
 		chainShowCommand(), chainProposeCommand(), chainSignCommand(), chainSubmitCommand(), chainUpgradeCommand(), chainRecoverCommand())
-	cmd.Long = `Show and change the rules of a running network: who may connect, who orders blocks, who may
-change the rules, and the limits of transactions and blocks. A change is signed by
+	cmd.Long = `Show and change the rules of a running network: who may connect, who may write, who orders
+blocks, who may change the rules, and the limits of transactions and blocks. A change is signed by
 administrators, whose keys are no part of any peer's home. It is committed in a block, and
 the new rules apply to the next block, at all peers, without a restart.`
 	return cmd
@@ -87,6 +87,12 @@ func rulesTable(w io.Writer, got *apipb.GetRulesResponse) {
 	fmt.Fprintf(w, "admission\t%s\n", admission)
 	printKeys(w, "member", r.Members)
 	printKeys(w, "excluded", r.Excluded)
+	access := "open: every key may send transactions"
+	if r.WriteAccess == "list" {
+		access = "list: only the writers may send transactions"
+	}
+	fmt.Fprintf(w, "write_access\t%s\n", access)
+	printKeys(w, "writer", r.Writers)
 	l := r.Limits
 	fmt.Fprintf(w, "max_tx_bytes\t%s\nmax_body_bytes\t%s\nmax_block_txs\t%d\nmax_lifetime\t%d\n",
 		formatSetting(chain.SetMaxTxBytes, l.MaxTxBytes), formatSetting(chain.SetMaxBodyBytes, l.MaxBodyBytes), l.MaxBlockTxs, l.MaxLifetime)

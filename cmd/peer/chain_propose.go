@@ -47,11 +47,16 @@ and there is no way back. Peers with older software cannot read later blocks, so
 refuses while a member is away or has older software, and names them. A change from one
 orderer to several includes the switch if all members can follow it.
 
+With --set write_access=list only the keys of --add-writer may send transactions. The first
+change of the writers is also refused while a member is away or has older software.
+
 A change of the administrators needs the signatures of enough of the next ones too, and of
 each new one, which proves that their keys exist. A key file in --add-administrator signs
 at once.`,
 		Example: `  peer chain propose --admit 12D3KooW… --key alice-administrator.key --submit
   peer chain propose --admit-file peers.txt --set admission=list --file members.pem
+  peer chain propose --add-writer-file writers.txt --set write_access=list
+  peer chain propose --remove-writer 12D3KooW… --key alice-administrator.key --submit
   peer chain propose --set max_tx_bytes=1MiB,max_block_txs=5000
   peer chain propose --add-administrator new.key --remove-administrator 12D3KooW…
   peer chain propose --ordering bft --key alice-administrator.key --submit
@@ -89,12 +94,11 @@ func (p *proposal) run(cmd *cobra.Command, _ []string) error {
 	if !current.Amendable() {
 		return cli.Refused(fmt.Errorf("the rules of network %s cannot change, since its genesis names no administrators: upgrade it first with peer chain upgrade", current.ChainID))
 	}
-	ordering := orderingOf(p.ordering)
-	if steps, err = ordering.Apply(cmd.Context(), client, current, steps, cmd.ErrOrStderr()); err != nil {
+	if steps, err = orderingOf(p.ordering).Apply(cmd.Context(), client, current, steps, cmd.ErrOrStderr()); err != nil {
 		return err
 	}
 	c := change.New(current.Rules, change.WithThresholds(steps, current.Rules))
-	if err := ordering.CheckMembers(cmd.Context(), client, current, c, p.force); err != nil {
+	if err := p.checkMembers(cmd.Context(), client, current, c); err != nil {
 		return err
 	}
 	if err := c.Check(cmd.Context(), client, current); err != nil {

@@ -146,9 +146,9 @@ func (s *submitFlags) addFlags(cmd *cobra.Command) {
 	s.out = cli.OutputFlag(cmd)
 }
 
-// addForceFlag adds the flag --force of a switch to BFT.
+// addForceFlag adds the flag --force of changes that older software cannot follow.
 func (s *submitFlags) addForceFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&s.force, "force", false, "switch to BFT although members are away, or members that do not order have older software")
+	cmd.Flags().BoolVar(&s.force, "force", false, "switch to BFT, or introduce writers, although members are away, or members that do not order have older software")
 }
 
 // orderingOf returns the choice of an ordering protocol, which may be empty.
@@ -176,12 +176,20 @@ func (s *submitFlags) check(r *changeResult) error {
 	return r.change.CheckAdministrators(r.current.Rules)
 }
 
+// checkMembers returns an error that names the members whose software could not follow a change.
+func (s *submitFlags) checkMembers(ctx context.Context, n change.Node, current change.Current, c *change.File) error {
+	if err := orderingOf("").CheckMembers(ctx, n, current, c, s.force); err != nil {
+		return err
+	}
+	return c.CheckWriters(ctx, n, current, node.VersionWriters, s.force)
+}
+
 // commit submits a change, waits until it is in a block, and prints the result.
 func (s *submitFlags) commit(cmd *cobra.Command, client *api.Client, r *changeResult) error {
 	if err := s.check(r); err != nil {
 		return err
 	}
-	if err := orderingOf("").CheckMembers(cmd.Context(), client, r.current, r.change, s.force); err != nil {
+	if err := s.checkMembers(cmd.Context(), client, r.current, r.change); err != nil {
 		return err
 	}
 	if err := r.change.AwaitOrderers(cmd.Context(), client, r.current, cmd.ErrOrStderr()); err != nil {

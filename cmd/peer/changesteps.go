@@ -22,6 +22,8 @@ var keyFlagTexts = map[chain.Action]string{
 	chain.RemoveOrderer:       "peer IDs of orderers to remove",
 	chain.AddAdministrator:    "new administrators, as IDs, key files, or files with IDs",
 	chain.RemoveAdministrator: "IDs of administrators' keys to remove",
+	chain.AddWriter:           "IDs of keys to add to the writers, who alone may send transactions if write_access is list",
+	chain.RemoveWriter:        "IDs of keys to remove from the writers",
 }
 
 // settings returns the actions of --set.
@@ -29,7 +31,7 @@ func settingActions() (actions []chain.Action) {
 	for a := chain.SetAdmission; a <= chain.SetMaxLifetime; a++ {
 		actions = append(actions, a)
 	}
-	return actions
+	return append(actions, chain.SetWriteAccess)
 }
 
 // stepFlags has the flags that describe the steps of a change.
@@ -44,12 +46,12 @@ type stepFlags struct {
 
 func addStepFlags(cmd *cobra.Command) *stepFlags {
 	f := &stepFlags{ids: map[chain.Action]*[]string{}, files: map[chain.Action]*string{}, given: cmd.Flags().Changed}
-	for a := chain.AddMember; a <= chain.RemoveAdministrator; a++ {
+	for a := chain.AddMember; a <= chain.RemoveWriter; a++ {
 		f.ids[a] = new([]string)
 		cmd.Flags().Var(publicKeys(f.ids[a]), change.KeyFlags[a], keyFlagTexts[a])
-		if a <= chain.Readmit {
+		if a <= chain.Readmit || a >= chain.AddWriter {
 			f.files[a] = new(string)
-			cmd.Flags().Var(cli.Path(f.files[a]), change.KeyFlags[a]+"-file", "file with more peer IDs for --"+change.KeyFlags[a]+", one per line")
+			cmd.Flags().Var(cli.Path(f.files[a]), change.KeyFlags[a]+"-file", "file with more IDs for --"+change.KeyFlags[a]+", one per line")
 		}
 	}
 	cmd.Flags().Var(cli.List(&f.set), "set", "settings to change, as name=value; the names are "+strings.Join(settingNames(), ", "))
@@ -67,7 +69,7 @@ func settingNames() (names []string) {
 // steps returns the steps that the flags describe.
 func (f *stepFlags) steps() ([]chain.Step, error) {
 	var steps []chain.Step
-	for a := chain.AddMember; a <= chain.RemoveAdministrator; a++ {
+	for a := chain.AddMember; a <= chain.RemoveWriter; a++ {
 		ids := *f.ids[a]
 		if f.given(change.KeyFlags[a]) && len(ids) == 0 { // for example because a variable of a script is empty
 			return nil, cli.Usagef("--%s names nobody: want one or more IDs", change.KeyFlags[a])
@@ -121,14 +123,9 @@ func parseSetting(text string) (chain.Step, error) {
 func parseSettingValue(a chain.Action, text string) (n uint64, err error) {
 	switch a {
 	case chain.SetAdmission:
-		admission := ""
-		if err := cli.Text(&admission, "open", "list").Set(text); err != nil {
-			return 0, err
-		}
-		if admission == "list" {
-			return chain.AdmitMembers, nil
-		}
-		return chain.AdmitAll, nil
+		return parseAccess(text, chain.AdmitAll, chain.AdmitMembers)
+	case chain.SetWriteAccess:
+		return parseAccess(text, chain.WriteAll, chain.WriteListed)
 	case chain.SetMaxTxBytes, chain.SetMaxBodyBytes:
 		size := 0
 		err = cli.Size(&size).Set(text)
@@ -136,6 +133,15 @@ func parseSettingValue(a chain.Action, text string) (n uint64, err error) {
 	}
 	err = cli.Number(&n).Set(text)
 	return n, err
+}
+
+// parseAccess returns the value for the text "open" or "list".
+func parseAccess(text string, open, list uint64) (uint64, error) {
+	access := ""
+	if err := cli.Text(&access, "open", "list").Set(text); err != nil || access == "open" {
+		return open, err
+	}
+	return list, nil
 }
 
 // formatSetting returns the value of a setting in the format of --set.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -27,6 +28,8 @@ type networkDefinition struct {
 	admit        []string // peer IDs
 	admitFile    string   // path of a file with more peer IDs
 	permissioned bool     // only orderers and admitted peers may connect, even if none is admitted
+	writers      []string // IDs of keys
+	writerFile   string   // path of a file with more of them
 	limits       genesis.Limits
 
 	orderers         []string // peer IDs of the other orderers; empty: the new peer is the only one
@@ -48,6 +51,8 @@ func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
 	flags.Var(publicKeys(&d.admit), "admit", "peer IDs that may join the new network, besides its orderer; none: all peers may join")
 	flags.Var(cli.Path(&d.admitFile), "admit-file", "file with more peer IDs for --admit, one per line")
 	flags.BoolVar(&d.permissioned, "permissioned", false, "new network: only the orderers and the peers of --admit may connect, until administrators admit others")
+	flags.Var(cli.List(&d.writers), "writer", "new network: IDs of the only keys that may send transactions; none: every key may")
+	flags.Var(cli.Path(&d.writerFile), "writer-file", "new network: file with more IDs for --writer, one per line")
 	addLimits(flags, &d.limits)
 	flags.Var(publicKeys(&d.orderers), "orderer", "new network: peer IDs of its other orderers; none: this peer is the only orderer")
 	orderingFlag(flags, &d.protocol)
@@ -63,7 +68,7 @@ func orderingFlag(flags *pflag.FlagSet, protocol *string) {
 }
 
 // newNetworkFlags are the flags that define a new network.
-var newNetworkFlags = append([]string{"admit", "admit-file", "permissioned", "orderer", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules"}, limitFlags...)
+var newNetworkFlags = append([]string{"admit", "admit-file", "permissioned", "writer", "writer-file", "orderer", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules"}, limitFlags...)
 
 // limitFlags are the flags of addLimits.
 var limitFlags = []string{"max-tx-bytes", "max-body-bytes", "max-block-txs", "max-lifetime"}
@@ -88,7 +93,7 @@ func (d *networkDefinition) check(cmd *cobra.Command) error {
 	case given("admit-file") && d.admitFile == "" && len(d.admit) == 0:
 		return cli.Usagef("--admit-file is empty: want a file with one peer ID per line")
 	case !given("genesis"):
-		return errors.Join(refuseEmpty(cmd, "orderer", "administrator"), d.checkOrderers(), d.checkAdministrators())
+		return errors.Join(refuseEmpty(cmd, "orderer", "administrator", "writer", "writer-file"), d.checkOrderers(), d.checkAdministrators())
 	}
 	if given("chain-id") {
 		return cli.Usagef("--chain-id %s with --genesis %s: the genesis has the name of the network, so leave --chain-id out", d.chainID, d.path)
@@ -195,11 +200,16 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 	if len(d.admit) > 0 {
 		admission = genesis.Admission{Type: "list", Peers: d.admit}
 	}
+	writers, err := d.listedWriters()
+	if err != nil {
+		return nil, err
+	}
 	d.limits.MaxLifetime = cmp.Or(d.limits.MaxLifetime, genesis.NewMaxLifetime)
 	g, err := genesis.New(genesis.Genesis{
 		ChainID:   d.chainID,
 		Ordering:  d.ordering(key),
 		Admission: admission,
+		Writers:   writers,
 		Coding:    genesis.ReedSolomon,
 		Limits:    d.limits,
 
@@ -209,6 +219,20 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 		return nil, cli.Usagef("new network: %w", err)
 	}
 	return g, nil
+}
+
+// listedWriters returns the IDs of --writer and --writer-file.
+func (d *networkDefinition) listedWriters() ([]string, error) {
+	ids := d.writers
+	if d.writerFile != "" {
+		listed, err := readPeers("writer-file", d.writerFile)
+		if err != nil {
+			return nil, err
+		}
+		ids = slices.Concat(ids, listed)
+	}
+	keys, err := change.ParseIDs("writer", ids)
+	return change.IDs(keys), err
 }
 
 // readPeers reads the peer IDs in the file of a flag.

@@ -24,8 +24,9 @@ type initResult struct {
 	ChainID   string `json:"chain_id"`
 	GenesisID string `json:"genesis_id"`
 	Orderer   bool   `json:"orderer"`
-	Ordering  string `json:"ordering"`  // solo, bft or raft, as in the genesis
-	Admission string `json:"admission"` // open or list, as in the genesis
+	Ordering  string `json:"ordering"`          // solo, bft or raft, as in the genesis
+	Admission string `json:"admission"`         // open or list, as in the genesis
+	Writers   int    `json:"writers,omitempty"` // number of writers in the genesis; 0: every key may write
 	// AdministratorKey is the path of the key of the new network's administrator, if the command has created or found one.
 	AdministratorKey string `json:"administrator_key,omitempty"`
 
@@ -35,7 +36,7 @@ type initResult struct {
 func newInitResult(home string, key sig.Key, g *genesis.Genesis) initResult {
 	return initResult{
 		Home: home, PeerID: genesis.PeerID(key.Public()), ChainID: g.ChainID, GenesisID: g.ID().String(),
-		Orderer: g.Produces(key.Public()), Ordering: g.Ordering.Type, Admission: g.Admission.Type,
+		Orderer: g.Produces(key.Public()), Ordering: g.Ordering.Type, Admission: g.Admission.Type, Writers: len(g.Writers),
 		orderers: len(g.Ordering.PeerIDs()), signatures: g.Ordering.Signatures(),
 	}
 }
@@ -49,6 +50,9 @@ genesis.json. The network is open to every peer that has this file. With --admit
 --permissioned only the orderers and the listed peers may connect. Each of them
 first creates its identity with peer key new, and later the rest of its home with
 --genesis.
+
+With --writer or --writer-file only the listed keys may send transactions. Earlier releases
+refuse such a genesis.
 
 With --orderer the network has several orderers: this peer and the named ones, which agree
 on each block by a Byzantine fault tolerant protocol (BFT). Four are recommended: one of them
@@ -81,6 +85,7 @@ func initCommand() *cobra.Command {
 		Example: `  peer init --home alice
   peer init --home alice --admit 12D3KooW…,12D3KooW…
   peer init --home alice --admit-file peers.txt --max-tx-bytes 256KiB
+  peer init --home alice --writer 12D3KooW… --writer-file writers.txt
   peer init --home alice --orderer 12D3KooW…,12D3KooW…,12D3KooW… --permissioned
   peer init --home alice --administrator 12D3KooW…,12D3KooW…,12D3KooW…
   peer init --home bob --genesis alice/genesis.json --api 127.0.0.1:9710 \
@@ -164,6 +169,7 @@ func (c initResult) warnNotAdmitted(w io.Writer, r *chain.Rules, key sig.Key) {
 func (c initResult) table(w io.Writer, alone bool) {
 	fmt.Fprintf(w, "home\t%s\npeer ID\t%s\nnetwork\t%s\ngenesis\t%s\norderer\t%s\n", c.Home, c.PeerID, c.ChainID, c.GenesisID, yesNo(c.Orderer))
 	fmt.Fprintf(w, "admission\t%s\n", admissionText(c.Admission))
+	printWriterCount(w, c.Writers)
 	when := "after another peer has answered; if the genesis lists peers, after most of them have"
 	if c.orderers > 1 {
 		fmt.Fprintf(w, "ordering\t%s\n", c.Ordering)
@@ -185,6 +191,13 @@ func admissionText(admission string) string {
 		return "permissioned: only the orderers and admitted peers may connect"
 	}
 	return "open: every peer that has the genesis may connect, and read the chain"
+}
+
+// printWriterCount prints how many writers a genesis lists, if it lists any.
+func printWriterCount(w io.Writer, writers int) {
+	if writers > 0 {
+		fmt.Fprintf(w, "writers\t%d; no other key may send transactions\n", writers)
+	}
 }
 
 // homeFlag adds the flag --home, whose default can be set by an environment variable.

@@ -20,8 +20,9 @@ import (
 
 // loadOptions has the flags that peer tx load and peer testnet load have in common.
 type loadOptions struct {
-	load    traffic.Load
-	timeout time.Duration
+	load     traffic.Load
+	timeout  time.Duration
+	keyPaths []string
 }
 
 func loadFlags(cmd *cobra.Command) *loadOptions {
@@ -30,6 +31,7 @@ func loadFlags(cmd *cobra.Command) *loadOptions {
 	cmd.Flags().DurationVar(&o.load.Duration, "duration", 10*time.Second, "how long transactions are submitted")
 	cmd.Flags().Var(cli.Size(&o.load.Size), "size", "size of each payload")
 	cmd.Flags().IntVar(&o.load.Senders, "senders", 100, "number of signing keys, which are used in turn")
+	cmd.Flags().Var(cli.Paths(&o.keyPaths), "key", "key file that signs, for a network with writers; repeat the flag for several; none: as many keys as --senders says")
 	cmd.Flags().DurationVar(&o.timeout, "timeout", 30*time.Second, "time limit for a transaction, within which it is retried")
 	return o
 }
@@ -52,6 +54,9 @@ func (o *loadOptions) run(cmd *cobra.Command, out *cli.Output, peers []traffic.P
 	if maxPayload := int(status.Limits.GetMaxTxBytes()) - block.TxOverhead; o.load.Size > maxPayload {
 		return cli.Usagef("--size is %d: the network accepts payloads of at most %d bytes", o.load.Size, maxPayload)
 	}
+	if err := o.loadKeys(); err != nil {
+		return err
+	}
 	sender, closeLog, err := loggingSender(peers, o.timeout, logPath)
 	if err != nil {
 		return err
@@ -67,6 +72,21 @@ func (o *loadOptions) run(cmd *cobra.Command, out *cli.Output, peers []traffic.P
 		return cli.Refused(res.Err())
 	}
 	return res.Err()
+}
+
+// loadKeys makes the files of --key the signing keys, if there are any.
+func (o *loadOptions) loadKeys() error {
+	if len(o.keyPaths) > 0 {
+		o.load.Keys = nil
+	}
+	for _, path := range o.keyPaths {
+		key, err := loadKey(path)
+		if err != nil {
+			return err
+		}
+		o.load.Keys = append(o.load.Keys, key)
+	}
+	return nil
 }
 
 // loggingSender returns a Sender that appends the IDs of acknowledged transactions to a file, and a function that closes the file.

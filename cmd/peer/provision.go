@@ -49,6 +49,7 @@ type provisionedNetwork struct {
 	Ordering         string   `json:"ordering"` // as in initResult
 	OrdererThreshold int      `json:"orderer_threshold"`
 	Admission        string   `json:"admission"`                   // as in initResult
+	Writers          int      `json:"writers,omitempty"`           // as in initResult
 	AdministratorKey string   `json:"administrator_key,omitempty"` // as in initResult
 }
 
@@ -79,6 +80,7 @@ func provisionNetworkCommand() *cobra.Command {
 		Example: `  peer provision network mynet -n 4
   peer provision network mynet -n 6        adds two keys
   peer provision network mynet -n 7 --orderers 5 --permissioned --chain-id mynet
+  peer provision network mynet -n 4 --writer-file writers.txt
   peer provision network ours -n 2 --genesis theirs/genesis.json`,
 		Args: cobra.ExactArgs(1),
 	}
@@ -89,7 +91,7 @@ func provisionNetworkCommand() *cobra.Command {
 	flags.BoolVar(&p.permissioned, "permissioned", false, "new network: only these peers may connect, until administrators admit others")
 	ofInit := pflag.NewFlagSet("", pflag.ContinueOnError)
 	p.network.addFlags(ofInit)
-	for _, name := range slices.Concat([]string{"genesis", "chain-id", "ordering", "orderer-threshold", "administrator", "administrator-threshold"}, limitFlags) {
+	for _, name := range slices.Concat([]string{"genesis", "chain-id", "writer", "writer-file", "ordering", "orderer-threshold", "administrator", "administrator-threshold"}, limitFlags) {
 		flags.AddFlag(ofInit.Lookup(name))
 	}
 	out := cli.OutputFlag(cmd)
@@ -132,7 +134,7 @@ func (p *provisioning) check(cmd *cobra.Command) error {
 	if p.orderers == 1 && p.network.ordererThreshold > 0 {
 		return cli.Usagef("--orderer-threshold with one orderer: set --orderers to more, or leave it out")
 	}
-	return refuseEmpty(cmd, "administrator")
+	return refuseEmpty(cmd, "administrator", "writer", "writer-file")
 }
 
 // run creates the files that a directory lacks. It writes nothing before all is checked, and the genesis last.
@@ -172,7 +174,7 @@ func (p *provisioning) run(warnings io.Writer, dir string) (res provisionedNetwo
 		}
 	}
 	res.ChainID, res.GenesisID, res.OrdererThreshold = g.ChainID, g.ID().String(), g.Ordering.Signatures()
-	res.Ordering, res.Admission = g.Ordering.Type, g.Admission.Type
+	res.Ordering, res.Admission, res.Writers = g.Ordering.Type, g.Admission.Type, len(g.Writers)
 	p.network.warnImpliedRaft(warnings)
 	p.network.warnUnproven(warnings)
 	for i, key := range keys {
@@ -189,10 +191,17 @@ func (p *provisioning) run(warnings io.Writer, dir string) (res provisionedNetwo
 	return res, nil
 }
 
-// checkKept returns an error if --genesis, --permissioned or --ordering contradicts the genesis that the directory has.
+// checkKept returns an error if --genesis, --permissioned, --writer or --ordering contradicts the genesis that the directory has.
 func (p *provisioning) checkKept(warnings io.Writer, path string, kept *genesis.Genesis) error {
 	if p.permissioned && kept.Admission.Type != "list" {
 		return cli.Refused(fmt.Errorf("%s defines an open network, and --permissioned does not change it: name a new directory, or leave the flag out", path))
+	}
+	writers, err := p.network.listedWriters()
+	if err != nil {
+		return err
+	}
+	if len(writers) > 0 && !slices.Equal(slices.Sorted(slices.Values(writers)), slices.Sorted(slices.Values(kept.Writers))) {
+		return cli.Refused(fmt.Errorf("%s does not have this list of writers, and --writer does not change it: name a new directory, or leave the flag out; peer chain propose changes the writers of a running network", path))
 	}
 	if protocol := p.network.protocol; protocol != "" && protocol != kept.Ordering.Type {
 		return cli.Refused(fmt.Errorf("%s has the ordering %s, and --ordering %s does not change it: name a new directory, or leave the flag out; peer chain propose --ordering bft switches a running network", path, kept.Ordering.Type, protocol))
@@ -258,6 +267,7 @@ func createKeys(dir string, keys []sig.Key, isNew []bool) error {
 
 func (r provisionedNetwork) table(w io.Writer) {
 	fmt.Fprintf(w, "directory\t%s\nnetwork\t%s\ngenesis\t%s\nadmission\t%s\n", r.Dir, r.ChainID, r.GenesisID, admissionText(r.Admission))
+	printWriterCount(w, r.Writers)
 	for i, id := range r.PeerIDs {
 		fmt.Fprintf(w, "peer %d\t%s\n", i, id)
 	}

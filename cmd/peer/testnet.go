@@ -131,6 +131,8 @@ testnet.`,
 	cmd.Flags().Var(cli.Count(&orderers, 1, block.MaxSigners), "orderers", "number of orderers of a new testnet; with 4 any one of them can fail")
 	var ordering string
 	orderingFlag(cmd.Flags(), &ordering)
+	writers := 0
+	cmd.Flags().Var(cli.Count(&writers, 0, genesis.MaxWriters), "writers", "number of writers of a new testnet, which include the keys of submit and load; 0: every key may write")
 	fresh := cmd.Flags().Bool("fresh", false, "first delete the testnet that the directory already has")
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long the peers may take to be ready")
 	basePort := 0
@@ -151,7 +153,7 @@ testnet.`,
 				return testnetError(err)
 			}
 		}
-		cfg := local.Config{Dir: *dir, Binary: binary, Settings: map[string]string{}, Patience: *timeout, BasePort: basePort, Limits: limits}
+		cfg := local.Config{Dir: *dir, Binary: binary, Settings: map[string]string{}, Patience: *timeout, BasePort: basePort, Limits: limits, Writers: writers}
 		if cmd.Flags().Changed("peers") {
 			cfg.Peers = peers
 		}

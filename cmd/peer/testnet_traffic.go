@@ -88,6 +88,9 @@ time from the peers.`,
 		if err != nil {
 			return err
 		}
+		if flags.load.Keys, err = n.WriterKeys(flags.load.Senders); err != nil {
+			return err
+		}
 		return flags.run(cmd, out, n.trafficPeers(), status, n.AcknowledgedPath())
 	}
 	return cmd

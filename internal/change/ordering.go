@@ -8,7 +8,6 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/genesis"
 	"grapevine/internal/errkind"
 )
 
@@ -48,7 +47,7 @@ func (o Ordering) Apply(ctx context.Context, n Node, current Current, steps []ch
 			return steps, nil
 		}
 	}
-	late, err := o.laggards(ctx, n, current, switched)
+	late, err := remainingLaggards(ctx, n, current, o.Version, switched)
 	if err != nil || len(late) == 0 {
 		return switched, err
 	}
@@ -62,33 +61,11 @@ func (o Ordering) CheckMembers(ctx context.Context, n Node, current Current, c *
 	if !c.SwitchesToBFT() {
 		return nil
 	}
-	late, err := o.laggards(ctx, n, current, c.Change.Steps)
-	if err != nil {
-		return err
-	}
-	orderers := IDs(slices.Concat(current.Orderers, c.Keys(chain.AddOrderer)))
-	isOldOrderer := func(l laggard) bool { return !l.isAway && slices.Contains(orderers, l.peerID) }
-	switch {
-	case slices.ContainsFunc(late, isOldOrderer):
-		return errkind.Refusedf("these members could not follow the switch to BFT: %s. Update them first; every orderer that runs needs the new software", late)
-	case len(late) > 0 && !force:
-		return errkind.Refusedf("these members could not follow the switch to BFT: %s. Start and update them first; or use --force, and they continue when they have been updated", late)
-	}
-	return nil
+	return c.checkFollowers(ctx, n, current, "the switch to BFT", o.Version, force)
 }
 
 // SwitchesToBFT reports whether the orderers use BFT after the change, and did not before.
 func (c *File) SwitchesToBFT() bool { return has(c.Change.Steps, chain.SetOrdering) }
-
-// laggards returns the members that could not follow a switch to BFT. Those that are away do not count if the steps remove them.
-func (o Ordering) laggards(ctx context.Context, n Node, current Current, steps []chain.Step) (laggards, error) {
-	late, err := findLaggards(ctx, n, current, o.Version)
-	return slices.DeleteFunc(late, func(l laggard) bool {
-		return l.isAway && slices.ContainsFunc(steps, func(s chain.Step) bool {
-			return (s.Action == chain.RemoveOrderer || s.Action == chain.RemoveMember || s.Action == chain.Exclude) && genesis.PeerID(s.Key) == l.peerID
-		})
-	}), err
-}
 
 // orderersAfter returns the number of orderers after steps.
 func orderersAfter(steps []chain.Step, r *chain.Rules) int {

@@ -17,6 +17,7 @@ var KeyFlags = map[chain.Action]string{
 	chain.AddMember: "admit", chain.RemoveMember: "remove", chain.Exclude: "exclude", chain.Readmit: "readmit",
 	chain.AddOrderer: "add-orderer", chain.RemoveOrderer: "remove-orderer",
 	chain.AddAdministrator: "add-administrator", chain.RemoveAdministrator: "remove-administrator",
+	chain.AddWriter: "add-writer", chain.RemoveWriter: "remove-writer",
 }
 
 // SettingName returns the name by which --set knows an action, such as "max_tx_bytes".
@@ -32,6 +33,11 @@ func Setting(r *chain.Rules, a chain.Action) uint64 {
 			return chain.AdmitMembers
 		}
 		return chain.AdmitAll
+	case chain.SetWriteAccess:
+		if r.WritersOnly {
+			return chain.WriteListed
+		}
+		return chain.WriteAll
 	case chain.SetOrdererThreshold:
 		return uint64(r.Threshold)
 	case chain.SetAdministratorThreshold:
@@ -147,6 +153,7 @@ func (c *File) Notes(r *chain.Rules) (notes []string) {
 	if next.Permissioned && !r.Permissioned {
 		notes = append(notes, fmt.Sprintf("peers other than the orderer and %s lose their connections", count(len(next.Members), "member")))
 	}
+	notes = append(notes, c.writerNotes(r, next)...)
 	if c.SwitchesToBFT() {
 		notes = append(notes, "the network cannot return to Raft, and peers with older software stay at this block until they are updated")
 	}

@@ -41,6 +41,8 @@ func (c *File) hint(r *chain.Rules) string {
 		return "; every peer may connect to this network, so to keep one out use --exclude"
 	case slices.ContainsFunc(removed, r.IsOrderer):
 		return "; this peer is an orderer and not in the list of members, so use --remove-orderer alone"
+	case has(c.Change.Steps, chain.RemoveWriter) && !r.WritersOnly:
+		return "; every key may write to this network, so to keep one out list the others with --add-writer, and --set write_access=list"
 	}
 	return ""
 }

@@ -2,8 +2,6 @@ package change
 
 import (
 	"context"
-	"fmt"
-	"strings"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -39,55 +37,4 @@ func CheckUpgrade(ctx context.Context, n Node, current Current, protocol uint32)
 		return err
 	}
 	return errkind.Refusedf("these members could not follow the upgrade: %s. Start and update them first; or use --force, and they go on when they have been updated", late)
-}
-
-// laggard is a member that has older software, or may have since it is away.
-type laggard struct {
-	peerID string
-	isAway bool
-	why    string
-}
-
-type laggards []laggard
-
-func (all laggards) String() string {
-	var texts []string
-	for _, l := range all {
-		texts = append(texts, l.peerID+" "+l.why)
-	}
-	return strings.Join(texts, "; ")
-}
-
-// findLaggards returns the members that are away, or do not speak a protocol version.
-func findLaggards(ctx context.Context, n Node, current Current, protocol uint32) (late laggards, err error) {
-	got, err := n.Members(ctx)
-	if err != nil {
-		return nil, err
-	}
-	seen, ownSoftware := map[string]bool{}, ""
-	for _, m := range got.Members {
-		if seen[m.PeerId] = true; m.Self {
-			ownSoftware = m.Software
-		}
-	}
-	for _, m := range got.Members {
-		isOld := m.Protocol < protocol
-		if m.Protocol == 0 { // this node is not connected to the member, and knows only the name of its software
-			isOld = m.Software != ownSoftware
-		}
-		switch {
-		case !m.Self && !m.Neighbour && m.State != "alive":
-			late = append(late, laggard{m.PeerId, true, fmt.Sprintf("is away (%s)", m.State)})
-		case isOld:
-			late = append(late, laggard{m.PeerId, false, "has the software " + m.Software})
-		}
-	}
-	if current.Permissioned {
-		for _, key := range current.Keys() {
-			if id := genesis.PeerID(key); !seen[id] {
-				late = append(late, laggard{id, true, "is away"})
-			}
-		}
-	}
-	return late, nil
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 
+	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
@@ -31,7 +32,7 @@ func create(cfg Config) (_ *Network, err error) {
 		return nil, err
 	}
 	keys := make([]sig.Key, cfg.Peers)
-	n := &Network{Version: stateVersion, Binary: cfg.Binary, dir: cfg.Dir, Peers: make([]Peer, cfg.Peers)}
+	n := &Network{Version: stateVersion, Binary: cfg.Binary, Writers: cfg.Writers, dir: cfg.Dir, Peers: make([]Peer, cfg.Peers)}
 	for i := range keys {
 		keys[i] = sig.Generate()
 		n.Peers[i] = Peer{
@@ -55,6 +56,27 @@ func create(cfg Config) (_ *Network, err error) {
 			err = errors.Join(err, os.Remove(keyPath))
 		}
 	}()
+	g, err := n.newGenesis(cfg, administrator.Public())
+	if err != nil {
+		return nil, fmt.Errorf("making the testnet's genesis: %w", err)
+	}
+	n.ChainID, n.GenesisID = g.ChainID, g.ID()
+	if err := n.makeHomes(cfg, g, keys); err != nil {
+		return nil, err
+	}
+	return n, n.save()
+}
+
+// newGenesis returns the genesis of a new network.
+func (n *Network) newGenesis(cfg Config, administrator block.PublicKey) (*genesis.Genesis, error) {
+	keys, err := n.WriterKeys(n.Writers)
+	if err != nil {
+		return nil, err
+	}
+	var writers []string
+	for _, key := range keys {
+		writers = append(writers, genesis.PeerID(key.Public()))
+	}
 	order := genesis.Ordering{Type: "solo", Orderer: n.Peers[0].ID}
 	if cfg.Orderers > 1 {
 		var ids []string
@@ -64,23 +86,16 @@ func create(cfg Config) (_ *Network, err error) {
 		order = genesis.Ordering{Type: cmp.Or(cfg.Ordering, "bft"), Orderers: genesis.NewPeerList(ids...)}
 	}
 	cfg.Limits.MaxLifetime = cmp.Or(cfg.Limits.MaxLifetime, genesis.NewMaxLifetime)
-	g, err := genesis.New(genesis.Genesis{
+	return genesis.New(genesis.Genesis{
 		ChainID:   fmt.Sprintf("testnet-%08x", rand.Uint32()),
 		Ordering:  order,
 		Admission: genesis.Admission{Type: "open"},
+		Writers:   writers,
 		Coding:    genesis.ReedSolomon,
 		Limits:    cfg.Limits,
 
-		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(administrator.Public())}, Threshold: 1},
+		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(administrator)}, Threshold: 1},
 	})
-	if err != nil {
-		return nil, fmt.Errorf("making the testnet's genesis: %w", err)
-	}
-	n.ChainID, n.GenesisID = g.ChainID, g.ID()
-	if err := n.makeHomes(cfg, g, keys); err != nil {
-		return nil, err
-	}
-	return n, n.save()
 }
 
 // AdministratorKey is the name of the key file in a testnet's directory that signs changes of the testnet's rules.

@@ -33,6 +33,8 @@ type Config struct {
 	BasePort int
 	// Limits are the limits in a new network's genesis. Zero means the defaults.
 	Limits genesis.Limits
+	// Writers is the length of a new network's list of writers: see Network.WriterKeys. Zero means that every key may write.
+	Writers int
 	// Settings are the settings of all peers: keys of config.toml, with values as on the
 	// command line.
 	Settings map[string]string
@@ -108,6 +110,9 @@ func openOrCreate(cfg Config) (*Network, error) {
 	}
 	if cfg.Limits != (genesis.Limits{}) {
 		return nil, fmt.Errorf("%s %w, whose limits are part of its genesis: leave yours out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
+	}
+	if cfg.Writers != 0 && cfg.Writers != n.Writers {
+		return nil, fmt.Errorf("%s %w, whose writers are part of its rules: leave --writers out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
 	}
 	if len(cfg.Settings) > 0 {
 		return nil, fmt.Errorf("%s %w, whose peers have their settings in their config.toml: leave %s out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere, strings.Join(asFlags(cfg.Settings), " "))

@@ -50,6 +50,7 @@ type Network struct {
 	GenesisID block.ID `json:"genesis_id"`
 	Binary    string   `json:"binary"` // path of the peer program
 	Peers     []Peer   `json:"peers"`
+	Writers   int      `json:"writers,omitempty"`   // number of writers in the genesis
 	Directory string   `json:"directory,omitempty"` // directoryID of the directory in which the file was saved
 
 	dir      string

@@ -27,8 +27,9 @@ import (
 type Load struct {
 	Rate     float64 // transactions per second
 	Duration time.Duration
-	Size     int // bytes of each payload
-	Senders  int // number of keys that sign in turn; zero means 100
+	Size     int       // bytes of each payload
+	Senders  int       // number of keys that sign in turn; zero means 100
+	Keys     []sig.Key // the keys that sign in turn, for a network with writers; none: Senders random ones
 	Sender   Deliverer
 	Genesis  block.ID
 	Expiry   func() uint64            // returns the expiry height for new transactions

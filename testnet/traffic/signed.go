@@ -36,11 +36,14 @@ type signedGroup struct {
 
 // newSignedLoad returns the transactions of a load. The method sign must run at the same time as next.
 func newSignedLoad(l Load, total int) *signedLoad {
-	keys := make([]sig.Key, min(total, max(1, cmp.Or(l.Senders, defaultSenders))))
-	for i := range keys {
-		var seed [32]byte
-		fillRandom(seed[:], l.Random("sender", uint64(i)))
-		keys[i] = sig.NewKey(seed)
+	keys := l.Keys
+	if len(keys) == 0 {
+		keys = make([]sig.Key, min(total, max(1, cmp.Or(l.Senders, defaultSenders))))
+		for i := range keys {
+			var seed [32]byte
+			fillRandom(seed[:], l.Random("sender", uint64(i)))
+			keys[i] = sig.NewKey(seed)
+		}
 	}
 	ahead := min(total, maxSigned, max(1, int(l.Rate*cmp.Or(l.SignAhead, defaultSignAhead).Seconds())))
 	return &signedLoad{

@@ -60,11 +60,12 @@ var actions = []action{
 }
 
 func actionNamed(t *testing.T, name string) action {
-	i := slices.IndexFunc(actions, func(a action) bool { return a.name == name })
+	all := slices.Concat(actions, writerActions)
+	i := slices.IndexFunc(all, func(a action) bool { return a.name == name })
 	if i < 0 {
 		t.Fatalf("there is no action %q", name)
 	}
-	return actions[i]
+	return all[i]
 }
 
 // selected returns the peer of a step, which is never the anchor.

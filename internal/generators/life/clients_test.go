@@ -65,7 +65,11 @@ func (c *clients) run(ctx context.Context) {
 		height, limits := c.w.anchor().height(), c.w.anchor().rules().Limits
 		lifetime := choose(rng, limits.MaxLifetime, limits.MaxLifetime, 1+rng.Uint64N(limits.MaxLifetime))
 		size := min(rng.IntN(choose(rng, 50, 50, 600, 600, 600, 6000)), limits.MaxTxBytes-block.TxOverhead)
-		sent = append(slices.DeleteFunc(sent, func(t *block.Tx) bool { return t.Expiry <= height }), c.sign(height+lifetime, size))
+		key := clientKey
+		if c.w.setup.Guest && c.nonce.Load()%2 == 1 {
+			key = guestKey
+		}
+		sent = append(slices.DeleteFunc(sent, func(t *block.Tx) bool { return t.Expiry <= height }), c.sign(key, height+lifetime, size))
 		c.submit(ctx, choose(rng, c.w.peers()...), sent[len(sent)-1])
 		for range 2 {
 			c.submit(ctx, choose(rng, c.w.peers()...), choose(rng, sent...))
@@ -74,8 +78,8 @@ func (c *clients) run(ctx context.Context) {
 	}
 }
 
-func (c *clients) sign(expiry uint64, size int) *block.Tx {
-	return clientKey.SignTx(c.w.genesis.ID(), block.TxFields{Nonce: c.nonce.Add(1), Expiry: expiry, Payload: make([]byte, size)})
+func (c *clients) sign(key sig.Key, expiry uint64, size int) *block.Tx {
+	return key.SignTx(c.w.genesis.ID(), block.TxFields{Nonce: c.nonce.Add(1), Expiry: expiry, Payload: make([]byte, size)})
 }
 
 // submit submits a transaction to a peer, and reports whether the peer has acknowledged it.
@@ -101,7 +105,7 @@ func (c *clients) submit(ctx context.Context, p *peer, t *block.Tx) bool {
 }
 
 // owed returns the receipts of the transactions that the network still has to commit. It need not commit those that have expired, that
-// exceed a lowered limit, or that only a removed peer or a lost journal has acknowledged.
+// exceed a lowered limit, whose writer was removed, or that only a removed peer or a lost journal has acknowledged.
 func (c *clients) owed() []receipt {
 	state := c.w.anchor().ledger().State()
 	c.mu.Lock()

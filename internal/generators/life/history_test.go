@@ -58,6 +58,8 @@ func (h *history) add(p *peer, height uint64, b *block.Block) {
 		switch {
 		case t.Kind == block.KindMarker:
 			h.marked[t.ID()] = true
+		case t.Sender == guestKey.Public():
+			h.checkGuest(p, height, t)
 		case t.Kind != block.KindConfig && t.Sender != clientKey.Public():
 			h.w.fail("a payload is from no client", "%v has transaction %s at height %d", p, t.ID().Short(), height)
 		}

@@ -12,6 +12,7 @@
 //   - When all peers run, they become ready, commit each acknowledged transaction that has not expired, and fetch the old blocks that
 //     they should keep (progress_test.go).
 //   - With BFT no operator has to act while a quorum of the orderers has its state, and markers are no payloads (bft_test.go).
+//   - No block has a payload of a key that may not write at its height (writers_test.go).
 package life
 
 import (
@@ -32,6 +33,8 @@ type setup struct {
 	FirstOrderer    int      // the orderers are the peers from this one on; the anchor is peer 0
 	BFT             bool     // of the genesis
 	Permissioned    bool     // of the genesis
+	Writers         bool     // the genesis lists the client and the guest
+	Guest           bool     // see guestKey
 	Coded           bool     // blocks are erasure-coded
 	Neighbours      int      // how many each peer selects, if the network is no full mesh
 	Lifetime        uint64   // max_lifetime of the genesis
@@ -73,6 +76,9 @@ func TestLargeLives(t *testing.T) {
 	}
 	if explore.Fixed() && !t.Failed() && (counts[switchAction] == 0 || counts["markers"] == 0 || counts[rollBackAction] == 0) {
 		t.Error("the lives lack a switch to BFT, markers or an old copy of an orderer")
+	}
+	if explore.Fixed() && !t.Failed() && (counts[accessAction] == 0 || counts[guestAction] == 0 || counts["transactions of the guest"] == 0) {
+		t.Error("the lives lack changes of the writers")
 	}
 }
 
@@ -130,6 +136,7 @@ func generate(seed uint64) (setup, []step) {
 	if rng.IntN(4) == 0 { // transactions are routed, and blocks follow trees
 		s.Neighbours, s.Peers = 4, 9
 	}
+	steps = addWriters(seed, &s, steps)
 	return s, steps
 }
 

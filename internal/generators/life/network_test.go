@@ -88,6 +88,9 @@ func newGenesis(t *testing.T, s setup) *genesis.Genesis {
 	if s.Permissioned {
 		g.Admission = genesis.Admission{Type: "list", Peers: slices.Concat(ids[:s.FirstOrderer], ids[s.FirstOrderer+s.Orderers:])}
 	}
+	if s.Writers {
+		g.Writers = []string{genesis.PeerID(clientKey.Public()), genesis.PeerID(guestKey.Public())}
+	}
 	if s.Coded {
 		g.Coding = genesis.ReedSolomon
 	}

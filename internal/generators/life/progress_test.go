@@ -72,7 +72,7 @@ func (w *network) probe(s step) bool {
 
 // probeAt submits one transaction to a peer, and waits for its block. It reports false if the peer refuses the transaction.
 func (w *network) probeAt(p *peer) bool {
-	t := w.clients.sign(w.anchor().height()+w.anchor().rules().Limits.MaxLifetime, 0)
+	t := w.clients.sign(clientKey, w.anchor().height()+w.anchor().rules().Limits.MaxLifetime, 0)
 	if !w.clients.submit(w.t.Context(), p, t) {
 		return false
 	}

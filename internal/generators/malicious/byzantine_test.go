@@ -161,6 +161,7 @@ const (
 	expiredBlock  = "with an expired transaction"
 	unsignedBlock = "with a forged transaction"
 	foreignBlock  = "with a client's marker"
+	strangerBlock = "with a payload of a key that is no writer"
 	replayBlock   = "with a committed transaction"
 	orphanBlock   = "with another parent"
 )
@@ -199,6 +200,9 @@ func (m *member) lead(rng *rand.Rand, n *node.Node, genuine *bftMessage) {
 	ids, kinds := oneOf(rng, nil, nil, nil, []block.ID{genuine.Vote.Block}), oneOf(rng, blockKinds[:2], blockKinds)
 	for range oneOf(rng, 1, 1, 2, 3) {
 		kind := oneOf(rng, kinds...)
+		if m.w.setup.Writers && kind != validBlock && rng.IntN(4) == 0 {
+			kind = strangerBlock
+		}
 		b := m.forge(rng, n, kind, last)
 		m.w.logf("lead with block %s at height %d: %s", b.ID().Short(), b.Height, kind)
 		ids, m.forged[b.ID()], m.height.blocks = append(ids, b.ID()), kind, append(m.height.blocks, b.ID())
@@ -235,6 +239,8 @@ func (m *member) forge(rng *rand.Rand, n *node.Node, kind string, last *block.Bl
 	case foreignBlock:
 		fields.Kind = block.KindMarker
 		tx = client.SignTx(network, fields)
+	case strangerBlock:
+		tx = stranger.SignTx(network, fields)
 	case replayBlock:
 		tx = last.Txs[0]
 	}

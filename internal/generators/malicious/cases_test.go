@@ -29,6 +29,7 @@ type setup struct {
 	Remote     bool     `json:",omitempty"` // the last of these peers has no link to the honest orderers, and is slow
 	Disk       bool     `json:",omitempty"` // the honest orderers have data directories, and so can restart
 	Strict     bool     `json:",omitempty"` // the member's penalties count; otherwise it has, in effect, any number of identities
+	Writers    bool     `json:",omitempty"` // the genesis has a list of writers
 	Equivocate bool     `json:",omitempty"` // a sole orderer signs variants of its headers, and may rightly halt the network
 }
 
@@ -43,11 +44,12 @@ const smallKeep = 2 * maxLifetime
 // maxJoins is how many peers can join during a case.
 const maxJoins = 3
 
-// What the member does. All but the first three are habits, which apply to up to Count messages of Type, for Millis.
+// What the member does. All but the first four are habits, which apply to up to Count messages of Type, for Millis.
 const (
 	send       = "send"        // Count variants of recorded messages, within Millis
 	sendSweeps = "send sweeps" // a series of variants of each of Count recorded messages
 	mark       = "mark"        // Count markers, within Millis
+	write      = "write"       // Count batches of payloads, also of keys that are no writers, within Millis
 	vote       = "vote"        // a message of BFT that it constructs, after each one that it receives
 	lead       = "lead"        // blocks of its own, instead of each one that its node proposes by BFT
 	echo       = "echo"        // a variant of each message that it receives
@@ -73,6 +75,7 @@ const (
 	changeRules = "change rules" // a limit
 	dismiss     = "dismiss"      // an honest peer replaces the member as one of four orderers
 
+	toggleWriter   = "toggle writer"   // the member's key is removed from the writers, or added again
 	crown          = "crown"           // the honest leaders of BFT have outages, until the member leads
 	expectProgress = "expect progress" // all peers start, Peer gets a transaction, and all that are acknowledged must be committed
 )
@@ -155,6 +158,7 @@ func makeCase(seed uint64) (setup, []step) {
 	for _, name := range messageTypes { // so that no recorded type depends on chance to be sent
 		m.steps = append(m.steps, step{Do: send, Type: name, Peer: m.target(), Count: 1, Seed: m.Uint64() >> 24})
 	}
+	m.addWriters(seed)
 	return m.setup, m.steps
 }
 

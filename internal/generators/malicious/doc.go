@@ -12,5 +12,8 @@
 // With BFT the member also constructs votes from all that it has seen, sends markers, and leads with several valid, invalid, withheld or
 // future blocks. There the chain must grow, and include every transaction that an honest peer has acknowledged, while the member runs.
 //
+// Half of the networks have a list of writers, from which the member is removed at times. It sends payloads of keys that may not write,
+// and leads with them. No block may have one.
+//
 // Package explore has the flags that select seeds and replay a case. GRAPEVINE_TEST_LOG=1 adds the nodes' debug logs to a replay.
 package malicious

@@ -49,10 +49,15 @@ func (w *world) makeGenesis() {
 	if len(ids) == 1 {
 		ordering = genesis.Ordering{Type: "solo", Orderer: ids[0]}
 	}
+	var writers []string
+	if w.setup.Writers {
+		writers = []string{genesis.PeerID(client.Public()), string(w.ids[0])}
+	}
 	var err error
 	w.genesis, err = genesis.New(genesis.Genesis{
 		ChainID: "test", Ordering: ordering, Admission: genesis.Admission{Type: "open"}, Coding: genesis.ReedSolomon,
 		Limits:         genesis.Limits{MaxLifetime: maxLifetime},
+		Writers:        writers,
 		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(administrator.Public())}, Threshold: 1},
 	})
 	w.must(err)

@@ -27,7 +27,7 @@ func TestLargeMaliciousMember(t *testing.T) {
 			t.Errorf("%s was recorded %d times, and %d variants were sent: add a step that causes it, or a sample in recordSamples", name, recorded, sent)
 		}
 	}
-	for _, name := range []string{"sent markers", "checks of progress"} {
+	for _, name := range []string{"sent markers", "sent payloads", "changes of the writers", "checks of progress"} {
 		if fmt.Fprintf(&table, "\n%d %s", counts[name], name); explore.Fixed() && !t.Failed() && counts[name] == 0 {
 			t.Errorf("the cases have no %s", name)
 		}

@@ -57,6 +57,7 @@ func (w *world) readBlock(p *peer, b *block.Block) {
 		return
 	}
 	w.chain[b.Height] = b.ID()
+	w.checkWriters(p, b)
 	switch kind := w.member.forgedKind(b.ID()); kind {
 	case "":
 	case validBlock, markerBlock:

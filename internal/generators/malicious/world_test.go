@@ -47,6 +47,7 @@ type world struct {
 	orderers       []block.PublicKey // when the case begins
 	decodeOrdering func([]byte) error
 	chain          map[uint64]block.ID  // the blocks above the history
+	writerToggles  []uint64             // heights of the blocks that have removed the member from the writers, or added it
 	owed           map[block.ID]receipt // until the transaction is committed or expires, or a peer without a journal stops
 }
 
@@ -273,6 +274,9 @@ func (w *world) run(s step) {
 	case mark:
 		w.member.sendMarkers(s)
 		return
+	case write:
+		w.member.sendPayloads(s)
+		return
 	case vote, lead, echo, sweep, replace, precede, follow, redirect, delay, withhold:
 		w.member.adopt(s)
 		return
@@ -308,6 +312,8 @@ func (w *world) run(s step) {
 		}
 	case changeRules:
 		w.submitChange(chain.Step{Action: chain.SetMaxBlockTxs, Value: 1000 + w.nonce})
+	case toggleWriter:
+		w.toggleWriter()
 	case dismiss:
 		if w.setup.Role == orderer {
 			w.submitChange(chain.Step{Action: chain.RemoveOrderer, Key: keyOf(0).Public()}, chain.Step{Action: chain.AddOrderer, Key: keyOf(w.successor()).Public()})

@@ -7,6 +7,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/internal/refusal"
+	"grapevine/internal/refusal/cause"
 	"grapevine/mempool"
 	"grapevine/p2p"
 )
@@ -75,7 +76,7 @@ func TestTransactionsOfNonWriters(t *testing.T) {
 		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
 		for _, want := range []refusal.Code{refusal.NotWriter, refusal.CatchingUp} {
 			verdicts, err := in.Submit(t.Context(), txs[2:])
-			if err != nil || verdicts[0].Status != mempool.Refused || refusal.Of(block.KindPayload, verdicts[0].Err) != want {
+			if err != nil || verdicts[0].Status != mempool.Refused || cause.Code(block.KindPayload, verdicts[0].Err) != want {
 				t.Errorf("the verdicts are %v, %v, want %s", verdicts, err, want)
 			}
 			d.receive("a", &message.Tip{Height: 100})

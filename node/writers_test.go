@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"errors"
 	"net"
 	"slices"
 	"strings"
@@ -16,6 +15,8 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/refusal"
+	"grapevine/internal/refusal/cause"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"
@@ -118,12 +119,14 @@ func (r writerRemoval) load(w *testNetwork, removal *block.Tx) (kept []*block.Tx
 			verdicts, err := w.nodes[i%r.nodes].Submit(w.t.Context(), txs)
 			mu.Lock()
 			defer mu.Unlock()
-			switch {
-			case err != nil || verdicts[0].Status != mempool.Accepted:
+			if err != nil || verdicts[0].Status != mempool.Accepted {
 				w.t.Errorf("the verdicts are %v, %v", verdicts, err)
+				return
+			}
+			switch code := cause.Code(block.KindPayload, verdicts[1].Err); {
 			case verdicts[1].Status == mempool.Accepted:
 				doomed++
-			case errors.Is(verdicts[1].Err, block.ErrNotWriter):
+			case code == refusal.NotWriter, code == refusal.CatchingUp && i%r.nodes == r.nodes-1:
 				refused++
 			default:
 				w.t.Errorf("the verdict on the removed writer is %v", verdicts[1])

@@ -232,7 +232,7 @@ const (
 	readTxCost = 280     // for a transaction in a block from disk, besides its encoding
 	idCost     = 200     // for an ID in hexadecimal, as a string and in JSON
 	txCost     = 1300    // for a transaction with its fields in hexadecimal, as strings and in JSON
-	memberCost = 2 << 10 // for a member, whose record has at most 1 KiB
+	memberCost = 4 << 10 // for a member, whose record and tags have at most 1 KiB each
 	peerIDCost = 450     // for a peer ID as a string and in JSON
 	// changeByteCost is for each byte of a transaction that changes the rules, whose steps are texts in the answer.
 	changeByteCost = 50

@@ -42,7 +42,7 @@ type Config struct {
 	Dir string
 	// OpenPrune lets every client delete blocks, unless Public is set.
 	OpenPrune bool
-	// Restricted lets only the operator read profiles and send events.
+	// Restricted lets only the operator read profiles, send events and set tags.
 	Restricted bool
 	// Access has TLS, tokens and origins. If the node authenticates, OpenPrune and Restricted have no effect.
 	Access Access
@@ -73,6 +73,8 @@ type Config struct {
 	TrackTxs func(txs []block.ID)
 	// App serves results and queries. Optional.
 	App Application
+	// SetTags removes some tags of the node, then sets some, and returns all of them. An error means that the result is invalid. Optional.
+	SetTags func(set map[string]string, remove []string) (map[string]string, error)
 	// Recovery lets administrators replace lost orderers. Optional.
 	Recovery Recovery
 	// Prune deletes the blocks that the argument does not keep. Optional.
@@ -137,6 +139,7 @@ const (
 // Status is the part of a node's status that is not in the ledger, the pool or the genesis.
 type Status struct {
 	PeerID     string
+	Name       string // as in Member
 	Software   string
 	Mode       string
 	Addrs      []string // multiaddrs on which the node listens, with its peer ID
@@ -160,6 +163,7 @@ type Status struct {
 // Orderer is a peer that may make blocks.
 type Orderer struct {
 	PeerID    string
+	Name      string // as in Member
 	Reachable bool   // the node has received something from the orderer recently, or is the orderer
 	State     string // as in Member
 	Silent    time.Duration
@@ -184,6 +188,9 @@ type Member struct {
 	Protocol     uint32        // highest protocol version of a neighbour, or of this node; zero: unknown
 	Ahead        time.Duration // time by which a neighbour's clock is ahead of this node's clock; zero: no certain difference
 	RoundTrip    time.Duration // shortest recent round-trip time to a neighbour; zero: unknown
+
+	Name string            // the name that the member claims, if it is safe to display
+	Tags map[string]string // what the member publishes about itself
 }
 
 // The status of a submitted transaction.

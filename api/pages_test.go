@@ -134,8 +134,8 @@ func TestStatusAndMembersPages(t *testing.T) {
 	w.want("readyz, later", status, body, http.StatusOK, "ok")
 	status, body = w.get("/v1/status")
 	w.want("status, later", status, body, http.StatusOK, `"ready":true,"reason":""`, `"note":""`)
-	w.want("orderers", status, body, http.StatusOK, `"orderer":"`+w.cfg.Genesis.Ordering.Orderer+`"`, `"orderers":[{"peer_id":"12D3KooWit","reachable":true,"state":"alive","silent":0,"behind":12,"last_heard":2000000000,"addr":"/ip4/1.2.3.5","missed_votes":4,"not_voting":true},`+
-		`{"peer_id":"12D3KooWno","reachable":false,"state":"dead","silent":1000000000,"behind":0,"last_heard":0,"addr":"","missed_votes":0,"not_voting":false}],"orderer_threshold":1,"leader":"","term":7`)
+	w.want("orderers", status, body, http.StatusOK, `"orderer":"`+w.cfg.Genesis.Ordering.Orderer+`"`, `"orderers":[{"peer_id":"12D3KooWit","reachable":true,"state":"alive","silent":0,"behind":12,"last_heard":2000000000,"addr":"/ip4/1.2.3.5","missed_votes":4,"not_voting":true,"name":""},`+
+		`{"peer_id":"12D3KooWno","reachable":false,"state":"dead","silent":1000000000,"behind":0,"last_heard":0,"addr":"","missed_votes":0,"not_voting":false,"name":""}],"orderer_threshold":1,"leader":"","term":7`)
 	leader = "12D3KooWit"
 	status, body = w.get("/v1/status")
 	w.want("leader", status, body, http.StatusOK, `"orderer":"12D3KooWit"`, `"leader":"12D3KooWit"`)

@@ -65,6 +65,7 @@ var scopes = map[string]access.Scope{
 	"POST /v1/events":          access.Operate,
 
 	apipbconnect.NodePruneLedgerProcedure: access.Operate,
+	apipbconnect.NodeSetTagsProcedure:     access.Operate,
 	apipbconnect.NodeSendEventProcedure:   access.Operate,
 }
 

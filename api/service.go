@@ -233,6 +233,7 @@ func (n *node) status() *apipb.GetStatusResponse {
 	count, size, _ := n.cfg.Pool.Pending()
 	res := &apipb.GetStatusResponse{
 		PeerId:     own.PeerID,
+		Name:       own.Name,
 		Software:   own.Software,
 		ChainId:    n.cfg.Genesis.ChainID,
 		GenesisId:  rules.Network.String(),
@@ -258,7 +259,7 @@ func (n *node) status() *apipb.GetStatusResponse {
 	}
 	for _, o := range own.Orderers {
 		res.Orderers = append(res.Orderers, &apipb.Orderer{
-			PeerId: o.PeerID, Reachable: o.Reachable, State: o.State, Silent: o.Silent.Nanoseconds(), Behind: o.Behind,
+			PeerId: o.PeerID, Name: o.Name, Reachable: o.Reachable, State: o.State, Silent: o.Silent.Nanoseconds(), Behind: o.Behind,
 			LastHeard: o.LastHeard.Nanoseconds(), Addr: o.Addr, MissedVotes: o.MissedVotes, NotVoting: o.NotVoting,
 		})
 	}

@@ -113,6 +113,8 @@ func memberView(m Member) *apipb.Member {
 		ClockAhead: m.Ahead.Nanoseconds(),
 		RoundTrip:  m.RoundTrip.Nanoseconds(),
 		Protocol:   m.Protocol,
+		Name:       m.Name,
+		Tags:       m.Tags,
 	}
 }
 

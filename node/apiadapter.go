@@ -79,7 +79,7 @@ func (n *Node) status() api.Status {
 	now := time.Now()
 	o := n.ordererStatus(now)
 	return api.Status{
-		PeerID: string(n.ID()), Software: n.cfg.Software, Mode: n.cfg.Protocol.Fresh.Mode.String(), Addrs: n.Addrs(),
+		PeerID: string(n.ID()), Name: n.nameOf(n.ID()), Software: n.cfg.Software, Mode: n.cfg.Protocol.Fresh.Mode.String(), Addrs: n.Addrs(),
 		Neighbours: len(n.Neighbours()), Started: n.started,
 		Orderers: o.apiOrderers(now), Leader: string(o.leader), Term: o.term, Halted: n.driver.Halted(), Backfill: n.driver.Backfill().String(),
 		BFT: o.apiBFT(), Warning: n.quorumWarning(o, now),
@@ -94,6 +94,7 @@ func (n *Node) members() []api.Member {
 			PeerID: string(m.Peer), State: m.State, Neighbour: m.Neighbour, Addrs: m.Addrs,
 			Height: m.Height, Base: m.Base, Software: m.Software, Silent: m.Silent(now),
 			Protocol: m.Protocol, Self: m.Peer == n.ID(), Ahead: m.ClockOffset, RoundTrip: 2 * n.host.Path(m.Peer).Delay,
+			Name: m.Name, Tags: m.Tags,
 		})
 	}
 	return out
@@ -115,7 +116,7 @@ func (n *Node) memberDetails(p string) *apipb.GetMemberResponse {
 	}
 	res := &apipb.GetMemberResponse{
 		PeerId: p, Addrs: d.Addrs, Neighbour: d.Neighbour, ClockAhead: int64(d.ClockOffset), Pause: int64(d.Interval),
-		Now: view(d.Now), SuspectedBy: uint32(d.Accusers), Voters: uint32(d.Voters), TwoFaced: d.Equivocated,
+		Now: view(d.Now), SuspectedBy: uint32(d.Accusers), Voters: uint32(d.Voters), TwoFaced: d.Equivocated, Name: d.Name, Tags: d.Tags,
 	}
 	for _, j := range d.History {
 		res.History = append(res.History, view(j))

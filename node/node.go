@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
@@ -52,6 +53,7 @@ type Node struct {
 	keep            chan ledger.Keep                   // passes changes of Config.Keep to pruneLedger
 	delivered       atomic.Uint64                      // height of the last block that OnBlock has had
 	halted          atomic.Pointer[error]              // the reason why this node appends no more blocks; nil: it appends blocks
+	names           atomic.Pointer[p2p.Host]           // host, for the log, which other goroutines may use before the host is open
 	running         atomic.Bool                        // all parts are running
 	caughtUp        atomic.Bool                        // see notCaughtUp
 	connectedAt     atomic.Pointer[time.Time]          // when this node first had a neighbour; nil: it has had none
@@ -84,6 +86,7 @@ func New(cfg Config) (_ *Node, err error) {
 		cfg: cfg, started: time.Now(), accepted: newAcceptedBlocks(), events: api.NewEvents(), arrivals: api.NewArrivals(),
 		metrics: prometheus.NewRegistry(), closed: make(chan struct{}), keep: make(chan ledger.Keep), tagChanges: newTagChanges(),
 	}
+	n.cfg.Logger = slog.New(namingHandler{cfg.Logger.Handler(), n.nameOf})
 	n.runContext, n.cancelRun = context.WithCancel(context.Background())
 	if cfg.Seed == 0 {
 		n.cfg.Seed = rand.Uint64()
@@ -177,6 +180,7 @@ func (n *Node) openHost() error {
 		return err
 	}
 	n.host = h
+	n.names.Store(h)
 	n.closers = append(n.closers, h.Close)
 	return nil
 }
@@ -229,7 +233,7 @@ func (n *Node) openAPI() error {
 		Access: n.cfg.APIAccess, OnRefusal: func(code string) { n.apiRefusals.WithLabelValues(code).Inc() },
 		Genesis: n.cfg.Genesis, Ledger: n.ledger, Pool: n.pool, Submit: n.submitForClient,
 		Status: n.status, Members: n.members, Member: n.memberDetails, Network: n.network, Facts: n.accepted.at,
-		Tell: n.broadcast, Events: n.events,
+		Tell: n.broadcast, SetTags: n.setTagsForClient, Events: n.events,
 		Arrivals: n.arrivals, Observe: n.watchArrivals, TrackTxs: n.driver.WatchTxs,
 		App: n.appForAPI(), Recovery: n, Prune: n.PruneNow, Ready: n.Ready, Note: n.DegradedReason,
 		Gatherer: n.cfg.Registry, Logger: n.cfg.Logger,

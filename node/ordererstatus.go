@@ -160,7 +160,7 @@ func (s *ordererStatus) tooFew(now time.Time) string {
 
 // absence says why the orderer counts as unreachable, or as not voting.
 func (o *ordererRecord) absence(now time.Time) string {
-	name := shortPeerID(o.Peer)
+	name := label(o.Peer, o.Name)
 	switch {
 	case o.notVoting && o.missed > 0:
 		return fmt.Sprintf("%s has not voted for the last %d blocks", name, o.missed)
@@ -174,14 +174,11 @@ func (o *ordererRecord) absence(now time.Time) string {
 	return fmt.Sprintf("%s has not been heard for %v", name, now.Sub(o.LastHeard).Truncate(time.Second))
 }
 
-// shortPeerID returns the end of a peer ID, by which people tell peers apart. All IDs have the same beginning.
-func shortPeerID(id wire.PeerID) string { return string(id[max(0, len(id)-8):]) }
-
 // apiOrderers converts the orderers to the type of the API.
 func (s *ordererStatus) apiOrderers(now time.Time) []api.Orderer {
 	var out []api.Orderer
 	for _, o := range s.orderers {
-		view := api.Orderer{PeerID: string(o.Peer), Reachable: o.reachable, State: o.State, Silent: o.Silent(now), Behind: o.behind, MissedVotes: o.missed, NotVoting: o.notVoting}
+		view := api.Orderer{PeerID: string(o.Peer), Name: o.Name, Reachable: o.reachable, State: o.State, Silent: o.Silent(now), Behind: o.behind, MissedVotes: o.missed, NotVoting: o.notVoting}
 		if !o.LastHeard.IsZero() {
 			view.LastHeard = max(now.Sub(o.LastHeard), 1)
 		}

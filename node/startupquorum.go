@@ -96,7 +96,7 @@ func (n *Node) quorumMembers() (list []ordering.Member) {
 		}
 		key, err := p2p.KeyFromPeerID(m.Peer)
 		list = append(list, ordering.Member{
-			Name: m.Peer.Short(), Answer: m.Neighbour, Reported: !m.LastHeard.IsZero(), Height: m.Height,
+			Name: label(m.Peer, m.Name), Answer: m.Neighbour, Reported: !m.LastHeard.IsZero(), Height: m.Height,
 			Ahead: m.ClockOffset, Named: m.Selected || err == nil && rules.Names(key), Expected: expected[m.Peer],
 		})
 		delete(expected, m.Peer)

@@ -18,6 +18,14 @@ func (n *Node) SetTags(set map[string]string, remove ...string) error {
 // begin with p2p.ReservedTagPrefix are set by the member's node.
 func (n *Node) Tags(p wire.PeerID) map[string]string { return n.host.Tags(p) }
 
+// setTagsForClient is SetTags for the API. It returns the resulting tags.
+func (n *Node) setTagsForClient(set map[string]string, remove []string) (map[string]string, error) {
+	if err := n.SetTags(set, remove...); err != nil {
+		return nil, err
+	}
+	return n.Tags(n.ID()), nil
+}
+
 // onTags is told of each change of a member's tags, this node's included. It runs in the host's loop, and must not block.
 func (n *Node) onTags(p wire.PeerID, tags map[string]string) {
 	if n.cfg.OnTags != nil {

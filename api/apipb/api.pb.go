@@ -1957,11 +1957,13 @@ type Member struct {
 	Height        uint64                 `protobuf:"varint,5,opt,name=height,proto3" json:"height,omitempty"`       // of its chain, as it last said
 	Base          uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"`           // lowest height it can serve
 	Software      string                 `protobuf:"bytes,7,opt,name=software,proto3" json:"software,omitempty"`
-	Silent        int64                  `protobuf:"varint,8,opt,name=silent,proto3" json:"silent,omitempty"`                            // nanoseconds for which it has not been heard of, where that is longer than it may take; else 0
-	Self          bool                   `protobuf:"varint,9,opt,name=self,proto3" json:"self,omitempty"`                                // it is this node
-	ClockAhead    int64                  `protobuf:"varint,10,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"` // nanoseconds by which a neighbour's clock is ahead of this node's; 0 where they may agree
-	RoundTrip     int64                  `protobuf:"varint,11,opt,name=round_trip,json=roundTrip,proto3" json:"round_trip,omitempty"`    // nanoseconds to a neighbour and back, the least of late; 0: not known, as over TCP
-	Protocol      uint32                 `protobuf:"varint,12,opt,name=protocol,proto3" json:"protocol,omitempty"`                       // highest protocol version of a neighbour, or of this node; 0: not known
+	Silent        int64                  `protobuf:"varint,8,opt,name=silent,proto3" json:"silent,omitempty"`                                                                       // nanoseconds for which it has not been heard of, where that is longer than it may take; else 0
+	Self          bool                   `protobuf:"varint,9,opt,name=self,proto3" json:"self,omitempty"`                                                                           // it is this node
+	ClockAhead    int64                  `protobuf:"varint,10,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"`                                            // nanoseconds by which a neighbour's clock is ahead of this node's; 0 where they may agree
+	RoundTrip     int64                  `protobuf:"varint,11,opt,name=round_trip,json=roundTrip,proto3" json:"round_trip,omitempty"`                                               // nanoseconds to a neighbour and back, the least of late; 0: not known, as over TCP
+	Protocol      uint32                 `protobuf:"varint,12,opt,name=protocol,proto3" json:"protocol,omitempty"`                                                                  // highest protocol version of a neighbour, or of this node; 0: not known
+	Name          string                 `protobuf:"bytes,13,opt,name=name,proto3" json:"name,omitempty"`                                                                           // its tag name, if that is safe to display; a claim, which several members may make
+	Tags          map[string]string      `protobuf:"bytes,14,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // what it publishes about itself; keys that begin with "grapevine." are set by its node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2080,6 +2082,20 @@ func (x *Member) GetProtocol() uint32 {
 	return 0
 }
 
+func (x *Member) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Member) GetTags() map[string]string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
 type GetMemberRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	PeerId        string                 `protobuf:"bytes,1,opt,name=peer_id,json=peerId,proto3" json:"peer_id,omitempty"`
@@ -2127,15 +2143,17 @@ func (x *GetMemberRequest) GetPeerId() string {
 type GetMemberResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	PeerId        string                 `protobuf:"bytes,1,opt,name=peer_id,json=peerId,proto3" json:"peer_id,omitempty"`
-	Addrs         []string               `protobuf:"bytes,2,rep,name=addrs,proto3" json:"addrs,omitempty"`                                 // multiaddrs
-	Neighbour     bool                   `protobuf:"varint,3,opt,name=neighbour,proto3" json:"neighbour,omitempty"`                        // this node is connected to it
-	Pause         int64                  `protobuf:"varint,4,opt,name=pause,proto3" json:"pause,omitempty"`                                // nanoseconds between two of its signs of life, as is usual for it
-	Now           *Judgement             `protobuf:"bytes,5,opt,name=now,proto3" json:"now,omitempty"`                                     // as it stands
-	SuspectedBy   uint32                 `protobuf:"varint,6,opt,name=suspected_by,json=suspectedBy,proto3" json:"suspected_by,omitempty"` // votes that suspect it now, this node's included
-	Voters        uint32                 `protobuf:"varint,7,opt,name=voters,proto3" json:"voters,omitempty"`                              // of so many; in an open network those of one public address group have one together
-	History       []*Judgement           `protobuf:"bytes,8,rep,name=history,proto3" json:"history,omitempty"`                             // how that changed, the oldest first; the last 8 are kept
-	ClockAhead    int64                  `protobuf:"varint,9,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"`    // as in Member
-	TwoFaced      bool                   `protobuf:"varint,10,opt,name=two_faced,json=twoFaced,proto3" json:"two_faced,omitempty"`         // it has told different peers different things under one version: for an hour it has no say
+	Addrs         []string               `protobuf:"bytes,2,rep,name=addrs,proto3" json:"addrs,omitempty"`                                                                          // multiaddrs
+	Neighbour     bool                   `protobuf:"varint,3,opt,name=neighbour,proto3" json:"neighbour,omitempty"`                                                                 // this node is connected to it
+	Pause         int64                  `protobuf:"varint,4,opt,name=pause,proto3" json:"pause,omitempty"`                                                                         // nanoseconds between two of its signs of life, as is usual for it
+	Now           *Judgement             `protobuf:"bytes,5,opt,name=now,proto3" json:"now,omitempty"`                                                                              // as it stands
+	SuspectedBy   uint32                 `protobuf:"varint,6,opt,name=suspected_by,json=suspectedBy,proto3" json:"suspected_by,omitempty"`                                          // votes that suspect it now, this node's included
+	Voters        uint32                 `protobuf:"varint,7,opt,name=voters,proto3" json:"voters,omitempty"`                                                                       // of so many; in an open network those of one public address group have one together
+	History       []*Judgement           `protobuf:"bytes,8,rep,name=history,proto3" json:"history,omitempty"`                                                                      // how that changed, the oldest first; the last 8 are kept
+	ClockAhead    int64                  `protobuf:"varint,9,opt,name=clock_ahead,json=clockAhead,proto3" json:"clock_ahead,omitempty"`                                             // as in Member
+	TwoFaced      bool                   `protobuf:"varint,10,opt,name=two_faced,json=twoFaced,proto3" json:"two_faced,omitempty"`                                                  // it has told different peers different things under one version: for an hour it has no say
+	Name          string                 `protobuf:"bytes,11,opt,name=name,proto3" json:"name,omitempty"`                                                                           // as in Member
+	Tags          map[string]string      `protobuf:"bytes,12,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // as in Member
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2240,6 +2258,20 @@ func (x *GetMemberResponse) GetTwoFaced() bool {
 	return false
 }
 
+func (x *GetMemberResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *GetMemberResponse) GetTags() map[string]string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
 // Judgement is how a member was judged at a time.
 type Judgement struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2317,6 +2349,102 @@ func (x *Judgement) GetAccusers() []string {
 	return nil
 }
 
+type SetTagsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Set           map[string]string      `protobuf:"bytes,1,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // docs/tags.md has the limits
+	Remove        []string               `protobuf:"bytes,2,rep,name=remove,proto3" json:"remove,omitempty"`                                                                     // keys; they are removed first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetTagsRequest) Reset() {
+	*x = SetTagsRequest{}
+	mi := &file_api_apipb_api_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTagsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTagsRequest) ProtoMessage() {}
+
+func (x *SetTagsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTagsRequest.ProtoReflect.Descriptor instead.
+func (*SetTagsRequest) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *SetTagsRequest) GetSet() map[string]string {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *SetTagsRequest) GetRemove() []string {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+type SetTagsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tags          map[string]string      `protobuf:"bytes,1,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // all tags of the node
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetTagsResponse) Reset() {
+	*x = SetTagsResponse{}
+	mi := &file_api_apipb_api_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetTagsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetTagsResponse) ProtoMessage() {}
+
+func (x *SetTagsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetTagsResponse.ProtoReflect.Descriptor instead.
+func (*SetTagsResponse) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *SetTagsResponse) GetTags() map[string]string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
 type GetNetworkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2325,7 +2453,7 @@ type GetNetworkRequest struct {
 
 func (x *GetNetworkRequest) Reset() {
 	*x = GetNetworkRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2465,7 @@ func (x *GetNetworkRequest) String() string {
 func (*GetNetworkRequest) ProtoMessage() {}
 
 func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2478,7 @@ func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkRequest.ProtoReflect.Descriptor instead.
 func (*GetNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
 }
 
 type GetNetworkResponse struct {
@@ -2363,7 +2491,7 @@ type GetNetworkResponse struct {
 
 func (x *GetNetworkResponse) Reset() {
 	*x = GetNetworkResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2375,7 +2503,7 @@ func (x *GetNetworkResponse) String() string {
 func (*GetNetworkResponse) ProtoMessage() {}
 
 func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2388,7 +2516,7 @@ func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkResponse.ProtoReflect.Descriptor instead.
 func (*GetNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetNetworkResponse) GetSeen() *Totals {
@@ -2419,7 +2547,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2431,7 +2559,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2444,7 +2572,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Totals) GetMembers() float64 {
@@ -2492,7 +2620,7 @@ type SendEventRequest struct {
 
 func (x *SendEventRequest) Reset() {
 	*x = SendEventRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2632,7 @@ func (x *SendEventRequest) String() string {
 func (*SendEventRequest) ProtoMessage() {}
 
 func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2645,7 @@ func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventRequest.ProtoReflect.Descriptor instead.
 func (*SendEventRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SendEventRequest) GetName() string {
@@ -2542,7 +2670,7 @@ type SendEventResponse struct {
 
 func (x *SendEventResponse) Reset() {
 	*x = SendEventResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2554,7 +2682,7 @@ func (x *SendEventResponse) String() string {
 func (*SendEventResponse) ProtoMessage() {}
 
 func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2567,7 +2695,7 @@ func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventResponse.ProtoReflect.Descriptor instead.
 func (*SendEventResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
 }
 
 type WatchEventsRequest struct {
@@ -2579,7 +2707,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2719,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2732,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchEventsRequest) GetHeartbeats() bool {
@@ -2628,7 +2756,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2768,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2781,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Event) GetPeerId() string {
@@ -2702,7 +2830,7 @@ type WatchArrivalsRequest struct {
 
 func (x *WatchArrivalsRequest) Reset() {
 	*x = WatchArrivalsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2714,7 +2842,7 @@ func (x *WatchArrivalsRequest) String() string {
 func (*WatchArrivalsRequest) ProtoMessage() {}
 
 func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2727,7 +2855,7 @@ func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsRequest.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatchArrivalsRequest) GetFrom() uint64 {
@@ -2762,7 +2890,7 @@ type WatchArrivalsResponse struct {
 
 func (x *WatchArrivalsResponse) Reset() {
 	*x = WatchArrivalsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +2902,7 @@ func (x *WatchArrivalsResponse) String() string {
 func (*WatchArrivalsResponse) ProtoMessage() {}
 
 func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +2915,7 @@ func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsResponse.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatchArrivalsResponse) GetArrivals() []*Arrival {
@@ -2823,7 +2951,7 @@ type Pooled struct {
 
 func (x *Pooled) Reset() {
 	*x = Pooled{}
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2835,7 +2963,7 @@ func (x *Pooled) String() string {
 func (*Pooled) ProtoMessage() {}
 
 func (x *Pooled) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2848,7 +2976,7 @@ func (x *Pooled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pooled.ProtoReflect.Descriptor instead.
 func (*Pooled) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Pooled) GetPeerId() string {
@@ -2890,7 +3018,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +3030,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +3043,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Arrival) GetPeerId() string {
@@ -2993,7 +3121,7 @@ type ArrivedBlock struct {
 
 func (x *ArrivedBlock) Reset() {
 	*x = ArrivedBlock{}
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3005,7 +3133,7 @@ func (x *ArrivedBlock) String() string {
 func (*ArrivedBlock) ProtoMessage() {}
 
 func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3018,7 +3146,7 @@ func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivedBlock.ProtoReflect.Descriptor instead.
 func (*ArrivedBlock) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ArrivedBlock) GetTime() string {
@@ -3050,7 +3178,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3062,7 +3190,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3075,7 +3203,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
 }
 
 type GetStatusResponse struct {
@@ -3110,13 +3238,14 @@ type GetStatusResponse struct {
 	Warning          string                 `protobuf:"bytes,28,opt,name=warning,proto3" json:"warning,omitempty"`                                            // that no further orderer may fail, and which ones have failed; else empty
 	Bft              *BFTStatus             `protobuf:"bytes,29,opt,name=bft,proto3" json:"bft,omitempty"`                                                    // absent unless this node is an orderer of BFT
 	App              *AppStatus             `protobuf:"bytes,30,opt,name=app,proto3" json:"app,omitempty"`                                                    // absent unless this node has an application
+	Name             string                 `protobuf:"bytes,31,opt,name=name,proto3" json:"name,omitempty"`                                                  // as in Member
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3128,7 +3257,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3141,7 +3270,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetStatusResponse) GetPeerId() string {
@@ -3354,6 +3483,13 @@ func (x *GetStatusResponse) GetApp() *AppStatus {
 	return nil
 }
 
+func (x *GetStatusResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // BFTStatus is what an orderer of BFT has seen since its start.
 type BFTStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3366,7 +3502,7 @@ type BFTStatus struct {
 
 func (x *BFTStatus) Reset() {
 	*x = BFTStatus{}
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3378,7 +3514,7 @@ func (x *BFTStatus) String() string {
 func (*BFTStatus) ProtoMessage() {}
 
 func (x *BFTStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3391,7 +3527,7 @@ func (x *BFTStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BFTStatus.ProtoReflect.Descriptor instead.
 func (*BFTStatus) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *BFTStatus) GetRound() uint32 {
@@ -3431,7 +3567,7 @@ type RoundChange struct {
 
 func (x *RoundChange) Reset() {
 	*x = RoundChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3579,7 @@ func (x *RoundChange) String() string {
 func (*RoundChange) ProtoMessage() {}
 
 func (x *RoundChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3592,7 @@ func (x *RoundChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundChange.ProtoReflect.Descriptor instead.
 func (*RoundChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RoundChange) GetTime() string {
@@ -3522,7 +3658,7 @@ type Equivocation struct {
 
 func (x *Equivocation) Reset() {
 	*x = Equivocation{}
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3534,7 +3670,7 @@ func (x *Equivocation) String() string {
 func (*Equivocation) ProtoMessage() {}
 
 func (x *Equivocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3547,7 +3683,7 @@ func (x *Equivocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Equivocation.ProtoReflect.Descriptor instead.
 func (*Equivocation) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Equivocation) GetOrderer() string {
@@ -3597,13 +3733,14 @@ type Orderer struct {
 	Addr          string                 `protobuf:"bytes,7,opt,name=addr,proto3" json:"addr,omitempty"`                                   // multiaddr; empty: not known
 	MissedVotes   uint64                 `protobuf:"varint,8,opt,name=missed_votes,json=missedVotes,proto3" json:"missed_votes,omitempty"` // blocks since its last vote; a few are normal. Only orderers of BFT know this
 	NotVoting     bool                   `protobuf:"varint,9,opt,name=not_voting,json=notVoting,proto3" json:"not_voting,omitempty"`       // it is reachable, and this node knows that it does not vote
+	Name          string                 `protobuf:"bytes,10,opt,name=name,proto3" json:"name,omitempty"`                                  // as in Member
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Orderer) Reset() {
 	*x = Orderer{}
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3615,7 +3752,7 @@ func (x *Orderer) String() string {
 func (*Orderer) ProtoMessage() {}
 
 func (x *Orderer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3628,7 +3765,7 @@ func (x *Orderer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Orderer.ProtoReflect.Descriptor instead.
 func (*Orderer) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Orderer) GetPeerId() string {
@@ -3694,6 +3831,13 @@ func (x *Orderer) GetNotVoting() bool {
 	return false
 }
 
+func (x *Orderer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // Limits are those of the network's current rules, and of a request.
 type Limits struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -3710,7 +3854,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3866,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3879,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Limits) GetMaxTxBytes() uint64 {
@@ -3796,7 +3940,7 @@ type PruneLedgerRequest struct {
 
 func (x *PruneLedgerRequest) Reset() {
 	*x = PruneLedgerRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3808,7 +3952,7 @@ func (x *PruneLedgerRequest) String() string {
 func (*PruneLedgerRequest) ProtoMessage() {}
 
 func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3821,7 +3965,7 @@ func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerRequest.ProtoReflect.Descriptor instead.
 func (*PruneLedgerRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PruneLedgerRequest) GetKeep() string {
@@ -3842,7 +3986,7 @@ type PruneLedgerResponse struct {
 
 func (x *PruneLedgerResponse) Reset() {
 	*x = PruneLedgerResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3854,7 +3998,7 @@ func (x *PruneLedgerResponse) String() string {
 func (*PruneLedgerResponse) ProtoMessage() {}
 
 func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3867,7 +4011,7 @@ func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerResponse.ProtoReflect.Descriptor instead.
 func (*PruneLedgerResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PruneLedgerResponse) GetBase() uint64 {
@@ -3901,7 +4045,7 @@ type GetRulesRequest struct {
 
 func (x *GetRulesRequest) Reset() {
 	*x = GetRulesRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +4057,7 @@ func (x *GetRulesRequest) String() string {
 func (*GetRulesRequest) ProtoMessage() {}
 
 func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4070,7 @@ func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetRulesRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GetRulesRequest) GetHeight() uint64 {
@@ -3954,7 +4098,7 @@ type GetRulesResponse struct {
 
 func (x *GetRulesResponse) Reset() {
 	*x = GetRulesResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3966,7 +4110,7 @@ func (x *GetRulesResponse) String() string {
 func (*GetRulesResponse) ProtoMessage() {}
 
 func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3979,7 +4123,7 @@ func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesResponse.ProtoReflect.Descriptor instead.
 func (*GetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GetRulesResponse) GetRules() *Rules {
@@ -4026,7 +4170,7 @@ type Rules struct {
 
 func (x *Rules) Reset() {
 	*x = Rules{}
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4038,7 +4182,7 @@ func (x *Rules) String() string {
 func (*Rules) ProtoMessage() {}
 
 func (x *Rules) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4051,7 +4195,7 @@ func (x *Rules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rules.ProtoReflect.Descriptor instead.
 func (*Rules) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Rules) GetNumber() uint32 {
@@ -4166,7 +4310,7 @@ type RulesChange struct {
 
 func (x *RulesChange) Reset() {
 	*x = RulesChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4178,7 +4322,7 @@ func (x *RulesChange) String() string {
 func (*RulesChange) ProtoMessage() {}
 
 func (x *RulesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4191,7 +4335,7 @@ func (x *RulesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesChange.ProtoReflect.Descriptor instead.
 func (*RulesChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RulesChange) GetHeight() uint64 {
@@ -4240,7 +4384,7 @@ type RulesStep struct {
 
 func (x *RulesStep) Reset() {
 	*x = RulesStep{}
-	mi := &file_api_apipb_api_proto_msgTypes[56]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4252,7 +4396,7 @@ func (x *RulesStep) String() string {
 func (*RulesStep) ProtoMessage() {}
 
 func (x *RulesStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[56]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4265,7 +4409,7 @@ func (x *RulesStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesStep.ProtoReflect.Descriptor instead.
 func (*RulesStep) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{56}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RulesStep) GetAction() string {
@@ -4291,7 +4435,7 @@ type FreezeOrdererRequest struct {
 
 func (x *FreezeOrdererRequest) Reset() {
 	*x = FreezeOrdererRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[57]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4303,7 +4447,7 @@ func (x *FreezeOrdererRequest) String() string {
 func (*FreezeOrdererRequest) ProtoMessage() {}
 
 func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[57]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4316,7 +4460,7 @@ func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererRequest.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{57}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FreezeOrdererRequest) GetRequest() []byte {
@@ -4336,7 +4480,7 @@ type FreezeOrdererResponse struct {
 
 func (x *FreezeOrdererResponse) Reset() {
 	*x = FreezeOrdererResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[58]
+	mi := &file_api_apipb_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4492,7 @@ func (x *FreezeOrdererResponse) String() string {
 func (*FreezeOrdererResponse) ProtoMessage() {}
 
 func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[58]
+	mi := &file_api_apipb_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4505,7 @@ func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererResponse.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{58}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FreezeOrdererResponse) GetFrozen() []byte {
@@ -4390,7 +4534,7 @@ type DraftRecoveryRequest struct {
 
 func (x *DraftRecoveryRequest) Reset() {
 	*x = DraftRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[59]
+	mi := &file_api_apipb_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4402,7 +4546,7 @@ func (x *DraftRecoveryRequest) String() string {
 func (*DraftRecoveryRequest) ProtoMessage() {}
 
 func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[59]
+	mi := &file_api_apipb_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4415,7 +4559,7 @@ func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{59}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DraftRecoveryRequest) GetParent() string {
@@ -4455,7 +4599,7 @@ type DraftRecoveryResponse struct {
 
 func (x *DraftRecoveryResponse) Reset() {
 	*x = DraftRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[60]
+	mi := &file_api_apipb_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4611,7 @@ func (x *DraftRecoveryResponse) String() string {
 func (*DraftRecoveryResponse) ProtoMessage() {}
 
 func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[60]
+	mi := &file_api_apipb_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4624,7 @@ func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{60}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DraftRecoveryResponse) GetHeader() []byte {
@@ -4499,7 +4643,7 @@ type SubmitRecoveryRequest struct {
 
 func (x *SubmitRecoveryRequest) Reset() {
 	*x = SubmitRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[61]
+	mi := &file_api_apipb_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4511,7 +4655,7 @@ func (x *SubmitRecoveryRequest) String() string {
 func (*SubmitRecoveryRequest) ProtoMessage() {}
 
 func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[61]
+	mi := &file_api_apipb_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4524,7 +4668,7 @@ func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{61}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SubmitRecoveryRequest) GetBlocks() [][]byte {
@@ -4543,7 +4687,7 @@ type SubmitRecoveryResponse struct {
 
 func (x *SubmitRecoveryResponse) Reset() {
 	*x = SubmitRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[62]
+	mi := &file_api_apipb_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4555,7 +4699,7 @@ func (x *SubmitRecoveryResponse) String() string {
 func (*SubmitRecoveryResponse) ProtoMessage() {}
 
 func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[62]
+	mi := &file_api_apipb_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4568,7 +4712,7 @@ func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{62}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SubmitRecoveryResponse) GetHeight() uint64 {
@@ -4754,7 +4898,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x11GetMembersRequest\"X\n" +
 	"\x12GetMembersResponse\x12.\n" +
 	"\amembers\x18\x01 \x03(\v2\x14.grapevine.v1.MemberR\amembers\x12\x12\n" +
-	"\x04note\x18\x02 \x01(\tR\x04note\"\xbb\x02\n" +
+	"\x04note\x18\x02 \x01(\tR\x04note\"\xbc\x03\n" +
 	"\x06Member\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1c\n" +
@@ -4770,9 +4914,14 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"clockAhead\x12\x1d\n" +
 	"\n" +
 	"round_trip\x18\v \x01(\x03R\troundTrip\x12\x1a\n" +
-	"\bprotocol\x18\f \x01(\rR\bprotocol\"+\n" +
+	"\bprotocol\x18\f \x01(\rR\bprotocol\x12\x12\n" +
+	"\x04name\x18\r \x01(\tR\x04name\x122\n" +
+	"\x04tags\x18\x0e \x03(\v2\x1e.grapevine.v1.Member.TagsEntryR\x04tags\x1a7\n" +
+	"\tTagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
 	"\x10GetMemberRequest\x12\x17\n" +
-	"\apeer_id\x18\x01 \x01(\tR\x06peerId\"\xcd\x02\n" +
+	"\apeer_id\x18\x01 \x01(\tR\x06peerId\"\xd9\x03\n" +
 	"\x11GetMemberResponse\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x14\n" +
 	"\x05addrs\x18\x02 \x03(\tR\x05addrs\x12\x1c\n" +
@@ -4785,13 +4934,29 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\vclock_ahead\x18\t \x01(\x03R\n" +
 	"clockAhead\x12\x1b\n" +
 	"\ttwo_faced\x18\n" +
-	" \x01(\bR\btwoFaced\"w\n" +
+	" \x01(\bR\btwoFaced\x12\x12\n" +
+	"\x04name\x18\v \x01(\tR\x04name\x12=\n" +
+	"\x04tags\x18\f \x03(\v2).grapevine.v1.GetMemberResponse.TagsEntryR\x04tags\x1a7\n" +
+	"\tTagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +
 	"\tJudgement\x12\x0e\n" +
 	"\x02at\x18\x01 \x01(\tR\x02at\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
 	"\x06silent\x18\x03 \x01(\x03R\x06silent\x12\x10\n" +
 	"\x03phi\x18\x04 \x01(\x01R\x03phi\x12\x1a\n" +
-	"\baccusers\x18\x05 \x03(\tR\baccusers\"\x13\n" +
+	"\baccusers\x18\x05 \x03(\tR\baccusers\"\x99\x01\n" +
+	"\x0eSetTagsRequest\x127\n" +
+	"\x03set\x18\x01 \x03(\v2%.grapevine.v1.SetTagsRequest.SetEntryR\x03set\x12\x16\n" +
+	"\x06remove\x18\x02 \x03(\tR\x06remove\x1a6\n" +
+	"\bSetEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +
+	"\x0fSetTagsResponse\x12;\n" +
+	"\x04tags\x18\x01 \x03(\v2'.grapevine.v1.SetTagsResponse.TagsEntryR\x04tags\x1a7\n" +
+	"\tTagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x13\n" +
 	"\x11GetNetworkRequest\"r\n" +
 	"\x12GetNetworkResponse\x12(\n" +
 	"\x04seen\x18\x01 \x01(\v2\x14.grapevine.v1.TotalsR\x04seen\x122\n" +
@@ -4845,7 +5010,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x10\n" +
 	"\x03txs\x18\x02 \x01(\rR\x03txs\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\rR\x05bytes\"\x12\n" +
-	"\x10GetStatusRequest\"\xeb\x06\n" +
+	"\x10GetStatusRequest\"\xff\x06\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1a\n" +
 	"\bsoftware\x18\x02 \x01(\tR\bsoftware\x12\x19\n" +
@@ -4882,7 +5047,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x06halted\x18\x18 \x01(\tR\x06halted\x12\x18\n" +
 	"\awarning\x18\x1c \x01(\tR\awarning\x12)\n" +
 	"\x03bft\x18\x1d \x01(\v2\x17.grapevine.v1.BFTStatusR\x03bft\x12)\n" +
-	"\x03app\x18\x1e \x01(\v2\x17.grapevine.v1.AppStatusR\x03app\"\x9f\x01\n" +
+	"\x03app\x18\x1e \x01(\v2\x17.grapevine.v1.AppStatusR\x03app\x12\x12\n" +
+	"\x04name\x18\x1f \x01(\tR\x04name\"\x9f\x01\n" +
 	"\tBFTStatus\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\rR\x05round\x12:\n" +
 	"\vlast_change\x18\x02 \x01(\v2\x19.grapevine.v1.RoundChangeR\n" +
@@ -4901,7 +5067,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x06height\x18\x02 \x01(\x04R\x06height\x12\x14\n" +
 	"\x05round\x18\x03 \x01(\rR\x05round\x12\x12\n" +
 	"\x04time\x18\x04 \x01(\tR\x04time\x12\x14\n" +
-	"\x05proof\x18\x05 \x01(\tR\x05proof\"\xfb\x01\n" +
+	"\x05proof\x18\x05 \x01(\tR\x05proof\"\x8f\x02\n" +
 	"\aOrderer\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -4913,7 +5079,9 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04addr\x18\a \x01(\tR\x04addr\x12!\n" +
 	"\fmissed_votes\x18\b \x01(\x04R\vmissedVotes\x12\x1d\n" +
 	"\n" +
-	"not_voting\x18\t \x01(\bR\tnotVoting\"\xff\x01\n" +
+	"not_voting\x18\t \x01(\bR\tnotVoting\x12\x12\n" +
+	"\x04name\x18\n" +
+	" \x01(\tR\x04name\"\xff\x01\n" +
 	"\x06Limits\x12 \n" +
 	"\fmax_tx_bytes\x18\x01 \x01(\x04R\n" +
 	"maxTxBytes\x12$\n" +
@@ -4978,7 +5146,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x15SubmitRecoveryRequest\x12\x16\n" +
 	"\x06blocks\x18\x01 \x03(\fR\x06blocks\"0\n" +
 	"\x16SubmitRecoveryResponse\x12\x16\n" +
-	"\x06height\x18\x01 \x01(\x04R\x06height2\xcb\f\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height2\x93\r\n" +
 	"\x04Node\x12L\n" +
 	"\tSubmitTxs\x12\x1e.grapevine.v1.SubmitTxsRequest\x1a\x1f.grapevine.v1.SubmitTxsResponse\x12@\n" +
 	"\x05GetTx\x12\x1a.grapevine.v1.GetTxRequest\x1a\x1b.grapevine.v1.GetTxResponse\x12O\n" +
@@ -4989,7 +5157,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\vGetSnapshot\x12 .grapevine.v1.GetSnapshotRequest\x1a!.grapevine.v1.GetSnapshotResponse\x12O\n" +
 	"\n" +
 	"GetMembers\x12\x1f.grapevine.v1.GetMembersRequest\x1a .grapevine.v1.GetMembersResponse\x12L\n" +
-	"\tGetMember\x12\x1e.grapevine.v1.GetMemberRequest\x1a\x1f.grapevine.v1.GetMemberResponse\x12O\n" +
+	"\tGetMember\x12\x1e.grapevine.v1.GetMemberRequest\x1a\x1f.grapevine.v1.GetMemberResponse\x12F\n" +
+	"\aSetTags\x12\x1c.grapevine.v1.SetTagsRequest\x1a\x1d.grapevine.v1.SetTagsResponse\x12O\n" +
 	"\n" +
 	"GetNetwork\x12\x1f.grapevine.v1.GetNetworkRequest\x1a .grapevine.v1.GetNetworkResponse\x12L\n" +
 	"\tGetStatus\x12\x1e.grapevine.v1.GetStatusRequest\x1a\x1f.grapevine.v1.GetStatusResponse\x12I\n" +
@@ -5016,7 +5185,7 @@ func file_api_apipb_api_proto_rawDescGZIP() []byte {
 	return file_api_apipb_api_proto_rawDescData
 }
 
-var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_api_apipb_api_proto_goTypes = []any{
 	(*SubmitTxsRequest)(nil),       // 0: grapevine.v1.SubmitTxsRequest
 	(*SubmitTxsResponse)(nil),      // 1: grapevine.v1.SubmitTxsResponse
@@ -5049,38 +5218,44 @@ var file_api_apipb_api_proto_goTypes = []any{
 	(*GetMemberRequest)(nil),       // 28: grapevine.v1.GetMemberRequest
 	(*GetMemberResponse)(nil),      // 29: grapevine.v1.GetMemberResponse
 	(*Judgement)(nil),              // 30: grapevine.v1.Judgement
-	(*GetNetworkRequest)(nil),      // 31: grapevine.v1.GetNetworkRequest
-	(*GetNetworkResponse)(nil),     // 32: grapevine.v1.GetNetworkResponse
-	(*Totals)(nil),                 // 33: grapevine.v1.Totals
-	(*SendEventRequest)(nil),       // 34: grapevine.v1.SendEventRequest
-	(*SendEventResponse)(nil),      // 35: grapevine.v1.SendEventResponse
-	(*WatchEventsRequest)(nil),     // 36: grapevine.v1.WatchEventsRequest
-	(*Event)(nil),                  // 37: grapevine.v1.Event
-	(*WatchArrivalsRequest)(nil),   // 38: grapevine.v1.WatchArrivalsRequest
-	(*WatchArrivalsResponse)(nil),  // 39: grapevine.v1.WatchArrivalsResponse
-	(*Pooled)(nil),                 // 40: grapevine.v1.Pooled
-	(*Arrival)(nil),                // 41: grapevine.v1.Arrival
-	(*ArrivedBlock)(nil),           // 42: grapevine.v1.ArrivedBlock
-	(*GetStatusRequest)(nil),       // 43: grapevine.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),      // 44: grapevine.v1.GetStatusResponse
-	(*BFTStatus)(nil),              // 45: grapevine.v1.BFTStatus
-	(*RoundChange)(nil),            // 46: grapevine.v1.RoundChange
-	(*Equivocation)(nil),           // 47: grapevine.v1.Equivocation
-	(*Orderer)(nil),                // 48: grapevine.v1.Orderer
-	(*Limits)(nil),                 // 49: grapevine.v1.Limits
-	(*PruneLedgerRequest)(nil),     // 50: grapevine.v1.PruneLedgerRequest
-	(*PruneLedgerResponse)(nil),    // 51: grapevine.v1.PruneLedgerResponse
-	(*GetRulesRequest)(nil),        // 52: grapevine.v1.GetRulesRequest
-	(*GetRulesResponse)(nil),       // 53: grapevine.v1.GetRulesResponse
-	(*Rules)(nil),                  // 54: grapevine.v1.Rules
-	(*RulesChange)(nil),            // 55: grapevine.v1.RulesChange
-	(*RulesStep)(nil),              // 56: grapevine.v1.RulesStep
-	(*FreezeOrdererRequest)(nil),   // 57: grapevine.v1.FreezeOrdererRequest
-	(*FreezeOrdererResponse)(nil),  // 58: grapevine.v1.FreezeOrdererResponse
-	(*DraftRecoveryRequest)(nil),   // 59: grapevine.v1.DraftRecoveryRequest
-	(*DraftRecoveryResponse)(nil),  // 60: grapevine.v1.DraftRecoveryResponse
-	(*SubmitRecoveryRequest)(nil),  // 61: grapevine.v1.SubmitRecoveryRequest
-	(*SubmitRecoveryResponse)(nil), // 62: grapevine.v1.SubmitRecoveryResponse
+	(*SetTagsRequest)(nil),         // 31: grapevine.v1.SetTagsRequest
+	(*SetTagsResponse)(nil),        // 32: grapevine.v1.SetTagsResponse
+	(*GetNetworkRequest)(nil),      // 33: grapevine.v1.GetNetworkRequest
+	(*GetNetworkResponse)(nil),     // 34: grapevine.v1.GetNetworkResponse
+	(*Totals)(nil),                 // 35: grapevine.v1.Totals
+	(*SendEventRequest)(nil),       // 36: grapevine.v1.SendEventRequest
+	(*SendEventResponse)(nil),      // 37: grapevine.v1.SendEventResponse
+	(*WatchEventsRequest)(nil),     // 38: grapevine.v1.WatchEventsRequest
+	(*Event)(nil),                  // 39: grapevine.v1.Event
+	(*WatchArrivalsRequest)(nil),   // 40: grapevine.v1.WatchArrivalsRequest
+	(*WatchArrivalsResponse)(nil),  // 41: grapevine.v1.WatchArrivalsResponse
+	(*Pooled)(nil),                 // 42: grapevine.v1.Pooled
+	(*Arrival)(nil),                // 43: grapevine.v1.Arrival
+	(*ArrivedBlock)(nil),           // 44: grapevine.v1.ArrivedBlock
+	(*GetStatusRequest)(nil),       // 45: grapevine.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),      // 46: grapevine.v1.GetStatusResponse
+	(*BFTStatus)(nil),              // 47: grapevine.v1.BFTStatus
+	(*RoundChange)(nil),            // 48: grapevine.v1.RoundChange
+	(*Equivocation)(nil),           // 49: grapevine.v1.Equivocation
+	(*Orderer)(nil),                // 50: grapevine.v1.Orderer
+	(*Limits)(nil),                 // 51: grapevine.v1.Limits
+	(*PruneLedgerRequest)(nil),     // 52: grapevine.v1.PruneLedgerRequest
+	(*PruneLedgerResponse)(nil),    // 53: grapevine.v1.PruneLedgerResponse
+	(*GetRulesRequest)(nil),        // 54: grapevine.v1.GetRulesRequest
+	(*GetRulesResponse)(nil),       // 55: grapevine.v1.GetRulesResponse
+	(*Rules)(nil),                  // 56: grapevine.v1.Rules
+	(*RulesChange)(nil),            // 57: grapevine.v1.RulesChange
+	(*RulesStep)(nil),              // 58: grapevine.v1.RulesStep
+	(*FreezeOrdererRequest)(nil),   // 59: grapevine.v1.FreezeOrdererRequest
+	(*FreezeOrdererResponse)(nil),  // 60: grapevine.v1.FreezeOrdererResponse
+	(*DraftRecoveryRequest)(nil),   // 61: grapevine.v1.DraftRecoveryRequest
+	(*DraftRecoveryResponse)(nil),  // 62: grapevine.v1.DraftRecoveryResponse
+	(*SubmitRecoveryRequest)(nil),  // 63: grapevine.v1.SubmitRecoveryRequest
+	(*SubmitRecoveryResponse)(nil), // 64: grapevine.v1.SubmitRecoveryResponse
+	nil,                            // 65: grapevine.v1.Member.TagsEntry
+	nil,                            // 66: grapevine.v1.GetMemberResponse.TagsEntry
+	nil,                            // 67: grapevine.v1.SetTagsRequest.SetEntry
+	nil,                            // 68: grapevine.v1.SetTagsResponse.TagsEntry
 }
 var file_api_apipb_api_proto_depIdxs = []int32{
 	2,  // 0: grapevine.v1.SubmitTxsResponse.verdicts:type_name -> grapevine.v1.TxVerdict
@@ -5097,68 +5272,74 @@ var file_api_apipb_api_proto_depIdxs = []int32{
 	9,  // 11: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
 	5,  // 12: grapevine.v1.Body.results:type_name -> grapevine.v1.TxResult
 	27, // 13: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
-	30, // 14: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
-	30, // 15: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
-	33, // 16: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
-	33, // 17: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
-	41, // 18: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
-	40, // 19: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
-	42, // 20: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
-	49, // 21: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
-	48, // 22: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
-	45, // 23: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
-	8,  // 24: grapevine.v1.GetStatusResponse.app:type_name -> grapevine.v1.AppStatus
-	46, // 25: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
-	47, // 26: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
-	54, // 27: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
-	55, // 28: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
-	49, // 29: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
-	56, // 30: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
-	0,  // 31: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
-	3,  // 32: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
-	10, // 33: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
-	6,  // 34: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
-	12, // 35: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
-	14, // 36: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
-	25, // 37: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
-	28, // 38: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
-	31, // 39: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
-	43, // 40: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
-	52, // 41: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
-	50, // 42: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
-	57, // 43: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
-	59, // 44: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
-	61, // 45: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
-	16, // 46: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
-	18, // 47: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
-	34, // 48: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
-	36, // 49: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
-	38, // 50: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
-	1,  // 51: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
-	4,  // 52: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
-	11, // 53: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
-	7,  // 54: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
-	13, // 55: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
-	15, // 56: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
-	26, // 57: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
-	29, // 58: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
-	32, // 59: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
-	44, // 60: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
-	53, // 61: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
-	51, // 62: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
-	58, // 63: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
-	60, // 64: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
-	62, // 65: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
-	17, // 66: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
-	19, // 67: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
-	35, // 68: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
-	37, // 69: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
-	39, // 70: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
-	51, // [51:71] is the sub-list for method output_type
-	31, // [31:51] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	65, // 14: grapevine.v1.Member.tags:type_name -> grapevine.v1.Member.TagsEntry
+	30, // 15: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
+	30, // 16: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
+	66, // 17: grapevine.v1.GetMemberResponse.tags:type_name -> grapevine.v1.GetMemberResponse.TagsEntry
+	67, // 18: grapevine.v1.SetTagsRequest.set:type_name -> grapevine.v1.SetTagsRequest.SetEntry
+	68, // 19: grapevine.v1.SetTagsResponse.tags:type_name -> grapevine.v1.SetTagsResponse.TagsEntry
+	35, // 20: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
+	35, // 21: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
+	43, // 22: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
+	42, // 23: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
+	44, // 24: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
+	51, // 25: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
+	50, // 26: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
+	47, // 27: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
+	8,  // 28: grapevine.v1.GetStatusResponse.app:type_name -> grapevine.v1.AppStatus
+	48, // 29: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
+	49, // 30: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
+	56, // 31: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
+	57, // 32: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
+	51, // 33: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
+	58, // 34: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
+	0,  // 35: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
+	3,  // 36: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
+	10, // 37: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
+	6,  // 38: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
+	12, // 39: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
+	14, // 40: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
+	25, // 41: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
+	28, // 42: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
+	31, // 43: grapevine.v1.Node.SetTags:input_type -> grapevine.v1.SetTagsRequest
+	33, // 44: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
+	45, // 45: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
+	54, // 46: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
+	52, // 47: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
+	59, // 48: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
+	61, // 49: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
+	63, // 50: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
+	16, // 51: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
+	18, // 52: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
+	36, // 53: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
+	38, // 54: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
+	40, // 55: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
+	1,  // 56: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
+	4,  // 57: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
+	11, // 58: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
+	7,  // 59: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
+	13, // 60: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
+	15, // 61: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
+	26, // 62: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
+	29, // 63: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
+	32, // 64: grapevine.v1.Node.SetTags:output_type -> grapevine.v1.SetTagsResponse
+	34, // 65: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
+	46, // 66: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
+	55, // 67: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
+	53, // 68: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
+	60, // 69: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
+	62, // 70: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
+	64, // 71: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
+	17, // 72: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
+	19, // 73: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
+	37, // 74: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
+	39, // 75: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
+	41, // 76: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
+	56, // [56:77] is the sub-list for method output_type
+	35, // [35:56] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_api_apipb_api_proto_init() }
@@ -5178,7 +5359,7 @@ func file_api_apipb_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_apipb_api_proto_rawDesc), len(file_api_apipb_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

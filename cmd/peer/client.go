@@ -63,7 +63,7 @@ func statusTable(w io.Writer, s *apipb.GetStatusResponse) {
 	if s.Note != "" && s.Ready {
 		ready += ", but " + s.Note
 	}
-	identity := [][2]string{{"peer ID", s.PeerId}, {"software", s.Software}, {"network", s.ChainId}, {"genesis", s.GenesisId}}
+	identity := [][2]string{{"peer ID", named(s.PeerId, s.Name)}, {"software", s.Software}, {"network", s.ChainId}, {"genesis", s.GenesisId}}
 	for _, row := range slices.Concat(identity, orderingRows(s), [][2]string{
 		{"ready", ready},
 		{"height", fmt.Sprint(s.Height)},
@@ -110,11 +110,15 @@ if a majority suspects it; left, if it has shut down; and tentative, if other pe
 reported it and this node has not verified it yet. HEIGHT is the height of the member's
 ledger some seconds ago, and BASE is the lowest height in its ledger. The column CLOCK
 appears only if a neighbour's clock differs from this node's. STATE also tells which
-members are orderers. If there are several, the leader makes the blocks.`,
-		Example: "  peer members\n  peer members 9qXk4           details of the peer whose ID contains this\n  peer members --peer 3          asks peer 3 of the testnet in .testnet\n  peer members -o json | jq '.members[].peer_id'",
+members are orderers. If there are several, the leader makes the blocks.
+
+NAME and TAGS are what a member claims about itself: see peer tag. Only the peer ID
+identifies a member.`,
+		Example: "  peer members\n  peer members 9qXk4           details of the peer whose ID contains this\n  peer members --tag role=gateway\n  peer members --peer 3          asks peer 3 of the testnet in .testnet\n  peer members -o json | jq '.members[].peer_id'",
 		Args:    cobra.MaximumNArgs(1),
 	}
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
+	tags := cmd.Flags().StringArray("tag", nil, "show only members with this tag, as KEY=VALUE, or KEY for any value; if repeated, with all of them")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		client, err := at.dial()
 		if err != nil {
@@ -125,6 +129,7 @@ members are orderers. If there are several, the leader makes the blocks.`,
 		if err != nil {
 			return err
 		}
+		got.Members = withTags(got.Members, *tags)
 		if len(args) > 0 {
 			return printMember(cmd, out, client, got.Members, args[0])
 		}
@@ -227,16 +232,19 @@ func neighbourText(m *apipb.Member) string {
 // memberColumns are the columns of peer members.
 var memberColumns = []report.Column[*apipb.Member]{
 	{Head: "PEER ID", Left: true, Cell: func(m *apipb.Member) string { return m.PeerId }},
+	{Head: "NAME", Left: true, Cell: func(m *apipb.Member) string { return m.Name }},
 	{Head: "STATE", Left: true, Cell: func(m *apipb.Member) string { return stateOf(m) }},
-	{Head: "NEIGHBOUR", Left: true, Spare: 1, Cell: neighbourText},
+	{Head: "NEIGHBOUR", Left: true, Spare: 2, Cell: neighbourText},
 	{Head: "CLOCK", Left: true, Cell: func(m *apipb.Member) string { return clockOffset(m.ClockAhead) }},
 	{Head: "HEIGHT", Left: true, Cell: func(m *apipb.Member) string { return fmt.Sprint(m.Height) }},
-	{Head: "BASE", Left: true, Spare: 3, Cell: func(m *apipb.Member) string { return fmt.Sprint(m.Base) }},
-	{Head: "SOFTWARE", Left: true, Spare: 2, Cell: func(m *apipb.Member) string { return m.Software }},
-	{Head: "ADDRESSES", Left: true, Spare: 4, Cell: func(m *apipb.Member) string { return strings.Join(m.Addrs, " ") }},
+	{Head: "BASE", Left: true, Spare: 5, Cell: func(m *apipb.Member) string { return fmt.Sprint(m.Base) }},
+	{Head: "SOFTWARE", Left: true, Spare: 4, Cell: func(m *apipb.Member) string { return m.Software }},
+	{Head: "TAGS", Left: true, Spare: 3, Cell: tagsCell},
+	{Head: "ADDRESSES", Left: true, Spare: 6, Cell: func(m *apipb.Member) string { return strings.Join(m.Addrs, " ") }},
 }
 
-// columnsOf returns memberColumns, with the orderers marked in the column STATE, and without the column CLOCK if no clock differs.
+// columnsOf returns memberColumns, with the orderers marked in the column STATE, and without the columns NAME, CLOCK and TAGS if they are
+// empty.
 func columnsOf(members []*apipb.Member, status *apipb.GetStatusResponse) []report.Column[*apipb.Member] {
 	columns := slices.Clone(memberColumns)
 	stateColumn := slices.IndexFunc(columns, func(c report.Column[*apipb.Member]) bool { return c.Head == "STATE" })
@@ -246,11 +254,14 @@ func columnsOf(members []*apipb.Member, status *apipb.GetStatusResponse) []repor
 		}
 		return stateOf(m)
 	}
-	clocksDiffer := slices.ContainsFunc(members, func(m *apipb.Member) bool { return clockOffset(m.ClockAhead) != "" })
-	if clocksDiffer {
-		return columns
+	columns = slices.DeleteFunc(columns, func(c report.Column[*apipb.Member]) bool {
+		isOptional := c.Head == "NAME" || c.Head == "CLOCK" || c.Head == "TAGS"
+		return isOptional && !slices.ContainsFunc(members, func(m *apipb.Member) bool { return c.Cell(m) != "" })
+	})
+	if columns[1].Head == "NAME" { // 80 characters have no room for both
+		columns[slices.IndexFunc(columns, func(c report.Column[*apipb.Member]) bool { return c.Head == "HEIGHT" })].Spare = 1
 	}
-	return slices.DeleteFunc(columns, func(c report.Column[*apipb.Member]) bool { return c.Head == "CLOCK" })
+	return columns
 }
 
 // roleOf returns "orderer" for an orderer, "leader" for the one of several orderers that makes the blocks, and "" for other peers.

@@ -82,6 +82,7 @@ type startedNode struct {
 	level    *slog.LevelVar             // log level
 	setHosts func(names []string) error // sets the host names of the API
 	setKeep  func(ledger.Keep)          // sets how much of the chain the node keeps
+	setTags  func(set map[string]string, remove ...string) error
 }
 
 // reloadable returns the keys of the settings that can change while the node runs, each with a function that applies the
@@ -100,6 +101,14 @@ func (r *startedNode) reloadable() map[string]func(loaded *settings) error {
 			r.setKeep(loaded.Keep)
 			r.settings.Keep = loaded.Keep
 			return nil
+		},
+		"tags": func(loaded *settings) error { // other tags keep the values that peer tag has given them
+			set, remove := tagChanges(r.settings.tags(), loaded.tags())
+			err := r.setTags(set, remove...)
+			if err == nil {
+				r.settings.Tags = loaded.Tags
+			}
+			return err
 		},
 		"api_hosts": func(loaded *settings) error {
 			err := r.setHosts(loaded.APIHosts)

@@ -31,6 +31,7 @@ func newRoot() *cobra.Command {
 		healthCommand(),
 		statusCommand(),
 		membersCommand(),
+		tagCommand(),
 		networkCommand(),
 		eventCommand(),
 		txCommand(),

@@ -24,8 +24,8 @@ func peer(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot()); count != 51 {
-		t.Errorf("%d commands: want the 51 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot()); count != 53 {
+		t.Errorf("%d commands: want the 53 that there are", count)
 	}
 	r := peer(t, "testnet", "load", "--help").Want(t, cli.ExitOK)
 	if !strings.Contains(r.Out, "Examples:") {
@@ -50,7 +50,7 @@ func TestWrongUsage(t *testing.T) {
 		{"tx"}, {"tx", "submit", "a", "b"}, {"tx", "get"}, {"tx", "get", "abcd"}, {"tx", "get", "abcdefabc"}, {"block", "get", "abcd"}, {"tx", "get", id[:63] + "g"},
 		{"block", "get", "0"}, {"block", "get", "-1"}, {"block", "get", "x"}, {"block", "get", id[:63] + "g"},
 		{"tx", "prove"}, {"tx", "prove", "abcd"}, {"proof"}, {"proof", "verify"}, {"proof", "verify", "a", "b"},
-		{"event"}, {"event", "send"}, {"event", "send", "a", "b", "c"}, {"event", "watch", "x"}, {"members", "x", "y"}, {"network", "x"},
+		{"event"}, {"event", "send"}, {"event", "send", "a", "b", "c"}, {"event", "watch", "x"}, {"members", "x", "y"}, {"tag"}, {"tag", "set"}, {"tag", "set", "x"}, {"tag", "unset", "x=y"}, {"network", "x"},
 		{"start"}, {"init"}, {"start", "--home", "x", "--fanout", "many"}, {"start", "--home", "x", "--mode", "shout"},
 		{"start", "--home", "x", "--new-chain", "--reset-lock"},
 		{"ledger", "verify"}, {"ledger", "verify", "--home", "x", "--api", "y"}, {"ledger", "verify", "a", "--home", "x"}, {"ledger", "verify", "--home", "x", "--genesis", "y"},

@@ -47,9 +47,12 @@ func memberTable(w io.Writer, m *apipb.GetMemberResponse, itself bool) {
 		heartbeats = fmt.Sprintf("every %v", time.Duration(m.Pause).Round(100*time.Millisecond))
 	}
 	rows := [][2]string{
-		{"peer ID", m.PeerId},
+		{"peer ID", named(m.PeerId, m.Name)},
 		{"addresses", strings.Join(m.Addrs, "\n\t")},
 		{"state", m.Now.State},
+	}
+	if len(m.Tags) > 0 {
+		rows = append(rows, [2]string{"its tags", strings.Join(tagTexts(m.Tags), "\n\t")})
 	}
 	if itself {
 		rows = append(rows, [2]string{"neighbour", "itself: this is the node that has answered"})

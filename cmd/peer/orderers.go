@@ -16,7 +16,7 @@ func orderersText(s *apipb.GetStatusResponse) string {
 		text += "; no leader is known"
 	}
 	for _, o := range s.Orderers {
-		text += "\n\t" + o.PeerId
+		text += "\n\t" + named(o.PeerId, o.Name)
 		if state := ordererState(o, s.Leader); state != "" {
 			text += "  " + state
 		}
@@ -63,20 +63,31 @@ func ordererState(o *apipb.Orderer, leader string) string {
 // orderingRows returns the rows of peer status about the orderers.
 func orderingRows(s *apipb.GetStatusResponse) [][2]string {
 	if len(s.Orderers) <= 1 {
-		return [][2]string{{"orderer", s.Orderer}}
+		return [][2]string{{"orderer", named(s.Orderer, ordererName(s, s.Orderer))}}
 	}
 	rows := [][2]string{{"orderers", orderersText(s)}}
 	if s.Warning != "" {
 		rows = append(rows, [2]string{"warning", s.Warning})
 	}
+	label := func(id string) string { return named(shortPeerID(id), ordererName(s, id)) }
 	if c := s.Bft.GetLastChange(); c != nil {
-		rows = append(rows, [2]string{"round change", roundChangeText(c, shortPeerID) + ":\n\t" + c.Reason})
+		rows = append(rows, [2]string{"round change", roundChangeText(c, label) + ":\n\t" + c.Reason})
 	}
 	for i, e := range s.Bft.GetEquivocations() {
 		verify := fmt.Sprintf("to verify it, pass .bft.equivocations[%d].proof of -o json\n\tto peer proof verify", i)
-		rows = append(rows, [2]string{"equivocation", equivocationText(e, shortPeerID) + ";\n\t" + verify})
+		rows = append(rows, [2]string{"equivocation", equivocationText(e, label) + ";\n\t" + verify})
 	}
 	return rows
+}
+
+// ordererName returns the name that an orderer claims, or "".
+func ordererName(s *apipb.GetStatusResponse, id string) string {
+	for _, o := range s.Orderers {
+		if o.PeerId == id {
+			return o.Name
+		}
+	}
+	return ""
 }
 
 // roundChangeText describes a round change, without its reason. The function name returns the name of a peer.

@@ -34,6 +34,7 @@ type settings struct {
 	APIRestricted       bool
 	APIHosts            []string
 	APIAccess           api.Access
+	Tags                []string
 	Alone               bool
 	Catchup             bool
 	Fresh               fresh.Config
@@ -103,7 +104,7 @@ func (s *settings) table() []setting {
 		{"api_public", cli.Bool(&s.APIPublic), "allow an API address that other machines can reach; without tokens or client certificates, all of them can then read and submit"},
 		{"api_hosts", cli.List(&s.APIHosts), "host names of this node that API requests may use, besides localhost and addresses; requests with other names are refused, since web pages could forge them"},
 		{"api_open_prune", cli.Bool(&s.APIOpenPrune), "let every client of a loopback API delete blocks, also through a proxy; otherwise only those that can read api.cookie in the home may"},
-		{"api_restricted", cli.Bool(&s.APIRestricted), "require api.cookie for profiles and for sending events, too; set it if a proxy passes requests to a loopback API"},
+		{"api_restricted", cli.Bool(&s.APIRestricted), "require api.cookie for profiles, for sending events and for setting tags, too; set it if a proxy passes requests to a loopback API"},
 		{"api_tls_cert", cli.Path(&s.APIAccess.CertFile), "PEM file with the API's certificate, which turns TLS on; relative paths of the API's files begin in the home"},
 		{"api_tls_key", cli.Path(&s.APIAccess.KeyFile), "PEM file with the key of that certificate"},
 		{"api_tokens", cli.Path(&s.APIAccess.TokenFile), "file with the hashes of the API's tokens; none: api.tokens in the home, once peer token create has made it"},
@@ -111,6 +112,7 @@ func (s *settings) table() []setting {
 		{"api_client_ca", cli.Path(&s.APIAccess.ClientCAFile), "PEM file with the certificates of API clients, or of their issuers"},
 		{"api_client_scopes", cli.List(&s.APIAccess.ClientScopes), "scopes of client certificates by common name, such as billing=submit or *=read"},
 		{"api_origins", cli.List(&s.APIAccess.Origins), "origins of other web pages that may use the API, such as https://app.example.com; * allows all, and requires api_anonymous"},
+		{"tags", tagsValue{cli.List(&s.Tags), &s.Tags}, "key-value pairs that this peer publishes to all members, such as name=alice,role=gateway; the name appears beside the peer ID"},
 		{"alone", cli.Bool(&s.Alone), "orderer: the network has no other peer; without this setting the orderer signs blocks only after other peers have reported the chain's height"},
 		{"mode", renamedValue{cli.Word(&s.Fresh.Mode, fresh.Modes()...), "preset", fresh.PushPull.String()}, "how new blocks spread: push-pull, push or pull"},
 		{"catchup", cli.Bool(&s.Catchup), "fetch ranges of blocks when this peer is far behind"},

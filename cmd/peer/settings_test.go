@@ -55,6 +55,7 @@ var others = map[string][2]string{
 	"api_client_ca":         {"ca.crt", `"ca.crt"`},
 	"api_client_scopes":     {"a=submit,*=read", `["a=submit", "*=read"]`},
 	"api_origins":           {"https://a.example", `["https://a.example"]`},
+	"tags":                  {"name=alice,role=gateway", `["name=alice", "role=gateway"]`},
 	"alone":                 {"true", "true"},
 	"mdns":                  {"true", "true"},
 	"mode":                  {"pull", `"pull"`},

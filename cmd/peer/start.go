@@ -190,7 +190,7 @@ func (s *settings) nodeConfig() node.Config {
 		},
 		RoundTimeout: s.RoundTimeout,
 		PoolMaxTxs:   s.PoolMaxTxs, PoolMaxBytes: s.PoolMaxBytes, PoolMaxPerSender: s.PoolMaxPerSender,
-		Keep: s.Keep, Seed: s.Seed,
+		Keep: s.Keep, Seed: s.Seed, Tags: s.tags(),
 	}
 	if cfg.APIAccess = s.APIAccess; s.APIAccess.Anonymous == autoScope {
 		cfg.APIAccess.Anonymous = ""
@@ -235,6 +235,7 @@ func (r *startedNode) run(ctx context.Context, hup sighupHandler, opened func())
 		defer time.AfterFunc(prepareCodingAfter, rstable.Prepare).Stop()
 	}
 	r.setHosts, r.setKeep = n.SetAPIHosts, n.SetKeep
+	r.setTags = n.SetTags
 	startTime := time.Now()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -206,6 +206,7 @@ func TestOneNode(t *testing.T) {
 	if r = peer(t, api("members")...).Want(t, cli.ExitOK); strings.Count(r.Out, "itself") != 1 {
 		t.Errorf("members printed %s", r.Out)
 	}
+	checkTagCommands(t, api)
 	if r = peer(t, api("ledger", "verify")...).Want(t, cli.ExitOK); !strings.Contains(r.Out, "all is well") {
 		t.Errorf("verifying a running node printed %s", r.Out)
 	}

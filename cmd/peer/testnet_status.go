@@ -114,7 +114,8 @@ func (all testnetOverview) printOrdering(w io.Writer) {
 	}
 	if warning := all.Warning; warning != "" {
 		for _, s := range all.Peers {
-			warning = strings.ReplaceAll(warning, shortPeerID(s.PeerID), name(s.PeerID))
+			short := shortPeerID(s.PeerID)
+			warning = strings.NewReplacer(named(short, fmt.Sprint("peer-", s.Peer)), name(s.PeerID), short, name(s.PeerID)).Replace(warning)
 		}
 		fmt.Fprintln(w, "warning: "+warning)
 	}

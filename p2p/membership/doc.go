@@ -87,6 +87,48 @@
 // An event is a message that a member broadcasts to all others, outside of the chain. The event is part of the member's record
 // for at least half a minute.
 //
+// # Tags
+//
+// Tags are key-value pairs that a member publishes. They are not part of its record, which peers below protocol version 17 could then
+// not read, but of a TagSet with its own version and signature. So a change of tags touches neither the record nor the disk. A set
+// has this encoding. Numbers are big endian, and a text of n bytes has a prefix of one byte with its length.
+//
+//	 0    1    format version, 1
+//	 1   32    owner's key
+//	33    8    incarnation of the owner's record
+//	41    8    version, from 1 in each incarnation
+//	49    1    number of tags, at most 32
+//	     1+n   for each tag, in strictly ascending order: key, 1 to 32 bytes of a-z 0-9 . _ -
+//	     1+n                                              value, UTF-8 without U+0000 to U+001F and U+007F to U+009F
+//	     64    signature over DomainTags ‖ genesis ID ‖ all of the above
+//
+// Keys and values have at most 1,024 bytes together. A set supersedes another by its incarnation, then by its version, and then by
+// its SHA-256 hash. A peer stores sets only of members that it gossips, and drops a set when the owner's record has a greater
+// incarnation. So a member that has had no tags since its start signs no set. If a peer receives a set of itself that it has not
+// written since its start, and whose version is not lower than its own, it raises its incarnation as for a record.
+//
+// An owner sends a new set to all neighbours, and its current set to each new neighbour. Relays send sets only on request. With each
+// round of records, a peer that has any set begins an exchange of the message Tags with a random neighbour. Unless the network is a
+// full mesh, it also begins one when it has received a new set, at most once a second.
+//
+//	A                                    B
+//	── sums: one checksum ──▶                 no answer if it agrees
+//	◀── entries, ranges: digest ──
+//	── want; entries: offer ──▶               what is newer at B; what is newer at A
+//	◀── sets, want ──
+//	── sets ──▶
+//
+// With more than 256 sets, B first answers with checksums of ranges, and A sends the digest of the ranges that differ. All messages
+// of an exchange have the same salt. Let H be SipHash-2-4 of 32 bytes, with the key (salt, 0). A name is the lowest 24 bits of H(owner),
+// and a checksum is the sum of H(SHA-256 of the set) modulo 2³². An entry has the name, the version, the lowest byte of
+// H(incarnation ‖ 24 zero bytes), and the lowest byte of H(SHA-256 of the set). An entry may be newer than another if the two differ,
+// unless it has a lower version and the same byte for the incarnation.
+//
+// An owner writes at most one version a second, and fewer if all members together would otherwise write more than 50 kB a second. A peer
+// accepts four versions of a member at once, and then twice that rate. It neither requests nor stores further ones, and charges
+// nobody for them. Only a malformed message, a wrong signature, or more than eight messages a second are offences. A peer sends a
+// neighbour at most six a second. Neighbours below protocol version 17 are sent none: see Core.EnableTags.
+//
 // # Invariants
 //
 // Every list and table is bounded. Members are processed in the order of their keys, so that equal seeds and inputs have equal

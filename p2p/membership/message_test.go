@@ -27,6 +27,11 @@ func someMessages() []Message {
 		&Delta{Records: []*Record{someRecord(), {Version: 1}}, Salt: 1 << 63, Want: []uint32{0, 1, 1<<24 - 1}},
 		&Flow{},
 		&Flow{Epoch: 1 << 63, Label: 1<<64 - 1, Sums: shares{1, -2, 3e20, 0.1, -maxSum}, MaxLag: 7, Reply: true, OwnLabel: true},
+		&Tags{Salt: 1, Sums: []uint32{1 << 31}},
+		&Tags{Salt: 1, Sums: make([]uint32, 8)},
+		&Tags{Salt: 1, Ranges: rangeSet{0xff}},
+		&Tags{Salt: 1 << 63, Entries: []DigestEntry{{0, 1, 2}, {1<<24 - 1, 1 << 63, 9}}, Ranges: rangeSet{0, 1}},
+		&Tags{Salt: 1, Entries: []DigestEntry{{7, 1, 2}}, Want: []uint32{0, 5}, Sets: []*TagSet{{Version: 1}, someTagSet()}},
 		&Liveness{},
 		&Liveness{Silent: []Mark{{0, 0, 0}, {1 << 63, 1<<16 - 1, chainLength}}, Suspect: true, Beats: []RequestedBeat{{0, 1, chainLink{1}, 0}, {1 << 63, chainLength, chainLink{2}, 255}}},
 	}
@@ -103,6 +108,9 @@ func TestLimitsFit(t *testing.T) {
 	if n := maxRecords + maxWant + 256; n > wire.MaxControl {
 		t.Errorf("a Delta may have %d bytes", n)
 	}
+	if n := maxRecords + nameSize*MaxTagsWanted + 256; n > wire.MaxControl {
+		t.Errorf("a Tags may have %d bytes", n)
+	}
 	if n := maxMarks + maxRequestedBeats + 256; n > wire.MaxControl {
 		t.Errorf("a Liveness may have %d bytes", n)
 	}
@@ -166,4 +174,5 @@ func FuzzDigest(f *testing.F)    { fuzzMessage(f, &Digest{}) }
 func FuzzRangeSums(f *testing.F) { fuzzMessage(f, &RangeSums{}) }
 func FuzzDelta(f *testing.F)     { fuzzMessage(f, &Delta{}) }
 func FuzzLiveness(f *testing.F)  { fuzzMessage(f, &Liveness{}) }
+func FuzzTags(f *testing.F)      { fuzzMessage(f, &Tags{}) }
 func FuzzFlow(f *testing.F)      { fuzzMessage(f, &Flow{}) }

@@ -233,7 +233,7 @@ func (s *sim) latency() time.Duration {
 	return 20*time.Millisecond + time.Duration(s.rng.Int64N(int64(30*time.Millisecond)))
 }
 
-// encodeOne is the number of Checks of which one is encoded and decoded: they are most of the messages, and all alike.
+// encodeOne is the number of Checks and Tags of which one is encoded and decoded: they are most of the messages, and all alike.
 const encodeOne = 16
 
 // deliver encodes and decodes a message, like the driver.
@@ -243,14 +243,16 @@ func (s *sim) deliver(i, j int, m Message) {
 	if size > wire.MaxControl-16 {
 		s.t.Fatalf("message of %d bytes", size)
 	}
-	if _, ok := m.(*Tags); ok {
+	_, isCheck := m.(*Check)
+	_, isTags := m.(*Tags)
+	if isTags {
 		s.tagBytes += size
 		if s.nodes[j].isOld {
 			s.t.Fatalf("node %d sends tags to node %d, which would penalize it", i, j)
 		}
 	}
 	got := m
-	if _, check := m.(*Check); !check || s.sent%encodeOne == 0 || s.trace != nil {
+	if !isCheck && !isTags || s.sent%encodeOne == 0 || s.trace != nil {
 		raw := Encode(m)
 		var err error
 		if got, err = Decode(raw); err != nil || len(raw) != size {

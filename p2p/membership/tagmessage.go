@@ -49,7 +49,7 @@ func (m *Tags) proto() *memberpb.Tags {
 		out.Entries = appendEntries(nil, m.Salt, m.Entries)
 	}
 	for _, s := range m.Sets {
-		out.Sets = append(binary.AppendUvarint(out.Sets, uint64(s.size())), s.bytes()...)
+		out.Sets = append(binary.AppendUvarint(out.Sets, uint64(s.size())), s.Bytes()...)
 	}
 	return out
 }
@@ -129,7 +129,7 @@ func (m *Tags) decodeSets(b []byte) error {
 		if r.err != nil {
 			break
 		}
-		s, err := decodeTagSet(raw)
+		s, err := DecodeTagSet(raw)
 		if err != nil {
 			return fmt.Errorf("tag set: %w", err)
 		}

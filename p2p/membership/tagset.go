@@ -94,8 +94,8 @@ func (s *TagSet) Content() []byte {
 	return b
 }
 
-// bytes returns the encoded set.
-func (s *TagSet) bytes() []byte { return append(s.Content(), s.Signature[:]...) }
+// Bytes returns the encoded set.
+func (s *TagSet) Bytes() []byte { return append(s.Content(), s.Signature[:]...) }
 
 // size returns the size of the encoded set.
 func (s *TagSet) size() int {
@@ -115,7 +115,7 @@ func (s *TagSet) packedSize() int {
 // id returns the SHA-256 hash of the encoded set. Only the goroutine of the core may call it.
 func (s *TagSet) id() block.ID {
 	if s.hash == (block.ID{}) {
-		s.hash = sha256.Sum256(s.bytes())
+		s.hash = sha256.Sum256(s.Bytes())
 	}
 	return s.hash
 }
@@ -132,8 +132,8 @@ func (s *TagSet) supersedes(o *TagSet) bool {
 	return cmp.Or(s.compareVersions(o), bytes.Compare(a[:], b[:])) > 0
 }
 
-// decodeTagSet accepts exactly what bytes encodes for a valid set. The caller has to verify the signature.
-func decodeTagSet(b []byte) (*TagSet, error) {
+// DecodeTagSet accepts exactly what Bytes encodes for a valid set. The caller has to verify the signature.
+func DecodeTagSet(b []byte) (*TagSet, error) {
 	r, s := reader{b: b}, &TagSet{}
 	format := r.number(1)
 	copy(s.Owner[:], r.bytes(uint64(len(s.Owner))))

@@ -127,7 +127,7 @@ func noHomes(dir, remedy string) error {
 	return fmt.Errorf("%s has a %s but no testnet.json, so it %w: %s", dir, filepath.Base(homes[0]), ErrStrange, remedy)
 }
 
-// settings returns peer i's settings: those of cfg, the peer's addresses, its bootstrap peers, and the
+// settings returns peer i's settings: those of cfg, the peer's name and addresses, its bootstrap peers, and the
 // log format that package report reads.
 func (n *Network) settings(i int, cfg Config) map[string]string {
 	settings := map[string]string{}
@@ -142,6 +142,7 @@ func (n *Network) settings(i int, cfg Config) map[string]string {
 	}
 	settings["bootstrap"] = strings.Join(n.bootstrap(i), ",")
 	settings["log_format"] = "json"
+	settings["tags"] = strings.TrimSuffix("name="+homeName(i)+","+settings["tags"], ",") // a later name overrides this one
 	return settings
 }
 

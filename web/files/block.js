@@ -1,7 +1,7 @@
 // One block: how it came to every peer.
 
 import { attribute, byId, keep, make, write } from "./dom.js";
-import { NONE, bytes, count, duration, share, short, things } from "./format.js";
+import { NONE, bytes, count, duration, share, things } from "./format.js";
 import { sample, timeLine } from "./line.js";
 import { WAYS } from "./model.js";
 import { Pages } from "./pages.js";
@@ -48,7 +48,7 @@ export class OneBlock {
 			const box = this.#line.svg.getBoundingClientRect();
 			const arrival = this.#line.mark((event.clientY - box.top) * this.#line.svg.viewBox.baseVal.height / box.height);
 			this.#pointed = arrival !== null;
-			if (arrival) byId("block-caption").textContent = told(arrival);
+			if (arrival) byId("block-caption").textContent = told(arrival, model.label);
 		});
 		line.addEventListener("pointerleave", () => {
 			this.#line?.mark(-1);
@@ -111,7 +111,8 @@ export class OneBlock {
 	#drawArrivals(block) {
 		const rows = [...block.arrivals?.values() ?? []].sort((a, b) => a.ms - b.ms);
 		keep(byId("block-arrivals-rows"), this.#arrivals.of(rows), a => a.peer, buildArrival, (row, a) => {
-			const texts = [short(a.peer), duration(a.ms), a.via, a.from ? short(a.from) : NONE, a.hop < 0 ? NONE : count(a.hop), a.reporter === "" ? "this peer" : a.reporter === a.peer ? "itself" : short(a.reporter)];
+			const { label } = this.#model;
+			const texts = [label(a.peer), duration(a.ms), a.via, a.from ? label(a.from) : NONE, a.hop < 0 ? NONE : count(a.hop), a.reporter === "" ? "this peer" : a.reporter === a.peer ? "itself" : label(a.reporter)];
 			texts.forEach((text, i) => write(i ? row.cells[i] : row.querySelector("a"), text));
 		});
 	}
@@ -142,7 +143,7 @@ export class OneBlock {
 		const drawn = `${block.height} ${block.id} ${block.arrivals?.size} ${width} ${room} ${this.#silent}`;
 		if (drawn === this.#drawn || !width) return;
 		this.#drawn = drawn;
-		this.#line = block.arrivals?.size ? timeLine(block, width, room) : null;
+		this.#line = block.arrivals?.size ? timeLine(block, width, room, this.#model.label) : null;
 		place.replaceChildren(this.#line?.svg ?? make("p", { class: "none" }, "How it spread is not remembered any more."));
 		this.#caption();
 	}
@@ -162,10 +163,10 @@ const buildArrival = a => make("tr", {},
 	make("td", { class: "number" }), make("td"), make("td", { class: "id" }), make("td", { class: "number spare" }), make("td", { class: "spare" }));
 
 /** An arrival in words. */
-export function told(a) {
-	const name = short(a.peer), after = `after ${duration(a.ms)}`;
+export function told(a, label) {
+	const name = label(a.peer), after = `after ${duration(a.ms)}`;
 	if (!a.via) return `${name} had it before others, and has not told when.`;
 	if (a.via === "own") return `${name} made it, and had it ${after}.`;
 	const between = a.hop > 0 ? `, with ${things(a.hop, "peer")} before that` : "";
-	return `${name} had it by ${a.via}${a.from ? ` from ${short(a.from)}` : ""} ${after}${between}.`;
+	return `${name} had it by ${a.via}${a.from ? ` from ${label(a.from)}` : ""} ${after}${between}.`;
 }

@@ -1,12 +1,13 @@
 // The time line of a block: every peer stands where it accepted the block, tied to the one that it got it from.
 
 import { make } from "./dom.js";
-import { duration, short } from "./format.js";
+import { duration } from "./format.js";
 import { WAYS } from "./model.js";
 import { BEND, branches, tree } from "./tree.js";
 
 const NAMES = 40; // up to so many peers there is a row with a name for each
 const TOP = 22, LEFT = 78, RIGHT = 62;
+const LETTER = 8; // the most pixels that a letter of a label takes, about
 
 /** A way's mark, which is told from the others by its shape too. */
 const SHAPES = {
@@ -38,13 +39,15 @@ const tick = ms => ms === 0 ? "0" : ms < 1000 ? `${ms} ms` : ms < 60_000 ? `${ms
 
 /**
  * Draws a block into a picture so many pixels wide, with room for so many peers at least: those that will tell soon.
- * Returns it, and what finds the row at a point.
+ * Returns it, and what finds the row at a point. Label returns the text for a peer ID, which begins with the short ID.
  */
-export function timeLine(block, width, room) {
+export function timeLine(block, width, room, label) {
 	const rows = tree(block.arrivals.values()), named = rows.length <= NAMES;
 	const places = Math.max(rows.length, named ? Math.min(room, NAMES) : room);
 	const high = named ? 22 : Math.max(0.5, Math.min(9, 560 / places));
-	const left = named ? LEFT : 8, height = TOP + places * high + 6;
+	const most = Math.floor(width / 4 / LETTER), fitting = text => text.length <= most ? text : text.split(" ")[0]; // a name needs room
+	const labels = named ? rows.map(row => fitting(label(row.arrival.peer))) : [];
+	const left = named ? Math.max(LEFT, ...labels.map(text => text.length * LETTER)) : 8, height = TOP + places * high + 6;
 	const { even, marks, at } = scale(block.times, block.span, left + 8, width - (named ? RIGHT : 16));
 	const x = row => at(row.arrival.ms || 0), y = i => TOP + (i + 0.5) * high;
 	const svg = make("svg:svg", { viewBox: `0 0 ${width} ${height}`, width, height, class: named ? "" : "dense", "aria-hidden": "true" });
@@ -70,7 +73,7 @@ export function timeLine(block, width, room) {
 		}
 	}
 	if (named) rows.forEach((row, i) => svg.append(
-		make("svg:text", { x: 0, y: y(i) + 4, class: row.arrival.via ? "name" : "name soft" }, short(row.arrival.peer)),
+		make("svg:text", { x: 0, y: y(i) + 4, class: row.arrival.via ? "name" : "name soft" }, labels[i]),
 		make("svg:text", { x: x(row) + 9, y: y(i) + 4, class: "soft" }, row.arrival.via ? duration(row.arrival.ms) : "has not told when")));
 	const over = svg.appendChild(make("svg:path", { class: "marked" }));
 	return {

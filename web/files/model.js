@@ -1,6 +1,8 @@
 // What is known of the network. The model is told everything, the time too, and knows neither page nor network: so a
 // recorded run is shown by the same code as a running one. What it keeps is bounded, whatever members claim.
 
+import { short } from "./format.js";
+
 /** The ways by which a block comes to a peer. */
 export const WAYS = ["own", "push", "shards", "pull", "catch-up"];
 
@@ -113,6 +115,7 @@ export class Model {
 	#peers; // whom arrivals name: what they passed on
 	#live;
 	#ids; // of all members
+	#names = new Map(); // by peer ID, as the members claim them
 	#kept; // arrivals
 	#spread;
 
@@ -125,6 +128,7 @@ export class Model {
 	forget() {
 		Object.assign(this, { status: null, members: [], network: null, tip: 0, top: 0, missed: 0 });
 		this.seek("");
+		this.#names.clear();
 		[this.#blocks, this.#older, this.#peers] = [new Map(), new Map(), new Map()];
 		[this.#live, this.#ids, this.#kept, this.#spread] = [[], new Set(), 0, new Spread()];
 	}
@@ -138,8 +142,21 @@ export class Model {
 		this.members = members;
 		this.#live = members.filter(isLive);
 		this.#ids = new Set(members.map(m => m.peer_id));
+		this.#names = new Map(members.filter(m => m.name).map(m => [m.peer_id, m.name]));
 		for (const id of this.#peers.keys()) if (!this.#ids.has(id)) this.#peers.delete(id);
 	}
+
+	/**
+	 * The name that a member claims, or "".
+	 * @type {(id: string) => string}
+	 */
+	nameOf = id => this.#names.get(id) ?? "";
+
+	/**
+	 * A peer's short ID, followed by its name if it has one. A name is a claim, and never replaces the ID.
+	 * @type {(id: string) => string}
+	 */
+	label = id => short(id) + (this.nameOf(id) && ` (${this.nameOf(id)})`);
 
 	setNetwork(network) {
 		this.network = network;

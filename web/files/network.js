@@ -21,7 +21,7 @@ export class Network {
 		const { status } = this.#model, { recorded, loading } = this.#source;
 		const away = this.#source.trouble();
 		if (loading && !away) return;
-		const messages = away ? [{ kind: "silent", grave: true, text: away }] : this.#model.troubles().map(t => ({ ...t, text: textOf(t) }));
+		const messages = away ? [{ kind: "silent", grave: true, text: away }] : this.#model.troubles().map(t => ({ ...t, text: textOf(t, this.#model.label) }));
 		if (!messages.length && status && !recorded) messages.push({ kind: "fine", text: `Ready: ${things(this.#model.live.length, "peer takes", "peers take")} part, and nothing is wrong.` });
 		if (messages.length || recorded) keep(byId("state"), messages, m => m.kind, build, update);
 		this.#announce(messages);
@@ -29,10 +29,10 @@ export class Network {
 		keep(byId("figures"), this.#figures(now), f => f.name, buildFigure, updateFigure);
 		if (recorded) return;
 		byId("round").hidden = !status.bft;
-		if (status.bft) write(byId("round"), roundText(status.bft));
+		if (status.bft) write(byId("round"), roundText(status.bft, this.#model.label));
 		write(byId("chain"), status.chain_id);
 		document.title = `${messages[0]?.grave ? "⚠ " : ""}${status.chain_id} – Grapevine`;
-		write(byId("self"), `Seen by peer ${status.peer_id}, ${status.software}, up since ${clock(Date.parse(status.started))}. Times are of your time zone.`);
+		write(byId("self"), `Seen by peer ${status.peer_id}${status.name ? ` (${status.name})` : ""}, ${status.software}, up since ${clock(Date.parse(status.started))}. Times are of your time zone.`);
 	}
 
 	/** Tells those who do not see the page when there is something else to say, and not each second for how long. */
@@ -61,35 +61,36 @@ export class Network {
 			...chain,
 			figure("Waiting here", count(status.pool_txs), status.pool_txs === 1 ? "tx" : "txs", pools),
 			peers,
-			ordererFigure(status, members),
+			ordererFigure(this.#model),
 		];
 	}
 }
 
 /** The orderer; of several the leader, and how many are away. */
-function ordererFigure(status, members) {
+function ordererFigure({ status, members, nameOf }) {
 	const orderers = orderersOf(status), away = orderers.filter(o => !o.reachable).length;
+	const claimed = id => nameOf(id) && `(${nameOf(id)})`;
 	const isAre = away === 1 ? "is" : "are";
-	if (orderers.length > 1) return figure("Leader", status.leader ? short(status.leader) : NONE, "", away ? `${away} of ${orderers.length} ${isAre} away` : `of ${orderers.length} orderers`);
+	if (orderers.length > 1) return figure("Leader", status.leader ? short(status.leader) : NONE, claimed(status.leader), away ? `${away} of ${orderers.length} ${isAre} away` : `of ${orderers.length} orderers`);
 	const isSilent = members.some(m => m.peer_id === status.orderer && isAway(m));
-	return figure("Orderer", short(status.orderer), "", status.orderer === status.peer_id ? "this peer" : isSilent ? "is away" : "makes the blocks");
+	return figure("Orderer", short(status.orderer), claimed(status.orderer), status.orderer === status.peer_id ? "this peer" : isSilent ? "is away" : "makes the blocks");
 }
 
 /** The round of BFT, and why it last changed. */
-function roundText({ round, last_change: c }) {
-	const change = c ? ` At block ${count(c.height)}, ${short(c.to)} replaced ${short(c.from)} as the leader: ${c.reason}.` : "";
+function roundText({ round, last_change: c }, label) {
+	const change = c ? ` At block ${count(c.height)}, ${label(c.to)} replaced ${label(c.from)} as the leader: ${c.reason}.` : "";
 	return `The orderers are in round ${count(round)} of the next block.${change}`;
 }
 
 /** The text of a trouble. */
-function textOf({ text, away, idle, equivocation: e }) {
-	if (e) return `Orderer ${short(e.orderer)} has voted for two blocks at height ${count(e.height)}: its key is stolen or runs twice, or its home is an old copy. The chain continues.`;
-	if (idle) return idle.map(o => `Orderer ${short(o.peer_id)} has not voted for the last ${things(o.missed_votes, "block")}.`).join(" ");
-	return text ?? absent(away);
+function textOf({ text, away, idle, equivocation: e }, label) {
+	if (e) return `Orderer ${label(e.orderer)} has voted for two blocks at height ${count(e.height)}: its key is stolen or runs twice, or its home is an old copy. The chain continues.`;
+	if (idle) return idle.map(o => `Orderer ${label(o.peer_id)} has not voted for the last ${things(o.missed_votes, "block")}.`).join(" ");
+	return text ?? absent(away, label);
 }
 
-function absent(away) {
-	const names = away.slice(0, 5).map(m => short(m.peer_id) + (m.silent ? ` (silent for ${seconds(m.silent / 1e6)})` : ""));
+function absent(away, label) {
+	const names = away.slice(0, 5).map(m => label(m.peer_id) + (m.silent ? ` (silent for ${seconds(m.silent / 1e6)})` : ""));
 	const more = away.length > names.length ? `, and ${count(away.length - names.length)} more` : "";
 	return `${things(away.length, "peer is", "peers are")} not heard of: ${names.join(", ")}${more}.`;
 }

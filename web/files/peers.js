@@ -95,6 +95,7 @@ export class Peers {
 			attribute(row, "aria-current", m.peer_id === this.#chosen ? "true" : undefined);
 			attribute(row, "class", m.state === "alive" || m.state === "left" ? "" : "absent");
 			const roles = [m.self && "this peer", roleOf(model.status, m.peer_id)].filter(Boolean).join(", ");
+			write(row.querySelector("a"), model.label(m.peer_id)); // apart from the roles, which a name must not imitate
 			write(row.querySelector("small"), roles);
 			this.#columns.forEach((c, i) => i && write(row.cells[i], c.cell(m, model, now)));
 		});
@@ -105,7 +106,7 @@ export class Peers {
 		const a = this.#account;
 		byId("peer").hidden = !a;
 		if (!a) return;
-		write(byId("peer-title"), `Peer ${short(this.#chosen)}`);
+		write(byId("peer-title"), `Peer ${this.#model.label(this.#chosen)}`);
 		const facts = a.error ? [["Not known", a.error]] : account(a);
 		const software = this.#model.members.find(m => m.peer_id === this.#chosen)?.software;
 		if (software) facts.push(["Software", software]);
@@ -115,7 +116,7 @@ export class Peers {
 
 function build(m, columns) {
 	const cells = columns.slice(1).map(c => make("td", { class: classes(c) }));
-	return make("tr", {}, make("th", { scope: "row" }, make("a", { href: `#peer/${m.peer_id}`, class: "id", title: m.peer_id }, short(m.peer_id)), " ", make("small")), ...cells);
+	return make("tr", {}, make("th", { scope: "row" }, make("a", { href: `#peer/${m.peer_id}`, class: "id", title: m.peer_id }), " ", make("small")), ...cells);
 }
 
 /** Why a member is judged as it is, in words. */
@@ -128,6 +129,7 @@ function account(a) {
 		["Connection", a.neighbour ? "this peer is connected to it" : "none from this peer"],
 		["Clock", ahead(a)],
 		["Addresses", a.addrs.join("  ") || NONE],
+		...Object.entries(a.tags ?? {}).sort().map(([key, value]) => ["Its tag", `${key}=${value}`, `tag ${key}`]),
 		...(a.two_faced ? [["Two-faced", "It tells some peers this and others that, and has no say for an hour."]] : []),
 		...a.history.toReversed().map(j => [Date.now() - Date.parse(j.at) < 12 * 3600_000 ? clock(Date.parse(j.at)) : moment(Date.parse(j.at)), judged(j), j.at + j.state]), // two can come at one time
 	];

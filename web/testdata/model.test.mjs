@@ -162,3 +162,11 @@ test("figures as people read them", () => {
 	assert.deepEqual([368, 1840, 1 << 20, 5e8].map(bytes), ["368 B", "1.8 KiB", "1.0 MiB", "477 MiB"]);
 	assert.deepEqual([0, 0.04, 3.14, 42.3].map(rough), ["0", "0.04", "3.1", "42"]);
 });
+
+test("a name stands beside the ID, and never replaces it", () => {
+	const model = new Model(), id = "12D3KooWAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAArysbZpP2";
+	model.setMembers([{ peer_id: id, state: "alive", name: "alice" }]);
+	assert.equal(model.label(id), "rysbZpP2 (alice)");
+	model.setMembers([{ peer_id: id, state: "alive" }]);
+	assert.equal(model.label(id), "rysbZpP2");
+});

@@ -58,6 +58,8 @@ const (
 	NodeGetMembersProcedure = "/grapevine.v1.Node/GetMembers"
 	// NodeGetMemberProcedure is the fully-qualified name of the Node's GetMember RPC.
 	NodeGetMemberProcedure = "/grapevine.v1.Node/GetMember"
+	// NodeSetTagsProcedure is the fully-qualified name of the Node's SetTags RPC.
+	NodeSetTagsProcedure = "/grapevine.v1.Node/SetTags"
 	// NodeGetNetworkProcedure is the fully-qualified name of the Node's GetNetwork RPC.
 	NodeGetNetworkProcedure = "/grapevine.v1.Node/GetNetwork"
 	// NodeGetStatusProcedure is the fully-qualified name of the Node's GetStatus RPC.
@@ -106,6 +108,9 @@ type NodeClient interface {
 	GetMembers(context.Context, *connect.Request[apipb.GetMembersRequest]) (*connect.Response[apipb.GetMembersResponse], error)
 	// GetMember says why this node judges a member as it does, or not_found.
 	GetMember(context.Context, *connect.Request[apipb.GetMemberRequest]) (*connect.Response[apipb.GetMemberResponse], error)
+	// SetTags changes the tags that the node publishes to all members, until it stops. If the result
+	// is invalid, nothing changes.
+	SetTags(context.Context, *connect.Request[apipb.SetTagsRequest]) (*connect.Response[apipb.SetTagsResponse], error)
 	// GetNetwork says how the live members are doing together.
 	GetNetwork(context.Context, *connect.Request[apipb.GetNetworkRequest]) (*connect.Response[apipb.GetNetworkResponse], error)
 	// GetStatus says how the node is doing.
@@ -199,6 +204,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("GetMember")),
 			connect.WithClientOptions(opts...),
 		),
+		setTags: connect.NewClient[apipb.SetTagsRequest, apipb.SetTagsResponse](
+			httpClient,
+			baseURL+NodeSetTagsProcedure,
+			connect.WithSchema(nodeMethods.ByName("SetTags")),
+			connect.WithClientOptions(opts...),
+		),
 		getNetwork: connect.NewClient[apipb.GetNetworkRequest, apipb.GetNetworkResponse](
 			httpClient,
 			baseURL+NodeGetNetworkProcedure,
@@ -284,6 +295,7 @@ type nodeClient struct {
 	getSnapshot    *connect.Client[apipb.GetSnapshotRequest, apipb.GetSnapshotResponse]
 	getMembers     *connect.Client[apipb.GetMembersRequest, apipb.GetMembersResponse]
 	getMember      *connect.Client[apipb.GetMemberRequest, apipb.GetMemberResponse]
+	setTags        *connect.Client[apipb.SetTagsRequest, apipb.SetTagsResponse]
 	getNetwork     *connect.Client[apipb.GetNetworkRequest, apipb.GetNetworkResponse]
 	getStatus      *connect.Client[apipb.GetStatusRequest, apipb.GetStatusResponse]
 	getRules       *connect.Client[apipb.GetRulesRequest, apipb.GetRulesResponse]
@@ -336,6 +348,11 @@ func (c *nodeClient) GetMembers(ctx context.Context, req *connect.Request[apipb.
 // GetMember calls grapevine.v1.Node.GetMember.
 func (c *nodeClient) GetMember(ctx context.Context, req *connect.Request[apipb.GetMemberRequest]) (*connect.Response[apipb.GetMemberResponse], error) {
 	return c.getMember.CallUnary(ctx, req)
+}
+
+// SetTags calls grapevine.v1.Node.SetTags.
+func (c *nodeClient) SetTags(ctx context.Context, req *connect.Request[apipb.SetTagsRequest]) (*connect.Response[apipb.SetTagsResponse], error) {
+	return c.setTags.CallUnary(ctx, req)
 }
 
 // GetNetwork calls grapevine.v1.Node.GetNetwork.
@@ -420,6 +437,9 @@ type NodeHandler interface {
 	GetMembers(context.Context, *connect.Request[apipb.GetMembersRequest]) (*connect.Response[apipb.GetMembersResponse], error)
 	// GetMember says why this node judges a member as it does, or not_found.
 	GetMember(context.Context, *connect.Request[apipb.GetMemberRequest]) (*connect.Response[apipb.GetMemberResponse], error)
+	// SetTags changes the tags that the node publishes to all members, until it stops. If the result
+	// is invalid, nothing changes.
+	SetTags(context.Context, *connect.Request[apipb.SetTagsRequest]) (*connect.Response[apipb.SetTagsResponse], error)
 	// GetNetwork says how the live members are doing together.
 	GetNetwork(context.Context, *connect.Request[apipb.GetNetworkRequest]) (*connect.Response[apipb.GetNetworkResponse], error)
 	// GetStatus says how the node is doing.
@@ -507,6 +527,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		NodeGetMemberProcedure,
 		svc.GetMember,
 		connect.WithSchema(nodeMethods.ByName("GetMember")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeSetTagsHandler := connect.NewUnaryHandler(
+		NodeSetTagsProcedure,
+		svc.SetTags,
+		connect.WithSchema(nodeMethods.ByName("SetTags")),
 		connect.WithHandlerOptions(opts...),
 	)
 	nodeGetNetworkHandler := connect.NewUnaryHandler(
@@ -599,6 +625,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeGetMembersHandler.ServeHTTP(w, r)
 		case NodeGetMemberProcedure:
 			nodeGetMemberHandler.ServeHTTP(w, r)
+		case NodeSetTagsProcedure:
+			nodeSetTagsHandler.ServeHTTP(w, r)
 		case NodeGetNetworkProcedure:
 			nodeGetNetworkHandler.ServeHTTP(w, r)
 		case NodeGetStatusProcedure:
@@ -662,6 +690,10 @@ func (UnimplementedNodeHandler) GetMembers(context.Context, *connect.Request[api
 
 func (UnimplementedNodeHandler) GetMember(context.Context, *connect.Request[apipb.GetMemberRequest]) (*connect.Response[apipb.GetMemberResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.GetMember is not implemented"))
+}
+
+func (UnimplementedNodeHandler) SetTags(context.Context, *connect.Request[apipb.SetTagsRequest]) (*connect.Response[apipb.SetTagsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.SetTags is not implemented"))
 }
 
 func (UnimplementedNodeHandler) GetNetwork(context.Context, *connect.Request[apipb.GetNetworkRequest]) (*connect.Response[apipb.GetNetworkResponse], error) {

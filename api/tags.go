@@ -1,0 +1,28 @@
+package api
+
+import (
+	"context"
+	"errors"
+
+	"connectrpc.com/connect"
+
+	"grapevine/api/apipb"
+)
+
+// SetTags implements apipbconnect.NodeHandler.
+func (n *node) SetTags(_ context.Context, req *connect.Request[apipb.SetTagsRequest]) (*connect.Response[apipb.SetTagsResponse], error) {
+	if n.cfg.SetTags == nil {
+		return nil, refused(errors.New("this node has no tags"))
+	}
+	tags, err := n.cfg.SetTags(req.Msg.Set, req.Msg.Remove)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	}
+	n.cfg.Logger.Info("a client of the API has changed the tags", "set", req.Msg.Set, "removed", len(req.Msg.Remove), "remote", req.Peer().Addr)
+	return connect.NewResponse(&apipb.SetTagsResponse{Tags: tags}), nil
+}
+
+// SetTags removes some tags of the node, and then sets some, until the node stops. It returns all tags of the node.
+func (c *Client) SetTags(ctx context.Context, set map[string]string, remove ...string) (*apipb.SetTagsResponse, error) {
+	return call(ctx, c, c.node.SetTags, &apipb.SetTagsRequest{Set: set, Remove: remove})
+}

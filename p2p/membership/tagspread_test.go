@@ -1,0 +1,92 @@
+package membership
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	tagSeeds  = flag.Uint64("tags.seeds", 1, "networks of 1,000 members in which the spread of a tag is measured")
+	tagActive = flag.Int("tags.neighbours", DefaultActive, "neighbours that their members select")
+)
+
+func TestLargeTagsReachAll(t *testing.T) {
+	s := acquainted(t, 11, 60, few)
+	s.checkOneTag()
+	s.checkConstantChanges()
+}
+
+func aThousand(t *testing.T, seed uint64) *sim {
+	return acquainted(t, seed, 1000, func(c *Config) { c.Active, c.FullMeshMax = *tagActive, 2**tagActive })
+}
+
+func TestSoakOneTagReachesAThousand(t *testing.T) {
+	for seed := range *tagSeeds {
+		aThousand(t, 11+seed).checkOneTag()
+	}
+}
+
+func TestSoakAThousandChangeTheirTags(t *testing.T) { aThousand(t, 11).checkConstantChanges() }
+
+// tagCost returns the bytes a second about tags that a member sends, and so on average receives. It calls a function each second.
+func (s *sim) tagCost(seconds int, each func()) int {
+	before := s.tagBytes
+	for range seconds {
+		each()
+		s.run(time.Second)
+	}
+	return (s.tagBytes - before) / seconds / len(s.nodes)
+}
+
+// checkOneTag checks that a changed tag reaches all members within 10 s: if no other member has tags, and if all have.
+func (s *sim) checkOneTag() {
+	change := func(value string) time.Duration {
+		i := s.rng.IntN(len(s.nodes))
+		s.setTags(i, "name", fmt.Sprint("peer-", i), "role", value)
+		return s.spreads(i, 10*time.Second)
+	}
+	if s.run(2 * time.Second); s.tagBytes > 0 {
+		s.t.Errorf("%d bytes about tags in a network without tags", s.tagBytes)
+	}
+	alone := change("first")
+	named := s.allSpread(func(i int) { s.setTags(i, "name", fmt.Sprint("peer-", i)) })
+	s.run(time.Second)
+	idle := s.tagCost(1, func() {})
+	s.t.Logf("one tag reaches all in %v, and in %v among named members; all names take %v, and then cost %d B/s", alone, change("second"), named, idle)
+	if idle > 20 {
+		s.t.Error("want at most 20 B/s")
+	}
+}
+
+// allSpread changes the tags of all nodes, and returns how long it takes until all know all.
+func (s *sim) allSpread(change func(i int)) time.Duration {
+	began := s.now
+	for i := range s.nodes {
+		change(i)
+	}
+	for i := range s.nodes {
+		s.spreads(i, 30*time.Second)
+	}
+	return s.now.Sub(began)
+}
+
+// checkConstantChanges checks that the cost is bounded if each member changes a tag of 150 bytes every second.
+func (s *sim) checkConstantChanges() {
+	change := func(i int) {
+		s.setTags(i, "name", fmt.Sprint("peer-", i), "state", fmt.Sprint(s.now.Unix(), strings.Repeat("x", 140)))
+	}
+	changeAll := func() {
+		for i := range s.nodes {
+			change(i)
+		}
+	}
+	s.tagCost(6, changeAll)
+	cost := s.tagCost(12, changeAll)
+	s.t.Logf("constant changes cost %d B/s, and the last ones reach all in %v", cost, s.allSpread(change))
+	if cost > 2*tagBytesPerSec {
+		s.t.Errorf("want at most %d B/s", 2*tagBytesPerSec)
+	}
+}

@@ -1,15 +1,7 @@
 // Package results stores what an application has returned for each block: the hash of its state, and the results of the transactions.
 //
-// The store is a directory of segments. A segment is named by its first height, and has the records of consecutive heights. All integers
-// are big-endian, or unsigned varints where marked v:
-//
-//	segment  "GVR" 01 | genesis ID (32) | record…
-//	record   size of the rest after the checksum (4) | its CRC-32C (4) | height (8) | block ID (32) | 1 if adopted, else 0 (1) |
-//	         size of the hash (1) | hash | entry…
-//	entry    index in the block (v) | code (v) | 1 if truncated, else 0 (1) | size of the log (v) | log | size of the data (v) | data
-//
-// A result with code 0 and without log and data has no entry. Each record is synced before the next one is written, so only the last one
-// can be torn. Every segment but the last has an index file, with the offset of each record and of its own end (4 bytes each).
+// The store is for the node. It is a directory of segments, which docs/spec/storage.md describes. Each record is synced before
+// the next one is written, so only the last one can be torn.
 package results
 
 import (

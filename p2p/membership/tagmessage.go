@@ -11,7 +11,7 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// Tags is the message by which neighbours reconcile their tag sets. The package comment describes the exchange.
+// Tags is the message by which neighbours reconcile their tag sets. docs/spec/membership.md describes the exchange.
 type Tags struct {
 	Salt    Salt          // key of the hashes in Sums, Entries and Want
 	Sums    []uint32      // checksums of equal ranges of the name space; with Sums, the message has no other list

@@ -70,7 +70,7 @@ func checkTags(list []Tag) error {
 	return nil
 }
 
-// TagSet is all tags of an owner, with one version and one signature. The package comment has the encoding.
+// TagSet is all tags of an owner, with one version and one signature. docs/spec/membership.md has the encoding.
 type TagSet struct {
 	Owner       block.PublicKey
 	Incarnation uint64 // incarnation of the owner's record when the owner signed the set

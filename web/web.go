@@ -10,6 +10,7 @@
 //	views.js               the views, for both entry points
 //	model.js               the state of the network; it has no I/O and no clock
 //	live.js                updates the model from the node's API while the page is visible
+//	token.js               the API token of the tab, and the form that asks for it
 //	tx.js                  the canonical encoding of transactions, and their signatures
 //	key.js                 the private key of the browser, which signs the transactions; the node does not sign them
 //	tree.js                the tree of the peers by which a block spread

@@ -135,6 +135,7 @@ testnet.`,
 	cmd.Flags().Var(cli.Count(&writers, 0, genesis.MaxWriters), "writers", "number of writers of a new testnet, which include the keys of submit and load; 0: every key may write")
 	fresh := cmd.Flags().Bool("fresh", false, "first delete the testnet that the directory already has")
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long the peers may take to be ready")
+	secure := cmd.Flags().Bool("secure", false, "give the peers of a new testnet TLS, and a token for each scope")
 	basePort := 0
 	cmd.Flags().Var(cli.Count(&basePort, 0, 1<<16-1), "base-port", "first port P of a new testnet: the API of peer I has port P+2I, and its connections to other peers have port P+2I+1; 0: any free ports")
 	out := cli.OutputFlag(cmd)
@@ -142,7 +143,7 @@ testnet.`,
 	addLimits(cmd.Flags(), &limits)
 	s := defaultSettings()
 	// The testnet itself sets the excluded settings.
-	s.addFlags(cmd.Flags(), "listen", "advertise", "bootstrap", "api", "api_public", "api_hosts", "log_format")
+	s.addFlags(cmd.Flags(), "listen", "advertise", "bootstrap", "api", "api_public", "api_hosts", "api_tls_cert", "api_tls_key", "api_tokens", "log_format")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		binary, err := os.Executable()
 		if err != nil {
@@ -163,7 +164,7 @@ testnet.`,
 		if orderers == 1 && ordering != "" {
 			return cli.Usagef("--ordering with one orderer: set --orderers to more, or leave it out")
 		}
-		cfg.Orderers, cfg.Ordering = orderers, ordering
+		cfg.Orderers, cfg.Ordering, cfg.Secure = orderers, ordering, *secure
 		for _, row := range s.changed(cmd.Flags()) {
 			cfg.Settings[row.key] = row.value.String()
 		}
@@ -202,7 +203,12 @@ func up(ctx context.Context, cmd *cobra.Command, cfg local.Config, out *cli.Outp
 		for _, p := range n.Peers {
 			fmt.Fprintf(w, "%d\t%s\t%s\n", p.Index, p.API, p.ID)
 		}
-		fmt.Fprintf(w, "Watch it in a browser: http://%s/\n", n.Peers[0].API)
+		scheme := "http"
+		if n.Secure {
+			scheme = "https"
+			fmt.Fprintf(w, "Clients need the certificate %s, and the token in %s, submit.token or operate.token.\n", n.CertPath(), n.TokenPath("read"))
+		}
+		fmt.Fprintf(w, "Watch it in a browser: %s://%s/\n", scheme, n.Peers[0].API)
 	})
 }
 

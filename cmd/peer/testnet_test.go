@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -38,7 +39,11 @@ func newTestnet(t *testing.T, peers int, args ...string) testnet {
 	n := testnet{filepath.Join(t.TempDir(), "net")}
 	t.Cleanup(func() { local.Down(n.dir, 0) })
 	up := n.do(t, append([]string{"up", "-n", strconv.Itoa(peers), "--timeout", hang.String()}, args...)...).Want(t, cli.ExitOK)
-	if link := "in a browser: http://127.0.0.1:"; !strings.Contains(up.Out, link) {
+	scheme := "http"
+	if slices.Contains(args, "--secure") {
+		scheme = "https"
+	}
+	if link := "in a browser: " + scheme + "://127.0.0.1:"; !strings.Contains(up.Out, link) {
 		t.Errorf("the testnet says\n%s\nand not %q", up.Out, link)
 	}
 	return n

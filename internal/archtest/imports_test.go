@@ -136,7 +136,7 @@ var packages = []struct {
 	{"testnet/baseline", "block dissemination/arrival internal/libp2phost p2p/wire testnet/baseline/fabric", "what we are measured against has nothing of ours but the seam for its sockets, frames, and the names of the ways"},
 	{"testnet/packets", "block block/sig dissemination/arrival genesis ledger node p2p/membership p2p/wire testnet/baseline testnet/baseline/fabric testnet/outcome testnet/scenario testnet/schedule testnet/traffic",
 		"whole nodes on simulated links: it knows their doors, and nothing of what is behind"},
-	{"testnet/local", "internal/witness internal/dirglob internal/shellword api block block/sig durable genesis p2p/membership testnet/report",
+	{"testnet/local", "internal/access internal/homefile internal/witness internal/dirglob internal/shellword api block block/sig durable genesis p2p/membership testnet/report",
 		"a network of processes is looked after by hand as well as by a scenario, and knows of none"},
 	{"testnet/processes", "api api/apipb block block/sig dissemination/arrival genesis internal/logline testnet/ledgers testnet/local testnet/outcome testnet/report testnet/scenario testnet/schedule testnet/traffic",
 		"processes are real peers: what is known of them comes through their API and from their logs"},
@@ -195,7 +195,7 @@ var testImports = map[string]string{
 	"internal/failover":      "api api/apipb/apipbconnect",
 	"testnet/traffic":        "ledger mempool",
 	"deploy":                 "api api/apipb testnet/ledgers",
-	"web/browser":            "testnet/local web",
+	"web/browser":            "api testnet/local web",
 
 	"internal/generators/malicious": "dissemination/effect dissemination/message dissemination/message/messagepb dissemination/observe internal/generators/explore internal/intercept " +
 		"ledger mempool node ordering p2p p2p/membership p2p/membership/memberpb p2p/wire p2p/wire/wirepb",

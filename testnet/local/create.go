@@ -18,6 +18,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/dirglob"
+	"grapevine/internal/homefile"
 	"grapevine/internal/shellword"
 	"grapevine/internal/witness"
 )
@@ -32,7 +33,7 @@ func create(cfg Config) (_ *Network, err error) {
 		return nil, err
 	}
 	keys := make([]sig.Key, cfg.Peers)
-	n := &Network{Version: stateVersion, Binary: cfg.Binary, Writers: cfg.Writers, dir: cfg.Dir, Peers: make([]Peer, cfg.Peers)}
+	n := &Network{Version: stateVersion, Binary: cfg.Binary, Writers: cfg.Writers, Secure: cfg.Secure, dir: cfg.Dir, Peers: make([]Peer, cfg.Peers)}
 	for i := range keys {
 		keys[i] = sig.Generate()
 		n.Peers[i] = Peer{
@@ -143,6 +144,9 @@ func (n *Network) settings(i int, cfg Config) map[string]string {
 	settings["bootstrap"] = strings.Join(n.bootstrap(i), ",")
 	settings["log_format"] = "json"
 	settings["tags"] = strings.TrimSuffix("name="+homeName(i)+","+settings["tags"], ",") // a later name overrides this one
+	if n.Secure {
+		settings["api_tls_cert"], settings["api_tls_key"] = homefile.TLSCert, homefile.TLSKey
+	}
 	return settings
 }
 
@@ -177,6 +181,7 @@ func Remove(dir string) error {
 		return errors.Join(err, n.errRunning(running))
 	}
 	names := []string{"client.key", AdministratorKey, "acknowledged", "testnet.lock"}
+	names = append(names, n.secureFiles()...)
 	for i := range n.Peers {
 		names = append(names, homeName(i))
 	}
@@ -228,7 +233,7 @@ func (n *Network) makeHomes(cfg Config, g *genesis.Genesis, keys []sig.Key) (err
 			return fmt.Errorf("%s: %w", p.Name(), err)
 		}
 	}
-	return nil
+	return n.secure()
 }
 
 // asFlags returns settings as command-line flags.

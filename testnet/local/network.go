@@ -38,6 +38,8 @@ type Config struct {
 	// Settings are the settings of all peers: keys of config.toml, with values as on the
 	// command line.
 	Settings map[string]string
+	// Secure gives the peers of a new network TLS and tokens: see Network.CertPath and Network.TokenPath.
+	Secure bool
 	// Own, unless it is nil, returns additional settings for one peer.
 	Own func(peer int) map[string]string
 	// Patience is how long the peers may take to be ready. Zero means 60 s, which is enough
@@ -104,6 +106,9 @@ func openOrCreate(cfg Config) (*Network, error) {
 	}
 	if cfg.BasePort != 0 && n.Peers[0].API != apiAddr(cfg.BasePort) {
 		return nil, fmt.Errorf("%s %w, with ports of its own: leave --base-port out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
+	}
+	if cfg.Secure && !n.Secure {
+		return nil, fmt.Errorf("%s %w, without TLS and tokens: leave --secure out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
 	}
 	if cfg.Ordering != "" {
 		return nil, fmt.Errorf("%s %w, whose ordering protocol is part of its rules: leave --ordering out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)

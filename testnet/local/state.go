@@ -53,6 +53,8 @@ type Network struct {
 	Writers   int      `json:"writers,omitempty"`   // number of writers in the genesis
 	Directory string   `json:"directory,omitempty"` // directoryID of the directory in which the file was saved
 
+	Secure bool `json:"secure,omitempty"` // the peers have TLS and tokens
+
 	dir      string
 	original string // if this is a copy of a running network: the directory of that network
 }

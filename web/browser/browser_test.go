@@ -24,7 +24,8 @@ type testnet struct {
 	binary, dir string
 }
 
-func newTestnet(t *testing.T) testnet {
+// startTestnet starts a testnet without load.
+func startTestnet(t *testing.T, cfg local.Config) testnet {
 	t.Helper()
 	n := testnet{binary: filepath.Join(os.Getenv("CLITEST_PROGRAMS"), "peer"), dir: filepath.Join(t.TempDir(), "net")}
 	if _, err := os.Stat(n.binary); err != nil { // scripts/test.sh has not built it for the tests of several packages
@@ -35,9 +36,16 @@ func newTestnet(t *testing.T) testnet {
 	}
 	t.Cleanup(func() { local.Down(n.dir, 0) })
 	var err error
-	if n.Network, err = local.Up(t.Context(), local.Config{Dir: n.dir, Binary: n.binary, Patience: patience}); err != nil {
+	cfg.Dir, cfg.Binary, cfg.Patience = n.dir, n.binary, patience
+	if n.Network, err = local.Up(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
+	return n
+}
+
+func newTestnet(t *testing.T) testnet {
+	t.Helper()
+	n := startTestnet(t, local.Config{})
 	load := exec.Command(n.binary, "testnet", "load", "--dir", n.dir, "--rate", "20", "--duration", "1h")
 	if err := load.Start(); err != nil {
 		t.Fatal(err)

@@ -4,6 +4,7 @@
 // of its tabs together. A tab that is hidden has neither.
 
 import { clock } from "./format.js";
+import { askForToken, currentToken, nextToken } from "./token.js";
 
 /** How many blocks are fetched when the page opens, and after a gap. */
 const HISTORY = 300;
@@ -14,6 +15,9 @@ const LONGEST_PAUSE = 5000;
 
 /** An answer that is no success, in the API's words. */
 export class Refusal extends Error {
+	/** @type {boolean} Whether the page asks for a token because of it. */
+	needsToken = false;
+
 	/** Answer is the body, if it is JSON. */
 	constructor(status, message, answer = null) {
 		super(message);
@@ -24,7 +28,8 @@ export class Refusal extends Error {
 
 /** Asks the API, whose address is relative to the page's. */
 export async function ask(path, options = {}) {
-	const res = await fetch(path, { cache: "no-store", redirect: "error", ...options });
+	const token = currentToken(), headers = { ...options.headers, ...token && { Authorization: `Bearer ${token}` } };
+	const res = await fetch(path, { cache: "no-store", redirect: "error", ...options, headers });
 	if (res.ok) return res;
 	const text = await res.text();
 	let message = text, answer = null;
@@ -32,7 +37,9 @@ export async function ask(path, options = {}) {
 		answer = JSON.parse(text);
 		message = answer.message ?? text;
 	} catch { /* a proxy's answer, say */ }
-	throw new Refusal(res.status, message.trim().slice(0, 500) || `the answer is ${res.status}`, answer);
+	const refusal = new Refusal(res.status, message.trim().slice(0, 500) || `the answer is ${res.status}`, answer);
+	refusal.needsToken = askForToken(token, answer);
+	throw refusal;
 }
 
 /** What an error has of the API's words. */
@@ -80,6 +87,7 @@ export class Live {
 	why = ""; // and what was said instead
 	refused = ""; // why there is no stream of arrivals
 	skew = 0; // by how much the node's clock is ahead of the browser's, in ms
+	#locked = false; // the node does not answer without a token
 	#polled = false; // the model has the status and the members
 	#fetched = false; // and the last blocks, unless the node refuses them
 	#model;
@@ -120,8 +128,12 @@ export class Live {
 			const begun = Date.now();
 			try {
 				await run();
-			} catch {
+			} catch (error) {
 				if (signal.aborted) return;
+				if (error.needsToken && error.message.includes("needs the scope")) { // asking again is of no use
+					await nextToken();
+					pause = 125;
+				}
 			}
 			if (Date.now() - begun > 4 * LONGEST_PAUSE) pause = 250;
 			await new Promise(done => setTimeout(done, pause * (0.75 + Math.random() / 2)));
@@ -151,6 +163,7 @@ export class Live {
 		} catch (error) {
 			if (!signal.aborted) this.since ??= Date.now();
 			this.why = said(error);
+			this.#locked = error.needsToken === true;
 			this.#changed();
 			throw error;
 		}
@@ -219,6 +232,7 @@ export class Live {
 
 	/** What keeps the page from showing how things are now; "" if nothing does. */
 	trouble() {
+		if (this.since !== null && this.#locked) return "This peer shows its state only with a token.";
 		if (this.since === null) return this.refused && `This peer does not tell how blocks come: ${this.refused}. The page goes on asking.`;
 		return `This peer has not answered since ${clock(this.since)}. What is shown is of then. The page goes on asking.` + (this.why ? ` It said: ${this.why}` : "");
 	}

@@ -3,9 +3,11 @@
 import { Live } from "./live.js";
 import { Model } from "./model.js";
 import { startSearch } from "./search.js";
+import { startToken } from "./token.js";
 import { Transaction } from "./transaction.js";
 import { Views } from "./views.js";
 
+startToken();
 const model = new Model(), views = new Views();
 const live = new Live(model, views.changed);
 const transaction = new Transaction(model, live, views.changed, height => views.block.choose(height));

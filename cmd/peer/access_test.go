@@ -1,0 +1,100 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/access"
+	"grapevine/testnet/local"
+)
+
+func TestEveryCommandThatConnectsTakesCredentials(t *testing.T) {
+	clitest.ForEachCommand(newRoot(), func(words []string, c *cobra.Command) {
+		connects := c.Flags().Lookup("api") != nil && c.Flags().Lookup("api-public") == nil // otherwise --api is the setting
+		if connects && c.Flags().Lookup("token-file") == nil {
+			t.Errorf("peer %s has --api, and no credentials: use targetFlags", strings.Join(words, " "))
+		}
+	})
+}
+
+func TestTokenFileForSeveralNodes(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "tokens")
+	clitest.Write(t, "a.example:1 first\r\nhttps://b.example:1/ second\n", path)
+	for addr, want := range map[string]string{"https://a.example:1": "first", "b.example:1": "second", "b.example:2": ""} {
+		if got, err := readToken(path, addr); got != want || err != nil {
+			t.Errorf("%s: %q, %v, want %q", addr, got, err, want)
+		}
+	}
+	for _, text := range []string{"", "s3cret\ns3cret\n"} {
+		clitest.Write(t, text, path)
+		if _, err := readToken(path, "a.example:1"); err == nil || strings.Contains(err.Error(), "s3cret") {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
+func TestSecureTestnet(t *testing.T) {
+	n := newTestnet(t, 2, "--secure")
+	net, err := local.Open(n.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	addr, home, files := net.Peers[1].API, net.Peers[1].Home, t.TempDir()
+
+	// The operator gives no credentials.
+	for _, args := range [][]string{
+		{"health", "--ready", "--api", addr}, {"tx", "submit", "hello", "--wait", "--api", addr}, {"event", "send", "a", "--api", addr},
+		{"ledger", "verify", "--api", addr}, {"backup", filepath.Join(files, "backup"), "--home", home}, {"testnet", "check", "--dir", n.dir},
+	} {
+		peer(t, args...).Want(t, cli.ExitOK)
+	}
+
+	token := strings.TrimSpace(peer(t, "token", "create", "--home", home, "--name", "app", "--scope", "read").Want(t, cli.ExitOK).Out)
+	peer(t, "token", "create", "--home", home, "--name", "app", "--scope", "read").Want(t, cli.ExitRefused, "already")
+	if list := peer(t, "token", "list", "--home", home).Want(t, cli.ExitOK).Out; !strings.Contains(list, "app") || access.IsToken(list) {
+		t.Errorf("the list is\n%s", list)
+	}
+	var cert certResult
+	if err := json.Unmarshal([]byte(peer(t, "cert", "show", "--home", home, "-o", "json").Want(t, cli.ExitOK).Out), &cert); err != nil {
+		t.Fatal(err)
+	}
+	client := func(code int, text string, args ...string) {
+		t.Helper()
+		cmd := program.Command(t, args...)
+		cmd.Env = append(os.Environ(), "GRAPEVINE_TOKEN="+token, "GRAPEVINE_API="+addr)
+		if r := clitest.Run(t, cmd).Want(t, code, text); access.IsToken(r.Out + r.Err) {
+			t.Errorf("peer %s prints a token: %s%s", args[0], r.Out, r.Err)
+		}
+	}
+	ca, pin := "--tls-ca="+net.CertPath(), "--tls-fingerprint="+cert.Fingerprint
+	client(cli.ExitOK, "", "status", ca)
+	client(cli.ExitOK, "", "status", "--dir", n.dir, "--peer", "0") // which does not know the variable's token
+	client(cli.ExitOK, "", "tx", "submit", "hello", pin, "--token-file", net.TokenPath("submit"))
+	client(cli.ExitFailed, "needs the scope submit", "tx", "submit", "hello", pin)
+	client(cli.ExitFailed, "use https://", "status")
+	client(cli.ExitUnreachable, "--tls-ca", "status", "--api", "https://"+addr)
+	client(cli.ExitUsage, "has a token", "status", "--token-file", token)
+	client(cli.ExitUsage, "not its name", "token", "revoke", token, "--home", home)
+	client(cli.ExitOK, "", "token", "revoke", "app", "--home", home)
+	client(cli.ExitNotFound, "has no token app", "token", "revoke", "app", "--home", home)
+	client(cli.ExitRefused, "wrong, revoked", "status", ca)
+	client(cli.ExitRefused, "--replace", "cert", "create", "--home", home)
+	client(cli.ExitOK, "", "cert", "create", "--home", home, "--replace")
+	clitest.Eventually(t, func() bool {
+		return strings.Contains(peer(t, "status", "--api", addr, pin).Err, "not the pinned one")
+	}, "the peer serves its old certificate")
+	if access.IsToken(clitest.Read(t, net.Peers[1].Log())) {
+		t.Error("the log has a token")
+	}
+	n.do(t, "down", "--remove").Want(t, cli.ExitOK)
+	if left, _ := os.ReadDir(n.dir); len(left) > 0 {
+		t.Errorf("the testnet has left %v", left)
+	}
+}

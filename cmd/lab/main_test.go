@@ -43,7 +43,7 @@ func TestWrongUsage(t *testing.T) {
 		{"nonsense"}, {"run", "--world", "moon"}, {"run", "--peers", "1"}, {"run", "--protocol", "none"}, {"run", "a", "b"},
 		{"list", "x"}, {"bench", "x"}, {"bench", "--fast"},
 		{"bench", "--rate", "9"}, {"bench", "--throughput", "--quick"}, {"bench", "--throughput", "--rate", "0"}, {"bench", "--throughput", "--size", "3"},
-		{"bench", "--throughput", "--pairs", "3"}, {"bench", "--throughput", "--orderers", "4", "--ordering", "paxos"},
+		{"bench", "--throughput", "--pairs", "3"}, {"bench", "--throughput", "--secure"}, {"bench", "--throughput", "--orderers", "4", "--ordering", "paxos"},
 	} {
 		if r := lab(t, args...).Want(t, cli.ExitUsage, "--help"); r.Out != "" {
 			t.Errorf("lab %q: standard output is %q", args, r.Out)

@@ -26,11 +26,12 @@ func (t *throughputFlags) add(flags *pflag.FlagSet) {
 	flags.Var(cli.Count(&t.Orderers, 1, throughput.Nodes), "orderers", "throughput: number of orderers among the four peers")
 	flags.StringVar(&t.Ordering, "ordering", "bft", "throughput: protocol of several orderers, bft or raft")
 	flags.Var(cli.Count(&t.Pairs, 0, 100), "pairs", "throughput: compare BFT with Raft in this number of pairs of runs, and omit CometBFT")
+	flags.BoolVar(&t.Secure, "secure", false, "throughput: with --pairs, compare peers that have TLS, tokens and 10,000 writers with plain ones")
 }
 
 // check returns an error for values without a meaning, and for flags that do not belong together.
 func (t *throughputFlags) check(flags *pflag.FlagSet) error {
-	others, hint := []string{"rate", "comet-rate", "duration", "size", "orderers", "ordering", "pairs"}, "needs --throughput"
+	others, hint := []string{"rate", "comet-rate", "duration", "size", "orderers", "ordering", "pairs", "secure"}, "needs --throughput"
 	if t.enabled {
 		others, hint = []string{"file", "quick", "update", "tables", "estimate", "only", "protocol", "seeds", "jobs"}, "means nothing with --throughput"
 	}
@@ -40,7 +41,9 @@ func (t *throughputFlags) check(flags *pflag.FlagSet) error {
 	switch {
 	case t.Ordering != "bft" && t.Ordering != "raft":
 		return cli.Usagef("--ordering %q: want bft or raft", t.Ordering)
-	case t.Orderers == 1 && (t.Pairs > 0 || flags.Changed("ordering")):
+	case t.Secure && t.Pairs == 0:
+		return cli.Usagef("--secure compares pairs of runs: add --pairs 5")
+	case t.Orderers == 1 && (t.Pairs > 0 && !t.Secure || flags.Changed("ordering")):
 		return cli.Usagef("--ordering and --pairs need several orderers: add --orderers 4")
 	case t.Pairs > 0 && (flags.Changed("ordering") || flags.Changed("comet-rate")):
 		return cli.Usagef("--ordering and --comet-rate mean nothing with --pairs")

@@ -145,7 +145,7 @@ var packages = []struct {
 	{"internal/median", "", "arithmetic"},
 	{"internal/latency", "api block block/sig internal/median testnet/local testnet/report testnet/traffic",
 		"it times processes through their APIs, as a client does"},
-	{"testnet/throughput", "api api/apipb block internal/median testnet/ledgers testnet/local testnet/report testnet/traffic",
+	{"testnet/throughput", "genesis api api/apipb block internal/median testnet/ledgers testnet/local testnet/report testnet/traffic",
 		"both networks are processes that get their load from outside, and what is known of them comes through their APIs"},
 	{"testnet/events", "block chain genesis internal/bft internal/cutting internal/txroute internal/finality coding dissemination/arrival dissemination/catchup dissemination/effect dissemination/fresh dissemination/message dissemination/protocol dissemination/txs ordering ordering/raft p2p/membership p2p/wire testnet/baseline/fabric testnet/outcome testnet/scenario",
 		"simulated peers are the cores and what stands between them: no network, no disk, no clock"},

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/genesis"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/local"
 	"grapevine/testnet/traffic"
@@ -18,6 +21,9 @@ import (
 
 // maxSignAhead bounds how long before their due time transactions are signed, since they expire.
 const maxSignAhead = 5 * time.Minute
+
+// senders is the number of keys that sign. It is the same with and without a list of writers, since it affects the cost of signatures.
+const senders = 100
 
 // buildPeer builds the peer program of this checkout in a directory, and returns its path.
 func buildPeer(ctx context.Context, dir string) (string, error) {
@@ -30,7 +36,11 @@ func buildPeer(ctx context.Context, dir string) (string, error) {
 
 // measureGrapevine measures a new network of peers in a directory.
 func measureGrapevine(ctx context.Context, o Options, program, dir string, notes io.Writer) (row Row, err error) {
-	net, err := local.Begin(local.Config{Dir: dir, Peers: Nodes, Orderers: o.Orderers, Ordering: o.Ordering, Binary: program})
+	cfg := local.Config{Dir: dir, Peers: Nodes, Orderers: o.Orderers, Ordering: o.Ordering, Binary: program, Secure: o.Secure}
+	if o.Secure {
+		cfg.Writers = genesis.MaxWriters
+	}
+	net, err := local.Begin(cfg)
 	if err != nil {
 		return row, err
 	}
@@ -48,7 +58,10 @@ func measureGrapevine(ctx context.Context, o Options, program, dir string, notes
 	var sender traffic.Sender
 	var pids []int
 	for _, p := range net.Peers {
-		client := api.Dial(p.API)
+		client, err := dial(net.Network, p)
+		if err != nil {
+			return row, err
+		}
 		defer client.Close()
 		sender.Peers = append(sender.Peers, traffic.Peer{Name: p.Name(), Client: client})
 		pids = append(pids, p.Process.PID)
@@ -59,6 +72,9 @@ func measureGrapevine(ctx context.Context, o Options, program, dir string, notes
 	}
 	load := o.load(&sender)
 	if load.Genesis, err = block.ParseID(status.GenesisId); err != nil {
+		return row, err
+	}
+	if load.Keys, err = net.WriterKeys(senders); err != nil {
 		return row, err
 	}
 	following, stop := context.WithCancel(ctx)
@@ -77,9 +93,21 @@ func measureGrapevine(ctx context.Context, o Options, program, dir string, notes
 	return row, err
 }
 
+// dial returns a client of a peer. In a secure network it uses TLS and a token, as an application would, and not the operator's cookie.
+func dial(net *local.Network, p local.Peer) (*api.Client, error) {
+	if !net.Secure {
+		return api.Dial(p.API), nil
+	}
+	token, err := os.ReadFile(net.TokenPath("submit"))
+	if err != nil {
+		return nil, err
+	}
+	return api.DialWith("https://"+p.API, api.Credentials{Token: strings.TrimSpace(string(token)), CAFile: net.CertPath()})
+}
+
 // load returns the load for a network.
 func (o Options) load(to traffic.Deliverer) traffic.Load {
-	return traffic.Load{Rate: o.Rate, Duration: o.Duration, Size: o.Size, Sender: to, SignAhead: min(o.Duration, maxSignAhead)}
+	return traffic.Load{Rate: o.Rate, Duration: o.Duration, Size: o.Size, Senders: senders, Sender: to, SignAhead: min(o.Duration, maxSignAhead)}
 }
 
 // countTxs returns the number of transactions in a peer's ledger.

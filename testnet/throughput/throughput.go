@@ -4,7 +4,7 @@
 //
 //	throughput.go  the measurement, and its table
 //	grapevine.go   the network of Grapevine peers
-//	protocols.go   BFT beside Raft, instead of CometBFT
+//	pairs.go       BFT beside Raft, or secured beside plain, instead of CometBFT
 //	usage.go       the processor time of the nodes, and of other programs
 //	comet.go       fetches and builds CometBFT, and starts its validators
 //	rpc.go         submits transactions to validators, and reads their blocks
@@ -41,6 +41,8 @@ type Options struct {
 	Ordering  string        // the protocol of several orderers: "bft" or "raft"; empty means "bft"
 	// Pairs, unless it is zero, is the number of pairs of runs in which BFT is compared with Raft. CometBFT is then not measured.
 	Pairs int
+	// Secure gives the peers TLS, tokens, and the longest list of writers. Pairs then compare that with a plain network.
+	Secure bool
 }
 
 const (
@@ -85,7 +87,7 @@ func Run(ctx context.Context, o Options, out, notes io.Writer) (err error) {
 		return err
 	}
 	if o.Pairs > 0 {
-		return compareProtocols(ctx, o, program, dir, out, notes)
+		return comparePairs(ctx, o, program, dir, out, notes)
 	}
 	fmt.Fprintf(notes, "-- CometBFT %s: fetching and building\n", cometVersion)
 	comet, cometErr := buildComet(ctx, dir)

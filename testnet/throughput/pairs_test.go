@@ -17,7 +17,7 @@ func TestComparisonOfProtocols(t *testing.T) {
 	}
 	for middle, passes := range map[int]bool{900: true, 899: false} {
 		var out bytes.Buffer
-		err := writeProtocols(&out, Options{}, [2][]Row{rows("bft", 2200, middle, 400), rows("raft", 2000, 1000, 800)})
+		err := writePairs(&out, Options{}, [2][]Row{rows("bft", 2200, middle, 400), rows("raft", 2000, 1000, 800)})
 		if text := out.String(); (err == nil) != passes || !strings.Contains(text, "| raft | 1000 (800 to 2000) |") || !strings.Contains(text, "0.90 (0.50 to 1.10)") {
 			t.Errorf("%d of 1000: %v, and\n%s", middle, err, text)
 		}

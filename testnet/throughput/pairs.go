@@ -1,0 +1,83 @@
+package throughput
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"grapevine/internal/median"
+	"grapevine/testnet/report"
+)
+
+// leastShare is the share of the second variant's transactions per second that the first has to commit.
+const leastShare = 0.9
+
+// variants returns the two networks that comparePairs measures, and their names.
+func (o Options) variants() (variants [2]Options, names [2]string) {
+	variants = [2]Options{o, o}
+	if o.Secure {
+		variants[1].Secure = false
+		return variants, [2]string{"secured", "plain"}
+	}
+	variants[0].Ordering, variants[1].Ordering = "bft", "raft"
+	return variants, [2]string{"BFT", "Raft"}
+}
+
+// comparePairs measures pairs of new networks, one of each variant. The pairs begin with the variants in turn, so that a machine that becomes
+// slower favours neither.
+func comparePairs(ctx context.Context, o Options, program, dir string, out, notes io.Writer) error {
+	variants, names := o.variants()
+	var runs [2][]Row
+	for pair := range o.Pairs {
+		for _, i := range []int{pair % 2, 1 - pair%2} {
+			fmt.Fprintf(notes, "-- pair %d of %d, %s: %v with %v transactions per second\n", pair+1, o.Pairs, names[i], o.Duration, o.Rate)
+			netDir := filepath.Join(dir, names[i])
+			row, err := measureGrapevine(ctx, variants[i], program, netDir, notes)
+			if err := errors.Join(err, os.RemoveAll(netDir)); err != nil {
+				return fmt.Errorf("measuring %s: %w", names[i], err)
+			}
+			fmt.Fprintf(notes, "   committed %.0f per second\n", row.Rate())
+			row.Network = names[i]
+			runs[i] = append(runs[i], row)
+		}
+	}
+	return writePairs(out, o, runs)
+}
+
+// writePairs writes medians and ranges. It returns an error if the first variant is too slow in the median of the pairs.
+func writePairs(w io.Writer, o Options, runs [2][]Row) error {
+	fmt.Fprintf(w, "%d nodes with %d orderers are offered %.0f transactions a second with payloads of %d bytes for %v.\nMedians and ranges of %d runs:\n\n",
+		Nodes, o.Orderers, o.Rate, o.Size, o.Duration, len(runs[0]))
+	column := func(head, format string, of func(Row) float64) report.Column[[]Row] {
+		return report.Column[[]Row]{Head: head, Cell: func(rows []Row) string {
+			var values []float64
+			for _, r := range rows {
+				values = append(values, of(r))
+			}
+			return median.WithRange(format, values)
+		}}
+	}
+	if err := report.WriteMarkdown(w, []report.Column[[]Row]{
+		{Head: "network", Left: true, Cell: func(rows []Row) string { return rows[0].Network }},
+		column("committed a second", "%.0f", Row.Rate),
+		column("acknowledged, 95 % within (s)", "%.2f", func(r Row) float64 { return r.P95.Seconds() }),
+		column("processor time per transaction (µs)", "%.0f", func(r Row) float64 { return float64(r.Processor.Microseconds()) / float64(max(1, r.Committed)) }),
+	}, 1, runs[:]); err != nil {
+		return err
+	}
+	first, second := runs[0][0].Network, runs[1][0].Network
+	var shares []float64
+	for i, row := range runs[0] {
+		shares = append(shares, row.Rate()/max(runs[1][i].Rate(), 1))
+	}
+	if _, err := fmt.Fprintf(w, "\nRatio of %s to %s within a pair: %s\n", first, second, median.WithRange("%.2f", shares)); err != nil {
+		return err
+	}
+	if median.Of(shares) < leastShare {
+		return fmt.Errorf("%s commits %.0f %% of what %s commits: want at least %.0f %%", first, 100*median.Of(shares), second, 100*leastShare)
+	}
+	return nil
+}

@@ -129,7 +129,7 @@ func (a *Authority) Refresh() *Policy {
 }
 
 func (a *Authority) loadTokens(p *Policy) {
-	if !a.expectsTokens && !exists(a.tokens.path) {
+	if _, err := os.Lstat(a.tokens.path); err != nil && !a.expectsTokens { // an error of the disk does not turn authentication on
 		return
 	}
 	a.expectsTokens, p.Secured, p.tokens, p.tokensErr = true, true, nil, a.tokens.err

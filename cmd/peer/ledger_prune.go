@@ -22,7 +22,7 @@ Blocks are deleted by whole files of 64 MiB, so that a small ledger remains as i
 transactions that must not be repeated always remain.
 
 Run the command on the node's machine, as the node's user or as root: it proves access to the
-home with the file api.cookie there.
+home with the file api.cookie there. Elsewhere it needs a token with the scope operate.
 
 To keep the ledger at this size, change the setting keep, and send the node SIGHUP.
 

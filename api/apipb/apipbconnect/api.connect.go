@@ -118,7 +118,7 @@ type NodeClient interface {
 	// GetRules returns the rules of the network at a height, and the changes that led to them.
 	GetRules(context.Context, *connect.Request[apipb.GetRulesRequest]) (*connect.Response[apipb.GetRulesResponse], error)
 	// PruneLedger deletes old blocks of this node, which its neighbours may still have. It needs the
-	// bearer token in the node's file api.cookie. A public API refuses it.
+	// scope operate, which the bearer token in the node's file api.cookie has.
 	PruneLedger(context.Context, *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error)
 	// FreezeOrderer makes the node's orderer sign nothing more, at the signed request of the
 	// administrators. They are about to replace orderers that are lost.
@@ -447,7 +447,7 @@ type NodeHandler interface {
 	// GetRules returns the rules of the network at a height, and the changes that led to them.
 	GetRules(context.Context, *connect.Request[apipb.GetRulesRequest]) (*connect.Response[apipb.GetRulesResponse], error)
 	// PruneLedger deletes old blocks of this node, which its neighbours may still have. It needs the
-	// bearer token in the node's file api.cookie. A public API refuses it.
+	// scope operate, which the bearer token in the node's file api.cookie has.
 	PruneLedger(context.Context, *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error)
 	// FreezeOrderer makes the node's orderer sign nothing more, at the signed request of the
 	// administrators. They are about to replace orderers that are lost.

@@ -136,7 +136,7 @@ type Config struct {
 	OnEvent func(Event)
 
 	// Tags are key-value pairs that the node publishes to all members, until Node.SetTags changes them: at most 16, of 512 bytes
-	// together. The tag "name" is displayed beside the peer ID. See p2p.CheckTags.
+	// together. The tag "name" is displayed beside the peer ID. See CheckTags.
 	Tags map[string]string
 	// OnTags is called with all tags of a member, including this node, when they change. They are nil if the member has none any
 	// more. The calls are sequential. If OnTags is slow, it misses intermediate values, but never the latest. Optional.
@@ -290,7 +290,7 @@ func (c Config) validate() error {
 	if blockTimeout := cmp.Or(c.Cutter.Timeout, ordering.DefaultTimeout); c.RoundTimeout != 0 && c.RoundTimeout <= blockTimeout {
 		return fmt.Errorf("round_timeout %v: want more than block_timeout, %v, so that a leader can finish a block, or 0 for the default", c.RoundTimeout, blockTimeout)
 	}
-	if err := p2p.CheckTags(c.Tags); err != nil {
+	if err := CheckTags(c.Tags); err != nil {
 		return err
 	}
 	if err := api.CheckHosts(c.APIHosts); err != nil {

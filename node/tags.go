@@ -5,8 +5,19 @@ import (
 	"maps"
 	"sync"
 
+	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
+
+// NameTag is the key of the tag that is displayed beside a member's peer ID.
+const NameTag = p2p.NameTag
+
+// ReservedTagPrefix begins the keys of the tags that a node sets for its own use.
+const ReservedTagPrefix = p2p.ReservedTagPrefix
+
+// CheckTags returns an error if a node would refuse the tags. A key, and the value of NameTag, has up to 32 lower-case letters, digits,
+// dots, hyphens and underscores. A value has up to 255 bytes of text.
+func CheckTags(tags map[string]string) error { return p2p.CheckTags(tags) }
 
 // SetTags removes some of this node's tags, and then sets some. If the result is invalid, nothing changes: see Config.Tags. The
 // change lasts until the node ends. SetTags never blocks. The latest tags are published at most once a second.
@@ -15,7 +26,7 @@ func (n *Node) SetTags(set map[string]string, remove ...string) error {
 }
 
 // Tags returns the tags of a member, which may be this node, or nil if none are known. Tags are the member's own claim. Keys that
-// begin with p2p.ReservedTagPrefix are set by the member's node.
+// begin with ReservedTagPrefix are set by the member's node.
 func (n *Node) Tags(p wire.PeerID) map[string]string { return n.host.Tags(p) }
 
 // setTagsForClient is SetTags for the API. It returns the resulting tags.

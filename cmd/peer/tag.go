@@ -14,7 +14,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/cmd/internal/cli"
-	"grapevine/p2p"
+	"grapevine/node"
 )
 
 func tagCommand() *cobra.Command {
@@ -102,7 +102,7 @@ func parseTags(list []string) (map[string]string, error) {
 		}
 		tags[key] = value
 	}
-	return tags, p2p.CheckTags(tags)
+	return tags, node.CheckTags(tags)
 }
 
 // tagsValue is the value of the setting tags: a list that parseTags accepts.
@@ -155,7 +155,7 @@ func tagTexts(tags map[string]string) (texts []string) {
 func tagsCell(m *apipb.Member) string {
 	tags := maps.Clone(m.Tags)
 	maps.DeleteFunc(tags, func(key, _ string) bool {
-		return key == p2p.NameTag && m.Name != "" || strings.HasPrefix(key, p2p.ReservedTagPrefix)
+		return key == node.NameTag && m.Name != "" || strings.HasPrefix(key, node.ReservedTagPrefix)
 	})
 	return strings.Join(tagTexts(tags), " ")
 }

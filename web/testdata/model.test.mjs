@@ -5,7 +5,8 @@ import { readFileSync } from "node:fs";
 import { blockID, members, peerID, random, spread, status } from "./arrivals.mjs";
 
 // The modules are written for browsers, which know them by their media type and not by a file of settings.
-const url = name => "data:text/javascript," + encodeURIComponent(readFileSync(new URL(`../files/${name}.js`, import.meta.url), "utf8"));
+const source = name => readFileSync(new URL(`../files/${name}.js`, import.meta.url), "utf8");
+const url = name => "data:text/javascript," + encodeURIComponent(source(name).replace(/from "\.\/(\w+)\.js"/g, (_, other) => `from "${url(other)}"`));
 const { Model, orderersOf, roleOf } = await import(url("model"));
 const { branches, tree } = await import(url("tree"));
 const { duration, bytes, rough } = await import(url("format"));

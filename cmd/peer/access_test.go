@@ -47,10 +47,11 @@ func TestSecureTestnet(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr, home, files := net.Peers[1].API, net.Peers[1].Home, t.TempDir()
+	key := "--key=" + net.KeyPath()
 
 	// The operator gives no credentials.
 	for _, args := range [][]string{
-		{"health", "--ready", "--api", addr}, {"tx", "submit", "hello", "--wait", "--api", addr}, {"event", "send", "a", "--api", addr},
+		{"health", "--ready", "--api", addr}, {"tx", "submit", "hello", key, "--wait", "--api", addr}, {"event", "send", "a", "--api", addr},
 		{"ledger", "verify", "--api", addr}, {"backup", filepath.Join(files, "backup"), "--home", home}, {"testnet", "check", "--dir", n.dir},
 	} {
 		peer(t, args...).Want(t, cli.ExitOK)
@@ -76,8 +77,8 @@ func TestSecureTestnet(t *testing.T) {
 	ca, pin := "--tls-ca="+net.CertPath(), "--tls-fingerprint="+cert.Fingerprint
 	client(cli.ExitOK, "", "status", ca)
 	client(cli.ExitOK, "", "status", "--dir", n.dir, "--peer", "0") // which does not know the variable's token
-	client(cli.ExitOK, "", "tx", "submit", "hello", pin, "--token-file", net.TokenPath("submit"))
-	client(cli.ExitFailed, "needs the scope submit", "tx", "submit", "hello", pin)
+	client(cli.ExitOK, "", "tx", "submit", "hello", key, pin, "--token-file", net.TokenPath("submit"))
+	client(cli.ExitFailed, "needs the scope submit", "tx", "submit", "hello", key, pin)
 	client(cli.ExitFailed, "use https://", "status")
 	client(cli.ExitUnreachable, "--tls-ca", "status", "--api", "https://"+addr)
 	client(cli.ExitUsage, "has a token", "status", "--token-file", token)

@@ -129,7 +129,7 @@ func (r *Rules) Preview(c *Change) (*Rules, error) {
 		next.Threshold = block.Quorum(len(next.Orderers))
 	}
 	if err := next.validate(r); err != nil {
-		return nil, fmt.Errorf("with this change the network could not go on: %w", err)
+		return nil, fmt.Errorf("with this change the network could not continue: %w", err)
 	}
 	return &next, nil
 }

@@ -69,7 +69,7 @@ func (n *Node) healthMetrics() []prometheus.Collector {
 		return 0
 	}
 	return []prometheus.Collector{
-		gauge("grapevine_ready", "1 if the node is ready, as /readyz says, else 0.", func() float64 { return toFloat(n.Ready() == nil) }),
+		gauge("grapevine_ready", "1 if the node is ready according to /readyz, else 0.", func() float64 { return toFloat(n.Ready() == nil) }),
 		gauge("grapevine_halted", "1 if this node appends no more blocks because the orderer broke the rules, else 0.",
 			func() float64 { return toFloat(n.halted.Load() != nil) }),
 		gauge("grapevine_last_block_timestamp_seconds", "Time of the chain's last block, by the orderer's clock; 0 in an empty chain.",

@@ -29,7 +29,7 @@ func newOrdererMetrics(n *Node) *ordererMetrics {
 	m.orderers = desc("grapevine_orderers", "Number of orderers.")
 	m.reachable = desc("grapevine_orderers_reachable", "Number of orderers from which this node has received something recently; an orderer counts itself.")
 	m.running = desc("grapevine_orderers_running", "Number of reachable orderers, without those that this node knows not to vote.")
-	m.threshold = desc("grapevine_orderer_threshold", "Number of orderers that must sign a block.")
+	m.threshold = desc("grapevine_orderer_threshold", "Quorum: the number of orderers that must sign a block.")
 	m.term = desc("grapevine_orderer_term", "Raft's term, which grows with each election; 0 unless this node is an orderer of Raft.")
 	m.round = desc("grapevine_orderer_round", "Round at the next height; 0 unless this node is an orderer of BFT.")
 	m.roundChanges = desc("grapevine_orderer_round_changes_total", "Replacements of the leader, by reason; 0 unless this node is an orderer of BFT.", "reason")

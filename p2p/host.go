@@ -451,7 +451,7 @@ func (h *Host) addOffence(p wire.PeerID, o Offence, detail string) *wire.Goodbye
 	disconnect := h.scores.charge(now, p, o)
 	text := h.scores.text(now, p)
 	h.scoreMu.Unlock()
-	h.log.Debug("peer charged", "peer", p, "offence", o.String(), "detail", detail)
+	h.log.Debug("peer penalized", "peer", p, "offence", o.String(), "detail", detail)
 	if !disconnect {
 		return nil
 	}

@@ -240,9 +240,9 @@ func TestForgedRecordsAreCharged(t *testing.T) {
 		control := s.greet()
 		r := &membership.Record{Owner: testKey(3).Public(), Version: 1}
 		s.say(control, wire.Membership(membership.Encode(&membership.Delta{Records: []*membership.Record{r}})))
-		a.logs.awaitLine(t, "peer charged", "forged", "wrong signature")
+		a.logs.awaitLine(t, "peer penalized", "forged", "wrong signature")
 		s.say(control, wire.Membership("garbage"))
-		a.logs.awaitLine(t, "peer charged", "malformed", "membership")
+		a.logs.awaitLine(t, "peer penalized", "malformed", "membership")
 		a.awaitSeen(t, seen{"down", s.id(), ""}) // the second offence costs the connection
 	})
 }
@@ -263,13 +263,13 @@ func TestRecordsAreRateLimited(t *testing.T) {
 		}
 		say(&membership.Record{Owner: testKey(3).Public(), Version: 1}, each)
 		s.say(control, wire.Membership("garbage"))
-		a.logs.awaitLine(t, "peer charged", "malformed", "membership")
+		a.logs.awaitLine(t, "peer penalized", "malformed", "membership")
 		if strings.Contains(a.logs.String(), "forged") {
 			t.Error("a forged record above the neighbour's rate limit was verified")
 		}
 		time.Sleep(each / recordPerSec * time.Second)
 		say(&membership.Record{Owner: testKey(3).Public(), Version: 1}, 1)
-		a.logs.awaitLine(t, "peer charged", "forged", "wrong signature")
+		a.logs.awaitLine(t, "peer penalized", "forged", "wrong signature")
 	})
 }
 
@@ -286,7 +286,7 @@ func TestRecordsOfOthersAreNotVerified(t *testing.T) {
 		}
 		a.addNeighbour(l)
 		a.onMembership(l, forged)
-		a.logs.awaitLine(t, "peer charged", "forged")
+		a.logs.awaitLine(t, "peer penalized", "forged")
 	})
 }
 

@@ -224,7 +224,7 @@ func TestProbeReplyIsVerified(t *testing.T) {
 	withStranger(t, func(t *testing.T, a *node, s *stranger) {
 		control := s.greet()
 		s.say(control, a.probeReply(1)) // signed with another key than the stranger's
-		a.logs.awaitLine(t, "peer charged", "forged")
+		a.logs.awaitLine(t, "peer penalized", "forged")
 	})
 }
 
@@ -250,7 +250,7 @@ func TestControlFloodsAreCharged(t *testing.T) {
 				if name == "records" {
 					want = "wrong signature" // the first few are within the rate limit, and the forgery costs the connection
 				}
-				a.logs.awaitLine(t, "peer charged", want)
+				a.logs.awaitLine(t, "peer penalized", want)
 				a.awaitSeen(t, seen{"down", s.id(), ""})
 			})
 		})

@@ -96,7 +96,7 @@ func TestTagsBesideAnOlderPeer(t *testing.T) {
 			t.Errorf("the older peer has the member as %s, with the tags %v", m.State, m.Tags)
 		}
 		for _, n := range []*node{a, b, old} {
-			if strings.Contains(n.logs.String(), "peer charged") {
+			if strings.Contains(n.logs.String(), "peer penalized") {
 				t.Errorf("a peer was charged:\n%s", n.logs)
 			}
 		}
@@ -116,12 +116,12 @@ func TestOnlyRequestedTagsAreVerified(t *testing.T) {
 		forged.Version++
 		raw := membership.Encode(&membership.Tags{Sets: []*membership.TagSet{signedTags(a, 4), forged}})
 		l.requestedTags.Store(1)
-		if a.onMembership(l, raw); strings.Contains(a.logs.String(), "peer charged") {
+		if a.onMembership(l, raw); strings.Contains(a.logs.String(), "peer penalized") {
 			t.Error("a set was verified that was not requested")
 		}
 		l.requestedTags.Store(2)
 		a.onMembership(l, raw)
-		a.logs.awaitLine(t, "peer charged", "forged", "tags of")
+		a.logs.awaitLine(t, "peer penalized", "forged", "tags of")
 	})
 }
 

@@ -14,9 +14,9 @@ Usage: scripts/demo.sh [-n PEERS] [--ordering P] [--keep] [--dir DIR] [FILE]
   -n PEERS    how many peers (default 7); with fewer than 4 there is one orderer
   --ordering P
               the protocol of the four orderers: bft (default) or raft
-  --keep      leave the network running at the end, and say how to go on
+  --keep      leave the network running at the end, and show how to continue
   --dir DIR   where the network's files go (default: a temporary directory that is
-              deleted at the end; with --keep .demo, begun anew)
+              deleted at the end; with --keep .demo, recreated)
   FILE        a transaction per line; empty lines are passed over (default go.sum, or
               README.md where there is none)
 
@@ -150,7 +150,7 @@ say "checking that all ledgers agree and hold every line of $file exactly once"
 
 if $keep; then
 	api=$("$peer" testnet status --dir "$dir" -o json | sed -n 's/.*"api": *"\([^"]*\)".*/\1/p' | head -1)
-	say "done in $((SECONDS - started)) s; the network goes on. Watch it in a browser: http://$api/"
+	say "done in $((SECONDS - started)) s; the network keeps running. Watch it in a browser: http://$api/"
 	echo "While you do, the first of these gives it something to spread. In $PWD:"
 	cat <<NEXT
   $peer testnet load --rate 20 --duration 10m --dir $dir

@@ -17,24 +17,24 @@ import (
 	"grapevine/testnet/report"
 )
 
-const adversaryHelp = `Start a testnet of honest peers, and submit transactions to it while hostile peers are
+const adversaryHelp = `Start a testnet of honest peers, and submit transactions to it while malicious peers are
 connected. Each case is one kind of misbehaviour. The cases run one after another, and
 the command prints a row for each:
 
   p50, p95   time from a transaction's submission until it is in the ledger of
              every honest peer
   memory     largest growth of an honest peer's memory
-  liars      hostile peers that are neighbours of an honest peer at the end
+  remaining  malicious peers that are neighbours of an honest peer at the end
 
 In every case the honest peers must stay up, ready and connected to each other, and
 their ledgers must agree. Every transaction must be acknowledged, and must reach every
-ledger. The memory of a peer may grow by at most 100 MiB, or 150 MiB with 100 hostile
+ledger. The memory of a peer may grow by at most 100 MiB, or 150 MiB with 100 malicious
 peers. The limit of p95 is the value of --p95, or three times the p95 of the case calm
-if that is more; so this case always runs first. Hostile peers that violate the protocol
+if that is more; so this case always runs first. Malicious peers that violate the protocol
 must have been disconnected. The command prints each violated condition below the row,
 and the exit code is 6.
 
-The case "hoarders" submits transactions of 32 KiB to the orderer, first without hostile
+The case "hoarders" submits transactions of 32 KiB to the orderer, first without malicious
 peers. The p95 of that run takes the place of the calm case's.
 
 The cases "censor" and "full censor" have a network of their own, with seven peers and
@@ -45,7 +45,7 @@ be the history of one append-only log. Memory is not measured.`
 func adversaryCommand(p *processRunner) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "adversary [CASE…]",
-		Short:             "Test a network of real peers against hostile peers",
+		Short:             "Test a network of real peers against malicious peers",
 		Long:              adversaryHelp,
 		ValidArgsFunction: completeCases,
 		Example: `  lab adversary
@@ -62,7 +62,7 @@ func adversaryCommand(p *processRunner) *cobra.Command {
 	cmd.Flags().DurationVar(&cfg.LeastP95, "p95", adversary.DefaultLeastP95, "p95 that is allowed in every case, even if the case calm is much faster")
 	out := cli.OutputFlag(cmd)
 	list := cmd.Flags().Bool("list", false, "list the cases, and run none")
-	isCrowd := cmd.Flags().Bool("crowd", false, "run the hostile peers of a case for another lab adversary, which starts this process")
+	isCrowd := cmd.Flags().Bool("crowd", false, "run the malicious peers of a case for another lab adversary, which starts this process")
 	cmd.Flags().Lookup("crowd").Hidden = true
 	p.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -86,7 +86,7 @@ func adversaryCommand(p *processRunner) *cobra.Command {
 		return p.withDir("lab-adversary-", func() error {
 			cfg.Network.Dir, cfg.Network.Binary, cfg.Network.Patience = p.dir, p.binary, p.timeout
 			if !out.IsJSON() {
-				fmt.Fprintf(cmd.OutOrStdout(), "%-16s %9s %9s %9s %6s\n", "case", "p50", "p95", "memory", "liars")
+				fmt.Fprintf(cmd.OutOrStdout(), "%-16s %9s %9s %9s %9s\n", "case", "p50", "p95", "memory", "remaining")
 			}
 			failedCases := 0
 			var writeErr error
@@ -124,7 +124,7 @@ func selectCases(names []string) (selected []adversary.Case, err error) {
 
 // writeCase writes the row of a case, and its breaches below the row.
 func writeCase(w io.Writer, r adversary.Row) error {
-	_, err := fmt.Fprintf(w, "%-16s %6.0f ms %6.0f ms %5d MiB %6d\n", r.Case, r.P50, r.P95, r.Memory>>20, r.Liars)
+	_, err := fmt.Fprintf(w, "%-16s %6.0f ms %6.0f ms %5d MiB %9d\n", r.Case, r.P50, r.P95, r.Memory>>20, r.Liars)
 	if r.Undisturbed > 0 {
 		fmt.Fprintf(w, "  p95 is %.1f times the undisturbed one, %.0f ms\n", r.P95/r.Undisturbed, r.Undisturbed)
 	}

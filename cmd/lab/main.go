@@ -153,7 +153,7 @@ With --pairs and --secure it compares secured peers with plain ones in the same 
 	cmd.Flags().BoolVar(&o.Estimate, "estimate", false, "print the runs of an update with the processor time that they take, and run none")
 	cmd.Flags().Var(cli.List(&o.Only), "only", "names of the runs to repeat, separated by commas; * matches any text")
 	cmd.Flags().Var(cli.List(&o.Protocols), "protocol", "protocols whose rows are repeated, separated by commas; by default all")
-	cmd.Flags().Var(cli.Count(&o.Seeds, 1, 99), "seeds", "number of seeds for each row of an update; by default as the committed file says")
+	cmd.Flags().Var(cli.Count(&o.Seeds, 1, 99), "seeds", "number of seeds for each row of an update; by default as in the committed file")
 	cmd.Flags().Var(cli.Count(&o.Jobs, 1, 99), "jobs", "number of seeds that run at once")
 	var t throughputFlags
 	t.add(cmd.Flags())

@@ -162,7 +162,7 @@ func TestProcessesOfAPeerThatEnds(t *testing.T) {
 	if err := syscall.Kill(pids[2], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	wait().Want(t, cli.ExitFailed, "peer 2 ended by itself", log, "to run it again: ", " --seed 1 --dir "+cli.ShellQuoted(dir)+"\n", "are in "+dir)
+	wait().Want(t, cli.ExitFailed, "peer 2 exited by itself", log, "to run it again: ", " --seed 1 --dir "+cli.ShellQuoted(dir)+"\n", "are in "+dir)
 	clitest.CheckExited(t, pids)
 }
 

@@ -80,9 +80,9 @@ func TestArchives(t *testing.T) {
 	printed(t, peer(t, append(export, "--home", n.home)...), "6 to 7", "1 in ")
 
 	verify := []string{"ledger", "verify", "--genesis", genesisPath}
-	printed(t, peer(t, append(verify, files)...), "height ", " 7\n", "blocks 5 to 5", "blocks 6 to 7", "all is well")
+	printed(t, peer(t, append(verify, files)...), "height ", " 7\n", "blocks 5 to 5", "blocks 6 to 7", "no damage found")
 	last, third := filepath.Join(files, archiveName(6)), filepath.Join(files, archiveName(3))
-	printed(t, peer(t, append(verify, last, third)...), "in no file", "blocks 5 to 5", "all is well")
+	printed(t, peer(t, append(verify, last, third)...), "in no file", "blocks 5 to 5", "no damage found")
 	peer(t, "ledger", "verify", files).Want(t, cli.ExitNotFound, "name the genesis file of the network with --genesis")
 
 	inited(t, "--home", bob, "--genesis", genesisPath)
@@ -91,7 +91,7 @@ func TestArchives(t *testing.T) {
 	printed(t, peer(t, append(imports, filepath.Join(files, archiveName(1)))...), "2 blocks with 2 transactions")
 	printed(t, peer(t, append(imports, files)...), "5 blocks with 5 transactions")
 	printed(t, peer(t, append(imports, files)...), "0 blocks with 0 transactions")
-	printed(t, peer(t, "ledger", "verify", "--home", bob), "all is well")
+	printed(t, peer(t, "ledger", "verify", "--home", bob), "no damage found")
 
 	inited(t, "--home", filepath.Join(dir, "other"))
 	peer(t, "ledger", "import", files, "--home", filepath.Join(dir, "other")).Want(t, cli.ExitRefused, "it belongs to the network with genesis")
@@ -125,14 +125,14 @@ func TestArchivesOfAPartOfTheChain(t *testing.T) {
 	imports := []string{"ledger", "import", "--home", bob, "--skip-earlier"}
 	peer(t, append(imports, last)...).Want(t, cli.ExitRefused, "there are 5 blocks from height 16 on, and a peer needs the last 10")
 	printed(t, peer(t, append(imports, filepath.Join(files, archiveName(6)), filepath.Join(files, archiveName(11)), last)...), "15 blocks with 45", "base      6")
-	printed(t, peer(t, "ledger", "verify", "--home", bob), "all is well")
+	printed(t, peer(t, "ledger", "verify", "--home", bob), "no damage found")
 	printed(t, peer(t, "ledger", "export", filepath.Join(dir, "bob's"), "--home", bob), "7 to 20")
-	printed(t, peer(t, "ledger", "verify", filepath.Join(dir, "bob's"), "--genesis", genesisPath), "blocks 7 to 20", "all is well")
+	printed(t, peer(t, "ledger", "verify", filepath.Join(dir, "bob's"), "--genesis", genesisPath), "blocks 7 to 20", "no damage found")
 
 	n := &runningNode{home: bob, api: api}
 	n.launch(t)
 	n.until(t, "the node answers", func(bool, string) bool { return true })
-	printed(t, peer(t, "ledger", "verify", "--api", api), "blocks        14", "all is well")
+	printed(t, peer(t, "ledger", "verify", "--api", api), "blocks        14", "no damage found")
 	n.stop(t)
 
 	for _, first := range []uint64{6, 11, 16} {
@@ -144,7 +144,7 @@ func TestArchivesOfAPartOfTheChain(t *testing.T) {
 
 	printed(t, peer(t, "backup", backup, "--home", bob), "up to height 20")
 	printed(t, peer(t, "restore", backup, "--home", carol), "up to height 20")
-	printed(t, peer(t, "ledger", "verify", "--home", carol), "20\n", "all is well")
+	printed(t, peer(t, "ledger", "verify", "--home", carol), "20\n", "no damage found")
 
 	erin, dave, short := filepath.Join(dir, "erin"), filepath.Join(dir, "dave"), filepath.Join(dir, "short")
 	inited(t, "--home", erin, "--genesis", genesisPath)
@@ -152,9 +152,9 @@ func TestArchivesOfAPartOfTheChain(t *testing.T) {
 	peer(t, "backup", short, "--home", erin).Want(t, cli.ExitRefused, "the backup has 9 blocks", "--allow-no-chain")
 	peer(t, "backup", short, "--home", erin, "--allow-no-chain").Want(t, cli.ExitOK, "the backup has 9 blocks")
 	printed(t, peer(t, "restore", short, "--home", dave).Want(t, cli.ExitOK, "the peer will fetch it from other peers"), "up to height 0")
-	printed(t, peer(t, "ledger", "verify", "--home", dave), "height        0", "all is well")
+	printed(t, peer(t, "ledger", "verify", "--home", dave), "height        0", "no damage found")
 
-	printed(t, peer(t, "ledger", "verify", backup), "home.tar", "blocks 7 to 20", "all is well")
+	printed(t, peer(t, "ledger", "verify", backup), "home.tar", "blocks 7 to 20", "no damage found")
 	if err := os.Truncate(filepath.Join(backup, homefile.BackupTar), 1024); err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +211,7 @@ func TestImportKilledAtAnyMoment(t *testing.T) {
 			}
 			kills++
 		}
-		printed(t, peer(t, "ledger", "verify", "--home", bob), "all is well")
+		printed(t, peer(t, "ledger", "verify", "--home", bob), "no damage found")
 	}
 	t.Logf("%d kills", kills)
 }

@@ -20,7 +20,7 @@ func backupCommand() *cobra.Command {
 		Long: `Write everything that belongs to a peer into a directory: its identity, settings, pending
 transactions, the orderer's lock, and the chain. The peer may be running. Run the command
 again with the same directory to update the backup. It then checks all parts, and adds
-only new blocks. The directory must lie outside all homes, and serves one peer.
+only new blocks. The directory must be outside all homes, and serves one peer.
 
 The backup contains the peer's secret key. Keep it where nobody else can read it.`,
 		Example: `  peer backup /mnt/backup/alice --home alice

@@ -80,7 +80,7 @@ func TestBackupOfARunningPeer(t *testing.T) {
 
 	restored := &runningNode{home: filepath.Join(dir, "restored"), api: n.api}
 	printed(t, peer(t, "restore", backup, "--home", restored.home), "peer start --home "+cli.ShellQuoted(restored.home))
-	printed(t, peer(t, "ledger", "verify", "--home", restored.home), "all is well")
+	printed(t, peer(t, "ledger", "verify", "--home", restored.home), "no damage found")
 	restored.start(t)
 	client := api.Dial(n.api)
 	defer client.Close()

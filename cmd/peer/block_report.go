@@ -44,7 +44,7 @@ machines' clocks. The command needs no running peer, and does not compare ledger
 				return err
 			}
 			if len(more) == 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "%s tells of no block: has the peer accepted one, and is its log_format \"json\"?\n", path)
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s mentions no block: has the peer accepted one, and is its log_format \"json\"?\n", path)
 			}
 			facts = append(facts, more...)
 		}

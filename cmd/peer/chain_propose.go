@@ -32,7 +32,7 @@ func chainProposeCommand() *cobra.Command {
 		Short: "Write a change of the rules into a file, for administrators to sign",
 		Long: `Write a change of the network's rules into a file, for administrators to sign with peer
 chain sign. The command asks a node for the current rules, and refuses a change with which
-the network could not go on. It prints what the change does, and who has to sign it.
+the network could not continue. It prints what the change does, and who has to sign it.
 
 With --key the command also signs the change. With --submit, and enough signatures, it
 submits the change at once, waits until a block has it, and writes no file unless --file
@@ -44,11 +44,11 @@ values of --set. The thresholds follow the numbers of orderers and administrator
 
 --ordering bft switches a network from Raft, or from one orderer, to BFT. No peer restarts,
 and there is no way back. Peers with older software cannot read later blocks, so the command
-refuses while a member is away or has older software, and names them. A change from one
+refuses while a member is down or has older software, and names them. A change from one
 orderer to several includes the switch if all members can follow it.
 
 With --set write_access=list only the keys of --add-writer may send transactions. The first
-change of the writers is also refused while a member is away or has older software.
+change of the writers is also refused while a member is down or has older software.
 
 A change of the administrators needs the signatures of enough of the next ones too, and of
 each new one, which proves that their keys exist. A key file in --add-administrator signs

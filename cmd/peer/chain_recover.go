@@ -22,7 +22,7 @@ type chainRecovery struct {
 	add       []string          // IDs of new orderers
 	destroyed []string          // IDs of orderers that can never return
 	removed   []string          // IDs of orderers whose keys others have
-	trust     string            // block with which the chain goes on, if the nodes have different ones
+	trust     string            // block with which the chain continues, if the nodes have different ones
 	ignored   []string          // IDs of members whose reports do not count
 	network   networkDefinition // the administrators of a network that had none
 	ordering  string            // see change.Ordering
@@ -37,7 +37,7 @@ type chainRecovery struct {
 func chainRecoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Replace orderers that are lost for good, if too few are left",
+		Short: "Replace orderers after their quorum is lost, or end a halt",
 		Long: `Replace lost orderers when too few are left to order blocks, so that peer chain propose cannot
 do it. The administrators seal a block that names the next orderers: those that still answer,
 and those of --add-orderer. Nothing that a running member has committed is lost.
@@ -59,10 +59,10 @@ can be repeated.
 Orderers that do not answer may only be cut off. If they could still order blocks by themselves,
 name them with --destroyed, and only if they can never return: what only they have is lost.
 
-The command also ends a halt. A network halts when an orderer has signed two blocks at one height,
-as after the theft of its key. Name that orderer with --remove-orderer. If the nodes have different
-blocks, --trust says which one is right; peers with the other one then name it, and follow when
-their operators agree. In a network without administrators, the orderer's own key signs, and the
+The command also ends a halt. A network halts when an orderer has equivocated, that is, signed
+two blocks at one height, as after the theft of its key. Name that orderer with --remove-orderer.
+If the nodes have different blocks, --trust selects the right one; peers with the other one then
+name it, and follow when their operators agree. In a network without administrators, the orderer's own key signs, and the
 network gets an administrator.`,
 		Example: `  peer chain recover --api alice:9700,bob:9700,carol:9700 --add-orderer 12D3KooW…
   peer chain recover --api alice:9700,bob:9700,carol:9700 --add-orderer 12D3KooW… --key alice-administrator.key
@@ -79,7 +79,7 @@ network gets an administrator.`,
 	cmd.Flags().Var(cli.List(&c.add), "add-orderer", "peer IDs of new orderers, which must be running")
 	cmd.Flags().Var(cli.List(&c.destroyed), "destroyed", "peer IDs of lost orderers that can never return")
 	cmd.Flags().Var(cli.List(&c.removed), "remove-orderer", "after a halt: peer IDs of orderers whose keys others may have")
-	cmd.Flags().StringVar(&c.trust, "trust", "", "after a halt: HEIGHT:ID of the block with which the chain goes on, if the nodes have different ones")
+	cmd.Flags().StringVar(&c.trust, "trust", "", "after a halt: HEIGHT:ID of the block with which the chain continues, if the nodes have different ones")
 	cmd.Flags().Var(publicKeys(&c.network.administrators), "administrator", "in a network without administrators: its first ones, as IDs, key files, or files with IDs; none: create a key")
 	cmd.Flags().Var(cli.List(&c.ignored), "ignore", "peer IDs of faulty members, whose heights, rules and logs do not count")
 	cmd.Flags().Var(cli.Path(&c.file), "file", "file with the state of the recovery; none: recovery-ID.json, where ID names the lost set of orderers")

@@ -115,7 +115,7 @@ func chainSubmitCommand() *cobra.Command {
 		Long: `Submit a change that enough administrators have signed, wait until a block has it, and show
 the height from which the new rules apply. If there are several files, they must be copies
 of one change, and the signatures of all count. It does no harm to submit a change twice.
-A switch to BFT is refused while members are away or have older software, as by propose.`,
+A switch to BFT is refused while members are down or have older software, as by propose.`,
 		Example: `  peer chain submit change-1.pem
   peer chain submit change-1.pem from-bob.pem from-carol.pem`,
 		Args: cobra.MinimumNArgs(1),

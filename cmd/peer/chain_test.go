@@ -90,7 +90,7 @@ func TestOneAdministrator(t *testing.T) {
 	propose("--add-administrator", second).Want(t, cli.ExitOK)
 	propose("--add-administrator", thirdID, "--remove-administrator", secondID, "--key", second, "--confirm-administrators").Want(t, cli.ExitOK)
 
-	if r = peer(t, "ledger", "verify", "--api", n.api).Want(t, cli.ExitOK); !strings.Contains(r.Out, "all is well") {
+	if r = peer(t, "ledger", "verify", "--api", n.api).Want(t, cli.ExitOK); !strings.Contains(r.Out, "no damage found") {
 		t.Errorf("verifying the running node printed %s", r.Out)
 	}
 	n.stop(t)

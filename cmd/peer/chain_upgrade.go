@@ -25,7 +25,7 @@ func chainUpgradeCommand() *cobra.Command {
 		Use:   "upgrade --key HOME/identity.key",
 		Short: "Give an older network administrators, who can change its rules",
 		Long: `Upgrade a network whose genesis names no administrators: earlier releases have made such
-networks, and --fixed-rules makes them. The network goes on with the same blocks, peers and
+networks, and --fixed-rules makes them. The network continues with the same blocks, peers and
 genesis. From the next block on, the administrators can change its rules.
 
 The key of the orderer signs the upgrade. Unless --administrator names others, the command
@@ -33,8 +33,8 @@ creates the key of an administrator beside the orderer's home. An ID does not pr
 exists, and a wrong one could never be corrected: name key files, or confirm the IDs with
 --confirm-administrators.
 
-Peers with older software cannot read later blocks. They stay at their height, and go on when
-their software has been updated. So the command refuses while a member is away, or has older
+Peers with older software cannot read later blocks. They stay at their height, and continue when
+their software has been updated. So the command refuses while a member is down, or has older
 software, and names them. --force upgrades nevertheless.`,
 		Example: `  peer chain upgrade --key alice/identity.key
   peer chain upgrade --key alice/identity.key --administrator 12D3KooW…,12D3KooW…,12D3KooW… --confirm-administrators`,
@@ -44,7 +44,7 @@ software, and names them. --force upgrades nevertheless.`,
 	cmd.Flags().Var(cli.Paths(&u.keyPaths), "key", "key file of the orderer, identity.key in its home")
 	cmd.Flags().Var(publicKeys(&u.network.administrators), "administrator", "administrators, as IDs, key files, or files with IDs; none: create a key")
 	cmd.Flags().Var(cli.Count(&u.network.threshold, 0, block.MaxSigners), "administrator-threshold", "how many administrators must sign a change; 0: just over half of them")
-	cmd.Flags().BoolVar(&u.force, "force", false, "upgrade although members are away or have older software")
+	cmd.Flags().BoolVar(&u.force, "force", false, "upgrade although members are down or have older software")
 	u.addFlags(cmd)
 	cmd.RunE = u.run
 	return cmd

@@ -36,7 +36,7 @@ func TestUpgradeOfANetwork(t *testing.T) {
 	bobID := bob.id(t)
 	bob.stop(t)
 	alice.until(t, "bob has left", func(_ bool, status string) bool { return strings.Contains(status, `"neighbours":0`) })
-	peer(t, upgrade("--key", key)...).Want(t, cli.ExitRefused, bobID+" is away", "--force")
+	peer(t, upgrade("--key", key)...).Want(t, cli.ExitRefused, bobID+" is down", "--force")
 	bob.launch(t)
 	bob.neighbours(t, "1")
 

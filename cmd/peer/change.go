@@ -148,7 +148,7 @@ func (s *submitFlags) addFlags(cmd *cobra.Command) {
 
 // addForceFlag adds the flag --force of changes that older software cannot follow.
 func (s *submitFlags) addForceFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&s.force, "force", false, "switch to BFT, or introduce writers, although members are away, or members that do not order have older software")
+	cmd.Flags().BoolVar(&s.force, "force", false, "switch to BFT, or introduce writers, although members are down, or members that do not order have older software")
 }
 
 // orderingOf returns the choice of an ordering protocol, which may be empty.
@@ -158,7 +158,7 @@ func orderingOf(protocol string) change.Ordering {
 
 // switchFlag adds the flag --ordering of a change.
 func switchFlag(cmd *cobra.Command, protocol *string) {
-	cmd.Flags().Var(cli.Text(protocol, change.BFT, change.Raft), "ordering", "bft: switch the orderers to BFT, for good; raft: do not; none: switch if one orderer becomes several, and all members can follow")
+	cmd.Flags().Var(cli.Text(protocol, change.BFT, change.Raft), "ordering", "bft: switch the orderers to BFT, permanently; raft: do not; none: switch if one orderer becomes several, and all members can follow")
 }
 
 func confirmFlag(cmd *cobra.Command, confirmed *bool) {
@@ -195,7 +195,7 @@ func (s *submitFlags) commit(cmd *cobra.Command, client *api.Client, r *changeRe
 	if err := r.change.AwaitOrderers(cmd.Context(), client, r.current, cmd.ErrOrStderr()); err != nil {
 		return err
 	}
-	timeoutErr := cli.TimedOut(fmt.Errorf("in no block after %s, as --timeout says; the change goes on waiting, and peer chain show lists it when it is committed", *s.timeout))
+	timeoutErr := cli.TimedOut(fmt.Errorf("in no block after %s (--timeout); the change remains pending, and peer chain show lists it when it is committed", *s.timeout))
 	ctx, cancel := context.WithTimeoutCause(cmd.Context(), *s.timeout, timeoutErr)
 	defer cancel()
 	printNote(cmd.ErrOrStderr(), r.current.Note)

@@ -109,7 +109,7 @@ The states of a member are: alive; suspect, if it is silent for longer than usua
 if a majority suspects it; left, if it has shut down; and tentative, if other peers have
 reported it and this node has not verified it yet. HEIGHT is the height of the member's
 ledger some seconds ago, and BASE is the lowest height in its ledger. The column CLOCK
-appears only if a neighbour's clock differs from this node's. STATE also tells which
+appears only if a neighbour's clock differs from this node's. STATE also shows which
 members are orderers. If there are several, the leader makes the blocks.
 
 NAME and TAGS are what a member claims about itself: see peer tag. Only the peer ID

@@ -56,7 +56,7 @@ func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
 	addLimits(flags, &d.limits)
 	flags.Var(publicKeys(&d.orderers), "orderer", "new network: peer IDs of its other orderers; none: this peer is the only orderer")
 	orderingFlag(flags, &d.protocol)
-	flags.Var(cli.Count(&d.ordererThreshold, 0, block.MaxSigners), "orderer-threshold", "new network: how many of several orderers must sign a block; 0: 2 of 3, 3 of 4, 4 of 5, 5 of 7; a number other than the quorum of bft implies --ordering raft")
+	flags.Var(cli.Count(&d.ordererThreshold, 0, block.MaxSigners), "orderer-threshold", "new network: the quorum, which is how many of several orderers must sign a block; 0: 2 of 3, 3 of 4, 4 of 5, 5 of 7; a number other than the quorum of bft implies --ordering raft")
 	flags.Var(publicKeys(&d.administrators), "administrator", "new network: administrators, who can change its rules later, as IDs, key files, or files with IDs; none: create a key")
 	flags.Var(cli.Count(&d.threshold, 0, block.MaxSigners), "administrator-threshold", "new network: how many administrators must sign a change; 0: just over half of them")
 	flags.BoolVar(&d.fixedRules, "fixed-rules", false, "new network: no administrators; its rules cannot change before peer chain upgrade")
@@ -64,7 +64,7 @@ func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
 
 // orderingFlag adds the flag --ordering of a new network.
 func orderingFlag(flags *pflag.FlagSet, protocol *string) {
-	flags.Var(cli.Text(protocol, change.BFT, change.Raft), "ordering", "new network: protocol of several orderers: bft, which tolerates orderers that lie, or raft, which older releases know; none: bft")
+	flags.Var(cli.Text(protocol, change.BFT, change.Raft), "ordering", "new network: protocol of several orderers: bft, which tolerates Byzantine orderers, or raft, which older releases know; none: bft")
 }
 
 // newNetworkFlags are the flags that define a new network.

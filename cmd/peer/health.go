@@ -22,8 +22,8 @@ func healthCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health [--ready]",
 		Short: "Check that a node answers, or that it is ready",
-		Long: `Check that a node answers. With --ready the node also has to do its work, and the command
-says why it does not. These are the checks of /healthz and /readyz, for a container without
+		Long: `Check that a node answers. With --ready the node must also be ready, and the command
+reports why it is not. These are the checks of /healthz and /readyz, for a container without
 an HTTP client. The exit code is 0 if the check passes, and otherwise 1, as Docker expects.`,
 		Example: `  peer health
   peer health --ready --api 127.0.0.1:9710`,

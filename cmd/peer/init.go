@@ -56,7 +56,7 @@ refuse such a genesis.
 
 With --orderer the network has several orderers: this peer and the named ones, which agree
 on each block by a Byzantine fault tolerant protocol (BFT). Four are recommended: one of them
-may then be down, be restored from an old copy, or lie. The others first create their
+may then be down, be restored from an old copy, or be malicious. The others first create their
 identities too. With --ordering raft they use Raft, as in older releases.
 
 Administrators can change the rules of a running network, such as the admitted peers and

@@ -56,7 +56,7 @@ func TestLargeKilledWhileJoining(t *testing.T) {
 				break
 			}
 		}
-		printed(t, peer(t, "ledger", "verify", "--home", bob.home), fmt.Sprint(blocks, "\n"), "all is well")
+		printed(t, peer(t, "ledger", "verify", "--home", bob.home), fmt.Sprint(blocks, "\n"), "no damage found")
 		if t.Failed() {
 			return
 		}

@@ -120,7 +120,7 @@ func verifiedTable(w io.Writer, r verifyResult) {
 		}
 		fmt.Fprintf(w, "%s\t%s\n", c.What, c.Found)
 	}
-	verdict := "all is well"
+	verdict := "no damage found"
 	if !r.OK && r.Height == 0 {
 		verdict = "fault: " + r.Fault
 	} else if !r.OK {

@@ -25,7 +25,7 @@ not run. The path of a directory stands for all such files in it. The home has t
 peer init --genesis makes one.
 
 The blocks pass the same checks as blocks from other peers. Blocks that the ledger already
-has are left out, so that the command can be repeated, and goes on after an interruption.
+has are left out, so that the command can be repeated, and resumes after an interruption.
 If the ledger lacks the chain's first blocks, the files can also add blocks at its beginning.
 
 With --skip-earlier an empty ledger begins with the first given file, and lacks the blocks

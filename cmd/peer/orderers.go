@@ -51,9 +51,9 @@ func ordererState(o *apipb.Orderer, leader string) string {
 	case !o.Reachable && o.State == "left":
 		return "stopped"
 	case !o.Reachable && silent > 0:
-		return fmt.Sprintf("away %v", silent)
+		return fmt.Sprintf("down %v", silent)
 	case !o.Reachable:
-		return "away"
+		return "down"
 	case o.Behind > 0:
 		return fmt.Sprintf("%d behind", o.Behind)
 	}

@@ -109,7 +109,7 @@ func proofVerifyCommand() *cobra.Command {
 		Short: "Verify the proof of a transaction, or of an equivocation, without a node",
 		Long: `Verify a file that peer tx prove has written, and show who has sent the transaction, and
 which block it is in. The command needs the network's genesis.json, and no connection. It
-also says what the proof leaves open. With - it reads the standard input.
+also lists what the proof does not show. With - it reads the standard input.
 
 FILE may also have the hexadecimal proof that an orderer has voted for two blocks in one
 round, from an orderer's status or log.

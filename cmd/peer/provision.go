@@ -62,7 +62,7 @@ type provisioning struct {
 
 const provisionNetworkHelp = `Create a directory with the keys of numbered peers (peer-0.key, peer-1.key, …) and the genesis
 of their network (genesis.json). The first peers are its orderers. Several orderers use BFT,
-unless --ordering says raft. The directory can become a Secret of Kubernetes, or a volume,
+unless you give --ordering raft. The directory can become a Secret of Kubernetes, or a volume,
 from which peer provision home makes each peer's home.
 
 The command can be repeated. It keeps the keys and the genesis that DIR has, and with a
@@ -116,7 +116,7 @@ func provisionNetworkCommand() *cobra.Command {
 func (p *provisioning) check(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("genesis") {
 		if p.orderers > 0 || p.permissioned {
-			return cli.Usagef("--orderers or --permissioned with --genesis %s: the genesis says who orders and who may connect, so leave them out", p.network.path)
+			return cli.Usagef("--orderers or --permissioned with --genesis %s: the genesis defines who orders and who may connect, so leave them out", p.network.path)
 		}
 		return p.network.check(cmd)
 	}

@@ -77,7 +77,7 @@ func (r *recoveryResult) table(w io.Writer) {
 	}
 	if !r.run.State.HasBlocks() && len(stopping) > 0 {
 		printKeys(w, "will stop", stopping)
-		fmt.Fprintf(w, "\tuntil the recovery is complete: they cannot go on without it\n")
+		fmt.Fprintf(w, "\tuntil the recovery is complete: they cannot continue without it\n")
 	}
 	printKeys(w, "signed by", r.Signers)
 	r.printNext(w)

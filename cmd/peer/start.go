@@ -33,7 +33,7 @@ import (
 	"grapevine/ordering"
 )
 
-const startHelp = `Run a node. SIGTERM or SIGINT shuts the node down cleanly; a second signal ends it at
+const startHelp = `Run a node. SIGTERM or SIGINT shuts the node down cleanly; a second signal stops it at
 once. The node logs to standard error. On SIGHUP it reloads config.toml, and logs which
 of the changed settings need a restart. If the node's terminal was closed, it stops.
 

@@ -207,7 +207,7 @@ func TestOneNode(t *testing.T) {
 		t.Errorf("members printed %s", r.Out)
 	}
 	checkTagCommands(t, api)
-	if r = peer(t, api("ledger", "verify")...).Want(t, cli.ExitOK); !strings.Contains(r.Out, "all is well") {
+	if r = peer(t, api("ledger", "verify")...).Want(t, cli.ExitOK); !strings.Contains(r.Out, "no damage found") {
 		t.Errorf("verifying a running node printed %s", r.Out)
 	}
 	peer(t, "ledger", "verify", "--home", n.home).Want(t, cli.ExitRefused, "--api")
@@ -282,7 +282,7 @@ func TestOrderersLock(t *testing.T) {
 		return !ready && strings.Contains(status, lock) && strings.Contains(status, "--new-chain")
 	})
 	peer(t, "tx", "submit", "for later", "--wait", "--timeout", "100ms", "--api", n.api, "--key", filepath.Join(n.home, "client.key")).
-		Want(t, cli.ExitTimeout, "in no block after 100ms, as --timeout says; peer tx get")
+		Want(t, cli.ExitTimeout, "in no block after 100ms (--timeout); peer tx get")
 	n.stop(t)
 
 	peer(t, "start", "--home", n.home, "--new-chain").Want(t, cli.ExitRefused, "1 blocks", "--reset-lock")

@@ -51,7 +51,7 @@ func TestTablesFit(t *testing.T) {
 	}}
 	statusTable(&out, several)
 	for _, want := range []string{
-		"\norderers\t3 of 4 must sign a block; term 123456\n", peerID + "  leader\n", peerID[1:] + "  away 100h0m0s\n", peerID[1:] + "  stopped\n", peerID[1:] + "  123456789 behind\n",
+		"\norderers\t3 of 4 must sign a block; term 123456\n", peerID + "  leader\n", peerID[1:] + "  down 100h0m0s\n", peerID[1:] + "  stopped\n", peerID[1:] + "  123456789 behind\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("of several orderers the status does not say %q:\n%s", want, &out)
@@ -65,7 +65,7 @@ func TestTablesFit(t *testing.T) {
 	if strings.Count(out.String(), "\norderer\t12D3KooW") != 2 || strings.Contains(out.String(), "producer") {
 		t.Errorf("status and block do not both name the orderer by its peer ID:\n%s", &out)
 	}
-	if !strings.Contains(out.String(), "2000 shards from 99 peers, 1023.0 KiB in vain") {
+	if !strings.Contains(out.String(), "2000 shards from 99 peers, 1023.0 KiB redundant") {
 		t.Error("of a block it does not say what shards came")
 	}
 	for line := range strings.Lines(out.String()) {

@@ -33,7 +33,7 @@ func testnetCommand() *cobra.Command {
 		labCommand("run", "run", "--world", "processes"))
 	cmd.Long = `Run networks of peer processes on the loopback interface. The peers are numbered from 0,
 and peer 0 is the orderer, unless up --orderers makes more of the first peers orderers. The
-peers continue to run when the command ends. Their state is in the directory --dir, so any
+peers continue to run when the command exits. Their state is in the directory --dir, so any
 shell can control them.`
 	return cmd
 }
@@ -105,7 +105,7 @@ func testnetUp() *cobra.Command {
 		Use:   "up",
 		Short: "Create and start a testnet, or start an existing one",
 		Long: `Create a testnet in the directory --dir and start it, or start the testnet that the
-directory already has. The command ends when every peer is ready and connected to every
+directory already has. The command exits when every peer is ready and connected to every
 other peer. If a peer fails, the command prints the end of the peer's log, and stops all
 peers. Settings given as flags are written into the config.toml of every peer of a new
 testnet.`,

@@ -29,7 +29,7 @@ func testnetSubmit() *cobra.Command {
 of a transaction. Each transaction goes to a random peer, or to another one if that peer
 is down. Empty lines are skipped. With --raw-lines the lines may have any bytes.
 
-The command ends when peers have accepted or refused all lines; with --wait, when every
+The command exits when peers have accepted or refused all lines; with --wait, when every
 running peer also has the accepted lines in its ledger. It then names the peers that are
 down. If lines are refused, or expire before a block has them, the command prints their
 numbers, and the exit code is 5. With --rejects it writes these lines to a file, from

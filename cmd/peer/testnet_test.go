@@ -335,7 +335,7 @@ func TestUpThatFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	n.do(t, "up").Want(t, cli.ExitFailed, "peer 1 ended before it was ready", filepath.Join("peer-1", "peer.log"), "address already in use")
+	n.do(t, "up").Want(t, cli.ExitFailed, "peer 1 exited before it was ready", filepath.Join("peer-1", "peer.log"), "address already in use")
 	clitest.CheckExited(t, n.pids(t))
 	if r := n.do(t, "status", "-o", "json").Want(t, cli.ExitOK); strings.Count(r.Out, `"state":"down"`) != 3 {
 		t.Errorf("after an up that failed, status printed %s", r.Out)

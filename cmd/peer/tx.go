@@ -55,7 +55,7 @@ after the network's max_lifetime, less a tenth or at most 2,000 blocks.
 With several addresses in --api, the command sends the same bytes to the next node if one
 fails, is busy or does not get them committed.
 
-If the node's pool is full, the command waits and retries. It ends when the node has
+If the node's pool is full, the command waits and retries. It exits when the node has
 accepted or refused every transaction; with --wait, when every transaction is in a block.
 It lists refused and expired transactions with their line numbers, and the exit code is
 then 5. With --rejects it writes these lines to a file, from which they can be submitted
@@ -303,7 +303,7 @@ func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line int) {
 
 // await waits until every transaction that was not refused is in a block, or has expired.
 func (s submission) await(ctx context.Context, peers *failover.Peers, res *submitResult) error {
-	timeoutErr := cli.TimedOut(fmt.Errorf("in no block after %s, as --timeout says; peer tx get shows its current status", *s.timeout))
+	timeoutErr := cli.TimedOut(fmt.Errorf("in no block after %s (--timeout); peer tx get shows its current status", *s.timeout))
 	ctx, cancel := context.WithTimeoutCause(ctx, *s.timeout, timeoutErr)
 	defer cancel()
 	bar := cli.NewProgress("waiting for blocks")

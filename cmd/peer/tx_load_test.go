@@ -36,6 +36,6 @@ func TestLoadCheckAndReportOfAnyPeer(t *testing.T) {
 	if txs != 20 {
 		t.Errorf("the report has %d transactions, want 20", txs)
 	}
-	peer(t, "block", "report", log, text).Want(t, cli.ExitOK, text+" tells of no block", "log_format")
+	peer(t, "block", "report", log, text).Want(t, cli.ExitOK, text+" mentions no block", "log_format")
 	peer(t, "block", "report", filepath.Join(dir, "none")).Want(t, cli.ExitNotFound, "none")
 }

@@ -11,7 +11,7 @@ import (
 	"grapevine/internal/errkind"
 )
 
-// laggard is a member that has older software, or may have since it is away.
+// laggard is a member that has older software, or may have since it is down.
 type laggard struct {
 	peerID string
 	isAway bool
@@ -47,7 +47,7 @@ func findLaggards(ctx context.Context, n Node, current Current, protocol uint32)
 		}
 		switch {
 		case !m.Self && !m.Neighbour && m.State != "alive":
-			late = append(late, laggard{m.PeerId, true, fmt.Sprintf("is away (%s)", m.State)})
+			late = append(late, laggard{m.PeerId, true, fmt.Sprintf("is down (%s)", m.State)})
 		case isOld:
 			late = append(late, laggard{m.PeerId, false, "has the software " + m.Software})
 		}
@@ -55,7 +55,7 @@ func findLaggards(ctx context.Context, n Node, current Current, protocol uint32)
 	if current.Permissioned {
 		for _, key := range current.Keys() {
 			if id := genesis.PeerID(key); !seen[id] {
-				late = append(late, laggard{id, true, "is away"})
+				late = append(late, laggard{id, true, "is down"})
 			}
 		}
 	}

@@ -61,7 +61,7 @@ func TestProtocolAfterAChange(t *testing.T) {
 		"with the quorum":         {rules: solo, steps: threshold(3), isBFT: true, threshold: 3},
 		"with another threshold":  {rules: solo, steps: threshold(4), threshold: 4, note: "implies --ordering raft"},
 		"with an old member":      {rules: solo, steps: adding(2, 3, 4), node: mixedNode{old: 7}, threshold: 3, note: id(7) + " has the software old"},
-		"with a dead member":      {rules: solo, steps: adding(2, 3, 4), node: mixedNode{dead: 7}, threshold: 3, note: id(7) + " is away"},
+		"with a dead member":      {rules: solo, steps: adding(2, 3, 4), node: mixedNode{dead: 7}, threshold: 3, note: id(7) + " is down"},
 		"that the change removes": {rules: solo, steps: append(adding(2, 3, 4), step(chain.Exclude, 7)), node: mixedNode{dead: 7}, isBFT: true, threshold: 3},
 		"one is replaced":         {rules: solo, steps: append(adding(2), step(chain.RemoveOrderer, 1)), threshold: 1},
 		"one switches":            {rules: solo, protocol: BFT, isBFT: true, threshold: 1},
@@ -101,7 +101,7 @@ func TestSwitchNamesOldMembers(t *testing.T) {
 	}{
 		{mixedNode{}, "", true},
 		{mixedNode{old: 7}, id(7) + " has the software old", true},
-		{mixedNode{dead: 2}, id(2) + " is away", true},
+		{mixedNode{dead: 2}, id(2) + " is down", true},
 		{mixedNode{old: 2}, id(2) + " has the software old", false},
 		{mixedNode{old: 5}, id(5) + " has the software old", false},
 	} {

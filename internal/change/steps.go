@@ -158,7 +158,7 @@ func (c *File) Notes(r *chain.Rules) (notes []string) {
 		notes = append(notes, "the network cannot return to Raft, and peers with older software stay at this block until they are updated")
 	}
 	if n := len(next.Orderers); next.BFT && n > 1 && n < 4 && has(steps, ordererActions...) {
-		notes = append(notes, "fewer than 4 orderers tolerate no orderer that lies, or is restored from an old copy")
+		notes = append(notes, "fewer than 4 orderers tolerate no orderer that is malicious, or is restored from an old copy")
 	}
 	if has(steps, ordererActions...) {
 		down := "none"

@@ -36,5 +36,5 @@ func CheckUpgrade(ctx context.Context, n Node, current Current, protocol uint32)
 	if err != nil || len(late) == 0 {
 		return err
 	}
-	return errkind.Refusedf("these members could not follow the upgrade: %s. Start and update them first; or use --force, and they go on when they have been updated", late)
+	return errkind.Refusedf("these members could not follow the upgrade: %s. Start and update them first; or use --force, and they continue when they have been updated", late)
 }

@@ -294,5 +294,5 @@ func printable(text []byte) string {
 
 // ShardsText describes the shards of a block: their number, the number of their senders, and the redundant bytes.
 func ShardsText(shards, senders, redundantBytes int) string {
-	return fmt.Sprintf("%s from %s, %s in vain", report.Count(shards, "shard"), report.Count(senders, "peer"), report.Size(redundantBytes))
+	return fmt.Sprintf("%s from %s, %s redundant", report.Count(shards, "shard"), report.Count(senders, "peer"), report.Size(redundantBytes))
 }

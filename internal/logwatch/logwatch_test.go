@@ -30,7 +30,7 @@ func TestWatchedLinesFit(t *testing.T) {
 			if n := utf8.RuneCountInString(line); n > width {
 				t.Errorf("%d characters in %d: %s", n, width, line)
 			}
-			if says := strings.Contains(line, "2000 shards from 99 peers, 1023.0 KiB in vain"); says != (width == fullWidthWithShards) {
+			if says := strings.Contains(line, "2000 shards from 99 peers, 1023.0 KiB redundant"); says != (width == fullWidthWithShards) {
 				t.Errorf("in %d characters it says of shards: %s", width, line)
 			}
 		}

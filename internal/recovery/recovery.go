@@ -189,13 +189,13 @@ func (c *coordinator) open(ctx context.Context) error {
 	case r.HasBlocks() && !c.keepsTrusted(ctx, r):
 		return errkind.Refusedf("%s continues the chain after block %s, and no node confirms that this branch has the block of --trust: agree with the other administrators on one branch; the file's block may be sealed already, and a second one would split the network", c.File, r.blocks[0].Parent.Short())
 	case c.namesOtherProtocol(c.current.BFT || r.Change.SwitchesToBFT()):
-		return errkind.Refusedf("%s has a change with another protocol than --ordering %s: go on without this flag", c.File, c.Ordering.Protocol)
+		return errkind.Refusedf("%s has a change with another protocol than --ordering %s: continue without this flag", c.File, c.Ordering.Protocol)
 	case c.contradicts(r):
 		remedy := "or begin again with another --file"
 		if r.HasBlocks() {
 			remedy = "its block may be sealed already, and a second one would split the network"
 		}
-		return errkind.Refusedf("%s has another change already: go on without --add-orderer, --remove-orderer and --destroyed; %s", c.File, remedy)
+		return errkind.Refusedf("%s has another change already: continue without --add-orderer, --remove-orderer and --destroyed; %s", c.File, remedy)
 	}
 	c.state, c.isResumed = r, true
 	return r.check(c.current.Rules)
@@ -328,7 +328,7 @@ func (c *coordinator) checkNeeded(answering map[block.PublicKey]*member) error {
 		case slices.Contains(c.Destroyed, m.key):
 			return errkind.Refusedf("--destroyed %s: this orderer answers at %s", m.status.PeerId, m.Addr())
 		case len(c.Removed) > 0 && m.status.Halted == "":
-			return errkind.Refusedf("the node at %s has not halted, and goes on with the present orderers: replace them with peer chain propose --remove-orderer", m.Addr())
+			return errkind.Refusedf("the node at %s has not halted, and continues with the present orderers: replace them with peer chain propose --remove-orderer", m.Addr())
 		}
 	}
 	if len(answering) < c.current.Threshold {
@@ -354,5 +354,5 @@ func (c *coordinator) checkLost(ctx context.Context, answering map[block.PublicK
 	if !c.current.CanSeal(len(answering)) || len(undeclared) == 0 {
 		return nil
 	}
-	return errkind.Refusedf("none of the addresses in --api is that of these orderers, and they could go on ordering blocks without the others: %s. If they run, add the addresses of their APIs. If they are only off or cut off, bring them back. If they can never return, declare that with --destroyed %s: blocks that only they have are lost", strings.Join(undeclared, ", "), strings.Join(undeclared, ","))
+	return errkind.Refusedf("none of the addresses in --api is that of these orderers, and they could continue ordering blocks without the others: %s. If they run, add the addresses of their APIs. If they are only off or cut off, bring them back. If they can never return, declare that with --destroyed %s: blocks that only they have are lost", strings.Join(undeclared, ", "), strings.Join(undeclared, ","))
 }

@@ -50,7 +50,7 @@ func TestOrderersThatMayRun(t *testing.T) {
 		n.members = append(slices.Clone(all), &fakeMember{n: n, index: 1, state: all[0].state, chain: all[0].chain})
 		n.refuses(Options{}, "3 of 4 orderers answer", "peer chain propose")
 		n.members = all[1:]
-		n.refuses(Options{}, "could go on ordering blocks", "--destroyed")
+		n.refuses(Options{}, "could continue ordering blocks", "--destroyed")
 		if all[1].frozen {
 			t.Error("an orderer is frozen")
 		}

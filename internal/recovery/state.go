@@ -196,7 +196,7 @@ func (r *State) seal(key change.Key) error {
 	if errors.Is(err, fs.ErrExist) {
 		var known []byte
 		if known, err = os.ReadFile(path); err == nil && string(bytes.TrimSpace(known)) != id.String() {
-			err = errkind.Refusedf("this key has sealed another recovery of the same orderers, which ends with block %.8s: go on with the file of that recovery. Two of them would split the network. Only if nobody has the seal of the other one, delete %s", known, path)
+			err = errkind.Refusedf("this key has sealed another recovery of the same orderers, which ends with block %.8s: continue with the file of that recovery. Two of them would split the network. Only if nobody has the seal of the other one, delete %s", known, path)
 		}
 	}
 	if err != nil {

@@ -1,11 +1,11 @@
 // Package adversary tests honest peers against hostile ones. A case is one kind of misbehaviour.
-// Its hostile peers have their own keys and speak the real protocol to a testnet of real
+// Its malicious peers have their own keys and speak the real protocol to a testnet of real
 // processes. Meanwhile the package submits transactions and measures how long they take to reach
 // every ledger.
 //
-//	cases.go    the cases, and hostile peers that are p2p hosts without a node
-//	rawpeer.go  hostile peers that speak libp2p directly, for messages that no p2p host sends
-//	process.go  the process in which a crowd of hostile peers runs
+//	cases.go    the cases, and malicious peers that are p2p hosts without a node
+//	rawpeer.go  malicious peers that speak libp2p directly, for messages that no p2p host sends
+//	process.go  the process in which a crowd of malicious peers runs
 //	leader.go   cases in which the leader of four orderers is faulty
 //	run.go      plays the cases, the calm one first, and returns a row with figures and breaches
 //	            for each
@@ -38,22 +38,22 @@ import (
 type Case struct {
 	Name string
 	What string // description
-	// Peers is the number of hostile peers.
+	// Peers is the number of malicious peers.
 	Peers int
-	// Caught says that honest peers must drop all hostile peers before the case ends.
+	// Caught says that honest peers must drop all malicious peers before the case ends.
 	Caught bool
 
-	leader     leaderfaults.Kind // the leader's fault, instead of hostile peers; empty: none
+	leader     leaderfaults.Kind // the leader's fault, instead of malicious peers; empty: none
 	chainBytes int               // how many bytes of transactions are committed before the case begins
 	// coldBlocks submits large transactions to the orderer alone, so that all blocks travel as shards. The same load first runs
-	// without the hostile peers, and takes the place of the calm case.
+	// without the malicious peers, and takes the place of the calm case.
 	coldBlocks bool
-	claimedTip uint64 // height that the hostile peers claim; zero: none
+	claimedTip uint64 // height that the malicious peers claim; zero: none
 	// run misbehaves until ctx ends. It may be nil.
 	run func(ctx context.Context, h *hostilePeer)
 	// receive handles a received message. It returns true if the lane must not be read any more. It may be nil.
 	receive func(h *hostilePeer, from wire.PeerID, lane wire.Lane, msg []byte) (stop bool)
-	// runRaw replaces run and receive if it is set. The hostile peers are then rawPeers.
+	// runRaw replaces run and receive if it is set. The malicious peers are then rawPeers.
 	runRaw func(ctx context.Context, s *rawPeer)
 }
 
@@ -69,7 +69,7 @@ type hostilePeer struct {
 	announced []*message.Announce // guarded by mu; the first announcements received, and the latest one
 }
 
-// join starts a case's hostile peers, which dial all honest peers. Stop ends them.
+// join starts a case's malicious peers, which dial all honest peers. Stop ends them.
 func join(ctx context.Context, c *Case, g *genesis.Genesis, peers []string) (ids []string, stop func() error, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all errgroup.Group
@@ -85,14 +85,14 @@ func join(ctx context.Context, c *Case, g *genesis.Genesis, peers []string) (ids
 			id, err = start(ctx, c, g, peers, &all)
 		}
 		if err != nil {
-			return nil, stop, fmt.Errorf("starting a hostile peer: %w", err)
+			return nil, stop, fmt.Errorf("starting a malicious peer: %w", err)
 		}
 		ids = append(ids, id)
 	}
 	return ids, stop, nil
 }
 
-// start starts a hostile peer that is a p2p host.
+// start starts a malicious peer that is a p2p host.
 func start(ctx context.Context, c *Case, g *genesis.Genesis, peers []string, all *errgroup.Group) (string, error) {
 	initial := chain.AtGenesis(g)
 	host, err := p2p.Listen(p2p.Config{
@@ -135,10 +135,10 @@ func (h *hostilePeer) send(to wire.PeerID, m message.Message) bool {
 	return h.host.Send(to, m.Lane(), message.Encode(m))
 }
 
-// Cases returns all cases. The first one is the calm case, without hostile peers.
+// Cases returns all cases. The first one is the calm case, without malicious peers.
 func Cases() []Case {
 	return []Case{
-		{Name: "calm", What: "no hostile peers"},
+		{Name: "calm", What: "no malicious peers"},
 		{Name: "idle", What: "40 identities connect and do nothing", Peers: 40},
 		{Name: "claims", What: "4 claim a height of 2^40, and have no blocks", Peers: 4, claimedTip: 1 << 40, run: repeatedly(claimHeight, time.Second)},
 		{Name: "boasters", What: "8 announce every block as complete, and answer no requests", Peers: 8, receive: announceAll},
@@ -167,7 +167,7 @@ func Cases() []Case {
 	}
 }
 
-// pause is how long a hostile peer waits after all of its messages were dropped.
+// pause is how long a malicious peer waits after all of its messages were dropped.
 const pause = time.Millisecond
 
 // repeatedly returns a function that sends a new message to every neighbour, and repeats that at an interval. It

@@ -13,17 +13,17 @@ import (
 	"grapevine/genesis"
 )
 
-// A crowd of hostile peers keeps thousands of goroutines runnable. In the same process, the goroutines that submit transactions
+// A crowd of malicious peers keeps thousands of goroutines runnable. In the same process, the goroutines that submit transactions
 // and watch the ledgers would wait behind them for seconds, and that wait would count as the honest peers' latency.
 
-// crowdOrder tells a process which hostile peers to run.
+// crowdOrder tells a process which malicious peers to run.
 type crowdOrder struct {
 	Case    string
 	Genesis string   // path of the file
 	Peers   []string // multiaddrs of the honest peers
 }
 
-// RunCrowd is the program that Config.CrowdCommand starts. It reads a case from in, starts its hostile peers, and writes their IDs to
+// RunCrowd is the program that Config.CrowdCommand starts. It reads a case from in, starts its malicious peers, and writes their IDs to
 // out. It stops them at the end of in, so that they do not outlive the process that has started them.
 func RunCrowd(ctx context.Context, in io.Reader, out io.Writer) error {
 	var order crowdOrder
@@ -49,7 +49,7 @@ func RunCrowd(ctx context.Context, in io.Reader, out io.Writer) error {
 	return errors.Join(err, stop())
 }
 
-// joinAsProcess is like join, but the hostile peers run in a process of their own.
+// joinAsProcess is like join, but the malicious peers run in a process of their own.
 func joinAsProcess(ctx context.Context, command []string, order crowdOrder) (ids []string, stop func() error, err error) {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stderr = os.Stderr
@@ -59,14 +59,14 @@ func joinAsProcess(ctx context.Context, command []string, order crowdOrder) (ids
 		err = cmd.Start()
 	}
 	if err != nil {
-		return nil, func() error { return nil }, fmt.Errorf("starting the hostile peers: %w", err)
+		return nil, func() error { return nil }, fmt.Errorf("starting the malicious peers: %w", err)
 	}
 	stop = func() error { return errors.Join(in.Close(), cmd.Wait()) }
 	if err = json.NewEncoder(in).Encode(order); err == nil {
 		err = json.NewDecoder(out).Decode(&ids)
 	}
 	if err != nil {
-		return nil, stop, fmt.Errorf("starting the hostile peers: %w", err)
+		return nil, stop, fmt.Errorf("starting the malicious peers: %w", err)
 	}
 	return ids, stop, nil
 }

@@ -30,7 +30,7 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// rawPeer is a hostile peer that speaks libp2p directly. It can send messages that no p2p host sends.
+// rawPeer is a malicious peer that speaks libp2p directly. It can send messages that no p2p host sends.
 type rawPeer struct {
 	host     host.Host
 	key      sig.Key

@@ -27,7 +27,7 @@ type Config struct {
 	Rate     int           // transactions per second
 	// LeastP95 is the least upper bound on the p95. It applies if the bound from the calm case is lower.
 	LeastP95 time.Duration
-	// CrowdCommand is a program and its arguments that call RunCrowd. If it is empty, a crowd of hostile peers runs in this process,
+	// CrowdCommand is a program and its arguments that call RunCrowd. If it is empty, a crowd of malicious peers runs in this process,
 	// and distorts the measurement.
 	CrowdCommand []string
 }
@@ -43,11 +43,11 @@ type Row struct {
 	// honest peer's ledger, in milliseconds.
 	P50 float64 `json:"p50_ms"`
 	P95 float64 `json:"p95_ms"`
-	// Undisturbed is P95 without the hostile peers, if the case has a load of its own.
+	// Undisturbed is P95 without the malicious peers, if the case has a load of its own.
 	Undisturbed float64 `json:"undisturbed_p95_ms,omitempty"`
 	// Memory is the largest growth of an honest peer's memory during the case, in bytes.
 	Memory int `json:"memory"`
-	// Liars is the number of hostile peers that are neighbours of an honest peer at the end.
+	// Liars is the number of malicious peers that are neighbours of an honest peer at the end.
 	Liars    int      `json:"liars"`
 	Breaches []string `json:"breaches"` // a text for each broken bound
 }
@@ -55,7 +55,7 @@ type Row struct {
 // The bounds for every case.
 const (
 	mostMemory  = 100 << 20        // growth of an honest peer's memory, in bytes
-	crowd       = 100              // a case with so many hostile peers
+	crowd       = 100              // a case with so many malicious peers
 	crowdMemory = 50 << 20         // may add this to mostMemory
 	timesCalm   = 3                // p95, as a multiple of the calm case's p95
 	patience    = 30 * time.Second // how long the network may take to settle after the load
@@ -127,7 +127,7 @@ func (h *honestNetwork) play(ctx context.Context, c *Case) (Row, error) {
 	if c.coldBlocks {
 		latencies, _, err := h.submit(ctx, c, expiry)
 		if len(latencies) == 0 || err != nil {
-			return row, errors.Join(errors.New("the load fails without hostile peers"), err)
+			return row, errors.Join(errors.New("the load fails without malicious peers"), err)
 		}
 		calm = latencies[len(latencies)*95/100]
 		row.Undisturbed = millis(calm)
@@ -173,7 +173,7 @@ func (h *honestNetwork) genesisPath() string {
 	return filepath.Join(h.net.Peers[0].Home, "genesis.json")
 }
 
-// join starts a case's hostile peers. Stop ends them.
+// join starts a case's malicious peers. Stop ends them.
 func (h *honestNetwork) join(ctx context.Context, c *Case) (ids []string, stop func() error, err error) {
 	if c.Peers >= crowd && len(h.cfg.CrowdCommand) > 0 {
 		return joinAsProcess(ctx, h.cfg.CrowdCommand, crowdOrder{c.Name, h.genesisPath(), h.addrs})
@@ -181,7 +181,7 @@ func (h *honestNetwork) join(ctx context.Context, c *Case) (ids []string, stop f
 	return join(ctx, c, h.genesis, h.addrs)
 }
 
-// finish stops a case's hostile peers, and adds the state of the honest ones to its row.
+// finish stops a case's malicious peers, and adds the state of the honest ones to its row.
 func (h *honestNetwork) finish(ctx context.Context, c *Case, row Row, hostile []string, stop func() error) (Row, error) {
 	left, breaches, err := h.awaitNeighbours(ctx, c, hostile)
 	row.Liars, row.Breaches = left, append(row.Breaches, breaches...)
@@ -246,13 +246,13 @@ func (h *honestNetwork) memoryGrowth(ctx context.Context, before []int) (most in
 
 // awaitNeighbours waits until the honest peers are connected to each other, and have dropped the hostile
 // peers if the case requires that, or until patience ends. On a busy machine both take some time. It returns
-// the number of hostile peers that still have an honest neighbour, and the breaches.
+// the number of malicious peers that still have an honest neighbour, and the breaches.
 func (h *honestNetwork) awaitNeighbours(ctx context.Context, c *Case, liars []string) (int, []string, error) {
 	ended := time.After(patience)
 	for {
 		left, breaches := h.neighbours(ctx, liars)
 		if c.Caught && left > 0 {
-			breaches = append(breaches, fmt.Sprintf("%d of %d hostile peers are still neighbours", left, c.Peers))
+			breaches = append(breaches, fmt.Sprintf("%d of %d malicious peers are still neighbours", left, c.Peers))
 		}
 		if len(breaches) == 0 {
 			return left, nil, nil
@@ -267,7 +267,7 @@ func (h *honestNetwork) awaitNeighbours(ctx context.Context, c *Case, liars []st
 	}
 }
 
-// neighbours returns the number of hostile peers with an honest neighbour, and a breach for each honest
+// neighbours returns the number of malicious peers with an honest neighbour, and a breach for each honest
 // peer that does not answer or is not connected to all others.
 func (h *honestNetwork) neighbours(ctx context.Context, liars []string) (left int, breaches []string) {
 	found := map[string]bool{}

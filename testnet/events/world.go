@@ -85,10 +85,10 @@ func Run(ctx context.Context, plan *scenario.Plan, protocol string, progress fun
 // Check refuses a plan or protocol that this world cannot play.
 func Check(plan *scenario.Plan, protocol string) error {
 	if !slices.Contains(Protocols(), protocol) {
-		return fmt.Errorf("protocol %q: the event world plays %s", protocol, strings.Join(Protocols(), ", "))
+		return fmt.Errorf("protocol %q: the event world runs %s", protocol, strings.Join(Protocols(), ", "))
 	}
 	if i := slices.IndexFunc(plan.Faults, scenario.Fault.Hostile); i >= 0 && protocol != scenario.Grapevine {
-		return fmt.Errorf("fault[%d] (%s) with protocol %q: only %s's peers can be hostile: leave one of them out", i, plan.Faults[i].Kind, protocol, scenario.Grapevine)
+		return fmt.Errorf("fault[%d] (%s) with protocol %q: only %s's peers can be malicious: leave one of them out", i, plan.Faults[i].Kind, protocol, scenario.Grapevine)
 	}
 	if plan.Orderers > 1 && protocol != scenario.Grapevine {
 		return fmt.Errorf("orderers %d: protocol %q has one orderer: leave orderers out, or use protocol %s", plan.Orderers, protocol, scenario.Grapevine)

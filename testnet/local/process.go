@@ -227,7 +227,7 @@ func (s *Started) await(ctx context.Context, living int) error {
 		}
 		select {
 		case <-s.Ended:
-			return fmt.Errorf("%s ended before it was ready; the end of %s:\n%s", s.Peer.Name(), s.Peer.Log(), s.Tail())
+			return fmt.Errorf("%s exited before it was ready; the end of %s:\n%s", s.Peer.Name(), s.Peer.Log(), s.Tail())
 		case <-ctx.Done():
 			if errors.Is(context.Cause(ctx), context.Canceled) {
 				return fmt.Errorf("%s was not ready: %w", s.Peer.Name(), context.Cause(ctx)) // without the log: the cancellation has no cause in the peer

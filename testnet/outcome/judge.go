@@ -288,7 +288,7 @@ func (j *judge) bounds() {
 			j.breach("coverage by push%s is %v: want at least %v", scope, part.Coverage, want)
 		}
 	}
-	j.atMost("redundancy (bytes received per body byte)", r.Redundancy, Figure(c.Redundancy), "")
+	j.atMost("redundancy (copies)", r.Redundancy, Figure(c.Redundancy), "")
 	j.atMost("traffic received per peer and block", r.BytesPerPeer, Figure(c.Bytes), " bytes")
 }
 

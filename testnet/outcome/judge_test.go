@@ -219,7 +219,7 @@ func TestJudge(t *testing.T) {
 		{"coverage", func(p *scenario.Plan, _ *Outcome) { p.Checks.Coverage = 0.9 },
 			"coverage by push is 0.888889: want at least 0.9"},
 		{"redundancy", func(p *scenario.Plan, _ *Outcome) { p.Checks.Redundancy = 1.2 },
-			"redundancy (bytes received per body byte) is 1.333333: want at most 1.2"},
+			"redundancy (copies) is 1.333333: want at most 1.2"},
 		{"bytes", func(p *scenario.Plan, _ *Outcome) { p.Checks.Bytes = 999 },
 			"traffic received per peer and block is 1000 bytes: want at most 999 bytes"},
 		{"a bound on what is not known", func(p *scenario.Plan, o *Outcome) {

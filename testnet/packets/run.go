@@ -39,15 +39,15 @@ const maxPeers = 1000
 func Check(plan *scenario.Plan, protocol string) error {
 	switch {
 	case !slices.Contains(Protocols(), protocol):
-		return fmt.Errorf("protocol %q: the packet world plays %s", protocol, strings.Join(Protocols(), ", "))
+		return fmt.Errorf("protocol %q: the packet world runs %s", protocol, strings.Join(Protocols(), ", "))
 	case plan.Peers > maxPeers:
-		return fmt.Errorf("%d peers: the packet world plays %d at most: want fewer, or world = %q", plan.Peers, maxPeers, scenario.Events)
+		return fmt.Errorf("%d peers: the packet world runs %d at most: want fewer, or world = %q", plan.Peers, maxPeers, scenario.Events)
 	case plan.Membership == scenario.Static:
 		return fmt.Errorf("membership = %q: the packet world has complete nodes, which discover each other: want %q, or world = %q", plan.Membership, scenario.Auto, scenario.Events)
 	}
 	for i, f := range plan.Faults {
 		if f.Hostile() {
-			return fmt.Errorf("fault[%d] (%s): the packet world has no hostile peers: leave the fault out, or use world = %q", i, f.Kind, scenario.Events)
+			return fmt.Errorf("fault[%d] (%s): the packet world has no malicious peers: leave the fault out, or use world = %q", i, f.Kind, scenario.Events)
 		}
 	}
 	if plan.Orderers > 1 && protocol != grapevine {

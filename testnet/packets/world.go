@@ -217,7 +217,7 @@ func (w *world) ended(i int) error {
 		return fmt.Errorf("peer %d ended: %w", i, err)
 	}
 	if !proc.stopping {
-		return fmt.Errorf("peer %d ended by itself", i)
+		return fmt.Errorf("peer %d exited by itself", i)
 	}
 	if proc.restart {
 		return w.start(i)

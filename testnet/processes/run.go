@@ -6,7 +6,7 @@
 //	outcome.Outcome ◀──┤  schedule.Schedule)    │ logs: the blocks' arrivals
 //	                   └── finish ◀─────────────┘
 //
-// How this world plays a scenario:
+// How this world runs a scenario:
 //
 //   - When a planned block is due, one request submits its transactions to the orderer. The
 //     orderer's block_max_txs is the number of these transactions. The orderer cuts the block
@@ -155,7 +155,7 @@ func (w *world) start(peers []int) ([]*local.Started, error) {
 				if w.running[s.Peer.Index] != s {
 					return nil // the schedule killed the process
 				}
-				return fmt.Errorf("%s ended by itself; the end of %s:\n%s", s.Peer.Name(), s.Peer.Log(), s.Tail())
+				return fmt.Errorf("%s exited by itself; the end of %s:\n%s", s.Peer.Name(), s.Peer.Log(), s.Tail())
 			}
 		}()
 	}

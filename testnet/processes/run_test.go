@@ -269,7 +269,7 @@ func wantNoProcesses(t *testing.T, dir string) {
 func TestRunThatDoesNotStand(t *testing.T) {
 	cfg := script(t, "echo no such setting >&2; exit 2")
 	plan := planned(t, func(*scenario.Scenario) {})
-	if _, err := Run(t.Context(), cfg, plan, "grapevine", nil); err == nil || !strings.Contains(err.Error(), "ended before it was ready") || !strings.Contains(err.Error(), "no such setting") {
+	if _, err := Run(t.Context(), cfg, plan, "grapevine", nil); err == nil || !strings.Contains(err.Error(), "exited before it was ready") || !strings.Contains(err.Error(), "no such setting") {
 		t.Errorf("%v, want an error that shows what the peer said", err)
 	}
 	wantNoProcesses(t, cfg.Dir)

@@ -44,11 +44,11 @@ var columns = []Column[line]{
 	{Head: "duplicates", Cell: func(l line) string { return Figure(l.Duplicates).Times() }, Spare: 3},
 	{Head: "shards in", Cell: func(l line) string { return strconv.Itoa(l.ShardsIn) }, Spare: 6},
 	{Head: "from", Cell: func(l line) string { return Figure(l.ShardsFrom).Show("%.1f", 1) }, Spare: 6},
-	{Head: "in vain", Cell: func(l line) string { return Size(l.ShardsVain) }, Spare: 6},
+	{Head: "surplus", Cell: func(l line) string { return Size(l.ShardsVain) }, Spare: 6},
 }
 
 // shardColumns are the columns that a table omits when no peer received shards, as with small blocks.
-var shardColumns = []string{"shards", "shards in", "from", "in vain"}
+var shardColumns = []string{"shards", "shards in", "from", "surplus"}
 
 // WriteTable writes the report as a text table: a row for each block, the totals, and whether the
 // ledgers agree. It omits columns that exceed the width in characters, and lists them below the table. A

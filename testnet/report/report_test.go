@@ -321,7 +321,7 @@ func ExampleReport_WriteTable_shards() {
 		panic(err)
 	}
 	// Output:
-	// height        id   txs    bytes  peers       p50       p95       max  hops  push  shards  pull  catch-up  duplicates  shards in  from  in vain
+	// height        id   txs    bytes  peers       p50       p95       max  hops  push  shards  pull  catch-up  duplicates  shards in  from  surplus
 	//      1  aa000000  4000  1.0 MiB    3/3  130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0        0.00       1040   1.5  4.0 KiB
 	//  total   1 block  4000  1.0 MiB         130.0 ms  390.0 ms  390.0 ms     0     1       1     0         0        0.00       1040   1.5  4.0 KiB
 	// 3 peers, height 1: the ledgers agree

@@ -84,7 +84,7 @@ func (p *Plan) checkOrderers() error {
 		}
 	}
 	if left < threshold {
-		return fmt.Errorf("its faults leave %d of %d orderers for good, and %d must sign a block: want faults that end, or more orderers", max(0, left), p.Orderers, threshold)
+		return fmt.Errorf("its faults leave %d of %d orderers permanently, and %d must sign a block: want faults that end, or more orderers", max(0, left), p.Orderers, threshold)
 	}
 	return nil
 }

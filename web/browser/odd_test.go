@@ -126,7 +126,7 @@ func TestOddNodes(t *testing.T) {
 	}
 	p.await(t, newest(9))
 
-	t.Run("a peer that has not told when", func(t *testing.T) {
+	t.Run("a peer that has not reported when", func(t *testing.T) {
 		p.await(t, `document.querySelectorAll("#block-line .name").length === 2`)
 		var marked []string
 		p.run(t, `[...document.querySelectorAll("#block-line .name")].map(name => {
@@ -184,7 +184,7 @@ func TestOddNodes(t *testing.T) {
 		p.await(t, `document.querySelector("#round:not([hidden])")?.textContent.endsWith("round 2 of the next block. At block 7, silent replaced this as the leader: no proposal.")`)
 		p.await(t, `document.querySelector("#state .grave a[download]")?.href === "data:text/plain,01ab%0A" && document.querySelector("#state").textContent.includes("No further orderer may fail.")`)
 		n.become(func() { n.away, n.faulty = true, false })
-		p.await(t, figure("Leader", "–", "1 of 2 is away"))
+		p.await(t, figure("Leader", "–", "1 of 2 is down"))
 		p.await(t, roles("orderer; this peer, orderer"))
 		n.become(func() { n.several, n.away = false, false })
 	})
@@ -215,6 +215,6 @@ func TestOddNodes(t *testing.T) {
 		server.CloseClientConnections()
 		p.await(t, newest(1))
 		p.run(t, `performance.now = () => 7_200_000`, nil)
-		p.await(t, `document.getElementById("blocks-note").textContent.includes("1 peer does not tell")`)
+		p.await(t, `document.getElementById("blocks-note").textContent.includes("1 peer does not report")`)
 	})
 }

@@ -154,7 +154,7 @@ export class OneBlock {
 		const caption = byId("block-caption");
 		caption.replaceChildren(...WAYS.filter(w => ways.has(w)).map(w => make("span", { class: "legend" }, sample(w), `${w} ${count(ways.get(w))}`)));
 		if (this.#line && !this.#line.even) caption.append("Time runs ten times as fast from mark to mark. ");
-		if (this.#silent) caption.append(`${things(this.#silent, "other peer has", "other peers have")} it too, but did not say since when.`);
+		if (this.#silent) caption.append(`${things(this.#silent, "other peer has", "other peers have")} it too, but did not report since when.`);
 	}
 }
 
@@ -165,7 +165,7 @@ const buildArrival = a => make("tr", {},
 /** An arrival in words. */
 export function told(a, label) {
 	const name = label(a.peer), after = `after ${duration(a.ms)}`;
-	if (!a.via) return `${name} had it before others, and has not told when.`;
+	if (!a.via) return `${name} had it before others, and has not reported when.`;
 	if (a.via === "own") return `${name} made it, and had it ${after}.`;
 	const between = a.hop > 0 ? `, with ${things(a.hop, "peer")} before that` : "";
 	return `${name} had it by ${a.via}${a.from ? ` from ${label(a.from)}` : ""} ${after}${between}.`;

@@ -98,7 +98,7 @@ export class Blocks {
 		const { top } = this.#model, { telling, of } = this.#model.reach({ height: top });
 		this.#begun ??= now;
 		if (this.#settled === Infinity && this.#model.block(top)?.time > this.#begun) this.#settled = performance.now() + SETTLED;
-		return telling < of && performance.now() > this.#settled ? `${things(of - telling, "peer does", "peers do")} not tell when a block comes` : "";
+		return telling < of && performance.now() > this.#settled ? `${things(of - telling, "peer does", "peers do")} not report when a block arrives` : "";
 	}
 
 	#update(row, height, now) {

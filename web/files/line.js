@@ -74,7 +74,7 @@ export function timeLine(block, width, room, label) {
 	}
 	if (named) rows.forEach((row, i) => svg.append(
 		make("svg:text", { x: 0, y: y(i) + 4, class: row.arrival.via ? "name" : "name soft" }, labels[i]),
-		make("svg:text", { x: x(row) + 9, y: y(i) + 4, class: "soft" }, row.arrival.via ? duration(row.arrival.ms) : "has not told when")));
+		make("svg:text", { x: x(row) + 9, y: y(i) + 4, class: "soft" }, row.arrival.via ? duration(row.arrival.ms) : "has not reported when")));
 	const over = svg.appendChild(make("svg:path", { class: "marked" }));
 	return {
 		svg, even,

@@ -233,7 +233,7 @@ export class Live {
 	/** What keeps the page from showing how things are now; "" if nothing does. */
 	trouble() {
 		if (this.since !== null && this.#locked) return "This peer shows its state only with a token.";
-		if (this.since === null) return this.refused && `This peer does not tell how blocks come: ${this.refused}. The page goes on asking.`;
-		return `This peer has not answered since ${clock(this.since)}. What is shown is of then. The page goes on asking.` + (this.why ? ` It said: ${this.why}` : "");
+		if (this.since === null) return this.refused && `This peer does not report how blocks arrive: ${this.refused}. The page keeps retrying.`;
+		return `This peer has not answered since ${clock(this.since)}. The data shown is from that time. The page keeps retrying.` + (this.why ? ` Its last answer: ${this.why}` : "");
 	}
 }

@@ -54,7 +54,7 @@ export class Network {
 			figure("Half the peers reached in", f.spread.total ? duration(f.spread.p50) : NONE, "", f.spread.total
 				? `95 % in ${duration(f.spread.p95)}, all in ${duration(f.spread.slowest)}` : "none in the last 5 minutes", true),
 		];
-		const peers = figure("Peers", count(live.length), "live", gone ? `${count(gone)} away` : "none away");
+		const peers = figure("Peers", count(live.length), "live", gone ? `${count(gone)} down` : "none down");
 		if (this.#source.recorded) return [...chain, peers];
 		const pools = network?.seen ? `${count(network.seen.pool_txs)} in all pools` : bytes(status.pool_bytes);
 		return [
@@ -71,9 +71,9 @@ function ordererFigure({ status, members, nameOf }) {
 	const orderers = orderersOf(status), away = orderers.filter(o => !o.reachable).length;
 	const claimed = id => nameOf(id) && `(${nameOf(id)})`;
 	const isAre = away === 1 ? "is" : "are";
-	if (orderers.length > 1) return figure("Leader", status.leader ? short(status.leader) : NONE, claimed(status.leader), away ? `${away} of ${orderers.length} ${isAre} away` : `of ${orderers.length} orderers`);
+	if (orderers.length > 1) return figure("Leader", status.leader ? short(status.leader) : NONE, claimed(status.leader), away ? `${away} of ${orderers.length} ${isAre} down` : `of ${orderers.length} orderers`);
 	const isSilent = members.some(m => m.peer_id === status.orderer && isAway(m));
-	return figure("Orderer", short(status.orderer), claimed(status.orderer), status.orderer === status.peer_id ? "this peer" : isSilent ? "is away" : "makes the blocks");
+	return figure("Orderer", short(status.orderer), claimed(status.orderer), status.orderer === status.peer_id ? "this peer" : isSilent ? "is down" : "makes the blocks");
 }
 
 /** The round of BFT, and why it last changed. */
@@ -92,7 +92,7 @@ function textOf({ text, away, idle, equivocation: e }, label) {
 function absent(away, label) {
 	const names = away.slice(0, 5).map(m => label(m.peer_id) + (m.silent ? ` (silent for ${seconds(m.silent / 1e6)})` : ""));
 	const more = away.length > names.length ? `, and ${count(away.length - names.length)} more` : "";
-	return `${things(away.length, "peer is", "peers are")} not heard of: ${names.join(", ")}${more}.`;
+	return `${things(away.length, "peer is", "peers are")} unreachable: ${names.join(", ")}${more}.`;
 }
 
 const build = m => make("p", { class: m.kind === "fine" ? "fine" : m.grave ? "trouble grave" : "trouble" },

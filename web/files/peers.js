@@ -9,7 +9,7 @@ const ROWS = 15;
 const byName = new Intl.Collator("en", { numeric: true });
 
 /** What the states mean. Whatever else there may be stands as it is. */
-const STATES = { alive: "live", suspect: "not heard of", dead: "away", left: "has left", tentative: "not met yet", asked: "being asked" };
+const STATES = { alive: "live", suspect: "suspect", dead: "down", left: "has left", tentative: "tentative", asked: "being asked" };
 const ORDER = ["dead", "suspect", "asked", "tentative", "alive", "left"];
 
 const ms = nanoseconds => nanoseconds / 1e6;
@@ -130,7 +130,7 @@ function account(a) {
 		["Clock", ahead(a)],
 		["Addresses", a.addrs.join("  ") || NONE],
 		...Object.entries(a.tags ?? {}).sort().map(([key, value]) => ["Its tag", `${key}=${value}`, `tag ${key}`]),
-		...(a.two_faced ? [["Two-faced", "It tells some peers this and others that, and has no say for an hour."]] : []),
+		...(a.two_faced ? [["Equivocation", "It has signed conflicting records, and its votes are ignored for an hour."]] : []),
 		...a.history.toReversed().map(j => [Date.now() - Date.parse(j.at) < 12 * 3600_000 ? clock(Date.parse(j.at)) : moment(Date.parse(j.at)), judged(j), j.at + j.state]), // two can come at one time
 	];
 }

@@ -6,7 +6,7 @@ export const BEND = 9;
 /**
  * Puts arrivals in the order in which a tree is read: each follows the one that it got the block from, the earlier
  * branch first. Returns rows {arrival, parent}, where parent is the row of the one before, or -1 where that is nobody. Who
- * is named by others and has not told when it had the block has a row too, whose arrival has no way and no time. Two peers
+ * is named by others and has not reported when it had the block has a row too, whose arrival has no way and no time. Two peers
  * may each say that they got it from the other: the earlier one then stands alone.
  */
 export function tree(arrivals) {

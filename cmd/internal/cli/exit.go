@@ -25,7 +25,7 @@ const (
 	ExitTimeout     = 7
 )
 
-const exitHelp = `Every command ends with one of these codes:
+const exitHelp = `Every command exits with one of these codes:
 
   0  success
   1  failure without a code of its own; standard error has the reason

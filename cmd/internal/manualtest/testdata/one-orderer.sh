@@ -49,10 +49,10 @@ run docs/emergencies.md#after-a-recovery 1
 ready dave
 commit dave
 
-stop bob
+stop bob dave
 equivocate alice bob
 peer start --home bob
-for name in alice bob dave; do eventually reports "$name" halted; done
-APIS=${api[alice]},${api[bob]},${api[dave]} OLD=$(id --home alice) NEW=$(id --home bob)
+for name in alice bob; do eventually reports "$name" halted; done
+APIS=${api[alice]},${api[bob]} OLD=$(id --home alice) NEW=$(id --home bob)
 run docs/emergencies.md#a-network-that-has-halted 1
-commit bob alice dave
+commit bob alice

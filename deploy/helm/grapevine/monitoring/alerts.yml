@@ -24,7 +24,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} hears only {{ $value }} of the orderers"
-          description: Its log names the one that is away. Blocks go on while as many as grapevine_orderer_threshold are left.
+          description: Its log names the one that is down. Blocks continue while a quorum (grapevine_orderer_threshold) is left.
 
       - alert: GrapevineOrdererDoesNotVote
         expr: max by (job, orderer) (grapevine_orderer_not_voting{job=~"grapevine.*"}) == 1
@@ -32,7 +32,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The orderer {{ $labels.orderer }} is reachable, but does not vote"
-          description: Its /readyz says why. If it is ready, check its disk, its clock, and its connections to the other orderers.
+          description: Its /readyz reports why. If it is ready, check its disk, its clock, and its connections to the other orderers.
 
       - alert: GrapevineNoOrdererToSpare
         expr: |
@@ -82,7 +82,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} transactions that no block takes"
-          description: The orderer's /readyz says why it makes none.
+          description: The orderer's /readyz reports why it makes none.
 
       - alert: GrapevinePeerDown
         expr: up{job=~"grapevine.*"} == 0
@@ -97,7 +97,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          description: Its /readyz says why.
+          description: Its /readyz reports why.
 
       - alert: GrapevinePeerAlone
         expr: grapevine_p2p_neighbours{job=~"grapevine.*"} == 0 and on (job) count by (job) (grapevine_ready{job=~"grapevine.*"}) > 1

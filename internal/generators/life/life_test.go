@@ -13,6 +13,7 @@
 //     they should keep (progress_test.go).
 //   - With BFT no operator has to act while a quorum of the orderers has its state, and markers are no payloads (bft_test.go).
 //   - No block has a payload of a key that may not write at its height (writers_test.go).
+//   - In the end all peers know the current tags of all others, whatever has become of their homes (tags_test.go).
 package life
 
 import (
@@ -71,8 +72,8 @@ func TestLargeLives(t *testing.T) {
 		},
 	}.Explore(t)
 	t.Log(counts)
-	if explore.Fixed() && !t.Failed() && (counts["blocks"] == 0 || counts["retries"] == 0 || counts["snapshots"] == 0) {
-		t.Error("the lives lack blocks, retries or snapshots")
+	if explore.Fixed() && !t.Failed() && (counts["blocks"] == 0 || counts["retries"] == 0 || counts["snapshots"] == 0 || counts[tagAction] == 0) {
+		t.Error("the lives lack blocks, retries, snapshots or tags")
 	}
 	if explore.Fixed() && !t.Failed() && (counts[switchAction] == 0 || counts["markers"] == 0 || counts[rollBackAction] == 0) {
 		t.Error("the lives lack a switch to BFT, markers or an old copy of an orderer")
@@ -102,6 +103,7 @@ func live(t *testing.T, c explore.Case[setup, step]) {
 	w.logf("the operators bring all peers back")
 	w.settle()
 	w.checkOldBlocks()
+	w.checkTags()
 	w.end()
 }
 
@@ -137,7 +139,7 @@ func generate(seed uint64) (setup, []step) {
 		s.Neighbours, s.Peers = 4, 9
 	}
 	steps = addWriters(seed, &s, steps)
-	return s, steps
+	return s, addTags(rng, steps)
 }
 
 func generateSetup(rng *rand.Rand) setup {

@@ -96,6 +96,7 @@ func (p *peer) config(proc *process) node.Config {
 		ListenPacket: func(a *net.UDPAddr) (net.PacketConn, error) { return w.listen(p, a), nil },
 		Cutter:       ordering.CutterConfig{MaxTxs: variant(p.number, 0, 5000)},
 		Logger:       slog.New(&logChecker{peer: p, process: proc}),
+		Tags:         variant(p.number+int(p.starts), nil, map[string]string{"name": fmt.Sprintf("peer-%d.%d", p.number, p.starts)}),
 		CheckTx:      w.checkPayload,
 		OnDropped: func(other wire.PeerID, why string) {
 			w.fail("an honest peer is disconnected for its score", "%v drops %s: %s", p, other, why)

@@ -73,6 +73,8 @@ func (p *parser) addBytes(at place, name string, value []byte, set func([]byte))
 		p.addFirstTx(f)
 	case "Delta.records":
 		p.addFirstRecord(f)
+	case "Tags.sets":
+		p.addFirstTagSet(f)
 	default:
 		p.addHeaders(f)
 	}
@@ -229,4 +231,23 @@ func (p *parser) addFirstRecord(f field) {
 		raw := r.Bytes()
 		f.setBytes(slices.Concat(binary.AppendUvarint(nil, uint64(len(raw))), raw, f.bytes[n+int(size):]))
 	}}, reflect.ValueOf(&r).Elem())
+}
+
+func (p *parser) addFirstTagSet(f field) {
+	size, n := binary.Uvarint(f.bytes)
+	if n <= 0 || size > uint64(len(f.bytes)-n) {
+		return
+	}
+	s, err := membership.DecodeTagSet(f.bytes[n : n+int(size)])
+	if err != nil {
+		return
+	}
+	p.addStruct(place{"tag set.", f.depth + 1, func() {
+		if p.sign {
+			s.Owner = p.key.Public()
+			s.Signature = p.key.Sign(block.DomainTags, p.network, s.Content())
+		}
+		raw := s.Bytes()
+		f.setBytes(slices.Concat(binary.AppendUvarint(nil, uint64(len(raw))), raw, f.bytes[n+int(size):]))
+	}}, reflect.ValueOf(s).Elem())
 }

@@ -134,6 +134,7 @@ func (w *world) addPeer(height, keep uint64) *peer {
 		Genesis: w.genesis, Key: keyOf(i), Seed: uint64(i + 1), Keep: ledger.Keep{Blocks: keep}, Neighbours: w.setup.Neighbours,
 		Listen: []string{listenAddress(i)}, SourceIP: ipOf(i), ListenPacket: w.listener(i), Logger: w.logger(i),
 		Cutter: ordering.CutterConfig{Timeout: 100 * time.Millisecond}, NewChain: true, ResetLock: true,
+		Tags: map[string]string{"name": fmt.Sprint("peer-", i), "role": "test"},
 	}}
 	if w.setup.Disk && w.mayOrder(i) {
 		p.config.Dir = w.t.TempDir()

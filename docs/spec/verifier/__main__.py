@@ -1,0 +1,75 @@
+"""A second implementation of Grapevine's formats and rules, written from the specification alone.
+
+Without files it verifies the specification's test data: the exported chain,
+the expected results, damaged archives and the recorded exchange.
+It exits with status 1 on a fault.
+
+examples:
+  python3 docs/spec/verifier
+  python3 docs/spec/verifier --genesis genesis.json blocks-*.gva
+"""
+
+import argparse
+import json
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from binary import Fault, require, within
+from chain import Chain, read_archive
+from exchange import check_exchange
+from genesis import read_genesis
+from rules import Rules
+from vectors import check_damage, check_expected
+from wire import SPEC
+
+
+def verify_archives(genesis: Rules, paths: Sequence[Path]) -> Chain:
+    chain = None
+    for path in paths:
+        with within(path.name):
+            chain = read_archive(genesis, path.read_bytes(), chain)
+        print(f"{path.name}: valid up to block {chain.height}, {chain.tip.hex()}, rules number {chain.rules.number}")
+    if chain is None:
+        raise Fault("there is no archive")
+    return chain
+
+
+def verify_testdata(directory: Path, step: int) -> Iterator[str]:
+    genesis, archives = read_genesis((directory / "genesis.json").read_bytes()), sorted(directory.glob("*.gva"))
+    chain = verify_archives(genesis, archives)
+    with within("chain.json"):
+        yield from check_expected(chain, json.loads((directory / "chain.json").read_bytes()))
+    for path in archives:
+        with within(path.name):
+            require(read_archive(genesis, path.read_bytes()).blocks, "it has no blocks")
+            yield f"{path.name}: refused {check_damage(genesis, path.read_bytes(), step)} copies with a flipped bit"
+    with within("exchange.json"):
+        yield from check_exchange(json.loads((directory / "exchange.json").read_bytes()))
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser("verifier", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("archives", nargs="*", type=Path, help="consecutive archives, lowest first")
+    parser.add_argument("--genesis", type=Path, metavar="FILE", help="the genesis file of the archives")
+    parser.add_argument("--testdata", type=Path, default=SPEC / "testdata", metavar="DIR", help="default: the specification's")
+    parser.add_argument("--flip-every", type=int, default=499, metavar="N", help="damage every Nth byte in turn (default: 499)")
+    args = parser.parse_args()
+    if bool(args.archives) != bool(args.genesis):
+        parser.error("give both --genesis and archives, or neither")
+    if args.flip_every < 1:
+        parser.error(f"--flip-every is {args.flip_every}, and must be at least 1")
+    try:
+        if args.archives:
+            verify_archives(read_genesis(args.genesis.read_bytes()), args.archives)
+        else:
+            for line in verify_testdata(args.testdata, args.flip_every):
+                print(line)
+    except (Fault, OSError, json.JSONDecodeError) as fault:
+        print(f"fault: {fault}", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

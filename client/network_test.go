@@ -28,10 +28,11 @@ const patience = 10 * time.Second
 
 // network has real APIs, ledgers and pools in memory, for virtual time. It commits a transaction at once, at all peers that are not cut off.
 type network struct {
-	t       *testing.T
-	genesis *genesis.Genesis
-	orderer sig.Key
-	peers   map[string]*peer
+	t        *testing.T
+	genesis  *genesis.Genesis
+	orderer  sig.Key
+	peers    map[string]*peer
+	withApps bool // peers that are added have an application
 
 	mu     sync.Mutex // guards all below, and the mutable fields of the peers
 	blocks []*block.Block
@@ -41,6 +42,8 @@ type peer struct {
 	ledger *ledger.Ledger
 	pool   *mempool.Pool
 	memory *api.Memory
+
+	app *application // nil: none
 
 	conns     []net.Conn
 	down      bool // it refuses connections
@@ -84,7 +87,13 @@ func (n *network) add(name string) *peer {
 		}
 	}
 	p.pool = must(mempool.Open(mempool.Config{Limits: n.genesis.BlockLimits(), Committed: p.ledger.HasTx}))
+	var application api.Application
+	if n.withApps {
+		p.app = newApplication(p.ledger)
+		application = p.app
+	}
 	server := must(api.Listen(api.Config{
+		App:      application,
 		Listener: p.memory, Hosts: []string{name + ".localhost"}, Genesis: n.genesis, Ledger: p.ledger, Pool: p.pool,
 		Submit: func(_ context.Context, txs []*block.Tx) ([]mempool.Verdict, error) { return n.submit(p, txs), nil },
 	}))

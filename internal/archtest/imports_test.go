@@ -175,7 +175,7 @@ var testImports = map[string]string{
 
 	"":                       "block block/sig chain genesis internal/dirglob",
 	"api":                    "api/apipb api/apipb/apipbconnect",
-	"client":                 "api client/proofs ledger mempool",
+	"client":                 "api/apipb durable api client/proofs ledger mempool",
 	"dissemination":          "internal/refusal/cause",
 	"node":                   "internal/refusal/cause internal/testapp api internal/intercept internal/recovery p2p p2p/wire",
 	"p2p/membership":         "internal/transcript",
@@ -184,7 +184,7 @@ var testImports = map[string]string{
 	"ledger":                 "internal/logline",
 	"ordering":               "ledger",
 	"ordering/wal":           "block/sig",
-	"cmd/peer":               "internal/witness api/apipb/apipbconnect cmd/internal/cli/clitest",
+	"cmd/peer":               "app client internal/witness api/apipb/apipbconnect cmd/internal/cli/clitest",
 	"testnet/events":         "block/sig",
 	"cmd/lab":                "block cmd/internal/cli/clitest dissemination/arrival",
 	"cmd/lab/bench":          "testnet/scenario",

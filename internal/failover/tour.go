@@ -34,14 +34,14 @@ func Final(err error) error { return final{err} }
 // isFinal reports whether a retry at the same peer would fail in the same way.
 func isFinal(err error) bool {
 	_, marked := errors.AsType[final](err)
-	return marked || errors.Is(err, apiconn.ErrTLS) || wasRefused(err) || connect.CodeOf(err) == connect.CodeResourceExhausted
+	return marked || errors.Is(err, apiconn.ErrTLS) || wasRefused(err)
 }
 
 // wasRefused reports whether a node or a proxy has refused a request as such.
 func wasRefused(err error) bool {
 	return slices.Contains([]connect.Code{
 		connect.CodeInvalidArgument, connect.CodeNotFound, connect.CodeFailedPrecondition, connect.CodeUnimplemented,
-		connect.CodeUnauthenticated, connect.CodePermissionDenied,
+		connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeResourceExhausted, connect.CodeOutOfRange,
 	}, connect.CodeOf(err))
 }
 

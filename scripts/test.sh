@@ -19,6 +19,7 @@ Runs every step, or the named ones:
   format     gofmt, of everything that is not generated
   vet        go vet
   lint       staticcheck; no switch over messages or effects forgets one
+  scripting  the linters and type checkers of Python and JavaScript
   generated  the generated code is that of the .proto files
   modules    go.mod and go.sum are tidy
   race       the tests of packages that start goroutines, with the race detector, in
@@ -37,7 +38,7 @@ HELP
 }
 
 # Lint and fuzz come after race, so that no processor is idle while the last large tests end.
-steps=(format vet generated modules race lint fuzz large browser demo)
+steps=(format vet generated modules race lint scripting fuzz large browser demo)
 case ${1-} in -h | --help) usage && exit 0 ;; esac
 for step in "$@"; do
 	if [[ ! " ${steps[*]} " == *" $step "* ]]; then
@@ -88,6 +89,14 @@ vet() { go vet ./...; }
 # staticcheck, and that whoever tells messages or effects apart (interfaces marked
 # sumtype:decl) knows all of them.
 lint() { go tool staticcheck ./... && go tool go-check-sumtype ./...; }
+
+scripting() {
+	command -v npm >/dev/null || install_packages npm npm npm
+	scripts/lint/run.sh
+	local code=$?
+	((code != skipped)) || skip 'a part of the step scripting: it needs npm and micromamba'
+	return $code
+}
 
 # The generated files with their hashes.
 generated_now() { find . -name '.?*' -prune -o \( -name '*.pb.go' -o -name '*.connect.go' \) -type f -exec sha256sum {} + | sort -k2; }

@@ -2,6 +2,9 @@ package main
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,31 +12,45 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/api"
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/client"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/testnet/local"
 )
 
-// clientsPage returns docs/clients.md with the node's address in its programs.
-func clientsPage(t *testing.T, api string) string {
-	t.Helper()
-	return strings.ReplaceAll(clitest.Read(t, "..", "..", "docs", "clients.md"), "127.0.0.1:9700", api)
+// TestClients runs the clients of all languages, the programs of docs/clients.md, and the audit log against one network.
+func TestClients(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it starts a network, and needs Node.js and Python")
+	}
+	n := newClientNetwork(t)
+	t.Setenv("GRAPEVINE_API", n.Plain)
+	t.Setenv("GRAPEVINE_TEST", string(must(json.Marshal(n))))
+	t.Setenv("PATH", filepath.Dir(program.Path(t))+":"+os.Getenv("PATH"))
+	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
+	t.Setenv("PYTHONPATH", inCheckout("clients/python"))
+	t.Run("go", n.testGo)
+	t.Run("sh", n.testShell)
+	t.Run("js", n.testJavaScript)
+	t.Run("python", n.testPython)
+	t.Run("auditlog", n.testAuditLog)
 }
 
-// programIn joins a page's blocks of code in one language, which build on each other.
-func programIn(t *testing.T, page, language string) string {
+// inCheckout returns the absolute path of a file of the repository.
+func inCheckout(path string) string { return must(filepath.Abs(filepath.Join("..", "..", path))) }
+
+// programIn joins a page's blocks of code in one language, with the address of the first peer.
+func (n *clientNetwork) programIn(t *testing.T, page, language string) string {
 	t.Helper()
 	var program strings.Builder
-	for _, block := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```$").FindAllStringSubmatch(page, -1) {
+	for _, block := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```$").FindAllStringSubmatch(clitest.Read(t, inCheckout(page)), -1) {
 		program.WriteString(block[1])
 	}
 	if program.Len() == 0 {
-		t.Fatalf("docs/clients.md has no code in %s", language)
+		t.Fatalf("%s has no code in %s", page, language)
 	}
-	return program.String()
+	return strings.ReplaceAll(program.String(), "127.0.0.1:9700", n.Plain)
 }
 
 // interpreter returns the first of these programs that can run a line of code, or skips the test.
@@ -48,67 +65,150 @@ func interpreter(t *testing.T, flag, line string, names ...string) string {
 	return ""
 }
 
-// TestClientsOfThePage runs the programs of docs/clients.md.
-func TestClientsOfThePage(t *testing.T) {
-	net, err := local.Open(newTestnet(t, 1).dir)
+func findPython(t *testing.T) string {
+	python := interpreter(t, "-c", "import cryptography, sys; assert sys.version_info >= (3, 10)", "python3", "/usr/bin/python3")
+	return strings.TrimSpace(runIn(t, "", python, "-c", "import sys; print(sys.executable)").Out) // python3 may be a slow wrapper
+}
+
+func runIn(t *testing.T, dir string, args ...string) clitest.Result {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir = dir
+	return clitest.Run(t, cmd)
+}
+
+// wantDoorOpen checks the output of a program of docs/clients.md, whose block may also have the payloads of the others.
+func wantDoorOpen(t *testing.T, r clitest.Result) {
+	t.Helper()
+	m := regexp.MustCompile(`^[0-9a-f]{64} committed in block (\d+)\n(?:.*door=shut\n)*(?:block (\d+) has door=open\n)+(?:.*door=.*\n)*$`).FindStringSubmatch(r.Want(t, cli.ExitOK).Out)
+	if m == nil || m[1] != m[2] {
+		t.Errorf("it printed\n%s\nwant it committed, and in its block", r.Out)
+	}
+}
+
+// goProgram is the program in Go of docs/clients.md.
+func goProgram(ctx context.Context, peers []string) error {
+	c, err := client.New(client.Config{Peers: peers, Key: sig.Generate()}) // or sig.LoadOrCreateKey
 	if err != nil {
+		return err
+	}
+	defer c.Close()
+	receipt, err := c.Submit(ctx, []byte("door=open")) // with a random nonce and an expiry
+	if err != nil {
+		return err
+	}
+	fmt.Println(receipt.Tx.ID(), "committed in block", receipt.Height, "with code", receipt.Code)
+
+	for batch, err := range c.Txs(ctx, client.Cursor{Height: receipt.Height}, client.Filter{Prefix: []byte("door=")}) {
+		if err != nil {
+			return err
+		}
+		for _, entry := range batch.Entries {
+			fmt.Println("block", entry.Height, "has", string(entry.Payload))
+		}
+		break // or store batch.Next, and continue
+	}
+	return nil
+}
+
+func (n *clientNetwork) testGo(t *testing.T) {
+	unindented := func(text string) string { return strings.ReplaceAll(text, "\t", "") }
+	if !strings.Contains(unindented(clitest.Read(t, "clients_test.go")), unindented(n.programIn(t, "docs/clients.md", "go"))) {
+		t.Error("goProgram is not the program of docs/clients.md")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	defer cancel()
+	if err := goProgram(ctx, []string{n.Proxy + "/down", n.Plain}); err != nil {
 		t.Fatal(err)
 	}
-	page, dir := clientsPage(t, net.Peers[0].API), t.TempDir()
-	t.Setenv("GRAPEVINE_API", net.Peers[0].API)
-	t.Setenv("PATH", filepath.Dir(program.Path(t))+":"+os.Getenv("PATH"))
-	run := func(t *testing.T, text, name string, args ...string) string {
-		t.Helper()
-		file := filepath.Join(t.TempDir(), name)
-		clitest.Write(t, text, file)
-		ctx, cancel := context.WithTimeout(t.Context(), hang)
-		defer cancel()
-		cmd := exec.CommandContext(ctx, args[0], append(args[1:], file)...)
-		cmd.Dir = dir
-		return clitest.Run(t, cmd).Want(t, cli.ExitOK).Out
+	cfg := client.Config{Peers: []string{"https://" + n.Secured}, Key: sig.Generate(), Patience: 2 * hang}
+	if _, err := must(client.New(cfg)).Height(ctx); err == nil || ctx.Err() != nil {
+		t.Fatalf("without the CA: %v", err)
 	}
-	committed := func(t *testing.T, out, payload string) {
-		t.Helper()
-		id, _, _ := strings.Cut(out, " committed")
-		if want := regexp.MustCompile(`(?s)^` + id + ` committed in block (\d+)\nblock \d+ \[.*'` + payload + `'.*\]\n$`); len(id) != 64 || !want.MatchString(out) {
-			t.Errorf("it printed\n%s\nwant it committed, and %s in its block", out, payload)
+	cfg.CAFile, cfg.Tokens = n.CAFile, map[string]string{cfg.Peers[0]: n.Token}
+	c := must(client.New(cfg))
+	defer c.Close()
+	for _, step := range [][2]string{{"shut", "open"}, {"open", "shut"}} {
+		r, err := c.Submit(ctx, []byte("door="+step[0]))
+		if err != nil || !r.Executed || string(r.Data) != step[1] {
+			t.Fatalf("got %+v, %v, want the old value %s", r, err, step[1])
+		}
+		if a, err := c.Query(ctx, client.Query{Data: []byte("door")}); err != nil || string(a.Data) != step[0] || a.Height < r.Height {
+			t.Errorf("after block %d: got %+v, %v, want %s", r.Height, a, err, step[0])
 		}
 	}
-	t.Run("sh", func(t *testing.T) {
-		interpreter(t, "--version", "", "curl")
-		if out := run(t, programIn(t, page, "sh"), "a.sh", "sh"); !strings.Contains(out, `"status":"committed"`) {
-			t.Errorf("it printed %s", out)
+	_, err := c.Submit(ctx, []byte("odd"))
+	if refused, ok := errors.AsType[*client.RefusedError](err); !ok || refused.Check.Code != 7 {
+		t.Errorf("what the application refuses: %v", err)
+	}
+	for batch, err := range c.Txs(ctx, client.Cursor{}, client.Filter{}) {
+		if err != nil || len(batch.Entries) != 1 || batch.Entries[0].Height != 2 {
+			t.Errorf("the first batch is %+v, %v: want that after the change of the rules", batch, err)
 		}
-	})
-	t.Run("js", func(t *testing.T) {
-		node := interpreter(t, "-e", "parseInt(process.versions.node) >= 20 || process.exit(1)", "node", "nodejs")
-		committed(t, run(t, programIn(t, page, "js"), "a.mjs", node), "hello from JavaScript")
-	})
-	t.Run("python", func(t *testing.T) {
-		python := interpreter(t, "-c", "import cryptography", "python3", "/usr/bin/python3")
-		text := programIn(t, page, "python")
-		committed(t, run(t, text, "a.py", python), "hello from Python")
+		break
+	}
+}
 
-		// With the key of peer tx submit.
-		const generated = "Ed25519PrivateKey.generate()"
-		loaded := regexp.MustCompile("`(Ed25519PrivateKey.from_private_bytes.*?)`").FindStringSubmatch(page)
-		if loaded == nil || !strings.Contains(text, generated) {
-			t.Fatal("docs/clients.md does not say how Python makes a key and reads one")
-		}
-		key, err := sig.LoadOrCreateKey(filepath.Join(dir, "client.key"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		out := run(t, strings.Replace(text, generated, loaded[1], 1), "b.py", python)
-		committed(t, out, "hello from Python")
-		id, err := block.ParseID(out[:64])
-		if err != nil {
-			t.Fatal(err)
-		}
-		client := api.Dial(net.Peers[0].API)
-		defer client.Close()
-		if tx, err := client.Tx(t.Context(), id); err != nil || tx.Tx.GetSender() != key.Public().String() {
-			t.Errorf("the sender is %s, %v: want %s", tx.GetTx().GetSender(), err, key.Public())
-		}
-	})
+func (n *clientNetwork) testShell(t *testing.T) {
+	t.Parallel()
+	interpreter(t, "--version", "", "curl")
+	out := runIn(t, t.TempDir(), "sh", "-ec", n.programIn(t, "docs/clients.md", "sh")).Want(t, cli.ExitOK).Out
+	if !regexp.MustCompile(`(?s)"status":"committed".*"door=shut"`).MatchString(out) {
+		t.Errorf("it printed %s", out)
+	}
+}
+
+func (n *clientNetwork) testJavaScript(t *testing.T) {
+	t.Parallel()
+	node := interpreter(t, "-e", "parseInt(process.versions.node) >= 20 || process.exit(1)", "node", "nodejs")
+	runIn(t, inCheckout("clients/js"), node, "grapevine.test.js").Want(t, cli.ExitOK)
+	interpreter(t, "--version", "", "npm")
+	dir := t.TempDir()
+	runIn(t, dir, "npm", "install", "--offline", "--no-audit", "--install-links", "--prefix", ".", inCheckout("clients/js")).Want(t, cli.ExitOK)
+	wantDoorOpen(t, runIn(t, dir, node, "--input-type=module", "-e", n.programIn(t, "docs/clients.md", "js")))
+}
+
+func (n *clientNetwork) testPython(t *testing.T) {
+	t.Parallel()
+	python := findPython(t)
+	runIn(t, inCheckout("clients/python"), python, "test_grapevine.py").Want(t, cli.ExitOK)
+	wantDoorOpen(t, runIn(t, filepath.Dir(n.KeyFiles[0]), python, "-c", n.programIn(t, "docs/clients.md", "python")))
+}
+
+func (n *clientNetwork) testAuditLog(t *testing.T) {
+	t.Parallel()
+	python, dir := findPython(t), t.TempDir()
+	clitest.Write(t, clitest.Read(t, inCheckout("examples/auditlog/auditlog.py")), dir, "auditlog.py")
+	clitest.Write(t, string(n.genesis.Bytes()), dir, "genesis.json")
+	script := strings.ReplaceAll(n.programIn(t, "examples/auditlog/README.md", "sh"), "python3", cli.ShellQuoted(python))
+	lines := strings.Split(strings.TrimSpace(runIn(t, dir, "sh", "-ec", script).Want(t, cli.ExitOK).Out), "\n")
+	if listed, proven := lines[len(lines)-2], lines[len(lines)-1]; listed != proven || !strings.Contains(proven, `"alice opened the vault"`) {
+		t.Errorf("it has listed %s, and proven %s", listed, proven)
+	}
+	auditlog := func(args ...string) clitest.Result {
+		return runIn(t, dir, append([]string{python, "auditlog.py"}, args...)...)
+	}
+	auditlog("--log", "other", "verify", "proof.json").Want(t, cli.ExitFailed, "no entry of the log other")
+	auditlog("verify", "proof.json", "--writer", n.Sender).Want(t, cli.ExitFailed, "is no --writer")
+	forged := regexp.MustCompile(`.{12}(.{8}"})`).ReplaceAllString(clitest.Read(t, dir, "proof.json"), "AAAAAAAAAAAA$1")
+	clitest.Write(t, forged, dir, "forged.json")
+	auditlog("verify", "forged.json").Want(t, cli.ExitCheckFailed)
+
+	// The outbox gets an entry that has expired, one that a crash has left after its commit, and one that no peer has taken.
+	key := must(sig.LoadKey(filepath.Join(dir, "client.key")))
+	expired := key.SignTx(n.genesis.ID(), block.TxFields{Expiry: 1, Payload: []byte("audit/main/expired")})
+	c := must(client.New(client.Config{Peers: []string{n.Plain}, Key: key}))
+	defer c.Close()
+	clitest.Write(t, string(must(c.Submit(t.Context(), []byte("audit/main/committed"))).Tx.Bytes()), dir, "outbox", fmt.Sprintf("%020d.tx", 1))
+	clitest.Write(t, string(expired.Bytes()), dir, "outbox", fmt.Sprintf("%020d.tx", 2))
+	auditlog("--api", n.Proxy+"/halted", "append", "held back").Want(t, cli.ExitFailed, "stay in the outbox")
+	auditlog("append").Want(t, cli.ExitOK)
+	auditlog("append", "odd").Want(t, cli.ExitFailed, "too odd")
+	auditlog("append", "last").Want(t, cli.ExitOK)
+	texts := regexp.MustCompile(`"text": "(.*)"`).FindAllString(auditlog("list", "--writer", key.Public().String()).Want(t, cli.ExitOK).Out, -1)
+	if got := strings.ReplaceAll(strings.Join(texts, ""), `"text":`, ""); got != ` "alice opened the vault" "committed" "expired" "held back" "last"` {
+		t.Errorf("the log has%s", got)
+	}
 }

@@ -117,14 +117,16 @@ func markup(t *testing.T, p *page) {
 	p.await(t, `!document.querySelector("img, #bold, body script") && !("ran" in top)`)
 }
 
-// client runs the program in JavaScript of docs/clients.md.
+// client runs the program in JavaScript of docs/clients.md. The page may not import modules, so it gets them as one script.
 func client(t *testing.T, p *page, api string) {
 	text := strings.ReplaceAll(read(t, "../../docs/clients.md"), "127.0.0.1:9700", api)
 	var program strings.Builder
+	program.WriteString(read(t, "../../clients/js/peers.js") + read(t, "../../clients/js/grapevine.js"))
 	for _, block := range regexp.MustCompile("(?ms)^```js\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
 		program.WriteString(block[1])
 	}
-	p.run(t, "(async () => {\n"+program.String()+"\n})()", nil)
+	script := regexp.MustCompile(`(?m)^(import .*|export \{.*|export )`).ReplaceAllString(program.String(), "")
+	p.run(t, "(async () => {\n"+script+"\n})()", nil)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !slices.ContainsFunc(p.said, func(line string) bool { return strings.Contains(line, " committed in block ") }) {

@@ -1,0 +1,330 @@
+"""Client of a Grapevine network. docs/clients.md is the manual.
+
+It uses one peer at a time, and moves on when that peer fails or lags behind. Every retry sends the same signed bytes,
+which the chain commits at most once. Peers need release 0.4.0 or later.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import os
+import secrets
+import ssl
+import struct
+import time
+import urllib.parse
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from ._peers import ANSWER_TIMEOUT, HEARTBEAT_TIMEOUT, TURN, Error, Json, Peer, PeerError, Peers, Pruned, Silence, Tour
+
+__all__ = [
+    "Answer", "Batch", "Block", "Client", "Cursor", "Entry", "Error", "Expired", "NoResult", "Pruned", "Receipt",
+    "Refused", "Result", "Unknown", "load_key",
+]  # fmt: skip
+
+_PEERS_OWN = ("halted", "not_admitted", "undetermined")  # refusals that another peer may not share
+
+
+class Refused(Error):
+    """No peer has taken the transaction in this call. `check` is the result of the application, if that has refused it."""
+
+    def __init__(self, code: str, reason: str, check: Result | None) -> None:
+        super().__init__(f"the transaction was refused: {reason}")
+        self.code, self.reason, self.check = code, reason, check
+
+
+class Expired(Error):
+    """No block has the transaction, and none ever will. Its payload may be signed again."""
+
+
+class Unknown(Error):
+    """The transaction may be committed, now or later. Do not sign its payload again: call commit(error.tx)."""
+
+    def __init__(self, tx: bytes, cause: Error) -> None:
+        super().__init__(f"the outcome is unknown, so commit the same transaction again: {cause}")
+        self.tx = tx
+
+
+class NoResult(Error):
+    """The transaction is committed, as `receipt` shows, but no peer has returned the application's result."""
+
+    def __init__(self, receipt: Receipt, cause: Error) -> None:
+        super().__init__(f"the transaction is in block {receipt.height}, but its result is unknown: {cause}")
+        self.receipt = receipt
+
+
+@dataclass(frozen=True)
+class Result:
+    """What the application has returned. Code 0 means success."""
+
+    code: int
+    log: str
+    data: bytes
+    truncated: bool = False
+
+
+@dataclass(frozen=True)
+class Receipt:
+    """The place of a committed transaction. `result` is None if the peers have no application."""
+
+    id: str
+    height: int
+    index: int
+    result: Result | None
+
+
+@dataclass(frozen=True)
+class Answer:
+    """The application's answer to a query, and the height that it reflects."""
+
+    code: int
+    log: str
+    data: bytes
+    height: int
+
+
+@dataclass(frozen=True)
+class Cursor:
+    """A place in the chain. The default is its beginning."""
+
+    height: int = 1
+    index: int = 0
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A committed payload. A stream continues after it at Cursor(height, index + 1)."""
+
+    height: int
+    index: int
+    time: str
+    id: str
+    sender: str
+    payload: bytes
+
+
+@dataclass(frozen=True)
+class Batch:
+    """The matches of one block, or none if it only reports progress, and the cursor after them."""
+
+    entries: list[Entry]
+    next: Cursor
+
+
+@dataclass(frozen=True)
+class Block:
+    """A block's header as the API has it, and its payloads."""
+
+    header: Json
+    entries: list[Entry]
+
+
+def load_key(path: str | os.PathLike[str]) -> Ed25519PrivateKey:
+    """Reads a key file: 64 hexadecimal digits as `peer` writes them, or Ed25519 in PEM or OpenSSH form."""
+    text = Path(path).read_bytes()
+    key: object
+    try:
+        if b"OPENSSH PRIVATE KEY" in text:
+            key = serialization.load_ssh_private_key(text, None)
+        elif b"PRIVATE KEY" in text:
+            key = serialization.load_pem_private_key(text, None)
+        else:
+            key = Ed25519PrivateKey.from_private_bytes(bytes.fromhex(text.decode("utf-8-sig")))
+    except (TypeError, ValueError):
+        key = None
+    if not isinstance(key, Ed25519PrivateKey):
+        raise Error(f"{path}: want an Ed25519 key without a passphrase: create one with peer key new --file FILE")
+    return key
+
+
+class Client:
+    """A client of a network. Threads may share it.
+
+    peers: the addresses of the peers' APIs, host:port or URLs, in the order of preference.
+    key: signs transactions.
+    network: the ID of the genesis. By default that of the peers, which must agree.
+    token: a bearer token for all peers, or one for each address.
+    ca_file: a PEM file with the certificates to trust instead of the system's.
+    patience: for how many seconds a call or a stream continues while no peer answers, or all are busy.
+    allow_cleartext: allows a token without TLS to a host that is not loopback.
+    """
+
+    def __init__(
+        self,
+        peers: Sequence[str],
+        *,
+        key: Ed25519PrivateKey | None = None,
+        network: str | None = None,
+        token: str | Mapping[str, str] | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        patience: float = 60,
+        allow_cleartext: bool = False,
+    ) -> None:
+        if isinstance(peers, str) or not peers:
+            raise Error('peers: want a list of addresses, such as ["127.0.0.1:9700"]')
+        tokens = token if isinstance(token, Mapping) else dict.fromkeys(peers, token or "")
+        if not all(t.isascii() and t.isprintable() for t in tokens.values()):
+            raise Error("the token has a line break or characters that are not ASCII: want it as peer token create has printed it")
+        tls = ssl.create_default_context(cafile=ca_file) if ca_file else None
+        self._peers = Peers([Peer(a, tokens.get(a), tls, allow_cleartext) for a in peers], network, patience)
+        self._key = key
+
+    def height(self) -> int:
+        """Asks a peer for the height of the chain. It is never lower than one that a peer has reported before."""
+        Tour(self._peers).do(self._peers.status)
+        return self._peers.height
+
+    def get(self, path: str) -> Json:
+        """Returns the answer of any endpoint, such as /v1/txs/ID/proof, from the first peer that has one."""
+        return Tour(self._peers).do(lambda peer: peer.ask(path))
+
+    def sign(self, payload: bytes) -> bytes:
+        """Returns a transaction with a random nonce, which expires after nearly the network's max_lifetime."""
+        if self._key is None:
+            raise Error("signing: the client has no key: give it one from load_key or Ed25519PrivateKey.generate")
+        status = Tour(self._peers).do(self._peers.status)
+        lifetime = status["limits"]["max_lifetime"]
+        expiry = self._peers.height + lifetime - min(lifetime // 10, 2000)
+        sender = self._key.public_key().public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
+        unsigned = struct.pack(">BB32s8sQI", 1, 0, sender, secrets.token_bytes(8), expiry, len(payload)) + payload
+        return unsigned + self._key.sign(b"grapevine transaction 1\0" + bytes.fromhex(status["genesis_id"]) + unsigned)
+
+    def submit(self, payload: bytes, *, timeout: float | None = None) -> Receipt:
+        """Signs a payload and commits it."""
+        return self.commit(self.sign(payload), timeout=timeout)
+
+    def commit(self, tx: bytes, *, timeout: float | None = None) -> Receipt:
+        """Submits a signed transaction, and waits until it is committed and executed, or has expired.
+
+        It may be called any number of times, by any client. A refusal says nothing about earlier calls.
+        """
+        commit = _Commit(Tour(self._peers, timeout), tx)
+        try:
+            return commit.run()
+        except Expired:
+            raise
+        except Error as error:
+            if commit.receipt:
+                raise NoResult(commit.receipt, error) from error
+            if commit.in_doubt:
+                raise Unknown(tx, error) from error
+            raise commit.refusal or error from None
+
+    def query(self, path: str = "", data: bytes = b"", *, min_height: int = 0) -> Answer:
+        """Reads the application's state. The answer reflects min_height, and this client's commits and earlier answers."""
+        height = max(min_height, self._peers.floor)
+        request = {"path": path, "data": base64.b64encode(data).decode(), "min_height": height, "wait": TURN * 10**9}
+        answer = Tour(self._peers).do(lambda peer: peer.ask("/v1/query", request, TURN + ANSWER_TIMEOUT))
+        self._peers.reached(answer["height"])
+        return Answer(answer["code"], answer["log"], base64.b64decode(answer["data"]), answer["height"])
+
+    def txs(self, start: Cursor | None = None, *, senders: Sequence[str] = (), prefix: bytes = b"") -> Iterator[Batch]:
+        """Yields the payloads that match, from a cursor on, for ever, without gaps or repeats. Senders are keys or peer IDs."""
+        first, index = (max(start.height, 1), start.index) if start else (1, 0)
+        filters = urllib.parse.urlencode({"sender": senders, "prefix": prefix}, doseq=True)
+
+        def path(height: int) -> str:
+            return f"/v1/txs?from={height}&index={index if height == first else 0}&{filters}"
+
+        for batch in self._follow(first, path, lambda batch: batch["height"]):
+            yield Batch([_entry(batch, t["index"], t["tx"]) for t in batch["txs"]], Cursor(batch["height"] + 1))
+
+    def blocks(self, start: int = 1) -> Iterator[Block]:
+        """Yields every block from a height on, for ever, without gaps or repeats."""
+        parent = None
+        for block in self._follow(max(start, 1), "/v1/blocks?txs=full&from={}".format, lambda b: b["header"]["height"]):
+            header = block["header"]
+            if parent not in (None, header["parent"]):
+                raise Error(f"block {header['height']} does not follow the block before it: the peers have different chains")
+            parent = header["id"]
+            yield Block(header, [_entry(header, i, t) for i, t in enumerate(block["body"]["transactions"]) if t["kind"] == 0])
+
+    def _follow(self, height: int, path: Callable[[int], str], height_of: Callable[[Json], int]) -> Iterator[Json]:
+        """Yields the messages of a stream from a height on, and continues it at other peers."""
+        tour, peers = Tour(self._peers), self._peers
+        while True:
+            tour.do(peers.status)
+            opened = time.monotonic()
+            try:
+                for message in tour.peer.lines(path(height), TURN if len(peers.all) > 1 else HEARTBEAT_TIMEOUT):
+                    if height_of(message) >= height:  # else it is a heartbeat
+                        height = height_of(message) + 1
+                        tour.progress()
+                        yield message
+            except Silence:  # the chain is idle, or the peer is cut off
+                tour.progress()
+                ahead = [p for p, s in peers.survey() if s["genesis_id"] == peers.network and s["base"] <= height <= s["height"]]
+                tour.move(next((p for p in ahead if p is not tour.peer), tour.peer))
+            except PeerError as error:
+                if time.monotonic() - opened > TURN and not error.final:  # the peer has worked, though the chain was idle
+                    tour.progress()
+                tour.fail(error)
+
+
+class _Commit:
+    """The state of one call of Client.commit."""
+
+    def __init__(self, tour: Tour, tx: bytes) -> None:
+        self.tour, self.tx = tour, tx
+        self.in_doubt = False  # some peer may have the transaction
+        self.receipt: Receipt | None = None
+        self.refusal: Refused | None = None  # the last one
+
+    def run(self) -> Receipt:
+        while True:
+            verdict = self.tour.do(self._send)
+            if verdict["status"] == "refused":
+                self._refused(verdict)
+            elif verdict["status"] != "committed":
+                self.in_doubt = True
+                self.tour.progress()
+                self.tour.rotate()  # the peer may be cut off from the orderers
+                time.sleep(0.05)
+            elif receipt := self._committed(verdict):
+                return receipt
+
+    def _send(self, peer: Peer) -> Json:
+        wait = min(TURN, self.tour.remaining())
+        request = {"txs": [base64.b64encode(self.tx).decode()], "wait": max(1, int(wait * 1e9))}
+        try:
+            verdict: Json = peer.ask("/v1/txs", request, wait + ANSWER_TIMEOUT)["verdicts"][0]
+        except PeerError as error:
+            self.in_doubt |= error.arrived
+            raise
+        return verdict
+
+    def _refused(self, verdict: Json) -> None:
+        if verdict["code"] == "expired" and not self.receipt:
+            raise Expired(f"the transaction has expired: {verdict['reason']}")
+        self.refusal = Refused(verdict["code"], verdict["reason"], _result(verdict))
+        self.in_doubt |= verdict["code"] == "undetermined"
+        if not (verdict["retry"] or self.in_doubt or verdict["code"] in _PEERS_OWN):
+            raise self.refusal
+        self.tour.fail(PeerError(f"{self.tour.peer.address}: {verdict['reason']}", final=not verdict["retry"]))
+
+    def _committed(self, verdict: Json) -> Receipt | None:
+        """Returns the receipt if it is complete."""
+        self.in_doubt = True
+        if verdict["height"]:  # 0: the wait has ended just before the block was synced
+            self.receipt = Receipt(hashlib.sha256(self.tx).hexdigest(), verdict["height"], verdict["index"], _result(verdict))
+            self.tour.peers.reached(verdict["height"])
+            if self.receipt.result or not self.tour.peers.has_app:
+                return self.receipt
+        final = bool(verdict["height"]) and verdict["execution"] != "pending"
+        self.tour.fail(PeerError(f"{self.tour.peer.address} does not have the result", final=final))
+        return None
+
+
+def _result(verdict: Json) -> Result | None:
+    r = verdict.get("result")
+    return Result(r["code"], r["log"], base64.b64decode(r["data"]), r["truncated"]) if r else None
+
+
+def _entry(block: Json, index: int, tx: Json) -> Entry:
+    return Entry(block["height"], index, block["time"], tx["id"], tx["sender"], base64.b64decode(tx["payload"]))

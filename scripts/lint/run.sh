@@ -1,0 +1,59 @@
+#!/usr/bin/env bash
+# Runs the linters on Python and JavaScript, and the type checkers on what is no test. It installs the pinned tools into the
+# user's cache, with micromamba and npm. Without one of these it skips that language, and exits with 77.
+set -uo pipefail
+cd "$(dirname "$0")/../.." || exit
+
+conda_tools=(python=3.11 ruff=0.16.9 mypy=2.3.0 cryptography=50.0.2)
+npm_tools=(eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2)
+
+# The web page's modules have no types yet. Only eslint checks them.
+untyped=(':!web/' ':!block/testdata/vectors.py' ':!proof/testdata/verify.py')
+tests=(':!*.test.js' ':!*/test_*.py')
+
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/grapevine
+mkdir -p "$cache" || exit
+
+files() { git ls-files --cached --others --exclude-standard -z -- "$@"; }
+
+# Prints the directory with some tools, which depends on their versions. A function installs them, unless an earlier run has.
+tools() (
+	local install=$1 dir
+	shift
+	dir=$cache/$(cksum <<<"$*" | cut -d' ' -f1)
+	flock 9
+	[[ -e $dir/complete ]] || { rm -rf -- "$dir" && "$install" "$dir" "$@" >&2 && touch "$dir/complete"; } || return
+	printf '%s\n' "$dir"
+) 9>"$cache/lock"
+
+needs() { command -v "$1" >/dev/null || { echo "there is no $1, which installs the tools" && return 77; }; }
+from_conda() { needs micromamba && TMPDIR=$cache micromamba create -y -c conda-forge -p "$@"; }
+from_npm() { needs npm && npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$@"; }
+
+python() {
+	local dir failed=0
+	dir=$(tools from_conda "${conda_tools[@]}") || return
+	files '*.py' "${untyped[@]}" | xargs -0 "$dir/bin/ruff" check --no-cache --config scripts/lint/ruff.toml || failed=1
+	files '*.py' "${untyped[@]}" "${tests[@]}" | xargs -0 "$dir/bin/mypy" --strict --python-version 3.10 --cache-dir "$dir/mypy-cache" || failed=1
+	return $failed
+}
+
+javascript() {
+	local dir failed=0
+	dir=$(tools from_npm "${npm_tools[@]}") || return
+	files '*.js' '*.mjs' '*.cjs' | NODE_PATH=$dir/node_modules xargs -0 "$dir/node_modules/.bin/eslint" --config scripts/lint/eslint.config.cjs || failed=1
+	files '*.js' '*.mjs' "${untyped[@]}" "${tests[@]}" |
+		xargs -0 "$dir/node_modules/.bin/tsc" --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2023 --module nodenext || failed=1
+	return $failed
+}
+
+result=0
+for language in python javascript; do
+	$language
+	case $? in
+	0) ;;
+	77) ((result)) || result=77 ;;
+	*) result=1 ;;
+	esac
+done
+exit $result

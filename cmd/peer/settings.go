@@ -35,6 +35,7 @@ type settings struct {
 	APIHosts            []string
 	APIAccess           api.Access
 	Tags                []string
+	App                 string
 	Alone               bool
 	Catchup             bool
 	Fresh               fresh.Config
@@ -113,6 +114,7 @@ func (s *settings) table() []setting {
 		{"api_client_scopes", cli.List(&s.APIAccess.ClientScopes), "scopes of client certificates by common name, such as billing=submit or *=read"},
 		{"api_origins", cli.List(&s.APIAccess.Origins), "origins of other web pages that may use the API, such as https://app.example.com; * allows all, and requires api_anonymous"},
 		{"tags", tagsValue{cli.List(&s.Tags), &s.Tags}, "key-value pairs that this peer publishes to all members, such as name=alice,role=gateway; the name appears beside the peer ID"},
+		{"app", abciAddress{cli.Text(&s.App)}, "address of an ABCI application that executes the blocks, tcp://HOST:PORT or unix://PATH; empty for none"},
 		{"alone", cli.Bool(&s.Alone), "orderer: the network has no other peer; without this setting the orderer signs blocks only after other peers have reported the chain's height"},
 		{"mode", renamedValue{cli.Word(&s.Fresh.Mode, fresh.Modes()...), "preset", fresh.PushPull.String()}, "how new blocks spread: push-pull, push or pull"},
 		{"catchup", cli.Bool(&s.Catchup), "fetch ranges of blocks when this peer is far behind"},

@@ -56,6 +56,7 @@ var others = map[string][2]string{
 	"api_client_scopes":     {"a=submit,*=read", `["a=submit", "*=read"]`},
 	"api_origins":           {"https://a.example", `["https://a.example"]`},
 	"tags":                  {"name=alice,role=gateway", `["name=alice", "role=gateway"]`},
+	"app":                   {"unix:///run/app.sock", `"unix:///run/app.sock"`},
 	"alone":                 {"true", "true"},
 	"mdns":                  {"true", "true"},
 	"mode":                  {"pull", `"pull"`},

@@ -26,7 +26,9 @@ import (
 	"grapevine/dissemination/protocol"
 	"grapevine/genesis"
 	homes "grapevine/home"
+	"grapevine/internal/abci"
 	"grapevine/internal/blocklog"
+	"grapevine/internal/homefile"
 	"grapevine/internal/newhome"
 	"grapevine/internal/systemd"
 	"grapevine/node"
@@ -225,6 +227,14 @@ const prepareCodingAfter = 2 * time.Second
 func (r *startedNode) run(ctx context.Context, hup sighupHandler, opened func()) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent(r.cfg.Genesis))
+	}
+	if r.settings.App != "" {
+		client, err := abci.NewClient(r.settings.App, filepath.Join(r.cfg.Dir, homefile.ABCINotes))
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		r.cfg.App = client
 	}
 	n, err := newNode(r.cfg)
 	opened()

@@ -100,29 +100,28 @@ func (n *network) close() {
 	}
 }
 
+const testnetUpHelp = `Create a testnet in the directory --dir and start it, or start the testnet that the
+directory already has. The command exits when every peer is ready and connected to every
+other peer. If a peer fails, the command prints the end of the peer's log, and stops all
+peers. Settings given as flags are written into the config.toml of every peer of a new
+testnet.
+
+With --app the testnet runs one ABCI application for each peer. The value is a shell
+command, in which {address} stands for the address to listen on, and {dir} for a directory
+for the application's state. Its output goes to DIR/app-0.log and so on.`
+
 func testnetUp() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Create and start a testnet, or start an existing one",
-		Long: `Create a testnet in the directory --dir and start it, or start the testnet that the
-directory already has. The command exits when every peer is ready and connected to every
-other peer. If a peer fails, the command prints the end of the peer's log, and stops all
-peers. Settings given as flags are written into the config.toml of every peer of a new
-testnet.`,
+		Long:  testnetUpHelp,
 		Example: `  peer testnet up -n 7
   peer testnet up --orderers 4
   peer testnet up --orderers 4 --ordering raft
   peer testnet up --base-port 9800 && peer status --api 127.0.0.1:9802
-  peer testnet up --dir /tmp/pull -n 5 --mode pull --block-timeout 100ms`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return nil
-			}
-			if _, err := strconv.Atoi(args[0]); err == nil {
-				return cli.Usagef("unexpected argument %s: to set the number of peers, use -n %s", args[0], args[0])
-			}
-			return cli.Usagef("unexpected argument %q: to name the testnet's directory, use --dir", args[0])
-		},
+  peer testnet up --dir /tmp/pull -n 5 --mode pull --block-timeout 100ms
+  peer testnet up -n 4 --app 'abci-cli kvstore --address {address} --persist {dir}'`,
+		Args: noUpArguments,
 	}
 	dir := dirFlag(cmd)
 	peers := 7
@@ -133,6 +132,7 @@ testnet.`,
 	orderingFlag(cmd.Flags(), &ordering)
 	writers := 0
 	cmd.Flags().Var(cli.Count(&writers, 0, genesis.MaxWriters), "writers", "number of writers of a new testnet, which include the keys of submit and load; 0: every key may write")
+	app := cmd.Flags().String("app", "", "shell command that runs one peer's ABCI application, with {address} and {dir}")
 	fresh := cmd.Flags().Bool("fresh", false, "first delete the testnet that the directory already has")
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long the peers may take to be ready")
 	secure := cmd.Flags().Bool("secure", false, "give the peers of a new testnet TLS, and a token for each scope")
@@ -143,18 +143,21 @@ testnet.`,
 	addLimits(cmd.Flags(), &limits)
 	s := defaultSettings()
 	// The testnet itself sets the excluded settings.
-	s.addFlags(cmd.Flags(), "listen", "advertise", "bootstrap", "api", "api_public", "api_hosts", "api_tls_cert", "api_tls_key", "api_tokens", "log_format")
+	s.addFlags(cmd.Flags(), "listen", "advertise", "bootstrap", "api", "api_public", "api_hosts", "api_tls_cert", "api_tls_key", "api_tokens", "log_format", "app")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		binary, err := os.Executable()
 		if err != nil {
 			return fmt.Errorf("finding this program: %w", err)
+		}
+		if cmd.Flags().Changed("app") && !strings.Contains(*app, "{address}") {
+			return cli.Usagef("--app %q: want a command that listens on {address}, such as 'abci-cli kvstore --address {address} --persist {dir}'", *app)
 		}
 		if *fresh {
 			if err := local.Remove(*dir); err != nil {
 				return testnetError(err)
 			}
 		}
-		cfg := local.Config{Dir: *dir, Binary: binary, Settings: map[string]string{}, Patience: *timeout, BasePort: basePort, Limits: limits, Writers: writers}
+		cfg := local.Config{Dir: *dir, Binary: binary, Settings: map[string]string{}, Patience: *timeout, BasePort: basePort, Limits: limits, Writers: writers, App: *app}
 		if cmd.Flags().Changed("peers") {
 			cfg.Peers = peers
 		}
@@ -172,6 +175,17 @@ testnet.`,
 		return up(cmd.Context(), cmd, cfg, out)
 	}
 	return cmd
+}
+
+// noUpArguments refuses arguments of peer testnet up, and names the flag that was probably meant.
+func noUpArguments(_ *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	if _, err := strconv.Atoi(args[0]); err == nil {
+		return cli.Usagef("unexpected argument %s: to set the number of peers, use -n %s", args[0], args[0])
+	}
+	return cli.Usagef("unexpected argument %q: to name the testnet's directory, use --dir", args[0])
 }
 
 // warnOfExported warns of exported environment variables for settings, which the peers of a testnet ignore.
@@ -217,19 +231,24 @@ func testnetKill() *cobra.Command {
 		Use:     "kill PEER",
 		Short:   "Kill a peer with SIGKILL, as in a crash",
 		Long:    "Kill a peer with SIGKILL, as in a crash. PEER is a peer's number, or the word leader for the\norderer that makes the blocks.",
-		Example: "  peer testnet kill 3\n  peer testnet kill leader",
+		Example: "  peer testnet kill 3\n  peer testnet kill leader\n  peer testnet kill 3 --app",
 		Args:    cobra.ExactArgs(1),
 	}
 	dir := dirFlag(cmd)
+	app := cmd.Flags().Bool("app", false, "kill the peer's application instead")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		i, err := peerToKill(cmd.Context(), *dir, args[0])
 		if err != nil {
 			return err
 		}
-		if err := local.Kill(*dir, i); err != nil {
+		kill, what := local.Kill, "peer"
+		if *app {
+			kill, what = local.KillApp, "the application of peer"
+		}
+		if err := kill(*dir, i); err != nil {
 			return testnetError(err)
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "peer %d is killed\n", i)
+		fmt.Fprintf(cmd.OutOrStdout(), "%s %d is killed\n", what, i)
 		return nil
 	}
 	return cmd
@@ -238,7 +257,7 @@ func testnetKill() *cobra.Command {
 func testnetStart() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "start PEER",
-		Short:   "Start a peer that is down",
+		Short:   "Start a peer that is down, or its application",
 		Example: "  peer testnet start 0",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -288,7 +307,7 @@ func peerNumber(arg string) (int, error) {
 func testnetDown() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "down",
-		Short: "Stop all peers of a testnet; ledgers and logs remain",
+		Short: "Stop all peers of a testnet and their applications; ledgers and logs remain",
 		Example: `  peer testnet down
   peer testnet down --remove      also deletes ledgers and logs`,
 		Args: cobra.NoArgs,

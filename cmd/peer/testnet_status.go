@@ -35,6 +35,8 @@ type peerStatus struct {
 	PoolTxs    uint32 `json:"pool_txs"`
 	Memory     int    `json:"memory_bytes"` // resident memory; 0: unknown on this operating system
 	Role       string `json:"role"`         // as roleOf returns it, also for a peer that is down
+	// AppPID is the process of the peer's application. It is nil without applications, and 0 if the application is down.
+	AppPID *int `json:"app_pid,omitempty"`
 }
 
 // testnetOverview is the output of peer testnet status.
@@ -73,6 +75,7 @@ func testnetStatus() *cobra.Command {
 			err := report.WriteAligned(w, cli.Width(os.Stdout), peerColumns, all.Peers)
 			all.printOrdering(w)
 			printReasons(w, all.Peers)
+			n.printStoppedApps(w, all.Peers)
 			return err
 		})
 	}
@@ -140,6 +143,15 @@ func printReasons(w io.Writer, peers []peerStatus) {
 			noun = "peers"
 		}
 		fmt.Fprintf(w, "%s %s: %s\n", noun, strings.Join(peersWith[reason], ", "), reason)
+	}
+}
+
+// printStoppedApps prints which applications are down, and the remedy.
+func (n *network) printStoppedApps(w io.Writer, peers []peerStatus) {
+	for i, s := range peers {
+		if s.AppPID != nil && *s.AppPID == 0 && s.State != "down" {
+			fmt.Fprintf(w, "the application of peer %d is down: see %s, and start it with peer testnet start %d --dir %s\n", i, n.Peers[i].App.Log(), i, cli.ShellQuoted(n.dir))
+		}
 	}
 }
 
@@ -285,6 +297,12 @@ const statusTimeout = 3 * time.Second
 func (n *network) status(ctx context.Context, i int) (peerStatus, *apipb.GetStatusResponse, error) {
 	p := n.Peers[i]
 	s := peerStatus{Peer: i, PeerID: p.ID, API: p.API, State: "down"}
+	if n.AppCommand != "" {
+		s.AppPID = new(0)
+		if running, _ := p.App.Process.Running(); running {
+			*s.AppPID = p.App.Process.PID
+		}
+	}
 	running, err := p.Process.Running()
 	if !running || err != nil {
 		return s, nil, err

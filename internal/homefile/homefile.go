@@ -31,6 +31,7 @@ const (
 	TLSCert     = "api.crt"
 	TLSKey      = "api.key"
 	ClientCA    = "api-clients.crt"
+	ABCINotes   = "abci.notes"
 )
 
 // SegmentSuffix ends the names of the files in the directory Journal.
@@ -64,6 +65,7 @@ var Entries = []Entry{
 	{Incarnation, "the clock gives a higher one"},
 	{Alone, "a restored orderer must wait for other peers, since its lock may be old"},
 	{Founders, "the deployment writes it again"},
+	{ABCINotes, "it describes the application, whose state is no part of a backup"},
 	{Cookie, "each start writes a new one"},
 }
 

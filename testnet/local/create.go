@@ -47,6 +47,14 @@ func create(cfg Config) (_ *Network, err error) {
 			},
 		}
 	}
+	if cfg.App != "" {
+		for i, port := range ports[2*cfg.Peers:] {
+			n.Peers[i].App = App{Address: "tcp://" + apiAddr(port), Dir: filepath.Join(cfg.Dir, appDirName(i))}
+		}
+		if err := errors.Join(n.checkAppsVacant(), n.setAppCommand(cfg.App)); err != nil {
+			return nil, err
+		}
+	}
 	keyPath := filepath.Join(cfg.Dir, AdministratorKey)
 	administrator, err := sig.LoadOrCreateKey(keyPath)
 	if err != nil {
@@ -138,6 +146,9 @@ func (n *Network) settings(i int, cfg Config) map[string]string {
 	}
 	settings["listen"] = strings.Join(n.Peers[i].Listen, ",")
 	settings["api"] = n.Peers[i].API
+	if n.AppCommand != "" {
+		settings["app"] = n.Peers[i].App.Address
+	}
 	if len(n.Peers) == 1 {
 		settings["alone"] = "true" // otherwise the orderer would wait for neighbours
 	}
@@ -184,6 +195,9 @@ func Remove(dir string) error {
 	names = append(names, n.secureFiles()...)
 	for i := range n.Peers {
 		names = append(names, homeName(i))
+		if n.AppCommand != "" {
+			names = append(names, appDirName(i), filepath.Base(n.Peers[i].App.Log()))
+		}
 	}
 	for _, name := range append(names, "testnet.json") { // last, so that Remove can be repeated after an error
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
@@ -279,16 +293,20 @@ func FreePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-// ports returns the ports of a new network's peers, two for each peer.
+// ports returns the ports of a new network's peers, two for each peer, and then one for each application.
 func (c Config) ports() ([]int, error) {
+	count := 2 * c.Peers
+	if c.App != "" {
+		count += c.Peers
+	}
 	if c.BasePort == 0 {
-		return FreePorts(2 * c.Peers)
+		return FreePorts(count)
 	}
 	const maxPort = 1<<16 - 1
-	if last := c.BasePort + 2*c.Peers - 1; last > maxPort {
-		return nil, fmt.Errorf("%d ports from %d on end at %d: want at most %d", 2*c.Peers, c.BasePort, last, maxPort)
+	if last := c.BasePort + count - 1; last > maxPort {
+		return nil, fmt.Errorf("%d ports from %d on end at %d: want at most %d", count, c.BasePort, last, maxPort)
 	}
-	ports := make([]int, 2*c.Peers)
+	ports := make([]int, count)
 	for i := range ports {
 		ports[i] = c.BasePort + i
 		if err := checkFree(ports[i]); err != nil {

@@ -42,6 +42,9 @@ type Config struct {
 	Secure bool
 	// Own, unless it is nil, returns additional settings for one peer.
 	Own func(peer int) map[string]string
+	// App, unless it is empty, is a shell command that runs an ABCI application. It is started once for each peer, with {address}
+	// replaced by the address to listen on, and {dir} by a directory for its state.
+	App string
 	// Patience is how long the peers may take to be ready. Zero means 60 s, which is enough
 	// for twenty peers on a busy machine.
 	Patience time.Duration
@@ -123,7 +126,13 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return nil, fmt.Errorf("%s %w, whose peers have their settings in their config.toml: leave %s out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere, strings.Join(asFlags(cfg.Settings), " "))
 	}
 	n.Binary = cfg.Binary
-	return n, nil
+	switch {
+	case cfg.App == "":
+		return n, nil
+	case n.AppCommand == "":
+		return nil, fmt.Errorf("%s %w, whose peers have no application: leave --app out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
+	}
+	return n, n.setAppCommand(cfg.App)
 }
 
 // errRunning returns an error with the remedies if any peer is running.
@@ -140,7 +149,7 @@ func (n *Network) errRunning(running []int) error {
 	return fmt.Errorf("the testnet in %s is %w (%d of its %s): stop it with peer testnet down --dir %s%s", n.dir, ErrRunning, len(running), report.Count(len(n.Peers), "peer"), shellword.Quote(n.dir), alternative)
 }
 
-// running returns the indices of the peers whose processes run.
+// running returns the indices of the peers whose processes or applications run.
 func (n *Network) running() ([]int, error) {
 	var indices []int
 	for i, p := range n.Peers {
@@ -148,7 +157,11 @@ func (n *Network) running() ([]int, error) {
 		if err != nil {
 			return nil, err
 		}
-		if running {
+		appRunning, err := p.App.Process.Running()
+		if err != nil {
+			return nil, err
+		}
+		if running || appRunning {
 			indices = append(indices, i)
 		}
 	}
@@ -169,8 +182,8 @@ func timedOut(patience time.Duration) error {
 	return fmt.Errorf("within %v: %w", patience, context.DeadlineExceeded)
 }
 
-// Start starts peer i of the network in dir, with additional flags for peer start. It returns when the
-// peer is ready.
+// Start starts peer i of the network in dir, with additional flags for peer start. It also starts the peer's
+// application, or only that if the peer runs. It returns when the peer is ready.
 func Start(ctx context.Context, dir string, i int, patience time.Duration, flags ...string) error {
 	return change(dir, func(n *Network) error {
 		if err := n.checkIndex(i); err != nil {
@@ -183,7 +196,11 @@ func Start(ctx context.Context, dir string, i int, patience time.Duration, flags
 		if err != nil {
 			return err
 		}
-		if running {
+		appRunning, err := n.Peers[i].App.Process.Running()
+		if err != nil {
+			return err
+		}
+		if running && (appRunning || n.AppCommand == "") {
 			return fmt.Errorf("%s is %w as process %d", n.Peers[i].Name(), ErrRunning, n.Peers[i].Process.PID)
 		}
 		if _, err := os.Stat(n.Binary); err != nil { // the program was moved or deleted: uses this executable, which is a peer program too
@@ -307,7 +324,7 @@ func (n *Network) stopAll(patience time.Duration) ([]Stopped, error) {
 			errs = append(errs, n.kill(i))
 		}
 	}
-	return stopped, errors.Join(errs...)
+	return stopped, errors.Join(append(errs, n.stopApps(patience))...) // after the peers, which would report their absence
 }
 
 // relocate corrects the paths of a network whose directory was renamed or copied since testnet.json was saved. In a copy
@@ -328,8 +345,11 @@ func (n *Network) relocate() error {
 	}
 	for i := range n.Peers {
 		n.Peers[i].Home = filepath.Join(dir, homeName(i))
+		if n.AppCommand != "" {
+			n.Peers[i].App.Dir = filepath.Join(dir, appDirName(i))
+		}
 		if copied {
-			n.Peers[i].Process = Process{}
+			n.Peers[i].Process, n.Peers[i].App.Process = Process{}, Process{}
 		}
 	}
 	return nil

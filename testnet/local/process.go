@@ -191,21 +191,36 @@ type Started struct {
 	Peer  Peer            // a copy from the time of the start
 	Ended <-chan struct{} // closed when the peer's process has ended
 	log   int64           // size of the peer's log before the start, in bytes
+	app   startedApp      // zero: no application was started with it
 }
 
-// start launches peer i's process, with additional flags for peer start.
+// start launches peer i's process, with additional flags for peer start, and its application. If the peer has an application, it
+// launches those of the two that do not run.
 func (n *Network) start(i int, flags ...string) (*Started, error) {
 	p := &n.Peers[i]
-	var size int64
-	if info, err := os.Stat(p.Log()); err == nil {
-		size = info.Size()
+	size := fileSize(p.Log())
+	app, err := n.startApp(i)
+	if err != nil {
+		return nil, fmt.Errorf("the application of %s: %w", p.Name(), err)
+	}
+	if running, _ := p.Process.Running(); running && n.AppCommand != "" {
+		return &Started{Peer: *p, log: size, app: app}, nil
 	}
 	process, ended, err := launch(n.Binary, append([]string{"start", "--home", p.Home}, flags...), peerEnvironment(len(n.Peers)), p.Log())
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Name(), err)
 	}
 	p.Process = process
-	return &Started{*p, ended, size}, nil
+	return &Started{*p, ended, size, app}, nil
+}
+
+// fileSize returns the size of a file, or 0 if there is none.
+func fileSize(path string) int64 {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0
+	}
+	return info.Size()
 }
 
 // askTimeout is how long a starting peer may take to answer one request.
@@ -228,6 +243,9 @@ func (s *Started) await(ctx context.Context, living int) error {
 		select {
 		case <-s.Ended:
 			return fmt.Errorf("%s exited before it was ready; the end of %s:\n%s", s.Peer.Name(), s.Peer.Log(), s.Tail())
+		case <-s.app.ended:
+			return fmt.Errorf("the application of %s exited; it must run in the foreground, and listen on %s; the end of %s:\n%s",
+				s.Peer.Name(), addressPlaceholder, s.Peer.App.Log(), tail(s.Peer.App.Log(), s.app.log))
 		case <-ctx.Done():
 			if errors.Is(context.Cause(ctx), context.Canceled) {
 				return fmt.Errorf("%s was not ready: %w", s.Peer.Name(), context.Cause(ctx)) // without the log: the cancellation has no cause in the peer
@@ -273,8 +291,11 @@ const (
 )
 
 // Tail returns the last lines that the peer has logged since this start.
-func (s *Started) Tail() string {
-	text, err := readTail(s.Peer.Log(), s.log)
+func (s *Started) Tail() string { return tail(s.Peer.Log(), s.log) }
+
+// tail returns the last lines of a file, from an offset on.
+func tail(path string, from int64) string {
+	text, err := readTail(path, from)
 	if err != nil {
 		return err.Error()
 	}

@@ -8,6 +8,8 @@
 //	DIR/acknowledged     IDs of the transactions that peers acknowledged
 //	DIR/peer-0/ …        home directories; 0 is the orderer
 //	DIR/peer-0/peer.log  JSON log lines, over all restarts
+//	DIR/app-0/ …         the state of the peers' applications, if there are any
+//	DIR/app-0.log        their output
 //
 // Invariants:
 //
@@ -52,6 +54,9 @@ type Network struct {
 	Peers     []Peer   `json:"peers"`
 	Writers   int      `json:"writers,omitempty"`   // number of writers in the genesis
 	Directory string   `json:"directory,omitempty"` // directoryID of the directory in which the file was saved
+	// AppCommand is Config.App, and AppWorkDir is the directory in which it runs.
+	AppCommand string `json:"app_command,omitempty"`
+	AppWorkDir string `json:"app_work_dir,omitempty"`
 
 	Secure bool `json:"secure,omitempty"` // the peers have TLS and tokens
 
@@ -66,7 +71,8 @@ type Peer struct {
 	Home    string   `json:"home"`
 	API     string   `json:"api"`
 	Listen  []string `json:"listen"`
-	Process Process  `json:"process"` // the last process started; zero: it was stopped, or never started
+	Process Process  `json:"process"`      // the last process started; zero: it was stopped, or never started
+	App     App      `json:"app,omitzero"` // zero: the testnet has no applications
 }
 
 // Name returns the peer's name in messages.

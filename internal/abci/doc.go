@@ -1,0 +1,30 @@
+// Package abci speaks ABCI 2.0, the protocol between CometBFT and its applications, over a stream socket. Client is an app.Application
+// whose state machine is another process, and Serve is the other end for an app.Application. docs/abci.md is the manual.
+//
+// A message is protobuf after its length as a varint. The application answers the requests of a connection in their order, and may hold
+// the answers back until a Flush.
+//
+//	app.Application   connection   requests
+//	Info              consensus    Info; InitChain at height 0
+//	Execute           consensus    ProcessProposal, FinalizeBlock
+//	Commit            consensus    Commit
+//	Check             mempool      CheckTx for each transaction
+//	Query             query        Query
+//
+// Invariants:
+//
+//   - The three connections are one session. If one fails, all are closed, and only Info opens new ones. So no request reaches an
+//     application that has restarted before the node knows its height.
+//   - A caller that gives up leaves its request on the connection. So a client that hangs up does not end the session, and the Info
+//     after a cancelled FinalizeBlock cannot overtake it.
+//
+// # The extension
+//
+// ABCI's transactions have no sender. Client therefore adds the network to Info, in a field that other applications ignore. Serve answers
+// with the same field, and then gets whole signed transactions, and neither InitChain nor ProcessProposal.
+//
+//	message         field 1000
+//	Info            {1: genesis ID, 2: name, 3: the key of each orderer}
+//	its response    {1: the ID of the last block, 2: app.State.Durable}
+//	FinalizeBlock   the producer's key
+package abci

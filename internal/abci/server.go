@@ -1,0 +1,144 @@
+package abci
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"grapevine/app"
+	"grapevine/block"
+)
+
+// server serves an application to Client.
+type server struct {
+	app app.Application
+
+	mu       sync.RWMutex // held during each call of the application, for reading by Check and Query
+	node     net.Conn     // the connection of the last successful Info; nil after an error
+	executed bool         // a block waits for its Commit
+}
+
+// Serve serves an application until ctx is done or the listener fails. It closes the listener, and waits for calls in progress.
+func Serve(ctx context.Context, l net.Listener, a app.Application) error {
+	var connections sync.WaitGroup
+	defer connections.Wait()
+	defer l.Close()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	context.AfterFunc(ctx, func() { l.Close() })
+	s := &server{app: a}
+	for {
+		socket, err := l.Accept()
+		if err != nil {
+			if ctx.Err() != nil {
+				return nil
+			}
+			return err
+		}
+		connections.Go(func() {
+			defer socket.Close()
+			defer context.AfterFunc(ctx, func() { socket.Close() })()
+			s.serve(ctx, socket)
+		})
+	}
+}
+
+// serve answers requests until the connection or the application fails. The node reports both.
+func (s *server) serve(ctx context.Context, socket net.Conn) {
+	r, w := bufio.NewReaderSize(socket, bufferSize), bufio.NewWriterSize(socket, bufferSize)
+	for {
+		kind, request, err := readFrame(r)
+		if err != nil {
+			return
+		}
+		var response message
+		switch kind {
+		case flush.request:
+		case checkTx.request, query.request:
+			response, err = s.read(ctx, kind, request)
+		default:
+			response, err = s.advance(ctx, socket, kind, request)
+		}
+		if err != nil {
+			w.Write(appendFrame(nil, exception, message{}.text(exceptionText, err.Error())))
+			w.Flush()
+			return
+		}
+		w.Write(appendFrame(w.AvailableBuffer(), method{request: kind}.response(), response)) // Flush returns its error
+		if kind == flush.request && w.Flush() != nil {
+			return
+		}
+	}
+}
+
+// read answers CheckTx and Query.
+func (s *server) read(ctx context.Context, kind protowire.Number, request message) (message, error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.node == nil || s.executed { // the node has given this request up, and has continued
+		return encodeResult(app.Result{Code: 1, Log: "the application has no committed state now"}, txData), nil
+	}
+	if kind == query.request {
+		data, err := lastField(request, queryData)
+		if err != nil {
+			return nil, err
+		}
+		path, _ := lastField(request, queryPath)
+		result, err := s.app.Query(ctx, app.Query{Path: string(path.bytes), Data: data.bytes})
+		return encodeResult(result, answerData), err
+	}
+	encoded, _ := lastField(request, checkedTx) // DecodeTx refuses a missing one
+	tx, err := block.DecodeTx(encoded.bytes)
+	if err != nil {
+		return nil, err
+	}
+	results, err := s.app.Check(ctx, []*block.Tx{tx})
+	switch {
+	case err != nil || results == nil:
+		return nil, err
+	case len(results) != 1:
+		return nil, fmt.Errorf("%d results for one transaction", len(results))
+	}
+	return encodeResult(results[0], txData), nil
+}
+
+// advance answers the requests of the consensus connection.
+func (s *server) advance(ctx context.Context, from net.Conn, kind protowire.Number, request message) (_ message, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if kind != info.request && from != s.node {
+		return nil, errors.New("another node has connected: each peer needs its own application")
+	}
+	defer func() {
+		if err != nil && from == s.node {
+			s.node = nil
+		}
+	}()
+	switch {
+	case kind == info.request:
+		network, err := decodeInfo(request)
+		if err != nil {
+			return nil, err
+		}
+		s.node, s.executed = from, false
+		state, err := s.app.Info(ctx, network)
+		return encodeState(state), err
+	case kind == finalizeBlock.request && !s.executed:
+		b, err := decodeBlock(request)
+		if err != nil {
+			return nil, err
+		}
+		s.executed = true
+		outcome, err := s.app.Execute(ctx, b)
+		return encodeOutcome(outcome, len(b.Txs)), err
+	case kind == commit.request && s.executed:
+		s.executed = false
+		return nil, s.app.Commit(ctx)
+	}
+	return nil, fmt.Errorf("unexpected request of type %d", kind)
+}

@@ -1,0 +1,107 @@
+package abci
+
+import (
+	"context"
+	"errors"
+	"net"
+	"reflect"
+	"testing"
+	"time"
+
+	"grapevine/app"
+	"grapevine/block"
+)
+
+// mirror records what it gets, and answers with it.
+type mirror struct {
+	network app.Network
+	block   app.Block
+	state   app.State
+}
+
+func (m *mirror) Info(_ context.Context, n app.Network) (app.State, error) {
+	m.network = n
+	return m.state, nil
+}
+
+func (m *mirror) Check(_ context.Context, txs []*block.Tx) ([]app.Result, error) {
+	if len(txs[0].Payload) == 0 {
+		return nil, nil
+	}
+	return []app.Result{{Code: uint32(txs[0].Sender[0])}}, nil
+}
+
+func (m *mirror) Execute(_ context.Context, b app.Block) (app.Outcome, error) {
+	m.block = b
+	return app.Outcome{Hash: []byte("hash")}, nil
+}
+
+func (m *mirror) Commit(context.Context) error {
+	m.state = app.State{Height: m.block.Height, Hash: []byte("hash"), Block: m.block.ID, Durable: m.block.Height}
+	return nil
+}
+
+func (m *mirror) Query(_ context.Context, q app.Query) (app.Result, error) {
+	if q.Path == "fail" {
+		return app.Result{}, errors.New("broken")
+	}
+	return app.Result{Log: q.Path, Data: q.Data}, nil
+}
+
+func serveMirror(t *testing.T) (*mirror, dialer) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, ended := &mirror{}, make(chan error)
+	go func() { ended <- Serve(t.Context(), l, m) }()
+	t.Cleanup(func() {
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
+	return m, func(context.Context) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }
+}
+
+func TestServedApplicationGetsEverything(t *testing.T) {
+	m, dial := serveMirror(t)
+	c, _ := connect(t, dial, t.TempDir())
+	b := blockOf(1, "a", "")
+	b.Time, b.Producer = time.Unix(1e9, 5).UTC(), block.PublicKey{3}
+	if o := executeAndCommit(t, c, b); len(o.Results) != 2 || string(o.Hash) != "hash" {
+		t.Errorf("the outcome is %+v", o)
+	}
+	if !reflect.DeepEqual(m.block, b) || !reflect.DeepEqual(m.network, network) {
+		t.Errorf("the application got %+v of %+v, want %+v of %+v", m.block, m.network, b, network)
+	}
+	if state, err := c.Info(t.Context(), network); err != nil || state.Block != b.ID || !reflect.DeepEqual(state, m.state) {
+		t.Errorf("the state is %+v, %v", state, err)
+	}
+	if r, err := c.Check(t.Context(), b.Txs); err != nil || r[0].Code != 5 || r[1].Code != 0 {
+		t.Errorf("the checks give %+v, %v", r, err)
+	}
+	if r, err := c.Query(t.Context(), app.Query{Path: "p", Data: []byte("d")}); err != nil || r.Log != "p" || string(r.Data) != "d" {
+		t.Errorf("the answer is %+v, %v", r, err)
+	}
+	_, err := c.Query(t.Context(), app.Query{Path: "fail"})
+	wantError(t, err, `Query: it failed with "broken"`)
+}
+
+// Requests that a node has given up, and those of its earlier process, may arrive at any time.
+func TestLateRequestsDoNotReachTheApplication(t *testing.T) {
+	m, dial := serveMirror(t)
+	old, _ := connect(t, dial, t.TempDir())
+	execute(t, old, blockOf(1))
+	if r, err := old.Query(t.Context(), app.Query{Path: "fail"}); err != nil || r.Code == 0 {
+		t.Errorf("between Execute and Commit the answer is %+v, %v", r, err)
+	}
+	c, _ := connect(t, dial, t.TempDir())
+	execute(t, c, blockOf(1))
+	wantError(t, old.Commit(t.Context()), "another node has connected")
+	if m.state.Height != 0 {
+		t.Error("the earlier process has committed the block")
+	}
+	if err := c.Commit(t.Context()); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,58 @@
+package abci
+
+import (
+	"context"
+
+	"grapevine/app"
+)
+
+// ABCI requires that Info reports the last committed height. CometBFT's own examples report that of the last FinalizeBlock. If the peer
+// is killed before the Commit, such an application seems to have the block, and kvstore drops its writes at the next one. The client
+// therefore marks each block of such an application until its Commit is answered, and repeats the Commit after a restart. An application
+// that follows the specification never gets a second Commit.
+
+// heights says when the height in an application's Info advances.
+type heights int
+
+const (
+	unknown   heights = iota // until the first block of a session
+	committed                // at Commit
+	early                    // at FinalizeBlock
+)
+
+// finalizeMarked sends FinalizeBlock. With the first block of a session it finds out when the application's height advances.
+func (c *Client) finalizeMarked(ctx context.Context, b app.Block, request message) (app.Outcome, error) {
+	if c.heights != committed {
+		if err := c.notes.set(uncommitted, b.Height); err != nil {
+			return app.Outcome{}, err
+		}
+	}
+	outcome, err := c.finalize(ctx, request, len(b.Txs))
+	if err != nil || c.heights != unknown {
+		return outcome, err
+	}
+	state, _, err := c.info(ctx, app.Network{})
+	switch {
+	case err != nil:
+	case state.Height == b.Height:
+		c.heights = early
+	default:
+		if err = c.notes.set(uncommitted, 0); err == nil {
+			c.heights = committed
+		}
+	}
+	return outcome, err
+}
+
+// finishCommit sends Commit if the application reports a height that is marked.
+func (c *Client) finishCommit(ctx context.Context, height uint64) error {
+	marked, err := c.notes.get(uncommitted)
+	if err != nil || marked == 0 {
+		return err
+	}
+	// Cleared first: an application that fails at a second Commit must not get a third.
+	if err := c.notes.set(uncommitted, 0); err != nil || marked != height {
+		return err
+	}
+	return c.session.Load().consensus.call(ctx, commit, ignore, nil)
+}

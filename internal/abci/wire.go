@@ -1,0 +1,103 @@
+package abci
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// maxMessage is the size limit of a message, the same as CometBFT's.
+const maxMessage = 100 << 20
+
+// ParseAddress splits tcp://HOST:PORT or unix://PATH into the arguments of net.Dial.
+func ParseAddress(address string) (network, addr string, err error) {
+	network, addr, _ = strings.Cut(address, "://")
+	if _, port, err := net.SplitHostPort(addr); network == "tcp" && err == nil && port != "" || network == "unix" && addr != "" {
+		return network, addr, nil
+	}
+	return "", "", errors.New("want tcp://HOST:PORT or unix://PATH")
+}
+
+// message is an encoded protobuf message. Its methods append a field.
+type message []byte
+
+func (m message) bytes(n protowire.Number, v []byte) message {
+	return protowire.AppendBytes(protowire.AppendTag(m, n, protowire.BytesType), v)
+}
+
+func (m message) text(n protowire.Number, v string) message {
+	return protowire.AppendString(protowire.AppendTag(m, n, protowire.BytesType), v)
+}
+
+func (m message) number(n protowire.Number, v uint64) message {
+	return protowire.AppendVarint(protowire.AppendTag(m, n, protowire.VarintType), v)
+}
+
+// field is a decoded field: a varint in number, or a length-delimited one in bytes.
+type field struct {
+	id     protowire.Number
+	number uint64
+	bytes  []byte // a part of the message
+}
+
+// each calls visit for the message's fields, until it returns an error. Fields of other wire types are skipped.
+func (m message) each(visit func(field) error) error {
+	for len(m) > 0 {
+		id, kind, n := protowire.ConsumeField(m)
+		if n < 0 {
+			return fmt.Errorf("malformed protobuf: %v", protowire.ParseError(n)) // not %w: it would match a closed connection
+		}
+		_, _, tag := protowire.ConsumeTag(m)
+		f, value := field{id: id}, m[tag:n]
+		m = m[n:]
+		switch kind {
+		case protowire.VarintType:
+			f.number, _ = protowire.ConsumeVarint(value)
+		case protowire.BytesType:
+			f.bytes, _ = protowire.ConsumeBytes(value)
+		default:
+			continue
+		}
+		if err := visit(f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// appendFrame appends a Request or Response, with its length. Its one field has the body.
+func appendFrame(to []byte, kind protowire.Number, body message) []byte {
+	to = protowire.AppendVarint(to, uint64(protowire.SizeTag(kind)+protowire.SizeBytes(len(body))))
+	return message(to).bytes(kind, body)
+}
+
+// readFrame reads a Request or Response, and returns its one field. It allocates as the bytes arrive, so a false length costs little.
+func readFrame(r *bufio.Reader) (kind protowire.Number, body message, err error) {
+	size, err := binary.ReadUvarint(r)
+	if err != nil {
+		return 0, nil, err
+	}
+	if size > maxMessage {
+		return 0, nil, fmt.Errorf("a message of %d bytes: want at most %d", size, maxMessage)
+	}
+	var frame message
+	for have := 0; have < int(size); have = len(frame) {
+		more := min(int(size)-have, max(3*have, 1<<20))
+		frame = slices.Grow(frame, more)[:have+more]
+		if _, err := io.ReadFull(r, frame[have:]); err != nil {
+			return 0, nil, err
+		}
+	}
+	err = frame.each(func(f field) error {
+		kind, body = f.id, f.bytes
+		return nil
+	})
+	return kind, body, err
+}

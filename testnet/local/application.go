@@ -1,0 +1,131 @@
+package local
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"grapevine/internal/shellword"
+)
+
+// App is the ABCI application of a testnet's peer.
+type App struct {
+	Address string  `json:"address"` // on which it listens, as in the setting app
+	Dir     string  `json:"dir"`     // for its state
+	Process Process `json:"process"` // the leader of its process group; zero: it was stopped, or never started
+}
+
+// Log returns the path of the file with the application's output.
+func (a App) Log() string { return a.Dir + ".log" }
+
+// The placeholders in the command of an application.
+const (
+	addressPlaceholder = "{address}"
+	dirPlaceholder     = "{dir}"
+)
+
+// appDirName returns the name of an application's directory in the testnet's directory.
+func appDirName(i int) string { return fmt.Sprintf("app-%d", i) }
+
+// setAppCommand sets the command that starts the applications. It will run in the current working directory, whichever shell starts
+// them later.
+func (n *Network) setAppCommand(command string) (err error) {
+	n.AppCommand = command
+	n.AppWorkDir, err = os.Getwd()
+	return err
+}
+
+// checkAppsVacant returns an error if an application's directory exists, since it would have another chain's state.
+func (n *Network) checkAppsVacant() error {
+	for _, p := range n.Peers {
+		if _, err := os.Lstat(p.App.Dir); !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%s exists, and %w: delete it, or give another --dir", p.App.Dir, ErrStrange)
+		}
+	}
+	return nil
+}
+
+// startApp starts the application of peer i, unless there is none or it runs.
+func (n *Network) startApp(i int) (s startedApp, err error) {
+	a := &n.Peers[i].App
+	if running, err := a.Process.Running(); n.AppCommand == "" || running || err != nil {
+		return s, err
+	}
+	if err := os.MkdirAll(a.Dir, 0o755); err != nil {
+		return s, err
+	}
+	command := strings.NewReplacer(addressPlaceholder, a.Address, dirPlaceholder, shellword.Quote(a.Dir)).Replace(n.AppCommand)
+	// With the trap, the shell outlives its child at SIGTERM, so its end is that of the application.
+	script := "trap exit TERM; cd " + shellword.Quote(n.AppWorkDir) + " || exit\n" + command
+	s.log = fileSize(a.Log())
+	a.Process, s.ended, err = launch("sh", []string{"-c", script}, peerEnvironment(len(n.Peers)), a.Log())
+	return s, err
+}
+
+// startedApp is an application that this process has started.
+type startedApp struct {
+	ended <-chan struct{}
+	log   int64 // size of its log before the start, in bytes
+}
+
+// KillApp ends the application of peer i of the network in dir by SIGKILL. The peer continues to run.
+func KillApp(dir string, i int) error {
+	return change(dir, func(n *Network) error {
+		if err := n.checkIndex(i); err != nil {
+			return err
+		}
+		if n.AppCommand == "" {
+			return fmt.Errorf("an application %w in the testnet in %s, which was made without --app", ErrNotRunning, dir)
+		}
+		running, err := n.Peers[i].App.Process.Running()
+		if err != nil {
+			return err
+		}
+		if !running {
+			return fmt.Errorf("the application of %s %w: start it with peer testnet start %d --dir %s", n.Peers[i].Name(), ErrNotRunning, i, shellword.Quote(n.dir))
+		}
+		return n.Peers[i].App.kill()
+	})
+}
+
+// signal sends a signal to the application's process group, since its leader may be a shell, or go run. A group's ID is not reused
+// while its leader runs.
+func (a *App) signal(s syscall.Signal) error {
+	if running, err := a.Process.Running(); !running || err != nil {
+		return err
+	}
+	if err := syscall.Kill(-a.Process.PID, s); err != nil && !errors.Is(err, syscall.ESRCH) {
+		return fmt.Errorf("process group %d: sending %v: %w", a.Process.PID, s, err)
+	}
+	return nil
+}
+
+func (a *App) kill() error {
+	if err := a.signal(syscall.SIGKILL); err != nil {
+		return err
+	}
+	if gone, err := a.Process.await(killPatience); err != nil || !gone {
+		return errors.Join(err, fmt.Errorf("the application's process %d is still there %v after SIGKILL", a.Process.PID, killPatience))
+	}
+	a.Process = Process{}
+	return nil
+}
+
+// stopApps sends SIGTERM to all applications, and SIGKILL to those that still run when patience ends.
+func (n *Network) stopApps(patience time.Duration) error {
+	deadline := time.Now().Add(patience)
+	var errs []error
+	for i := range n.Peers {
+		errs = append(errs, n.Peers[i].App.signal(syscall.SIGTERM))
+	}
+	for i := range n.Peers {
+		a := &n.Peers[i].App
+		_, err := a.Process.await(time.Until(deadline))
+		errs = append(errs, err, a.kill())
+	}
+	return errors.Join(errs...)
+}

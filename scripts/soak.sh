@@ -17,6 +17,8 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --schedules [N]
        scripts/soak.sh --model
        scripts/soak.sh --byzantine [N] [--ordering raft] [--kinds KIND,…]
+       scripts/soak.sh --abci [N [APPLICATION]]
+       scripts/soak.sh --linearizable [N]
        scripts/soak.sh --flips
        scripts/soak.sh --backups
        scripts/soak.sh --lives [D [bft|raft|any]]
@@ -59,6 +61,14 @@ Usage: scripts/soak.sh --long
                 seven peers is in turn killed, paused, left with a hung disk, restored, run
                 twice, and replaced by a censor, under load, with planned stops in between.
                 Porcupine checks the clients' history. The hung disk takes root
+  --abci N      instead of a testnet: fetches and builds CometBFT's applications kvstore-v0.38,
+                kvstore-v0.40, kvstore-v1 and e2e, or the one that is named. Each runs on four
+                peers under load, while N times (default 200) a peer, an application or both are
+                killed. All must end with the hash that CometBFT gives for the same transactions
+  --linearizable N
+                instead of a testnet: N new histories (default 20) of examples/kvstore on four
+                whole nodes in virtual time, each with 20 kills and partitions. Porcupine must
+                find them linearizable, and must find two seeded bugs
   --flips       instead of a testnet: each byte of a small home's files goes bad, one at a
                 time: the same is found in it, or it is refused with the file's name; and
                 some bytes of a ledger with several spans
@@ -168,7 +178,7 @@ vulnerabilities() {
 
 long() {
 	local code=0
-	go test -count=1 -run '^TestSoak' -timeout 60m ./node ./p2p/... ./testnet/... || code=$?
+	go test -count=1 -run '^TestSoak' -timeout 60m ./node ./p2p/... ./testnet/... ./examples/kvstore || code=$?
 	if has_database; then vulnerabilities || code=$?; else echo "skipped govulncheck: $database cannot be reached"; fi
 	exit "$code"
 }
@@ -193,6 +203,19 @@ byzantine() {
 	go build -o bin/ ./cmd/peer
 	go test -c -o bin/leaderfaults.test ./internal/leaderfaults # run directly, so that it gets signals and thaws its disks
 	exec bin/leaderfaults.test -test.v -test.run '^TestSoakFaultyLeaders$' -peer bin/peer -faults "$count" "${flags[@]}"
+}
+
+abci() {
+	(($# < 3)) && [[ ${1-1} =~ ^[1-9][0-9]{0,5}$ && ${2-e2e} =~ ^(kvstore-v(0\.38|0\.40|1)|e2e)$ ]] ||
+		die "--abci wants how many kills, and then at most the name of an application"
+	go build -o bin/ ./cmd/peer
+	go test -c -o bin/abci.test ./internal/abci/soak # run directly, so that it gets signals and stops its networks
+	exec bin/abci.test -test.v -test.parallel 4 -test.run "^TestSoakABCI\$/${2-}" -peer bin/peer -kills "${1-200}"
+}
+
+linearizable() {
+	(($# < 2)) && [[ ${1-1} =~ ^[1-9][0-9]{0,5}$ ]] || die "--linearizable wants a number, and nothing after it"
+	exec go test -count=1 -v -run '^TestSoakLinearizable$' -timeout 0 ./examples/kvstore -seeds "${1-20}" -first-seed "$(date +%s)"
 }
 
 start() {
@@ -296,6 +319,8 @@ while (($#)); do
 	--flips) alone "$@" && GRAPEVINE_FLIPS=1 exec go test -count=1 -v -run '^TestLargeFlips$|^TestLargeFlippedBytesInSpans$' -timeout 60m ./cmd/peer ./ledger ;;
 	--backups) alone "$@" && exec go test -count=1 -run '^TestLargeBackupsUnderFaults$' -timeout 60m ./home -seeds 2000 -first-seed "$(date +%s)" ;;
 	--byzantine) byzantine "${@:2}" ;;
+	--abci) abci "${@:2}" ;;
+	--linearizable) linearizable "${@:2}" ;;
 	--start) start "${@:2}" ;;
 	--lives) lives "${@:2}" ;;
 	--worlds) alone "$@" && worlds ;;

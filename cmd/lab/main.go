@@ -135,12 +135,15 @@ With --throughput the command measures something else: how many transactions a s
 real peers of this source commit, and four validators of CometBFT with its application
 kvstore. It fetches and builds CometBFT in a temporary directory. With --pairs it compares
 BFT with Raft instead, and fails if BFT commits less than 90 % of what Raft commits.
-With --pairs and --secure it compares secured peers with plain ones in the same way.`,
+With --pairs and --secure it compares secured peers with plain ones in the same way.
+With --abci both systems execute kvstore behind a socket, and the command fails if Grapevine
+executes less than 1.5 times as many transactions.`,
 		Example: `  lab bench --quick
   lab bench --estimate
   lab bench --update --only 'txs-*' --protocol grapevine --jobs 2 && git diff
   lab bench --tables
   lab bench --throughput --duration 1m
+  lab bench --throughput --abci 3 --orderers 4 --duration 20s
   lab bench --throughput --orderers 4 --pairs 5 --rate 20000 --duration 15s
   lab bench --throughput --secure --pairs 5 --rate 30000 --duration 15s`,
 		Args: cobra.NoArgs,

@@ -21,6 +21,7 @@ func (t *throughputFlags) add(flags *pflag.FlagSet) {
 	flags.Float64Var(&t.Rate, "rate", 13000, "throughput: transactions per second that Grapevine is offered")
 	flags.Float64Var(&t.CometRate, "comet-rate", 8000, "throughput: transactions per second that CometBFT is offered, best a little more than it can commit")
 	flags.DurationVar(&t.Duration, "duration", time.Minute, "throughput: how long each network gets transactions")
+	flags.Var(cli.Count(&t.ABCIPairs, 0, 100), "abci", "throughput: in this number of pairs of runs, both systems execute kvstore behind a socket")
 	t.Size, t.Orderers = 250, 1
 	flags.Var(cli.Size(&t.Size), "size", "throughput: size of each payload")
 	flags.Var(cli.Count(&t.Orderers, 1, throughput.Nodes), "orderers", "throughput: number of orderers among the four peers")
@@ -31,7 +32,7 @@ func (t *throughputFlags) add(flags *pflag.FlagSet) {
 
 // check returns an error for values without a meaning, and for flags that do not belong together.
 func (t *throughputFlags) check(flags *pflag.FlagSet) error {
-	others, hint := []string{"rate", "comet-rate", "duration", "size", "orderers", "ordering", "pairs", "secure"}, "needs --throughput"
+	others, hint := []string{"abci", "rate", "comet-rate", "duration", "size", "orderers", "ordering", "pairs", "secure"}, "needs --throughput"
 	if t.enabled {
 		others, hint = []string{"file", "quick", "update", "tables", "estimate", "only", "protocol", "seeds", "jobs"}, "means nothing with --throughput"
 	}
@@ -39,6 +40,8 @@ func (t *throughputFlags) check(flags *pflag.FlagSet) error {
 		return cli.Usagef("--%s %s", others[i], hint)
 	}
 	switch {
+	case t.ABCIPairs > 0 && t.Pairs > 0:
+		return cli.Usagef("--abci and --pairs are different comparisons: use only one of them")
 	case t.Ordering != "bft" && t.Ordering != "raft":
 		return cli.Usagef("--ordering %q: want bft or raft", t.Ordering)
 	case t.Secure && t.Pairs == 0:

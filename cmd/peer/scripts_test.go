@@ -54,6 +54,8 @@ func TestScriptsCheckFirst(t *testing.T) {
 		{"soak.sh", "--simulate abc", "abc"},
 		{"soak.sh", "--simulate 5 6", "not 6"},
 		{"soak.sh", "--byzantine x", "not x"},
+		{"soak.sh", "--abci 5 counter", "name of an application"},
+		{"soak.sh", "--linearizable x", "wants a number"},
 		{"soak.sh", "--ledger x", "not x"},
 		{"soak.sh", "--scenarios x", "not x"},
 		{"soak.sh", "x", "unknown argument x"},

@@ -10,38 +10,11 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"time"
 
+	"grapevine/internal/cometbft"
 	"grapevine/testnet/local"
+	"grapevine/testnet/traffic"
 )
-
-const (
-	cometModule  = "github.com/cometbft/cometbft"
-	cometVersion = "v0.38.17"
-	// fetching is how long fetching and building CometBFT may take.
-	fetching = 10 * time.Minute
-)
-
-// buildComet fetches and builds CometBFT in a Go module of its own below dir. It returns the path of the program.
-func buildComet(ctx context.Context, dir string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetching)
-	defer cancel()
-	module := filepath.Join(dir, "cometbft")
-	if err := os.Mkdir(module, 0o755); err != nil {
-		return "", err
-	}
-	program := filepath.Join(module, "cometbft")
-	for _, args := range [][]string{
-		{"mod", "init", "cometbft.local"},
-		{"get", cometModule + "/cmd/cometbft@" + cometVersion},
-		{"build", "-o", program, cometModule + "/cmd/cometbft"},
-	} {
-		if _, err := runCommand(ctx, module, "go", args...); err != nil {
-			return "", err
-		}
-	}
-	return program, nil
-}
 
 // cometConfig is the config.toml of a validator. What it does not set has CometBFT's default. Its settings favour a high
 // throughput: no index of transactions, no second check of waiting transactions, short pauses between blocks, and no limit of the
@@ -107,50 +80,95 @@ func makeValidators(ctx context.Context, dir, program string) (homes, rpc []stri
 	return homes, rpc, nil
 }
 
-// measureComet measures a network of validators in a subdirectory of dir.
-func measureComet(ctx context.Context, o Options, dir, program string, notes io.Writer) (row Row, err error) {
+// processes are programs that run until stop is called, or until a context ends.
+type processes struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	started []*exec.Cmd
+}
+
+func newProcesses(ctx context.Context) *processes {
+	p := &processes{}
+	p.ctx, p.cancel = context.WithCancel(ctx)
+	return p
+}
+
+// start starts a program with its output in a file. It gets the same share of the processors as a peer of package local.
+func (p *processes) start(output, program string, args ...string) error {
+	log, err := os.Create(output)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := command(p.ctx, filepath.Dir(output), program, args...)
+	cmd.Env = append(cmd.Env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.NumCPU()/Nodes)))
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := cmd.Start(); err != nil {
+		return fmt.Errorf("starting %s: %w", program, err)
+	}
+	p.started = append(p.started, cmd)
+	return nil
+}
+
+func (p *processes) pids() (pids []int) {
+	for _, cmd := range p.started {
+		pids = append(pids, cmd.Process.Pid)
+	}
+	return pids
+}
+
+func (p *processes) stop() {
+	p.cancel()
+	for _, cmd := range p.started {
+		cmd.Wait() // its error is that of the interrupt
+	}
+}
+
+// startValidators starts a network in a subdirectory of dir, and waits for its first block. apps are the addresses of the validators'
+// applications; nil means the built-in kvstore.
+func startValidators(running *processes, dir, program string, apps []string) (network validators, err error) {
 	dir = filepath.Join(dir, "validators")
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		return row, err
+		return nil, err
 	}
-	homes, rpc, err := makeValidators(ctx, dir, program)
+	homes, rpc, err := makeValidators(running.ctx, dir, program)
 	if err != nil {
-		return row, err
+		return nil, err
 	}
-	running, stop := context.WithCancel(ctx)
-	var started []*exec.Cmd
-	defer func() {
-		stop()
-		for _, cmd := range started {
-			cmd.Wait() // its error is that of the interrupt
-		}
-	}()
-	var pids []int
-	var network validators
 	for i, home := range homes {
-		log, err := os.Create(filepath.Join(home, "log"))
-		if err != nil {
-			return row, err
+		args := []string{"node", "--home", home}
+		if apps != nil {
+			args = append(args, "--proxy_app", apps[i])
 		}
-		defer log.Close()
-		cmd := command(running, home, program, "node", "--home", home)
-		// The same share of the processors as a Grapevine peer of package local has.
-		cmd.Env = append(cmd.Env, fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.NumCPU()/Nodes)))
-		cmd.Stdout, cmd.Stderr = log, log
-		if err := cmd.Start(); err != nil {
-			return row, fmt.Errorf("starting a validator: %w", err)
+		if err := running.start(filepath.Join(home, "log"), program, args...); err != nil {
+			return nil, err
 		}
-		started, pids = append(started, cmd), append(pids, cmd.Process.Pid)
 		network = append(network, &validator{url: "http://" + rpc[i]})
 	}
-	if err := network.awaitReady(ctx); err != nil {
+	if err := network.awaitReady(running.ctx); err != nil {
 		text, _ := os.ReadFile(filepath.Join(homes[0], "log"))
-		return row, errors.Join(err, fmt.Errorf("log of the first validator:\n%s", text[max(0, len(text)-2000):]))
+		return nil, errors.Join(err, fmt.Errorf("log of the first validator:\n%s", text[max(0, len(text)-2000):]))
 	}
+	return network, nil
+}
+
+// cometLoad returns the load for validators.
+func (o Options) cometLoad(network validators) traffic.Load {
 	load := o.load(network)
 	load.Rate = o.CometRate
 	load.Expiry = func() uint64 { return 0 } // kvstore's transactions do not expire
-	row, err = measure(ctx, load, pids, notes, network.settle)
-	row.Network = "CometBFT " + cometVersion + ", kvstore"
+	return load
+}
+
+// measureComet measures a network of validators in a subdirectory of dir.
+func measureComet(ctx context.Context, o Options, dir, program string, notes io.Writer) (row Row, err error) {
+	running := newProcesses(ctx)
+	defer running.stop()
+	network, err := startValidators(running, dir, program, nil)
+	if err != nil {
+		return row, err
+	}
+	row, err = measure(ctx, o.cometLoad(network), running.pids(), notes, network.settle)
+	row.Network = "CometBFT " + cometbft.Version + ", kvstore"
 	return row, err
 }

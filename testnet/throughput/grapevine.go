@@ -36,7 +36,7 @@ func buildPeer(ctx context.Context, dir string) (string, error) {
 
 // measureGrapevine measures a new network of peers in a directory.
 func measureGrapevine(ctx context.Context, o Options, program, dir string, notes io.Writer) (row Row, err error) {
-	cfg := local.Config{Dir: dir, Peers: Nodes, Orderers: o.Orderers, Ordering: o.Ordering, Binary: program, Secure: o.Secure}
+	cfg := local.Config{Dir: dir, Peers: Nodes, Orderers: o.Orderers, Ordering: o.Ordering, Binary: program, Secure: o.Secure, App: o.kvstoreCommand}
 	if o.Secure {
 		cfg.Writers = genesis.MaxWriters
 	}
@@ -57,6 +57,7 @@ func measureGrapevine(ctx context.Context, o Options, program, dir string, notes
 	}
 	var sender traffic.Sender
 	var pids []int
+	var stores kvstores
 	for _, p := range net.Peers {
 		client, err := dial(net.Network, p)
 		if err != nil {
@@ -65,6 +66,9 @@ func measureGrapevine(ctx context.Context, o Options, program, dir string, notes
 		defer client.Close()
 		sender.Peers = append(sender.Peers, traffic.Peer{Name: p.Name(), Client: client})
 		pids = append(pids, p.Process.PID)
+		if cfg.App != "" {
+			pids, stores = append(pids, p.App.Process.PID), append(stores, p.App.Address)
+		}
 	}
 	status, err := sender.Status(ctx)
 	if err != nil {
@@ -80,6 +84,10 @@ func measureGrapevine(ctx context.Context, o Options, program, dir string, notes
 	following, stop := context.WithCancel(ctx)
 	defer stop()
 	load.Expiry = sender.Follow(following, status)
+	if cfg.App != "" {
+		load.Shape = keyValue
+		return measure(ctx, load, pids, notes, stores.settle)
+	}
 	row, err = measure(ctx, load, pids, notes, func(ctx context.Context, _ int) (int, time.Time, error) {
 		err := ledgers.Quiet(ctx, sender.Peers, settling, func(uint32) {})
 		at := time.Now()

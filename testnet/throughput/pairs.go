@@ -47,24 +47,31 @@ func comparePairs(ctx context.Context, o Options, program, dir string, out, note
 	return writePairs(out, o, runs)
 }
 
+// medianColumn returns a column with the median and the range of several runs.
+func medianColumn(head, format string, of func(Row) float64) report.Column[[]Row] {
+	return report.Column[[]Row]{Head: head, Cell: func(rows []Row) string {
+		var values []float64
+		for _, r := range rows {
+			values = append(values, of(r))
+		}
+		return median.WithRange(format, values)
+	}}
+}
+
+// microseconds returns the processor time per transaction.
+func (r Row) microseconds() float64 {
+	return float64(r.Processor.Microseconds()) / float64(max(1, r.Committed))
+}
+
 // writePairs writes medians and ranges. It returns an error if the first variant is too slow in the median of the pairs.
 func writePairs(w io.Writer, o Options, runs [2][]Row) error {
 	fmt.Fprintf(w, "%d nodes with %d orderers are offered %.0f transactions a second with payloads of %d bytes for %v.\nMedians and ranges of %d runs:\n\n",
 		Nodes, o.Orderers, o.Rate, o.Size, o.Duration, len(runs[0]))
-	column := func(head, format string, of func(Row) float64) report.Column[[]Row] {
-		return report.Column[[]Row]{Head: head, Cell: func(rows []Row) string {
-			var values []float64
-			for _, r := range rows {
-				values = append(values, of(r))
-			}
-			return median.WithRange(format, values)
-		}}
-	}
 	if err := report.WriteMarkdown(w, []report.Column[[]Row]{
 		{Head: "network", Left: true, Cell: func(rows []Row) string { return rows[0].Network }},
-		column("committed a second", "%.0f", Row.Rate),
-		column("acknowledged, 95 % within (s)", "%.2f", func(r Row) float64 { return r.P95.Seconds() }),
-		column("processor time per transaction (µs)", "%.0f", func(r Row) float64 { return float64(r.Processor.Microseconds()) / float64(max(1, r.Committed)) }),
+		medianColumn("committed a second", "%.0f", Row.Rate),
+		medianColumn("acknowledged, 95 % within (s)", "%.2f", func(r Row) float64 { return r.P95.Seconds() }),
+		medianColumn("processor time per transaction (µs)", "%.0f", Row.microseconds),
 	}, 1, runs[:]); err != nil {
 		return err
 	}

@@ -244,16 +244,25 @@ const standstill = 10 * time.Second
 
 // settle waits until every validator has committed the accepted transactions, or until a standstill. It returns the number of
 // committed transactions, and when the last of them was committed.
-func (v validators) settle(ctx context.Context, accepted int) (committed int, at time.Time, err error) {
+func (v validators) settle(ctx context.Context, accepted int) (int, time.Time, error) {
+	return settleCounts(ctx, accepted, len(v), func(ctx context.Context, i int) (int, error) {
+		err := v[i].follow(ctx)
+		return v[i].txs, err
+	})
+}
+
+// settleCounts implements a settler with a function that returns the number of transactions at one of the nodes.
+func settleCounts(ctx context.Context, accepted, nodes int, count func(context.Context, int) (int, error)) (committed int, at time.Time, err error) {
 	at = time.Now()
-	counted := 0 // by all validators
+	counted := 0 // by all nodes
 	waited := poll(ctx, settling, func(ctx context.Context) bool {
 		total, least := 0, math.MaxInt
-		for _, each := range v {
-			if err = each.follow(ctx); err != nil {
+		for i := range nodes {
+			var txs int
+			if txs, err = count(ctx, i); err != nil {
 				return false
 			}
-			total, least = total+each.txs, min(least, each.txs)
+			total, least = total+txs, min(least, txs)
 		}
 		if total > counted {
 			counted, at = total, time.Now()

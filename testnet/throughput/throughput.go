@@ -6,7 +6,8 @@
 //	grapevine.go   the network of Grapevine peers
 //	pairs.go       BFT beside Raft, or secured beside plain, instead of CometBFT
 //	usage.go       the processor time of the nodes, and of other programs
-//	comet.go       fetches and builds CometBFT, and starts its validators
+//	comet.go       starts the validators of CometBFT
+//	kvstore.go     both systems with kvstore behind a socket
 //	rpc.go         submits transactions to validators, and reads their blocks
 package throughput
 
@@ -19,11 +20,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"grapevine/internal/cometbft"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"
@@ -35,6 +36,8 @@ type Options struct {
 	// CometRate is the number of transactions per second that CometBFT is offered. It should be little more than CometBFT can
 	// commit, since refusals take processor time too.
 	CometRate float64
+	// ABCIPairs, unless it is zero, is the number of pairs of runs in which both systems execute kvstore behind a socket.
+	ABCIPairs int
 	Duration  time.Duration // how long each network gets transactions
 	Size      int           // bytes of each payload
 	Orderers  int           // number of orderers among the Grapevine peers
@@ -43,6 +46,8 @@ type Options struct {
 	Pairs int
 	// Secure gives the peers TLS, tokens, and the longest list of writers. Pairs then compare that with a plain network.
 	Secure bool
+
+	kvstoreCommand string // runs the application of each Grapevine peer; empty: they have none
 }
 
 const (
@@ -89,8 +94,11 @@ func Run(ctx context.Context, o Options, out, notes io.Writer) (err error) {
 	if o.Pairs > 0 {
 		return comparePairs(ctx, o, program, dir, out, notes)
 	}
-	fmt.Fprintf(notes, "-- CometBFT %s: fetching and building\n", cometVersion)
-	comet, cometErr := buildComet(ctx, dir)
+	if o.ABCIPairs > 0 {
+		return compareExecution(ctx, o, program, dir, out, notes)
+	}
+	fmt.Fprintf(notes, "-- CometBFT %s: fetching and building\n", cometbft.Version)
+	comet, cometErr := cometbft.Build(ctx, dir, cometbft.Node, cometbft.Version)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -214,9 +222,7 @@ var columns = []report.Column[Row]{
 func command(ctx context.Context, dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { // CometBFT's variables override its flags and config.toml
-		return strings.HasPrefix(v, "CMT") || strings.HasPrefix(v, "TMHOME=") || strings.HasPrefix(v, "TM_")
-	})
+	cmd.Env = cometbft.Environ()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
 	cmd.WaitDelay = stopping
 	return cmd

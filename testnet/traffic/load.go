@@ -39,6 +39,8 @@ type Load struct {
 	// which take 100 MB. Zero means two seconds.
 	SignAhead time.Duration
 	Signed    func(signed, total int) // may be nil
+	// Shape, unless it is nil, turns a random payload into one that an application accepts. It must be deterministic.
+	Shape func([]byte) []byte
 	// Random returns the random stream for a purpose and a number. Further calls must return
 	// the same stream from its beginning. Nil means streams that differ in each run.
 	Random func(purpose string, number uint64) *rand.Rand

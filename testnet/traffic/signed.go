@@ -57,6 +57,9 @@ func newSignedLoad(l Load, total int) *signedLoad {
 // before it.
 func (s *signedLoad) fields(i int, stream *rand.Rand) block.TxFields {
 	f := randomFields(s.load.Size, stream)
+	if s.load.Shape != nil {
+		f.Payload = s.load.Shape(f.Payload)
+	}
 	f.Sender = s.keys[i%len(s.keys)].Public()
 	return f
 }

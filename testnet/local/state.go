@@ -148,7 +148,10 @@ func lock(dir string) (unlock func(), err error) {
 		f.Close()
 		return nil, fmt.Errorf("testnet %s is %w: another command is changing it, wait for its end", dir, ErrBusy)
 	}
-	return func() { f.Close() }, nil
+	return func() {
+		syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // closing alone leaves the lock with a child that another goroutine has just forked
+		f.Close()
+	}, nil
 }
 
 // change locks the network in dir, reads it, calls a function with it, and saves it.

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"grapevine/block/sig"
@@ -31,13 +32,14 @@ type reference struct {
 	dir             string
 }
 
-// referenceConfig makes blocks without a pause, and takes all transactions at once.
+// referenceConfig takes all transactions at once. Its last verb is the pause between blocks.
 const referenceConfig = `
 proxy_app = "tcp://127.0.0.1:%d"
 log_level = "error"
 [rpc]
 laddr = "tcp://127.0.0.1:%d"
 max_request_batch_size = 0
+timeout_broadcast_tx_commit = "10m" # also the time-out of all responses
 [p2p]
 laddr = "tcp://127.0.0.1:%d"
 pex = false
@@ -45,7 +47,7 @@ pex = false
 size = 1000000
 recheck = false
 [consensus]
-timeout_commit = "1ms"
+timeout_commit = "%s"
 [tx_index]
 indexer = "null"
 `
@@ -53,15 +55,26 @@ indexer = "null"
 type object = map[string]any
 
 // referenceHash returns the hash of a new application after CometBFT has given it the payloads, in their order, and blocks up to a height.
-func referenceHash(ctx context.Context, t *testing.T, r reference, payloads [][]byte, height uint64) string {
+func referenceHash(ctx context.Context, t *testing.T, r reference, payloads [][]byte, height uint64) (hash string) {
 	ports, err := local.FreePorts(3)
 	must(t, err)
-	r.writeHome(t, fmt.Sprintf(referenceConfig, ports[0], ports[1], ports[2]))
+	r.writeHome(t)
 	command := strings.NewReplacer("{address}", fmt.Sprint("tcp://127.0.0.1:", ports[0]), "{dir}", shellword.Quote(filepath.Join(r.dir, "app"))).Replace(r.command)
 	defer r.start(ctx, t, "app.log", "sh", "-c", command)()
-	defer r.start(ctx, t, "node.log", r.engine, "node", "--home", r.dir)()
 	url := fmt.Sprint("http://127.0.0.1:", ports[1])
-	eventually(ctx, t, func() error { return post(ctx, url, request("health", nil), new(any)) })
+	run := func(pause string, with func()) {
+		config := fmt.Appendf(nil, referenceConfig, ports[0], ports[1], ports[2], pause)
+		must(t, os.WriteFile(filepath.Join(r.dir, "config/config.toml"), config, 0o600))
+		defer r.start(ctx, t, "node-"+pause+".log", r.engine, "node", "--home", r.dir)()
+		eventually(ctx, t, func() error { return post(ctx, url, request("health", nil), new(any)) })
+		with()
+	}
+	run("2s", func() { commitAll(ctx, t, url, payloads) }) // in fewer blocks than the testnet has
+	run("1ms", func() { hash = hashAt(ctx, t, url, height) })
+	return hash
+}
+
+func commitAll(ctx context.Context, t *testing.T, url string, payloads [][]byte) {
 	for batch := range slices.Chunk(payloads, 1000) {
 		requests := []object{request("health", nil)} // a batch of one request would be answered without an array
 		for _, payload := range batch {
@@ -78,6 +91,16 @@ func referenceHash(ctx context.Context, t *testing.T, r reference, payloads [][]
 			}
 		}
 	}
+	eventually(ctx, t, func() error {
+		var pool struct{ Result struct{ Total string } }
+		if err := post(ctx, url, request("num_unconfirmed_txs", nil), &pool); err != nil || pool.Result.Total != "0" {
+			return fmt.Errorf("CometBFT's pool has %q transactions: %v", pool.Result.Total, err)
+		}
+		return nil
+	})
+}
+
+func hashAt(ctx context.Context, t *testing.T, url string, height uint64) string {
 	var next struct { // a header has the hash after the previous block
 		Error  any
 		Result struct {
@@ -96,7 +119,7 @@ func referenceHash(ctx context.Context, t *testing.T, r reference, payloads [][]
 	return next.Result.Header.AppHash
 }
 
-func (r reference) writeHome(t *testing.T, config string) {
+func (r reference) writeHome(t *testing.T) {
 	typed := func(kind string, value []byte) object { return object{"type": "tendermint/" + kind, "value": value} }
 	var validators []object
 	var signer object
@@ -114,7 +137,6 @@ func (r reference) writeHome(t *testing.T, config string) {
 	for _, dir := range []string{"config", "data", "app"} {
 		must(t, os.MkdirAll(filepath.Join(r.dir, dir), 0o755))
 	}
-	must(t, os.WriteFile(filepath.Join(r.dir, "config/config.toml"), []byte(config), 0o600))
 	for name, content := range map[string]object{
 		"config/genesis.json":            {"chain_id": r.net.ChainID, "genesis_time": "2020-01-01T00:00:00Z", "validators": validators},
 		"config/priv_validator_key.json": signer,
@@ -125,15 +147,15 @@ func (r reference) writeHome(t *testing.T, config string) {
 	}
 }
 
-// start starts a program, and returns the function that kills it.
-func (r reference) start(ctx context.Context, t *testing.T, log, program string, args ...string) (kill func()) {
+// start starts a program, and returns the function that stops it.
+func (r reference) start(ctx context.Context, t *testing.T, log, program string, args ...string) (stop func()) {
 	out, err := os.Create(filepath.Join(r.dir, log))
 	must(t, err)
 	defer out.Close()
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = cometbft.Environ(), out, out
 	must(t, cmd.Start())
-	return func() { cmd.Process.Kill(); cmd.Wait() }
+	return func() { cmd.Process.Signal(syscall.SIGTERM); cmd.Wait() }
 }
 
 func request(method string, params object) object {

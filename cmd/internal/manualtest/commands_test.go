@@ -41,7 +41,7 @@ var (
 	lab  = clitest.Program{Name: "lab", Package: "../../lab"}
 )
 
-// writeBlocks writes each shell block of the manual into a file with its name, and returns their directory. Paths below /mnt become relative.
+// writeBlocks writes each shell block of the manual into a file with its name, and returns their directory.
 func writeBlocks(t *testing.T) string {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "docs"), 0o755); err != nil {
@@ -49,7 +49,7 @@ func writeBlocks(t *testing.T) string {
 	}
 	for _, s := range readManual(t) {
 		for i, commands := range s.blocks {
-			clitest.Write(t, strings.ReplaceAll(commands, " /mnt/", " mnt/"), dir, s.blockName(i))
+			clitest.Write(t, commands, dir, s.blockName(i))
 		}
 	}
 	return dir

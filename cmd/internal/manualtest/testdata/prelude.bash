@@ -23,10 +23,12 @@ finish() {
 trap finish EXIT
 trap 'exit 143' TERM
 
-# run PAGE#SECTION N runs a block of the manual.
+# run PAGE#SECTION N runs a block of the manual. Its API addresses become alice's, and paths below /mnt become relative.
 run() {
+	local commands
 	printf '\n== %s\n' "$*"
-	source "$BLOCKS/$*"
+	commands=$(sed -E "s/(alice\.example\.com|localhost|127\.0\.0\.1):9700/${api[alice]}/g; s/alice\.example\.com/127.0.0.1/g; s| /mnt/| mnt/|g" "$BLOCKS/$*")
+	eval "$commands"
 }
 
 # peer is the program, except that "peer start --home NAME" runs in the background, as if in another terminal.

@@ -26,7 +26,7 @@ var questions = []struct{ words, section string }{
 	{"systemd", "docs/install.md#the-debian-package-and-systemd"},
 	{"migrate Raft", "docs/raft.md#switching-to-bft"},
 	{"equivocation", "docs/proofs.md#equivocations"},
-	{"TLS", "docs/access.md#securing-a-peer"},
+	{"TLS", "docs/access.md#securing-a-peer-with-tls"},
 	{"revoke token", "docs/access.md#tokens"},
 	{"exactly once", "docs/clients.md#writing-exactly-once"},
 }

@@ -14,9 +14,9 @@ run docs/tags.md#tags 1
 [[ $(peer members --tag zone=eu-1) == *"$(id --home alice | tail -c 9)"* ]]
 
 stop alice
-run docs/access.md#securing-a-peer 1
+run docs/access.md#securing-a-peer-with-tls 1
 sed -n '/^api = /,/^```$/{/^```/!p}' "$ROOT/docs/access.md" >>alice/config.toml
 peer start --home alice --alone
 cp alice/api.crt .
-run docs/access.md#securing-a-peer 2
+run docs/access.md#securing-a-peer-with-tls 2
 [[ $(curl -s --cacert api.crt -o /dev/null -w '%{http_code}' "https://${api[alice]}/v1/status") == 401 ]]

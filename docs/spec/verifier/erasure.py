@@ -83,7 +83,11 @@ def parity(g: Geometry, data: Mapping[int, list[int]], j: int) -> list[int]:
 
 def decode(g: Geometry, leaves: Mapping[int, bytes]) -> bytes:
     """Recover the data from any k symbols, by Gaussian elimination."""
-    known = {number * g.per_leaf + i: to_numbers(symbol) for number, leaf in leaves.items() for i, symbol in enumerate(split(leaf, g.symbol_size))}
+    known = {
+        number * g.per_leaf + i: to_numbers(symbol)
+        for number, leaf in leaves.items()
+        for i, symbol in enumerate(split(leaf, g.symbol_size))
+    }
     require(len(known) >= g.k, f"{len(known)} of {g.k} symbols have arrived")
     data = {i: numbers for i, numbers in known.items() if i < g.k}
     missing = [i for i in range(g.k) if i not in data]

@@ -36,7 +36,8 @@ def schemas() -> dict[str, dict[int, Field]]:
         for name, section in re.findall(r"^### `(\w+)`\n(.*?)(?=^#|\Z)", page.read_text("utf-8"), re.MULTILINE | re.DOTALL):
             rows = re.findall(r"^\| (\d+) \| `(\w+)` \| ([\w ]+) \|([^|]*)\|", section, re.MULTILINE)
             found[name] = {
-                int(no): Field(field, kind, number(cap.strip()) if cap.strip() else BOUNDS.get(kind, 2**64)) for no, field, kind, cap in rows
+                int(no): Field(field, kind, number(cap.strip()) if cap.strip() else BOUNDS.get(kind, 2**64))
+                for no, field, kind, cap in rows
             }
     return found
 
@@ -45,7 +46,9 @@ def lane(network: bytes, protocol: str) -> tuple[str, int]:
     """The envelope and the largest message of a lane."""
     prefix = f"/grapevine/{network.hex()[:16]}/"
     suffix = re.sub("^shards[0-7]/", "shards0/", protocol.removeprefix(prefix))
-    row = re.search(rf"^\| `{re.escape(suffix)}`[^|]*\| \[`(\w+)`[^|]*\| ([\d,]+)", (SPEC / "transport.md").read_text("utf-8"), re.MULTILINE)
+    row = re.search(
+        rf"^\| `{re.escape(suffix)}`[^|]*\| \[`(\w+)`[^|]*\| ([\d,]+)", (SPEC / "transport.md").read_text("utf-8"), re.MULTILINE
+    )
     if not row or not protocol.startswith(prefix):
         raise Fault(f"unknown protocol {protocol}")
     return row[1], number(row[2])

@@ -74,15 +74,7 @@ file, the command creates that file.
 DIR may exist as long as it has no other files; the new files then belong to the owner of
 DIR. If DIR is a complete home, the command does not change it, and fails.`
 
-func initCommand() *cobra.Command {
-	var home, keyPath string
-	var network networkDefinition
-	s := defaultSettings()
-	cmd := &cobra.Command{
-		Use:   "init --home DIR [--genesis FILE]",
-		Short: "Create a home directory: identity, config, genesis",
-		Long:  initHelp,
-		Example: `  peer init --home alice
+const initExample = `  peer init --home alice
   peer init --home alice --admit 12D3KooW…,12D3KooW…
   peer init --home alice --admit-file peers.txt --max-tx-bytes 256KiB
   peer init --home alice --writer 12D3KooW… --writer-file writers.txt
@@ -90,8 +82,18 @@ func initCommand() *cobra.Command {
   peer init --home alice --administrator 12D3KooW…,12D3KooW…,12D3KooW…
   peer init --home bob --genesis alice/genesis.json --api 127.0.0.1:9710 \
       --listen /ip4/127.0.0.1/udp/9711/quic-v1 \
-      --bootstrap /ip4/127.0.0.1/udp/9701/quic-v1/p2p/12D3KooW…`,
-		Args: cobra.NoArgs,
+      --bootstrap /ip4/127.0.0.1/udp/9701/quic-v1/p2p/12D3KooW…`
+
+func initCommand() *cobra.Command {
+	var home, keyPath string
+	var network networkDefinition
+	s := defaultSettings()
+	cmd := &cobra.Command{
+		Use:     "init --home DIR [--genesis FILE]",
+		Short:   "Create a home directory: identity, config, genesis",
+		Long:    initHelp,
+		Example: initExample,
+		Args:    cobra.NoArgs,
 	}
 	homeFlag(cmd, &home)
 	network.addFlags(cmd.Flags())

@@ -41,7 +41,8 @@ func isConfig(txs []*Tx) bool { return len(txs) > 0 && txs[0].Kind == KindConfig
 type TxFields struct {
 	Kind   Kind
 	Sender PublicKey
-	Nonce  uint64
+	// Nonce makes transactions with equal payloads differ: the chain commits the same bytes only once. Choose it at random.
+	Nonce uint64
 	// Expiry is the last height at which a block may include the transaction.
 	Expiry  uint64
 	Payload []byte

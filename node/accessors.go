@@ -3,9 +3,12 @@ package node
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"grapevine/block"
+	"grapevine/block/sig"
+	"grapevine/internal/failover"
 	"grapevine/mempool"
 	"grapevine/p2p/wire"
 )
@@ -53,6 +56,14 @@ func (n *Node) PoolChanged() <-chan struct{} { return n.pool.Changed() }
 
 // Neighbours returns the peers with which this node exchanges blocks.
 func (n *Node) Neighbours() []wire.PeerID { return n.host.Neighbours() }
+
+// NewTx signs a payload with a random nonce, so that equal payloads make different transactions. The transaction expires after nearly the
+// network's max_lifetime, counted from this node's tip. To retry, submit the same transaction again.
+func (n *Node) NewTx(sender sig.Key, payload []byte) *block.Tx {
+	state := n.ledger.State()
+	expiry := failover.Expiry(state.Tip.Height, state.Rules().Limits.MaxLifetime)
+	return sender.SignTx(n.cfg.Genesis.ID(), block.TxFields{Nonce: rand.Uint64(), Expiry: expiry, Payload: payload})
+}
 
 // Submit checks transactions, adds the valid ones to the pool and sends them to all members. The verdict Accepted
 // means that a transaction is in the journal, and stays in the pool until it is committed or expires. An error means

@@ -71,7 +71,7 @@ func (w *testNetwork) hasSeries(i int, name string) bool {
 func TestHealthMetrics(t *testing.T) {
 	series := monitoredSeries(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newTestNetwork(t, 3, nil)
+		w, _ := newAppNetwork(t, 3, nil)
 		defer w.net.Close()
 		w.submit(1, w.tx("x"))
 		w.waitFor(time.Minute, "all nodes have the first block", func() bool { return w.nodes[1].Tip().Height == 1 && w.nodes[2].Tip().Height == 1 })

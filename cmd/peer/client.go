@@ -67,6 +67,7 @@ func statusTable(w io.Writer, s *apipb.GetStatusResponse) {
 	for _, row := range slices.Concat(identity, orderingRows(s), [][2]string{
 		{"ready", ready},
 		{"height", fmt.Sprint(s.Height)},
+	}, appRows(s.App), [][2]string{
 		{"tip", s.TipId},
 		{"tip time", s.TipTime},
 		{"base", baseText(s)},

@@ -35,6 +35,7 @@ func newRoot() *cobra.Command {
 		networkCommand(),
 		eventCommand(),
 		txCommand(),
+		queryCommand(),
 		proofCommand(),
 		blockCommand(),
 		ledgerCommand(),

@@ -61,6 +61,7 @@ func startCommand() *cobra.Command {
 	var home string
 	var newChain, resetLock bool
 	var trust string
+	var appTrust uint64
 	s := defaultSettings()
 	cmd := &cobra.Command{
 		Use:   "start --home DIR",
@@ -75,6 +76,7 @@ func startCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&newChain, "new-chain", false, "orderer: create the lock for a key that has signed no block yet, and start")
 	cmd.Flags().BoolVar(&resetLock, "reset-lock", false, "orderer: replace a lost or old lock by one with the chain's tip, after other peers have answered")
 	cmd.Flags().StringVar(&trust, "trust", "", "follow the branch of the chain with this block, as HEIGHT:ID; a ledger with another branch is renamed")
+	cmd.Flags().Uint64Var(&appTrust, "app-trust", 0, "confirm that the application's state at this height belongs to this chain, though this peer has not executed it")
 	s.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if newChain && resetLock {
@@ -122,6 +124,7 @@ func startCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		cfg.AppTrust = appTrust
 		r.cfg = cfg
 		return r.run(cmd.Context(), hup, opened)
 	}

@@ -433,4 +433,9 @@ func txTable(w io.Writer, t *apipb.GetTxResponse) {
 	}
 	fmt.Fprintf(w, "ID\t%s\nstatus\t%s\nsender\t%s\nnonce\t%d\nexpiry\t%s\npayload\t%s\n",
 		t.Id, status, t.Tx.GetSender(), t.Tx.GetNonce(), expiry, contentText(t.Tx))
+	if t.Result != nil {
+		resultRows(w, t.Result)
+	} else if t.Execution != "" {
+		fmt.Fprintf(w, "execution\t%s\n", t.Execution)
+	}
 }

@@ -88,7 +88,7 @@ var packages = []struct {
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
 	{"api/apipb", "", "generated"},
 	{"api/apipb/apipbconnect", "api/apipb", "generated"},
-	{"node", "internal/access internal/divergence internal/execution internal/refusal internal/results app internal/witness internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
+	{"node", "internal/failover internal/access internal/divergence internal/execution internal/refusal internal/results app internal/witness internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
 		"the composition root imports every part, and no part imports it"},
 	{"home", "api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
 
@@ -177,7 +177,8 @@ var packages = []struct {
 // testImports is what tests import beyond the table, by directory; those of every
 // directory may use the data.
 var testImports = map[string]string{
-	"internal/generators/life": "internal/witness internal/recovery internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
+	"internal/execution":       "internal/diskwatch internal/testapp",
+	"internal/generators/life": "app internal/testapp internal/witness internal/recovery internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
 
 	"":                       "block block/sig chain genesis internal/dirglob",
 	"api":                    "api/apipb api/apipb/apipbconnect",

@@ -82,7 +82,7 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 	if stored != nil {
 		cause = fmt.Sprintf("this peer has got the hash %x for that block", stored.Hash)
 	}
-	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: reset the application; if the state is a copy from this network, confirm that with the setting app_trust = %[1]d", state.Height, state.Hash, cause)
+	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: reset the application; if the state is a copy from this network, start once with --app-trust %[1]d", state.Height, state.Hash, cause)
 }
 
 // followsLastRecord reports whether the node may have been killed after Execute at a height, and before it stored the results. An application

@@ -27,7 +27,7 @@ type Record struct {
 	Adopted bool
 
 	entries []entry // by ascending index
-	raw     []byte
+	raw     []byte  // its first frameSize bytes belong to Store.Put
 }
 
 // entry is where a record has the result of a transaction.
@@ -63,12 +63,12 @@ func NewRecord(b *block.Block, o app.Outcome) *Record {
 		}
 		rest = rest[1:]
 	}
-	return newRecord(frame(raw), entries)
+	return newRecord(raw, entries)
 }
 
 // AdoptedRecord returns the record of a state whose execution the node has not seen.
 func AdoptedRecord(height uint64, id block.ID, hash []byte) *Record {
-	return newRecord(frame(appendHead(height, id, true, hash)), nil)
+	return newRecord(appendHead(height, id, true, hash), nil)
 }
 
 // Bound applies the limits of package app to a result, whose log and data may take room bytes together. The log becomes valid UTF-8.
@@ -100,7 +100,9 @@ func (r *Record) Result(index int) Result {
 }
 
 // Equal reports whether two records have the same content.
-func (r *Record) Equal(other *Record) bool { return bytes.Equal(r.raw, other.raw) }
+func (r *Record) Equal(other *Record) bool {
+	return bytes.Equal(r.raw[frameSize:], other.raw[frameSize:])
+}
 
 // Size returns the size of the record's encoding.
 func (r *Record) Size() int { return len(r.raw) }
@@ -126,9 +128,9 @@ func flag(b bool) byte {
 }
 
 // frame fills in the size and the checksum of a record.
-func frame(raw []byte) []byte {
+func frame(raw []byte, seed uint32) []byte {
 	binary.BigEndian.PutUint32(raw, uint32(len(raw)-frameSize))
-	binary.BigEndian.PutUint32(raw[4:], crc32.Checksum(raw[frameSize:], castagnoli))
+	binary.BigEndian.PutUint32(raw[4:], crc32.Update(seed, castagnoli, raw[frameSize:]))
 	return raw
 }
 
@@ -142,7 +144,7 @@ func newRecord(raw []byte, entries []entry) *Record {
 }
 
 // decodeRecord decodes the record at the start of raw. It returns nil if there is no valid one.
-func decodeRecord(raw []byte) *Record {
+func decodeRecord(raw []byte, seed uint32) *Record {
 	if len(raw) < headSize {
 		return nil
 	}
@@ -152,7 +154,7 @@ func decodeRecord(raw []byte) *Record {
 		return nil
 	}
 	raw = raw[:size:size]
-	if crc32.Checksum(raw[frameSize:], castagnoli) != binary.BigEndian.Uint32(raw[4:]) {
+	if crc32.Update(seed, castagnoli, raw[frameSize:]) != binary.BigEndian.Uint32(raw[4:]) {
 		return nil
 	}
 	var entries []entry

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -19,8 +20,8 @@ import (
 const (
 	segmentSuffix = ".results"
 	indexSuffix   = ".index"
-	magic         = "GVR\x01"
-	segmentHead   = len(magic) + len(block.ID{})
+	magic         = "GVX\x01"
+	segmentHead   = len(magic) + len(block.ID{}) + 4 + 4 // with the seed and the checksum
 )
 
 // directory is the directory of a store.
@@ -51,43 +52,64 @@ func (d directory) list() (firsts []uint64, err error) {
 	return firsts, err
 }
 
-// scan reads a whole segment, and calls each for its records. It returns their offsets, followed by the end of the last one, and the
-// size of a torn write after that.
-func (d directory) scan(first uint64, each func(*Record)) (offsets []uint32, torn int, err error) {
+// head returns the head of a new segment. The seed of its checksums is random, so that no result can contain a valid record.
+func (d directory) head(seed uint32) []byte {
+	raw := binary.BigEndian.AppendUint32(append([]byte(magic), d.network[:]...), seed)
+	return binary.BigEndian.AppendUint32(raw, crc32.Checksum(raw, castagnoli))
+}
+
+// checkHead checks the head at the start of raw, and returns its seed.
+func (d directory) checkHead(path string, raw []byte) (seed uint32, err error) {
+	if len(raw) < segmentHead || string(raw[:len(magic)]) != magic {
+		return 0, d.damaged(path, "it does not begin with %q, unless later software has written it", magic)
+	}
+	network, seed := block.ID(raw[len(magic):]), binary.BigEndian.Uint32(raw[segmentHead-8:])
+	switch {
+	case !bytes.Equal(raw[:segmentHead], directory{network: network}.head(seed)):
+		return 0, d.damaged(path, "the checksum of its head is wrong")
+	case network != d.network:
+		return 0, fmt.Errorf("%s belongs to the network with genesis %s, and this peer to %s: move %s away", path, network, d.network, d.path)
+	}
+	return seed, nil
+}
+
+// layout describes the content of a segment.
+type layout struct {
+	seed    uint32
+	offsets []uint32 // of the records, followed by the end of the last one
+	torn    bool     // other bytes follow
+}
+
+// scan reads a whole segment, and calls each for its records.
+func (d directory) scan(first uint64, each func(*Record)) (l layout, err error) {
 	path := d.file(first, segmentSuffix)
 	raw, err := os.ReadFile(path)
-	switch {
-	case err != nil:
-		return nil, 0, err
-	case len(raw) < segmentHead || string(raw[:len(magic)]) != magic:
-		return nil, 0, d.damaged(path, "it does not begin with %q, unless later software has written it", magic)
-	case block.ID(raw[len(magic):]) != d.network:
-		return nil, 0, fmt.Errorf("%s belongs to the network with genesis %s, and this peer to %s: move %s away", path, block.ID(raw[len(magic):]), d.network, d.path)
+	if err == nil {
+		l.seed, err = d.checkHead(path, raw)
+	}
+	if err != nil {
+		return l, err
 	}
 	offset := segmentHead
 	for height := first; ; height++ {
-		offsets = append(offsets, uint32(offset))
-		r := decodeRecord(raw[offset:])
-		if r != nil && r.Height != height || r == nil && hasRecord(raw[offset:], height+1) {
-			return nil, 0, d.damaged(path, "the record for height %d at offset %d is invalid", height, offset)
+		l.offsets = append(l.offsets, uint32(offset))
+		r := decodeRecord(raw[offset:], l.seed)
+		if r != nil && r.Height != height || r == nil && hasRecord(raw[offset:], l.seed, height+1) {
+			return l, d.damaged(path, "the record for height %d at offset %d is invalid", height, offset)
 		}
 		if r == nil {
-			return offsets, len(raw) - offset, nil
+			l.torn = offset < len(raw)
+			return l, nil
 		}
 		each(r)
 		offset += r.Size()
 	}
 }
 
-// hasRecord reports whether raw has a valid record of a height at any offset.
-func hasRecord(raw []byte, height uint64) bool {
-	wanted := binary.BigEndian.AppendUint64(nil, height)
+// hasRecord reports whether raw has a valid record of at least a height at any offset.
+func hasRecord(raw []byte, seed uint32, height uint64) bool {
 	for ; len(raw) >= headSize; raw = raw[1:] {
-		i := bytes.Index(raw[frameSize:], wanted)
-		if i < 0 {
-			return false
-		}
-		if raw = raw[i:]; decodeRecord(raw) != nil {
+		if binary.BigEndian.Uint64(raw[frameSize:])-height < segmentBytes && decodeRecord(raw, seed) != nil {
 			return true
 		}
 	}
@@ -106,8 +128,16 @@ func (d directory) locate(first, height uint64) (from, to uint32, err error) {
 	if height-first > segmentBytes {
 		return 0, 0, nil
 	}
+	f, err := os.Open(d.file(first, indexSuffix))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = d.damaged(d.file(first, segmentSuffix), "its index file is missing")
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	defer f.Close()
 	var raw [8]byte
-	if err = readAt(d.file(first, indexSuffix), raw[:], int64(height-first)*4); err != nil {
+	if _, err = f.ReadAt(raw[:], int64(height-first)*4); err != nil {
 		if errors.Is(err, io.EOF) {
 			err = nil
 		}
@@ -122,24 +152,26 @@ const maxRecord = 32 << 20
 // read reads the record for a height between two offsets of a segment.
 func (d directory) read(first, height uint64, from, to uint32) (*Record, error) {
 	path := d.file(first, segmentSuffix)
-	raw := make([]byte, min(to-from, maxRecord))
-	if err := readAt(path, raw, int64(from)); err != nil && !errors.Is(err, io.EOF) {
+	f, err := os.Open(path)
+	if err != nil {
 		return nil, err
 	}
-	if r := decodeRecord(raw); r != nil && r.Height == height {
+	defer f.Close()
+	head, raw := make([]byte, segmentHead), make([]byte, min(to-from, maxRecord))
+	if _, err = f.ReadAt(head, 0); err == nil {
+		_, err = f.ReadAt(raw, int64(from))
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	seed, err := d.checkHead(path, head)
+	if err != nil {
+		return nil, err
+	}
+	if r := decodeRecord(raw, seed); r != nil && r.Height == height {
 		return r, nil
 	}
 	return nil, d.damaged(path, "the record for height %d at offset %d is invalid", height, from)
-}
-
-func readAt(path string, p []byte, offset int64) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	_, err = f.ReadAt(p, offset)
-	return err
 }
 
 // remove removes the files of a segment.
@@ -161,7 +193,7 @@ func Verify(path string, network block.ID, each func(*Record)) error {
 		return err
 	}
 	for i, first := range firsts {
-		offsets, torn, err := d.scan(first, each)
+		l, err := d.scan(first, each)
 		if err != nil || i == len(firsts)-1 {
 			return err
 		}
@@ -169,8 +201,8 @@ func Verify(path string, network block.ID, each func(*Record)) error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if torn > 0 || !bytes.Equal(index, encodeIndex(offsets)) {
-			return d.damaged(d.file(first, segmentSuffix), "its %d valid records do not match its index file", len(offsets)-1)
+		if l.torn || !bytes.Equal(index, encodeIndex(l.offsets)) {
+			return d.damaged(d.file(first, segmentSuffix), "its %d valid records do not match its index file", len(l.offsets)-1)
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"sync"
@@ -30,11 +31,12 @@ type Store struct {
 	closed  atomic.Bool
 	// stale means that a write has failed, or that records were removed: the next Put has to open the last segment again.
 	stale bool
+	seed  uint32 // of the last segment
 
 	// mu guards the following against the writer, which never holds it while it waits for the disk.
 	mu      sync.Mutex
 	firsts  []uint64 // of the segments, in ascending order
-	offsets []uint32 // of the last segment, as scan returns them; nil: there is no segment, or its index file applies
+	offsets []uint32 // of the last segment, as in layout; nil: there is no segment
 	file    *os.File // the last segment
 	next    uint64   // the height after the last record; 0: there is none
 	cuts    uint64   // counts the removals of records by Put
@@ -75,11 +77,11 @@ func (s *Store) reopen(end uint64) error {
 		return nil
 	}
 	first := firsts[len(firsts)-1]
-	offsets, _, err := s.dir.scan(first, func(*Record) {})
+	l, err := s.dir.scan(first, func(*Record) {})
 	if err != nil {
 		return err
 	}
-	offsets = offsets[:min(uint64(len(offsets)-1), end-first)+1]
+	offsets := l.offsets[:min(uint64(len(l.offsets)-1), end-first)+1]
 	f, err := os.OpenFile(s.dir.file(first, segmentSuffix), os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -88,6 +90,7 @@ func (s *Store) reopen(end uint64) error {
 	if err := errors.Join(f.Truncate(int64(offsets[len(offsets)-1])), f.Sync()); err != nil {
 		return errors.Join(err, f.Close())
 	}
+	s.seed = l.seed
 	s.setLast(firsts, offsets, f)
 	return nil
 }
@@ -155,7 +158,7 @@ func (s *Store) write(r *Record) error {
 		}
 	}
 	defer diskwatch.Begin(s.dir.path)()
-	if _, err := s.file.WriteAt(r.raw, int64(s.offsets[len(s.offsets)-1])); err != nil {
+	if _, err := s.file.WriteAt(frame(r.raw, s.seed), int64(s.offsets[len(s.offsets)-1])); err != nil {
 		return err
 	}
 	return s.file.Sync()
@@ -168,12 +171,13 @@ func (s *Store) beginSegment(first uint64) error {
 			return err
 		}
 	}
-	path := s.dir.file(first, segmentSuffix)
-	if err := durable.Replace(path, append([]byte(magic), s.dir.network[:]...), 0o644); err != nil {
+	path, seed := s.dir.file(first, segmentSuffix), rand.Uint32()
+	if err := durable.Replace(path, s.dir.head(seed), 0o644); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err == nil {
+		s.seed = seed
 		s.setLast(append(slices.Clip(s.firsts), first), []uint32{uint32(segmentHead)}, f)
 	}
 	return err

@@ -62,7 +62,8 @@ func (n *madeUp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				"round": 2, "last_change": map[string]any{"height": 7, "from": "this", "to": "silent", "reason": "no proposal"}, "equivocations": []any{map[string]any{"orderer": "silent", "height": 7, "proof": "01ab"}},
 			}
 		}
-		put(map[string]any{"bft": bft, "warning": warning, "orderers": orderers, "leader": leader, "peer_id": "this", "software": "made up", "chain_id": "made-up", "genesis_id": n.genesis, "height": n.height, "base": 1, "orderer": "silent", "ready": true, "pool_txs": n.pending, "pool_bytes": 0, "started": made(0)})
+		app := map[string]any{"height": n.height, "hash": "ab", "compared_at": 1, "agreeing": 0, "differing": []string{"silent"}}
+		put(map[string]any{"app": app, "bft": bft, "warning": warning, "orderers": orderers, "leader": leader, "peer_id": "this", "software": "made up", "chain_id": "made-up", "genesis_id": n.genesis, "height": n.height, "base": 1, "orderer": "silent", "ready": true, "pool_txs": n.pending, "pool_bytes": 0, "started": made(0)})
 	case path == "members":
 		put(map[string]any{"members": []any{
 			map[string]any{"peer_id": "this", "state": "alive", "self": true, "height": n.height}, map[string]any{"peer_id": "silent", "state": "alive", "neighbour": true, "height": n.height},
@@ -92,6 +93,14 @@ func (n *madeUp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		put(map[string]any{"code": "invalid_argument", "message": "no ID"})
 	case path == "txs/aaaaaaaa":
 		put(map[string]any{"id": "aaaaaaaa", "status": "committed", "height": 1})
+	case path == "txs/cccccccc" && r.URL.Query().Has("wait"):
+		put(map[string]any{"id": "cccccccc", "status": "committed", "height": 1, "execution": "executed", "result": map[string]any{"code": 3, "log": "<b>taken</b>"}})
+	case path == "txs/cccccccc":
+		put(map[string]any{"id": "cccccccc", "status": "committed", "height": 1, "execution": "pending"})
+	case path == "query":
+		var query struct{ Data []byte }
+		json.NewDecoder(r.Body).Decode(&query)
+		put(map[string]any{"height": n.height, "code": 0, "data": append(query.Data, "=open"...)})
 	case path == "txs/bbbbbbbb":
 		w.WriteHeader(http.StatusNotFound)
 		put(map[string]any{"id": "bbbbbbbb", "status": "undetermined", "reason": "not known below height 5"})
@@ -159,6 +168,14 @@ func TestOddNodes(t *testing.T) {
 		p.await(t, `document.getElementById("steps").textContent.includes("In block 1") && document.getElementById("tx-facts").textContent.includes("no longer holds")`)
 		p.run(t, `location.hash = "#tx/bbbbbbbb"`, nil)
 		p.await(t, `document.getElementById("outcome").textContent.includes("not known below height 5")`)
+		p.run(t, `location.hash = ""`, nil)
+	})
+	t.Run("an application", func(t *testing.T) {
+		p.await(t, `document.getElementById("application-note").textContent.includes("Another state is reported by")`)
+		p.run(t, `location.hash = "#tx/cccccccc"`, nil)
+		p.await(t, `document.getElementById("steps").textContent.includes("Executed") && document.getElementById("tx-facts").textContent.includes("Code3Log<b>taken</b>")`)
+		p.run(t, `document.getElementById("query-data").value = "door"; document.getElementById("query").requestSubmit()`, nil)
+		p.await(t, `document.getElementById("answer").textContent.includes("door=open")`)
 		p.run(t, `location.hash = ""`, nil)
 	})
 	t.Run("no stream", func(t *testing.T) {

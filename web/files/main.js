@@ -1,5 +1,6 @@
 // The page of a running node.
 
+import { Application } from "./application.js";
 import { Live } from "./live.js";
 import { Model } from "./model.js";
 import { startSearch } from "./search.js";
@@ -15,6 +16,6 @@ views.places.tx = name => {
 	transaction.show(name);
 	views.turnTo("transaction");
 };
-views.start(model, live, transaction);
+views.start(model, live, transaction, new Application(model));
 startSearch(model);
 setInterval(() => document.hidden || views.changed(), 1000); // "3 s ago" grows old by itself

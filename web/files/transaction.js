@@ -1,5 +1,6 @@
 // A transaction: written and signed here, or looked up, and followed until it is everywhere.
 
+import { drawFacts, resultFacts } from "./application.js";
 import { attribute, byId, keep, make, write } from "./dom.js";
 import { count, duration, moment, share, things } from "./format.js";
 import { key, obstacle } from "./key.js";
@@ -12,6 +13,9 @@ const LOOK = 300;
 const SUBMIT_WAIT = "1s";
 /** How long the peer holds a look-up while the transaction is pending. */
 const LOOK_WAIT = "20s";
+
+/** The last step, by the status of the execution. */
+const EXECUTION = { pending: "Waits for this peer's application", executed: "Executed by this peer's application", unknown: "This peer does not have the result" };
 
 export class Transaction {
 	#model;
@@ -81,6 +85,7 @@ export class Transaction {
 	async #look(signal) {
 		while (!signal.aborted) {
 			const next = performance.now() + (document.hidden ? 10 * LOOK : LOOK), wait = this.#found ? `?wait=${LOOK_WAIT}` : "";
+			const wasCommitted = this.#found?.status === "committed";
 			try {
 				this.#found = await askJSON(`v1/txs/${encodeURIComponent(this.#id)}${wait}`, { signal });
 				this.#id = this.#found.id;
@@ -97,11 +102,11 @@ export class Transaction {
 			this.#changed();
 			if (this.#found?.status === "pending") this.#live.seek(this.#found.id);
 			if (this.#found?.status === "committed") {
-				if (this.#sent !== null) {
+				if (this.#sent !== null && !wasCommitted) {
 					this.#committed ??= performance.now() - this.#sent;
 					this.#onBlock(this.#found.height);
 				}
-				return;
+				if (this.#found.execution !== "pending") return;
 			}
 			await new Promise(done => setTimeout(done, next - performance.now()));
 		}
@@ -122,7 +127,7 @@ export class Transaction {
 		});
 		const { tx } = found;
 		const facts = !tx ? [["ID", found.id], ["Content", "This peer no longer holds the block."]] : [["ID", found.id], ["Payload", contentOf(tx)], ["Sender", tx.sender], ["Nonce", tx.nonce_text], ["Expires", changesRules(tx) ? "never" : `after block ${count(tx.expiry)}`]];
-		keep(byId("tx-facts"), facts, f => f[0], ([name]) => make("div", {}, make("dt", {}, name), make("dd", { dir: name === "Payload" ? "auto" : undefined })), (e, [, text]) => write(e.lastElementChild, text));
+		drawFacts(byId("tx-facts"), found.result ? [...facts, ...resultFacts(found.result)] : facts);
 	}
 
 	/** Whose pools it has come into. */
@@ -139,6 +144,8 @@ export class Transaction {
 		const when = this.#committed !== null ? `, ${duration(this.#committed)} after it was submitted` : block?.seen ? `, made at ${moment(block.time)}` : "";
 		steps.push({ name: "block", done: true, href: `#block/${found.height}`, text: `In block ${count(found.height)}${when}` });
 		const reach = this.#model.reach(block ?? { height: found.height });
-		return [...steps, { name: "peers", done: reach.on === reach.of, text: `On ${share(reach)} peers` }];
+		steps.push({ name: "peers", done: reach.on === reach.of, text: `On ${share(reach)} peers` });
+		if (found.execution) steps.push({ name: "execution", done: Boolean(found.result), text: EXECUTION[found.execution] ?? found.execution });
+		return steps;
 	}
 }

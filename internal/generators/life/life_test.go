@@ -14,6 +14,7 @@
 //   - With BFT no operator has to act while a quorum of the orderers has its state, and markers are no payloads (bft_test.go).
 //   - No block has a payload of a key that may not write at its height (writers_test.go).
 //   - In the end all peers know the current tags of all others, whatever has become of their homes (tags_test.go).
+//   - Each application gets each block once, and has the state and the results that follow from the chain (app_test.go).
 package life
 
 import (
@@ -36,6 +37,7 @@ type setup struct {
 	Permissioned    bool     // of the genesis
 	Writers         bool     // the genesis lists the client and the guest
 	Guest           bool     // see guestKey
+	Apps            bool     // each peer has an application
 	Coded           bool     // blocks are erasure-coded
 	Neighbours      int      // how many each peer selects, if the network is no full mesh
 	Lifetime        uint64   // max_lifetime of the genesis
@@ -81,6 +83,9 @@ func TestLargeLives(t *testing.T) {
 	if explore.Fixed() && !t.Failed() && (counts[accessAction] == 0 || counts[guestAction] == 0 || counts["transactions of the guest"] == 0) {
 		t.Error("the lives lack changes of the writers")
 	}
+	if explore.Fixed() && !t.Failed() && (counts["results"] == 0 || counts[restartAppAction]+counts[crashAppAction] == 0) {
+		t.Error("the lives lack results, or restarts of an application")
+	}
 }
 
 // live runs a life.
@@ -102,6 +107,7 @@ func live(t *testing.T, c explore.Case[setup, step]) {
 	}
 	w.logf("the operators bring all peers back")
 	w.settle()
+	w.checkApps()
 	w.checkOldBlocks()
 	w.checkTags()
 	w.end()
@@ -139,7 +145,11 @@ func generate(seed uint64) (setup, []step) {
 		s.Neighbours, s.Peers = 4, 9
 	}
 	steps = addWriters(seed, &s, steps)
-	return s, addTags(rng, steps)
+	steps = addTags(rng, steps)
+	if seed%3 == 0 {
+		steps = addApps(rng, &s, steps)
+	}
+	return s, steps
 }
 
 func generateSetup(rng *rand.Rand) setup {

@@ -18,6 +18,7 @@ var logLevel = map[bool]slog.Level{false: slog.LevelInfo, true: slog.LevelDebug}
 // accusations are the warnings that honest peers never have a reason for.
 var accusations = []string{
 	"an orderer proposed an invalid block", "an orderer has voted for two blocks in one round", "peer cut off", "member signs two records under one version",
+	"other peers report another state of the application", "a replayed block gives another hash than before",
 }
 
 // awaitsRenewal matches the reasons of an orderer that has begun without a state, before and after a restart.

@@ -105,7 +105,7 @@ func newGenesis(t *testing.T, s setup) *genesis.Genesis {
 func (w *network) addPeer(keep string) *peer {
 	number := len(w.peers())
 	p := &peer{
-		w: w, number: number, key: peerKey(number), ip: w.newIP(), keep: w.parseKeep(keep), home: w.newHome(),
+		w: w, number: number, key: peerKey(number), ip: w.newIP(), keep: w.parseKeep(keep), home: w.newHome(), app: w.newApp(number),
 		latency: time.Duration(variant(number, w.setup.LatencyMillis...)) * time.Millisecond,
 	}
 	w.must(witness.Write(p.home.dir, p.key.Public()))

@@ -14,6 +14,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/ledgerhook"
+	"grapevine/internal/testapp"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"
@@ -32,10 +33,12 @@ type peer struct {
 	backup  *backup // the last one; nil: none
 	image   *backup // the last copy of the whole home; nil: none
 	starts  uint64
+	app     *testapp.App // nil: it has none
 
 	oldCopyUntil uint64 // it counts as a faulty orderer until the chain has this height
 
-	resetLock bool // the next start has --reset-lock
+	resetLock bool   // the next start has --reset-lock
+	appTrust  uint64 // --app-trust of the next start
 
 	process     atomic.Pointer[process] // the last one; nil: the peer has never started
 	connectedAt atomic.Int64            // in nanoseconds since 1970; packets are lost before this time
@@ -102,6 +105,9 @@ func (p *peer) config(proc *process) node.Config {
 			w.fail("an honest peer is disconnected for its score", "%v drops %s: %s", p, other, why)
 		},
 	}
+	if p.app != nil {
+		cfg.App, cfg.AppTrust = p.app, p.appTrust
+	}
 	if timeouts := w.setup.TimeoutMillis; len(timeouts) > 0 {
 		cfg.Cutter.Timeout = time.Duration(variant(p.number, timeouts...)) * time.Millisecond
 	}
@@ -138,7 +144,7 @@ func (p *peer) start() {
 	if proc.node, err = node.New(p.config(proc)); err != nil {
 		w.fail("a peer does not start: "+withoutDetails(err.Error()), "%v: %v", p, err)
 	}
-	p.starts, p.resetLock = p.starts+1, false
+	p.starts, p.resetLock, p.appTrust = p.starts+1, false, 0
 	var ctx context.Context
 	ctx, proc.cancel = context.WithCancel(w.t.Context())
 	p.process.Store(proc)

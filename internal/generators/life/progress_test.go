@@ -92,6 +92,7 @@ func (w *network) settle() {
 		}
 		p.start()
 	}
+	w.startApps()
 	w.converge()
 	if !w.waitFor(patience, func() bool { w.applyRemedies(); return len(w.clients.owed()) == 0 }) {
 		r := w.clients.owed()[0]
@@ -121,6 +122,7 @@ func (w *network) converge() {
 func (w *network) applyRemedies() {
 	lastStart := slices.MaxFunc(w.peers(), func(a, b *peer) int { return a.reachableSince().Compare(b.reachableSince()) }).reachableSince()
 	for _, p := range w.admitted() {
+		p.applyAppRemedy()
 		if p != w.anchor() && p.needsNewLedger() {
 			w.logf("remedy: the ledger of %v is moved away", p)
 			p.stop()

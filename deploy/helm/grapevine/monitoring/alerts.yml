@@ -91,6 +91,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
 
+      - alert: GrapevineReplicasDiffer
+        expr: grapevine_app_differing_members{job=~"grapevine.*"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} members report another state of the application than {{ $labels.instance }}"
+          description: Its status names them. See "Replicas that diverge" in docs/applications.md.
+
       - alert: GrapevinePeerNotReady
         expr: grapevine_ready{job=~"grapevine.*"} == 0 and grapevine_halted{job=~"grapevine.*"} == 0
         for: 2m

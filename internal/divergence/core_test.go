@@ -1,0 +1,126 @@
+package divergence
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// honest and wrong return the hashes of a correct replica, and of one that has diverged at height 10.
+func honest(height uint64) []byte { return fmt.Append(nil, "state ", height) }
+
+func wrong(height uint64) []byte {
+	if height < 10 {
+		return honest(height)
+	}
+	return fmt.Append(nil, "other ", height)
+}
+
+// network returns members by letters: a agrees with honest, d differs, and s is silent. Capitals are orderers.
+func network(letters string, open bool) Network {
+	n := Network{Open: open}
+	for i, l := range letters {
+		m := Member{Peer: fmt.Sprint(i), Orderer: l < 'a'}
+		switch height := uint64(20 + i); l {
+		case 'a', 'A':
+			m.Claim = Claim(height, honest(height))
+		case 'd', 'D':
+			m.Claim = Claim(height, wrong(height))
+		}
+		n.Members = append(n.Members, m)
+	}
+	return n
+}
+
+func TestOnlyAMajorityDecides(t *testing.T) {
+	for _, test := range []struct {
+		others              string
+		open, diverged, has bool // has: a first height
+	}{
+		{"", false, false, false},
+		{"D", false, false, true},
+		{"Da", false, false, false},
+		{"Ds", false, false, true},
+		{"Dd", false, true, true},
+		{"Dda", false, false, true},
+		{"Ddd", false, true, true},
+		{"DDDsss", false, false, true},
+		{"Adddds", false, true, true},
+		{"Ddd", true, true, true},
+		{"Adddddd", true, false, true}, // one attacker with many identities
+		{"DSdddddd", true, false, true},
+		{"DDAdd", true, true, true},
+		{"ddd", true, false, true},
+	} {
+		if v := New(1).Compare(network(test.others, test.open), honest); v.Diverged != test.diverged || v.First > 0 != test.has {
+			t.Errorf("%+v: the verdict is %+v", test, v)
+		}
+	}
+}
+
+func TestFirstHeight(t *testing.T) {
+	c, reached := New(1), uint64(12)
+	own := func(height uint64) []byte {
+		if height > reached {
+			return nil
+		}
+		return wrong(height)
+	}
+	compare := func(height uint64, lie string) Verdict {
+		claim := Claim(height, honest(height))
+		return c.Compare(Network{Members: []Member{{Peer: "a", Claim: claim}, {Peer: "b", Claim: claim}, {Peer: "c", Claim: claim}, {Peer: "liar", Claim: lie}}}, own)
+	}
+	want := func(v Verdict, first uint64, when string) {
+		t.Helper()
+		if v.Diverged != (first > 0) || v.First != first {
+			t.Errorf("%s the verdict is %+v, want the first height %d", when, v, first)
+		}
+	}
+	for _, lie := range []string{"", "x", "5", "5:", "0:0000000000000000", "99999999999999999999:00", "-1:00", Claim(1, []byte("lie"))} {
+		want(compare(9, lie), 0, "before the fault, with the claim "+lie)
+	}
+	want(compare(11, Claim(1, []byte("lie"))), 11, "with a lie about height 1")
+	want(compare(30, ""), 11, "while the others are ahead")
+	reached = 30
+	want(compare(30, ""), 11, "later")
+	own = honest
+	c.Forget()
+	want(compare(30, ""), 0, "after a correct replay")
+}
+
+// A thousand members execute fifty blocks a second for two minutes, and are then idle.
+func TestThousandMembers(t *testing.T) {
+	const members, faultAt = 1000, 60 * time.Second
+	cores, n := make([]*Core, members), Network{Members: make([]Member, members-1)}
+	for i := range cores {
+		cores[i] = New(uint64(i))
+	}
+	start, step := time.Unix(1e9, 0), Interval(members)/4
+	heightAt := func(t time.Duration) uint64 { return 1 + uint64(min(t, 2*time.Minute)/(20*time.Millisecond)) }
+	own := func(height uint64) []byte {
+		if height >= heightAt(faultAt) {
+			return wrong(height)
+		}
+		return honest(height)
+	}
+	var found time.Duration
+	busy, idle := 0, 0
+	for at := time.Duration(0); at < 4*time.Minute; at += step {
+		for i := range n.Members {
+			claim, changed := cores[i+1].Publish(start.Add(at), members, heightAt(at), honest(heightAt(at)))
+			n.Members[i] = Member{Peer: fmt.Sprint(i), Claim: claim}
+			if changed && at > 0 && at <= 2*time.Minute {
+				busy++
+			} else if changed && at > 3*time.Minute {
+				idle++
+			}
+		}
+		if v := cores[0].Compare(n, own); v.Diverged && found == 0 {
+			found = at
+		}
+	}
+	t.Logf("%d claims a second under load; found %v after the fault", busy/120, found-faultAt)
+	if busy > 120*claimsPerSecond || idle > 0 || found < faultAt || found > faultAt+Interval(members) {
+		t.Errorf("%d claims under load and %d while idle; the fault is found at %v", busy, idle, found)
+	}
+}

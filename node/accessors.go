@@ -103,6 +103,14 @@ func (n *Node) Offer(at time.Time, txs []*block.Tx) []mempool.Verdict {
 // neighbours: its journal keeps submitted transactions, and a network partition must not make all nodes unready at
 // once. For the same reason a node that has caught up once stays ready when it falls behind.
 func (n *Node) Ready() error {
+	if err := n.readyWithoutApp(); err != nil || n.app == nil {
+		return err
+	}
+	return n.app.Status().Problem
+}
+
+// readyWithoutApp is Ready for all but the application, on which neither ordering nor dissemination depends.
+func (n *Node) readyWithoutApp() error {
 	if err := n.halted.Load(); err != nil {
 		return *err
 	}
@@ -131,10 +139,7 @@ func (n *Node) Ready() error {
 	if err := n.notCaughtUp(); err != nil {
 		return err
 	}
-	if err := n.driver.MissingTxIDs(); err != nil || n.app == nil {
-		return err
-	}
-	return n.app.Status().Problem
+	return n.driver.MissingTxIDs()
 }
 
 // SetAPIHosts replaces the host names of Config.APIHosts while the node is running. If a name is invalid, nothing

@@ -112,6 +112,9 @@ func TestHangingApplicationHoldsNothingUp(t *testing.T) {
 		})
 		w.commit(1, w.tx("first"), time.Second)
 		w.awaitProblem(0, 6*time.Second, "has not returned from Execute")
+		if note := w.nodes[0].DegradedReason(); note != "" {
+			t.Errorf("the orderer tells its clients: %s", note)
+		}
 		w.commit(1, w.tx("second"), time.Second)
 		verdicts, err := w.nodes[0].Submit(t.Context(), []*block.Tx{w.tx("third")})
 		if err != nil || cause.Code(block.KindPayload, verdicts[0].Err) != refusal.AppUnavailable {

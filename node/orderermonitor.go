@@ -70,7 +70,7 @@ func (n *Node) DegradedReason() string {
 		return err.Error()
 	}
 	if n.isOrderer() {
-		if err := n.Ready(); err != nil {
+		if err := n.readyWithoutApp(); err != nil {
 			return err.Error() + "; transactions wait"
 		}
 		return ""

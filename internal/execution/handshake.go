@@ -88,8 +88,9 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 // followsLastRecord reports whether the node may have been killed after Execute at a height, and before it stored the results. An application
 // in another process that applies a block at once is then at that height.
 func (r *Runner) followsLastRecord(height uint64) bool {
-	last, _ := r.Record(height - 1)
-	return r.cfg.Store.Next() == height && last != nil
+	last, _ := r.cfg.Store.Get(height - 1)
+	parent, err := r.blockID(height - 1)
+	return r.cfg.Store.Next() == height && last != nil && err == nil && last.Block == parent
 }
 
 // blockID returns the ID of the block at a height, if the ledger has all blocks after it.

@@ -261,6 +261,28 @@ func TestStatesThatAreAdopted(t *testing.T) {
 	}
 }
 
+// The node was killed during Execute of an application that applies a block at once. The parent of that block is pruned.
+func TestStateOneAboveTheLastRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "")
+		w.grow("a")
+		w.start()
+		w.wantExecuted(1)
+		w.stop()
+		w.grow("b")
+		w.must(w.cfg.Ledger.PruneTo(ledger.Keep{Blocks: 1}, time.Now(), 2))
+		b, err := w.cfg.Ledger.Block(2)
+		w.must(err)
+		_, err = w.app.Execute(t.Context(), app.Block{Height: 2, ID: b.ID(), Txs: b.Txs})
+		w.must(errors.Join(err, w.app.Commit(t.Context())))
+		w.start()
+		w.wantProblem("")
+		if _, err := w.runner.Results(t.Context(), 2); !errors.Is(err, ErrUnknown) || w.cfg.Ledger.Base() != 2 {
+			t.Errorf("the ledger begins at %d, and the results of block 2 are: %v", w.cfg.Ledger.Base(), err)
+		}
+	})
+}
+
 // A check or a query that fails, panics or hangs ends neither the node nor the execution for good.
 func TestFaultyReaders(t *testing.T) {
 	for name, fault := range map[string]func(context.Context) error{

@@ -78,6 +78,8 @@ func (p *peer) crashApp(s step) { p.atNextBlock(s, func(context.Context) { p.res
 // hangApp delays a call. Later steps may stop the peer meanwhile.
 func (p *peer) hangApp(s step) {
 	p.atNextBlock(s, func(ctx context.Context) {
+		p.appHangs.Add(1)
+		defer p.appHangs.Add(-1)
 		select {
 		case <-time.After(variant(s.Arg, time.Second, 8*time.Second)):
 		case <-ctx.Done():
@@ -102,6 +104,7 @@ func (w *network) startApps() {
 	for _, p := range w.peers() {
 		if p.app != nil {
 			p.app.SetHook(nil)
+			w.waitFor(patience, func() bool { return p.appHangs.Load() == 0 })
 			p.app.Restart(block.MaxHeight)
 		}
 	}

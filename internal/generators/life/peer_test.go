@@ -23,17 +23,18 @@ import (
 
 // peer is an identity with its home and its settings.
 type peer struct {
-	w       *network
-	number  int
-	key     sig.Key
-	latency time.Duration
-	ip      net.IP
-	keep    ledger.Keep
-	home    *home
-	backup  *backup // the last one; nil: none
-	image   *backup // the last copy of the whole home; nil: none
-	starts  uint64
-	app     *testapp.App // nil: it has none
+	w        *network
+	number   int
+	key      sig.Key
+	latency  time.Duration
+	ip       net.IP
+	keep     ledger.Keep
+	home     *home
+	backup   *backup // the last one; nil: none
+	image    *backup // the last copy of the whole home; nil: none
+	starts   uint64
+	app      *testapp.App // nil: it has none
+	appHangs atomic.Int32 // counts its calls that hang
 
 	oldCopyUntil uint64 // it counts as a faulty orderer until the chain has this height
 

@@ -52,6 +52,9 @@ With --binary the whole file is one payload. The signing key is created if its f
 random nonce, so submitting a payload twice makes two transactions. A transaction expires
 after the network's max_lifetime, less a tenth or at most 2,000 blocks.
 
+If the node has an application, --wait also waits for its results. If one has a code other
+than 0, the exit code is 5. Such a transaction is committed, and is not written to --rejects.
+
 With several addresses in --api, the command sends the same bytes to the next node if one
 fails, is busy or does not get them committed.
 
@@ -134,14 +137,16 @@ const statusUnanswered = "unanswered"
 
 // submittedTx is a transaction that was sent to the node.
 type submittedTx struct {
-	ID      string `json:"id"`
-	Status  string `json:"status"`
-	Reason  string `json:"reason,omitempty"`
-	Code    string `json:"code,omitempty"`    // of a refusal
-	Height  uint64 `json:"height,omitempty"`  // height of the transaction's block; known only with --wait
-	Expired bool   `json:"expired,omitempty"` // known only with --wait
-	Dropped bool   `json:"dropped,omitempty"` // by this node, for a lowered limit or a halt; known only with --wait
-	Line    int    `json:"line,omitempty"`    // line number in the file; 0: the payload was an argument
+	ID      string    `json:"id"`
+	Status  string    `json:"status"`
+	Reason  string    `json:"reason,omitempty"`
+	Code    string    `json:"code,omitempty"`    // of a refusal
+	Height  uint64    `json:"height,omitempty"`  // height of the transaction's block; known only with --wait
+	Expired bool      `json:"expired,omitempty"` // known only with --wait
+	Dropped bool      `json:"dropped,omitempty"` // by this node, for a lowered limit or a halt; known only with --wait
+	Line    int       `json:"line,omitempty"`    // line number in the file; 0: the payload was an argument
+	Result  *txResult `json:"result,omitempty"`  // of the application's check or execution
+	index   uint32    // in its block
 }
 
 // failed reports whether a transaction was refused or has expired.
@@ -182,6 +187,9 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 			if err = s.await(ctx, peers, res); err == nil {
 				res.Note = "" // all transactions are in blocks, so the note is outdated
 			}
+			if err == nil && peers.HasApp() {
+				err = s.awaitResults(ctx, peers, res)
+			}
 		}
 	}
 	return s.finish(cmd, res, lines, err)
@@ -215,7 +223,7 @@ func (s submission) finish(cmd *cobra.Command, res *submitResult, lines []traffi
 	if inDoubt != nil {
 		return cli.Refused(inDoubt)
 	}
-	return nil
+	return res.executionError()
 }
 
 // signerFor returns a signer for the node's network.
@@ -288,7 +296,7 @@ func (r *submitResult) incomplete(lines []traffic.Line, err error) error {
 
 // add records the node's verdict on a transaction.
 func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line int) {
-	r.Txs = append(r.Txs, submittedTx{ID: t.ID().String(), Status: v.Status, Reason: v.Reason, Code: v.Code, Height: v.Height, Line: line})
+	r.Txs = append(r.Txs, submittedTx{ID: t.ID().String(), Status: v.Status, Reason: v.Reason, Code: v.Code, Height: v.Height, Line: line, Result: resultOf(v.Result), index: v.Index})
 	switch {
 	case v.Status == api.StatusAccepted, v.Height > 0: // only a submission that has waited gets a height
 		r.Accepted++
@@ -332,7 +340,7 @@ func (r *submitResult) settle(t *submittedTx, o failover.Outcome) {
 		t.Status, r.Unanswered, r.Accepted = api.StatusAccepted, r.Unanswered-1, r.Accepted+1
 	}
 	if t.Height, t.Reason, t.Dropped = o.Height, o.Reason, o.Dropped; t.Height > 0 {
-		t.Status = api.StatusCommitted
+		t.Status, t.index = api.StatusCommitted, o.Index
 	} else if !t.Dropped {
 		t.Expired = true
 		r.Expired++
@@ -361,7 +369,7 @@ func (s submission) print(cmd *cobra.Command, res *submitResult) error {
 // statusText returns a transaction's status for the table.
 func (t submittedTx) statusText() string {
 	if t.Height > 0 {
-		return fmt.Sprintf("block %d", t.Height)
+		return fmt.Sprintf("block %d%s", t.Height, t.Result.text())
 	}
 	text := t.Status
 	if t.Expired {

@@ -191,7 +191,7 @@ var testImports = map[string]string{
 	"ledger":                 "internal/logline",
 	"ordering":               "ledger",
 	"ordering/wal":           "block/sig",
-	"cmd/peer":               "app client internal/witness api/apipb/apipbconnect cmd/internal/cli/clitest",
+	"cmd/peer":               "internal/testapp app client internal/witness api/apipb/apipbconnect cmd/internal/cli/clitest",
 	"testnet/events":         "block/sig",
 	"cmd/lab":                "block cmd/internal/cli/clitest dissemination/arrival",
 	"cmd/lab/bench":          "testnet/scenario",

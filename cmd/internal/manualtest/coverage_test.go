@@ -1,0 +1,72 @@
+package manualtest
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"grapevine/cmd/internal/cli/clitest"
+)
+
+// runElsewhere lists the pages and sections whose commands another test runs, with the file and the name of that test.
+var runElsewhere = map[string]struct{ file, test string }{
+	"README.md#grapevine": {"scripts/test.sh", "scripts/demo.sh"},
+	"docs/clients.md":     {"cmd/peer/clients_test.go", "func TestClients("},
+}
+
+// notRun lists the pages and sections whose commands no test runs as they are written, with the words in which the page explains that.
+var notRun = map[string]string{
+	"docs/install.md":              "No test runs these commands as written, because",
+	"docs/containers.md":           "No test runs Docker itself, because",
+	"docs/benchmarks.md":           "No test runs the commands on this page, because",
+	"docs/embedding.md#the-module": "No test runs these commands, because",
+	"docs/ansible.md":              "No test runs these commands as written, because",
+}
+
+var runLine = regexp.MustCompile(`(?m)^run (\S+ \d+)$`)
+
+// TestEveryCommandBlockIsRun lists the shell blocks of the manual (with -v), each with the test that runs it or the reason why none does.
+func TestEveryCommandBlockIsRun(t *testing.T) {
+	scriptOf := map[string]string{}
+	for _, script := range scripts(t) {
+		for _, m := range runLine.FindAllStringSubmatch(clitest.Read(t, script), -1) {
+			scriptOf[m[1]] = filepath.Base(script)
+		}
+	}
+	for _, s := range readManual(t) {
+		for i, commands := range s.blocks {
+			name := s.blockName(i)
+			if script, ok := scriptOf[name]; ok {
+				t.Logf("%s: TestSoakCommands/%s", name, script)
+				delete(scriptOf, name)
+			} else if account := accountFor(t, s); account != "" {
+				t.Logf("%s: %s", name, account)
+			} else {
+				t.Errorf("%s: no test runs this block; add the line \"run %[1]s\" to a script in testdata, or list it in runElsewhere or notRun:\n%s", name, commands)
+			}
+		}
+	}
+	for name, script := range scriptOf {
+		t.Errorf("testdata/%s runs %s, which the manual does not have", script, name)
+	}
+}
+
+// accountFor returns what runElsewhere or notRun has for a section, and checks that it still holds.
+func accountFor(t *testing.T, s section) string {
+	for _, key := range []string{s.name(), s.page} {
+		if e, ok := runElsewhere[key]; ok {
+			if !strings.Contains(clitest.Read(t, root, e.file), e.test) {
+				t.Errorf("%s: %s has no %s", key, e.file, e.test)
+			}
+			return e.file
+		}
+		if reason, ok := notRun[key]; ok {
+			if !strings.Contains(strings.Join(strings.Fields(clitest.Read(t, root, s.page)), " "), reason) {
+				t.Errorf("%s does not explain why its commands are not run: want %q", s.page, reason)
+			}
+			return "not run, as the page explains"
+		}
+	}
+	return ""
+}

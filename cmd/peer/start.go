@@ -60,8 +60,6 @@ with Raft. It needs --reset-lock only if too few of them are left for that.`
 func startCommand() *cobra.Command {
 	var home string
 	var newChain, resetLock bool
-	var trust string
-	var appTrust uint64
 	s := defaultSettings()
 	cmd := &cobra.Command{
 		Use:   "start --home DIR",
@@ -75,8 +73,8 @@ func startCommand() *cobra.Command {
 	homeFlag(cmd, &home)
 	cmd.Flags().BoolVar(&newChain, "new-chain", false, "orderer: create the lock for a key that has signed no block yet, and start")
 	cmd.Flags().BoolVar(&resetLock, "reset-lock", false, "orderer: replace a lost or old lock by one with the chain's tip, after other peers have answered")
-	cmd.Flags().StringVar(&trust, "trust", "", "follow the branch of the chain with this block, as HEIGHT:ID; a ledger with another branch is renamed")
-	cmd.Flags().Uint64Var(&appTrust, "app-trust", 0, "confirm that the application's state at this height belongs to this chain, though this peer has not executed it")
+	trust := cmd.Flags().String("trust", "", "follow the branch of the chain with this block, as HEIGHT:ID; a ledger with another branch is renamed")
+	appTrust := cmd.Flags().Uint64("app-trust", 0, "confirm that the application's state at this height belongs to this chain, though this peer has not executed it")
 	s.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if newChain && resetLock {
@@ -86,7 +84,7 @@ func startCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if cfg.Trust, err = parseTrust(trust); err != nil {
+		if cfg.Trust, err = parseTrust(*trust); err != nil {
 			return err
 		}
 		r := &startedNode{settings: s, flags: cmd.Flags(), level: new(slog.LevelVar)}
@@ -103,9 +101,7 @@ func startCommand() *cobra.Command {
 			defer summarizing.Flush()
 			cfg.Logger = slog.New(summarizing)
 		}
-		// Some libraries use Go's standard logger. Its lines get the level DEBUG.
-		log.SetFlags(0)
-		log.SetOutput(slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug).Writer())
+		redirectStandardLog(cfg.Logger)
 		warnOfUnknownVariables(cfg.Logger, os.Environ())
 		s.warnOfRemoved(cfg.Logger)
 		if err := checkSettings(home, cfg); err != nil {
@@ -124,11 +120,17 @@ func startCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		cfg.AppTrust = appTrust
 		r.cfg = cfg
+		r.cfg.AppTrust = *appTrust
 		return r.run(cmd.Context(), hup, opened)
 	}
 	return cmd
+}
+
+// redirectStandardLog gives the lines of Go's standard logger, which some libraries use, the level DEBUG.
+func redirectStandardLog(to *slog.Logger) {
+	log.SetFlags(0)
+	log.SetOutput(slog.NewLogLogger(to.Handler(), slog.LevelDebug).Writer())
 }
 
 // parseTrust parses the value of --trust. An empty value means that there is none.

@@ -147,7 +147,7 @@ func (a *Authority) loadTokens(p *Policy) {
 }
 
 func (a *Authority) loadCAs(p *Policy) {
-	p.cas, p.casErr, p.verified = x509.NewCertPool(), a.cas.err, new(sync.Map)
+	p.cas, p.casErr, p.selfSigned, p.verified = x509.NewCertPool(), a.cas.err, selfSignedNames(a.cas.content), new(sync.Map)
 	if isEmpty := len(bytes.TrimSpace(a.cas.content)) == 0; !p.cas.AppendCertsFromPEM(a.cas.content) && !isEmpty {
 		p.casErr = fmt.Errorf("api_client_ca %s has no certificate in PEM: want those of the clients, or of their issuers", a.cas.path)
 	}

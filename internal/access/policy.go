@@ -1,12 +1,15 @@
 package access
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -18,12 +21,13 @@ type Policy struct {
 	// Anonymous is the scope that every client has.
 	Anonymous Scope
 
-	tokens    []Token
-	tokensErr error            // why there are no tokens
-	cas       *x509.CertPool   // nil: client certificates do not count
-	casErr    error            // why there are no CAs
-	scopes    map[string]Scope // of client certificates
-	verified  *sync.Map        // until when a certificate is known to be valid, by its bytes; only the CAs can add entries
+	tokens     []Token
+	tokensErr  error            // why there are no tokens
+	cas        *x509.CertPool   // nil: client certificates do not count
+	casErr     error            // why there are no CAs
+	selfSigned map[string]bool  // the common names of the self-signed certificates in cas
+	scopes     map[string]Scope // of client certificates
+	verified   *sync.Map        // until when a certificate is known to be valid, by its bytes; only the CAs can add entries
 }
 
 // Client is an authenticated or anonymous client.
@@ -96,6 +100,9 @@ func (p *Policy) verify(now time.Time, chain []*x509.Certificate) error {
 	if err != nil {
 		return err
 	}
+	if paths = slices.DeleteFunc(paths, p.takesAnotherName); len(paths) == 0 {
+		return errors.New("its issuer is another client, or a self-signed certificate has its name")
+	}
 	until := chain[0].NotAfter
 	for _, c := range paths[0] {
 		if c.NotAfter.Before(until) {
@@ -104,4 +111,23 @@ func (p *Policy) verify(now time.Time, chain []*x509.Certificate) error {
 	}
 	p.verified.Store(string(chain[0].Raw), until)
 	return nil
+}
+
+// takesAnotherName reports whether the root of a verified path may not issue the name of its leaf. OpenSSL makes every self-signed
+// certificate a CA's by default, so a client could otherwise issue itself the name of one with a higher scope.
+func (p *Policy) takesAnotherName(path []*x509.Certificate) bool {
+	name, root := path[0].Subject.CommonName, path[len(path)-1].Subject.CommonName
+	_, rootIsClient := p.scopes[root]
+	return name != root && (rootIsClient || p.selfSigned[name])
+}
+
+// selfSignedNames returns the common names of the self-signed certificates in a PEM file.
+func selfSignedNames(content []byte) map[string]bool {
+	names := map[string]bool{}
+	for b, rest := pem.Decode(content); b != nil; b, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(b.Bytes); err == nil && bytes.Equal(c.RawIssuer, c.RawSubject) {
+			names[c.Subject.CommonName] = true
+		}
+	}
+	return names
 }

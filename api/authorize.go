@@ -24,7 +24,7 @@ type caller struct {
 
 func (s *Server) callerOf(r *http.Request) caller {
 	c := caller{cleartext: s.hasTLS && r.TLS == nil}
-	if r.TLS != nil {
+	if r.TLS != nil && s.mayUseCertificate(r) {
 		c.chain = r.TLS.PeerCertificates
 	}
 	// Other schemes are meant for a proxy, which may pass the header on.

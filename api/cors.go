@@ -22,6 +22,14 @@ func (s *Server) isAllowedOrigin(r *http.Request) bool {
 	return origin != "" && slices.ContainsFunc(s.cfg.Access.Origins, func(o string) bool { return o == access.Any || strings.EqualFold(o, origin) })
 }
 
+// mayUseCertificate reports whether a request's client certificate counts. A browser presents it for any page, so it counts only for the
+// node's own page with TLS, and for origins that Access.Origins has by name.
+func (s *Server) mayUseCertificate(r *http.Request) bool {
+	origin := r.Header.Get("Origin")
+	return origin == "" || strings.HasPrefix(origin, "https://") && s.isOwnOrigin(r) ||
+		slices.ContainsFunc(s.cfg.Access.Origins, func(o string) bool { return strings.EqualFold(o, origin) })
+}
+
 // serveCORS lets a page of an allowed origin read the answer, also a refusal. It answers a preflight request, which has no credentials, and
 // then returns true.
 func (s *Server) serveCORS(w http.ResponseWriter, r *http.Request) (answered bool) {

@@ -91,19 +91,12 @@ func hostName(hostPort string) string {
 // checkOrigin returns an error if a browser has sent the request for a page of another origin. Browsers
 // send the header Origin with every request except simple GET requests. For these, newer browsers send
 // Sec-Fetch-Site. Other clients send neither header. Following a link to this node's web page is allowed.
-//
-// A proxy can replace the Host header by an address, as nginx does by default. So an Origin without a
-// port that is one of Config.Hosts is always valid, even if it differs from the Host header.
 func (s *Server) checkOrigin(r *http.Request) error {
 	if s.isAllowedOrigin(r) {
 		return nil
 	}
 	if origin := r.Header.Get("Origin"); origin != "" {
-		u, err := url.Parse(origin)
-		if err == nil && u.Host == r.Host {
-			return nil
-		}
-		if err == nil && u.Port() == "" && s.isConfiguredHost(u.Hostname()) {
+		if s.isOwnOrigin(r) {
 			return nil
 		}
 		return fmt.Errorf("origin %q: pages of other origins may not use this API, unless the setting api_origins lists them; if this is the node's own page behind a proxy, add its host to the setting api_hosts, and configure the proxy to pass on the header Host unchanged (nginx: proxy_set_header Host $http_host)", origin)
@@ -117,6 +110,15 @@ func (s *Server) checkOrigin(r *http.Request) error {
 		return nil
 	}
 	return fmt.Errorf("%s request: pages of other origins may not use this API", site)
+}
+
+// isOwnOrigin reports whether the header Origin names this node.
+//
+// A proxy can replace the Host header by an address, as nginx does by default. So an Origin without a
+// port that is one of Config.Hosts is always valid, even if it differs from the Host header.
+func (s *Server) isOwnOrigin(r *http.Request) bool {
+	u, err := url.Parse(r.Header.Get("Origin"))
+	return err == nil && (u.Host == r.Host || u.Port() == "" && s.isConfiguredHost(u.Hostname()))
 }
 
 // isMonitoring reports whether a request is for a monitoring page. The node answers such requests even if it

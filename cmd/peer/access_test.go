@@ -2,9 +2,12 @@ package main
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -28,15 +31,49 @@ func TestTokenFileForSeveralNodes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
 	clitest.Write(t, "a.example:1 first\r\nhttps://b.example:1/ second\n", path)
 	for addr, want := range map[string]string{"https://a.example:1": "first", "b.example:1": "second", "b.example:2": ""} {
-		if got, err := readToken(path, addr); got != want || err != nil {
+		if got, _, err := readToken(path, addr); got != want || err != nil {
 			t.Errorf("%s: %q, %v, want %q", addr, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "s3cret\ns3cret\n"} {
 		clitest.Write(t, text, path)
-		if _, err := readToken(path, "a.example:1"); err == nil || strings.Contains(err.Error(), "s3cret") {
+		if _, _, err := readToken(path, "a.example:1"); err == nil || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%q: %v", text, err)
 		}
+	}
+}
+
+// The nodes of a recovery have several operators, each of whom could use the token at its own node.
+func TestRecoverySendsNoTokenToSeveralNodes(t *testing.T) {
+	var withToken atomic.Int32
+	var addrs []string
+	for range 2 {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Authorization") != "" {
+				withToken.Add(1)
+			}
+			w.WriteHeader(http.StatusUnauthorized)
+		}))
+		defer server.Close()
+		addrs = append(addrs, server.Listener.Addr().String())
+	}
+	run := func(variable, value string) clitest.Result {
+		cmd := program.Command(t, "chain", "recover", "--api", strings.Join(addrs, ","))
+		cmd.Env = append(os.Environ(), variable+"="+value)
+		return clitest.Run(t, cmd)
+	}
+	path := filepath.Join(t.TempDir(), "tokens")
+	clitest.Write(t, "s3cret\n", path)
+	for variable, value := range map[string]string{"GRAPEVINE_TOKEN": "s3cret", "GRAPEVINE_TOKEN_FILE": path} {
+		r := run(variable, value)
+		if got := withToken.Load(); got > 0 {
+			t.Fatalf("%s: %d nodes have got the token", variable, got)
+		}
+		r.Want(t, cli.ExitUsage, "ADDRESS TOKEN")
+	}
+	clitest.Write(t, addrs[0]+" s3cret\n", path)
+	if run("GRAPEVINE_TOKEN_FILE", path).Want(t, cli.ExitRefused, addrs[0], addrs[1]); withToken.Load() != 1 {
+		t.Errorf("%d nodes have got the token of one", withToken.Load())
 	}
 }
 

@@ -22,6 +22,7 @@ type credentials struct {
 	cmd       *cobra.Command
 	tokenFile string
 	given     api.Credentials
+	several   bool // the command asks nodes that may have different operators
 }
 
 func credentialFlags(cmd *cobra.Command) *credentials {
@@ -63,10 +64,14 @@ func (c *credentials) dial(addr string) (client *api.Client, err error) {
 	if creds.Token != "" && tokenFile != "" {
 		return nil, cli.Usagef("%s and %[1]s_FILE are both set: unset one", tokenVariable)
 	}
+	forAny := creds.Token != ""
 	if tokenFile != "" {
-		if creds.Token, err = readToken(tokenFile, addr); err != nil {
+		if creds.Token, forAny, err = readToken(tokenFile, addr); err != nil {
 			return nil, err
 		}
+	}
+	if forAny && c.several {
+		return nil, cli.Usagef("there is one token for several nodes, whose operators would all get it: give --token-file a file with a line ADDRESS TOKEN for each node")
 	}
 	if client, err = api.DialWith(addr, creds); err != nil && cli.ExitCode(err) != cli.ExitNotFound {
 		err = cli.Usage(err)
@@ -75,17 +80,17 @@ func (c *credentials) dial(addr string) (client *api.Client, err error) {
 }
 
 // readToken returns the token for an address from a file, which has one token, or lines with an address and a token. If it does not list
-// the address, there is no token: the nodes of other operators must not get each other's.
-func readToken(path, addr string) (token string, err error) {
+// the address, there is no token: the nodes of other operators must not get each other's. forAny is true for a token without an address.
+func readToken(path, addr string) (token string, forAny bool, err error) {
 	raw, err := os.ReadFile(path)
 	if err == nil {
 		raw, err = textfile.Decode(raw)
 	}
 	if err != nil {
-		return "", fmt.Errorf("reading the token: %w", err)
+		return "", false, fmt.Errorf("reading the token: %w", err)
 	}
 	if fields := strings.Fields(string(raw)); len(fields) == 1 {
-		return fields[0], nil
+		return fields[0], true, nil
 	}
 	bare := func(addr string) string {
 		return strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(addr, "https://"), "http://"), "/")
@@ -93,11 +98,11 @@ func readToken(path, addr string) (token string, err error) {
 	for line := range strings.SplitSeq(strings.TrimSpace(string(raw)), "\n") {
 		fields := strings.Fields(line)
 		if len(fields) != 2 {
-			return "", cli.Usagef("token file %s: want a token alone, or an address and a token in each line", path)
+			return "", false, cli.Usagef("token file %s: want a token alone, or an address and a token in each line", path)
 		}
 		if bare(fields[0]) == bare(addr) {
 			token = cmp.Or(token, fields[1])
 		}
 	}
-	return token, nil
+	return token, false, nil
 }

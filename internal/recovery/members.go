@@ -9,11 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/apiconn"
 	"grapevine/internal/change"
 	"grapevine/internal/errkind"
 )
@@ -43,15 +46,23 @@ type members []*member
 // maxAnswerTime is how long a recovery waits for a member's status. Some of the members are expected to be lost.
 const maxAnswerTime = 5 * time.Second
 
-// reach asks members for their status. Silent are the addresses of those without an answer.
+// reach asks members for their status. Silent are the addresses of those without an answer. A member that refuses the request is an
+// error: it runs, and may have blocks that no other one has.
 func reach(ctx context.Context, given []Member) (l members, silent []string, err error) {
+	var refusals []error
 	for _, g := range given {
 		m := &member{memberAPI: g}
 		if statusErr := m.update(ctx); statusErr != nil {
+			if isRefusal(statusErr) {
+				refusals = append(refusals, fmt.Errorf("the node at %s runs, and cannot be asked (%w)", g.Addr(), statusErr))
+			}
 			silent, err = append(silent, g.Addr()), errors.Join(err, statusErr)
 			continue
 		}
 		l = append(l, m)
+	}
+	if len(refusals) > 0 {
+		return nil, silent, errkind.Refusedf("%w: give the credentials for each node; without its address in --api, blocks that only it has are lost", errors.Join(refusals...))
 	}
 	if len(l) == 0 {
 		return nil, silent, errkind.Unreachablef("%w", cmp.Or(err, errors.New("no peer is running")))
@@ -63,6 +74,12 @@ func reach(ctx context.Context, given []Member) (l members, silent []string, err
 		}
 	}
 	return l, silent, nil
+}
+
+// isRefusal reports whether an error comes from a node that runs, but refuses the client or fails its verification.
+func isRefusal(err error) bool {
+	codes := []connect.Code{connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeResourceExhausted}
+	return slices.Contains(codes, connect.CodeOf(err)) || errors.Is(err, apiconn.ErrTLS)
 }
 
 func (m *member) update(ctx context.Context) (err error) {

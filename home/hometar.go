@@ -22,6 +22,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/errkind"
 	"grapevine/internal/homefile"
+	"grapevine/internal/keytext"
 	"grapevine/internal/textfile"
 )
 
@@ -235,9 +236,9 @@ func peerIDOfKey(raw []byte) string {
 	if err != nil {
 		return none
 	}
-	seed, err := hex.DecodeString(strings.TrimSpace(string(text)))
-	if err != nil || len(seed) != 32 {
+	seed, err := keytext.Seed(text)
+	if err != nil {
 		return none
 	}
-	return genesis.PeerID(sig.NewKey([32]byte(seed)).Public())
+	return genesis.PeerID(sig.NewKey(seed).Public())
 }

@@ -82,12 +82,15 @@ func segments(home string) (names []string, err error) {
 	return names, err
 }
 
-// openPart opens a part for reading. Only the settings and the key may be symbolic links. Root must not copy another file for the peer's
+// linkableParts are those that the operator provides, and that may be symbolic links.
+var linkableParts = []string{homefile.Config, homefile.Key, homefile.Tokens, homefile.TLSCert, homefile.TLSKey, homefile.ClientCA}
+
+// openPart opens a part for reading. Only linkableParts may be symbolic links. Root must not copy another file for the peer's
 // user, so it follows them only to files that the owner of the home may read.
 func openPart(home, name string) (*os.File, error) {
 	path := filepath.Join(home, name)
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW, 0)
-	if !errors.Is(err, syscall.ELOOP) || name != homefile.Config && name != homefile.Key {
+	if !errors.Is(err, syscall.ELOOP) || !slices.Contains(linkableParts, name) {
 		return f, err
 	}
 	owner, err := outdir.OwnerOf(home)

@@ -1,0 +1,43 @@
+package home
+
+import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"grapevine/block/sig"
+	"grapevine/genesis"
+	"grapevine/internal/homefile"
+)
+
+// Tools that renew certificates keep them behind links, and so does Kubernetes.
+func TestBackupFollowsLinksToTheFilesOfTheAPI(t *testing.T) {
+	peer, dir, elsewhere, restored := newOrderer(t), t.TempDir(), t.TempDir(), t.TempDir()
+	names := []string{homefile.TLSCert, homefile.TLSKey, homefile.ClientCA, homefile.Tokens}
+	for _, name := range names {
+		must(t, os.WriteFile(filepath.Join(elsewhere, name), []byte(name), 0o600))
+		must(t, os.Symlink(filepath.Join(elsewhere, name), filepath.Join(peer.Dir, name)))
+	}
+	_, err := Backup(t.Context(), peer, dir, BackupOptions{})
+	must(t, err)
+	_, err = Restore(t.Context(), dir, restored, RestoreOptions{})
+	must(t, err)
+	for _, name := range names {
+		if got, err := os.ReadFile(filepath.Join(restored, name)); string(got) != name {
+			t.Errorf("%s has %q, %v", name, got, err)
+		}
+	}
+}
+
+// Root gives a backup to the owner of the home only if it recognizes the key there.
+func TestIdentityInPEMIsRecognized(t *testing.T) {
+	seed := [32]byte{1}
+	der, err := x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(seed[:]))
+	must(t, err)
+	if got := peerIDOfKey(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})); got != genesis.PeerID(sig.NewKey(seed).Public()) {
+		t.Errorf("the peer ID is %s", got)
+	}
+}

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"grapevine/api"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/access"
 	"grapevine/internal/ledgerhook"
 	"grapevine/ledger"
 	"grapevine/node"
@@ -62,6 +64,50 @@ func TestHealthzAnswersWhileTheLedgerOpens(t *testing.T) {
 		return ledger.Open(cfg)
 	}
 	n, err := node.New(node.Config{Genesis: g, Key: key, API: addr, Alone: true, Listen: []string{"/ip4/127.0.0.1/udp/0/quic-v1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	go n.Run(context.Background())
+	if _, err := client.Status(t.Context()); err != nil {
+		t.Errorf("after the start: %v", err)
+	}
+}
+
+// During a slow start a node with TLS answers clients with TLS, and probes without it.
+func TestSlowStartWithTLS(t *testing.T) {
+	key, dir := sig.NewKey([32]byte{1}), t.TempDir()
+	g, err := genesis.New(genesis.Genesis{ChainID: "test", Ordering: genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(key.Public())}, Admission: genesis.Admission{Type: "open"}})
+	files := api.Access{CertFile: dir + "/crt", KeyFile: dir + "/key", TokenFile: dir + "/tokens"}
+	_, certErr := access.CreateCertificate(files.CertFile, files.KeyFile, access.Subject{Name: "a", Hosts: []string{"127.0.0.1"}, Days: 1})
+	token, tokenErr := api.CreateToken(files.TokenFile, "a", "read")
+	free, listenErr := net.Listen("tcp", "127.0.0.1:0")
+	if err := errors.Join(err, certErr, tokenErr, listenErr); err != nil {
+		t.Fatal(err)
+	}
+	addr := free.Addr().String()
+	free.Close()
+	client, err := api.DialWith(addr, api.Credentials{Token: token, CAFile: files.CertFile})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	probe := api.Dial(addr)
+	defer probe.Close()
+	defer func() { ledgerhook.Open = ledger.Open }()
+	ledgerhook.Open = func(cfg ledger.Config) (*ledger.Ledger, error) {
+		for _, c := range []*api.Client{probe, client} {
+			reason, err := c.NotReady(t.Context())
+			for end := time.Now().Add(time.Minute); err != nil && time.Now().Before(end); reason, err = c.NotReady(t.Context()) {
+				time.Sleep(20 * time.Millisecond)
+			}
+			if !strings.Contains(reason, "opens its ledger") {
+				t.Errorf("/readyz answers %q: %v", reason, err)
+			}
+		}
+		return ledger.Open(cfg)
+	}
+	n, err := node.New(node.Config{Genesis: g, Key: key, API: addr, APIAccess: files, Alone: true, Listen: []string{"/ip4/127.0.0.1/udp/0/quic-v1"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -173,7 +173,7 @@ vulnerabilities() {
 		echo "govulncheck has not run: curl cannot read $database/index/db.json. Set GOVULNDB to the URL of a copy, such as file:///srv/vulndb" >&2
 		return 1
 	}
-	go run golang.org/x/vuln/cmd/govulncheck@v1.1.4 -db "$database" ./...
+	go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db "$database" ./...
 }
 
 long() {

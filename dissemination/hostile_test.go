@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/testsize"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -144,6 +145,7 @@ func (c *randomPeers) run(upto uint64, stop bool) {
 // has an invalid block, at which the driver halts, and one in three stops the driver early. Half of the seeds use coded
 // blocks.
 func TestHostileNeighbours(t *testing.T) {
+	testsize.Slow(t)
 	for seed := range uint64(*hostileSeeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			var mu sync.Mutex

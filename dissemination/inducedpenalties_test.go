@@ -10,6 +10,7 @@ import (
 	"grapevine/chain"
 	"grapevine/coding"
 	"grapevine/dissemination/message"
+	"grapevine/internal/testsize"
 	"grapevine/p2p/wire"
 )
 
@@ -38,6 +39,7 @@ func (d *harness) receiveFrames(from wire.PeerID, frames []frame, atLeast int) {
 
 // A faulty orderer has a peer relay the shards of blocks that the peer's neighbour does not know, or has no room for.
 func TestRelayedShardsOfUnknownProposals(t *testing.T) {
+	testsize.Slow(t)
 	var frames *[]frame
 	runCodedHarness(t, func(d *harness) {
 		d.limitBodies()

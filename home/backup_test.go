@@ -19,11 +19,13 @@ import (
 	"grapevine/block/sig"
 	"grapevine/internal/dirglob"
 	"grapevine/internal/homefile"
+	"grapevine/internal/testsize"
 	"grapevine/ledger"
 )
 
 // These tests share one peer, since it takes most of their time.
 func TestBackups(t *testing.T) {
+	testsize.Slow(t)
 	h := newHistory(t)
 	for name, test := range map[string]func(*testing.T){
 		"of another peer": h.testOtherPeer, "into a home": h.testIntoAHome, "of a stopped peer": h.testStoppedPeer, "of a damaged home": h.testDamagedHome,

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/testsize"
 )
 
 // segments returns the names of a journal's files.
@@ -368,6 +369,7 @@ func TestDuringTheJournalWrite(t *testing.T) {
 // A damaged byte in the last segment is detected, unless it is in the last write, which a crash may have
 // interrupted. No transaction acknowledged before is lost silently, and the file is not changed.
 func TestFlippedByteInTheLastSegment(t *testing.T) {
+	testsize.Slow(t)
 	dir := t.TempDir()
 	p := mustOpen(t, Config{Journal: dir})
 	name := filepath.Join(dir, "0000000000000001.journal")

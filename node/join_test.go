@@ -16,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/testsize"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"
@@ -205,6 +206,7 @@ func TestLargeSafetyTransactionTwiceAfterSnapshot(t *testing.T) {
 
 // A node that has begun at a snapshot fetches older blocks, as many as it keeps. It says so if nobody has them.
 func TestNewcomerFetchesOldBlocks(t *testing.T) {
+	testsize.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newLongChain(t, 2, 60)
 		defer r.stop()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/testsize"
 	"grapevine/node"
 )
 
@@ -38,6 +39,7 @@ func TestLargeResetLockDuringProposal(t *testing.T) {
 
 // All orderers have lost their logs. They order transactions again at the operators' word.
 func TestResetLockOfAllOrderers(t *testing.T) {
+	testsize.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const orderers = 4
 		w := newRaftNetwork(t, 6, orderers)

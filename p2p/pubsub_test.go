@@ -13,6 +13,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"google.golang.org/protobuf/proto"
+
+	"grapevine/internal/testsize"
 )
 
 // subscribe subscribes the stranger to topics at the node's GossipSub.
@@ -105,6 +107,7 @@ func TestGossipSubDoesNotDial(t *testing.T) {
 
 // Peers that are not preferred are not in the mesh while enough others are.
 func TestMeshHasPreferredPeers(t *testing.T) {
+	testsize.Slow(t)
 	inBubble(t, func(t *testing.T, p *packets) {
 		a := listen(t, 1, p.at(1)).start()
 		nodes := []*node{a}

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"grapevine/internal/testsize"
 )
 
 // ask asks the handler for a path, with a condition unless it is empty.
@@ -87,6 +89,7 @@ func TestFilesKeepToThePolicy(t *testing.T) {
 
 // TestModules runs the modules' own tests, which need no page.
 func TestModules(t *testing.T) {
+	testsize.Slow(t)
 	node, err := exec.LookPath("node")
 	if err != nil {
 		t.Skip("there is no node here, which runs JavaScript")

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/testsize"
 )
 
 // program is the program under test.
@@ -44,6 +45,7 @@ func TestCommandsThatPrintDataDoSoAsJSON(t *testing.T) {
 }
 
 func TestWrongUsage(t *testing.T) {
+	testsize.Slow(t)
 	id := strings.Repeat("ab", 32)
 	for _, args := range [][]string{
 		{"nonsense"}, {"status", "--nonsense"}, {"status", "extra"}, {"status", "-o", "xml"},

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"grapevine/internal/testsize"
 )
 
 var (
@@ -23,6 +25,7 @@ func randomScenario(seed uint64) scenario {
 // With up to f faulty orderers, whatever they and the network do, no height has two decisions, every transaction is committed, no
 // correct orderer is penalized or accused, and memory is bounded.
 func TestRandomSchedules(t *testing.T) {
+	testsize.Slow(t)
 	var blocks, equivocations, failures int
 	recoveries, waits := map[int][]ms{}, map[int][]ms{}
 	for seed := *firstSeed; seed < *firstSeed+*schedules; seed++ {
@@ -116,6 +119,7 @@ var omissions = map[rule]omission{
 // Each rule is needed: without it the checker finds a violation in a schedule that has none with it. If a change of the core or of the
 // world makes this fail, find new seeds with -search 5000.
 func TestEveryRuleIsNeeded(t *testing.T) {
+	testsize.Slow(t)
 	for r := noRule + 1; r < rules; r++ {
 		o, ok := omissions[r]
 		if !ok {

@@ -4,11 +4,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/internal/testsize"
 )
 
 // TestCheckerFindsViolations switches off one safety rule at a time. Some schedule must then violate what the checker
 // checks, and the same schedules must be fine with the rule.
 func TestCheckerFindsViolations(t *testing.T) {
+	testsize.Slow(t)
 	schedules := func(s schedule) func(uint64, rule) *world {
 		return func(seed uint64, off rule) *world {
 			s.seed, s.off = seed, off

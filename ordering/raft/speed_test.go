@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"grapevine/internal/testsize"
 )
 
 // leader returns the leader, or nil.
@@ -24,6 +26,7 @@ func quantiles(times []time.Duration) (median, p99 time.Duration) {
 
 // TestSpeed measures in virtual time, with four orderers, 5 ms from one to another (up to 15 ms), and syncs of 1 to 4 ms.
 func TestSpeed(t *testing.T) {
+	testsize.Slow(t)
 	w := newWorld(1, 4)
 	for _, p := range w.peers {
 		p.start()

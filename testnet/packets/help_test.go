@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testsize"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -19,7 +20,7 @@ func TestMain(m *testing.M) {
 		panic("a deliberate crash")
 	}
 	Child()
-	os.Exit(m.Run())
+	os.Exit(testsize.Run(m))
 }
 
 // planned makes a plan of small blocks, each a second after the other.

@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/internal/dirglob"
+	"grapevine/internal/testsize"
 )
 
 // Built is the environment variable with the path of a directory that has the programs already, so that the tests of
@@ -46,7 +47,7 @@ func Main(m *testing.M) {
 	if scratch, err = os.MkdirTemp("", "cli-test-"); err != nil {
 		panic(err)
 	}
-	code := m.Run()
+	code := testsize.Run(m)
 	os.RemoveAll(scratch)
 	os.Exit(code)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -40,11 +41,26 @@ func (l *peerList) Set(text string) error {
 // defaultAddrs returns the addresses that apply without --api. A command that uses one node takes the first.
 func defaultAddrs() []string { return splitAddrs(cmp.Or(os.Getenv("GRAPEVINE_API"), defaultAPI)) }
 
-// splitAddrs returns the addresses in a list with commas, at least one. A text with credentials is one address, since a password may have
-// commas.
-func splitAddrs(text string) []string {
-	addrs := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
-	if strings.Contains(text, "@") || len(addrs) == 0 {
+// endsWithHost matches an address with credentials that is complete.
+var endsWithHost = regexp.MustCompile(`@[^@]+:\d+(/[^@]*)?$`)
+
+// splitAddrs returns the addresses in a list with commas, at least one. Since a password may have commas, one before an @ separates
+// only after credentials and a port, or before a scheme.
+func splitAddrs(text string) (addrs []string) {
+	start := 0
+	for i, r := range text + "," {
+		if r != ',' && r != ' ' {
+			continue
+		}
+		addr, rest := text[start:i], strings.ToLower(strings.TrimLeft(text[i:], ", "))
+		beforeScheme := strings.HasPrefix(rest, "http://") || strings.HasPrefix(rest, "https://")
+		if addr == "" || beforeScheme || !strings.Contains(rest, "@") || endsWithHost.MatchString(addr) {
+			if start = i + 1; addr != "" {
+				addrs = append(addrs, addr)
+			}
+		}
+	}
+	if len(addrs) == 0 {
 		return []string{text}
 	}
 	return addrs

@@ -22,6 +22,9 @@ import (
 func TestSplitAddrs(t *testing.T) {
 	for text, want := range map[string][]string{
 		"a:1": {"a:1"}, "a:1, https://b/x,": {"a:1", "https://b/x"}, "bob:pass,word@a:1": {"bob:pass,word@a:1"}, "": {""},
+		// No password goes to the host of another address.
+		"https://al:one@a,https://bob:two@b": {"https://al:one@a", "https://bob:two@b"},
+		"al:one@a:1, bob:t@w,o@b:2,c:3":      {"al:one@a:1", "bob:t@w,o@b:2", "c:3"},
 	} {
 		if got := splitAddrs(text); !slices.Equal(got, want) {
 			t.Errorf("%q is %q, want %q", text, got, want)

@@ -131,7 +131,7 @@ func (n *Node) Blocks(ctx context.Context, req *apipb.WatchBlocksRequest) iter.S
 func (n *Node) Submit(ctx context.Context, wait time.Duration, txs []*block.Tx) ([]*apipb.TxVerdict, error) {
 	verdicts := make([]*apipb.TxVerdict, 0, len(txs))
 	for len(txs) > 0 {
-		count := submitBatch(txs)
+		count := SubmitBatch(txs)
 		req := &apipb.SubmitTxsRequest{Txs: make([][]byte, count), Wait: nanoseconds(wait)}
 		for i, t := range txs[:count] {
 			req.Txs[i] = t.Bytes()
@@ -158,8 +158,8 @@ func (n *Node) Submit(ctx context.Context, wait time.Duration, txs []*block.Tx) 
 // 1 MiB, since nginx refuses larger requests by default.
 const maxRequestSize = 1<<20 - 4<<10
 
-// submitBatch returns the number of transactions to send in the next request. It is at least one.
-func submitBatch(txs []*block.Tx) int {
+// SubmitBatch returns the number of transactions to send in the next request. It is at least one.
+func SubmitBatch(txs []*block.Tx) int {
 	const fieldOverhead = 5 // maximum size of the field number and the length before a transaction
 	size := 0
 	for i, t := range txs {

@@ -54,29 +54,36 @@ type submission struct {
 
 // send gets a verdict on the transactions with some indexes, and returns the indexes of those to submit again.
 func (s *submission) send(ctx context.Context, open []int) (again []int, err error) {
-	err = s.tour.do(ctx, s.wait, func(ctx context.Context, node *apicall.Node) error {
-		batch := make([]*block.Tx, len(open))
-		for k, i := range open {
-			batch[k] = s.txs[i]
-		}
-		answers, err := node.Submit(ctx, s.wait, batch)
-		for k, v := range answers {
-			if s.record(open[k], v) {
-				again = append(again, open[k])
+	txs := make([]*block.Tx, len(open))
+	for k, i := range open {
+		txs[k] = s.txs[i]
+	}
+	for len(open) > 0 {
+		count := apicall.SubmitBatch(txs) // the time limit is for one request
+		err := s.tour.do(ctx, s.wait, func(ctx context.Context, node *apicall.Node) error {
+			answers, err := node.Submit(ctx, s.wait, txs[:count])
+			for k, v := range answers {
+				if s.record(open[k], v) {
+					again = append(again, open[k])
+				}
 			}
-		}
-		if open = open[len(answers):]; err != nil && MayHaveArrived(err) {
-			for _, i := range open {
-				s.verdicts[i] = Verdict{InDoubt: true} // an earlier refusal no longer holds
+			if err != nil && MayHaveArrived(err) {
+				for _, i := range open[:count] {
+					s.verdicts[i] = Verdict{InDoubt: true} // an earlier refusal no longer holds
+				}
 			}
+			return err
+		})
+		if err != nil {
+			return again, err
 		}
-		return err
-	})
-	if err == nil && len(again) > 0 {
 		s.tour.progress()
+		open, txs = open[count:], txs[count:]
+	}
+	if len(again) > 0 {
 		s.tour.rotate()
 	}
-	return again, err
+	return again, nil
 }
 
 // record notes the verdict on a transaction, and reports whether to submit it again.

@@ -54,7 +54,7 @@ func TestRemovedWriterIsTold(t *testing.T) {
 	c, tx := Dial(w.server.Addr()), w.tx("too late")
 	defer c.Close()
 	verdicts, err := c.WithWait(time.Minute).Submit(t.Context(), tx)
-	if err != nil || verdicts[0].Status != StatusRefused || verdicts[0].Code != "not_writer" || verdicts[0].Retry {
+	if err != nil || verdicts[0].Status != StatusAccepted || verdicts[0].Code != "not_writer" || verdicts[0].Retry {
 		t.Errorf("the verdicts are %v, %v", verdicts, err)
 	}
 	if got, err := c.Tx(t.Context(), tx.ID()); err != nil || got.Status != StatusUnknown || got.Code != "not_writer" {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -46,6 +47,7 @@ type txStream struct {
 
 	next     uint64 // the height to read next
 	index    uint32 // the first index to read at this height
+	parent   string // the ID of the block before next; "": not known
 	lastSent time.Time
 }
 
@@ -74,7 +76,7 @@ func (s *Server) txsPage(n *node) http.HandlerFunc {
 
 func txsRequest(r *http.Request) (*apipb.WatchTxsRequest, error) {
 	from, err := queryHeight(r, "from")
-	if err = cmp.Or(checkQuery(r, "from", "index", senderParam, "prefix"), err); err != nil {
+	if err = cmp.Or(checkQuery(r, "from", "index", "parent", senderParam, "prefix"), err); err != nil {
 		return nil, err
 	}
 	q := r.URL.Query()
@@ -82,7 +84,7 @@ func txsRequest(r *http.Request) (*apipb.WatchTxsRequest, error) {
 	if err != nil {
 		return nil, invalid("index is %.40q: want the index of a transaction in its block", q.Get("index"))
 	}
-	return &apipb.WatchTxsRequest{From: from, Index: uint32(index), Senders: q[senderParam], Prefix: []byte(q.Get("prefix"))}, nil
+	return &apipb.WatchTxsRequest{From: from, Index: uint32(index), Parent: q.Get("parent"), Senders: q[senderParam], Prefix: []byte(q.Get("prefix"))}, nil
 }
 
 // newTxStream checks a request, and returns a stream at its cursor.
@@ -96,6 +98,13 @@ func (n *node) newTxStream(req *apipb.WatchTxsRequest) (*txStream, error) {
 		return nil, invalid("index %d without from: give the height of its block too", req.Index)
 	}
 	s := &txStream{node: n, prefix: req.Prefix, next: cmp.Or(req.From, n.cfg.Ledger.Tip().Height+1), index: req.Index, lastSent: time.Now()}
+	if req.Parent != "" {
+		id, err := block.ParseID(req.Parent)
+		if err != nil || req.From == 0 {
+			return nil, invalid("parent %.80q: want the ID of the block before from, and from", req.Parent)
+		}
+		s.parent = id.String()
+	}
 	for _, text := range req.Senders {
 		digits, err := block.ParseID(text)
 		key := block.PublicKey(digits)
@@ -137,7 +146,7 @@ func (n *node) watchTxs(ctx context.Context, req *apipb.WatchTxsRequest, start f
 // report sends the progress.
 func (s *txStream) report() error {
 	s.lastSent = time.Now()
-	return s.send(&apipb.WatchTxsResponse{Height: s.next - 1})
+	return s.send(&apipb.WatchTxsResponse{Height: s.next - 1, BlockId: s.parent})
 }
 
 // step waits for the next block, and sends its matches or the progress.
@@ -199,7 +208,12 @@ func (s *txStream) sendMatches(ctx context.Context) (matches, skipped int, err e
 	if err != nil {
 		return 0, 0, err
 	}
-	res := &apipb.WatchTxsResponse{Height: b.Height, Time: nanoView(b.TimeNano)}
+	if s.parent != "" && b.Parent.String() != s.parent {
+		return 0, 0, connect.NewError(connect.CodeFailedPrecondition,
+			fmt.Errorf("block %d has the parent %s, want %.8s: this node has another chain than the one that was read so far", b.Height, b.Parent.Short(), s.parent))
+	}
+	s.parent = b.ID().String()
+	res := &apipb.WatchTxsResponse{Height: b.Height, Time: nanoView(b.TimeNano), BlockId: s.parent}
 	for i, t := range b.Txs {
 		if uint32(i) >= s.index && s.matches(t) {
 			res.Txs = append(res.Txs, &apipb.PlacedTx{Index: uint32(i), Tx: txView(t, false)})

@@ -8,8 +8,8 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/refusal"
 	"grapevine/ledger"
-	"grapevine/mempool"
 )
 
 const (
@@ -52,9 +52,9 @@ func (n *node) startWait(ctx context.Context, nanoseconds int64) (_ context.Cont
 	return ctx, func() { stopAfterFunc(); cancel(); slot.release() }, nil
 }
 
-// awaitVerdicts waits for each transaction that was not refused, and updates its verdict, verdicts[indexes[i]], if it is committed. The
-// verdict becomes a refusal only if the sender has been removed from the writers. Another peer may still commit a transaction that this
-// one has dropped for another reason. It also waits for the application's results.
+// awaitVerdicts waits for each transaction that was not refused, and updates its verdict, verdicts[indexes[i]], if it is committed. It
+// also waits for the application's results. A verdict never becomes a refusal, since another peer may still commit a transaction that
+// this one has dropped. It gets a code if the sender has been removed from the writers.
 func (n *node) awaitVerdicts(ctx context.Context, txs []*block.Tx, indexes []int, verdicts []*apipb.TxVerdict) error {
 	results := n.findResults(ctx)
 	for i, t := range txs {
@@ -75,7 +75,7 @@ func (n *node) awaitVerdicts(ctx context.Context, txs []*block.Tx, indexes []int
 				return err
 			}
 		} else if reason := n.cfg.Pool.Dropped(t.ID()); errors.Is(reason, block.ErrNotWriter) {
-			verdicts[indexes[i]] = verdictView(t, mempool.Verdict{Status: mempool.Refused, Err: reason})
+			v.Code, v.Reason = string(refusal.NotWriter), reason.Error()
 		}
 	}
 	return nil

@@ -33,7 +33,7 @@ type Config struct {
 
 	// Token is a bearer token for all peers.
 	Token string
-	// Tokens has the tokens of peers that need another one, by their addresses in Peers.
+	// Tokens has the tokens of peers that need another one, by their addresses in Peers. An empty one means none.
 	Tokens map[string]string
 	// CAFile is a PEM file with the certificates to trust instead of the system's.
 	CAFile string
@@ -76,8 +76,12 @@ func New(cfg Config) (*Client, error) {
 		if addr == "" {
 			return nil, fmt.Errorf("client.Config.Peers[%d] is empty: want the address of a peer's API, such as 127.0.0.1:9700", i)
 		}
+		token, hasOwn := cfg.Tokens[addr]
+		if !hasOwn {
+			token = cfg.Token
+		}
 		conn, err := apiconn.New(addr, apiconn.Config{
-			Token: cmp.Or(cfg.Tokens[addr], cfg.Token), CAFile: cfg.CAFile, Fingerprint: cfg.Fingerprint, CertFile: cfg.CertFile, KeyFile: cfg.KeyFile,
+			Token: token, CAFile: cfg.CAFile, Fingerprint: cfg.Fingerprint, CertFile: cfg.CertFile, KeyFile: cfg.KeyFile,
 			AllowCleartext: cfg.AllowCleartext, Dial: cfg.Dial,
 		})
 		if err != nil {
@@ -113,8 +117,8 @@ type Answer struct {
 	Height uint64
 }
 
-// Query reads the application's state. At whichever peer, the answer reflects every transaction that this client has seen committed, and
-// is not older than its earlier answers.
+// Query reads the application's state. At whichever peer, the answer reflects every transaction for which this client has a receipt with
+// a height, and is not older than its earlier answers. For an entry of a stream, set MinHeight.
 func (c *Client) Query(ctx context.Context, q Query) (Answer, error) {
 	res, err := c.peers.Query(ctx, q.Path, q.Data, max(q.MinHeight, c.raiseFloor(0)))
 	if err != nil {

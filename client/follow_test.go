@@ -102,21 +102,23 @@ func TestStreamsDoNotSkipPrunedBlocks(t *testing.T) {
 	}
 }
 
-func TestBlocksDoNotContinueOnAnotherBranch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, fork := newNetwork(t, "test", "a"), newNetwork(t, "test", "x")
-		n.grow("1")
-		fork.grow("other 1")
-		fork.grow("other 2")
-		n.peers["x"] = fork.peers["x"]
-		next, stop := iter.Pull2(n.client("a", "x").Blocks(t.Context(), 1))
-		defer stop()
-		next()
-		n.set("a", (*peer).kill)
-		if b, err, _ := next(); err == nil || !strings.Contains(err.Error(), "another chain") {
-			t.Errorf("got %v, %v", b, err)
-		}
-	})
+func TestStreamsDoNotContinueOnAnotherBranch(t *testing.T) {
+	for name, stream := range streams {
+		synctest.Test(t, func(t *testing.T) {
+			n, fork := newNetwork(t, "test", "a"), newNetwork(t, "test", "x")
+			n.grow("1")
+			fork.grow("other 1")
+			fork.grow("other 2")
+			n.peers["x"] = fork.peers["x"]
+			next, stop := iter.Pull2(stream(t.Context(), n.client("a", "x"), 1))
+			defer stop()
+			next()
+			n.set("a", (*peer).kill)
+			if got, err, _ := next(); err == nil || !strings.Contains(err.Error(), "another chain") {
+				t.Errorf("%s: got %q, %v", name, got, err)
+			}
+		})
+	}
 }
 
 func TestTxsResumeAtEveryCursor(t *testing.T) {

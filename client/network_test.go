@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,7 +44,8 @@ type peer struct {
 	pool   *mempool.Pool
 	memory *api.Memory
 
-	app *application // nil: none
+	app   *application                // nil: none
+	rules atomic.Pointer[chain.Rules] // for the writers of its pool
 
 	conns     []net.Conn
 	down      bool // it refuses connections
@@ -86,7 +88,10 @@ func (n *network) add(name string) *peer {
 			n.t.Fatal(err)
 		}
 	}
-	p.pool = must(mempool.Open(mempool.Config{Limits: n.genesis.BlockLimits(), Committed: p.ledger.HasTx}))
+	p.rules.Store(&chain.Rules{})
+	p.pool = must(mempool.Open(mempool.Config{
+		Limits: n.genesis.BlockLimits(), Committed: p.ledger.HasTx, CurrentWriters: func() mempool.Writers { return p.rules.Load() },
+	}))
 	var application api.Application
 	if n.withApps {
 		p.app = newApplication(p.ledger)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/client"
 	"grapevine/client/proofs"
 	"grapevine/internal/refusal"
@@ -132,6 +135,36 @@ func TestOutcomes(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// Another peer may still have the transaction, and commit it when its sender is added again.
+func TestWriterIsRemovedAfterAcceptance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, "test", "a")
+		n.set("a", (*peer).cut)
+		time.AfterFunc(100*time.Millisecond, func() {
+			n.peers["a"].rules.Store(&chain.Rules{WritersOnly: true})
+			n.peers["a"].pool.DropNonWriters()
+		})
+		if _, err := n.client("a").Submit(t.Context(), []byte("pay")); outcome(err) != "unknown" || !strings.Contains(err.Error(), "not a writer") {
+			t.Errorf("the outcome is %s: %v", outcome(err), err)
+		}
+	})
+}
+
+func TestEmptyEntryInTokensMeansNoToken(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("Authorization"); got != "" {
+			t.Errorf("the peer has got %q", got)
+		}
+		http.NotFound(w, r)
+	}))
+	defer server.Close()
+	c := must(client.New(client.Config{Peers: []string{server.URL}, Token: "for-the-others", Tokens: map[string]string{server.URL: ""}}))
+	defer c.Close()
+	if _, err := c.Height(t.Context()); err == nil || !strings.Contains(err.Error(), "404") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -141,7 +141,7 @@ type TxVerdict struct {
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                 // empty when the bytes are no transaction
 	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`                         // accepted, duplicate (it is in the pool already), committed (it is in the chain) or refused
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                         // why it was refused, for people
-	Code          string                 `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`                             // why it was refused, for programs: docs/clients.md lists the codes; empty in earlier releases
+	Code          string                 `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`                             // why it was refused, for programs: docs/clients.md lists the codes; empty in earlier releases; with wait also not_writer if it was accepted and then dropped
 	Retry         bool                   `protobuf:"varint,5,opt,name=retry,proto3" json:"retry,omitempty"`                          // it was refused, and this node may accept the same bytes a little later
 	KnownFrom     uint64                 `protobuf:"varint,6,opt,name=known_from,json=knownFrom,proto3" json:"known_from,omitempty"` // with the code undetermined: no block from this height on has it; else 0
 	Height        uint64                 `protobuf:"varint,7,opt,name=height,proto3" json:"height,omitempty"`                        // with wait: of its block, when committed
@@ -1248,6 +1248,7 @@ type WatchTxsRequest struct {
 	Index         uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`    // skip the transactions of that block below this index
 	Senders       []string               `protobuf:"bytes,3,rep,name=senders,proto3" json:"senders,omitempty"` // public keys or peer IDs, 32 at most; none: all senders
 	Prefix        []byte                 `protobuf:"bytes,4,opt,name=prefix,proto3" json:"prefix,omitempty"`   // of the payload, 256 bytes at most
+	Parent        string                 `protobuf:"bytes,5,opt,name=parent,proto3" json:"parent,omitempty"`   // ID of the block before from; a node with another chain ends the stream; empty: any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1310,6 +1311,13 @@ func (x *WatchTxsRequest) GetPrefix() []byte {
 	return nil
 }
 
+func (x *WatchTxsRequest) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
 // WatchTxsResponse has the matching transactions of one block. A response without any reports progress: when the stream
 // has reached the tip, each second while it searches, and after each 20 s without a block.
 type WatchTxsResponse struct {
@@ -1317,6 +1325,7 @@ type WatchTxsResponse struct {
 	Height        uint64                 `protobuf:"varint,1,opt,name=height,proto3" json:"height,omitempty"` // all matches up to this height have been sent: continue from the next height
 	Time          string                 `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`      // of the block, if there are transactions
 	Txs           []*PlacedTx            `protobuf:"bytes,3,rep,name=txs,proto3" json:"txs,omitempty"`
+	BlockId       string                 `protobuf:"bytes,4,opt,name=block_id,json=blockId,proto3" json:"block_id,omitempty"` // of the block at height, as parent when continuing; may be empty before the stream's first block
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1370,6 +1379,13 @@ func (x *WatchTxsResponse) GetTxs() []*PlacedTx {
 		return x.Txs
 	}
 	return nil
+}
+
+func (x *WatchTxsResponse) GetBlockId() string {
+	if x != nil {
+		return x.BlockId
+	}
+	return ""
 }
 
 // PlacedTx is a transaction with its place in a block.
@@ -4830,16 +4846,18 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"heartbeats\x18\x04 \x01(\bR\n" +
 	"heartbeats\"@\n" +
 	"\x13WatchBlocksResponse\x12)\n" +
-	"\x05block\x18\x01 \x01(\v2\x13.grapevine.v1.BlockR\x05block\"m\n" +
+	"\x05block\x18\x01 \x01(\v2\x13.grapevine.v1.BlockR\x05block\"\x85\x01\n" +
 	"\x0fWatchTxsRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x18\n" +
 	"\asenders\x18\x03 \x03(\tR\asenders\x12\x16\n" +
-	"\x06prefix\x18\x04 \x01(\fR\x06prefix\"h\n" +
+	"\x06prefix\x18\x04 \x01(\fR\x06prefix\x12\x16\n" +
+	"\x06parent\x18\x05 \x01(\tR\x06parent\"\x83\x01\n" +
 	"\x10WatchTxsResponse\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\tR\x04time\x12(\n" +
-	"\x03txs\x18\x03 \x03(\v2\x16.grapevine.v1.PlacedTxR\x03txs\"B\n" +
+	"\x03txs\x18\x03 \x03(\v2\x16.grapevine.v1.PlacedTxR\x03txs\x12\x19\n" +
+	"\bblock_id\x18\x04 \x01(\tR\ablockId\"B\n" +
 	"\bPlacedTx\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12 \n" +
 	"\x02tx\x18\x02 \x01(\v2\x10.grapevine.v1.TxR\x02tx\"\x85\x01\n" +

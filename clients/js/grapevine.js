@@ -114,7 +114,8 @@ export class Client {
    * Returns the answer of any endpoint, such as /v1/txs/ID/proof, from the first peer that has one.
    * @param {string} path @param {Abortable} [options]
    */
-  get(path, { signal } = {}) {
+  async get(path, { signal } = {}) {
+    if (!path.startsWith("/")) throw new Error(`path ${path}: want one that begins with a slash`); // else it would change the token's host
     return new Tour(this.#peers, signal).do((peer) => peer.ask(path, { signal }));
   }
 
@@ -181,8 +182,10 @@ export class Client {
   async *txs(from = { height: 1 }, { senders = [], prefix = "", signal } = {}) {
     const first = Math.max(from.height, 1);
     const filter = `prefix=${toHex(bytesOf(prefix)).replace(/../g, "%$&")}${senders.map((s) => `&sender=${encodeURIComponent(s)}`).join("")}`;
-    const path = (/** @type {number} */ height) => `/v1/txs?from=${height}&index=${height === first ? (from.index ?? 0) : 0}&${filter}`;
+    let parent = "";
+    const path = (/** @type {number} */ height) => `/v1/txs?from=${height}&index=${height === first ? (from.index ?? 0) : 0}&parent=${parent}&${filter}`;
     for await (const batch of this.#follow(first, path, (batch) => batch.height, signal)) {
+      parent = batch.block_id;
       yield { entries: batch.txs.map((/** @type {Json} */ t) => entryOf(batch, t.index, t.tx)), next: { height: batch.height + 1, index: 0 } };
     }
   }
@@ -256,6 +259,10 @@ class Commit {
         continue;
       }
       this.inDoubt = true;
+      if (this.receipt && !verdict.height) {
+        await this.tour.fail(new PeerError(`${this.tour.peer.address} does not have the block yet`));
+        continue;
+      }
       if (verdict.status !== "committed" || !verdict.height) {
         this.tour.progress();
         this.tour.rotate(); // the peer may be cut off from the orderers

@@ -52,6 +52,7 @@ test("credentials", async () => {
   await assert.rejects(new Client([env.secured], { ca, patience: Infinity }).height(), /token/);
   await assert.rejects(new Client([`https://${env.secured}`], { token: env.token, patience: Infinity }).height(), /certificate/);
   assert.throws(() => new Client(["http://peer.invalid"], { token: "secret" }), /clear text/);
+  await assert.rejects(client(["good"]).get("v1/status"), /slash/);
 });
 
 test("key files", async () => {
@@ -72,7 +73,7 @@ test("committed once despite faults", async () => {
 test("outcomes", async () => {
   for (const [faults, want] of [
     [["busy"], Refused], [["halted", "halted"], Refused], [["expired"], Expired], [["loses-answer", "halted"], Unknown],
-    [["undetermined"], Unknown], [["no-result"], NoResult], [["down"], Error],
+    [["undetermined"], Unknown], [["no-result"], NoResult], [["no-result", "swallows"], NoResult], [["down"], Error],
   ]) {
     await assert.rejects(client(faults, 100).submit(unique()), (error) => error.constructor === want, String(faults));
   }
@@ -105,5 +106,6 @@ test("streams have no gap or repeat", async () => {
   assert.deepEqual([blocks[0].header.txs, blocks[0].entries], [1, []]); // a change of the rules
   await assert.rejects(client(["pruned", "pruned"]).txs().next(), Pruned);
   await assert.rejects(client(["pruned"]).blocks().next(), Pruned);
+  await assert.rejects(take(2, client(["forked"]).txs(), (b) => [b]), /another chain/);
   await assert.rejects(client(["good"]).blocks(1e9, { signal: AbortSignal.timeout(50) }).next(), { name: "TimeoutError" });
 });

@@ -217,7 +217,7 @@ export class Peer {
       rest = lines.pop() ?? "";
       for (const line of lines.filter((line) => line.trim())) {
         const message = this.#parse(line);
-        if (message.code) throw new PeerError(`${this.address}: ${message.message}`, { final: message.code === "not_found" });
+        if (message.code) throw new PeerError(`${this.address}: ${message.message}`, { final: ["not_found", "failed_precondition"].includes(message.code) });
         yield message;
       }
     }

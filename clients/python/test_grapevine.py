@@ -72,7 +72,7 @@ class ClientTest(unittest.TestCase):
         for faults, want in [
             (["busy"], grapevine.Refused), (["halted", "halted"], grapevine.Refused), (["expired"], grapevine.Expired),
             (["loses-answer", "halted"], grapevine.Unknown), (["undetermined"], grapevine.Unknown), (["no-result"], grapevine.NoResult),
-            (["down"], grapevine.Error),
+            (["no-result", "swallows"], grapevine.NoResult), (["down"], grapevine.Error),
         ]:  # fmt: skip
             with self.subTest(faults), self.assertRaises(want) as raised:
                 client(*faults, patience=0.1).submit(unique())
@@ -107,6 +107,8 @@ class ClientTest(unittest.TestCase):
         for stream in [client("pruned", "pruned").txs(), client("pruned").blocks()]:
             with self.assertRaises(grapevine.Pruned):
                 next(stream)
+        with self.assertRaisesRegex(grapevine.Error, "another chain"):
+            list(itertools.islice(client("forked").txs(), 2))
 
 
 if __name__ == "__main__":

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -131,7 +132,7 @@ func (r *register) Query(_ context.Context, q app.Query) (app.Result, error) {
 
 // fakeVerdicts has the faults that answer a submission themselves.
 var fakeVerdicts = map[string]string{
-	"swallows":     `"status":"accepted"`,
+	"swallows":     `"status":"accepted","height":0`,
 	"busy":         `"status":"refused","code":"busy","reason":"busy","retry":true`,
 	"halted":       `"status":"refused","code":"halted","reason":"halted","retry":false`,
 	"expired":      `"status":"refused","code":"expired","reason":"expired","retry":false`,
@@ -171,6 +172,8 @@ func (n *clientNetwork) serveFault(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	case isSubmit && fault == "no-result":
 		line = strings.NewReplacer(`"result":`, `"other":`, `"executed"`, `"unknown"`).Replace(line)
+	case isStream && fault == "forked":
+		line = regexp.MustCompile(`"block_id":"\w+"`).ReplaceAllString(line, `"block_id":"`+block.ID{1}.String()+`"`)
 	case fault == "foreign":
 		line = strings.ReplaceAll(line, n.genesis.ID().String(), block.ID{1}.String())
 	}

@@ -50,9 +50,9 @@ func (p *Peers) Txs(ctx context.Context, req *apipb.WatchTxsRequest) iter.Seq2[*
 	return func(yield func(*apipb.WatchTxsResponse, error) bool) {
 		f := &follower{tour: p.newTour()}
 		f.next.Store(req.From)
-		index := req.Index
+		index, parent := req.Index, req.Parent
 		err := f.run(ctx, func(ctx context.Context, node *apicall.Node) error {
-			rest := &apipb.WatchTxsRequest{From: f.next.Load(), Index: index, Senders: req.Senders, Prefix: req.Prefix}
+			rest := &apipb.WatchTxsRequest{From: f.next.Load(), Index: index, Parent: parent, Senders: req.Senders, Prefix: req.Prefix}
 			for res, err := range apicall.Messages(ctx, node, node.RPC.WatchTxs, rest) {
 				if err != nil {
 					return err
@@ -60,7 +60,7 @@ func (p *Peers) Txs(ctx context.Context, req *apipb.WatchTxsRequest) iter.Seq2[*
 				if res.Height < f.next.Load() { // a heartbeat
 					continue
 				}
-				if index = 0; !f.deliver(res.Height, func() bool { return yield(res, nil) }) {
+				if index, parent = 0, res.BlockId; !f.deliver(res.Height, func() bool { return yield(res, nil) }) {
 					break
 				}
 			}

@@ -228,11 +228,13 @@ class Client:
         """Yields the payloads that match, from a cursor on, for ever, without gaps or repeats. Senders are keys or peer IDs."""
         first, index = (max(start.height, 1), start.index) if start else (1, 0)
         filters = urllib.parse.urlencode({"sender": senders, "prefix": prefix}, doseq=True)
+        parent = ""
 
         def path(height: int) -> str:
-            return f"/v1/txs?from={height}&index={index if height == first else 0}&{filters}"
+            return f"/v1/txs?from={height}&index={index if height == first else 0}&parent={parent}&{filters}"
 
         for batch in self._follow(first, path, lambda batch: batch["height"]):
+            parent = batch["block_id"]
             yield Batch([_entry(batch, t["index"], t["tx"]) for t in batch["txs"]], Cursor(batch["height"] + 1))
 
     def blocks(self, start: int = 1) -> Iterator[Block]:
@@ -281,6 +283,8 @@ class _Commit:
             verdict = self.tour.do(self._send)
             if verdict["status"] == "refused":
                 self._refused(verdict)
+            elif self.receipt and not verdict["height"]:
+                self.tour.fail(PeerError(f"{self.tour.peer.address} does not have the block yet"))
             elif verdict["status"] != "committed":
                 self.in_doubt = True
                 self.tour.progress()

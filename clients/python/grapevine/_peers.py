@@ -105,7 +105,8 @@ class Peer:
                 if line.strip():
                     message = json.loads(line)
                     if "code" in message:
-                        raise PeerError(f"{self.address}: {message['message']}", final=message["code"] == "not_found")
+                        final = message["code"] in ("not_found", "failed_precondition")
+                        raise PeerError(f"{self.address}: {message['message']}", final=final)
                     yield message
         raise PeerError(f"{self.address} has closed the stream")
 

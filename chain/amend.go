@@ -120,7 +120,7 @@ func (r *Rules) Preview(c *Change) (*Rules, error) {
 	next := *r
 	next.Number++
 	next.copyLists(c.Steps)
-	for _, s := range c.Steps {
+	for _, s := range slices.SortedFunc(slices.Values(c.Steps), compareSteps) { // as in a block, whatever the caller's order
 		if err := next.apply(&s); err != nil {
 			return nil, fmt.Errorf("%s: %w", s, err)
 		}

@@ -2,6 +2,7 @@ package chain
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -107,6 +108,11 @@ func (s *Step) appendTo(b []byte) []byte {
 		b = binary.BigEndian.AppendUint64(b, s.Value)
 	}
 	return b
+}
+
+// compareSteps orders steps as their encodings.
+func compareSteps(a, b Step) int {
+	return cmp.Or(cmp.Compare(a.Action, b.Action), compareKeys(a.Key, b.Key), cmp.Compare(a.Value, b.Value))
 }
 
 // actionNames has the texts of Action.String.

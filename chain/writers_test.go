@@ -173,3 +173,19 @@ func BenchmarkMayWrite(b *testing.B) {
 		}
 	}
 }
+
+// Steps apply in the order of their encodings, however a caller has listed them: additions before removals, and the greatest value last.
+func TestStepsApplyInEncodedOrder(t *testing.T) {
+	n := newAmendableNetwork()
+	r := n.changed(t, New(n.rules), writerSteps(AddWriter, 0, 1)...).Rules()
+	removeAndAdd := func(key int) []Step {
+		return append(writerSteps(RemoveWriter, key, 1), writerSteps(AddWriter, key, 1)...)
+	}
+	if _, err := r.Preview(&Change{Rules: r.Number, Steps: removeAndAdd(0)}); err == nil {
+		t.Error("a listed key can be removed and added")
+	}
+	next, err := r.Preview(&Change{Rules: r.Number, Steps: append(removeAndAdd(1), listWriters, liftWriters)})
+	if err != nil || next.Writers.Len() != 1 || !next.WritersOnly {
+		t.Errorf("the rules are %+v, %v", next, err)
+	}
+}

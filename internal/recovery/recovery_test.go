@@ -115,3 +115,13 @@ func TestAKeySealsOneRecovery(t *testing.T) {
 		n.recovers(Options{})
 	})
 }
+
+// A change that removes and adds one key is invalid in a block. So it is refused before any orderer is frozen.
+func TestLostOrdererIsNamedAsANewOne(t *testing.T) {
+	inNetwork(t, 1, func(n *network) {
+		n.refuses(Options{Add: n.public(0, 4)}, "has this key already")
+		if n.member(3).frozen {
+			t.Error("an orderer is frozen")
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"grapevine/chain"
+	"grapevine/internal/errkind"
 )
 
 // The limits of the blocks that checkBlocks reads before it uses the first of them.
@@ -38,7 +39,7 @@ func checkBlocks(r *Reader, heights span, rules func() *chain.Rules, take func(*
 			if c == nil {
 				var err error
 				if c, err = rules().CheckSealed(b.Block, b.Seal, chain.Verified{}); err != nil {
-					return fmt.Errorf("height %d: %w", b.Height, err)
+					return errkind.Invalidf("height %d: %w", b.Height, err)
 				}
 			}
 			if err := take(c); err != nil {

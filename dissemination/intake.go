@@ -1,6 +1,7 @@
 package dissemination
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -185,10 +186,10 @@ func (in *Intake) checkStateless(txs []*block.Tx) *candidates {
 		if errors.Is(err, block.ErrNotWriter) && in.Driver.isCatchingUp(CatchupGap) {
 			return refusal.With(refusal.CatchingUp, fmt.Errorf("transaction %s: its sender is not a writer at height %d, and this peer lacks later blocks, which may add it: submit the same bytes again later, or to another peer", txs[i].ID().Short(), state.Tip.Height+1))
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, block.ErrNotWriter) {
 			return err
 		}
-		return in.Driver.checkUncommitted(txs[i])
+		return cmp.Or(in.Driver.checkUncommitted(txs[i]), err) // a block may have included it before its writer was removed
 	})
 	return s
 }

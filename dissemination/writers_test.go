@@ -1,15 +1,20 @@
 package dissemination
 
 import (
+	"errors"
+	"math"
 	"testing"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/internal/refusal"
 	"grapevine/internal/refusal/cause"
+	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/p2p"
+	"grapevine/p2p/wire"
 )
 
 // closeToWriters returns the first block, after which nobody may write.
@@ -83,6 +88,84 @@ func TestTransactionsOfNonWriters(t *testing.T) {
 		}
 		if count, _, _ := d.pool.Pending(); count != 0 {
 			t.Errorf("the pool has %d transactions", count)
+		}
+	})
+}
+
+// runNewcomerWithWriters is like runNewcomer. From height 5 on, only the sender of the source's transactions may write.
+func runNewcomerWithWriters(t *testing.T, test func(d *harness, source *ledger.Ledger)) {
+	runHarnessWith(t, harnessConfig{seed: 1, maxLifetime: 10, maxSnapshot: math.MaxUint64}, func(d *harness) {
+		for _, p := range []wire.PeerID{"a", "b", "c"} {
+			d.driver.PeerDown(p)
+		}
+		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer source.Close()
+		d.extend(source, 3)
+		d.commitTo(source, d.change(source.Tip(), chain.Step{Action: chain.AddWriter, Key: d.txs(1)[0].Sender}, chain.Step{Action: chain.SetWriteAccess, Value: chain.WriteListed}))
+		d.extend(source, 40)
+		d.ledger.SetKeep(ledger.Keep{Blocks: 10})
+		test(d, source)
+	})
+}
+
+// An old block is judged by the writers at its height. Its sender is charged, and the other neighbour sends the right one.
+func TestOldBlockOfNonWriterIsInvalid(t *testing.T) {
+	runNewcomerWithWriters(t, func(d *harness, source *ledger.Ledger) {
+		liar, m := d.wantOldBlocks(source)
+		closing, err := source.Header(4)
+		if err != nil {
+			t.Fatal(err)
+		}
+		parts := (&Driver{cfg: Config{Ledger: source}}).readRange(1, 30, m.MaxBytes)
+		parts[4] = d.blockOn(closing.Tip(), []*block.Tx{sig.NewKey([32]byte{60}).SignTx(d.genesis.ID(), block.TxFields{Expiry: 10})}).Bytes()
+		sent := d.answer(liar, m, source, parts)
+		d.wantCharge("not a writer")
+		if d.serve(sent, source); d.ledger.Base() != 1 || d.driver.Halted() != nil {
+			t.Errorf("the ledger begins at height %d, and the peer is halted by %v", d.ledger.Base(), d.driver.Halted())
+		}
+	})
+}
+
+// A peer that lacks the IDs of recent transactions cannot tell whether a removed writer's transaction was committed before the removal.
+func TestRemovedWritersTransactionMayBeCommitted(t *testing.T) {
+	runNewcomerWithWriters(t, func(d *harness, source *ledger.Ledger) {
+		committed := sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Expiry: 50})
+		d.commitTo(source, committed)
+		d.commitTo(source, d.change(source.Tip(), chain.Step{Action: chain.RemoveWriter, Key: committed.Sender}))
+		snapshot, err := source.Snapshot(42)
+		if err != nil {
+			t.Fatal(err)
+		}
+		state, err := d.ledger.StartState().Join(snapshot)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := d.ledger.Install(snapshot, state); err != nil {
+			t.Fatal(err)
+		}
+		verdicts, err := (&Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}).Submit(t.Context(), []*block.Tx{committed})
+		if err != nil || cause.Code(block.KindPayload, verdicts[0].Err) != refusal.CatchingUp {
+			t.Errorf("the verdicts are %v, %v, want %s", verdicts, err, refusal.CatchingUp)
+		}
+	})
+}
+
+// The administrators' seal does not make a non-writer's transaction valid, whether the block is submitted or fetched.
+func TestRecoveredBlockOfNonWriterIsInvalid(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.receive("a", announce(d.closeToWriters(), 0))
+		b := d.block(d.txs(1))
+		seal := sealByAdministrator(administrator, b)
+		if err := d.driver.Recover(t.Context(), []chain.Sealed{{Block: b, Seal: seal}}); !errors.Is(err, block.ErrNotWriter) {
+			t.Errorf("the error is %v", err)
+		}
+		request, raw := find[*message.GetRange](d.receive("a", &message.Tip{Height: 100}), "a")[0], block.AppendSeal(b.Bytes(), seal)
+		d.receive("a", &message.Chunk{RequestID: request.RequestID, Height: 2, Size: len(raw), Data: raw})
+		if d.wantCharge("not a writer"); d.ledger.Tip().Height != 1 {
+			t.Errorf("the peer is at height %d", d.ledger.Tip().Height)
 		}
 	})
 }

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from binary import Fault, require, within
+from binary import Fault, within
 from chain import Chain, read_archive
 from exchange import check_exchange
 from genesis import read_genesis
@@ -42,7 +42,7 @@ def verify_testdata(directory: Path, step: int) -> Iterator[str]:
         yield from check_expected(chain, json.loads((directory / "chain.json").read_bytes()))
     for path in archives:
         with within(path.name):
-            require(read_archive(genesis, path.read_bytes()).blocks, "it has no blocks")
+            read_archive(genesis, path.read_bytes())
             yield f"{path.name}: refused {check_damage(genesis, path.read_bytes(), step)} copies with a flipped bit"
     with within("exchange.json"):
         yield from check_exchange(json.loads((directory / "exchange.json").read_bytes()))

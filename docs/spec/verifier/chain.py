@@ -87,6 +87,7 @@ def read_archive(genesis: Rules, data: bytes, earlier: Chain | None = None) -> C
         chain = earlier
     while sealed := r.sized(4):
         chain.append(sealed_block(sealed))
+    require(chain.height >= first, "it has no blocks")
     require((r.uint(8), r.take(32)) == (chain.height, chain.tip), "the trailer names another block")
     require(sha256(data[: r.at]) == r.take(32) and r.take(4) == MAGIC, "wrong hash or magic in the trailer")
     r.end()

@@ -179,6 +179,14 @@ func TestOnlyTheOperatorNeedsNoTLS(t *testing.T) {
 		w.expect("GET "+w.world.url("/"), token, 403, "https://")
 		w.expect("GET "+w.world.url("/healthz"), token, 200)
 	}
+	// The certificate's names count without TLS too.
+	for path, want := range map[string]string{"/healthz": "ok", "/v1/status": "https://"} {
+		r := w.request(http.MethodGet, path, "")
+		r.Host = "node.example"
+		if _, body := w.do(r); !strings.Contains(body, want) {
+			t.Errorf("%s by the certificate's name: %s, want %q", path, body, want)
+		}
+	}
 	for _, c := range []*Client{Dial(w.server.Addr()), w.dialWith(Credentials{})} {
 		defer c.Close()
 		for b, err := range c.Watch(t.Context(), &apipb.WatchBlocksRequest{From: 1}) {

@@ -67,10 +67,14 @@ func (s *Server) checkHost(r *http.Request) error {
 		return nil
 	}
 	isListenHost := host != "" && host == hostName(s.cfg.Listen)
-	if host == "localhost" || isListenHost || s.isConfiguredHost(host) || r.TLS != nil && s.authority.Certifies(host) {
+	if host == "localhost" || isListenHost || s.isConfiguredHost(host) || s.authority.Certifies(host) {
 		return nil
 	}
-	return fmt.Errorf("host %q is not a name of this node: use its address, such as %s, or add this name to its setting api_hosts", r.Host, s.listener.Addr())
+	address := "its IP address"
+	if addr := s.listener.Addr().String(); !net.ParseIP(hostName(addr)).IsUnspecified() {
+		address = "its address, such as " + addr
+	}
+	return fmt.Errorf("host %q is not a name of this node: use %s, or add this name to its setting api_hosts", r.Host, address)
 }
 
 // isConfiguredHost reports whether a host is one of Config.Hosts.

@@ -53,6 +53,9 @@ func TestPublicServesAnyAddressButNoOtherName(t *testing.T) {
 		r.Host = host
 		status, body := w.do(r)
 		w.want(host, status, body, want)
+		if strings.Contains(body, w.server.Addr()) {
+			t.Errorf("%s: %s recommends an address that no client can use", host, body)
+		}
 	}
 }
 

@@ -29,6 +29,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --adversary [CASE…]
        scripts/soak.sh --malicious [D [bft|raft|any]]
        scripts/soak.sh --watch
+       scripts/soak.sh --companies
        scripts/soak.sh --deploy [PART…]
        scripts/soak.sh [-n PEERS] [--rate R] [--duration D] [--size B] [--kill]
                        [--upgrade REVISION] [--restores N] [--peer I] [--dir DIR]
@@ -102,6 +103,9 @@ Usage: scripts/soak.sh --long
   --watch       instead of a load: what does it take to see how blocks spread? A stream of arrivals is read at each
                 of 20 peers. Under 100 transactions a second, are all on it within 1 s? Under 1 MiB a second, is that
                 2 % of the bytes at most? And of 1,000 simulated peers, are 99 % of the arrivals known within 2 s?
+  --companies   instead of a testnet: three companies in network namespaces run a private chain
+                with TLS, tokens and writers, and a stranger must read and write nothing. It
+                takes root, curl, grpcurl, Prometheus, Chromium, OpenSSL and OpenSSH
   --deploy      instead of a testnet: the parts image, compose, chart, cluster, ansible and
                 rename, in namespaces of this machine. It takes root, and says which
                 programs it lacks
@@ -326,6 +330,7 @@ while (($#)); do
 	--worlds) alone "$@" && worlds ;;
 	--members) alone "$@" && members ;;
 	--watch) alone "$@" && watch ;;
+	--companies) alone "$@" && exec scripts/companies.sh ;;
 	--deploy) exec deploy/test.sh "${@:2}" ;;
 	--adversary) adversary "${@:2}" ;;
 	--malicious) malicious "${@:2}" ;;

@@ -101,17 +101,19 @@ func closeObjects(schema any) {
 func TestChartRefusesWhatWouldNotRun(t *testing.T) {
 	prepared(t)
 	for values, want := range map[string]string{
-		"replicas=3":                  "pod 3 is in network.orderers",
-		"network.existingSecret=":     "peer provision network",
-		"network.ordererThreshold=5":  "at most that many",
-		"settings.kep=1GiB":           "kep",
-		"image.tag=1234567":           "tag",
-		"persistence.size=20GiB":      "size",
-		"settings.keep=100GiB":        "the volume would fill up",
-		"settings.keep=20Gi":          "the volume would fill up",
-		"settings.pool_max_bytes=1Gb": "pool_max_bytes",
-		"network.chain=old":           "chain",
-		"settings.api=off":            "api",
+		"replicas=3":                                     "pod 3 is in network.orderers",
+		"network.existingSecret=":                        "peer provision network",
+		"network.ordererThreshold=5":                     "at most that many",
+		"settings.kep=1GiB":                              "kep",
+		"image.tag=1234567":                              "tag",
+		"persistence.size=20GiB":                         "size",
+		"settings.keep=100GiB":                           "the volume would fill up",
+		"settings.keep=20Gi":                             "the volume would fill up",
+		"settings.pool_max_bytes=1Gb":                    "pool_max_bytes",
+		"network.chain=old":                              "chain",
+		"api.clientCASecret=ca":                          "needs api.tlsSecret",
+		"api.tokensSecret=t,serviceMonitor.enabled=true": "serviceMonitor.tokenSecret",
+		"settings.api=off":                               "api",
 	} {
 		if _, err := render("--set", values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("with %s: %v, want an error with %q", values, err, want)
@@ -132,6 +134,25 @@ func TestChartPassesValuesOn(t *testing.T) {
 	} {
 		if objects, err := render("--set", values); err != nil || !strings.Contains(objects, want) {
 			t.Errorf("with %s there is no %s: %v", values, want, err)
+		}
+	}
+}
+
+// Each of the API's Secrets is mounted where its setting points, and only if it is named.
+func TestChartMountsTheAPISecrets(t *testing.T) {
+	prepared(t)
+	plain, err := render("--set", "serviceMonitor.enabled=true")
+	must(t, err)
+	secured, err := render("--values", "testdata/everything.yaml")
+	must(t, err)
+	for _, want := range []string{
+		`"/api/tls/tls.crt"`, `"/api/tls/tls.key"`, "mountPath: /api/tls,", `secretName: "tls"`,
+		`"/api/tokens/api.tokens"`, "mountPath: /api/tokens,", `secretName: "tokens"`,
+		`"/api/clients/ca.crt"`, "mountPath: /api/clients,", `secretName: "clients"`,
+		"scheme: https", "serverName: grapevine.default.svc", `credentials: {name: "prometheus", key: token}`,
+	} {
+		if !strings.Contains(secured, want) || strings.Contains(plain, want) {
+			t.Errorf("want %s with the Secrets, and not without them", want)
 		}
 	}
 }

@@ -27,6 +27,12 @@ settings:
   keep: all
   log_format: json
 
+# The names of Secrets that secure the API. Without tokens or client certificates, whoever reaches it can read and submit.
+api:
+  tlsSecret: "" # with tls.crt and tls.key
+  tokensSecret: "" # with api.tokens, from peer token create --file
+  clientCASecret: "" # with ca.crt; it needs settings.api_client_scopes
+
 # More flags of peer start, and more environment variables.
 extraArgs: []
 extraEnv: []
@@ -65,6 +71,7 @@ terminationGracePeriodSeconds: 30
 # How long a pod serves on after it has left the Service, until clients have turned to others.
 preStopSeconds: 5
 
+# The probes need neither TLS nor a token.
 startupProbe:
   httpGet: {path: /healthz, port: api}
   periodSeconds: 2
@@ -83,6 +90,8 @@ readinessProbe:
 serviceMonitor:
   enabled: false
   interval: 15s
+  tokenSecret: "" # the Secret whose key "token" has a token with the scope read
+  tlsConfig: {} # none: trust the certificate in api.tlsSecret, for the name SERVICE.NAMESPACE.svc
   labels: {}
 prometheusRule:
   enabled: false

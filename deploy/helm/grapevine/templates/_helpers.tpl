@@ -60,6 +60,16 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- else }}{{ . }}{{ end -}}
 {{- end }}
 
+{{/* The API's Secrets by the names of their volumes. An upgrade with --reuse-values may have no value api. */}}
+{{- define "grapevine.apiSecrets" -}}
+{{- $api := .Values.api | default dict -}}
+{{- range $volume, $secret := dict "tls" $api.tlsSecret "tokens" $api.tokensSecret "clients" $api.clientCASecret }}
+{{- with $secret }}
+{{ $volume }}: {{ quote . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The settings as environment variables. */}}
 {{- define "grapevine.settings" -}}
 {{- $name := include "grapevine.fullname" . -}}
@@ -72,6 +82,10 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- $_ := set $settings "api" "0.0.0.0:9700" -}}
 {{- $_ = set $settings "api_public" true -}}
 {{- $_ = set $settings "api_hosts" (concat $hosts (.Values.settings.api_hosts | default list)) -}}
+{{- $secrets := include "grapevine.apiSecrets" . | fromYaml -}}
+{{- range $key, $file := dict "api_tls_cert" "tls/tls.crt" "api_tls_key" "tls/tls.key" "api_tokens" "tokens/api.tokens" "api_client_ca" "clients/ca.crt" -}}
+{{- if hasKey $secrets (dir $file) }}{{ $_ = set $settings $key (print "/api/" $file) }}{{ end -}}
+{{- end -}}
 {{- range $key, $value := $settings }}
 - name: GRAPEVINE_{{ upper $key }}
   {{- if kindIs "slice" $value }}
@@ -98,6 +112,15 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- $volume := include "grapevine.bytes" .Values.persistence.size | int64 -}}
 {{- if and $volume (ge (include "grapevine.bytes" .Values.settings.keep | int64) $volume) -}}
 {{- fail (printf "settings.keep is %v, and persistence.size is %v: the volume would fill up; want about four fifths of it, or set persistence.size to the size of volumes that have grown" .Values.settings.keep .Values.persistence.size) -}}
+{{- end -}}
+{{- $secrets := include "grapevine.apiSecrets" . | fromYaml -}}
+{{- if and $secrets.clients (not (and $secrets.tls .Values.settings.api_client_scopes)) -}}
+{{- fail "api.clientCASecret needs api.tlsSecret, and settings.api_client_scopes such as [billing=submit]" -}}
+{{- end -}}
+{{- $monitor := .Values.serviceMonitor -}}
+{{- $mayRead := or $monitor.tokenSecret ($monitor.tlsConfig).cert (has .Values.settings.api_anonymous (list "read" "submit")) -}}
+{{- if and $monitor.enabled (or $secrets.tokens $secrets.clients) (not $mayRead) -}}
+{{- fail "Prometheus may not read the metrics: set serviceMonitor.tokenSecret, or a client certificate in serviceMonitor.tlsConfig" -}}
 {{- end -}}
 {{- $n := len .Values.network.orderers -}}
 {{- if and .Values.network.ordererThreshold (gt (int .Values.network.ordererThreshold) $n) -}}

@@ -15,6 +15,16 @@ spec:
   endpoints:
     - port: api
       interval: {{ .Values.serviceMonitor.interval }}
+      {{- $tls := (.Values.api).tlsSecret }}
+      {{- if or $tls .Values.serviceMonitor.tlsConfig }}
+      scheme: https
+      {{- $default := dict "serverName" (printf "%s.%s.svc" $name .Release.Namespace) "ca" (dict "secret" (dict "name" $tls "key" "tls.crt")) }}
+      tlsConfig: {{- .Values.serviceMonitor.tlsConfig | default $default | toYaml | nindent 8 }}
+      {{- end }}
+      {{- with .Values.serviceMonitor.tokenSecret }}
+      authorization:
+        credentials: {name: {{ quote . }}, key: token}
+      {{- end }}
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ include "grapevine.job" . }}}
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}

@@ -1,5 +1,6 @@
 {{- include "grapevine.check" . -}}
 {{- $name := include "grapevine.fullname" . -}}
+{{- $secrets := include "grapevine.apiSecrets" . | fromYaml -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -101,11 +102,20 @@ spec:
           {{- end }}
           volumeMounts:
             - {name: home, mountPath: /var/lib/grapevine}
+            {{- range $volume, $_ := $secrets }}
+            - {name: {{ $volume }}, mountPath: /api/{{ $volume }}, readOnly: true} # no subPath, so that updates arrive
+            {{- end }}
       volumes:
         - name: keys
           secret:
             secretName: {{ .Values.network.existingSecret | quote }}
             defaultMode: 288 # 0440
+        {{- range $volume, $secret := $secrets }}
+        - name: {{ $volume }}
+          secret:
+            secretName: {{ quote $secret }}
+            defaultMode: 288
+        {{- end }}
         {{- with .Values.importVolume }}
         - name: archive
           {{- toYaml . | nindent 10 }}

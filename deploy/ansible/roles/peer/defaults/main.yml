@@ -5,6 +5,7 @@ grapevine_permissioned: false
 grapevine_ordering: ""
 grapevine_address: "{{ ansible_host | default(inventory_hostname) }}"
 grapevine_settings: {}
+grapevine_api_files: {}
 grapevine_output: "{{ inventory_dir }}/output"
 grapevine_ready_seconds: 300
 

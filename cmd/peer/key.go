@@ -47,7 +47,7 @@ each peer.
 
 With --file the command creates the key of an administrator, who signs changes of a
 network's rules: see peer chain. Its ID is for peer init --administrator, or for peer chain
-propose --add-administrator.
+propose --add-administrator. Such a key can also sign transactions, as a writer.
 
 If DIR has an identity already, or FILE exists, the command does not change it. It then
 fails, and the error message has the ID.`,
@@ -57,7 +57,7 @@ fails, and the error message has the ID.`,
 		Args: cobra.NoArgs,
 	}
 	homeFlag(cmd, &home)
-	cmd.Flags().Var(cli.Path(&file), "file", "file to create with the key of an administrator")
+	cmd.Flags().Var(cli.Path(&file), "file", "file to create with the key of an administrator or a writer")
 	out := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if file != "" {

@@ -32,6 +32,7 @@ var (
 // application is one of CometBFT's applications.
 type application struct {
 	name, pkg, version string
+	engine             string // the version of CometBFT that gives the reference
 	command            string // as for peer testnet up --app; $program is the program
 	keys               int    // how many the load writes
 }
@@ -44,10 +45,10 @@ const (
 // kvstore's hash only counts transactions, so it gets many keys, among which a lost write remains visible. The hash of the e2e application
 // covers its height, its validators and all values, which it saves for each block.
 var applications = []application{
-	{"kvstore-v0.38", cometbft.ABCICLI, cometbft.Version, kvstore, 1 << 30},
-	{"kvstore-v0.40", cometbft.ABCICLI, "v0.40.1", kvstore, 1 << 30},
-	{"kvstore-v1", cometbft.ABCICLI, "v1.0.1", kvstore, 1 << 30},
-	{"e2e", cometbft.E2E, cometbft.Version, e2e, 100},
+	{"kvstore-v0.38", cometbft.ABCICLI, cometbft.Version, cometbft.Version, kvstore, 1 << 30},
+	{"kvstore-v0.40", cometbft.ABCICLI, "v0.40.1", cometbft.Version, kvstore, 1 << 30},
+	{"kvstore-v1", cometbft.ABCICLI, "v1.0.1", "v1.0.1", kvstore, 1 << 30},
+	{"e2e", cometbft.E2E, cometbft.Version, cometbft.Version, e2e, 100},
 }
 
 // patience is how long anything may take before the test fails instead of hanging.
@@ -59,11 +60,11 @@ func TestSoakABCI(t *testing.T) {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	t.Cleanup(stop)
-	engine, err := cometbft.Build(ctx, t.TempDir(), cometbft.Node, cometbft.Version)
-	must(t, err)
 	for _, a := range applications {
 		t.Run(a.name, func(t *testing.T) {
 			t.Parallel()
+			engine, err := cometbft.Build(ctx, t.TempDir(), cometbft.Node, a.engine)
+			must(t, err)
 			program, err := cometbft.Build(ctx, t.TempDir(), a.pkg, a.version)
 			must(t, err)
 			a.command = "program=" + shellword.Quote(program) + "; " + a.command

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"grapevine/cmd/internal/cli"
@@ -16,12 +18,19 @@ func TestTestnetWithAnApplication(t *testing.T) {
 	t.Parallel()
 	n := newTestnet(t, 1, "--app", cli.ShellQuoted(kvstore.Path(t))+" {address}")
 	at := func(args ...string) clitest.Result { return peer(t, append(args, "--peer", "0", "--dir", n.dir)...) }
-	at("tx", "submit", "set color red", "--wait").Want(t, cli.ExitOK, "code 0")
-	at("tx", "submit", "nonsense").Want(t, cli.ExitRefused, "set KEY VALUE")
+	prints := func(r clitest.Result, code int, text string) {
+		t.Helper()
+		if r.Want(t, code); !strings.Contains(r.Out, text) {
+			t.Errorf("no %q in\n%s", text, r.Out)
+		}
+	}
+	key := filepath.Join(t.TempDir(), "key")
+	prints(at("tx", "submit", "set color red", "--wait", "--key", key), cli.ExitOK, "code 0")
+	prints(at("tx", "submit", "nonsense", "--key", key), cli.ExitRefused, "set KEY VALUE")
 	n.do(t, "kill", "0", "--app").Want(t, cli.ExitOK)
 	n.do(t, "kill", "0", "--app").Want(t, cli.ExitRefused, "peer testnet start 0")
-	n.do(t, "status").Want(t, cli.ExitOK, "the application of peer 0 is down")
+	prints(n.do(t, "status"), cli.ExitOK, "the application of peer 0 is down")
 	n.do(t, "start", "0", "--timeout", hang.String()).Want(t, cli.ExitOK)
-	eventually(t, func() bool { return at("query", "color", "--raw").Out == "red" }, "the new process does not get the chain")
+	prints(at("query", "color"), cli.ExitOK, "red")
 	n.do(t, "up", "--app", "tcp://127.0.0.1:1").Want(t, cli.ExitUsage, "{address}")
 }

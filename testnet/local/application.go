@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"grapevine/api"
 	"grapevine/internal/shellword"
 )
 
@@ -64,6 +66,21 @@ func (n *Network) startApp(i int) (s startedApp, err error) {
 	s.log = fileSize(a.Log())
 	a.Process, s.ended, err = launch("sh", []string{"-c", script}, peerEnvironment(len(n.Peers)), a.Log())
 	return s, err
+}
+
+// awaitAppMissed waits until a running peer has noticed that its application is gone, which takes an idle one up to a second. Before that,
+// its readiness says nothing about a new application. It gives up if the peer does not answer, or if another process serves it.
+func (p Peer) awaitAppMissed(ctx context.Context) {
+	const patience = 10 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	client := api.Dial(p.API)
+	defer client.Close()
+	for ; ; time.Sleep(pollEvery) {
+		if status, err := client.Status(ctx); err != nil || status.App.GetProblem() != "" {
+			return
+		}
+	}
 }
 
 // startedApp is an application that this process has started.

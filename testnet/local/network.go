@@ -208,6 +208,9 @@ func Start(ctx context.Context, dir string, i int, patience time.Duration, flags
 				return fmt.Errorf("finding the peer program: %w", err)
 			}
 		}
+		if running {
+			n.Peers[i].awaitAppMissed(ctx)
+		}
 		s, err := n.start(i, flags...)
 		if err != nil {
 			return err

@@ -12,13 +12,21 @@ prints() {
 run docs/tutorial.md#create-a-module 1
 awk '/^```/ { inside = $0 == "```go"; next } inside' "$ROOT/docs/tutorial.md" >main.go
 run docs/tutorial.md#run-it-on-four-peers 1
-run docs/tutorial.md#run-it-on-four-peers 2 >out
+{
+run docs/tutorial.md#run-it-on-four-peers 2
+} >out
 prints 'block 1, code 0' 'block 2, code 0'
-run docs/tutorial.md#run-it-on-four-peers 3 >out
+{
+run docs/tutorial.md#run-it-on-four-peers 3
+} >out
 prints 'data +green'
 code=0
-run docs/tutorial.md#run-it-on-four-peers 4 >out || code=$?
+{
+run docs/tutorial.md#run-it-on-four-peers 4
+} >out || code=$?
 prints 'block 3, code 2.*green'
 ((code == 5))
-run docs/tutorial.md#kill-a-replica 1 >out
+{
+run docs/tutorial.md#kill-a-replica 1
+} >out
 prints 'data +large' 'application +height 4, hash' '4 stopped'

@@ -59,6 +59,7 @@ type Runner struct {
 	health   *health
 
 	// The loop owns these.
+	turnEnd      time.Time // until when it may keep the gate; zero: it does not hold the gate
 	prunedBelow  uint64
 	warnedOfKeep bool
 }
@@ -102,6 +103,7 @@ func (r *Runner) Run(ctx context.Context) error {
 
 // loop alternates between Info and a second of blocks.
 func (r *Runner) loop(ctx context.Context) {
+	defer r.endTurn()
 	for pause := time.Duration(0); ctx.Err() == nil; {
 		err := r.exclusively(ctx, func() error { return r.synchronize(ctx) })
 		if err == nil {
@@ -118,20 +120,38 @@ func (r *Runner) loop(ctx context.Context) {
 }
 
 // exclusively calls do while no other call of the application runs. It records an error before the next call can begin.
+//
+// While blocks wait, the loop keeps the gate for as long as it has waited for it. So readers get at most about half of the time, and
+// cannot limit execution to one block for each slow query.
 func (r *Runner) exclusively(ctx context.Context, do func() error) error {
 	defer r.health.begin("Check or Query")()
-	if err := r.gate.Acquire(ctx, maxReaders); err != nil {
-		return err
+	if r.turnEnd.IsZero() {
+		start := time.Now()
+		if err := r.gate.Acquire(ctx, maxReaders); err != nil {
+			return err
+		}
+		r.turnEnd = time.Now().Add(time.Since(start))
 	}
-	defer r.gate.Release(maxReaders)
 	err := do()
 	if err != nil && ctx.Err() == nil {
 		r.health.fail(err)
 	}
+	if s, _ := r.health.now(); err != nil || s.height >= r.cfg.Ledger.Tip().Height || !time.Now().Before(r.turnEnd) {
+		r.endTurn()
+	}
 	return err
 }
 
-// executeUntil executes blocks as they come, until a time or a failure.
+// endTurn releases the gate if the loop holds it.
+func (r *Runner) endTurn() {
+	if !r.turnEnd.IsZero() {
+		r.turnEnd = time.Time{}
+		r.gate.Release(maxReaders)
+	}
+}
+
+// executeUntil executes blocks as they come, until a time or a failure. It returns no failure of a reader: a client may have caused that,
+// so Info follows without a pause.
 func (r *Runner) executeUntil(ctx context.Context, end time.Time) error {
 	timer := time.NewTimer(time.Until(end))
 	defer timer.Stop()
@@ -139,7 +159,7 @@ func (r *Runner) executeUntil(ctx context.Context, end time.Time) error {
 		advanced := r.cfg.Ledger.Advanced()
 		s, changed := r.health.now()
 		if s.failure != nil {
-			return s.failure
+			return nil
 		}
 		if s.height < r.cfg.Ledger.Tip().Height {
 			if err := r.executeNext(ctx, s.height+1); err != nil || !time.Now().Before(end) {
@@ -173,7 +193,7 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 			return err
 		}
 		if s, _ := r.health.now(); s.failure != nil { // of a reader
-			return s.failure
+			return nil
 		}
 		record, err := r.execute(b)
 		if err == nil {

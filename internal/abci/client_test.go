@@ -192,6 +192,31 @@ func TestPeerIsKilledBeforeCommit(t *testing.T) {
 	}
 }
 
+// The peer stops again, before the Commit that it repeats has left it.
+func TestPeerStopsBeforeTheRepeatedCommit(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	home := t.TempDir()
+	f := &fake{early: true, intercept: func(kind protowire.Number, _ net.Conn) bool {
+		if kind != 11 || ctx.Err() != nil {
+			return false
+		}
+		stop()
+		<-t.Context().Done()
+		return true
+	}}
+	c, _ := connect(t, f.dial, home)
+	execute(t, c, blockOf(1, "1"))
+	c.Close()
+	_, err := c.Info(ctx, network)
+	wantError(t, err, "no answer to Commit")
+	c.Close()
+	c, _ = connect(t, f.dial, home)
+	if executeAndCommit(t, c, blockOf(2, "2")); strings.Join(f.written, "") != "12" {
+		t.Errorf("it has written %v after %s", f.written, f.take())
+	}
+}
+
 // The fake retains the upper half of its blocks. A restarted peer that forgot this would fetch the deleted blocks again.
 func TestRetainHeightSurvivesARestart(t *testing.T) {
 	f, home := &fake{}, t.TempDir()

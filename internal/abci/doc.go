@@ -27,4 +27,5 @@
 //	Info            {1: genesis ID, 2: name, 3: the key of each orderer}
 //	its response    {1: the ID of the last block, 2: app.State.Durable}
 //	FinalizeBlock   the producer's key
+//	its results     1 if the data exceeds the limits of package app, and is left out
 package abci

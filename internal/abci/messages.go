@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"grapevine/app"
 	"grapevine/block"
+	"grapevine/internal/results"
 )
 
 // method is a call of ABCI, with its field in Request. Its field in Response is the next number.
@@ -211,47 +214,63 @@ func encodeResult(r app.Result, data protowire.Number) message {
 	return message{}.number(resultCode, uint64(r.Code)).bytes(data, r.Data).text(resultLog, r.Log)
 }
 
+// omitted stands for data that Serve has left out. It exceeds the limit, so the node omits it too, and marks the result as truncated.
+var omitted [app.MaxData + 1]byte
+
 func decodeResult(m message, data protowire.Number) (r app.Result, err error) {
 	err = m.each(func(f field) error {
 		switch f.id {
 		case resultCode:
 			r.Code = uint32(f.number)
 		case resultLog:
-			r.Log = string(f.bytes[:min(len(f.bytes), app.MaxLog+1)]) // the node still sees that it is too long
+			r.Log = string(f.bytes[:min(len(f.bytes), app.MaxLog+utf8.UTFMax)]) // the node still sees that it is too long
 		case data:
 			r.Data = f.bytes
+		case extension:
+			r.Data = omitted[:]
 		}
 		return nil
 	})
 	return r, err
 }
 
+// encodeOutcome leaves out what the node would not store. Otherwise a block could have results that fit into no message, and would stop
+// the application at every peer.
 func encodeOutcome(o app.Outcome, txs int) (m message) {
 	if o.Results == nil {
 		o.Results = make([]app.Result, txs)
 	}
+	room := app.MaxBlockResults
 	for _, r := range o.Results {
-		m = m.bytes(finalizedResult, encodeResult(r, txData))
+		kept := results.Bound(r, room).Result
+		room -= len(kept.Log) + len(kept.Data)
+		log := strings.ToValidUTF8(r.Log, "?")
+		kept.Log = log[:min(len(log), len(kept.Log)+utf8.UTFMax)] // the node still sees that it is too long
+		encoded := encodeResult(kept, txData)
+		if len(kept.Data) < len(r.Data) {
+			encoded = encoded.number(extension, 1)
+		}
+		m = m.bytes(finalizedResult, encoded)
 	}
 	return m.bytes(finalizedHash, o.Hash)
 }
 
 // decodeOutcome decodes the response to a FinalizeBlock with a number of transactions.
 func decodeOutcome(m message, txs int) (app.Outcome, error) {
-	o, results := app.Outcome{Results: make([]app.Result, txs)}, 0
+	o, count := app.Outcome{Results: make([]app.Result, txs)}, 0
 	err := m.each(func(f field) (err error) {
 		switch f.id {
 		case finalizedResult:
-			if results++; results <= txs {
-				o.Results[results-1], err = decodeResult(f.bytes, txData)
+			if count++; count <= txs {
+				o.Results[count-1], err = decodeResult(f.bytes, txData)
 			}
 		case finalizedHash:
 			o.Hash = f.bytes
 		}
 		return err
 	})
-	if err == nil && results != txs {
-		err = fmt.Errorf("%d results for %d transactions: want one for each", results, txs)
+	if err == nil && count != txs {
+		err = fmt.Errorf("%d results for %d transactions: want one for each", count, txs)
 	}
 	return o, err
 }

@@ -7,12 +7,16 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"grapevine/app"
 	"grapevine/block"
 )
+
+// readTimeout ends the context of Check and Query, as the node does for an application in its own process.
+const readTimeout = 5 * time.Second
 
 // server serves an application to Client.
 type server struct {
@@ -83,6 +87,8 @@ func (s *server) read(ctx context.Context, kind protowire.Number, request messag
 	if s.node == nil || s.executed { // the node has given this request up, and has continued
 		return encodeResult(app.Result{Code: 1, Log: "the application has no committed state now"}, txData), nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
 	if kind == query.request {
 		data, err := lastField(request, queryData)
 		if err != nil {

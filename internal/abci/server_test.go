@@ -5,11 +5,14 @@ import (
 	"errors"
 	"net"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"grapevine/app"
 	"grapevine/block"
+	"grapevine/internal/results"
 )
 
 // mirror records what it gets, and answers with it.
@@ -17,6 +20,7 @@ type mirror struct {
 	network app.Network
 	block   app.Block
 	state   app.State
+	results []app.Result // of Execute
 }
 
 func (m *mirror) Info(_ context.Context, n app.Network) (app.State, error) {
@@ -33,7 +37,7 @@ func (m *mirror) Check(_ context.Context, txs []*block.Tx) ([]app.Result, error)
 
 func (m *mirror) Execute(_ context.Context, b app.Block) (app.Outcome, error) {
 	m.block = b
-	return app.Outcome{Hash: []byte("hash")}, nil
+	return app.Outcome{Results: m.results, Hash: []byte("hash")}, nil
 }
 
 func (m *mirror) Commit(context.Context) error {
@@ -41,7 +45,10 @@ func (m *mirror) Commit(context.Context) error {
 	return nil
 }
 
-func (m *mirror) Query(_ context.Context, q app.Query) (app.Result, error) {
+func (m *mirror) Query(ctx context.Context, q app.Query) (app.Result, error) {
+	if _, ok := ctx.Deadline(); !ok {
+		return app.Result{}, errors.New("a slow query would hold execution up for ever")
+	}
 	if q.Path == "fail" {
 		return app.Result{}, errors.New("broken")
 	}
@@ -103,5 +110,23 @@ func TestLateRequestsDoNotReachTheApplication(t *testing.T) {
 	}
 	if err := c.Commit(t.Context()); err != nil {
 		t.Error(err)
+	}
+}
+
+// Small transactions can have results that exceed a message. The node stores the same as for an application in its own process.
+func TestServedResultsAreBounded(t *testing.T) {
+	m, dial := serveMirror(t)
+	value := make([]byte, 1<<20)
+	m.results = slices.Concat(
+		[]app.Result{{Log: strings.Repeat("a", app.MaxLog-1) + "€€"}, {Log: "\xff\xfe", Data: []byte("small")}},
+		slices.Repeat([]app.Result{{Code: 2, Log: "conflict", Data: value}}, maxMessage/len(value)),
+		slices.Repeat([]app.Result{{Log: strings.Repeat("€", 400), Data: value[:app.MaxData]}}, app.MaxBlockResults/app.MaxData),
+	)
+	b := blockOf(1, make([]string, len(m.results))...)
+	c, _ := connect(t, dial, t.TempDir())
+	stored := &block.Block{Txs: b.Txs}
+	got := results.NewRecord(stored, executeAndCommit(t, c, b))
+	if !got.Equal(results.NewRecord(stored, app.Outcome{Results: m.results, Hash: []byte("hash")})) {
+		t.Error("the results differ from those without a socket")
 	}
 }

@@ -1,6 +1,7 @@
 package abci
 
 import (
+	"cmp"
 	"context"
 
 	"grapevine/app"
@@ -50,9 +51,11 @@ func (c *Client) finishCommit(ctx context.Context, height uint64) error {
 	if err != nil || marked == 0 {
 		return err
 	}
-	// Cleared first: an application that fails at a second Commit must not get a third.
-	if err := c.notes.set(uncommitted, 0); err != nil || marked != height {
-		return err
+	if marked == height {
+		if err = c.session.Load().consensus.call(ctx, commit, ignore, nil); err != nil && ctx.Err() != nil {
+			return err // the peer stops, and may not have sent it
+		}
 	}
-	return c.session.Load().consensus.call(ctx, commit, ignore, nil)
+	// Also after an error: an application that fails at a second Commit must not get a third.
+	return cmp.Or(c.notes.set(uncommitted, 0), err)
 }

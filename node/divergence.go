@@ -20,17 +20,17 @@ const comparisonsPerClaim = 4
 // compareStates publishes the hash of the application's state, and compares those of the other members with its own.
 func (n *Node) compareStates(ctx context.Context) error {
 	core, cuts := divergence.New(n.cfg.Seed), n.results.Cuts()
-	own := func(height uint64) []byte {
+	own := func(height uint64) divergence.State {
 		record, _ := n.app.Record(height) // whoever asks for its results gets the error
 		if record == nil {
-			return nil
+			return divergence.State{}
 		}
-		return record.Hash
+		return divergence.State{Block: record.Block, Hash: record.Hash}
 	}
 	for {
-		network, status := n.replicas(), n.app.Status()
+		network, height := n.replicas(), n.app.Status().Height
 		members := len(network.Members) + 1
-		if claim, changed := core.Publish(time.Now(), members, status.Height, status.Hash); changed {
+		if claim, changed := core.Publish(time.Now(), members, height, own(height)); changed {
 			if err := n.host.SetReservedTag(stateTag, claim); err != nil {
 				return err
 			}

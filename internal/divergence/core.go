@@ -1,6 +1,6 @@
 // Package divergence finds out whether this replica of an application has another state than most others.
 //
-// Each replica publishes one claim, "HEIGHT:DIGEST", about its latest state. It has stored its own hash for every height, so it compares
+// Each replica publishes one claim, "HEIGHT:BLOCK:DIGEST", about its latest state. It has stored its own hash for every height, so it compares
 // each claim at the height that the claim names, as soon as it has executed that block. Replicas therefore need no common checkpoints: in
 // an idle network the last claims remain, and in a busy one each member publishes at an interval that grows with the number of members.
 //
@@ -26,6 +26,12 @@ const (
 	// claimsPerSecond is the mean rate of claims of all members together in a large network. Members rewrite their records as often.
 	claimsPerSecond = 50
 )
+
+// State is a replica's state after a block. It is zero if it is not known.
+type State struct {
+	Block [32]byte // the block's ID: states on different branches are not comparable
+	Hash  []byte
+}
 
 // Member is another member of the network.
 type Member struct {
@@ -74,12 +80,12 @@ type comparison struct {
 func New(seed uint64) *Core { return &Core{rng: rand.New(rand.NewPCG(seed, 0))} }
 
 // Claim returns the claim about a state. It is "" if there is nothing to compare.
-func Claim(height uint64, hash []byte) string {
-	if height == 0 || len(hash) == 0 {
+func Claim(height uint64, s State) string {
+	if height == 0 || len(s.Hash) == 0 {
 		return ""
 	}
-	digest := sha256.Sum256(hash)
-	return strconv.FormatUint(height, 10) + ":" + hex.EncodeToString(digest[:8])
+	digest := sha256.Sum256(s.Hash)
+	return strconv.FormatUint(height, 10) + ":" + hex.EncodeToString(s.Block[:8]) + ":" + hex.EncodeToString(digest[:8])
 }
 
 // Interval returns the mean time between two claims of a member.
@@ -88,11 +94,11 @@ func Interval(members int) time.Duration {
 }
 
 // Publish is told this replica's state, and returns its claim. The result changed is true if the claim is to be published now.
-func (c *Core) Publish(now time.Time, members int, height uint64, hash []byte) (claim string, changed bool) {
+func (c *Core) Publish(now time.Time, members int, height uint64, s State) (claim string, changed bool) {
 	if now.Before(c.due) {
 		return c.published, false
 	}
-	claim = Claim(height, hash)
+	claim = Claim(height, s)
 	changed, c.published = claim != c.published, claim
 	if claim != "" { // also if it is the same: after an idle time, not all members publish at once
 		interval := Interval(members)
@@ -104,8 +110,8 @@ func (c *Core) Publish(now time.Time, members int, height uint64, hash []byte) (
 // Forget discards all comparisons. It is called when stored hashes have been replaced.
 func (c *Core) Forget() { c.compared = nil }
 
-// Compare compares the claims with this replica's hashes. The function own returns the hash at a height, or nil if it is not known.
-func (c *Core) Compare(n Network, own func(height uint64) []byte) Verdict {
+// Compare compares the claims with this replica's hashes. The function own returns the state at a height.
+func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 	v := Verdict{Members: len(n.Members) + 1}
 	compared := make(map[string]comparison, len(c.compared))
 	var firsts []uint64
@@ -140,7 +146,7 @@ func (c *Core) Compare(n Network, own func(height uint64) []byte) Verdict {
 }
 
 // compare returns the comparison with a member after a claim. The last one stands while this replica has no hash at the claim's height.
-func compare(last comparison, claim string, own func(uint64) []byte) (_ comparison, ok bool) {
+func compare(last comparison, claim string, own func(uint64) State) (_ comparison, ok bool) {
 	digits, _, _ := strings.Cut(claim, ":")
 	height, err := strconv.ParseUint(digits, 10, 64)
 	if err != nil {
@@ -153,6 +159,8 @@ func compare(last comparison, claim string, own func(uint64) []byte) (_ comparis
 	case wanted == "":
 		return last, last.claim != ""
 	case len(wanted) != len(claim): // another format, of later software
+		return comparison{}, false
+	case !strings.HasPrefix(claim, wanted[:strings.LastIndex(wanted, ":")+1]): // another branch, as after a recovery
 		return comparison{}, false
 	case wanted == claim:
 		return comparison{claim, height, 0}, true

@@ -7,13 +7,13 @@ import (
 )
 
 // honest and wrong return the hashes of a correct replica, and of one that has diverged at height 10.
-func honest(height uint64) []byte { return fmt.Append(nil, "state ", height) }
+func honest(height uint64) State { return State{Hash: fmt.Append(nil, "state ", height)} }
 
-func wrong(height uint64) []byte {
+func wrong(height uint64) State {
 	if height < 10 {
 		return honest(height)
 	}
-	return fmt.Append(nil, "other ", height)
+	return State{Hash: fmt.Append(nil, "other ", height)}
 }
 
 // network returns members by letters: a agrees with honest, d differs, and s is silent. Capitals are orderers.
@@ -58,11 +58,19 @@ func TestOnlyAMajorityDecides(t *testing.T) {
 	}
 }
 
+// After a recovery, most members are down or still on the abandoned branch, and their last claims remain.
+func TestAnotherBranchIsNoDivergence(t *testing.T) {
+	recovered := func(height uint64) State { return State{Block: [32]byte{1}, Hash: honest(height).Hash} }
+	if v := New(1).Compare(network("DDD", false), recovered); v.Diverged || len(v.Differing) > 0 {
+		t.Errorf("the verdict is %+v", v)
+	}
+}
+
 func TestFirstHeight(t *testing.T) {
 	c, reached := New(1), uint64(12)
-	own := func(height uint64) []byte {
+	own := func(height uint64) State {
 		if height > reached {
-			return nil
+			return State{}
 		}
 		return wrong(height)
 	}
@@ -76,10 +84,10 @@ func TestFirstHeight(t *testing.T) {
 			t.Errorf("%s the verdict is %+v, want the first height %d", when, v, first)
 		}
 	}
-	for _, lie := range []string{"", "x", "5", "5:", "0:0000000000000000", "99999999999999999999:00", "-1:00", Claim(1, []byte("lie"))} {
+	for _, lie := range []string{"", "x", "5", "5:", "0:0000000000000000", "99999999999999999999:00", "-1:00", Claim(1, State{Hash: []byte("lie")})} {
 		want(compare(9, lie), 0, "before the fault, with the claim "+lie)
 	}
-	want(compare(11, Claim(1, []byte("lie"))), 11, "with a lie about height 1")
+	want(compare(11, Claim(1, State{Hash: []byte("lie")})), 11, "with a lie about height 1")
 	want(compare(30, ""), 11, "while the others are ahead")
 	reached = 30
 	want(compare(30, ""), 11, "later")
@@ -97,7 +105,7 @@ func TestThousandMembers(t *testing.T) {
 	}
 	start, step := time.Unix(1e9, 0), Interval(members)/4
 	heightAt := func(t time.Duration) uint64 { return 1 + uint64(min(t, 2*time.Minute)/(20*time.Millisecond)) }
-	own := func(height uint64) []byte {
+	own := func(height uint64) State {
 		if height >= heightAt(faultAt) {
 			return wrong(height)
 		}

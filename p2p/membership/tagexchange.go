@@ -47,8 +47,7 @@ func (c *Core) beginTagExchange(now time.Time) {
 	if c.view.tagSets == 0 {
 		return
 	}
-	able := slices.DeleteFunc(c.linkedPeers(), func(k block.PublicKey) bool { return !c.links[k].knowsTags })
-	if len(able) > 0 {
+	if able := c.tagNeighbours(); len(able) > 0 {
 		salt := Salt(c.rng.Uint64())
 		c.sendTags(now, able[c.rng.IntN(len(able))], &Tags{Salt: salt, Sums: c.tagSums(salt, 1)})
 	}
@@ -93,11 +92,12 @@ func (k DigestEntry) maySupersede(o DigestEntry) bool {
 // exchange ends.
 func (c *Core) receiveTags(now time.Time, from block.PublicKey, x *neighbour, m *Tags) {
 	x.decay(now)
-	hasNews := false
+	var news *TagSet
+	hadNone := c.view.tagSets == 0
 	for _, s := range m.Sets {
 		c.stats.TagSetsIn++
 		if c.mergeTags(now, s) {
-			hasNews, x.fruitlessWants = true, max(0, x.fruitlessWants-1)
+			news, x.fruitlessWants = s, max(0, x.fruitlessWants-1)
 		}
 	}
 	switch {
@@ -108,10 +108,33 @@ func (c *Core) receiveTags(now time.Time, from block.PublicKey, x *neighbour, m 
 		c.answerTagLists(now, from, x, m)
 	}
 	isFullMesh := len(c.links) >= c.view.live-1 // then the owner has sent its set to all members
-	if hasNews && !isFullMesh && now.Sub(c.tags.spreadAt) >= roundEvery {
-		c.tags.spreadAt = now
+	if news == nil || isFullMesh || now.Sub(c.tags.spreadAt) < roundEvery {
+		return
+	}
+	c.tags.spreadAt = now
+	if hadNone {
+		c.offerFirstSet(now, news)
+	} else {
 		c.beginTagExchange(now)
 	}
+}
+
+// firstSetFanout is the number of neighbours to which a peer offers the first set that it receives. Peers without any set begin
+// no exchanges, so that the last of n members would otherwise wait ln n rounds. With this fanout, one member in e¹² gets no offer.
+const firstSetFanout = 12
+
+// offerFirstSet offers a set to some random neighbours.
+func (c *Core) offerFirstSet(now time.Time, s *TagSet) {
+	salt := Salt(c.rng.Uint64())
+	offer := &Tags{Salt: salt, Entries: []DigestEntry{salt.tagEntry(salt.name(block.ID(s.Owner)), s)}}
+	for _, k := range sample(c, c.tagNeighbours(), firstSetFanout) {
+		c.sendTags(now, k, offer)
+	}
+}
+
+// tagNeighbours returns the neighbours that understand the message Tags.
+func (c *Core) tagNeighbours() []block.PublicKey {
+	return slices.DeleteFunc(c.linkedPeers(), func(k block.PublicKey) bool { return !c.links[k].knowsTags })
 }
 
 // answerTagSums answers checksums that differ with a digest. If there are many sets, it answers a single checksum with

@@ -15,7 +15,9 @@ var (
 
 func TestLargeTagsReachAll(t *testing.T) {
 	s := acquainted(t, 11, 60, few)
-	s.checkOneTag()
+	if first := s.checkOneTag(); first > roundEvery {
+		t.Errorf("the network's first tag takes %v: want less than a round, although most peers begin no exchanges yet", first)
+	}
 	s.checkConstantChanges()
 }
 
@@ -41,8 +43,9 @@ func (s *sim) tagCost(seconds int, each func()) int {
 	return (s.tagBytes - before) / seconds / len(s.nodes)
 }
 
-// checkOneTag checks that a changed tag reaches all members within 10 s: if no other member has tags, and if all have.
-func (s *sim) checkOneTag() {
+// checkOneTag checks that a changed tag reaches all members within 10 s: if no other member has tags, and if all have. It returns the
+// first of these times.
+func (s *sim) checkOneTag() time.Duration {
 	change := func(value string) time.Duration {
 		i := s.rng.IntN(len(s.nodes))
 		s.setTags(i, "name", fmt.Sprint("peer-", i), "role", value)
@@ -59,6 +62,7 @@ func (s *sim) checkOneTag() {
 	if idle > 20 {
 		s.t.Error("want at most 20 B/s")
 	}
+	return alone
 }
 
 // allSpread changes the tags of all nodes, and returns how long it takes until all know all.

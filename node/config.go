@@ -181,6 +181,10 @@ type Accepted = arrival.Accepted
 
 // Orderer decides the order of transactions. Run calls propose with signed blocks until ctx is done. Each block must
 // extend the tip. propose returns when the block is durable at this node.
+//
+// Node.PoolChanged signals new transactions, Node.Select chooses among them as the built-in orderer does, and Node.Draft returns the
+// header to sign. Do not use block.Draft: in a network with administrators, which "peer init" creates by default, its header lacks the
+// chain's history, and propose returns an error.
 type Orderer interface {
 	Run(ctx context.Context, propose func(context.Context, *block.Block) error) error
 }

@@ -13,7 +13,17 @@ import (
 // the block is decided, it collects the signatures that the rules require, and passes them to Blocks.Seal. Two sealed blocks at one
 // height halt the network, so an orderer must store what it signs before it sends the signature.
 //
-// A node also calls these methods of Replica if the implementation has them: Ready, HandOver, Freeze, Status and Close.
+// With c as its ReplicaConfig, an implementation takes these steps:
+//
+//   - It exchanges messages with c.Send and its own Receive method. A message has up to 32 KiB, and may be lost.
+//   - It makes a block with c.Pool.Select, c.State().Draft and c.Key.SignHeader.
+//   - It sends the block to all peers with Blocks.Spread. They keep the block until it is sealed.
+//   - It gets another orderer's block with c.Fetch, and checks the block with c.Check.
+//   - It signs the decided block by calling c.Key.Sign with block.DomainSeal, the network's ID and the block's ID.
+//   - It makes the block final at all peers by passing enough signatures to Blocks.Seal. c.Advanced signals when the ledger has the block.
+//
+// A node also calls these methods of Replica if the implementation has them: Ready, HandOver, Freeze, Status and Close. Without Freeze,
+// the orderers cannot answer the command "peer chain recover".
 type Consensus interface {
 	// Run orders transactions until ctx is done, and then returns the cause. Another error ends the node. Run is called once, at every
 	// node. It must sign nothing unless the rules name its key among several orderers.

@@ -62,7 +62,7 @@ func reach(ctx context.Context, given []Member) (l members, silent []string, err
 		l = append(l, m)
 	}
 	if len(refusals) > 0 {
-		return nil, silent, errkind.Refusedf("%w: give the credentials for each node; without its address in --api, blocks that only it has are lost", errors.Join(refusals...))
+		return nil, silent, errkind.Refusedf("%w: give the credentials for each node, or wait until it answers; without its address in --api, blocks that only it has are lost", errors.Join(refusals...))
 	}
 	if len(l) == 0 {
 		return nil, silent, errkind.Unreachablef("%w", cmp.Or(err, errors.New("no peer is running")))
@@ -76,10 +76,34 @@ func reach(ctx context.Context, given []Member) (l members, silent []string, err
 	return l, silent, nil
 }
 
-// isRefusal reports whether an error comes from a node that runs, but refuses the client or fails its verification.
+// isRefusal reports whether an error comes from a node that runs, but refuses the client or fails its verification. A node says
+// itself that it is unavailable while it starts, is busy, or cannot read its tokens.
 func isRefusal(err error) bool {
-	codes := []connect.Code{connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeResourceExhausted}
-	return slices.Contains(codes, connect.CodeOf(err)) || errors.Is(err, apiconn.ErrTLS)
+	code := connect.CodeOf(err)
+	return lacksScope(err) || code == connect.CodeResourceExhausted || code == connect.CodeUnavailable && connect.IsWireError(err) || errors.Is(err, apiconn.ErrTLS)
+}
+
+func lacksScope(err error) bool {
+	return connect.CodeOf(err) == connect.CodeUnauthenticated || connect.CodeOf(err) == connect.CodePermissionDenied
+}
+
+// withRemedy adds the remedy for a lost or faulty member to its error, unless it has only refused the credentials.
+func withRemedy(err error, remedy string) error {
+	if lacksScope(err) {
+		return errkind.Refusedf("%w; repeat this command with credentials that have the scope submit at each node", err)
+	}
+	return fmt.Errorf("%w; %s", err, remedy)
+}
+
+// checkScope returns an error if the client may only read at a member. It submits no blocks, which a node finds invalid only after it has
+// checked the scope.
+func (m *member) checkScope(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, maxAnswerTime)
+	defer cancel()
+	if err := m.SubmitRecovery(ctx, nil); lacksScope(err) {
+		return withRemedy(err, "")
+	}
+	return nil
 }
 
 func (m *member) update(ctx context.Context) (err error) {

@@ -61,6 +61,14 @@ func (c *coordinator) makeBlocks(ctx context.Context) ([]*block.Block, error) {
 	}
 	answering := c.branch.orderers(rules, r.lost())
 	// These checks come before any orderer is frozen, since only a recovery ends that.
+	for _, m := range c.branch {
+		if answering[m.key] != m && !slices.Contains(c.witnesses, m) {
+			continue
+		}
+		if err := m.checkScope(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.checkLost(ctx, answering); err != nil {
 		return nil, err
 	}
@@ -88,7 +96,7 @@ func (c *coordinator) makeBlocks(ctx context.Context) ([]*block.Block, error) {
 		return nil, err
 	}
 	blocks, err := c.close(ctx, tip, unsealed)
-	if err != nil && len(unsealed) > 0 {
+	if err != nil && len(unsealed) > 0 && !lacksScope(err) {
 		var senders []block.PublicKey
 		for _, l := range logs {
 			if hasBlock(l.Blocks, unsealed[len(unsealed)-1].ID()) {
@@ -146,7 +154,7 @@ func (c *coordinator) freeze(ctx context.Context, orderers map[block.PublicKey]*
 		remedy := fmt.Sprintf("if this orderer is lost too, begin again with another --file and --destroyed %s", genesis.PeerID(key))
 		res, err := m.FreezeOrderer(ctx, c.state.freeze.Bytes())
 		if err != nil {
-			return nil, fmt.Errorf("%w; %s", err, remedy)
+			return nil, withRemedy(err, remedy)
 		}
 		f, err := chain.DecodeFrozen(res.Frozen)
 		if err != nil || f.Orderer != key || f.Set != c.set || !f.Verify(c.current.Network) {
@@ -214,7 +222,7 @@ func (c *coordinator) draft(ctx context.Context, tip block.Tip, unsealed []*bloc
 			h, err = block.DecodeHeader(raw)
 		}
 		if err != nil {
-			return h, fmt.Errorf("%w; repeat this command, or %s", err, ignoreOneOf(m))
+			return h, withRemedy(err, "repeat this command, or "+ignoreOneOf(m))
 		}
 		want := block.Draft(c.current.Network, c.current.Limits, parent, h.TimeNano, producer, []*block.Tx{tx})
 		want.Params, want.History = c.current.Number, h.History
@@ -250,7 +258,7 @@ func (c *coordinator) submit(ctx context.Context) (uint64, error) {
 		isWitness := slices.Contains(c.witnesses, m)
 		accepted, errs = accepted || err == nil && isWitness, append(errs, err)
 		if err != nil && isWitness && r.follows(m.tip) { // it has no reason to refuse valid blocks
-			refusals = append(refusals, fmt.Errorf("%w; repeat this command, or %s", err, ignoreOneOf(m)))
+			refusals = append(refusals, withRemedy(err, "repeat this command, or "+ignoreOneOf(m)))
 		}
 	}
 	if !accepted {

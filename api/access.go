@@ -11,7 +11,8 @@ type Access struct {
 	// CertFile and KeyFile are PEM files with the server's certificate chain and its key. Empty means no TLS.
 	CertFile, KeyFile string
 	// ClientCAFile is a PEM file with the certificates of clients, or of their issuers. ClientScopes gives these clients their scopes by
-	// their common names, such as "billing=submit" or "*=read".
+	// their common names, such as "billing=submit" or "*=read". A certificate that is not in the file itself is named with its issuer's
+	// common name, as in "Example CA/billing=submit".
 	ClientCAFile string
 	ClientScopes []string
 	// TokenFile is the file of CreateToken and of peer token. Empty means api.tokens.

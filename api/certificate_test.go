@@ -2,7 +2,12 @@ package api
 
 import (
 	"crypto/tls"
+	"io"
+	"net/http"
+	"os"
+	"strings"
 	"testing"
+	"time"
 
 	"grapevine/internal/homefile"
 )
@@ -24,5 +29,37 @@ func TestOtherPagesDoNotGetTheBrowsersCertificate(t *testing.T) {
 		if res.Body.Close(); (res.StatusCode != 401) != counts {
 			t.Errorf("from %q: %s", origin, res.Status)
 		}
+	}
+}
+
+func TestStreamEndsWithItsCertificate(t *testing.T) {
+	for _, name := range []string{"expired", "removed"} {
+		dir := t.TempDir()
+		inBubble(t, func(c *Config) {
+			newCertificate(t, dir+"/api", "localhost")
+			newCertificate(t, dir+"/app")
+			c.Access = Access{CertFile: dir + "/api.crt", KeyFile: dir + "/api.key", ClientCAFile: dir + "/app.crt", ClientScopes: []string{"app=read"}}
+		}, func(w *world) {
+			cert, err := tls.LoadX509KeyPair(dir+"/app.crt", dir+"/app.key")
+			check(w.t, err)
+			if name == "expired" { // the server sleeps through the hours until then
+				w.stop()
+				time.Sleep(time.Until(cert.Leaf.NotAfter) - time.Minute)
+				w.cfg.Listener = NewMemory()
+				w.dial = w.cfg.Listener.(*Memory).DialContext
+				w.run()
+			}
+			transport := &http.Transport{DialContext: w.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{cert}}}
+			defer transport.CloseIdleConnections()
+			res, err := (&http.Client{Transport: transport, Timeout: 2 * time.Minute}).Get("https://localhost/v1/blocks")
+			check(w.t, err)
+			defer res.Body.Close()
+			if name == "removed" {
+				check(w.t, os.Truncate(w.cfg.Access.ClientCAFile, 0))
+			}
+			if rest, err := io.ReadAll(res.Body); res.StatusCode != http.StatusOK || !strings.Contains(string(rest), `"unauthenticated"`) {
+				w.t.Errorf("%s: %s, and ends with %q, %v", name, res.Status, rest, err)
+			}
+		})
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,7 +45,7 @@ type Authority struct {
 }
 
 // Open reads the files of a node with a directory, which may be "". Unreadable tokens and CAs are no error: see Policy.Err. It calls onChange
-// with each policy after the first, one call at a time.
+// with each policy after the first, one call at a time. Since client certificates expire, Run also calls it at each poll if there are CAs.
 func Open(s Settings, dir string, log *slog.Logger, onChange func(*Policy)) (*Authority, error) {
 	if err := s.Check(); err != nil {
 		return nil, err
@@ -104,7 +103,10 @@ func (a *Authority) Certifies(host string) bool {
 func (a *Authority) Last() *Policy { return a.policy.Load() }
 
 // Refresh returns the policy that the files have now.
-func (a *Authority) Refresh() *Policy {
+func (a *Authority) Refresh() *Policy { return a.refresh(false) }
+
+// refresh is Refresh. If announce is set, it calls onChange also for the same policy.
+func (a *Authority) refresh(announce bool) *Policy {
 	select {
 	case a.turn <- struct{}{}:
 	case <-time.After(maxWait):
@@ -113,6 +115,9 @@ func (a *Authority) Refresh() *Policy {
 	defer func() { <-a.turn }()
 	tokensChanged, casChanged := a.tokens.poll(), a.cas.poll()
 	if !tokensChanged && !casChanged {
+		if announce {
+			a.onChange(a.Last())
+		}
 		return a.Last()
 	}
 	p := *a.Last()
@@ -147,7 +152,7 @@ func (a *Authority) loadTokens(p *Policy) {
 }
 
 func (a *Authority) loadCAs(p *Policy) {
-	p.cas, p.casErr, p.selfSigned, p.verified = x509.NewCertPool(), a.cas.err, selfSignedNames(a.cas.content), new(sync.Map)
+	p.cas, p.casErr, p.selfSigned, p.verified = x509.NewCertPool(), a.cas.err, selfSignedNames(a.cas.content), new(verifiedCache)
 	if isEmpty := len(bytes.TrimSpace(a.cas.content)) == 0; !p.cas.AppendCertsFromPEM(a.cas.content) && !isEmpty {
 		p.casErr = fmt.Errorf("api_client_ca %s has no certificate in PEM: want those of the clients, or of their issuers", a.cas.path)
 	}
@@ -182,7 +187,7 @@ func (a *Authority) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-ticker.C:
-			a.Refresh()
+			a.refresh(a.cas.path != "")
 			if a.keyPair != nil {
 				a.keyPair.refresh(now)
 			}

@@ -1,16 +1,11 @@
 package access
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
-	"fmt"
-	"slices"
-	"sync"
 	"time"
 )
 
@@ -27,7 +22,7 @@ type Policy struct {
 	casErr     error            // why there are no CAs
 	selfSigned map[string]bool  // the common names of the self-signed certificates in cas
 	scopes     map[string]Scope // of client certificates
-	verified   *sync.Map        // until when a certificate is known to be valid, by its bytes; only the CAs can add entries
+	verified   *verifiedCache
 }
 
 // Client is an authenticated or anonymous client.
@@ -70,64 +65,4 @@ func (p *Policy) byToken(token string) (Client, error) {
 		return Client{}, errors.New("the token is wrong, revoked, or for another node: ask the node's operator for a new one (peer token create)")
 	}
 	return Client{"token " + p.tokens[found].Name, p.tokens[found].Scope}, nil
-}
-
-func (p *Policy) byCertificate(now time.Time, chain []*x509.Certificate) (Client, error) {
-	if p.casErr != nil {
-		return Client{}, ErrUnavailable
-	}
-	if err := p.verify(now, chain); err != nil {
-		return Client{}, fmt.Errorf("the client certificate is not valid here (%w): ask the node's operator to add it or its issuer to api_client_ca", err)
-	}
-	name := chain[0].Subject.CommonName
-	scope, ok := p.scopes[name]
-	if !ok {
-		scope = p.scopes[Any]
-	}
-	return Client{"certificate " + name, scope}, nil
-}
-
-// verify checks a client's chain. The handshake has checked only that the client has the key, since a connection outlives changes of the CAs.
-func (p *Policy) verify(now time.Time, chain []*x509.Certificate) error {
-	if until, ok := p.verified.Load(string(chain[0].Raw)); ok && now.Before(until.(time.Time)) {
-		return nil
-	}
-	intermediates := x509.NewCertPool()
-	for _, c := range chain[1:] {
-		intermediates.AddCert(c)
-	}
-	paths, err := chain[0].Verify(x509.VerifyOptions{Roots: p.cas, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
-	if err != nil {
-		return err
-	}
-	if paths = slices.DeleteFunc(paths, p.takesAnotherName); len(paths) == 0 {
-		return errors.New("its issuer is another client, or a self-signed certificate has its name")
-	}
-	until := chain[0].NotAfter
-	for _, c := range paths[0] {
-		if c.NotAfter.Before(until) {
-			until = c.NotAfter
-		}
-	}
-	p.verified.Store(string(chain[0].Raw), until)
-	return nil
-}
-
-// takesAnotherName reports whether the root of a verified path may not issue the name of its leaf. OpenSSL makes every self-signed
-// certificate a CA's by default, so a client could otherwise issue itself the name of one with a higher scope.
-func (p *Policy) takesAnotherName(path []*x509.Certificate) bool {
-	name, root := path[0].Subject.CommonName, path[len(path)-1].Subject.CommonName
-	_, rootIsClient := p.scopes[root]
-	return name != root && (rootIsClient || p.selfSigned[name])
-}
-
-// selfSignedNames returns the common names of the self-signed certificates in a PEM file.
-func selfSignedNames(content []byte) map[string]bool {
-	names := map[string]bool{}
-	for b, rest := pem.Decode(content); b != nil; b, rest = pem.Decode(rest) {
-		if c, err := x509.ParseCertificate(b.Bytes); err == nil && bytes.Equal(c.RawIssuer, c.RawSubject) {
-			names[c.Subject.CommonName] = true
-		}
-	}
-	return names
 }

@@ -50,14 +50,14 @@ func (s Settings) anonymous() (Scope, error) {
 	return None, fmt.Errorf("api_anonymous %q: want none, read or submit", s.Anonymous)
 }
 
-// clientScopes returns the scopes of client certificates by their common names.
+// clientScopes returns the scopes of client certificates by their names: see nameOf.
 func (s Settings) clientScopes() (map[string]Scope, error) {
 	scopes := map[string]Scope{}
 	for _, entry := range s.ClientScopes {
 		at := strings.LastIndex(entry, "=")
 		scope, err := ParseScope(entry[at+1:])
 		if at < 1 || err != nil {
-			return nil, fmt.Errorf("api_client_scopes: %q: want a certificate's common name or *, then =read, =submit or =operate", entry)
+			return nil, fmt.Errorf("api_client_scopes: %q: want a certificate's common name, ISSUER/NAME or *, then =read, =submit or =operate", entry)
 		}
 		if _, ok := scopes[entry[:at]]; ok {
 			return nil, fmt.Errorf("api_client_scopes has %q twice: keep one entry", entry[:at])

@@ -1,0 +1,123 @@
+package access
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+func (p *Policy) byCertificate(now time.Time, chain []*x509.Certificate) (Client, error) {
+	if p.casErr != nil {
+		return Client{}, ErrUnavailable
+	}
+	hash := sha256.Sum256(chain[0].Raw)
+	if known := p.verified.get(hash); now.Before(known.until) {
+		return known.Client, nil
+	}
+	path, err := p.verify(now, chain)
+	if err != nil {
+		return Client{}, fmt.Errorf("the client certificate is not valid here (%w): ask the node's operator to add it or its issuer to api_client_ca", err)
+	}
+	client, err := p.clientOf(path)
+	if err != nil {
+		return Client{}, fmt.Errorf("the client certificate is not valid here: %w", err)
+	}
+	first := slices.MinFunc(path, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	p.verified.put(hash, verifiedClient{client, first.NotAfter})
+	return client, nil
+}
+
+// verify returns the shortest path from a client's certificate to one in the CA file. The handshake has checked only that the client has
+// the key, since a connection outlives changes of the CAs.
+func (p *Policy) verify(now time.Time, chain []*x509.Certificate) ([]*x509.Certificate, error) {
+	intermediates := x509.NewCertPool()
+	for _, c := range chain[1:] {
+		intermediates.AddCert(c)
+	}
+	paths, err := chain[0].Verify(x509.VerifyOptions{Roots: p.cas, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	if err != nil {
+		return nil, err
+	}
+	return slices.MinFunc(paths, func(a, b []*x509.Certificate) int { return len(a) - len(b) }), nil
+}
+
+// nameOf returns the name of a path's first certificate in the scopes: NAME if its last one has that name too, and otherwise ISSUER/NAME.
+//
+// OpenSSL makes every certificate a CA's by default, so a certificate does not show whether the operator trusts its owner to issue others.
+// Only an entry in the scopes does.
+func nameOf(path []*x509.Certificate) string {
+	name, root := path[0].Subject.CommonName, path[len(path)-1].Subject.CommonName
+	if name == root {
+		return name
+	}
+	return root + "/" + name
+}
+
+// clientOf returns the client with a verified path. It refuses a certificate that has a name from the scopes without the right to it,
+// since the scope of Any may be higher than the one that the operator has meant.
+func (p *Policy) clientOf(path []*x509.Certificate) (Client, error) {
+	name, commonName := nameOf(path), path[0].Subject.CommonName
+	for i := 1; i < len(path); i++ {
+		if issuer := nameOf(path[i:]); issuer != name && p.scopes[issuer] != None {
+			return Client{}, errors.New("its issuer is another client: ask the node's operator to add the certificate itself to api_client_ca")
+		}
+	}
+	scope, isNamed := p.scopes[name]
+	switch {
+	case isNamed && len(path) > 2: // a client of the CA may have issued it
+		return Client{}, errors.New("its name counts only from a direct issuer: ask the node's operator to add that to api_client_ca, and to name it in api_client_scopes")
+	case name != commonName && p.selfSigned[commonName]:
+		return Client{}, errors.New("a self-signed certificate in api_client_ca has its name: use another name")
+	case !isNamed && p.scopes[commonName] != None:
+		return Client{}, fmt.Errorf("api_client_scopes has its name without its issuer: ask the node's operator to write %q there, if that issuer may give out the name", name)
+	case !isNamed:
+		scope = p.scopes[Any]
+	}
+	return Client{"certificate " + name, scope}, nil
+}
+
+// selfSignedNames returns the common names of the self-signed certificates in a PEM file.
+func selfSignedNames(content []byte) map[string]bool {
+	names := map[string]bool{}
+	for b, rest := pem.Decode(content); b != nil; b, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(b.Bytes); err == nil && bytes.Equal(c.RawIssuer, c.RawSubject) {
+			names[c.Subject.CommonName] = true
+		}
+	}
+	return names
+}
+
+// maxVerified is several times the number of the API's connections, each of which has one certificate.
+const maxVerified = 1024
+
+// verifiedCache remembers valid certificates by their hashes. The zero value is ready, and safe for concurrent use.
+type verifiedCache struct {
+	mu      sync.Mutex
+	clients map[[sha256.Size]byte]verifiedClient
+}
+
+type verifiedClient struct {
+	Client
+	until time.Time
+}
+
+func (c *verifiedCache) get(hash [sha256.Size]byte) verifiedClient {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.clients[hash]
+}
+
+func (c *verifiedCache) put(hash [sha256.Size]byte, client verifiedClient) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.clients == nil || len(c.clients) >= maxVerified {
+		c.clients = map[[sha256.Size]byte]verifiedClient{}
+	}
+	c.clients[hash] = client
+}

@@ -95,6 +95,10 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, pattern strin
 	if p.Secured && scopeOf(pattern) == access.Operate {
 		s.cfg.Logger.Info("api operation", "route", pattern, "client", client.Name, "remote", r.RemoteAddr)
 	}
+	if scopeOf(pattern) == access.None {
+		return func() {}, nil
+	}
+	markClient(r.Context())
 	running := &runningRequest{c, pattern, cancel}
 	s.running.Store(running, nil)
 	if last := s.authority.Last(); last != p { // reconsider may have missed the request
@@ -137,7 +141,7 @@ type runningRequest struct {
 	cancel  context.CancelCauseFunc
 }
 
-// reconsider ends the running requests that a new policy refuses.
+// reconsider ends the running requests that a policy refuses now.
 func (s *Server) reconsider(p *access.Policy) {
 	for r := range s.running.Range {
 		s.reconsiderOne(p, r.(*runningRequest))

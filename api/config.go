@@ -87,7 +87,7 @@ type Config struct {
 	Note func() string
 	// Gatherer has the metrics for /metrics. Nil means no metrics.
 	Gatherer prometheus.Gatherer
-	// OnRefusal is called with Connect's code for each request that is refused for its credentials. Optional.
+	// OnRefusal is called with Connect's code for each request that is refused for its credentials, host or origin. Optional.
 	OnRefusal func(code string)
 	// Logger receives errors and warnings. Nil discards them.
 	Logger *slog.Logger

@@ -26,8 +26,8 @@ const (
 )
 
 // connLimiter is a listener that limits the number of connections. It accepts each new connection at
-// once. If there are too many connections, it closes the connection that has been idle longest. If no
-// connection is idle, the new connection is in the reserve. A connection in the reserve has only one
+// once. If there are too many connections, it closes the oldest one that is idle or a stranger's. If there
+// is none, the new connection is in the reserve. A connection in the reserve has only one
 // request: a monitoring page answers it, and every other request is refused. If the reserve is full,
 // connLimiter closes the oldest connection in the reserve, even if it is not idle.
 type connLimiter struct {
@@ -45,8 +45,12 @@ type limitedConn struct {
 	source     netip.Addr
 	reserve    bool   // the connection is in the reserve
 	idle       bool   // guarded by the limiter's mu; the connection has no request at present
+	stranger   bool   // guarded by the limiter's mu; no request of the connection has had a scope
 	lastChange uint64 // guarded by the limiter's mu; the limiter's sequence when the connection was accepted, or when idle last changed
 }
+
+// mayBeClosed reports whether a connection makes room for a new one. A stranger could otherwise keep clients out with slow requests.
+func (c *limitedConn) mayBeClosed() bool { return c.idle || c.stranger }
 
 func newConnLimiter(l net.Listener) *connLimiter {
 	return &connLimiter{Listener: l, conns: map[*limitedConn]struct{}{}}
@@ -67,7 +71,7 @@ func (p *connLimiter) Accept() (net.Conn, error) {
 
 // admit adds a new connection. If another connection must be closed for it, admit returns that as evicted.
 func (p *connLimiter) admit(conn net.Conn) (c, evicted *limitedConn) {
-	c = &limitedConn{Conn: conn, limiter: p, source: sourceOf(conn.RemoteAddr().String()), idle: true}
+	c = &limitedConn{Conn: conn, limiter: p, source: sourceOf(conn.RemoteAddr().String()), idle: true, stranger: true}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.sequence++
@@ -81,10 +85,10 @@ func (p *connLimiter) admit(conn net.Conn) (c, evicted *limitedConn) {
 	}
 	switch {
 	case p.count(isSameSource) >= sourceLimit:
-		evicted = p.oldest(func(o *limitedConn) bool { return o.idle && isSameSource(o) })
+		evicted = p.oldest(func(o *limitedConn) bool { return o.mayBeClosed() && isSameSource(o) })
 		c.reserve = evicted == nil
 	case p.count(isRegular) >= maxConns:
-		evicted = p.oldest(func(o *limitedConn) bool { return o.idle && isRegular(o) })
+		evicted = p.oldest(func(o *limitedConn) bool { return o.mayBeClosed() && isRegular(o) })
 		c.reserve = evicted == nil
 	}
 	if c.reserve && p.count(isReserve) >= maxReserveConns {
@@ -140,6 +144,15 @@ type connKey struct{}
 // contextOfConn adds a connection to the context of its requests: see http.Server.ConnContext.
 func contextOfConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, access.Unwrap(conn))
+}
+
+// markClient records that a request has the scope that it needs, so that its connection is no stranger's.
+func markClient(ctx context.Context) { ctx.Value(connKey{}).(*limitedConn).markClient() }
+
+func (c *limitedConn) markClient() {
+	c.limiter.mu.Lock()
+	defer c.limiter.mu.Unlock()
+	c.stranger = false
 }
 
 func inReserve(ctx context.Context) bool { return ctx.Value(connKey{}).(*limitedConn).reserve }

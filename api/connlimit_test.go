@@ -46,7 +46,7 @@ func (w *world) busyConns(n int) {
 	w.t.Helper()
 	for p := w.server.listener; ; time.Sleep(time.Millisecond) {
 		p.mu.Lock()
-		got := p.count(func(c *limitedConn) bool { return !c.reserve && !c.idle })
+		got := p.count(func(c *limitedConn) bool { return !c.reserve && !c.mayBeClosed() })
 		p.mu.Unlock()
 		if got == n {
 			return
@@ -183,6 +183,7 @@ func TestPlacesOfOneAddress(t *testing.T) {
 		for range n {
 			last, instead = p.admit(&farConn{from: from})
 			p.connState(last, http.StateActive)
+			last.markClient()
 		}
 		return last, instead
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+
+	"grapevine/internal/access"
 )
 
 // guard passes allowed requests to next, and limits their memory and time.
@@ -131,7 +133,7 @@ func isMonitoring(r *http.Request) bool {
 	return r.Method == http.MethodGet && (r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || r.URL.Path == "/metrics")
 }
 
-// refusedBodyTimeout is how long the server discards the body of a request without the scope, so that its client can read the answer.
+// refusedBodyTimeout is how long the server discards the body of a request without the scope or for an open route, so that its client can read the answer.
 const refusedBodyTimeout = time.Second
 
 // checkClient checks a request's host, origin and credentials, by its headers alone. See authorize for cancel and done.
@@ -144,9 +146,10 @@ func (s *Server) checkClient(w http.ResponseWriter, r *http.Request, pattern str
 		control.SetReadDeadline(time.Now().Add(s.cfg.Stall))
 	}
 	if err := cmp.Or(s.checkHost(r), s.checkOrigin(r)); err != nil {
+		s.cfg.OnRefusal(connect.CodePermissionDenied.String())
 		return nil, connect.NewError(connect.CodePermissionDenied, err)
 	}
-	if done, err = s.authorize(w, r, pattern, cancel); err != nil && hasBody(r) {
+	if done, err = s.authorize(w, r, pattern, cancel); hasBody(r) && (err != nil || scopeOf(pattern) == access.None) {
 		control.SetReadDeadline(time.Now().Add(min(refusedBodyTimeout, s.cfg.Stall)))
 	}
 	return done, err
@@ -161,6 +164,8 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, pattern string, b
 		return nil
 	case inReserve(r.Context()):
 		return budget.busyError("connections")
+	case scopeOf(pattern) == access.None: // its answer is a constant, and strangers must not take the memory of clients
+		return nil
 	}
 	// Do not read the body of a bidirectional stream here, since the client sends the rest of it only after
 	// it has received answers. A call of an unknown method may also be such a stream.

@@ -37,7 +37,7 @@ func (n *Node) addMetrics() error {
 			func(s mempool.Stats) float64 { return s.Waited.Seconds() }),
 	)
 	n.apiRefusals = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "grapevine_api_refusals_total", Help: "API requests refused for their credentials, by code: unauthenticated, permission_denied, resource_exhausted for guessing, unavailable.",
+		Name: "grapevine_api_refusals_total", Help: "API requests refused for their credentials, host or origin, by code: unauthenticated, permission_denied, resource_exhausted for guessing, unavailable.",
 	}, []string{"code"})
 	for _, code := range []string{"unauthenticated", "permission_denied", "resource_exhausted", "unavailable"} {
 		n.apiRefusals.WithLabelValues(code)

@@ -66,7 +66,7 @@ func referenceHash(ctx context.Context, t *testing.T, r reference, payloads [][]
 		config := fmt.Appendf(nil, referenceConfig, ports[0], ports[1], ports[2], pause)
 		must(t, os.WriteFile(filepath.Join(r.dir, "config/config.toml"), config, 0o600))
 		defer r.start(ctx, t, "node-"+pause+".log", r.engine, "node", "--home", r.dir)()
-		eventually(ctx, t, func() error { return post(ctx, url, request("health", nil), new(any)) })
+		hashAt(ctx, t, url, 0) // before its first block it may refuse transactions
 		with()
 	}
 	run("2s", func() { commitAll(ctx, t, url, payloads) }) // in fewer blocks than the testnet has
@@ -100,8 +100,9 @@ func commitAll(ctx context.Context, t *testing.T, url string, payloads [][]byte)
 	})
 }
 
+// hashAt waits for the block after a height, and returns the hash in its header.
 func hashAt(ctx context.Context, t *testing.T, url string, height uint64) string {
-	var next struct { // a header has the hash after the previous block
+	var next struct {
 		Error  any
 		Result struct {
 			Header struct {

@@ -342,7 +342,7 @@ func TestMakingHomes(t *testing.T) {
 	defer s.End(0)
 	args, err := os.ReadFile(filepath.Join(dir, "args"))
 	if want := "--api=" + s.Peers[1].API + " --bootstrap=" + s.Peers[0].Listen[0] + "/p2p/" + s.Peers[0].ID + " "; err != nil || !strings.HasPrefix(string(args), want) ||
-		!strings.HasSuffix(string(args), " --log-format=json --log-level=warn --seed=1\n") {
+		!strings.HasSuffix(string(args), " --log-format=json --log-level=warn --seed=1 --tags=name=peer-1\n") {
 		t.Errorf("peer 1 was told %s, %v: want it to begin with %s", args, err, want)
 	}
 	if _, err := Begin(cfg); !errors.Is(err, ErrBusy) {

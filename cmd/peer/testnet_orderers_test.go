@@ -75,9 +75,10 @@ func TestLargeTestnetLosesItsLeader(t *testing.T) {
 	if all.Orderers != 4 || all.Threshold != 3 || all.Term < 2 || all.Peers[first].Role != "orderer" || all.Peers[first].State != "down" || all.Peers[4].Role != "" {
 		t.Errorf("without the first leader the status is %+v", all)
 	}
-	if r := peer(t, "status", "--dir", n.dir, "--peer", "4").Want(t, cli.ExitOK); !strings.Contains(r.Out, all.Peers[second].PeerID+"  leader  at 127.0.0.1:") {
-		t.Errorf("a peer that is no orderer does not name the leader:\n%s", r.Out)
-	}
+	eventually(t, func() bool {
+		r := peer(t, "status", "--dir", n.dir, "--peer", "4").Want(t, cli.ExitOK)
+		return strings.Contains(r.Out, all.Peers[second].PeerID+" (peer-"+strconv.Itoa(second)+")  leader  at 127.0.0.1:")
+	}, "a peer that is no orderer does not name the leader")
 	n.do(t, "kill", strconv.Itoa(second)).Want(t, cli.ExitOK)
 	missing := "2 of 4 orderers are reachable, and 3 must sign a block: "
 	eventually(t, func() bool {

@@ -40,6 +40,9 @@ func credentialFlags(cmd *cobra.Command) *credentials {
 // dial returns a client of the node at an address. Variables apply to flags that are not given, but not to a testnet's peer: they are meant
 // for another node.
 func (c *credentials) dial(addr string) (client *api.Client, err error) {
+	if count := len(splitAddrs(addr)); count > 1 && strings.Count(addr, "@") > 1 { // the last host would get the passwords of all
+		return nil, cli.Usagef("a list of %d addresses with credentials: want one address here", count)
+	}
 	env := os.Getenv
 	if given := c.cmd.Flags().Changed; given("dir") || given("peer") {
 		env = func(string) string { return "" }

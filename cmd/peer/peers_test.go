@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"slices"
@@ -29,6 +30,19 @@ func TestSplitAddrs(t *testing.T) {
 		if got := splitAddrs(text); !slices.Equal(got, want) {
 			t.Errorf("%q is %q, want %q", text, got, want)
 		}
+	}
+}
+
+func TestCommandForOneNodeSendsNoPasswordToAnotherAddress(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		t.Errorf("the second address has got the password %q", password)
+	}))
+	defer server.Close()
+	host := server.Listener.Addr().String()
+	r := peer(t, "query", "--api", "http://al:secret@"+host+",http://bob:two@"+host).Want(t, cli.ExitUsage, "2 addresses")
+	if strings.Contains(r.Err, "secret") {
+		t.Errorf("it printed %s", r.Err)
 	}
 }
 

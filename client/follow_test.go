@@ -159,3 +159,24 @@ func TestTxsResumeAtEveryCursor(t *testing.T) {
 		}
 	})
 }
+
+func TestStreamsWaitForAPeerWithTooManyStreams(t *testing.T) {
+	for name, stream := range streams {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t, "test", "a")
+			n.grow("1")
+			c := n.client("a")
+			others, cancel := context.WithTimeout(t.Context(), patience/2)
+			defer cancel()
+			for range 128 { // the maximum
+				go stream(others, c, 2)(func(string, error) bool { return false })
+				synctest.Wait()
+			}
+			next, stop := iter.Pull2(stream(t.Context(), c, 1))
+			defer stop()
+			if got, err, _ := next(); got != "1" || err != nil || others.Err() == nil {
+				t.Errorf("%s: got %q, %v, want the block after the other streams have ended", name, got, err)
+			}
+		})
+	}
+}

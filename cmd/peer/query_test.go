@@ -1,12 +1,18 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"connectrpc.com/connect"
+
+	"grapevine/api"
+	"grapevine/api/apipb"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
@@ -66,4 +72,35 @@ func TestResultsAndQueries(t *testing.T) {
 			t.Fatalf("line %d has the result %+v", i+1, tx.Result)
 		}
 	}
+}
+
+// lateApp is a node whose application executes a committed transaction only after some look-ups.
+type lateApp struct {
+	droppingNode
+	lookUps *atomic.Int32 // those that remain
+}
+
+func (n lateApp) GetStatus(ctx context.Context, req *connect.Request[apipb.GetStatusRequest]) (*connect.Response[apipb.GetStatusResponse], error) {
+	res, err := n.droppingNode.GetStatus(ctx, req)
+	res.Msg.App = &apipb.AppStatus{}
+	return res, err
+}
+
+func (n lateApp) GetTx(context.Context, *connect.Request[apipb.GetTxRequest]) (*connect.Response[apipb.GetTxResponse], error) {
+	res := &apipb.GetTxResponse{Status: api.StatusCommitted, Height: 1, Execution: api.ExecutionPending}
+	if n.lookUps.Add(-1) < 0 {
+		res.Execution, res.Result = api.ExecutionDone, &apipb.TxResult{Code: 9}
+	}
+	return connect.NewResponse(res), nil
+}
+
+func TestSubmitWaitsForResultsUntilItsTimeout(t *testing.T) {
+	node := lateApp{lookUps: new(atomic.Int32)}
+	addr, _ := serveNode(t, node, "")
+	node.lookUps.Store(3)
+	r, _ := (&desk{addr: addr}).submit(t, "", "pay", "--wait")
+	r.Want(t, cli.ExitRefused, "have failed in the application")
+	node.lookUps.Store(1 << 30)
+	r, _ = (&desk{addr: addr}).submit(t, "", "pay", "--wait", "--timeout", "200ms")
+	r.Want(t, cli.ExitTimeout, "--timeout")
 }

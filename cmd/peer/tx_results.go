@@ -55,7 +55,7 @@ func (s submission) awaitResults(ctx context.Context, peers *failover.Peers, res
 			t.Result = resultOf(ofBlock[t.index])
 			continue
 		}
-		result, err := peers.Result(ctx, res.signed[i].Tx.ID())
+		result, err := peers.AwaitResult(ctx, res.signed[i].Tx.ID())
 		if err != nil {
 			return fmt.Errorf("transaction %s is committed in block %d, so do not submit it again; waiting for its result: %w", t.ID, t.Height, err)
 		}

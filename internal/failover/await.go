@@ -16,7 +16,7 @@ import (
 const (
 	// pollInterval is the minimum interval between look-ups. It matters if the node lacks the transaction, or is too old to wait.
 	pollInterval = 50 * time.Millisecond
-	// resendBatch is how many of the awaited transactions a peer gets when it lacks the first of them.
+	// resendBatch is how many of the awaited transactions a peer gets at most when it lacks the first of them.
 	resendBatch = 1000
 )
 
@@ -63,8 +63,9 @@ func (p *Peers) AwaitOne(ctx context.Context, t Signed) (Outcome, error) {
 
 // waiter is the state of one call of Await.
 type waiter struct {
-	tour *tour
-	sent time.Time // when the transactions were last submitted
+	tour    *tour
+	sent    time.Time // when the transactions were last submitted
+	leftOut int       // how many of the last ones were not submitted then
 }
 
 // await returns the outcome of the first transaction.
@@ -120,7 +121,7 @@ func (w *waiter) ask(ctx context.Context, node *apicall.Node, txs []Signed) (*Ou
 		return pastExpiry(ctx, node)
 	case got.Code != "":
 		return nil, droppedBecause(got.Reason, t.Tx)
-	case time.Since(w.sent) >= turn:
+	case time.Since(w.sent) >= turn || len(txs) <= w.leftOut:
 		return nil, w.resend(ctx, node, txs)
 	}
 	return nil, nil
@@ -136,6 +137,7 @@ func (w *waiter) resend(ctx context.Context, node *apicall.Node, txs []Signed) e
 	for i := range batch {
 		batch[i] = txs[i].Tx
 	}
+	batch = batch[:apicall.SubmitBatch(batch)] // the time limit is for one request
 	verdicts, err := node.Submit(ctx, 0, batch)
 	if err != nil {
 		return err
@@ -144,7 +146,7 @@ func (w *waiter) resend(ctx context.Context, node *apicall.Node, txs []Signed) e
 	if v.Status == apicall.StatusRefused && !v.Retry && v.Code != string(refusal.Expired) { // the next look-up finds an expiry
 		return droppedBecause(v.Reason, batch[0])
 	}
-	w.sent = time.Now()
+	w.sent, w.leftOut = time.Now(), len(txs)-len(batch)
 	return nil
 }
 

@@ -141,6 +141,9 @@ func (f *follower) readFromPeer(ctx context.Context, read func(context.Context, 
 	if time.Since(opened) >= turn && connect.CodeOf(err) != connect.CodeNotFound { // the peer has worked, though the chain was idle
 		t.progress()
 	}
+	if connect.CodeOf(err) == connect.CodeResourceExhausted { // it has too many open streams
+		return busy{err}
+	}
 	return err
 }
 

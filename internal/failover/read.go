@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"grapevine/api/apipb"
@@ -16,6 +17,8 @@ func (p *Peers) HasApp() bool {
 	return p.hasApp
 }
 
+var errNotExecuted = errors.New("has not executed the transaction yet")
+
 // Result returns the application's result of a committed transaction. It waits for the execution as it would for a peer that is down.
 func (p *Peers) Result(ctx context.Context, id block.ID) (result *apipb.TxResult, err error) {
 	err = p.newTour().do(ctx, turn, func(ctx context.Context, node *apicall.Node) error {
@@ -26,9 +29,22 @@ func (p *Peers) Result(ctx context.Context, id block.ID) (result *apipb.TxResult
 		case got.Status == apicall.StatusCommitted && got.Execution != apicall.ExecutionPending, got.Status == apicall.StatusUndetermined && got.KnownTo >= p.Height():
 			return final{fmt.Errorf("the node at %s does not have the result", node.Conn.Addr)}
 		}
-		return fmt.Errorf("the node at %s has not executed the transaction yet", node.Conn.Addr)
+		return fmt.Errorf("the node at %s %w", node.Conn.Addr, errNotExecuted)
 	})
 	return result, err
+}
+
+// AwaitResult is like Result, but waits until ctx is done while some peer may still execute the transaction.
+func (p *Peers) AwaitResult(ctx context.Context, id block.ID) (*apipb.TxResult, error) {
+	for {
+		result, err := p.Result(ctx, id)
+		if !errors.Is(err, errNotExecuted) {
+			return result, err
+		}
+		if err := sleep(ctx, BusyPause); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // Query reads the application's state at a peer that has reached the request's minimum height.

@@ -2,8 +2,10 @@ package failover
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,24 +28,80 @@ func (slow) SubmitTxs(_ context.Context, req *connect.Request[apipb.SubmitTxsReq
 	return connect.NewResponse(&apipb.SubmitTxsResponse{Verdicts: slices.Repeat([]*apipb.TxVerdict{{Status: api.StatusAccepted}}, len(req.Msg.Txs))}), nil
 }
 
+// twice returns a client without patience that has two addresses of a node in memory.
+func twice(t *testing.T, node apipbconnect.NodeHandler) *Peers {
+	_, handler := apipbconnect.NewNodeHandler(node)
+	memory, server := api.NewMemory(), &http.Server{Handler: handler, Protocols: new(http.Protocols)}
+	server.Protocols.SetUnencryptedHTTP2(true)
+	go server.Serve(memory)
+	conn, err := apiconn.New("localhost", apiconn.Config{Dial: memory.DialContext})
+	if err != nil {
+		t.Fatal(err)
+	}
+	peers := New(Config{Nodes: []*apicall.Node{apicall.New(conn), apicall.New(conn)}})
+	t.Cleanup(func() {
+		peers.Close()
+		server.Close()
+		time.Sleep(answerTimeout) // for abandoned requests
+	})
+	return peers
+}
+
 func TestEachRequestOfASubmissionHasItsOwnTimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, handler := apipbconnect.NewNodeHandler(slow{scripted{status: &apipb.GetStatusResponse{GenesisId: "test"}}})
-		memory, server := api.NewMemory(), &http.Server{Handler: handler, Protocols: new(http.Protocols)}
-		server.Protocols.SetUnencryptedHTTP2(true)
-		go server.Serve(memory)
-		defer time.Sleep(answerTimeout) // for abandoned requests
-		defer server.Close()
-		conn, err := apiconn.New("localhost", apiconn.Config{Dial: memory.DialContext})
-		if err != nil {
-			t.Fatal(err)
-		}
-		peers := New(Config{Nodes: []*apicall.Node{apicall.New(conn), apicall.New(conn)}})
-		defer peers.Close()
+		peers := twice(t, slow{scripted{status: &apipb.GetStatusResponse{GenesisId: "test"}}})
 		tx := block.TxFields{Expiry: 20, Payload: make([]byte, 600<<10)}.WithSignature(block.Signature{}) // it needs its own request
 		verdicts, err := peers.Submit(t.Context(), []*block.Tx{tx, tx, tx}, 0, 0)
 		if err != nil || slices.ContainsFunc(verdicts, func(v Verdict) bool { return v.GetStatus() != api.StatusAccepted }) {
 			t.Errorf("got %v, %v", verdicts, err)
+		}
+	})
+}
+
+// forgetful is a slow node that has lost all transactions, and commits those that it gets again.
+type forgetful struct {
+	slow
+	got *sync.Map
+}
+
+func (f forgetful) SubmitTxs(ctx context.Context, req *connect.Request[apipb.SubmitTxsRequest]) (*connect.Response[apipb.SubmitTxsResponse], error) {
+	for _, raw := range req.Msg.Txs {
+		tx, err := block.DecodeTx(raw)
+		if err != nil {
+			return nil, err
+		}
+		f.got.Store(tx.ID().String(), nil)
+	}
+	return f.slow.SubmitTxs(ctx, req)
+}
+
+func (f forgetful) GetTx(_ context.Context, req *connect.Request[apipb.GetTxRequest]) (*connect.Response[apipb.GetTxResponse], error) {
+	if _, ok := f.got.Load(req.Msg.Id); ok {
+		return connect.NewResponse(&apipb.GetTxResponse{Status: api.StatusCommitted, Height: 1}), nil
+	}
+	return connect.NewResponse(&apipb.GetTxResponse{Status: api.StatusUnknown, KnownFrom: 1}), nil
+}
+
+func TestAwaitResendsLargeTransactions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		peers := twice(t, forgetful{slow{scripted{status: &apipb.GetStatusResponse{GenesisId: "test"}}}, new(sync.Map)})
+		down, err := apiconn.New("localhost", apiconn.Config{Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		peers.nodes[1] = apicall.New(down) // it has accepted them
+		txs := make([]Signed, 7)
+		for i := range txs {
+			txs[i].Tx = block.TxFields{Nonce: uint64(i), Expiry: 20, Payload: make([]byte, 600<<10)}.WithSignature(block.Signature{})
+		}
+		start := time.Now()
+		for outcome, err := range peers.Await(t.Context(), txs) {
+			if err != nil || outcome.Height != 1 {
+				t.Fatalf("got %+v, %v", outcome, err)
+			}
+		}
+		if took, limit := time.Since(start), turn+7*answerTimeout; took > limit {
+			t.Errorf("it took %v, want at most %v: no pause between the requests", took, limit)
 		}
 	})
 }

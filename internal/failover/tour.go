@@ -28,13 +28,19 @@ type final struct{ error }
 
 func (f final) Unwrap() error { return f.error }
 
+// busy marks a refusal that a retry may cure.
+type busy struct{ error }
+
+func (b busy) Unwrap() error { return b.error }
+
 // Final marks an error of a function in Do, so that its peer is not asked again.
 func Final(err error) error { return final{err} }
 
 // isFinal reports whether a retry at the same peer would fail in the same way.
 func isFinal(err error) bool {
 	_, marked := errors.AsType[final](err)
-	return marked || errors.Is(err, apiconn.ErrTLS) || wasRefused(err)
+	_, isBusy := errors.AsType[busy](err)
+	return marked || errors.Is(err, apiconn.ErrTLS) || wasRefused(err) && !isBusy
 }
 
 // wasRefused reports whether a node or a proxy has refused a request as such.

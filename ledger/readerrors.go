@@ -4,6 +4,8 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+
+	"grapevine/chain"
 )
 
 // maxReadErrors is the maximum number of different read errors that an open ledger logs (a guess). With so many errors, the
@@ -21,7 +23,7 @@ type readErrorLog struct {
 // report logs the error of a read, unless the same error was logged before. It ignores errors that are caused neither by the
 // disk nor by damaged data.
 func (c *readErrorLog) report(err error) {
-	if err == nil || c.log == nil || errors.Is(err, ErrNotFound) || errors.Is(err, ErrInvalid) {
+	if err == nil || c.log == nil || errors.Is(err, ErrNotFound) || errors.Is(err, ErrInvalid) || errors.Is(err, ErrFork) || errors.Is(err, ErrGap) || errors.Is(err, chain.ErrHeader) {
 		return
 	}
 	c.mu.Lock()

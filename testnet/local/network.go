@@ -183,7 +183,7 @@ func timedOut(patience time.Duration) error {
 }
 
 // Start starts peer i of the network in dir, with additional flags for peer start. It also starts the peer's
-// application, or only that if the peer runs. It returns when the peer is ready.
+// application, or only that if the peer runs. It returns when the peer is ready, and has the blocks that it has missed.
 func Start(ctx context.Context, dir string, i int, patience time.Duration, flags ...string) error {
 	return change(dir, func(n *Network) error {
 		if err := n.checkIndex(i); err != nil {
@@ -220,6 +220,7 @@ func Start(ctx context.Context, dir string, i int, patience time.Duration, flags
 		}
 		waiting, cancel := context.WithTimeoutCause(ctx, patience, timedOut(patience))
 		defer cancel()
+		s.minHeight = n.chainHeight(waiting, i) // a node calls itself ready when it is still a few blocks behind
 		err = s.await(waiting, 1)
 		if ctx.Err() != nil {
 			return fmt.Errorf("interrupted: %s is still starting; peer testnet status --dir %s shows its state", s.Peer.Name(), shellword.Quote(n.dir))

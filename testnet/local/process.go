@@ -192,6 +192,8 @@ type Started struct {
 	Ended <-chan struct{} // closed when the peer's process has ended
 	log   int64           // size of the peer's log before the start, in bytes
 	app   startedApp      // zero: no application was started with it
+
+	minHeight uint64 // the peer counts as ready only from this height on
 }
 
 // start launches peer i's process, with additional flags for peer start, and its application. If the peer has an application, it
@@ -211,7 +213,7 @@ func (n *Network) start(i int, flags ...string) (*Started, error) {
 		return nil, fmt.Errorf("%s: %w", p.Name(), err)
 	}
 	p.Process = process
-	return &Started{*p, ended, size, app}, nil
+	return &Started{Peer: *p, Ended: ended, log: size, app: app}, nil
 }
 
 // fileSize returns the size of a file, or 0 if there is none.
@@ -268,6 +270,8 @@ func (s *Started) ask(ctx context.Context, client *api.Client, living int) (bool
 		return false, fmt.Sprintf("at %s answers %s, another peer", s.Peer.API, status.PeerId)
 	case !status.Ready:
 		return false, "it says: " + status.Reason
+	case status.Height < s.minHeight:
+		return false, fmt.Sprintf("it is at height %d of %d", status.Height, s.minHeight)
 	case living == 1:
 		return true, ""
 	}
@@ -282,6 +286,35 @@ func (s *Started) ask(ctx context.Context, client *api.Client, living int) (bool
 		}
 	}
 	return alive >= living, fmt.Sprintf("it knows of %d of %d peers", alive, living)
+}
+
+// chainHeight returns the greatest height of the ready peers other than peer i. A peer that is not ready may have halted on another branch.
+func (n *Network) chainHeight(ctx context.Context, i int) uint64 {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	others := slices.Concat(n.Peers[:i], n.Peers[i+1:])
+	heights := make(chan uint64, len(others))
+	for _, p := range others {
+		go func() { heights <- p.readyHeight(ctx) }()
+	}
+	var height uint64
+	for range others {
+		height = max(height, <-heights)
+	}
+	return height
+}
+
+// readyHeight returns the height of a peer's chain, or 0 unless the peer runs, answers and is ready.
+func (p Peer) readyHeight(ctx context.Context) uint64 {
+	if running, _ := p.Process.Running(); !running {
+		return 0
+	}
+	client := api.Dial(p.API)
+	defer client.Close()
+	if status, err := client.Status(ctx); err == nil && status.PeerId == p.ID && status.Ready {
+		return status.Height
+	}
+	return 0
 }
 
 // Bounds of what Tail returns: lines, and bytes of the log.

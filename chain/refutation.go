@@ -9,12 +9,12 @@ import (
 const (
 	// kindRefutation is the kind of evidence that consists of a Snapshot. It shows a halted peer that the faulty orderer has been replaced.
 	kindRefutation = 6
-	// kindInquiry asks for a refutation, and proves nothing.
+	// kindInquiry asks for a refutation, or for evidence if the receiver has another block at that height. It proves nothing by itself.
 	kindInquiry = 7
 )
 
 // EncodeInquiry returns what a halted peer sends if it cannot send evidence: version and kind as in Evidence, then the header that has
-// halted it. The signature does not matter.
+// halted it. The signature matters only where peers use it to compare their chains.
 func EncodeInquiry(h *block.SignedHeader) []byte {
 	return append([]byte{evidenceVersion, kindInquiry}, h.Bytes()...)
 }

@@ -228,6 +228,9 @@ func (d *Driver) commit(c *chain.Checked) (isValid bool, err error) {
 			return false, fmt.Errorf("checking the block at height %d: %w", b.Height, err)
 		}
 		d.inLoop(func(l *loop, now time.Time) { l.handleRejected(now, b, err) })
+		if errors.Is(err, ledger.ErrFork) {
+			d.showTip()
+		}
 		return false, nil
 	}
 	acceptedAt := time.Now()

@@ -78,6 +78,9 @@ func (l *loop) applyFinality(now time.Time, x finality.Effect) {
 	case finality.LeftOut:
 		l.log.Error("this peer's last blocks are not in the chain of the administrators", "from", x.Right.Height, "height", x.Tip.Height, "id", x.Tip.ID, "trust", fmt.Sprintf("%d:%s", x.Right.Height, x.Right.ID))
 		l.reportHalted(l.Halted())
+	case finality.OffTrustedBranch:
+		l.log.Error("this peer's last block does not lead to the trusted block", "height", x.Tip.Height, "id", x.Tip.ID, "trusted_height", x.Trust.Height, "trusted_id", x.Trust.ID)
+		l.reportHalted(l.Halted())
 	case finality.Resumed:
 		tip := l.cfg.Ledger.Tip()
 		l.log.Warn("the administrators have ended the halt: this peer goes on", "from", tip.Height+1, "closing", x.Closing.Height, "id", x.Closing.ID(), "halt", x.Halt)

@@ -127,9 +127,11 @@ func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
 	if !d.admits(p) { // before the goroutines that read from the peer start
 		d.unadmitted.add(p, hello)
 	}
+	inquiry := d.headerToShow(hello.Tip)
 	d.post(func(l *loop, now time.Time) {
 		if l.admits(p) { // a block may have changed the rules meanwhile
 			l.addNeighbour(now, p, hello)
+			l.sendIfCurrent(p, inquiry)
 			return
 		}
 		l.unadmitted.add(p, hello)

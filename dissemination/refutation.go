@@ -14,13 +14,14 @@ import (
 
 // A refutation answers evidence against an orderer that has been replaced: see finality.Decisions.Refutation.
 
-// onInquiry answers a halted neighbour that cannot send evidence.
+// onInquiry answers a halted neighbour that cannot send evidence, and compares the header with the ledger.
 func (d *Driver) onInquiry(from wire.PeerID, raw []byte) error {
 	h, err := block.DecodeSignedHeader(raw)
 	if err != nil {
 		return fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 	}
 	d.refute(from, &h)
+	d.compare(&h)
 	return nil
 }
 

@@ -159,7 +159,7 @@ var packages = []struct {
 	{"cmd/internal/cli", "api internal/amount internal/errkind internal/shellword", "what the programs have in common is the command line, not what they do"},
 	{"cmd/internal/rstable", "coding", linknameWhy},
 	{"cmd/internal/cli/clitest", "internal/testsize internal/dirglob", "a program is tested from outside"},
-	{"cmd/internal/manualtest", "cmd/internal/cli/clitest ordering testnet/local", "only tests: the manual is tried from outside, as its readers do"},
+	{"cmd/internal/manualtest", "cmd/internal/cli/clitest testnet/local", "only tests: the manual is tried from outside, as its readers do"},
 	{"cmd/peer", "internal/abci internal/apicall internal/failover internal/proven internal/access internal/apiconn internal/keytext internal/cutting internal/blocklog internal/founders cmd/internal/rstable internal/systemd internal/verification internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli coding dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench internal/latency testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",

@@ -66,6 +66,12 @@ type LeftOut struct {
 	Tip   block.Tip // this peer's last block
 }
 
+// OffTrustedBranch is LeftOut for a peer whose operator trusts a block above its tip.
+type OffTrustedBranch struct {
+	Trust block.Tip
+	Tip   block.Tip // this peer's last block
+}
+
 // Resumed reports that a closing block of the administrators, or a block of the next orderers, has ended the halt. The driver forgets all
 // blocks above the tip.
 type Resumed struct {
@@ -79,15 +85,16 @@ type Superseded struct {
 	Reason error
 }
 
-func (Final) effect()          {}
-func (Missing) effect()        {}
-func (Send) effect()           {}
-func (Repeat) effect()         {}
-func (Refuse) effect()         {}
-func (Store) effect()          {}
-func (StoreFailed) effect()    {}
-func (StoreSucceeded) effect() {}
-func (Halted) effect()         {}
-func (LeftOut) effect()        {}
-func (Resumed) effect()        {}
-func (Superseded) effect()     {}
+func (Final) effect()            {}
+func (Missing) effect()          {}
+func (Send) effect()             {}
+func (Repeat) effect()           {}
+func (Refuse) effect()           {}
+func (Store) effect()            {}
+func (StoreFailed) effect()      {}
+func (StoreSucceeded) effect()   {}
+func (Halted) effect()           {}
+func (LeftOut) effect()          {}
+func (OffTrustedBranch) effect() {}
+func (Resumed) effect()          {}
+func (Superseded) effect()       {}

@@ -50,14 +50,19 @@ func (c *Core) haltAt(height uint64, reason error) {
 	}
 }
 
-// leaveOut halts this peer because the administrators have replaced lost orderers, and their chain has another block at a height. Only the
-// operator can decide to follow that chain, since this peer's own blocks are final too.
+// leaveOut halts this peer because the chain that the administrators or the operator have chosen has another block at a height. Only the
+// operator can give up this peer's own blocks, since they are final too.
 func (c *Core) leaveOut(height uint64, right block.ID) {
 	if c.halt.isLeftOut {
 		return
 	}
 	tip := c.state().Tip
 	c.halt.isLeftOut, c.halt.isAhead = true, false
+	if trust := c.decisions.Trust; trust.Height > tip.Height { // the operator has decided already; nothing links the other block to that choice yet
+		c.halt.reason = fmt.Errorf("the chain goes on without this peer's last block, %s at height %d, and --trust %d:%s cannot replace it, since it names a later height: stop the peer, move ledger/ away, and start it with the same --trust", tip.ID, tip.Height, trust.Height, trust.ID)
+		c.emit(OffTrustedBranch{trust, tip})
+		return
+	}
 	c.halt.reason = fmt.Errorf("the administrators have replaced lost orderers, and the chain goes on without this peer's blocks from height %d to %d, the last of which is %s: if the administrators confirm that, follow their chain with peer start --trust %d:%s", height, tip.Height, tip.ID, height, right)
 	c.emit(LeftOut{block.Tip{Height: height, ID: right}, tip})
 }

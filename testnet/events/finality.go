@@ -65,7 +65,7 @@ func (g *grapevine) applyFinality(w *world) bool {
 			g.core.Receive(w.time(), x.From, x.Seal, nil)
 		case finality.Send:
 			g.send(w, effect.Send{To: []wire.PeerID{x.To}, Msg: &message.Evidence{Proof: x.Proof}})
-		case finality.Halted, finality.LeftOut, finality.Resumed, finality.Superseded, finality.Repeat, finality.Refuse,
+		case finality.Halted, finality.LeftOut, finality.OffTrustedBranch, finality.Resumed, finality.Superseded, finality.Repeat, finality.Refuse,
 			finality.Store, finality.StoreFailed, finality.StoreSucceeded:
 			panic(fmt.Sprintf("events: peer %d: %T %+v, although no orderer breaks the rules", g.peer.number, x, x))
 		}

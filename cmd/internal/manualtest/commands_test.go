@@ -57,10 +57,6 @@ func writeBlocks(t *testing.T) string {
 
 // TestSoakCommands runs the manual's commands with real peers. Each script starts in an empty directory, with the functions of prelude.bash.
 func TestSoakCommands(t *testing.T) {
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
 	blocks := writeBlocks(t)
 	path := strings.Join([]string{filepath.Dir(peer.Path(t)), filepath.Dir(lab.Path(t)), os.Getenv("PATH")}, string(filepath.ListSeparator))
 	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GRAPEVINE_") })
@@ -74,8 +70,7 @@ func TestSoakCommands(t *testing.T) {
 			defer cancel()
 			cmd := exec.CommandContext(ctx, "bash", "-c", `source "$1"; source "$2"`, "bash", absolute(t, "testdata/prelude.bash"), script)
 			cmd.Dir = t.TempDir()
-			cmd.Env = append(inherited, "PATH="+path, "ROOT="+absolute(t, root), "BLOCKS="+blocks, "TESTS="+self,
-				"PORTS="+strings.Trim(fmt.Sprint(ports), "[]"))
+			cmd.Env = append(inherited, "PATH="+path, "ROOT="+absolute(t, root), "BLOCKS="+blocks, "PORTS="+strings.Trim(fmt.Sprint(ports), "[]"))
 			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // so that the script stops its peers
 			cmd.WaitDelay = time.Minute
 			out, err := cmd.CombinedOutput()

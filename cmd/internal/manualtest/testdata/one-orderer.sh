@@ -1,4 +1,4 @@
-# An open network is created and backed up. Its orderer is then restored carelessly, and finally its key is stolen.
+# An open network is created and backed up. Its orderer is then restored carelessly, which forks the chain.
 run docs/operations.md#creating-a-network 1
 cp alice/genesis.json .
 ADDRESS=$(address alice)
@@ -40,19 +40,14 @@ run docs/emergencies.md#the-orderers-lock 1
 ready alice
 commit alice bob
 peer start --home dave
-ready dave
-commit alice bob
-eventually reports dave halted
-read -r HEIGHT ID < <(peer block get 2 -o json | jq -r '.header | "\(.height) \(.id)"')
-stop dave
-run docs/emergencies.md#after-a-recovery 1
-ready dave
-commit dave
+for name in alice bob dave; do eventually reports "$name" halted; done
 
-stop bob dave
-equivocate alice bob
-peer start --home bob
-for name in alice bob; do eventually reports "$name" halted; done
+# The administrator continues the branch of alice and bob, and dave gives up his block.
+stop dave
 APIS=${api[alice]},${api[bob]} OLD=$(id --home alice) NEW=$(id --home bob)
 run docs/emergencies.md#a-network-that-has-halted 1
 commit bob alice
+read -r HEIGHT ID < <(peer block get 2 -o json | jq -r '.header | "\(.height) \(.id)"')
+run docs/emergencies.md#after-a-recovery 1
+ready dave
+commit dave alice bob

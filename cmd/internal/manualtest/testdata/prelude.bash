@@ -1,5 +1,5 @@
-# The functions of the scripts in this directory. The test sets ROOT (the module), BLOCKS (the manual's blocks), TESTS (its own
-# program) and PORTS (16 free ports).
+# The functions of the scripts in this directory. The test sets ROOT (the module), BLOCKS (the manual's blocks) and
+# PORTS (16 free ports).
 set -euo pipefail
 
 # Each of these homes has its own loopback ports, so that they fit on one machine. Commands query alice.
@@ -74,9 +74,6 @@ commit() {
 	for name; do eventually has "$name"; done
 }
 has() { [[ $(peer tx get "$TX" --api "${api[$1]}") == *committed* ]]; }
-
-# equivocate ORDERER PEER gives a stopped peer the evidence that the orderer has signed two blocks at one height.
-equivocate() { "$TESTS" equivocate "$@"; }
 
 id() { peer key show "$@" -o json | jq -r .peer_id; }
 address() { echo "${listen[$1]}/p2p/$(id --home "$1")"; }

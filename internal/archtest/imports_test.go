@@ -197,6 +197,7 @@ var testImports = map[string]string{
 	"cmd/lab":                "block cmd/internal/cli/clitest dissemination/arrival",
 	"cmd/lab/bench":          "testnet/scenario",
 	"testnet/ledgers":        "ledger mempool",
+	"testnet/local":          "api/apipb",
 	"testnet/scenario":       "testnet/events testnet/outcome",
 	"testnet/report":         "p2p/wire",
 	"testnet/packets":        "testnet/events",

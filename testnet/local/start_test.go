@@ -1,35 +1,32 @@
 package local
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 
-	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"grapevine/api/apipb"
-	"grapevine/api/apipb/apipbconnect"
 )
 
 // fakeAPI is a peer whose chain grows by step blocks with each request for its status.
 type fakeAPI struct {
-	apipbconnect.UnimplementedNodeHandler
 	isReady bool
 	step    uint64
 	height  atomic.Uint64
 }
 
-func (f *fakeAPI) GetStatus(context.Context, *connect.Request[apipb.GetStatusRequest]) (*connect.Response[apipb.GetStatusResponse], error) {
-	return connect.NewResponse(&apipb.GetStatusResponse{Ready: f.isReady, Height: f.height.Add(f.step)}), nil
+func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	status, _ := proto.Marshal(&apipb.GetStatusResponse{Ready: f.isReady, Height: f.height.Add(f.step)})
+	w.Header().Set("Content-Type", "application/proto")
+	w.Write(status)
 }
 
 // serve returns the address of the API.
 func (f *fakeAPI) serve(t *testing.T) string {
-	mux := http.NewServeMux()
-	mux.Handle(apipbconnect.NewNodeHandler(f))
-	s := httptest.NewUnstartedServer(mux)
+	s := httptest.NewUnstartedServer(f)
 	s.Config.Protocols = new(http.Protocols)
 	s.Config.Protocols.SetHTTP1(true)
 	s.Config.Protocols.SetUnencryptedHTTP2(true)

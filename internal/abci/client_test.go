@@ -24,7 +24,7 @@ func TestOrderOfCalls(t *testing.T) {
 	c.Info(t.Context(), network) // as while the chain is idle
 	outcome := executeAndCommit(t, c, blockOf(1, "a", "b"))
 	executeAndCommit(t, c, blockOf(2))
-	if got, want := f.take(), "Info InitChain(test,1) Info Process Finalize(1) Info Commit Process Finalize(2) Commit"; got != want {
+	if got, want := f.take(), "Info InitChain(test,1) Info Process Info Finalize(1) Info Commit Process Finalize(2) Commit"; got != want {
 		t.Errorf("the calls are\n%s, want\n%s", got, want)
 	}
 	if len(outcome.Results) != 2 || string(outcome.Results[1].Data) != "b" || string(outcome.Hash) != "hash" {
@@ -110,7 +110,7 @@ func TestCallerGivesUp(t *testing.T) {
 		_, err = c.Execute(ctx, blockOf(1))
 		wantError(t, err, "no answer to FinalizeBlock")
 		c.Info(t.Context(), network)
-		if got := f.take(); got != "Process Finalize(1) Info" {
+		if got := f.take(); got != "Process Info Finalize(1) Info" {
 			t.Errorf("the calls are %q", got)
 		}
 	})

@@ -6,10 +6,13 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+
+	"grapevine/durable"
+	"grapevine/internal/diskwatch"
 )
 
 // notes is the path of a file with what the client has to know about its application after a restart: heights of 8 bytes, big-endian.
-// The file is not synced. A missing or older note costs no block.
 type notes string
 
 // note is the offset of a height in the file.
@@ -27,6 +30,16 @@ func (n notes) set(which note, height uint64) error {
 	}
 	_, err = f.WriteAt(binary.BigEndian.AppendUint64(nil, height), int64(which))
 	return errors.Join(err, f.Close())
+}
+
+// sync makes the notes durable.
+func (n notes) sync() error {
+	defer diskwatch.Begin(string(n))()
+	f, err := os.OpenFile(string(n), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(string(n))))
 }
 
 func (n notes) get(which note) (uint64, error) {

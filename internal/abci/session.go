@@ -59,6 +59,16 @@ func (s *session) close() {
 	s.running.Wait()
 }
 
+// isLocal reports whether the application is on this machine.
+func (s *session) isLocal() bool {
+	address := s.consensus.socket.RemoteAddr()
+	if tcp, ok := address.(*net.TCPAddr); ok {
+		return tcp.IP.IsLoopback()
+	}
+	_, isUnix := address.(*net.UnixAddr)
+	return isUnix
+}
+
 // connection pipelines the calls of several goroutines. It writes and reads concurrently, since an application stops reading
 // while its answers are not read.
 type connection struct {

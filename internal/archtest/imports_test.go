@@ -37,7 +37,7 @@ var packages = []struct {
 	{"internal/execution", "app block internal/results ledger", "an application is fed from the ledger: no pool, no network, so that it can hold up neither"},
 	{"internal/divergence", "", "a core: heights and hashes; no application, no network"},
 	{"internal/testapp", "app block", "only tests: an application that knows whether it has had each block once"},
-	{"internal/abci", "app block internal/results", "both ends of the socket know the interface and the limits of results, and nothing else of the node"},
+	{"internal/abci", "app block durable internal/diskwatch internal/results", "both ends of the socket know the interface and the limits of results, and nothing else of the node"},
 	{"internal/abci/soak", "", "only a test: it knows peers and applications as processes"},
 	{"app/appserver", "app internal/abci", "an application's own process links neither ledger nor network"},
 	{"examples/kvstore", "app app/appserver block", "an example imports what a user's module can"},

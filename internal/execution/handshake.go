@@ -75,14 +75,25 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 	case isStored && stored.Block == id:
 		return nil
 	case namesBlock, state.Height == r.cfg.Trust, r.followsLastRecord(state.Height):
-		r.cfg.Logger.Warn("the application's state is adopted, and the results that led to it are unknown", "height", state.Height, "hash", hexOf(state.Hash))
-		return r.store(ctx, results.AdoptedRecord(state.Height, id, state.Hash), nil)
+		return r.adopt(ctx, state, id)
 	}
 	cause := "this peer has not executed that block"
 	if stored != nil {
 		cause = fmt.Sprintf("this peer has got the hash %x for that block", stored.Hash)
 	}
 	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: reset the application; if the state is a copy from this network, start once with --app-trust %[1]d", state.Height, state.Hash, cause)
+}
+
+// adopt stores the record of a state whose execution the node has not seen. A copy may replace a state that had diverged, so the earlier
+// results are deleted.
+func (r *Runner) adopt(ctx context.Context, state app.State, id block.ID) error {
+	r.cfg.Logger.Warn("the application's state is adopted, and the results that led to it are unknown", "height", state.Height, "hash", hexOf(state.Hash))
+	if isCopy := state.Height == r.cfg.Trust || !r.followsLastRecord(state.Height); isCopy {
+		if err := r.store(ctx, results.AdoptedRecord(0, r.cfg.Network.ID, nil), nil); err != nil {
+			return err
+		}
+	}
+	return r.store(ctx, results.AdoptedRecord(state.Height, id, state.Hash), nil)
 }
 
 // followsLastRecord reports whether the node may have been killed after Execute at a height, and before it stored the results. An application
@@ -113,7 +124,7 @@ func (r *Runner) blockID(height uint64) (block.ID, error) {
 type lackError struct{ error }
 
 func (r *Runner) lacksBlocks(height uint64) error {
-	remedy := "no neighbour is sending older blocks: connect a peer that keeps them (bootstrap), import an archive (peer ledger import; move a pruned ledger away first), or give the application a copy of another peer's state"
+	remedy := "no neighbour is sending older blocks: if this peer has deleted them (keep), stop it and move its ledger away; connect a peer that keeps them (bootstrap), import an archive (peer ledger import), or give the application a copy of another peer's state"
 	if progress := r.cfg.Backfill(); progress != "" {
 		remedy = progress
 	}

@@ -87,3 +87,24 @@ func TestQueryWithoutApplication(t *testing.T) {
 	status, body := w.get("/v1/query")
 	w.want("a query", status, body, http.StatusBadRequest, "this node has no application")
 }
+
+// wordy is an application whose second result in a block needs more memory than the node has for requests.
+type wordy struct{ executed }
+
+func (wordy) Results(context.Context, uint64) (BlockResults, error) {
+	return BlockResults{Execution: ExecutionDone, Of: func(index int) *apipb.TxResult {
+		return &apipb.TxResult{Data: make([]byte, index*maxRequestMemory/resultByteCost)}
+	}}, nil
+}
+
+func TestVerdictsWhoseResultsDoNotFit(t *testing.T) {
+	w := newWorld(t, func(c *Config) { c.App = wordy{} })
+	first, second := w.tx("first"), w.tx("second")
+	w.grow(first, second)
+	c := Dial(w.server.Addr())
+	defer c.Close()
+	v, err := c.WithWait(maxWait).Submit(t.Context(), first, second)
+	if err != nil || v[0].Execution != ExecutionDone || v[1].Height != 1 || v[1].Execution != ExecutionPending {
+		t.Errorf("the verdicts are %v, %v", v, err)
+	}
+}

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/internal/refusal"
@@ -71,7 +73,9 @@ func (n *node) awaitVerdicts(ctx context.Context, txs []*block.Tx, indexes []int
 			if t.Kind == block.KindPayload {
 				v.Result, v.Execution, err = results.find(v.Height, v.Index)
 			}
-			if err != nil {
+			if connect.CodeOf(err) == connect.CodeUnavailable { // no memory for this result: the client still needs its verdicts
+				v.Execution = ExecutionPending
+			} else if err != nil {
 				return err
 			}
 		} else if reason := n.cfg.Pool.Dropped(t.ID()); errors.Is(reason, block.ErrNotWriter) {

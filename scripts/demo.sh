@@ -127,7 +127,7 @@ if (($(status orderers) > 1 && lines > 1)); then
 	echo "$killed"
 	killed=${killed//[^0-9]/}
 
-	say 'submitting the second half: its blocks come as soon as the other orderers have replaced the leader, in 1 to 3 s'
+	say 'submitting the second half: its blocks come as soon as the other orderers have replaced the leader'
 	tail -n "+$((half + 1))" -- "$file" | "$peer" testnet submit - --dir "$dir" --watch
 
 	say 'another orderer leads'

@@ -59,7 +59,6 @@ func TestLargestTagsFit(t *testing.T) {
 			}
 		}
 		b := listen(t, 2, p.at(2, bootstrap(a)))
-		p.net.Start()
 		synctest.Wait()
 		defer a.start().stop(t)
 		defer b.start().stop(t)
@@ -74,7 +73,6 @@ func TestTagsBesideAnOlderPeer(t *testing.T) {
 		a := listen(t, 1, p.at(1, func(c *Config) { c.Tags = map[string]string{"name": "alice"} }))
 		b, old := listen(t, 2, p.at(2, bootstrap(a))), listen(t, 3, p.at(3, bootstrap(a)))
 		old.versionHigh = VersionTags - 1
-		p.net.Start()
 		synctest.Wait()
 		for _, n := range []*node{a, b, old} {
 			defer n.start().stop(t)

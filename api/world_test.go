@@ -154,7 +154,7 @@ func (w *world) request(method, path, body string) *http.Request {
 
 func (w *world) do(r *http.Request) (status int, body string) {
 	w.t.Helper()
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Transport: &http.Transport{DialContext: w.dial, DisableKeepAlives: true}}
 	res, err := client.Do(r)
 	if err != nil {
 		w.t.Fatal(err)

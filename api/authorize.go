@@ -89,7 +89,7 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, pattern strin
 	if err != nil {
 		return nil, s.deny(w, r, err)
 	}
-	if isGuess := p.Secured && c.token != "" && client.Name == ""; isGuess { // at an open route
+	if isGuess := p.Secured && (c.token != "" || len(c.chain) > 0) && client.Name == ""; isGuess { // at an open route
 		s.throttle(w, r)
 	}
 	if p.Secured && scopeOf(pattern) == access.Operate {

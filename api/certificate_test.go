@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/access"
 	"grapevine/internal/homefile"
 )
 
@@ -62,4 +63,29 @@ func TestStreamEndsWithItsCertificate(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestInvalidCertificatesAreThrottledOnOpenRoutes(t *testing.T) {
+	dir := t.TempDir()
+	inBubble(t, func(c *Config) {
+		newCertificate(t, dir+"/api", "localhost")
+		newCertificate(t, dir+"/app")
+		newCertificate(t, dir+"/stranger")
+		c.Access = Access{CertFile: dir + "/api.crt", KeyFile: dir + "/api.key", ClientCAFile: dir + "/app.crt", ClientScopes: []string{"app=read"}}
+	}, func(w *world) {
+		for _, name := range []string{"stranger", "app"} {
+			cert, err := tls.LoadX509KeyPair(dir+"/"+name+".crt", dir+"/"+name+".key")
+			check(w.t, err)
+			transport := &http.Transport{DialContext: w.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{cert}}}
+			defer transport.CloseIdleConnections()
+			for i := range access.GuessBurst + 1 {
+				res, err := (&http.Client{Transport: transport}).Get("https://localhost/healthz")
+				check(w.t, err)
+				io.Copy(io.Discard, res.Body)
+				if res.Body.Close(); res.StatusCode != http.StatusOK || res.Close != (name == "stranger" && i == access.GuessBurst) {
+					w.t.Errorf("request %d of %s: %s, closed: %t", i, name, res.Status, res.Close)
+				}
+			}
+		}
+	})
 }

@@ -33,14 +33,26 @@ func (p *Policy) byCertificate(now time.Time, chain []*x509.Certificate) (Client
 	return client, nil
 }
 
+// maxIntermediates is how many certificates after a client's own count. Real chains have one or two.
+const maxIntermediates = 4
+
 // verify returns the shortest path from a client's certificate to one in the CA file. The handshake has checked only that the client has
 // the key, since a connection outlives changes of the CAs.
+//
+// An intermediate counts only once it is verified itself. x509 begins at the other end, and would check up to 100 signatures with keys that
+// a stranger has chosen.
 func (p *Policy) verify(now time.Time, chain []*x509.Certificate) ([]*x509.Certificate, error) {
-	intermediates := x509.NewCertPool()
-	for _, c := range chain[1:] {
-		intermediates.AddCert(c)
+	options := x509.VerifyOptions{Roots: p.cas, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	isValid := func(c *x509.Certificate) bool {
+		_, err := c.Verify(options)
+		return err == nil
 	}
-	paths, err := chain[0].Verify(x509.VerifyOptions{Roots: p.cas, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	pending := slices.Clone(chain[1:min(len(chain), 1+maxIntermediates)])
+	for i := slices.IndexFunc(pending, isValid); i >= 0; i = slices.IndexFunc(pending, isValid) {
+		options.Intermediates.AddCert(pending[i])
+		pending = slices.Delete(pending, i, i+1)
+	}
+	paths, err := chain[0].Verify(options)
 	if err != nil {
 		return nil, err
 	}

@@ -1,11 +1,14 @@
 package access
 
 import (
+	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"fmt"
 	"log/slog"
 	"os"
 	"testing"
@@ -76,5 +79,51 @@ func TestVerifiedCertificatesAreBounded(t *testing.T) {
 	}
 	if n := len(cache.clients); n == 0 || n > maxVerified {
 		t.Errorf("%d certificates are remembered", n)
+	}
+}
+
+// countingCurve counts the uses of a key.
+type countingCurve struct {
+	elliptic.Curve
+	uses *int
+}
+
+func (c countingCurve) Params() *elliptic.CurveParams {
+	*c.uses++
+	return c.Curve.Params()
+}
+
+// A stranger chooses the number and the sizes of its keys, and its chain is verified at each request.
+func TestStrangersKeysVerifyNothing(t *testing.T) {
+	keys := issuers{}
+	ca := keys.issue(t, "our CA", nil)
+	p := policyOf(t, []string{"*=read"}, ca)
+	key, err := ecdsa.GenerateKey(elliptic.P521(), rand.Reader)
+	must(t, err)
+	issuer := &x509.Certificate{Subject: pkix.Name{CommonName: "issuer"}, NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
+	var chain []*x509.Certificate
+	var uses int
+	for i := range 6 {
+		template := *issuer
+		if i == 0 {
+			template.Subject.CommonName = "stranger"
+		}
+		der, err := x509.CreateCertificate(rand.Reader, &template, issuer, key.Public(), key)
+		must(t, err)
+		c, err := x509.ParseCertificate(der)
+		must(t, err)
+		c.PublicKey.(*ecdsa.PublicKey).Curve = countingCurve{key.Curve, &uses}
+		chain = append(chain, c)
+	}
+	if _, err := p.Identify(time.Now(), "", chain); err == nil || uses > 0 {
+		t.Errorf("the stranger's keys were used %d times: %v", uses, err)
+	}
+
+	chain = []*x509.Certificate{ca}
+	for intermediates := range maxIntermediates + 2 {
+		chain = append([]*x509.Certificate{keys.issue(t, fmt.Sprint("level ", intermediates), chain[0])}, chain...)
+		if _, err := p.Identify(time.Now(), "", chain); (err == nil) != (intermediates <= maxIntermediates) {
+			t.Errorf("with %d intermediates: %v", intermediates, err)
+		}
 	}
 }

@@ -28,7 +28,7 @@ type credentials struct {
 func credentialFlags(cmd *cobra.Command) *credentials {
 	c := &credentials{cmd: cmd}
 	flags := cmd.Flags()
-	flags.Var(cli.Path(&c.tokenFile), "token-file", "file with the node's token, or with lines ADDRESS TOKEN (GRAPEVINE_TOKEN_FILE; "+tokenVariable+" has the token itself)")
+	flags.Var(cli.Path(&c.tokenFile), "token-file", "file with the node's token, or with lines ADDRESS TOKEN [FINGERPRINT] (GRAPEVINE_TOKEN_FILE; "+tokenVariable+" has the token itself)")
 	flags.Var(cli.Path(&c.given.CAFile), "tls-ca", "PEM file with the node's certificate or its issuer, instead of the system's CAs (GRAPEVINE_TLS_CA)")
 	flags.Var(cli.Text(&c.given.Fingerprint), "tls-fingerprint", "SHA-256 of the node's certificate, or several with commas (GRAPEVINE_TLS_FINGERPRINT)")
 	flags.Var(cli.Path(&c.given.CertFile), "tls-cert", "PEM file with a client certificate (GRAPEVINE_TLS_CERT)")
@@ -67,45 +67,56 @@ func (c *credentials) dial(addr string) (client *api.Client, err error) {
 	if creds.Token != "" && tokenFile != "" {
 		return nil, cli.Usagef("%s and %[1]s_FILE are both set: unset one", tokenVariable)
 	}
-	forAny := creds.Token != ""
+	entry := tokenEntry{token: creds.Token, forAny: creds.Token != ""}
 	if tokenFile != "" {
-		if creds.Token, forAny, err = readToken(tokenFile, addr); err != nil {
+		if entry, err = readToken(tokenFile, addr); err != nil {
 			return nil, err
 		}
 	}
-	if forAny && c.several {
+	if entry.forAny && c.several {
 		return nil, cli.Usagef("there is one token for several nodes, whose operators would all get it: give --token-file a file with a line ADDRESS TOKEN for each node")
 	}
+	if c.several && entry.token != "" && entry.fingerprint == "" && strings.Contains(creds.Fingerprint, ",") {
+		return nil, cli.Usagef("there are several fingerprints for several nodes, so that one node could pose as another and get its token: write lines ADDRESS TOKEN FINGERPRINT in %s", tokenFile)
+	}
+	creds.Token, creds.Fingerprint = entry.token, cmp.Or(entry.fingerprint, creds.Fingerprint)
 	if client, err = api.DialWith(addr, creds); err != nil && cli.ExitCode(err) != cli.ExitNotFound {
 		err = cli.Usage(err)
 	}
 	return client, err
 }
 
-// readToken returns the token for an address from a file, which has one token, or lines with an address and a token. If it does not list
-// the address, there is no token: the nodes of other operators must not get each other's. forAny is true for a token without an address.
-func readToken(path, addr string) (token string, forAny bool, err error) {
+// tokenEntry is what a token file has for an address.
+type tokenEntry struct {
+	token       string
+	fingerprint string // of this node alone; "": that of --tls-fingerprint
+	forAny      bool   // the token has no address
+}
+
+// readToken returns the entry for an address from a file, which has one token, or lines with an address, a token and an optional fingerprint.
+// If it does not list the address, there is no token: the nodes of other operators must not get each other's.
+func readToken(path, addr string) (entry tokenEntry, err error) {
 	raw, err := os.ReadFile(path)
 	if err == nil {
 		raw, err = textfile.Decode(raw)
 	}
 	if err != nil {
-		return "", false, fmt.Errorf("reading the token: %w", err)
+		return entry, fmt.Errorf("reading the token: %w", err)
 	}
 	if fields := strings.Fields(string(raw)); len(fields) == 1 {
-		return fields[0], true, nil
+		return tokenEntry{token: fields[0], forAny: true}, nil
 	}
 	bare := func(addr string) string {
 		return strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(addr, "https://"), "http://"), "/")
 	}
 	for line := range strings.SplitSeq(strings.TrimSpace(string(raw)), "\n") {
 		fields := strings.Fields(line)
-		if len(fields) != 2 {
-			return "", false, cli.Usagef("token file %s: want a token alone, or an address and a token in each line", path)
+		if len(fields) != 2 && len(fields) != 3 {
+			return tokenEntry{}, cli.Usagef("token file %s: want a token alone, or an address, a token and an optional fingerprint in each line", path)
 		}
-		if bare(fields[0]) == bare(addr) {
-			token = cmp.Or(token, fields[1])
+		if entry.token == "" && bare(fields[0]) == bare(addr) {
+			entry = tokenEntry{token: fields[1], fingerprint: strings.Join(fields[2:], "")}
 		}
 	}
-	return token, false, nil
+	return entry, nil
 }

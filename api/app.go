@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+	"unicode/utf8"
 
 	"connectrpc.com/connect"
 
@@ -57,6 +58,9 @@ func (n *node) Query(ctx context.Context, req *connect.Request[apipb.QueryReques
 	}
 	if size := len(req.Msg.Path) + len(req.Msg.Data); size > maxQuery {
 		return nil, invalid("path and data have %d bytes: want at most %d", size, maxQuery)
+	}
+	if !utf8.ValidString(req.Msg.Path) { // only a GET can have such a path, which would be malformed protobuf for an ABCI application
+		return nil, invalid("path is %.40q: want UTF-8, and put other bytes into data", req.Msg.Path)
 	}
 	waiting, done, err := n.startWait(ctx, *cmp.Or(req.Msg.Wait, new(defaultQueryWait.Nanoseconds())))
 	if err != nil {

@@ -64,6 +64,7 @@ func TestResultsAndQueries(t *testing.T) {
 		{"/v1/query?min_height=2", http.StatusServiceUnavailable, "has not reached"},
 		{"/v1/query?wait=2m", http.StatusBadRequest, "wait is 2m"},
 		{"/v1/query?height=2", http.StatusBadRequest, "min_height"},
+		{"/v1/query?path=%ff", http.StatusBadRequest, "want UTF-8"},
 		{"/v1/query?path=large", http.StatusBadRequest, "query less at once"},
 	} {
 		status, body := w.get(test.path)

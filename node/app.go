@@ -50,7 +50,7 @@ func (n *Node) openApp() error {
 			return ""
 		},
 	})
-	return nil
+	return n.restoreVerdict()
 }
 
 // maxRefusalBytes limits the logs and data of the refusals in one submission.

@@ -284,3 +284,47 @@ func TestLargeNewcomerWithApplication(t *testing.T) {
 		}
 	})
 }
+
+// A diverged peer restarts while no other peer can tell it again.
+func TestLargeDivergenceSurvivesARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, apps := newAppNetwork(t, 3, func(i int, c *node.Config) {
+			if i == 2 {
+				c.Dir, c.Memory = t.TempDir(), nil
+			}
+		})
+		defer w.stop()
+		apps[2].Diverge(1)
+		tx := w.tx("disputed")
+		w.commit(1, tx, time.Second)
+		w.awaitProblem(2, 10*time.Second, "the application has diverged")
+		for i := range 3 {
+			w.stopNode(i)
+		}
+		w.restart(2, func(*node.Config) {})
+		for range 2 {
+			if _, _, err := w.nodes[2].Query(t.Context(), app.Query{}, 0); !strings.Contains(fmt.Sprint(err), "has diverged: 2 of 3 members") {
+				t.Errorf("the query's error is %v", err)
+			}
+			if r, _, err := w.nodes[2].Result(t.Context(), tx); err == nil {
+				t.Errorf("it serves the result %+v", r)
+			}
+			time.Sleep(2 * time.Second)
+		}
+		apps[2].Diverge(0)
+		apps[2].Restart(0)
+		time.Sleep(3 * time.Second)
+		w.stopNode(2)
+		w.restart(2, func(*node.Config) {})
+		if _, _, err := w.nodes[2].Query(t.Context(), app.Query{}, 1); err != nil {
+			t.Errorf("after the repair: %v", err)
+		}
+		w.stopNode(2)
+		if err := os.WriteFile(filepath.Join(w.configs[2].Dir, "results", "diverged"), []byte("1 2"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := node.Verify(w.configs[2], nil); !strings.Contains(fmt.Sprint(err), "diverged is damaged") {
+			t.Errorf("Verify of a damaged verdict: %v", err)
+		}
+	})
+}

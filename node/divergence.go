@@ -2,9 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"time"
 
+	"grapevine/durable"
 	"grapevine/internal/divergence"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
@@ -19,7 +24,9 @@ const comparisonsPerClaim = 4
 
 // compareStates publishes the hash of the application's state, and compares those of the other members with its own.
 func (n *Node) compareStates(ctx context.Context) error {
-	core, cuts := divergence.New(n.cfg.Seed), n.results.Cuts()
+	core, cuts := divergence.New(n.cfg.Seed), uint64(0) // the runner may have replaced results already
+	stored, failed := n.verdict().Finding, false
+	core.Restore(stored)
 	own := func(height uint64) divergence.State {
 		record, _ := n.app.Record(height) // whoever asks for its results gets the error
 		if record == nil {
@@ -42,6 +49,15 @@ func (n *Node) compareStates(ctx context.Context) error {
 		verdict := core.Compare(network, own)
 		if ctx.Err() == nil { // a host that has stopped lists no members
 			n.applyVerdict(verdict)
+		}
+		if finding := n.verdict().Finding; finding != stored && n.cfg.Dir != "" {
+			err := writeFinding(n.path(resultsDir), finding)
+			if err == nil {
+				stored = finding
+			} else if !failed {
+				n.cfg.Logger.Error("cannot store whether the application has diverged", "err", err)
+			}
+			failed = err != nil
 		}
 		select {
 		case <-ctx.Done():
@@ -92,11 +108,11 @@ func (n *Node) applyVerdict(v divergence.Verdict) {
 	before := n.verdict()
 	n.lastVerdict.Store(&v)
 	switch {
-	case v.Diverged && (!before.Diverged || v.First != before.First || len(v.Differing) != len(before.Differing)):
+	case v.Diverged && v.Finding != before.Finding:
 		n.app.SetDiverged(fmt.Errorf("the application has diverged: %d of %d members have another state, at height %d and later: correct the application, and reset its state",
-			len(v.Differing), v.Members, v.First))
+			v.Finding.Differing, v.Finding.Members, v.First))
 		if !before.Diverged {
-			n.cfg.Logger.Error("the application has diverged from most other peers", "first_known_height", v.First, "differing", len(v.Differing), "agreeing", v.Agreeing, "members", v.Members)
+			n.cfg.Logger.Error("the application has diverged from most other peers", "first_known_height", v.First, "differing", v.Finding.Differing, "agreeing", v.Agreeing, "members", v.Finding.Members)
 		}
 	case !v.Diverged && before.Diverged:
 		n.app.SetDiverged(nil)
@@ -109,3 +125,49 @@ func (n *Node) applyVerdict(v divergence.Verdict) {
 
 // suspicionInterval is the minimum time between two warnings that a single member can cause.
 const suspicionInterval = time.Minute
+
+// The results directory has findingFile while the application counts as diverged.
+const (
+	findingFile   = "diverged"
+	findingFormat = "%d %d %d\n"
+)
+
+// restoreVerdict makes a node that had diverged serve nothing from its start on. The others' claims come later, or never.
+func (n *Node) restoreVerdict() error {
+	if n.cfg.Dir == "" {
+		return nil
+	}
+	f, err := readFinding(n.path(resultsDir))
+	if f != (divergence.Finding{}) {
+		n.applyVerdict(divergence.Verdict{Diverged: true, First: f.First, Finding: f})
+	}
+	return err
+}
+
+// readFinding returns the stored finding, or zero if there is none.
+func readFinding(dir string) (f divergence.Finding, _ error) {
+	path := filepath.Join(dir, findingFile)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return f, nil
+	}
+	if err != nil {
+		return f, err
+	}
+	if _, err := fmt.Sscanf(string(text), findingFormat, &f.First, &f.Differing, &f.Members); err != nil || f.First == 0 {
+		return divergence.Finding{}, fmt.Errorf("%s is damaged: it records that the application has diverged: reset the application, and delete the file", path)
+	}
+	return f, nil
+}
+
+// writeFinding stores a finding, or removes the stored one if f is zero.
+func writeFinding(dir string, f divergence.Finding) error {
+	path := filepath.Join(dir, findingFile)
+	if f != (divergence.Finding{}) {
+		return durable.Replace(path, fmt.Appendf(nil, findingFormat, f.First, f.Differing, f.Members), 0o644)
+	}
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return durable.SyncDir(dir)
+}

@@ -103,6 +103,9 @@ func verifyResults(path string, network block.ID) (string, error) {
 			blocks, last = blocks+1, r
 		}
 	})
+	if err == nil {
+		_, err = readFinding(path)
+	}
 	if last == nil {
 		return "of no block", err
 	}

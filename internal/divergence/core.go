@@ -6,11 +6,12 @@
 //
 // A claim is its member's word. So a replica counts as diverged only if more than half of all members contradict it. The whole includes
 // this replica, and the members that are silent, down or without an application: otherwise a minority could win while others are away. In
-// an open network identities are free, and more than half of the other orderers must contradict it too. The verdict is not final: it
-// follows the latest claims.
+// an open network identities are free, and more than half of the other orderers must contradict it too. The verdict stands until
+// agreeing claims rule such a majority out, or until the replica's hashes are replaced. Members that restart or replay do not lift it.
 package divergence
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"math/rand/v2"
@@ -58,6 +59,14 @@ type Verdict struct {
 	Agreeing  int
 	Differing []string // in the order of Network.Members
 	Members   int      // including this one
+	// Finding is the reason for Diverged, and zero without it. It may stem from earlier claims.
+	Finding Finding
+}
+
+// Finding says that Differing of Members had another state, at height First or below.
+type Finding struct {
+	First              uint64
+	Differing, Members int
 }
 
 // Core is the state of one replica. It has one entry for each member with a claim.
@@ -66,6 +75,7 @@ type Core struct {
 	published string
 	due       time.Time // of the next claim
 	compared  map[string]comparison
+	finding   Finding
 }
 
 // comparison is the last comparison with one member.
@@ -107,8 +117,11 @@ func (c *Core) Publish(now time.Time, members int, height uint64, s State) (clai
 	return claim, changed
 }
 
-// Forget discards all comparisons. It is called when stored hashes have been replaced.
-func (c *Core) Forget() { c.compared = nil }
+// Restore makes the finding of an earlier run stand.
+func (c *Core) Restore(f Finding) { c.finding = f }
+
+// Forget discards all comparisons and the finding. It is called when stored hashes have been replaced.
+func (c *Core) Forget() { c.compared, c.finding = nil, Finding{} }
 
 // Compare compares the claims with this replica's hashes. The function own returns the state at a height.
 func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
@@ -135,6 +148,9 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 		}
 	}
 	c.compared = compared
+	if !c.stands(n) {
+		c.finding = Finding{}
+	}
 	slices.Sort(firsts)
 	switch majority := v.Members/2 + 1; {
 	case len(firsts) >= majority:
@@ -142,7 +158,35 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 	case len(firsts) > v.Agreeing:
 		v.First = firsts[len(firsts)/2]
 	}
+	if v.Diverged && len(firsts) >= c.finding.Differing {
+		c.finding = Finding{min(v.First, cmp.Or(c.finding.First, v.First)), len(firsts), v.Members}
+	}
+	if c.finding != (Finding{}) {
+		v.Diverged, v.First, v.Finding = true, c.finding.First, c.finding
+	}
 	return v
+}
+
+// stands reports whether the members of the finding may still be a majority. Only a claim that agrees at its height or above refutes one.
+func (c *Core) stands(n Network) bool {
+	members := len(n.Members) + 1
+	if n.Open { // after a start, this replica does not know them all yet
+		members = max(members, c.finding.Members)
+	}
+	others, orderers, agreeingOrderers := members-1, 0, 0
+	for _, m := range n.Members {
+		last, ok := c.compared[m.Peer]
+		agrees := ok && last.differsFrom == 0 && last.height >= c.finding.First
+		if agrees {
+			others--
+		}
+		if m.Orderer {
+			if orderers++; agrees {
+				agreeingOrderers++
+			}
+		}
+	}
+	return 2*min(c.finding.Differing, others) > members && (!n.Open || 2*agreeingOrderers < orderers)
 }
 
 // compare returns the comparison with a member after a claim. The last one stands while this replica has no hash at the claim's height.

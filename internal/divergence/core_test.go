@@ -132,3 +132,16 @@ func TestThousandMembers(t *testing.T) {
 		t.Errorf("%d claims under load and %d while idle; the fault is found at %v", busy, idle, found)
 	}
 }
+
+// Another member restarts or replays, which says nothing in favour of a diverged replica. Later it really agrees.
+func TestVerdictStandsUntilItIsRefuted(t *testing.T) {
+	for _, open := range []bool{false, true} {
+		c, n := New(1), network("DDD", open)
+		for _, claim := range []string{n.Members[0].Claim, "", Claim(5, wrong(5)), Claim(30, honest(30))} {
+			n.Members[0].Claim = claim
+			if v := c.Compare(n, honest); v.Diverged != (claim != Claim(30, honest(30))) {
+				t.Errorf("open: %v; after the claim %q the verdict is %+v", open, claim, v)
+			}
+		}
+	}
+}

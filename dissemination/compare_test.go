@@ -2,6 +2,7 @@ package dissemination
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 
 	"grapevine/chain"
@@ -59,6 +60,26 @@ func TestLastHeaderIsShownAfterAWrongParent(t *testing.T) {
 		shown := find[*message.Evidence](d.receive("a", announce(d.blockOn(other.Tip(), txs[2:]), 0)), "")
 		if d.driver.Halted() == nil || len(shown) != 1 || !bytes.Equal(shown[0].Proof, chain.EncodeInquiry(&own.SignedHeader)) {
 			t.Errorf("the peer is halted by %v, and has sent %d messages; want its last header", d.driver.Halted(), len(shown))
+		}
+	})
+}
+
+// A neighbour on another branch would make evidence of the header, and pass it on. Release d6b3c6d halts at evidence against any
+// orderer, although the administrators have replaced it.
+func TestHeaderOfAFormerOrdererIsNotShown(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		txs := d.txs(2)
+		d.receive("a", announce(d.block(txs[:1]), 0))
+		closing, _ := d.replaceOrderer(d.ledger.Tip())
+		d.receive("a", announce(closing, 0))
+		next := d.block(txs[1:])
+		d.receive("a", announce(next, 0))
+		for tip := uint64(1); tip <= next.Height; tip++ {
+			d.driver.PeerUp(wire.PeerID(fmt.Sprint("at ", tip)), wire.Hello{Base: 1, Tip: tip, VersionHigh: p2p.VersionTxIDs})
+		}
+		shown := find[*message.Evidence](d.settle(), "")
+		if len(shown) != 1 || !bytes.Equal(shown[0].Proof, chain.EncodeInquiry(&next.SignedHeader)) {
+			t.Errorf("%d headers were sent, want only that of the next orderer", len(shown))
 		}
 	})
 }

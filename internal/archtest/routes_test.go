@@ -23,7 +23,7 @@ func routePath(url string) string {
 	return path
 }
 
-// TestReferenceHasEveryRoute holds the API's table against the URLs that the API serves.
+// TestReferenceHasEveryRoute holds the API's list of endpoints against the URLs that the API serves.
 func TestReferenceHasEveryRoute(t *testing.T) {
 	served, shown := map[string]bool{}, map[string]bool{}
 	files, err := dirglob.Match("api", "*.go")
@@ -48,7 +48,7 @@ func TestReferenceHasEveryRoute(t *testing.T) {
 	_, section, _ := strings.Cut(string(page), "\n## The API\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for line := range strings.Lines(section) {
-		if strings.HasPrefix(line, "| ") {
+		if strings.HasPrefix(line, "- ") {
 			for _, code := range codeOf(line) {
 				if m := routeOnPage.FindStringSubmatch(code); m != nil {
 					shown[routePath(m[1])] = true
@@ -57,6 +57,6 @@ func TestReferenceHasEveryRoute(t *testing.T) {
 		}
 	}
 	if len(served) == 0 || !maps.Equal(served, shown) {
-		t.Errorf("docs/reference.md, The API: the table has %q, and the API serves %q", slices.Sorted(maps.Keys(shown)), slices.Sorted(maps.Keys(served)))
+		t.Errorf("docs/reference.md, The API: the list has %q, and the API serves %q", slices.Sorted(maps.Keys(shown)), slices.Sorted(maps.Keys(served)))
 	}
 }

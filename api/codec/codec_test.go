@@ -27,13 +27,13 @@ func TestJSONWritesNumbersAndNames(t *testing.T) {
 			`{"via":"push","from":"","hop":0,"latency":-5,"missing":0,"duplicates":0,"accepted":"","shards_in":0,"shards_from":0,"shards_vain":0}`},
 		{"digits in a string stay a string", &apipb.GetTxRequest{Id: "12345"}, `{"id":"12345"}`},
 		{"escapes", &apipb.TxVerdict{Reason: "\"a\\\" b\n,}]"},
-			`{"id":"","status":"","reason":"\"a\\\" b\n,}]","code":"","retry":false,"known_from":0,"height":0,"index":0}`},
+			`{"id":"","status":"","reason":"\"a\\\" b\n,}]","code":"","retry":false,"known_from":0,"height":0,"index":0,"execution":""}`},
 		{"lists of messages", &apipb.GetMembersResponse{Members: []*apipb.Member{{Height: 3, Addrs: []string{"a", "b"}}, {}}},
-			`{"members":[{"peer_id":"","state":"","neighbour":false,"addrs":["a","b"],"height":3,"base":0,"software":"","silent":0,"self":false,"clock_ahead":0,"round_trip":0,"protocol":0},` +
-				`{"peer_id":"","state":"","neighbour":false,"addrs":[],"height":0,"base":0,"software":"","silent":0,"self":false,"clock_ahead":0,"round_trip":0,"protocol":0}],"note":""}`},
+			`{"members":[{"peer_id":"","state":"","neighbour":false,"addrs":["a","b"],"height":3,"base":0,"software":"","silent":0,"self":false,"clock_ahead":0,"round_trip":0,"protocol":0,"name":"","tags":{}},` +
+				`{"peer_id":"","state":"","neighbour":false,"addrs":[],"height":0,"base":0,"software":"","silent":0,"self":false,"clock_ahead":0,"round_trip":0,"protocol":0,"name":"","tags":{}}],"note":""}`},
 		{"empty", &apipb.GetStatusRequest{}, `{}`},
 		{"a message inside", &apipb.WatchBlocksResponse{Block: &apipb.Block{Body: &apipb.Body{Raw: []byte{0}}}},
-			`{"block":{"body":{"tx_ids":[],"transactions":[],"raw":"AA=="}}}`},
+			`{"block":{"body":{"tx_ids":[],"transactions":[],"raw":"AA==","results":[]}}}`},
 		{"a well-known type has its own form", wrapperspb.UInt64(5), `"5"`},
 		{"any value", structpb.NewListValue(&structpb.ListValue{Values: []*structpb.Value{
 			structpb.NewStringValue("1"), structpb.NewNumberValue(2), structpb.NewNullValue(), structpb.NewBoolValue(true),

@@ -25,12 +25,13 @@ type page struct {
 	said     []string        // on the console; guarded by mu
 	troubles []string        // errors and warnings on the console; guarded by mu
 	asked    map[string]bool // addresses that were asked; guarded by mu
+	loaded   chan struct{}   // gets a value when a document has been loaded
 }
 
 // openPage starts a browser with an empty page in it.
 func openPage(t *testing.T) *page {
 	t.Helper()
-	p := &page{asked: map[string]bool{}}
+	p := &page{asked: map[string]bool{}, loaded: make(chan struct{}, 1)}
 	p.browser = open(t, os.Getenv("GRAPEVINE_BROWSER"), p.hear)
 	var made struct{ TargetID, SessionID string }
 	p.call(t, "Target.createTarget", map[string]any{"url": "about:blank"}, &made)
@@ -73,6 +74,11 @@ func (p *page) hear(method string, params json.RawMessage) {
 			p.troubles = append(p.troubles, line)
 		} else {
 			p.said = append(p.said, line)
+		}
+	case "Page.loadEventFired":
+		select {
+		case p.loaded <- struct{}{}:
+		default:
 		}
 	case "Network.requestWillBeSent":
 		p.asked[event.Request.URL] = true
@@ -129,6 +135,21 @@ func (p *page) await(t *testing.T, expression string) {
 // fileURL returns the address of a file, spelt as Chromium reports it.
 func fileURL(path string) string {
 	return strings.NewReplacer("%5B", "[", "%5D", "]").Replace((&url.URL{Scheme: "file", Path: path}).String())
+}
+
+// reloadBy runs an expression that reloads the page, and waits for the new document.
+func (p *page) reloadBy(t *testing.T, expression string) {
+	t.Helper()
+	select {
+	case <-p.loaded:
+	default:
+	}
+	p.run(t, "void setTimeout(() => "+expression+")", nil)
+	select {
+	case <-p.loaded:
+	case <-time.After(patience):
+		t.Fatalf("the page is not reloaded after %s", expression)
+	}
 }
 
 // visit opens an address.

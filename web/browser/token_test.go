@@ -64,9 +64,7 @@ func TestTokens(t *testing.T) {
 	p.await(t, `sessionStorage.length === 0`)
 	enter("token", "token-text", token("read"))
 	p.await(t, ready)
-	p.run(t, `document.getElementById("forget").click()`, nil)
-	p.visit(t, "about:blank")
-	p.visit(t, url)
+	p.reloadBy(t, `document.getElementById("forget").click()`)
 	asks("the scope read")
 
 	for origin, want := range map[string]string{allowed.URL: "200 401 200 200/null 200/16", other.URL: "blocked blocked blocked blocked blocked"} {

@@ -1,5 +1,7 @@
 // Package api is a node's HTTP API, and a client for it.
 //
+// This package is for programs that call all methods of a node, or serve its API; most clients need only package client.
+//
 // One port serves the service of apipb/api.proto to Connect and gRPC clients, over
 // HTTP/1.1 and HTTP/2, with or without TLS, and the same methods as plain pages:
 //

@@ -1,5 +1,7 @@
 // Package app is the interface between a node and a deterministic application, which is also called a replicated state machine.
 //
+// This package is for authors of applications.
+//
 // The network orders transactions first. Each peer then executes the committed blocks in its own replica of the application:
 //
 //	Info ─▶ Execute(h+1) ─▶ Commit ─▶ Execute(h+2) ─▶ Commit ─▶ …

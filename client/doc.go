@@ -1,6 +1,8 @@
 // Package client is a client of a Grapevine network for applications. It signs and submits transactions, waits for their results, queries
 // the application, and follows the chain. It links neither Badger nor libp2p. Package client/proofs adds proofs.
 //
+// This package is for programs that use a network through its API.
+//
 // Give it the addresses of several peers. It checks that they belong to one network, uses one at a time, and moves on when that peer
 // fails or lags behind. It trusts the peers' answers, except for proofs.
 //

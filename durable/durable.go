@@ -1,6 +1,8 @@
 // Package durable writes files atomically: after a crash or a power failure, a file has either its complete
 // old content or its complete new content.
 //
+// This package is for contributors, and for programs that assemble a node from its parts; most embedders need only package node.
+//
 // The content is written to a temporary file, which is synced and then renamed. Finally the directory is
 // synced, since this makes the new name durable:
 //

@@ -1,5 +1,7 @@
 // Package home creates, loads, backs up and restores the home directory of a peer, as the program peer does.
 //
+// This package is for programs that embed a node or work with its data.
+//
 // A backup is a directory:
 //
 //	blocks-*.gva   the chain, as files of package archive

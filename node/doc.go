@@ -1,5 +1,7 @@
 // Package node is the composition root: it creates a node's parts, connects them, and runs them.
 //
+// This package is for programs that embed a node or work with its data.
+//
 //	n, err := node.New(node.Config{Genesis: g, Key: key, Dir: home, Listen: …})
 //	…
 //	err = n.Run(ctx) // blocks; cancel ctx to stop

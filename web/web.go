@@ -2,6 +2,8 @@
 // and the status of transactions. It consists of plain HTML, CSS and JavaScript modules, which are embedded without a build
 // step. The page sends requests only to the API of the node that serves it.
 //
+// This package is for programs that serve or replay the web page.
+//
 // The files:
 //
 //	index.html style.css   the structure and the style of the page

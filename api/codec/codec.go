@@ -1,6 +1,8 @@
 // Package codec encodes and decodes the messages of the API's service, in JSON and in binary
 // protobuf. Before it decodes a request, it checks the number of elements, and so limits the memory of
 // the decoded request.
+//
+// This package is for clients that need the JSON form of the API.
 package codec
 
 import (

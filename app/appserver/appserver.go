@@ -1,6 +1,8 @@
 // Package appserver runs an application as a process of its own, beside an unchanged peer program. The peer's setting app has its
 // address. The program links neither the ledger nor the network, and either process can restart without the other.
 // docs/tutorial.md builds one.
+//
+// This package is for authors of applications.
 package appserver
 
 import (

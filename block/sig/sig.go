@@ -4,6 +4,8 @@
 // are invalid. Under ZIP 215 anybody can make signatures for such a key, and even several for the same
 // content, so that one transaction could have several IDs.
 //
+// This package is for programs that embed a node or work with its data.
+//
 // A signature covers domain ‖ genesis ID ‖ content (block.SigningBytes). So it is valid only for one
 // purpose and in one network.
 package sig

@@ -1,5 +1,7 @@
 // Package proofs fetches and verifies proofs that a transaction is in the chain. docs/proofs.md says what a proof shows.
 //
+// This package is for programs that use a network through its API.
+//
 // It is apart from package client because it needs package genesis, whose API has libp2p's type of peer IDs. It links that type, and
 // nothing of libp2p's network stack.
 package proofs

@@ -1,6 +1,8 @@
 // Command lab runs scenarios, in virtual time or with real processes, and compares protocols on the same
 // network.
 //
+// This program is for people who study or measure gossip protocols.
+//
 //	scenario.go     applies flags to a scenario, and finds the world that runs it
 //	run.go          lab run: runs a scenario, and prints, draws and checks the results
 //	processes.go    runs networks of peer processes, with a directory and a peer program

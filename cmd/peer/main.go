@@ -1,6 +1,8 @@
 // Command peer runs a node of a Grapevine network. It also has commands that use a running node, and
 // commands that run a testnet on one machine. Simulated networks are in cmd/lab.
 //
+// This program is for operators and their scripts.
+//
 // Only the programs read flags and environment variables; other packages get configuration
 // structs. Data goes to standard output, as a table or with -o json as JSON; progress
 // and errors go to standard error. See peer help exit-codes and peer help settings.

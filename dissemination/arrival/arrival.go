@@ -1,4 +1,6 @@
 // Package arrival describes how blocks arrive at peers, in terms that cores, logs, the API and reports share.
+//
+// This package is for contributors, and for programs that assemble a node from its parts; most embedders need only package node.
 package arrival
 
 import (

@@ -1,5 +1,7 @@
 // Package deadline has functions for the deadlines of the protocol cores, and for time-outs that adapt to the response
 // times of peers. A deadline that is the zero time means never.
+//
+// This package is for contributors, and for programs that assemble a node from its parts; most embedders need only package node.
 package deadline
 
 import "time"

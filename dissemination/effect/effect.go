@@ -1,6 +1,8 @@
 // Package effect defines the actions that the protocol cores request from their driver, as values. The driver of a node
 // carries out these effects with bytes, signatures and a disk. The simulator carries them out with sizes and simulated
 // links.
+//
+// This package is for contributors, and for programs that assemble a node from its parts; most embedders need only package node.
 package effect
 
 import (

@@ -1,6 +1,8 @@
 // Package abci speaks ABCI 2.0, the protocol between CometBFT and its applications, over a stream socket. Client is an app.Application
 // whose state machine is another process, and Serve is the other end for an app.Application. docs/abci.md is the manual.
 //
+// This package is for contributors.
+//
 // A message is protobuf after its length as a varint. The application answers the requests of a connection in their order, and may hold
 // the answers back until a Flush.
 //

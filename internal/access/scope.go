@@ -1,4 +1,6 @@
 // Package access decides who a client of the API is, and which scope it has. It knows tokens and certificates, and no route.
+//
+// This package is for contributors.
 package access
 
 import (

@@ -1,5 +1,7 @@
 // Package amount parses and formats sizes and rates with units, such as 64KiB and 50mbit, for flags,
 // settings and scenarios.
+//
+// This package is for contributors.
 package amount
 
 import (

@@ -1,5 +1,7 @@
 // Package apicall calls the methods of one node's API, and explains their errors. Unlike package api, which wraps it, it links nothing
 // of the server.
+//
+// This package is for contributors.
 package apicall
 
 import (

@@ -1,6 +1,8 @@
 // Package apiconn connects a client to a node's API. It parses the address, and returns an HTTP client that verifies the server and
 // authenticates its requests. It knows no method of the API.
 //
+// This package is for contributors.
+//
 // An address is host:port, or a URL that begins with http:// or https://. Without a scheme it means https if the Config has a CA, a
 // fingerprint or a client certificate, or has a token and the host is not loopback. Otherwise it means http.
 //

@@ -1,5 +1,7 @@
 // Package blocklog keeps logs readable when blocks are frequent. Up to ten blocks a second have lines of their own. Above that, one line
 // summarizes each second.
+//
+// This package is for contributors.
 package blocklog
 
 import (

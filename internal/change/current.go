@@ -1,6 +1,8 @@
 // Package change has what administrators need to change the rules of a network: the file that they pass on and sign, the checks that
 // keep a change from locking anybody out, and its submission. These checks are advice for the signers. Package chain defines which
 // changes are valid.
+//
+// This package is for contributors.
 package change
 
 import (

@@ -1,4 +1,6 @@
 // Package cometbft builds CometBFT's programs for benchmarks and soak tests. This module does not depend on CometBFT.
+//
+// This package is for contributors.
 package cometbft
 
 import (

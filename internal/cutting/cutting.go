@@ -1,5 +1,7 @@
 // Package cutting decides when an orderer cuts a block, unless its operator has set a time-out.
 //
+// This package is for contributors.
+//
 // A block takes all pending transactions. On an idle network it is cut at once. Under load it takes what has arrived since the last one,
 // as in a database's group commit, so that blocks grow with the load. The driver asks only when the last block is durable in the orderer's
 // own ledger, so that its disk, and the round trips between several orderers, pace the chain by themselves. Three more rules delay a block:

@@ -1,4 +1,6 @@
 // Package dirglob matches names in a directory whose own path is no pattern.
+//
+// This package is for contributors.
 package dirglob
 
 import (

@@ -1,6 +1,8 @@
 // Package diskwatch detects a disk that does not answer. A write to such a disk neither fails nor returns, and cannot be interrupted.
 // So whoever writes and syncs announces it with Begin, and a Watch of the node's data directory notices if a write does not end.
 //
+// This package is for contributors.
+//
 // Writers and watches find each other by paths, as they find the disk. So no store needs a watch in its configuration.
 package diskwatch
 

@@ -1,5 +1,7 @@
 // Package divergence finds out whether this replica of an application has another state than most others.
 //
+// This package is for contributors.
+//
 // Each replica publishes one claim, "HEIGHT:BLOCK:DIGEST", about its latest state. It has stored its own hash for every height, so it compares
 // each claim at the height that the claim names, as soon as it has executed that block. Replicas therefore need no common checkpoints: in
 // an idle network the last claims remain, and in a busy one each member publishes at an interval that grows with the number of members.

@@ -1,4 +1,6 @@
 // Package errkind marks errors with their kind, without changing their text. The command line maps each kind to an exit code.
+//
+// This package is for contributors.
 package errkind
 
 import (

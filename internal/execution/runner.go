@@ -1,5 +1,7 @@
 // Package execution feeds the committed blocks of a ledger to an application, and serves its checks and queries.
 //
+// This package is for contributors.
+//
 // For each block the runner calls Execute, syncs the results, and calls Commit. The application's own height says which block is next, so a
 // crash of either side at any point neither skips nor repeats one, and the store has the results of every block that was committed.
 //

@@ -1,5 +1,7 @@
 // Package failover is a client of a network rather than of one node. Package client and the commands wrap it.
 //
+// This package is for contributors.
+//
 // It uses one peer at a time, and moves to the next one when that peer fails, refuses for a reason of its own, or lags behind. Its
 // invariants:
 //

@@ -1,6 +1,8 @@
 // Package finality decides which blocks are final at a peer, and when the peer halts. It keeps seals until their blocks arrive, judges
 // contradictions and evidence, and ends a halt when the administrators have chosen a branch.
 //
+// This package is for contributors.
+//
 // The core is sans-IO: one goroutine owns it, calls Tick when Deadline is due, and carries out the effects after each call. The driver
 // verifies signatures and reads the ledger. Package dissemination and the event world both drive it.
 //

@@ -1,5 +1,7 @@
 // Package founders keeps orderers whose homes a deployment has made from beginning a second chain under the same genesis.
 //
+// This package is for contributors.
+//
 // A new home claims that its key has signed nothing. If a deployment makes the home again after its volume is lost, that claim is false,
 // and a quorum of such orderers would sign another first block. So the deployment lists the founders in a file of the home. An orderer
 // with this file and without any state begins a chain only after every founder has reported that it has no block: one surviving volume,

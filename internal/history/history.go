@@ -1,6 +1,8 @@
 // Package history records what the clients of a network submit and read, and lets Porcupine check that this is a linearizable history
 // of one append-only log.
 //
+// This package is for contributors.
+//
 // The state of the model is a sequence of transactions. It has three operations:
 //
 //   - append(tx) → position. It is invoked with the first submission of the transaction, and returns when a client first learns that

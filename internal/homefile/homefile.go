@@ -1,4 +1,6 @@
 // Package homefile declares the names of the files in a peer's home, and which of them a backup has.
+//
+// This package is for contributors.
 package homefile
 
 import (

@@ -1,5 +1,7 @@
 // Package intercept lets a test see and alter what a whole node exchanges with its neighbours. As with net/http/httptrace, the hooks
 // travel in the context that the node runs with, so they are no part of any exported configuration.
+//
+// This package is for contributors.
 package intercept
 
 import (

@@ -1,6 +1,8 @@
 // Package leaderfaults runs seven real peers with four orderers under load, and makes one leader after another faulty. Afterwards it checks
 // the ledgers, the time that transactions took, and the clients' history.
 //
+// This package is for contributors.
+//
 //	run.go      the network, and the sequence of faults
 //	faults.go   the kinds of fault
 //	censor.go   an embedded node that leaves one sender out

@@ -1,4 +1,6 @@
 // Package ledgerhook lets tests of whole nodes keep the ledger in memory while the rest of the home is in a directory, and read it.
+//
+// This package is for contributors.
 package ledgerhook
 
 import "grapevine/ledger"

@@ -1,6 +1,8 @@
 // Package libp2phost creates libp2p hosts with QUIC, and optionally TCP. It does not use libp2p.New, which would
 // link all transports of go-libp2p, including WebRTC and WebTransport. These would add a quarter of a program's
 // packages and a sixth of its size.
+//
+// This package is for contributors.
 package libp2phost
 
 import (

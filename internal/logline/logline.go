@@ -1,5 +1,7 @@
 // Package logline has the messages of the log lines that other code of the project parses: the testnet for
 // its reports, and cmd/lab when it runs real processes.
+//
+// This package is for contributors.
 package logline
 
 // The messages of these log lines.

@@ -1,4 +1,6 @@
 // Package logwatch follows the logs of a testnet's peers, and prints them merged by time.
+//
+// This package is for contributors.
 package logwatch
 
 import (

@@ -1,4 +1,6 @@
 // Package median summarizes repeated measurements.
+//
+// This package is for contributors.
 package median
 
 import (

@@ -1,4 +1,6 @@
 // Package newhome creates the files of a new home, also in a directory that has some of them already.
+//
+// This package is for contributors.
 package newhome
 
 import (

@@ -1,5 +1,7 @@
 // Package outdir writes the files of a backup, an export or a restored home: one process at a time, each file completely or not at all,
 // and for the user of the peer also if root writes them.
+//
+// This package is for contributors.
 package outdir
 
 import (

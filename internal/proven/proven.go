@@ -1,4 +1,6 @@
 // Package proven fetches proofs of transactions from peers, and trusts none of them.
+//
+// This package is for contributors.
 package proven
 
 import (

@@ -1,6 +1,8 @@
 // Package recovery is the coordinator by which administrators replace orderers when too few are left to order a block. It decides which
 // chain survives.
 //
+// This package is for contributors.
+//
 // The administrators sign a request that freezes the remaining orderers. The coordinator takes the highest sealed block of the members,
 // continues it with the unsealed blocks that may have a seal elsewhere (see Choose), and adds a closing block that names the next
 // orderers. The administrators seal these blocks, and the members append them. A file holds the state in between, so that several

@@ -1,4 +1,6 @@
 // Package refusal defines the stable codes with which the API refuses a transaction. docs/clients.md explains them to clients.
+//
+// This package is for contributors.
 package refusal
 
 import (

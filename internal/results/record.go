@@ -1,5 +1,7 @@
 // Package results stores what an application has returned for each block: the hash of its state, and the results of the transactions.
 //
+// This package is for contributors.
+//
 // The store is for the node. It is a directory of segments, which docs/spec/storage.md describes. Each record is synced before
 // the next one is written, so only the last one can be torn.
 package results

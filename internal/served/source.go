@@ -1,4 +1,6 @@
 // Package served reads and verifies the chain that a running node serves.
+//
+// This package is for contributors.
 package served
 
 import (

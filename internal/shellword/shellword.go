@@ -1,4 +1,6 @@
 // Package shellword quotes words for commands that messages suggest.
+//
+// This package is for contributors.
 package shellword
 
 import "strings"

@@ -1,4 +1,6 @@
 // Package spelling suggests corrections of misspelt keys, flags and names for error messages.
+//
+// This package is for contributors.
 package spelling
 
 import (

@@ -1,5 +1,7 @@
 // Package submit has the files of the commands that submit transactions: it reads payloads and transaction IDs, and keeps the lines
 // that can be submitted again.
+//
+// This package is for contributors.
 package submit
 
 import (

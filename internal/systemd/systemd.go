@@ -1,4 +1,6 @@
 // Package systemd reports a node's status to systemd, for units with Type=notify: see sd_notify(3).
+//
+// This package is for contributors.
 package systemd
 
 import (

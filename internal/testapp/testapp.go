@@ -1,5 +1,7 @@
 // Package testapp is an application for tests. Its hash covers every block and transaction that it has had, in order, and it records each
 // call that breaks the contract of app.Application.
+//
+// This package is for contributors.
 package testapp
 
 import (

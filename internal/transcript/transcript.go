@@ -1,6 +1,8 @@
 // Package transcript runs transcript tests. A transcript is a text file with commands to the cores of a protocol, and with the
 // output of each command. It makes the behaviour of a protocol readable, and shows each change of the behaviour as a difference
 // of the text.
+//
+// This package is for contributors.
 package transcript
 
 import (

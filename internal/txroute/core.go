@@ -1,6 +1,8 @@
 // Package txroute is the core that decides how new transactions leave a peer: to all neighbours directly, towards the
 // orderers, or by GossipSub.
 //
+// This package is for contributors.
+//
 // In a network that is no full mesh, gossip costs each peer about three copies of a transaction. So a transaction is routed to
 // the orderers, and its block brings it to all other peers. docs/spec/transactions.md specifies the protocol. The routes are in
 // table.go, forwarding in relay.go, and the fallback to gossip in timeout.go.

@@ -1,4 +1,6 @@
 // Package verification checks a home, a backup or archives, and reports the result for each part.
+//
+// This package is for contributors.
 package verification
 
 import (

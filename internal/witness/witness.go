@@ -1,5 +1,7 @@
 // Package witness keeps the proof that a home's key has never voted, so that an orderer of BFT needs no marker for its first vote.
 //
+// This package is for contributors.
+//
 // Only the program that generates a key for a home knows this, and writes the witness. The node deletes it after it has written orderer.wal
 // for the first time, and before it votes. So a home that has lost that file does not look new. Backups omit the witness.
 package witness

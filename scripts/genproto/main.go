@@ -1,6 +1,8 @@
 // Command genproto generates the Go code of the repository's .proto files. It
 // compiles them itself, and runs the plugins at the versions in go.mod, so that
 // protoc is not needed. Use scripts/generate.sh to run it.
+//
+// This program is for contributors.
 package main
 
 import (

@@ -3,6 +3,8 @@
 // processes. Meanwhile the package submits transactions and measures how long they take to reach
 // every ledger.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	cases.go    the cases, and malicious peers that are p2p hosts without a node
 //	rawpeer.go  malicious peers that speak libp2p directly, for messages that no p2p host sends
 //	process.go  the process in which a crowd of malicious peers runs

@@ -3,6 +3,8 @@
 // run on the same links. Peer speaks GossipSub (go-libp2p-pubsub). FabricPeer speaks Hyperledger
 // Fabric's gossip, whose protocol core is package fabric.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 // GossipSub has two variants:
 //
 //   - As shipped: a block is one message. The mesh has GossipSub's default degree of 6, between 5

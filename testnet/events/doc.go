@@ -3,6 +3,8 @@
 // for bit. Times are whole nanoseconds and rates are whole bits a second. Every random choice
 // comes from the seed, and the code never iterates over a map.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 // The network (links.go, flow.go): each peer has an access link with an upload and a download
 // side. The peer's connections share each side by fair queueing. Between two peers there is a
 // latency, and packets may be lost. A connection has QUIC's pacing, congestion window and

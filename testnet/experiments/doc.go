@@ -1,6 +1,8 @@
 // Package experiments has two simulations that compare variants of a protocol. The commands lab
 // reconcile and lab forward run them. Both advance in whole rounds, without a simulated network.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 // # Reconciliation when messages are too small
 //
 // The experiment is from "Efficient Reconciliation and Flow Control for Anti-Entropy Protocols"

@@ -1,6 +1,8 @@
 // Package ledgers checks the ledgers of a network's peers: all ledgers must have the same
 // blocks, and each acknowledged transaction exactly once.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 // Callers first wait with Quiet until the network has settled, so that all peers are read in the
 // same state:
 //

@@ -2,6 +2,8 @@
 // interface. The processes outlive the command that started them. A file describes them, so
 // that a later command can control them.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	DIR/testnet.json     the peers: addresses, process IDs, start times
 //	DIR/testnet.lock     locked by the process that changes the network
 //	DIR/client.key       the key that signs submitted transactions

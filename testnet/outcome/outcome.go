@@ -1,6 +1,8 @@
 // Package outcome has the result of a scenario's run, for all worlds: when and how each block
 // reached each peer, and the traffic.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	a world ──▶ Recorder ──▶ Outcome ─┬─▶ Row: figures, and tables of them
 //	scenario.Plan ────────────────────┴─▶ Judge: checks of every run's invariants and of the
 //	                                      scenario's bounds

@@ -1,6 +1,8 @@
 // Package packets is the packet world: it runs complete nodes, with the real libp2p and QUIC,
 // on simulated links in virtual time.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	scenario.Plan ──▶ Run ══ child process ════════▶ Child ─ testing.Main ─ synctest.Test ─ play
 //	outcome, error ◀──────── gob on its stdout ◀────────────────────────────────────────────┘
 //

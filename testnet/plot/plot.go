@@ -1,5 +1,7 @@
 // Package plot draws the runs of one scenario:
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	┌──────────────────────────────┐  latency curves: the share of the expected deliveries
 //	│          ╭────── a           │  that have happened, by the time since the block was
 //	│   ╭──────╯  ╭─── b           │  made; one curve for each protocol

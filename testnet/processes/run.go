@@ -1,6 +1,8 @@
 // Package processes is the world of real peers: it plays a scenario with processes on this
 // machine, a network of package local, and ends all of them.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	scenario.Plan ──▶ Run ── kill, start ──▶ processes ◀── transactions ── load
 //	                   │ (when due, by          │ API: heights, metrics
 //	outcome.Outcome ◀──┤  schedule.Schedule)    │ logs: the blocks' arrivals

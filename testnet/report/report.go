@@ -2,6 +2,8 @@
 // has the number of peers that accepted it, the latencies from the header's time, the hops, and
 // the ways in which it arrived.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	peer-0's log ─┐
 //	peer-1's log ─┼─ ReadLog ─ []Fact ─ Merge ─ []Block ─ Report ─ table, JSON
 //	peer-2's log ─┘

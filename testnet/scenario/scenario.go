@@ -2,6 +2,8 @@
 // the faults, and the checks of the result. A scenario can run in every world. Plan turns it into
 // peers and events, with all random choices from its seed, so that every world has the same network.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 // Times count from the moment at which the initial peers are connected. Peer 0 is the orderer. If there are several
 // orderers, they are the first peers.
 package scenario

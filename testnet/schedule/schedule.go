@@ -2,6 +2,8 @@
 // synctest bubble, and processes have the system's. The schedule decides when each event is due, when
 // the traffic is counted, and when the run is over. The world carries out the events.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	scenario.Plan ──▶ Schedule.Run ── Apply, Load, Settled, Traffic ──▶ World
 //	                     ▲    │                                           │
 //	                     │    └──▶ outcome.Recorder ◀── accepted blocks ──┤

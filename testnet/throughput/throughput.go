@@ -2,6 +2,8 @@
 // them four validators of CometBFT with its example application kvstore. Both networks are processes on
 // this machine, run one after the other, and get their load from the same load generator.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	throughput.go  the measurement, and its table
 //	grapevine.go   the network of Grapevine peers
 //	pairs.go       BFT beside Raft, or secured beside plain, instead of CometBFT

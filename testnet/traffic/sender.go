@@ -1,6 +1,8 @@
 // Package traffic submits transactions to the peers of a network: the lines of a file, or a load
 // at a constant rate. It uses the peers' APIs, or another Deliverer.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 //	lines ── Signer ── signed transactions ── Sender ── a random peer's API
 //	                                             └── no answer: the same bytes to another peer
 //

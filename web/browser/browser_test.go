@@ -1,6 +1,8 @@
 // Package browser has the tests of the page in a real browser, which follows a testnet of real peers. They run where
 // GRAPEVINE_BROWSER names a Chromium and GRAPEVINE_AXE the file of axe-core, which looks for what keeps people out:
 // scripts/test.sh browser gets both.
+//
+// This package is for contributors.
 package browser
 
 import (

@@ -1,6 +1,8 @@
 // Package bench repeats the benchmarks that the documents show, compares their figures with
 // the committed results, and prints their tables.
 //
+// This package is for contributors.
+//
 // A committed figure is the median of several seeds, none of which was used for tuning. A check repeats the seeds of the committed rows. An
 // update saves each row as soon as it is complete, and caches the result of each seed, so that it continues where it was interrupted.
 package bench

@@ -1,5 +1,7 @@
 // Package explore runs generated test cases, and shrinks those that fail.
 //
+// This package is for contributors.
+//
 // A case is a setup and a list of steps, made from a seed. Each case runs in a child process of the test binary, so that a panic in any
 // goroutine, a hang and runaway memory are findings like any other. A finding is shrunk by delta debugging on the steps, saved as JSON,
 // and printed with the command that replays it. Whole nodes in virtual time are not deterministic, so a case may have to run several

@@ -1,6 +1,8 @@
 // Package life generates lives of a network: random, overlapping sequences of what the manual lets an operator do, with honest peers and
 // clients that retry. The peers are whole nodes in virtual time.
 //
+// This package is for contributors.
+//
 // A life is a [setup] and a list of steps, each one of the [actions]. An action that the manual does not allow at that moment is
 // skipped. One peer, the anchor, stays reachable and keeps at least max_lifetime blocks, as the manual asks of some peer.
 //

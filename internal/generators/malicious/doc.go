@@ -1,5 +1,7 @@
 // Package malicious tests that no member can harm honest peers with well-formed messages. It has only tests.
 //
+// This package is for contributors.
+//
 // A case runs whole nodes on simulated links, in virtual time. The member is a whole node too, so it answers requests, leads and signs.
 // Hooks in its host record all its messages, and send variants of them: replayed, delayed, redirected, or with fields set to boundary
 // values or to the values of other messages, and signed again where the member has the key. The types and fields come from the .proto

@@ -1,4 +1,6 @@
 // Package cause maps the errors of a node to the codes of package refusal. Clients link only the codes.
+//
+// This package is for contributors.
 package cause
 
 import (

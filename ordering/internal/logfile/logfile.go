@@ -1,6 +1,8 @@
 // Package logfile is the file in which an orderer stores its state, whatever its protocol. Each change is one record, one
 // write and one sync. When the file has grown enough, a new one replaces it, which begins with the whole state.
 //
+// This package is for contributors.
+//
 // # Invariants
 //
 //   - After Save has returned, its content survives the end of the process and a power failure.

@@ -1,6 +1,8 @@
 // Package fabric is a protocol core for the block gossip of Hyperledger Fabric, and for the
 // improved gossip of Berendea et al. Grapevine is compared with both in the same networks.
 //
+// This package is for people who test networks or study gossip protocols.
+//
 // fabric (Fabric()): gossip/gossip, gossip/gossip/algo and gossip/state of
 // hyperledger/fabric, with the values of sampleconfig/core.yaml.
 //

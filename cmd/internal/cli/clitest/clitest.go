@@ -1,5 +1,7 @@
 // Package clitest runs programs in tests as users do: it builds each program once, starts it,
 // and returns its output and exit code.
+//
+// This package is for contributors.
 package clitest
 
 import (

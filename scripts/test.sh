@@ -212,9 +212,9 @@ packages_where() {
 }
 
 # The packages that start goroutines, in their code or their tests. The detector finds nothing in others, even if they have locks
-# for their callers. The test with goroutines of testnet/scenario is a large one.
+# for their callers. The test with goroutines of testnet/scenario is a large one, and that of internal/spectest only records vectors.
 concurrent() {
-	sources web/browser | xargs -0 grep -lE '^\s*go |\.Go\(|^\s*"testing/synctest"$' -- | grep -v '^testnet/scenario/.*_test\.go$' |
+	sources web/browser | xargs -0 grep -lE '^\s*go |\.Go\(|^\s*"testing/synctest"$' -- | grep -vE '^(testnet/scenario|internal/spectest)/.*_test\.go$' |
 		xargs -r -n1 dirname | sort -u | sed 's|^|./|'
 }
 

@@ -75,7 +75,7 @@ func TestLargeNodesLiveThroughFaults(t *testing.T) {
 
 // Those that speak Fabric's gossip keep their chain too, and state transfer brings what
 // was missed.
-func TestLargeFabricLivesThroughFaults(t *testing.T) {
+func TestSoakFabricLivesThroughFaults(t *testing.T) {
 	t.Parallel()
 	for _, protocol := range []string{fabricProtocol, enhanced} {
 		p := troubled(t)
@@ -119,7 +119,7 @@ func TestLargeFabricHearsWhoIsBack(t *testing.T) {
 // GossipSub brings nobody what it has forgotten, but everybody who is back what comes
 // after. It takes its time: a peer that came back may be deaf until the connections of
 // its last life have timed out, after 30 s.
-func TestLargeGossipLivesThroughFaults(t *testing.T) {
+func TestSoakGossipLivesThroughFaults(t *testing.T) {
 	t.Parallel()
 	p := planned(t, func(s *scenario.Scenario) {
 		s.Peers, s.Load.Blocks, s.Load.Every = 6, 24, seconds(5)

@@ -83,7 +83,7 @@ func TestLargeScenarioOfOrderers(t *testing.T) {
 }
 
 // Whatever befalls the orderers, what was acknowledged is in the chain once, and all peers have the chain.
-func TestLargeRandomOrderers(t *testing.T) {
+func TestSoakRandomOrderers(t *testing.T) {
 	for i := range uint64(*ordererSeeds) {
 		seed := *firstOrdererSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -4,10 +4,12 @@ import (
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"grapevine/api"
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/homefile"
@@ -40,4 +42,17 @@ func TestIdentityInPEMIsRecognized(t *testing.T) {
 	if got := peerIDOfKey(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})); got != genesis.PeerID(sig.NewKey(seed).Public()) {
 		t.Errorf("the peer ID is %s", got)
 	}
+}
+
+// The setting api is an address to listen on, which need not have a host.
+func TestBackupReachesAnAPIOnAllInterfaces(t *testing.T) {
+	peer := newOrderer(t)
+	peer.API, peer.APIPublic = "127.0.0.1:0", true
+	_, err := api.CreateToken(filepath.Join(peer.Dir, homefile.Tokens), "", "read")
+	must(t, err)
+	_, port, err := net.SplitHostPort(start(t, peer).APIAddr())
+	must(t, err)
+	peer.API = ":" + port
+	_, err = Backup(t.Context(), peer, t.TempDir(), BackupOptions{})
+	must(t, err)
 }

@@ -35,6 +35,9 @@ func parseAddress(addr string) address {
 			a.shown = scheme + name + ":xxxxx@" + rest
 		}
 	}
+	if host, _, err := net.SplitHostPort(rest); err == nil && host == "" { // as in the setting api; a node refuses requests without a host
+		rest = "127.0.0.1" + rest
+	}
 	if scheme == "" {
 		scheme = "http://"
 	}

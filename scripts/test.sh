@@ -171,7 +171,7 @@ yielding() ( renice -n 4 "$BASHPID" >/dev/null; "$@" )
 race_flags() {
 	local package
 	printf -- '-gcflags=%s\n' all=-d=checkptr=0 "$(go list -m)/...=-d=checkptr=1"
-	for package in crypto/internal/fips140/{bigmod,edwards25519,mlkem,nistec,sha3}/... crypto/ecdh hash/maphash github.com/mr-tron/base58/... \
+	for package in crypto/internal/fips140/{bigmod,edwards25519,mlkem,nistec,sha3}/... crypto/ecdh github.com/mr-tron/base58/... \
 		github.com/oasisprotocol/curve25519-voi/{curve,internal}/... github.com/klauspost/reedsolomon; do
 		printf -- '-gcflags=%s=-race=false\n' "$package"
 	done

@@ -23,10 +23,10 @@ func (s *Server) isAllowedOrigin(r *http.Request) bool {
 }
 
 // mayUseCertificate reports whether a request's client certificate counts. A browser presents it for any page, so it counts only for the
-// node's own page with TLS, and for origins that Access.Origins has by name.
+// node's own page with TLS, and for origins that Access.Origins has by name. A site on another port of the same host is not the node's page.
 func (s *Server) mayUseCertificate(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
-	return origin == "" || strings.HasPrefix(origin, "https://") && s.isOwnOrigin(r) ||
+	return origin == "" || strings.EqualFold(origin, "https://"+r.Host) ||
 		slices.ContainsFunc(s.cfg.Access.Origins, func(o string) bool { return strings.EqualFold(o, origin) })
 }
 

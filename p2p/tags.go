@@ -76,7 +76,7 @@ type tagTable struct {
 	mu       sync.RWMutex
 	user     map[string]string                // guarded by mu
 	reserved map[string]string                // guarded by mu
-	others   map[wire.PeerID][]membership.Tag // guarded by mu
+	others   map[wire.PeerID][]membership.Tag // guarded by mu; the values are printable
 	changed  atomic.Bool                      // the membership core does not have the latest own tags
 }
 
@@ -171,29 +171,41 @@ func (h *Host) Name(p wire.PeerID) string {
 	return ""
 }
 
-// tagMap converts tags for display. It returns nil if there are none.
+// printableTags returns tags for display. It shares the list unless a value has to change.
+func printableTags(list []membership.Tag) []membership.Tag {
+	out := slices.Clone(list)
+	for i, t := range list {
+		out[i].Value = printable(t.Value)
+	}
+	if slices.Equal(out, list) {
+		return list
+	}
+	return out
+}
+
+// tagMap converts a list of tags. It returns nil if there are none.
 func tagMap(list []membership.Tag) map[string]string {
 	if len(list) == 0 {
 		return nil
 	}
 	out := make(map[string]string, len(list))
 	for _, t := range list {
-		out[t.Key] = printable(t.Value)
+		out[t.Key] = t.Value
 	}
 	return out
 }
 
 // onTagsChanged carries out the effect TagsChanged.
 func (h *Host) onTagsChanged(e membership.TagsChanged) {
-	p := PeerIDFromKey(e.Key)
+	p, tags := PeerIDFromKey(e.Key), printableTags(e.Tags)
 	h.tags.mu.Lock()
-	if len(e.Tags) == 0 || e.Key == h.cfg.Key.Public() {
+	if len(tags) == 0 || e.Key == h.cfg.Key.Public() {
 		delete(h.tags.others, p)
 	} else {
-		h.tags.others[p] = e.Tags
+		h.tags.others[p] = tags
 	}
 	h.tags.mu.Unlock()
-	h.cfg.OnTags(p, tagMap(e.Tags))
+	h.cfg.OnTags(p, tagMap(tags))
 }
 
 // knowsTags reports whether the message Tags may be sent over a link.

@@ -47,6 +47,24 @@ func TestUsersTagsAreChecked(t *testing.T) {
 	}
 }
 
+// The loop reads the tags of all members for each list of members. So their text must be examined when it arrives, and not then.
+func TestTagsAreMadePrintableOnce(t *testing.T) {
+	h := listen(t, 1, func(*Config) {})
+	defer h.Close()
+	allocations := func(value, want string) float64 {
+		e := membership.TagsChanged{Key: block.PublicKey{2}, Tags: []membership.Tag{{Key: "a", Value: value}}}
+		h.onTagsChanged(e)
+		p := PeerIDFromKey(e.Key)
+		if got := h.Tags(p)["a"]; got != want || e.Tags[0].Value != value {
+			t.Errorf("%q is shown as %q, and the signed set has %q", value, got, e.Tags[0].Value)
+		}
+		return testing.AllocsPerRun(100, func() { h.Tags(p) })
+	}
+	if plain, odd := allocations("ab", "ab"), allocations("a\u202eb", "a\ufffdb"); odd > plain {
+		t.Errorf("%v allocations for each read, and %v with a plain value", odd, plain)
+	}
+}
+
 // The largest tags of a user and of the node fit into one set.
 func TestLargestTagsFit(t *testing.T) {
 	inBubble(t, func(t *testing.T, p *packets) {

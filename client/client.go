@@ -76,6 +76,9 @@ func New(cfg Config) (*Client, error) {
 		if addr == "" {
 			return nil, fmt.Errorf("client.Config.Peers[%d] is empty: want the address of a peer's API, such as 127.0.0.1:9700", i)
 		}
+		if err := apiconn.CheckNotList(addr); err != nil {
+			return nil, fmt.Errorf("client.Config.Peers[%d], which takes one address: %w", i, err)
+		}
 		token, hasOwn := cfg.Tokens[addr]
 		if !hasOwn {
 			token = cfg.Token

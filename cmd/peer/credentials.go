@@ -11,6 +11,7 @@ import (
 	"grapevine/api"
 	"grapevine/cmd/internal/cli"
 	"grapevine/internal/access"
+	"grapevine/internal/apiconn"
 	"grapevine/internal/textfile"
 )
 
@@ -42,6 +43,9 @@ func credentialFlags(cmd *cobra.Command) *credentials {
 func (c *credentials) dial(addr string) (client *api.Client, err error) {
 	if count := len(splitAddrs(addr)); count > 1 && strings.Count(addr, "@") > 1 { // the last host would get the passwords of all
 		return nil, cli.Usagef("a list of %d addresses with credentials: want one address here", count)
+	}
+	if err := apiconn.CheckNotList(addr); err != nil {
+		return nil, cli.Usage(err)
 	}
 	env := os.Getenv
 	if given := c.cmd.Flags().Changed; given("dir") || given("peer") {

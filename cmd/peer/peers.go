@@ -32,9 +32,9 @@ func (l *peerList) String() string { return strings.Join(l.addrs, ",") }
 // Type implements pflag.Value.
 func (l *peerList) Type() string { return "string" }
 
-// Set implements pflag.Value.
+// Set implements pflag.Value. The last --api counts, as in commands for one node.
 func (l *peerList) Set(text string) error {
-	l.addrs = append(l.addrs, splitAddrs(text)...)
+	l.addrs = splitAddrs(text)
 	return nil
 }
 
@@ -45,7 +45,7 @@ func defaultAddrs() []string { return splitAddrs(cmp.Or(os.Getenv("GRAPEVINE_API
 var endsWithHost = regexp.MustCompile(`@[^@]+:\d+(/[^@]*)?$`)
 
 // splitAddrs returns the addresses in a list with commas, at least one. Since a password may have commas, one before an @ separates
-// only after credentials and a port, or before a scheme.
+// only after credentials and a port, or before a scheme. What remains ambiguous is refused by credentials.dial.
 func splitAddrs(text string) (addrs []string) {
 	start := 0
 	for i, r := range text + "," {

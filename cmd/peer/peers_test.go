@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
 
 	"grapevine/api"
 	"grapevine/api/apipb"
@@ -25,7 +26,7 @@ func TestSplitAddrs(t *testing.T) {
 		"a:1": {"a:1"}, "a:1, https://b/x,": {"a:1", "https://b/x"}, "bob:pass,word@a:1": {"bob:pass,word@a:1"}, "": {""},
 		// No password goes to the host of another address.
 		"https://al:one@a,https://bob:two@b": {"https://al:one@a", "https://bob:two@b"},
-		"al:one@a:1, bob:t@w,o@b:2,c:3":      {"al:one@a:1", "bob:t@w,o@b:2", "c:3"},
+		"al:one@a:1, bob:t,w@o@b:2,c:3":      {"al:one@a:1", "bob:t,w@o@b:2", "c:3"},
 	} {
 		if got := splitAddrs(text); !slices.Equal(got, want) {
 			t.Errorf("%q is %q, want %q", text, got, want)
@@ -43,6 +44,30 @@ func TestCommandForOneNodeSendsNoPasswordToAnotherAddress(t *testing.T) {
 	r := peer(t, "query", "--api", "http://al:secret@"+host+",http://bob:two@"+host).Want(t, cli.ExitUsage, "2 addresses")
 	if strings.Contains(r.Err, "secret") {
 		t.Errorf("it printed %s", r.Err)
+	}
+}
+
+func TestAmbiguousAddressesAreRefused(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		t.Errorf("the last address has got the password %q", password)
+	}))
+	defer server.Close()
+	list := "al:secret@localhost,bob:two@" + server.Listener.Addr().String()
+	t.Setenv("GRAPEVINE_API", list)
+	for _, args := range [][]string{{"block", "watch", "--api", list}, {"status", "--api", list}, {"block", "watch"}, {"status"}} {
+		if r := peer(t, args...).Want(t, cli.ExitUsage, "%2C"); strings.Contains(r.Err, "secret") {
+			t.Errorf("%s printed %s", args, r.Err)
+		}
+	}
+}
+
+// Scripts override an --api by appending another one.
+func TestLastAPIFlagWins(t *testing.T) {
+	cmd := &cobra.Command{}
+	l := peerListFlags(cmd)
+	if err := cmd.ParseFlags([]string{"--api", "a:1", "--api", "b:2,c:3"}); err != nil || !slices.Equal(l.addrs, []string{"b:2", "c:3"}) {
+		t.Errorf("got %q, %v", l.addrs, err)
 	}
 }
 
@@ -69,7 +94,7 @@ func TestCommandsFailOver(t *testing.T) {
 	server := httptest.NewServer(handler)
 	defer server.Close()
 	addrs, dir := server.URL+","+d.addr, t.TempDir()
-	submit := []string{"tx", "submit", "--key", filepath.Join(dir, "key"), "--api", server.URL, "--api", d.addr}
+	submit := []string{"tx", "submit", "--key", filepath.Join(dir, "key"), "--api", addrs}
 
 	r := peer(t, append(submit, "k/1", "--wait")...).Want(t, cli.ExitOK)
 	id := (<-dying.taken).String()

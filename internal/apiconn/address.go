@@ -1,8 +1,10 @@
 package apiconn
 
 import (
+	"errors"
 	"net"
 	"net/url"
+	"regexp"
 	"strings"
 )
 
@@ -43,6 +45,19 @@ func parseAddress(addr string) address {
 	}
 	a.url = strings.TrimSuffix(scheme+rest, "/")
 	return a
+}
+
+// mayBeList matches a comma or a space before the credentials of an address, and after other credentials or a host.
+var mayBeList = regexp.MustCompile(`@.*[, ].*@|^(\w+://)?[^:]*(:\d+)?[, ].*:.*@`)
+
+// CheckNotList returns an error if an address with credentials may also be a list of addresses. New would send all that precedes
+// the last @ to the last host. The error does not quote the address, since it is not known which parts are passwords.
+func CheckNotList(addr string) error {
+	if mayBeList.MatchString(addr) {
+		return errors.New("an address with credentials may also be a list of addresses: in a list, begin each address with http:// or https://; " +
+			"in a password, write a comma as %2C and a space as %20")
+	}
+	return nil
 }
 
 func isHTTP(scheme string) bool {

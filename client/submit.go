@@ -94,9 +94,8 @@ func (c *Client) sign(ctx context.Context, payload []byte) (failover.Signed, err
 	if err != nil {
 		return failover.Signed{}, fmt.Errorf("the node's genesis: %w", err)
 	}
-	height := c.peers.Height()
-	fields := block.TxFields{Nonce: rand.Uint64(), Expiry: failover.Expiry(height, status.Limits.GetMaxLifetime()), Payload: payload}
-	return failover.Signed{Tx: c.key.SignTx(network, fields), At: height}, nil
+	fields := block.TxFields{Nonce: rand.Uint64(), Expiry: failover.Expiry(c.peers.Height(), status.Limits.GetMaxLifetime()), Payload: payload}
+	return failover.Signed{Tx: c.key.SignTx(network, fields), At: failover.Reached(status)}, nil
 }
 
 func (c *Client) recentStatus(ctx context.Context) (*apipb.GetStatusResponse, error) {

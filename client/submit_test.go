@@ -168,6 +168,37 @@ func TestEmptyEntryInTokensMeansNoToken(t *testing.T) {
 	}
 }
 
+func TestListInOneAddressIsRefused(t *testing.T) {
+	for addr, isList := range map[string]bool{
+		"al:secret@a,bob:two@b": true, "https://al:secret@a:1 https://bob:two@b:2": true, "a:1,bob:secret@b": true, "https://a,bob:secret@b": true,
+		"bob:pass,wo:rd@a": false, "http://bob:1,2@a": false, "bob:t@w%2Co@b": false, "https://bob:a,b@c@d/x,y": false,
+	} {
+		if _, err := client.New(client.Config{Peers: []string{addr}}); (err != nil) != isList || strings.Contains(fmt.Sprint(err), "secret") {
+			t.Errorf("%s: got %v", addr, err)
+		}
+	}
+}
+
+// After a recovery has given up blocks, a transaction may be committed below a height that the client has seen before.
+func TestGivenUpHeightProvesNoExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, givenUp := newNetwork(t, "test", "a"), newNetwork(t, "test", "old")
+		givenUp.grow("1")
+		givenUp.grow("2")
+		n.peers["old"] = givenUp.peers["old"]
+		n.set("old", (*peer).cut)
+		n.add("pruned")
+		n.set("pruned", func(p *peer) { p.cutOff = true; refuseWith(refusal.UnknownBelow(2))(p) })
+		cl := n.client("old", "a", "pruned")
+		must(cl.Height(t.Context()))
+		n.set("old", (*peer).kill)
+		n.set("a", func(p *peer) { p.diesOnSubmit = true })
+		if _, err := cl.Submit(t.Context(), []byte("pay")); outcome(err) != "unknown" || n.count("pay") != 1 {
+			t.Errorf("the outcome is %s, and the chain has it %d times: %v", outcome(err), n.count("pay"), err)
+		}
+	})
+}
+
 func TestUnknownOutcomeIsSettledLater(t *testing.T) {
 	for blocks, want := range map[int]string{1: "committed", lifetime: "expired"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -55,8 +55,8 @@ after the network's max_lifetime, less a tenth or at most 2,000 blocks.
 If the node has an application, --wait also waits for its results. If one has a code other
 than 0, the exit code is 5. Such a transaction is committed, and is not written to --rejects.
 
-With several addresses in --api, the command sends the same bytes to the next node if one
-fails, is busy or does not get them committed.
+If --api has several addresses, separated by commas, the command sends the same bytes to the
+next node if one fails, is busy or does not get them committed.
 
 If the node's pool is full, the command waits and retries. It exits when the node has
 accepted or refused every transaction; with --wait, when every transaction is in a block.
@@ -258,6 +258,7 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 		if err != nil {
 			return res, res.incomplete(lines, err)
 		}
+		reached := failover.Reached(status)
 		status.Height = peers.Height() // this node may be behind the last one
 		signer, err := signerFor(key, status)
 		if err != nil {
@@ -276,7 +277,7 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 			}
 			var signed failover.Signed
 			if v.InDoubt || *s.wait {
-				signed = failover.Signed{Tx: txs[i], At: status.Height}
+				signed = failover.Signed{Tx: txs[i], At: reached}
 			}
 			res.add(txs[i], v.TxVerdict, batch[i].Number)
 			res.signed = append(res.signed, signed)

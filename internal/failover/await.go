@@ -26,6 +26,15 @@ type Signed struct {
 	At uint64
 }
 
+// Reached returns the value of Signed.At for a transaction that is signed after a peer has reported a status. Neither Peers.Height nor
+// the height of a halted peer will do: a recovery may have given up these blocks, and the transaction may then be in a lower one.
+func Reached(status *apipb.GetStatusResponse) uint64 {
+	if status.Halted != "" {
+		return 0
+	}
+	return status.Height
+}
+
 // Outcome is what became of a submitted transaction.
 type Outcome struct {
 	Height uint64 // of its block; 0: it has expired, or is dropped

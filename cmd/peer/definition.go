@@ -51,7 +51,7 @@ func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
 	flags.Var(publicKeys(&d.admit), "admit", "peer IDs that may join the new network, besides its orderer; none: all peers may join")
 	flags.Var(cli.Path(&d.admitFile), "admit-file", "file with more peer IDs for --admit, one per line")
 	flags.BoolVar(&d.permissioned, "permissioned", false, "new network: only the orderers and the peers of --admit may connect, until administrators admit others")
-	flags.Var(cli.List(&d.writers), "writer", "new network: IDs of the only keys that may send transactions; none: every key may")
+	flags.Var(publicKeys(&d.writers), "writer", "new network: IDs of the only keys that may send transactions; none: every key may")
 	flags.Var(cli.Path(&d.writerFile), "writer-file", "new network: file with more IDs for --writer, one per line")
 	addLimits(flags, &d.limits)
 	flags.Var(publicKeys(&d.orderers), "orderer", "new network: peer IDs of its other orderers; none: this peer is the only orderer")

@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/oasisprotocol/curve25519-voi/curve"
@@ -101,6 +102,9 @@ func Public(text string) (key block.PublicKey, recognized bool, err error) {
 	return block.PublicKey(raw), true, nil
 }
 
+// nextKey matches the next item of a list in the comment of an OpenSSH key: another such key, or a comma and a peer ID or hexadecimal key.
+var nextKey = regexp.MustCompile(`AAAAC3NzaC1lZDI1NTE5|,\s*(12D3KooW|[[:xdigit:]]{64})`)
+
 // foreignPublic is Public for the forms of OpenSSL and OpenSSH.
 func foreignPublic(text string) (key block.PublicKey, recognized bool, err error) {
 	if b, rest := pem.Decode([]byte(text)); b != nil && b.Type == "PUBLIC KEY" {
@@ -113,9 +117,12 @@ func foreignPublic(text string) (key block.PublicKey, recognized bool, err error
 	if !IsSSH(text) {
 		return key, false, nil
 	}
-	parsed, _, _, rest, err := ssh.ParseAuthorizedKey([]byte(text))
+	parsed, comment, _, rest, err := ssh.ParseAuthorizedKey([]byte(text))
 	if err != nil {
 		return key, true, errors.New("the OpenSSH public key is incomplete: want the whole line of a file such as id_ed25519.pub")
+	}
+	if nextKey.MatchString(comment) {
+		return key, true, errors.New("another key follows the OpenSSH public key, and would count as its comment: give each key its own line or flag")
 	}
 	if key, err = FromSSH(parsed); err == nil {
 		err = onlyOne(rest)

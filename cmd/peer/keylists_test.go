@@ -1,0 +1,51 @@
+package main
+
+import (
+	"crypto/ed25519"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/crypto/ssh"
+
+	"grapevine/block/sig"
+	"grapevine/genesis"
+	"grapevine/internal/change"
+)
+
+// The comment of an OpenSSH key may have commas. It must not swallow the next key of a list, which would then remain a writer.
+func TestListsWithOpenSSHKeys(t *testing.T) {
+	var lines, ids []string
+	second := sig.Generate().Public()
+	for _, public := range [][32]byte{sig.Generate().Public(), second} {
+		key, err := ssh.NewPublicKey(ed25519.PublicKey(public[:]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines, ids = append(lines, strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))+" me@host"), append(ids, genesis.PeerID(public))
+	}
+	for list, want := range map[string][]string{
+		lines[0] + ", laptop":            ids[:1],
+		lines[0] + "," + lines[1]:        ids,
+		lines[0] + "," + ids[1]:          ids,
+		lines[0] + "," + second.String(): ids,
+		lines[0] + " " + lines[1]:        nil,
+	} {
+		for _, name := range []string{"admit", "writer"} {
+			var d networkDefinition
+			flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+			d.addFlags(flags)
+			if err := flags.Set(name, list); err != nil {
+				t.Fatal(err)
+			}
+			keys, err := change.ParseIDs(name, slices.Concat(d.admit, d.writers))
+			if got := change.IDs(keys); (err != nil) != (want == nil) || err == nil && !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+				t.Errorf("--%s %q: got %v, %v, want %v", name, list, got, err, want)
+			}
+		}
+	}
+	if got, err := genesis.ParsePeers([]byte(lines[0] + lines[1])); err == nil {
+		t.Errorf("a file with two keys in a line: got %v, want an error", got)
+	}
+}

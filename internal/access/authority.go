@@ -134,7 +134,7 @@ func (a *Authority) refresh(announce bool) *Policy {
 }
 
 func (a *Authority) loadTokens(p *Policy) {
-	if _, err := os.Lstat(a.tokens.path); err != nil && !a.expectsTokens { // an error of the disk does not turn authentication on
+	if _, err := os.Lstat(a.tokens.path); err != nil && a.tokens.err != nil && !a.expectsTokens { // an error of the disk does not turn authentication on
 		return
 	}
 	a.expectsTokens, p.Secured, p.tokens, p.tokensErr = true, true, nil, a.tokens.err

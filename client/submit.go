@@ -146,7 +146,7 @@ func (c *Client) place(ctx context.Context, signed failover.Signed, r *Receipt) 
 		r.Height, r.Index = v.Height, int(v.Index)
 		return v.Result, nil
 	case v.Status != apicall.StatusRefused:
-	case code == refusal.Expired, code == refusal.Undetermined && 0 < v.KnownFrom && v.KnownFrom <= signed.At+1:
+	case code == refusal.Expired:
 		return nil, ErrExpired
 	case v.InDoubt, code == refusal.Undetermined:
 		return nil, fmt.Errorf("%w: %s", ErrUnknown, v.Reason)

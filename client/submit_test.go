@@ -117,7 +117,7 @@ func TestOutcomes(t *testing.T) {
 		"no answer, then busy":      {diesWithIt, refuseWith(mempool.ErrBusy), "unknown"},
 		"pending until the context": {(*peer).cut, (*peer).cut, "unknown"},
 		"index is too short":        {refuseWith(refusal.UnknownBelow(2)), refuseWith(refusal.UnknownBelow(2)), "unknown"},
-		"index is long enough":      {refuseWith(refusal.UnknownBelow(1)), refuseWith(refusal.UnknownBelow(1)), "expired"},
+		"index is long enough":      {refuseWith(refusal.UnknownBelow(2)), refuseWith(block.ErrExpired), "expired"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -179,24 +179,30 @@ func TestListInOneAddressIsRefused(t *testing.T) {
 	}
 }
 
-// After a recovery has given up blocks, a transaction may be committed below a height that the client has seen before.
+// After a recovery has given up blocks, a transaction may be committed below a height that the client has seen before, and even below
+// the height at which it was signed.
 func TestGivenUpHeightProvesNoExpiry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, givenUp := newNetwork(t, "test", "a"), newNetwork(t, "test", "old")
-		givenUp.grow("1")
-		givenUp.grow("2")
-		n.peers["old"] = givenUp.peers["old"]
-		n.set("old", (*peer).cut)
-		n.add("pruned")
-		n.set("pruned", func(p *peer) { p.cutOff = true; refuseWith(refusal.UnknownBelow(2))(p) })
-		cl := n.client("old", "a", "pruned")
-		must(cl.Height(t.Context()))
-		n.set("old", (*peer).kill)
-		n.set("a", func(p *peer) { p.diesOnSubmit = true })
-		if _, err := cl.Submit(t.Context(), []byte("pay")); outcome(err) != "unknown" || n.count("pay") != 1 {
-			t.Errorf("the outcome is %s, and the chain has it %d times: %v", outcome(err), n.count("pay"), err)
-		}
-	})
+	for name, seeHeight := range map[string]func(context.Context, *client.Client){
+		"before the call": func(ctx context.Context, cl *client.Client) { must(cl.Height(ctx)) },
+		"at the signing":  func(ctx context.Context, cl *client.Client) { must(cl.Sign(ctx, nil)) }, // Submit uses the same status
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n, givenUp := newNetwork(t, "test", "a"), newNetwork(t, "test", "old")
+			givenUp.grow("1")
+			givenUp.grow("2")
+			n.peers["old"] = givenUp.peers["old"]
+			n.set("old", (*peer).cut)
+			n.add("pruned")
+			n.set("pruned", func(p *peer) { p.cutOff = true; refuseWith(refusal.UnknownBelow(2))(p) })
+			cl := n.client("old", "a", "pruned")
+			seeHeight(t.Context(), cl)
+			n.set("old", (*peer).kill)
+			n.set("a", func(p *peer) { p.diesOnSubmit = true })
+			if _, err := cl.Submit(t.Context(), []byte("pay")); outcome(err) != "unknown" || n.count("pay") != 1 {
+				t.Errorf("%s: the outcome is %s, and the chain has it %d times: %v", name, outcome(err), n.count("pay"), err)
+			}
+		})
+	}
 }
 
 func TestUnknownOutcomeIsSettledLater(t *testing.T) {

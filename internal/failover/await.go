@@ -20,7 +20,8 @@ const (
 	resendBatch = 1000
 )
 
-// Signed is a transaction, and a height that the chain had reached when it was signed; 0 if that is not known.
+// Signed is a transaction, and a height that the chain had reached when it was signed; 0 if that is not known. The height counts only
+// at nodes of earlier releases, which have no certain verdict. It proves less than a verdict: a recovery may give that block up.
 type Signed struct {
 	Tx *block.Tx
 	At uint64
@@ -111,7 +112,7 @@ func (w *waiter) await(ctx context.Context, txs []Signed) (Outcome, error) {
 }
 
 // ask returns the outcome of the first transaction at a node, or nil if there is none yet. A node that does not have the transaction
-// proves no expiry: it must have indexed every block from the signing up to the expiry height.
+// proves no expiry: it must have indexed every block in which the transaction is valid.
 func (w *waiter) ask(ctx context.Context, node *apicall.Node, txs []Signed) (*Outcome, error) {
 	t := txs[0]
 	got, err := lookUp(ctx, node, t.Tx.ID())
@@ -124,7 +125,7 @@ func (w *waiter) ask(ctx context.Context, node *apicall.Node, txs []Signed) (*Ou
 		return nil, nil
 	case t.Tx.Kind == block.KindConfig:
 		return &Outcome{Reason: "in no block, and no longer in the node's pool"}, nil
-	case got.KnownTo >= t.Tx.Expiry && got.KnownFrom > t.At+1:
+	case got.KnownTo >= t.Tx.Expiry && (got.Status == apicall.StatusUndetermined || got.KnownFrom > t.At+1):
 		return pastIndex(ctx, node, t.Tx, got.KnownFrom)
 	case got.KnownTo >= t.Tx.Expiry:
 		return pastExpiry(ctx, node)
@@ -176,7 +177,10 @@ func pastExpiry(ctx context.Context, node *apicall.Node) (*Outcome, error) {
 // pastIndex returns the outcome of a transaction past its expiry height, at a node whose index begins at knownFrom. The node's verdict
 // may still be certain, since it knows from which height on the transaction was valid.
 func pastIndex(ctx context.Context, node *apicall.Node, t *block.Tx, knownFrom uint64) (*Outcome, error) {
-	if verdicts, err := node.Submit(ctx, 0, []*block.Tx{t}); err == nil && verdicts[0].Code == string(refusal.Expired) {
+	switch verdicts, err := node.Submit(ctx, 0, []*block.Tx{t}); {
+	case err != nil && !isFinal(err):
+		return nil, err
+	case err == nil && verdicts[0].Code == string(refusal.Expired):
 		return &Outcome{Reason: expiredReason}, nil
 	}
 	return nil, final{fmt.Errorf("transaction %s may have been committed: at %s it is %w", t.ID(), node.Conn.Addr, refusal.UnknownBelow(knownFrom))}

@@ -14,6 +14,7 @@ import (
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/block"
 	"grapevine/internal/apicall"
+	"grapevine/internal/refusal"
 )
 
 // scripted is a node that gives the answers of a list to look-ups, and then repeats the last one.
@@ -22,6 +23,11 @@ type scripted struct {
 	answers chan *apipb.GetTxResponse
 	last    *apipb.GetTxResponse
 	status  *apipb.GetStatusResponse
+	code    refusal.Code // with which it refuses submissions
+}
+
+func (s scripted) SubmitTxs(context.Context, *connect.Request[apipb.SubmitTxsRequest]) (*connect.Response[apipb.SubmitTxsResponse], error) {
+	return connect.NewResponse(&apipb.SubmitTxsResponse{Verdicts: []*apipb.TxVerdict{{Status: api.StatusRefused, Code: string(s.code)}}}), nil
 }
 
 func (s scripted) GetTx(context.Context, *connect.Request[apipb.GetTxRequest]) (*connect.Response[apipb.GetTxResponse], error) {
@@ -49,21 +55,23 @@ func TestAwait(t *testing.T) {
 		answers      answers
 		base, height uint64 // in the status of an earlier release
 		want         string
+		code         refusal.Code
 	}{
 		"committed":                     {answers: answers{{Status: api.StatusPending}, committed}, want: "{15  false}"},
 		"another node behind a proxy":   {answers: answers{missing(api.StatusUnknown, 1, 19), committed}, want: "{15  false}"},
 		"expired":                       {answers: answers{missing(api.StatusUnknown, 1, 20)}, want: "submit it again false"},
-		"expired at a pruned node":      {answers: answers{missing(api.StatusUndetermined, 11, 20)}, want: "submit it again false"},
+		"expired at a pruned node":      {answers: answers{missing(api.StatusUndetermined, 11, 20)}, code: refusal.Expired, want: "submit it again false"},
+		"pruned after a recovery":       {answers: answers{missing(api.StatusUndetermined, 11, 20)}, code: refusal.Undetermined, want: "not known below height 11"},
 		"pruned meanwhile":              {answers: answers{missing(api.StatusUndetermined, 12, 30)}, want: "{0  false} transaction .* not known below height 12"},
 		"dropped":                       {answers: answers{{Status: api.StatusUnknown, KnownFrom: 1, Code: "too_large", Reason: "lowered"}}, want: "lowered; another peer.* true"},
-		"earlier release, not expired":  {answers{earlier, earlier, committed}, 1, 19, "{15  false}"},
-		"earlier release, just in time": {answers{earlier, committed}, 1, 20, "{15  false}"},
-		"earlier release, expired":      {answers{earlier}, 1, 20, "submit it again false"},
-		"earlier release, pruned":       {answers{earlier}, 12, 30, "not known below height 12"},
+		"earlier release, not expired":  {answers: answers{earlier, earlier, committed}, base: 1, height: 19, want: "{15  false}"},
+		"earlier release, just in time": {answers: answers{earlier, committed}, base: 1, height: 20, want: "{15  false}"},
+		"earlier release, expired":      {answers: answers{earlier}, base: 1, height: 20, want: "submit it again false"},
+		"earlier release, pruned":       {answers: answers{earlier}, base: 12, height: 30, want: "not known below height 12"},
 	} {
 		node := scripted{
 			answers: make(chan *apipb.GetTxResponse, len(c.answers)), last: c.answers[len(c.answers)-1],
-			status: &apipb.GetStatusResponse{Base: c.base, Height: c.height},
+			status: &apipb.GetStatusResponse{Base: c.base, Height: c.height}, code: c.code,
 		}
 		for _, answer := range c.answers {
 			node.answers <- answer

@@ -72,7 +72,7 @@ func (n *node) Query(ctx context.Context, req *connect.Request[apipb.QueryReques
 		return nil, connect.NewError(connect.CodeUnavailable, err)
 	}
 	if len(res.Data) > app.MaxAnswer {
-		return nil, connect.NewError(connect.CodeOutOfRange, fmt.Errorf("the application's answer has %d bytes, and the limit is %d: query less at once", len(res.Data), app.MaxAnswer))
+		return nil, connect.NewError(connect.CodeOutOfRange, fmt.Errorf("the application's answer exceeds the limit of %d bytes: query less at once", app.MaxAnswer))
 	}
 	if !budgetOf(ctx).body.tryAcquire(int64(resultByteCost * len(res.Data))) {
 		return nil, budgetOf(ctx).busyError("requests")

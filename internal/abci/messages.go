@@ -214,6 +214,13 @@ func encodeResult(r app.Result, data protowire.Number) message {
 	return message{}.number(resultCode, uint64(r.Code)).bytes(data, r.Data).text(resultLog, r.Log)
 }
 
+// encodeAnswer encodes the result of Check or Query. It cuts the log and the data just above their limits, so the node still sees that
+// they are too long. An answer that fits into no message would end the session, and with it the execution of blocks.
+func encodeAnswer(r app.Result, data protowire.Number, maxData int) message {
+	r.Log, r.Data = r.Log[:min(len(r.Log), app.MaxLog+utf8.UTFMax)], r.Data[:min(len(r.Data), maxData+1)]
+	return encodeResult(r, data)
+}
+
 // omitted stands for data that Serve has left out. It exceeds the limit, so the node omits it too, and marks the result as truncated.
 var omitted [app.MaxData + 1]byte
 

@@ -96,7 +96,7 @@ func (s *server) read(ctx context.Context, kind protowire.Number, request messag
 		}
 		path, _ := lastField(request, queryPath)
 		result, err := s.app.Query(ctx, app.Query{Path: string(path.bytes), Data: data.bytes})
-		return encodeResult(result, answerData), err
+		return encodeAnswer(result, answerData, app.MaxAnswer), err
 	}
 	encoded, _ := lastField(request, checkedTx) // DecodeTx refuses a missing one
 	tx, err := block.DecodeTx(encoded.bytes)
@@ -110,7 +110,7 @@ func (s *server) read(ctx context.Context, kind protowire.Number, request messag
 	case len(results) != 1:
 		return nil, fmt.Errorf("%d results for one transaction", len(results))
 	}
-	return encodeResult(results[0], txData), nil
+	return encodeAnswer(results[0], txData, app.MaxData), nil
 }
 
 // advance answers the requests of the consensus connection.

@@ -21,6 +21,7 @@ type mirror struct {
 	block   app.Block
 	state   app.State
 	results []app.Result // of Execute
+	answer  *app.Result  // of Check and Query; nil: a part of the request
 }
 
 func (m *mirror) Info(_ context.Context, n app.Network) (app.State, error) {
@@ -29,6 +30,9 @@ func (m *mirror) Info(_ context.Context, n app.Network) (app.State, error) {
 }
 
 func (m *mirror) Check(_ context.Context, txs []*block.Tx) ([]app.Result, error) {
+	if m.answer != nil {
+		return []app.Result{*m.answer}, nil
+	}
 	if len(txs[0].Payload) == 0 {
 		return nil, nil
 	}
@@ -48,6 +52,9 @@ func (m *mirror) Commit(context.Context) error {
 func (m *mirror) Query(ctx context.Context, q app.Query) (app.Result, error) {
 	if _, ok := ctx.Deadline(); !ok {
 		return app.Result{}, errors.New("a slow query would hold execution up for ever")
+	}
+	if m.answer != nil {
+		return *m.answer, nil
 	}
 	if q.Path == "fail" {
 		return app.Result{}, errors.New("broken")
@@ -129,4 +136,18 @@ func TestServedResultsAreBounded(t *testing.T) {
 	if !got.Equal(results.NewRecord(stored, app.Outcome{Results: m.results, Hash: []byte("hash")})) {
 		t.Error("the results differ from those without a socket")
 	}
+}
+
+// An answer that fits into no message would end the session, so any client could interrupt the execution of blocks.
+func TestServedAnswersAreBounded(t *testing.T) {
+	m, dial := serveMirror(t)
+	m.answer = &app.Result{Code: 2, Log: strings.Repeat("a", 2*app.MaxLog), Data: make([]byte, maxMessage+1)}
+	c, _ := connect(t, dial, t.TempDir())
+	if r, err := c.Query(t.Context(), app.Query{}); err != nil || r.Code != 2 || len(r.Data) <= app.MaxAnswer || len(r.Log) <= app.MaxLog {
+		t.Errorf("the answer has the code %d, %d bytes of data and %d of log, want both above their limits: %v", r.Code, len(r.Data), len(r.Log), err)
+	}
+	if r, err := c.Check(t.Context(), blockOf(1, "a").Txs); err != nil || r[0].Code != 2 {
+		t.Errorf("the check gives no refusal: %v", err)
+	}
+	executeAndCommit(t, c, blockOf(1))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -39,6 +40,9 @@ type Config struct {
 	CAFile string
 	// Fingerprint pins the peers' certificates by their SHA-256 in hexadecimal, with commas between them.
 	Fingerprint string
+	// Fingerprints replaces Fingerprint for single peers, by their addresses in Peers. With Tokens, use it instead of a list in
+	// Fingerprint, which would let one peer pose as another.
+	Fingerprints map[string]string
 	// CertFile and KeyFile are PEM files with a client certificate and its key.
 	CertFile, KeyFile string
 	// AllowCleartext allows a token without TLS to a host that is not loopback.
@@ -83,9 +87,13 @@ func New(cfg Config) (*Client, error) {
 		if !hasOwn {
 			token = cfg.Token
 		}
+		if token != "" && len(cfg.Tokens) > 0 && cfg.Fingerprints[addr] == "" && strings.Contains(cfg.Fingerprint, ",") {
+			return nil, fmt.Errorf("client.Config has Tokens and a list in Fingerprint, so another peer could pose as Peers[%d] and get its token: "+
+				"give each peer's fingerprint in Fingerprints", i)
+		}
 		conn, err := apiconn.New(addr, apiconn.Config{
-			Token: token, CAFile: cfg.CAFile, Fingerprint: cfg.Fingerprint, CertFile: cfg.CertFile, KeyFile: cfg.KeyFile,
-			AllowCleartext: cfg.AllowCleartext, Dial: cfg.Dial,
+			Token: token, CAFile: cfg.CAFile, Fingerprint: cmp.Or(cfg.Fingerprints[addr], cfg.Fingerprint),
+			CertFile: cfg.CertFile, KeyFile: cfg.KeyFile, AllowCleartext: cfg.AllowCleartext, Dial: cfg.Dial,
 		})
 		if err != nil {
 			return nil, err

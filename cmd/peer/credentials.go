@@ -80,7 +80,7 @@ func (c *credentials) dial(addr string) (client *api.Client, err error) {
 	if entry.forAny && c.several {
 		return nil, cli.Usagef("there is one token for several nodes, whose operators would all get it: give --token-file a file with a line ADDRESS TOKEN for each node")
 	}
-	if c.several && entry.token != "" && entry.fingerprint == "" && strings.Contains(creds.Fingerprint, ",") {
+	if !entry.forAny && entry.token != "" && entry.fingerprint == "" && strings.Contains(creds.Fingerprint, ",") {
 		return nil, cli.Usagef("there are several fingerprints for several nodes, so that one node could pose as another and get its token: write lines ADDRESS TOKEN FINGERPRINT in %s", tokenFile)
 	}
 	creds.Token, creds.Fingerprint = entry.token, cmp.Or(entry.fingerprint, creds.Fingerprint)

@@ -16,7 +16,7 @@ import (
 	"grapevine/internal/apiconn"
 )
 
-// A server with Bob's certificate must not get the token for Alice's node, although a recovery asks both.
+// A server with Bob's certificate must not get the token for Alice's node, whichever command asks.
 func TestFingerprintOfOneNodeIsNotValidForAnother(t *testing.T) {
 	var tokens atomic.Int32
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -32,7 +32,6 @@ func TestFingerprintOfOneNodeIsNotValidForAnother(t *testing.T) {
 		clitest.Write(t, server.URL+" s3cret "+inFile+"\n", path)
 		cmd := new(cobra.Command)
 		c := credentialFlags(cmd)
-		c.several = true
 		if err := cmd.ParseFlags([]string{"--token-file", path, "--tls-fingerprint", inFlag}); err != nil {
 			t.Fatal(err)
 		}

@@ -30,7 +30,7 @@ type trial struct {
 	pause  time.Duration // the longest of a client between two operations
 
 	// The seeded bugs.
-	blindCAS   bool // a compare-and-set does not see the earlier writes of its block
+	blindCAS   bool // a compare-and-set that has failed is reported as successful
 	staleReads bool // reads do not wait for a height
 }
 
@@ -147,7 +147,7 @@ type clients struct {
 	nonce  uint64
 }
 
-// race submits compare-and-sets of one value at the same moment, so that they share a block.
+// race submits compare-and-sets of one value at the same moment. Only one of them may succeed.
 func (c *clients) race(ctx context.Context) {
 	c.do(ctx, 0, history.KeyOp{Key: keys[0], Kind: history.Set, New: "start"})
 	var racing sync.WaitGroup
@@ -230,16 +230,15 @@ func (c *clients) request(op history.KeyOp) func(context.Context, *run) (app.Res
 	}
 }
 
-// blindStore has a bug that all replicas share, so their hashes agree: it reports each result as if the transaction were alone in its block.
+// blindStore has a bug that all replicas share, so their hashes agree: it reports a compare-and-set that has failed as successful.
 type blindStore struct{ *store }
 
 func (s blindStore) Execute(ctx context.Context, b app.Block) (app.Outcome, error) {
-	var results []app.Result
-	for _, tx := range b.Txs {
-		alone, _ := s.store.Execute(ctx, app.Block{Txs: []*block.Tx{tx}})
-		results = append(results, alone.Results...)
-	}
 	outcome, err := s.store.Execute(ctx, b)
-	outcome.Results = results
+	for i, result := range outcome.Results {
+		if result.Code == conflict {
+			outcome.Results[i] = app.Result{}
+		}
+	}
 	return outcome, err
 }

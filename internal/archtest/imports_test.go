@@ -235,7 +235,7 @@ var guards = []struct {
 	{"github.com/anishathalye/porcupine", "internal/history", "the checker belongs to the laboratory"},
 	{"gonum.org", "testnet/plot", "one package draws"},
 	{"github.com/go-echarts", "testnet/plot", "one package draws"},
-	{"golang.org/x/crypto/ssh", "internal/keytext internal/sshagent internal/recovery", "Grapevine reads OpenSSH's keys and uses its agent, and speaks no SSH"},
+	{"golang.org/x/crypto/ssh", "internal/keytext internal/sshagent internal/recovery cmd/peer", "Grapevine reads OpenSSH's keys and uses its agent, and speaks no SSH"},
 	{"golang.org/x/term", "cmd/internal/cli", "terminals exist in the command line alone"},
 	{"github.com/stretchr", "", "tests compare with if, and say what they got and wanted"},
 }

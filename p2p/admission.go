@@ -123,16 +123,28 @@ func (h *Host) onRulesChanged(now time.Time) error {
 
 // linkUnadmitted handles a new link to a peer that the network's rules do not admit.
 func (h *Host) linkUnadmitted(now time.Time, l *link) {
+	closeAt, isConnected := h.graceEnd(now, l.peer)
 	switch {
 	case !h.gate.isException(l.conn.Stat().Direction, l.remote()):
 		l.closeWith(h.notAdmitted(l))
-	case l.outbound(): // this host fetches blocks from the peer
+	case l.outbound() && !isConnected: // this host fetches blocks from the peer
 	case len(h.removed) >= maxReturned:
 		l.closeWith(h.notAdmitted(l))
 	default:
 		h.gate.told.Store(l.remote(), true)
-		h.removed = append(h.removed, removedPeer{l, now.Add(returnGrace)})
+		h.removed = append(h.removed, removedPeer{l, closeAt})
 	}
+}
+
+// graceEnd returns when a new link to a removed member is closed, and whether the member has a link already. Such a member gains
+// no time by a second link, which arises if a dial is in progress at its removal.
+func (s *admissionState) graceEnd(now time.Time, p wire.PeerID) (closeAt time.Time, isConnected bool) {
+	for _, r := range slices.Backward(s.removed) {
+		if r.link.peer == p {
+			return r.closeAt, true
+		}
+	}
+	return now.Add(returnGrace), false
 }
 
 // hasClosingBlock reports whether a peer is a removed member that has the block that removed it.

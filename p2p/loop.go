@@ -148,6 +148,11 @@ func (h *Host) deadline() time.Time {
 			next = d
 		}
 	}
+	for _, r := range h.removed {
+		if r.closeAt.Before(next) {
+			next = r.closeAt
+		}
+	}
 	return next
 }
 

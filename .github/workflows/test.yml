@@ -11,7 +11,9 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    container: golang:1.26-bookworm # as root, the script installs what it lacks
+    container:
+      image: golang:1.26-bookworm # as root, the script installs what it lacks of Debian's packages
+      options: --init --shm-size=1g # testnets leave orphans to be reaped, and Chromium needs more than Docker's 64 MB
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
@@ -21,4 +23,7 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      - uses: mamba-org/setup-micromamba@v2 # installs the Python linters for the step scripting
+        with:
+          init-shell: none
       - run: scripts/test.sh

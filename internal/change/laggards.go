@@ -11,11 +11,11 @@ import (
 	"grapevine/internal/errkind"
 )
 
-// laggard is a member that has older software, or may have since it is down.
+// laggard is a member that may be unable to follow a change: either its software is too old, or it is down, so that its version is unknown.
 type laggard struct {
 	peerID string
-	isAway bool
-	why    string
+	isAway bool   // it is down
+	why    string // follows the peer ID in a message
 }
 
 type laggards []laggard

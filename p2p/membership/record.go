@@ -36,14 +36,14 @@ type Info struct {
 	API      string   // base URL of the owner's API, if it is public
 }
 
-// Record is the complete published state of an owner, with one version and one signature. docs/spec/membership.md specifies the
-// encoding.
+// Record is all that a member publishes about itself, with one version and one signature. That member is the record's owner: it
+// alone can sign the record, and others only relay it. docs/spec/membership.md specifies the encoding.
 type Record struct {
-	Owner       block.PublicKey
-	Incarnation uint64
-	Version     uint64
-	Left        bool   // the owner has left the network
-	Anchor      anchor // anchor of the owner's heartbeats
+	Owner       block.PublicKey // the member that the record describes
+	Incarnation uint64          // grows with each start of the owner
+	Version     uint64          // within the incarnation, from 1
+	Left        bool            // the owner has left the network
+	Anchor      anchor          // anchor of the owner's heartbeats
 	Info
 	LastEvent uint64  // number of the owner's last event; numbers begin at the owner's start time in milliseconds
 	Events    []Event // the latest events, oldest first

@@ -180,3 +180,27 @@ func TestStreamsWaitForAPeerWithTooManyStreams(t *testing.T) {
 		})
 	}
 }
+
+func TestStreamsLeaveACutOffPeerThoughTheFirstPeerRefusesThem(t *testing.T) {
+	for name, stream := range streams {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNetwork(t, "test", "full", "cut", "good")
+				n.set("cut", (*peer).cut)
+				n.grow("1")
+				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				defer cancel()
+				others := n.client("full")
+				for range 128 { // the maximum
+					go stream(t.Context(), others, 2)(func(string, error) bool { return false })
+					synctest.Wait()
+				}
+				next, stop := iter.Pull2(stream(ctx, n.client("full", "cut", "good"), 1))
+				defer stop()
+				if got, err, _ := next(); got != "1" || err != nil {
+					t.Errorf("got %q, %v, want the block of the last peer", got, err)
+				}
+			})
+		})
+	}
+}

@@ -163,7 +163,9 @@ func (f *follower) watch(ctx context.Context, at int) error {
 		p.mu.Lock()
 		network := p.network
 		p.mu.Unlock()
-		for i, s := range statuses {
+		for step := 1; step < len(statuses); step++ { // in turn, since a peer that is ahead may refuse the stream
+			i := (at + step) % len(statuses)
+			s := statuses[i]
 			isAhead := s.GetGenesisId() == network && s.GetBase() <= next && next <= s.GetHeight()
 			if isAhead && statuses[at].GetHeight() < next && f.next.Load() == next {
 				return overtaken(i)

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,8 +40,8 @@ type Config struct {
 	CAFile string
 	// Fingerprint pins the peers' certificates by their SHA-256 in hexadecimal, with commas between them.
 	Fingerprint string
-	// Fingerprints replaces Fingerprint for single peers, by their addresses in Peers. With Tokens, use it instead of a list in
-	// Fingerprint, which would let one peer pose as another.
+	// Fingerprints replaces Fingerprint for single peers, by their addresses in Peers. A peer with a token or password of its own needs an
+	// entry if Fingerprint or CAFile has several certificates, since their owners could pose as that peer.
 	Fingerprints map[string]string
 	// CertFile and KeyFile are PEM files with a client certificate and its key.
 	CertFile, KeyFile string
@@ -75,6 +75,13 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Patience < 0 {
 		return nil, fmt.Errorf("client.Config.Patience is %v: want a positive time, or 0 for a minute", cfg.Patience)
 	}
+	for field, byAddr := range map[string]map[string]string{"Tokens": cfg.Tokens, "Fingerprints": cfg.Fingerprints} {
+		for addr := range byAddr {
+			if !slices.Contains(cfg.Peers, addr) { // else its peer would silently get the setting for all; it is not quoted, for its password
+				return nil, fmt.Errorf("client.Config.%s has an address that is not in Peers: spell it in the same way", field)
+			}
+		}
+	}
 	peers := failover.Config{Network: cfg.Network, Patience: cmp.Or(cfg.Patience, defaultPatience)}
 	for i, addr := range cfg.Peers {
 		if addr == "" {
@@ -83,18 +90,7 @@ func New(cfg Config) (*Client, error) {
 		if err := apiconn.CheckNotList(addr); err != nil {
 			return nil, fmt.Errorf("client.Config.Peers[%d], which takes one address: %w", i, err)
 		}
-		token, hasOwn := cfg.Tokens[addr]
-		if !hasOwn {
-			token = cfg.Token
-		}
-		if token != "" && len(cfg.Tokens) > 0 && cfg.Fingerprints[addr] == "" && strings.Contains(cfg.Fingerprint, ",") {
-			return nil, fmt.Errorf("client.Config has Tokens and a list in Fingerprint, so another peer could pose as Peers[%d] and get its token: "+
-				"give each peer's fingerprint in Fingerprints", i)
-		}
-		conn, err := apiconn.New(addr, apiconn.Config{
-			Token: token, CAFile: cfg.CAFile, Fingerprint: cmp.Or(cfg.Fingerprints[addr], cfg.Fingerprint),
-			CertFile: cfg.CertFile, KeyFile: cfg.KeyFile, AllowCleartext: cfg.AllowCleartext, Dial: cfg.Dial,
-		})
+		conn, err := cfg.connect(i)
 		if err != nil {
 			return nil, err
 		}
@@ -102,6 +98,25 @@ func New(cfg Config) (*Client, error) {
 	}
 	p := failover.New(peers)
 	return &Client{handle: p.Handle(), peers: p, key: cfg.Key, patience: peers.Patience}, nil
+}
+
+// connect returns a connection to the peer with an index.
+func (cfg Config) connect(i int) (*apiconn.Conn, error) {
+	addr := cfg.Peers[i]
+	token, hasOwn := cfg.Tokens[addr]
+	if !hasOwn {
+		token = cfg.Token
+	}
+	c := apiconn.Config{
+		Token: token, CAFile: cfg.CAFile, Fingerprint: cmp.Or(cfg.Fingerprints[addr], cfg.Fingerprint),
+		CertFile: cfg.CertFile, KeyFile: cfg.KeyFile, AllowCleartext: cfg.AllowCleartext, Dial: cfg.Dial,
+	}
+	isOwn := token != "" && len(cfg.Tokens) > 0 || apiconn.HasOwnPassword(addr, cfg.Peers)
+	if isOwn && cfg.Fingerprints[addr] == "" && c.TrustsSeveral() {
+		return nil, fmt.Errorf("client.Config has several certificates in Fingerprint or CAFile, so another peer could pose as Peers[%d] and get its "+
+			"token or password: give each peer's fingerprint in Fingerprints, or only their common issuer in CAFile", i)
+	}
+	return apiconn.New(addr, c)
 }
 
 // Close closes the connections. End calls and streams by their contexts before.

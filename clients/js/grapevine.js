@@ -22,12 +22,13 @@
  * @property {CryptoKeyPair} [key] Signs transactions.
  * @property {string} [network] The ID of the genesis. By default that of the peers, which must agree.
  * @property {string | Record<string, string>} [token] A bearer token for all peers, or one for each address.
- * @property {string} [ca] In Node.js: the certificates to trust instead of the system's, as PEM text.
+ * @property {string | Record<string, string>} [ca] In Node.js: the certificates to trust instead of the system's, as PEM text, for all peers
+ *   or for each address.
  * @property {number} [patience] For how many milliseconds a call or a stream continues while no peer answers, or all are busy: 60,000.
  * @property {boolean} [allowCleartext] Allows a token without TLS to a host that is not loopback.
  */
 
-import { answerTimeout, heartbeatTimeout, Peer, PeerError, Peers, sleep, Tour, turn } from "./peers.js";
+import { answerTimeout, checkTrust, heartbeatTimeout, Peer, PeerError, Peers, sleep, Tour, turn } from "./peers.js";
 
 export { Pruned } from "./peers.js";
 
@@ -97,6 +98,7 @@ export class Client {
    */
   constructor(peers, options = {}) {
     if (!Array.isArray(peers) || peers.length === 0) throw new Error('peers: want a list of addresses, such as ["127.0.0.1:9700"]');
+    checkTrust(peers, options);
     this.#peers = new Peers(peers.map((address) => new Peer(address, options)), options);
     this.#key = options.key;
   }
@@ -227,10 +229,8 @@ export class Client {
           await tour.fail(error);
           continue;
         }
-        const ahead = (await peers.survey(signal)).find(
-          ({ peer, status: s }) => peer !== tour.peer && s.genesis_id === peers.network && s.base <= height && height <= s.height,
-        );
-        if (ahead) tour.move(ahead.peer);
+        const ahead = (await peers.survey(signal)).filter(({ status: s }) => s.genesis_id === peers.network && s.base <= height && height <= s.height);
+        tour.moveOn((peer) => ahead.some((a) => a.peer === peer)); // in turn, since a peer that is ahead may refuse the stream
       }
     }
   }

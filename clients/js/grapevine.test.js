@@ -55,6 +55,15 @@ test("credentials", async () => {
   await assert.rejects(client(["good"]).get("v1/status"), /slash/);
 });
 
+test("the token of one peer does not reach another", async () => {
+  const peers = [env.secured], token = { [env.secured]: env.token }, other = readFileSync(env.other_ca, "utf8"), both = readFileSync(env.both_cas);
+  await assert.rejects(async () => new Client(peers, { token, ca: both }).height(), /pose as/);
+  await assert.rejects(async () => new Client(peers, { token, ca: { [env.secured]: other } }).height(), /self.signed/);
+  assert.throws(() => new Client(peers, { token, ca: { misspelt: ca } }), /not among the peers/);
+  await new Client(peers, { token, ca: { [env.secured]: both } }).height();
+  await new Client(peers, { token: env.token, ca: both }).height();
+});
+
 test("key files", async () => {
   for (const path of env.key_files) {
     const tx = await new Client([env.plain], { key: await importKey(readFileSync(path, "utf8")) }).sign("");
@@ -97,7 +106,7 @@ test("one network", async () => {
 test("streams have no gap or repeat", async () => {
   const prefix = unique(), receipts = [], place = ({ id, height, index }) => [id, height, index];
   for (let i = 0; i < 4; i++) receipts.push(await client(["good"]).submit(prefix + i));
-  for (const faults of [["pruned", "one-line"], ["one-line", "down"], ["silent", "good"]]) {
+  for (const faults of [["pruned", "one-line"], ["one-line", "down"], ["pruned", "silent", "good"]]) {
     const stream = client(faults).txs({ height: receipts[0].height, index: receipts[0].index + 1 }, { prefix, senders: [env.sender] });
     assert.deepEqual(await take(3, stream, (batch) => batch.entries.map(place)), receipts.slice(1).map(place));
   }

@@ -83,12 +83,16 @@ export class Tour {
   }
 
   rotate() {
-    const { all } = this.peers, at = all.indexOf(this.peer) + 1;
-    this.move([...all.slice(at), ...all.slice(0, at)].find((peer) => !this.tried.has(peer)) ?? this.peer);
+    this.moveOn((peer) => !this.tried.has(peer));
   }
 
-  /** @param {Peer} peer */
-  move(peer) {
+  /**
+   * Moves to the next peer that fits, if there is one.
+   * @param {(peer: Peer) => boolean} fits
+   */
+  moveOn(fits) {
+    const { all } = this.peers, at = all.indexOf(this.peer) + 1;
+    const peer = [...all.slice(at), ...all.slice(0, at)].find(fits) ?? this.peer;
     if (this.peers.current === this.peer) this.peers.current = peer;
     this.peer = peer;
   }
@@ -174,6 +178,25 @@ export class PeerError extends Error {
 
 /** @typedef {Abortable & {body?: Json, timeout?: number}} Request */
 
+/**
+ * Tells an option with a value for each address from one for all peers, which may also be a Buffer.
+ * @param {unknown} option
+ * @returns {option is Record<string, string>}
+ */
+const isByAddress = (option) => Object.prototype.toString.call(option) === "[object Object]";
+
+/**
+ * Throws an error if one peer could get the token of another. A self-signed certificate or an operator's own CA can claim any name.
+ * @param {string[]} addresses @param {Options} options
+ */
+export function checkTrust(addresses, { token, ca }) {
+  if (isByAddress(ca)) {
+    if (Object.keys(ca).some((address) => !addresses.includes(address))) throw new Error("ca has an address that is not among the peers: spell it in the same way");
+  } else if (isByAddress(token) && String(ca).split("CERTIFICATE-----").length > 3) { // each has a first and a last line
+    throw new Error("ca has several certificates, so one peer could pose as another and get its token: give ca for each address, as token is");
+  }
+}
+
 /** The API of one peer. */
 export class Peer {
   /** It has shown the right network, and has not failed since. */
@@ -182,8 +205,8 @@ export class Peer {
   #headers = {};
 
   /** @param {string} address @param {Options} options */
-  constructor(address, { token: tokens, ca, allowCleartext }) {
-    const token = typeof tokens === "object" ? tokens[address] : tokens, hasScheme = address.includes("://");
+  constructor(address, { token: tokens, ca: cas, allowCleartext }) {
+    const token = isByAddress(tokens) ? tokens[address] : tokens, ca = isByAddress(cas) ? cas[address] : cas, hasScheme = address.includes("://");
     const { hostname, username, protocol } = new URL(hasScheme ? address : `http://${address}`);
     if (username || !/^https?:$/.test(protocol)) throw new Error(`address of ${hostname}: want host:port or a URL, without a user name`);
     if (token && /[^!-~]/.test(token)) throw new Error("the token has spaces or characters that are not ASCII: want it as peer token create has printed it");

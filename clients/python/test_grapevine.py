@@ -57,6 +57,16 @@ class ClientTest(unittest.TestCase):
         with self.assertRaisesRegex(grapevine.Error, "clear text"):
             Client(["http://peer.invalid"], token="secret")
 
+    def test_token_of_one_peer_does_not_reach_another(self) -> None:
+        peer = ENV["secured"]
+        for ca_file, words in [
+            (ENV["both_cas"], "pose as"), ({peer: ENV["other_ca"]}, "self.signed"), ({"misspelt": ENV["ca_file"]}, "not among the peers"),
+        ]:  # fmt: skip
+            with self.assertRaisesRegex(grapevine.Error, words):
+                Client([peer], token={peer: ENV["token"]}, ca_file=ca_file).height()
+        Client([peer], token={peer: ENV["token"]}, ca_file={peer: ENV["both_cas"]}).height()
+        Client([peer], token=ENV["token"], ca_file=ENV["both_cas"]).height()
+
     def test_key_files(self) -> None:
         for path in ENV["key_files"]:
             self.assertEqual(Client([ENV["plain"]], key=grapevine.load_key(path)).sign(b"")[2:34].hex(), ENV["sender"])
@@ -96,7 +106,7 @@ class ClientTest(unittest.TestCase):
     def test_streams_have_no_gap_or_repeat(self) -> None:
         prefix = unique()
         receipts = [client("good").submit(prefix + bytes([i])) for i in range(4)]
-        for faults in [("pruned", "one-line"), ("one-line", "down"), ("silent", "good")]:
+        for faults in [("pruned", "one-line"), ("one-line", "down"), ("pruned", "silent", "good")]:
             start = Cursor(receipts[0].height, receipts[0].index + 1)
             entries = (e for b in client(*faults).txs(start, prefix=prefix, senders=[ENV["sender"]]) for e in b.entries)
             got = [(e.id, e.height, e.index) for e in itertools.islice(entries, 3)]

@@ -97,7 +97,7 @@ func (c *chainRecovery) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	c.creds.several = len(c.addrs) > 1 && !cmd.Flags().Changed("dir")
+	c.creds.listed, c.creds.several = c.addrs, len(c.addrs) > 1 && !cmd.Flags().Changed("dir")
 	var members []recovery.Member
 	for _, addr := range c.addrs {
 		client, err := c.creds.dial(addr)

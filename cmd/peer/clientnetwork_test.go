@@ -34,6 +34,8 @@ type clientNetwork struct {
 	Plain    string   `json:"plain"`   // address of a peer's API
 	Secured  string   `json:"secured"` // of the other peer, which needs CAFile and Token
 	CAFile   string   `json:"ca_file"`
+	OtherCA  string   `json:"other_ca"` // a file with the certificate of another peer, and BothCAs one with both
+	BothCAs  string   `json:"both_cas"`
 	Token    string   `json:"token"`
 	Proxy    string   `json:"proxy"`     // a URL; append a slash and the name of a fault
 	KeyFiles []string `json:"key_files"` // one key in several forms
@@ -66,6 +68,9 @@ func newClientNetwork(t *testing.T) *clientNetwork {
 		Limits:         genesis.Limits{MaxLifetime: genesis.NewMaxLifetime},
 	}))
 	must(access.CreateCertificate(n.CAFile, file("api.key"), access.Subject{Name: "peer", Hosts: []string{"127.0.0.1"}, Days: 1}))
+	n.OtherCA, n.BothCAs = file("other.crt"), file("both.crt")
+	must(access.CreateCertificate(n.OtherCA, file("other.key"), access.Subject{Name: "other", Hosts: []string{"127.0.0.1"}, Days: 1}))
+	clitest.Write(t, clitest.Read(t, n.OtherCA)+clitest.Read(t, n.CAFile), n.BothCAs)
 	n.Token = must(api.CreateToken(file("api.tokens"), "client", "submit"))
 	first := n.start(t, node.Config{Key: orderer})
 	second := n.start(t, node.Config{

@@ -23,7 +23,8 @@ type credentials struct {
 	cmd       *cobra.Command
 	tokenFile string
 	given     api.Credentials
-	several   bool // the command asks nodes that may have different operators
+	several   bool     // the command asks nodes that may have different operators
+	listed    []string // all addresses of a command that takes several
 }
 
 func credentialFlags(cmd *cobra.Command) *credentials {
@@ -80,8 +81,14 @@ func (c *credentials) dial(addr string) (client *api.Client, err error) {
 	if entry.forAny && c.several {
 		return nil, cli.Usagef("there is one token for several nodes, whose operators would all get it: give --token-file a file with a line ADDRESS TOKEN for each node")
 	}
-	if !entry.forAny && entry.token != "" && entry.fingerprint == "" && strings.Contains(creds.Fingerprint, ",") {
-		return nil, cli.Usagef("there are several fingerprints for several nodes, so that one node could pose as another and get its token: write lines ADDRESS TOKEN FINGERPRINT in %s", tokenFile)
+	listed := c.listed
+	if listed == nil && !c.cmd.Flags().Changed("api") {
+		listed = defaultAddrs()
+	}
+	isOwn := !entry.forAny && entry.token != "" || apiconn.HasOwnPassword(addr, listed)
+	if isOwn && entry.fingerprint == "" && (apiconn.Config{CAFile: creds.CAFile, Fingerprint: creds.Fingerprint}).TrustsSeveral() {
+		return nil, cli.Usagef("--tls-fingerprint or --tls-ca has several certificates, so that one node could pose as another and get its token or password: " +
+			"give --token-file a file with lines ADDRESS TOKEN FINGERPRINT, or --tls-ca only the nodes' common issuer")
 	}
 	creds.Token, creds.Fingerprint = entry.token, cmp.Or(entry.fingerprint, creds.Fingerprint)
 	if client, err = api.DialWith(addr, creds); err != nil && cli.ExitCode(err) != cli.ExitNotFound {

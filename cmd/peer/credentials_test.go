@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/pem"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/access"
 	"grapevine/internal/apiconn"
 )
 
@@ -51,5 +53,53 @@ func TestFingerprintOfOneNodeIsNotValidForAnother(t *testing.T) {
 	}
 	if err := errors.Join(ask(bob, alice), ask("", bob)); tokens.Load() != 2 {
 		t.Errorf("the pinned server has got %d of 2 tokens: %v", tokens.Load(), err)
+	}
+}
+
+// Bob answers at the address of Alice's node.
+func TestCredentialOfOneListedNodeDoesNotReachAnother(t *testing.T) {
+	var got atomic.Int32
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/alice/") && r.Header.Get("Authorization") != "" {
+			got.Add(1)
+		}
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer server.Close()
+	dir := t.TempDir()
+	file := func(name string) string { return filepath.Join(dir, name) }
+	alicePin := apiconn.Fingerprint(must(access.CreateCertificate(file("alice"), file("key"), access.Subject{Hosts: []string{"127.0.0.1"}, Days: 1})).Raw)
+	pins, alice, bob := alicePin+","+apiconn.Fingerprint(server.Certificate().Raw), server.URL+"/alice", server.URL+"/bob"
+	clitest.Write(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})), file("bob"))
+	clitest.Write(t, clitest.Read(t, file("alice"))+clitest.Read(t, file("bob")), file("both"))
+	clitest.Write(t, alice+" s3cret\n", file("tokens"))
+	clitest.Write(t, alice+" s3cret "+alicePin+"\n", file("pinned"))
+	with := func(password, addr string) string { return strings.Replace(addr, "://", "://user:"+password+"@", 1) }
+	nodes, passwords := alice+","+bob, with("s3cret", alice)+","+with("other", bob)
+	for _, c := range []struct {
+		flags            []string
+		refused, reaches bool
+	}{
+		{flags: []string{"--api", passwords, "--tls-fingerprint", pins}, refused: true},
+		{flags: []string{"--api", passwords, "--tls-ca", file("both")}, refused: true},
+		{flags: []string{"--api", nodes, "--token-file", file("tokens"), "--tls-ca", file("both")}, refused: true},
+		{flags: []string{"--api", nodes, "--token-file", file("pinned"), "--tls-ca", file("both")}},
+		{flags: []string{"--api", nodes, "--token-file", file("tokens"), "--tls-ca", file("bob")}, reaches: true},
+		{flags: []string{"--api", with("s3cret", alice) + "," + with("s3cret", bob), "--tls-ca", file("both")}, reaches: true},
+	} {
+		got.Store(0)
+		cmd := new(cobra.Command)
+		list := peerListFlags(cmd)
+		if err := cmd.ParseFlags(c.flags); err != nil {
+			t.Fatal(err)
+		}
+		peers, err := list.dial()
+		if err == nil {
+			peers.Status(t.Context())
+			peers.Close()
+		}
+		if (cli.ExitCode(err) == cli.ExitUsage) != c.refused || (got.Load() > 0) != c.reaches || err != nil && strings.Contains(err.Error(), "s3cret") {
+			t.Errorf("%s: Bob has got the credential %d times: %v", c.flags, got.Load(), err)
+		}
 	}
 }

@@ -74,6 +74,7 @@ func (l *peerList) dial() (*failover.Peers, error) {
 	} else if addrs == nil {
 		addrs = defaultAddrs()
 	}
+	l.one.credentials.listed = addrs
 	var cfg failover.Config
 	for _, addr := range addrs {
 		*l.one.addr = addr

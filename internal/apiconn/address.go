@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -58,6 +59,12 @@ func CheckNotList(addr string) error {
 			"in a password, write a comma as %2C and a space as %20")
 	}
 	return nil
+}
+
+// HasOwnPassword reports whether an address has credentials that some address of a list does not share.
+func HasOwnPassword(addr string, list []string) bool {
+	user := parseAddress(addr).user
+	return user != nil && slices.ContainsFunc(list, func(other string) bool { return parseAddress(other).user.String() != user.String() })
 }
 
 func isHTTP(scheme string) bool {

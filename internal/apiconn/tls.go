@@ -35,6 +35,17 @@ func parseFingerprints(list string) (pins []string, err error) {
 	return pins, nil
 }
 
+// TrustsSeveral reports whether the fingerprints, or else the CA file, name more than one certificate. Their owners can then pose as each
+// other: a fingerprint is valid for every host, and a self-signed certificate or an operator's own CA can claim any name. So a credential
+// that is meant for only one of several nodes must not be sent. It returns false for a file that New cannot read either.
+func (c Config) TrustsSeveral() bool {
+	if c.Fingerprint != "" || c.CAFile == "" {
+		return strings.Contains(c.Fingerprint, ",")
+	}
+	text, _ := os.ReadFile(c.CAFile)
+	return strings.Count(string(text), "-----BEGIN CERTIFICATE-----") > 1
+}
+
 // tlsConfig returns the TLS configuration for connections to a host.
 func (c Config) tlsConfig(host string) (*tls.Config, error) {
 	t := &tls.Config{ServerName: host}

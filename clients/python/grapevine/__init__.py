@@ -150,7 +150,7 @@ class Client:
     key: signs transactions.
     network: the ID of the genesis. By default that of the peers, which must agree.
     token: a bearer token for all peers, or one for each address.
-    ca_file: a PEM file with the certificates to trust instead of the system's.
+    ca_file: a PEM file with the certificates to trust instead of the system's, for all peers, or one for each address.
     patience: for how many seconds a call or a stream continues while no peer answers, or all are busy.
     allow_cleartext: allows a token without TLS to a host that is not loopback.
     """
@@ -162,7 +162,7 @@ class Client:
         key: Ed25519PrivateKey | None = None,
         network: str | None = None,
         token: str | Mapping[str, str] | None = None,
-        ca_file: str | os.PathLike[str] | None = None,
+        ca_file: str | os.PathLike[str] | Mapping[str, str | os.PathLike[str]] | None = None,
         patience: float = 60,
         allow_cleartext: bool = False,
     ) -> None:
@@ -171,8 +171,19 @@ class Client:
         tokens = token if isinstance(token, Mapping) else dict.fromkeys(peers, token or "")
         if not all(t.isascii() and t.isprintable() for t in tokens.values()):
             raise Error("the token has a line break or characters that are not ASCII: want it as peer token create has printed it")
-        tls = ssl.create_default_context(cafile=ca_file) if ca_file else None
-        self._peers = Peers([Peer(a, tokens.get(a), tls, allow_cleartext) for a in peers], network, patience)
+        if isinstance(ca_file, Mapping):
+            if not set(ca_file) <= set(peers):
+                raise Error("ca_file has an address that is not among the peers: spell it in the same way")
+            tls = {address: ssl.create_default_context(cafile=path) for address, path in ca_file.items()}
+        else:
+            tls = dict.fromkeys(peers, ssl.create_default_context(cafile=ca_file)) if ca_file else {}
+            # A self-signed certificate or an operator's own CA can claim any name.
+            if ca_file and isinstance(token, Mapping) and tls[peers[0]].cert_store_stats()["x509"] > 1:
+                raise Error(
+                    f"{ca_file} has several certificates, so one peer could pose as another and get its token: "
+                    "give ca_file for each address, as token is"
+                )
+        self._peers = Peers([Peer(a, tokens.get(a), tls.get(a), allow_cleartext) for a in peers], network, patience)
         self._key = key
 
     def height(self) -> int:
@@ -262,7 +273,7 @@ class Client:
             except Silence:  # the chain is idle, or the peer is cut off
                 tour.progress()
                 ahead = [p for p, s in peers.survey() if s["genesis_id"] == peers.network and s["base"] <= height <= s["height"]]
-                tour.move(next((p for p in ahead if p is not tour.peer), tour.peer))
+                tour.move_on(ahead)  # in turn, since a peer that is ahead may refuse the stream
             except PeerError as error:
                 if time.monotonic() - opened > TURN and not error.final:  # the peer has worked, though the chain was idle
                     tour.progress()

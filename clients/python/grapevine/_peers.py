@@ -221,10 +221,12 @@ class Tour:
         self.rotate()
 
     def rotate(self) -> None:
-        at = self.peers.all.index(self.peer) + 1
-        self.move(next(p for p in self.peers.all[at:] + self.peers.all[:at] if p not in self.tried))
+        self.move_on([p for p in self.peers.all if p not in self.tried])
 
-    def move(self, peer: Peer) -> None:
+    def move_on(self, fitting: list[Peer]) -> None:
+        """Moves to the next of these peers, if there is one."""
+        at = self.peers.all.index(self.peer) + 1
+        peer = next((p for p in self.peers.all[at:] + self.peers.all[:at] if p in fitting), self.peer)
         if self.peers.current is self.peer:
             self.peers.current = peer
         self.peer = peer

@@ -118,7 +118,7 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 	if first {
 		l.noteSigned(now, &m.Header.Header)
 	}
-	if l.core.ReplacesShards(from, m) && l.displace(now, m.Block.ID) {
+	if l.core.ReplacesShards(from, m) && l.core.Displace(now, m.Block.ID) { // also a sealed block: the cores keep its seal
 		l.drain(now) // the table forgets the block before it is added again
 		first, matched = true, l.matchPool(m)
 	}

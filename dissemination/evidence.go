@@ -22,8 +22,12 @@ func (l *loop) handleMalformedPart(h *block.SignedHeader, part message.Part, dat
 }
 
 func (l *loop) handleInvalid(e *chain.Evidence, reason error) {
-	if !errors.Is(reason, errUnsettled) { // an unsettled block may be valid
+	switch state := l.cfg.Ledger.State(); {
+	case !errors.Is(reason, errUnsettled): // an unsettled block may be valid
 		l.finality.Faulty(&e.First, e, fmt.Errorf("the orderer signed an invalid block: %w", reason))
+	case errors.Is(reason, block.ErrUnsupported) && state.Rules().BFT && e.First.Height == state.Tip.Height+1:
+		// Orderers that wait for the block would relay it to each other again and again: see mayBegin. Catch-up finds it if it is sealed.
+		l.refuseProposal(&e.First, reason)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/dissemination/message"
 )
 
@@ -63,5 +64,20 @@ func TestProposalsAheadHideNoBlock(t *testing.T) {
 		if sent := d.spread(d.propose(set[0], d.txs(1)...)); len(find[*message.Announce](sent, "a")) != 1 {
 			t.Error("the block is not announced to the neighbour")
 		}
+	})
+}
+
+// A change of the rules that no release defines needs no administrator's signature to be unreadable. Orderers that wait for such a block must
+// not relay it to each other for ever.
+func TestUnknownChangeDoesNotCirculate(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.orderer = d.severalOrderers(toBFT)[3]
+		change := d.change(d.ledger.Tip(), chain.Step{Action: 200})
+		b := d.block([]*block.Tx{change})
+		defer d.await(b.ID())()
+		if relays := d.countRelays(func(uint64) *block.Block { return b }); relays == 0 || relays > 8 {
+			t.Errorf("the peer relays one block %d times", relays)
+		}
+		d.wantNoCharge()
 	})
 }

@@ -97,7 +97,7 @@ func (e *Engine) pullPeriodic(now time.Time) {
 func (e *Engine) pullFrom(now time.Time, n *neighbour) {
 	known := make([]block.ID, 0, len(e.above))
 	for _, b := range e.above {
-		if !b.isStalled() && len(known) < message.MaxKnown { // there may be several proposed blocks at each height
+		if !b.isStalled() && !e.noteOverdue(now, b) && len(known) < message.MaxKnown { // there may be several proposed blocks at each height
 			known = append(known, b.block.ID)
 		}
 	}

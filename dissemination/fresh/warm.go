@@ -66,9 +66,23 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	return false
 }
 
+// maxShardsWait is the time after which one of several orderers also looks for a block's ID list while it waits for shards (a guess).
+const maxShardsWait = time.Second
+
+// noteOverdue reports whether a pull has to ask for a block whose shards this peer waits for, and records that. A faulty producer may have
+// given the ID list to all others, so that nobody has shards, and the chain may need this orderer for the next block.
+func (e *Engine) noteOverdue(now time.Time, b *entry) bool {
+	isOneOfSeveral := e.pullHeaders && e.orderers.NeedSeal
+	b.isOverdue = isOneOfSeveral && b.asShards && b.stage == Gathering && now.Sub(b.facts.FirstSeen) >= maxShardsWait
+	return b.isOverdue
+}
+
 // ReplacesShards reports whether an announcement shows that this peer waits for a block's shards in vain, so that it has to begin the block
 // again. No signature covers how a block travels: any neighbour can announce it as shards before the producer's ID list arrives.
 func (e *Engine) ReplacesShards(from wire.PeerID, m *message.Announce) bool {
 	b := e.blocks[m.Block.ID]
-	return b != nil && b.asShards && !b.complete() && m.HasIDList && from == e.orderers.Peers[b.block.Signer]
+	if b == nil || !b.asShards || b.complete() || !m.HasIDList {
+		return false
+	}
+	return from == e.orderers.Peers[b.block.Signer] || b.isOverdue && m.Complete
 }

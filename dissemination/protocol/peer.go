@@ -202,7 +202,7 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 			return
 		}
 		p.observe.Announced(m.Block.Height)
-		p.progressed(p.fresh.OnAnnounce(now, from, m, poolSize))
+		p.progressed(m.Block.ShortID(), p.fresh.OnAnnounce(now, from, m, poolSize))
 		if p.fresh.ComesAsShards(m.Block.ID) && p.fresh.Stage(m.Block.ID) == fresh.Gathering {
 			b := m.Block
 			if m.Hop == 0 && !m.Pulled { // the neighbour has produced the block
@@ -223,10 +223,10 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 	case *message.Fetch:
 		p.fresh.OnFetch(now, from, m)
 	case *message.FetchReply:
-		p.progressed(p.fresh.OnFetchReply(now, from, m, poolSize))
+		p.progressed(message.ShortID(m.Block), p.fresh.OnFetchReply(now, from, m, poolSize))
 	case *message.Shards:
 		if p.spread.OnShards(now, from, m) {
-			p.progressed(m.Bytes)
+			p.progressed(m.ShortBlockID, m.Bytes)
 		}
 	case *message.GetShards:
 		p.spread.OnGetShards(now, from, m)
@@ -250,13 +250,6 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 		p.fresh.PeerTip(now, from, m.Height)
 	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
 		// The driver handles these messages itself.
-	}
-}
-
-// progressed passes the size of newly received block data to catch-up.
-func (p *Peer) progressed(bytes int) {
-	if p.catchup != nil {
-		p.catchup.Progressed(bytes)
 	}
 }
 

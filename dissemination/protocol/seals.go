@@ -45,6 +45,24 @@ func (s *seals) forget(height uint64) {
 	}
 }
 
+// mayBeFinal reports whether an incomplete block is sealed, or needs no seal.
+func (s *seals) mayBeFinal(shortID uint64) bool {
+	for id := range s.sealed {
+		if message.ShortID(id) == shortID {
+			return true
+		}
+	}
+	return !s.needed
+}
+
+// progressed passes the size of newly received data of a block to catch-up. A proposed block does not count: a faulty orderer could postpone
+// catch-up for hours with such blocks.
+func (p *Peer) progressed(shortID uint64, bytes int) {
+	if p.catchup != nil && bytes > 0 && p.seals.mayBeFinal(shortID) {
+		p.catchup.Progressed(bytes)
+	}
+}
+
 // leastTip returns the height that the chain of an announcement's sender has at least. A faulty one of several orderers can make honest
 // peers relay proposed blocks whose parents do not exist.
 func (p *Peer) leastTip(m *message.Announce) uint64 {

@@ -5,7 +5,7 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// ReplacesShards reports whether the producer announces a block with its ID list while this peer waits for shards. The driver then calls
+// ReplacesShards reports whether the ID list in an announcement replaces the shards for which this peer waits. The driver then calls
 // Displace, and handles the announcement as the block's first.
 func (p *Peer) ReplacesShards(from wire.PeerID, m *message.Announce) bool {
 	return p.fresh.ReplacesShards(from, m)

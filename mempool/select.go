@@ -40,7 +40,8 @@ func (p *Pool) OldestEligible(height uint64) time.Time {
 	defer p.mu.Unlock()
 	s := p.selectionAt(height)
 	for e := p.table.arrival.first; e != nil && height == p.table.height+1; e = p.table.arrival.next(e) {
-		if s.isValid(e.tx) || e.tx.Kind == block.KindConfig && p.cfg.CheckConfig(e.tx) == nil {
+		// A change was checked on arrival and after each block. With many writers that takes too long for each message of an orderer.
+		if e.tx.Kind == block.KindConfig || s.isValid(e.tx) {
 			return e.receivedAt
 		}
 	}

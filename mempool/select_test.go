@@ -149,3 +149,20 @@ func TestSelectStarvesNoLargeTransaction(t *testing.T) {
 	}
 	t.Fatal("four blocks do not contain the large transaction")
 }
+
+// An orderer asks for the oldest transaction after each message, and the check of a change with many writers takes tens of milliseconds.
+func TestOldestEligibleChecksNoChangeAgain(t *testing.T) {
+	var checks int
+	var outdated error
+	p := mustOpen(t, Config{CheckConfig: func(*block.Tx) error { checks++; return outdated }})
+	change := block.TxFields{Kind: block.KindConfig, Expiry: block.ConfigExpiry, Payload: []byte("change")}.WithSignature(block.Signature{})
+	mustSubmit(t, p, t0, change)
+	checks = 0
+	if oldest := p.OldestEligible(1); !oldest.Equal(t0) || checks > 0 {
+		t.Errorf("the oldest transaction arrived at %v, after %d checks", oldest, checks)
+	}
+	outdated = block.ErrExpired
+	if p.Committed(t0, 1, nil); !p.OldestEligible(2).IsZero() {
+		t.Error("an outdated change is eligible")
+	}
+}

@@ -83,7 +83,8 @@ func New(now time.Time, cfg Config, set Set, parent Parent, stored *State) *Core
 
 // Appended reports the ledger's last block after it has been synced, and the set for the next one. The ledger may have skipped blocks.
 func (c *Core) Appended(now time.Time, set Set, parent Parent) {
-	isSameTerm := c.set.Start == set.Start && c.parent.Producer == parent.Producer && !parent.IsInterrupted && (c.height == parent.Height || !c.off(termSpansBatches))
+	hasSameOrderers := slices.Equal(c.set.Orderers, set.Orderers) && (c.set.Start == set.Start || !c.off(termSpansRules))
+	isSameTerm := hasSameOrderers && c.parent.Producer == parent.Producer && !parent.IsInterrupted && (c.height == parent.Height || !c.off(termSpansBatches))
 	if c.set.Start != set.Start {
 		c.join(set, parent.Height)
 	}

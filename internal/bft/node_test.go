@@ -137,7 +137,8 @@ func (n *node) later(delay ms, do func()) { n.w.schedule(delay, &event{node: n, 
 func (n *node) admit(t *simTx) {
 	w := n.w
 	isNew := t.pools>>n.index&1 == 0 && (t.height == 0 || t.height > n.tip.Height)
-	if isNew && (len(n.pool) < w.poolTxs && n.strategy != picky || t.isMarker) {
+	isPicky := n.strategy == picky || n.strategy == lagging && w.deafLedger
+	if isNew && (len(n.pool) < w.poolTxs && !isPicky || t.isMarker) {
 		n.pool, t.pools = append(n.pool, pooled{t, w.now}), t.pools|1<<n.index
 		t.isOwed = t.isOwed || w.now >= w.stable && n.strategy == correct && !t.isLone
 	}
@@ -380,7 +381,10 @@ func (n *node) append(b *simBlock) {
 	if n.isAppending || b.Parent != n.tip.id {
 		return
 	}
-	if n.isAppending = true; n.strategy == lagging {
+	hasTurn := n.w.lagInTurns && ms(n.key) == 1+n.w.now/500%3 && n.w.now%500 < 250
+	if n.isAppending = true; hasTurn {
+		n.later(250, func() { n.appended(b, n.w.chain[min(int(b.Height)+1, len(n.w.chain)):]...) })
+	} else if n.strategy == lagging {
 		more := n.w.chain[min(int(b.Height)+1, len(n.w.chain)):]
 		n.later(500, func() { n.appended(b, more...) })
 	} else {

@@ -30,6 +30,9 @@ func (c *Core) Receive(key block.PublicKey, m *Message) {
 		c.heard[key] = max(c.heard[key], m.Height)
 	}
 	switch {
+	case m.Kind == Wish && m.Height > c.height+1 && c.self >= 0 && !c.off(farWishes):
+		// The leader may make blocks faster than this ledger appends them. If the wish is of a later term, this one is over anyway.
+		c.noteWish(from, m.Round)
 	case m.Height > c.height:
 		c.keepForNextHeight(key, m)
 	case c.self < 0:

@@ -7,7 +7,8 @@ import (
 	"grapevine/block"
 )
 
-// term is a run of blocks with one producer, in one set.
+// term is a run of blocks with one producer and the same orderers. It outlasts other changes of the rules: otherwise a leader could
+// censor for as long as the administrators add a writer every second.
 type term struct {
 	since  time.Time // when this process saw it begin
 	height uint64    // the first height that this process has seen in it

@@ -32,6 +32,8 @@ const (
 	keepWishes         // wishes last for the term
 	lateWishes         // also if they arrive after their height
 	termSpansBatches   // and if the ledger appends several blocks at once
+	termSpansRules     // and if a block changes other rules than the orderers
+	farWishes          // they count at an orderer whose ledger is far behind
 	skipIncumbent      // the producer of the parent leads only round 0
 	ownBlock           // a new block names its leader as the producer
 	watchTxs           // a waiting transaction causes a wish

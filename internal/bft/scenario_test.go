@@ -42,6 +42,9 @@ type scenario struct {
 	loneTx      bool // orderer 2 has a transaction that all others refuse
 	stopsLeader bool
 	deafCensors bool // censors ignore all wishes
+	deafLedger  bool // the pool of a lagging orderer refuses all transactions
+	lagInTurns  bool // the ledgers of the correct orderers lag one after the other
+	allClose    bool // the faulty orderers' blocks end the set too
 	freezes     bool
 	sloppy      bool // the forgers also send invalid messages and far rounds, which cost them their slots
 	safetyOnly  bool
@@ -137,7 +140,13 @@ func (s *scenario) setSpecialFamily(corrupt func(int, ...strategy)) bool {
 		s.lateWishes, s.stable, s.maxDelay = true, 0, 100
 	case "slow ledger": // the censor and two others make blocks faster than the last orderer appends them
 		s.strategies[0], s.strategies[s.n-1] = censor, lagging
-		s.stable, s.loss, s.limit, s.deafCensors = 0, 0, 5000, true
+		s.stable, s.loss, s.limit, s.deafCensors, s.deafLedger = 0, 0, 5000, true, true
+	case "slow ledgers":
+		s.strategies[0] = censor
+		s.stable, s.loss, s.limit, s.deafCensors, s.lagInTurns = 0, 0, 5000, true, true
+	case "changing rules": // the censor includes the administrators' changes, of which there are several a second
+		s.strategies[0] = censor
+		s.stable, s.loss, s.limit, s.deafCensors, s.closing, s.allClose = 0, 0, 5000, true, 0.5, true
 	case "slow blocks": // a block takes longer than the time-out
 		s.bodyDelay, s.stable = 1500, 0
 	case "overload":

@@ -166,7 +166,7 @@ func (w *world) newBlock(parent *simBlock, producer int, at time.Time) *simBlock
 	b.Header = block.Header{Version: block.HeaderVersion3, Height: parent.Height + 1, Parent: parent.id, Producer: w.keys[producer], TimeNano: max(at.UnixNano(), parent.TimeNano+1)}
 	binary.BigEndian.PutUint64(b.TxRoot[:], uint64(len(w.blocks)))
 	b.id = b.ID()
-	if !w.isStolen(producer) && w.chance(w.closing) {
+	if (w.allClose || !w.isStolen(producer)) && w.chance(w.closing) {
 		b.next.Start, b.next.Rules = b.id, b.next.Rules+1
 	}
 	w.blocks[b.id], w.byHeight[b.Height] = b, append(w.byHeight[b.Height], b)

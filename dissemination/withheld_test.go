@@ -40,7 +40,7 @@ func TestProposalsPostponeNoCatchup(t *testing.T) {
 	})
 }
 
-// An orderer does not depend on catch-up, whose requests a faulty neighbour can hold for minutes. Its pulls bring the ID list.
+// An orderer does not depend on catch-up, whose requests a faulty neighbour can delay. Its pulls bring the ID list.
 func TestOrdererPullsTheListOfAWithheldBlock(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
 		b := d.withhold()

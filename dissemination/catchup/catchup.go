@@ -131,6 +131,7 @@ type Engine struct {
 	lackingSince  time.Time       // since when the next block has been out of reach: see nextBlockPatience; zero: it is not
 	nextLost      bool            // see Progress.NextBlockLost
 	stalled       bool            // see Progress.BackfillStalled
+	isUrgent      bool            // see SetUrgent
 	singleSource  bool            // see BackfillRefused
 	doubtUntil    time.Time       // see believes; zero: there are no doubts
 	snapshot      *snapshotSearch // nil: the peer needs all blocks above its tip
@@ -261,7 +262,7 @@ func (e *Engine) Deadline() (at time.Time) {
 	if !e.active && !e.behindSince.IsZero() && (e.snapshot == nil || !e.snapshot.waiting) {
 		at = deadline.Earliest(at, e.behindSince.Add(gapTimeout))
 	}
-	return deadline.Earliest(at, e.snapshotDeadline(), e.stallDeadline(), e.nextBlockDeadline())
+	return deadline.Earliest(at, e.snapshotDeadline(), e.stallDeadline(), e.nextBlockDeadline(), e.holdDeadline())
 }
 
 // Tick handles the deadlines that have passed.
@@ -274,6 +275,7 @@ func (e *Engine) Tick(now time.Time) {
 			n.penaltyUntil = time.Time{}
 		}
 	}
+	e.endHold(now)
 	e.checkStall(now)
 	e.step(now)
 }

@@ -157,8 +157,13 @@ func (e *Engine) requestTimedOut(now time.Time, n *neighbour) {
 		n.request = nil
 		return
 	}
-	e.stats.Timeouts++
 	e.timeout = min(max(e.timeout, 2*r.timeout), maxTimeoutGrowth*minTimeout)
+	e.markLate(now, r)
+}
+
+// markLate lets other neighbours be asked for the blocks of a request.
+func (e *Engine) markLate(now time.Time, r *request) {
+	e.stats.Timeouts++
 	r.late, r.deadline = true, now.Add(lateAnswerTTL)
 	e.limitLateAnswers()
 }

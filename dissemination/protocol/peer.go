@@ -40,6 +40,7 @@ import (
 
 // Peer is the state of one peer's protocol.
 type Peer struct {
+	self    wire.PeerID
 	fresh   *fresh.Engine
 	spread  *spread.Spreader
 	catchup *catchup.Engine // nil if disabled
@@ -52,7 +53,7 @@ type Peer struct {
 // New returns a peer whose chain ends at tip.
 func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 	cfg.FullMeshMax = cmp.Or(cfg.FullMeshMax, cfg.Full, wire.FullMeshMax)
-	p := &Peer{observe: observe.New(cfg.Self, cfg.FullMeshMax, seed), commits: commitQueue{next: tip.Height + 1, waiting: map[uint64]candidate{}}}
+	p := &Peer{self: cfg.Self, observe: observe.New(cfg.Self, cfg.FullMeshMax, seed), commits: commitQueue{next: tip.Height + 1, waiting: map[uint64]candidate{}}}
 	if !cfg.NoCatchup {
 		p.catchup = catchup.New(seed, tip.Height, p.Preferred)
 		if cfg.Fresh.CatchupGap == 0 {
@@ -91,6 +92,9 @@ func (p *Peer) SetOrderers(o message.Orderers) {
 	p.seals.setNeeded(o.NeedSeal)
 	p.fresh.SetOrderers(o)
 	p.spread.SetOrderers(o)
+	if p.catchup != nil {
+		p.catchup.SetUrgent(o.NeedSeal && o.Has(p.self))
+	}
 }
 
 // PeerUp adds an active neighbour whose ledger has the blocks from base to tip.

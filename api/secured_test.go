@@ -15,6 +15,7 @@ import (
 
 	"grapevine/internal/access"
 	"grapevine/internal/homefile"
+	"grapevine/internal/testkit"
 	"grapevine/ledger"
 )
 
@@ -23,7 +24,7 @@ type securedWorld struct {
 	*world
 	tokens map[string]string // by their names, which are their scopes
 	roots  *x509.CertPool
-	log    *lockedBuffer
+	log    *testkit.Buffer
 }
 
 func check(t testing.TB, err error) {
@@ -44,7 +45,7 @@ func newCertificate(t testing.TB, prefix string, hosts ...string) *x509.Certific
 func newSecuredWorld(t *testing.T, edit func(*Config)) *securedWorld {
 	t.Helper()
 	dir := t.TempDir()
-	w := &securedWorld{tokens: map[string]string{}, roots: x509.NewCertPool(), log: new(lockedBuffer)}
+	w := &securedWorld{tokens: map[string]string{}, roots: x509.NewCertPool(), log: new(testkit.Buffer)}
 	w.roots.AddCert(newCertificate(t, filepath.Join(dir, "api"), "127.0.0.1", "node.example"))
 	for _, scope := range []string{"read", "submit", "operate"} {
 		var err error

@@ -2,7 +2,6 @@ package api
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,7 +11,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +20,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/testkit"
 	"grapevine/mempool"
 )
 
@@ -225,24 +224,6 @@ func TestStreamsAreCounted(t *testing.T) {
 	w.lines("/v1/blocks")
 }
 
-// lockedBuffer collects a log.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 // inBubble runs a test in virtual time, over connections in memory.
 func inBubble(t *testing.T, edit func(*Config), test func(w *world)) {
 	t.Helper()
@@ -260,7 +241,7 @@ func inBubble(t *testing.T, edit func(*Config), test func(w *world)) {
 // TestLargeSlowReadersAreDropped opens streams of 20 MB, which is more than the flow control windows of
 // HTTP/2, and reads nothing. They are closed exactly after Stall, and a stream that is read is not.
 func TestLargeSlowReadersAreDropped(t *testing.T) {
-	log := &lockedBuffer{}
+	log := &testkit.Buffer{}
 	inBubble(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(log, nil)) }, func(w *world) {
 		t := w.t
 		for range 5 {

@@ -21,6 +21,7 @@ import (
 	"grapevine/internal/refusal"
 	"grapevine/internal/refusal/cause"
 	"grapevine/internal/testapp"
+	"grapevine/internal/testkit"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"
@@ -132,7 +133,7 @@ func TestHangingApplicationHoldsNothingUp(t *testing.T) {
 func TestLargeDivergedReplicaReportsIt(t *testing.T) {
 	for _, interval := range []time.Duration{0, 20 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			log := new(logBuffer)
+			log := new(testkit.Buffer)
 			w, apps := newAppNetwork(t, 4, func(i int, c *node.Config) {
 				if i == 2 {
 					c.Logger = slog.New(slog.NewTextHandler(log, nil))
@@ -149,8 +150,8 @@ func TestLargeDivergedReplicaReportsIt(t *testing.T) {
 			w.awaitProblem(2, 10*time.Second-time.Since(begun), "the application has diverged: 3 of 4 members")
 			first := uint64(w.series(2)["grapevine_app_diverged_height"])
 			t.Logf("with a block every %v (0: idle): reported after %v, at height %d: %v", interval, time.Since(begun), w.nodes[2].Tip().Height, w.nodes[2].Ready())
-			if first < 2 || interval == 0 && first != 2 || !log.has("level=ERROR", "the application has diverged", fmt.Sprint("first_known_height=", first)) {
-				t.Errorf("the first known height is %d, and the log has:\n%s", first, log.text())
+			if first < 2 || interval == 0 && first != 2 || !log.HasLine("level=ERROR", "the application has diverged", fmt.Sprint("first_known_height=", first)) {
+				t.Errorf("the first known height is %d, and the log has:\n%s", first, log.String())
 			}
 			if _, _, err := w.nodes[2].Query(t.Context(), app.Query{}, 0); err == nil {
 				t.Error("the diverged replica answers a query")

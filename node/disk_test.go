@@ -1,16 +1,15 @@
 package node_test
 
 import (
-	"bytes"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testkit"
 	"grapevine/node"
 )
 
@@ -18,7 +17,7 @@ import (
 // retries its writes forever. The test simulates the failure by moving the ledger's directory away.
 func TestNodeEndsWhenDiskFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var log lockedBuffer // Badger still logs after the node's end
+		var log testkit.Buffer // Badger still logs after the node's end
 		var dir string
 		w := newTestNetwork(t, 1, func(_ int, c *node.Config) {
 			home(t, c)
@@ -47,22 +46,4 @@ func TestNodeEndsWhenDiskFails(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second) // virtual: Badger tries again, and comes to its end
 	})
-}
-
-// lockedBuffer is a buffer that can be read while others write to it.
-type lockedBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer // guarded by mu
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.String()
 }

@@ -13,6 +13,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/diskwatch"
+	"grapevine/internal/testkit"
 	"grapevine/mempool"
 	"grapevine/node"
 )
@@ -36,7 +37,7 @@ func hang(path string) (answer func()) {
 // only warning names the file. Nobody is penalized, and the node is ready again when its disk answers.
 func TestLargeLeaderWithHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var logs [4]lockedBuffer
+		var logs [4]testkit.Buffer
 		w := newTestNetwork(t, 4, func(i int, c *node.Config) {
 			if c.Dir = t.TempDir(); i == 0 {
 				home(t, c)

@@ -16,6 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/testkit"
 	"grapevine/internal/testsize"
 	"grapevine/ledger"
 	"grapevine/mempool"
@@ -75,7 +76,7 @@ func TestLargeNewcomerBeginsAtSnapshot(t *testing.T) {
 			r.grow(0, 1, 2)
 		}
 		time.Sleep(time.Minute)
-		log := &logBuffer{}
+		log := &testkit.Buffer{}
 		first := r.joinWith(func(c *node.Config) { c.Logger = slog.New(slog.NewTextHandler(log, nil)) }, 1)
 		if err := r.nodes[first].Ready(); err == nil {
 			t.Error("a newcomer without blocks is ready")
@@ -83,7 +84,7 @@ func TestLargeNewcomerBeginsAtSnapshot(t *testing.T) {
 		took := r.waitFor(10*time.Second, "the newcomer is ready", func() bool { return r.nodes[first].Ready() == nil })
 		t.Logf("the newcomer was ready after %v", took)
 		r.waitFor(3*time.Second, "the newcomer has the tip", func() bool { return r.nodes[first].Tip() == r.nodes[0].Tip() })
-		if !log.has("beginning the chain at a snapshot", " height=90 ") { // older blocks may have followed already
+		if !log.HasLine("beginning the chain at a snapshot", " height=90 ") { // older blocks may have followed already
 			t.Error("the newcomer has not begun at the snapshot at height 90")
 		}
 		if _, err := r.nodes[first].Block(91); err != nil {

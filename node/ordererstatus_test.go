@@ -1,13 +1,11 @@
 package node_test
 
 import (
-	"bytes"
 	"fmt"
 	"log/slog"
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,33 +14,9 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/testkit"
 	"grapevine/node"
 )
-
-// logBuffer stores a node's log lines.
-type logBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer // guarded by mu
-}
-
-// Write implements io.Writer.
-func (b *logBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.Write(p)
-}
-
-// has reports whether a line has all the texts.
-func (b *logBuffer) has(texts ...string) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for line := range strings.Lines(b.buf.String()) {
-		if !slices.ContainsFunc(texts, func(t string) bool { return !strings.Contains(line, t) }) {
-			return true
-		}
-	}
-	return false
-}
 
 // disconnect drops all packets of some nodes.
 func (w *testNetwork) disconnect(nodes ...int) {
@@ -58,7 +32,7 @@ func TestLargeMissingOrderersAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newRaftNetwork(t, 6, 4)
 		defer w.stop()
-		logs := []*logBuffer{4: {}, 5: {}}
+		logs := []*testkit.Buffer{4: {}, 5: {}}
 		for _, i := range []int{4, 5} {
 			w.stopNode(i)
 			w.restart(i, func(c *node.Config) { c.Logger = slog.New(slog.NewTextHandler(logs[i], nil)) })
@@ -73,11 +47,11 @@ func TestLargeMissingOrderersAreReported(t *testing.T) {
 		w.waitFor(5*time.Second, "all peers know the leader", func() bool {
 			return !slices.ContainsFunc([]int{0, 1, 2, 3, 4, 5}, func(i int) bool { return !leads(i, first) })
 		})
-		w.waitFor(5*time.Second, "a peer logs the leader", func() bool { return logs[5].has("the orderers have a leader", "leader="+id(first)) })
+		w.waitFor(5*time.Second, "a peer logs the leader", func() bool { return logs[5].HasLine("the orderers have a leader", "leader="+id(first)) })
 
 		w.disconnect(first)
 		w.waitFor(15*time.Second, "a peer logs that the leader is away", func() bool {
-			return logs[5].has("level=WARN", "an orderer is away", "orderer="+id(first), "reachable=3", "orderers=4", "threshold=3")
+			return logs[5].HasLine("level=WARN", "an orderer is away", "orderer="+id(first), "reachable=3", "orderers=4", "threshold=3")
 		})
 		w.submit(5, w.tx("without the first leader"))
 		height := w.nodes[5].Tip().Height
@@ -108,7 +82,7 @@ func TestLargeMissingOrderersAreReported(t *testing.T) {
 		if err := w.nodes[5].Ready(); err != nil {
 			t.Errorf("a peer that works is not ready: %v", err)
 		}
-		w.waitFor(5*time.Second, "a peer logs why transactions wait", func() bool { return logs[5].has("transactions wait", want[0]) })
+		w.waitFor(5*time.Second, "a peer logs why transactions wait", func() bool { return logs[5].HasLine("transactions wait", want[0]) })
 
 		w.partition.Store(nil)
 		w.commit(5, w.tx("all are back"), time.Minute)
@@ -116,7 +90,7 @@ func TestLargeMissingOrderersAreReported(t *testing.T) {
 			return w.nodes[4].DegradedReason() == "" && w.nodes[third].Ready() == nil && w.series(4)["grapevine_orderers_reachable"] == 4
 		})
 		w.waitFor(5*time.Second, "a peer logs that all are back", func() bool {
-			return logs[5].has("an orderer is back", "orderer="+id(first)) && logs[5].has("transactions are ordered again")
+			return logs[5].HasLine("an orderer is back", "orderer="+id(first)) && logs[5].HasLine("transactions are ordered again")
 		})
 	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"grapevine/api"
 	"grapevine/block"
+	"grapevine/internal/testkit"
 	"grapevine/node"
 	"grapevine/ordering"
 )
@@ -99,7 +100,7 @@ func TestLargeFaultyOrdererIsReported(t *testing.T) {
 // is not blamed for the votes that it has missed, and blames nobody. An idle orderer is not ready while too few others run.
 func TestLargeStoppedOrderersAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		logs, o := []*logBuffer{{}, {}, {}, {}}, raftOrdering(4)
+		logs, o := []*testkit.Buffer{{}, {}, {}, {}}, raftOrdering(4)
 		o.Type = "bft"
 		w := newNetworkConfigured(t, 4, o, func(i int, c *node.Config) { c.Logger = slog.New(slog.NewTextHandler(logs[i], nil)) })
 		defer w.stop()
@@ -122,8 +123,8 @@ func TestLargeStoppedOrderersAreReported(t *testing.T) {
 			t.Errorf("the warning is %q", s.Warning)
 		}
 		for _, leader := range []string{oldID, s.Leader} {
-			if n := strings.Count(logs[seer].text(), " leader="+leader); n != 1 {
-				t.Errorf("the leader %s is logged %d times:\n%s", leader, n, logs[seer].text())
+			if n := strings.Count(logs[seer].String(), " leader="+leader); n != 1 {
+				t.Errorf("the leader %s is logged %d times:\n%s", leader, n, logs[seer].String())
 			}
 		}
 
@@ -147,11 +148,4 @@ func TestLargeStoppedOrderersAreReported(t *testing.T) {
 		w.partition.Store(nil)
 		w.waitFor(time.Minute, "it is ready again", func() bool { return w.nodes[seer].Ready() == nil })
 	})
-}
-
-// text returns the whole log.
-func (b *logBuffer) text() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.String()
 }

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"bytes"
 	"log/slog"
 	"maps"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/testkit"
 	"grapevine/node"
 	"grapevine/p2p/wire"
 )
@@ -18,14 +18,8 @@ import (
 type tagWatcher struct {
 	mu   sync.Mutex
 	tags map[wire.PeerID]map[string]string
-	log  bytes.Buffer
+	log  testkit.Buffer
 	busy chan struct{} // OnTags does not return until this is closed
-}
-
-func (w *tagWatcher) Write(b []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.log.Write(b)
 }
 
 func (w *tagWatcher) onTags(p wire.PeerID, tags map[string]string) {
@@ -48,7 +42,7 @@ func TestEmbeddersAreToldOfTags(t *testing.T) {
 		seen := &tagWatcher{tags: map[wire.PeerID]map[string]string{}, busy: make(chan struct{})}
 		w := newTestNetwork(t, 2, func(i int, c *node.Config) {
 			if i == 0 {
-				c.OnTags, c.Logger = seen.onTags, slog.New(slog.NewTextHandler(seen, nil))
+				c.OnTags, c.Logger = seen.onTags, slog.New(slog.NewTextHandler(&seen.log, nil))
 			} else {
 				c.Tags = map[string]string{"name": "bob", "zone": "a"}
 			}
@@ -65,8 +59,6 @@ func TestEmbeddersAreToldOfTags(t *testing.T) {
 
 		w.restart(1, func(c *node.Config) { c.Tags = nil })
 		w.waitFor(time.Minute, "OnTags is told that the tags are gone", seen.has(bob, nil))
-		seen.mu.Lock()
-		defer seen.mu.Unlock()
 		if want := `msg="neighbour down" peer=` + string(bob) + " peer_name=bob cause="; !strings.Contains(seen.log.String(), want) {
 			t.Errorf("the log lacks %s:\n%s", want, &seen.log)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/testkit"
 )
 
 // newTerminal opens a pseudoterminal. Closing master is like closing the terminal's window.
@@ -66,7 +67,7 @@ func TestNodeOutlivesItsSurroundings(t *testing.T) {
 	home := filepath.Join(t.TempDir(), "alice")
 	api, settings := loopback(t)
 	inited(t, append([]string{"--home", home, "--alone"}, settings...)...)
-	n := &runningNode{home: home, api: api, log: &lockedBuffer{}}
+	n := &runningNode{home: home, api: api, log: &testkit.Buffer{}}
 
 	fifo := filepath.Join(t.TempDir(), "log")
 	if err := syscall.Mkfifo(fifo, 0o600); err != nil {

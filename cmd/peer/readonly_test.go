@@ -11,6 +11,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/testkit"
 )
 
 // onDisk starts a program with a separate file system, in a mount namespace that ends with it. It first prints the
@@ -34,7 +35,7 @@ func TestLargeDiskTurnsReadOnly(t *testing.T) {
 	dir := t.TempDir()
 	api, args := loopback(t)
 	cmd := exec.CommandContext(t.Context(), "unshare", "-m", "sh", "-c", onDisk, dir, program.Path(t), api, args[3])
-	n := &runningNode{home: filepath.Join(dir, "disk/alice"), api: api, cmd: cmd, log: &lockedBuffer{}}
+	n := &runningNode{home: filepath.Join(dir, "disk/alice"), api: api, cmd: cmd, log: &testkit.Buffer{}}
 	cmd.Stderr = n.log
 	if err := cmd.Start(); err != nil {
 		t.Skipf("no mount namespaces here: %v", err)

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/dirglob"
+	"grapevine/internal/testkit"
 	"grapevine/testnet/local"
 )
 
@@ -27,25 +27,7 @@ import (
 type runningNode struct {
 	home, api string
 	cmd       *exec.Cmd
-	log       *lockedBuffer
-}
-
-// lockedBuffer has the output of a process. The test can read it while the process writes.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
+	log       *testkit.Buffer
 }
 
 // loopback returns the settings of a node that listens on free ports.
@@ -79,7 +61,7 @@ func (n *runningNode) start(t *testing.T, args ...string) {
 // launch starts the node's process.
 func (n *runningNode) launch(t *testing.T, args ...string) {
 	t.Helper()
-	n.cmd, n.log = program.Command(t, append([]string{"start", "--home", n.home}, args...)...), &lockedBuffer{}
+	n.cmd, n.log = program.Command(t, append([]string{"start", "--home", n.home}, args...)...), &testkit.Buffer{}
 	n.cmd.Stderr = n.log
 	if err := n.cmd.Start(); err != nil {
 		t.Fatal(err)

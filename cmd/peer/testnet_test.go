@@ -17,6 +17,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/testkit"
 	"grapevine/internal/testsize"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
@@ -121,7 +122,7 @@ func TestTestnet(t *testing.T) {
 	n.do(t, "up").Want(t, cli.ExitRefused, n.dir, "running already", "peer testnet down")
 
 	watching := program.Command(t, n.args("watch")...)
-	watched := &lockedBuffer{}
+	watched := &testkit.Buffer{}
 	watching.Stdout = watched
 	if err := watching.Start(); err != nil {
 		t.Fatal(err)

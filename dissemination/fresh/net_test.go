@@ -1,7 +1,6 @@
 package fresh
 
 import (
-	"container/heap"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
+	"grapevine/internal/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -21,8 +21,7 @@ import (
 type network struct {
 	rng    *rand.Rand
 	now    time.Time
-	events eventHeap
-	seq    int
+	events testkit.Queue
 	peers  []*peer
 	byID   map[wire.PeerID]*peer
 	loss   float64
@@ -47,30 +46,6 @@ type peer struct {
 	tip     block.Tip
 	tickAt  time.Time
 	reached map[uint64]bool // heights whose announcements have arrived
-}
-
-type netEvent struct {
-	at  time.Time
-	seq int
-	do  func()
-}
-
-type eventHeap []netEvent
-
-func (h eventHeap) Len() int { return len(h) }
-func (h eventHeap) Less(i, j int) bool {
-	if !h[i].at.Equal(h[j].at) {
-		return h[i].at.Before(h[j].at)
-	}
-	return h[i].seq < h[j].seq
-}
-func (h eventHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *eventHeap) Push(x any)   { *h = append(*h, x.(netEvent)) }
-func (h *eventHeap) Pop() any {
-	old := *h
-	x := old[len(old)-1]
-	*h = old[:len(old)-1]
-	return x
 }
 
 func newNetwork(seed uint64, n, degree int, cfg Config) *network {
@@ -116,21 +91,10 @@ func (w *network) cut(a, b *peer) {
 	b.settle()
 }
 
-func (w *network) after(d time.Duration, do func()) {
-	w.seq++
-	heap.Push(&w.events, netEvent{w.now.Add(d), w.seq, do})
-}
+func (w *network) after(d time.Duration, do func()) { w.events.Add(w.now.Add(d), do) }
 
 // run simulates a period of time.
-func (w *network) run(d time.Duration) {
-	end := w.now.Add(d)
-	for len(w.events) > 0 && !w.events[0].at.After(end) {
-		e := heap.Pop(&w.events).(netEvent)
-		w.now = e.at
-		e.do()
-	}
-	w.now = end
-}
+func (w *network) run(d time.Duration) { w.events.Run(&w.now, d) }
 
 // send delivers a message after 30 to 70 ms, unless it is lost or the link is gone by then.
 func (w *network) send(kind string, from, to *peer, size int, deliver func()) {

@@ -147,6 +147,7 @@ var packages = []struct {
 		"processes are real peers: what is known of them comes through their API and from their logs"},
 	{"testnet/adversary", "api api/apipb block block/sig chain dissemination/arrival dissemination/message genesis internal/leaderfaults internal/libp2phost p2p p2p/membership p2p/wire testnet/ledgers testnet/local testnet/traffic",
 		"a liar is a host that says what it likes: it knows the messages, and nothing of what honest peers do with them"},
+	{"internal/testkit", "", "every package's tests may use it"},
 	{"internal/testsize", "", "every package's tests may use it"},
 	{"internal/median", "", "arithmetic"},
 	{"internal/latency", "api block block/sig internal/median testnet/local testnet/report testnet/traffic",
@@ -181,7 +182,7 @@ var testImports = map[string]string{
 	"internal/execution":       "internal/diskwatch internal/testapp",
 	"internal/generators/life": "app internal/testapp internal/witness internal/recovery internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
 
-	"":                       "block block/sig chain genesis internal/dirglob internal/testsize",
+	"":                       "block block/sig chain genesis internal/dirglob internal/testkit internal/testsize",
 	"api":                    "api/apipb api/apipb/apipbconnect",
 	"client":                 "api/apipb durable api client/proofs ledger mempool",
 	"dissemination":          "internal/refusal/cause",

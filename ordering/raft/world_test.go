@@ -1,13 +1,13 @@
 package raft
 
 import (
-	"container/heap"
 	"encoding/binary"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/testkit"
 )
 
 // world is a simulation of orderers in virtual time. The orderers are real cores; drivers, disks and links are simulated. A
@@ -15,7 +15,7 @@ import (
 type world struct {
 	rng     *rand.Rand
 	now     time.Time
-	events  eventQueue
+	events  testkit.Queue
 	counter uint64 // of events, and of blocks
 
 	network block.ID
@@ -63,28 +63,6 @@ type links struct {
 	raftOnly  bool          // signatures are lost
 }
 
-type event struct {
-	at    time.Time
-	order uint64
-	do    func()
-}
-
-type eventQueue []event
-
-func (q eventQueue) Len() int      { return len(q) }
-func (q eventQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q eventQueue) Less(i, j int) bool {
-	return q[i].at.Before(q[j].at) || q[i].at.Equal(q[j].at) && q[i].order < q[j].order
-}
-func (q *eventQueue) Push(x any) { *q = append(*q, x.(event)) }
-func (q *eventQueue) Pop() any {
-	old := *q
-	last := old[len(old)-1]
-	old[len(old)-1] = event{}
-	*q = old[:len(old)-1]
-	return last
-}
-
 var simStart = time.Unix(1_800_000_000, 0)
 
 func newWorld(seed uint64, n int) *world {
@@ -130,24 +108,14 @@ func (w *world) nextSet(closing block.Tip, old *Set) *Set {
 
 func (w *world) after(d time.Duration, do func()) {
 	w.counter++
-	heap.Push(&w.events, event{w.now.Add(d), w.counter, do})
+	w.events.Add(w.now.Add(d), do)
 }
 
 // run plays what happens in the next d.
-func (w *world) run(d time.Duration) {
-	end := w.now.Add(d)
-	for len(w.events) > 0 && !w.events[0].at.After(end) {
-		w.step()
-	}
-	w.now = end
-}
+func (w *world) run(d time.Duration) { w.events.Run(&w.now, d) }
 
 // step plays the next event.
-func (w *world) step() {
-	e := heap.Pop(&w.events).(event)
-	w.now = e.at
-	e.do()
-}
+func (w *world) step() { w.events.Step(&w.now) }
 
 // runUntil runs until a condition holds, for d at most, and reports whether it holds.
 func (w *world) runUntil(d time.Duration, holds func() bool) bool {

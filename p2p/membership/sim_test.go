@@ -2,7 +2,6 @@ package membership
 
 import (
 	"cmp"
-	"container/heap"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -23,8 +23,7 @@ type sim struct {
 	t        testing.TB
 	rng      *rand.Rand
 	now      time.Time
-	queue    events
-	seq      int
+	queue    testkit.Queue
 	nodes    []*simNode
 	byKey    map[block.PublicKey]int
 	links    map[[2]int]int      // by pair of nodes, the lower number first: the node that has dialled
@@ -51,28 +50,6 @@ type simNode struct {
 	exposed []block.PublicKey
 	isOld   bool                      // the node does not know the message Tags
 	told    map[block.PublicKey][]Tag // what TagsChanged has reported since the last start
-}
-
-type event struct {
-	at  time.Duration // after start
-	seq int
-	do  func()
-}
-
-type events []*event
-
-func (q events) Len() int { return len(q) }
-func (q events) Less(i, j int) bool {
-	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].seq < q[j].seq
-}
-func (q events) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *events) Push(x any)   { *q = append(*q, x.(*event)) }
-func (q *events) Pop() any {
-	old := *q
-	e := old[len(old)-1]
-	old[len(old)-1] = nil
-	*q = old[:len(old)-1]
-	return e
 }
 
 // simKey returns the key of a node. The simulator needs one for each message, so the usual ones are computed only once.
@@ -159,10 +136,7 @@ func (s *sim) tickLater(i, life int) {
 	})
 }
 
-func (s *sim) after(d time.Duration, do func()) {
-	s.seq++
-	heap.Push(&s.queue, &event{s.now.Sub(start) + d, s.seq, do})
-}
+func (s *sim) after(d time.Duration, do func()) { s.queue.Add(s.now.Add(d), do) }
 
 // awake calls a function after a while, or when a node no longer stalls.
 func (s *sim) awake(i int, d time.Duration, do func()) {
@@ -179,15 +153,7 @@ func (s *sim) awake(i int, d time.Duration, do func()) {
 func (s *sim) stall(i int, d time.Duration) { s.nodes[i].until = s.now.Add(d) }
 
 // run advances the time.
-func (s *sim) run(d time.Duration) {
-	end := s.now.Add(d)
-	for len(s.queue) > 0 && s.queue[0].at <= end.Sub(start) {
-		e := heap.Pop(&s.queue).(*event)
-		s.now = start.Add(e.at)
-		e.do()
-	}
-	s.now = end
-}
+func (s *sim) run(d time.Duration) { s.queue.Run(&s.now, d) }
 
 // settle carries out a core's effects.
 func (s *sim) settle(i int) {

@@ -1,7 +1,6 @@
 package fabric
 
 import (
-	"container/heap"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -22,8 +22,7 @@ type network struct {
 	t       *testing.T
 	now     time.Time
 	latency time.Duration
-	events  eventHeap
-	seq     int
+	events  testkit.Queue
 	nodes   []*node
 	byID    map[wire.PeerID]*node
 	sent    map[string]int                       // messages by kind
@@ -42,30 +41,6 @@ type node struct {
 	got    []Accept
 	at     []time.Time // of got
 	tickAt time.Time
-}
-
-type event struct {
-	at  time.Time
-	seq int
-	do  func()
-}
-
-type eventHeap []event
-
-func (h eventHeap) Len() int { return len(h) }
-func (h eventHeap) Less(i, j int) bool {
-	if !h[i].at.Equal(h[j].at) {
-		return h[i].at.Before(h[j].at)
-	}
-	return h[i].seq < h[j].seq
-}
-func (h eventHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *eventHeap) Push(x any)   { *h = append(*h, x.(event)) }
-func (h *eventHeap) Pop() any {
-	old := *h
-	x := old[len(old)-1]
-	*h = old[:len(old)-1]
-	return x
 }
 
 // newNetwork makes n peers, all neighbours of all.
@@ -119,21 +94,10 @@ func (w *network) join(x *node) {
 	}
 }
 
-func (w *network) after(d time.Duration, do func()) {
-	w.seq++
-	heap.Push(&w.events, event{w.now.Add(d), w.seq, do})
-}
+func (w *network) after(d time.Duration, do func()) { w.events.Add(w.now.Add(d), do) }
 
 // run goes on until the time has passed.
-func (w *network) run(d time.Duration) {
-	end := w.now.Add(d)
-	for len(w.events) > 0 && !w.events[0].at.After(end) {
-		e := heap.Pop(&w.events).(event)
-		w.now = e.at
-		e.do()
-	}
-	w.now = end
-}
+func (w *network) run(d time.Duration) { w.events.Run(&w.now, d) }
 
 // propose has a node make its next block.
 func (w *network) propose(x *node, size int) Block {

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -31,9 +30,7 @@ The backup contains the peer's secret key. Keep it where nobody else can read it
 	allowNoChain := cmd.Flags().Bool("allow-no-chain", false, "succeed although the peer keeps too few blocks for its chain to be restored")
 	out := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		s, flags := defaultSettings(), pflag.NewFlagSet("", pflag.ContinueOnError)
-		s.addFlags(flags)
-		cfg, err := loadHome(home, s, func() error { return s.load(flags, filepath.Join(home, configFile)) })
+		cfg, err := defaultSettings().loadHome(home, new(pflag.FlagSet))
 		if err != nil {
 			return err
 		}

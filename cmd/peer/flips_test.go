@@ -130,9 +130,7 @@ func flipHomes(t *testing.T) []flipState {
 
 // openHome reads a home as peer start does.
 func openHome(home string, logger *slog.Logger) (node.Config, error) {
-	s, flags := defaultSettings(), pflag.NewFlagSet("start", pflag.ContinueOnError)
-	s.addFlags(flags)
-	cfg, err := loadHome(home, s, func() error { return s.load(flags, filepath.Join(home, configFile)) })
+	cfg, err := defaultSettings().loadHome(home, new(pflag.FlagSet))
 	if err == nil {
 		err = checkSettings(home, cfg)
 	}

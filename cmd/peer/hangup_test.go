@@ -28,7 +28,7 @@ func TestSettingsAreReadAnew(t *testing.T) {
 	}
 	path := filepath.Join(home, configFile)
 	clitest.Write(t, "pool_max_txs = 7\n", path)
-	cfg, err := loadHome(home, s, func() error { return s.load(flags, path) })
+	cfg, err := s.loadHome(home, flags)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -134,9 +133,7 @@ func verifyHome(home string, progress func(height, tip uint64)) (verifyResult, e
 	if err := checkHome(home); err != nil { // wrong usage, not damage
 		return verifyResult{}, err
 	}
-	s, flags := defaultSettings(), pflag.NewFlagSet("", pflag.ContinueOnError)
-	s.addFlags(flags)
-	cfg, err := loadHome(home, s, func() error { return s.load(flags, filepath.Join(home, configFile)) })
+	cfg, err := defaultSettings().loadHome(home, new(pflag.FlagSet))
 	if err == nil {
 		err = checkSettings(home, cfg)
 	}

@@ -153,12 +153,11 @@ func loadHomeToStart(home string, s *settings, flags *pflag.FlagSet) (node.Confi
 	if err := newhome.CheckNotServiceHome(home); err != nil {
 		return node.Config{}, err
 	}
-	return loadHome(home, s, func() error { return s.load(flags, filepath.Join(home, configFile)) })
+	return s.loadHome(home, flags)
 }
 
-// loadHome returns the node configuration for a home directory. It calls load, which must read the settings into s, after it has
-// checked that the home is complete.
-func loadHome(home string, s *settings, load func() error) (node.Config, error) {
+// loadHome reads the settings of a complete home into s, and returns the node's configuration. Flags that were given take precedence.
+func (s *settings) loadHome(home string, flags *pflag.FlagSet) (node.Config, error) {
 	if err := checkHome(home); err != nil {
 		return node.Config{}, err
 	}
@@ -166,7 +165,7 @@ func loadHome(home string, s *settings, load func() error) (node.Config, error) 
 	if err != nil {
 		return node.Config{}, err
 	}
-	if err := load(); err != nil {
+	if err := s.load(flags, filepath.Join(home, configFile)); err != nil {
 		return node.Config{}, err
 	}
 	cfg := s.nodeConfig()

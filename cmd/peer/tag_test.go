@@ -45,7 +45,7 @@ func TestTagsAreReloaded(t *testing.T) {
 	inited(t, "--home", home)
 	s, flags, path := defaultSettings(), pflag.NewFlagSet("", pflag.ContinueOnError), filepath.Join(home, configFile)
 	clitest.Write(t, `tags = ["name=alice", "role=a", "zone=1"]`, path)
-	cfg, err := loadHome(home, s, func() error { return s.load(flags, path) })
+	cfg, err := s.loadHome(home, flags)
 	if err != nil || len(cfg.Tags) != 3 {
 		t.Fatalf("tags %v, %v", cfg.Tags, err)
 	}

@@ -93,7 +93,7 @@ func findingError(text string, f ledgers.Finding) error {
 // message for each peer that is down.
 func (n *network) runningPeers() (up []ledgers.Peer, down []int, err error) {
 	down = []int{}
-	for i, p := range n.ledgerPeers() {
+	for i, p := range n.trafficPeers() {
 		running, err := n.Peers[i].Process.Running()
 		if err != nil {
 			return nil, nil, err
@@ -191,7 +191,7 @@ a check fails, or if no peer has the blocks that would tell.`,
 
 // check compares the ledgers, and looks for the lines of a file and for the acknowledged transactions in them.
 func (n *network) check(cmd *cobra.Command, from *payloads, args []string, acknowledged bool) (checkResult, error) {
-	ctx, peers := cmd.Context(), n.ledgerPeers()
+	ctx, peers := cmd.Context(), n.trafficPeers()
 	agree, err := ledgers.Agree(ctx, peers, 0)
 	if err != nil {
 		return checkResult{}, err

@@ -32,20 +32,11 @@ func (n *network) anyStatus(ctx context.Context) (*apipb.GetStatusResponse, erro
 	return status, nil
 }
 
-// trafficPeers returns the peers for package traffic.
+// trafficPeers returns the peers for the packages traffic and ledgers.
 func (n *network) trafficPeers() []traffic.Peer {
 	var peers []traffic.Peer
 	for i, p := range n.Peers {
 		peers = append(peers, traffic.Peer{Name: p.Name(), Client: n.clients[i]})
-	}
-	return peers
-}
-
-// ledgerPeers returns the peers for package ledgers.
-func (n *network) ledgerPeers() []ledgers.Peer {
-	var peers []ledgers.Peer
-	for i, p := range n.Peers {
-		peers = append(peers, ledgers.Peer{Name: p.Name(), Client: n.clients[i]})
 	}
 	return peers
 }

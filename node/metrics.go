@@ -13,11 +13,8 @@ import (
 // addMetrics creates the metrics that belong to no single part, and registers all of this node's metrics in
 // Config.Registry.
 func (n *Node) addMetrics() error {
-	gauge := func(name, help string, f func() int) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(f()) })
-	}
-	counter := func(name, help string, f func(mempool.Stats) float64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return f(n.pool.Stats()) })
+	poolCounter := func(name, help string, f func(mempool.Stats) float64) prometheus.Collector {
+		return counter(name, help, func() float64 { return f(n.pool.Stats()) })
 	}
 	intake := func() int { return int(n.driver.IntakeRate()) }
 	n.metrics.MustRegister(
@@ -25,15 +22,15 @@ func (n *Node) addMetrics() error {
 		gauge("grapevine_admission_bytes_per_second", "Deprecated: use grapevine_intake_bytes_per_second.", intake),
 		gauge("grapevine_pool_txs", "Transactions in the pool.", func() int { txs, _, _ := n.pool.Pending(); return txs }),
 		gauge("grapevine_pool_bytes", "Bytes of the transactions in the pool.", func() int { _, bytes, _ := n.pool.Pending(); return bytes }),
-		counter("grapevine_pool_accepted_total", "Transactions accepted into the pool, from clients and gossip.",
+		poolCounter("grapevine_pool_accepted_total", "Transactions accepted into the pool, from clients and gossip.",
 			func(s mempool.Stats) float64 { return float64(s.Accepted) }),
-		counter("grapevine_pool_refused_total", "Transactions refused by the pool.",
+		poolCounter("grapevine_pool_refused_total", "Transactions refused by the pool.",
 			func(s mempool.Stats) float64 { return float64(s.Refused) }),
-		counter("grapevine_pool_committed_total", "Transactions that left the pool in a block.",
+		poolCounter("grapevine_pool_committed_total", "Transactions that left the pool in a block.",
 			func(s mempool.Stats) float64 { return float64(s.Committed) }),
-		counter("grapevine_pool_expired_total", "Transactions that expired in the pool.",
+		poolCounter("grapevine_pool_expired_total", "Transactions that expired in the pool.",
 			func(s mempool.Stats) float64 { return float64(s.Expired) }),
-		counter("grapevine_pool_wait_seconds_total", "Total time that committed transactions spent in the pool.",
+		poolCounter("grapevine_pool_wait_seconds_total", "Total time that committed transactions spent in the pool.",
 			func(s mempool.Stats) float64 { return s.Waited.Seconds() }),
 	)
 	n.apiRefusals = prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -59,9 +56,6 @@ func (n *Node) addMetrics() error {
 
 // healthMetrics returns the metrics that are meant for alerts.
 func (n *Node) healthMetrics() []prometheus.Collector {
-	gauge := func(name, help string, f func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, f)
-	}
 	toFloat := func(b bool) float64 {
 		if b {
 			return 1
@@ -97,12 +91,6 @@ func (n *Node) healthMetrics() []prometheus.Collector {
 
 // appMetrics returns the metrics of a node with an application.
 func (n *Node) appMetrics() []prometheus.Collector {
-	gauge := func(name, help string, f func() uint64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(f()) })
-	}
-	counter := func(name, help string, f func() uint64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(f()) })
-	}
 	return []prometheus.Collector{
 		gauge("grapevine_app_height", "Height of the last block that the application has committed.", func() uint64 { return n.app.Status().Height }),
 		counter("grapevine_app_txs_total", "Transactions in the blocks that the application has executed, replays included.", func() uint64 { return n.app.Status().Txs }),
@@ -111,4 +99,12 @@ func (n *Node) appMetrics() []prometheus.Collector {
 		gauge("grapevine_app_diverged_height", "First height at which the application is known to differ from most members, else 0.",
 			func() uint64 { return apiApp{n}.Status().DivergedAt }),
 	}
+}
+
+func gauge[T int | uint64 | float64](name, help string, f func() T) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(f()) })
+}
+
+func counter[T uint64 | float64](name, help string, f func() T) prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(f()) })
 }

@@ -44,13 +44,6 @@ func (c *cluster) offerChange(steps ...chain.Step) {
 	c.offerTx(change.Tx(administrator, c.rules.Network))
 }
 
-func (p *clusterPeer) wipe() {
-	p.stop()
-	if err := os.Remove(p.log); err != nil {
-		p.c.t.Fatal(err)
-	}
-}
-
 // A leader that dies is replaced after one time-out, and the status says why, and who no longer votes.
 func TestBFTReplacesADeadLeader(t *testing.T) {
 	runBFT(t, func(t *testing.T, c *cluster) {
@@ -204,7 +197,7 @@ func TestBFTReportsAMissingQuorum(t *testing.T) {
 func TestBFTReturnsByAMarker(t *testing.T) {
 	runBFT(t, func(t *testing.T, c *cluster) {
 		for _, p := range c.peers[:4] {
-			p.wipe()
+			p.loseState()
 			p.start()
 			c.waitFor(2*time.Second, "the orderer takes part", func() bool { return p.replica.Ready() == nil })
 			if txs := p.blocks[len(p.blocks)-1].Txs; len(txs) != 1 || txs[0].Kind != block.KindMarker || txs[0].Sender != p.key.Public() {
@@ -221,7 +214,7 @@ func TestBFTReturnsByAMarker(t *testing.T) {
 func TestBFTReturnsByASlowMarker(t *testing.T) {
 	runBFT(t, func(t *testing.T, c *cluster) {
 		p := c.follower()
-		p.wipe()
+		p.loseState()
 		p.submitTime = 2500 * time.Millisecond
 		p.start()
 		c.waitFor(4*time.Second, "the orderer takes part", func() bool { return p.replica.Ready() == nil })
@@ -231,8 +224,8 @@ func TestBFTReturnsByASlowMarker(t *testing.T) {
 // Two of four orderers without their logs sign nothing, until an operator vouches for one of them.
 func TestBFTWaitsForTheOperatorIfTooManyAreLost(t *testing.T) {
 	runBFT(t, func(t *testing.T, c *cluster) {
-		c.peers[0].wipe()
-		c.peers[1].wipe()
+		c.peers[0].loseState()
+		c.peers[1].loseState()
 		c.peers[0].start()
 		c.peers[1].start()
 		c.offer()

@@ -68,7 +68,7 @@ func TestBFTNewOrdererNeedsNoMarker(t *testing.T) {
 		c.offer()
 		c.committed(5 * time.Second)
 
-		added.wipe()
+		added.loseState()
 		added.start()
 		time.Sleep(10 * time.Second)
 		if err := added.replica.Ready(); err == nil || !strings.Contains(err.Error(), awaitsMarker) {

@@ -50,7 +50,6 @@ type Config struct {
 // network is a running network with its clients.
 type network struct {
 	*local.Session
-	dir     string
 	apis    []traffic.Peer
 	disks   []*disk // by orderer
 	clients *clients
@@ -64,7 +63,7 @@ func Run(ctx context.Context, cfg Config) (res Result, err error) {
 	if err != nil {
 		return res, err
 	}
-	n := &network{Session: session, dir: cfg.Network.Dir}
+	n := &network{Session: session}
 	defer func() { err = errors.Join(err, n.close(err != nil || len(res.Problems) > 0)) }()
 	if err := n.open(ctx, slices.Contains(cfg.Kinds, HungDisk)); err != nil {
 		return res, err

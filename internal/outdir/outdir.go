@@ -23,7 +23,6 @@ var Steps durable.Steps
 
 // Dir is a locked directory.
 type Dir struct {
-	path  string
 	owner Owner
 	lock  *os.File
 }
@@ -34,7 +33,7 @@ func LockName(operation string) string { return "." + operation + ".lock" }
 // Open locks a directory for an operation, such as "backup". If the directory does not exist, Open creates it with the mode. All that
 // is created belongs to owner. The error matches errkind.ErrRefused if the same operation has the directory open already.
 func Open(path string, mode fs.FileMode, owner Owner, operation string) (*Dir, error) {
-	d := &Dir{path: path, owner: owner}
+	d := &Dir{owner: owner}
 	if err := d.MkdirAll(path, mode); err != nil {
 		return nil, err
 	}

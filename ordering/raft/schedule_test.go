@@ -11,7 +11,6 @@ type schedule struct {
 	seed     uint64
 	orderers int
 	thief    bool    // one orderer has two processes, which do not know each other
-	amnesia  bool    // orderers lose their Raft state when they crash
 	restores bool    // the home of one orderer is lost, or replaced by an old copy
 	losses   bool    // with restores: the home is only lost, since an old copy can fork three orderers
 	closing  float64 // share of blocks that end their set
@@ -26,7 +25,7 @@ type schedule struct {
 // the world, whose checker has the first violation.
 func (s schedule) play() *world {
 	w := newWorld(s.seed, s.orderers)
-	w.amnesia, w.closing, w.onlyLosses = s.amnesia, s.closing, s.losses
+	w.closing, w.onlyLosses = s.closing, s.losses
 	w.off, w.maxUnsealed = s.off, 1+w.rng.Uint64N(3)
 	if s.threshold != 0 {
 		w.sets[w.network].Threshold = s.threshold
@@ -60,7 +59,7 @@ func (s schedule) play() *world {
 	if s.thief { // the others go on without it, unless it has had them sign blocks that are not committed
 		w.twin.core, w.peers[w.check.thief].core = nil, nil
 	}
-	if !s.amnesia && s.lies == 0 {
+	if s.lies == 0 {
 		w.check.live()
 	}
 	return w

@@ -66,9 +66,6 @@ const (
 	lastPause  = time.Second
 )
 
-// codeExpired is the code of the only refusal which proves that no block will ever have a transaction.
-const codeExpired = "expired"
-
 // Count returns how many peers there are.
 func (s *Sender) Count() int { return len(s.Peers) }
 
@@ -192,7 +189,7 @@ func (s *Sender) count(out *Outcome, txs []*block.Tx, verdicts []*apipb.TxVerdic
 			ids = append(ids, txs[i].ID())
 		default:
 			out.noteReason(v.Reason, txs[i])
-			if mayBeAccepted && v.Code != codeExpired {
+			if mayBeAccepted && v.Code != api.CodeExpired {
 				out.doubt(txs[i].ID())
 			}
 			if v.Retry {

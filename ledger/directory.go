@@ -239,6 +239,15 @@ func commitParts(s interface{ commit([]write) error }, writes []write) error {
 	return nil
 }
 
+// removeMatching deletes the files of a directory whose names match a pattern.
+func removeMatching(dir, pattern string) error {
+	paths, err := dirglob.Match(dir, pattern)
+	for _, path := range paths {
+		err = errors.Join(err, os.Remove(path))
+	}
+	return err
+}
+
 // syncFiles syncs all files in a directory, and the directory.
 func syncFiles(dir string) error {
 	entries, err := os.ReadDir(dir)

@@ -83,11 +83,7 @@ func (d listDirectory) remove(f listFile) error { return os.Remove(d.path(f)) }
 
 // removeUnfinished deletes the files whose writing a crash has interrupted.
 func (d listDirectory) removeUnfinished() error {
-	paths, err := dirglob.Match(string(d), "*"+unfinishedSuffix)
-	for _, path := range paths {
-		err = errors.Join(err, os.Remove(path))
-	}
-	return err
+	return removeMatching(string(d), "*"+unfinishedSuffix)
 }
 
 // listMemory has listFiles in memory.

@@ -42,16 +42,11 @@ func (l *Ledger) EverCommitted(t *block.Tx) (committed bool, unknownBelow uint64
 
 // findBetween looks for a transaction in the spans with the blocks between two heights. So the cost does not grow with the chain.
 func (l *Ledger) findBetween(id block.ID, from, to uint64) error {
-	l.closeLock.RLock()
-	defer l.closeLock.RUnlock()
-	if l.closed {
-		return ErrClosed
-	}
-	all := l.db.list()
-	err := newSpans(all[:spanOf(all, to)+1]).view(from, func(r reader) error {
-		_, err := l.readTxEntry(r, idKey(prefixTx, id))
-		return err
+	return l.whileOpen(func() error {
+		all := l.db.list()
+		return newSpans(all[:spanOf(all, to)+1]).view(from, func(r reader) error {
+			_, err := l.readTxEntry(r, idKey(prefixTx, id))
+			return err
+		})
 	})
-	l.readErrors.report(err)
-	return err
 }

@@ -290,12 +290,17 @@ func (l *Ledger) view(fn func(reader) error) error { return l.viewFrom(0, fn) }
 
 // viewFrom is like view, but reads only spans with blocks at or above a height.
 func (l *Ledger) viewFrom(height uint64, fn func(reader) error) error {
+	return l.whileOpen(func() error { return l.db.view(height, fn) })
+}
+
+// whileOpen runs a read, for which Close waits, and logs its error.
+func (l *Ledger) whileOpen(read func() error) error {
 	l.closeLock.RLock()
 	defer l.closeLock.RUnlock()
 	if l.closed {
 		return ErrClosed
 	}
-	err := l.db.view(height, fn)
+	err := read()
 	l.readErrors.report(err)
 	return err
 }
@@ -416,14 +421,7 @@ func (l *Ledger) readTxEntry(r reader, key []byte) (txEntry, error) {
 
 // eachKey calls fn for each key with the given prefix, in ascending order, until fn returns false.
 func (l *Ledger) eachKey(prefix []byte, fn func(key []byte) bool) error {
-	l.closeLock.RLock()
-	defer l.closeLock.RUnlock()
-	if l.closed {
-		return ErrClosed
-	}
-	err := l.db.eachKey(prefix, fn)
-	l.readErrors.report(err)
-	return err
+	return l.whileOpen(func() error { return l.db.eachKey(prefix, fn) })
 }
 
 func (l *Ledger) corruptError(format string, args ...any) error {

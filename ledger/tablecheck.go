@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/dirglob"
 	"grapevine/ledger/internal/badgerfiles"
 )
 
@@ -139,11 +138,7 @@ func isMarked(table string) bool {
 
 // removeMarks removes the marks in a directory whose marked tables have been verified.
 func removeMarks(dir string) error {
-	marks, err := dirglob.Match(dir, "*.sst"+markSuffix)
-	for _, path := range marks {
-		err = errors.Join(err, os.Remove(path))
-	}
-	return err
+	return removeMatching(dir, "*.sst"+markSuffix)
 }
 
 // Damaged returns an error if the ledger has found a damaged table since Open returned, and Open would have refused the ledger for it. Open

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math"
 	"os"
 
@@ -37,11 +35,8 @@ machines' clocks. The command needs no running peer, and does not compare ledger
 		var facts []report.Fact
 		for i, path := range paths {
 			more, err := readFacts(i, path)
-			if errors.Is(err, fs.ErrNotExist) {
-				err = cli.NotFound(err)
-			}
 			if err != nil {
-				return err
+				return notFoundIfMissing(err)
 			}
 			if len(more) == 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s mentions no block: has the peer accepted one, and is its log_format \"json\"?\n", path)

@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -216,11 +214,8 @@ func administratorKeyFlag(cmd *cobra.Command, paths *[]string) {
 func loadKeys(paths []string) (keys []change.Key, err error) {
 	for _, path := range paths {
 		key, err := change.LoadKey(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			err = cli.NotFound(err)
-		}
 		if err != nil {
-			return nil, err
+			return nil, notFoundIfMissing(err)
 		}
 		keys = append(keys, key)
 	}

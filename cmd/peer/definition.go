@@ -160,10 +160,7 @@ func (d *networkDefinition) warnImpliedRaft(w io.Writer) {
 // existing returns the genesis of the existing network.
 func (d *networkDefinition) existing() (*genesis.Genesis, error) {
 	g, err := genesis.Load(d.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = cli.NotFound(err)
-	}
-	return g, err
+	return g, notFoundIfMissing(err)
 }
 
 // forFile is like existing, for commands whose flag --genesis has a default.

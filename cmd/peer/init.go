@@ -243,13 +243,18 @@ func loadOrCreateIdentity(home *newhome.Dir, path string) (sig.Key, error) {
 	return loadKey(path)
 }
 
+// notFoundIfMissing gives the error of a missing file its exit code, and returns all others as they are.
+func notFoundIfMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return cli.NotFound(err)
+	}
+	return err
+}
+
 // loadKey reads a key file that a flag names.
 func loadKey(path string) (sig.Key, error) {
 	key, err := sig.LoadKey(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = cli.NotFound(err)
-	}
-	return key, err
+	return key, notFoundIfMissing(err)
 }
 
 func yesNo(b bool) string {

@@ -155,7 +155,7 @@ var packages = []struct {
 	{"internal/cometbft", "", "another system is fetched when it is measured, and is no dependency"},
 	{"testnet/throughput", "genesis internal/abci internal/cometbft internal/shellword api api/apipb block internal/median testnet/ledgers testnet/local testnet/report testnet/traffic",
 		"both networks are processes that get their load from outside, and what is known of them comes through their APIs"},
-	{"testnet/events", "block chain genesis internal/bft internal/cutting internal/txroute internal/finality coding dissemination/arrival dissemination/catchup dissemination/effect dissemination/fresh dissemination/message dissemination/protocol dissemination/txs ordering ordering/raft p2p/membership p2p/wire testnet/baseline/fabric testnet/outcome testnet/scenario",
+	{"testnet/events", "block chain genesis internal/bft internal/cutting internal/txroute internal/finality coding dissemination/arrival dissemination/catchup dissemination/deadline dissemination/effect dissemination/fresh dissemination/message dissemination/protocol dissemination/txs ordering ordering/raft p2p/membership p2p/wire testnet/baseline/fabric testnet/outcome testnet/scenario",
 		"simulated peers are the cores and what stands between them: no network, no disk, no clock"},
 	{"cmd/internal/cli", "api internal/amount internal/errkind internal/shellword", "what the programs have in common is the command line, not what they do"},
 	{"cmd/internal/rstable", "coding", linknameWhy},

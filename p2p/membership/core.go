@@ -137,7 +137,6 @@ type Stats struct {
 	BeatsNew   uint64 // received heartbeats that were new
 	Deaths     uint64 // members that were considered dead
 	Returns    uint64 // suspect or dead members that were alive again
-	TagSetsIn  uint64 // received tag sets
 	TagSetsNew uint64 // received tag sets that were stored
 	TableFull  uint64 // records that were refused because the table was full
 }

@@ -95,7 +95,6 @@ func (c *Core) receiveTags(now time.Time, from block.PublicKey, x *neighbour, m 
 	var news *TagSet
 	hadNone := c.view.tagSets == 0
 	for _, s := range m.Sets {
-		c.stats.TagSetsIn++
 		if c.mergeTags(now, s) {
 			news, x.fruitlessWants = s, max(0, x.fruitlessWants-1)
 		}

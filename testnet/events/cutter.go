@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/deadline"
 	"grapevine/genesis"
 	"grapevine/internal/cutting"
 	"grapevine/ordering"
@@ -69,7 +70,7 @@ func (t *txDriver) decideAdaptive(w *world) []poolTx {
 		return settled
 	}
 	if c.next = d.Next; len(settled) < len(pool.entries) {
-		c.next = earliest(c.next, w.timeAt(pool.entries[len(settled)].at).Add(settle))
+		c.next = deadline.Earliest(c.next, w.timeAt(pool.entries[len(settled)].at).Add(settle))
 	}
 	return nil
 }
@@ -83,7 +84,7 @@ func (t *txDriver) decideTimed(w *world) []poolTx {
 		return settled
 	}
 	if c.next = c.timed.Deadline(); len(pool.entries) >= c.maxTxs {
-		c.next = earliest(c.next, w.timeAt(pool.entries[c.maxTxs-1].at).Add(c.settle))
+		c.next = deadline.Earliest(c.next, w.timeAt(pool.entries[c.maxTxs-1].at).Add(c.settle))
 	}
 	return nil
 }

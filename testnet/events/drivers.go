@@ -7,6 +7,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/catchup"
+	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
@@ -102,10 +103,10 @@ func (g *grapevine) duplicateBytes() int64 { return int64(g.core.Stats().Duplica
 func (g *grapevine) deadline() time.Time {
 	at := g.loop.Deadline()
 	if g.orderer != nil {
-		at = earliest(at, g.orderer.deadline())
+		at = deadline.Earliest(at, g.orderer.deadline())
 	}
 	if g.txs != nil {
-		at = earliest(at, g.txs.deadline())
+		at = deadline.Earliest(at, g.txs.deadline())
 	}
 	return at
 }

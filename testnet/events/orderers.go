@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
 	"grapevine/internal/bft"
 	"grapevine/ordering/raft"
@@ -179,7 +180,7 @@ func (o *orderer) setLacksBlocks(w *world, lacks bool) {
 	}
 }
 
-func (o *orderer) deadline() time.Time { return earliest(o.member.deadline(), o.pullAt) }
+func (o *orderer) deadline() time.Time { return deadline.Earliest(o.member.deadline(), o.pullAt) }
 
 func (o *orderer) tick(now time.Time) {
 	o.member.tick(now)

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
+	"grapevine/dissemination/deadline"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -158,7 +159,7 @@ func (p *peer) applyEffects(w *world) {
 
 // setTimer makes the peer's timer fire when a core is next due, unless it fires earlier anyway.
 func (p *peer) setTimer(w *world) {
-	at := earliest(p.driver.deadline(), w.topology.deadline(p))
+	at := deadline.Earliest(p.driver.deadline(), w.topology.deadline(p))
 	if at.IsZero() {
 		return
 	}
@@ -184,11 +185,3 @@ func (p *peer) accept(w *world, b *simBlock, facts arrival.Facts) {
 
 // isDue says whether a deadline has come. The zero time means never.
 func isDue(deadline, now time.Time) bool { return !deadline.IsZero() && !deadline.After(now) }
-
-// earliest returns the earlier of two times. The zero time means never.
-func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
@@ -80,12 +81,12 @@ func (t *txDriver) setMembers(n int) {
 }
 
 func (t *txDriver) deadline() time.Time {
-	at := earliest(earliest(t.reconciler.Deadline(), t.intake.checkAt), t.router.Deadline())
+	at := deadline.Earliest(t.reconciler.Deadline(), t.intake.checkAt, t.router.Deadline())
 	if len(t.pushed) > 0 {
-		at = earliest(at, t.groupAt)
+		at = deadline.Earliest(at, t.groupAt)
 	}
 	if t.cutter != nil {
-		at = earliest(at, t.cutter.next)
+		at = deadline.Earliest(at, t.cutter.next)
 	}
 	return at
 }

@@ -90,7 +90,9 @@ func TestIntakeAcceptsAChangeWhenBusy(t *testing.T) {
 		if verdicts, err := in.Submit(d.t.Context(), []*block.Tx{change}); err != nil || verdicts[0].Status != mempool.Accepted || time.Since(start) > 0 {
 			t.Errorf("verdicts %v, %v after %v, want the change accepted at once", verdicts, err, time.Since(start))
 		}
-		if verdicts, err := in.Submit(d.t.Context(), append(d.txs(1), change)); err != nil || !errors.Is(verdicts[0].Err, ErrBusy) {
+		// It is as large as the refused submissions. A small one would wait, and might be admitted when those before it give up.
+		large := sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Expiry: 5, Payload: make([]byte, 60_000)})
+		if verdicts, err := in.Submit(d.t.Context(), []*block.Tx{large, change}); err != nil || !errors.Is(verdicts[0].Err, ErrBusy) {
 			t.Errorf("verdicts %v, %v, want ErrBusy for a transaction beside the change", verdicts, err)
 		}
 		unsigned := chain.SignedChange{Change: chain.Change{Steps: []chain.Step{step}}}

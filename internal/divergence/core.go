@@ -76,7 +76,9 @@ type Core struct {
 	rng       *rand.Rand
 	published string
 	due       time.Time // of the next claim
+	height    uint64    // of this replica, as Publish was told
 	compared  map[string]comparison
+	waiting   map[string]string // the claims above height
 	finding   Finding
 }
 
@@ -107,7 +109,7 @@ func Interval(members int) time.Duration {
 
 // Publish is told this replica's state, and returns its claim. The result changed is true if the claim is to be published now.
 func (c *Core) Publish(now time.Time, members int, height uint64, s State) (claim string, changed bool) {
-	if now.Before(c.due) {
+	if c.height = height; now.Before(c.due) {
 		return c.published, false
 	}
 	claim = Claim(height, s)
@@ -128,14 +130,18 @@ func (c *Core) Forget() { c.compared, c.finding = nil, Finding{} }
 // Compare compares the claims with this replica's hashes. The function own returns the state at a height.
 func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 	v := Verdict{Members: len(n.Members) + 1}
-	compared := make(map[string]comparison, len(c.compared))
+	compared, waiting := make(map[string]comparison, len(c.compared)), map[string]string{}
 	var firsts []uint64
 	orderers, differingOrderers := 0, 0
 	for _, m := range n.Members {
 		if m.Orderer {
 			orderers++
 		}
-		last, ok := compare(c.compared[m.Peer], m.Claim, own)
+		claim, later := c.choose(c.waiting[m.Peer], m.Claim)
+		if later != "" {
+			waiting[m.Peer] = later
+		}
+		last, ok := compare(c.compared[m.Peer], claim, own)
 		if !ok {
 			continue
 		}
@@ -149,7 +155,7 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 			differingOrderers++
 		}
 	}
-	c.compared = compared
+	c.compared, c.waiting = compared, waiting
 	if !c.stands(n) {
 		c.finding = Finding{}
 	}
@@ -167,6 +173,31 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 		v.Diverged, v.First, v.Finding = true, c.finding.First, c.finding
 	}
 	return v
+}
+
+// choose returns the claim of a member to compare now, and the one to keep until this replica has reached its height. A replica that
+// stays some seconds behind would otherwise compare nothing: each claim would be replaced too early.
+func (c *Core) choose(waiting, latest string) (now, later string) {
+	height, _ := heightOf(latest)
+	switch awaited, ok := heightOf(waiting); {
+	case height <= c.height:
+		return latest, ""
+	case !ok || awaited >= height:
+		return latest, latest
+	case awaited <= c.height:
+		return waiting, latest
+	}
+	return latest, waiting
+}
+
+// heightOf returns the height that a claim names, or 0 and false.
+func heightOf(claim string) (uint64, bool) {
+	digits, _, _ := strings.Cut(claim, ":")
+	height, err := strconv.ParseUint(digits, 10, 64)
+	if err != nil {
+		return 0, false
+	}
+	return height, true
 }
 
 // stands reports whether the members of the finding may still be a majority. Only a claim that agrees at its height or above refutes one.
@@ -193,9 +224,8 @@ func (c *Core) stands(n Network) bool {
 
 // compare returns the comparison with a member after a claim. The last one stands while this replica has no hash at the claim's height.
 func compare(last comparison, claim string, own func(uint64) State) (_ comparison, ok bool) {
-	digits, _, _ := strings.Cut(claim, ":")
-	height, err := strconv.ParseUint(digits, 10, 64)
-	if err != nil {
+	height, ok := heightOf(claim)
+	if !ok {
 		return comparison{}, false
 	}
 	if claim == last.claim {

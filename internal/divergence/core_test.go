@@ -145,3 +145,26 @@ func TestVerdictStandsUntilItIsRefuted(t *testing.T) {
 		}
 	}
 }
+
+// The chain grows by ten blocks a second, and a replica stays 4 s behind. So it is ready, but each claim is replaced before the replica
+// has executed its block.
+func TestReplicaThatStaysBehind(t *testing.T) {
+	const lag, faultAt = 40, 10
+	c, others, n := New(1), []*Core{New(2), New(3), New(4)}, network("sss", false)
+	for tip := uint64(lag); tip < lag+faultAt+100; tip += 5 {
+		now := time.Unix(1e9, 0).Add(time.Duration(tip) * 100 * time.Millisecond)
+		for i, other := range others {
+			n.Members[i].Claim, _ = other.Publish(now, 4, tip, honest(tip))
+		}
+		own := func(height uint64) State {
+			if height > tip-lag {
+				return State{}
+			}
+			return wrong(height)
+		}
+		if c.Publish(now, 4, tip-lag, own(tip-lag)); c.Compare(n, own).Diverged {
+			return
+		}
+	}
+	t.Error("the replica does not know that it has diverged, 10 s after it has executed that block")
+}

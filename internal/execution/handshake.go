@@ -88,7 +88,9 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 // results are deleted.
 func (r *Runner) adopt(ctx context.Context, state app.State, id block.ID) error {
 	r.cfg.Logger.Warn("the application's state is adopted, and the results that led to it are unknown", "height", state.Height, "hash", hexOf(state.Hash))
-	if isCopy := state.Height == r.cfg.Trust || !r.followsLastRecord(state.Height); isCopy {
+	s, _ := r.health.now()
+	isRepair := s.diverged != nil && state.Block == id // the copy may happen to follow the last record
+	if isCopy := state.Height == r.cfg.Trust || isRepair || !r.followsLastRecord(state.Height); isCopy {
 		if err := r.store(ctx, results.AdoptedRecord(0, r.cfg.Network.ID, nil), nil); err != nil {
 			return err
 		}

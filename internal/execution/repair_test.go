@@ -13,7 +13,7 @@ import (
 
 // A replica has diverged up to height 3, and gets a copy of another peer's state. None of its own results is served afterwards.
 func TestCopiedStateReplacesAllResults(t *testing.T) {
-	for _, copied := range []uint64{2, 3, 5} {
+	for _, copied := range []uint64{2, 3, 4, 5} {
 		for _, anonymous := range []bool{true, false} {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, t.TempDir())
@@ -33,6 +33,10 @@ func TestCopiedStateReplacesAllResults(t *testing.T) {
 				if w.cfg.App = w.app; anonymous {
 					w.cfg.Trust = copied
 				}
+				w.diverged = errors.New("diverged")
+				w.start()
+				w.wantProblem("diverged")
+				w.diverged = nil
 				for range 2 {
 					w.start()
 					w.wantExecuted(copied + 1)

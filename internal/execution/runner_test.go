@@ -33,6 +33,8 @@ type world struct {
 	app    *testapp.App
 	runner *Runner
 	stop   func()
+
+	diverged error // the stored verdict, with which a runner starts
 }
 
 func newWorld(t testing.TB, dir string) *world {
@@ -81,6 +83,7 @@ func (w *world) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	r := New(w.cfg)
+	r.SetDiverged(w.diverged)
 	done.Go(func() { r.Run(ctx) })
 	w.runner, w.stop = r, func() { cancel(); done.Wait() }
 }

@@ -26,7 +26,8 @@ type Application interface {
 	Results(ctx context.Context, height uint64) (BlockResults, error)
 }
 
-// BlockResults is what the application has returned for a block. Hash and Of are set if Execution is ExecutionDone.
+// BlockResults is what the application has returned for a block. Of is set if Execution is ExecutionDone. Hash may be set without it:
+// an operator needs the hashes of a replica that has diverged.
 type BlockResults struct {
 	Execution string
 	Hash      []byte
@@ -130,12 +131,12 @@ func (n *node) addBlockResults(ctx context.Context, v *apipb.Block) error {
 	f := n.findResults(withoutWaiting(ctx))
 	for i := range v.Header.Txs {
 		r, _, err := f.find(v.Header.Height, i)
-		if r == nil {
-			return err
-		}
-		if i == 0 {
+		if i == 0 && (r != nil || len(f.results.Hash) > 0) {
 			v.Body = cmp.Or(v.Body, &apipb.Body{})
 			v.Body.AppHash = new(hex.EncodeToString(f.results.Hash))
+		}
+		if r == nil {
+			return err
 		}
 		v.Body.Results = append(v.Body.Results, r)
 	}

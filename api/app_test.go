@@ -83,6 +83,20 @@ func TestResultsAndQueries(t *testing.T) {
 	}
 }
 
+// diverged is an application that has only its hashes to offer.
+type diverged struct{ executed }
+
+func (diverged) Results(context.Context, uint64) (BlockResults, error) {
+	return BlockResults{Execution: ExecutionUnknown, Hash: []byte{0xcd}}, nil
+}
+
+func TestHashWithoutResults(t *testing.T) {
+	w := newWorld(t, func(c *Config) { c.App = diverged{} })
+	w.grow(w.tx("disputed"))
+	status, body := w.get("/v1/blocks/1?results=true&txs=none")
+	w.want("a block", status, body, http.StatusOK, `"results":[],"app_hash":"cd"`)
+}
+
 func TestQueryWithoutApplication(t *testing.T) {
 	w := newWorld(t, nil)
 	status, body := w.get("/v1/query")

@@ -170,7 +170,11 @@ func (a apiApp) Results(ctx context.Context, height uint64) (api.BlockResults, e
 	case errors.Is(err, execution.ErrPending):
 		return api.BlockResults{Execution: api.ExecutionPending}, nil
 	case errors.Is(err, execution.ErrUnknown):
-		return api.BlockResults{Execution: api.ExecutionUnknown}, nil
+		unknown := api.BlockResults{Execution: api.ExecutionUnknown}
+		if record, _ := a.n.app.Record(height); record != nil {
+			unknown.Hash = record.Hash
+		}
+		return unknown, nil
 	case err != nil:
 		return api.BlockResults{}, err
 	}

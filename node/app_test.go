@@ -156,6 +156,10 @@ func TestLargeDivergedReplicaReportsIt(t *testing.T) {
 			if _, _, err := w.nodes[2].Query(t.Context(), app.Query{}, 0); err == nil {
 				t.Error("the diverged replica answers a query")
 			}
+			ours, _ := w.nodes[2].APIApp().Results(t.Context(), 2)
+			if theirs, _ := w.nodes[1].APIApp().Results(t.Context(), 2); ours.Of != nil || len(ours.Hash) == 0 || bytes.Equal(ours.Hash, theirs.Hash) {
+				t.Errorf("to find the block, the operator gets %+v from the diverged replica, and %+v from another", ours, theirs)
+			}
 			time.Sleep(5 * time.Second)
 			for _, i := range []int{0, 1, 3} {
 				if err := w.nodes[i].Ready(); err != nil || w.series(i)["grapevine_app_differing_members"] != 1 {
@@ -283,6 +287,36 @@ func TestLargeNewcomerWithApplication(t *testing.T) {
 		if got := newcomer.State().Height; got != 61 || newcomer.Violations() != nil {
 			t.Errorf("the copy is at height %d, want 61: %v", got, newcomer.Violations())
 		}
+	})
+}
+
+// Two of three replicas are wrong, and their operators remove them. Nobody refutes their verdict, so its text must have the remedy.
+func TestLargeWrongMajorityRemovesItsApplications(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, apps := newAppNetwork(t, 3, func(i int, c *node.Config) {
+			if i == 2 {
+				c.Dir, c.Memory = t.TempDir(), nil
+			}
+		})
+		defer w.stop()
+		apps[0].Diverge(1)
+		apps[1].Diverge(1)
+		w.commit(1, w.tx("disputed"), time.Second)
+		w.awaitProblem(2, 10*time.Second, "the application has diverged")
+		for i := range 2 {
+			w.stopNode(i)
+			w.restart(i, func(c *node.Config) { c.App = nil })
+		}
+		apps[2].Restart(0)
+		time.Sleep(10 * time.Second)
+		file := filepath.Join(w.configs[2].Dir, "results", "diverged")
+		w.awaitProblem(2, time.Second, "delete "+file)
+		w.stopNode(2)
+		if err := os.Remove(file); err != nil {
+			t.Fatal(err)
+		}
+		w.restart(2, func(*node.Config) {})
+		w.awaitReadyAt(2)
 	})
 }
 

@@ -109,8 +109,8 @@ func (n *Node) applyVerdict(v divergence.Verdict) {
 	n.lastVerdict.Store(&v)
 	switch {
 	case v.Diverged && v.Finding != before.Finding:
-		n.app.SetDiverged(fmt.Errorf("the application has diverged: %d of %d members have another state, at height %d and later: correct the application, and reset its state",
-			v.Finding.Differing, v.Finding.Members, v.First))
+		n.app.SetDiverged(fmt.Errorf("the application has diverged: %d of %d members have another state, at height %d and later: correct the application, and reset its state; %s",
+			v.Finding.Differing, v.Finding.Members, v.First, n.remedyForWrongMajority()))
 		if !before.Diverged {
 			n.cfg.Logger.Error("the application has diverged from most other peers", "first_known_height", v.First, "differing", v.Finding.Differing, "agreeing", v.Agreeing, "members", v.Finding.Members)
 		}
@@ -121,6 +121,15 @@ func (n *Node) applyVerdict(v divergence.Verdict) {
 		n.suspectedAt = time.Now()
 		n.cfg.Logger.Warn("other peers report another state of the application", "first_known_height", v.First, "differing", len(v.Differing), "agreeing", v.Agreeing, "members", v.Members, "one_of_them", v.Differing[0])
 	}
+}
+
+// remedyForWrongMajority says how to end a verdict that nobody will refute. A replay does not end it, since it gives the same hashes.
+func (n *Node) remedyForWrongMajority() string {
+	const cause = "if the others were wrong and no longer run the application, "
+	if n.cfg.Dir == "" {
+		return cause + "restart this peer"
+	}
+	return cause + "stop this peer and delete " + filepath.Join(n.path(resultsDir), findingFile)
 }
 
 // suspicionInterval is the minimum time between two warnings that a single member can cause.

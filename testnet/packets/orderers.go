@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -54,47 +55,50 @@ func (ns *nodes) crashes(i int) bool {
 }
 
 // leader implements peerSet. A former leader that is separated from the others may still count itself as the leader, so the
-// greatest term decides.
+// latest claim decides. If no orderer leads, leader returns one that runs.
 func (ns *nodes) leader() int {
-	leader, running, latest := -1, 0, 0.0
+	leader, latest := 0, []uint64(nil)
 	for i := range ns.w.plan.Orderers {
 		if !ns.w.up[i].Load() {
 			continue
 		}
-		running = i
-		if term := ns.leadsIn(i); term > latest {
-			leader, latest = i, term
+		if claim := ns.claim(i); latest == nil || slices.Compare(claim, latest) > 0 {
+			leader, latest = i, claim
 		}
-	}
-	if leader < 0 {
-		return running
 	}
 	return leader
 }
 
-// The metrics that leadsIn reads.
+// The metrics that claim reads.
 const (
 	termMetric   = "grapevine_orderer_term"
+	roundMetric  = "grapevine_orderer_round"
 	leaderMetric = "grapevine_orderer_leader"
 )
 
-// leadsIn returns the term in which an orderer leads, or zero if it does not lead.
-func (ns *nodes) leadsIn(i int) float64 {
-	term, leads := 0.0, false
+// claim returns Raft's term in which an orderer leads, or BFT's height and round. It returns nil if the orderer does not lead.
+func (ns *nodes) claim(i int) []uint64 {
+	var term, round uint64
+	leads := false
 	for _, f := range ns.metrics(i) {
 		switch f.GetName() {
 		case termMetric:
-			term = f.Metric[0].GetGauge().GetValue()
+			term = uint64(f.Metric[0].GetGauge().GetValue())
+		case roundMetric:
+			round = uint64(f.Metric[0].GetGauge().GetValue())
 		case leaderMetric:
 			for _, m := range f.Metric {
 				leads = leads || m.GetGauge().GetValue() == 1 && m.Label[0].GetValue() == ns.ids[i]
 			}
 		}
 	}
-	if !leads {
-		return 0
+	switch {
+	case leads && ns.w.plan.OrderingType() == scenario.BFT:
+		return []uint64{ns.node(i).Tip().Height, round}
+	case leads && term > 0:
+		return []uint64{term}
 	}
-	return term
+	return nil
 }
 
 // leaderPoll is how often loadPlanned checks whether the block has come, or another orderer leads.

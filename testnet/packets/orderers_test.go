@@ -209,3 +209,32 @@ func latencyOfOrderers(t *testing.T, size scenario.Bytes) {
 		}
 	}
 }
+
+// BFT has no terms. A fault of the leader still affects the orderer that makes the blocks, also after a change of the leader.
+func TestLargeFaultsOfBFTLeaders(t *testing.T) {
+	t.Parallel()
+	p := planned(t, func(s *scenario.Scenario) {
+		s.Peers, s.Orderers, s.Ordering = 4, 4, scenario.BFT
+		s.Load.Blocks, s.Load.Every, s.Load.TxRate, s.Load.TxSize = 10, seconds(1), 2, 300
+		s.Faults = []scenario.Fault{ // the first leader is still cut off, and counts itself as the leader, when the second one is chosen
+			{Kind: scenario.Cut, Leader: true, At: seconds(3), For: seconds(7)},
+			{Kind: scenario.Delay, Leader: true, At: seconds(9), For: seconds(1), Latency: seconds(0.03)},
+		}
+	})
+	o := playing(t, p, grapevine)
+	judge(t, p, o)
+	for i, f := range p.Faults {
+		var last outcome.Arrival
+		for _, a := range o.Arrivals {
+			if a.Via == arrival.Own && a.At < f.At.D() && a.Height > last.Height {
+				last = a
+			}
+		}
+		if last.Height == 0 || o.Leaders[i] != last.Peer {
+			t.Errorf("fault %d affected peer %d, want peer %d, which had made the block at height %d", i, o.Leaders[i], last.Peer, last.Height)
+		}
+	}
+	if o.Leaders[0] == o.Leaders[1] {
+		t.Errorf("the leaders were %v: want two different ones", o.Leaders)
+	}
+}

@@ -3,9 +3,11 @@ package processes
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"grapevine/api"
+	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/testnet/ledgers"
 )
@@ -16,24 +18,38 @@ func (w *world) Leader(ctx context.Context) (int, error) { return w.leader(ctx),
 // leaderTimeout bounds the requests for the orderers' status. A suspended process never answers.
 const leaderTimeout = time.Second
 
-// leader returns the orderer that leads. A former leader that was separated from the others may still count itself as the leader, so
-// the greatest term decides. If no orderer leads, leader returns one that answers.
+// leader asks the orderers which of them leads.
 func (w *world) leader(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	terms := make([]uint64, w.plan.Orderers) // by orderer: the term in which it leads; 0: it does not lead
-	answers := make([]bool, w.plan.Orderers)
+	answers := make([]*apipb.GetStatusResponse, w.plan.Orderers)
 	_ = ledgers.Each(w.peers[:w.plan.Orderers], func(i int, p ledgers.Peer) error {
-		s, err := p.Client.Status(ctx)
-		if answers[i] = err == nil; answers[i] && s.Leader == s.PeerId {
-			terms[i] = s.Term
+		if s, err := p.Client.Status(ctx); err == nil {
+			answers[i] = s
 		}
 		return nil
 	})
-	leader := 0
-	for i := range terms {
-		if terms[i] > terms[leader] || terms[leader] == 0 && answers[i] && !answers[leader] {
-			leader = i
+	return leaderAmong(answers)
+}
+
+// leaderAmong returns the orderer that leads, given each orderer's status, or nil if it has not answered. A former leader that was
+// separated from the others may still count itself as the leader, so the latest claim decides: by term with Raft, and by height and
+// round with BFT. If no orderer leads, leaderAmong returns one that has answered.
+func leaderAmong(answers []*apipb.GetStatusResponse) int {
+	leader, latest := 0, []uint64(nil)
+	for i, s := range answers {
+		var claim []uint64
+		switch {
+		case s == nil:
+		case s.Leader == s.PeerId && s.Bft != nil:
+			claim = []uint64{s.Height + 1, uint64(s.Bft.Round)}
+		case s.Leader == s.PeerId:
+			claim = []uint64{s.Term}
+		default:
+			claim = []uint64{0}
+		}
+		if slices.Compare(claim, latest) > 0 {
+			leader, latest = i, claim
 		}
 	}
 	return leader

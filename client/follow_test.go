@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -201,6 +204,67 @@ func TestStreamsLeaveACutOffPeerThoughTheFirstPeerRefusesThem(t *testing.T) {
 					t.Errorf("got %q, %v, want the block of the last peer", got, err)
 				}
 			})
+		})
+	}
+}
+
+// mutedConn stays open, but receives nothing once it is muted, not even the other side's end.
+type mutedConn struct {
+	net.Conn
+	muted  func() bool
+	closed chan struct{}
+	once   sync.Once
+}
+
+func (c *mutedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.muted() {
+		<-c.closed
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+func (c *mutedConn) Write(b []byte) (int, error) {
+	if c.muted() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *mutedConn) Close() error {
+	c.once.Do(func() { close(c.closed) })
+	return c.Conn.Close()
+}
+
+// A suspended peer, or a tunnel whose far end is gone, keeps a connection open.
+func TestStreamsNoticeASilentConnection(t *testing.T) {
+	for name, stream := range streams {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t, "test", "a")
+			n.grow("1")
+			var dialed, mutedUpTo atomic.Int32
+			dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := n.dial(ctx, network, addr)
+				number := dialed.Add(1)
+				return &mutedConn{Conn: conn, muted: func() bool { return number <= mutedUpTo.Load() }, closed: make(chan struct{})}, err
+			}
+			c := must(client.New(client.Config{Peers: []string{"a.localhost"}, Patience: patience, Dial: dial}))
+			defer c.Close()
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+			defer cancel()
+			next, stop := iter.Pull2(stream(ctx, c, 1))
+			defer stop()
+			next()
+			mutedUpTo.Store(dialed.Load())
+			n.grow("2")
+			if got, err, _ := next(); got != "2" || err != nil {
+				t.Errorf("%s: got %q, %v, want the block by a new connection", name, got, err)
+			}
+			mutedUpTo.Store(1000)
+			if _, err, _ := next(); err == nil || ctx.Err() != nil {
+				t.Errorf("%s: got %v, want the end of the patience", name, err)
+			}
 		})
 	}
 }

@@ -33,6 +33,8 @@ type Config struct {
 	CertFile, KeyFile string
 	// AllowCleartext allows a token without TLS to a host that is not loopback.
 	AllowCleartext bool
+	// CloseSilent closes a connection of HTTP/2 that answers no ping. Its requests then fail, instead of waiting for a suspended node.
+	CloseSilent bool
 	// Dial opens connections. Nil means TCP.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
@@ -59,6 +61,9 @@ func New(addr string, cfg Config) (*Conn, error) {
 		return nil, err
 	}
 	t := newTransport(cfg.Dial, tlsConfig)
+	if cfg.CloseSilent {
+		t.closeSilent()
+	}
 	auth := &authenticator{next: t, base: base, user: a.user, token: cfg.Token, usesCookie: cfg.Token == "" && cfg.CertFile == ""}
 	return &Conn{HTTP: &http.Client{Transport: auth, CheckRedirect: noRedirect}, URL: base, Addr: a.shown, transport: t}, nil
 }

@@ -7,6 +7,14 @@ import (
 	"net"
 	"net/http"
 	"sync/atomic"
+	"time"
+)
+
+const (
+	// pingAfter is for how long a connection may receive nothing before a ping. A node's streams have a heartbeat every 20 s.
+	pingAfter = 30 * time.Second
+	// pingTimeout is how long the answer to a ping may take.
+	pingTimeout = 15 * time.Second
 )
 
 // transport uses HTTP/2, or HTTP/1.1 if a proxy does not support HTTP/2. Without TLS, client and server do not
@@ -34,6 +42,12 @@ func newTransport(dial func(ctx context.Context, network, addr string) (net.Conn
 	t.http1.Protocols.SetHTTP1(true)
 	t.http1.Protocols.SetHTTP2(true) // only with TLS, which negotiates the version
 	return t
+}
+
+// closeSilent implements Config.CloseSilent. It must be called before the first request.
+func (t *transport) closeSilent() {
+	pings := &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout}
+	t.http2.HTTP2, t.http1.HTTP2 = pings, pings
 }
 
 // RoundTrip implements http.RoundTripper.

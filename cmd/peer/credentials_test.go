@@ -3,9 +3,12 @@ package main
 import (
 	"encoding/pem"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -100,6 +103,21 @@ func TestCredentialOfOneListedNodeDoesNotReachAnother(t *testing.T) {
 		}
 		if (cli.ExitCode(err) == cli.ExitUsage) != c.refused || (got.Load() > 0) != c.reaches || err != nil && strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%s: Bob has got the credential %d times: %v", c.flags, got.Load(), err)
+		}
+		// The same holds for a recovery, and for a list in the variable, of which peer status takes the first.
+		for _, args := range [][]string{{"chain", "recover", "--api", c.flags[1]}, {"chain", "recover"}, {"block", "watch"}, {"status"}} {
+			got.Store(0)
+			t.Setenv("GRAPEVINE_API", c.flags[1])
+			if slices.Contains(args, "--api") {
+				t.Setenv("GRAPEVINE_API", bob)
+			}
+			root := newRoot()
+			root.SetArgs(append(args, c.flags[2:]...))
+			root.SetErr(io.Discard)
+			text := fmt.Sprint(root.ExecuteContext(t.Context()))
+			if strings.Contains(text, "pose as") != c.refused || (got.Load() > 0) != c.reaches || strings.Contains(text, "s3cret") {
+				t.Errorf("%s with %s: Bob has got the credential %d times: %s", args, c.flags, got.Load(), text)
+			}
 		}
 	}
 }

@@ -279,7 +279,7 @@ class Commit {
   /** @param {Peer} peer */
   async send(peer) {
     try {
-      return await peer.ask("/v1/txs", { body: this.body, signal: this.tour.signal, timeout: turn + answerTimeout });
+      return await peer.askFor("verdicts", "/v1/txs", { body: this.body, signal: this.tour.signal, timeout: turn + answerTimeout });
     } catch (error) {
       this.inDoubt ||= !(error instanceof PeerError) || error.arrived;
       throw error;

@@ -72,7 +72,7 @@ test("key files", async () => {
 });
 
 test("committed once despite faults", async () => {
-  for (const fault of ["down", "loses-answer", "swallows", "busy", "halted", "no-result"]) {
+  for (const fault of ["down", "loses-answer", "swallows", "busy", "halted", "no-result", "no-peer", "no-verdict"]) {
     const payload = unique();
     assert.ok((await client([fault, "good"]).submit(payload)).result, fault);
     assert.deepEqual(await payloads(payload), [payload], fault);
@@ -83,6 +83,7 @@ test("outcomes", async () => {
   for (const [faults, want] of [
     [["busy"], Refused], [["halted", "halted"], Refused], [["expired"], Expired], [["loses-answer", "halted"], Unknown],
     [["undetermined"], Unknown], [["no-result"], NoResult], [["no-result", "swallows"], NoResult], [["down"], Error],
+    [["loses-answer", "no-verdict"], Unknown], [["no-peer"], Error],
   ]) {
     await assert.rejects(client(faults, 100).submit(unique()), (error) => error.constructor === want, String(faults));
   }

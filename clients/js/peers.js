@@ -133,7 +133,7 @@ export class Peers {
 
   /** @param {Peer} peer @param {AbortSignal} [signal] */
   async status(peer, signal) {
-    return this.record(peer, await peer.ask("/v1/status", { signal }));
+    return this.record(peer, await peer.status({ signal }));
   }
 
   /** @param {number} height */
@@ -147,7 +147,7 @@ export class Peers {
    * @param {AbortSignal} [signal]
    */
   async survey(signal) {
-    const answers = await Promise.allSettled(this.all.map(async (peer) => ({ peer, status: await peer.ask("/v1/status", { signal, timeout: turn }) })));
+    const answers = await Promise.allSettled(this.all.map(async (peer) => ({ peer, status: await peer.status({ signal, timeout: turn }) })));
     return answers.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []));
   }
 
@@ -226,6 +226,21 @@ export class Peer {
     let text = "";
     for await (const part of this.#read(path, request)) text += part;
     return this.#parse(text);
+  }
+
+  /**
+   * Is like ask, but fails if the answer lacks a field, as that of another service at the peer's address does.
+   * @param {string} field @param {string} path @param {Request} request
+   */
+  async askFor(field, path, request) {
+    const answer = await this.ask(path, request);
+    if (!answer?.[field]?.length) throw new PeerError(`${this.address} has answered without ${field}: want the address of a peer's API`, { arrived: true });
+    return answer;
+  }
+
+  /** @param {Request} request */
+  status(request) {
+    return this.askFor("genesis_id", "/v1/status", request);
   }
 
   /**

@@ -72,7 +72,7 @@ class ClientTest(unittest.TestCase):
             self.assertEqual(Client([ENV["plain"]], key=grapevine.load_key(path)).sign(b"")[2:34].hex(), ENV["sender"])
 
     def test_committed_once_despite_faults(self) -> None:
-        for fault in ["down", "loses-answer", "swallows", "busy", "halted", "no-result"]:
+        for fault in ["down", "loses-answer", "swallows", "busy", "halted", "no-result", "no-peer", "no-verdict"]:
             with self.subTest(fault):
                 payload = unique()
                 self.assertIsNotNone(client(fault, "good").submit(payload).result)
@@ -83,10 +83,20 @@ class ClientTest(unittest.TestCase):
             (["busy"], grapevine.Refused), (["halted", "halted"], grapevine.Refused), (["expired"], grapevine.Expired),
             (["loses-answer", "halted"], grapevine.Unknown), (["undetermined"], grapevine.Unknown), (["no-result"], grapevine.NoResult),
             (["no-result", "swallows"], grapevine.NoResult), (["down"], grapevine.Error),
+            (["loses-answer", "no-verdict"], grapevine.Unknown), (["no-peer"], grapevine.Error),
         ]:  # fmt: skip
             with self.subTest(faults), self.assertRaises(want) as raised:
                 client(*faults, patience=0.1).submit(unique())
             self.assertIs(type(raised.exception), want)
+
+    def test_timeout_covers_the_signing(self) -> None:
+        with self.assertRaisesRegex(grapevine.Error, "the timeout has passed"):
+            client("down", patience=5).submit(unique(), timeout=0.1)
+
+    def test_empty_payload(self) -> None:
+        c = client("good")
+        r = c.submit(b"")
+        self.assertEqual(next(c.txs(Cursor(r.height, r.index))).entries[0].payload, b"")
 
     def test_unknown_outcome_is_settled_later(self) -> None:
         payload = unique()

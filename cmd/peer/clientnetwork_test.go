@@ -151,6 +151,9 @@ func (n *clientNetwork) serveFault(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case fault == "down":
 		panic(http.ErrAbortHandler)
+	case fault == "no-peer", isSubmit && fault == "no-verdict": // another service, or the default page of a gateway
+		io.WriteString(w, "{}")
+		return
 	case isSubmit && fakeVerdicts[fault] != "":
 		fmt.Fprintf(w, `{"verdicts":[{%s}]}`, fakeVerdicts[fault])
 		return

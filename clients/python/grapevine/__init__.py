@@ -197,9 +197,12 @@ class Client:
 
     def sign(self, payload: bytes) -> bytes:
         """Returns a transaction with a random nonce, which expires after nearly the network's max_lifetime."""
+        return self._sign(payload, None)
+
+    def _sign(self, payload: bytes, timeout: float | None) -> bytes:
         if self._key is None:
             raise Error("signing: the client has no key: give it one from load_key or Ed25519PrivateKey.generate")
-        status = Tour(self._peers).do(self._peers.status)
+        status = Tour(self._peers, timeout).do(self._peers.status)
         lifetime = status["limits"]["max_lifetime"]
         expiry = self._peers.height + lifetime - min(lifetime // 10, 2000)
         sender = self._key.public_key().public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
@@ -208,7 +211,9 @@ class Client:
 
     def submit(self, payload: bytes, *, timeout: float | None = None) -> Receipt:
         """Signs a payload and commits it."""
-        return self.commit(self.sign(payload), timeout=timeout)
+        start = time.monotonic()
+        tx = self._sign(payload, timeout)
+        return self.commit(tx, timeout=None if timeout is None else start + timeout - time.monotonic())
 
     def commit(self, tx: bytes, *, timeout: float | None = None) -> Receipt:
         """Submits a signed transaction, and waits until it is committed and executed, or has expired.
@@ -308,7 +313,7 @@ class _Commit:
         wait = min(TURN, self.tour.remaining())
         request = {"txs": [base64.b64encode(self.tx).decode()], "wait": max(1, int(wait * 1e9))}
         try:
-            verdict: Json = peer.ask("/v1/txs", request, wait + ANSWER_TIMEOUT)["verdicts"][0]
+            verdict: Json = peer.ask_for("verdicts", "/v1/txs", request, wait + ANSWER_TIMEOUT)["verdicts"][0]
         except PeerError as error:
             self.in_doubt |= error.arrived
             raise

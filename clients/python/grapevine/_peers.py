@@ -98,6 +98,16 @@ class Peer:
             answer: Json = json.load(response)
             return answer
 
+    def ask_for(self, field: str, path: str, body: Json | None, timeout: float) -> Json:
+        """Is like ask, but fails if the answer lacks a field, as that of another service at the peer's address does."""
+        answer = self.ask(path, body, timeout)
+        if not isinstance(answer, dict) or not answer.get(field):
+            raise PeerError(f"{self.address} has answered without {field}: want the address of a peer's API", arrived=True)
+        return answer
+
+    def status(self, timeout: float = ANSWER_TIMEOUT) -> Json:
+        return self.ask_for("genesis_id", "/v1/status", None, timeout)
+
     def lines(self, path: str, timeout: float) -> Iterator[Json]:
         """Yields the messages of a stream, which always ends with an error."""
         with self.open(path, None, timeout) as response:
@@ -146,7 +156,7 @@ class Peers:
         return status
 
     def status(self, peer: Peer) -> Json:
-        return self.record(peer, peer.ask("/v1/status"))
+        return self.record(peer, peer.status())
 
     def reached(self, height: int) -> None:
         with self.lock:
@@ -157,7 +167,7 @@ class Peers:
 
         def ask(peer: Peer) -> Json | None:
             try:
-                return peer.ask("/v1/status", timeout=TURN)
+                return peer.status(TURN)
             except PeerError:
                 return None
 

@@ -359,7 +359,7 @@ func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[
 		}
 	}
 	p.table.height = max(p.table.height, height)
-	for e := p.table.expire(); e != nil; e = p.table.expire() {
+	for _, e := range p.table.expire() {
 		p.recordRemoval(e, refused(p.table.checkExpired(e.tx)))
 		p.stats.Expired++
 		if e.local {

@@ -166,3 +166,17 @@ func TestOldestEligibleChecksNoChangeAgain(t *testing.T) {
 		t.Error("an outdated change is eligible")
 	}
 }
+
+// Any client can let thousands of transactions expire at one height, and the pool is locked while it checks a change.
+func TestExpiriesCheckNoChangeAgain(t *testing.T) {
+	var checks int
+	p := mustOpen(t, Config{CheckConfig: func(*block.Tx) error { checks++; return nil }})
+	mustSubmit(t, p, t0, block.TxFields{Kind: block.KindConfig, Expiry: block.ConfigExpiry, Payload: []byte("change")}.WithSignature(block.Signature{}))
+	for nonce := range uint64(100) {
+		mustSubmit(t, p, t0, newTx('a', nonce, 1, 0))
+	}
+	checks = 0
+	if p.Committed(t0, 1, nil); checks != 1 || p.Stats().Expired != 100 {
+		t.Errorf("the change is checked %d times after a block by which %d transactions expire, want once and 100", checks, p.Stats().Expired)
+	}
+}

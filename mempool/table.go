@@ -309,20 +309,20 @@ func (s *txTable) get(id block.ID) (*entry, bool) {
 	return e, e != nil && e.isAvailable()
 }
 
-// expire removes and returns one expired entry. It returns nil if there is none.
-func (s *txTable) expire() *entry {
-	for _, e := range s.configs {
+// expire removes and returns the expired entries. It checks each change only once, since that can take tens of milliseconds.
+func (s *txTable) expire() (expired []*entry) {
+	for _, e := range slices.Clone(s.configs) {
 		if s.checkExpired(e.tx) != nil {
 			s.remove(e)
-			return e
+			expired = append(expired, e)
 		}
 	}
-	if len(s.expiries) == 0 || s.expiries[0].expiry > s.height {
-		return nil
+	for len(s.expiries) > 0 && s.expiries[0].expiry <= s.height {
+		e := s.expiries[0].entry
+		s.remove(e)
+		expired = append(expired, e)
 	}
-	e := s.expiries[0].entry
-	s.remove(e)
-	return e
+	return expired
 }
 
 // expiryHeap implements heap.Interface. It is a heap of entries by expiry height.

@@ -184,3 +184,16 @@ func TestOrdererKeepsChangingItsAnswer(t *testing.T) {
 		n.recovers(n.ignoring())
 	})
 }
+
+// A faulty orderer of BFT may sign although it is frozen, and has a quorum with the two that do not answer.
+func TestIgnoredOrdererDoesNotCountAsFrozen(t *testing.T) {
+	inNetworkOf(t, change.BFT, 1, func(n *network) {
+		o := n.ignoring()
+		if n.refuses(o, "--destroyed", n.id(0), n.id(1)); n.member(3).frozen {
+			t.Error("an orderer is frozen")
+		}
+		o.Destroyed = n.public(0, 1)
+		n.recovers(o)
+	})
+	inNetworkOf(t, change.BFT, 1, func(n *network) { n.recovers(Options{Ignored: n.public(4)}) })
+}

@@ -36,6 +36,12 @@ type network struct {
 // inNetwork runs a test in virtual time. Orderers 0 and 1 are lost, and the members 2, 3 and 4 have one sealed block.
 func inNetwork(t *testing.T, administrators int, test func(*network)) {
 	t.Helper()
+	inNetworkOf(t, change.Raft, administrators, test)
+}
+
+// inNetworkOf is like inNetwork, with an ordering protocol.
+func inNetworkOf(t *testing.T, protocol string, administrators int, test func(*network)) {
+	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{t: t, file: filepath.Join(dir, "recovery.json")}
@@ -49,7 +55,7 @@ func inNetwork(t *testing.T, administrators int, test func(*network)) {
 			n.administrators, ids = append(n.administrators, key), append(ids, genesis.PeerID(key.Public()))
 		}
 		g, err := genesis.New(genesis.Genesis{
-			ChainID: "test", Admission: genesis.Admission{Type: "open"}, Ordering: genesis.Ordering{Type: "raft", Orderers: genesis.NewPeerList(orderers[:4]...)},
+			ChainID: "test", Admission: genesis.Admission{Type: "open"}, Ordering: genesis.Ordering{Type: protocol, Orderers: genesis.NewPeerList(orderers[:4]...)},
 			Administrators: genesis.Administrators{Keys: ids, Threshold: change.Majority(administrators)},
 		})
 		if err != nil {
@@ -223,6 +229,9 @@ func (m *fakeMember) Rules(context.Context, uint64, uint64) (*apipb.GetRulesResp
 		Administrators: change.IDs(r.Administrators), AdministratorThreshold: uint32(r.AdministratorThreshold),
 		Limits: &apipb.Limits{MaxTxBytes: uint64(r.Limits.MaxTxBytes), MaxBodyBytes: uint64(r.Limits.MaxBodyBytes), MaxBlockTxs: uint64(r.Limits.MaxBlockTxs), MaxLifetime: r.Limits.MaxLifetime},
 	}}
+	if r.BFT {
+		res.Rules.Ordering = change.BFT
+	}
 	for _, height := range slices.Backward(m.state.ChangedAt()) {
 		res.Changes = append(res.Changes, &apipb.RulesChange{Height: height})
 	}

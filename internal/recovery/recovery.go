@@ -353,8 +353,14 @@ func (c *coordinator) checkLost(ctx context.Context, answering map[block.PublicK
 		return err
 	}
 	undeclared := change.IDs(slices.DeleteFunc(silent, func(key block.PublicKey) bool { return slices.Contains(c.state.Destroyed, key) }))
-	if !c.current.CanSeal(len(answering)) || len(undeclared) == 0 {
+	frozen, how := len(answering), "without the others"
+	for key := range answering {
+		if c.current.BFT && slices.Contains(c.Ignored, key) { // it may be faulty, and sign although it is frozen
+			frozen, how = frozen-1, "with an orderer that is ignored"
+		}
+	}
+	if !c.current.CanSeal(frozen) || len(undeclared) == 0 {
 		return nil
 	}
-	return errkind.Refusedf("none of the addresses in --api is that of these orderers, and they could continue ordering blocks without the others: %s. If they run, add the addresses of their APIs. If they are only off or cut off, bring them back. If they can never return, declare that with --destroyed %s: blocks that only they have are lost", strings.Join(undeclared, ", "), strings.Join(undeclared, ","))
+	return errkind.Refusedf("none of the addresses in --api is that of these orderers, and they could continue ordering blocks %s: %s. If they run, add the addresses of their APIs. If they are only off or cut off, bring them back. If they can never return, declare that with --destroyed %s: blocks that only they have are lost", how, strings.Join(undeclared, ", "), strings.Join(undeclared, ","))
 }

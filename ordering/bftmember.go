@@ -11,6 +11,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
+	"grapevine/dissemination/deadline"
 	"grapevine/internal/bft"
 )
 
@@ -265,11 +266,7 @@ func (m *bftMember) bodyChecked(_ time.Time, c bodyResult) {
 }
 
 func (m *bftMember) deadline() time.Time {
-	at := m.core.Deadline()
-	if retry := m.marker.retryAt; !retry.IsZero() && (at.IsZero() || retry.Before(at)) {
-		return retry
-	}
-	return at
+	return deadline.Earliest(m.core.Deadline(), m.marker.retryAt)
 }
 
 func (m *bftMember) watchesPool() bool   { return m.waitsForTxs }

@@ -1,6 +1,7 @@
 package ordering
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -46,21 +47,11 @@ type CutterConfig struct {
 }
 
 func (c CutterConfig) withDefaults(l block.Limits) CutterConfig {
-	if c.MaxTxs == 0 {
-		c.MaxTxs = min(DefaultMaxTxs, l.MaxBlockTxs)
-	}
-	if c.AbsoluteBytes == 0 {
-		c.AbsoluteBytes = l.MaxBodyBytes
-	}
-	if c.PreferredBytes == 0 {
-		c.PreferredBytes = min(DefaultPreferredBytes, c.AbsoluteBytes)
-	}
-	if c.Timeout == 0 {
-		c.Timeout = DefaultTimeout
-	}
-	if c.Settle == 0 {
-		c.Settle = min(c.Timeout/3, DefaultTimeout)
-	}
+	c.MaxTxs = cmp.Or(c.MaxTxs, min(DefaultMaxTxs, l.MaxBlockTxs))
+	c.AbsoluteBytes = cmp.Or(c.AbsoluteBytes, l.MaxBodyBytes)
+	c.PreferredBytes = cmp.Or(c.PreferredBytes, min(DefaultPreferredBytes, c.AbsoluteBytes))
+	c.Timeout = cmp.Or(c.Timeout, DefaultTimeout)
+	c.Settle = cmp.Or(c.Settle, min(c.Timeout/3, DefaultTimeout))
 	return c
 }
 

@@ -109,9 +109,7 @@ func (s lockState) checkNetwork(path string, genesisID block.ID) error {
 }
 
 // MemoryLock returns a lock without a file, for an orderer whose ledger is in memory too.
-func MemoryLock(genesisID block.ID) *Lock {
-	return &Lock{state: lockState{genesis: genesisID, id: genesisID}}
-}
+func MemoryLock(genesisID block.ID) *Lock { return LostLock("", genesisID) }
 
 // Height returns the height of the last signed block.
 func (l *Lock) Height() uint64 { return l.state.height }

@@ -2,6 +2,7 @@ package ordering
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"grapevine/block"
@@ -92,11 +93,7 @@ func (r *Replica) forget(height uint64) {
 			delete(r.checks, id)
 		}
 	}
-	for id, b := range r.proposed {
-		if b.Height <= height {
-			delete(r.proposed, id)
-		}
-	}
+	maps.DeleteFunc(r.proposed, func(_ block.ID, b *block.Block) bool { return b.Height <= height })
 }
 
 // nextDraft returns a new signed block on top of the ledger, or nil if there are too few transactions yet.

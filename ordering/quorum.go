@@ -252,27 +252,21 @@ func (g *goal) check(height uint64) error {
 	return nil
 }
 
-// checkClock returns an error if this machine's clock is ahead of most other clocks. If any named
-// member has answered, only named members count, since the others may be identities of one attacker.
+// checkClock returns an error if this machine's clock is ahead of the clocks of most witnesses.
 func checkClock(others []Member) error {
-	onlyNamed := slices.ContainsFunc(others, func(m Member) bool { return m.Answer && m.Named })
-	answered := 0
+	answered := witnesses(others)
 	var leads []time.Duration // how far this machine's clock is ahead of those members' clocks that are too far behind
-	for _, m := range others {
-		if !m.Answer || onlyNamed && !m.Named {
-			continue
-		}
-		answered++
+	for _, m := range answered {
 		if lead := -m.Ahead; lead > maxClockAhead {
 			leads = append(leads, lead)
 		}
 	}
-	if 2*len(leads) <= answered {
+	if 2*len(leads) <= len(answered) {
 		return nil
 	}
 	slices.Sort(leads)
 	return fmt.Errorf("this machine's clock is ahead of those of %d of %d peers, by %v and more: set it (NTP); if the other clocks are wrong, name peers with correct clocks in bootstrap",
-		len(leads), answered, leads[0].Truncate(time.Minute))
+		len(leads), len(answered), leads[0].Truncate(time.Minute))
 }
 
 // Reached reports whether the orderer may sign.

@@ -15,6 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
+	"grapevine/dissemination/deadline"
 	"grapevine/internal/bft"
 	"grapevine/internal/cutting"
 	"grapevine/mempool"
@@ -342,18 +343,13 @@ func (r *Replica) step(ctx context.Context, now time.Time) error {
 }
 
 // deadline returns when step has to be called again, even if nothing happens. Zero means never.
-func (r *Replica) deadline(now time.Time) (next time.Time) {
-	earlier := func(at time.Time) {
-		if !at.IsZero() && (next.IsZero() || at.Before(next)) {
-			next = at
-		}
-	}
+func (r *Replica) deadline(now time.Time) time.Time {
+	next := r.member.deadline()
 	if !r.caughtUp || r.status.Load().cannotCheck {
-		earlier(now.Add(quorumPollInterval))
+		next = deadline.Earliest(next, now.Add(quorumPollInterval))
 	}
-	earlier(r.member.deadline())
 	if at := r.drafter.deadline(); now.Before(at) { // afterwards, only a change of the pool can bring a block
-		earlier(at)
+		next = deadline.Earliest(next, at)
 	}
 	return next
 }

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/dissemination/deadline"
 	"grapevine/genesis"
 	"grapevine/internal/cutting"
 	"grapevine/mempool"
@@ -73,8 +74,8 @@ func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool
 		}
 	}
 	d := s.core.Decide(now, cutting.Pending{Txs: count, Bytes: bytes, Full: cfg.isFull(count, bytes)}, network)
-	if !d.Cut && !s.settledAt.IsZero() && (d.Next.IsZero() || s.settledAt.Before(d.Next)) {
-		d.Next = s.settledAt
+	if !d.Cut {
+		d.Next = deadline.Earliest(d.Next, s.settledAt)
 	}
 	if d.Poll {
 		s.peers.Poll()
@@ -156,11 +157,7 @@ func (s *timedSchedule) awaitSettled(now time.Time) {
 }
 
 func (s *timedSchedule) deadline() time.Time {
-	at := s.cutter.Deadline()
-	if !s.settledAt.IsZero() && (at.IsZero() || s.settledAt.Before(at)) {
-		return s.settledAt
-	}
-	return at
+	return deadline.Earliest(s.cutter.Deadline(), s.settledAt)
 }
 
 func (s *timedSchedule) pause() {

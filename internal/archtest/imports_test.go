@@ -49,7 +49,7 @@ var packages = []struct {
 	{"p2p/wire/wirepb", "", "generated"},
 	{"p2p/membership", "block p2p/membership/memberpb p2p/wire", "a core: it knows peers by key, and no network"},
 	{"p2p/membership/memberpb", "", "generated"},
-	{"p2p", "internal/homefile block block/sig chain durable genesis internal/intercept internal/libp2phost internal/logline p2p/membership p2p/wire", "the network carries bytes between peers, and does not know what they mean"},
+	{"p2p", "internal/homefile block block/sig chain dissemination/deadline durable genesis internal/intercept internal/libp2phost internal/logline p2p/membership p2p/wire", "the network carries bytes between peers, and does not know what they mean"},
 
 	{"dissemination/message", "block coding dissemination/arrival dissemination/message/messagepb p2p/wire", "the cores' messages as bytes; decoders stay in a small package, which is quick to fuzz"},
 	{"dissemination/message/messagepb", "", "generated"},
@@ -63,7 +63,7 @@ var packages = []struct {
 	{"dissemination/protocol", "internal/cutting block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival dissemination/fresh dissemination/spread dissemination/catchup dissemination/observe", "a peer's behaviour, once: no driver decides"},
 	{"dissemination/txs", "block p2p/wire", "a core: hashes, no transactions, no network"},
 	{"internal/txroute", "block p2p/wire dissemination/message dissemination/deadline dissemination/txs", "a core: which way transactions take, no signatures, no pool, no network"},
-	{"internal/finality", "block chain p2p/wire dissemination/message", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
+	{"internal/finality", "block chain p2p/wire dissemination/deadline dissemination/message", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
 	{"dissemination", "internal/cutting internal/txroute genesis internal/intercept internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",
 		"the driver joins the cores to network, pool and ledger"},
 
@@ -71,7 +71,7 @@ var packages = []struct {
 	{"mempool", "internal/diskwatch internal/homefile block block/sig durable", "the pool learns of the chain through a function, so that it can be used without one"},
 	{"ledger/internal/badgerfiles", "internal/dirglob", "Badger's private formats are read in one place, which knows nothing of blocks"},
 	{"internal/cutting", "block", "a core: counts, heights and times; no pool, no network"},
-	{"ordering", "internal/cutting block block/sig chain durable genesis mempool internal/bft ordering/internal/logfile ordering/raft ordering/wal", "an orderer takes from the pool and hands to a function: how blocks travel is not its business"},
+	{"ordering", "internal/cutting block block/sig chain dissemination/deadline durable genesis mempool internal/bft ordering/internal/logfile ordering/raft ordering/wal", "an orderer takes from the pool and hands to a function: how blocks travel is not its business"},
 	{"ordering/raft", "block", "a core: headers, signatures and times; no bodies, no network, no disk"},
 	{"internal/bft", "block", "a core: votes, IDs and times; no bodies, no network, no disk"},
 	{"ordering/internal/logfile", "internal/diskwatch block durable", "what an orderer must not forget is on the disk before the core goes on: it knows files, and no protocol"},

@@ -20,6 +20,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/dissemination/deadline"
 	"grapevine/p2p/wire"
 )
 
@@ -66,17 +67,11 @@ func (c *Core) PeerUp(p wire.PeerID) {
 func (c *Core) PeerDown(p wire.PeerID) { delete(c.claims, p) }
 
 // Deadline returns when Tick is due next; the zero time means never.
-func (c *Core) Deadline() time.Time {
-	store, repeat := c.halt.storeAt, c.halt.repeatAt
-	if store.IsZero() || !repeat.IsZero() && repeat.Before(store) {
-		return repeat
-	}
-	return store
-}
+func (c *Core) Deadline() time.Time { return deadline.Earliest(c.halt.storeAt, c.halt.repeatAt) }
 
 // Tick handles the deadline if it has passed.
 func (c *Core) Tick(now time.Time) {
-	if at := c.halt.storeAt; !at.IsZero() && !at.After(now) {
+	if deadline.Due(c.halt.storeAt, now) {
 		c.halt.storeAt = time.Time{}
 		c.emit(Store{c.halt.evidence})
 	}

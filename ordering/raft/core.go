@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -58,19 +59,10 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.ElectionTimeout == 0 {
-		c.ElectionTimeout = defaultElectionTimeout
-	}
-	if c.MaxIdle == 0 {
-		c.MaxIdle = defaultMaxIdle
-	}
-	if c.MaxUnsealed == 0 {
-		c.MaxUnsealed = defaultMaxUnsealed
-	}
-	c.MaxUnsealed = min(c.MaxUnsealed, maxSignedAhead)
-	if c.KeepEntries == 0 {
-		c.KeepEntries = defaultKeepEntries
-	}
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, defaultElectionTimeout)
+	c.MaxIdle = cmp.Or(c.MaxIdle, defaultMaxIdle)
+	c.MaxUnsealed = min(cmp.Or(c.MaxUnsealed, defaultMaxUnsealed), maxSignedAhead)
+	c.KeepEntries = cmp.Or(c.KeepEntries, defaultKeepEntries)
 	return c
 }
 

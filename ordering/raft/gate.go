@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -43,11 +44,7 @@ func newGate() gate { return gate{valid: map[block.ID]uint64{}} }
 
 // forget deletes the results for blocks up to a height.
 func (g *gate) forget(height uint64) {
-	for id, h := range g.valid {
-		if h <= height {
-			delete(g.valid, id)
-		}
-	}
+	maps.DeleteFunc(g.valid, func(_ block.ID, h uint64) bool { return h <= height })
 }
 
 // expire drops the held append if its sender has been silent since a time.

@@ -2,6 +2,8 @@ package raft
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -31,11 +33,7 @@ func (v *signatures) add(signer int, s signature) {
 
 // forget deletes the signatures of blocks up to a height.
 func (v *signatures) forget(height uint64) {
-	for h := range v.heights {
-		if h <= height {
-			delete(v.heights, h)
-		}
-	}
+	maps.DeleteFunc(v.heights, func(h uint64, _ []signature) bool { return h <= height })
 }
 
 // count returns the number of signatures of a block.
@@ -113,13 +111,7 @@ func (c *Core) sendSignature(s signature, to ...block.PublicKey) {
 
 // others returns the other orderers.
 func (c *Core) others() []block.PublicKey {
-	var keys []block.PublicKey
-	for _, key := range c.set.Orderers {
-		if key != c.cfg.Self {
-			keys = append(keys, key)
-		}
-	}
-	return keys
+	return slices.DeleteFunc(slices.Clone(c.set.Orderers), func(key block.PublicKey) bool { return key == c.cfg.Self })
 }
 
 // resend sends the last signature again while its block is not sealed: it may have been lost, and so may those of others.

@@ -2,6 +2,7 @@ package dissemination
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -53,14 +54,10 @@ func (u *unadmittedPeers) has(p wire.PeerID) bool {
 }
 
 // list returns the peers in ascending order.
-func (u *unadmittedPeers) list() (peers []wire.PeerID) {
+func (u *unadmittedPeers) list() []wire.PeerID {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	for p := range u.byPeer {
-		peers = append(peers, p)
-	}
-	slices.Sort(peers)
-	return peers
+	return slices.Sorted(maps.Keys(u.byPeer))
 }
 
 func (u *unadmittedPeers) hello(p wire.PeerID) wire.Hello {

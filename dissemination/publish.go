@@ -55,10 +55,7 @@ func (p *publisher) with(fn func(c *txroute.Core, now time.Time)) {
 	fn(p.core, time.Now())
 	p.effects = append(p.effects, p.core.Effects()...)
 	if at := p.core.Deadline(); len(p.effects) > 0 || !at.IsZero() && (p.wakeAt.IsZero() || at.Before(p.wakeAt)) {
-		select {
-		case p.wake <- struct{}{}:
-		default:
-		}
+		signal(p.wake)
 	}
 }
 

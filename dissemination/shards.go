@@ -197,15 +197,13 @@ func (l *loop) rebuild(x effect.Rebuild) {
 	if c == nil || c.id != x.Block {
 		return
 	}
-	l.rebuilding.Add(1)
-	go func() {
-		defer l.rebuilding.Done()
+	l.rebuilding.Go(func() {
 		if x.Part == message.PartBody {
 			l.rebuildBody(c)
 		} else {
 			l.rebuildList(c)
 		}
-	}()
+	})
 }
 
 // rebuildList rebuilds an ID list, fills the body with transactions from the pool, and passes the result to the core.

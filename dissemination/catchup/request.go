@@ -3,6 +3,7 @@ package catchup
 import (
 	"time"
 
+	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
@@ -40,13 +41,10 @@ func (e *Engine) extendRequest(now time.Time, r *request, size int) {
 		r.deadline = now.Add(lateAnswerTTL)
 		return
 	}
-	r.deadline = now.Add(e.timeout)
 	// An answer that takes longer than two time-outs must arrive at minRate on average. If the time-out is longer than
 	// minTimeout, a proportionally lower rate is enough.
 	allowed := time.Duration(r.bytes) * time.Second / minRate * (e.timeout / minTimeout)
-	if end := r.sent.Add(2*e.timeout + allowed); end.Before(r.deadline) {
-		r.deadline = end
-	}
+	r.deadline = deadline.Earliest(now.Add(e.timeout), r.sent.Add(2*e.timeout+allowed))
 }
 
 // OnChunk handles a message of an answer: a chunk of a block, which has not been checked yet, or the end of the

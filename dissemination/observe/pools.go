@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -21,11 +22,7 @@ type pooledTx struct {
 // is an observer, its neighbours report these arrivals. More distant peers do not.
 func (c *Core) WatchTxs(now time.Time, txs []block.ID) {
 	c.txs = txs[:min(len(txs), message.MaxWatchedTxs)]
-	for id := range c.pools {
-		if !slices.Contains(txs, id) {
-			delete(c.pools, id)
-		}
-	}
+	maps.DeleteFunc(c.pools, func(id block.ID, _ []wire.PeerID) bool { return !slices.Contains(txs, id) })
 	c.watchPool()
 	if !c.renewAt.IsZero() && c.sendTxsAt.IsZero() {
 		c.sendTxsAt = nextMessageAt(now, c.txsSentAt)

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"maps"
 	"time"
 
 	"grapevine/block"
@@ -33,16 +34,8 @@ func (s *seals) clear() {
 
 // forget removes the blocks up to a height.
 func (s *seals) forget(height uint64) {
-	for id, h := range s.sealed {
-		if h <= height {
-			delete(s.sealed, id)
-		}
-	}
-	for id, c := range s.unsealed {
-		if c.block.Height <= height {
-			delete(s.unsealed, id)
-		}
-	}
+	maps.DeleteFunc(s.sealed, func(_ block.ID, h uint64) bool { return h <= height })
+	maps.DeleteFunc(s.unsealed, func(_ block.ID, c candidate) bool { return c.block.Height <= height })
 }
 
 // mayBeFinal reports whether an incomplete block is sealed, or needs no seal.

@@ -251,9 +251,8 @@ func (b *entry) plannedRun() message.Run {
 
 // outstanding returns the planned leaves of the body that have not arrived.
 func (b *entry) outstanding() (out []message.Run) {
-	planned := b.plannedRun()
-	end := min(planned.First+planned.Count, b.body.geometry.Leaves())
-	for leaf := planned.First; leaf < end && len(out) < message.MaxRuns; leaf++ {
+	first, end := b.plannedRange(message.PartBody)
+	for leaf := first; leaf < end && len(out) < message.MaxRuns; leaf++ {
 		if !b.body.received.has(leaf) {
 			out = appendRun(out, leaf)
 		}

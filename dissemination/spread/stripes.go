@@ -111,12 +111,7 @@ type treeLink struct {
 const defaultLatency = 50 * time.Millisecond
 
 // distance returns the one-way latency to the neighbour.
-func (n *neighbour) distance() time.Duration {
-	if n.latency == 0 {
-		return defaultLatency
-	}
-	return n.latency
-}
+func (n *neighbour) distance() time.Duration { return cmp.Or(n.latency, defaultLatency) }
 
 // SetPath sets the statistics of the connection to a neighbour.
 func (s *Spreader) SetPath(p wire.PeerID, path wire.Path) {

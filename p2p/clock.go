@@ -162,9 +162,7 @@ func median(all []offsetRange) offsetRange {
 // clocks.
 func (h *Host) ClockOffset(p wire.PeerID) time.Duration {
 	now := time.Now()
-	h.mu.RLock()
-	l := h.neighbours[p]
-	h.mu.RUnlock()
+	l := h.neighbourLink(p)
 	switch {
 	case p == h.ID():
 		return 0

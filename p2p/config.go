@@ -164,15 +164,9 @@ func (c Config) withDefaults() Config {
 	if c.Network.FormOf == nil {
 		c.Network.FormOf = func(block.ID) (string, bool) { return "", false }
 	}
-	if c.TotalQueueBytes == 0 {
-		c.TotalQueueBytes = 256 << 20
-	}
-	if c.Neighbours == 0 {
-		c.Neighbours = membership.DefaultActive
-	}
-	if c.MaxNeighbours == 0 {
-		c.MaxNeighbours = 4 * c.Neighbours
-	}
+	c.TotalQueueBytes = cmp.Or(c.TotalQueueBytes, 256<<20)
+	c.Neighbours = cmp.Or(c.Neighbours, membership.DefaultActive)
+	c.MaxNeighbours = cmp.Or(c.MaxNeighbours, 4*c.Neighbours)
 	return c
 }
 

@@ -250,10 +250,13 @@ func (h *Host) addNeighbour(l *link) bool {
 }
 
 // isInUse reports whether a link is the one that Send uses for the link's peer.
-func (h *Host) isInUse(l *link) bool {
+func (h *Host) isInUse(l *link) bool { return h.neighbourLink(l.peer) == l }
+
+// neighbourLink returns the link that Send uses for a peer, or nil.
+func (h *Host) neighbourLink(p wire.PeerID) *link {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.neighbours[l.peer] == l
+	return h.neighbours[p]
 }
 
 // removeNeighbour ends the use of a link, unless another link to the peer is in use.
@@ -369,9 +372,7 @@ func (h *Host) Send(to wire.PeerID, lane wire.Lane, msg []byte) bool {
 		h.metrics.drop(lane, "size")
 		return false
 	}
-	h.mu.RLock()
-	l := h.neighbours[to]
-	h.mu.RUnlock()
+	l := h.neighbourLink(to)
 	if l == nil {
 		h.metrics.drop(lane, "no neighbour")
 		return false
@@ -381,9 +382,7 @@ func (h *Host) Send(to wire.PeerID, lane wire.Lane, msg []byte) bool {
 
 // Queued returns the number of bytes in a neighbour's queue for a lane. It returns 0 if the peer is no neighbour.
 func (h *Host) Queued(to wire.PeerID, lane wire.Lane) int {
-	h.mu.RLock()
-	l := h.neighbours[to]
-	h.mu.RUnlock()
+	l := h.neighbourLink(to)
 	if l == nil {
 		return 0
 	}
@@ -414,9 +413,7 @@ func (h *Host) disconnectLargestQueue() {
 // bootstrap or the genesis names it. Other neighbours have dialled this host, and may be identities of one
 // attacker.
 func (h *Host) Selected(p wire.PeerID) bool {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	l := h.neighbours[p]
+	l := h.neighbourLink(p)
 	return l != nil && l.selected
 }
 
@@ -424,9 +421,7 @@ func (h *Host) Selected(p wire.PeerID) bool {
 // host does not replace a preferred neighbour by another peer. GossipSub's mesh prefers such neighbours too.
 // Prefer returns true if the neighbour was neither selected nor preferred before.
 func (h *Host) Prefer(p wire.PeerID) (first bool) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	l := h.neighbours[p]
+	l := h.neighbourLink(p)
 	return l != nil && l.delivered.Swap(int64(time.Since(h.started))) == 0 && !l.selected
 }
 

@@ -13,9 +13,7 @@ func (h *Host) attachHooks(ctx context.Context) {
 		return
 	}
 	h.hooks.Attach(func(to wire.PeerID, lane wire.Lane, msg []byte) bool {
-		h.mu.RLock()
-		l := h.neighbours[to]
-		h.mu.RUnlock()
+		l := h.neighbourLink(to)
 		return l != nil && l.enqueue(lane, msg)
 	}, h.Publish)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"grapevine/dissemination/deadline"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -116,7 +117,7 @@ func (h *Host) loop(ctx context.Context) error {
 		}
 		now := time.Now()
 		for _, p := range h.pairs {
-			if d := p.deadline(); !d.IsZero() && !now.Before(d) {
+			if deadline.Due(p.deadline(), now) {
 				p.tick(now)
 			}
 		}
@@ -137,21 +138,12 @@ func (h *Host) loop(ctx context.Context) error {
 
 // deadline returns when the next timer of any core is due.
 func (h *Host) deadline() time.Time {
-	next := h.nextTopicCheck
-	for _, d := range []time.Time{h.dials.deadline(), h.members.Deadline()} {
-		if !d.IsZero() && d.Before(next) {
-			next = d
-		}
-	}
+	next := deadline.Earliest(h.nextTopicCheck, h.dials.deadline(), h.members.Deadline())
 	for _, p := range h.pairs {
-		if d := p.deadline(); !d.IsZero() && d.Before(next) {
-			next = d
-		}
+		next = deadline.Earliest(next, p.deadline())
 	}
 	for _, r := range h.removed {
-		if r.closeAt.Before(next) {
-			next = r.closeAt
-		}
+		next = deadline.Earliest(next, r.closeAt)
 	}
 	return next
 }

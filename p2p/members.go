@@ -337,9 +337,7 @@ func (h *Host) applyMembership(now time.Time) error {
 	for _, e := range h.members.Effects() {
 		switch e := e.(type) {
 		case membership.Send:
-			h.mu.RLock()
-			l := h.neighbours[PeerIDFromKey(e.To)]
-			h.mu.RUnlock()
+			l := h.neighbourLink(PeerIDFromKey(e.To))
 			if l != nil {
 				l.sendMembership(e.Message)
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/dissemination/deadline"
 	"grapevine/p2p/wire"
 )
 
@@ -133,18 +134,13 @@ func (p *pairing) hasDeadline(l *candidate) bool {
 // deadline returns when tick is next due. Zero means never.
 func (p *pairing) deadline() time.Time {
 	var next time.Time
-	consider := func(t time.Time) {
-		if next.IsZero() || t.Before(next) {
-			next = t
-		}
-	}
 	for _, l := range p.links {
 		if p.hasDeadline(l) {
-			consider(l.deadline)
+			next = deadline.Earliest(next, l.deadline)
 		}
 	}
 	if p.probing != nil {
-		consider(p.probing.until)
+		next = deadline.Earliest(next, p.probing.until)
 	}
 	return next
 }

@@ -55,9 +55,7 @@ func (l *link) path(now time.Time) wire.Path {
 
 // Path returns the transport statistics of the connection to a neighbour, or the zero value for any other peer.
 func (h *Host) Path(p wire.PeerID) wire.Path {
-	h.mu.RLock()
-	l := h.neighbours[p]
-	h.mu.RUnlock()
+	l := h.neighbourLink(p)
 	if l == nil {
 		return wire.Path{}
 	}

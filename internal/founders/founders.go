@@ -125,7 +125,7 @@ func (g *Gate) check(heights map[string]uint64) error {
 	for _, id := range g.others {
 		height, reported := heights[id]
 		if height > 0 {
-			return fmt.Errorf("its home is empty, and peer %s has a chain: it catches up first", id)
+			return fmt.Errorf("its home is empty, and peer %s reports a chain: it catches up first; only if the network has never had a block, so that this peer is faulty, use peer provision home --chain new, or delete the file %s and restart", id, homefile.Founders)
 		}
 		if !reported {
 			missing = append(missing, id)

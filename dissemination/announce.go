@@ -120,6 +120,7 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 	}
 	if l.core.ReplacesShards(from, m) && l.core.Displace(now, m.Block.ID) { // also a sealed block: the cores keep its seal
 		l.drain(now) // the table forgets the block before it is added again
+		l.uncountBegun(&m.Header.Header)
 		first, matched = true, l.matchPool(m)
 	}
 	if !l.recordAnnounce(now, from, m, first, matched) {
@@ -178,7 +179,7 @@ func (l *loop) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 		}
 		if l.makeRoom(now, &m.Block, &m.Header.Header) { // otherwise the ledger may have the block
 			l.countBegun(&m.Header.Header)
-			l.addAnnounced(m, matched)
+			l.addAnnounced(now, m, matched)
 		}
 	case b.coded != nil && l.blocks.coded(m.Block.ShortID()) != b.coded: // a block that this peer spreads has taken the short ID
 		return false
@@ -192,13 +193,14 @@ func (l *loop) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 }
 
 // addAnnounced adds a block when its first announcement arrives.
-func (l *loop) addAnnounced(m *message.Announce, matched []*block.Tx) {
+func (l *loop) addAnnounced(now time.Time, m *message.Announce, matched []*block.Tx) {
 	h := &m.Header
 	var coded *codedBlock
 	if h.Coding != 0 && !m.HasIDList {
 		coded = newCodedBlock(h, m.Block.ID, m.MerkleCap)
 	}
 	b := l.blocks.announce(h, m.Block.ID, m.IDList, coded)
+	b.begunAt = now
 	copy(b.txs, matched)
 	_, _ = b.setTxs(m.PrefillIndexes, m.Prefill) // checked by onAnnounce
 	if coded != nil {

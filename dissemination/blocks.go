@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -25,6 +26,7 @@ type pendingBlock struct {
 
 	// Used only by the loop.
 	key       block.SipKey
+	begunAt   time.Time      // when a neighbour's announcement began the block
 	idList    []byte         // begins with the short IDs; nil: the list arrives as shards
 	merkleCap []coding.Hash  // Merkle cap of the body's code, for announcements without the ID list
 	txs       []*block.Tx    // transactions by index; nil: the transaction is missing

@@ -105,6 +105,35 @@ func TestNeededBlockDisplacesItsTwin(t *testing.T) {
 	})
 }
 
+// An orderer waits for two twins, and the faulty producer announces them in turn. The peer does not relay each announcement to the lanes of
+// the votes, and the twin whose shards are withheld does not keep out the other.
+func TestNeededTwinsTakeTurns(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		b := d.propose(d.severalOrderers(toBFT)[3], d.txsOfSize(4, 10_000)...)
+		twin, code := d.twinOf(b), b.Code().Body
+		defer d.await(b.ID())()
+		defer d.await(twin.Block.ID)()
+		relays := 0
+		for range 40 {
+			relays += len(find[*message.Announce](d.receive("a", announceShards(b, 0)), "c"))
+			d.receiveTwin(twin)
+		}
+		if relays > maxBegun {
+			t.Errorf("the peer relays one block %d times", relays)
+		}
+		for range 2 { // the second time the withheld twin has had its turn
+			time.Sleep(2 * time.Second) // virtual
+			d.receiveTwin(twin)
+		}
+		d.receive("b", announceShards(b, 0))
+		d.receiveTwin(twin)
+		d.deliverData("b", b, code, code.DataLeaves())
+		if d.driver.blocks.checked(b.ID()) == nil {
+			t.Error("the orderer does not get the block")
+		}
+	})
+}
+
 // An orderer makes the seal of a block before the block arrives, and lacks the block below it. The sealed block waits to be appended, and
 // a needed twin must not displace it.
 func TestTwinLeavesABlockThatWasSealedBeforeItArrived(t *testing.T) {

@@ -102,6 +102,25 @@ func (p *codedPart) isProven(span coding.Span) bool {
 	return true
 }
 
+// countHeld returns how many of some leaves this peer can send. All of them count if the block is stored.
+func (c *codedBlock) countHeld(part message.Part, leaves []message.Run) (count int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := &c.parts[part]
+	for _, r := range leaves {
+		if p.partial == nil {
+			count += r.Count
+			continue
+		}
+		for leaf := r.First; leaf < min(r.First+r.Count, p.partial.Geometry().Leaves()); leaf++ {
+			if p.isProven(coding.Span{First: leaf, Leaves: 1}) {
+				count++
+			}
+		}
+	}
+	return count
+}
+
 // isCurrent reports whether shards that were stored in partial are still valid. A failed rebuild discards them.
 func (c *codedBlock) isCurrent(part message.Part, partial *coding.Partial) bool {
 	c.mu.Lock()

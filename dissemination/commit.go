@@ -308,6 +308,7 @@ func (l *loop) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Tim
 		Facts: l.core.Accepted(now, b.Header.Tip()),
 	}
 	l.finality.Accepted(b.Tip())
+	l.countLost(b)
 	l.updatePacing(now)
 	l.core.ReportArrival(now, a)
 	l.metrics.accepted(a)

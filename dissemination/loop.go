@@ -47,6 +47,7 @@ type loop struct {
 	earlyResetAt  time.Time        // see earlyResetInterval
 	repeatedBytes int              // see mayRepeat
 	begun         map[proposer]int // see maxBegun
+	lostBlocks    *rateLimit       // by orderer: see lostBlockInterval
 
 	// snapshotPages has the verified pages of each neighbour since the last request for a first page. An entry outlasts its connection,
 	// since the core may request the next page on a new one.
@@ -61,6 +62,7 @@ type loop struct {
 func newLoop(d *Driver, now time.Time) *loop {
 	cfg := &d.cfg
 	l := &loop{Driver: d, core: protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip()), knowsRefutations: map[wire.PeerID]bool{}, begun: map[proposer]int{}}
+	l.lostBlocks = newRateLimit(lostBlockBurst, d.done)
 	l.snapshotPages = map[wire.PeerID]*snapshotPages{}
 	l.reconciler = newReconciler(l, now)
 	l.setRules(cfg.Ledger.State().Rules())

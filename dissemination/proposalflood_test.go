@@ -2,10 +2,13 @@ package dissemination
 
 import (
 	"testing"
+	"time"
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/coding"
 	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
 )
 
 // Announcements share a lane and its rate limit with the orderers' votes. A faulty orderer cannot make an honest peer fill that lane.
@@ -77,6 +80,87 @@ func TestUnknownChangeDoesNotCirculate(t *testing.T) {
 		defer d.await(b.ID())()
 		if relays := d.countRelays(func(uint64) *block.Block { return b }); relays == 0 || relays > 8 {
 			t.Errorf("the peer relays one block %d times", relays)
+		}
+		d.wantNoCharge()
+	})
+}
+
+// Each new height has room for more proposals. A faulty orderer withholds their shards, and the peer asks an honest neighbour for them. That
+// must cost less than the lane allows: a backlog would later hold up the request for a block that the chain needs.
+func TestWithheldProposalsLeaveRoomOnTheLane(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		set, txs := d.severalOrderers(toBFT), d.txs(81)
+		junk := d.propose(set[3], d.txsOfSize(4, 10_000)...)
+		template, start := announceShards(junk, junk.Code().Body.Leaves()), time.Now()
+		var cost time.Duration
+		count := func(sent []sentMessage) {
+			for _, s := range sent {
+				if s.to == "b" && s.msg.Lane() == wire.Bodies {
+					cost += laneCost(s.msg, message.Size(s.msg))
+				}
+			}
+		}
+		for _, tx := range txs {
+			b := d.propose(set[3], tx)
+			count(d.receive("a", set.seal(b, 0, 1, 3)))
+			if count(d.receive("a", announce(b, 0))); d.ledger.Tip() != b.Tip() {
+				t.Fatalf("the sealed block at height %d is not appended", b.Height)
+			}
+			<-d.accepted
+			for _, ahead := range []uint64{4, 4, 4, 28} {
+				m := *template
+				h := junk.Header
+				h.Height, h.TimeNano = b.Height+ahead, time.Now().UnixNano()
+				m.Header, m.Pulled = d.orderer.SignHeader(h), true
+				count(d.receive("a", &m))
+				time.Sleep(time.Microsecond) // virtual; the blocks differ in their times
+			}
+			time.Sleep(70 * time.Millisecond) // virtual
+		}
+		if took := time.Since(start); cost > took/2 {
+			t.Errorf("in %v the peer's requests cost %v of a neighbour's lane", took, cost)
+		}
+		b := d.propose(set[0], d.txsOfSize(1, 500)...)
+		if d.receive("b", announce(b, 0)); d.driver.blocks.checked(b.ID()) == nil {
+			t.Error("the block of another orderer is ignored")
+		}
+		d.wantNoCharge()
+	})
+}
+
+// While the chain stands, the peer requests the shards of all withheld proposals again and again. Its neighbours wait for the shards, and then
+// refuse. These requests delay no other message on their lanes.
+func TestRefusedShardsLeaveRoomOnTheLane(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		junk := d.propose(d.severalOrderers(toBFT)[3], d.txsOfSize(64, 60_000)...)
+		template, list := announceShards(junk, 0), junk.Code().List
+		for i := range uint64(40) {
+			m, h := *template, junk.Header
+			h.Height, h.TimeNano = h.Height+max(i/4, i-min(i, 12)), h.TimeNano+int64(i)
+			m.Header = d.orderer.SignHeader(h)
+			d.receive("a", &m)
+			for leaf := range list.DataLeaves() {
+				d.receive("a", shardsOf(m.Header.Header.ID(), list, message.PartIDList, leaf, 1))
+			}
+		}
+		lane := newRateLimit(laneBurst, nil)
+		var longest time.Duration
+		for range 300 {
+			time.Sleep(50 * time.Millisecond) // virtual
+			for _, s := range d.settle() {
+				var delay time.Duration
+				if s.to != "a" && s.msg.Lane() == wire.Bodies {
+					delay = max(lane.spend(s.to, laneCost(s.msg, message.Size(s.msg)))-laneBurst, 0)
+					longest = max(longest, delay)
+				}
+				if m, ok := s.msg.(*message.GetShards); ok {
+					refusal := &message.Shards{ShortBlockID: m.ShortBlockID, Part: m.Part, Span: coding.Span{Leaves: 1}}
+					time.AfterFunc(delay+m.Wait/2, func() { d.driver.Receive(s.to, refusal.Lane(), message.Encode(refusal)) })
+				}
+			}
+		}
+		if longest > 0 {
+			t.Errorf("a message waits on the lane of an honest neighbour for %v", longest)
 		}
 		d.wantNoCharge()
 	})

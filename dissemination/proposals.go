@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"grapevine/block"
@@ -98,19 +97,50 @@ type proposer struct {
 	height uint64
 }
 
-// mayBegin reports whether an announced block is within maxBegun. The next block is exempt if this peer needs it. A later one is not: it is
-// not recorded as invalid, since its rules are not settled.
+// Each new height has room for more proposals, and a faulty leader sets the rate of heights. So with BFT a peer also limits the rate of an
+// orderer's blocks that it begins in vain. Otherwise its relays and requests would build up a backlog on the lanes to honest neighbours. A
+// correct orderer loses at most one block in a round (guesses).
+const (
+	lostBlockInterval = 500 * time.Millisecond
+	lostBlockBurst    = 2 * maxBegun * lostBlockInterval
+)
+
+// mayBegin reports whether an announced block is within maxBegun and lostBlockInterval. A block that this peer needs is exempt from the
+// latter. It is exempt from maxBegun only at the next height: a later one is not recorded as invalid, since its rules are not settled.
 func (l *loop) mayBegin(id block.ID, h *block.Header) bool {
-	next := l.cfg.Ledger.Tip().Height + 1
-	return l.begun[proposer{h.Producer, h.Height}] < maxBegun || h.Height < next || h.Height == next && l.finality.Needs(id, h)
+	next, isFew := l.cfg.Ledger.Tip().Height+1, l.begun[proposer{h.Producer, h.Height}] < maxBegun
+	if h.Height < next || isFew && !l.lostBlocks.exceeded(p2p.PeerIDFromKey(h.Producer)) {
+		return true
+	}
+	return (isFew || h.Height == next) && l.finality.Needs(id, h)
 }
 
 // countBegun counts a new block for mayBegin.
 func (l *loop) countBegun(h *block.Header) {
-	state := l.cfg.Ledger.State()
-	maps.DeleteFunc(l.begun, func(p proposer, _ int) bool { return p.height <= state.Tip.Height })
-	if state.Rules().NeedsSeal() {
+	if l.cfg.Ledger.State().Rules().NeedsSeal() {
 		l.begun[proposer{h.Producer, h.Height}]++
+	}
+}
+
+// uncountBegun undoes countBegun for a block that has won, or is begun again in another form. Any neighbour can cause the latter once.
+func (l *loop) uncountBegun(h *block.Header) {
+	if p := (proposer{h.Producer, h.Height}); l.begun[p] > 0 {
+		l.begun[p]--
+	}
+}
+
+// countLost counts the blocks that have lost against an accepted one, for mayBegin.
+func (l *loop) countLost(accepted *block.Block) {
+	if l.blocks.isAnnounced(accepted.ID()) { // otherwise catch-up has brought it
+		l.uncountBegun(&accepted.Header)
+	}
+	for p, lost := range l.begun {
+		if p.height > accepted.Height {
+			continue
+		}
+		if delete(l.begun, p); lost > 0 && l.cfg.Ledger.State().Rules().BFT {
+			l.lostBlocks.spend(p2p.PeerIDFromKey(p.key), time.Duration(lost)*lostBlockInterval)
+		}
 	}
 }
 
@@ -125,11 +155,24 @@ func (l *loop) makeRoom(now time.Time, b *message.Block, h *block.Header) bool {
 
 // displace drops a proposed block, and reports whether that was possible. A sealed block stays, and so does one that the core has queued.
 func (l *loop) displace(now time.Time, id block.ID) bool {
-	if l.blocks.seal(id) != nil || !l.core.Displace(now, id) {
+	if l.blocks.seal(id) != nil || l.hasTurn(now, id) || !l.core.Displace(now, id) {
 		return false
 	}
 	l.blocks.uncheck(id)
 	return true
+}
+
+// turnStep is how long a needed block keeps its room, for each block that its orderer has begun at its height (a guess: a few round trips).
+const turnStep = 500 * time.Millisecond
+
+// hasTurn reports whether a needed block is too new to make room. If two needed blocks could displace each other at any time, neither would
+// arrive, and each announcement would be relayed. The turns grow until a block fits into one.
+func (l *loop) hasTurn(now time.Time, id block.ID) bool {
+	b := l.blocks.get(id)
+	if b == nil || !l.finality.Needs(id, &b.header.Header) {
+		return false
+	}
+	return now.Sub(b.begunAt) < time.Duration(l.begun[proposer{b.header.Producer, b.header.Height}])*turnStep
 }
 
 // twin returns another block above the tip whose shards have the short ID of a block, or nil.

@@ -26,6 +26,10 @@ const (
 	prefillCost       = signatureCost / 4      // the same for a prefilled one; less, since honest neighbours repeat announcements
 	bytesPerSec       = 32 << 20               // number of bytes whose decoding costs one second
 
+	// leafCost is for each leaf in the answer to a GetShards; a leaf has at least 1 KiB. Leaves that this peer lacks cost nothing: a faulty
+	// orderer can make honest neighbours request them again and again.
+	leafCost = 1 << 10 * time.Second / bytesPerSec
+
 	// laneBurst is the burst tolerance of a lane. After a pause, the queued blocks of two seconds may arrive
 	// together.
 	laneBurst = 2 * time.Second
@@ -69,7 +73,7 @@ func laneCost(m message.Message, bytes int) time.Duration {
 		d = announceCost
 	case *message.Tip:
 		d = tipCost
-	case *message.Fetch:
+	case *message.Fetch, *message.GetShards: // onGetShards adds leafCost
 		d = fetchCost
 	case *message.Pull:
 		if d = pullCost; m.Upto <= m.Tip { // only asks for the height
@@ -81,11 +85,6 @@ func laneCost(m message.Message, bytes int) time.Duration {
 		d = announceCost + time.Duration(m.Signatures)*signatureCost
 	case *message.Evidence:
 		d = evidenceCost
-	case *message.GetShards:
-		d = fetchCost
-		for _, r := range m.Leaves { // the answer is encoded even if there is no room to send it
-			bytes += r.Count << 10 // a leaf has at least 1 KiB
-		}
 	case *message.Observe, *message.Arrivals, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Routes:
 		d = tipCost
 	case *message.MissingShards:

@@ -71,12 +71,26 @@ func TestPersistentStaleGossipIsCharged(t *testing.T) {
 
 // A request for much data costs more of its lane's time than one for little.
 func TestLaneCostGrowsWithAnswer(t *testing.T) {
-	ask := func(leaves int) time.Duration {
-		return laneCost(&message.GetShards{Leaves: []message.Run{{Count: leaves}}}, 30)
-	}
-	if one, all := ask(1), ask(4<<10); all < 100*time.Millisecond || one > 2*time.Millisecond {
-		t.Errorf("a request for one leaf costs %v, and for 4 MiB %v", one, all)
-	}
+	runCodedHarness(t, func(d *harness) {
+		b := d.block(d.txsOfSize(20, 10_000))
+		code := b.Code().Body
+		ask := func(leaves int) time.Duration {
+			time.Sleep(time.Second) // virtual; until the earlier requests are paid for
+			d.receive("b", &message.GetShards{ShortBlockID: message.ShortID(b.ID()), Part: message.PartBody, Leaves: []message.Run{{Count: leaves}}})
+			return d.driver.laneLimits[wire.Bodies].spend("b", 0)
+		}
+		d.receive("a", announceShards(b, 0))
+		if cost := ask(code.DataLeaves()); cost > 2*time.Millisecond {
+			t.Errorf("a request for leaves that the peer lacks costs %v", cost)
+		}
+		for _, held := range []int{code.DataLeaves() / 2, code.DataLeaves()} {
+			d.deliverData("a", b, code, held)
+			least := time.Duration(held) * 100 * time.Millisecond / (4 << 10) // 100 ms for 4 MiB
+			if one, all := ask(1), ask(code.DataLeaves()); all-one < least || one > 2*time.Millisecond {
+				t.Errorf("a request for one leaf costs %v, and for %d leaves %v", one, held, all)
+			}
+		}
+	})
 }
 
 // A few messages per second are not delayed.

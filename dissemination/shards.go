@@ -110,8 +110,11 @@ func (d *Driver) onGetShards(from wire.PeerID, m *message.GetShards) {
 		d.send(from, &message.Shards{ShortBlockID: m.ShortBlockID, Part: m.Part, Span: coding.Span{Leaves: 1}})
 		return
 	}
-	if c := d.blocks.coded(m.ShortBlockID); c != nil && c.dropped() {
-		d.encodeAgain(from, c)
+	if c := d.blocks.coded(m.ShortBlockID); c != nil {
+		if c.dropped() {
+			d.encodeAgain(from, c)
+		}
+		d.laneLimits[m.Lane()].wait(from, time.Duration(c.countHeld(m.Part, m.Leaves))*leafCost)
 	}
 	d.toCore(from, m)
 }

@@ -102,6 +102,32 @@ func TestOnlyANewKeyHasAWitness(t *testing.T) {
 	}
 }
 
+// The command cannot know whether an orderer's key from elsewhere has signed blocks.
+func TestInitWarnsOfTheLockOfAnOldKey(t *testing.T) {
+	dir := t.TempDir()
+	at := func(names ...string) string { return filepath.Join(append([]string{dir}, names...)...) }
+	newKey(t, at("second"))
+	newKey(t, at("member"))
+	second, err := sig.LoadKey(at("second", keyFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	inited(t, "--home", at("first"), "--orderer", genesis.PeerID(second.Public()))
+	for home, c := range map[string]struct {
+		flags []string
+		want  bool
+	}{
+		"second":           {nil, false},
+		"restored orderer": {[]string{"--key", at("first", keyFile)}, true},
+		"restored member":  {[]string{"--key", at("member", keyFile)}, false},
+	} {
+		r := peer(t, append([]string{"init", "--home", at(home), "--genesis", at("first", genesisFile)}, c.flags...)...).Want(t, cli.ExitOK)
+		if got := strings.Contains(r.Err, at(home, lockFile)); got != c.want {
+			t.Errorf("%s: warned of the lock: %t, want %t: %s", home, got, c.want, r.Err)
+		}
+	}
+}
+
 // A volume with a Secret of Kubernetes has its files as links to a directory that is replaced when they change.
 func TestInitBesideAMountedKey(t *testing.T) {
 	home := t.TempDir()

@@ -174,6 +174,12 @@ func (p Dir) writeFiles(dir string, key sig.Key, g *genesis.Genesis, config []by
 	return nil
 }
 
+// MayHaveVoted reports whether a home lacks the witness that its key has never voted.
+func (p Dir) MayHaveVoted(key sig.Key) bool {
+	exists, err := witness.Exists(p.Path, key.Public())
+	return err != nil || !exists
+}
+
 // CreateIdentity creates a key, and writes it and its witness into a home directory without a key.
 func CreateIdentity(home string) (sig.Key, error) {
 	p, err := Inspect(home)

@@ -1,4 +1,4 @@
-// Command kvstore is a replicated key-value store with compare-and-set. A transaction's payload is one of
+// Command kvstore is an example for application authors: a replicated key-value store with compare-and-set. A transaction's payload is one of
 //
 //	set KEY VALUE
 //	cas KEY OLD NEW    sets the key only if its value is OLD

@@ -119,8 +119,8 @@ neighbours they choose, the larger is the share of the peers that it reaches. To
 all N peers takes about ln N neighbours. The other columns are:
 
   reached       share of the peers that a message reaches, on average
-  came to all   share of the messages that reach all peers
-  told each     number of copies that a peer receives, on average
+  reached all   share of the messages that reach all peers
+  copies        number of copies that a peer receives, on average
   hops          largest number of hops`
 
 func forwardCommand() *cobra.Command {
@@ -155,9 +155,9 @@ func forwardCommand() *cobra.Command {
 }
 
 var forwardColumns = []report.Column[experiments.Forwarded]{
-	{Head: "each tells", Left: true, Cell: func(f experiments.Forwarded) string { return f.Tells }},
+	{Head: "forwards to", Left: true, Cell: func(f experiments.Forwarded) string { return f.Tells }},
 	{Head: "reached", Cell: func(f experiments.Forwarded) string { return fmt.Sprintf("%.1f %%", 100*f.Reached) }},
-	{Head: "came to all", Cell: func(f experiments.Forwarded) string { return fmt.Sprintf("%.1f %%", 100*f.Whole) }},
-	{Head: "told each", Cell: func(f experiments.Forwarded) string { return fmt.Sprintf("%.2f", f.Told) }},
+	{Head: "reached all", Cell: func(f experiments.Forwarded) string { return fmt.Sprintf("%.1f %%", 100*f.Whole) }},
+	{Head: "copies", Cell: func(f experiments.Forwarded) string { return fmt.Sprintf("%.2f", f.Told) }},
 	{Head: "hops", Cell: func(f experiments.Forwarded) string { return strconv.Itoa(f.Hops) }},
 }

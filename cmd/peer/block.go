@@ -182,7 +182,7 @@ func blockWatchCommand() *cobra.Command {
 	}
 	at, out := peerListFlags(cmd), cli.OutputFlag(cmd)
 	cmd.Flags().Uint64Var(&from, "from", 0, "height of the first block to show; 0: the next block")
-	cmd.Flags().IntVar(&count, "count", 0, "number of blocks after which to end; 0: unlimited")
+	cmd.Flags().IntVar(&count, "count", 0, "number of blocks after which to exit; 0: unlimited")
 	txsFlag(cmd, &txs, api.TxsNone)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		peers, err := at.dial()

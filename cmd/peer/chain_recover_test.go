@@ -53,7 +53,7 @@ func TestLargeRecoverOrderers(t *testing.T) {
 	n.lose(t, 0, 1)
 	add := []string{"--add-orderer", open.Peers[4].ID}
 	r := run(add...).Want(t, cli.ExitOK)
-	for _, words := range []string{"lost           12D3KooW", open.Peers[0].ID, open.Peers[1].ID, "2 of them must sign a block", "will stop", "--key FILE"} {
+	for _, words := range []string{"lost           12D3KooW", open.Peers[0].ID, open.Peers[1].ID, "2 of them form a quorum", "will stop", "--key FILE"} {
 		if !strings.Contains(r.Out, words) {
 			t.Errorf("without a key, the command does not print %q:\n%s", words, r.Out)
 		}

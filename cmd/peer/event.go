@@ -80,7 +80,7 @@ func eventWatchCommand() *cobra.Command {
 		Args:    cobra.NoArgs,
 	}
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
-	cmd.Flags().Var(cli.Count(&count, 0, math.MaxInt32), "count", "number of events after which to end; 0: unlimited")
+	cmd.Flags().Var(cli.Count(&count, 0, math.MaxInt32), "count", "number of events after which to exit; 0: unlimited")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		client, err := at.dial()
 		if err != nil {

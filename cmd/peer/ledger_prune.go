@@ -16,7 +16,7 @@ func ledgerPruneCommand() *cobra.Command {
 		Use:   "prune KEEP",
 		Short: "Delete old blocks of a running node",
 		Long: `Delete old blocks of a running node, once. KEEP is what remains: disk space of the ledger
-(50GiB), days (30d) or a number of blocks (100000). Space comes back within seconds.
+(50GiB), days (30d) or a number of blocks (100000). The space is freed within seconds.
 
 Blocks are deleted by whole files of 64 MiB, so that a small ledger remains as it is. The IDs of
 transactions that must not be repeated always remain.

@@ -31,7 +31,7 @@ func loadFlags(cmd *cobra.Command) *loadOptions {
 	cmd.Flags().DurationVar(&o.load.Duration, "duration", 10*time.Second, "how long transactions are submitted")
 	cmd.Flags().Var(cli.Size(&o.load.Size), "size", "size of each payload")
 	cmd.Flags().IntVar(&o.load.Senders, "senders", 100, "number of signing keys, which are used in turn")
-	cmd.Flags().Var(cli.Paths(&o.keyPaths), "key", "key file that signs, for a network with writers; repeat the flag for several; none: as many keys as --senders says")
+	cmd.Flags().Var(cli.Paths(&o.keyPaths), "key", "key file that signs, for a network with writers; repeat the flag for several; none: the number of keys in --senders")
 	cmd.Flags().DurationVar(&o.timeout, "timeout", 30*time.Second, "time limit for a transaction, within which it is retried")
 	return o
 }

@@ -75,7 +75,7 @@ func memberTable(w io.Writer, m *apipb.GetMemberResponse, itself bool) {
 		fmt.Fprintf(w, "\t%s\n", by)
 	}
 	if m.TwoFaced {
-		fmt.Fprintf(w, "two-faced\tit has sent contradictory reports to different peers, and its votes do not count for an hour\n")
+		fmt.Fprintf(w, "equivocation\tit has signed conflicting records, and its votes do not count for an hour\n")
 	}
 	for _, earlier := range m.History {
 		fmt.Fprintf(w, "%s\t%s, silent for %s\n", shortTime(earlier.At, toSecond), earlier.State, silence(earlier))

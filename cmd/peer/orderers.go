@@ -11,7 +11,7 @@ import (
 
 // orderersText describes several orderers. After the first line it has a line for each of them.
 func orderersText(s *apipb.GetStatusResponse) string {
-	text := fmt.Sprintf("%d of %d must sign a block%s", s.OrdererThreshold, len(s.Orderers), protocolText(s.Term, s.Bft))
+	text := fmt.Sprintf("%d of %d form a quorum%s", s.OrdererThreshold, len(s.Orderers), protocolText(s.Term, s.Bft))
 	if s.Leader == "" {
 		text += "; no leader is known"
 	}

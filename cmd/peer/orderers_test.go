@@ -43,7 +43,7 @@ func TestStatusOfBFT(t *testing.T) {
 	informed := answer("bbbbbbbb", &apipb.BFTStatus{Round: 1, LastChange: change("no_proposal"), Equivocations: []*apipb.Equivocation{{Orderer: "dddddddd", Height: 5, Proof: "01ab"}}})
 	var out strings.Builder
 	statusTable(&out, informed)
-	wantTexts(t, out.String(), "3 of 4 must sign a block; BFT, round 1\n", "\tcccccccc\n", "dddddddd  missed 12 votes\n", "warning\tdddddddd has not voted\n",
+	wantTexts(t, out.String(), "3 of 4 form a quorum; BFT, round 1\n", "\tcccccccc\n", "dddddddd  missed 12 votes\n", "warning\tdddddddd has not voted\n",
 		"round change\tbbbbbbbb replaced aaaaaaaa at height 8", "because no_proposal", "equivocation\tdddddddd voted for two blocks at height 5")
 
 	all.addOrdering([]*apipb.GetStatusResponse{

@@ -111,8 +111,8 @@ func proofVerifyCommand() *cobra.Command {
 which block it is in. The command needs the network's genesis.json, and no connection. It
 also lists what the proof does not show. With - it reads the standard input.
 
-FILE may also have the hexadecimal proof that an orderer has voted for two blocks in one
-round, from an orderer's status or log.
+FILE may also have the hexadecimal proof of an equivocation, from an orderer's status or
+log. It shows that an orderer has voted for two blocks in one round.
 
 If the proof is not valid, the exit code is 6.`,
 		Example: `  peer proof verify proof-6f0c1a2b.pem

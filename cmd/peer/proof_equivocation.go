@@ -58,6 +58,6 @@ func verifyEquivocation(digits string, g *genesis.Genesis) (*equivocationResult,
 func (r *equivocationResult) table(w io.Writer) {
 	e := r.Equivocation
 	fmt.Fprintf(w, "signer\t%s\nheight\t%d\nround\t%d\nvoted for\t%s\nand for\t%s\n", e.Signer, e.Height, e.Round, e.Blocks[0], e.Blocks[1])
-	fmt.Fprintf(w, "network\t%s, with genesis %s\nverdict\tthe proof is valid: the signer has voted for two blocks in one round\n", r.ChainID, r.GenesisID)
+	fmt.Fprintf(w, "network\t%s, with genesis %s\nverdict\tthe proof is valid: the signer has equivocated, by voting for two blocks in one round\n", r.ChainID, r.GenesisID)
 	printUnchecked(w, r.Unchecked)
 }

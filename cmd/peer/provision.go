@@ -278,7 +278,7 @@ func (r provisionedNetwork) table(w io.Writer) {
 	if len(orderers) == 0 {
 		fmt.Fprint(w, "orderers\tnone of these peers\n")
 	} else {
-		fmt.Fprintf(w, "orderers\t%s; %d must sign a block\n", strings.Join(orderers, ","), r.OrdererThreshold)
+		fmt.Fprintf(w, "orderers\t%s; the quorum is %d\n", strings.Join(orderers, ","), r.OrdererThreshold)
 	}
 	fmt.Fprintf(w, "ordering\t%s\n", r.Ordering)
 	if r.AdministratorKey != "" {

@@ -98,7 +98,7 @@ func provisionHome(dir string, index int, home, host, chain string) (res provisi
 	}
 	g, err := (&networkDefinition{path: filepath.Join(dir, genesisFile)}).existing()
 	if err != nil {
-		return res, fmt.Errorf("%s is no directory of peer provision network: %w", dir, err)
+		return res, fmt.Errorf("%s was not created by peer provision network: %w", dir, err)
 	}
 	key, err := loadKey(provisionedKey(dir, index))
 	if errors.Is(err, fs.ErrNotExist) {

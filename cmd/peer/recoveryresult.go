@@ -59,7 +59,7 @@ func (r *recoveryResult) table(w io.Writer) {
 	printKeys(w, "lost", r.Lost)
 	printKeys(w, "next orderers", r.Orderers)
 	if down := len(r.Orderers) - r.Threshold; len(r.Orderers) > 1 {
-		fmt.Fprintf(w, "\t%d of them must sign a block, and %d may be down\n", r.Threshold, down)
+		fmt.Fprintf(w, "\t%d of them form a quorum, and %d may be down\n", r.Threshold, down)
 	}
 	if r.run.State.Change.SwitchesToBFT() {
 		fmt.Fprint(w, "\tthey use BFT, and the network cannot return to Raft\n")
@@ -73,7 +73,7 @@ func (r *recoveryResult) table(w io.Writer) {
 		if len(stopping) > 0 {
 			orLater = ", or a later one in the log of an orderer"
 		}
-		fmt.Fprintf(w, "chain\tgoes on after block %d%s\n", r.run.Tip, orLater)
+		fmt.Fprintf(w, "chain\tcontinues after block %d%s\n", r.run.Tip, orLater)
 	}
 	if !r.run.State.HasBlocks() && len(stopping) > 0 {
 		printKeys(w, "will stop", stopping)

@@ -51,7 +51,7 @@ func TestTablesFit(t *testing.T) {
 	}}
 	statusTable(&out, several)
 	for _, want := range []string{
-		"\norderers\t3 of 4 must sign a block; term 123456\n", peerID + "  leader\n", peerID[1:] + "  down 100h0m0s\n", peerID[1:] + "  stopped\n", peerID[1:] + "  123456789 behind\n",
+		"\norderers\t3 of 4 form a quorum; term 123456\n", peerID + "  leader\n", peerID[1:] + "  down 100h0m0s\n", peerID[1:] + "  stopped\n", peerID[1:] + "  123456789 behind\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("of several orderers the status does not say %q:\n%s", want, &out)

@@ -50,7 +50,7 @@ func TestHintToStartAnOrderer(t *testing.T) {
 		{peers("ready", "down"), ""},
 		{peers("down", "ready"), "peer 0 is the orderer, and no transaction is committed until it runs again: start it with peer testnet start 0 --dir x"},
 		{peers("down", "ready", "ready", "not ready", "down"), ""},
-		{peers("down", "ready", "ready", "down", "down"), "2 of 4 orderers run, and 3 must sign a block: no transaction is committed until you start another, as with peer testnet start 3 --dir x"},
+		{peers("down", "ready", "ready", "down", "down"), "2 of 4 orderers run, and the quorum is 3: no transaction is committed until you start another, as with peer testnet start 3 --dir x"},
 		{testnetOverview{Peers: make([]peerStatus, 3)}, ""}, // no peer has answered
 	} {
 		if got := c.all.orderersHint("x"); got != c.want {

@@ -149,7 +149,7 @@ peer acknowledged to peer testnet submit or load, exactly once.
 
 The command first waits until all pools are empty and all peers have the same height. All
 peers must run. Of a pruned peer it checks the blocks that it holds. The exit code is 6 if
-a check fails, or if no peer has the blocks that would tell.`,
+a check fails, or if no peer has the blocks that the check needs.`,
 		Example: `  peer testnet check go.sum
   peer testnet check --acknowledged --timeout 2m`,
 		Args: cobra.MaximumNArgs(1),

@@ -108,7 +108,7 @@ func (all testnetOverview) printOrdering(w io.Writer) {
 		}
 		return shortPeerID(id)
 	}
-	fmt.Fprintf(w, "%d of %d orderers must sign a block%s\n", all.Threshold, all.Orderers, protocolText(all.Term, all.BFT))
+	fmt.Fprintf(w, "%d of %d orderers form a quorum%s\n", all.Threshold, all.Orderers, protocolText(all.Term, all.BFT))
 	if c := all.BFT.GetLastChange(); c != nil {
 		fmt.Fprintf(w, "last round change: %s: %s\n", roundChangeText(c, name), c.Reason)
 	}
@@ -248,7 +248,7 @@ func (all testnetOverview) orderersHint(dir string) string {
 	if all.Orderers == 1 {
 		return fmt.Sprintf("peer %d is the orderer, and no transaction is committed until it runs again: start it with %s", stopped, start)
 	}
-	return fmt.Sprintf("%d of %d orderers run, and %d must sign a block: no transaction is committed until you start another, as with %s", running, all.Orderers, all.Threshold, start)
+	return fmt.Sprintf("%d of %d orderers run, and the quorum is %d: no transaction is committed until you start another, as with %s", running, all.Orderers, all.Threshold, start)
 }
 
 // stateAndRole returns the cell of the column STATE.

@@ -133,7 +133,7 @@ export class OneBlock {
 			if (!txs.list.length) txs.list = body.tx_ids.map(id => ({ id, text: "" }));
 			txs.note = size <= SMALL ? "" : "The block is large: follow a transaction to read it.";
 		} catch (error) {
-			txs.note = `This peer gives none: ${error.message}`;
+			txs.note = `This peer did not return the transactions: ${error.message}`;
 		}
 		this.#changed();
 	}
@@ -144,7 +144,7 @@ export class OneBlock {
 		if (drawn === this.#drawn || !width) return;
 		this.#drawn = drawn;
 		this.#line = block.arrivals?.size ? timeLine(block, width, room, this.#model.label) : null;
-		place.replaceChildren(this.#line?.svg ?? make("p", { class: "none" }, "How it spread is not remembered any more."));
+		place.replaceChildren(this.#line?.svg ?? make("p", { class: "none" }, "The arrival times of this block are no longer available."));
 		this.#caption();
 	}
 

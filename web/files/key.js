@@ -11,7 +11,7 @@ const done = request => new Promise((yes, no) => {
 /** Why this browser cannot sign here; "" if it may be able to. */
 export function obstacle() {
 	if (globalThis.crypto?.subtle) return "";
-	return isSecureContext ? "This browser cannot sign." : "A browser signs only on pages that came by HTTPS, or from this machine.";
+	return isSecureContext ? "This browser cannot sign." : "A browser signs only on pages that are served over HTTPS, or from this machine.";
 }
 
 let unstored; // the promise of this page's own key

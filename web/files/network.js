@@ -84,7 +84,7 @@ function roundText({ round, last_change: c }, label) {
 
 /** The text of a trouble. */
 function textOf({ text, away, idle, equivocation: e }, label) {
-	if (e) return `Orderer ${label(e.orderer)} has voted for two blocks at height ${count(e.height)}: its key is stolen or runs twice, or its home is an old copy. The chain continues.`;
+	if (e) return `Orderer ${label(e.orderer)} has equivocated: it voted for two blocks at height ${count(e.height)}. Its key is stolen or used by two peers, or its home is an old copy. The chain continues.`;
 	if (idle) return idle.map(o => `Orderer ${label(o.peer_id)} has not voted for the last ${things(o.missed_votes, "block")}.`).join(" ");
 	return text ?? absent(away, label);
 }

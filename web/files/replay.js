@@ -126,7 +126,7 @@ const data = JSON.parse(byId("recorded").textContent);
 for (const e of document.querySelectorAll("[data-live]")) e.remove();
 write(byId("chain"), data.title);
 const begun = data.runs[0]?.start;
-write(byId("self"), (begun ? `Recorded from ${moment(begun)} on, in your time zone. ` : "") + "This file holds all that it shows, and asks nobody for anything.");
+write(byId("self"), (begun ? `Recorded from ${moment(begun)} on, in your time zone. ` : "") + "This file is self-contained, and makes no network requests.");
 
 const model = Object.assign(new Model(), { allTell: true }), views = new Views(), controls = make("div", { id: "player" });
 byId("figures").before(controls);

@@ -65,7 +65,7 @@ export class Transaction {
 			byId("payload").value = "";
 			if (note) write(byId("outcome"), note);
 		} catch (error) {
-			write(byId("outcome"), error instanceof TypeError ? "This peer does not answer." : error.name === "NotSupportedError" ? "This browser knows no Ed25519, with which transactions are signed: use a newer one, or peer tx submit." : error.message);
+			write(byId("outcome"), error instanceof TypeError ? "This peer does not answer." : error.name === "NotSupportedError" ? "This browser does not support Ed25519, with which transactions are signed: use a newer one, or peer tx submit." : error.message);
 		} finally {
 			button.disabled = false;
 		}
@@ -77,7 +77,7 @@ export class Transaction {
 		this.#looking = new AbortController();
 		[this.#id, this.#sent, this.#found, this.#committed] = [id, sent, null, null];
 		const right = /^([0-9a-f]{2}){4,32}$/i.test(id);
-		write(byId("outcome"), right ? "" : `${id} is no transaction's ID, nor the beginning of one.`);
+		write(byId("outcome"), right ? "" : `${id} is not a transaction ID or a prefix of one.`);
 		if (right) this.#look(this.#looking.signal);
 		this.#changed();
 	}
@@ -133,7 +133,7 @@ export class Transaction {
 	/** Whose pools it has come into. */
 	#pools(id) {
 		const { pooled } = this.#model, times = pooled.id === id ? [...pooled.at.values()] : [];
-		if (times.length < 2) return this.#sent === null ? "Known to this peer" : "taken by this peer, which passes it on";
+		if (times.length < 2) return this.#sent === null ? "Known to this peer" : "acknowledged by this peer, which forwards it";
 		return `${this.#sent === null ? "In" : "in"} the pools of ${things(times.length, "peer")}: the last had it ${duration(Math.max(...times) - Math.min(...times))} after the first`;
 	}
 

@@ -240,12 +240,9 @@ func (h Hello) proto() *wirepb.Hello {
 }
 
 func decodeHello(b []byte) (ControlMessage, error) {
-	if err := Scan(b, helloRules); err != nil {
-		return nil, fmt.Errorf("hello: %w", err)
-	}
 	var m wirepb.Hello
-	if err := proto.Unmarshal(b, &m); err != nil {
-		return nil, fmt.Errorf("hello: %w: %w", ErrMalformed, err)
+	if err := unmarshal(b, helloRules, &m); err != nil {
+		return nil, fmt.Errorf("hello: %w", err)
 	}
 	if len(m.Genesis) != len(block.ID{}) {
 		return nil, fmt.Errorf("hello: %w: genesis of %d bytes, want 32", ErrMalformed, len(m.Genesis))
@@ -268,11 +265,8 @@ func decodeHello(b []byte) (ControlMessage, error) {
 
 func decodeKeepalive(b []byte) (ControlMessage, error) {
 	var m wirepb.Keepalive
-	if err := Scan(b, keepaliveRules); err != nil {
+	if err := unmarshal(b, keepaliveRules, &m); err != nil {
 		return nil, fmt.Errorf("keepalive: %w", err)
-	}
-	if err := proto.Unmarshal(b, &m); err != nil {
-		return nil, fmt.Errorf("keepalive: %w: %w", ErrMalformed, err)
 	}
 	return Keepalive{timeOf(m.SenderClock), timeOf(m.ReceiverClock)}, nil
 }
@@ -302,12 +296,9 @@ func (g Goodbye) proto() *wirepb.Goodbye {
 }
 
 func decodeGoodbye(b []byte) (ControlMessage, error) {
-	if err := Scan(b, goodbyeRules); err != nil {
-		return nil, fmt.Errorf("goodbye: %w", err)
-	}
 	var m wirepb.Goodbye
-	if err := proto.Unmarshal(b, &m); err != nil {
-		return nil, fmt.Errorf("goodbye: %w: %w", ErrMalformed, err)
+	if err := unmarshal(b, goodbyeRules, &m); err != nil {
+		return nil, fmt.Errorf("goodbye: %w", err)
 	}
 	g := Goodbye{Code: Code(m.Code), Text: m.Text}
 	if len(m.Rival) > 0 {
@@ -318,4 +309,15 @@ func decodeGoodbye(b []byte) (ControlMessage, error) {
 		g.Rival = &rival
 	}
 	return g, nil
+}
+
+// unmarshal decodes b into m, if Scan accepts it.
+func unmarshal(b []byte, rules []FieldRule, m proto.Message) error {
+	if err := Scan(b, rules); err != nil {
+		return err
+	}
+	if err := proto.Unmarshal(b, m); err != nil {
+		return fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	return nil
 }

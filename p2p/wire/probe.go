@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 
 	"grapevine/block"
 	"grapevine/p2p/wire/wirepb"
@@ -62,23 +61,17 @@ func (a *ProbeReply) proto() *wirepb.ProbeReply {
 }
 
 func decodeProbe(b []byte) (ControlMessage, error) {
-	if err := Scan(b, probeRules); err != nil {
-		return nil, fmt.Errorf("probe: %w", err)
-	}
 	var m wirepb.Probe
-	if err := proto.Unmarshal(b, &m); err != nil {
-		return nil, fmt.Errorf("probe: %w: %w", ErrMalformed, err)
+	if err := unmarshal(b, probeRules, &m); err != nil {
+		return nil, fmt.Errorf("probe: %w", err)
 	}
 	return Probe{Rival: m.Rival}, nil
 }
 
 func decodeProbeReply(b []byte) (ProbeReply, error) {
-	if err := Scan(b, probeReplyRules); err != nil {
-		return ProbeReply{}, fmt.Errorf("probe reply: %w", err)
-	}
 	var m wirepb.ProbeReply
-	if err := proto.Unmarshal(b, &m); err != nil {
-		return ProbeReply{}, fmt.Errorf("probe reply: %w: %w", ErrMalformed, err)
+	if err := unmarshal(b, probeReplyRules, &m); err != nil {
+		return ProbeReply{}, fmt.Errorf("probe reply: %w", err)
 	}
 	if len(m.Signature) != len(block.Signature{}) {
 		return ProbeReply{}, fmt.Errorf("probe reply: %w: signature of %d bytes, want 64", ErrMalformed, len(m.Signature))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
+	"slices"
 	"strings"
 	"sync"
 
@@ -72,11 +73,5 @@ func layouts(raw []byte) []variant {
 }
 
 func joinDifferences(parts ...string) string {
-	var differences []string
-	for _, p := range parts {
-		if p != "" {
-			differences = append(differences, p)
-		}
-	}
-	return strings.Join(differences, ", and ")
+	return strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), ", and ")
 }

@@ -8,6 +8,7 @@
 package genesis
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -80,7 +81,7 @@ func (o Ordering) Signatures() int {
 	if o.IsBFT() {
 		return block.Quorum(len(o.PeerIDs()))
 	}
-	return orDefault(o.Threshold, block.DefaultThreshold(len(o.PeerIDs())))
+	return cmp.Or(o.Threshold, block.DefaultThreshold(len(o.PeerIDs())))
 }
 
 // Administrators names the keys that sign changes of the rules.
@@ -213,23 +214,16 @@ func (g *Genesis) Bytes() []byte { return g.raw }
 func (g *Genesis) BlockLimits() block.Limits {
 	l := g.Limits
 	full := block.Limits{
-		MaxTxBytes:   orDefault(l.MaxTxBytes, DefaultMaxTxBytes),
-		MaxBodyBytes: orDefault(l.MaxBodyBytes, DefaultMaxBodyBytes),
-		MaxBlockTxs:  orDefault(l.MaxBlockTxs, DefaultMaxBlockTxs),
-		MaxLifetime:  orDefault(l.MaxLifetime, DefaultMaxLifetime),
+		MaxTxBytes:   cmp.Or(l.MaxTxBytes, DefaultMaxTxBytes),
+		MaxBodyBytes: cmp.Or(l.MaxBodyBytes, DefaultMaxBodyBytes),
+		MaxBlockTxs:  cmp.Or(l.MaxBlockTxs, DefaultMaxBlockTxs),
+		MaxLifetime:  cmp.Or(l.MaxLifetime, DefaultMaxLifetime),
 		Coding:       uint8(g.Coding),
 	}
 	if g.Version >= 2 {
 		full.HeaderVersion = block.HeaderVersion3
 	}
 	return full
-}
-
-func orDefault[T int | uint64](v, defaultValue T) T {
-	if v == 0 {
-		return defaultValue
-	}
-	return v
 }
 
 func (g *Genesis) validate() error {

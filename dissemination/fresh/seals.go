@@ -72,7 +72,7 @@ func (e *Engine) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	count := len(e.peers)
 	switch {
 	case from == "":
-	case wire.FullMesh(e.members, len(e.peers), e.cfg.FullMeshMax):
+	case e.fullMesh():
 		count = extraSeals
 	default:
 		count = e.fanout()

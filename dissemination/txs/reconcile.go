@@ -15,6 +15,7 @@
 package txs
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -129,12 +130,8 @@ type Reconciler struct {
 
 // NewReconciler returns a Reconciler.
 func NewReconciler(cfg Config, seed uint64, now time.Time) *Reconciler {
-	if cfg.Every == 0 {
-		cfg.Every = 1500 * time.Millisecond
-	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = 2 * time.Second
-	}
+	cfg.Every = cmp.Or(cfg.Every, 1500*time.Millisecond)
+	cfg.Timeout = cmp.Or(cfg.Timeout, 2*time.Second)
 	if cfg.Preferred == nil {
 		cfg.Preferred = func(wire.PeerID) bool { return false }
 	}

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"math/rand/v2"
@@ -55,15 +56,9 @@ const (
 const MinActive = 4
 
 func (c Config) withDefaults() Config {
-	if c.MaxMembers == 0 {
-		c.MaxMembers = DefaultMaxMembers
-	}
-	if c.FullMeshMax == 0 {
-		c.FullMeshMax = DefaultFullMeshMax
-	}
-	if c.Active == 0 {
-		c.Active = DefaultActive
-	}
+	c.MaxMembers = cmp.Or(c.MaxMembers, DefaultMaxMembers)
+	c.FullMeshMax = cmp.Or(c.FullMeshMax, DefaultFullMeshMax)
+	c.Active = cmp.Or(c.Active, DefaultActive)
 	return c
 }
 

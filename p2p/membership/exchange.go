@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -252,15 +253,7 @@ func (c *Core) matchTombstones(now time.Time, from block.PublicKey, d *Digest) [
 // records may not fit into the message. Records with equal gaps are shuffled, so that each of them is sent eventually.
 func (c *Core) deepestFirst(list []missing) {
 	c.rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
-	slices.SortStableFunc(list, func(a, b missing) int {
-		switch {
-		case a.gap > b.gap:
-			return -1
-		case a.gap < b.gap:
-			return 1
-		}
-		return 0
-	})
+	slices.SortStableFunc(list, func(a, b missing) int { return cmp.Compare(b.gap, a.gap) })
 }
 
 // takeFitting returns the records that fit into budget bytes, in scuttle-depth order.

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -117,21 +118,9 @@ func (m *member) unreachable() bool { return m.failedDials >= maxFailedDials }
 
 // expire removes the expired entries. The result does not depend on the order of the maps.
 func (c *Core) expire(now time.Time) {
-	for k, t := range c.remembered.tombstones {
-		if !now.Before(t.until) {
-			delete(c.remembered.tombstones, k)
-		}
-	}
-	for k, p := range c.remembered.reached {
-		if !now.Before(p.until) {
-			delete(c.remembered.reached, k)
-		}
-	}
-	for k, until := range c.remembered.equivocators {
-		if !now.Before(until) {
-			delete(c.remembered.equivocators, k)
-		}
-	}
+	maps.DeleteFunc(c.remembered.tombstones, func(_ block.PublicKey, t tombstone) bool { return !now.Before(t.until) })
+	maps.DeleteFunc(c.remembered.reached, func(_ block.PublicKey, p reachedPeer) bool { return !now.Before(p.until) })
+	maps.DeleteFunc(c.remembered.equivocators, func(_ block.PublicKey, until time.Time) bool { return !now.Before(until) })
 }
 
 // heardFrom notes a sign of life that a member sent at a given time. A recent sign of life makes the member alive again.

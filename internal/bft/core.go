@@ -162,6 +162,9 @@ func (c *Core) advance(now time.Time) {
 			c.now.since, c.repeatAt = now, now.Add(repeatInterval)
 		}
 		c.synchronize(now)
+		if !c.isBusy() {
+			c.term.idle = c.Round()
+		}
 		if c.mayVote() {
 			c.proposeAgain()
 			c.vote(now)

@@ -17,6 +17,7 @@ type term struct {
 	adopted, agreed uint32
 	reason          Reason // of this orderer's last wish
 	reported        uint32 // the round of the last RoundChanged
+	idle            uint32 // the last round in which this orderer has been idle
 }
 
 // Reason is why an orderer has wished for another round.
@@ -54,12 +55,14 @@ func (c *Core) leader(round uint32) int {
 	return (incumbent + 1 + int(round-1)%max(n-1, 1)) % n
 }
 
-// timeout returns the time-out of the current round. It doubles after f+2 rounds, since f+1 may have faulty leaders.
+// timeout returns the time-out of the current round. It doubles after f+2 rounds, since f+1 may have faulty leaders. Rounds
+// that have passed while this orderer was idle do not count: a transaction that only the incumbent has lets faulty orderers raise them.
 func (c *Core) timeout() time.Duration {
 	if c.off(timeoutGrows) {
 		return c.cfg.Timeout
 	}
-	return c.cfg.Timeout << min(int(c.state.Round)/(c.set.faults()+2), maxDoublings)
+	failed := c.state.Round - min(c.term.idle, c.state.Round)
+	return c.cfg.Timeout << min(int(failed)/(c.set.faults()+2), maxDoublings)
 }
 
 // complaint returns when this orderer wishes for the next round, or zero, and whether the cause is a waiting transaction.

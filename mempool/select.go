@@ -25,7 +25,7 @@ func (p *Pool) Select(by time.Time, height uint64, maxCount, preferredBytes, abs
 		return nil
 	}
 	for _, e := range p.table.configs {
-		if e.tx.Kind == block.KindConfig && p.cfg.CheckConfig(e.tx) == nil && (by.IsZero() || !e.receivedAt.After(by)) {
+		if e.tx.Kind == block.KindConfig && (by.IsZero() || !e.receivedAt.After(by)) && p.cfg.CheckConfig(e.tx) == nil {
 			return []*block.Tx{e.tx}
 		}
 	}

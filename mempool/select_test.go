@@ -180,3 +180,20 @@ func TestExpiriesCheckNoChangeAgain(t *testing.T) {
 		t.Errorf("the change is checked %d times after a block by which %d transactions expire, want once and 100", checks, p.Stats().Expired)
 	}
 }
+
+// Anybody can put a signed change into thousands of transactions of his own.
+func TestSurplusChangesAreNotChecked(t *testing.T) {
+	var checks int
+	p := mustOpen(t, Config{CheckConfig: func(*block.Tx) error { checks++; return nil }})
+	var copies []*block.Tx
+	for nonce := range uint64(100) {
+		copies = append(copies, block.TxFields{Kind: block.KindConfig, Nonce: nonce, Expiry: block.ConfigExpiry, Payload: []byte("change")}.WithSignature(block.Signature{}))
+	}
+	if p.Offer(t0, copies); checks != maxChanges {
+		t.Errorf("the pool checks %d copies of a change while it is locked, want %d", checks, maxChanges)
+	}
+	checks = 0
+	if txs := p.Select(t0.Add(-1), 1, 10, 1000, 1000); len(txs) > 0 || checks > 0 {
+		t.Errorf("of the changes that are too young, %d are selected and %d are checked", len(txs), checks)
+	}
+}

@@ -125,6 +125,10 @@ func (s *txTable) admitMarker(t *block.Tx) error {
 // admit returns an error if there is no room for a transaction, or if its expiry height or its sender does not allow the next
 // block to include it.
 func (s *txTable) admit(t *block.Tx, from string) error {
+	if t.Kind == block.KindConfig && s.changes >= maxChanges { // first, since the check of a change can take tens of milliseconds
+		return fmt.Errorf("transaction %s: %w: %d configuration transactions are pending, the limit is %d; try again after the next blocks",
+			t.ID().Short(), ErrFull, s.changes, maxChanges)
+	}
 	limits := s.cfg.CurrentLimits()
 	if err := s.checkExpired(t); err != nil {
 		return err
@@ -133,9 +137,6 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 		return err
 	}
 	switch next := s.height + 1; {
-	case t.Kind == block.KindConfig && s.changes >= maxChanges:
-		return fmt.Errorf("transaction %s: %w: %d configuration transactions are pending, the limit is %d; try again after the next blocks",
-			t.ID().Short(), ErrFull, s.changes, maxChanges)
 	case t.Kind == block.KindConfig: // clients that fill the pool must not keep out changes of the rules
 		return nil
 	case t.Expiry-next > limits.MaxLifetime:

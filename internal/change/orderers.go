@@ -2,6 +2,7 @@ package change
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -76,10 +77,21 @@ func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progr
 		}
 		select {
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return got.interrupted(ctx, current.Height)
 		case <-time.After(pollInterval):
 		}
 	}
+}
+
+// interrupted returns the error of a wait for the next orderers, which need the blocks up to a height, after its context has ended.
+func (c *census) interrupted(ctx context.Context, height uint64) error {
+	switch {
+	case !errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return context.Cause(ctx)
+	case c.behind != nil:
+		return errkind.TimedOutf("peer %s is at height %d of %d, and has to catch up before it can order: try again when peer members shows the same height", c.behind.PeerId, c.behind.Height, height)
+	}
+	return errkind.TimedOutf("the next orderers are not ready yet, which can take more than %v: try again with a longer --timeout", startupQuorumTime)
 }
 
 // takeCensus counts the next orderers. It returns the errors of CheckOrderers.

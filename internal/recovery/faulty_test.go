@@ -197,3 +197,27 @@ func TestIgnoredOrdererDoesNotCountAsFrozen(t *testing.T) {
 	})
 	inNetworkOf(t, change.BFT, 1, func(n *network) { n.recovers(Options{Ignored: n.public(4)}) })
 }
+
+// The administrators learn only after the freeze that an orderer of BFT is faulty. Their file cannot take the flag --destroyed any more.
+func TestOrdererIsIgnoredAfterTheFreeze(t *testing.T) {
+	inNetworkOf(t, change.BFT, 1, func(n *network) {
+		m := n.member(2)
+		m.editFrozen = func(*chain.Frozen) { m.term++ }
+		n.refuses(Options{}, "--ignore "+n.id(2))
+		o := n.ignoring()
+		n.refuses(o, "another --file and --destroyed")
+		n.file, o.Destroyed = n.file+".2", n.public(0, 1)
+		n.recovers(o)
+	})
+}
+
+// A new orderer needs longer to catch up than the command waits.
+func TestNewOrdererIsBehindUntilTheTimeout(t *testing.T) {
+	inNetwork(t, 1, func(n *network) {
+		next := n.sealed(n.propose(n.member(2).state, 0))
+		if err := errors.Join(n.member(2).append(next), n.member(3).append(next)); err != nil {
+			t.Fatal(err)
+		}
+		n.refuses(Options{Add: n.public(4)}, n.id(4)+" is at height 1 of 2")
+	})
+}

@@ -362,5 +362,9 @@ func (c *coordinator) checkLost(ctx context.Context, answering map[block.PublicK
 	if !c.current.CanSeal(frozen) || len(undeclared) == 0 {
 		return nil
 	}
-	return errkind.Refusedf("none of the addresses in --api is that of these orderers, and they could continue ordering blocks %s: %s. If they run, add the addresses of their APIs. If they are only off or cut off, bring them back. If they can never return, declare that with --destroyed %s: blocks that only they have are lost", how, strings.Join(undeclared, ", "), strings.Join(undeclared, ","))
+	remedy := "declare that with --destroyed"
+	if c.isResumed {
+		remedy = "begin again with another --file and --destroyed"
+	}
+	return errkind.Refusedf("none of the addresses in --api is that of these orderers, and they could continue ordering blocks %s: %s. If they run, add the addresses of their APIs. If they are only off or cut off, bring them back. If they can never return, %s %s: blocks that only they have are lost", how, strings.Join(undeclared, ", "), remedy, strings.Join(slices.Concat(change.IDs(c.state.Destroyed), undeclared), ","))
 }

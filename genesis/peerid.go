@@ -32,9 +32,6 @@ func ParsePeerID(s string) (block.PublicKey, error) {
 		}
 		return block.PublicKey{}, fmt.Errorf("peer ID %q is invalid: want a peer ID of 52 characters that begins with 12D3KooW, as peer key show and peer members print it", s)
 	}
-	if id.String() != s {
-		return block.PublicKey{}, fmt.Errorf("peer ID %q: write it as %q", s, id)
-	}
 	key, err := id.ExtractPublicKey()
 	if err != nil {
 		return block.PublicKey{}, fmt.Errorf("peer ID %q is not that of an Ed25519 key: %w", s, err)
@@ -42,6 +39,9 @@ func ParsePeerID(s string) (block.PublicKey, error) {
 	raw, err := key.Raw()
 	if err != nil || len(raw) != len(block.PublicKey{}) {
 		return block.PublicKey{}, fmt.Errorf("peer ID %q is not that of an Ed25519 key", s)
+	}
+	if canonical := PeerID(block.PublicKey(raw)); s != canonical { // libp2p also accepts CIDs, and other protobuf encodings of the key
+		return block.PublicKey{}, fmt.Errorf("peer ID %q: write it as %q", s, canonical)
 	}
 	return block.PublicKey(raw), nil
 }

@@ -67,12 +67,15 @@ func (p *Plan) OrderersPartition(at time.Duration) int {
 	return largest
 }
 
-// checkOrderers returns an error if the faults leave fewer of several orderers than must sign a block.
+// checkOrderers returns an error if the faults leave no quorum of several orderers.
 func (p *Plan) checkOrderers() error {
 	if p.Orderers == 1 || p.Load.Blocks == 0 {
 		return nil
 	}
 	left, threshold := 0, block.DefaultThreshold(p.Orderers)
+	if p.OrderingType() == BFT {
+		threshold = block.Quorum(p.Orderers)
+	}
 	for i := range p.Orderers {
 		if p.Reachable(i, p.Quiet()) {
 			left++
@@ -84,7 +87,7 @@ func (p *Plan) checkOrderers() error {
 		}
 	}
 	if left < threshold {
-		return fmt.Errorf("its faults leave %d of %d orderers permanently, and %d must sign a block: want faults that end, or more orderers", max(0, left), p.Orderers, threshold)
+		return fmt.Errorf("its faults leave %d of %d orderers permanently, and the quorum is %d: want faults that end, or more orderers", max(0, left), p.Orderers, threshold)
 	}
 	return nil
 }

@@ -167,7 +167,8 @@ var refusals = []struct{ file, want string }{
 	{`fault = [{kind = "crash", leader = true, peers = [1]}]`, `fault[0] (crash) selects its peers in 2 ways`},
 	{`fault = [{kind = "lie", leader = true}]`, `fault[0] (lie).leader: want it only in a fault of kind "crash", "cut", `},
 	{"orderers = 4\nfault = [{kind = \"crash\", leader = true, for = \"9s\"}, {kind = \"crash\", peers = [2], at = \"8s\"}]", `fault[1] (crash) affects peer 2 while fault[0] (crash) does`},
-	{"orderers = 4\nfault = [{kind = \"crash\", leader = true, at = \"1s\"}, {kind = \"cut\", peers = [2]}]", `its faults leave 2 of 4 orderers permanently, and 3 must sign a block`},
+	{"orderers = 4\nfault = [{kind = \"crash\", leader = true, at = \"1s\"}, {kind = \"cut\", peers = [2]}]", `its faults leave 2 of 4 orderers permanently, and the quorum is 3`},
+	{"orderers = 8\nordering = \"bft\"\nfault = [{kind = \"crash\", peers = [1, 2, 3]}]", `its faults leave 5 of 8 orderers permanently, and the quorum is 6`},
 
 	// checks
 	{`checks.coverage = 1.1`, `checks.coverage 1.1: want 0 to 1`},

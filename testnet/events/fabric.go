@@ -39,7 +39,7 @@ func (f *fabricDriver) deadline() time.Time                     { return f.core.
 func (f *fabricDriver) duplicateBytes() int64                   { return int64(f.core.Stats().DuplicateBytes) }
 
 func (f *fabricDriver) tick(now time.Time) {
-	if at := f.core.Deadline(); !at.IsZero() && !at.After(now) {
+	if isDue(f.core.Deadline(), now) {
 		f.core.Tick(now)
 	}
 }

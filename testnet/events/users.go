@@ -88,7 +88,7 @@ func (u *users) request(w *world, p *peer, from, to int) {
 		u.fail(txs)
 		return
 	}
-	p.driver.(*grapevine).txs.intake.add(w.time(), txs)
+	p.txDriver().intake.add(w.time(), txs)
 	p.applyEffects(w)
 }
 

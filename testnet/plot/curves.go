@@ -72,18 +72,12 @@ func (p *picture) drawCurves(c draw.Canvas) error {
 	pl.Title.TextStyle.Font.Size = 14
 	pl.X.Label.Text, pl.Y.Label.Text = "ms since the block was made", "share of peers that accepted it"
 	pl.Y.Min, pl.Y.Max = 0, 1
-	pl.X.Min, pl.X.Max = 0, 1
-	all := make([][]float64, len(p.runs))
-	for i, o := range p.runs {
-		all[i] = latencies(o)
-		if n := len(all[i]); n > 0 {
-			pl.X.Max = max(pl.X.Max, all[i][n-1]*1.02)
-		}
-	}
+	curves, edge := p.curves()
+	pl.X.Min, pl.X.Max = 0, edge
 	lines := make([]*plotter.Line, len(p.runs))
-	for i, o := range slices.Backward(p.runs) { // draws the first run's curve on top
+	for i, curve := range slices.Backward(curves) { // draws the first run's curve on top
 		var err error
-		if lines[i], err = addLine(pl, steps(all[i], o.Expected(), pl.X.Max), hues[i%len(hues)], 2); err != nil {
+		if lines[i], err = addLine(pl, curve, hues[i%len(hues)], 2); err != nil {
 			return err
 		}
 	}
@@ -93,6 +87,20 @@ func (p *picture) drawCurves(c draw.Canvas) error {
 	pl.X.Tick.Marker, pl.Y.Tick.Marker = ticks(8), ticks(5)
 	pl.Draw(c)
 	return nil
+}
+
+// curves returns each run's share of deliveries over time, and the end of their common time axis in ms.
+func (p *picture) curves() (curves []plotter.XYs, edge float64) {
+	all, edge := make([][]float64, len(p.runs)), 1.0
+	for i, o := range p.runs {
+		if all[i] = latencies(o); len(all[i]) > 0 {
+			edge = max(edge, slices.Max(all[i])*1.02)
+		}
+	}
+	for i, o := range p.runs {
+		curves = append(curves, steps(all[i], o.Expected(), edge))
+	}
+	return curves, edge
 }
 
 // latencies returns the latencies of all expected deliveries in milliseconds, ascending.

@@ -275,15 +275,10 @@ func writeHTML(w io.Writer, d drawing) error {
 	p := d.(*picture)
 	page := web.Replay{Title: p.title(), Runs: []web.Run{}}
 	var rows []outcome.Row
-	edge := 1.0 // the end of the time axis, in ms
-	for _, o := range p.runs {
+	curves, _ := p.curves()
+	for i, o := range p.runs {
 		rows = append(rows, o.Row())
-		if all := latencies(o); len(all) > 0 {
-			edge = max(edge, all[len(all)-1]*1.02)
-		}
-	}
-	for _, o := range p.runs {
-		page.Runs = append(page.Runs, toReplay(o, edge))
+		page.Runs = append(page.Runs, toReplay(o, curves[i]))
 	}
 	if len(rows) > 0 {
 		cells := outcome.Cells(rows)
@@ -292,9 +287,9 @@ func writeHTML(w io.Writer, d drawing) error {
 	return page.Write(w)
 }
 
-// toReplay converts a run for the page. Its latency curve extends to edge, in ms.
-func toReplay(o *outcome.Outcome, edge float64) web.Run {
-	run := web.Run{Name: o.Protocol, Peers: make([]web.Peer, len(o.Peers)), Blocks: make([]web.Block, len(o.Blocks)), Arrivals: []web.Arrival{}, Curve: pairs(steps(latencies(o), o.Expected(), edge))}
+// toReplay converts a run and its latency curve for the page.
+func toReplay(o *outcome.Outcome, curve plotter.XYs) web.Run {
+	run := web.Run{Name: o.Protocol, Peers: make([]web.Peer, len(o.Peers)), Blocks: make([]web.Block, len(o.Blocks)), Arrivals: []web.Arrival{}, Curve: pairs(curve)}
 	for i, p := range o.Peers {
 		run.Peers[i].Name = fmt.Sprint("peer ", i)
 		for _, s := range p.Downtime {

@@ -101,9 +101,9 @@ func (n *Node) DegradedReason() string {
 	}
 	waited := now.Sub(*waitingSince).Truncate(time.Second)
 	if isSolo {
-		return fmt.Sprintf("the orderer is heard, and has made no block for %v; transactions wait: its own /readyz says why", waited)
+		return fmt.Sprintf("the orderer is reachable, but has made no block for %v; transactions wait: its own /readyz reports why", waited)
 	}
-	return fmt.Sprintf("%d of %d orderers are reachable, and have made no block for %v; transactions wait: their own /readyz says why", s.reachable(), len(s.orderers), waited)
+	return fmt.Sprintf("%d of %d orderers are reachable, but have made no block for %v; transactions wait: their own /readyz reports why", s.reachable(), len(s.orderers), waited)
 }
 
 // soloAbsence says why the only orderer of the network counts as unreachable. It returns "" if the orderer is reachable.
@@ -117,7 +117,7 @@ func (n *Node) soloAbsence(now time.Time, m p2p.Member) string {
 	case m.State == "left" && m.LastHeard.IsZero(): // the orderer stopped before this node connected to the network
 		return "the orderer has stopped"
 	case m.State == "left":
-		return fmt.Sprintf("the orderer has stopped, as it said %v ago", now.Sub(m.LastHeard).Truncate(time.Second))
+		return fmt.Sprintf("the orderer has stopped, as it announced %v ago", now.Sub(m.LastHeard).Truncate(time.Second))
 	case m.Silent(now) > 0 && now.Sub(lastHeard) > maxHeartbeatGap:
 		return fmt.Sprintf("the orderer has not been heard for %v", now.Sub(lastHeard).Truncate(time.Second))
 	}

@@ -78,7 +78,7 @@ func TestIdleOrdererIsReported(t *testing.T) {
 			t.Errorf("%d of 2 nodes report no problem while no transaction waits: %q", got, w.nodes[1].DegradedReason())
 		}
 		w.submit(1, w.tx("waits"))
-		took := w.waitFor(time.Minute, "all nodes report the idle orderer", func() bool { return w.countDegraded("the orderer is heard, and has made no block for 3") == 2 })
+		took := w.waitFor(time.Minute, "all nodes report the idle orderer", func() bool { return w.countDegraded("the orderer is reachable, but has made no block for 3") == 2 })
 		if took < 25*time.Second {
 			t.Errorf("after %v: %s", took, w.nodes[1].DegradedReason())
 		}
@@ -90,7 +90,7 @@ func TestStoppedOrdererIsReported(t *testing.T) {
 		w := newTestNetwork(t, 3, nil)
 		defer w.net.Close()
 		w.stopNode(0)
-		w.waitFor(5*time.Second, "all nodes report the stopped orderer", func() bool { return w.countDegraded("the orderer has stopped, as it said ") == 2 })
+		w.waitFor(5*time.Second, "all nodes report the stopped orderer", func() bool { return w.countDegraded("the orderer has stopped, as it announced ") == 2 })
 		w.stopNode(1)
 		w.restart(1, func(c *node.Config) { c.Bootstrap = w.nodes[2].Addrs() })
 		w.waitFor(30*time.Second, "a node that never knew the orderer reports it", func() bool {

@@ -134,7 +134,7 @@ func (n *Node) quorumWarning(s *ordererStatus, now time.Time) string {
 	if len(s.orderers) == 1 || s.running() > s.threshold || s.reachable() < s.threshold || !n.isOrderer() && n.mayHaveOldRules(now) {
 		return ""
 	}
-	text := fmt.Sprintf("no further orderer may fail: %d of %d are running, and %d must sign a block", s.running(), len(s.orderers), s.threshold)
+	text := fmt.Sprintf("no further orderer may fail: %d of %d are running, and the quorum is %d", s.running(), len(s.orderers), s.threshold)
 	for _, o := range s.orderers {
 		if !o.reachable || o.notVoting {
 			text += "; " + o.absence(now)
@@ -143,7 +143,7 @@ func (n *Node) quorumWarning(s *ordererStatus, now time.Time) string {
 	return text
 }
 
-// tooFew returns a message if fewer orderers are reachable than must sign a block, and otherwise "".
+// tooFew returns a message if no quorum of the orderers is reachable, and otherwise "".
 func (s *ordererStatus) tooFew(now time.Time) string {
 	reachable := s.reachable()
 	if reachable >= s.threshold {
@@ -155,7 +155,7 @@ func (s *ordererStatus) tooFew(now time.Time) string {
 			away = append(away, o.absence(now))
 		}
 	}
-	return fmt.Sprintf("%d of %d orderers are reachable, and %d must sign a block: %s; start them, or if they are lost for good, replace them with peer chain recover", reachable, len(s.orderers), s.threshold, strings.Join(away, ", "))
+	return fmt.Sprintf("%d of %d orderers are reachable, and the quorum is %d: %s; start them, or if they are permanently lost, replace them with peer chain recover", reachable, len(s.orderers), s.threshold, strings.Join(away, ", "))
 }
 
 // absence says why the orderer counts as unreachable, or as not voting.

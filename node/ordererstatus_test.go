@@ -69,7 +69,7 @@ func TestLargeMissingOrderersAreReported(t *testing.T) {
 		second := (first + 1) % 4
 		w.disconnect(first, second)
 		third := (first + 2) % 4
-		want := []string{"2 of 4 orderers are reachable, and 3 must sign a block: ", id(first)[44:] + " has not been heard for ", id(second)[44:] + " has not been heard for ", "; transactions wait"}
+		want := []string{"2 of 4 orderers are reachable, and the quorum is 3: ", id(first)[44:] + " has not been heard for ", id(second)[44:] + " has not been heard for ", "; transactions wait"}
 		for _, i := range []int{4, 5, third} {
 			w.waitFor(20*time.Second, "peers name the missing orderers", func() bool {
 				reason := w.nodes[i].DegradedReason()
@@ -112,11 +112,11 @@ func TestLargeDisconnectedOrderersAreReported(t *testing.T) {
 		w.waitFor(30*time.Second, "no orderer is ready", func() bool {
 			return !slices.ContainsFunc(w.nodes[:4], func(nd *node.Node) bool { return nd.Ready() == nil })
 		})
-		if reason := w.nodes[0].Ready().Error(); !strings.Contains(reason, "the orderers have ordered nothing for 5s: ") || !strings.Contains(reason, "and 3 must sign") {
+		if reason := w.nodes[0].Ready().Error(); !strings.Contains(reason, "the orderers have ordered nothing for 5s: ") || !strings.Contains(reason, "and the quorum is 3") {
 			t.Errorf("an orderer that reaches no other is not ready for the reason %q", reason)
 		}
 		w.waitFor(time.Minute, "the other peers report that there are no blocks", func() bool {
-			return strings.Contains(w.nodes[5].DegradedReason(), " orderers are reachable, and have made no block for 3")
+			return strings.Contains(w.nodes[5].DegradedReason(), " orderers are reachable, but have made no block for 3")
 		})
 		t.Logf("another peer: %s", w.nodes[5].DegradedReason())
 		w.partition.Store(nil)

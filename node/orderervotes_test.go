@@ -77,7 +77,7 @@ func TestLargeFaultyOrdererIsReported(t *testing.T) {
 		}
 		w.commitFor(12 * time.Second)
 		height := w.nodes[0].Tip().Height
-		want := fmt.Sprintf("no further orderer may fail: 3 of 4 are running, and 3 must sign a block; %s has not voted for the last %d blocks", faulty[44:], height)
+		want := fmt.Sprintf("no further orderer may fail: 3 of 4 are running, and the quorum is 3; %s has not voted for the last %d blocks", faulty[44:], height)
 		if s, err := w.nodes[0].APIStatus(), w.nodes[0].Ready(); s.Warning != want || err != nil {
 			t.Errorf("the warning is %q, want %q; readiness: %v", s.Warning, want, err)
 		}
@@ -143,7 +143,7 @@ func TestLargeStoppedOrderersAreReported(t *testing.T) {
 		w.disconnect(old, (old+2)%4)
 		w.waitFor(20*time.Second, "the idle orderer is not ready", func() bool {
 			err := w.nodes[seer].Ready()
-			return err != nil && strings.HasPrefix(err.Error(), "2 of 4 orderers are reachable, and 3 must sign")
+			return err != nil && strings.HasPrefix(err.Error(), "2 of 4 orderers are reachable, and the quorum is 3")
 		})
 		w.partition.Store(nil)
 		w.waitFor(time.Minute, "it is ready again", func() bool { return w.nodes[seer].Ready() == nil })

@@ -112,7 +112,7 @@ func countAnswers(others []Member, height uint64, partialMesh bool) answers {
 			a.expectedReachable++
 		}
 		if m.Height > height && a.higherChain == "" {
-			a.higherChain = fmt.Sprintf("peer %s says that its chain goes to height %d, this one to %d", m.Name, m.Height, height)
+			a.higherChain = fmt.Sprintf("peer %s reports height %d, and this chain has height %d", m.Name, m.Height, height)
 		}
 	}
 	return a
@@ -159,7 +159,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 		if q.Listed {
 			source = "the genesis lists"
 		}
-		return fmt.Errorf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; if they are gone for good, and this home is no old copy, start it once with --alone", a.expectedReachable, a.expected, source, nameList(a.missing))
+		return fmt.Errorf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; if they are permanently lost, and this home is not an old copy, start it once with --alone", a.expectedReachable, a.expected, source, nameList(a.missing))
 	case partialMesh && 2*a.connected <= q.Degree:
 		return fmt.Errorf("%d peers have answered, itself included, want most of the %d that it keeps connections to", a.connected, q.Degree)
 	}
@@ -171,7 +171,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	q.hasEnough = true
 	switch {
 	case !q.Growing && signedHeight > height:
-		return fmt.Errorf("other peers know a block at height %d with its signature, this chain goes to height %d: it catches up first", signedHeight, height)
+		return fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first", signedHeight, height)
 	case !q.Growing && a.higherChain != "" && now.Sub(q.lastGrowth) < claimTimeout:
 		return fmt.Errorf("%s: it catches up first", a.higherChain)
 	case now.Sub(q.firstAnswer) < discoveryTime:

@@ -54,7 +54,7 @@ func TestStartupQuorum(t *testing.T) {
 			{40 * time.Second, 7, 0, []Member{here("a", 9)}, "height 9"}, // it grows
 			{60 * time.Second, 9, 0, []Member{here("a", 9)}, ""}}},
 		"an old copy, says the record of one that is away": {StartupQuorum{}, []look{
-			{0, 5, 0, []Member{here("a", 5), gone("b", 9)}, "b says that its chain goes to height 9"}}},
+			{0, 5, 0, []Member{here("a", 5), gone("b", 9)}, "b reports height 9"}}},
 		"a lie": {StartupQuorum{}, []look{
 			{0, 5, 0, []Member{here("a", 5), here("liar", 1<<40)}, "liar"},
 			{29 * time.Second, 5, 0, []Member{here("a", 5), here("liar", 1<<40)}, "liar"},
@@ -65,17 +65,17 @@ func TestStartupQuorum(t *testing.T) {
 			{3 * time.Hour, 6, 6, []Member{here("a", 6)}, ""}}},
 		"the home knew others": {StartupQuorum{}, []look{
 			{0, 5, 0, []Member{here("new", 0), knew("a", false), knew("b", false)}, "1 of the 3 peers that this home knew last"},
-			{time.Hour, 5, 0, []Member{here("new", 5), knew("a", false), knew("b", false)}, "missing are a, b; if they are gone for good"},
+			{time.Hour, 5, 0, []Member{here("new", 5), knew("a", false), knew("b", false)}, "missing are a, b; if they are permanently lost"},
 			{2 * time.Hour, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, "just answered"},
 			{2*time.Hour + 9*time.Second, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, "waits for b"},
 			{2*time.Hour + 10*time.Second, 5, 0, []Member{here("new", 5), knew("a", true), knew("b", false)}, ""}}},
 		"it was cut off with one that does not know the latest blocks": {StartupQuorum{}, []look{
 			{0, 5, 0, []Member{knew("a", true), knew("b", false), knew("c", false)}, "2 of the 4"},
 			{time.Hour, 5, 0, []Member{knew("a", true), knew("b", true), knew("c", false)}, "just answered"},
-			{time.Hour + time.Second, 5, 0, []Member{knew("a", true), knew("b", true), {Name: "c", Answer: true, Expected: true, Height: 6}}, "c says that its chain goes to height 6"},
+			{time.Hour + time.Second, 5, 0, []Member{knew("a", true), knew("b", true), {Name: "c", Answer: true, Expected: true, Height: 6}}, "c reports height 6"},
 			{time.Hour + 20*time.Second, 6, 0, []Member{knew("a", true), knew("b", true), {Name: "c", Answer: true, Expected: true, Height: 6}}, ""}}},
 		"a list": {StartupQuorum{Listed: true}, []look{
-			{0, 5, 0, []Member{knew("a", true), knew("b", false), knew("c", false)}, "2 of the 4 peers that the genesis lists have answered, itself included, want the majority; missing are b, c; if they are gone"},
+			{0, 5, 0, []Member{knew("a", true), knew("b", false), knew("c", false)}, "2 of the 4 peers that the genesis lists have answered, itself included, want the majority; missing are b, c; if they are permanently lost"},
 			{3 * time.Hour, 5, 0, []Member{knew("a", true), knew("b", true), knew("c", false)}, "just answered"},
 			{4 * time.Hour, 5, 0, []Member{knew("a", true), knew("b", true), knew("c", false)}, ""}}},
 		"a list of more than it is connected to": {StartupQuorum{Listed: true, Degree: 8}, []look{

@@ -204,7 +204,7 @@ func (h *Host) explainCertificate(now time.Time, err error) error {
 	if err == nil || !isNotYetValid(err) {
 		return err
 	}
-	err = fmt.Errorf("this machine's clock says %s, and the peer's certificate begins later: set the clock (NTP): %w", now.UTC().Format(time.RFC3339), err)
+	err = fmt.Errorf("this machine's clock shows %s, and the peer's certificate begins later: set the clock (NTP): %w", now.UTC().Format(time.RFC3339), err)
 	h.mu.RLock()
 	hasNeighbour := len(h.neighbours) > 0
 	h.mu.RUnlock()

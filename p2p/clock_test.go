@@ -72,7 +72,7 @@ func TestClockBehindIsReported(t *testing.T) {
 		c.Listen = append(c.Listen, "/ip4/127.0.0.1/tcp/0")
 		c.Bootstrap = []string{other.Addrs()[0].String() + "/p2p/" + other.ID().String()}
 	})
-	n.logs.awaitLine(t, "cannot connect", "clock says", "begins later", "NTP")
+	n.logs.awaitLine(t, "cannot connect", "clock shows", "begins later", "NTP")
 	if err := n.ClockError(); err == nil || !strings.Contains(err.Error(), "set the clock") {
 		t.Errorf("Barred returns %v", err)
 	}

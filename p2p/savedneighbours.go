@@ -85,7 +85,7 @@ func (h *Host) NeverConnected() error {
 	if tip, _ := h.cfg.Status(); hadNeighbour || tip > 0 || len(h.addrs.bootstrap) == 0 {
 		return nil
 	}
-	return fmt.Errorf("this peer has never found another: none of the %d that bootstrap names has answered, and the log says why; name one that runs and can be reached from here, or put back the file %s of this home",
+	return fmt.Errorf("this peer has never found another: none of the %d that bootstrap names has answered, and the log has the reasons; name one that runs and can be reached from here, or put back the file %s of this home",
 		len(h.addrs.bootstrap), NeighboursFile)
 }
 

@@ -80,7 +80,7 @@ func TestLargeTestnetLosesItsLeader(t *testing.T) {
 		return strings.Contains(r.Out, all.Peers[second].PeerID+" (peer-"+strconv.Itoa(second)+")  leader  at 127.0.0.1:")
 	}, "a peer that is no orderer does not name the leader")
 	n.do(t, "kill", strconv.Itoa(second)).Want(t, cli.ExitOK)
-	missing := "2 of 4 orderers are reachable, and 3 must sign a block: "
+	missing := "2 of 4 orderers are reachable, and the quorum is 3: "
 	eventually(t, func() bool {
 		reasons := 0
 		for _, s := range n.overview(t).Peers {

@@ -120,9 +120,9 @@ func (c *Core) waiting(now time.Time) string {
 	case c.lockIsBlocked(now):
 		return fmt.Sprintf("orderers have signed different blocks at height %d, which takes a faulty orderer: if this lasts, the administrators have to replace it with peer chain recover", c.lock.Height)
 	case c.timer.role.leader == 0:
-		return fmt.Sprintf("the orderers elect a leader; %d of %d take part, and %d must sign", alive, n, c.set.Threshold)
+		return fmt.Sprintf("the orderers elect a leader; %d of %d are active, and the quorum is %d", alive, n, c.set.Threshold)
 	case c.lead.leads() && alive < c.set.Threshold: // the others hear only of the leader
-		return fmt.Sprintf("%d of %d orderers take part, and %d must sign", alive, n, c.set.Threshold)
+		return fmt.Sprintf("%d of %d orderers are active, and the quorum is %d", alive, n, c.set.Threshold)
 	case c.gate.held != nil:
 		return fmt.Sprintf("%d proposed blocks have not arrived, or are being checked", len(c.gate.missing))
 	case tip.Height < c.sealed.Height && isBehind:

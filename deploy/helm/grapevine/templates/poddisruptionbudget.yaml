@@ -1,6 +1,6 @@
 {{- if and .Values.podDisruptionBudget.enabled .Values.network.orderers -}}
 {{- $name := include "grapevine.fullname" . -}}
-# As many orderers stay as must sign a block. The chain needs no other peer.
+# A quorum of the orderers stays. The chain needs no other peer.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -144,7 +144,7 @@ var errStalled = errors.New("no neighbour sends the next old block")
 // isCatchingUp reports whether this peer needs a snapshot or more new blocks than gap, which come before old ones.
 func (d *Driver) isCatchingUp(gap uint64) bool {
 	p := d.Progress()
-	return p.Joining || p.MostAhead && p.Target > d.cfg.Ledger.Tip().Height+gap
+	return p.Joining || p.Confirmed > d.cfg.Ledger.Tip().Height+gap
 }
 
 // backfill fetches missing transaction IDs, and then spans, until there is nothing to fetch now.

@@ -71,3 +71,19 @@ func TestSlowNeighbourStopsNoReconciliation(t *testing.T) {
 		t.Error("the other neighbour is never asked")
 	})
 }
+
+// In a running chain most neighbours are often a block ahead. They do not thereby confirm a faulty orderer's claim to be far ahead.
+func TestSmallLagConfirmsNoClaim(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.severalOrderers(toBFT)
+		d.driver.inLoop(func(l *loop, _ time.Time) { l.prefer("a"); l.prefer("b"); l.prefer("c") })
+		d.receive("a", &message.Tip{Height: 1000})
+		d.receive("b", &message.Tip{Height: d.ledger.Tip().Height + 1})
+		if !d.asksFor("b") {
+			t.Error("the peer requests nothing")
+		}
+		if d.driver.isCatchingUp(CatchupGap) {
+			t.Error("the peer postpones old blocks and transaction IDs")
+		}
+	})
+}

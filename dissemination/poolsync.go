@@ -134,7 +134,7 @@ const behindTTL = 10 * time.Second
 
 // isBehind reports whether the orderer has signed several blocks that this peer does not have. The pool of such a peer has many
 // transactions that others have committed. So to compare pools would cost it much, and find little. With BFT most neighbours have
-// to be ahead instead, since a faulty orderer can sign one higher header after another.
+// to be that far ahead instead, since a faulty orderer can sign one higher header after another.
 func (d *Driver) isBehind() bool {
 	state := d.cfg.Ledger.State()
 	limit := state.Tip.Height + maxBehind
@@ -142,8 +142,7 @@ func (d *Driver) isBehind() bool {
 		limit = state.Tip.Height + CatchupGap
 	}
 	if state.Rules().BFT {
-		p := d.Progress()
-		return p.MostAhead && p.Target > limit
+		return d.Progress().Confirmed > limit
 	}
 	return d.HighestSigned() > limit && time.Since(time.Unix(0, d.highestSignedAt.Load())) < behindTTL
 }

@@ -127,7 +127,7 @@ type Engine struct {
 	unsettledFrom uint64          // height from which on blocks cannot be checked yet: see OnUnsettled; zero: unknown
 	target        uint64          // see Progress.Target
 	claimed       uint64          // see Progress.Claimed
-	mostAhead     bool            // see Progress.MostAhead
+	confirmed     uint64          // see Progress.Confirmed
 	lackingSince  time.Time       // since when the next block has been out of reach: see nextBlockPatience; zero: it is not
 	nextLost      bool            // see Progress.NextBlockLost
 	stalled       bool            // see Progress.BackfillStalled

@@ -1,5 +1,11 @@
 package catchup
 
+import (
+	"slices"
+
+	"grapevine/p2p/wire"
+)
+
 // Progress describes how far a peer has caught up.
 type Progress struct {
 	// Target is the greatest height of the neighbours that can be asked for blocks, or zero if this peer is not behind. A false claim
@@ -8,9 +14,9 @@ type Progress struct {
 	Target uint64
 	// Claimed is like Target, but counts all neighbours that have deleted the next blocks. It is a reason to look for other neighbours.
 	Claimed uint64
-	// MostAhead is set if there is a Target, and most neighbours are ahead. Only then do old blocks wait for new ones, since a single
-	// neighbour can renew a false claim for ever.
-	MostAhead bool
+	// Confirmed is the greatest height up to Target that most neighbours claim, or zero if most are not ahead. Only this height makes other
+	// work wait for new blocks, since a single neighbour can renew a false claim for ever.
+	Confirmed uint64
 	// NextBlockLost is set if those who claim to have the next block have not sent it for a long time: see FirstAvailable.
 	NextBlockLost bool
 	// Joining is set while this peer looks for a snapshot at which its chain can begin, and fetches it. Snapshot is the snapshot's
@@ -25,7 +31,7 @@ type Progress struct {
 
 // Progress returns how far this peer has caught up.
 func (e *Engine) Progress() Progress {
-	p := Progress{Target: e.target, Claimed: e.claimed, MostAhead: e.mostAhead, NextBlockLost: e.nextLost, BackfillStalled: e.stalled}
+	p := Progress{Target: e.target, Claimed: e.claimed, Confirmed: e.confirmed, NextBlockLost: e.nextLost, BackfillStalled: e.stalled}
 	if s := e.snapshot; s != nil && (s.waiting || s.complete) {
 		p.Joining, p.Snapshot, p.Installing = true, s.requested, s.complete
 	}
@@ -49,8 +55,25 @@ func (e *Engine) updateTarget() (best uint64) {
 	if e.claimed > e.target && e.most(func(n *neighbour) bool { return n.tip > e.tip && !e.hasNextBlocks(n) }) {
 		e.target = e.claimed
 	}
-	e.mostAhead = e.target > 0 && e.most(func(n *neighbour) bool { return n.tip > e.tip })
+	if e.confirmed = 0; e.target > 0 && e.most(func(n *neighbour) bool { return n.tip > e.tip }) {
+		e.confirmed = min(e.target, e.medianTip())
+	}
 	return best
+}
+
+// medianTip returns the greatest height that most neighbours claim. They count as in most, and there must be one.
+func (e *Engine) medianTip() uint64 {
+	all, preferred := make([]uint64, 0, wire.UsualNeighbours), make([]uint64, 0, wire.UsualNeighbours)
+	for i, n := range e.peers {
+		if all = append(all, n.tip); e.prefers(i) {
+			preferred = append(preferred, n.tip)
+		}
+	}
+	if len(preferred) > 0 {
+		all = preferred
+	}
+	slices.Sort(all)
+	return all[(len(all)-1)/2]
 }
 
 // hasNextBlocks reports whether a neighbour claims to have blocks that this peer would request now.

@@ -118,7 +118,8 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 	if first {
 		l.noteSigned(now, &m.Header.Header)
 	}
-	if l.core.ReplacesShards(from, m) && l.core.Displace(now, m.Block.ID) { // also a sealed block: the cores keep its seal
+	isReplaced := l.core.ReplacesShards(from, m) && l.core.Displace(now, m.Block.ID) // also a sealed block: the cores keep its seal
+	if isReplaced {
 		l.drain(now) // the table forgets the block before it is added again
 		l.uncountBegun(&m.Header.Header)
 		first, matched = true, l.matchPool(m)
@@ -133,6 +134,9 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 		return matched[index].Size()
 	})
 	if !l.core.Known(m.Block.ID) { // the core has ignored the announcement
+		if !isReplaced && l.blocks.isAnnounced(m.Block.ID) { // the block was never begun
+			l.uncountBegun(&m.Header.Header)
+		}
 		l.blocks.forget(m.Block.ID)
 		return
 	}

@@ -1,10 +1,13 @@
 package dissemination
 
 import (
+	"math"
+	"slices"
 	"testing"
 	"time"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/coding"
 	"grapevine/dissemination/message"
@@ -163,5 +166,61 @@ func TestRefusedShardsLeaveRoomOnTheLane(t *testing.T) {
 			t.Errorf("a message waits on the lane of an honest neighbour for %v", longest)
 		}
 		d.wantNoCharge()
+	})
+}
+
+// Two faulty orderers of seven make a peer keep more proposals than it keeps accepted blocks. It still serves the shards of a correct
+// orderer's block, whether it has spread or received the block.
+func TestProposalsPushOutNoShards(t *testing.T) {
+	for _, isOwn := range []bool{true, false} {
+		runCodedHarness(t, func(d *harness) {
+			steps := []chain.Step{{Action: chain.SetOrdererThreshold, Value: 5}, toBFT}
+			for i := range byte(3) {
+				steps = append(steps, chain.Step{Action: chain.AddOrderer, Key: sig.NewKey([32]byte{30 + i}).Public()})
+			}
+			set, txs := d.severalOrderers(steps...), d.txsOfSize(4, 10_000)
+			junk := d.propose(set[3], txs...)
+			template := announceShards(junk, 0)
+			d.receive("a", template)
+			for _, faulty := range set[2:] {
+				for i := range uint64(40) {
+					m, h := *template, junk.Header
+					h.Producer, h.Height, h.TimeNano = faulty.Public(), h.Height+max(i/4, i-min(i, 12)), h.TimeNano+1+int64(i)
+					m.Header = faulty.SignHeader(h)
+					d.receive("a", &m)
+				}
+			}
+			b, completed := d.propose(set[0], txs...), junk
+			if isOwn {
+				d.spread(b)
+			} else {
+				d.receive("a", announceShards(b, 0))
+				completed = b
+			}
+			code := completed.Code().Body
+			if d.deliverData("a", completed, code, code.DataLeaves()); d.driver.blocks.checked(completed.ID()) == nil {
+				t.Fatal("the block is not complete")
+			}
+			sent := d.receive("c", &message.GetShards{ShortBlockID: message.ShortID(b.ID()), Part: message.PartBody, Leaves: []message.Run{{Count: 1}}})
+			if !slices.ContainsFunc(find[*message.Shards](sent, "c"), func(m *message.Shards) bool { return m.Bytes > 0 }) {
+				t.Errorf("the peer refuses the shards of the block (its own: %v)", isOwn)
+			}
+			d.wantNoCharge()
+		})
+	}
+}
+
+// A peer with an empty chain ignores the announcements of a neighbour that claims to have deleted the block. They do not count against the
+// block's orderer.
+func TestIgnoredAnnouncementsCountAgainstNoOrderer(t *testing.T) {
+	runHarnessWith(t, harnessConfig{seed: 1, maxSnapshot: math.MaxUint64, isBFT: true}, func(d *harness) {
+		d.driver.PeerUp("faulty", wire.Hello{Base: 2})
+		b := d.block(d.txs(1))
+		for range maxBegun {
+			d.receive("faulty", announce(b, 0))
+		}
+		if d.receive("b", announce(b, 0)); d.driver.blocks.checked(b.ID()) == nil {
+			t.Error("the block of a correct orderer is ignored")
+		}
 	})
 }

@@ -122,7 +122,7 @@ func (l *loop) countBegun(h *block.Header) {
 	}
 }
 
-// uncountBegun undoes countBegun for a block that has won, or is begun again in another form. Any neighbour can cause the latter once.
+// uncountBegun undoes countBegun for a block that has won, was ignored, or is begun again in another form. Any neighbour can cause the last once.
 func (l *loop) uncountBegun(h *block.Header) {
 	if p := (proposer{h.Producer, h.Height}); l.begun[p] > 0 {
 		l.begun[p]--

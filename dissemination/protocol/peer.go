@@ -387,7 +387,7 @@ func (p *Peer) Accepted(now time.Time, tip block.Tip) arrival.Facts {
 	facts.ShardsIn, facts.ShardsFrom, facts.RedundantShardBytes = shards, senders, redundantBytes
 	p.seals.forget(tip.Height)
 	p.fresh.Accepted(now, tip)
-	p.spread.Completed(now, tip.ID)
+	p.spread.Accepted(now, tip)
 	if p.catchup != nil {
 		p.catchup.Accepted(now, tip.Height)
 	}

@@ -71,6 +71,7 @@ type Spreader struct {
 	byID           map[wire.PeerID]*neighbour
 	orderers       message.Orderers
 	members        int               // number of the network's members
+	tip            uint64            // height of the last accepted block
 	blocks         map[uint64]*entry // by ShortID
 	byHeight       []*entry          // ascending by height
 	timed          []*entry          // those of byHeight that may have a deadline
@@ -397,9 +398,21 @@ func (s *Spreader) Completed(now time.Time, id block.ID) {
 		s.effects.Add(effect.Send{To: to, Msg: &message.BlockComplete{ShortBlockID: b.block.ShortID(), PoolMisses: b.poolMisses, Outstanding: b.outstanding()}})
 	}
 	s.unwatchIdle()
-	for len(s.byHeight) > keptBlocks && s.byHeight[0].body.complete {
+	for s.hasTooManyBlocks() && s.byHeight[0].body.complete {
 		s.forgetBlock(s.byHeight[0])
 	}
+}
+
+// Accepted records that the chain has a new tip.
+func (s *Spreader) Accepted(now time.Time, tip block.Tip) {
+	s.tip = tip.Height
+	s.Completed(now, tip.ID)
+}
+
+// hasTooManyBlocks reports whether there are more than keptBlocks. Proposed blocks do not count: those of a few faulty orderers would
+// push out the block that the chain needs.
+func (s *Spreader) hasTooManyBlocks() bool {
+	return len(s.byHeight) > keptBlocks && (!s.orderers.NeedSeal || s.byHeight[keptBlocks].block.Height <= s.tip)
 }
 
 // Facts returns the number of messages with new shards of a block, the number of their senders, and the size of

@@ -246,8 +246,13 @@ func TestStreamsNoticeASilentConnection(t *testing.T) {
 			var dialed, mutedUpTo atomic.Int32
 			dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 				conn, err := n.dial(ctx, network, addr)
+				if err != nil {
+					return nil, err
+				}
 				number := dialed.Add(1)
-				return &mutedConn{Conn: conn, muted: func() bool { return number <= mutedUpTo.Load() }, closed: make(chan struct{})}, err
+				muted := &mutedConn{Conn: conn, muted: func() bool { return number <= mutedUpTo.Load() }, closed: make(chan struct{})}
+				context.AfterFunc(t.Context(), func() { muted.Close() }) // the client closes a busy connection only after its ping
+				return muted, nil
 			}
 			c := must(client.New(client.Config{Peers: []string{"a.localhost"}, Patience: patience, Dial: dial}))
 			defer c.Close()

@@ -121,7 +121,7 @@ func TestTestnet(t *testing.T) {
 	n := newTestnet(t, 4)
 	n.do(t, "up").Want(t, cli.ExitRefused, n.dir, "running already", "peer testnet down")
 
-	watching := program.Command(t, n.args("watch")...)
+	watching := program.Command(t, n.args("watch", "--from-start")...) // it may open the logs after the first block
 	watched := &testkit.Buffer{}
 	watching.Stdout = watched
 	if err := watching.Start(); err != nil {

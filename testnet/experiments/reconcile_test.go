@@ -79,7 +79,7 @@ func TestShareKeepsTheSum(t *testing.T) {
 
 // What the paper found: under more load than messages can carry, depth first with flow control keeps
 // the longest staleness lowest, and nobody is back sooner once the load is over.
-func TestLargeDepthWithFlowControlRecoversFirst(t *testing.T) {
+func TestSoakDepthWithFlowControlRecoversFirst(t *testing.T) {
 	cfg := config{members: 128, keys: 64, budget: 100, order: scuttleDepth, flow: true}
 	best := run(cfg, 1)
 	if best.LongestBack > 20 {

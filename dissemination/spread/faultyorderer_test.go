@@ -104,3 +104,41 @@ func TestLateRefusalEndsTheWait(t *testing.T) {
 		t.Error("the only holder is not asked again")
 	}
 }
+
+// The proposals of 21 faulty orderers lose against a block. They push out neither that block nor an earlier one.
+func TestLostProposalsPushOutNoBlock(t *testing.T) {
+	c, first, second := ordererOfFour(), described(t, 1, 1<<20), described(t, 2, 1<<20)
+	c.Announced(start, "a", first, 0, true)
+	c.Accepted(start, block.Tip{Height: 1, ID: first.ID})
+	for i := range byte(21 * 4) {
+		lost := second
+		lost.ID[2] = 1 + i
+		c.Announced(start, "f", lost, 0, true)
+	}
+	c.Announced(start, "a", second, 0, true)
+	c.Accepted(start, block.Tip{Height: 2, ID: second.ID})
+	for _, d := range []message.Block{first, second} {
+		drained(c)
+		c.OnGetShards(start, "b", &message.GetShards{ShortBlockID: d.ShortID(), Part: message.PartBody, Leaves: []message.Run{{Count: 1}}})
+		list, _ := drained(c)
+		if shards, _ := only[*message.Shards](list); len(shards) != 1 || shards[0].Bytes == 0 {
+			t.Errorf("the shards of the block at height %d are refused", d.Height)
+		}
+	}
+}
+
+// A withheld proposal stays as long as the chain is idle. The requests that its producer never answers do not pile up.
+func TestUnansweredRequestsAreForgotten(t *testing.T) {
+	c, d := ordererOfFour(), described(t, 1, 1<<20)
+	c.Announced(start, "f", d, 0, true)
+	lateAfter := func(idle time.Duration) int {
+		for now := c.Deadline(); now.Before(start.Add(idle)); now = c.Deadline() {
+			c.Tick(now)
+			drained(c)
+		}
+		return len(c.entry(d.ID).retry.late)
+	}
+	if early, late := lateAfter(2*lateAnswerTTL), lateAfter(time.Hour); late > early {
+		t.Errorf("the peer keeps %d requests after two minutes, and %d after an hour", early, late)
+	}
+}

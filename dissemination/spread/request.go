@@ -356,8 +356,9 @@ func (s *Spreader) RequestDropped(now time.Time, to wire.PeerID, m *message.GetS
 	}
 }
 
-// expireRequests ends the requests that have timed out.
+// expireRequests ends the requests that have timed out, and forgets those whose late answer is no longer expected.
 func (s *Spreader) expireRequests(now time.Time, b *entry) {
+	b.retry.late = slices.DeleteFunc(b.retry.late, func(req *request) bool { return now.Sub(req.deadline) > lateAnswerTTL })
 	n := len(b.retry.open)
 	b.retry.open = slices.DeleteFunc(b.retry.open, func(req *request) bool {
 		if !deadline.Due(req.deadline, now) {

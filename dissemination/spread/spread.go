@@ -403,9 +403,14 @@ func (s *Spreader) Completed(now time.Time, id block.ID) {
 	}
 }
 
-// Accepted records that the chain has a new tip.
+// Accepted records that the chain has a new tip. The blocks that have lost against it are forgotten first, or they would count as accepted.
 func (s *Spreader) Accepted(now time.Time, tip block.Tip) {
 	s.tip = tip.Height
+	for i := len(s.byHeight) - 1; i >= 0 && s.byHeight[i].block.Height >= tip.Height; i-- {
+		if b := s.byHeight[i]; b.block.Height == tip.Height && b.block.ID != tip.ID {
+			s.forgetBlock(b)
+		}
+	}
 	s.Completed(now, tip.ID)
 }
 

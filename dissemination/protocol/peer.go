@@ -205,7 +205,7 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 		if p.catchup != nil && p.catchup.IsDeadEnd(from, m.Block.Height) {
 			return
 		}
-		p.observe.Announced(m.Block.Height)
+		p.observe.Announced(p.believedHeight(m))
 		p.progressed(m.Block.ShortID(), p.fresh.OnAnnounce(now, from, m, poolSize))
 		if p.fresh.ComesAsShards(m.Block.ID) && p.fresh.Stage(m.Block.ID) == fresh.Gathering {
 			b := m.Block

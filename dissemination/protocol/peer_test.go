@@ -303,3 +303,19 @@ func TestRejectedBlocksAreNotAppended(t *testing.T) {
 		}
 	}
 }
+
+// One of several orderers can sign a header at any height. An observer still gets the reports on the chain's blocks.
+func TestFarProposalHidesNoArrivals(t *testing.T) {
+	p := New(Config{Self: "self"}, 1, start, block.Tip{})
+	p.SetOrderers(message.Orderers{NeedSeal: true})
+	p.PeerUp(start, "a", 0, 0)
+	p.SupportsObserve(start, "a")
+	p.Effects()
+	p.Watch(start, true)
+	asked := p.Effects()[0].(effect.Send).Msg.(*message.Observe)
+	p.Receive(start, "a", &message.Announce{Block: message.Block{Height: 1 << 40}}, nil)
+	p.Receive(start, "a", &message.Arrivals{Observer: asked.Observer, List: []message.Arrived{{Height: 1, ShortBlockID: 1, Via: arrival.Push}}}, nil)
+	if !slices.ContainsFunc(p.Effects(), func(x effect.Effect) bool { _, ok := x.(effect.Observed); return ok }) {
+		t.Error("the report is dropped")
+	}
+}

@@ -68,6 +68,14 @@ func (p *Peer) leastTip(m *message.Announce) uint64 {
 	return m.Block.Height - 1
 }
 
+// believedHeight returns the height that an announcement shows the network to have reached. One of several orderers can sign a header at any height.
+func (p *Peer) believedHeight(m *message.Announce) uint64 {
+	if p.seals.needed {
+		return min(m.Block.Height, p.fresh.Tip().Height+fresh.Window)
+	}
+	return m.Block.Height
+}
+
 // completed handles a valid block. It adds the block to the commit queue as soon as the block is final.
 func (p *Peer) completed(c candidate) {
 	if _, sealed := p.seals.sealed[c.block.ID]; p.seals.needed && !sealed {

@@ -224,3 +224,26 @@ func TestIgnoredAnnouncementsCountAgainstNoOrderer(t *testing.T) {
 		}
 	})
 }
+
+// When faulty orderers have filled the room for large proposals, a sealed block displaces all others of its orderer at its height.
+func TestSealedBlockFitsAmongManyProposals(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		set, txs := d.severalOrderers(toBFT), d.txsOfSize(4, 10_000)
+		b := d.propose(set[3], txs...)
+		for _, faulty := range []sig.Key{set[3], set[2], set[1]} { // three keys, as in a larger set
+			for i := range uint64(40) {
+				m, h := *announceShards(b, 0), b.Header
+				h.Producer, h.Height, h.TimeNano = faulty.Public(), h.Height+max(i/4, i-min(i, 12)), h.TimeNano+1+int64(i)
+				m.Header = faulty.SignHeader(h)
+				d.receive("a", &m)
+			}
+		}
+		d.receive("b", set.seal(b, 0, 1, 3))
+		d.receive("b", announceShards(b, 0))
+		code := b.Code().Body
+		if d.deliverData("b", b, code, code.DataLeaves()); d.ledger.Tip() != b.Tip() {
+			t.Error("the sealed block is not appended")
+		}
+		d.wantNoCharge()
+	})
+}

@@ -144,13 +144,16 @@ func (l *loop) countLost(accepted *block.Block) {
 	}
 }
 
-// makeRoom reports whether the core would add a new block, if necessary in place of another proposed one.
+// makeRoom reports whether the core would add a new block, if necessary in place of other proposed ones. While the core has many, it may
+// have to give up all those of the block's orderer at that height.
 func (l *loop) makeRoom(now time.Time, b *message.Block, h *block.Header) bool {
-	if l.core.HasRoom(b) {
-		return true
+	for i := 0; i < maxBegun && !l.core.HasRoom(b); i++ {
+		if other, ok := l.finality.Displaces(b.ID, h); !ok || !l.displace(now, other) {
+			return false
+		}
+		l.drain(now) // the finality core forgets the other block
 	}
-	other, ok := l.finality.Displaces(b.ID, h)
-	return ok && l.displace(now, other) && l.core.HasRoom(b)
+	return l.core.HasRoom(b)
 }
 
 // displace drops a proposed block, and reports whether that was possible. A sealed block stays, and so does one that the core has queued.

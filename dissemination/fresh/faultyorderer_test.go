@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/block"
 	"grapevine/dissemination/message"
 )
 
@@ -26,5 +27,55 @@ func TestTrickleKeepsNoBlockFromOrderer(t *testing.T) {
 	}
 	if took := now.Sub(start); took > 3*time.Second {
 		t.Errorf("the orderer waits for the faulty one for %v", took)
+	}
+}
+
+// A faulty orderer answers the requests for its proposals just in time, so that the time-out grows. Then it withholds a block that is
+// decided, and lacks this orderer's signature. The orderer still asks another source soon.
+func TestSlowAnswersKeepNoBlockFromOrderer(t *testing.T) {
+	e, now := engine("a", "f"), start
+	e.SetOrderers(message.Orderers{NeedSeal: true})
+	e.SetPullHeaders(true)
+	propose := func(id byte, height uint64) (*message.Announce, *message.Fetch) {
+		m := &message.Announce{Block: message.Block{ID: block.ID{id}, Height: height, Txs: 1, BodyBytes: txBytes}, Complete: true}
+		e.OnAnnounce(now, "f", m, func(uint32) int { return 0 })
+		return m, messages[*message.Fetch](e.Effects())[0].Msg
+	}
+	for i := range byte(20) {
+		m, request := propose(1+i, 2+uint64(i))
+		now = now.Add(request.Wait - time.Millisecond)
+		bring(e, now, "f", request.RequestID, m.Block.ID, 0)
+	}
+	decided, _ := propose(100, 1)
+	e.OnAnnounce(now, "a", decided, nil)
+	asked := now
+	for len(messages[*message.Fetch](e.Effects())) == 0 {
+		now = e.Deadline()
+		e.Tick(now)
+	}
+	if took := now.Sub(asked); took > time.Second {
+		t.Errorf("the orderer waits for the faulty one for %v", took)
+	}
+}
+
+// The header of a large block makes a peer allocate its code. Those of 21 faulty orderers leave room for a correct orderer's next blocks,
+// and for its small ones.
+func TestManyFaultyOrderersFillNoMemory(t *testing.T) {
+	const faulty, large = 21, 4 << 20
+	e := engine("f")
+	e.SetOrderers(message.Orderers{NeedSeal: true})
+	for signer := range byte(faulty) {
+		for height := range byte(maxQueuedHeights) {
+			for i := range byte(maxProposals) {
+				d := message.Block{ID: block.ID{signer, height, i}, Signer: block.PublicKey{1 + signer}, Height: 1 + uint64(height), Txs: 1, BodyBytes: large}
+				e.OnAnnounce(start, "f", &message.Announce{Block: d}, func(uint32) int { return 0 })
+			}
+		}
+	}
+	if e.Pending() > Window+faulty*MaxUnsealedHeights {
+		t.Errorf("the peer keeps %d large proposals", e.Pending())
+	}
+	if !e.HasRoom(&message.Block{Height: MaxUnsealedHeights, BodyBytes: large}) || !e.HasRoom(&message.Block{Height: maxQueuedHeights, BodyBytes: txBytes}) {
+		t.Error("there is no room for the blocks of a correct orderer")
 	}
 }

@@ -41,6 +41,15 @@ func (e *Engine) leastRate(b *entry) float64 {
 	return minRate
 }
 
+// maxRequestTimeout returns the maximum time-out of a Fetch. One of several orderers only doubles the initial one: a faulty orderer can
+// stretch the time-out with slow answers, and then withhold a block for which the chain waits.
+func (e *Engine) maxRequestTimeout() time.Duration {
+	if isOrderer := e.pullHeaders; isOrderer && e.orderers.NeedSeal {
+		return min(2*e.cfg.FetchTimeout, MaxFetchTimeout)
+	}
+	return e.maxTimeout()
+}
+
 // mayBeAnswered reports whether an answer may still arrive.
 func (req *request) mayBeAnswered(now time.Time) bool { return now.Before(req.sent.Add(lateAnswerTTL)) }
 
@@ -256,7 +265,7 @@ func (e *Engine) requestTimedOut(now time.Time, b *entry) {
 	b.lateRequests = append(slices.DeleteFunc(b.lateRequests, func(late *request) bool { return late.to == req.to }), req)
 	if !req.answered {
 		if e.timeouts++; e.timeouts > 1 {
-			e.timeout = min(max(e.timeout, 2*req.timeout), e.maxTimeout())
+			e.timeout = min(max(e.timeout, 2*req.timeout), e.maxRequestTimeout())
 		}
 	}
 	e.endRequest(now, b)

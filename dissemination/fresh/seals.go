@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -20,6 +21,9 @@ const (
 	// maxProposals is the maximum number of proposed blocks of one orderer at one height. An honest orderer proposes another
 	// one only if it has lost the leadership and won it again.
 	maxProposals = 4
+	// maxLargeProposals is the number of large proposed blocks beyond which each orderer has room for only one at each of the next
+	// MaxUnsealedHeights. Each occupies twice the size of its body, and a single orderer has room for fewer.
+	maxLargeProposals = Window
 	// extraSeals is the number of neighbours to which a peer in a full mesh relays a seal (a guess). Several orderers send
 	// the seal to all their neighbours.
 	extraSeals = 1
@@ -33,11 +37,17 @@ func (e *Engine) HasRoom(d *message.Block) bool {
 	if !e.orderers.NeedSeal {
 		return d.Height <= e.tip.Height+Window && e.atHeight(d.Height) == nil
 	}
-	proposals := 0
+	proposals, large := 0, 0
 	for _, b := range e.above {
 		if b.block.Height == d.Height && b.block.Signer == d.Signer {
 			proposals++
 		}
+		if !b.isSmall() {
+			large++
+		}
+	}
+	if large >= maxLargeProposals && d.BodyBytes > block.CodedAbove {
+		return e.mayAnnounce(d.Height) && proposals == 0
 	}
 	if !e.mayAnnounce(d.Height) {
 		return d.Height <= e.tip.Height+maxQueuedHeights && proposals == 0

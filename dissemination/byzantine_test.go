@@ -216,3 +216,24 @@ func TestProposedHeightsAreNoLag(t *testing.T) {
 		})
 	}
 }
+
+// A new leader waits for the block of each round change's certificate. The first of them can displace others like the last.
+func TestLeaderWaitsForManyBlocks(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.orderer = d.severalOrderers(toBFT)[3]
+		txs := d.txs(5)
+		for i := range 4 {
+			d.receive("a", announce(d.block(txs[i:i+1]), 0))
+		}
+		b := d.block(txs[4:])
+		defer d.await(b.ID())()
+		d.driver.post(func(l *loop, _ time.Time) {
+			for i := range byte(block.MaxSigners) {
+				l.finality.Want(block.ID{i})
+			}
+		})
+		if d.receive("b", announce(b, 0)); d.driver.blocks.checked(b.ID()) == nil {
+			t.Error("the leader does not get the block")
+		}
+	})
+}

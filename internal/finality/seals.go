@@ -22,8 +22,6 @@ const (
 	keptHeights = 256
 	// maxLateHeaders is the number of headers at an appended height beyond which no more are kept. A faulty orderer can sign any number.
 	maxLateHeaders = 8
-	// maxWanted is the number of blocks that Want remembers.
-	maxWanted = 8
 )
 
 // header is what the core keeps of a verified header.
@@ -153,10 +151,10 @@ func (c *Core) Forget(id block.ID) {
 	}
 }
 
-// Want records that this peer's orderer waits for a proposed block.
+// Want records that this peer's orderer waits for a proposed block, until Unwant. A new leader may wait for one block of each orderer.
 func (c *Core) Want(id block.ID) {
 	if !slices.Contains(c.wanted, id) {
-		c.wanted = append(c.wanted[max(len(c.wanted)+1-maxWanted, 0):], id)
+		c.wanted = append(c.wanted, id)
 	}
 }
 

@@ -22,7 +22,7 @@ const (
 	// one only if it has lost the leadership and won it again.
 	maxProposals = 4
 	// maxLargeProposals is the number of large proposed blocks beyond which each orderer has room for only one at each of the next
-	// MaxUnsealedHeights. Each occupies twice the size of its body, and a single orderer has room for fewer.
+	// MaxUnsealedHeights. Each occupies up to five times the size of its body, and a single orderer has room for fewer.
 	maxLargeProposals = Window
 	// extraSeals is the number of neighbours to which a peer in a full mesh relays a seal (a guess). Several orderers send
 	// the seal to all their neighbours.

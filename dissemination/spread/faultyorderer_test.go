@@ -142,3 +142,82 @@ func TestUnansweredRequestsAreForgotten(t *testing.T) {
 		t.Errorf("the peer keeps %d requests after two minutes, and %d after an hour", early, late)
 	}
 }
+
+// withheld announces a block whose orderer plans to send all data, and sends none.
+func withheld(t *testing.T, s *Spreader, now time.Time, signer byte, height uint64, i int) message.Block {
+	d := described(t, height, 256<<10)
+	d.Signer, d.ID = block.PublicKey{signer}, block.ID{signer, byte(i), byte(i >> 8)}
+	s.Announced(now, "f", d, d.BodyCode.DataLeaves(), true)
+	return d
+}
+
+// countSent ticks until a time, and returns the number of messages of a type to neighbour a.
+func countSent[M message.Message](s *Spreader, upto time.Time) (count int) {
+	for now := s.Deadline(); !now.IsZero() && !now.After(upto); now = s.Deadline() {
+		s.Tick(now)
+	}
+	list, _ := drained(s)
+	_, to := only[M](list)
+	return len(slices.DeleteFunc(to, func(p wire.PeerID) bool { return p != "a" }))
+}
+
+// Each of 21 faulty orderers withholds two proposals a second, as many as the driver allows. An honest neighbour reads 50 reports of
+// missing shards a second, and requests wait behind them.
+func TestWithheldProposalsCauseFewReports(t *testing.T) {
+	const seconds, heights = 10, 14 // a second
+	c, reports := ordererOfFour(), 0
+	for h := range seconds * heights {
+		now := start.Add(time.Duration(h) * time.Second / heights)
+		reports += countSent[*message.MissingShards](c, now)
+		c.Accepted(now, block.Tip{Height: uint64(h)})
+		for i := 3 * h; i < 3*h+3; i++ {
+			withheld(t, c, now, byte(200+i%21), uint64(h+20), i)
+		}
+	}
+	if reports == 0 || reports > 25*seconds {
+		t.Errorf("a neighbour gets %d reports in %d s", reports, seconds)
+	}
+}
+
+// A faulty orderer sends the leaves of its 40 proposals one by one, and an honest neighbour has reported that it lacks them. The
+// neighbour reads 1,000 offers a second, and requests wait behind them.
+func TestTrickledProposalsCauseFewOffers(t *testing.T) {
+	c, offers := ordererOfFour(), 0
+	var blocks []message.Block
+	for i := range 40 {
+		d := withheld(t, c, start, 'f', uint64(1+max(i/4, i-12)), i)
+		c.OnMissingShards(start, "a", missingReportOf(d, d.BodyCode.Data, message.Run{Count: d.BodyCode.DataLeaves()}))
+		blocks = append(blocks, d)
+	}
+	for leaf := range 100 {
+		now := start.Add(time.Duration(leaf) * 20 * time.Millisecond)
+		offers += countSent[*message.AvailableShards](c, now)
+		for _, d := range blocks {
+			c.OnShards(now, "f", c.entry(d.ID).shardsOf(message.PartBody, coding.Span{First: leaf, Leaves: 1}))
+		}
+	}
+	if offers == 0 || offers > 500 {
+		t.Errorf("a neighbour gets %d offers in 2 s", offers)
+	}
+}
+
+// Withheld proposals of other orderers neither slow down nor use up the reports on the leader's block.
+func TestWithheldProposalsDelayNoRepair(t *testing.T) {
+	reports := func(faulty int) int {
+		c := ordererOfFour()
+		c.Accepted(start, block.Tip{Height: 1, ID: withheld(t, c, start, 'b', 1, 0).ID})
+		d := withheld(t, c, start, 'b', 2, 1)
+		for i := range 4 * faulty {
+			withheld(t, c, start, byte(200+i/4), 2, i)
+		}
+		for now := c.Deadline(); now.Before(start.Add(2 * time.Second)); now = c.Deadline() {
+			c.Tick(now)
+		}
+		list, _ := drained(c)
+		sent, _ := only[*message.MissingShards](list)
+		return len(slices.DeleteFunc(sent, func(m *message.MissingShards) bool { return m.ShortBlockID != d.ShortID() }))
+	}
+	if usual, got := reports(0), reports(21); usual == 0 || got != usual {
+		t.Errorf("the peer sends %d reports on the leader's block, and %d without faulty orderers", got, usual)
+	}
+}

@@ -80,9 +80,7 @@ type neighbourNeed struct {
 // noteStripe updates the state of a stripe when a shard of it arrives.
 func (s *Spreader) noteStripe(now time.Time, b *entry, from *neighbour, m *message.Shards) {
 	r, stripe := &b.repair, b.stripeOfMessage(m, m.Span.First)
-	if len(r.needs) > 0 {
-		r.announceAt = deadline.Earliest(r.announceAt, now.Add(availableDelay))
-	}
+	s.scheduleOffers(now, b)
 	if s.fullMesh() {
 		return
 	}
@@ -301,10 +299,13 @@ func (s *Spreader) nextMissingAt(b *entry) time.Time {
 // it sends MissingShards to all neighbours.
 func (s *Spreader) sendMissing(now time.Time, b *entry, part message.Part, missingSymbols int, leaves []int) {
 	r := &b.repair
-	m := b.missingShards(part, missingSymbols, slices.Values(leaves))
-	s.stats.RepairRequests++
 	r.sentAt = now
 	r.rounds++
+	if !s.spendRound(now, b) { // like a round without any offer
+		return
+	}
+	m := b.missingShards(part, missingSymbols, slices.Values(leaves))
+	s.stats.RepairRequests++
 	to := s.neighboursIn(&s.shared)
 	proven := slices.DeleteFunc(slices.Clone(to), func(p wire.PeerID) bool { return b.stats.senders[p] == 0 })
 	if len(proven) >= minProven && r.rounds <= provenRounds {

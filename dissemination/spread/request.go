@@ -192,14 +192,14 @@ func (b *entry) awaited(c *codedPart) iter.Seq[int] {
 
 // nextReport returns when the next report on a block is due. Last is the time of the last report. The interval doubles
 // with each incomplete block at a lower height. So all blocks together cause at most twice as many reports as one
-// block.
+// block. One of several orderers delays only the reports on its own blocks.
 func (s *Spreader) nextReport(b *entry, last time.Time, interval time.Duration) time.Time {
 	incomplete := 0
 	for _, lower := range s.byHeight {
 		if lower == b {
 			break
 		}
-		if !lower.body.complete {
+		if !lower.body.complete && (!s.orderers.NeedSeal || lower.block.Signer == b.block.Signer) {
 			incomplete++
 		}
 	}

@@ -91,6 +91,9 @@ type Spreader struct {
 	scratch        []time.Duration // buffer of medianRTT
 	effects        effect.List
 	stats          Stats
+
+	incumbent                              block.PublicKey // see budget.go
+	incumbentRoundsUntil, otherRoundsUntil time.Time       // until when the budgets of MissingShards are spent
 }
 
 // Stats counts the spreader's events since New.
@@ -410,6 +413,9 @@ func (s *Spreader) Accepted(now time.Time, tip block.Tip) {
 		if b := s.byHeight[i]; b.block.Height == tip.Height && b.block.ID != tip.ID {
 			s.forgetBlock(b)
 		}
+	}
+	if b := s.entry(tip.ID); b != nil {
+		s.incumbent = b.block.Signer
 	}
 	s.Completed(now, tip.ID)
 }

@@ -276,7 +276,7 @@ func (h *Host) replaceNeighbour(now time.Time, l *link) bool {
 	for _, m := range h.neighbourLinks() {
 		hasDelivered := m.preferred() && now.Sub(h.started)-time.Duration(m.delivered.Load()) < deliveredFor
 		inGracePeriod := !l.selected && now.Sub(m.upSince) < idleGrace
-		if m.selected || hasDelivered || inGracePeriod {
+		if m.selected || hasDelivered || inGracePeriod || h.isFellow(m.remote()) { // it may have become an orderer since it connected
 			continue
 		}
 		// Select the newest neighbour, or among equally new ones the one with the lowest ID.

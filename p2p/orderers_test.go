@@ -2,12 +2,14 @@ package p2p
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"grapevine/chain"
 	"grapevine/genesis"
 )
 
@@ -51,4 +53,32 @@ func TestDialsToOrderersWaitForNoOthers(t *testing.T) {
 	if due := d.due(at); at.IsZero() || len(due) != 1 || due[0].ID != "orderer" {
 		t.Errorf("the next dials are at %v, to %v", at, due)
 	}
+}
+
+// A neighbour that has connected as an ordinary member, and has become an orderer since, makes no room for another peer.
+func TestNewOrdererKeepsItsPlace(t *testing.T) {
+	stateOf := func(orderers ...int) *chain.State {
+		rules := chain.FromGenesis(testGenesis(t, "test"))
+		rules.Orderers = nil
+		for _, i := range orderers {
+			rules.Orderers = append(rules.Orderers, testKey(i).Public())
+		}
+		return chain.New(rules)
+	}
+	inBubble(t, func(t *testing.T, p *packets) {
+		var state atomic.Pointer[chain.State]
+		state.Store(stateOf(1))
+		a := startNode(t, 1, p.at(1, func(c *Config) { c.MaxNeighbours, c.Network.State = 1, state.Load }))
+		orderer := startNode(t, 2, p.at(2, bootstrap(a)))
+		a.awaitSeen(t, seen{"up", orderer.ID(), ""})
+		state.Store(stateOf(1, 2))
+		a.RulesChanged()
+		time.Sleep(idleGrace)
+		startNode(t, 3, p.at(3, bootstrap(a)))
+		time.Sleep(5 * time.Second)
+		synctest.Wait()
+		if count(a.history(), "down") > 0 {
+			t.Errorf("the other orderer is disconnected: %v", a.history())
+		}
+	})
 }

@@ -237,3 +237,25 @@ func TestLeaderWaitsForManyBlocks(t *testing.T) {
 		}
 	})
 }
+
+// A new leader waits for a block of each of 21 faulty orderers. Its pulls leave room on the lane that carries its votes.
+func TestWaitingForManyBlocksCausesFewPulls(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		other := p2p.PeerIDFromKey(d.severalOrderers(toBFT)[3].Public())
+		d.driver.PeerUp(other, wire.Hello{Base: 1})
+		ctx, stop := context.WithCancel(d.t.Context())
+		defer stop()
+		for i := range byte(21) {
+			go d.driver.ProposedByID(ctx, d.ledger.Tip().Height+1, block.ID{i})
+		}
+		const rounds = 10
+		pulls := 0
+		for range rounds {
+			time.Sleep(proposalTimeout) // virtual
+			pulls += len(find[*message.Pull](d.settle(), other))
+		}
+		if load := float64(pulls) * pullCost.Seconds() / (rounds * proposalTimeout).Seconds(); pulls < rounds || load > 0.2 {
+			d.t.Errorf("%d pulls take %.0f %% of the lane", pulls, 100*load)
+		}
+	})
+}

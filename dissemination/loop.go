@@ -49,6 +49,8 @@ type loop struct {
 	begun         map[proposer]int // see maxBegun
 	lostBlocks    *rateLimit       // by orderer: see lostBlockInterval
 
+	orderersPulledAt time.Time // see pullFromOrderers
+
 	// snapshotPages has the verified pages of each neighbour since the last request for a first page. An entry outlasts its connection,
 	// since the core may request the next page on a new one.
 	snapshotPages map[wire.PeerID]*snapshotPages

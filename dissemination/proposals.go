@@ -71,12 +71,22 @@ func (d *Driver) ProposedByID(ctx context.Context, height uint64, id block.ID) (
 			isWanted = true
 			d.post(func(l *loop, now time.Time) {
 				l.finality.Want(id)
-				for _, key := range l.cfg.Ledger.State().Rules().Orderers {
-					l.core.PullFrom(now, p2p.PeerIDFromKey(key))
-				}
+				l.pullFromOrderers(now)
 			})
 			timer.Reset(proposalTimeout)
 		}
+	}
+}
+
+// pullFromOrderers requests all proposed blocks from the orderers, unless this peer has just done so. A new leader may wait for a block of
+// each faulty orderer, and pulls for all of them would fill the lane that carries its votes.
+func (l *loop) pullFromOrderers(now time.Time) {
+	if now.Sub(l.orderersPulledAt) < proposalTimeout/2 {
+		return
+	}
+	l.orderersPulledAt = now
+	for _, key := range l.cfg.Ledger.State().Rules().Orderers {
+		l.core.PullFrom(now, p2p.PeerIDFromKey(key))
 	}
 }
 

@@ -32,6 +32,18 @@ func (s *Spreader) spendRound(now time.Time, b *entry) bool {
 	return true
 }
 
+// requestUnoffered replaces a round of MissingShards that the budget does not allow: a correct leader can have more blocks under repair than
+// that. It requests as many of the overdue leaves as are needed. A request costs a neighbour's lane a twentieth of a report.
+func (s *Spreader) requestUnoffered(now time.Time, b *entry, c *codedPart, missing int, overdue []int) {
+	var leaves []int
+	for _, leaf := range overdue {
+		if n := c.missingSymbols(leaf); missing > 0 && n > 0 {
+			leaves, missing = append(leaves, leaf), missing-n
+		}
+	}
+	s.requestLeaves(now, b, c, leaves)
+}
+
 // scheduleOffers sets when the new leaves of a block are offered. All incomplete blocks with the same budget together cause as many offers
 // as one block.
 func (s *Spreader) scheduleOffers(now time.Time, b *entry) {

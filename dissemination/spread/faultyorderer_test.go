@@ -177,6 +177,9 @@ func TestWithheldProposalsCauseFewReports(t *testing.T) {
 	if reports == 0 || reports > 25*seconds {
 		t.Errorf("a neighbour gets %d reports in %d s", reports, seconds)
 	}
+	if requests := c.Stats().Requests; requests > 500*seconds { // one neighbour reads 1,000 a second
+		t.Errorf("the neighbours get %d requests in %d s", requests, seconds)
+	}
 }
 
 // A faulty orderer sends the leaves of its 40 proposals one by one, and an honest neighbour has reported that it lacks them. The
@@ -219,5 +222,83 @@ func TestWithheldProposalsDelayNoRepair(t *testing.T) {
 	}
 	if usual, got := reports(0), reports(21); usual == 0 || got != usual {
 		t.Errorf("the peer sends %d reports on the leader's block, and %d without faulty orderers", got, usual)
+	}
+}
+
+// repairedByA ticks until a time, while neighbour a offers and sends all leaves that the peer asks it for. It
+// accepts the blocks that can be rebuilt, and returns the longest time that one of them has taken.
+func repairedByA(s *Spreader, upto time.Time) (longest time.Duration) {
+	for now := s.Deadline(); !now.IsZero() && !now.After(upto); now = s.Deadline() {
+		s.Tick(now)
+		for list, others := drained(s); len(list)+len(others) > 0; list, others = drained(s) {
+			reports, to := only[*message.MissingShards](list)
+			for i, m := range reports {
+				if to[i] == "a" {
+					s.OnAvailableShards(now, "a", &message.AvailableShards{ShortBlockID: m.ShortBlockID, Part: m.Part, Leaves: m.Leaves})
+				}
+			}
+			requests, to := only[*message.GetShards](list)
+			for i, m := range requests {
+				for _, r := range m.Leaves {
+					for leaf := r.First; leaf < r.First+r.Count; leaf++ {
+						if b := s.blocks[m.ShortBlockID]; to[i] == "a" {
+							s.OnShards(now, "a", b.shardsOf(m.Part, coding.Span{First: leaf, Leaves: 1}))
+						}
+					}
+				}
+			}
+			for _, x := range others {
+				if r, ok := x.(effect.Rebuild); ok {
+					longest = max(longest, now.Sub(s.entry(r.Block).firstSeen))
+					s.Completed(now, r.Block)
+				}
+			}
+		}
+		for _, b := range slices.Clone(s.byHeight) {
+			if b.body.complete && b.block.Height == s.tip+1 {
+				s.Accepted(now, block.Tip{Height: b.block.Height, ID: b.block.ID})
+			}
+		}
+	}
+	return longest
+}
+
+// A peer outside the trees needs a repair for each block. It keeps up with a correct leader whose blocks exceed the budget of reports.
+func TestSpentBudgetDelaysNoBlock(t *testing.T) {
+	const blocks, perSecond = 200, 40
+	s := New(Config{Self: "p"}, 1)
+	s.SetOrderers(message.Orderers{Peers: map[block.PublicKey]wire.PeerID{{'b'}: "b", {'c'}: "c"}, Root: "b", NeedSeal: true})
+	s.SetMembers(500)
+	s.PeerUp(start, "a")
+	s.PeerUp(start, "f")
+	var longest time.Duration
+	for h := 1; h <= blocks; h++ {
+		now := start.Add(time.Duration(h) * time.Second / perSecond)
+		longest = max(longest, repairedByA(s, now))
+		d := described(t, uint64(h), 16<<10)
+		d.Signer, d.ID = block.PublicKey{'b'}, block.ID{'b', byte(h)}
+		s.Announced(now, "a", d, d.BodyCode.DataLeaves(), true)
+		s.entry(d.ID).retry.checkAt = now // so that repairedByA reads the effects at once
+	}
+	if longest = max(longest, repairedByA(s, start.Add(time.Minute))); s.tip != blocks || longest > 200*time.Millisecond {
+		t.Errorf("the peer has %d of %d blocks, and one has taken %v", s.tip, blocks, longest)
+	}
+}
+
+// A faulty orderer's proposal far above the tip does not end the exclusion of a relay that has withheld shards.
+func TestFarProposalEndsNoExclusion(t *testing.T) {
+	c := ordererOfFour()
+	c.SetMembers(500)
+	c.Accepted(start, block.Tip{Height: 1, ID: withheld(t, c, start, 'c', 1, 0).ID})
+	for _, p := range []wire.PeerID{"a", "b", "f", "p", "q"} {
+		c.PeerUp(start, p)
+		c.SupportsForests(start, p)
+	}
+	c.excludeRelay(c.byID["q"], 1)
+	withheld(t, c, start, 'f', 29, 0)
+	f := c.forest(forestID(block.PublicKey{'c'}))
+	c.assignStripes(start, f)
+	if n := f.link(c.byID["q"]).childIn.count(); n > 0 {
+		t.Errorf("the excluded relay gets %d stripes", n)
 	}
 }

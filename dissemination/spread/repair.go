@@ -301,7 +301,8 @@ func (s *Spreader) sendMissing(now time.Time, b *entry, part message.Part, missi
 	r := &b.repair
 	r.sentAt = now
 	r.rounds++
-	if !s.spendRound(now, b) { // like a round without any offer
+	if !s.spendRound(now, b) {
+		s.requestUnoffered(now, b, b.part(part), missingSymbols, leaves)
 		return
 	}
 	m := b.missingShards(part, missingSymbols, slices.Values(leaves))

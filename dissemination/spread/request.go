@@ -86,21 +86,24 @@ func (s *Spreader) requestMissing(now time.Time, b *entry) {
 	if missing <= 0 {
 		return
 	}
-	leaves := c.chooseLeaves(requested, missing)
-	targets, each := s.chooseTargets(now, b, c, len(leaves))
-	if len(targets) == 0 {
+	if !s.requestLeaves(now, b, c, c.chooseLeaves(requested, missing)) {
 		b.retry.timeouts = 0
 		b.retry.checkAt = now.Add(s.timeout)
-		return
 	}
+}
+
+// requestLeaves divides requests for ascending leaves among neighbours. It returns false if no neighbour can be asked now.
+func (s *Spreader) requestLeaves(now time.Time, b *entry, c *codedPart, leaves []int) bool {
+	targets, each := s.chooseTargets(now, b, c, len(leaves))
 	for _, to := range targets {
 		n := min(each, len(leaves))
 		if n == 0 {
-			return
+			break
 		}
 		s.sendRequest(now, b, c, to, leaves[:n])
 		leaves = leaves[n:]
 	}
+	return len(targets) > 0
 }
 
 // neededPart returns the part of a block whose leaves to request next.

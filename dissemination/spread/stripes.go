@@ -290,12 +290,17 @@ func (s *Spreader) setParent(f *forest, stripe int, n *neighbour) {
 	f.link(n).parentIn |= 1 << stripe
 }
 
-// height returns the height of the last known block.
+// height returns the height of the last known block. A proposed block counts only up to the next height, or a faulty orderer could end the
+// exclusions of relays and parents.
 func (s *Spreader) height() uint64 {
 	if len(s.byHeight) == 0 {
 		return 0
 	}
-	return s.byHeight[len(s.byHeight)-1].block.Height
+	highest := s.byHeight[len(s.byHeight)-1].block.Height
+	if s.orderers.NeedSeal {
+		return min(highest, s.tip+1)
+	}
+	return highest
 }
 
 // OnGraft handles a neighbour's request to become a child in some stripes, and to prune the link in others. Both the

@@ -15,6 +15,9 @@ import (
 // Packages depend on the commit only. Their version is that of the last tag, or the commit's time. Debian's tools sort later
 // ones after earlier ones.
 func TestPackagesAreOfACommit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs Git")
+	}
 	dir := t.TempDir()
 	for _, name := range []string{"scripts/package.sh", "cmd/internal/cli/version.go"} {
 		path := filepath.Join(dir, name)

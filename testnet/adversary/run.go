@@ -331,8 +331,12 @@ func (p *latencyProbe) run(ctx context.Context, load traffic.Load, patience time
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var all sync.WaitGroup
+	status, err := p.peers[0].Client.Status(ctx) // the first block may be committed before the streams have begun
+	if err != nil {
+		return nil, 0, err
+	}
 	for _, peer := range p.peers {
-		all.Go(func() { p.watch(ctx, peer.Client) })
+		all.Go(func() { p.watch(ctx, peer.Client, status.Height+1) })
 	}
 	load.Sender = p
 	if _, err := load.Run(ctx); err != nil {
@@ -383,13 +387,14 @@ func (p *latencyProbe) update(txs []*block.Tx, with func(id string)) {
 	}
 }
 
-// watch records the transactions of every new block in a peer's ledger.
-func (p *latencyProbe) watch(ctx context.Context, c *api.Client) {
+// watch records the transactions of the blocks in a peer's ledger, from a height on.
+func (p *latencyProbe) watch(ctx context.Context, c *api.Client, from uint64) {
 	for ctx.Err() == nil {
-		for b, err := range c.Watch(ctx, &apipb.WatchBlocksRequest{Txs: api.TxsIDs}) {
+		for b, err := range c.Watch(ctx, &apipb.WatchBlocksRequest{From: from, Txs: api.TxsIDs}) {
 			if err != nil {
-				break // starts again from the next block; transactions in missed blocks count as lost
+				break // continues with a new stream
 			}
+			from++
 			p.mu.Lock()
 			for _, id := range b.Body.GetTxIds() {
 				submitted, ours := p.submitted[id]

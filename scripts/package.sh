@@ -10,12 +10,15 @@ targets=(linux-amd64 linux-arm64 macos-amd64 macos-arm64)
 usage() {
 	cat <<'HELP'
 Usage: scripts/package.sh [--dir DIR] [TARGET…]
+       scripts/package.sh [--dir DIR] --trial
        scripts/package.sh --version | --licences
        scripts/package.sh --test [EARLIER.deb]
 
   --dir DIR   where the files go (default dist)
   TARGET      linux-amd64, linux-arm64, macos-amd64 or macos-arm64 (default: all); those
               of Linux give a Debian package too
+  --trial     only this machine's archive, of the files as they are and with the Go settings
+              of the environment: quick with a warm build cache, and not for a release
   --version   print the version that they would have
   --licences  print the licences of all that the programs contain
   --test      install the package of this machine in a fresh Debian, run a testnet and
@@ -71,7 +74,7 @@ licences() {
 	done < <(for os in linux darwin; do GOOS=$os go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/peer ./cmd/lab; done | sort -u)
 }
 
-dir=dist chosen=()
+dir=dist chosen=() trial=false
 while (($#)); do
 	case $1 in
 	--dir)
@@ -80,6 +83,7 @@ while (($#)); do
 		[[ $dir == /* ]] || dir=$here/$dir
 		shift
 		;;
+	--trial) trial=true ;;
 	--version) (($# == 1)) || die "--version wants nothing after it, not $2" && version && exit ;;
 	--licences) (($# == 1)) || die "--licences wants nothing after it, not $2" && licences && exit ;;
 	--test) (($# < 3)) || die "--test wants one package at most, not $3" && exec packaging/test.sh "${@:2}" ;;
@@ -92,6 +96,7 @@ while (($#)); do
 	esac
 	shift
 done
+if $trial && ((${#chosen[@]})); then die "--trial wants no target, not ${chosen[0]}"; fi
 ((${#chosen[@]})) || chosen=("${targets[@]}")
 
 # need says what to do when a program is missing.
@@ -101,18 +106,22 @@ need git 'install it; the version is that of the commit'
 for program in tar date; do # which have flags of their own
 	[[ $("$program" --version 2>/dev/null) == *GNU* ]] || fail "$program is not GNU's: install GNU tar and coreutils, and have them first in PATH by these names"
 done
-[[ " ${chosen[*]}" != *' linux'* ]] || need dpkg-deb 'install dpkg, or name the targets of macOS alone'
+$trial || [[ " ${chosen[*]}" != *' linux'* ]] || need dpkg-deb 'install dpkg, or name the targets of macOS alone'
 git rev-parse --git-dir >/dev/null 2>&1 || fail "$PWD is no checkout: packages are made of a commit"
 changes=$(git status --porcelain)
-[[ -z $changes ]] || fail "this checkout has changes, and packages are made of a commit: commit them, or git stash -u
+$trial || [[ -z $changes ]] || fail "this checkout has changes, and packages are made of a commit: commit them, or git stash -u
 $changes"
 
 umask 022
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 version=$(version)
 export SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
-# Nothing of this machine's settings may be in what is built.
-export CGO_ENABLED=0 GOFLAGS='' GOEXPERIMENT='' GOAMD64=v1 GOARM64=v8.0 GOWORK=off
+if $trial; then
+	chosen=("$(go env GOOS | sed s/darwin/macos/)-$(go env GOARCH)") version+=.trial compression=1
+else # nothing of this machine's settings may be in what is built
+	export CGO_ENABLED=0 GOFLAGS='' GOEXPERIMENT='' GOAMD64=v1 GOARM64=v8.0 GOWORK=off
+	compression=9
+fi
 work=$(mktemp -d)
 trap 'rm -rf -- "$work"' EXIT
 trap 'exit 130' INT
@@ -126,7 +135,7 @@ build() { # into a directory, for the GOOS and GOARCH that are set
 documents() {
 	local page link path
 	mkdir -p "$1"
-	for page in README.md LICENSE docs/*; do
+	for page in README.md LICENSE $(git ls-files docs); do
 		install -D -m 644 "$page" "$1/$page"
 		[[ $page == *.md ]] || continue
 		while read -r link; do
@@ -173,7 +182,7 @@ archive() { # of a target
 	cp -r "$work/completions" "$work/$name/completions"
 	install -D -t "$work/$name/scripts" scripts/demo.sh scripts/testnet.sh
 	dated "$work/$name"
-	tar -C "$work" --sort=name --format=ustar --owner=0 --group=0 --numeric-owner -cf - "$name" | gzip -n -9 >"$work/made/$name.tar.gz"
+	tar -C "$work" --sort=name --format=ustar --owner=0 --group=0 --numeric-owner -cf - "$name" | gzip -n "-$compression" >"$work/made/$name.tar.gz"
 	made+=("$name.tar.gz")
 }
 
@@ -229,7 +238,7 @@ for target in "${chosen[@]}"; do
 		GOOS=${os/macos/darwin} GOARCH=$arch build "$work/$target"
 	fi
 	archive "$target"
-	if [[ $os == linux ]]; then debian "$arch"; fi
+	if [[ $os == linux ]] && ! $trial; then debian "$arch"; fi
 done
 (cd "$work/made" && sha256sum "${made[@]}" >"grapevine-$version.sha256")
 mkdir -p "$dir"

@@ -28,7 +28,9 @@ Runs every step, or the named ones:
   fuzz       every fuzz target, for FUZZTIME (default 10000x: so many inputs)
   browser    the page that nodes serve, in Chromium, of a testnet under load
   demo       the demo in small: 4 peers, 300 lines
-Large and browser run at the same time as race, and demo at the same time as fuzz.
+  package    this platform's archive, unpacked outside the checkout, commits a transaction
+Large and browser run at the same time as race, package at the same time as lint, and demo
+at the same time as fuzz.
 
 What needs a missing program is skipped and listed at the end. If CI is set, that is a failure.
 For a quick check with Go alone, run go test -short ./...
@@ -38,7 +40,7 @@ HELP
 }
 
 # Lint and fuzz come after race, so that no processor is idle while the last large tests end.
-steps=(format vet generated modules race lint scripting fuzz large browser demo)
+steps=(format vet generated modules race lint package scripting fuzz large browser demo)
 case ${1-} in -h | --help) usage && exit 0 ;; esac
 for step in "$@"; do
 	if [[ ! " ${steps[*]} " == *" $step "* ]]; then
@@ -296,8 +298,16 @@ demo() {
 	scripts/demo.sh -n 4 "$work/lines"
 }
 
+package() (
+	local code=0
+	scripts/package.sh --dir "$work/dist" --trial && cd "$work/dist" && sha256sum --check --quiet ./*.sha256 &&
+		tar -xzf ./*.tar.gz && cd grapevine-*/ && ls docs/spec/README.md >/dev/null && scripts/testnet.sh up -n 1 || return
+	bin/peer tx submit 'by the archive' --wait --dir .testnet --key .testnet/client.key || code=$?
+	scripts/testnet.sh down && return "$code"
+)
+
 # Steps that run at the same time as another one, if both are to run, because many of their tests wait.
-declare -A beside=([large]=race [browser]=race [demo]=fuzz) started=()
+declare -A beside=([large]=race [browser]=race [package]=lint [demo]=fuzz) started=()
 
 summary='' red=0
 case " ${steps[*]} " in *' race '* | *' large '* | *' browser '*) test_programs && programs ;; esac

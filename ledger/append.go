@@ -172,11 +172,17 @@ func (l *Ledger) checkWritable(b *block.Block) error {
 	return nil
 }
 
-// Check returns an error if the block cannot follow the tip. The block may lack its seal. The caller must have done the stateless
-// validation, which Check does not repeat.
+// Check returns an error if the block cannot follow the tip, by the rules of its height. The block may lack its seal. The caller must
+// have verified the signatures of the header and the transactions, which do not depend on the rules.
 func (l *Ledger) Check(b *block.Block) error {
-	_, err := l.prepareTrusted(b)
-	return err
+	if _, err := l.prepareTrusted(b); err != nil {
+		return err
+	}
+	r, _ := l.State().RulesAt(b.Height) // they are settled, since the ledger has the parent
+	if _, err := r.Check(b, chain.Verified{Header: true, Tx: func(*block.Tx) bool { return true }}); err != nil {
+		return fmt.Errorf("block %s at height %d: %w: %w", b.ID().Short(), b.Height, ErrInvalid, err)
+	}
+	return nil
 }
 
 // Append prepares and commits a block. The caller must have done the stateless validation, signatures included. If several

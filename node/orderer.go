@@ -85,7 +85,7 @@ func (n *Node) newSolo() (Orderer, error) {
 	}
 	return ordering.NewSolo(ordering.SoloConfig{
 		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: n.driver.Peers(),
-		Advanced: n.ledger.Advanced, Await: n.ledger.Await, Check: n.ledger.Check, Logger: n.cfg.Logger,
+		Advanced: n.ledger.Advanced, Await: n.ledger.Await, Check: n.driver.CheckNext, Logger: n.cfg.Logger,
 		Reset: n.cfg.ResetLock, Wait: mayStart,
 	})
 }
@@ -132,7 +132,7 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 	consensus, err := newConsensus(ordering.ReplicaConfig{
 		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: n.driver.Peers(), Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
 		New: n.cfg.NewChain || n.cfg.Dir == "" || hasSignedNothing, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
-		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.ledger.Check, CanCheck: n.canCheck,
+		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
 		MayLead: func() bool { return n.disk.Err() == nil },
 		Send:    func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },

@@ -1,6 +1,7 @@
 package ordering
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,6 +94,39 @@ func TestFloodLosesNoMessageOfOthers(t *testing.T) {
 		synctest.Wait()
 		if found := leader.replica.Status().BFT.Equivocations; len(found) != 1 {
 			t.Errorf("the messages of another orderer are lost: the equivocations are %+v", found)
+		}
+	})
+}
+
+// The block in an orderer's log is checked again after a restart, since an earlier release may have stored an invalid one.
+func TestBFTSignsNoInvalidBlockOfItsLog(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		faulty := c.leader()
+		faulty.stop()
+		honest, tip := c.orderersBut(faulty), faulty.state()
+		b, _ := faulty.produce(tip)
+		header := b.Header
+		header.Params++
+		b = b.WithHeader(faulty.key.SignHeader(header))
+		p := honest[0]
+		p.stop()
+		log, err := openVoteLog(p.log, c.rules.Network)
+		if err != nil {
+			t.Fatal(err)
+		}
+		state := bft.State{Set: c.rules.Network, Rules: c.rules.Number, Height: b.Height, Parent: b.Parent, Voted: b.ID()}
+		state.Prepared = &bft.Certificate{Block: b.ID(), Signers: 7, Signatures: make([]block.Signature, 3)}
+		if err := errors.Join(log.save(state, b), log.file.Close()); err != nil {
+			t.Fatal(err)
+		}
+		p.start()
+		for _, other := range c.orderersBut(p) {
+			other.sendVote(bft.Commit, tip.Tip, b.ID(), p)
+		}
+		time.Sleep(time.Second)
+		p.stop()
+		if signed, err := VerifyLog(p.log, c.rules.Network); err != nil || signed != tip.Tip.Height {
+			t.Errorf("the orderer has signed up to height %d: %v", signed, err)
 		}
 	})
 }

@@ -35,7 +35,7 @@ type bftMember struct {
 	*Replica
 	log    *voteLog     // owned by the running write, if there is one
 	first  *bft.State   // the state at the start; nil: none
-	stored *block.Block // its block, until the ledger has the parent; nil: none
+	stored *block.Block // its block, until the ledger has that height; nil: none
 	core   *bft.Core    // nil until the first step
 	tip    block.Tip    // the last block that the core knows to be in the ledger
 	rules  *chain.Rules // for the block after tip
@@ -79,13 +79,13 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 	}
 	m.advance(ctx, now)
 	if m.core.WantsDraft() {
-		b, err := m.nextDraft(ctx, now, state)
+		draft, err := m.nextDraft(ctx, now, state)
 		if err != nil {
 			return err
 		}
-		if b != nil {
+		if b := draft.Block(); b != nil {
 			m.proposed[b.ID()], m.drafted = b, b.Height
-			m.core.Propose(&b.Header)
+			m.core.Propose(draft)
 			m.spread(ctx, b)
 			m.advance(ctx, now)
 		}
@@ -127,9 +127,10 @@ func (m *bftMember) follow(now time.Time, state *chain.State) (err error) {
 	}
 	m.forget(m.tip.Height)
 	clear(m.invalid) // a block that was proposed too early may be valid now
-	if b := m.stored; b != nil && b.Height <= m.tip.Height+1 {
-		m.stored, m.proposed[b.ID()] = nil, b
-		m.core.Checked(&b.Header)
+	if b := m.stored; b != nil && b.Height <= m.tip.Height {
+		m.stored = nil
+	} else if b != nil {
+		m.proposed[b.ID()] = b // for the log and for a freeze; the core gets it after a check, like any other block
 	}
 	return nil
 }
@@ -230,7 +231,7 @@ func (m *bftMember) shareTxs(now time.Time) {
 // updateBodies fetches the blocks that the core wants, and drops all that it no longer needs.
 func (m *bftMember) updateBodies(ctx context.Context) {
 	wanted, height := m.core.Wanted(), m.tip.Height+1
-	maps.DeleteFunc(m.proposed, func(id block.ID, _ *block.Block) bool { return !m.core.Holds(id) })
+	maps.DeleteFunc(m.proposed, func(id block.ID, b *block.Block) bool { return !m.core.Holds(id) && b != m.stored })
 	maps.DeleteFunc(m.invalid, func(id block.ID, _ bool) bool { return !slices.Contains(wanted, id) })
 	for id, c := range m.checks {
 		if !slices.Contains(wanted, id) {
@@ -242,7 +243,11 @@ func (m *bftMember) updateBodies(ctx context.Context) {
 		if _, running := m.checks[id]; running || m.invalid[id] {
 			continue
 		}
+		stored := m.proposed[id]
 		fetch := func(ctx context.Context) (*block.Block, error) {
+			if stored != nil && stored.Height == height {
+				return stored, nil
+			}
 			b, err := m.cfg.Fetch(ctx, height, id)
 			if err == nil && b.Height != height {
 				return nil, fmt.Errorf("block %s has height %d", id.Short(), b.Height)
@@ -260,8 +265,8 @@ func (m *bftMember) bodyChecked(_ time.Time, c bodyResult) {
 		m.invalid[c.id] = true
 		m.logInvalid(m.tip.Height+1, m.core.Status().Leader, c.err)
 	default:
-		m.proposed[c.id] = c.block
-		m.core.Checked(&c.block.Header)
+		m.proposed[c.id] = c.block.Block()
+		m.core.Checked(c.block)
 	}
 }
 

@@ -279,8 +279,7 @@ func (p *clusterPeer) fetch(ctx context.Context, _ uint64, id block.ID) (*block.
 		b := p.bodies[id]
 		c.mu.Unlock()
 		if b != nil {
-			_, err := p.state().Rules().Check(b, chain.Verified{})
-			return b, err
+			return b, nil // a node has checked it on arrival, perhaps by other rules than those of its height
 		}
 		c.toOthers(p, func(q *clusterPeer) {
 			c.mu.Lock()
@@ -409,7 +408,7 @@ func (p *clusterPeer) check(b *block.Block) error {
 		time.Sleep(time.Duration(p.checkTime.Load()))
 	}
 	s := p.state()
-	checked, err := s.Rules().Check(b, chain.Verified{Header: true})
+	checked, err := s.Rules().Check(b, chain.Verified{Header: b.Producer == p.key.Public()})
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package ordering
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -9,6 +8,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/mempool"
+	"grapevine/ordering/internal/valid"
 )
 
 // drafter cuts batches of transactions from the pool, and makes signed blocks of them.
@@ -17,7 +17,7 @@ type drafter struct {
 	key      sig.Key
 	pool     *mempool.Pool
 	settings CutterConfig
-	check    func(*block.Block) error // see SoloConfig.Check
+	check    valid.Checker
 
 	rules        *chain.Rules // the rules for the next block, as of the last call of setRules
 	cutterConfig CutterConfig // settings with defaults, and within the limits of rules
@@ -33,12 +33,19 @@ func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, when sch
 	if err := effective.validate(r.Limits); err != nil {
 		return nil, fmt.Errorf("cutting blocks: %w", err)
 	}
-	if check == nil {
-		check = func(*block.Block) error { return nil }
-	}
 	d := &drafter{schedule: when, key: key, pool: pool, settings: settings, check: check}
+	if check == nil {
+		d.check = d.checkAlone
+	}
 	d.setRules(r)
 	return d, nil
+}
+
+// checkAlone checks a draft for an orderer that has no ledger to ask.
+func (d *drafter) checkAlone(b *block.Block) error {
+	txVerified := func(*block.Tx) bool { return true } // the pool has only transactions with verified signatures
+	_, err := d.rules.Check(b, chain.Verified{Header: true, Tx: txVerified})
+	return err
 }
 
 // setRules sets the rules for the next block.
@@ -49,34 +56,33 @@ func (d *drafter) setRules(r *chain.Rules) {
 }
 
 // next returns the signed next block of a chain if it is time to cut one, and otherwise nil. The rules must be those of the state.
-func (d *drafter) next(now time.Time, state *chain.State) (*block.Block, error) {
+func (d *drafter) next(now time.Time, state *chain.State) (*valid.Block, error) {
 	d.follow(now, state)
 	arrivedBy, isDue := d.due(now, d.cutterConfig)
 	if !isDue {
 		return nil, nil
 	}
 	b, err := d.makeBlock(now, arrivedBy, state)
-	d.made(now, b)
+	d.made(now, b.Block())
 	return b, err
 }
 
 // makeBlock drafts, checks and signs the next block of a chain. The block includes only transactions that
 // arrived by the time arrivedBy, unless that is zero. makeBlock returns nil if the pool has no such transactions, or if
 // the pool has not processed the tip yet, or had transactions that are committed.
-func (d *drafter) makeBlock(now, arrivedBy time.Time, state *chain.State) (*block.Block, error) {
+func (d *drafter) makeBlock(now, arrivedBy time.Time, state *chain.State) (*valid.Block, error) {
 	cfg := d.cutterConfig
 	txs := d.pool.Select(arrivedBy, state.Tip.Height+1, cfg.MaxTxs, cfg.PreferredBytes, cfg.AbsoluteBytes)
 	if len(txs) == 0 {
 		return nil, nil
 	}
 	unsigned := state.DraftBlock(now.UnixNano(), d.key.Public(), txs)
-	txVerified := func(*block.Tx) bool { return true } // the pool has only transactions with verified signatures
-	_, err := d.rules.Check(unsigned, chain.Verified{Header: true, Tx: txVerified})
-	if err = errors.Join(err, d.check(unsigned)); err != nil {
+	b, err := d.check.Draft(unsigned, d.key.SignHeader)
+	if err != nil {
 		if d.pool.DropCommitted(now, txs) { // the change of the pool wakes the orderer
 			return nil, nil
 		}
 		return nil, fmt.Errorf("draft of block %d, which is not signed: %w", unsigned.Height, err)
 	}
-	return unsigned.WithHeader(d.key.SignHeader(unsigned.Header)), nil
+	return b, nil
 }

@@ -30,7 +30,7 @@ func TestDrafterWaitsForTransactionsBehindAnIneligibleOne(t *testing.T) {
 	if got := d.deadline().Sub(now); got != 100*time.Millisecond {
 		t.Fatalf("the deadline is in %v, want 100ms", got)
 	}
-	if b, err := d.next(d.deadline(), state); err != nil || b == nil || len(b.Txs) != 1 {
+	if b, err := d.next(d.deadline(), state); err != nil || b == nil || len(b.Block().Txs) != 1 {
 		t.Fatalf("at the deadline: block %v, error %v", b, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/ordering/internal/valid"
 )
 
 // check is a running check of a proposed block.
@@ -22,26 +23,27 @@ type check struct {
 type bodyResult struct {
 	id     block.ID
 	height uint64       // of the check
-	block  *block.Block // may be nil if there is an error
+	block  *valid.Block // nil if there is an error
 	err    error
 }
 
 // beginCheck waits for a proposed block and for its parent, and validates it. The member gets the result.
-func (r *Replica) beginCheck(ctx context.Context, id block.ID, c check, fetch func(context.Context) (*block.Block, error), validate func(*block.Block) error) {
+func (r *Replica) beginCheck(ctx context.Context, id block.ID, c check, fetch func(context.Context) (*block.Block, error), validate valid.Checker) {
 	ctx, c.cancel = context.WithCancel(ctx)
 	c.began = time.Now()
 	r.checks[id] = c
 	r.tasks.Go(func() {
 		defer c.cancel()
+		var checked *valid.Block
 		b, err := fetch(ctx)
 		if err == nil {
-			err = r.checkOnParent(ctx, b, validate)
+			checked, err = r.checkOnParent(ctx, b, validate)
 		}
 		if ctx.Err() != nil { // the error is not the block's
 			return
 		}
 		select {
-		case r.results <- bodyResult{id, c.height, b, err}:
+		case r.results <- bodyResult{id, c.height, checked, err}:
 		case <-ctx.Done():
 		}
 	})
@@ -63,15 +65,15 @@ func (r *Replica) logInvalid(height uint64, orderer block.PublicKey, err error) 
 }
 
 // checkOnParent checks a block as soon as the ledger has its parent, and can check it.
-func (r *Replica) checkOnParent(ctx context.Context, b *block.Block, validate func(*block.Block) error) error {
+func (r *Replica) checkOnParent(ctx context.Context, b *block.Block, validate valid.Checker) (*valid.Block, error) {
 	for {
 		advanced := r.cfg.Advanced()
 		var poll <-chan time.Time
 		if r.cfg.State().Tip.Height+1 >= b.Height {
 			if r.cfg.CanCheck() == nil {
 				// The check may find this peer's own ledger damaged, which is no fault of the block.
-				if err := validate(b); err == nil || r.cfg.CanCheck() == nil {
-					return err
+				if checked, err := validate.Proposed(b); err == nil || r.cfg.CanCheck() == nil {
+					return checked, err
 				}
 			}
 			poll = time.After(quorumPollInterval)
@@ -80,7 +82,7 @@ func (r *Replica) checkOnParent(ctx context.Context, b *block.Block, validate fu
 		case <-poll:
 		case <-advanced:
 		case <-ctx.Done():
-			return ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -97,7 +99,7 @@ func (r *Replica) forget(height uint64) {
 }
 
 // nextDraft returns a new signed block on top of the ledger, or nil if there are too few transactions yet.
-func (r *Replica) nextDraft(ctx context.Context, now time.Time, state *chain.State) (*block.Block, error) {
+func (r *Replica) nextDraft(ctx context.Context, now time.Time, state *chain.State) (*valid.Block, error) {
 	if r.cfg.CanCheck() != nil {
 		return nil, nil
 	}

@@ -145,7 +145,7 @@ func (r *raftMember) bodyChecked(now time.Time, c bodyResult) {
 		return // the block is valid, and the core goes on waiting for it
 	}
 	if c.err == nil {
-		r.proposed[c.id] = c.block
+		r.proposed[c.id] = c.block.Block()
 	} else {
 		r.logInvalid(header.Height, header.Producer, c.err)
 	}

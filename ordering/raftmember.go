@@ -110,10 +110,11 @@ func (r *raftMember) draft(ctx context.Context, now time.Time, state *chain.Stat
 	if r.draftOn == nil || r.draftOn.ID != state.Tip.ID {
 		return nil
 	}
-	b, err := r.nextDraft(ctx, now, state)
-	if b == nil {
+	draft, err := r.nextDraft(ctx, now, state)
+	if draft == nil {
 		return err
 	}
+	b := draft.Block()
 	r.draftOn = nil
 	r.proposed[b.ID()] = b
 	if !r.core.Propose(now, b.SignedHeader) {

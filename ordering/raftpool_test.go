@@ -94,7 +94,7 @@ func TestDraftDropsCommittedTransaction(t *testing.T) {
 			t.Fatalf("the first draft is %v, %v", b, err)
 		}
 		<-changed
-		if b, err := d.next(now.Add(time.Second), state); err != nil || b == nil || len(b.Txs) != 1 || b.Txs[0].ID() != fresh.ID() {
+		if b, err := d.next(now.Add(time.Second), state); err != nil || b == nil || len(b.Block().Txs) != 1 || b.Block().Txs[0].ID() != fresh.ID() {
 			t.Errorf("the second draft is %v, %v", b, err)
 		}
 	})

@@ -29,8 +29,8 @@ type Blocks interface {
 	// Spread checks a proposed block, keeps it until a block is sealed at its height, and sends it to all peers. It is called
 	// again for a block that gets no seal.
 	Spread(ctx context.Context, b *block.Block) error
-	// Proposed returns the proposed block with a header, as soon as this peer has it and has checked it. If no peer sends it,
-	// it is requested from its producer. Unless ctx is done, an error means that the block is invalid.
+	// Proposed returns the proposed block with a header, as soon as this peer has it. If no peer sends it, it is requested from
+	// its producer. Unless ctx is done, an error means that the block is invalid. Only ReplicaConfig.Check shows that it is valid.
 	Proposed(ctx context.Context, h *block.SignedHeader) (*block.Block, error)
 	// Seal appends a proposed block whose parent is the tip, as soon as this peer has it, and sends the seal to other peers.
 	Seal(h uint64, id block.ID, s *block.Seal)
@@ -63,7 +63,8 @@ type ReplicaConfig struct {
 	Header   func(height uint64) (block.SignedHeader, error)
 	Seal     func(height uint64) (*block.Seal, error)
 	Advanced func() <-chan struct{}
-	// Check returns an error if the ledger would not accept a block as its next one.
+	// Check returns an error if the ledger would not accept a block as its next one. It is the only check before a signature, and must
+	// be complete by itself, by the rules of the block's height: see dissemination.Driver.CheckNext. A draft of this orderer may be unsigned.
 	Check func(*block.Block) error
 	// CommittedAt returns the height of the block that includes a transaction, or 0.
 	CommittedAt func(block.ID) (uint64, error)
@@ -113,7 +114,7 @@ type Replica struct {
 	tasks    sync.WaitGroup
 	blocks   Blocks
 	drafter  *drafter
-	proposed map[block.ID]*block.Block // valid blocks above the ledger, which the core may have stored at any time
+	proposed map[block.ID]*block.Block // blocks above the ledger, which the core may have stored at any time
 	checks   map[block.ID]check
 	// caughtUpAt is the height that the chain had when enough peers had answered this process. No earlier process with this key can have
 	// taken part in a set that begins above it.

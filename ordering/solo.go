@@ -34,9 +34,10 @@ type SoloConfig struct {
 	// reached a height. Both are required.
 	Advanced func() <-chan struct{}
 	Await    func(ctx context.Context, height uint64, stop <-chan struct{}) error
-	// Check returns an error if the ledger would not accept an unsigned block as its next block. If
-	// Check is nil, only the pool prevents duplicate transactions. The pool does not know the
-	// transactions of blocks for which Pool.Committed was not called.
+	// Check returns an error if the ledger would not accept an unsigned block as its next block: see
+	// ReplicaConfig.Check. If Check is nil, the block is checked by itself, and only the pool prevents
+	// duplicate transactions. The pool does not know the transactions of blocks for which Pool.Committed
+	// was not called.
 	Check func(*block.Block) error
 	// Wait returns the reason why the orderer must not sign yet, or nil if it may sign. The
 	// argument height is the height of the ledger, or of the lock if that is higher. Usually Wait
@@ -195,10 +196,10 @@ func (s *Solo) nextBlock(now time.Time) (*block.Block, error) {
 		if b == nil || err != nil {
 			return nil, err
 		}
-		if err := s.cfg.Lock.advance(b); err != nil {
+		if err := s.cfg.Lock.advance(b.Block()); err != nil {
 			return nil, err
 		}
-		return b, nil
+		return b.Block(), nil
 	}
 	return nil, nil
 }

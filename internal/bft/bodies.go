@@ -53,9 +53,13 @@ func (c *Core) Wanted() (ids []block.ID) {
 	return ids
 }
 
-// Checked reports that the driver holds a block that is valid on top of the ledger.
-func (c *Core) Checked(h *block.Header) {
-	if h.Height == c.height && h.Parent == c.parent.ID {
+// Valid is a block that has passed the complete check on top of its parent, by the rules of its height. A mere block or header does not
+// implement it.
+type Valid interface{ ValidHeader() *block.Header }
+
+// Checked reports that the driver holds a valid block.
+func (c *Core) Checked(b Valid) {
+	if h := b.ValidHeader(); h.Height == c.height && h.Parent == c.parent.ID {
 		c.now.bodies[h.ID()] = h
 	}
 }

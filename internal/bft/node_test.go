@@ -168,7 +168,7 @@ func (n *node) available(id block.ID) *simBlock {
 
 func (n *node) hold(b *simBlock) {
 	n.held = append(n.held, b)
-	n.core.Checked(&b.Header)
+	n.core.Checked(b)
 }
 
 // isEager reports whether the orderer makes blocks of its own transactions.
@@ -206,7 +206,7 @@ func (n *node) draft() {
 		}
 	}
 	n.held = append(n.held, b)
-	n.core.Propose(&b.Header)
+	n.core.Propose(b)
 	n.cache(b)
 	for _, other := range w.nodes {
 		w.sendBody(n, other, b)

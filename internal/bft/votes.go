@@ -57,7 +57,8 @@ func (c *Core) WantsDraft() bool {
 }
 
 // Propose proposes a valid block that the driver has drafted while WantsDraft is true. The driver holds and spreads the block.
-func (c *Core) Propose(h *block.Header) {
+func (c *Core) Propose(b Valid) {
+	h := b.ValidHeader()
 	c.now.proposal = c.justification()
 	c.now.proposal.Block = h.ID()
 	c.now.bodies[c.now.proposal.Block] = h

@@ -41,6 +41,8 @@ type simBlock struct {
 	next      Set
 }
 
+func (b *simBlock) ValidHeader() *block.Header { return &b.Header }
+
 // event is something that is due. If node is set, it is dropped unless that node runs.
 type event struct {
 	at   ms

@@ -20,6 +20,9 @@ type bftMember struct {
 	core *bft.Core
 }
 
+// ValidHeader implements bft.Valid, since all simulated blocks are valid.
+func (b *simBlock) ValidHeader() *block.Header { return &b.signed.Header }
+
 func newBFTMember(w *world, o *orderer) *bftMember {
 	sign := func(v *bft.Vote) block.Signature { return fakeSignature(v.Block) }
 	cfg := bft.Config{
@@ -30,7 +33,7 @@ func newBFTMember(w *world, o *orderer) *bftMember {
 	m.core = bft.New(w.time(), cfg, m.set(w), m.parent(w), &state)
 	if b := w.blocksByID[state.Body()]; b != nil && b.height > o.peer.tip.Height { // it is stored with the state
 		o.complete = append(o.complete, b)
-		m.core.Checked(&b.signed.Header)
+		m.core.Checked(b)
 	}
 	return m
 }
@@ -58,7 +61,7 @@ func (m *bftMember) applyEffects(w *world) bool {
 	changed := m.checkBodies(w)
 	if m.core.WantsDraft() {
 		if b := m.draft(w); b != nil {
-			m.core.Propose(&b.signed.Header)
+			m.core.Propose(b)
 			m.proposed(w, b)
 			changed = true
 		}
@@ -95,7 +98,7 @@ func (m *bftMember) checkBodies(w *world) (found bool) {
 	lacks := false
 	for _, id := range m.core.Wanted() {
 		if b := w.blocksByID[id]; slices.Contains(m.complete, b) {
-			m.core.Checked(&b.signed.Header)
+			m.core.Checked(b)
 			found = true
 		} else {
 			lacks = true

@@ -326,9 +326,6 @@ func (l *loop) handleDurable(now time.Time, b *block.Block) {
 	l.core.Durable(id)
 	l.finality.Durable()
 	l.blocks.rejectOthers(b)
-	if len(l.neighbours) > 0 {
-		l.reconciler.requestWanted(now, l.neighbours)
-	}
 }
 
 // handleRejected halts this peer because of a block that is valid by itself, but not in this chain.

@@ -309,8 +309,7 @@ func TestGossipVerdicts(t *testing.T) {
 	})
 }
 
-// While its pool is full, a peer requests no transactions. It remembers those that gossip brought, and requests them
-// when a block has made room.
+// While its pool is full, a peer requests no transactions. The next comparison after a block has made room finds them.
 func TestFullPoolRequestsLater(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		txs := d.txs(poolMax + 2)
@@ -323,7 +322,8 @@ func TestFullPoolRequestsLater(t *testing.T) {
 		if w := find[*message.Want](sent, ""); len(w) > 0 {
 			t.Fatal("transactions were requested for a full pool")
 		}
-		wants := find[*message.Want](d.receive("b", announce(d.block(txs[:2]))), "")
+		d.receive("b", announce(d.block(txs[:2])))
+		wants := find[*message.Want](d.receive("a", &message.Inventory{Salt: salt, High: ^uint64(0), Hashes: []uint64{salt.Sum64(txs[poolMax].ID())}}), "")
 		if d.ledger.Tip().Height != 1 {
 			t.Fatal("the block was not accepted")
 		}

@@ -3,7 +3,6 @@ package dissemination
 import (
 	"math"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -48,14 +47,12 @@ func newPoolSync(d *Driver) *poolSync {
 type reconciler struct {
 	*poolSync
 	core *txs.Reconciler
-	// unaskedSince is when each neighbour first offered missing transactions after the last request to it: see maxUnasked.
-	unaskedSince map[wire.PeerID]time.Time
 }
 
 func newReconciler(l *loop, now time.Time) reconciler {
 	cfg := l.cfg.Txs
-	cfg.Preferred = l.core.Preferred
-	return reconciler{l.poolSync, txs.NewReconciler(cfg, l.cfg.Seed, now), map[wire.PeerID]time.Time{}}
+	cfg.Preferred, cfg.Unknown = l.core.Preferred, l.cfg.Pool.Unknown
+	return reconciler{l.poolSync, txs.NewReconciler(cfg, l.cfg.Seed, now)}
 }
 
 // tick handles the core's deadline if it has passed.
@@ -73,7 +70,6 @@ func (p reconciler) drain(now time.Time) bool {
 		case txs.SendInventory:
 			p.sendInventory(now, x)
 		case txs.RequestTxs:
-			delete(p.unaskedSince, x.From)
 			p.requestTxs(x)
 		}
 	}
@@ -89,7 +85,6 @@ func (p reconciler) peerUp(now time.Time, peer wire.PeerID) {
 
 func (p reconciler) peerDown(peer wire.PeerID) {
 	p.core.PeerDown(peer)
-	delete(p.unaskedSince, peer)
 	p.answerLimit.forget(peer)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -185,32 +180,10 @@ func (p *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
 	if p.pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
 		missing = p.pool.Unknown(m.Salt, difference(atMost(m.Hashes, covered), own))
 	}
-	p.post(func(l *loop, now time.Time) { l.handleInventory(now, from, m, missing) })
+	p.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, missing) })
 	if !m.Reply {
 		lacking := difference(own, m.Hashes) // transactions that the neighbour lacks
 		p.send(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
-	}
-}
-
-// The core has one request to preferred neighbours under way, and a faulty orderer can keep it busy for ever. So with BFT a preferred
-// neighbour that has offered missing transactions for maxUnasked gets a request beside the core's. It is for at most maxExtraHashes
-// transactions, since congestion may be the cause too (guesses).
-const (
-	maxUnasked     = 2 * time.Second
-	maxExtraHashes = 256
-)
-
-// handleInventory requests the transactions of a neighbour's inventory that the pool lacks.
-func (l *loop) handleInventory(now time.Time, from wire.PeerID, m *message.Inventory, missing []uint64) {
-	p := l.reconciler
-	if _, waits := p.unaskedSince[from]; !waits && len(missing) > 0 && l.core.Preferred(from) && l.cfg.Ledger.State().Rules().BFT {
-		p.unaskedSince[from] = now
-	}
-	p.core.OnInventory(now, from, m.Salt, m.Reply, missing)
-	p.drain(now)
-	if since, waits := p.unaskedSince[from]; waits && len(missing) > 0 && now.Sub(since) >= maxUnasked {
-		delete(p.unaskedSince, from)
-		p.requestTxs(txs.RequestTxs{From: from, Salt: m.Salt, Hashes: missing[:min(len(missing), maxExtraHashes)]})
 	}
 }
 
@@ -222,22 +195,6 @@ func (p *poolSync) requestTxs(x txs.RequestTxs) {
 		open := p.outstanding[x.From]
 		p.outstanding[x.From] = outstanding{open.txs + len(x.Hashes), open.answers + 1}
 	}
-}
-
-// requestWanted is called after a block has made room in the pool. It asks a random neighbour for the transactions that
-// the full pool has refused. If the neighbour lacks some of these transactions, a later comparison of pools finds them.
-func (p reconciler) requestWanted(now time.Time, neighbours []wire.PeerID) {
-	ids := p.pool.Wanted(message.MaxHashes)
-	if len(ids) == 0 {
-		return
-	}
-	salt := block.SipKey{K0: rand.Uint64(), K1: rand.Uint64()}
-	hashes := make([]uint64, len(ids))
-	for i, id := range ids {
-		hashes[i] = salt.Sum64(id)
-	}
-	slices.Sort(hashes)
-	p.core.Request(now, neighbours[rand.IntN(len(neighbours))], salt, hashes)
 }
 
 // onWant sends the requested transactions, in messages of at most PayloadBytes, until the send queue is full.

@@ -66,3 +66,17 @@ func (p *Pool) BySalted(key block.SipKey, hashes []uint64, maxBytes int) []*bloc
 func (p *Pool) Inventory(key block.SipKey, low, high uint64, limit int) (hashes []uint64, covered uint64) {
 	return p.InventoryBefore(key, time.Time{}, low, high, limit)
 }
+
+// Wanted returns the IDs of transactions that were refused because the pool was full, oldest first. The caller has to fetch
+// these transactions, since Wanted removes the IDs from the pool's list. It returns at most limit IDs, and only as many as
+// the pool has free places for transactions.
+//
+// Deprecated: a comparison of pools finds these transactions.
+func (p *Pool) Wanted(limit int) []block.ID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.table.bytes >= p.cfg.MaxBytes {
+		return nil
+	}
+	return p.wanted.take(min(limit, p.cfg.MaxTxs-len(p.table.entries)))
+}

@@ -9,7 +9,7 @@
 //
 //	Submit ─ neither in the pool nor in the ledger ─ space reserved ─ in the journal, synced ─ available, Accepted
 //	Offer  ─ neither in the pool nor in the ledger ─ space available ───────────────────────── available, Accepted
-//	                                               └ no space: Refused, the ID is stored for Wanted
+//	                                               └ no space: Refused
 //
 // # Invariants
 //

@@ -62,8 +62,7 @@ type Config struct {
 	// sender to use the whole throughput of a network, but leaves room for other senders.
 	MaxPerSender int
 	// MaxWanted is the maximum number of stored IDs of transactions that were refused because the pool was full. Zero
-	// means 16,384, which takes 1.5 MiB of memory. If an ID is dropped, the pool still receives the transaction by
-	// reconciliation with other pools.
+	// means 16,384, which takes 1.5 MiB of memory. Only Pool.Wanted reads them.
 	MaxWanted int
 
 	// Committed reports whether the ledger has a transaction. Nil means that there is no ledger.
@@ -308,18 +307,6 @@ func (p *Pool) notify() {
 		close(p.changed)
 		p.changed = nil
 	}
-}
-
-// Wanted returns the IDs of transactions that were refused because the pool was full, oldest first. The caller has to fetch
-// these transactions, since Wanted removes the IDs from the pool's list. It returns at most limit IDs, and only as many as
-// the pool has free places for transactions.
-func (p *Pool) Wanted(limit int) []block.ID {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.table.bytes >= p.cfg.MaxBytes {
-		return nil
-	}
-	return p.wanted.take(min(limit, p.cfg.MaxTxs-len(p.table.entries)))
 }
 
 // Committed removes a block's transactions, all expired transactions, transactions that exceed a lowered limit or whose

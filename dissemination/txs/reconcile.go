@@ -9,9 +9,8 @@
 // which gossips IHAVE only to peers outside the mesh, never repairs the loss. Reconciliation therefore compares pools with mesh
 // neighbours, too.
 //
-// A peer has at most two requests under way, one to a preferred neighbour and one to another neighbour. If an answer was
-// truncated, the next request continues there. So reconciliation adapts to the bandwidth of the links, and does not fetch the
-// same transactions from many neighbours when the links are full.
+// A peer has at most one request for each neighbour, and the neighbours take turns: see Reconciler.Request. If an answer was truncated,
+// the next request continues there. So reconciliation adapts to the bandwidth of the links.
 package txs
 
 import (
@@ -22,6 +21,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/deadline"
 	"grapevine/p2p/wire"
 )
 
@@ -32,11 +32,13 @@ type Config struct {
 	// Every is the mean interval between exchanges with random neighbours. Zero means 1.5 s, which is randomized
 	// between 1 s and 2 s.
 	Every time.Duration
-	// Timeout is the initial time-out of an exchange or a request. Zero means 2 s (a guess: an inventory fills at
+	// Timeout is the time-out of an exchange or a request. Zero means 2 s (a guess: an inventory fills at
 	// most one frame).
 	Timeout time.Duration
 	// Preferred reports whether a neighbour is preferred. Nil means that no neighbour is.
 	Preferred func(wire.PeerID) bool
+	// Unknown returns those of some salted hashes whose transactions the pool still lacks. Nil means all of them.
+	Unknown func(salt block.SipKey, hashes []uint64) []uint64
 }
 
 // Effect is an action that the Reconciler leaves to the driver.
@@ -75,36 +77,26 @@ type exchange struct {
 	peer     wire.PeerID
 	first    bool // the first exchange since the neighbour connected
 	salt     block.SipKey
-	low      uint64 // lowest hash of the range that the last inventory covered
-	covered  uint64 // highest hash of that range
-	deadline time.Time
+	low      uint64    // lowest hash of the range that the last inventory covered
+	covered  uint64    // highest hash of that range
+	deadline time.Time // for the reply; zero: the exchange waits for the end of the request to the neighbour
 }
 
 // request is a request for transactions that this pool lacks.
 type request struct {
-	peer     wire.PeerID
-	bytes    int // size of the transactions received so far
-	added    int // number of received transactions that the pool took
-	sentAt   time.Time
-	deadline time.Time
+	RequestTxs
+	waited bool      // other answers may have brought the transactions since the neighbour offered them
+	sentAt time.Time // zero: the request waits for its turn
+	bytes  int       // size of the transactions received so far
+	added  int       // number of received transactions that the pool took
 }
 
 // WantBytes is the maximum size of an answer to a request, unless the answer is a single larger transaction.
 const WantBytes = 1 << 20
 
-const (
-	// minRate is the minimum rate, in bytes a second, of an answer that takes longer than the time-out. Package fresh
-	// requires the same rate of answers with a block's transactions.
-	minRate = 16 << 10
-	// A neighbour whose answer added nothing to the pool gets no request for uselessBackoff times as long as that
-	// answer took. So such a neighbour occupies the request slot for a ninth of the time at most, and a neighbour
-	// whose answer was merely late is hardly affected.
-	uselessBackoff = 8
-)
-
-// maxTimeout is the maximum time-out of requests (a guess). On very slow links an answer is late, and another request
-// would only add load.
-const maxTimeout = 30 * time.Second
+// minRate is the minimum rate, in bytes a second, of an answer that takes longer than the time-out. Package fresh requires the same
+// rate of answers with a block's transactions.
+const minRate = 16 << 10
 
 // SettleAge is the minimum age of a transaction in an inventory: several times as long as a batch takes to reach all
 // peers. Without a minimum age, exchanges fetched a third of the transactions of a burst while gossip was still
@@ -118,14 +110,11 @@ type Reconciler struct {
 	rng       *rand.Rand
 	peers     []wire.PeerID // ascending
 	exchanges []*exchange   // at most one for each peer, oldest first
-	// requests has one slot for the neighbours that are not preferred, and one for the preferred neighbours. Unknown
-	// peers that offer transactions and do not send them can therefore delay only each other, however many they are.
-	requests   [2]*request
-	timeouts   [2]time.Duration          // time-outs of the next requests; each doubles when a request times out
-	avoidUntil map[wire.PeerID]time.Time // when neighbours whose last answer added nothing may get a request again
-	nextAt     time.Time                 // when the next periodic exchange begins
-	effects    []Effect
-	stats      Stats
+	requests  []*request    // at most one for each peer, in the order of the offers
+	nextAt    time.Time     // when the next periodic exchange begins
+	turnAt    time.Time     // when the next waiting request is due; zero: none waits
+	effects   []Effect
+	stats     Stats
 }
 
 // NewReconciler returns a Reconciler.
@@ -135,12 +124,7 @@ func NewReconciler(cfg Config, seed uint64, now time.Time) *Reconciler {
 	if cfg.Preferred == nil {
 		cfg.Preferred = func(wire.PeerID) bool { return false }
 	}
-	r := &Reconciler{
-		cfg:        cfg,
-		rng:        rand.New(rand.NewPCG(seed, 0x747873)), // "txs", so that other cores with this seed draw other numbers
-		timeouts:   [2]time.Duration{cfg.Timeout, cfg.Timeout},
-		avoidUntil: map[wire.PeerID]time.Time{},
-	}
+	r := &Reconciler{cfg: cfg, rng: rand.New(rand.NewPCG(seed, 0x747873))} // "txs", so that other cores with this seed draw other numbers
 	r.schedule(now)
 	return r
 }
@@ -179,12 +163,7 @@ func (r *Reconciler) PeerDown(p wire.PeerID) {
 		r.peers = slices.Delete(r.peers, i, i+1)
 	}
 	r.endExchange(p)
-	delete(r.avoidUntil, p)
-	for i, q := range r.requests {
-		if q != nil && q.peer == p {
-			r.requests[i] = nil
-		}
-	}
+	r.requests = slices.DeleteFunc(r.requests, func(q *request) bool { return q.From == p })
 }
 
 // CompareWith begins an exchange with a peer, if it is a neighbour and has none.
@@ -235,14 +214,16 @@ func (r *Reconciler) InventorySent(p wire.PeerID, covered uint64) {
 // OnInventory handles a neighbour's inventory. If reply is set, the inventory answers one that this peer sent.
 // Missing holds the hashes of the transactions that this pool lacks.
 func (r *Reconciler) OnInventory(now time.Time, p wire.PeerID, salt block.SipKey, reply bool, missing []uint64) {
-	requested := len(missing) > 0 && r.Request(now, p, salt, missing)
+	if len(missing) > 0 {
+		r.Request(now, p, salt, missing)
+	}
 	x := r.exchangeWith(p)
 	if !reply || x == nil || x.salt != salt {
 		return
 	}
 	r.stats.Missing += uint64(len(missing))
-	if requested { // OnTxs continues the exchange after the answer
-		x.deadline = r.requests[r.class(p)].deadline
+	if r.requestTo(p) != nil {
+		x.deadline = time.Time{}
 		return
 	}
 	r.continueExchange(now, x)
@@ -257,48 +238,85 @@ func (r *Reconciler) continueExchange(now time.Time, x *exchange) {
 	r.sendInventory(now, x, x.covered+1)
 }
 
-// class returns the neighbour's index in requests and timeouts: 1 for preferred neighbours, and 0 for others.
-func (r *Reconciler) class(p wire.PeerID) int {
-	if r.cfg.Preferred(p) {
-		return 1
+// requestTo returns the request for a neighbour, or nil.
+func (r *Reconciler) requestTo(p wire.PeerID) *request {
+	if i := slices.IndexFunc(r.requests, func(q *request) bool { return q.From == p }); i >= 0 {
+		return r.requests[i]
 	}
-	return 0
+	return nil
 }
 
-// Request requests transactions from a neighbour unless another request is under way, and reports whether it sent the
-// request. Transactions that are not requested now are found again by the next exchange.
+// Request requests transactions from a neighbour, unless it has a request already, and reports whether the request was sent at once.
+//
+// Neighbours often offer the same transactions, under different salts. So requests take turns, in the order of the offers: each waits
+// until the earlier answers have ended, and then asks for what is still missing. But it waits only for half of the time-out for each
+// answer that is under way, so that no neighbour can keep the turn. Preferred neighbours do not wait for others, nor others for them.
 func (r *Reconciler) Request(now time.Time, p wire.PeerID, salt block.SipKey, hashes []uint64) bool {
-	i := r.class(p)
-	if q := r.requests[i]; q != nil {
-		if q.deadline.After(now) {
-			return false
-		}
-		r.timeouts[i] = min(2*r.timeouts[i], maxTimeout)
-		r.requestEnded(now, i)
-	}
-	if r.avoidUntil[p].After(now) && r.hasAlternative(now, p) {
+	if q := r.requestTo(p); q != nil && !q.sentAt.IsZero() && !r.timeoutOf(q).After(now) {
+		r.endRequest(now, q, false)
+	} else if q != nil {
 		return false
 	}
-	r.requests[i] = &request{peer: p, sentAt: now, deadline: now.Add(r.timeouts[i])}
-	r.effects = append(r.effects, RequestTxs{From: p, Salt: salt, Hashes: hashes})
-	return true
+	q := &request{RequestTxs: RequestTxs{From: p, Salt: salt, Hashes: hashes}}
+	r.requests = append(r.requests, q)
+	r.sendRequests(now)
+	return !q.sentAt.IsZero()
 }
 
-// hasAlternative reports whether another neighbour of the same class is not avoided. If all of them are avoided, the
-// cause is load and not a faulty neighbour: answers are late, or the pool is full and takes nothing.
-func (r *Reconciler) hasAlternative(now time.Time, p wire.PeerID) bool {
-	return slices.ContainsFunc(r.peers, func(q wire.PeerID) bool {
-		return q != p && r.class(q) == r.class(p) && !r.avoidUntil[q].After(now)
-	})
+// turnOf returns when a waiting request is due.
+func (r *Reconciler) turnOf(q *request) (at time.Time) {
+	var pause time.Duration
+	for _, other := range r.requests {
+		if !other.sentAt.IsZero() && r.cfg.Preferred(other.From) == r.cfg.Preferred(q.From) {
+			at, pause = later(at, other.sentAt), pause+r.cfg.Timeout/2
+		}
+	}
+	return at.Add(pause)
 }
 
-// requestEnded frees the request slot i, and avoids the neighbour for a while if its answer added nothing.
-func (r *Reconciler) requestEnded(now time.Time, i int) {
-	q := r.requests[i]
-	r.requests[i] = nil
-	_, known := slices.BinarySearch(r.peers, q.peer)
-	if q.added == 0 && known {
-		r.avoidUntil[q.peer] = now.Add(uselessBackoff * now.Sub(q.sentAt))
+// sendRequests ends the requests that have timed out, and sends those whose turn it is.
+func (r *Reconciler) sendRequests(now time.Time) {
+	r.turnAt = time.Time{}
+	for _, q := range slices.Clone(r.requests) {
+		if !q.sentAt.IsZero() && !r.timeoutOf(q).After(now) {
+			r.endRequest(now, q, false)
+		}
+	}
+	for _, q := range slices.Clone(r.requests) {
+		if !q.sentAt.IsZero() {
+			continue
+		}
+		if at := r.turnOf(q); at.After(now) {
+			q.waited, r.turnAt = true, deadline.Earliest(r.turnAt, at)
+			continue
+		}
+		if q.waited && r.cfg.Unknown != nil {
+			q.Hashes = r.cfg.Unknown(q.Salt, q.Hashes)
+		}
+		if q.sentAt = now; len(q.Hashes) > 0 {
+			r.effects = append(r.effects, q.RequestTxs)
+		} else {
+			r.endRequest(now, q, false)
+		}
+	}
+}
+
+// timeoutOf returns when a request that has been sent times out.
+func (r *Reconciler) timeoutOf(q *request) time.Time {
+	return q.sentAt.Add(r.cfg.Timeout + time.Duration(q.bytes)*time.Second/minRate)
+}
+
+// endRequest removes a request, and continues the exchange that has waited for it.
+func (r *Reconciler) endRequest(now time.Time, q *request, truncated bool) {
+	r.requests = slices.DeleteFunc(r.requests, func(other *request) bool { return other == q })
+	switch x := r.exchangeWith(q.From); {
+	case x == nil && truncated:
+		r.startExchange(now, q.From, false)
+	case x == nil || !x.deadline.IsZero():
+	case truncated:
+		r.sendInventory(now, x, x.low) // the same range again
+	default:
+		r.continueExchange(now, x)
 	}
 }
 
@@ -307,55 +325,33 @@ func (r *Reconciler) requestEnded(now time.Time, i int) {
 // would not have fitted into the answer, the answer may have been truncated. Then the pools are compared again at once,
 // unless the answer added nothing.
 func (r *Reconciler) OnTxs(now time.Time, p wire.PeerID, bytes, added, maxTxBytes int) {
-	if added > 0 { // even if the request has timed out
-		delete(r.avoidUntil, p)
-	}
-	i := slices.IndexFunc(r.requests[:], func(q *request) bool { return q != nil && q.peer == p })
-	if i < 0 {
-		return
-	}
-	q, x := r.requests[i], r.exchangeWith(p)
-	if bytes > 0 {
-		q.bytes += bytes
-		q.added += added
-		q.deadline = q.sentAt.Add(r.timeouts[i] + time.Duration(q.bytes)*time.Second/minRate)
-		if x != nil {
-			x.deadline = q.deadline
-		}
-		return
-	}
-	r.requestEnded(now, i)
-	r.timeouts[i] = r.cfg.Timeout
-	switch truncated := q.added > 0 && q.bytes+maxTxBytes > WantBytes; {
-	case x != nil && truncated:
-		r.sendInventory(now, x, x.low) // the same range again
-	case x != nil:
-		r.continueExchange(now, x)
-	case truncated:
-		r.startExchange(now, p, false)
+	switch q := r.requestTo(p); {
+	case q == nil && bytes > 0: // a late answer still loads the link
+		r.requests = append(r.requests, &request{RequestTxs: RequestTxs{From: p}, sentAt: now, bytes: bytes, added: added})
+	case q == nil || q.sentAt.IsZero():
+	case bytes > 0:
+		q.bytes, q.added = q.bytes+bytes, q.added+added
+	default:
+		r.endRequest(now, q, q.added > 0 && q.bytes+maxTxBytes > WantBytes)
+		r.sendRequests(now)
 	}
 }
 
 // Deadline returns when Tick is due next.
 func (r *Reconciler) Deadline() time.Time {
-	at := r.nextAt
+	at := deadline.Earliest(r.nextAt, r.turnAt)
 	for _, x := range r.exchanges {
-		if x.deadline.Before(at) {
-			at = x.deadline
-		}
+		at = deadline.Earliest(at, x.deadline)
 	}
 	return at
 }
 
-// Tick ends the exchanges that have timed out, and begins a periodic exchange if one is due.
+// Tick ends the exchanges and requests that have timed out, and begins those that are due.
 func (r *Reconciler) Tick(now time.Time) {
-	r.exchanges = slices.DeleteFunc(r.exchanges, func(x *exchange) bool {
-		late := !x.deadline.After(now)
-		if late {
-			r.stats.Timeouts++
-		}
-		return late
-	})
+	before := len(r.exchanges)
+	r.exchanges = slices.DeleteFunc(r.exchanges, func(x *exchange) bool { return deadline.Due(x.deadline, now) })
+	r.stats.Timeouts += uint64(before - len(r.exchanges))
+	r.sendRequests(now)
 	if r.nextAt.After(now) {
 		return
 	}

@@ -40,23 +40,81 @@ func TestHalfOfTheExchangesAreWithPreferredPeers(t *testing.T) {
 	}
 }
 
-// After an answer that added nothing, a neighbour gets no request for some time, so that it does not delay others. If
-// there is no other neighbour, it is asked again at once.
-func TestUselessAnswersDelayNobodyElse(t *testing.T) {
-	for others, want := range []bool{true, false} {
-		now := time.Unix(1e9, 0)
-		r := NewReconciler(Config{Self: "z"}, 1, now)
-		r.PeerUp(now, "a")
-		if others > 0 {
-			r.PeerUp(now, "b")
+// asked returns the neighbours that the effects request transactions from.
+func asked(r *Reconciler) (peers []wire.PeerID) {
+	for _, x := range r.Effects() {
+		if q, ok := x.(RequestTxs); ok {
+			peers = append(peers, q.From)
 		}
-		if !r.Request(now, "a", block.SipKey{}, []uint64{1}) {
-			t.Fatal("the first request was refused")
+	}
+	return peers
+}
+
+// After a restart all neighbours offer the same transactions. Only one that has another transaction too is asked after the first.
+func TestOfferedTxsAreFetchedOnce(t *testing.T) {
+	pooled := false
+	r := NewReconciler(Config{Self: "z", Unknown: func(_ block.SipKey, hashes []uint64) []uint64 {
+		return slices.DeleteFunc(hashes, func(h uint64) bool { return pooled && h == 1 })
+	}}, 1, start)
+	for i := range 100 {
+		r.OnInventory(at(0), wire.PeerID(fmt.Sprint(i)), block.SipKey{K0: uint64(i)}, false, []uint64{1})
+	}
+	r.OnInventory(at(0), "origin", block.SipKey{}, false, []uint64{1, 2})
+	pooled = true
+	r.OnTxs(at(100), "0", 100, 1, 100)
+	r.OnTxs(at(100), "0", 0, 0, 100)
+	if got := asked(r); !slices.Equal(got, []wire.PeerID{"0", "origin"}) {
+		t.Errorf("asked %v, want the first neighbour and the origin", got)
+	}
+}
+
+// A neighbour that always has another offer delays the others by one turn, however it answers.
+func TestNoNeighbourKeepsTheTurn(t *testing.T) {
+	for name, answer := range map[string]func(r *Reconciler, ms int){
+		"never":      func(*Reconciler, int) {},
+		"known ones": func(r *Reconciler, ms int) { r.OnTxs(at(ms), "faulty", 1000, 0, 100) },
+		"just in time": func(r *Reconciler, ms int) {
+			if ms%900 == 0 {
+				r.OnTxs(at(ms), "faulty", 100, 1, 100)
+				r.OnTxs(at(ms), "faulty", 0, 0, 100)
+			}
+		},
+	} {
+		r, answered := NewReconciler(Config{Self: "z"}, 1, start), 0
+		for ms := 0; ms < 60_000; ms += 50 {
+			answer(r, ms)
+			r.OnInventory(at(ms), "faulty", block.SipKey{}, false, []uint64{1})
+			if ms%1500 == 0 {
+				r.OnInventory(at(ms), "honest", block.SipKey{}, false, []uint64{7})
+			}
+			if !r.Deadline().After(at(ms)) {
+				r.Tick(at(ms))
+			}
+			if slices.Contains(asked(r), "honest") && ms%1500 <= 1000 {
+				answered++
+				r.OnTxs(at(ms), "honest", 100, 1, 100)
+				r.OnTxs(at(ms), "honest", 0, 0, 100)
+			}
 		}
-		now = now.Add(time.Second)
-		r.OnTxs(now, "a", 0, 0, 1000) // an empty answer
-		if got := r.Request(now, "a", block.SipKey{}, []uint64{1}); got != want {
-			t.Errorf("with %d other neighbours, asked again: %v, want %v", others, got, want)
+		if answered != 40 {
+			t.Errorf("%s: %d of 40 offers of the honest neighbour were requested within a second", name, answered)
 		}
+	}
+}
+
+// Answers that arrive slowly show a full link, which further requests would fill with the same transactions.
+func TestSlowAnswersPostponeFurtherRequests(t *testing.T) {
+	r := NewReconciler(Config{Self: "z"}, 1, start)
+	for i := range 100 {
+		r.OnInventory(at(0), wire.PeerID(fmt.Sprint(i)), block.SipKey{}, false, []uint64{1})
+	}
+	var answering []wire.PeerID
+	for ms := 0; ms < 20_000; ms += 250 { // 2 Mbit/s
+		r.Tick(at(ms))
+		answering = append(answering, asked(r)...)
+		r.OnTxs(at(ms), answering[ms/250%len(answering)], 60<<10, 1, 100)
+	}
+	if len(answering) > 6 {
+		t.Errorf("%d neighbours are asked within 20 s, want at most 6", len(answering))
 	}
 }

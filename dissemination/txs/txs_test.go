@@ -54,7 +54,7 @@ func TestLargePoolsAreComparedRangeByRange(t *testing.T) {
 	}
 }
 
-// Only one request is under way at a time. An exchange continues after the answer, with the same range if the answer
+// Requests take turns. An exchange continues after the answer, with the same range if the answer
 // was cut short.
 func TestRequestsFollowOneAnother(t *testing.T) {
 	r := NewReconciler(Config{Self: "a", Preferred: only("b", "c")}, 1, start)
@@ -78,6 +78,7 @@ func TestRequestsFollowOneAnother(t *testing.T) {
 	if got := compared(r); len(got) != 1 || got[0].Low != 0 || got[0].Salt != x.Salt {
 		t.Fatalf("after an answer that was cut short the inventories are %+v, want the same range", got)
 	}
+	r.OnTxs(at(45), "c", 0, 0, 100)
 	r.OnInventory(at(50), "b", x.Salt, true, []uint64{3})
 	r.Effects()
 	r.OnTxs(at(60), "b", 50, 1, 100)
@@ -112,73 +113,19 @@ func TestAnswerCutShortIsFollowedByAComparison(t *testing.T) {
 	}
 }
 
-// Each unanswered request doubles the time-out of its class. Neighbours that are not preferred delay only each other.
+// A neighbour has one request until that times out. Neighbours that are not preferred delay only each other.
 func TestRequestsTimeOut(t *testing.T) {
 	r := NewReconciler(Config{Self: "z", Preferred: only("preferred")}, 1, start)
-	for _, p := range []wire.PeerID{"b", "c", "d", "preferred"} {
-		r.PeerUp(at(0), p)
-	}
 	request := func(ms int, p wire.PeerID) bool { return r.Request(at(ms), p, block.SipKey{}, []uint64{1}) }
-	if !request(0, "b") || request(1999, "c") || !request(1999, "preferred") {
+	if !request(0, "b") || request(999, "c") || !request(999, "preferred") {
 		t.Fatal("want a request to b, none to c at the same time, and one to the preferred neighbour")
 	}
-	if !request(2000, "c") || request(5999, "d") || !request(6000, "d") {
-		t.Error("want a request to c after two seconds without an answer, and to d after four more")
+	r.PeerDown("c")
+	if request(1999, "b") || !request(2000, "b") {
+		t.Error("want another request to b after two seconds without an answer")
 	}
-	r.PeerDown("d")
-	if !request(18_000, "b") {
-		t.Error("a request to a disconnected neighbour blocks another request")
-	}
-	r.OnTxs(at(18_100), "b", 10, 1, 100)
-	r.OnTxs(at(18_100), "b", 0, 0, 100)
-	if !request(18_200, "b") || request(20_199, "b") {
-		t.Error("an answer does not reset the time-out")
-	}
-}
-
-// A neighbour that keeps offering transactions and does not send them blocks other requests only for a small part of
-// the time, even if it sends known transactions now and then.
-func TestUselessAnswersLeaveTimeToOthers(t *testing.T) {
-	for name, sendsKnown := range map[string]bool{"no answer": false, "known transactions": true} {
-		t.Run(name, func(t *testing.T) {
-			r := NewReconciler(Config{Self: "z", Preferred: only("liar", "honest")}, 1, start)
-			for _, p := range []wire.PeerID{"liar", "honest"} {
-				r.PeerUp(start, p)
-			}
-			accepted := 0
-			for ms := 0; ms < 600_000; ms += 50 {
-				r.OnInventory(at(ms), "liar", block.SipKey{K0: 1}, false, []uint64{1, 2, 3})
-				if sendsKnown {
-					r.OnTxs(at(ms), "liar", 100, 0, 100)
-				}
-				if ms%1500 == 0 && r.Request(at(ms), "honest", block.SipKey{}, []uint64{7}) {
-					accepted++
-					r.OnTxs(at(ms+10), "honest", 100, 1, 100)
-					r.OnTxs(at(ms+10), "honest", 0, 0, 100)
-				}
-			}
-			if accepted < 300 {
-				t.Errorf("%d of 400 requests to the honest neighbour were sent, want at least 300", accepted)
-			}
-		})
-	}
-}
-
-// A neighbour whose answer arrived late is asked again.
-func TestPeersWithLateAnswersAreAskedAgain(t *testing.T) {
-	r := NewReconciler(Config{Self: "z"}, 1, start)
-	r.PeerUp(start, "slow")
-	r.PeerUp(start, "other")
-	r.Request(at(0), "slow", block.SipKey{}, []uint64{1})
-	r.Request(at(2500), "other", block.SipKey{}, []uint64{1})
-	r.OnTxs(at(2600), "other", 10, 1, 100)
-	r.OnTxs(at(2600), "other", 0, 0, 100)
-	if r.Request(at(2700), "slow", block.SipKey{}, []uint64{1}) {
-		t.Error("the slow neighbour is asked again before its answer arrives")
-	}
-	r.OnTxs(at(2800), "slow", 10, 1, 100)
-	if !r.Request(at(2900), "slow", block.SipKey{}, []uint64{1}) {
-		t.Error("the slow neighbour is not asked again after its answer has arrived")
+	if r.PeerDown("b"); !request(2000, "d") {
+		t.Error("a request to a disconnected neighbour delays another request")
 	}
 }
 

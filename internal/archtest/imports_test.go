@@ -61,7 +61,7 @@ var packages = []struct {
 	{"dissemination/spread", "block coding p2p/wire dissemination/message dissemination/deadline dissemination/effect", "a core: numbers of leaves, no bytes, no network"},
 	{"dissemination/observe", "block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival", "a core: what blocks' arrivals are told to whom, no clock, no network"},
 	{"dissemination/protocol", "internal/cutting block p2p/wire dissemination/message dissemination/deadline dissemination/effect dissemination/arrival dissemination/fresh dissemination/spread dissemination/catchup dissemination/observe", "a peer's behaviour, once: no driver decides"},
-	{"dissemination/txs", "block p2p/wire", "a core: hashes, no transactions, no network"},
+	{"dissemination/txs", "block p2p/wire dissemination/deadline", "a core: hashes, no transactions, no network"},
 	{"internal/txroute", "block p2p/wire dissemination/message dissemination/deadline dissemination/txs", "a core: which way transactions take, no signatures, no pool, no network"},
 	{"internal/finality", "block chain p2p/wire dissemination/deadline dissemination/message", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
 	{"dissemination", "internal/cutting internal/txroute genesis internal/intercept internal/refusal internal/finality dissemination/deadline block block/sig chain coding ledger mempool p2p p2p/wire dissemination/arrival dissemination/effect dissemination/message dissemination/fresh dissemination/catchup dissemination/protocol dissemination/txs",

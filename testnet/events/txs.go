@@ -44,8 +44,11 @@ func newTxDriver(w *world, g *grapevine, seed uint64) *txDriver {
 	p.pool.restart()
 	t := &txDriver{
 		grapevine: g, world: w, intake: intake{g: g, throttle: txs.NewThrottle(w.time()), accepted: p.pool.own}, connectedAt: map[*peer]time.Time{},
-		reconciler: txs.NewReconciler(txs.Config{Self: p.id, Preferred: g.core.Preferred}, seed, w.time()),
 	}
+	unknown := func(_ block.SipKey, hashes []uint64) []uint64 {
+		return slices.DeleteFunc(hashes, func(n uint64) bool { return !w.lacks(p, n) })
+	}
+	t.reconciler = txs.NewReconciler(txs.Config{Self: p.id, Preferred: g.core.Preferred, Unknown: unknown}, seed, w.time())
 	settings := w.plan.Settings
 	t.router = txroute.New(txroute.Config{Self: p.id, FullMeshMax: settings.Protocol().FullMeshMax, MeshDegree: meshDegree, Gossip: settings.GossipTxs}, seed)
 	orderers := make([]wire.PeerID, w.plan.Orderers)

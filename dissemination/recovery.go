@@ -128,7 +128,7 @@ func (d *Driver) appendRecovered(ctx context.Context, b chain.Sealed) error {
 		}
 		c, err := d.checkRecovered(b.Block, b.Seal)
 		if err == nil {
-			err = l.Check(b.Block)
+			_, err = l.Prepare(c)
 		}
 		if err != nil {
 			return err

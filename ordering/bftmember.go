@@ -200,6 +200,9 @@ func (m *bftMember) persist(state bft.State) {
 	m.tasks.Go(func() {
 		isFirst := m.log.state.Height == 0
 		err := m.log.save(state, body)
+		if err == nil && isFirst {
+			err = m.markUsed()
+		}
 		if err == nil && isFirst && drop != nil {
 			err = drop()
 		}

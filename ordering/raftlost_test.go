@@ -55,7 +55,7 @@ func TestRaftDraftIsOvertaken(t *testing.T) {
 func (p *clusterPeer) loseState() {
 	p.c.t.Helper()
 	p.stop()
-	if err := os.Remove(p.log); err != nil {
+	if err := os.RemoveAll(p.log); err != nil {
 		p.c.t.Fatal(err)
 	}
 }

@@ -48,7 +48,8 @@ type ReplicaConfig struct {
 	RoundTimeout time.Duration
 	// Log is the path of the file in which the orderer stores its state. If it is empty, the state is only in memory.
 	Log string
-	// New is the operator's confirmation that the key has signed and voted nothing in this network yet.
+	// New is the operator's confirmation that the key has signed and voted nothing in this network yet. It counts only while the
+	// chain is empty. With BFT it also ends when Log is first written, which a file beside Log records.
 	New bool
 	// DropWitness is set if the home has a witness: proof that the key was generated for it, and has never voted. An orderer of BFT then
 	// needs no marker. The function deletes the witness durably. It is called when Log exists, and before the first vote leaves.
@@ -162,6 +163,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 	if cfg.MayLead == nil {
 		cfg.MayLead = func() bool { return true }
 	}
+	cfg.New = cfg.New && !hasHadLog(cfg.Log)
 	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, newSchedule(cfg.Cutter, cfg.Pool, cfg.Peers, cfg.Logger), cfg.Check, cfg.State().Rules())
 	if err != nil {
 		return nil, err
@@ -192,7 +194,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 		r.member = newBFTMember(r, votes, &votes.state)
 	}
 	if err == nil { // the last process may have ended right after its first write
-		err = r.dropWitness()
+		err = errors.Join(r.markUsed(), r.dropWitness())
 	}
 	return r, err
 }

@@ -21,6 +21,7 @@ const (
 	Results     = "results"
 	Lock        = "orderer.lock"
 	RaftLog     = "orderer.wal"
+	LogUsed     = RaftLog + ".used"
 	Witness     = "never-voted"
 	Evidence    = "evidence"
 	Neighbours  = "neighbours"
@@ -62,6 +63,7 @@ var Entries = []Entry{
 	{Name: ClientCA},
 	{Owner, "a restore or the first start derives it from the key"},
 	{RaftLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
+	{LogUsed, "a restored orderer does not count as new anyway"},
 	{Results, "they follow from the blocks, and the application's replay gives them again"},
 	{Witness, "the key may have voted since the backup"},
 	{Incarnation, "the clock gives a higher one"},

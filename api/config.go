@@ -173,6 +173,8 @@ type Orderer struct {
 
 	MissedVotes uint64 // number of blocks since its last vote; zero unless the node is an orderer of BFT
 	NotVoting   bool   // it is reachable, and the node knows that it does not vote
+	// NotConnected means that it is reachable through others, but the node, an orderer too, has no connection to it.
+	NotConnected bool
 }
 
 // Member is a peer that the node knows.

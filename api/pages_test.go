@@ -104,7 +104,7 @@ func TestStatusAndMembersPages(t *testing.T) {
 		c.Status = func() Status {
 			return Status{PeerID: "12D3KooWme", Software: "grapevine/1", Mode: "push-pull", Addrs: []string{"/ip4/1.2.3.4"},
 				Neighbours: 3, Started: time.Unix(1, 0), Leader: leader, Term: 7,
-				Orderers: []Orderer{{PeerID: "12D3KooWit", Reachable: true, State: "alive", Behind: 12, LastHeard: 2 * time.Second, Addr: "/ip4/1.2.3.5", MissedVotes: 4, NotVoting: true}, {PeerID: "12D3KooWno", State: "dead", Silent: time.Second}}}
+				Orderers: []Orderer{{PeerID: "12D3KooWit", Reachable: true, State: "alive", Behind: 12, LastHeard: 2 * time.Second, Addr: "/ip4/1.2.3.5", MissedVotes: 4, NotVoting: true, NotConnected: true}, {PeerID: "12D3KooWno", State: "dead", Silent: time.Second}}}
 		}
 		c.Members = func() []Member {
 			return []Member{{PeerID: "12D3KooWyou", State: "alive", Neighbour: true, Height: 1 << 52, Base: 1, Software: "grapevine/1", Silent: 8 * time.Second, RoundTrip: 12 * time.Millisecond}}
@@ -134,8 +134,8 @@ func TestStatusAndMembersPages(t *testing.T) {
 	w.want("readyz, later", status, body, http.StatusOK, "ok")
 	status, body = w.get("/v1/status")
 	w.want("status, later", status, body, http.StatusOK, `"ready":true,"reason":""`, `"note":""`)
-	w.want("orderers", status, body, http.StatusOK, `"orderer":"`+w.cfg.Genesis.Ordering.Orderer+`"`, `"orderers":[{"peer_id":"12D3KooWit","reachable":true,"state":"alive","silent":0,"behind":12,"last_heard":2000000000,"addr":"/ip4/1.2.3.5","missed_votes":4,"not_voting":true,"name":""},`+
-		`{"peer_id":"12D3KooWno","reachable":false,"state":"dead","silent":1000000000,"behind":0,"last_heard":0,"addr":"","missed_votes":0,"not_voting":false,"name":""}],"orderer_threshold":1,"leader":"","term":7`)
+	w.want("orderers", status, body, http.StatusOK, `"orderer":"`+w.cfg.Genesis.Ordering.Orderer+`"`, `"orderers":[{"peer_id":"12D3KooWit","reachable":true,"state":"alive","silent":0,"behind":12,"last_heard":2000000000,"addr":"/ip4/1.2.3.5","missed_votes":4,"not_voting":true,"name":"","not_connected":true},`+
+		`{"peer_id":"12D3KooWno","reachable":false,"state":"dead","silent":1000000000,"behind":0,"last_heard":0,"addr":"","missed_votes":0,"not_voting":false,"name":"","not_connected":false}],"orderer_threshold":1,"leader":"","term":7`)
 	leader = "12D3KooWit"
 	status, body = w.get("/v1/status")
 	w.want("leader", status, body, http.StatusOK, `"orderer":"12D3KooWit"`, `"leader":"12D3KooWit"`)

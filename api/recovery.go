@@ -14,7 +14,8 @@ import (
 	"grapevine/genesis"
 )
 
-// Recovery is the part of a node by which administrators replace lost orderers.
+// Recovery is the part of a node by which administrators replace lost orderers. If it has the method FreezeWithCertificate of node.Node,
+// the API calls that instead of FreezeOrderer.
 type Recovery interface {
 	// FreezeOrderer makes this node's orderer sign nothing more in its set. It returns the orderer's signed answer, and the blocks in
 	// its log that are not sealed.
@@ -23,6 +24,17 @@ type Recovery interface {
 	DraftRecovery(now time.Time, unsealed []*block.Block, change *block.Tx, administrator block.PublicKey) (block.Header, error)
 	// Recover appends blocks that the administrators have sealed.
 	Recover(context.Context, []chain.Sealed) error
+}
+
+// freeze freezes a node's orderer, and returns its answer with a certificate if it has one.
+func freeze(ctx context.Context, r Recovery, request *chain.FreezeRequest) (frozen *chain.Frozen, blocks []*block.Block, certificate []byte, err error) {
+	if c, ok := r.(interface {
+		FreezeWithCertificate(context.Context, *chain.FreezeRequest) (*chain.Frozen, []*block.Block, []byte, error)
+	}); ok {
+		return c.FreezeWithCertificate(ctx, request)
+	}
+	frozen, blocks, err = r.FreezeOrderer(ctx, request)
+	return frozen, blocks, nil, err
 }
 
 var errNoRecovery = errors.New("this node takes no blocks from administrators")
@@ -42,11 +54,11 @@ func (n *node) FreezeOrderer(ctx context.Context, req *connect.Request[apipb.Fre
 	if n.cfg.Recovery == nil {
 		return nil, refused(errNoRecovery)
 	}
-	frozen, blocks, err := n.cfg.Recovery.FreezeOrderer(ctx, request)
+	frozen, blocks, certificate, err := freeze(ctx, n.cfg.Recovery, request)
 	if err != nil {
 		return nil, refused(err)
 	}
-	res := &apipb.FreezeOrdererResponse{Frozen: frozen.Bytes()}
+	res := &apipb.FreezeOrdererResponse{Frozen: frozen.Bytes(), Certificate: certificate}
 	for _, b := range blocks {
 		res.Blocks = append(res.Blocks, b.Bytes())
 	}

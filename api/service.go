@@ -260,7 +260,7 @@ func (n *node) status() *apipb.GetStatusResponse {
 	for _, o := range own.Orderers {
 		res.Orderers = append(res.Orderers, &apipb.Orderer{
 			PeerId: o.PeerID, Name: o.Name, Reachable: o.Reachable, State: o.State, Silent: o.Silent.Nanoseconds(), Behind: o.Behind,
-			LastHeard: o.LastHeard.Nanoseconds(), Addr: o.Addr, MissedVotes: o.MissedVotes, NotVoting: o.NotVoting,
+			LastHeard: o.LastHeard.Nanoseconds(), Addr: o.Addr, MissedVotes: o.MissedVotes, NotVoting: o.NotVoting, NotConnected: o.NotConnected,
 		})
 	}
 	res.Keep, res.DiskBytes = n.cfg.Ledger.Keep().String(), n.cfg.Ledger.DiskBytes()

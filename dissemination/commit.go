@@ -295,6 +295,7 @@ func (d *Driver) createdAt(b *block.Block) time.Time {
 
 // handleAccepted records and reports a block that the ledger has checked, and has not stored yet.
 func (l *loop) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Time) {
+	l.finality.Accepting(&b.Header)
 	id := b.ID()
 	if pending := l.blocks.get(id); pending != nil {
 		pending.txs = b.Txs // pending.txs may be incomplete if catch-up fetched the block

@@ -17,24 +17,30 @@ import (
 // FreezeOrderer makes this node's orderer sign nothing more in its set of orderers, at the request of the administrators. They call it
 // before they replace orderers that are lost. It returns the orderer's signed answer, and the blocks in its log that are not sealed.
 func (n *Node) FreezeOrderer(ctx context.Context, request *chain.FreezeRequest) (*chain.Frozen, []*block.Block, error) {
+	frozen, blocks, _, err := n.FreezeWithCertificate(ctx, request)
+	return frozen, blocks, err
+}
+
+// FreezeWithCertificate is like FreezeOrderer, and also returns ordering.FrozenOrderer.Certificate.
+func (n *Node) FreezeWithCertificate(ctx context.Context, request *chain.FreezeRequest) (*chain.Frozen, []*block.Block, []byte, error) {
 	c, canFreeze := n.consensus().(interface {
 		Freeze(context.Context, *chain.FreezeRequest) (*ordering.FrozenOrderer, error)
 	})
 	switch {
 	case n.consensus() == nil || !n.isOrderer():
-		return nil, nil, errors.New("this peer is no orderer")
+		return nil, nil, nil, errors.New("this peer is no orderer")
 	case len(n.rules().Orderers) == 1:
-		return nil, nil, errors.New("this peer is the only orderer, and it is not lost: change the rules with peer chain propose")
+		return nil, nil, nil, errors.New("this peer is the only orderer, and it is not lost: change the rules with peer chain propose")
 	case !canFreeze:
-		return nil, nil, errors.New("this orderer runs a consensus that cannot be frozen")
+		return nil, nil, nil, errors.New("this orderer runs a consensus that cannot be frozen")
 	case !n.running.Load():
-		return nil, nil, errors.New("the node is not running")
+		return nil, nil, nil, errors.New("the node is not running")
 	}
 	frozen, err := c.Freeze(ctx, request)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
-	return frozen.Frozen, frozen.Blocks, nil
+	return frozen.Frozen, frozen.Blocks, frozen.Certificate, nil
 }
 
 // DraftRecovery returns the header of the closing block by which an administrator replaces lost orderers. The block follows blocks that

@@ -35,14 +35,14 @@ func (w *testNetwork) replaceLost(running int, survivors []int, steps ...chain.S
 	request.Sign(administrator, w.genesis.ID())
 	var logs []recovery.Log
 	for _, i := range survivors {
-		f, blocks, err := w.nodes[i].FreezeOrderer(w.t.Context(), request)
+		f, blocks, certificate, err := w.nodes[i].FreezeWithCertificate(w.t.Context(), request)
 		if err != nil {
 			w.t.Fatalf("node %d: %v", i, err)
 		}
 		if !f.Verify(w.genesis.ID()) || f.Orderer != w.configs[i].Key.Public() {
 			w.t.Errorf("node %d has not signed its answer", i)
 		}
-		logs = append(logs, recovery.Log{Frozen: f, Blocks: blocks})
+		logs = append(logs, recovery.Log{Frozen: f, Blocks: blocks, Certificate: certificate})
 	}
 	top := slices.MaxFunc(w.nodes[running:], func(a, b *node.Node) int { return int(a.Tip().Height) - int(b.Tip().Height) })
 	unsealed, err := recovery.Choose(chain.FromGenesis(w.genesis), top.Tip(), time.Now(), logs)

@@ -32,7 +32,15 @@ func (m *bftMember) answerIfFrozen() error {
 	synced := m.core.Synced()
 	height, id := synced.Lock()
 	if height <= m.tip.Height {
-		return m.answerFrozen(chain.Frozen{SignedHeight: m.tip.Height, SignedID: m.tip.ID}, nil)
+		return m.answerFrozen(chain.Frozen{SignedHeight: m.tip.Height, SignedID: m.tip.ID}, nil, nil)
 	}
-	return m.answerFrozen(chain.Frozen{SignedHeight: height, SignedID: id}, []block.ID{id})
+	return m.answerFrozen(chain.Frozen{SignedHeight: height, SignedID: id}, []block.ID{id}, synced.Decision())
+}
+
+// decidedBlock returns the block that this orderer has decided at the next height, or nil.
+func (m *bftMember) decidedBlock() *block.Block {
+	if s := m.core.Synced(); s.Decided != nil && s.Height == m.tip.Height+1 {
+		return m.proposed[s.Decided.Block]
+	}
+	return nil
 }

@@ -161,6 +161,9 @@ func (m *bftMember) report(now time.Time, state *chain.State, old *ReplicaStatus
 
 // waitingText says what the orderer waits for, and which orderers have not voted at the next height.
 func (m *bftMember) waitingText(s *bft.Status) string {
+	if b := m.decidedBlock(); b != nil && b.Params != m.rules.Number { // orderers of release 0.4.0 could decide such a block
+		return fmt.Sprintf("they have signed block %s, which follows former rules, so that no peer can append it; the administrators have to replace its producer with peer chain recover --remove-orderer %s", b.ID().Short(), genesis.PeerID(b.Producer))
+	}
 	text := fmt.Sprintf("in round %d %s", s.Round, reasons[s.Stall].why)
 	var silent []string
 	for i, voted := range s.Voted {

@@ -14,6 +14,8 @@ import (
 type FrozenOrderer struct {
 	*chain.Frozen
 	Blocks []*block.Block // the unsealed blocks in its log
+	// Certificate has the Commits by which an orderer of BFT has decided its unsealed block. It is nil if there is no such block.
+	Certificate []byte
 }
 
 // freezing is a request that the core has not answered.
@@ -89,14 +91,14 @@ var errSetEnded = errors.New("the rules have changed meanwhile: try again")
 
 // answerFrozen answers all requests after the core has been frozen. The answer needs its lock and its place in Raft's log. Unsealed are the
 // blocks that the core has stored above the ledger.
-func (r *Replica) answerFrozen(frozen chain.Frozen, unsealed []block.ID) error {
+func (r *Replica) answerFrozen(frozen chain.Frozen, unsealed []block.ID, certificate []byte) error {
 	state := r.cfg.State()
 	start, err := r.startOfSet(state)
 	if err != nil {
 		return err
 	}
 	last := state.Tip
-	answer := &FrozenOrderer{Frozen: &frozen}
+	answer := &FrozenOrderer{Frozen: &frozen, Certificate: certificate}
 	for _, id := range unsealed {
 		b := r.proposed[id]
 		if b == nil { // it was sealed, and the ledger has lost it

@@ -62,7 +62,7 @@ func (r *raftMember) carryOut(ctx context.Context, e raft.Effect) error {
 		for _, h := range e.Blocks {
 			unsealed = append(unsealed, h.Header.ID())
 		}
-		return r.answerFrozen(chain.Frozen{SignedHeight: e.Lock.Height, SignedID: e.Lock.ID, Term: e.Term, Index: e.Index}, unsealed)
+		return r.answerFrozen(chain.Frozen{SignedHeight: e.Lock.Height, SignedID: e.Lock.ID, Term: e.Term, Index: e.Index}, unsealed, nil)
 	}
 	return nil
 }

@@ -3741,15 +3741,16 @@ func (x *Equivocation) GetProof() string {
 type Orderer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	PeerId        string                 `protobuf:"bytes,1,opt,name=peer_id,json=peerId,proto3" json:"peer_id,omitempty"`
-	Reachable     bool                   `protobuf:"varint,2,opt,name=reachable,proto3" json:"reachable,omitempty"`                        // this node has received something from it recently, or is this orderer
-	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`                                 // as in Member; empty: this node does not know it yet
-	Silent        int64                  `protobuf:"varint,4,opt,name=silent,proto3" json:"silent,omitempty"`                              // as in Member
-	Behind        uint64                 `protobuf:"varint,5,opt,name=behind,proto3" json:"behind,omitempty"`                              // blocks that it lacks; those of the last seconds do not count
-	LastHeard     int64                  `protobuf:"varint,6,opt,name=last_heard,json=lastHeard,proto3" json:"last_heard,omitempty"`       // ns since its last sign of life; 0: there was none, or it is this node
-	Addr          string                 `protobuf:"bytes,7,opt,name=addr,proto3" json:"addr,omitempty"`                                   // multiaddr; empty: not known
-	MissedVotes   uint64                 `protobuf:"varint,8,opt,name=missed_votes,json=missedVotes,proto3" json:"missed_votes,omitempty"` // blocks since its last vote; a few are normal. Only orderers of BFT know this
-	NotVoting     bool                   `protobuf:"varint,9,opt,name=not_voting,json=notVoting,proto3" json:"not_voting,omitempty"`       // it is reachable, and this node knows that it does not vote
-	Name          string                 `protobuf:"bytes,10,opt,name=name,proto3" json:"name,omitempty"`                                  // as in Member
+	Reachable     bool                   `protobuf:"varint,2,opt,name=reachable,proto3" json:"reachable,omitempty"`                            // this node has received something from it recently, or is this orderer
+	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`                                     // as in Member; empty: this node does not know it yet
+	Silent        int64                  `protobuf:"varint,4,opt,name=silent,proto3" json:"silent,omitempty"`                                  // as in Member
+	Behind        uint64                 `protobuf:"varint,5,opt,name=behind,proto3" json:"behind,omitempty"`                                  // blocks that it lacks; those of the last seconds do not count
+	LastHeard     int64                  `protobuf:"varint,6,opt,name=last_heard,json=lastHeard,proto3" json:"last_heard,omitempty"`           // ns since its last sign of life; 0: there was none, or it is this node
+	Addr          string                 `protobuf:"bytes,7,opt,name=addr,proto3" json:"addr,omitempty"`                                       // multiaddr; empty: not known
+	MissedVotes   uint64                 `protobuf:"varint,8,opt,name=missed_votes,json=missedVotes,proto3" json:"missed_votes,omitempty"`     // blocks since its last vote; a few are normal. Only orderers of BFT know this
+	NotVoting     bool                   `protobuf:"varint,9,opt,name=not_voting,json=notVoting,proto3" json:"not_voting,omitempty"`           // it is reachable, and this node knows that it does not vote
+	Name          string                 `protobuf:"bytes,10,opt,name=name,proto3" json:"name,omitempty"`                                      // as in Member
+	NotConnected  bool                   `protobuf:"varint,11,opt,name=not_connected,json=notConnected,proto3" json:"not_connected,omitempty"` // it is reachable through others, but this node, an orderer too, has no connection to it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3852,6 +3853,13 @@ func (x *Orderer) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *Orderer) GetNotConnected() bool {
+	if x != nil {
+		return x.NotConnected
+	}
+	return false
 }
 
 // Limits are those of the network's current rules, and of a request.
@@ -4488,8 +4496,9 @@ func (x *FreezeOrdererRequest) GetRequest() []byte {
 
 type FreezeOrdererResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Frozen        []byte                 `protobuf:"bytes,1,opt,name=frozen,proto3" json:"frozen,omitempty"` // canonical bytes of chain.Frozen, which the orderer has signed
-	Blocks        [][]byte               `protobuf:"bytes,2,rep,name=blocks,proto3" json:"blocks,omitempty"` // the blocks in its log that are not sealed
+	Frozen        []byte                 `protobuf:"bytes,1,opt,name=frozen,proto3" json:"frozen,omitempty"`           // canonical bytes of chain.Frozen, which the orderer has signed
+	Blocks        [][]byte               `protobuf:"bytes,2,rep,name=blocks,proto3" json:"blocks,omitempty"`           // the blocks in its log that are not sealed
+	Certificate   []byte                 `protobuf:"bytes,3,opt,name=certificate,proto3" json:"certificate,omitempty"` // with BFT, the Commit certificate of that block: docs/spec/formats.md
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4534,6 +4543,13 @@ func (x *FreezeOrdererResponse) GetFrozen() []byte {
 func (x *FreezeOrdererResponse) GetBlocks() [][]byte {
 	if x != nil {
 		return x.Blocks
+	}
+	return nil
+}
+
+func (x *FreezeOrdererResponse) GetCertificate() []byte {
+	if x != nil {
+		return x.Certificate
 	}
 	return nil
 }
@@ -5085,7 +5101,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x06height\x18\x02 \x01(\x04R\x06height\x12\x14\n" +
 	"\x05round\x18\x03 \x01(\rR\x05round\x12\x12\n" +
 	"\x04time\x18\x04 \x01(\tR\x04time\x12\x14\n" +
-	"\x05proof\x18\x05 \x01(\tR\x05proof\"\x8f\x02\n" +
+	"\x05proof\x18\x05 \x01(\tR\x05proof\"\xb4\x02\n" +
 	"\aOrderer\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -5099,7 +5115,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\n" +
 	"not_voting\x18\t \x01(\bR\tnotVoting\x12\x12\n" +
 	"\x04name\x18\n" +
-	" \x01(\tR\x04name\"\xff\x01\n" +
+	" \x01(\tR\x04name\x12#\n" +
+	"\rnot_connected\x18\v \x01(\bR\fnotConnected\"\xff\x01\n" +
 	"\x06Limits\x12 \n" +
 	"\fmax_tx_bytes\x18\x01 \x01(\x04R\n" +
 	"maxTxBytes\x12$\n" +
@@ -5150,10 +5167,11 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"0\n" +
 	"\x14FreezeOrdererRequest\x12\x18\n" +
-	"\arequest\x18\x01 \x01(\fR\arequest\"G\n" +
+	"\arequest\x18\x01 \x01(\fR\arequest\"i\n" +
 	"\x15FreezeOrdererResponse\x12\x16\n" +
 	"\x06frozen\x18\x01 \x01(\fR\x06frozen\x12\x16\n" +
-	"\x06blocks\x18\x02 \x03(\fR\x06blocks\"r\n" +
+	"\x06blocks\x18\x02 \x03(\fR\x06blocks\x12 \n" +
+	"\vcertificate\x18\x03 \x01(\fR\vcertificate\"r\n" +
 	"\x14DraftRecoveryRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x16\n" +
 	"\x06blocks\x18\x02 \x03(\fR\x06blocks\x12\x0e\n" +

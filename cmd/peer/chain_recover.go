@@ -21,7 +21,7 @@ type chainRecovery struct {
 	dir       *string           // directory of a testnet
 	add       []string          // IDs of new orderers
 	destroyed []string          // IDs of orderers that can never return
-	removed   []string          // IDs of orderers whose keys others have
+	removed   []string          // IDs of orderers that are faulty, or whose keys others have
 	trust     string            // block with which the chain continues, if the nodes have different ones
 	ignored   []string          // IDs of members whose reports do not count
 	network   networkDefinition // the administrators of a network that had none
@@ -59,6 +59,9 @@ can be repeated.
 Orderers that do not answer may only be cut off. If they could still order blocks by themselves,
 name them with --destroyed, and only if they can never return: what only they have is lost.
 
+With BFT, name a faulty orderer that still runs with --remove-orderer. It is not asked, and
+cannot prevent the recovery.
+
 The command also ends a halt. A network halts when an orderer has equivocated, that is, signed
 two blocks at one height, as after the theft of its key. Name that orderer with --remove-orderer.
 If the nodes have different blocks, --trust selects the right one; peers with the other one then
@@ -78,7 +81,7 @@ network gets an administrator.`,
 	c.creds = credentialFlags(cmd)
 	cmd.Flags().Var(cli.List(&c.add), "add-orderer", "peer IDs of new orderers, which must be running")
 	cmd.Flags().Var(cli.List(&c.destroyed), "destroyed", "peer IDs of lost orderers that can never return")
-	cmd.Flags().Var(cli.List(&c.removed), "remove-orderer", "after a halt: peer IDs of orderers whose keys others may have")
+	cmd.Flags().Var(cli.List(&c.removed), "remove-orderer", "peer IDs of faulty orderers, which may be running; without BFT only after a halt")
 	cmd.Flags().StringVar(&c.trust, "trust", "", "after a halt: HEIGHT:ID of the block with which the chain continues, if the nodes have different ones")
 	cmd.Flags().Var(publicKeys(&c.network.administrators), "administrator", "in a network without administrators: its first ones, as IDs, key files, or files with IDs; none: create a key")
 	cmd.Flags().Var(cli.List(&c.ignored), "ignore", "peer IDs of faulty members, whose heights, rules and logs do not count")

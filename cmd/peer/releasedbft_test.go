@@ -65,7 +65,9 @@ func releasedBFTContinues(t *testing.T, path func(string) string) {
 	at := []string{"--api", nodes[4].api}
 	peer(t, append([]string{"tx", "submit", "set continues yes", "--wait", "--key", path("testnet/client.key")}, at...)...).Want(t, cli.ExitOK)
 	for _, id := range strings.Fields(clitest.Read(t, path("pending.txt"))) {
-		clitest.Eventually(t, func() bool { return strings.Contains(peer(t, append([]string{"tx", "get", id}, at...)...).Out, "committed") }, "%s is not committed", id)
+		clitest.Eventually(t, func() bool {
+			return strings.Contains(peer(t, append([]string{"tx", "get", id}, at...)...).Out, "committed")
+		}, "%s is not committed", id)
 	}
 	peer(t, append([]string{"chain", "sign", path("change-unsigned.pem"), "--key", path("testnet/administrator.key")}, at...)...).Want(t, cli.ExitOK)
 	peer(t, append([]string{"chain", "submit", path("change-signed.pem")}, at...)...).Want(t, cli.ExitOK)
@@ -104,4 +106,28 @@ func releasedOrderersContinue(t *testing.T, path func(string) string) {
 	solo.start(t, settings...)
 	peer(t, "tx", "submit", "continues", "--wait", "--key", path("solo-client.key"), "--api", api).Want(t, cli.ExitOK)
 	stopAll(t, []*runningNode{solo})
+}
+
+// The orderers of release 0.4.0 have signed a block that nobody can append: see network.md beside the archive. They name its producer, and
+// the administrator replaces it, although it runs.
+func TestLargeStuckNetworkIsRecovered(t *testing.T) {
+	path := unpackRelease4(t, "stuck.tar.gz", "stuck")
+	faulty := recordedID(t, path("peer-0"))
+	nodes := launchRecorded(t, path(""), nil, 1, 2, 3, 4, 0)
+	var apis []string
+	for _, n := range nodes[:3] {
+		n.until(t, "the orderer names the remedy", func(ready bool, status string) bool {
+			return !ready && strings.Contains(status, "peer chain recover --remove-orderer "+faulty)
+		})
+	}
+	for _, n := range nodes {
+		n.until(t, "the node has the chain", func(_ bool, status string) bool { return strings.Contains(status, `"height":1,`) })
+		apis = append(apis, n.api)
+	}
+	args := []string{"chain", "recover", "--api", strings.Join(apis, ","), "--key", path("administrator.key"), "--file", path("recovery.json")}
+	peer(t, args...).Want(t, cli.ExitRefused, "4 of 4 orderers answer", "--remove-orderer")
+	peer(t, append(args, "--remove-orderer", faulty)...).Want(t, cli.ExitOK)
+	peer(t, "tx", "submit", "continues", "--wait", "--key", path("client.key"), "--api", nodes[3].api).Want(t, cli.ExitOK)
+	awaitEmptyPools(t, nodes, 2)
+	stopAll(t, nodes)
 }

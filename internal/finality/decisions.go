@@ -56,6 +56,14 @@ func (d Decisions) distrusts(h *block.Header) bool {
 	return d.Trust.Height > 0 && excludes(h, d.Trust.Height, d.Trust.ID)
 }
 
+// Accepting handles the header of a block before Accepted. The administrators' closing block overrules a seal that this peer has for
+// another block at its height, which it could not append.
+func (c *Core) Accepting(h *block.Header) {
+	if r, _ := c.state().RulesAt(h.Height); r.IsRecovery(h) {
+		c.decisions.Recovered = max(c.decisions.Recovered, h.Height)
+	}
+}
+
 // Closed handles a closing block that the ledger has. Its seal may be nil. If the administrators have made the block, all neighbours
 // get the proof, since they may have halted.
 func (c *Core) Closed(s *chain.SealedHeader) {

@@ -16,7 +16,8 @@ import (
 // Log is the answer of a frozen orderer, with the unsealed blocks in its log.
 type Log struct {
 	*chain.Frozen
-	Blocks []*block.Block
+	Blocks      []*block.Block
+	Certificate []byte // with BFT, the Commits for its block
 }
 
 // maxTimeAhead is how far the time of a block may be ahead of this machine's clock. All later blocks must have later times. Orderers
@@ -24,9 +25,14 @@ type Log struct {
 const maxTimeAhead = 2 * time.Hour
 
 // Choose returns the unsealed blocks with which a chain continues after its tip. The lost orderers may have sealed any block that a
-// frozen one has signed, so Choose takes the log that has the last signed block of the most orderers, as far as its blocks are valid. It
+// frozen one has signed. With BFT, Choose takes the block that is proven to be decided.
+//
+// Raft has no such proof, so Choose takes the log that has the last signed block of the most orderers, as far as its blocks are valid. It
 // returns an error if that leaves out a signed block, unless more orderers have signed a rival: only the operator can know who is faulty.
 func Choose(rules *chain.Rules, tip block.Tip, now time.Time, logs []Log) ([]*block.Block, error) {
+	if rules.BFT {
+		return chooseDecided(rules, tip, logs)
+	}
 	valid, faults := make([]Log, len(logs)), make([]error, len(logs))
 	for i, l := range logs {
 		valid[i].Frozen = l.Frozen

@@ -15,7 +15,7 @@ func TestRecoveryChoosesTheLogWithTheSignedBlocks(t *testing.T) {
 		return block.New(block.SignedHeader{Header: block.Header{Height: height, TimeNano: timeNano}}, nil)
 	}
 	answer := func(signed *block.Block, term uint64, blocks ...*block.Block) Log {
-		return Log{&chain.Frozen{SignedHeight: signed.Height, SignedID: signed.ID(), Term: term}, blocks}
+		return Log{Frozen: &chain.Frozen{SignedHeight: signed.Height, SignedID: signed.ID(), Term: term}, Blocks: blocks}
 	}
 	tip, next, rival := at(7, 1), at(8, 2), at(8, 3)
 	for name, logs := range map[string][]Log{

@@ -167,6 +167,9 @@ type fakeMember struct {
 	frozen bool
 	halted string // the reason; empty: the member has not halted
 
+	certificate []byte
+	isStalled   bool // it has waited long for a block
+
 	editRules  func(*apipb.Rules)
 	editDraft  func(*block.Header)
 	editFrozen func(*chain.Frozen)
@@ -204,8 +207,9 @@ func (m *fakeMember) Addr() string { return fmt.Sprint("member-", m.index) }
 func (m *fakeMember) Status(context.Context) (*apipb.GetStatusResponse, error) {
 	tip := m.chain[len(m.chain)-1]
 	s := &apipb.GetStatusResponse{PeerId: m.n.id(m.index), GenesisId: tip.Genesis.String(), Height: tip.Height, TipId: tip.ID().String(), Orderers: slices.Clone(m.n.heard), Halted: m.halted}
+	s.Ready = !m.isStalled && !m.frozen && m.halted == ""
 	for _, other := range m.n.members {
-		s.Orderers = append(s.Orderers, &apipb.Orderer{PeerId: m.n.id(other.index), Reachable: true, LastHeard: 1})
+		s.Orderers = append(s.Orderers, &apipb.Orderer{PeerId: m.n.id(other.index), Reachable: true, LastHeard: 1, NotVoting: other == m && m.frozen})
 	}
 	return s, nil
 }
@@ -258,7 +262,7 @@ func (m *fakeMember) FreezeOrderer(_ context.Context, raw []byte) (*apipb.Freeze
 	if err != nil {
 		return nil, err
 	}
-	f, res := &chain.Frozen{Set: request.Set, Term: m.term}, &apipb.FreezeOrdererResponse{}
+	f, res := &chain.Frozen{Set: request.Set, Term: m.term}, &apipb.FreezeOrdererResponse{Certificate: m.certificate}
 	if m.signed != nil {
 		f.SignedHeight, f.SignedID = m.signed.Height, m.signed.ID()
 	}

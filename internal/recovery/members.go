@@ -106,6 +106,15 @@ func (m *member) checkScope(ctx context.Context) error {
 	return nil
 }
 
+// Status returns the member's status, in which it counts itself as voting. An earlier run may have frozen it, which ends with the recovery.
+func (m *member) Status(ctx context.Context) (*apipb.GetStatusResponse, error) {
+	s, err := m.memberAPI.Status(ctx)
+	for _, o := range s.GetOrderers() {
+		o.NotVoting = o.NotVoting && o.PeerId != s.PeerId
+	}
+	return s, err
+}
+
 func (m *member) update(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxAnswerTime)
 	defer cancel()
@@ -238,8 +247,11 @@ func poll(ctx context.Context, check func() (pending, err error)) error {
 
 // awaitSilence waits until no member hears from orderers that are to be replaced because they do not answer. If a member gets a new
 // sign of life from one, the orderer is running, and awaitSilence returns an error.
-func (l members) awaitSilence(ctx context.Context, lost []block.PublicKey) error {
-	start, ids := time.Now(), change.IDs(lost)
+func (l members) awaitSilence(ctx context.Context, lost []block.PublicKey, isBFT bool) error {
+	start, ids, remedy := time.Now(), change.IDs(lost), "stop it, and repeat this command"
+	if isBFT {
+		remedy = "name it with --remove-orderer"
+	}
 	return poll(ctx, func() (pending, err error) {
 		asked := time.Now()
 		if err := l.update(ctx); err != nil {
@@ -251,7 +263,7 @@ func (l members) awaitSilence(ctx context.Context, lost []block.PublicKey) error
 					continue
 				}
 				if o.LastHeard > 0 && asked.Add(-time.Duration(o.LastHeard)).After(start) {
-					return nil, errkind.Refusedf("orderer %s runs: the node at %s has just heard from it. Add the address of its API to --api. If it takes no part any more, stop it, and repeat this command", o.PeerId, m.Addr())
+					return nil, errkind.Refusedf("orderer %s runs: the node at %s has just heard from it. Add the address of its API to --api. If it takes no part any more, %s", o.PeerId, m.Addr(), remedy)
 				}
 				pending = errors.New("members still hear from orderers that do not answer: add the addresses of their APIs to --api, or stop them")
 			}

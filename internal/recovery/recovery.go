@@ -21,7 +21,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
-	"strings"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -34,7 +33,7 @@ import (
 type Options struct {
 	Add       []block.PublicKey // new orderers
 	Destroyed []block.PublicKey // orderers that can never return
-	Removed   []block.PublicKey // orderers whose keys others have
+	Removed   []block.PublicKey // orderers that are faulty, or whose keys others have
 	Ignored   []block.PublicKey // members whose reports do not count
 	Trust     block.Tip         // block with which the chain continues, if the members have different ones
 	Ordering  *change.Ordering  // protocol of the next orderers; nil: that of the present ones
@@ -200,7 +199,24 @@ func (c *coordinator) open(ctx context.Context) error {
 		return errkind.Refusedf("%s has another change already: continue without --add-orderer, --remove-orderer and --destroyed; %s", c.File, remedy)
 	}
 	c.state, c.isResumed = r, true
+	if err := c.passOverRemoved(); err != nil {
+		return err
+	}
 	return r.check(c.current.Rules)
+}
+
+// passOverRemoved stops asking the orderers of BFT that the recovery removes, so that they cannot prevent it.
+func (c *coordinator) passOverRemoved() error {
+	if !c.current.BFT {
+		return nil
+	}
+	isRemoved := func(m *member) bool { return slices.Contains(c.state.removed, m.key) }
+	c.all, c.branch, c.witnesses = c.all.without(isRemoved), c.branch.without(isRemoved), c.witnesses.without(isRemoved)
+	c.Ignored = append(c.Ignored, c.state.removed...)
+	if len(c.witnesses) == 0 {
+		return errkind.Usagef("--remove-orderer names all nodes whose reports count: add the address of another member to --api")
+	}
+	return nil
 }
 
 // keepsTrusted reports whether the chain that ends with the blocks of a recovery has the trusted block, if there is one.
@@ -253,6 +269,9 @@ func (c *coordinator) namesOtherProtocol(isBFT bool) bool {
 // begin creates the state of a recovery that nobody has signed.
 func (c *coordinator) begin(ctx context.Context) error {
 	c.state = &State{freeze: chain.FreezeRequest{Set: c.set}, Destroyed: c.Destroyed, removed: c.Removed}
+	if err := c.passOverRemoved(); err != nil {
+		return err
+	}
 	rules := c.current.Rules
 	answering := c.all.orderers(rules, c.state.lost())
 	if err := c.checkNeeded(answering); err != nil {
@@ -316,55 +335,4 @@ func (c *coordinator) withOrdering(ctx context.Context, steps []chain.Step) ([]c
 		return nil, err
 	}
 	return steps, c.Ordering.CheckMembers(ctx, c.witnesses[0], c.current, change.New(c.current.Rules, steps), c.Ordering.Protocol == change.BFT)
-}
-
-// checkNeeded returns an error if the options contradict the network, or if the orderers can change the rules without a recovery.
-func (c *coordinator) checkNeeded(answering map[block.PublicKey]*member) error {
-	for _, key := range c.state.lost() {
-		if !c.current.IsOrderer(key) {
-			return errkind.Usagef("%s is no orderer", genesis.PeerID(key))
-		}
-	}
-	for _, m := range c.all {
-		switch {
-		case slices.Contains(c.Destroyed, m.key):
-			return errkind.Refusedf("--destroyed %s: this orderer answers at %s", m.status.PeerId, m.Addr())
-		case len(c.Removed) > 0 && m.status.Halted == "":
-			return errkind.Refusedf("the node at %s has not halted, and continues with the present orderers: replace them with peer chain propose --remove-orderer", m.Addr())
-		}
-	}
-	if len(answering) < c.current.Threshold {
-		return nil
-	}
-	remedy := "they are enough, so replace the others with peer chain propose; if one of them takes no part (peer status says so), stop it, and repeat this command"
-	if reason := c.witnesses[0].status.Halted; reason != "" {
-		remedy = fmt.Sprintf("name the one whose key others may have with --remove-orderer, since the network has halted (%s)", reason)
-	}
-	return errkind.Refusedf("%d of %d orderers answer, and %d must sign a block: %s", len(answering), len(c.current.Orderers), c.current.Threshold, remedy)
-}
-
-// checkLost returns an error if an orderer that does not answer is running, or if such orderers could still seal blocks and are not
-// declared destroyed.
-func (c *coordinator) checkLost(ctx context.Context, answering map[block.PublicKey]*member) error {
-	silent := slices.DeleteFunc(slices.Clone(c.current.Orderers), func(key block.PublicKey) bool {
-		return answering[key] != nil || slices.Contains(c.state.removed, key)
-	})
-	if err := c.witnesses.awaitSilence(ctx, silent); err != nil {
-		return err
-	}
-	undeclared := change.IDs(slices.DeleteFunc(silent, func(key block.PublicKey) bool { return slices.Contains(c.state.Destroyed, key) }))
-	frozen, how := len(answering), "without the others"
-	for key := range answering {
-		if c.current.BFT && slices.Contains(c.Ignored, key) { // it may be faulty, and sign although it is frozen
-			frozen, how = frozen-1, "with an orderer that is ignored"
-		}
-	}
-	if !c.current.CanSeal(frozen) || len(undeclared) == 0 {
-		return nil
-	}
-	remedy := "declare that with --destroyed"
-	if c.isResumed {
-		remedy = "begin again with another --file and --destroyed"
-	}
-	return errkind.Refusedf("none of the addresses in --api is that of these orderers, and they could continue ordering blocks %s: %s. If they run, add the addresses of their APIs. If they are only off or cut off, bring them back. If they can never return, %s %s: blocks that only they have are lost", how, strings.Join(undeclared, ", "), remedy, strings.Join(slices.Concat(change.IDs(c.state.Destroyed), undeclared), ","))
 }

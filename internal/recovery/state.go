@@ -26,7 +26,7 @@ type State struct {
 	Change    change.File
 	freeze    chain.FreezeRequest
 	Destroyed []block.PublicKey // orderers that can never return
-	removed   []block.PublicKey // orderers whose keys others have
+	removed   []block.PublicKey // see Options.Removed
 	blocks    []recoveredBlock  // the last one has the change, unless it is an orderer's closing block; empty: the orderers have not stopped yet
 }
 

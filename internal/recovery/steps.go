@@ -163,7 +163,7 @@ func (c *coordinator) freeze(ctx context.Context, orderers map[block.PublicKey]*
 		if slices.Contains(c.Ignored, key) {
 			continue
 		}
-		l := Log{Frozen: f}
+		l := Log{Frozen: f, Certificate: res.Certificate}
 		for _, raw := range res.Blocks {
 			b, err := block.Decode(raw)
 			if err != nil {

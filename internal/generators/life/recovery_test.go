@@ -75,11 +75,11 @@ func (w *network) freezeOrderers(r *chain.Rules) []*block.Block {
 		if !p.runs() || !r.IsOrderer(p.key.Public()) {
 			continue
 		}
-		frozen, blocks, err := p.node().FreezeOrderer(w.t.Context(), request)
+		frozen, blocks, certificate, err := p.node().FreezeWithCertificate(w.t.Context(), request)
 		if err != nil {
 			w.fail("an orderer refuses to freeze: "+withoutDetails(err.Error()), "%v: %v", p, err)
 		}
-		logs = append(logs, recovery.Log{Frozen: frozen, Blocks: blocks})
+		logs = append(logs, recovery.Log{Frozen: frozen, Blocks: blocks, Certificate: certificate})
 	}
 	w.pass(2 * time.Second) // for the blocks that were sealed meanwhile
 	unsealed, err := recovery.Choose(r, w.anchor().ledger().Tip(), time.Now(), logs)

@@ -7,12 +7,13 @@ import (
 )
 
 // ordererLog logs when transactions start or stop waiting for the orderers. If there are several orderers, it also logs when one of
-// them goes away, returns or becomes the leader.
+// them goes away, returns, fails to vote or to connect, or becomes the leader.
 type ordererLog struct {
 	node      *Node
 	waiting   string               // the last logged reason why transactions wait; "": they do not
 	leader    wire.PeerID          // the last logged leader
 	reachable map[wire.PeerID]bool // by orderer, as last logged; empty if there is one orderer
+	impaired  map[wire.PeerID]bool // the other orderers that are reachable and do not count as running, as last logged
 }
 
 // update logs what has changed since the last call.
@@ -24,6 +25,7 @@ func (l *ordererLog) update(s *ordererStatus) {
 		l.reachable, l.leader = nil, ""
 	} else {
 		l.logOrderers(s)
+		l.logImpaired(s)
 	}
 	l.logWaiting(s)
 }
@@ -35,6 +37,8 @@ func (l *ordererLog) logOrderers(s *ordererStatus) {
 		now[o.Peer] = o.reachable
 		wasReachable, known := l.reachable[o.Peer]
 		switch {
+		case s.isolated != nil && o.State != "left" && !o.reachable: // the fault may be this peer's: see logWaiting
+			now[o.Peer] = wasReachable || !known
 		case !o.reachable && (wasReachable || !known):
 			log.Warn("an orderer is away", "orderer", o.Peer, "state", o.State)
 		case o.reachable && known && !wasReachable:
@@ -49,6 +53,23 @@ func (l *ordererLog) logOrderers(s *ordererStatus) {
 	if !s.logsLeader {
 		l.node.cfg.Logger.Info("the orderers have a leader", "height", l.node.Tip().Height, "leader", s.leader, "orderers", len(s.orderers))
 	}
+}
+
+func (l *ordererLog) logImpaired(s *ordererStatus) {
+	impaired, log := map[wire.PeerID]bool{}, l.node.cfg.Logger
+	for _, o := range s.orderers {
+		impaired[o.Peer] = o.reachable && !o.isRunning() && o.Peer != l.node.ID()
+		switch {
+		case impaired[o.Peer] == l.impaired[o.Peer] || !o.reachable:
+		case o.notConnected:
+			log.Warn("this orderer has no connection to another one", "orderer", o.Peer, "addrs", o.Addrs)
+		case o.notVoting:
+			log.Warn("an orderer does not vote", "orderer", o.Peer, "why", o.absence(time.Now()))
+		default:
+			log.Info("an orderer takes part again", "orderer", o.Peer)
+		}
+	}
+	l.impaired = impaired
 }
 
 func (l *ordererLog) logWaiting(s *ordererStatus) {
@@ -67,6 +88,7 @@ func (l *ordererLog) logWaiting(s *ordererStatus) {
 		log.Warn("transactions wait", "why", reason)
 	case l.waiting == "" || reason != "":
 		return
+	case l.node.isOrderer() && !isSolo && l.node.takesNoPart(): // it cannot tell
 	case isSolo:
 		log.Info("the orderer is heard again", "orderer", s.orderers[0].Peer)
 	default:

@@ -16,7 +16,7 @@ type ordererMetrics struct {
 	all  []*prometheus.Desc
 
 	orderers, reachable, running, threshold, term, round, roundChanges *prometheus.Desc
-	isLeader, missed, notVoting, equivocated                           *prometheus.Desc // by orderer
+	isLeader, missed, notVoting, notConnected, equivocated             *prometheus.Desc // by orderer
 }
 
 func newOrdererMetrics(n *Node) *ordererMetrics {
@@ -28,7 +28,7 @@ func newOrdererMetrics(n *Node) *ordererMetrics {
 	}
 	m.orderers = desc("grapevine_orderers", "Number of orderers.")
 	m.reachable = desc("grapevine_orderers_reachable", "Number of orderers from which this node has received something recently; an orderer counts itself.")
-	m.running = desc("grapevine_orderers_running", "Number of reachable orderers, without those that this node knows not to vote.")
+	m.running = desc("grapevine_orderers_running", "Number of reachable orderers, without those that this node knows not to vote, or to which this orderer has no connection.")
 	m.threshold = desc("grapevine_orderer_threshold", "Quorum: the number of orderers that must sign a block.")
 	m.term = desc("grapevine_orderer_term", "Raft's term, which grows with each election; 0 unless this node is an orderer of Raft.")
 	m.round = desc("grapevine_orderer_round", "Round at the next height; 0 unless this node is an orderer of BFT.")
@@ -36,6 +36,7 @@ func newOrdererMetrics(n *Node) *ordererMetrics {
 	m.isLeader = desc("grapevine_orderer_leader", "1 for the orderer that makes the blocks, 0 for the others, by peer ID.", "orderer")
 	m.missed = desc("grapevine_orderer_missed_votes", "Blocks since an orderer's last vote, by peer ID; 0 unless this node is an orderer of BFT.", "orderer")
 	m.notVoting = desc("grapevine_orderer_not_voting", "1 for a reachable orderer that this node knows not to vote, 0 for the others, by peer ID.", "orderer")
+	m.notConnected = desc("grapevine_orderer_not_connected", "1 for a reachable orderer to which this orderer has no connection, 0 for the others, by peer ID.", "orderer")
 	m.equivocated = desc("grapevine_orderer_equivocation_timestamp_seconds", "When this node last saw an orderer vote for two blocks in one round, by peer ID; 0 if it has not since its start.", "orderer")
 	return m
 }
@@ -72,6 +73,7 @@ func (m *ordererMetrics) Collect(out chan<- prometheus.Metric) {
 		add(m.isLeader, number[o.Peer == s.leader], string(o.Peer))
 		add(m.missed, float64(o.missed), string(o.Peer))
 		add(m.notVoting, number[o.notVoting], string(o.Peer))
+		add(m.notConnected, number[o.notConnected], string(o.Peer))
 		add(m.equivocated, float64(equivocatedAt[s.rules.Orderers[i]]), string(o.Peer))
 	}
 }

@@ -88,7 +88,9 @@ func (n *Node) DegradedReason() string {
 	}
 	isSolo, reason := len(s.orderers) == 1, ""
 	if isSolo {
-		reason = n.soloAbsence(now, s.orderers[0].Member)
+		if reason = n.soloAbsence(now, s.orderers[0].Member); reason != "" && s.isolated != nil {
+			reason += ", and " + s.isolated.Error()
+		}
 	} else if !n.hasLiveBlock(now) {
 		reason = s.tooFew(now)
 	}

@@ -3,12 +3,14 @@ package node
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"grapevine/api"
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/bft"
 	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -25,6 +27,8 @@ type ordererStatus struct {
 	threshold int             // number of orderers that must sign a block
 	leader    wire.PeerID     // the orderer that makes the blocks; "": there is none, or it is unknown
 	term      uint64          // Raft's term; zero: unknown, since this node is not an orderer of Raft
+	self      wire.PeerID
+	isolated  error // see p2p.Host.Isolated
 
 	bft        *ordering.BFTStatus // nil unless this node is an orderer of BFT
 	usesRaft   bool                // this node takes part in Raft
@@ -39,12 +43,19 @@ type ordererRecord struct {
 	missed    uint64 // number of blocks since its last vote; zero: none, or unknown
 	excused   uint64 // the height at which it was last unreachable, or at which this node could not see its votes
 	notVoting bool   // it is reachable, and this node knows that it does not vote
+	badClock  bool   // it prepares no block, since its clock differs from those of most orderers
+
+	apartSince   time.Time // since when it is reachable, and no neighbour of this orderer; zero: it is not
+	notConnected bool      // that has lasted for connectGrace
 }
+
+// isRunning reports whether the orderer helps this node to reach a quorum, as far as this node knows.
+func (o *ordererRecord) isRunning() bool { return o.reachable && !o.notVoting && !o.notConnected }
 
 // ordererStatus returns the present status of the orderers.
 func (n *Node) ordererStatus(now time.Time) *ordererStatus {
 	rules, tip := n.rules(), n.ledger.Tip()
-	s := &ordererStatus{rules: rules, threshold: rules.Threshold}
+	s := &ordererStatus{rules: rules, threshold: rules.Threshold, self: n.ID(), isolated: n.host.Isolated()}
 	producer := n.producerAt(tip.Height)
 	for _, key := range rules.Orderers {
 		id := p2p.PeerIDFromKey(key)
@@ -61,7 +72,7 @@ func (n *Node) ordererStatus(now time.Time) *ordererStatus {
 		s.orderers = append(s.orderers, o)
 	}
 	if own, ok := n.replicaStatus(); ok && len(rules.Orderers) > 1 && rules.IsOrderer(n.cfg.Key.Public()) {
-		n.addOwnView(s, own, tip.Height)
+		n.addOwnView(s, own, tip.Height, now)
 	}
 	return s
 }
@@ -118,10 +129,10 @@ func (s *ordererStatus) reachable() (count int) {
 	return count
 }
 
-// running returns the number of reachable orderers, without those that are known not to vote.
+// running returns the number of reachable orderers, without those that are known not to vote, or are not connected to this one.
 func (s *ordererStatus) running() (count int) {
 	for _, o := range s.orderers {
-		if o.reachable && !o.notVoting {
+		if o.isRunning() {
 			count++
 		}
 	}
@@ -136,7 +147,7 @@ func (n *Node) quorumWarning(s *ordererStatus, now time.Time) string {
 	}
 	text := fmt.Sprintf("no further orderer may fail: %d of %d are running, and the quorum is %d", s.running(), len(s.orderers), s.threshold)
 	for _, o := range s.orderers {
-		if !o.reachable || o.notVoting {
+		if !o.isRunning() {
 			text += "; " + o.absence(now)
 		}
 	}
@@ -149,19 +160,32 @@ func (s *ordererStatus) tooFew(now time.Time) string {
 	if reachable >= s.threshold {
 		return ""
 	}
+	if s.isolated != nil { // the orderers may be running
+		return fmt.Sprintf("%v, so it reaches no quorum of the orderers: check its network and the setting bootstrap, and that other peers run", s.isolated)
+	}
 	var away []string
+	// If this peer's own network fails, its connections last for a while, and the orderers fall silent within seconds of each other.
+	remedy := "check this peer's network, and that they run"
+	hearsOthers := slices.ContainsFunc(s.orderers, func(o ordererRecord) bool { return o.reachable && o.Peer != s.self })
 	for _, o := range s.orderers {
 		if !o.reachable {
 			away = append(away, o.absence(now))
 		}
+		if o.State == "left" || hearsOthers && !o.reachable && now.Sub(o.LastHeard) > 3*maxHeartbeatGap {
+			remedy = "start them, or if they are permanently lost, replace them with peer chain recover"
+		}
 	}
-	return fmt.Sprintf("%d of %d orderers are reachable, and the quorum is %d: %s; start them, or if they are permanently lost, replace them with peer chain recover", reachable, len(s.orderers), s.threshold, strings.Join(away, ", "))
+	return fmt.Sprintf("%d of %d orderers are reachable, and the quorum is %d: %s; %s", reachable, len(s.orderers), s.threshold, strings.Join(away, ", "), remedy)
 }
 
-// absence says why the orderer counts as unreachable, or as not voting.
+// absence says why the orderer does not count as running.
 func (o *ordererRecord) absence(now time.Time) string {
 	name := label(o.Peer, o.Name)
 	switch {
+	case o.notConnected:
+		return name + " has no connection to this orderer"
+	case o.badClock:
+		return fmt.Sprintf("%s does not vote: its clock differs from those of most orderers by more than %v", name, bft.MaxClockSkew)
 	case o.notVoting && o.missed > 0:
 		return fmt.Sprintf("%s has not voted for the last %d blocks", name, o.missed)
 	case o.notVoting:
@@ -178,7 +202,7 @@ func (o *ordererRecord) absence(now time.Time) string {
 func (s *ordererStatus) apiOrderers(now time.Time) []api.Orderer {
 	var out []api.Orderer
 	for _, o := range s.orderers {
-		view := api.Orderer{PeerID: string(o.Peer), Name: o.Name, Reachable: o.reachable, State: o.State, Silent: o.Silent(now), Behind: o.behind, MissedVotes: o.missed, NotVoting: o.notVoting}
+		view := api.Orderer{PeerID: string(o.Peer), Name: o.Name, Reachable: o.reachable, State: o.State, Silent: o.Silent(now), Behind: o.behind, MissedVotes: o.missed, NotVoting: o.notVoting, NotConnected: o.notConnected}
 		if !o.LastHeard.IsZero() {
 			view.LastHeard = max(now.Sub(o.LastHeard), 1)
 		}
@@ -202,6 +226,9 @@ func (n *Node) ordererReady() error {
 	err, s, now := o.Ready(), n.ordererSeen.Load(), time.Now()
 	if s == nil || n.takesNoPart() {
 		return err
+	}
+	if slices.ContainsFunc(s.orderers, func(o ordererRecord) bool { return o.badClock && o.Peer == n.ID() }) {
+		return fmt.Errorf("the orderer prepares no block: this machine's clock differs from those of most orderers by more than %v; set it", bft.MaxClockSkew)
 	}
 	// Raft notices that too few orderers run. Other protocols may send nothing while they are idle.
 	if err != nil || !s.usesRaft && s.rules == n.rules() && !n.hasLiveBlock(now) {

@@ -1,12 +1,16 @@
 package node
 
 import (
+	"cmp"
 	"encoding/hex"
+	"slices"
 	"time"
 
 	"grapevine/api/apipb"
 	"grapevine/genesis"
+	"grapevine/internal/bft"
 	"grapevine/ordering"
+	"grapevine/p2p/wire"
 )
 
 // A reachable orderer counts as not voting when it has missed at least minMissedVotes blocks, which span at least minMissedTime. A quorum
@@ -16,8 +20,11 @@ const (
 	minMissedTime  = 10 * time.Second
 )
 
+// connectGrace is how long two running orderers may lack a connection before that is reported (a guess: the time of several dials).
+const connectGrace = 10 * time.Second
+
 // addOwnView completes the status with what this node knows as one of several orderers.
-func (n *Node) addOwnView(s *ordererStatus, own ordering.ReplicaStatus, tip uint64) {
+func (n *Node) addOwnView(s *ordererStatus, own ordering.ReplicaStatus, tip uint64, now time.Time) {
 	s.bft, s.logsLeader = own.BFT, own.BFT != nil || own.Absent == ""
 	if own.Absent == "" {
 		s.leader, s.term, s.usesRaft = "", own.Term, own.BFT == nil
@@ -39,6 +46,40 @@ func (n *Node) addOwnView(s *ordererStatus, own ordering.ReplicaStatus, tip uint
 				o.excused = min(last.orderers[i].excused, tip)
 			}
 			o.notVoting = n.areManyBlocks(min(o.missed, tip-o.excused), tip)
+		}
+		if o.reachable && !o.Neighbour && o.Peer != n.ID() {
+			o.apartSince = cmp.Or(last.apartSince(o.Peer), now)
+			o.notConnected = now.Sub(o.apartSince) >= connectGrace
+		}
+	}
+	if own.BFT != nil {
+		s.compareClocks()
+	}
+}
+
+// apartSince returns the field of that name of an orderer. It returns zero for another peer, or if s is nil.
+func (s *ordererStatus) apartSince(p wire.PeerID) time.Time {
+	if s != nil {
+		if i := slices.IndexFunc(s.orderers, func(o ordererRecord) bool { return o.Peer == p }); i >= 0 {
+			return s.orderers[i].apartSince
+		}
+	}
+	return time.Time{}
+}
+
+// compareClocks marks the orderers of BFT that refuse proposals for their time. That needs no block, and so also works on an idle chain. A
+// clock is wrong if those of more than half of all orderers differ from it. Only this node's clock and those of its neighbours are known.
+func (s *ordererStatus) compareClocks() {
+	isKnown := func(o *ordererRecord) bool { return o.Peer == s.self || o.Neighbour && o.reachable }
+	for i := range s.orderers {
+		o, differing := &s.orderers[i], 0
+		for _, other := range s.orderers {
+			if isKnown(&other) && (other.ClockOffset-o.ClockOffset).Abs() > bft.MaxClockSkew {
+				differing++
+			}
+		}
+		if isKnown(o) && 2*differing > len(s.orderers) {
+			o.badClock, o.notVoting = true, true
 		}
 	}
 }

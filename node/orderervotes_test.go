@@ -58,10 +58,12 @@ func (w *testNetwork) commitFor(d time.Duration) {
 // equivocation with a valid proof, and the chain continues.
 func TestLargeFaultyOrdererIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mute, o := &muteOrderer{}, raftOrdering(4)
+		mute, log, o := &muteOrderer{}, &testkit.Buffer{}, raftOrdering(4)
 		o.Type = "bft"
 		w := newNetworkConfigured(t, 4, o, func(i int, c *node.Config) {
-			if i == 3 {
+			if i == 0 {
+				c.Logger = slog.New(slog.NewTextHandler(log, nil))
+			} else if i == 3 {
 				c.NewConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) { mute.cfg = cfg; return mute, nil }
 			}
 		})
@@ -83,6 +85,9 @@ func TestLargeFaultyOrdererIsReported(t *testing.T) {
 		}
 		if metric("not_voting") != 1 || metric("missed_votes") != float64(height) || w.series(0)["grapevine_orderers_running"] != 3 {
 			t.Errorf("the metrics are %v", w.series(0))
+		}
+		if count := strings.Count(log.String(), `msg="an orderer does not vote" orderer=`+faulty); count != 1 {
+			t.Errorf("the log names the orderer %d times:\n%s", count, log.String())
 		}
 
 		mute.equivocate(w.configs[0].Key.Public())

@@ -219,6 +219,7 @@ func (h *Host) dialEnded(now time.Time, p peer.ID, err error) {
 	}
 	h.metrics.dials.WithLabelValues("failed").Inc()
 	h.reportDialFailure(now, p)
+	h.noteDialFailure(p, err)
 	if h.isBootstrap(p) && h.dials.shouldLog(p) {
 		h.log.Warn("cannot connect", "peer", p.String(), "err", err, "again", "goes on trying; is the peer running, its address right, and our identity admitted?")
 	}

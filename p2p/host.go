@@ -69,6 +69,8 @@ type Host struct {
 	lastNeighbours []peer.AddrInfo        // the neighbours that the previous run has stored
 	closing        sync.Once              // guards Close
 
+	lastDialFailure atomic.Pointer[dialFailure] // see Isolated; nil: none
+
 	reserved reservation // owned by Listen, then by the loop
 
 	scoreMu sync.Mutex
@@ -243,6 +245,7 @@ func (h *Host) addNeighbour(l *link) bool {
 		h.neighbours[l.peer] = l
 		h.clocks.clockError.Store(nil) // ClockError and NotAdmitted apply only while there is no neighbour
 		h.refusal.Store(nil)
+		h.lastDialFailure.Store(nil)
 		close(h.neighbourAdded)
 		h.neighbourAdded = make(chan struct{})
 		return true

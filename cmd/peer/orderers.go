@@ -38,10 +38,12 @@ func protocolText(term uint64, bft *apipb.BFTStatus) string {
 	return ""
 }
 
-// ordererState says whether an orderer is the leader, away, not voting or behind. It returns "" if none of this is true.
+// ordererState says whether an orderer is the leader, away, not connected, not voting or behind. It returns "" if none of this is true.
 func ordererState(o *apipb.Orderer, leader string) string {
 	silent := time.Duration(o.Silent).Truncate(time.Second)
 	switch {
+	case o.NotConnected:
+		return "not connected"
 	case o.NotVoting && o.MissedVotes > 0:
 		return fmt.Sprintf("missed %d votes", o.MissedVotes)
 	case o.NotVoting:

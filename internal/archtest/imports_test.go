@@ -89,7 +89,7 @@ var packages = []struct {
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
 	{"api/apipb", "", "generated"},
 	{"api/apipb/apipbconnect", "api/apipb", "generated"},
-	{"node", "internal/failover internal/access internal/divergence internal/execution internal/refusal internal/results app internal/witness internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
+	{"node", "internal/bft internal/failover internal/access internal/divergence internal/execution internal/refusal internal/results app internal/witness internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
 		"the composition root imports every part, and no part imports it"},
 	{"home", "api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/keytext internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
 

@@ -34,6 +34,14 @@ groups:
           summary: "The orderer {{ $labels.orderer }} is reachable, but does not vote"
           description: Its /readyz reports why. If it is ready, check its disk, its clock, and its connections to the other orderers.
 
+      - alert: GrapevineOrderersNotConnected
+        expr: grapevine_orderer_not_connected{job=~"grapevine.*"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no connection to the orderer {{ $labels.orderer }}"
+          description: Orderers vote over direct connections. Check the firewalls, and the setting advertise of both.
+
       - alert: GrapevineNoOrdererToSpare
         expr: |
           min by (job) (

@@ -206,8 +206,8 @@ func TestMissingTxsAreRequestedWithoutPause(t *testing.T) {
 		if len(next) != 1 || next[0].Reply || time.Since(begun) > 0 {
 			t.Fatalf("after a truncated answer the driver sent %+v, want the next inventory at once", next)
 		}
-		if n, _, _ := d.pool.Pending(); n != poolMax/2 {
-			t.Errorf("%d transactions are in the pool, want one neighbour's share", n)
+		if n, _, _ := d.pool.Pending(); n != poolMax/2+1 {
+			t.Errorf("%d transactions are in the pool, want the common share, and one for the neighbour", n)
 		}
 		d.wantNoCharge()
 	})

@@ -145,6 +145,7 @@ type Driver struct {
 	diskReadLimit      *rateLimit // limits requests for old blocks, which are read from the disk or encoded again
 	rangeLimit         *rateLimit // limits GetRange
 	staleGossipLimit   *rateLimit // limits gossip without new transactions; a peer that exceeds it is ignored for a while
+	stalePushLimit     *rateLimit // the same for pushed transactions that are not second-hand
 	ignoredGossipLimit *rateLimit // limits gossip from ignored peers; a peer that exceeds it is charged
 	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
 	answers            *answerBudget
@@ -183,7 +184,7 @@ func New(cfg Config) *Driver {
 	}
 	d.diskReadLimit, d.rangeLimit = newRateLimit(noBurst, d.done), newRateLimit(noBurst, d.done)
 	d.staleGossipLimit, d.ignoredGossipLimit = newRateLimit(laneBurst, d.done), newRateLimit(ignoredGossipBurst, d.done)
-	d.relayLimit = newRateLimit(laneBurst, d.done)
+	d.stalePushLimit, d.relayLimit = newRateLimit(laneBurst, d.done), newRateLimit(laneBurst, d.done)
 	d.answers = newAnswerBudget(cfg.Host)
 	d.credits = newCredits()
 	d.pushed = newPushedTxs(d.done)

@@ -192,7 +192,7 @@ func (d *Driver) PeerDown(p wire.PeerID) {
 		l.outdated.set(p, false)
 		l.unadmitted.remove(p)
 		l.removeNeighbour(now, p)
-		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.ignoredGossipLimit, l.relayLimit) {
+		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.stalePushLimit, l.ignoredGossipLimit, l.relayLimit) {
 			t.forget(p)
 		}
 		l.credits.forget(p)

@@ -234,12 +234,15 @@ func (p *poolSync) onTxs(from wire.PeerID, m *message.Txs) (allRequested bool, u
 	}
 	p.outstanding[from] = open
 	p.mu.Unlock()
-	result = &receivedTxs{from: from, txs: m.Txs[:allowed]}
+	result = &receivedTxs{from: from, txs: m.Txs[:allowed], isSecondHand: true}
 	p.addTxs(result)
 	if allowed > 0 || allRequested {
-		bytes := sizeOf(m.Txs[:allowed])
+		bytes, added := sizeOf(m.Txs[:allowed]), result.added
+		if result.wasted > added { // the pool's share is full, so the rest is not worth another request at once
+			added = 0
+		}
 		p.post(func(l *loop, now time.Time) {
-			l.reconciler.core.OnTxs(now, from, bytes, result.added, p.limits().MaxTxBytes)
+			l.reconciler.core.OnTxs(now, from, bytes, added, p.limits().MaxTxBytes)
 		})
 	}
 	return allRequested, sizeOf(m.Txs[allowed:]), result

@@ -82,8 +82,9 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 // onTxs adds pushed, routed or requested transactions to the pool.
 func (d *Driver) onTxs(from wire.PeerID, m *message.Txs) error {
 	if m.Pushed {
-		if !d.staleGossipLimit.exceeded(from) {
-			d.pushed.add(&receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers, isBroadcast: len(m.Orderers) == 0})
+		r := &receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers, isSecondHand: txroute.IsExcess(m.Orderers)}
+		if !d.staleLimit(r).exceeded(from) {
+			d.pushed.add(r)
 		}
 		return nil
 	}
@@ -173,7 +174,7 @@ func (d *Driver) Validate(_ context.Context, from wire.PeerID, data []byte) p2p.
 		return p2p.VerdictReject
 	}
 	d.metrics.message("gossip", "in", len(data))
-	received := &receivedTxs{from: from, txs: batch.Txs}
+	received := &receivedTxs{from: from, txs: batch.Txs, isSecondHand: true}
 	d.addPushedTxs(received)
 	switch {
 	case received.err != nil:
@@ -226,13 +227,21 @@ func (d *Driver) addPushedTxs(batches ...*receivedTxs) {
 // neighbour may send its batches late, and does not know that the pool is full.
 func (d *Driver) countPushed(b *receivedTxs) {
 	if wasted := b.wasted - b.forwarded; wasted > 0 { // a relay forwards what its full pool refuses
-		d.staleGossipLimit.spend(b.from, time.Duration(wasted)*signatureCost)
+		d.staleLimit(b).spend(b.from, time.Duration(wasted)*signatureCost)
 	}
 	if b.added > 0 {
 		d.preferFromReader(b.from)
 	} else if b.forwarded == 0 || b.wasted == 0 {
-		d.staleGossipLimit.spend(b.from, staleGossipCost+time.Duration(sizeOf(b.txs))*time.Second/bytesPerSec)
+		d.staleLimit(b).spend(b.from, staleGossipCost+time.Duration(sizeOf(b.txs))*time.Second/bytesPerSec)
 	}
+}
+
+// staleLimit returns the limit for a batch. What a neighbour passes on for others must not get its own transactions ignored.
+func (d *Driver) staleLimit(b *receivedTxs) *rateLimit {
+	if b.isSecondHand {
+		return d.staleGossipLimit
+	}
+	return d.stalePushLimit
 }
 
 // receivedTxs has transactions that a neighbour has sent, and the result of adding them to the pool.
@@ -241,7 +250,7 @@ type receivedTxs struct {
 	txs      []*block.Tx
 	orderers []uint64 // see message.Txs
 
-	isBroadcast bool // see mempool.Batch
+	isSecondHand bool // see mempool.Batch
 
 	forwarded int // number of routed transactions that this peer forwards
 
@@ -259,7 +268,7 @@ func (d *Driver) addTxs(batches ...*receivedTxs) {
 	rules, censor := state.Rules(), d.censor.Load()
 	eligible := make([]mempool.Batch, len(batches))
 	for i, b := range batches {
-		eligible[i] = mempool.Batch{From: string(b.from), Txs: make([]*block.Tx, 0, len(b.txs)), Broadcast: b.isBroadcast}
+		eligible[i] = mempool.Batch{From: string(b.from), Txs: make([]*block.Tx, 0, len(b.txs)), SecondHand: b.isSecondHand, Broadcast: !b.isSecondHand && len(b.orderers) == 0}
 		for _, t := range b.txs {
 			if rules.CheckTx(t, state.Tip.Height+1) == nil && d.checkUncommitted(t) == nil && (censor == nil || !(*censor)(t)) {
 				eligible[i].Txs = append(eligible[i].Txs, t)

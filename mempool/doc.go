@@ -32,7 +32,8 @@
 // senders of each source. The transactions of a sender are selected in order of arrival. When a block
 // includes a transaction, its sender and its source move to the end of their rings. So every sender
 // has a turn, even if there are more senders than places in a block. A sender's throughput does not
-// grow with its number of pending transactions.
+// grow with its number of pending transactions. What neighbours pass on for other members counts as one
+// more source: see Batch.SecondHand.
 //
 // The package is for package node. A program that embeds a node needs only Verdict and the errors. docs/spec/storage.md describes
 // the journal.

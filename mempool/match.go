@@ -1,6 +1,7 @@
 package mempool
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -27,28 +28,54 @@ func (p *Pool) Match(key block.SipKey, shorts []byte) []*block.Tx {
 	return l.found
 }
 
-// BySaltedHash returns the available transactions with the given salted hashes (key.Sum64), in the same order. It omits
+// BySaltedHash returns the available transactions with the given salted hashes (key.Sum64). The sources take turns, and the transactions
+// of each are in order of arrival. So a sender's transactions keep their order, and a flood does not push others to the end. It omits
 // hashes that are ambiguous or not in the pool. It stops before the first transaction with which the total size would exceed
 // maxBytes.
-func (p *Pool) BySaltedHash(key block.SipKey, hashes []uint64, maxBytes int) []*block.Tx {
+func (p *Pool) BySaltedHash(key block.SipKey, hashes []uint64, maxBytes int) (txs []*block.Tx) {
 	l := newLookup(len(hashes))
 	for _, h := range hashes {
 		l.add(h)
 	}
 	p.matchSalted(key, l)
-	var txs []*block.Tx
 	size := 0
-	for _, t := range l.found {
+	for _, t := range p.inTurns(l.found) {
+		if size += t.tx.Size(); size > maxBytes {
+			break
+		}
+		txs = append(txs, t.tx)
+	}
+	return txs
+}
+
+// turn is a transaction with its place in a round-robin over the sources.
+type turn struct {
+	tx     *block.Tx
+	number uint64 // see entry.number
+	source *source
+	round  int
+}
+
+// inTurns returns the available ones of some transactions, which may be nil, in the order of BySaltedHash.
+func (p *Pool) inTurns(txs []*block.Tx) (turns []turn) {
+	p.mu.Lock()
+	for _, t := range txs {
 		if t == nil {
 			continue
 		}
-		size += t.Size()
-		if size > maxBytes {
-			break
+		if e, ok := p.table.get(t.ID()); ok {
+			turns = append(turns, turn{tx: t, number: e.number, source: e.sender.source})
 		}
-		txs = append(txs, t)
 	}
-	return txs
+	p.mu.Unlock()
+	slices.SortFunc(turns, func(a, b turn) int { return cmp.Compare(a.number, b.number) })
+	rounds := map[*source]int{}
+	for i, t := range turns {
+		turns[i].round = rounds[t.source]
+		rounds[t.source]++
+	}
+	slices.SortFunc(turns, func(a, b turn) int { return cmp.Or(a.round-b.round, cmp.Compare(a.number, b.number)) })
+	return turns
 }
 
 // matchSalted calls l.match with the salted hashes of all available transactions.

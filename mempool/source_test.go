@@ -3,6 +3,7 @@ package mempool
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -115,5 +116,58 @@ func TestNeighboursHaveALimit(t *testing.T) {
 				t.Errorf("an empty pool remembers %d sources, %d in the ring", len(p.table.sources), p.table.ring.Len())
 			}
 		})
+	}
+}
+
+// passOn offers second-hand transactions of a neighbour to the pool.
+func (p *Pool) passOn(source string, txs ...*block.Tx) []Verdict {
+	return p.OfferBatches(t0, []Batch{{From: source, Txs: txs, SecondHand: true}}, func(list []*block.Tx) []error { return make([]error, len(list)) })[0]
+}
+
+// floodThrough offers transactions of many senders as second-hand ones of each of some neighbours.
+func (p *Pool) floodThrough(each int, neighbours ...string) {
+	for k, from := range neighbours {
+		for i := range each {
+			p.passOn(from, block.TxFields{Sender: block.PublicKey{0, byte(k), byte(i), byte(i >> 8)}, Expiry: 1000}.WithSignature(block.Signature{}))
+		}
+	}
+}
+
+func TestSecondHandTxsHaveOneShare(t *testing.T) {
+	p := mustOpen(t, Config{MaxTxs: 1000})
+	p.floodThrough(1000, "a", "b", "c", "d", "e")
+	if count, _, _ := p.Pending(); count > 500+5*ownPlaces {
+		t.Errorf("the flood takes %d of 1000 places", count)
+	}
+	own, passed := parse(t, "s0")[0], parse(t, "r0")[0]
+	p.from("a", own)
+	p.passOn("f", passed)
+	if got := p.Select(time.Time{}, 1, 7*(ownPlaces+1), 1<<20, 1<<20); !slices.Contains(ids(got), own.ID()) || !slices.Contains(ids(got), passed.ID()) {
+		t.Error("a neighbour's own transaction, or the first that another passes on, waits behind the flood")
+	}
+}
+
+// Whoever delivers a transaction first cannot put it, or its sender's later ones, behind a flood.
+func TestSenderLeavesTheCommonSource(t *testing.T) {
+	for _, again := range []string{"s0", "s1"} {
+		p := mustOpen(t, Config{})
+		p.floodThrough(100, "a")
+		p.passOn("a", parse(t, "s0")...)
+		p.from("b", parse(t, again)...)
+		if got := p.Select(time.Time{}, 1, 3, 1<<20, 1<<20); !slices.Contains(ids(got), parse(t, "s0")[0].ID()) {
+			t.Errorf("after %s from another neighbour the block has %q", again, names(got))
+		}
+	}
+}
+
+// One transaction through a neighbour does not give a sender that neighbour's turns for its others.
+func TestSenderHasTurnsOnlyWhereItHasTxs(t *testing.T) {
+	p := mustOpen(t, Config{})
+	p.from("honest", parse(t, "a0 b0")...)
+	p.from("faulty", parse(t, "a1 b1 a2 b2")...)
+	p.from("honest", parse(t, "s0")...)
+	p.Committed(t0, 1, parse(t, "a0 b0"))
+	if ring := &p.table.sources["honest"].ring; ring.Len() != 1 {
+		t.Errorf("%d senders have the honest neighbour's turns, want 1", ring.Len())
 	}
 }

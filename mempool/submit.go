@@ -10,7 +10,7 @@ import (
 )
 
 // Offer adds transactions from gossip, and returns a verdict for each. The caller must have done the stateless validation,
-// signatures included. If the pool refuses a transaction because it is full, it stores the ID for Wanted.
+// signatures included.
 func (p *Pool) Offer(now time.Time, txs []*block.Tx) []Verdict {
 	return p.OfferUnchecked(now, "", txs, func(list []*block.Tx) []error { return make([]error, len(list)) })
 }
@@ -28,6 +28,9 @@ type Batch struct {
 	Txs  []*block.Tx
 	// Broadcast means that the neighbour has sent them directly to all its neighbours: see Pool.WasBroadcast.
 	Broadcast bool
+	// SecondHand means that the neighbour passes on transactions of other members, beyond their fair share or without regard to it.
+	// Such transactions of all neighbours have one share of the pool together.
+	SecondHand bool
 }
 
 // OfferBatches is like OfferUnchecked, for the transactions of several neighbours. It calls check once for all of them, since many
@@ -74,16 +77,20 @@ func (p *Pool) OfferBatches(now time.Time, batches []Batch, check func([]*block.
 // offer returns the verdict for a valid transaction that was not in the ledger, and adds it if it is accepted. The caller
 // must hold mu.
 func (p *Pool) offer(now time.Time, t *block.Tx, b Batch) Verdict {
+	from := p.table.sourceFor(b.From, b.SecondHand)
 	if v := p.known(t.ID()); v.Status != 0 {
+		if v.Status == Duplicate {
+			p.table.adopt(p.table.entries[t.ID()], from)
+		}
 		return v
 	}
-	if err := p.table.admit(t, b.From); err != nil {
+	if err := p.table.admit(t, from); err != nil {
 		if errors.Is(err, ErrFull) {
 			p.wanted.add(t.ID())
 		}
 		return refused(err)
 	}
-	e := p.table.add(t.Clone(), now, b.From)
+	e := p.table.add(t.Clone(), now, from)
 	e.isBroadcast = b.Broadcast
 	p.makeAvailable(e)
 	return Verdict{Status: Accepted}
@@ -214,6 +221,9 @@ func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict, early
 			}
 			e = p.table.add(t.Clone(), now, "")
 			verdicts[i].Status, e.isSubmitted = Accepted, true
+		}
+		if verdicts[i].Status == Duplicate {
+			p.table.adopt(e, "")
 		}
 		isEarly := early && verdicts[i].Status == Accepted
 		if isEarly {

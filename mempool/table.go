@@ -22,10 +22,11 @@ type txTable struct {
 
 	available      []availableTx // the available entries, in no order
 	availableBytes int           // total size of the transactions in available
+	lastNumber     uint64        // see entry.number
 	arrival        entryList     // the available entries, in order of arrival
 
 	senders  map[block.PublicKey]*sender // senders with an entry
-	sources  map[string]*source          // sources with an entry, or with a sender in their ring
+	sources  map[string]*source          // sources with an entry
 	ring     list.List                   // round-robin over the sources (*source) with available entries; the next one is first
 	expiries expiryHeap                  // the available entries by expiry height
 	configs  []*entry                    // the available configuration transactions and markers, in order of arrival
@@ -44,7 +45,8 @@ type entry struct {
 	tx         *block.Tx
 	receivedAt time.Time
 	sender     *sender
-	source     *source // the source from which the transaction was first received
+	source     *source // the source whose share the transaction takes
+	number     uint64  // ascending in the order in which entries become available
 
 	isBroadcast bool     // see Batch.Broadcast
 	isSubmitted bool     // this node has first received the transaction from a client
@@ -71,18 +73,8 @@ type sender struct {
 	markers     int           // number of markers among them
 	available   entryList     // the sender's available entries, in order of arrival
 	source      *source       // the source whose ring contains the sender; nil: no entry is available
+	fromSource  int           // number of available entries that belong to that source
 	ringElement *list.Element // element of source.ring; nil: no entry is available
-}
-
-// source is a source of transactions: a neighbour, or all clients of this node. Selection is fair among the sources, and
-// among the senders of each source. So an attacker with many keys gets no larger share of a block than the neighbour that
-// forwards its transactions.
-type source struct {
-	name        string        // the neighbour; empty for the clients of this node
-	entries     int           // number of entries from this source
-	bytes       int           // total size of the transactions in these entries
-	ring        list.List     // round-robin over the senders (*sender) with available entries; the next one is first
-	ringElement *list.Element // element of txTable.ring; nil: the ring is empty
 }
 
 func newTxTable(cfg Config) *txTable {
@@ -165,19 +157,6 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 	return nil
 }
 
-// exceedsShare reports whether another transaction of the given size would exceed a neighbour's share of the pool. The share
-// is as large as the free space (a dynamic threshold: Choudhury and Hahne, "Dynamic Queue Length Thresholds for
-// Shared-Memory Packet Switches", 1998). So if n neighbours send as many transactions as they can, each takes up one of n +
-// 1 equal shares. The last share stays free for new neighbours and for this node's clients, to which no share applies.
-func (s *txTable) exceedsShare(from string, size int) bool {
-	src := s.sources[from]
-	if src == nil || from == "" {
-		return false
-	}
-	freeTxs, freeBytes := s.cfg.MaxTxs-len(s.entries), s.cfg.MaxBytes-s.bytes
-	return src.entries >= freeTxs || src.bytes+size > freeBytes
-}
-
 // checkExpired returns an error if a transaction has expired before the next block. A configuration transaction expires when
 // another one has changed the rules, and a marker also when its sender no longer orders.
 func (s *txTable) checkExpired(t *block.Tx) error {
@@ -203,14 +182,8 @@ func (s *txTable) add(t *block.Tx, at time.Time, from string) *entry {
 		s.senders[t.Sender] = snd
 	}
 	snd.entries++
-	src := s.sources[from]
-	if src == nil {
-		src = &source{name: from}
-		s.sources[from] = src
-	}
-	src.entries++
-	src.bytes += t.Size()
-	e := &entry{tx: t, receivedAt: at, sender: snd, source: src, index: -1}
+	e := &entry{tx: t, receivedAt: at, sender: snd, index: -1}
+	s.addToSource(e, from)
 	s.entries[t.ID()] = e
 	s.bytes += t.Size()
 	if t.Kind == block.KindConfig {
@@ -229,13 +202,9 @@ func (s *txTable) makeAvailable(e *entry) {
 	s.availableBytes += e.tx.Size()
 	s.arrival.append(e)
 	e.sender.available.append(e)
-	if e.sender.ringElement == nil {
-		src := e.source
-		e.sender.source, e.sender.ringElement = src, src.ring.PushBack(e.sender)
-		if src.ringElement == nil {
-			src.ringElement = s.ring.PushBack(src)
-		}
-	}
+	s.lastNumber++
+	e.number = s.lastNumber
+	s.addTurn(e)
 	heap.Push(&s.expiries, e)
 	if e.tx.Kind != block.KindPayload {
 		s.configs = append(s.configs, e)
@@ -256,9 +225,7 @@ func (s *txTable) remove(e *entry) {
 	if e.sender.entries == 0 {
 		delete(s.senders, e.sender.key)
 	}
-	e.source.entries--
-	e.source.bytes -= e.tx.Size()
-	defer s.removeIfUnused(e.source)
+	defer s.removeFromSource(e)
 	if !e.isAvailable() { // not available, and so in none of the indexes below
 		return
 	}
@@ -276,32 +243,7 @@ func (s *txTable) remove(e *entry) {
 	if e.tx.Kind != block.KindPayload {
 		s.configs = slices.DeleteFunc(s.configs, func(x *entry) bool { return x == e })
 	}
-	if e.sender.available.count > 0 {
-		return
-	}
-	src := e.sender.source
-	src.ring.Remove(e.sender.ringElement)
-	e.sender.source, e.sender.ringElement = nil, nil
-	if src.ring.Len() == 0 {
-		s.ring.Remove(src.ringElement)
-		src.ringElement = nil
-	}
-	s.removeIfUnused(src)
-}
-
-// removeIfUnused removes a source that has neither entries nor senders in its ring.
-func (s *txTable) removeIfUnused(src *source) {
-	if src.entries == 0 && src.ring.Len() == 0 {
-		delete(s.sources, src.name)
-	}
-}
-
-// moveToBack moves a sender to the end of its source's ring, and the source to the end of the ring of sources.
-func (s *txTable) moveToBack(snd *sender) {
-	if snd.ringElement != nil {
-		snd.source.ring.MoveToBack(snd.ringElement)
-		s.ring.MoveToBack(snd.source.ringElement)
-	}
+	s.removeTurn(e)
 }
 
 // get returns the entry of a transaction. The result is false if the transaction is not available.

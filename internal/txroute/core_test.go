@@ -1,6 +1,7 @@
 package txroute
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -261,17 +262,58 @@ func TestFloodIsBounded(t *testing.T) {
 	const size = 100 << 10
 	for _, from := range "stuvwx" {
 		forwarded := 0
-		for range maxNeighbourBytes/size + 5 {
+		for range maxRelayedBytes/2/size + 5 {
 			nonce++
 			list := []*block.Tx{testTx(nonce, size)}
 			forwarded += r.OnRouted(n.now, wire.PeerID(from), toA, list) + r.OnRouted(n.now, wire.PeerID(from), toA, list)
 		}
-		if forwarded*size > maxNeighbourBytes {
+		if forwarded*size > maxRelayedBytes/2 {
 			t.Errorf("%d bytes of %c are forwarded", forwarded*size, from)
 		}
 	}
-	if r.flights.relayedBytes > maxRelayedBytes+2*reservedBytes || r.OnRouted(n.now, "a", toA, []*block.Tx{testTx(0, size)}) != 1 {
+	if r.flights.relayedBytes > maxRelayedBytes || r.OnRouted(n.now, "a", toA, []*block.Tx{testTx(0, size/2)}) != 1 {
 		t.Errorf("the relay tracks %d bytes, or refuses an honest neighbour", r.flights.relayedBytes)
+	}
+}
+
+// excessOf passes transactions through a relay, and returns its messages' transactions in order, and how many are marked as excess.
+func excessOf(n *testNet, relay, from wire.PeerID, orderers []uint64, list []*block.Tx) (sent []*block.Tx, excess int) {
+	r := n.peers[relay]
+	r.OnRouted(n.now, from, orderers, list)
+	r.flushRelayed(n.now)
+	for _, x := range r.Effects() {
+		m := x.(Send).Msg.(*message.Txs)
+		if sent = append(sent, m.Txs...); IsExcess(m.Orderers) {
+			excess += len(m.Txs)
+		}
+	}
+	return sent, excess
+}
+
+// What a flood leaves unmarked fits into the window at the next relay, and leaves room for others there.
+func TestFloodIsMarkedAsExcess(t *testing.T) {
+	n := newNet(t, "xr", "ar", "rs", "sA")
+	var list []*block.Tx
+	for i := range 1000 {
+		list = append(list, testTx(i, 100))
+	}
+	sent, excess := excessOf(n, "r", "x", toA, list[:900])
+	fair := len(sent) - excess
+	if !slices.Equal(sent, list[:900]) || fair != fairBytes/minCost/2 {
+		t.Fatalf("%d transactions are forwarded, %d of them unmarked, or their order has changed", len(sent), fair)
+	}
+	if _, excess := excessOf(n, "r", "a", toA, list[900:910]); excess > 0 {
+		t.Error("the flood takes the window of another neighbour")
+	}
+	if _, excess := excessOf(n, "s", "r", []uint64{excessMark, toA[0]}, list[fair:900]); excess != 900-fair {
+		t.Error("the next relay removes the mark")
+	}
+	if _, excess := excessOf(n, "s", "r", toA, slices.Concat(list[:fair], list[900:910])); excess > 0 {
+		t.Error("the flood takes the whole window at the next relay")
+	}
+	n.peers["r"].Committed(n.now, "A", 1, list[:1])
+	if _, excess := excessOf(n, "r", "x", toA, list[910:912]); excess != 1 {
+		t.Error("a committed transaction does not open the window for one more")
 	}
 }
 

@@ -11,12 +11,14 @@ const (
 	maxFlightAge = 2 * maxTimeout
 	// expiryStep is the interval at which such transactions are forgotten.
 	expiryStep = time.Second
-	// A peer tracks, and so forwards, at most maxNeighbourBytes of uncommitted transactions for one neighbour, and maxRelayedBytes for all.
-	// The first is what a link of 50 Mbit/s carries in more than a second. Beyond the second, each neighbour still has reservedBytes, so that
-	// a few identities cannot crowd out the others.
-	maxNeighbourBytes = 8 << 20
-	maxRelayedBytes   = 32 << 20
-	reservedBytes     = 128 << 10
+	// fairBytes is the window of each neighbour of a relay next to the leader: what it forwards of its uncommitted transactions beyond
+	// that is marked as excess. The window halves with each further hop, so that a flood that fills it leaves room at the next relay.
+	// A transaction counts as at least minCost, since pools give a small one the same turn as a large one.
+	fairBytes = 64 << 10
+	minCost   = 1 << 10
+	// maxRelayedBytes bounds the excess that a peer tracks, and so forwards. Each neighbour may have as much as is still free, as in the pool. So
+	// a single one has half, which is what a link of 50 Mbit/s carries in more than a second.
+	maxRelayedBytes = 16 << 20
 )
 
 // flight is a routed transaction that no block has brought yet.
@@ -28,6 +30,7 @@ type flight struct {
 	own  *block.Tx  // the transaction, if this peer has to gossip it when it is overdue
 	from *neighbour // who pays for size; nil: this peer is the origin
 	size int
+	cost int // what it takes of that neighbour's window; zero: it is excess
 
 	retired bool // it is overdue, or its way has failed: its latency says nothing about routing
 	ended   bool // it has been committed, forgotten or replaced
@@ -81,12 +84,6 @@ func listOf(f *flight) int {
 	return 1
 }
 
-// hasRoom reports whether a neighbour may add a transaction. One that has none may add any, since transactions can be large.
-func (s *flights) hasRoom(n *neighbour, size int) bool {
-	bytes := n.relayedBytes + size
-	return bytes <= reservedBytes || s.relayedBytes+size <= maxRelayedBytes && (n.relayedBytes == 0 || bytes <= maxNeighbourBytes)
-}
-
 // add tracks a transaction, in place of an earlier flight.
 func (s *flights) add(f *flight) {
 	if old := s.byID[f.id]; old != nil {
@@ -96,6 +93,7 @@ func (s *flights) add(f *flight) {
 	s.byID[f.id], w.flights = f, append(w.flights, f)
 	if f.from != nil {
 		f.from.relayedBytes += f.size
+		f.from.windowBytes += f.cost
 		s.relayedBytes += f.size
 	}
 }
@@ -105,6 +103,7 @@ func (s *flights) end(f *flight) {
 	delete(s.byID, f.id)
 	if f.from != nil {
 		f.from.relayedBytes -= f.size
+		f.from.windowBytes -= f.cost
 		s.relayedBytes -= f.size
 	}
 }

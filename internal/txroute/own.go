@@ -71,7 +71,7 @@ func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 	}
 	c.stats.Routed += uint64(len(batch))
 	for _, l := range legs {
-		c.sendLeg(l, batch, true)
+		c.sendLeg(l, batch, true, false)
 	}
 	c.batcher.SentTo(now, len(batch), c.gatherFactor())
 }

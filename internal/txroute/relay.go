@@ -25,9 +25,10 @@ type relayQueue struct {
 	pauseUntil time.Time
 }
 
-// relayGroup has the queued transactions for one set of orderers.
+// relayGroup has queued transactions for one set of orderers. Either all of them are excess, or none.
 type relayGroup struct {
 	to      ordererSet
+	excess  bool
 	txs     []*block.Tx
 	flights []*flight
 }
@@ -36,9 +37,12 @@ func (q *relayQueue) add(now time.Time, to ordererSet, t *block.Tx, f *flight) {
 	if len(q.groups) == 0 {
 		q.firstAt = now
 	}
-	i := slices.IndexFunc(q.groups, func(g relayGroup) bool { return g.to == to })
-	if i < 0 {
-		i, q.groups = len(q.groups), append(q.groups, relayGroup{to: to})
+	i := len(q.groups) - 1
+	for i >= 0 && q.groups[i].to != to {
+		i--
+	}
+	if i < 0 || q.groups[i].excess != (f.cost == 0) { // an earlier group would change the order
+		i, q.groups = len(q.groups), append(q.groups, relayGroup{to: to, excess: f.cost == 0})
 	}
 	g := &q.groups[i]
 	g.txs, g.flights = append(g.txs, t), append(g.flights, f)
@@ -56,25 +60,41 @@ func (q *relayQueue) deadline() time.Time {
 	return q.pauseUntil
 }
 
+// excessMark is the short peer ID that marks routed transactions as excess: see fairBytes. Older software ignores it as an unknown orderer.
+const excessMark = 0
+
+// IsExcess reports whether the orderers of a message mark its transactions as excess. Pools have to take those as second-hand.
+func IsExcess(orderers []uint64) bool { return len(orderers) > 0 && orderers[0] == excessMark }
+
 // OnRouted handles transactions that a neighbour has routed towards some orderers, which are named by their short peer IDs. The
 // driver has verified the transactions, and offered them to the pool. They are forwarded whether or not the pool has taken them. OnRouted returns
 // how many are.
 func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list []*block.Tx) (forwarded int) {
 	n := c.table.byID[from]
-	if n == nil {
+	if n == nil || len(c.table.orderers) == 0 {
 		return 0
 	}
 	wanted := c.table.setOf(orderers) &^ c.table.self
+	window := fairBytes >> max(c.table.orderers[c.table.leader].hops-1, 0)
+	if c.fullMesh() && c.table.self == 0 { // the sender is a neighbour of the orderers too
+		wanted = 0
+	}
+	if c.fullMesh() || IsExcess(orderers) {
+		window = 0
+	}
 	for _, t := range list {
-		f := c.flights.byID[t.ID()]
+		f, cost := c.flights.byID[t.ID()], max(t.Size(), minCost)
+		if n.windowBytes+cost > window {
+			cost = 0
+		}
 		switch {
 		case t.Kind != block.KindPayload: // its validity depends on the rules, which the next hop may know at another height
 			continue
-		case f == nil && !c.flights.hasRoom(n, t.Size()):
+		case f == nil && cost == 0 && n.relayedBytes+2*t.Size() > maxRelayedBytes-c.flights.relayedBytes:
 			c.stats.Dropped++
 			continue
 		case f == nil:
-			f = &flight{id: t.ID(), at: now, from: n, size: t.Size()}
+			f = &flight{id: t.ID(), at: now, from: n, size: t.Size(), cost: cost}
 			c.flights.add(f)
 		}
 		if to := wanted &^ f.to; to != 0 {
@@ -102,7 +122,7 @@ func (c *Core) flushRelayed(now time.Time) {
 			}
 		}
 		for _, l := range legs {
-			c.sendLeg(l, g.txs, false)
+			c.sendLeg(l, g.txs, false, g.excess)
 		}
 	}
 	c.stats.Relayed += uint64(count)
@@ -110,10 +130,12 @@ func (c *Core) flushRelayed(now time.Time) {
 }
 
 // sendLeg sends transactions to a next hop. An orderer whose software does not route gets them as pushed ones.
-func (c *Core) sendLeg(l leg, list []*block.Tx, own bool) {
+func (c *Core) sendLeg(l leg, list []*block.Tx, own, excess bool) {
 	var orderers []uint64
 	if l.hop.routes {
-		orderers = c.table.shortIDs(l.to)
+		if orderers = c.table.shortIDs(l.to); excess && len(orderers) < message.MaxRoutes {
+			orderers = slices.Compact(slices.Insert(orderers, 0, excessMark))
+		}
 	}
 	for _, batch := range batches(list) {
 		c.effects = append(c.effects, Send{To: []wire.PeerID{l.hop.id}, Msg: &message.Txs{Txs: batch, Pushed: true, Orderers: orderers}, Own: own})

@@ -37,7 +37,8 @@ type neighbour struct {
 	strikes      int
 	struckAt     time.Time
 	leavingSince time.Time // zero unless the connection is about to end, which counts as a strike
-	relayedBytes int       // see flights.hasRoom
+	relayedBytes int       // see maxRelayedBytes
+	windowBytes  int       // see fairBytes
 }
 
 // destination is an orderer, and this peer's route to it.

@@ -1,0 +1,122 @@
+package mempool
+
+import "container/list"
+
+// source is a source of transactions: a neighbour, all clients of this node, or the common source. Selection is fair among the sources, and
+// among the senders of each source. So an attacker with many keys gets no larger share of a block than one neighbour.
+type source struct {
+	name        string        // the neighbour, or commonSource; empty for the clients of this node
+	entries     int           // number of entries from this source
+	bytes       int           // total size of the transactions in these entries
+	ring        list.List     // round-robin over the senders (*sender) with available entries; the next one is first
+	ringElement *list.Element // element of txTable.ring; nil: the ring is empty
+}
+
+// Honest neighbours pass on what any member has given them. If such second-hand transactions counted for those neighbours, one member
+// could take the shares of all. So they count for the common source, unless the neighbour has fewer than ownPlaces transactions
+// of the usual size in the pool. These few places let a transaction pass a flood that has filled the common share.
+const (
+	commonSource = "*" // no peer has this ID
+	ownPlaces    = 16
+)
+
+// sourceFor returns the name of the source for the next transaction of a neighbour.
+func (s *txTable) sourceFor(from string, secondHand bool) string {
+	if src := s.sources[from]; secondHand && src != nil && (src.entries >= ownPlaces || src.bytes >= ownPlaces*usualBytes) {
+		return commonSource
+	}
+	return from
+}
+
+// exceedsShare reports whether another transaction of the given size would exceed a source's share of the pool. The share
+// is as large as the free space (a dynamic threshold: Choudhury and Hahne, "Dynamic Queue Length Thresholds for
+// Shared-Memory Packet Switches", 1998). So if n sources send as many transactions as they can, each takes up one of n +
+// 1 equal shares. The last share stays free for new neighbours and for this node's clients, to which no share applies.
+func (s *txTable) exceedsShare(from string, size int) bool {
+	src := s.sources[from]
+	if src == nil || from == "" {
+		return false
+	}
+	freeTxs, freeBytes := s.cfg.MaxTxs-len(s.entries), s.cfg.MaxBytes-s.bytes
+	return src.entries >= freeTxs || src.bytes+size > freeBytes
+}
+
+// addToSource counts an entry for a source.
+func (s *txTable) addToSource(e *entry, name string) {
+	if e.source = s.sources[name]; e.source == nil {
+		e.source = &source{name: name}
+		s.sources[name] = e.source
+	}
+	e.source.entries++
+	e.source.bytes += e.tx.Size()
+}
+
+// removeFromSource undoes addToSource.
+func (s *txTable) removeFromSource(e *entry) {
+	e.source.entries--
+	if e.source.bytes -= e.tx.Size(); e.source.entries == 0 {
+		delete(s.sources, e.source.name)
+	}
+}
+
+// adopt moves an entry from the common source to another source that has delivered it too, if that has room. Otherwise whoever
+// passes a transaction on first could put it behind a flood.
+func (s *txTable) adopt(e *entry, name string) {
+	if !e.isAvailable() || e.source.name != commonSource || name == commonSource || s.exceedsShare(name, e.tx.Size()) {
+		return
+	}
+	s.removeFromSource(e)
+	s.addToSource(e, name)
+	s.addTurn(e)
+}
+
+// addTurn is called when an available entry has joined its source. A sender has its turns in the ring of a source that has one of its
+// available entries, and in that of the common source only if no other has.
+func (s *txTable) addTurn(e *entry) {
+	switch snd := e.sender; {
+	case snd.source == e.source:
+		snd.fromSource++
+	case snd.source == nil || snd.source.name == commonSource:
+		s.moveSender(snd, e.source)
+		snd.fromSource = 1
+	}
+}
+
+// removeTurn is called when an entry is no longer available.
+func (s *txTable) removeTurn(e *entry) {
+	snd := e.sender
+	if e.source != snd.source {
+		return
+	}
+	if snd.fromSource--; snd.fromSource > 0 {
+		return
+	}
+	s.moveSender(snd, nil)
+	for other := snd.available.first; other != nil; other = snd.available.next(other) {
+		s.addTurn(other)
+	}
+}
+
+// moveSender moves a sender to the end of a source's ring, or to none.
+func (s *txTable) moveSender(snd *sender, to *source) {
+	if from := snd.source; from != nil {
+		if from.ring.Remove(snd.ringElement); from.ring.Len() == 0 {
+			s.ring.Remove(from.ringElement)
+			from.ringElement = nil
+		}
+	}
+	if snd.source, snd.ringElement = to, nil; to == nil {
+		return
+	}
+	if snd.ringElement = to.ring.PushBack(snd); to.ringElement == nil {
+		to.ringElement = s.ring.PushBack(to)
+	}
+}
+
+// moveToBack moves a sender to the end of its source's ring, and the source to the end of the ring of sources.
+func (s *txTable) moveToBack(snd *sender) {
+	if snd.ringElement != nil {
+		snd.source.ring.MoveToBack(snd.ringElement)
+		s.ring.MoveToBack(snd.source.ringElement)
+	}
+}

@@ -124,7 +124,7 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	return s.verdicts, nil
 }
 
-// addAndSend adds transactions to the pool, and sends the new ones. A node without neighbours syncs its journal first: if its disk has
+// addAndSend adds transactions to the pool, and sends those that no client has submitted here before. A node without neighbours syncs its journal first: if its disk has
 // failed, it then refuses the transactions and keeps running, whereas the write of their block would end it.
 func (in *Intake) addAndSend(txs []*block.Tx) ([]mempool.Verdict, error) {
 	return in.Pool.SubmitAndSend(time.Now(), txs, in.Driver.neighbourCount.Load() > 0, in.send)

@@ -39,6 +39,7 @@ type loop struct {
 	commitQueue []*chain.Checked // blocks that wait for commitLoop, in height order
 	neighbours  []wire.PeerID
 	memberCount int  // number of members, including this peer; 0: unknown
+	dropsTxs    bool // see updateRelaying
 	nextDeleted bool // no member has the next block any more: see SetNextBlockFound
 
 	knowsRefutations map[wire.PeerID]bool // the neighbours whose software can send and read them
@@ -137,6 +138,7 @@ func (l *loop) run(ctx context.Context, commit chan<- []*chain.Checked) error {
 		l.reconciler.tick(wokenAt)
 		l.drain(time.Now())
 		l.updateProgress()
+		l.updateRelaying()
 		timer.Reset(l.untilDeadline())
 	}
 }

@@ -40,7 +40,7 @@ type publisher struct {
 func newPublisher(d *Driver) *publisher {
 	cfg := txroute.Config{
 		Self: d.cfg.Self, FullMeshMax: cmp.Or(d.cfg.Protocol.FullMeshMax, d.cfg.Protocol.Full), MeshDegree: p2p.MeshDegree, Gossip: d.cfg.GossipTxs,
-		Preferred: d.cfg.Host.Selected, InPool: d.cfg.Pool.Has,
+		Preferred: d.cfg.Host.Selected, InPool: d.cfg.Pool.Has, Pending: d.cfg.Pool.Local,
 	}
 	return &publisher{
 		send: d.sendBytes, host: d.cfg.Host, metrics: d.metrics, log: d.log, overflowed: d.admission.overflowed, core: txroute.New(cfg, d.cfg.Seed),
@@ -161,6 +161,14 @@ func (l *loop) updateReach() {
 	l.neighbourCount.Store(int32(len(l.neighbours)))
 	l.admission.setMembers(l.memberCount)
 	l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetMembers(now, l.memberCount) })
+}
+
+// updateRelaying tells the publisher when this peer begins or ceases to drop transactions that are valid at the tip of the chain.
+func (l *loop) updateRelaying() {
+	if drops := l.isCatchingUp(CatchupGap) || l.Halted() != nil || !l.cfg.Ledger.KnowsUnexpired(); drops != l.dropsTxs {
+		l.dropsTxs = drops
+		l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetBehind(now, drops) })
+	}
 }
 
 // Publish sends transactions that are in this peer's pool to all members, or towards the orderers. While the queue is full, Publish waits. But

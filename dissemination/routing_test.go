@@ -2,6 +2,7 @@ package dissemination
 
 import (
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -145,5 +147,56 @@ func TestGossipWithOrderersIsNotRelayed(t *testing.T) {
 			t.Error("a batch with an empty list of orderers is relayed")
 		}
 		d.settle()
+	})
+}
+
+// A client repeats its request at another peer, since the first one has crashed. That peer has the transaction from a message that is not
+// forwarded, or as a relay. It acknowledges the transaction, and has to send it.
+func TestAcknowledgedDuplicateIsSent(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.joinLargeNetwork()
+		list := d.txs(1)
+		d.push("origin", list...)
+		verdicts, err := (&Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}).Submit(t.Context(), list)
+		if err != nil || verdicts[0].Status != mempool.Duplicate || d.pool.LocalBytes().Pending == 0 {
+			t.Fatal(verdicts, err)
+		}
+		time.Sleep(10 * time.Second) // virtual
+		if len(find[*message.Txs](d.settle(), "")) == 0 && d.published.Load() == 0 {
+			t.Error("the acknowledged transaction is neither routed nor gossiped")
+		}
+	})
+}
+
+// A peer that is far behind refuses the transactions of a client at the tip, whose expiry seems too distant. So it must offer no route.
+func TestPeerFarBehindOffersNoRoute(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		orderers := d.joinLargeNetwork() // checks that the route is advertised
+		const tip = 3000                 // a minute at fifty blocks a second
+		for _, p := range []wire.PeerID{"a", "b", "c", "origin", "next"} {
+			d.receive(p, &message.Tip{Height: tip})
+		}
+		time.Sleep(time.Second) // virtual
+		isWithdrawn := slices.ContainsFunc(find[*message.Routes](d.settle(), "origin"), func(m *message.Routes) bool { return len(m.List) == 0 })
+		lifetime := d.ledger.State().Rules().Limits.MaxLifetime
+		tx := d.orderer.SignTx(d.genesis.ID(), block.TxFields{Expiry: tip + lifetime - min(lifetime/10, 2000)}) // as failover.Expiry
+		if !isWithdrawn && d.forwarded(orderers, tx) == 0 {
+			t.Errorf("the peer knows that the chain is at height %d, advertises a route, and drops what is routed through it", d.driver.Progress().Confirmed)
+		}
+	})
+}
+
+// Nor does a halted peer offer one, whose ledger falls behind for as long as the halt lasts.
+func TestHaltedPeerOffersNoRoute(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.joinLargeNetwork()
+		list := d.txs(2)
+		first, second := d.block(list[:1]), d.block(list[1:])
+		sent := append(d.receive("a", announce(first, 0)), d.receive("b", announce(second, 0))...)
+		time.Sleep(time.Second) // virtual
+		routes := find[*message.Routes](append(sent, d.settle()...), "origin")
+		if d.driver.Halted() == nil || len(routes) != 1 || len(routes[0].List) > 0 {
+			t.Errorf("the peer is halted by %v, and advertises %v", d.driver.Halted(), routes)
+		}
 	})
 }

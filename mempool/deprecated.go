@@ -18,7 +18,7 @@ func (p *Pool) Height() uint64 {
 
 // Journalled returns the available transactions of this node's clients, in order of arrival.
 //
-// Deprecated: use ReceivedSince, which returns the transactions of all sources.
+// Deprecated: use Local.
 func (p *Pool) Journalled() []*block.Tx {
 	p.mu.Lock()
 	defer p.mu.Unlock()

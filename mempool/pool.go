@@ -290,6 +290,18 @@ func (p *Pool) LocalBytes() LocalBytes {
 	return p.local
 }
 
+// Local returns the available transactions of this node's clients, in order of arrival.
+func (p *Pool) Local() (txs []*block.Tx) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for e := range p.table.allAvailable() {
+		if e.local || e.isSubmitted || e.isPending {
+			txs = append(txs, e.tx)
+		}
+	}
+	return txs
+}
+
 // Changed returns a channel. The channel is closed when the next transaction becomes available, or at the next call of
 // Committed.
 func (p *Pool) Changed() <-chan struct{} {

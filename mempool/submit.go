@@ -106,7 +106,8 @@ func (p *Pool) Submit(now time.Time, txs []*block.Tx) ([]Verdict, error) {
 	return p.SubmitAndSend(now, txs, false, func([]*block.Tx) {})
 }
 
-// SubmitAndSend is like Submit, and calls send with the accepted transactions. If early is set and the journal is not known to have failed,
+// SubmitAndSend is like Submit, and calls send with the transactions that it acknowledges for the first time. That includes a duplicate
+// that a neighbour has delivered, since nobody may have passed it on. If early is set and the journal is not known to have failed,
 // it makes them available and calls send before the journal is synced, so that they travel to the orderer during the sync. Their verdict is
 // then Accepted even if a block includes them meanwhile. If the sync fails, they are not acknowledged, but stay in the pool like those of Offer.
 func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, early bool, send func([]*block.Tx)) ([]Verdict, error) {
@@ -115,9 +116,9 @@ func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, early bool, send fu
 	pending, t := p.reserve(now, txs, verdicts, isEarly)
 	sendAccepted := func() {
 		var accepted []*block.Tx
-		for i, v := range verdicts {
-			if v.Status == Accepted {
-				accepted = append(accepted, txs[i])
+		for _, v := range pending {
+			if status := verdicts[v.index].Status; v.isFirst && (status == Accepted || status == Duplicate) {
+				accepted = append(accepted, txs[v.index])
 			}
 		}
 		if len(accepted) > 0 {
@@ -198,6 +199,7 @@ type pendingVerdict struct {
 	entry   *entry // the transaction's entry
 	batch   *batch // the batch of the journal write; nil: there is no journal
 	isEarly bool   // the entry was made available before the write
+	isFirst bool   // no other verdict waits for the entry
 }
 
 // reserve adds entries for the transactions without a verdict, and sets their verdicts. It adds transactions that are not in
@@ -232,8 +234,8 @@ func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict, early
 		if e == nil || e.local {
 			continue // recently committed, or already acknowledged
 		}
-		pending = append(pending, pendingVerdict{index: i, entry: e, isEarly: isEarly}) // the batch is set below
-		if e.batch == nil && p.journal != nil {
+		pending = append(pending, pendingVerdict{index: i, entry: e, isEarly: isEarly, isFirst: !e.isPending}) // the batch is set below
+		if e.isPending = true; e.batch == nil && p.journal != nil {
 			e.batch = joining // txs may repeat the transaction, and a second record would never be freed
 			fresh = append(fresh, e)
 		}
@@ -284,7 +286,7 @@ func (p *Pool) finishVerdicts(pending []pendingVerdict, verdicts []Verdict) {
 
 // finishWrite updates an entry after its journal write. The caller must hold mu.
 func (p *Pool) finishWrite(e *entry, b *batch) {
-	e.batch = nil
+	e.batch, e.isPending = nil, false
 	if b != nil && b.err != nil {
 		if !e.isAvailable() && !e.isRemoved() { // an available entry may be in other pools, and so stays in this one
 			p.table.remove(e)

@@ -50,6 +50,7 @@ type entry struct {
 
 	isBroadcast bool     // see Batch.Broadcast
 	isSubmitted bool     // this node has first received the transaction from a client
+	isPending   bool     // a call of Submit is about to acknowledge the transaction
 	local       bool     // Submit has acknowledged the transaction, so that it is in the journal, if there is one
 	segment     *segment // the segment that contains the transaction's record; nil: none
 	batch       *batch   // the batch of the current journal write; nil: none

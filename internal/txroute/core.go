@@ -9,7 +9,8 @@
 //
 // Invariants:
 //
-//   - Each transaction of this peer's clients is sent to all neighbours, or gossiped, or leaves the pool.
+//   - Each transaction of this peer's clients is sent to all neighbours, or gossiped, or leaves the pool. An orderer that becomes
+//     reachable gets those that are pending.
 //   - A peer forwards a transaction to an orderer once while it tracks the transaction, so a loop ends at its first repetition.
 //   - Distances are claims. They only choose the next hop, and nobody is penalized for a transaction that is late.
 //   - The memory for each neighbour's transactions is bounded.
@@ -42,6 +43,8 @@ type Config struct {
 	// InPool reports whether the pool has a transaction. It may have expired, or been committed before the core learned of it.
 	// Nil means that neither happens.
 	InPool func(block.ID) bool
+	// Pending returns the pool's transactions of this peer's clients, in order of arrival, also those from before a restart. Optional.
+	Pending func() []*block.Tx
 }
 
 // Effect is an action that the core leaves to the driver.
@@ -77,6 +80,7 @@ type Core struct {
 	cfg     Config
 	table   table
 	members int
+	reached ordererSet // see resend
 
 	batcher txs.Batcher // the transactions of this peer's clients that have not left yet
 	uplink  txs.Uplink
@@ -110,7 +114,7 @@ func (c *Core) SetOrderers(now time.Time, orderers []wire.PeerID) {
 		return
 	}
 	c.flushRelayed(now) // sets of orderers are indexes into the former list
-	c.flights.forgetDestinations()
+	c.reached = 0
 	c.table.setOrderers(orderers)
 	c.reroute(now)
 }
@@ -121,6 +125,12 @@ func (c *Core) SetMembers(now time.Time, n int) {
 		c.members = n
 		c.reroute(now)
 	}
+}
+
+// SetBehind sets whether this peer would drop transactions that are valid at the tip of the chain. It then advertises no routes.
+func (c *Core) SetBehind(now time.Time, isBehind bool) {
+	c.table.isBehind = isBehind
+	c.reroute(now)
 }
 
 // PeerUp adds a neighbour. Routes says whether its software routes transactions. Delay is the link's latency; zero means unknown.
@@ -166,6 +176,7 @@ func (c *Core) reroute(now time.Time) {
 	if hadRoute && !c.table.reachesLeader() {
 		c.fallBackIf(func(*flight) bool { return true })
 	}
+	c.resend(now)
 }
 
 func (c *Core) fullMesh() bool {
@@ -234,8 +245,8 @@ func (c *Core) Tick(now time.Time) {
 	}
 	c.handleOverdue(now)
 	c.flights.expire(now)
-	for i := 0; len(c.batcher.Peek(now)) > 0; i++ {
-		c.publish(now, c.batcher.Peek(now), i)
+	for len(c.batcher.Peek(now)) > 0 {
+		c.publish(now, c.batcher.Peek(now))
 	}
 	if deadline.Due(c.relay.deadline(), now) {
 		c.flushRelayed(now)

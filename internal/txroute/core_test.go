@@ -333,14 +333,41 @@ func TestRelayGathersTxs(t *testing.T) {
 	}
 }
 
-func TestBurstTakesSeveralRelays(t *testing.T) {
-	n := newNet(t, "ab", "bA", "ac", "cA", "ad", "de", "eA")
+// Batches that took different relays could overtake each other.
+func TestBurstTakesOneRelay(t *testing.T) {
+	n := newNet(t, "ab", "bA", "ac", "cA")
 	for i := range 4 {
 		n.peers["a"].Submit(n.now, []*block.Tx{testTx(i, txs.BatchBytes)})
 	}
-	n.run(time.Second)
-	n.wantStats("b", Stats{Relayed: 2})
-	n.wantStats("c", Stats{Relayed: 2})
+	if n.run(time.Second); n.nextHop("a").Stats().Relayed != 4 {
+		t.Errorf("the next hop counts %+v, want all four relayed", n.nextHop("a").Stats())
+	}
+}
+
+// A transaction that the pool has from its journal leaves as soon as the peer has a route and is not behind.
+func TestPendingTxsAreSentToReachableOrderers(t *testing.T) {
+	for name, links := range map[string][]string{"direct": {"aA"}, "relayed": {"ab", "bA"}} {
+		n, tx := newNet(t, links...), testTx(0, 250)
+		a, hop := n.peers["a"], n.nextHop("a").cfg.Self
+		routes := &message.Routes{List: a.table.byID[hop].advertised}
+		a.cfg.Pending = func() []*block.Tx { return []*block.Tx{tx} }
+		a.PeerDown(n.now, hop)
+		a.SetBehind(n.now, true)
+		a.PeerUp(n.now, hop, true, delay)
+		a.OnRoutes(n.now, hop, routes)
+		if n.run(time.Second); n.copies > 0 {
+			t.Errorf("%s: a peer that is behind sends a transaction that may be committed", name)
+		}
+		a.SetBehind(n.now, false)
+		if n.run(3 * delay); !n.peers["A"].pool[tx.ID()] || a.IsRouted(tx.ID()) != (name == "relayed") {
+			t.Errorf("%s: the pools of %s have it, and its origin waits for its block: %v", name, n.holders(tx.ID()), a.IsRouted(tx.ID()))
+		}
+		a.SetBehind(n.now, true)
+		a.SetBehind(n.now, false)
+		if n.run(time.Second); n.copies != len(links) {
+			t.Errorf("%s: %d messages, want %d", name, n.copies, len(links))
+		}
+	}
 }
 
 // A neighbour decides when its transactions are committed: it routes them to nobody, and gives them to the leader later, or never.

@@ -149,9 +149,9 @@ func (s *flights) expire(now time.Time) {
 	}
 }
 
-// forgetDestinations is called when the orderers change. Each transaction may then be forwarded once more.
-func (s *flights) forgetDestinations() {
+// forgetDestinations lets each transaction be forwarded once more to some orderers.
+func (s *flights) forgetDestinations(to ordererSet) {
 	for _, f := range s.byID {
-		f.to = 0
+		f.to &^= to
 	}
 }

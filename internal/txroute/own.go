@@ -20,21 +20,21 @@ func (c *Core) Submit(_ time.Time, list []*block.Tx) { c.batcher.Add(list...) }
 // Received records the size of new transactions that other peers have sent to all, directly or by GossipSub.
 func (c *Core) Received(bytes int) { c.uplink.Received(bytes) }
 
-// publish sends the batcher's next batch. Earlier is the number of batches that have left at the same moment.
-func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
+// publish sends the batcher's next batch.
+func (c *Core) publish(now time.Time, batch []*block.Tx) {
 	// Changes of the rules and markers are rare, and often the remedy for a faulty orderer.
 	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
 	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !c.flights.own.timeout.isSuspended(now)
 	m := &message.Txs{Txs: batch, Pushed: true}
 	switch {
 	case canRoute && !c.fullMesh():
-		c.route(now, batch, earlier)
+		c.route(now, batch)
 	case c.maySendToAll(now, m):
 		c.stats.Direct += uint64(len(batch))
 		c.effects = append(c.effects, Send{To: c.table.ids(func(*neighbour) bool { return true }), Msg: m, Own: true})
 		c.batcher.SentTo(now, len(batch), len(c.table.neighbours))
 	case canRoute && c.reachesMost(): // the uplink is too small for a copy to each neighbour
-		c.route(now, batch, earlier)
+		c.route(now, batch)
 	default:
 		c.stats.Gossiped += uint64(len(batch))
 		c.effects = append(c.effects, Gossip{Txs: batch})
@@ -57,15 +57,10 @@ func (c *Core) maySendToAll(now time.Time, m *message.Txs) bool {
 	return c.reachesMost() && (n <= c.cfg.MeshDegree || c.uplink.Allow(now, n*message.Size(m)))
 }
 
-// route sends the batcher's next batch towards all orderers. The batches of a burst take different relays, since the congestion window
-// of one connection would hold them back for several round trips.
-func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
+// route sends the batcher's next batch towards all orderers. All batches take the same way, which keeps their order.
+func (c *Core) route(now time.Time, batch []*block.Tx) {
 	all := c.table.all()
 	legs := c.table.split(all)
-	if earlier > 0 && firstHop(legs) != nil && legs[0].to == 1<<c.table.leader {
-		relays := c.table.equalRelays()
-		legs[0].hop = relays[earlier%len(relays)]
-	}
 	for _, t := range batch {
 		c.flights.add(&flight{id: t.ID(), own: t, at: now, to: all, via: firstHop(legs)})
 	}
@@ -74,6 +69,35 @@ func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 		c.sendLeg(l, batch, true, false)
 	}
 	c.batcher.SentTo(now, len(batch), c.gatherFactor())
+}
+
+// resend sends all pending transactions of this peer's clients to the orderers that have become reachable: after a start of this peer, after
+// a restart of an orderer, or after a partition. They leave in their order, and before any later one.
+func (c *Core) resend(now time.Time) {
+	reachable := c.table.reachable()
+	c.reached &= reachable
+	to := reachable &^ c.reached
+	if to == 0 || c.table.isBehind || c.cfg.Pending == nil {
+		return
+	}
+	c.reached = reachable
+	c.flights.forgetDestinations(to) // the origins of relayed transactions do the same
+	legs := c.table.split(to)
+	isRelayed := slices.ContainsFunc(legs, func(l leg) bool { return !c.table.isOrderer(l.hop.id) })
+	var routed, others []*block.Tx
+	for _, t := range c.cfg.Pending() {
+		if t.Kind != block.KindPayload && isRelayed {
+			others = append(others, t)
+			continue
+		}
+		if routed = append(routed, t); isRelayed && !c.IsRouted(t.ID()) {
+			c.flights.add(&flight{id: t.ID(), own: t, at: now, to: to, via: firstHop(legs)})
+		}
+	}
+	for _, l := range legs {
+		c.sendLeg(l, routed, false, false)
+	}
+	c.fallBack(others)
 }
 
 // handleOverdue gossips the transactions of this peer's clients that no block has brought in time, and avoids the next hops of all

@@ -61,6 +61,7 @@ type table struct {
 	orderers   []destination
 	self       ordererSet // empty unless this peer is an orderer
 	leader     int        // index of the producer of the last block
+	isBehind   bool       // see Core.SetBehind
 
 	slow      *neighbour // the last next hop whose transactions were slow; only one, since overload makes all of them slow
 	slowAt    time.Time
@@ -119,6 +120,16 @@ func (t *table) isOrderer(id wire.PeerID) bool {
 
 func (t *table) reachesLeader() bool {
 	return len(t.orderers) > 0 && t.orderers[t.leader].hops < noRoute
+}
+
+// reachable returns the other orderers to which there is a route.
+func (t *table) reachable() (s ordererSet) {
+	for i, d := range t.orderers {
+		if d.hop != nil {
+			s |= 1 << i
+		}
+	}
+	return s
 }
 
 // add adds a neighbour, and reports whether it is new.
@@ -261,10 +272,10 @@ func (t *table) forgive(now time.Time) bool {
 	return true
 }
 
-// routes returns what this peer advertises. In a full mesh that is nothing. An orderer need not advertise itself.
+// routes returns what this peer advertises. In a full mesh, and while it is behind, that is nothing. An orderer need not advertise itself.
 func (t *table) routes(fullMesh bool) (list []message.Route) {
 	for _, d := range t.orderers {
-		if d.hop != nil && !fullMesh {
+		if d.hop != nil && !fullMesh && !t.isBehind {
 			list = append(list, message.Route{Orderer: d.shortID, Hops: d.hops})
 		}
 	}

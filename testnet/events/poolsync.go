@@ -75,9 +75,9 @@ func (t *txDriver) onInventory(w *world, from *peer, m *message.Inventory) {
 func (t *txDriver) onWant(w *world, from *peer, m *message.Want) {
 	var found []*block.Tx
 	size := int(w.plan.Load.TxSize)
-	for _, n := range m.Hashes {
-		if t.peer.pool.seen.has(n) && !w.users.isCommitted(t.peer, n) && (len(found)+1)*size <= txs.WantBytes {
-			found = append(found, w.users.txs[n].Tx)
+	for _, e := range t.peer.pool.entries {
+		if _, isWanted := slices.BinarySearch(m.Hashes, uint64(e.number)); isWanted && (len(found)+1)*size <= txs.WantBytes {
+			found = append(found, w.users.txs[e.number].Tx)
 		}
 	}
 	for batch := range slices.Chunk(found, max(message.PayloadBytes/size, 1)) {

@@ -57,6 +57,16 @@ func (w *world) addTxs(p *peer, txs []*block.Tx, own bool) (added int) {
 	return added
 }
 
+// ownTxs returns the transactions of a peer's journal, in order of arrival.
+func (w *world) ownTxs(p *peer) (txs []*block.Tx) {
+	for _, e := range p.pool.entries {
+		if e.own {
+			txs = append(txs, w.users.txs[e.number].Tx)
+		}
+	}
+	return txs
+}
+
 // removeCommitted removes from a peer's pool the transactions of its ledger. It returns their number, and their mean time in the pool.
 func (w *world) removeCommitted(p *peer) (count int, waited time.Duration) {
 	p.pool.entries = slices.DeleteFunc(p.pool.entries, func(e poolTx) bool {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
@@ -23,6 +24,7 @@ type txDriver struct {
 	cutter      *cutter             // nil: the peer is no orderer
 	mesh        []*peer             // the neighbours in GossipSub's mesh
 	connectedAt map[*peer]time.Time // by neighbour
+	dropsTxs    bool                // see txroute.Core.SetBehind
 
 	pushed  []pushedTxs // that wait for their group
 	groupAt time.Time   // when the next group may enter the pool
@@ -50,7 +52,10 @@ func newTxDriver(w *world, g *grapevine, seed uint64) *txDriver {
 	}
 	t.reconciler = txs.NewReconciler(txs.Config{Self: p.id, Preferred: g.core.Preferred, Unknown: unknown}, seed, w.time())
 	settings := w.plan.Settings
-	t.router = txroute.New(txroute.Config{Self: p.id, FullMeshMax: settings.Protocol().FullMeshMax, MeshDegree: meshDegree, Gossip: settings.GossipTxs}, seed)
+	t.router = txroute.New(txroute.Config{
+		Self: p.id, FullMeshMax: settings.Protocol().FullMeshMax, MeshDegree: meshDegree, Gossip: settings.GossipTxs,
+		Pending: func() []*block.Tx { return w.ownTxs(p) },
+	}, seed)
 	orderers := make([]wire.PeerID, w.plan.Orderers)
 	for i := range orderers {
 		orderers[i] = w.peers[i].id
@@ -120,6 +125,10 @@ func (t *txDriver) applyEffects(w *world) bool {
 
 // route carries out the router's pending effects, and says whether there were any.
 func (t *txDriver) route(w *world) bool {
+	if isBehind := t.core.Progress().Confirmed > t.peer.tip.Height+catchup.Gap; isBehind != t.dropsTxs {
+		t.dropsTxs = isBehind
+		t.router.SetBehind(w.time(), isBehind)
+	}
 	if isDue(t.router.Deadline(), w.time()) {
 		t.router.Tick(w.time())
 	}

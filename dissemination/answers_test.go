@@ -2,7 +2,9 @@ package dissemination
 
 import (
 	"fmt"
-	"strings"
+	"io"
+	"math"
+	"runtime"
 	"testing"
 	"time"
 
@@ -62,81 +64,141 @@ func TestSlowReadersGetBoundedAnswers(t *testing.T) {
 	})
 }
 
-// Many neighbours request ranges and do not read them. One budget bounds all their queues. They are penalized when others have to wait,
-// and a neighbour that reads gets its blocks again.
+// readRange returns the items of this peer's answer to a request for the blocks between two heights.
+func (d *Driver) readRange(from, upto uint64, maxBytes int) (items [][]byte) {
+	for height := from; height <= upto; height++ {
+		r, size, err := d.cfg.Ledger.OpenBlock(height)
+		if maxBytes -= size; err != nil || maxBytes < 0 && height > from {
+			break
+		}
+		item, _ := io.ReadAll(r)
+		items = append(items, item)
+	}
+	return items
+}
+
+// stall makes some new neighbours stop reading, and returns them.
+func (d *harness) stall(count int) (peers []wire.PeerID) {
+	for i := range count {
+		peers = append(peers, wire.PeerID(fmt.Sprint("reader", i)))
+		d.driver.PeerUp(peers[i], wire.Hello{Base: 1})
+	}
+	d.settle()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.unreadBytes = map[wire.PeerID]*[wire.NumLanes]int{"b": {}}
+	for _, p := range peers {
+		d.unreadBytes[p] = new([wire.NumLanes]int)
+	}
+	return peers
+}
+
+// read removes up to a number of bytes from the queue of a neighbour that has stalled, and returns how many it has removed.
+func (d *harness) read(p wire.PeerID, lane wire.Lane, bytes int) int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	bytes = min(bytes, d.unreadBytes[p][lane])
+	d.unreadBytes[p][lane] -= bytes
+	return bytes
+}
+
+// proposeFull commits a block of 64 transactions that has almost the maximum size, and returns it and a request for all its transactions.
+func (d *harness) proposeFull() (*block.Block, *message.Fetch) {
+	b := d.block(d.txsOfSize(64, 65_000))
+	go func() { _ = d.driver.Propose(d.t.Context(), b) }()
+	d.settle()
+	fetch := &message.Fetch{RequestID: 1, Block: b.ID()}
+	for i := range uint32(len(b.Txs)) {
+		fetch.Indexes = append(fetch.Indexes, i)
+	}
+	return b, fetch
+}
+
+// Many neighbours request a new block and do not read it. Another one still has its guaranteed share.
 func TestAnswersToAllNeighboursAreBounded(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
-		b := d.block(d.txsOfSize(15, 60_000))
-		go func() { _ = d.driver.Propose(d.t.Context(), b) }()
-		d.settle()
-		request := &message.GetRange{RequestID: 1, From: 1, Upto: 1, MaxBytes: catchup.MaxBytes}
-		unread := map[wire.PeerID]*[wire.NumLanes]int{}
-		for i := range 100 {
-			unread[wire.PeerID(fmt.Sprint("stalled ", i))] = new([wire.NumLanes]int)
+		_, fetch := d.proposeFull()
+		readers, queued := d.stall(50), 0
+		for _, p := range readers {
+			d.receive(p, fetch)
+			queued += d.Queued(p, wire.Bodies)
 		}
-		d.mu.Lock()
-		d.unreadBytes = unread
-		d.mu.Unlock()
-		queued := 0
-		for p := range unread {
-			d.receive(p, request)
-			queued += d.Queued(p, wire.Catchup)
+		if limit := maxAllAnswers + len(readers)*minPeerAnswers; queued > limit {
+			t.Errorf("%d bytes are queued, want at most %d", queued, limit)
 		}
-		if limit := maxAllAnswers + catchup.MaxBytes; queued > limit || queued < maxAllAnswers {
-			t.Errorf("%d bytes are queued, want between %d and %d", queued, maxAllAnswers, limit)
+		if d.receive("b", fetch); d.Queued("b", wire.Bodies) < minPeerAnswers {
+			t.Errorf("another neighbour gets %d bytes", d.Queued("b", wire.Bodies))
 		}
 		d.wantNoCharge()
-		time.Sleep(readGrace + time.Second)
-		d.receive("b", request)
-		for len(d.charges) > 0 {
-			p, _, _ := strings.Cut(<-d.charges, ":")
-			if unread[wire.PeerID(p)] == nil {
-				t.Errorf("%s is penalized", p)
-			}
-			d.driver.PeerDown(wire.PeerID(p))
-		}
-		d.settle()
-		if chunks := find[*message.Chunk](d.receive("b", request), "b"); len(chunks) < 2 {
-			t.Errorf("a neighbour that reads gets %+v", chunks)
-		}
 	})
 }
 
-// A neighbour that has read its last range long ago is not penalized while the next one is being queued.
-func TestReadRateCountsOnlyTheCurrentRange(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		if err := d.ledger.Append(d.block(d.txsOfSize(8, 60_000))); err != nil {
-			t.Fatal(err)
-		}
+// Fifty neighbours read an old block of 4 MB at 16 KiB a second. They slow a newcomer only by what they take of the uplink, cut no answer
+// about the newest block, and take little memory.
+func TestSlowReadersStopNoOtherAnswers(t *testing.T) {
+	const step, uplink, slowRate = 10 * time.Millisecond, 62_500, 164 // bytes in each step: 50 Mbit/s and 16 KiB/s
+	runCodedHarness(t, func(d *harness) {
+		b, fetch := d.proposeFull()
 		request := &message.GetRange{RequestID: 1, From: 1, Upto: 1, MaxBytes: catchup.MaxBytes}
-		setUnread := func(p wire.PeerID, lane wire.Lane, bytes int) {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			d.unreadBytes[p][lane] = bytes
-		}
-		d.mu.Lock()
-		d.unreadBytes = map[wire.PeerID]*[wire.NumLanes]int{"a": {}, "b": {wire.Txs: 1}} // the queue of b is never seen empty
-		d.mu.Unlock()
-		d.receive("b", request)
-		setUnread("b", wire.Catchup, 0)
-		time.Sleep(time.Minute)
-		d.settle() // the loop reads onSend
-		interrupted := false
-		d.onSend = func(to wire.PeerID, lane wire.Lane, b []byte) {
-			if to != "b" || lane != wire.Catchup {
-				return
+		readers := d.stall(50)
+		catchUp := func() time.Duration {
+			start := time.Now()
+			d.receive("b", request)
+			for got := 0; got < int(b.BodySize) && time.Since(start) < time.Minute; {
+				time.Sleep(step) // virtual
+				d.settle()
+				left := uplink
+				for _, p := range readers {
+					left -= d.read(p, wire.Catchup, slowRate)
+				}
+				got += d.read("b", wire.Catchup, left)
 			}
-			queued := d.Queued("b", lane) + len(b)
-			if setUnread("b", lane, queued); queued > maxQueuedRange && !interrupted {
-				interrupted = true
-				setUnread("a", lane, maxAllAnswers)
-				d.driver.answers.rangeQueued("a")
-				d.driver.onGetRange("c", request)
+			for lane := range wire.NumLanes {
+				d.read("b", lane, math.MaxInt)
 			}
+			return time.Since(start)
 		}
-		if d.receive("b", request); !interrupted {
-			t.Fatal("the second range was not sent")
+		alone, before, queued := catchUp(), liveHeap(), 0
+		for _, p := range readers {
+			d.receive(p, request)
+			queued += d.Queued(p, wire.Catchup) // the harness only counts these bytes
+		}
+		held, beside := liveHeap()-before+queued, catchUp()
+		t.Logf("the block takes %v alone, and %v beside the slow readers, who hold %d MB", alone, beside, held/1e6)
+		if fair := alone*uplink/(uplink-50*slowRate) + 2*step; beside > fair || held > 40<<20 {
+			t.Errorf("want at most %v and 40 MiB", fair)
+		}
+		if d.receive("b", fetch); d.read("b", wire.Bodies, math.MaxInt) < int(b.BodySize) {
+			t.Error("the answer with the newest block's transactions is cut")
+		}
+		d.read("b", wire.Shards, math.MaxInt)
+		d.receive("b", &message.GetShards{ShortBlockID: message.ShortID(b.ID()), Part: message.PartBody, Leaves: []message.Run{{Count: 400}}, Wait: time.Second})
+		if got := d.Queued("b", wire.Shards); got < 400<<10 {
+			t.Errorf("the answer with 400 KiB of the newest block's shards has %d bytes", got)
 		}
 		d.wantNoCharge()
+	})
+}
+
+func liveHeap() int {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc)
+}
+
+// The peer would take the rest of the answer for unrequested on its next connection.
+func TestRangeEndsWithItsConnection(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		d.proposeFull()
+		p := d.stall(1)[0]
+		d.receive(p, &message.GetRange{RequestID: 1, From: 1, Upto: 1, MaxBytes: catchup.MaxBytes})
+		d.driver.PeerDown(p)
+		d.read(p, wire.Catchup, math.MaxInt)
+		d.driver.PeerUp(p, wire.Hello{Base: 1})
+		time.Sleep(time.Second) // virtual
+		if d.settle(); d.Queued(p, wire.Catchup) > 0 {
+			t.Errorf("%d bytes of the answer are sent on the next connection", d.Queued(p, wire.Catchup))
+		}
 	})
 }

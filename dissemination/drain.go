@@ -16,7 +16,7 @@ func (d *Driver) Drain(ctx context.Context) {
 	d.draining.Store(true)
 	ticker := time.NewTicker(drainPoll)
 	defer ticker.Stop()
-	for d.neighbourCount.Load() > 0 && !d.admission.isEmpty() {
+	for len(d.neighbourList()) > 0 && !d.admission.isEmpty() {
 		select {
 		case <-ctx.Done():
 			return

@@ -119,7 +119,7 @@ type Driver struct {
 	halt             atomic.Pointer[haltState]            // see publishFinality
 	decisions        atomic.Pointer[finality.Decisions]   // see publishFinality
 	unproven         atomic.Uint64                        // number of Shards messages that were dropped because their proofs rely on missing hashes
-	neighbourCount   atomic.Int32                         // copy of len(neighbours) for other goroutines
+	neighbourCopy    atomic.Pointer[[]wire.PeerID]        // see neighbourList
 	firstAvailable   atomic.Uint64                        // height of the neighbours' oldest block if no member has the next block any more; otherwise 0
 	progress         atomic.Pointer[catchup.Progress]     // how far this peer has caught up; nil: the loop has not started
 	draining         atomic.Bool                          // see Drain
@@ -148,7 +148,7 @@ type Driver struct {
 	stalePushLimit     *rateLimit // the same for pushed transactions that are not second-hand
 	ignoredGossipLimit *rateLimit // limits gossip from ignored peers; a peer that exceeds it is charged
 	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
-	answers            *answerBudget
+	ranges             rangeServer
 	credits            *credits
 	poolSync           *poolSync
 	pushed             *pushedTxs
@@ -185,7 +185,7 @@ func New(cfg Config) *Driver {
 	d.diskReadLimit, d.rangeLimit = newRateLimit(noBurst, d.done), newRateLimit(noBurst, d.done)
 	d.staleGossipLimit, d.ignoredGossipLimit = newRateLimit(laneBurst, d.done), newRateLimit(ignoredGossipBurst, d.done)
 	d.stalePushLimit, d.relayLimit = newRateLimit(laneBurst, d.done), newRateLimit(laneBurst, d.done)
-	d.answers = newAnswerBudget(cfg.Host)
+	d.neighbourCopy.Store(new([]wire.PeerID))
 	d.credits = newCredits()
 	d.pushed = newPushedTxs(d.done)
 	d.admission = newAdmission(cfg.Pool, now)

@@ -127,7 +127,7 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 // addAndSend adds transactions to the pool, and sends those that no client has submitted here before. A node without neighbours syncs its journal first: if its disk has
 // failed, it then refuses the transactions and keeps running, whereas the write of their block would end it.
 func (in *Intake) addAndSend(txs []*block.Tx) ([]mempool.Verdict, error) {
-	return in.Pool.SubmitAndSend(time.Now(), txs, in.Driver.neighbourCount.Load() > 0, in.send)
+	return in.Pool.SubmitAndSend(time.Now(), txs, len(in.Driver.neighbourList()) > 0, in.send)
 }
 
 // send sends new transactions of this node's clients to other peers.

@@ -188,6 +188,7 @@ func (l *loop) avoidRoute(p wire.PeerID) {
 
 // PeerDown implements p2p.Handler.
 func (d *Driver) PeerDown(p wire.PeerID) {
+	d.ranges.requests.Delete(p) // at once, since the peer would take chunks on its next connection for unrequested
 	d.post(func(l *loop, now time.Time) {
 		l.outdated.set(p, false)
 		l.unadmitted.remove(p)
@@ -196,7 +197,6 @@ func (d *Driver) PeerDown(p wire.PeerID) {
 			t.forget(p)
 		}
 		l.credits.forget(p)
-		l.answers.forget(p)
 	})
 }
 

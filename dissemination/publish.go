@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -158,10 +159,14 @@ func (p *publisher) announced(h *block.Header) {
 
 // updateReach is called when the neighbours or the number of members have changed.
 func (l *loop) updateReach() {
-	l.neighbourCount.Store(int32(len(l.neighbours)))
+	neighbours := slices.Clone(l.neighbours)
+	l.neighbourCopy.Store(&neighbours)
 	l.admission.setMembers(l.memberCount)
 	l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetMembers(now, l.memberCount) })
 }
+
+// neighbourList returns a copy of the loop's neighbours, which the caller must not modify.
+func (d *Driver) neighbourList() []wire.PeerID { return *d.neighbourCopy.Load() }
 
 // updateRelaying tells the publisher when this peer begins or ceases to drop transactions that are valid at the tip of the chain.
 func (l *loop) updateRelaying() {

@@ -8,79 +8,9 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
-	"grapevine/ledger"
 	"grapevine/p2p/wire"
 )
-
-// onGetRange answers with blocks from the ledger, in chunks. An honest peer has one request under way at a time, and
-// requests the next range only after it has read the last range. A peer that does not read its answers gets empty
-// answers, which need no disk read.
-func (d *Driver) onGetRange(from wire.PeerID, m *message.GetRange) {
-	interval := rangeInterval
-	if m.Snapshot {
-		interval = snapshotInterval
-	}
-	d.rangeLimit.wait(from, interval)
-	d.answers.readers <- struct{}{} // the others wait only for the disk
-	defer func() { <-d.answers.readers }()
-	room := d.rangeRoom(from, m)
-	if room > 0 {
-		d.answers.beginRange(from)
-		defer d.answers.rangeQueued(from)
-	}
-	l := d.cfg.Ledger
-	tip := min(l.Tip().Height, d.admittedUntil(from))
-	var parts [][]byte // the blocks, or a page of the snapshot
-	switch {
-	case room == 0:
-	case m.Snapshot && m.Upto >= l.Base() && m.Upto <= tip:
-		parts = d.readSnapshot(m)
-	case m.TxIDs && m.From <= tip:
-		limited := *m
-		limited.MaxBytes = min(m.MaxBytes, room)
-		parts = d.readTxLists(&limited, tip)
-	case !m.Snapshot && m.From >= l.Base() && m.From <= tip:
-		parts = d.readRange(m.From, min(m.Upto, tip), min(m.MaxBytes, room))
-	}
-	sizes := make([]int, len(parts))
-	for i, part := range parts {
-		sizes[i] = len(part)
-	}
-	answered := *m
-	if m.Snapshot { // the answer is like a range with one block
-		answered.From = m.Upto
-	}
-	message.Chunks(&answered, sizes, catchup.MaxBytes, tip, func(x message.Message) bool {
-		c := x.(*message.Chunk)
-		if c.Last {
-			c.Base = l.Base()
-		} else {
-			c.Data = parts[c.Height-answered.From][c.Offset : c.Offset+c.Length]
-		}
-		return d.send(from, c)
-	})
-}
-
-// readRange returns the encoded blocks between two heights, each with its seal. If a block cannot be read, the range ends before it.
-func (d *Driver) readRange(from, upto uint64, maxBytes int) (encoded [][]byte) {
-	blocks, err := d.cfg.Ledger.Range(from, upto, maxBytes)
-	if err != nil && !errors.Is(err, ledger.ErrNotFound) {
-		d.log.Error("reading blocks to serve them", "from", from, "upto", upto, "err", err)
-	}
-	for _, b := range blocks {
-		seal, err := d.cfg.Ledger.Seal(b.Height)
-		if err != nil {
-			if !errors.Is(err, ledger.ErrNotFound) {
-				d.log.Error("reading blocks to serve them", "from", b.Height, "upto", upto, "err", err)
-			}
-			break
-		}
-		encoded = append(encoded, block.AppendSeal(b.Bytes(), seal))
-	}
-	return encoded
-}
 
 // rangeReply is a partly received answer to a GetRange. The fields below the blank line are used only by the goroutine
 // that reads that peer's catch-up lane.

@@ -33,9 +33,9 @@ func (d *Driver) refute(to wire.PeerID, faulty *block.SignedHeader) {
 		return
 	}
 	d.diskReadLimit.wait(to, snapshotInterval)
-	d.answers.readers <- struct{}{}
+	d.ranges.disk.Lock()
 	proof := d.readRefutation(height, known)
-	<-d.answers.readers
+	d.ranges.disk.Unlock()
 	d.post(func(l *loop, _ time.Time) { l.sendIfCurrent(to, proof) })
 }
 

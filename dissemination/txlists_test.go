@@ -2,13 +2,13 @@ package dissemination
 
 import (
 	"math"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/internal/testsize"
 	"grapevine/ledger"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -122,21 +122,22 @@ func TestTxIDsAreFetchedInSpiteOfAClaim(t *testing.T) {
 	})
 }
 
-// While the answers to other neighbours use up the budget, an answer with IDs is as small as one with blocks.
-func TestTxIDsStayWithinTheBudgetForAnswers(t *testing.T) {
+// The lists of an answer stay in memory until their lane has drained, so they are few.
+func TestAnswerWithTxIDsIsSmall(t *testing.T) {
+	testsize.Slow(t)
 	runHarness(t, func(d *harness) {
-		for txs := range slices.Chunk(d.txsOfSize(8*400, block.TxOverhead+1), 400) {
+		for nonce := range uint64(2) {
+			txs := make([]*block.Tx, 8500)
+			for i := range txs {
+				txs[i] = d.orderer.SignTx(d.genesis.ID(), block.TxFields{Nonce: nonce<<32 | uint64(i), Expiry: 100})
+			}
 			if err := d.ledger.Append(d.block(txs)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		d.mu.Lock()
-		d.unreadBytes = map[wire.PeerID]*[wire.NumLanes]int{"a": {wire.Catchup: maxAllAnswers}, "b": {}}
-		d.mu.Unlock()
-		d.driver.answers.rangeQueued("a")
-		d.receive("b", &message.GetRange{RequestID: 1, From: 1, Upto: 8, MaxBytes: 2 << 20, TxIDs: true})
-		if queued := d.Queued("b", wire.Catchup); queued < 400*len(block.ID{}) || queued > smallAnswer {
-			t.Errorf("%d bytes are queued, want one list, and at most %d bytes", queued, smallAnswer)
+		got := blockBytes(d.receive("b", &message.GetRange{RequestID: 1, From: 1, Upto: 2, MaxBytes: 2 << 20, TxIDs: true}))
+		if got < 8500*len(block.ID{}) || got > 2*maxQueuedRange {
+			t.Errorf("the answer has %d bytes, want one list, and at most %d bytes", got, 2*maxQueuedRange)
 		}
 	})
 }

@@ -39,7 +39,7 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 		if err := checkMerkleCap(m); err != nil {
 			return err
 		}
-		d.post(func(l *loop, now time.Time) { l.handleAnnounce(now, from, m, first, nil) })
+		d.post(func(l *loop, now time.Time) { l.handleAnnounce(now, from, m, first) })
 		return nil
 	}
 	if err := h.CheckList(m.IDList); err != nil {
@@ -47,24 +47,19 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 	}
 	if h.Coding != 0 {
 		if _, err := h.DecodeList(m.IDList); err != nil { // the producer's fault, not the sender's
-			d.post(func(l *loop, _ time.Time) { l.handleMalformedPart(h, message.PartIDList, m.IDList, err) })
+			d.post(func(l *loop, _ time.Time) {
+				if l.finality.Admit(m.Block.ID, &h.Header) != message.Declined {
+					l.handleMalformedPart(h, message.PartIDList, m.IDList, err)
+				}
+			})
 			return nil
 		}
 	}
 	if err := d.checkPrefill(from, m); err != nil {
 		return err
 	}
-	var matched []*block.Tx
-	if first && h.Height > d.cfg.Ledger.Tip().Height {
-		matched = d.matchPool(m)
-	}
-	d.post(func(l *loop, now time.Time) { l.handleAnnounce(now, from, m, first, matched) })
+	d.post(func(l *loop, now time.Time) { l.handleAnnounce(now, from, m, first) })
 	return nil
-}
-
-// matchPool returns the pool's transactions by their index in the ID list of an announcement.
-func (d *Driver) matchPool(m *message.Announce) []*block.Tx {
-	return d.cfg.Pool.Match(m.Header.ShortKey(), m.IDList[:int(m.Header.TxCount)*block.ShortSize])
 }
 
 // checkMerkleCap checks an announcement whose ID list and body arrive as shards.
@@ -112,19 +107,21 @@ func (d *Driver) loadCommitted(h *block.SignedHeader) bool {
 	return true
 }
 
-// handleAnnounce passes a verified announcement to the core. First means that the header is new. Matched holds the
-// pool's transactions by their index in the block.
-func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool, matched []*block.Tx) {
+// handleAnnounce passes a verified announcement to the core. First means that the header is new.
+func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool) {
 	if first {
 		l.noteSigned(now, &m.Header.Header)
 	}
-	isReplaced := l.core.ReplacesShards(from, m) && l.core.Displace(now, m.Block.ID) // also a sealed block: the cores keep its seal
-	if isReplaced {
-		l.drain(now) // the table forgets the block before it is added again
-		l.uncountBegun(&m.Header.Header)
-		first, matched = true, l.matchPool(m)
+	isNew, isReplaced := !l.blocks.isAnnounced(m.Block.ID), l.core.ReplacesShards(from, m)
+	if isNew && !first || (isNew || isReplaced) && !l.admit(now, from, m) { // the former: the block was forgotten after its header was verified
+		return
 	}
-	if !l.recordAnnounce(now, from, m, first, matched) {
+	if isReplaced && l.core.Displace(now, m.Block.ID) { // also a sealed block: the cores keep its seal
+		l.drain(now) // the table forgets the block before it is added again
+		isNew = true
+	}
+	matched, ok := l.recordAnnounce(now, from, m)
+	if !ok {
 		return
 	}
 	l.core.Receive(now, from, m, func(index uint32) int {
@@ -133,15 +130,13 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 		}
 		return matched[index].Size()
 	})
-	if !l.core.Known(m.Block.ID) { // the core has ignored the announcement
-		if !isReplaced && l.blocks.isAnnounced(m.Block.ID) { // the block was never begun
-			l.uncountBegun(&m.Header.Header)
-		}
+	switch {
+	case !l.core.Known(m.Block.ID): // the core has ignored the announcement
 		l.blocks.forget(m.Block.ID)
-		return
+	case isNew: // anybody can repeat a known header
+		l.finality.Hold(m.Block.ID, &m.Header.Header, m.Admission)
+		l.prefer(from)
 	}
-	l.finality.Announced(m.Block.ID, &m.Header.Header)
-	l.prefer(from)
 }
 
 // earlyResetInterval is the minimum interval at which headers below the highest one renew the allowance for early shards. Such a header is
@@ -166,49 +161,49 @@ func (l *loop) noteSigned(now time.Time, h *block.Header) {
 }
 
 // recordAnnounce stores the parts of the block that an announcement contains, and reports whether to pass the
-// announcement to the core.
-//
-// Shards name their block by its short ID, and a faulty orderer can sign two blocks with the same one. The core and the table must agree
-// on the block that it stands for, so the other block is left to catch-up, unless this peer needs it.
-func (l *loop) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool, matched []*block.Tx) bool {
+// announcement to the core. For a new block it returns the pool's transactions by their index.
+func (l *loop) recordAnnounce(now time.Time, from wire.PeerID, m *message.Announce) (matched []*block.Tx, ok bool) {
 	switch b := l.blocks.get(m.Block.ID); {
-	case b == nil && !first: // the block was forgotten after its header was verified
-		return false
 	case b == nil:
-		if l.contradicts(&m.Header, m.Block.ID) || !l.mayBegin(m.Block.ID, &m.Header.Header) {
-			return false
+		if l.contradicts(&m.Header, m.Block.ID) || !l.makeRoom(now, &m.Block, false) {
+			return nil, false
 		}
-		if m.Header.Coding != 0 && !l.freeShortID(now, m.Block.ID, &m.Header.Header) {
-			return false
-		}
-		if l.makeRoom(now, &m.Block, &m.Header.Header) { // otherwise the ledger may have the block
-			l.countBegun(&m.Header.Header)
-			l.addAnnounced(now, m, matched)
+		if l.core.HasRoom(&m.Block) { // otherwise the ledger may have the block
+			matched = l.addAnnounced(m)
 		}
 	case b.coded != nil && l.blocks.coded(m.Block.ShortID()) != b.coded: // a block that this peer spreads has taken the short ID
-		return false
+		return nil, false
 	case b.idList != nil && !b.stored:
 		const noRequest = 0 // the transactions do not answer a Fetch
 		if !l.setTxs(now, from, noRequest, b, m.PrefillIndexes, m.Prefill) {
 			m.PrefillIndexes, m.PrefillSizes = nil, nil // the core must not count these transactions as received
 		}
+		return nil, l.core.Known(m.Block.ID) // they may have shown that the block is invalid
 	}
-	return true
+	return matched, true
 }
 
-// addAnnounced adds a block when its first announcement arrives.
-func (l *loop) addAnnounced(now time.Time, m *message.Announce, matched []*block.Tx) {
+// addAnnounced adds a block when its first announcement arrives, and returns the pool's transactions by their index.
+func (l *loop) addAnnounced(m *message.Announce) (matched []*block.Tx) {
 	h := &m.Header
 	var coded *codedBlock
 	if h.Coding != 0 && !m.HasIDList {
 		coded = newCodedBlock(h, m.Block.ID, m.MerkleCap)
 	}
 	b := l.blocks.announce(h, m.Block.ID, m.IDList, coded)
-	b.begunAt = now
-	copy(b.txs, matched)
-	_, _ = b.setTxs(m.PrefillIndexes, m.Prefill) // checked by onAnnounce
+	b.isOthers.Store(m.Admission == message.Private)
 	if coded != nil {
 		b.merkleCap = m.MerkleCap
 		l.grantShards(&m.Block)
+		return nil
 	}
+	matched = l.cfg.Pool.Match(b.key, m.IDList[:len(b.txs)*block.ShortSize])
+	if copy(b.txs, matched); !b.countTxs() { // short IDs have matched other transactions
+		clear(b.txs)
+		matched, b.txBytes = nil, 0
+	}
+	if ok, _ := b.setTxs(m.PrefillIndexes, m.Prefill); !ok { // onAnnounce has checked all but the size
+		m.PrefillIndexes, m.PrefillSizes = nil, nil
+	}
+	return matched
 }

@@ -2,10 +2,10 @@ package dissemination
 
 import (
 	"cmp"
-	"fmt"
+	"maps"
 	"slices"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -24,12 +24,14 @@ type pendingBlock struct {
 	id     block.ID
 	coded  *codedBlock // nil: the body is not coded, or arrived whole
 
+	isOthers atomic.Bool // the block is private, and this peer has not spread it: it will not send it to other peers with its seal
+
 	// Used only by the loop.
 	key       block.SipKey
-	begunAt   time.Time      // when a neighbour's announcement began the block
 	idList    []byte         // begins with the short IDs; nil: the list arrives as shards
 	merkleCap []coding.Hash  // Merkle cap of the body's code, for announcements without the ID list
 	txs       []*block.Tx    // transactions by index; nil: the transaction is missing
+	txBytes   int            // size of the transactions that have arrived; at most that of the body
 	fullIDs   []block.ID     // verified full transaction IDs; nil: unknown
 	checked   *chain.Checked // the checked block, until it is stored; nil: not checked yet, or stored
 	proposed  chan<- error   // receives the result of Propose; nil: this peer has not proposed the block
@@ -48,14 +50,14 @@ type blockTable struct {
 	byHeight  map[uint64][]*pendingBlock // guarded by mu; the same blocks
 	changed   chan struct{}              // guarded by mu; closed and replaced when a block has been checked
 	byShortID map[uint64]*codedBlock     // guarded by mu; all coded blocks in progress
-	refused   map[block.ID]error         // guarded by mu; invalid proposed blocks, with the reason
+	refused   map[block.ID]refusedBlock  // guarded by mu
 	cached    []*codedBlock              // guarded by mu; stored blocks whose codes are still in memory, in the order in which they were added
 }
 
 func newBlockTable() blockTable {
 	return blockTable{
 		byID: map[block.ID]*pendingBlock{}, byHeight: map[uint64][]*pendingBlock{}, byShortID: map[uint64]*codedBlock{},
-		refused: map[block.ID]error{}, changed: make(chan struct{}),
+		refused: map[block.ID]refusedBlock{}, changed: make(chan struct{}),
 	}
 }
 
@@ -82,7 +84,7 @@ func (t *blockTable) announce(h *block.SignedHeader, id block.ID, idList []byte,
 		b = t.addLocked(h, id)
 	}
 	b.announced, b.key, b.idList, b.coded, b.txs = true, h.ShortKey(), idList, coded, make([]*block.Tx, h.TxCount)
-	b.fullIDs = nil // like the core, which begins with the short IDs even if it has known the block before
+	b.txBytes, b.fullIDs = 0, nil // like the core, which begins with the short IDs even if it has known the block before
 	if coded != nil {
 		t.byShortID[message.ShortID(id)] = coded
 	}
@@ -137,6 +139,7 @@ func (t *blockTable) next() <-chan struct{} {
 func (t *blockTable) rejectOthers(appended *block.Block) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	maps.DeleteFunc(t.refused, func(_ block.ID, b refusedBlock) bool { return b.height <= appended.Height })
 	for _, b := range slices.Clone(t.byHeight[appended.Height]) {
 		if b.stored || b.id == appended.ID() {
 			continue
@@ -313,56 +316,4 @@ func (t *blockTable) missingShardBytes() (bytes int) {
 		}
 	}
 	return bytes
-}
-
-// completeAnnounce adds the block's data to an announcement: the header, the ID list or Merkle cap, and the prefilled
-// transactions. It leaves out a transaction whose size is not the one that the core has counted: after a collision of short IDs, this
-// peer may have a much larger one than the neighbour has sent.
-func (b *pendingBlock) completeAnnounce(m *message.Announce) {
-	m.Header = b.header
-	if m.HasIDList {
-		m.IDList = b.idList
-	} else {
-		m.MerkleCap = b.merkleCap
-	}
-	indexes, sizes := m.PrefillIndexes, m.PrefillSizes
-	m.PrefillIndexes, m.PrefillSizes = nil, nil // the core still uses these slices
-	for i, index := range indexes {
-		if t := b.txs[index]; t.Size() == sizes[i] {
-			m.PrefillIndexes, m.PrefillSizes, m.Prefill = append(m.PrefillIndexes, index), append(m.PrefillSizes, sizes[i]), append(m.Prefill, t)
-		}
-	}
-}
-
-// matches reports whether a transaction belongs at an index. It compares full IDs if they are verified, and otherwise
-// short IDs.
-func (b *pendingBlock) matches(index int, id block.ID) bool {
-	if b.fullIDs != nil {
-		return b.fullIDs[index] == id
-	}
-	return b.matchesShortID(index, id)
-}
-
-// matchesShortID reports whether a transaction has the short ID at an index.
-func (b *pendingBlock) matchesShortID(index int, id block.ID) bool {
-	return b.key.Short(id) == block.ShortAt(b.idList, index)
-}
-
-// setTxs stores transactions by their indexes, and reports whether all of them match. If a mismatch is the sender's
-// fault, setTxs also returns an error.
-func (b *pendingBlock) setTxs(indexes []uint32, txs []*block.Tx) (ok bool, err error) {
-	for i, t := range txs {
-		index := int(indexes[i])
-		switch {
-		case index < len(b.txs) && b.matches(index, t.ID()):
-			if b.txs[index] == nil {
-				b.txs[index] = t
-			}
-		case index < len(b.txs) && b.matchesShortID(index, t.ID()): // a collision of short IDs, or a list that the orderer forged
-			return false, nil
-		default:
-			return false, fmt.Errorf("transaction %s does not belong at index %d of the block at height %d", t.ID().Short(), index, b.header.Height)
-		}
-	}
-	return true, nil
 }

@@ -105,26 +105,23 @@ func TestNeededBlockDisplacesItsTwin(t *testing.T) {
 	})
 }
 
-// An orderer waits for two twins, and the faulty producer announces them in turn. The peer does not relay each announcement to the lanes of
-// the votes, and the twin whose shards are withheld does not keep out the other.
+// An orderer waits for two twins, and the faulty producer announces them in turn. They do not displace each other: the later one stays
+// until its round ends.
 func TestNeededTwinsTakeTurns(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
 		b := d.propose(d.severalOrderers(toBFT)[3], d.txsOfSize(4, 10_000)...)
 		twin, code := d.twinOf(b), b.Code().Body
 		defer d.await(b.ID())()
-		defer d.await(twin.Block.ID)()
+		endRound := d.await(twin.Block.ID)
 		relays := 0
 		for range 40 {
 			relays += len(find[*message.Announce](d.receive("a", announceShards(b, 0)), "c"))
 			d.receiveTwin(twin)
 		}
-		if relays > maxBegun {
+		if relays > 1 {
 			t.Errorf("the peer relays one block %d times", relays)
 		}
-		for range 2 { // the second time the withheld twin has had its turn
-			time.Sleep(2 * time.Second) // virtual
-			d.receiveTwin(twin)
-		}
+		endRound()
 		d.receive("b", announceShards(b, 0))
 		d.receiveTwin(twin)
 		d.deliverData("b", b, code, code.DataLeaves())

@@ -102,7 +102,11 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 		}
 	})
 	described := message.Describe(&b.Header)
-	if !l.makeRoomForOwn(now, &described, &b.Header) || !l.core.Propose(now, described, txs) {
+	admission, add := l.finality.AdmitOwn(id, &b.Header), l.core.Propose
+	if l.drain(now); admission == message.Private {
+		add = l.core.Offer
+	}
+	if admission == message.Declined || !l.makeRoom(now, &described, true) || !add(now, described, txs) {
 		done <- errHeightTaken
 		return
 	}
@@ -114,7 +118,8 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 	copy(pending.txs, b.Txs)
 	pending.proposed = done
 	l.blocks.addChecked(checked)
-	l.finality.Announced(id, &b.Header)
+	pending.isOthers.Store(false)
+	l.finality.Hold(id, &b.Header, admission)
 }
 
 // The maximum size and number of blocks that are committed at once. While a peer catches up, the disk then syncs once for all of them.
@@ -282,9 +287,8 @@ func (d *Driver) rulesChanged(before, r *chain.Rules, closing block.Tip) {
 // rejectAbove forgets all blocks above the tip. Catch-up requests them again. No block may be on the way to commitLoop.
 func (l *loop) rejectAbove(now time.Time, tip block.Tip) {
 	l.commitQueue = nil
-	clear(l.begun)
 	l.blocks.rejectAbove(tip.Height)
-	l.finality.Restart(tip.Height)
+	l.finality.Restart(tip.Height, l.producerAt(tip.Height))
 	l.core.RulesChanged(now, tip)
 }
 
@@ -308,8 +312,7 @@ func (l *loop) handleAccepted(now time.Time, b *block.Block, acceptedAt time.Tim
 		Height: b.Height, ID: id, Txs: len(b.Txs), Bytes: int(b.BodySize), Latency: acceptedAt.Sub(createdAt), At: acceptedAt,
 		Facts: l.core.Accepted(now, b.Header.Tip()),
 	}
-	l.finality.Accepted(b.Tip())
-	l.countLost(b)
+	l.finality.Accepted(b.Tip(), b.Producer)
 	l.updatePacing(now)
 	l.core.ReportArrival(now, a)
 	l.metrics.accepted(a)

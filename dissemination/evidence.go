@@ -26,7 +26,7 @@ func (l *loop) handleInvalid(e *chain.Evidence, reason error) {
 	case !errors.Is(reason, errUnsettled): // an unsettled block may be valid
 		l.finality.Faulty(&e.First, e, fmt.Errorf("the orderer signed an invalid block: %w", reason))
 	case errors.Is(reason, block.ErrUnsupported) && state.Rules().BFT && e.First.Height == state.Tip.Height+1:
-		// Orderers that wait for the block would relay it to each other again and again: see mayBegin. Catch-up finds it if it is sealed.
+		// Orderers that wait for the block would fetch it again and again. Catch-up finds it if it is sealed.
 		l.refuseProposal(&e.First, reason)
 	}
 }

@@ -51,13 +51,26 @@ func (d *Driver) onFetchReply(from wire.PeerID, m *message.FetchReply) error {
 // request as failed.
 func (l *loop) setTxs(now time.Time, from wire.PeerID, requestID uint32, b *pendingBlock, indexes []uint32, list []*block.Tx) bool {
 	ok, err := b.setTxs(indexes, list)
-	if err != nil {
+	if errors.Is(err, errOversized) {
+		l.handleOversized(now, b)
+	} else if err != nil {
 		l.charge(from, err)
 	}
 	if !ok {
 		l.core.RequestFailed(now, from, requestID, b.id)
 	}
 	return ok
+}
+
+// handleOversized handles a block whose transactions exceed its body. A short ID may have matched another transaction. If the full IDs
+// have ruled that out, the block is invalid.
+func (l *loop) handleOversized(now time.Time, b *pendingBlock) {
+	if b.fullIDs == nil {
+		l.core.BodyMismatched(now, b.id)
+		return
+	}
+	l.core.Rejected(now, b.id)
+	l.finality.Faulty(&b.header, nil, fmt.Errorf("the orderer signed block %s: %w", b.id, errOversized))
 }
 
 // handleFetchReply stores transactions from a reply, whose signatures have been verified, and passes the reply to the
@@ -97,6 +110,10 @@ func (l *loop) verifyFullIDs(now time.Time, x effect.VerifyFullIDs) {
 		if t := b.txs[i]; t == nil || t.ID() != id {
 			b.txs[i], _ = l.cfg.Pool.Get(id) // nil if the pool lacks the transaction
 		}
+	}
+	if !b.countTxs() {
+		l.handleOversized(now, b)
+		return
 	}
 	l.core.FullIDsVerified(now, x.Block, func(index uint32) int {
 		if t := b.txs[index]; t != nil {
@@ -145,16 +162,11 @@ func (l *loop) serve(x effect.Serve) {
 }
 
 // mayServe reports whether a requester accepts the transactions at some indexes. Until the block is checked, they may contradict the ID list
-// or the size that a faulty orderer has signed, and the requester would penalize this peer for them.
+// that a faulty orderer has signed, and the requester would penalize this peer for them.
 func (b *pendingBlock) mayServe(indexes []uint32) bool {
-	size := 0
-	for _, i := range indexes {
-		if int(i) >= len(b.txs) || b.fullIDs != nil && !b.matchesShortID(int(i), b.txs[i].ID()) {
-			return false
-		}
-		size += b.txs[i].Size()
-	}
-	return size <= int(b.header.BodySize)
+	return !slices.ContainsFunc(indexes, func(i uint32) bool {
+		return int(i) >= len(b.txs) || b.txs[i] == nil || b.fullIDs != nil && !b.matchesShortID(int(i), b.txs[i].ID())
+	})
 }
 
 // serveStored answers a Fetch from the ledger, in the goroutine that reads the requester's lane.

@@ -43,6 +43,8 @@ func (l *loop) applyFinality(now time.Time, x finality.Effect) {
 		l.core.Sealed(now, x.From, x.Seal)
 	case finality.Missing:
 		l.core.Receive(now, x.From, x.Seal, nil)
+	case finality.Evict:
+		l.displace(now, x.Block)
 	case finality.Send:
 		recipients := []wire.PeerID{x.To}
 		if x.To == "" {

@@ -150,7 +150,7 @@ func TestHeaderVerifiedBeforeAChangeOfRules(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.receive("a", announce(closing, 0))
-		d.driver.post(func(l *loop, now time.Time) { l.handleAnnounce(now, "b", m.(*message.Announce), true, nil) })
+		d.driver.post(func(l *loop, now time.Time) { l.handleAnnounce(now, "b", m.(*message.Announce), true) })
 		valid := d.blockOn(closing.Tip(), txs[1:])
 		d.receive("a", announce(valid, 0))
 		if err := d.driver.Halted(); err != nil || d.ledger.Tip() != valid.Tip() {
@@ -192,7 +192,7 @@ func TestProposalAboveARenewal(t *testing.T) {
 		set := d.severalOrderers()
 		c := chain.SignedChange{Change: chain.Change{Rules: 1, Steps: []chain.Step{{Action: chain.RenewOrderer, Key: set[3].Public(), Value: uint64(time.Now().UnixNano())}}}}
 		c.Sign(set[3], d.genesis.ID())
-		renewal := d.propose(set[0], c.Tx(set[3], d.genesis.ID()))
+		renewal := d.propose(d.lead(set[0]), c.Tx(set[3], d.genesis.ID()))
 		next := d.blockOn(renewal.Tip(), d.txs(1))
 		d.receive("a", announce(renewal, 0))
 		d.receive("a", announce(next, 0))

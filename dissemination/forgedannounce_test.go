@@ -110,7 +110,7 @@ func TestTransactionsThatContradictTheHeaderAreNotServed(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		set, txs := d.severalOrderers(), d.txsOfSize(3, 40_000)
 		for _, isListWrong := range []bool{true, false} {
-			valid := d.propose(set[3], txs[:2]...)
+			valid := d.propose(d.lead(set[3]), txs[:2]...)
 			h, list := valid.Header, valid.List()
 			if isListWrong {
 				list = h.ShortKey().List([]block.ID{txs[2].ID(), txs[1].ID()})
@@ -261,16 +261,11 @@ func TestQueuedBlockStaysWhileTheRulesChange(t *testing.T) {
 // the pool has the large one. If this peer relayed that in its place, neighbours would penalize it for the size of the announcement.
 func TestRelayedPrefillKeepsItsSize(t *testing.T) {
 	runHarness(t, func(d *harness) {
-		d.driver.SetMembers(1000, nil)
 		b, large := d.block(d.txs(3)), d.txsOfSize(2, d.driver.limits().MaxTxBytes)
-		m := announce(b, 0, 1, 2)
-		m.Block, m.HasIDList, m.PrefillSizes = message.Describe(&b.Header), true, []int{b.Txs[0].Size(), b.Txs[1].Size(), b.Txs[2].Size()}
-		d.driver.inLoop(func(l *loop, now time.Time) {
-			l.handleAnnounce(now, "a", m, true, []*block.Tx{large[0], nil, large[1]}) // in place of the search
-		})
-		sent := find[*message.Announce](d.settle(), "b")
-		if len(sent) != 1 || !slices.Equal(sent[0].PrefillIndexes, []uint32{1}) {
-			t.Errorf("the peer relays %d announcements, want one with only the second transaction", len(sent))
+		m := &message.Announce{HasIDList: true, PrefillIndexes: []uint32{0, 1, 2}, PrefillSizes: []int{b.Txs[0].Size(), b.Txs[1].Size(), b.Txs[2].Size()}}
+		pending := &pendingBlock{txs: []*block.Tx{large[0], b.Txs[1], large[1]}} // in place of the search
+		if pending.completeAnnounce(m); !slices.Equal(m.PrefillIndexes, []uint32{1}) || !slices.Equal(m.Prefill, b.Txs[1:2]) {
+			t.Errorf("the announcement has the transactions at %v, want only the second one", m.PrefillIndexes)
 		}
 	})
 }

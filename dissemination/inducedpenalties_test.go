@@ -45,12 +45,9 @@ func TestRelayedShardsOfUnknownProposals(t *testing.T) {
 		d.limitBodies()
 		set, txs := d.severalOrderers(), d.txsOfSize(10, 50_000)
 		frames = d.recordShards("b")
-		for i := range uint64(6) {
-			time.Sleep(time.Millisecond) // virtual; the blocks differ in their times
-			d.orderer = set[3]
-			h := d.block(txs).Header
-			h.Height += i / 4
-			b := block.New(d.orderer.SignHeader(h), txs)
+		for range 8 {
+			time.Sleep(time.Millisecond)           // virtual; the blocks differ in their times
+			b := d.propose(d.lead(set[3]), txs...) // a peer of release 0.4.0 admits them all
 			c := b.Code().Body
 			d.receive("a", announceShards(b, c.Leaves()))
 			for leaf := range c.Leaves() {

@@ -44,11 +44,9 @@ type loop struct {
 
 	knowsRefutations map[wire.PeerID]bool // the neighbours whose software can send and read them
 
-	highestSigner block.PublicKey  // the producer of the header at the height highestSigned
-	earlyResetAt  time.Time        // see earlyResetInterval
-	repeatedBytes int              // see mayRepeat
-	begun         map[proposer]int // see maxBegun
-	lostBlocks    *rateLimit       // by orderer: see lostBlockInterval
+	highestSigner block.PublicKey // the producer of the header at the height highestSigned
+	earlyResetAt  time.Time       // see earlyResetInterval
+	repeatedBytes int             // see mayRepeat
 
 	orderersPulledAt time.Time // see pullFromOrderers
 
@@ -64,13 +62,12 @@ type loop struct {
 // newLoop returns a loop whose cores begin at the ledger's tip.
 func newLoop(d *Driver, now time.Time) *loop {
 	cfg := &d.cfg
-	l := &loop{Driver: d, core: protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip()), knowsRefutations: map[wire.PeerID]bool{}, begun: map[proposer]int{}}
-	l.lostBlocks = newRateLimit(lostBlockBurst, d.done)
+	l := &loop{Driver: d, core: protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip()), knowsRefutations: map[wire.PeerID]bool{}}
 	l.snapshotPages = map[wire.PeerID]*snapshotPages{}
 	l.reconciler = newReconciler(l, now)
 	l.setRules(cfg.Ledger.State().Rules())
 	l.allowSnapshot()
-	l.finality = finality.New(finality.Config{State: cfg.Ledger.State, Trust: cfg.Trust}, cfg.Ledger.Tip().Height)
+	l.finality = finality.New(finality.Config{State: cfg.Ledger.State, Trust: cfg.Trust}, cfg.Ledger.Tip().Height, d.producerAt(cfg.Ledger.Tip().Height))
 	if s := d.lastRecovery(); s != nil {
 		l.finality.Closed(s)
 	}

@@ -2,7 +2,6 @@ package dissemination
 
 import (
 	"math"
-	"slices"
 	"testing"
 	"time"
 
@@ -30,11 +29,11 @@ func (d *harness) countRelays(next func(i uint64) *block.Block) (relays int) {
 	return relays
 }
 
-// An invalid block leaves room for the next one. The peer still relays only a few, and gets the block for which its orderer waits.
+// An invalid block leaves no room for another one at its height. The peer relays only the first, and gets the block for which its orderer waits.
 func TestFewInvalidProposalsAreRelayed(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		d.orderer = d.severalOrderers(toBFT)[3]
-		if relays := d.countRelays(func(i uint64) *block.Block { return d.invalidOn(d.ledger.Tip(), i) }); relays == 0 || relays > 8 {
+		if relays := d.countRelays(func(i uint64) *block.Block { return d.invalidOn(d.ledger.Tip(), i) }); relays != 1 {
 			t.Errorf("the peer relays %d invalid blocks of one orderer and height", relays)
 		}
 		b := d.block(d.txs(1))
@@ -53,7 +52,7 @@ func TestInvalidProposalDoesNotCirculate(t *testing.T) {
 		d.orderer = d.severalOrderers(toBFT)[3]
 		b := d.invalidOn(d.block(d.txs(1)).Tip(), 0)
 		defer d.await(b.ID())()
-		if relays := d.countRelays(func(uint64) *block.Block { return b }); relays == 0 || relays > 8 {
+		if relays := d.countRelays(func(uint64) *block.Block { return b }); relays != 1 {
 			t.Errorf("the peer relays one block %d times", relays)
 		}
 	})
@@ -67,7 +66,7 @@ func TestProposalsAheadHideNoBlock(t *testing.T) {
 		ahead := announce(d.blockOn(d.block(d.txs(1)).Tip(), d.txs(1)), 0)
 		ahead.Complete, ahead.Pulled = true, true
 		d.receive("a", ahead)
-		if sent := d.spread(d.propose(set[0], d.txs(1)...)); len(find[*message.Announce](sent, "a")) != 1 {
+		if sent := d.spread(d.propose(set[3], d.txs(1)...)); len(find[*message.Announce](sent, "a")) != 1 {
 			t.Error("the block is not announced to the neighbour")
 		}
 	})
@@ -81,7 +80,7 @@ func TestUnknownChangeDoesNotCirculate(t *testing.T) {
 		change := d.change(d.ledger.Tip(), chain.Step{Action: 200})
 		b := d.block([]*block.Tx{change})
 		defer d.await(b.ID())()
-		if relays := d.countRelays(func(uint64) *block.Block { return b }); relays == 0 || relays > 8 {
+		if relays := d.countRelays(func(uint64) *block.Block { return b }); relays != 1 {
 			t.Errorf("the peer relays one block %d times", relays)
 		}
 		d.wantNoCharge()
@@ -124,6 +123,7 @@ func TestWithheldProposalsLeaveRoomOnTheLane(t *testing.T) {
 			t.Errorf("in %v the peer's requests cost %v of a neighbour's lane", took, cost)
 		}
 		b := d.propose(set[0], d.txsOfSize(1, 500)...)
+		defer d.await(b.ID())()
 		if d.receive("b", announce(b, 0)); d.driver.blocks.checked(b.ID()) == nil {
 			t.Error("the block of another orderer is ignored")
 		}
@@ -169,54 +169,13 @@ func TestRefusedShardsLeaveRoomOnTheLane(t *testing.T) {
 	})
 }
 
-// Two faulty orderers of seven make a peer keep more proposals than it keeps accepted blocks. It still serves the shards of a correct
-// orderer's block, whether it has spread or received the block.
-func TestProposalsPushOutNoShards(t *testing.T) {
-	for _, isOwn := range []bool{true, false} {
-		runCodedHarness(t, func(d *harness) {
-			steps := []chain.Step{{Action: chain.SetOrdererThreshold, Value: 5}, toBFT}
-			for i := range byte(3) {
-				steps = append(steps, chain.Step{Action: chain.AddOrderer, Key: sig.NewKey([32]byte{30 + i}).Public()})
-			}
-			set, txs := d.severalOrderers(steps...), d.txsOfSize(4, 10_000)
-			junk := d.propose(set[3], txs...)
-			template := announceShards(junk, 0)
-			d.receive("a", template)
-			for _, faulty := range set[2:] {
-				for i := range uint64(40) {
-					m, h := *template, junk.Header
-					h.Producer, h.Height, h.TimeNano = faulty.Public(), h.Height+max(i/4, i-min(i, 12)), h.TimeNano+1+int64(i)
-					m.Header = faulty.SignHeader(h)
-					d.receive("a", &m)
-				}
-			}
-			b, completed := d.propose(set[0], txs...), junk
-			if isOwn {
-				d.spread(b)
-			} else {
-				d.receive("a", announceShards(b, 0))
-				completed = b
-			}
-			code := completed.Code().Body
-			if d.deliverData("a", completed, code, code.DataLeaves()); d.driver.blocks.checked(completed.ID()) == nil {
-				t.Fatal("the block is not complete")
-			}
-			sent := d.receive("c", &message.GetShards{ShortBlockID: message.ShortID(b.ID()), Part: message.PartBody, Leaves: []message.Run{{Count: 1}}})
-			if !slices.ContainsFunc(find[*message.Shards](sent, "c"), func(m *message.Shards) bool { return m.Bytes > 0 }) {
-				t.Errorf("the peer refuses the shards of the block (its own: %v)", isOwn)
-			}
-			d.wantNoCharge()
-		})
-	}
-}
-
 // A peer with an empty chain ignores the announcements of a neighbour that claims to have deleted the block. They do not count against the
 // block's orderer.
 func TestIgnoredAnnouncementsCountAgainstNoOrderer(t *testing.T) {
 	runHarnessWith(t, harnessConfig{seed: 1, maxSnapshot: math.MaxUint64, isBFT: true}, func(d *harness) {
 		d.driver.PeerUp("faulty", wire.Hello{Base: 2})
-		b := d.block(d.txs(1))
-		for range maxBegun {
+		b := d.propose(d.lead(d.orderer), d.txs(1)...)
+		for range 8 {
 			d.receive("faulty", announce(b, 0))
 		}
 		if d.receive("b", announce(b, 0)); d.driver.blocks.checked(b.ID()) == nil {
@@ -225,7 +184,7 @@ func TestIgnoredAnnouncementsCountAgainstNoOrderer(t *testing.T) {
 	})
 }
 
-// When faulty orderers have filled the room for large proposals, a sealed block displaces all others of its orderer at its height.
+// A sealed block is admitted, whatever faulty orderers have proposed.
 func TestSealedBlockFitsAmongManyProposals(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
 		set, txs := d.severalOrderers(toBFT), d.txsOfSize(4, 10_000)

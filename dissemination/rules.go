@@ -94,6 +94,7 @@ func (l *loop) setRules(r *chain.Rules) {
 		l.highestSigned.Store(0)
 	}
 	l.core.SetOrderers(o)
+	l.core.SetMaxBodyBytes(r.MaxBodyBytes())
 	l.isOrderer.Store(o.Has(l.cfg.Self))
 	l.core.SetPullHeaders(o.Has(l.cfg.Self))
 }

@@ -12,12 +12,14 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/internal/finality"
+	"grapevine/p2p"
+	"grapevine/p2p/wire"
 )
 
 // orderers are the keys of a set of four orderers, of which three must sign.
 type orderers []sig.Key
 
-// severalOrderers makes the harness's network one with four orderers, by a closing block, which may have more steps.
+// severalOrderers makes the harness's network one with four orderers, by a closing block, which may have more steps. The last one leads.
 func (d *harness) severalOrderers(more ...chain.Step) orderers {
 	d.t.Helper()
 	set := orderers{d.orderer}
@@ -36,7 +38,22 @@ func (d *harness) severalOrderers(more ...chain.Step) orderers {
 	slices.SortFunc(set, func(a, b sig.Key) int {
 		return slices.Index(rules.Orderers, a.Public()) - slices.Index(rules.Orderers, b.Public())
 	})
+	d.lead(set[3])
 	return set
+}
+
+// lead makes an orderer the leader, as if it had produced the last block, and returns its key.
+func (d *harness) lead(key sig.Key) sig.Key {
+	d.driver.inLoop(func(l *loop, _ time.Time) { l.finality.Restart(d.ledger.Tip().Height, key.Public()) })
+	return key
+}
+
+// connect makes an orderer a neighbour.
+func (d *harness) connect(key sig.Key) wire.PeerID {
+	id := p2p.PeerIDFromKey(key.Public())
+	d.driver.PeerUp(id, wire.Hello{Base: 1})
+	d.settle()
+	return id
 }
 
 // seal returns the seal of a block, signed by some of the orderers.
@@ -61,7 +78,7 @@ func (d *harness) propose(key sig.Key, txs ...*block.Tx) *block.Block {
 func TestSealedBlockIsAppended(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		set, txs := d.severalOrderers(), d.txs(4)
-		first, second, third := d.propose(set[0], txs[0]), d.propose(set[1], txs[1]), d.propose(set[1], txs[2])
+		first, second, third := d.propose(set[0], txs[0]), d.propose(set[3], txs[1]), d.propose(set[3], txs[2])
 		for _, b := range []*block.Block{first, second, third} {
 			d.receive("a", announce(b, 0))
 		}
@@ -107,7 +124,7 @@ func TestSealedBlockIsAppended(t *testing.T) {
 func TestSealsInAnyOrder(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		set, txs := d.severalOrderers(), d.txs(3)
-		d.orderer = set[1]
+		d.orderer = set[3]
 		first := d.blockOn(d.ledger.Tip(), txs[:1])
 		second := d.blockOn(first.Tip(), txs[1:2])
 		third := d.blockOn(second.Tip(), txs[2:])
@@ -153,7 +170,7 @@ func TestWrongSeals(t *testing.T) {
 func TestSealWithForgedHeight(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		set, txs := d.severalOrderers(), d.txs(3)
-		first := d.propose(set[0], txs[0])
+		first := d.propose(set[3], txs[0])
 		d.receive("a", announce(first, 0))
 		d.receive("a", set.seal(first, 0, 1, 2))
 		second := d.blockOn(d.ledger.Tip(), txs[1:2])
@@ -172,7 +189,7 @@ func TestSealWithForgedHeight(t *testing.T) {
 	})
 }
 
-// A thief among the orderers proposes many blocks. The peer keeps a few of them, halts nowhere, and appends the honest orderer's block.
+// A thief among the orderers proposes many blocks. The peer keeps one of them, halts nowhere, and appends the honest orderer's block.
 func TestManyProposals(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		set, txs := d.severalOrderers(), d.txs(30)
@@ -181,12 +198,12 @@ func TestManyProposals(t *testing.T) {
 		}
 		invalid := d.propose(set[3], txs[1], txs[1])
 		d.receive("b", announce(invalid, 0, 1))
-		if n := len(d.driver.blocks.byID); n > 6 {
+		if n := len(d.driver.blocks.byID); n > 2 {
 			t.Errorf("%d proposed blocks are kept", n)
 		}
 		honest := d.propose(set[0], txs[0])
-		d.receive("b", announce(honest, 0))
 		d.receive("b", set.seal(honest, 0, 1, 2))
+		d.receive("b", announce(honest, 0))
 		if d.ledger.Tip() != honest.Tip() {
 			t.Errorf("the chain ends with %+v, want the honest orderer's block: halted by %v", d.ledger.Tip(), d.driver.Halted())
 		}
@@ -216,11 +233,12 @@ func TestProposedBlocksForAnOrderer(t *testing.T) {
 			t.Error(err)
 		}
 		wait(invalid)
+		d.settle()
 		d.receive("a", announce(invalid, 0, 1))
 		if err := <-got; !errors.Is(err, ErrInvalidProposal) {
 			t.Errorf("the error for an invalid block is %v", err)
 		}
-		own := d.propose(set[2], txs[2])
+		own := d.propose(set[3], txs[2])
 		if err := d.driver.Spread(d.t.Context(), own); err != nil {
 			t.Fatal(err)
 		}
@@ -238,27 +256,23 @@ func TestProposedBlocksForAnOrderer(t *testing.T) {
 	})
 }
 
-// A block that an orderer waits for displaces an earlier one. Spread brings that one back, and does not repeat a block that is there.
+// The blocks of later rounds displace an earlier one. Spread brings that one back, and does not repeat a block that is there.
 func TestSpreadOfADisplacedBlock(t *testing.T) {
 	runHarness(t, func(d *harness) {
-		set, txs := d.severalOrderers(), d.txs(5)
-		var blocks []*block.Block
-		for _, tx := range txs {
-			blocks = append(blocks, d.propose(set[3], tx))
-		}
-		first, wanted := blocks[0], blocks[len(blocks)-1]
-		d.driver.post(func(l *loop, _ time.Time) { l.finality.Want(wanted.ID()) })
-		for _, b := range blocks {
-			d.receive("a", announce(b, 0))
+		set, txs := d.severalOrderers(), d.txs(6)
+		first, other := d.propose(set[0], txs[0]), d.connect(set[1])
+		d.spread(first)
+		for _, tx := range txs[1:] {
+			b := d.propose(set[1], tx)
+			endRound := d.await(b.ID())
+			d.receive(other, announce(b, 0))
+			endRound()
 		}
 		if d.driver.blocks.checked(first.ID()) != nil {
 			t.Fatal("the first block was not displaced")
 		}
-		for _, want := range []int{3, 0} {
-			if err := d.driver.Spread(t.Context(), first); err != nil {
-				t.Fatal(err)
-			}
-			if sent := find[*message.Announce](d.settle(), ""); len(sent) != want {
+		for _, want := range []int{1, 0} {
+			if sent := find[*message.Announce](d.spread(first), ""); len(sent) != want {
 				t.Errorf("the block was announced %d times, want %d", len(sent), want)
 			}
 		}
@@ -295,7 +309,7 @@ func TestSealFromCatchup(t *testing.T) {
 func TestSealWithAnotherHeight(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		set, txs := d.severalOrderers(), d.txs(3)
-		first := d.propose(set[1], txs[0])
+		first := d.propose(set[3], txs[0])
 		d.receive("a", announce(first, 0))
 		genuine := set.seal(first, 0, 1, 2)
 		for _, height := range []uint64{first.Height + 1, first.Height - 1, first.Height + 2} {
@@ -305,7 +319,7 @@ func TestSealWithAnotherHeight(t *testing.T) {
 		}
 		d.receive("c", genuine)
 		for _, tx := range txs[1:] {
-			b := d.propose(set[1], tx)
+			b := d.propose(set[3], tx)
 			d.receive("a", announce(b, 0))
 			d.receive("c", set.seal(b, 0, 1, 2))
 			if d.ledger.Tip() != b.Tip() {
@@ -319,7 +333,7 @@ func TestSealWithAnotherHeight(t *testing.T) {
 func TestSealOfAWaitingBlockIsKept(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		set, txs := d.severalOrderers(), d.txs(2)
-		d.orderer = set[1]
+		d.orderer = set[3]
 		first := d.blockOn(d.ledger.Tip(), txs[:1])
 		second := d.blockOn(first.Tip(), txs[1:])
 		d.receive("a", announce(second, 0))

@@ -216,7 +216,7 @@ func (d *Driver) install(p *snapshotPages) error {
 		l.setRules(rules)
 		l.commitQueue = nil
 		l.blocks.rejectAbove(0)
-		l.finality.Restart(tip.Height)
+		l.finality.Restart(tip.Height, p.complete.Last.Producer)
 		if recovery != nil {
 			l.finality.Closed(recovery)
 		}

@@ -2,6 +2,7 @@ package fresh
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,11 +22,13 @@ type entry struct {
 	isOverdue     bool // with asShards: a pull has asked for the block again, see noteOverdue
 	plannedShards int  // with asShards: number of the body's leaves that the producer sends unrequested
 	facts         arrival.Facts
-	sources       []source // neighbours that announced the block, in order of arrival, at most maxSources
-	txSet                  // the transactions that this peer has; invalid in stage FetchingIDs
-	prefill       prefill  // transactions included in this peer's announcement
-	relayed       bool     // this peer has relayed the announcement
-	pushed        bool     // this peer has sent it along the block's tree: see push.go
+	sources       []source      // neighbours that announced the block, in order of arrival, at most maxSources
+	txSet                       // the transactions that this peer has; invalid in stage FetchingIDs
+	prefill       prefill       // transactions included in this peer's announcement
+	relayed       bool          // this peer has relayed the announcement
+	pushed        bool          // this peer has sent it along the block's tree: see push.go
+	isPrivate     bool          // see message.Private
+	seal          *message.Seal // goes before each announcement, since this peer has admitted the block only with it; nil: none
 
 	fullIDs        []block.ID // the full transaction IDs received so far
 	fullIDsRequest uint32     // ID of the request that fullIDs answers
@@ -109,18 +112,11 @@ func (b *entry) retrySources() {
 // announced the block, and its body or its shards are missing, this peer's copy replaces theirs.
 func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, sending Sending) {
 	old, asShards := e.blocks[d.ID], e.SendsShards(d) && !sending.NoShards
-	if d.Height <= e.tip.Height || old != nil && old.complete() && old.asShards == asShards {
+	if d.Height <= e.tip.Height || old != nil && old.complete() && old.asShards == asShards && !old.isPrivate {
 		return
 	}
-	if old != nil {
-		e.refusePending(old)
-		e.above = slices.DeleteFunc(e.above, func(x *entry) bool { return x == old })
-	}
-	b := e.add(now, d)
-	b.setStage(Complete)
-	b.fill(d.BodyBytes)
-	b.facts.Via, b.plannedShards = arrival.Own, sending.PlannedShards
-	b.asShards = asShards
+	b := e.addOwn(now, d)
+	b.asShards, b.plannedShards = asShards, sending.PlannedShards
 	if !b.asShards {
 		if e.pushOwn(now, b, txs) {
 			return
@@ -128,6 +124,18 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 		b.prefill = e.likelyUnknown(now, b, txs)
 	}
 	e.announceOwn(now, b, sending)
+}
+
+// addOwn adds a complete block of this peer, in place of an announced copy. The neighbours that have requested it are served.
+func (e *Engine) addOwn(now time.Time, d message.Block) *entry {
+	old := e.blocks[d.ID]
+	e.above = slices.DeleteFunc(e.above, func(x *entry) bool { return x == old })
+	b := e.add(now, d)
+	if b.facts.Via = arrival.Own; old != nil {
+		b.pending = old.pending
+	}
+	e.setComplete(b)
+	return b
 }
 
 // OnAnnounce handles a neighbour's announcement, which the driver has verified. If the block is new, OnAnnounce calls
@@ -152,7 +160,7 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 	if b := e.blocks[m.Block.ID]; b != nil {
 		return e.duplicateAnnouncement(now, b, from, m)
 	}
-	if !e.HasRoom(&m.Block) {
+	if m.Admission == message.Declined || !e.HasRoom(&m.Block) {
 		e.stats.Ignored++
 		e.countDuplicate(nil, sum(m.PrefillSizes))
 		return 0
@@ -164,10 +172,11 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 	if m.Pulled {
 		b.facts.Via = arrival.Pull
 	}
-	b.plannedShards = m.PlannedShards
+	b.plannedShards, b.isPrivate = m.PlannedShards, m.Admission == message.Private
 	b.asShards = m.Block.Coded() && !m.HasIDList
+	isNews := !m.Pulled || b.seal != nil && n.tip <= b.block.Height // the producer of the newest block may have announced it to no peer
 	if b.asShards {
-		if !m.Pulled {
+		if isNews {
 			e.relay(b, from)
 		}
 		return 0
@@ -176,7 +185,7 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 	newBytes = e.addTxs(b, m.PrefillIndexes, m.PrefillSizes, nil, &b.prefill)
 	b.facts.Missing = b.missingCount
 	e.pushReceived(now, b, from, m)
-	if !m.Pulled {
+	if isNews {
 		e.relay(b, from)
 	}
 	e.proceed(now, b)
@@ -210,7 +219,7 @@ func (e *Engine) duplicateAnnouncement(now time.Time, b *entry, from wire.PeerID
 
 // add adds a new block. The caller has to set the first stage.
 func (e *Engine) add(now time.Time, d message.Block) *entry {
-	b := &entry{block: d, txSet: txSet{count: d.Txs}, facts: arrival.Facts{FirstSeen: now}}
+	b := &entry{block: d, txSet: txSet{count: d.Txs}, facts: arrival.Facts{FirstSeen: now}, seal: e.seals[d.ID]}
 	e.blocks[d.ID] = b
 	i, _ := slices.BinarySearchFunc(e.above, d.Height, byHeight)
 	e.above = slices.Insert(e.above, i, b)
@@ -340,6 +349,7 @@ func (e *Engine) Rejected(now time.Time, id block.ID) {
 
 // RejectAboveTip rejects all blocks above the tip that are not in the chain yet.
 func (e *Engine) RejectAboveTip(now time.Time) {
+	clear(e.seals)
 	for _, b := range slices.Clone(e.above) {
 		e.Rejected(now, b.block.ID)
 	}
@@ -351,6 +361,7 @@ func (e *Engine) Accepted(now time.Time, tip block.Tip) {
 		return
 	}
 	e.tip = tip
+	maps.DeleteFunc(e.seals, func(_ block.ID, m *message.Seal) bool { return m.Height <= tip.Height })
 	e.heights.note(now, tip.Height)
 	e.wasInSync = e.wasInSync || e.heights.lagOf(now, tip.Height) <= maxLagInSync
 	for len(e.above) > 0 && e.above[0].block.Height <= tip.Height {

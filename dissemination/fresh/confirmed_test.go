@@ -78,17 +78,16 @@ func TestPollDoesNotDisplaceAPull(t *testing.T) {
 func TestProposalsAreQueuedWhileThePeerIsBehind(t *testing.T) {
 	e := engine("a", "b")
 	e.SetOrderers(message.Orderers{NeedSeal: true})
-	for height := range uint64(2 * maxQueuedHeights) {
+	for height := range uint64(2 * Window) {
 		hear(e, at(0), "a", ann(byte(height+1), height+1))
-		hear(e, at(0), "a", ann(byte(height+101), height+1))
 	}
-	if want := maxQueuedHeights + MaxUnsealedHeights; e.Pending() != want {
+	if want := Window; e.Pending() != want {
 		t.Errorf("%d blocks are kept, want %d", e.Pending(), want)
 	}
 	e.OnPull(at(1), "b", &message.Pull{Upto: Window, Headers: true})
 	announced := messages[*message.Announce](e.Effects())
-	if len(announced) != 2*2*MaxUnsealedHeights {
-		t.Errorf("%d announcements, want one by push and one by pull for two blocks at each of %d heights", len(announced), MaxUnsealedHeights)
+	if len(announced) != 2*MaxUnsealedHeights {
+		t.Errorf("%d announcements, want one by push and one by pull for each of %d heights", len(announced), MaxUnsealedHeights)
 	}
 }
 

@@ -9,8 +9,9 @@
 //
 //   - A block's announcement is relayed at most once (infect and die), and at most once along its tree, after the driver has
 //     verified its header.
-//   - Above the tip, a peer knows at most one block for each height. A second header that the orderer has signed for a height is
-//     evidence against the orderer, which the driver handles.
+//   - With one orderer, a peer knows at most one block for each height above the tip. A second header is evidence against the
+//     orderer, which the driver handles. With several, the driver admits the blocks (seals.go).
+//   - The blocks above the next height take a bounded number of bytes (room.go).
 //   - For each block at most one request is under way. Requests that have timed out do not count, but their late answers are
 //     still used. Every request from a peer is answered with transactions or a refusal.
 //   - Full transaction IDs are served only after the body has been verified. A transaction is served as soon as it matches

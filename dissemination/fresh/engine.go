@@ -116,8 +116,7 @@ func (c Config) Validate() error {
 // Bounds that no setting changes.
 const (
 	// Window is the maximum distance of an announced block above the tip. The orderer stays within a third of it from
-	// most peers. A pull can list all known blocks above the tip. Each of them may
-	// occupy as much memory as the largest body.
+	// most peers. A pull can list all known blocks above the tip.
 	Window = message.MaxKnown
 	// keptBlocks is the number of accepted blocks that are kept to answer pulls: a few windows (a guess).
 	keptBlocks = 256
@@ -189,8 +188,11 @@ type Engine struct {
 	byID           map[wire.PeerID]*neighbour
 	preferred      int // number of preferred neighbours
 	blocks         map[block.ID]*entry
-	above          []*entry // known blocks above the tip, ascending by height, one per height
-	accepted       []*entry // accepted blocks, ascending by height, at most keptBlocks
+	above          []*entry                   // known blocks above the tip, ascending by height
+	room           int                        // see room.go
+	seals          map[block.ID]*message.Seal // of blocks above the tip, known or not
+	missedSeal     uint64                     // the greatest height that a neighbour has claimed for the seal of an unknown block
+	accepted       []*entry                   // accepted blocks, ascending by height, at most keptBlocks
 	lastRequestID  uint32
 	answerTime     deadline.AnswerTime
 	timeout        time.Duration // time-out of the next request
@@ -213,6 +215,8 @@ func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Engine {
 		rng:    rand.New(rand.NewPCG(seed, 0x6672657368)), // "fresh" in ASCII
 		tip:    tip,
 		blocks: map[block.ID]*entry{},
+		seals:  map[block.ID]*message.Seal{},
+		room:   minRoom,
 		peers:  make([]*neighbour, 0, wire.UsualNeighbours),
 		byID:   make(map[wire.PeerID]*neighbour, wire.UsualNeighbours),
 	}

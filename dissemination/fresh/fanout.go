@@ -6,7 +6,6 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -71,7 +70,7 @@ func (e *Engine) relay(b *entry, from wire.PeerID) { e.announce(b, from, e.takeR
 // takeReceivers returns the neighbours to which a block's announcement is relayed, and marks the block as relayed.
 // For a block that is marked already it returns none.
 func (e *Engine) takeReceivers(b *entry, from wire.PeerID) (to []wire.PeerID) {
-	if e.cfg.Mode == PullOnly || b.relayed || b.block.Height <= e.tip.Height || from != "" && !e.mayAnnounce(b.block.Height) {
+	if e.cfg.Mode == PullOnly || b.relayed || b.isPrivate || b.block.Height <= e.tip.Height || from != "" && !e.mayAnnounce(b.block.Height) {
 		return nil
 	}
 	b.relayed = true
@@ -89,12 +88,11 @@ func (e *Engine) announce(b *entry, from wire.PeerID, to []wire.PeerID) {
 	if len(to) == 0 {
 		return
 	}
-	e.stats.Relayed += uint64(len(to))
 	m := b.announcement()
 	if !e.fromProducerToAll(b, from) { // otherwise the producer has sent the same transactions to the receivers
 		m.PrefillIndexes, m.PrefillSizes = b.prefill.indexes, b.prefill.sizes
 	}
-	e.effects.Add(effect.Send{To: to, Msg: m})
+	e.sendAnnouncement(b, to, m)
 }
 
 // announcement returns this peer's announcement of the block.

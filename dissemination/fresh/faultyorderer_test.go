@@ -58,24 +58,22 @@ func TestSlowAnswersKeepNoBlockFromOrderer(t *testing.T) {
 	}
 }
 
-// The header of a large block makes a peer allocate its code. Those of 21 faulty orderers leave room for a correct orderer's next blocks,
-// and for its small ones.
-func TestManyFaultyOrderersFillNoMemory(t *testing.T) {
-	const faulty, large = 21, 4 << 20
-	e := engine("f")
-	e.SetOrderers(message.Orderers{NeedSeal: true})
-	for signer := range byte(faulty) {
-		for height := range byte(maxQueuedHeights) {
-			for i := range byte(maxProposals) {
-				d := message.Block{ID: block.ID{signer, height, i}, Signer: block.PublicKey{1 + signer}, Height: 1 + uint64(height), Txs: 1, BodyBytes: large}
-				e.OnAnnounce(start, "f", &message.Announce{Block: d}, func(uint32) int { return 0 })
-			}
+// An orderer signs the largest blocks at all heights of the window, and withholds the next one. They take a bounded number of bytes, and the
+// next block still has room.
+func TestBlocksAboveAGapFillNoMemory(t *testing.T) {
+	const large = 4 << 20
+	for _, needSeal := range []bool{false, true} {
+		e := engine("f")
+		e.SetOrderers(message.Orderers{NeedSeal: needSeal})
+		for height := range byte(Window) {
+			d := message.Block{ID: block.ID{height}, Height: 2 + uint64(height), Txs: 1, BodyBytes: large}
+			e.OnAnnounce(start, "f", &message.Announce{Block: d}, nil)
 		}
-	}
-	if e.Pending() > Window+faulty*MaxUnsealedHeights {
-		t.Errorf("the peer keeps %d large proposals", e.Pending())
-	}
-	if !e.HasRoom(&message.Block{Height: MaxUnsealedHeights, BodyBytes: large}) || !e.HasRoom(&message.Block{Height: maxQueuedHeights, BodyBytes: txBytes}) {
-		t.Error("there is no room for the blocks of a correct orderer")
+		if e.Pending() == 0 || e.Pending()*large > minRoom {
+			t.Errorf("the peer keeps %d large blocks", e.Pending())
+		}
+		if !e.HasRoom(&message.Block{Height: 1, BodyBytes: large}) {
+			t.Error("there is no room for the next block")
+		}
 	}
 }

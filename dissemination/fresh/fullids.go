@@ -13,10 +13,10 @@ import (
 // transaction IDs then show which transaction belongs at which index. The header commits to the full IDs.
 
 // BodyMismatched makes the engine fetch the full transaction IDs, because the body assembled by short IDs does not
-// match the header.
+// match the header, or exceeds its size.
 func (e *Engine) BodyMismatched(now time.Time, id block.ID) {
 	b := e.blocks[id]
-	if b == nil || b.stage != Verifying {
+	if b == nil || b.stage != Verifying && b.stage != Gathering {
 		return
 	}
 	e.stats.Mismatches++

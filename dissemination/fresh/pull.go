@@ -22,7 +22,8 @@ func (e *Engine) schedulePull(now time.Time) {
 func (e *Engine) contiguousHeight(now time.Time) uint64 {
 	h := e.tip.Height
 	for _, b := range e.above {
-		if b.block.Height == h { // another proposed block at the same height
+		mayHaveLost := b.block.Height <= e.missedSeal && !e.IsSealed(b.block.ID)
+		if b.block.Height == h || mayHaveLost { // there may be several proposed blocks at one height
 			continue
 		}
 		if b.block.Height != h+1 || b.isStalled() && !b.awaitsLateAnswer(now) {
@@ -38,6 +39,9 @@ func (e *Engine) highestSeen() uint64 {
 	h := e.tip.Height
 	for _, n := range e.peers {
 		h = max(h, n.tip)
+	}
+	for _, m := range e.seals {
+		h = max(h, m.Height)
 	}
 	if len(e.above) > 0 {
 		h = max(h, e.above[len(e.above)-1].block.Height)
@@ -130,21 +134,22 @@ func (e *Engine) OnPull(now time.Time, from wire.PeerID, m *message.Pull) {
 	for _, id := range m.Known {
 		known[id] = true
 	}
+	if e.orderers.NeedSeal { // first, since the neighbour admits the blocks by them
+		e.sendSeals(from, m.Tip, m.Upto)
+	}
 	sent := 0
-	for _, list := range [][]*entry{e.accepted, e.offered()} {
+	for _, list := range [][]*entry{e.accepted, e.above} {
 		for _, b := range list {
 			inRange := b.block.Height > m.Tip && b.block.Height <= m.Upto && e.mayAnnounce(b.block.Height)
 			canAnnounce := b.complete() || m.Headers && b.stage != Refused
-			if inRange && canAnnounce && !known[b.block.ID] && sent < pullSpan {
+			isDeclined := b.isPrivate && !m.Headers && b.block.Height > e.tip.Height && !e.IsSealed(b.block.ID)
+			if inRange && canAnnounce && !isDeclined && !known[b.block.ID] && sent < pullSpan {
 				a := b.announcement()
 				a.Pulled = true
 				e.effects.Send(from, a)
 				sent++
 			}
 		}
-	}
-	if e.orderers.NeedSeal {
-		e.sendSeals(from, m.Tip, m.Upto)
 	}
 	if sent > 0 {
 		e.stats.PullsAnswered++

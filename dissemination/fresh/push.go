@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"grapevine/dissemination/arrival"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -89,7 +88,7 @@ func (e *Engine) pushOwn(now time.Time, b *entry, txs []ProposedTx) bool {
 // pushReceived relays an announcement with transactions along the block's tree. Unless the
 // announcement has come the expected way, the caller's relay sends it to random neighbours too.
 func (e *Engine) pushReceived(now time.Time, b *entry, from wire.PeerID, m *message.Announce) {
-	if b.pushed || m.Pulled || b.block.Height <= e.tip.Height || b.stage == FetchingIDs || !e.mayAnnounce(b.block.Height) {
+	if b.pushed || b.isPrivate || m.Pulled || b.block.Height <= e.tip.Height || b.stage == FetchingIDs || !e.mayAnnounce(b.block.Height) {
 		return
 	}
 	var p prefill
@@ -114,10 +113,9 @@ func (e *Engine) pushEagerly(b *entry, p prefill, to []wire.PeerID) {
 	if b.pushed = true; len(to) == 0 {
 		return
 	}
-	e.stats.Relayed += uint64(len(to))
 	m := b.announcement()
 	m.PrefillIndexes, m.PrefillSizes = p.indexes, p.sizes
-	e.effects.Add(effect.Send{To: to, Msg: m})
+	e.sendAnnouncement(b, to, m)
 }
 
 // pushLazily schedules the announcements without transactions, in place of the usual relay.

@@ -1,10 +1,11 @@
 package fresh
 
 import (
-	"slices"
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/arrival"
+	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -15,61 +16,60 @@ const (
 	// MaxUnsealedHeights is how far above the tip proposed blocks are passed on, so that an announcement shows how far its sender's chain
 	// goes at least. Orderers propose a block on top of the last sealed one, which this peer may not have yet.
 	MaxUnsealedHeights = 4
-	// maxQueuedHeights is how far above the tip one proposed block of each orderer is kept. At fifty blocks a second a slow sync puts a
-	// peer more than MaxUnsealedHeights behind, and pulls of so few blocks would never close the gap. Catch-up takes over at 24 blocks.
-	maxQueuedHeights = 28
-	// maxProposals is the maximum number of proposed blocks of one orderer at one height. An honest orderer proposes another
-	// one only if it has lost the leadership and won it again.
-	maxProposals = 4
-	// maxLargeProposals is the number of large proposed blocks beyond which each orderer has room for only one at each of the next
-	// MaxUnsealedHeights. Each occupies up to five times the size of its body, and a single orderer has room for fewer.
-	maxLargeProposals = Window
 	// extraSeals is the number of neighbours to which a peer in a full mesh relays a seal (a guess). Several orderers send
 	// the seal to all their neighbours.
 	extraSeals = 1
 )
-
-// HasRoom reports whether the engine would add a new block.
-func (e *Engine) HasRoom(d *message.Block) bool {
-	if d.Height <= e.tip.Height {
-		return false
-	}
-	if !e.orderers.NeedSeal {
-		return d.Height <= e.tip.Height+Window && e.atHeight(d.Height) == nil
-	}
-	proposals, large := 0, 0
-	for _, b := range e.above {
-		if b.block.Height == d.Height && b.block.Signer == d.Signer {
-			proposals++
-		}
-		if !b.isSmall() {
-			large++
-		}
-	}
-	if large >= maxLargeProposals && d.BodyBytes > block.CodedAbove {
-		return e.mayAnnounce(d.Height) && proposals == 0
-	}
-	if !e.mayAnnounce(d.Height) {
-		return d.Height <= e.tip.Height+maxQueuedHeights && proposals == 0
-	}
-	return proposals < maxProposals
-}
 
 // mayAnnounce reports whether this peer may announce a block at a height.
 func (e *Engine) mayAnnounce(height uint64) bool {
 	return !e.orderers.NeedSeal || height <= e.tip.Height+MaxUnsealedHeights
 }
 
-// offered returns the blocks above the tip in the order in which they answer a pull. If an answer cannot hold all proposed blocks, those at
-// one height come in random order: the requester may have no room for the first ones, and would get them again and again.
-func (e *Engine) offered() []*entry {
-	if !e.orderers.NeedSeal || len(e.above) <= pullSpan {
-		return e.above
+// Offered adds an unsealed block of this peer's orderer that other peers would decline, and announces it to the other orderers. They
+// fetch its transactions, whatever its coding.
+func (e *Engine) Offered(now time.Time, d message.Block, txs []ProposedTx) {
+	if old := e.blocks[d.ID]; d.Height <= e.tip.Height || old != nil && old.complete() && old.facts.Via == arrival.Own {
+		return
 	}
-	list := slices.Clone(e.above)
-	e.rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
-	slices.SortStableFunc(list, func(a, b *entry) int { return byHeight(a, b.block.Height) })
-	return list
+	b := e.addOwn(now, d)
+	b.isPrivate, b.prefill = true, e.likelyUnknown(now, b, txs)
+	var to []wire.PeerID
+	for _, n := range e.peers {
+		if e.orderers.Has(n.id) {
+			to = append(to, n.id)
+		}
+	}
+	e.announce(b, "", to)
+}
+
+// IsSealed reports whether this peer has the seal of a block above its tip.
+func (e *Engine) IsSealed(id block.ID) bool { return e.seals[id] != nil }
+
+// MayBeFinal reports whether the block above the tip with a short ID is sealed, or needs no seal.
+func (e *Engine) MayBeFinal(shortID uint64) bool {
+	for id := range e.seals {
+		if message.ShortID(id) == shortID {
+			return true
+		}
+	}
+	return !e.orderers.NeedSeal
+}
+
+// SealMissed handles the seal of an unknown block, whose height is a claim. The block that this peer has at that height may have lost.
+func (e *Engine) SealMissed(now time.Time, from wire.PeerID, height uint64) {
+	e.missedSeal = max(e.missedSeal, height)
+	e.PeerTip(now, from, height)
+	e.watchGap(now)
+}
+
+// sendAnnouncement sends an announcement. If the receivers would decline the block without its seal, the seal goes first.
+func (e *Engine) sendAnnouncement(b *entry, to []wire.PeerID, m *message.Announce) {
+	e.stats.Relayed += uint64(len(to))
+	if b.seal != nil {
+		e.effects.Add(effect.Send{To: to, Msg: b.seal})
+	}
+	e.effects.Add(effect.Send{To: to, Msg: m})
 }
 
 // Sealed sends the seal of a block to neighbours. From is the neighbour that has sent the seal to this peer, or empty if this peer is
@@ -78,6 +78,7 @@ func (e *Engine) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	if n := e.peer(from); n != nil {
 		n.tip = max(n.tip, m.Height)
 	}
+	e.seals[m.Block] = m
 	e.heights.note(now, m.Height)
 	count := len(e.peers)
 	switch {
@@ -93,11 +94,16 @@ func (e *Engine) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	e.watchGap(now)
 }
 
-// sendSeals sends the seals of accepted blocks to a neighbour whose chain ends at a lower height.
+// sendSeals sends the seals of known blocks to a neighbour whose chain ends at a lower height.
 func (e *Engine) sendSeals(to wire.PeerID, tip, upto uint64) {
 	for _, b := range e.accepted {
 		if b.block.Height > tip && b.block.Height <= upto {
 			e.effects.Send(to, &message.Seal{Block: b.block.ID, Height: b.block.Height, Signatures: e.orderers.Threshold})
+		}
+	}
+	for _, b := range e.above {
+		if m := e.seals[b.block.ID]; m != nil && m.Height > tip && m.Height <= upto {
+			e.effects.Send(to, m)
 		}
 	}
 }

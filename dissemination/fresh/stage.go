@@ -9,7 +9,7 @@ import "fmt"
 //	–                         the block is announced                            Gathering
 //	–                         this peer has produced the block                  Complete
 //	Gathering                 no transaction is missing                         Verifying
-//	Verifying                 a short ID matched another transaction            FetchingIDs
+//	Gathering, Verifying      a short ID matched another transaction            FetchingIDs
 //	Verifying                 a rebuilt coded block does not match the header   Gathering
 //	Gathering, FetchingIDs    the full transaction IDs are verified             Gathering
 //	Verifying                 the body matches the header                       Complete
@@ -39,7 +39,7 @@ func (s Stage) String() string { return stageNames[s] }
 // successors lists the stages that may follow each stage.
 var successors = [...][]Stage{
 	Unknown:     {Gathering, Complete},
-	Gathering:   {Gathering, Verifying, Complete, Refused},
+	Gathering:   {Gathering, FetchingIDs, Verifying, Complete, Refused},
 	FetchingIDs: {Gathering, Complete, Refused},
 	Verifying:   {FetchingIDs, Gathering, Complete, Refused},
 	Complete:    {Accepted, Refused},

@@ -13,7 +13,7 @@ import (
 // Exactly the transitions in the table of Stage's comment are possible.
 func TestStages(t *testing.T) {
 	may := map[Stage]string{
-		Unknown: "gathering complete", Gathering: "gathering verifying complete refused", FetchingIDs: "gathering complete refused",
+		Unknown: "gathering complete", Gathering: "gathering fetching IDs verifying complete refused", FetchingIDs: "gathering complete refused",
 		Verifying: "gathering fetching IDs complete refused", Complete: "accepted refused", Accepted: "durable", Durable: "", Refused: "",
 	}
 	for from := Unknown; from <= Refused; from++ {

@@ -6,15 +6,17 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
+	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
 
 // candidate is a whole block that is valid by itself, and will be appended to the chain.
 type candidate struct {
-	block message.Block
-	via   arrival.Via
-	from  wire.PeerID // empty if this peer has produced the block
+	block   message.Block
+	via     arrival.Via
+	from    wire.PeerID        // empty if this peer has produced the block
+	offered []fresh.ProposedTx // of a block that only the orderers have got: see Offer
 }
 
 // commitQueue holds candidates until they have been appended to the chain, in order of height. The driver keeps the block of each
@@ -79,9 +81,25 @@ func (p *Peer) Displace(now time.Time, id block.ID) bool {
 	return true
 }
 
+// HasRoom reports whether the core would add a new block.
+func (p *Peer) HasRoom(b *message.Block) bool { return p.fresh.HasRoom(b) }
+
+// MakeRoom displaces spare blocks, in their order, until the memory suffices for a new block. It returns those that it has displaced.
+func (p *Peer) MakeRoom(now time.Time, b *message.Block, spare []block.ID) (displaced []block.ID) {
+	for _, id := range spare {
+		if !p.Known(b.ID) && !p.fresh.Fits(b) && p.Displace(now, id) {
+			displaced = append(displaced, id)
+		}
+	}
+	return displaced
+}
+
+// SetMaxBodyBytes sets the size of the largest body that the network's rules allow. The memory for blocks above the tip follows from it.
+func (p *Peer) SetMaxBodyBytes(n int) { p.fresh.SetMaxBodyBytes(n) }
+
 // dropCandidates removes everything that could lead to an Append above a tip.
 func (p *Peer) dropCandidates(tip block.Tip) {
 	p.commits.rejectFrom(tip.Height + 1)
-	p.seals.clear()
+	clear(p.seals.unsealed)
 	p.appends.Drain()
 }

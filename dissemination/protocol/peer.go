@@ -23,6 +23,7 @@ package protocol
 
 import (
 	"cmp"
+	"maps"
 	"time"
 
 	"grapevine/block"
@@ -251,7 +252,7 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 			p.catchup.OnChunk(now, from, m)
 		}
 	case *message.Seal: // of an unknown block, so that the height is only a reason to pull: see Sealed
-		p.fresh.PeerTip(now, from, m.Height)
+		p.fresh.SealMissed(now, from, m.Height)
 	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
 		// The driver handles these messages itself.
 	}
@@ -282,35 +283,6 @@ func (p *Peer) Dropped(now time.Time, to wire.PeerID, m message.Message) {
 	}
 }
 
-// Propose adds a block that this peer has produced and checked. Txs describes each transaction of the block. If the
-// chain or the commit queue already has a block at this height, Propose returns false.
-func (p *Peer) Propose(now time.Time, b message.Block, txs []fresh.ProposedTx) bool {
-	if p.commits.occupied(b.Height) {
-		return false
-	}
-	sending := fresh.Sending{NoShards: !p.fresh.Plan(now, b, txs)}
-	if !sending.NoShards {
-		p.spread.Forget(b.ID) // a neighbour may have announced the block
-		sending.PlannedShards = p.spread.Proposed(now, b, unpooledAtPeers(now, b, txs))
-		sending.Idle, sending.IdleWait = p.spread.IdleNeighbours(b.ID)
-	}
-	p.fresh.Proposed(now, b, txs, sending)
-	p.completed(candidate{b, arrival.Own, ""})
-	return true
-}
-
-// unpooledAtPeers estimates how much of a block of this peer is missing in the pools of other peers.
-func unpooledAtPeers(now time.Time, b message.Block, txs []fresh.ProposedTx) (l spread.Unpooled) {
-	for _, t := range txs {
-		if t.LikelyUnknown(now) {
-			l.Symbols += (t.Size + b.BodyCode.Symbol - 1) / b.BodyCode.Symbol // rounded up
-		} else {
-			l.OtherTxs++
-		}
-	}
-	return l
-}
-
 // IDListDecoded is the answer to Rebuild for a valid list of short IDs. Missing is the number of transactions that
 // the pool lacks. Pooled reports which symbols of the body the pool has.
 func (p *Peer) IDListDecoded(now time.Time, id block.ID, missing int, pooled func(symbol int) bool) {
@@ -324,7 +296,7 @@ func (p *Peer) BodyVerified(now time.Time, id block.ID) {
 	p.spread.Completed(now, id)
 	if b, ok := p.fresh.Describe(id); ok {
 		f, _ := p.fresh.Facts(id)
-		p.completed(candidate{b, f.Via, f.From})
+		p.completed(candidate{block: b, via: f.Via, from: f.From})
 	}
 }
 
@@ -385,7 +357,7 @@ func (p *Peer) Accepted(now time.Time, tip block.Tip) arrival.Facts {
 		}
 	}
 	facts.ShardsIn, facts.ShardsFrom, facts.RedundantShardBytes = shards, senders, redundantBytes
-	p.seals.forget(tip.Height)
+	maps.DeleteFunc(p.seals.unsealed, func(_ block.ID, c candidate) bool { return c.block.Height <= tip.Height })
 	p.fresh.Accepted(now, tip)
 	p.spread.Accepted(now, tip)
 	if p.catchup != nil {
@@ -418,9 +390,6 @@ func (p *Peer) Known(id block.ID) bool { return p.fresh.Stage(id) != fresh.Unkno
 
 // PullFrom requests the announcements of blocks above the tip from a neighbour.
 func (p *Peer) PullFrom(now time.Time, id wire.PeerID) { p.fresh.PullFrom(now, id) }
-
-// HasRoom reports whether the core would add a new block.
-func (p *Peer) HasRoom(b *message.Block) bool { return p.fresh.HasRoom(b) }
 
 // Effects returns the effects since the last call, in order. It also tells package fresh which bodies are being rebuilt,
 // and package spread which blocks have been forgotten.

@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"maps"
 	"time"
 
 	"grapevine/block"
@@ -15,43 +14,20 @@ import (
 // has both the block and its seal.
 type seals struct {
 	needed   bool                   // several orderers must sign a block
-	sealed   map[block.ID]uint64    // heights of the sealed blocks that this peer does not have yet
 	unsealed map[block.ID]candidate // complete blocks without a seal
 }
 
 // setNeeded sets whether the next blocks need seals. If that changes, all blocks are forgotten.
 func (s *seals) setNeeded(on bool) {
 	if on != s.needed {
-		*s = seals{needed: on, sealed: map[block.ID]uint64{}, unsealed: map[block.ID]candidate{}}
+		*s = seals{needed: on, unsealed: map[block.ID]candidate{}}
 	}
-}
-
-// clear removes all blocks.
-func (s *seals) clear() {
-	clear(s.sealed)
-	clear(s.unsealed)
-}
-
-// forget removes the blocks up to a height.
-func (s *seals) forget(height uint64) {
-	maps.DeleteFunc(s.sealed, func(_ block.ID, h uint64) bool { return h <= height })
-	maps.DeleteFunc(s.unsealed, func(_ block.ID, c candidate) bool { return c.block.Height <= height })
-}
-
-// mayBeFinal reports whether an incomplete block is sealed, or needs no seal.
-func (s *seals) mayBeFinal(shortID uint64) bool {
-	for id := range s.sealed {
-		if message.ShortID(id) == shortID {
-			return true
-		}
-	}
-	return !s.needed
 }
 
 // progressed passes the size of newly received data of a block to catch-up. A proposed block does not count: a faulty orderer could postpone
 // catch-up for hours with such blocks.
 func (p *Peer) progressed(shortID uint64, bytes int) {
-	if p.catchup != nil && bytes > 0 && p.seals.mayBeFinal(shortID) {
+	if p.catchup != nil && bytes > 0 && p.fresh.MayBeFinal(shortID) {
 		p.catchup.Progressed(bytes)
 	}
 }
@@ -78,28 +54,39 @@ func (p *Peer) believedHeight(m *message.Announce) uint64 {
 
 // completed handles a valid block. It adds the block to the commit queue as soon as the block is final.
 func (p *Peer) completed(c candidate) {
-	if _, sealed := p.seals.sealed[c.block.ID]; p.seals.needed && !sealed {
+	if p.seals.needed && !p.fresh.IsSealed(c.block.ID) {
 		p.seals.unsealed[c.block.ID] = c
 		return
 	}
-	delete(p.seals.sealed, c.block.ID)
 	p.enqueue(c)
+}
+
+// Offer is like Propose for an unsealed block that other peers would decline: see message.Private. It goes to the other orderers at once,
+// and to the other peers with its seal.
+func (p *Peer) Offer(now time.Time, b message.Block, txs []fresh.ProposedTx) bool {
+	if p.commits.occupied(b.Height) {
+		return false
+	}
+	p.spread.Forget(b.ID) // a neighbour may have announced the block
+	p.fresh.Offered(now, b, txs)
+	p.completed(candidate{block: b, via: arrival.Own, offered: txs})
+	return true
 }
 
 // Sealed handles a seal that the driver has verified, and whose height a header proves. From is empty if this peer is an orderer, and has made the seal.
 func (p *Peer) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
-	_, known := p.seals.sealed[m.Block]
-	if !p.seals.needed || known || p.commits.occupied(m.Height) {
+	if !p.seals.needed || p.fresh.IsSealed(m.Block) || p.commits.occupied(m.Height) {
 		return
 	}
 	p.fresh.Sealed(now, from, m)
 	if c, complete := p.seals.unsealed[m.Block]; complete {
 		delete(p.seals.unsealed, m.Block)
+		if c.offered != nil {
+			p.send(now, c.block, c.offered, p.spread.Published)
+		}
 		p.enqueue(c)
-		return
 	}
-	p.seals.sealed[m.Block] = m.Height
 }
 
 // Recovered adds a valid block that the administrators have sealed, and that this peer has got from one of them.
-func (p *Peer) Recovered(b message.Block) { p.enqueue(candidate{b, arrival.CatchUp, ""}) }
+func (p *Peer) Recovered(b message.Block) { p.enqueue(candidate{block: b, via: arrival.CatchUp}) }

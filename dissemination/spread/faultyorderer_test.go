@@ -161,49 +161,6 @@ func countSent[M message.Message](s *Spreader, upto time.Time) (count int) {
 	return len(slices.DeleteFunc(to, func(p wire.PeerID) bool { return p != "a" }))
 }
 
-// Each of 21 faulty orderers withholds two proposals a second, as many as the driver allows. An honest neighbour reads 50 reports of
-// missing shards a second, and requests wait behind them.
-func TestWithheldProposalsCauseFewReports(t *testing.T) {
-	const seconds, heights = 10, 14 // a second
-	c, reports := ordererOfFour(), 0
-	for h := range seconds * heights {
-		now := start.Add(time.Duration(h) * time.Second / heights)
-		reports += countSent[*message.MissingShards](c, now)
-		c.Accepted(now, block.Tip{Height: uint64(h)})
-		for i := 3 * h; i < 3*h+3; i++ {
-			withheld(t, c, now, byte(200+i%21), uint64(h+20), i)
-		}
-	}
-	if reports == 0 || reports > 25*seconds {
-		t.Errorf("a neighbour gets %d reports in %d s", reports, seconds)
-	}
-	if requests := c.Stats().Requests; requests > 500*seconds { // one neighbour reads 1,000 a second
-		t.Errorf("the neighbours get %d requests in %d s", requests, seconds)
-	}
-}
-
-// A faulty orderer sends the leaves of its 40 proposals one by one, and an honest neighbour has reported that it lacks them. The
-// neighbour reads 1,000 offers a second, and requests wait behind them.
-func TestTrickledProposalsCauseFewOffers(t *testing.T) {
-	c, offers := ordererOfFour(), 0
-	var blocks []message.Block
-	for i := range 40 {
-		d := withheld(t, c, start, 'f', uint64(1+max(i/4, i-12)), i)
-		c.OnMissingShards(start, "a", missingReportOf(d, d.BodyCode.Data, message.Run{Count: d.BodyCode.DataLeaves()}))
-		blocks = append(blocks, d)
-	}
-	for leaf := range 100 {
-		now := start.Add(time.Duration(leaf) * 20 * time.Millisecond)
-		offers += countSent[*message.AvailableShards](c, now)
-		for _, d := range blocks {
-			c.OnShards(now, "f", c.entry(d.ID).shardsOf(message.PartBody, coding.Span{First: leaf, Leaves: 1}))
-		}
-	}
-	if offers == 0 || offers > 500 {
-		t.Errorf("a neighbour gets %d offers in 2 s", offers)
-	}
-}
-
 // Withheld proposals of other orderers neither slow down nor use up the reports on the leader's block.
 func TestWithheldProposalsDelayNoRepair(t *testing.T) {
 	reports := func(faulty int) int {
@@ -263,8 +220,8 @@ func repairedByA(s *Spreader, upto time.Time) (longest time.Duration) {
 	return longest
 }
 
-// A peer outside the trees needs a repair for each block. It keeps up with a correct leader whose blocks exceed the budget of reports.
-func TestSpentBudgetDelaysNoBlock(t *testing.T) {
+// A peer outside the trees needs a repair for each block. It keeps up with a leader of forty blocks a second.
+func TestRepairKeepsUpWithTheLeader(t *testing.T) {
 	const blocks, perSecond = 200, 40
 	s := New(Config{Self: "p"}, 1)
 	s.SetOrderers(message.Orderers{Peers: map[block.PublicKey]wire.PeerID{{'b'}: "b", {'c'}: "c"}, Root: "b", NeedSeal: true})

@@ -168,6 +168,7 @@ type entry struct {
 	idListDecoded bool // the ID list is decoded, and body.pooled is known
 	planned       int  // number of the body's leaves that the producer sends unrequested
 	poolMisses    int  // number of the body's symbols that the pool lacked; all symbols until the ID list is decoded
+	relayedBytes  int  // see spendShare
 
 	bundleVotes int // number of new shards that were bundles, minus the number of others (stream.go)
 

@@ -51,6 +51,7 @@ func (batch *shardBatch) assignTo(n *neighbour) {
 	for _, other := range batch.group.batches {
 		if other.sent.IsZero() {
 			other.countAt(n)
+			batch.block.source.assigned[n.id] += other.msg.Bytes
 			other.msg.ShardLane = n.relay.lane
 		}
 	}
@@ -131,12 +132,12 @@ func (s *Spreader) relayFor(now time.Time, batch *shardBatch) *neighbour {
 }
 
 // nextRelay returns the relay for a batch in a full mesh. It prefers relays that acknowledge shards, then relays that
-// have room, then the relay with the fewest bytes in flight, then the next relay in the block's order.
+// have not had their share, then those that have room, then the relay with the fewest bytes in flight, then the next relay in the block's order.
 func (s *Spreader) nextRelay(batch *shardBatch) (best *neighbour) {
 	source := batch.block.source
 	for i := range source.relays {
 		n := s.byID[source.relays[(source.nextRelay+i)%len(source.relays)]]
-		if n != nil && (best == nil || cmpRelay(n, best, batch) < 0) {
+		if n != nil && (best == nil || s.cmpRelay(n, best, batch) < 0) {
 			best = n
 		}
 	}
@@ -144,7 +145,7 @@ func (s *Spreader) nextRelay(batch *shardBatch) (best *neighbour) {
 }
 
 // cmpRelay is negative if a is a better relay for a batch than b.
-func cmpRelay(a, b *neighbour, batch *shardBatch) int {
+func (s *Spreader) cmpRelay(a, b *neighbour, batch *shardBatch) int {
 	better := func(a, b bool) int { // true is better than false
 		switch {
 		case a == b:
@@ -156,6 +157,7 @@ func cmpRelay(a, b *neighbour, batch *shardBatch) int {
 	}
 	return cmp.Or(
 		better(!a.relay.silent, !b.relay.silent),
+		better(s.hasShare(a, batch), s.hasShare(b, batch)),
 		better(a.relay.hasRoom(batch), b.relay.hasRoom(batch)),
 		a.relay.inFlightBytes-b.relay.inFlightBytes,
 	)

@@ -80,7 +80,9 @@ type neighbourNeed struct {
 // noteStripe updates the state of a stripe when a shard of it arrives.
 func (s *Spreader) noteStripe(now time.Time, b *entry, from *neighbour, m *message.Shards) {
 	r, stripe := &b.repair, b.stripeOfMessage(m, m.Span.First)
-	s.scheduleOffers(now, b)
+	if len(r.needs) > 0 && r.announceAt.IsZero() {
+		r.announceAt = now.Add(availableDelay)
+	}
 	if s.fullMesh() {
 		return
 	}
@@ -301,10 +303,6 @@ func (s *Spreader) sendMissing(now time.Time, b *entry, part message.Part, missi
 	r := &b.repair
 	r.sentAt = now
 	r.rounds++
-	if !s.spendRound(now, b) {
-		s.requestUnoffered(now, b, b.part(part), missingSymbols, leaves)
-		return
-	}
 	m := b.missingShards(part, missingSymbols, slices.Values(leaves))
 	s.stats.RepairRequests++
 	to := s.neighboursIn(&s.shared)

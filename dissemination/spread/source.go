@@ -91,6 +91,16 @@ func (m *sendModel) plan(g coding.Geometry, unpooled Unpooled, viaStripes bool) 
 // leaves that are sent unrequested, for the announcement.
 func (s *Spreader) Proposed(now time.Time, d message.Block, unpooled Unpooled) (planned int) {
 	s.rateSettled(now)
+	return s.queueBlock(now, d, unpooled, s.relays(d.Height))
+}
+
+// Published is like Proposed for a block that the other orderers have fetched without shards, so that they cannot relay any.
+func (s *Spreader) Published(now time.Time, d message.Block, unpooled Unpooled) (planned int) {
+	s.rateSettled(now)
+	return s.queueBlock(now, d, unpooled, slices.DeleteFunc(s.relays(d.Height), s.orderers.Has))
+}
+
+func (s *Spreader) queueBlock(now time.Time, d message.Block, unpooled Unpooled, relays []wire.PeerID) (planned int) {
 	s.pacer.blockAcks, s.pacer.queuedAcks = 0, 0
 	s.dropOldSources()
 	d.Producer = s.cfg.Self
@@ -98,7 +108,6 @@ func (s *Spreader) Proposed(now time.Time, d message.Block, unpooled Unpooled) (
 	b.list.setComplete()
 	b.body.setComplete()
 	b.idListDecoded = true
-	relays := s.relays(d.Height)
 	b.source = newSourceBlock(relays, d, len(s.peers))
 	if s.cfg.PullOnly || len(relays) == 0 {
 		return 0

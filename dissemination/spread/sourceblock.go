@@ -12,8 +12,9 @@ import (
 
 // sourceBlock is the additional state of a block that this peer has produced.
 type sourceBlock struct {
-	relays    []wire.PeerID // neighbours that relay the block, in the order in which they receive shards
-	nextRelay int           // index in relays of the relay for the next group
+	relays    []wire.PeerID       // neighbours that relay the block, in the order in which they receive shards
+	nextRelay int                 // index in relays of the relay for the next group
+	assigned  map[wire.PeerID]int // bytes of shards by relay
 
 	list, body *partProgress
 	neighbours int                  // number of neighbours when this peer produced the block
@@ -63,8 +64,8 @@ func newSourceBlock(relays []wire.PeerID, d message.Block, neighbours int) *sour
 	}
 	return &sourceBlock{
 		relays: relays, neighbours: neighbours, list: newProgress(d.IDListCode.Leaves()), body: newProgress(d.BodyCode.Leaves()),
-		reporters: map[wire.PeerID]bool{},
-		suspects:  map[wire.PeerID]bool{}, completedAfter: map[wire.PeerID]time.Duration{}, served: map[wire.PeerID]*[2]bitset{},
+		reporters: map[wire.PeerID]bool{}, assigned: map[wire.PeerID]int{},
+		suspects: map[wire.PeerID]bool{}, completedAfter: map[wire.PeerID]time.Duration{}, served: map[wire.PeerID]*[2]bitset{},
 	}
 }
 

@@ -91,9 +91,6 @@ type Spreader struct {
 	scratch        []time.Duration // buffer of medianRTT
 	effects        effect.List
 	stats          Stats
-
-	incumbent                              block.PublicKey // see budget.go
-	incumbentRoundsUntil, otherRoundsUntil time.Time       // until when the budgets of MissingShards are spent
 }
 
 // Stats counts the spreader's events since New.
@@ -349,7 +346,7 @@ func (s *Spreader) relayShards(b *entry, from wire.PeerID, m *message.Shards) {
 			to = append(to, n.id)
 		}
 	}
-	if len(to) > 0 {
+	if len(to) > 0 && s.spendShare(b, m, len(to)) {
 		s.stats.Relayed += uint64(len(to))
 		out := *m // the proof stays as it is, since the receivers have the same earlier proofs as this peer
 		out.Relay, out.Striped = false, false
@@ -413,9 +410,6 @@ func (s *Spreader) Accepted(now time.Time, tip block.Tip) {
 		if b := s.byHeight[i]; b.block.Height == tip.Height && b.block.ID != tip.ID {
 			s.forgetBlock(b)
 		}
-	}
-	if b := s.entry(tip.ID); b != nil {
-		s.incumbent = b.block.Signer
 	}
 	s.Completed(now, tip.ID)
 }

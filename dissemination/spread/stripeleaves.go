@@ -90,7 +90,7 @@ func (s *Spreader) relayAlongStripe(b *entry, from wire.PeerID, m *message.Shard
 			add(t.parent)
 		}
 	}
-	if len(to) > 0 {
+	if len(to) > 0 && (!b.isDetour(m) || s.spendShare(b, m, len(to))) {
 		s.stats.Relayed += uint64(len(to))
 		out := *m
 		out.Relay, out.Striped = false, true

@@ -200,7 +200,7 @@ var testImports = map[string]string{
 	"testnet/local":          "api/apipb",
 	"testnet/scenario":       "testnet/events testnet/outcome",
 	"testnet/report":         "p2p/wire",
-	"testnet/packets":        "testnet/events",
+	"testnet/packets":        "testnet/events coding dissemination/message internal/intercept",
 	"internal/failover":      "api api/apipb/apipbconnect",
 	"testnet/traffic":        "ledger mempool",
 	"examples/kvstore":       "internal/history internal/ledgerhook internal/witness ledger node ordering",

@@ -24,6 +24,9 @@ type Missing struct {
 	Seal *message.Seal
 }
 
+// Evict gives up an unsealed block that has lost, or is not expected to win.
+type Evict struct{ Block block.ID }
+
 // Send sends a message.Evidence.
 type Send struct {
 	To    wire.PeerID // empty: all neighbours
@@ -87,6 +90,7 @@ type Superseded struct {
 
 func (Final) effect()            {}
 func (Missing) effect()          {}
+func (Evict) effect()            {}
 func (Send) effect()             {}
 func (Repeat) effect()           {}
 func (Refuse) effect()           {}

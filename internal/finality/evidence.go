@@ -107,7 +107,10 @@ func (c *Core) Durable() {
 // If the peer has halted earlier without evidence, the evidence is still stored and sent.
 func (c *Core) Faulty(h *block.SignedHeader, e *chain.Evidence, reason error) {
 	if r, _ := c.state().RulesAt(h.Height); r.NeedsSeal() {
-		if c.IsCurrent(&h.Header) {
+		if c.IsCurrent(&h.Header) && h.Height > c.tip {
+			if c.isLeaders(&h.Header) {
+				put(&c.used, h.Height, true)
+			}
 			c.emit(Refuse{h, reason})
 		}
 		return

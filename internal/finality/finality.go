@@ -1,5 +1,6 @@
-// Package finality decides which blocks are final at a peer, and when the peer halts. It keeps seals until their blocks arrive, judges
-// contradictions and evidence, and ends a halt when the administrators have chosen a branch.
+// Package finality decides which blocks are final at a peer, and when the peer halts. It decides which unsealed blocks the peer
+// holds (admission.go), keeps seals until their blocks arrive, judges contradictions and evidence, and ends a halt when the administrators
+// have chosen a branch.
 //
 // This package is for contributors.
 //
@@ -42,7 +43,7 @@ type Core struct {
 	heights map[uint64][]block.ID   // the same, by height, in order of arrival
 	final   map[uint64]sealed       // the final block at each height, up to keptHeights below the tip
 	claims  map[wire.PeerID][]Claim // seals of unknown blocks, by sender, in order of arrival
-	wanted  []block.ID              // see Want
+	admission
 
 	decisions Decisions
 	recovery  []byte // the encoded sealed header of the administrators' last closing block; nil: none
@@ -51,9 +52,11 @@ type Core struct {
 	reported  map[uint32]bool        // the numbers of the rules whose former signers have been reported
 }
 
-// New returns the core of a peer whose chain ends at a height.
-func New(cfg Config, tip uint64) *Core {
-	return &Core{state: cfg.State, tip: tip, decisions: Decisions{Trust: cfg.Trust}}
+// New returns the core of a peer whose chain ends at a height, with a block of a producer.
+func New(cfg Config, tip uint64, producer block.PublicKey) *Core {
+	c := &Core{state: cfg.State, decisions: Decisions{Trust: cfg.Trust}}
+	c.Restart(tip, producer)
+	return c
 }
 
 // PeerUp handles a new neighbour. It gets the evidence that has halted this peer, and the administrators' last decision: it may be a

@@ -24,12 +24,12 @@ func newPeer(orderers, threshold int) *peer {
 		r.Orderers = append(r.Orderers, block.PublicKey{byte(i)})
 	}
 	p := &peer{state: chain.New(r)}
-	p.Core = New(Config{State: func() *chain.State { return p.state }}, 0)
+	p.Core = New(Config{State: func() *chain.State { return p.state }}, 0, block.PublicKey{})
 	return p
 }
 
 func (p *peer) accept(h *block.SignedHeader) {
-	p.Accepted(h.Tip())
+	p.Accepted(h.Tip(), h.Producer)
 	p.state = p.state.WithTip(h.Tip())
 	p.Durable()
 }
@@ -78,6 +78,7 @@ func TestClaimedHeightsDecideNothing(t *testing.T) {
 				}
 				if step == sealAt {
 					p.OnSeal("c", claim(next, height), nil)
+					p.Announced(next.Header.ID(), &next.Header) // as the answer to the pull that the seal causes
 				}
 			}
 			final := effectsOf[Final](p)
@@ -85,7 +86,7 @@ func TestClaimedHeightsDecideNothing(t *testing.T) {
 				t.Fatalf("seed %d, height %d: final are %+v; halted by %v", seed, height, final, p.Halted())
 			}
 			p.accept(next)
-			if p.Seals() > len(neighbours)*MaxAhead || len(p.headers) > keptHeights*maxLateHeaders || len(p.final) > keptHeights {
+			if p.Seals() > len(neighbours)*MaxAhead || len(p.headers) > keptHeights*(maxHeaders+1) || len(p.final) > keptHeights {
 				t.Fatalf("seed %d, height %d: %d seals, %d headers and %d final blocks are kept", seed, height, p.Seals(), len(p.headers), len(p.final))
 			}
 		}

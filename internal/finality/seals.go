@@ -11,8 +11,8 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// If several orderers must sign a block, its header only proposes it. A peer disseminates proposed blocks at once, and appends the one
-// that is sealed. Several proposed blocks at one height, and invalid ones, are no evidence, and halt nobody.
+// If several orderers must sign a block, its header only proposes it. A peer appends the block that is sealed. Several proposed blocks at
+// one height, and invalid ones, are no evidence, and halt nobody.
 
 const (
 	// MaxAhead is how far above the tip seals are kept. A peer that lacks a block can then append the later ones together with it. If
@@ -20,8 +20,9 @@ const (
 	MaxAhead = 32
 	// keptHeights is how far below the tip headers are kept, to recognize the seal of a second block.
 	keptHeights = 256
-	// maxLateHeaders is the number of headers at an appended height beyond which no more are kept. A faulty orderer can sign any number.
-	maxLateHeaders = 8
+	// maxHeaders is the number of an orderer's headers at one height beyond which only those of admitted blocks are kept. A faulty
+	// orderer can sign any number.
+	maxHeaders = 2
 )
 
 // header is what the core keeps of a verified header.
@@ -90,6 +91,7 @@ func (c *Core) finalize(from wire.PeerID, m *message.Seal, height uint64) {
 		return
 	}
 	put(&c.final, height, sealed{m.Block, m.Seal})
+	c.decide(block.Tip{Height: height, ID: m.Block}, c.headers[m.Block].producer)
 	proven := *m
 	proven.Height = height
 	c.emit(Final{from, &proven})
@@ -106,17 +108,34 @@ func (c *Core) sealedTwice(height uint64, first, second block.ID, s *block.Seal)
 	}
 }
 
-// Announced handles a verified header. The block is in progress until Forget, or its height is not above the tip.
+// Announced handles a verified header, whether or not its block is admitted. The header proves the height of a seal.
 func (c *Core) Announced(id block.ID, h *block.Header) {
 	r, _ := c.state().RulesAt(h.Height)
-	if _, isKnown := c.headers[id]; isKnown || !r.NeedsSeal() {
+	final, isKept := c.final[h.Height]
+	if _, isKnown := c.headers[id]; isKnown || !r.NeedsSeal() || h.Height <= c.tip && !isKept || h.Height > c.tip+MaxAhead {
 		return
 	}
-	if _, isKept := c.final[h.Height]; h.Height <= c.tip && (!isKept || len(c.heights[h.Height]) >= maxLateHeaders) {
+	others := 0
+	for _, x := range c.heights[h.Height] {
+		if c.headers[x].producer == h.Producer {
+			others++
+		}
+	}
+	if _, claim := c.claimOf(id, h.Params); others < maxHeaders || claim != nil || final.id == id {
+		c.addHeader(id, h)
+	}
+}
+
+// addHeader keeps a header, and handles the seal that has waited for it.
+func (c *Core) addHeader(id block.ID, h *block.Header) {
+	if _, isKnown := c.headers[id]; isKnown {
 		return
 	}
 	put(&c.headers, id, header{h.Height, h.Params, h.Producer})
 	put(&c.heights, h.Height, append(c.heights[h.Height], id))
+	if c.final[h.Height].id == id { // by this peer's orderer
+		c.decide(block.Tip{Height: h.Height, ID: id}, h.Producer)
+	}
 	if from, m := c.claimOf(id, h.Params); m != nil {
 		c.dropClaims(func(x Claim) bool { return x.Seal.Block == id })
 		c.finalize(from, m, h.Height)
@@ -143,51 +162,6 @@ func (c *Core) dropClaims(drop func(Claim) bool) {
 	}
 }
 
-// Forget handles the end of a block in progress. A header that has lost against the accepted block is kept.
-func (c *Core) Forget(id block.ID) {
-	if h, isKnown := c.headers[id]; isKnown && h.height > c.tip {
-		delete(c.headers, id)
-		c.heights[h.height] = slices.DeleteFunc(c.heights[h.height], func(x block.ID) bool { return x == id })
-	}
-}
-
-// Want records that this peer's orderer waits for a proposed block, until Unwant. A new leader may wait for one block of each orderer.
-func (c *Core) Want(id block.ID) {
-	if !slices.Contains(c.wanted, id) {
-		c.wanted = append(c.wanted, id)
-	}
-}
-
-// Unwant records that the orderer no longer waits for a block. Otherwise a faulty orderer could displace others with it.
-func (c *Core) Unwant(id block.ID) {
-	c.wanted = slices.DeleteFunc(c.wanted, func(x block.ID) bool { return x == id })
-}
-
-// Needs reports whether a block above the tip is sealed, or this peer's orderer waits for it.
-func (c *Core) Needs(id block.ID, h *block.Header) bool {
-	final, isDecided := c.final[h.Height]
-	_, claim := c.claimOf(id, h.Params)
-	return h.Height > c.tip && (final.id == id || !isDecided && (claim != nil || slices.Contains(c.wanted, id)))
-}
-
-// Displaces returns the proposed block that has to make room for another one of the same orderer. A peer keeps only a few blocks of each
-// orderer at a height. Those of a faulty orderer must not keep out the one that is sealed, or that this peer's orderer waits for.
-func (c *Core) Displaces(id block.ID, h *block.Header) (other block.ID, ok bool) {
-	if !c.Needs(id, h) {
-		return other, false
-	}
-	for _, x := range c.heights[h.Height] {
-		switch {
-		case x == id || c.headers[x].producer != h.Producer:
-		case !slices.Contains(c.wanted, x):
-			return x, true
-		case !ok:
-			other, ok = x, true
-		}
-	}
-	return other, ok
-}
-
 // Seal returns the seal of a block above the tip, or nil.
 func (c *Core) Seal(height uint64, id block.ID) *block.Seal {
 	if s := c.final[height]; s.id == id {
@@ -210,13 +184,14 @@ func (c *Core) Seals() (n int) {
 }
 
 // Accepted records that the chain has a new tip, one above the last. Catch-up may have brought another block than the sealed one.
-func (c *Core) Accepted(tip block.Tip) {
+func (c *Core) Accepted(tip block.Tip, producer block.PublicKey) {
 	c.tip = tip.Height
 	if other, found := c.final[c.tip]; found && other.id != tip.ID {
 		c.sealedTwice(c.tip, tip.ID, other.id, other.seal)
 	}
 	if r, _ := c.state().RulesAt(c.tip); r.NeedsSeal() {
 		put(&c.final, c.tip, sealed{id: tip.ID})
+		c.decide(tip, producer)
 	}
 	c.dropClaims(func(x Claim) bool { return x.Seal.Height <= c.tip })
 	if c.tip > keptHeights {
@@ -233,9 +208,13 @@ func (c *Core) forgetHeight(height uint64) {
 }
 
 // Restart forgets the headers and seals above a tip, which were verified by other rules or belong to another branch. The tip may be
-// that of a snapshot.
-func (c *Core) Restart(tip uint64) {
+// that of a snapshot. Producer has signed the block at the tip.
+func (c *Core) Restart(tip uint64, producer block.PublicKey) {
 	c.tip, c.claims, c.undecided = tip, nil, nil
+	if r := c.state().Rules(); !r.IsOrderer(producer) {
+		producer = r.Orderers[0]
+	}
+	c.admission = admission{sealedHeight: tip, leader: producer, wanted: c.wanted}
 	for _, height := range slices.AppendSeq(slices.Collect(maps.Keys(c.heights)), maps.Keys(c.final)) {
 		if height > tip || height+keptHeights <= tip {
 			c.forgetHeight(height)

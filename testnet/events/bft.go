@@ -95,16 +95,16 @@ func (m *bftMember) applyEffects(w *world) bool {
 
 // checkBodies gives the core the wanted blocks that have arrived, and says whether there were any.
 func (m *bftMember) checkBodies(w *world) (found bool) {
-	lacks := false
+	var lacks []block.ID
 	for _, id := range m.core.Wanted() {
 		if b := w.blocksByID[id]; slices.Contains(m.complete, b) {
 			m.core.Checked(b)
 			found = true
 		} else {
-			lacks = true
+			lacks = append(lacks, id)
 		}
 	}
-	m.setLacksBlocks(w, lacks)
+	m.setWanted(w, lacks)
 	return found
 }
 

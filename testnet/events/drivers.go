@@ -122,10 +122,23 @@ func (g *grapevine) tick(now time.Time) {
 }
 
 func (g *grapevine) propose(w *world, b *simBlock) {
+	describe := proposedTxs
 	if g.txs != nil {
-		g.core.Propose(w.time(), b.header, g.txs.proposedTxs(w, b))
+		describe = g.txs.proposedTxs
+	}
+	add := func(a message.Admission) {
+		switch a {
+		case message.Public:
+			g.core.Propose(w.time(), b.header, describe(w, b))
+		case message.Private:
+			g.core.Offer(w.time(), b.header, describe(w, b))
+		case message.Declined:
+		}
+	}
+	if g.finality == nil {
+		add(message.Public)
 	} else {
-		g.core.Propose(w.time(), b.header, proposedTxs(w, b))
+		g.begin(w, b, g.finality.AdmitOwn, add)
 	}
 }
 
@@ -203,7 +216,7 @@ func (g *grapevine) append(w *world, b *simBlock) {
 		g.txs.committed(w, b)
 	}
 	if g.finality != nil {
-		g.finality.Accepted(g.peer.tip)
+		g.finality.Accepted(g.peer.tip, b.signed.Producer)
 	}
 	if g.orderer != nil {
 		g.orderer.appended(w, b)
@@ -265,8 +278,7 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 	g := to.driver.(*grapevine)
 	switch m := m.Message.(type) {
 	case *message.Announce:
-		g.core.Receive(w.time(), from.id, m, g.pool(w, m.Block))
-		g.announced(w, m.Block.ID)
+		g.receiveAnnounce(w, from, m)
 		if g.txs != nil {
 			g.txs.noteAnnounced(w, w.blocksByID[m.Block.ID])
 		}

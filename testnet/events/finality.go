@@ -16,13 +16,35 @@ import (
 // simulation, the core has nothing to decide.
 func newFinality(w *world, p *peer) *finality.Core {
 	start := chain.New(&chain.Rules{Network: genesisID, Orderers: w.orderers.set.Orderers, Threshold: w.orderers.set.Threshold, BFT: w.plan.OrderingType() == scenario.BFT})
-	return finality.New(finality.Config{State: func() *chain.State { return start.WithTip(p.tip) }}, p.tip.Height)
+	var producer block.PublicKey
+	if p.tip.Height > 0 {
+		producer = w.blocks[p.tip.Height-1].signed.Producer
+	}
+	return finality.New(finality.Config{State: func() *chain.State { return start.WithTip(p.tip) }}, p.tip.Height, producer)
 }
 
-// announced tells the finality core of a block that the protocol core has in progress.
-func (g *grapevine) announced(w *world, id block.ID) {
-	if g.finality != nil && g.core.Known(id) {
-		g.finality.Announced(id, &w.blocksByID[id].signed.Header)
+// receiveAnnounce passes an announcement to the protocol core, with the finality core's admission if the block is new.
+func (g *grapevine) receiveAnnounce(w *world, from *peer, m *message.Announce) {
+	if g.finality == nil || g.core.Known(m.Block.ID) {
+		g.core.Receive(w.time(), from.id, m, g.pool(w, m.Block))
+		return
+	}
+	admitted := *m // all receivers share the message
+	g.begin(w, w.blocksByID[m.Block.ID], g.finality.Admit, func(a message.Admission) {
+		admitted.Admission = a
+		g.core.Receive(w.time(), from.id, &admitted, g.pool(w, m.Block))
+	})
+}
+
+// begin asks the finality core about a block, makes room for it, and calls add with the answer.
+func (g *grapevine) begin(w *world, b *simBlock, admit func(block.ID, *block.Header) message.Admission, add func(message.Admission)) {
+	a := admit(b.id, &b.signed.Header)
+	g.applyFinality(w)
+	if a != message.Declined {
+		g.core.MakeRoom(w.time(), &b.header, g.finality.Spare(b.height))
+	}
+	if add(a); a != message.Declined && g.core.Known(b.id) {
+		g.finality.Hold(b.id, &b.signed.Header, a)
 	}
 }
 
@@ -63,6 +85,8 @@ func (g *grapevine) applyFinality(w *world) bool {
 			g.core.Sealed(w.time(), x.From, x.Seal)
 		case finality.Missing:
 			g.core.Receive(w.time(), x.From, x.Seal, nil)
+		case finality.Evict:
+			g.core.Displace(w.time(), x.Block)
 		case finality.Send:
 			g.send(w, effect.Send{To: []wire.PeerID{x.To}, Msg: &message.Evidence{Proof: x.Proof}})
 		case finality.Halted, finality.LeftOut, finality.OffTrustedBranch, finality.Resumed, finality.Superseded, finality.Repeat, finality.Refuse,

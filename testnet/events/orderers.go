@@ -66,6 +66,7 @@ type orderer struct {
 	protocol *grapevine
 	key      block.PublicKey
 	complete []*simBlock // blocks above the ledger that this peer has
+	wanted   []block.ID  // the blocks for which it waits
 	pullAt   time.Time   // when the missing blocks are requested; zero: none is missing
 }
 
@@ -152,7 +153,6 @@ func (o *orderer) proposed(w *world, b *simBlock) {
 func (o *orderer) spread(w *world, b *simBlock) {
 	o.complete = append(o.complete, b)
 	o.protocol.propose(w, b)
-	o.protocol.announced(w, b.id)
 }
 
 // seal makes a block final.
@@ -170,10 +170,18 @@ func (o *orderer) send(w *world, to []block.PublicKey, raw []byte) {
 	}
 }
 
-// setLacksBlocks starts or stops the timer after which the orderer requests proposed blocks.
-func (o *orderer) setLacksBlocks(w *world, lacks bool) {
-	switch {
-	case !lacks:
+// setWanted sets the proposed blocks for which the orderer waits, and when it requests them.
+func (o *orderer) setWanted(w *world, ids []block.ID) {
+	for _, id := range o.wanted {
+		o.protocol.finality.Unwant(id)
+	}
+	for _, id := range ids {
+		if isMissed := o.protocol.finality.Want(id); isMissed && !slices.Contains(o.wanted, id) {
+			o.pullAt = w.time()
+		}
+	}
+	switch o.wanted = ids; {
+	case len(ids) == 0:
 		o.pullAt = time.Time{}
 	case o.pullAt.IsZero():
 		o.pullAt = w.time().Add(bodyTimeout)

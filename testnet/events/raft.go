@@ -81,6 +81,7 @@ func (m *raftMember) applyEffects(w *world) bool {
 func (m *raftMember) checkBodies(w *world) {
 	waiting := m.checks
 	m.checks = nil
+	var lacks []block.ID
 	for _, c := range waiting {
 		h := &c.Header.Header
 		id := h.ID()
@@ -89,10 +90,10 @@ func (m *raftMember) checkBodies(w *world) {
 		case h.Height <= tip && w.blocks[h.Height-1].id == id, h.Height == tip+1 && slices.Contains(m.complete, w.blocksByID[id]):
 			m.core.BodyChecked(w.time(), h, true)
 		case h.Height > tip: // otherwise another block is sealed at this height
-			m.checks = append(m.checks, c)
+			m.checks, lacks = append(m.checks, c), append(lacks, id)
 		}
 	}
-	m.setLacksBlocks(w, len(m.checks) > 0)
+	m.setWanted(w, lacks)
 }
 
 // propose proposes the next block, if it is due and this orderer leads.

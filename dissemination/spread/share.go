@@ -1,0 +1,27 @@
+package spread
+
+import "grapevine/dissemination/message"
+
+// A sender names the relay of its shards, or their detour, but it does not choose how much that peer uploads. A relay forwards at most
+// relayShares equal shares of a block to all its neighbours, and serves the rest on request. An honest producer needs more than one share
+// for parity, and to replace relays that fail. Leaves along their own stripes do not count: the receiver computes these stripes.
+const relayShares = 3
+
+// uploadLimit returns how many bytes of a block a peer relays at a sender's choice. Of a small block it relays one message of the largest size.
+func (s *Spreader) uploadLimit(b *entry) int {
+	return max(relayShares*b.block.BodyBytes, message.ShardBytes*len(s.peers))
+}
+
+// spendShare counts shards for a number of receivers, and reports whether this peer relays them.
+func (s *Spreader) spendShare(b *entry, m *message.Shards, receivers int) bool {
+	if b.relayedBytes+receivers*m.Bytes > s.uploadLimit(b) {
+		return false
+	}
+	b.relayedBytes += receivers * m.Bytes
+	return true
+}
+
+// hasShare reports whether a relay in a full mesh would forward the group of a batch of this peer's block.
+func (s *Spreader) hasShare(n *neighbour, batch *shardBatch) bool {
+	return (batch.block.source.assigned[n.id]+len(batch.group.batches)*batch.msg.Bytes)*len(s.peers) <= s.uploadLimit(batch.block)
+}

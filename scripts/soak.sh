@@ -32,8 +32,8 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --companies
        scripts/soak.sh --deploy [PART…]
        scripts/soak.sh [-n PEERS] [--rate R] [--duration D] [--size B] [--kill]
-                       [--upgrade REVISION] [--restores N] [--peer I] [--dir DIR]
-                       [-- FLAGS OF testnet up]
+                       [--upgrade REVISION [--leader first|last]] [--restores N] [--peer I]
+                       [--dir DIR] [-- FLAGS OF testnet up]
 
   --long        instead of a testnet: the tests named TestSoak…, which scripts/test.sh skips.
                 They measure large simulated networks, and take a few minutes
@@ -117,9 +117,10 @@ Usage: scripts/soak.sh --long
                 and start it again
   --upgrade REVISION
                 build the peers' program from an earlier revision, and put today's in its
-                place under load, one peer after the other, the orderer last.
-                Several orderers then switch from Raft to BFT, and no block may be more
-                than 1 s late
+                place under load, one peer after the other, the orderer last. No peer may
+                penalize another. Orderers of Raft then switch to BFT, and no block may be
+                more than 1 s late. It needs curl
+  --leader WHEN with --upgrade: the orderer that leads at each step is upgraded first, or last
   --restores N  N times, instead of a duration: SIGKILL a peer chosen at random, orderer
                 included, put an old copy of its home in its home's place, and start it.
                 Transactions are submitted to those alone that keep their homes meanwhile
@@ -133,6 +134,7 @@ Examples:
   scripts/soak.sh -n 5 --rate 100 --restores 50
   scripts/soak.sh -n 5 --rate 100 --upgrade bc0ae02
   scripts/soak.sh -n 7 --rate 100 --upgrade d6b3c6dd -- --orderers 4
+  scripts/soak.sh -n 7 --rate 100 --upgrade 22b5d6b7 --leader first -- --orderers 4
   scripts/soak.sh --byzantine 10 --kinds killed,paused
   scripts/soak.sh --simulate 10000
 HELP
@@ -292,10 +294,10 @@ scenarios() {
 	exit "$code"
 }
 
-peers=20 rate=500 duration=30s size=250 kills=false victim='' dir='' restores='' earlier='' late=false
+peers=20 rate=500 duration=30s size=250 kills=false victim='' dir='' restores='' earlier='' leader='' late=false penalized=false
 while (($#)); do
 	case $1 in
-	-n | --rate | --duration | --size | --peer | --dir | --restores | --upgrade)
+	-n | --rate | --duration | --size | --peer | --dir | --restores | --upgrade | --leader)
 		[[ -n ${2-} ]] || die "$1 wants a value"
 		case $1 in
 		-n) peers=$2 ;;
@@ -305,6 +307,7 @@ while (($#)); do
 		--peer) victim=$2 ;;
 		--restores) restores=$2 ;;
 		--upgrade) earlier=$2 ;;
+		--leader) leader=$2 ;;
 		--dir) dir=$2 ;;
 		esac
 		shift
@@ -345,6 +348,7 @@ done
 
 check
 [[ -z $earlier ]] || git rev-parse --quiet --verify "$earlier^{commit}" >/dev/null || die "--upgrade $earlier: there is no such revision here"
+[[ -z $leader || -n $earlier && $leader =~ ^(first|last)$ ]] || die "--leader $leader: want first or last, and --upgrade"
 say() { printf '\n== %s\n' "$*"; }
 go build -o bin/peer ./cmd/peer
 temporary=''
@@ -461,14 +465,41 @@ lateness() {
 		}'
 }
 
+# leading prints the number of the peer that leads, as peer 0 sees it, or nothing.
+leading() {
+	local id i
+	id=$(bin/peer status --dir "$dir" --peer 0 -o json | sed -n 's/.*"leader":"\([^"]*\)".*/\1/p')
+	for ((i = 0; i < peers; i++)); do
+		if [[ $(<"$dir/peer-$i/peer-id") == "$id" ]]; then echo "$i"; fi
+	done
+}
+
+# penalties prints what the peer with a number has penalized others for since its start, and fails if there is something.
+penalties() {
+	local api metrics
+	api=$(sed -n 's/.*"api": "\(.*\)".*/\1/p' "$dir/testnet.json" | sed -n "$(($1 + 1))p")
+	metrics=$(curl -fsS "http://$api/metrics") || return
+	! grep '^grapevine_p2p_offences_total.* [1-9]' <<<"$metrics" | sed "s/^/peer $1: /"
+}
+
 # upgrade stops each peer in order and starts it with today's program, while the load goes on.
 upgrade() {
-	local i pid
+	local i pid leads old
+	mapfile -t old < <(seq 0 $((peers - 1)))
 	cp bin/peer "$program.new"
 	mv "$program.new" "$program" # what runs keeps the earlier one
-	for ((i = peers - 1; i >= 0; i--)); do
+	while ((${#old[@]})); do
 		sleep 2 # of the load, in a network of both
 		kill -0 "$load"
+		i=${old[-1]} leads=$(leading)
+		if [[ $leader == first && -n $leads && -n ${old[leads]-} ]]; then
+			i=$leads
+		elif [[ $leader == last && $i == "$leads" ]]; then
+			i=${old[*]:0:1}
+		fi
+		unset 'old[i]'
+		echo "upgrading peer $i at height $(height); the leader is peer ${leads:-unknown}"
+		penalties "$i" || penalized=true
 		pid=$(net status -o json | tr '{' '\n' | sed -n "s/^\"peer\":$i,.*\"pid\":\([0-9]*\).*/\1/p")
 		kill "$pid"
 		while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
@@ -484,6 +515,7 @@ if [[ -n $earlier ]]; then
 	began=$(height)
 	upgrade
 	sleep 2
+	for ((i = 0; i < peers; i++)); do penalties "$i" || penalized=true; done
 	upgraded=$(height) switched=''
 	if grep -q '"type": *"raft"' "$dir/peer-0/genesis.json"; then
 		say 'switching from Raft to BFT, under load'
@@ -499,6 +531,8 @@ if [[ -n $earlier ]]; then
 	if [[ -n $switched ]]; then
 		lateness 'the upgrade' "$began" "$upgraded" || late=true
 		lateness 'the switch' "$upgraded" "$switched" || late=true
+	elif [[ -n $leader ]]; then
+		lateness 'the upgrade' "$began" "$upgraded" || true
 	fi
 	duration=5s
 fi
@@ -528,4 +562,5 @@ net report --timeout 60s | tail -n 12
 say 'checking that every acknowledged transaction stands in every ledger exactly once'
 net check --acknowledged --timeout 2m
 net status
+if $penalized; then echo 'a peer has penalized another one during the upgrade' >&2 && exit 1; fi
 if $late; then echo 'a block was more than 1 s late' >&2 && exit 1; fi

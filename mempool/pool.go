@@ -189,6 +189,7 @@ type Pool struct {
 	wanted  *idSet             // IDs of transactions that were refused because the pool was full
 	changed chan struct{}      // closed at the next change; nil: Changed was not called since the last change
 	freed   map[*segment]int64 // bytes per segment that are no longer live, and not yet reported to the journal
+	owed    owedTxs
 	limits  limitWatch
 	writers writerWatch
 	stats   Stats

@@ -9,6 +9,7 @@ import (
 
 // Select selects transactions for the block at a height. It is fair among the sources, which are the neighbours and this
 // node's clients, and among the senders of each source. The transactions of a sender are selected in order of arrival.
+// The result includes the oldest transaction and those of Owe, unless such transactions have displaced others from the previous block.
 //
 // The result has at most maxCount transactions, with a total size of at most preferredBytes. A single transaction may be
 // larger, up to absoluteBytes, and is then the only one in the result. A configuration transaction is selected before all
@@ -31,21 +32,28 @@ func (p *Pool) Select(by time.Time, height uint64, maxCount, preferredBytes, abs
 	}
 	s := p.selectionAt(height)
 	s.maxCount, s.preferredBytes, s.absoluteBytes, s.by = maxCount, preferredBytes, absoluteBytes, by
-	return s.fill(&p.table.ring)
+	return p.selectOwed(s)
 }
 
-// OldestEligible returns the arrival of the oldest transaction that Select can select for the block at a height, or zero if there is none.
-func (p *Pool) OldestEligible(height uint64) time.Time {
+// Oldest returns the oldest transaction that Select can select for the block at a height, and its arrival. It returns nil if there is none.
+func (p *Pool) Oldest(height uint64) (*block.Tx, time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.selectionAt(height)
-	for e := p.table.arrival.first; e != nil && height == p.table.height+1; e = p.table.arrival.next(e) {
-		// A change was checked on arrival and after each block. With many writers that takes too long for each message of an orderer.
-		if e.tx.Kind == block.KindConfig || s.isValid(e.tx) {
-			return e.receivedAt
-		}
+	if height != p.table.height+1 {
+		return nil, time.Time{}
 	}
-	return time.Time{}
+	s := p.selectionAt(height)
+	// A change was checked on arrival and after each block. With many writers that takes too long for each message of an orderer.
+	if e := p.oldest(func(t *block.Tx) bool { return t.Kind == block.KindConfig || s.isValid(t) }); e != nil {
+		return e.tx, e.receivedAt
+	}
+	return nil, time.Time{}
+}
+
+// OldestEligible returns the arrival of the transaction that Oldest returns, or zero if there is none.
+func (p *Pool) OldestEligible(height uint64) time.Time {
+	_, arrival := p.Oldest(height)
+	return arrival
 }
 
 // selectionAt returns an empty selection that is within the network's limits.
@@ -69,7 +77,8 @@ type selection struct {
 	checkMarker    func(*block.Tx) error
 	writers        Writers
 	txs            []*block.Tx
-	bytes          int // total size of txs
+	owed           []*block.Tx // the first of txs: see selectOwed
+	bytes          int         // total size of txs
 }
 
 // fill selects transactions by round-robin over the sources, and over the senders of each source. It stops when the selection
@@ -100,7 +109,6 @@ type sourceTurns struct {
 
 // takeOne selects one transaction of the source. It returns false if no transaction of the source fits.
 func (t *sourceTurns) takeOne(s *selection) bool {
-	before := len(s.txs)
 	for {
 		var from *entry // the next transaction of the sender whose turn it is
 		switch {
@@ -112,10 +120,11 @@ func (t *sourceTurns) takeOne(s *selection) bool {
 		default:
 			return false
 		}
-		if next := s.takeNext(from); next != nil {
+		next, isTaken := s.takeNext(from)
+		if next != nil {
 			t.requeued = append(t.requeued, next)
 		}
-		if len(s.txs) > before {
+		if isTaken {
 			return true
 		}
 	}
@@ -129,24 +138,30 @@ func (s *selection) full() bool {
 // takeNext selects the next valid transaction of a sender, beginning with e, which is in sender.available. It
 // returns the entry after that transaction. It returns nil if the sender has no more transactions. It also returns nil if
 // the transaction does not fit, since later transactions of the sender must not overtake it.
-func (s *selection) takeNext(e *entry) *entry {
-	for ; e != nil; e = e.sender.available.next(e) {
-		t := e.tx
-		if !s.isValid(t) {
-			continue
-		}
-		if !s.by.IsZero() && e.receivedAt.After(s.by) {
-			return nil
-		}
-		if !s.fits(t.Size()) {
-			return nil
-		}
-		s.txs = append(s.txs, t)
-		s.bytes += t.Size()
-		return e.sender.available.next(e)
+func (s *selection) takeNext(e *entry) (next *entry, isTaken bool) {
+	if e = s.firstValid(e); e == nil {
+		return nil, false
 	}
-	return nil
+	if !hasTx(s.owed, e.tx) { // otherwise that was the sender's turn
+		if !s.isSettled(e) || !s.fits(e.tx.Size()) {
+			return nil, false
+		}
+		s.add(e.tx)
+	}
+	return e.sender.available.next(e), true
 }
+
+// firstValid returns the first entry with a valid transaction in a sender's list, beginning with e, or nil.
+func (s *selection) firstValid(e *entry) *entry {
+	for e != nil && !s.isValid(e.tx) {
+		e = e.sender.available.next(e)
+	}
+	return e
+}
+
+func (s *selection) isSettled(e *entry) bool { return s.by.IsZero() || !e.receivedAt.After(s.by) }
+
+func (s *selection) add(t *block.Tx) { s.txs, s.bytes = append(s.txs, t), s.bytes+t.Size() }
 
 // isValid reports whether a block at this height may include t among others.
 func (s *selection) isValid(t *block.Tx) bool {

@@ -81,6 +81,9 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 
 // onTxs adds pushed, routed or requested transactions to the pool.
 func (d *Driver) onTxs(from wire.PeerID, m *message.Txs) error {
+	if d.isHandOver(from, m) {
+		return d.onHandOver(from, m)
+	}
 	if m.Pushed {
 		r := &receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers, isSecondHand: txroute.IsExcess(m.Orderers)}
 		if !d.staleLimit(r).exceeded(from) {

@@ -69,9 +69,11 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		state = m.cfg.State() // the ledger has continued at a snapshot, and lacks the old tip
 	}
 	m.admit(now, state)
-	var oldest time.Time
+	var oldest bft.Pending
 	if m.isMember() {
-		oldest = m.cfg.Pool.OldestEligible(state.Tip.Height + 1)
+		if t, arrival := m.cfg.Pool.Oldest(state.Tip.Height + 1); t != nil {
+			oldest = bft.Pending{ID: t.ID(), Arrival: arrival}
+		}
 	}
 	m.core.SetPending(oldest)
 	if m.core.Round() == 0 && m.core.Leads() && (m.leaving || !m.cfg.MayLead() || m.cfg.CanCheck() != nil) {
@@ -90,7 +92,7 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 			m.advance(ctx, now)
 		}
 	}
-	m.waitsForTxs = m.isMember() && (oldest.IsZero() || m.core.WantsDraft())
+	m.waitsForTxs = m.isMember() && (oldest.Arrival.IsZero() || m.core.WantsDraft())
 	m.updateBodies(ctx)
 	return m.answerIfFrozen()
 }
@@ -180,6 +182,8 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 			m.blocks.Seal(e.Height, e.ID, e.Seal)
 		case bft.Spread:
 			m.spread(ctx, m.proposed[e.ID])
+		case bft.HandOver:
+			m.handOverTx(e)
 		case bft.ShareTxs:
 			m.shareTxs(now)
 		case bft.Penalize:
@@ -212,6 +216,18 @@ func (m *bftMember) persist(state bft.State) {
 		}
 		m.saved <- err
 	})
+}
+
+// handOverTx sends a transaction to another orderer, unless a proposal shows that the leader has it.
+func (m *bftMember) handOverTx(e bft.HandOver) {
+	for _, b := range m.proposed {
+		if b.Producer == m.core.Status().Leader && slices.ContainsFunc(b.Txs, func(t *block.Tx) bool { return t.ID() == e.Tx }) {
+			return
+		}
+	}
+	if t, ok := m.cfg.Pool.Get(e.Tx); ok && m.cfg.HandOverTx != nil {
+		m.cfg.HandOverTx(e.To, t)
+	}
 }
 
 // A comparison of pools costs processor time for each waiting transaction, which an overloaded network lacks. So the pause after one grows

@@ -144,7 +144,7 @@ func (p *clusterPeer) start() {
 	r, err := NewReplica(ReplicaConfig{
 		DropWitness: dropWitness,
 		Key:         p.key, Pool: p.pool, Cutter: p.cutter, Log: p.log, New: true, Reset: p.reset, Seed: uint64(p.index+1) + p.seed, Logger: logger,
-		State: p.state, Header: p.header, Seal: p.seal, Check: p.check, Fetch: p.fetch, ShareTxs: p.shareTxs,
+		State: p.state, Header: p.header, Seal: p.seal, Check: p.check, Fetch: p.fetch, ShareTxs: p.shareTxs, HandOverTx: p.handOverTx,
 		CommittedAt: func(id block.ID) (uint64, error) { c.mu.Lock(); defer c.mu.Unlock(); return p.heightOf(id), nil },
 		Advanced:    func() <-chan struct{} { c.mu.Lock(); defer c.mu.Unlock(); return p.advanced },
 		CanCheck: func() error {
@@ -266,9 +266,18 @@ func (p *clusterPeer) Proposed(ctx context.Context, h *block.SignedHeader) (*blo
 	return p.fetch(ctx, h.Height, h.ID())
 }
 
-// shareTxs gives the other peers all transactions in the pool.
+func (p *clusterPeer) handOverTx(to block.PublicKey, t *block.Tx) {
+	p.c.send(p, p.c.peerOf(to), func(q *clusterPeer) {
+		if v := q.pool.Offer(time.Now(), []*block.Tx{t}); v[0].Status != mempool.Committed {
+			q.pool.Owe(time.Now(), p.key.Public().String(), t)
+		}
+	})
+}
+
+// shareTxs gives the other peers the transactions that a comparison of pools would find.
 func (p *clusterPeer) shareTxs() {
-	txs := p.pool.Select(time.Time{}, p.state().Tip.Height+1, 100, 1<<20, 1<<20)
+	const settleAge = 1500 * time.Millisecond // as in package dissemination
+	txs := p.pool.Select(time.Now().Add(-settleAge), p.state().Tip.Height+1, 100, 1<<20, 1<<20)
 	p.c.toOthers(p, func(q *clusterPeer) { q.pool.Offer(time.Now(), txs) })
 }
 

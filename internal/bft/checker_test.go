@@ -133,7 +133,8 @@ func (w *world) checkProgress() {
 		w.fail("standstill: at height %d", w.tip().Height)
 	case w.limit > 0 && w.longestWait > w.limit:
 		w.fail("late: %d ms", w.longestWait)
-	case w.stable == 0 && w.loss == 0 && w.faulty == 0 && w.bodyDelay == 0 && w.leaderChanges > w.load/(2*w.timeout)+1:
+	case w.stable == 0 && w.loss == 0 && w.faulty == 0 && w.bodyDelay == 0 && w.leaderChanges > w.load/(2*w.timeout)+1,
+		w.wishesAlways && w.leaderChanges > 0:
 		w.fail("too many leaders: %d", w.leaderChanges)
 	}
 }

@@ -23,8 +23,6 @@ type Config struct {
 const (
 	// repeatInterval is the interval at which a busy orderer repeats its messages (a guess: several round trips).
 	repeatInterval = 250 * time.Millisecond
-	// shareInterval is how long a transaction waits before the other orderers are offered it, and the interval of such offers.
-	shareInterval = 500 * time.Millisecond
 	// MaxClockSkew is how far the time of a new block may be from an orderer's clock.
 	MaxClockSkew = 30 * time.Second
 )
@@ -51,7 +49,8 @@ type Core struct {
 	now    progress
 	next   map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
 	heard  map[block.PublicKey]uint64           // the last height at which each orderer has sent a vote
-	oldest time.Time                            // see SetPending
+	oldest Pending
+	handed []handOver // by the index of an orderer
 
 	repeatAt, shareAt, answerAt time.Time
 	owesAnswer                  bool // another orderer has repeated a message
@@ -68,6 +67,7 @@ type progress struct {
 	accused  uint64 // a bit for each orderer whose equivocation has been reported
 	sealed   bool
 	since    time.Time // when the round timer started; zero: the orderer is idle
+	prompted time.Time // when the leader was handed a transaction for want of a proposal
 }
 
 // New returns an orderer whose ledger ends with parent. Stored is nil if it has no State.
@@ -125,6 +125,7 @@ func (c *Core) join(set Set, height uint64) {
 		c.quorum = 2*set.faults() + 1
 	}
 	c.others = slices.DeleteFunc(slices.Clone(set.Orderers), func(key block.PublicKey) bool { return key == c.cfg.Self })
+	c.handed = make([]handOver, len(set.Orderers))
 	clear(c.heard)
 	for _, key := range set.Orderers {
 		c.heard[key] = height
@@ -134,12 +135,9 @@ func (c *Core) join(set Set, height uint64) {
 // takesPart reports whether the set names this orderer as one of several.
 func (c *Core) takesPart() bool { return c.self >= 0 && len(c.others) > 0 }
 
-// SetPending reports the arrival of the oldest transaction that the next block may include. Zero means that there is none.
-func (c *Core) SetPending(oldest time.Time) { c.oldest = oldest }
-
 // isBusy reports whether this orderer waits for a block.
 func (c *Core) isBusy() bool {
-	return !c.state.Frozen && (!c.oldest.IsZero() || c.now.decided != nil || c.off(idleHasNoTimers))
+	return !c.state.Frozen && (c.hasPending() || c.now.decided != nil || c.off(idleHasNoTimers))
 }
 
 // Step applies all rules.
@@ -181,9 +179,9 @@ func (c *Core) Deadline() time.Time {
 	if c.now.since.IsZero() {
 		return time.Time{}
 	}
-	at := c.repeatAt
-	if complaint, _ := c.complaint(); !complaint.IsZero() && complaint.Before(at) {
-		return complaint
+	at, _ := c.complaint()
+	for i := range c.set.Orderers {
+		at = earlier(at, c.handOverAt(i))
 	}
-	return at
+	return earlier(at, c.repeatAt)
 }

@@ -27,6 +27,12 @@ type Seal struct {
 // Spread makes a block that the driver holds available to the other peers again, if dissemination has dropped it.
 type Spread struct{ ID block.ID }
 
+// HandOver sends a pending transaction to another orderer, whose next blocks must include it. It may be lost.
+type HandOver struct {
+	To block.PublicKey
+	Tx block.ID
+}
+
 // ShareTxs gives the other orderers the waiting transactions that they lack.
 type ShareTxs struct{}
 
@@ -40,6 +46,7 @@ func (Send) effect()         {}
 func (Persist) effect()      {}
 func (Seal) effect()         {}
 func (Spread) effect()       {}
+func (HandOver) effect()     {}
 func (ShareTxs) effect()     {}
 func (Penalize) effect()     {}
 func (Equivocation) effect() {}

@@ -25,6 +25,9 @@ const (
 	early      strategy = "early"    // its blocks have times at the upper limit
 )
 
+// settleAge is the age from which a comparison of pools finds a transaction, as in a node.
+const settleAge = 1500
+
 // stored is the content of an orderer's log.
 type stored struct {
 	State
@@ -220,11 +223,11 @@ func (n *node) step() {
 		n.restored = nil
 		n.hold(b)
 	}
-	var oldest time.Time
+	var oldest Pending
 	if n.isEager() {
-		oldest = now
+		oldest.Arrival = now
 	} else if len(n.pool) > 0 {
-		oldest = n.time(n.pool[0].at)
+		oldest = Pending{n.pool[0].id, n.time(n.pool[0].at)}
 	}
 	c.SetPending(oldest)
 	next, crashes := never, false
@@ -313,10 +316,16 @@ func (n *node) carryOut(e Effect) (crashes bool) {
 		n.sealed(e)
 	case Spread:
 		n.cache(find(n.held, e.ID))
+	case HandOver:
+		for _, other := range w.nodes {
+			if t := n.pool[0]; w.keys[other.key] == e.To && !t.isLone && !w.isStolen(n.key) {
+				w.sendTx(n, other, t.simTx)
+			}
+		}
 	case ShareTxs:
 		for _, t := range n.pool[:min(len(n.pool), w.blockTxs)] {
 			for _, other := range w.nodes {
-				if w.now-t.at >= 500 && t.pools>>other.index&1 == 0 && !t.isLone && !w.isStolen(n.key) {
+				if w.now-t.at >= settleAge && t.pools>>other.index&1 == 0 && !t.isLone && !w.isStolen(n.key) {
 					w.sendTx(n, other, t.simTx)
 				}
 			}

@@ -71,19 +71,13 @@ func (c *Core) complaint() (at time.Time, isWatch bool) {
 		return at, false
 	}
 	if c.now.decided == nil && !c.off(roundTimer) {
-		at = c.now.since.Add(c.timeout())
+		if at = c.now.since; c.offer() != nil { // the leader may have had nothing to propose before
+			at = later(at, c.now.prompted)
+		}
+		at = at.Add(c.timeout())
 	}
-	if c.state.Round > 0 || c.oldest.IsZero() || c.off(watchTxs) {
-		return at, false
-	}
-	waitsSince := c.oldest
-	if c.term.since.After(waitsSince) && !c.off(termGrace) {
-		waitsSince = c.term.since
-	}
-	if watch := waitsSince.Add(2 * c.cfg.Timeout); at.IsZero() || watch.Before(at) {
-		return watch, true
-	}
-	return at, false
+	first := earlier(c.watchEnds(), at)
+	return first, !first.Equal(at)
 }
 
 // stall returns why the current round has not decided.

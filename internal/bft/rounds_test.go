@@ -33,7 +33,7 @@ func TestRoundsOfAnIdleChainDoNotRaiseTheTimeout(t *testing.T) {
 		}
 	}
 	raise(16)
-	c.SetPending(now)
+	c.SetPending(Pending{block.ID{1}, now})
 	c.Step(now)
 	checkWait(time.Second)
 	raise(19)

@@ -38,6 +38,7 @@ const (
 	ownBlock           // a new block names its leader as the producer
 	watchTxs           // a waiting transaction causes a wish
 	termGrace          // its wait counts from the start of the term
+	handOverTxs        // the leader gets it first
 	shareTxs           // the other orderers get waiting transactions
 	repeatMessages     // a busy orderer repeats its messages
 	answerRepeated     // an idle one answers them

@@ -33,21 +33,22 @@ type scenario struct {
 	blockTxs, poolTxs  int
 	limit              ms // for a transaction's wait; 0: none
 
-	storm       bool // until stable, the fate of a message depends on its height, round, kind and receiver
-	lateWishes  bool // wishes take the longest delay, and all else the shortest
-	blackout    ms   // nothing arrives for so long before stable
-	crashOn     Kind // unless it is Wish, an orderer often crashes just after it has sent this kind
-	wipes       wipes
-	hangLater   bool // f orderers hang when the wiped or restored ones are back
-	loneTx      bool // orderer 2 has a transaction that all others refuse
-	stopsLeader bool
-	deafCensors bool // censors ignore all wishes
-	deafLedger  bool // the pool of a lagging orderer refuses all transactions
-	lagInTurns  bool // the ledgers of the correct orderers lag one after the other
-	allClose    bool // the faulty orderers' blocks end the set too
-	freezes     bool
-	sloppy      bool // the forgers also send invalid messages and far rounds, which cost them their slots
-	safetyOnly  bool
+	storm        bool // until stable, the fate of a message depends on its height, round, kind and receiver
+	lateWishes   bool // wishes take the longest delay, and all else the shortest
+	blackout     ms   // nothing arrives for so long before stable
+	crashOn      Kind // unless it is Wish, an orderer often crashes just after it has sent this kind
+	wipes        wipes
+	hangLater    bool // f orderers hang when the wiped or restored ones are back
+	loneTx       bool // orderer 2 has a transaction that all others refuse
+	stopsLeader  bool
+	wishesAlways bool // the last orderer wishes for a high round, and must cause no change
+	deafCensors  bool // censors ignore all wishes
+	deafLedger   bool // the pool of a lagging orderer refuses all transactions
+	lagInTurns   bool // the ledgers of the correct orderers lag one after the other
+	allClose     bool // the faulty orderers' blocks end the set too
+	freezes      bool
+	sloppy       bool // the forgers also send invalid messages and far rounds, which cost them their slots
+	safetyOnly   bool
 }
 
 // families are the kinds of random schedules.
@@ -154,6 +155,9 @@ func (s *scenario) setSpecialFamily(corrupt func(int, ...strategy)) bool {
 	case "lone transaction":
 		s.strategies[s.n-1] = silent
 		s.loneTx, s.stable, s.loss, s.lostGossip, s.limit = true, 0, 0, 0, 900
+	case "private transactions": // each reaches only one orderer, and a faulty orderer supports every complaint
+		s.strategies[s.n-1] = silent
+		s.stable, s.loss, s.lostGossip, s.gap, s.wishesAlways = 0, 0, 1, 1500, true
 	case "planned stop":
 		s.stopsLeader, s.stable, s.loss, s.lostGossip, s.limit = true, 0, 0, 0, 900
 	case "early leader":

@@ -105,6 +105,7 @@ var omissions = map[rule]omission{
 	ownBlock:           {"ownBlock", "impostor", 7, "standstill", 5},
 	watchTxs:           {"watchTxs", "censor", 4, "standstill", 0},
 	termGrace:          {"termGrace", "overload", 4, "too many leaders", 0},
+	handOverTxs:        {"handOverTxs", "private transactions", 4, "too many leaders", 0},
 	shareTxs:           {"shareTxs", "silent", 4, "standstill", 0},
 	repeatMessages:     {"repeatMessages", "silent", 4, "standstill", 2},
 	answerRepeated:     {"answerRepeated", "picky", 4, "standstill", 0},

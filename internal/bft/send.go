@@ -101,12 +101,3 @@ func (c *Core) repeat(now time.Time) {
 		c.emit(Spread{p.Block})
 	}
 }
-
-// share offers waiting transactions to the other orderers at intervals. A busy orderer steps at each height and at each repetition.
-func (c *Core) share(now time.Time) {
-	isWaiting := c.isBusy() && !c.oldest.IsZero() && now.Sub(c.oldest) >= shareInterval
-	if isWaiting && !now.Before(c.shareAt) && !c.off(shareTxs) {
-		c.shareAt = now.Add(shareInterval)
-		c.emit(ShareTxs{})
-	}
-}

@@ -165,6 +165,11 @@ func (w *world) planOperators() {
 	if w.loneTx {
 		w.after(w.stable+1, func() { w.gossip(w.nodes[2], &simTx{isLone: true}); w.nodes[2].step() })
 	}
+	if w.wishesAlways {
+		for _, n := range w.nodes[:w.n-1] {
+			n.core.Receive(w.keys[w.n-1], &Message{Vote: Vote{Kind: Wish, Height: 1, Round: 1000}})
+		}
+	}
 	if w.freezes {
 		w.after(w.between(0, w.stable), w.freeze)
 	}

@@ -23,6 +23,7 @@ const (
 
 // simTx is a transaction.
 type simTx struct {
+	id         block.ID
 	born, done ms
 	height     uint64 // of its block; 0: it is not committed
 	pools      uint64 // a bit for each node whose pool has it
@@ -90,6 +91,7 @@ type world struct {
 	byHeight map[uint64][]*simBlock
 	chain    []*simBlock // the sealed blocks, from the genesis on
 	txs      []*simTx    // of clients
+	lastTx   uint64
 	plans    map[[3]uint64]*Message
 	isQuiet  bool // the faulty orderers have stopped
 }
@@ -209,6 +211,8 @@ func (w *world) someCorrect() *node {
 
 // gossip adds a transaction to a pool, and usually sends it to the others.
 func (w *world) gossip(n *node, t *simTx) {
+	w.lastTx++
+	binary.BigEndian.PutUint64(t.id[:], w.lastTx)
 	n.admit(t)
 	if t.isLone || w.chance(w.lostGossip) {
 		return

@@ -2,11 +2,13 @@ package events
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/message"
 	"grapevine/internal/bft"
 	"grapevine/ordering"
 )
@@ -56,7 +58,7 @@ func (m *bftMember) deadline() time.Time { return m.core.Deadline() }
 func (*bftMember) tick(time.Time) {} // applyEffects follows
 
 func (m *bftMember) applyEffects(w *world) bool {
-	m.core.SetPending(m.oldestPending(w))
+	m.core.SetPending(m.pending(w))
 	m.core.Step(w.time())
 	changed := m.checkBodies(w)
 	if m.core.WantsDraft() {
@@ -79,6 +81,8 @@ func (m *bftMember) applyEffects(w *world) bool {
 			m.seal(w, x.ID, x.Seal)
 		case bft.Spread:
 			m.spreadAgain(w, x.ID)
+		case bft.HandOver:
+			m.handOver(w, x.To)
 		case bft.ShareTxs:
 			if t := m.protocol.txs; t != nil {
 				t.compareWithOrderers(w)
@@ -91,6 +95,24 @@ func (m *bftMember) applyEffects(w *world) bool {
 		}
 	}
 	return changed || len(list) > 0
+}
+
+// pending returns the oldest transaction. Without users' transactions it stands for the planned block that is due.
+func (m *bftMember) pending(w *world) bft.Pending {
+	p, number := bft.Pending{Arrival: m.oldestPending(w)}, m.peer.tip.Height
+	if entries := m.peer.pool.entries; len(entries) > 0 {
+		number = uint64(entries[0].number)
+	}
+	binary.BigEndian.PutUint64(p.ID[:], number+1)
+	return p
+}
+
+// handOver sends the oldest transaction to another orderer.
+func (m *bftMember) handOver(w *world, to block.PublicKey) {
+	if entries := m.peer.pool.entries; len(entries) > 0 {
+		msg := &message.Txs{Txs: []*block.Tx{w.users.txs[entries[0].number].Tx}, Pushed: true, Orderers: []uint64{0}}
+		m.peer.send(w, w.orderers.peer(w, to), msg.Lane(), int64(message.Size(msg)), protocolMessage{msg})
+	}
 }
 
 // checkBodies gives the core the wanted blocks that have arrived, and says whether there were any.

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -38,6 +39,7 @@ type testNetwork struct {
 	ended      []chan error
 	sender     sig.Key
 	nonce      uint64
+	bandwidth  int                                          // of each link, in bits per second; zero: usualLink
 	latency    atomic.Int64                                 // one way, in nanoseconds
 	partition  atomic.Pointer[func(from, to net.Addr) bool] // reports which packets are lost; nil: none
 	censored   atomic.Pointer[censorship]                   // nil: none
@@ -59,6 +61,15 @@ func (g *partitionedConn) WriteTo(p []byte, to net.Addr) (int, error) {
 // newTestNetwork creates n nodes on links of 50 Mbit/s and 10 ms. Node 0 is the orderer.
 func newTestNetwork(t *testing.T, n int, change func(i int, c *node.Config)) *testNetwork {
 	t.Helper()
+	return newNodesOnLinks(t, n, usualLink, change)
+}
+
+// usualLink is the bandwidth of a node's link, in bits per second.
+const usualLink = 50 * simnet.Mibps
+
+// newNodesOnLinks is newTestNetwork with another bandwidth.
+func newNodesOnLinks(t *testing.T, n, bitsPerSecond int, change func(i int, c *node.Config)) *testNetwork {
+	t.Helper()
 	keys := make([]sig.Key, n)
 	for i := range keys {
 		keys[i] = sig.NewKey([32]byte{1, byte(i)})
@@ -72,7 +83,7 @@ func newTestNetwork(t *testing.T, n int, change func(i int, c *node.Config)) *te
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &testNetwork{t: t, genesis: g, sender: sig.NewKey([32]byte{9})}
+	w := &testNetwork{t: t, bandwidth: bitsPerSecond, genesis: g, sender: sig.NewKey([32]byte{9})}
 	w.latency.Store(int64(10 * time.Millisecond))
 	w.net = &simnet.Simnet{LatencyFunc: func(*simnet.Packet) time.Duration { return time.Duration(w.latency.Load()) }}
 	for i := range n {
@@ -111,7 +122,7 @@ func newTestNetwork(t *testing.T, n int, change func(i int, c *node.Config)) *te
 
 // linkConfig returns a configuration with the i-th address of the simulated network.
 func (w *testNetwork) linkConfig(i int) node.Config {
-	ip, link := simnet.IntToPublicIPv4(i), simnet.LinkSettings{BitsPerSecond: 50 * simnet.Mibps}
+	ip, link := simnet.IntToPublicIPv4(i), simnet.LinkSettings{BitsPerSecond: cmp.Or(w.bandwidth, usualLink)}
 	return node.Config{
 		Listen: []string{fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", ip)}, SourceIP: ip,
 		ListenPacket: func(a *net.UDPAddr) (net.PacketConn, error) {
@@ -340,7 +351,7 @@ func TestLateJoinerCatchesUp(t *testing.T) {
 			w.waitFor(5*time.Second, "node 1 has the block", func() bool { return w.nodes[1].Tip().Height >= h })
 		}
 		ip := simnet.IntToPublicIPv4(7)
-		link := simnet.LinkSettings{BitsPerSecond: 50 * simnet.Mibps}
+		link := simnet.LinkSettings{BitsPerSecond: cmp.Or(w.bandwidth, usualLink)}
 		late, err := node.New(node.Config{
 			Genesis: w.genesis, Key: sig.NewKey([32]byte{1, 7}), Seed: 7, Bootstrap: w.nodes[1].Addrs(),
 			Listen: []string{fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", ip)}, SourceIP: ip, Logger: logger(t, 2),

@@ -112,6 +112,12 @@ func newNetworkOrderedBy(t *testing.T, nodes int, o genesis.Ordering) *testNetwo
 // newNetworkConfigured is newNetworkOrderedBy with changed settings.
 func newNetworkConfigured(t *testing.T, nodes int, o genesis.Ordering, change func(i int, c *node.Config)) *testNetwork {
 	t.Helper()
+	return newNetworkOnLinks(t, nodes, usualLink, o, change)
+}
+
+// newNetworkOnLinks is newNetworkConfigured with another bandwidth.
+func newNetworkOnLinks(t *testing.T, nodes, bitsPerSecond int, o genesis.Ordering, change func(i int, c *node.Config)) *testNetwork {
+	t.Helper()
 	g, err := genesis.New(genesis.Genesis{
 		ChainID: "test", Ordering: o, Admission: genesis.Admission{Type: "open"},
 		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(administrator.Public())}, Threshold: 1},
@@ -119,7 +125,7 @@ func newNetworkConfigured(t *testing.T, nodes int, o genesis.Ordering, change fu
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newTestNetwork(t, nodes, func(i int, c *node.Config) {
+	w := newNodesOnLinks(t, nodes, bitsPerSecond, func(i int, c *node.Config) {
 		c.Genesis, c.Dir, c.NewChain = g, t.TempDir(), true
 		change(i, c)
 	})

@@ -349,3 +349,36 @@ func TestBFTReportsEquivocation(t *testing.T) {
 		}
 	})
 }
+
+// While one orderer is down and another waits for its marker, the rounds stand still, and the time-out does not grow. When the first one is
+// back, nobody waits for the other, whichever round that leads.
+func TestBFTWaitsForNoLeaderThatCannotPropose(t *testing.T) {
+	for _, pair := range [][2]int{{0, 1}, {1, 0}, {0, 2}, {1, 2}, {2, 1}, {3, 0}} {
+		runBFT(t, func(t *testing.T, c *cluster) {
+			orderers := c.leader().state().Rules().Orderers
+			down, lost := c.peerOf(orderers[pair[0]]), c.peerOf(orderers[pair[1]])
+			down.stop()
+			lost.loseState()
+			lost.start()
+			c.offer()
+			time.Sleep(3 * time.Minute)
+			down.start()
+			c.committed(1500 * time.Millisecond)
+			c.waitFor(time.Second, "the orderer is back", func() bool { return lost.replica.Ready() == nil })
+			c.leader().stop()
+			c.offer()
+			c.committed(2100 * time.Millisecond) // one doubling: the rounds of two leaders have failed
+		})
+	}
+}
+
+// The others do not wait for a leader that has lost its log.
+func TestBFTLeaderWithoutItsLogResigns(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		leader := c.leader()
+		leader.loseState()
+		leader.start()
+		c.offer()
+		c.committed(100 * time.Millisecond)
+	})
+}

@@ -130,3 +130,71 @@ func TestBFTSignsNoInvalidBlockOfItsLog(t *testing.T) {
 		}
 	})
 }
+
+// A leader that wants to split the others sends each of them only one of its two votes. A certificate shows the other one.
+func TestBFTReportsAnEquivocationThatSplitsTheOrderers(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		faulty := c.leader()
+		faulty.stop()
+		honest, tip := c.orderersBut(faulty), faulty.state()
+		first, _ := faulty.produce(tip)
+		time.Sleep(time.Millisecond)
+		second, _ := faulty.produce(tip)
+		for _, kind := range []bft.Kind{bft.Propose, bft.Prepare, bft.Commit} { // and no Sign, so that the third one needs the certificate
+			faulty.sendVote(kind, tip.Tip, first.ID(), honest[:2]...)
+			faulty.sendVote(kind, tip.Tip, second.ID(), honest[2])
+		}
+		c.waitFor(time.Minute, "the first block has a seal", func() bool { return honest[2].state().Tip.ID == first.ID() })
+		time.Sleep(time.Minute)
+		// The third orderer has had both Commits: one directly, and one in the certificate by which it has decided.
+		for _, p := range honest {
+			if len(p.replica.Status().BFT.Equivocations) > 0 {
+				return
+			}
+		}
+		t.Error("the leader has proposed, prepared and committed two blocks in one round, and no orderer reports it")
+	})
+}
+
+// On an idle chain a faulty leader gets two Prepares for its block, and adds its own when it likes. That must not shift the block's time.
+func TestBFTCommitsNoBlockLongAfterItsTime(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		faulty := c.leader()
+		faulty.stop()
+		honest, tip := c.orderersBut(faulty), faulty.state()
+		old, _ := faulty.produce(tip)
+		faulty.sendVote(bft.Propose, tip.Tip, old.ID(), honest[:2]...)
+		time.Sleep(time.Hour)
+		c.offer() // the faulty orderer sees this transaction, and decides that its own block comes first
+		faulty.sendVote(bft.Prepare, tip.Tip, old.ID(), honest...)
+		c.committed(5 * time.Second)
+		if b := honest[0].blocks[tip.Tip.Height]; time.Since(b.Time()) > 2*bft.MaxClockSkew {
+			t.Errorf("block %d is committed %v after its time", b.Height, time.Since(b.Time()).Truncate(time.Minute))
+		}
+	})
+}
+
+// A faulty leader of a later round first uses up that round's time-out. Its block then begins a term, which must not give it more time.
+func TestBFTFaultyLeaderDelaysByAtMostTwoTimeouts(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		old := c.leader()
+		old.replica.HandOver(t.Context()) // a planned restart
+		old.stop()
+		old.start()
+		time.Sleep(time.Second)
+		censor, begin := c.leader(), time.Now()
+		censored := []*block.Tx{administrator.SignTx(c.rules.Network, block.TxFields{Expiry: 1000, Payload: []byte("censored")})}
+		censor.pool.Committed(begin, 0, censored) // so its pool refuses the transaction
+		for _, p := range c.peers {
+			p.pool.Offer(begin, censored)
+		}
+		time.Sleep(900 * time.Millisecond)
+		for done := false; !done; done, _ = old.committed(censored[0].ID()) {
+			c.offer()
+			time.Sleep(50 * time.Millisecond)
+		}
+		if took := time.Since(begin); took > 2200*time.Millisecond {
+			t.Errorf("the transaction has waited for %v, with a round timeout of 1 s", took)
+		}
+	})
+}

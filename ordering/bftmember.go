@@ -76,7 +76,9 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		}
 	}
 	m.core.SetPending(oldest)
-	if m.core.Round() == 0 && m.core.Leads() && (m.leaving || !m.cfg.MayLead() || m.cfg.CanCheck() != nil) {
+	canCheck := m.cfg.CanCheck() == nil
+	m.core.SetCanCheck(canCheck)
+	if m.core.Round() == 0 && m.core.Leads() && (m.leaving || !m.cfg.MayLead() || !canCheck) {
 		m.core.Resign()
 	}
 	m.advance(ctx, now)

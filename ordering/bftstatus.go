@@ -116,9 +116,10 @@ func (m *bftMember) noteEquivocation(now time.Time, e *bft.Equivocation) {
 
 // Why an orderer of BFT takes no part.
 const (
-	awaitsMarker = "it does not know what it has voted, and takes part again when the other orderers have ordered its marker transaction; if they are too few for that, start it once with --reset-lock, or the administrators replace it with peer chain recover"
-	isFrozen     = "the administrators have frozen it: they have to finish peer chain recover"
-	logIsOfBFT   = "orderer.wal is of BFT, and the chain that the other peers have uses Raft: start a peer that has the later blocks; if they are of a branch that the administrators have left out, move the file away"
+	awaitsMarker  = "it does not know what it has voted, and takes part again when the other orderers have ordered its marker transaction; if they are too few for that, start it once with --reset-lock, or the administrators replace it with peer chain recover"
+	isFrozen      = "the administrators have frozen it: they have to finish peer chain recover"
+	hasWrongClock = "it prepares no block, since the times of the other orderers' blocks are more than 30 s from this machine's clock: set the clock; it then takes part from the next block on"
+	logIsOfBFT    = "orderer.wal is of BFT, and the chain that the other peers have uses Raft: start a peer that has the later blocks; if they are of a branch that the administrators have left out, move the file away"
 )
 
 func (m *bftMember) report(now time.Time, state *chain.State, old *ReplicaStatus) *ReplicaStatus {
@@ -146,6 +147,8 @@ func (m *bftMember) report(now time.Time, state *chain.State, old *ReplicaStatus
 		next.Absent, next.returnsSoon = isFrozen, true
 	case standing != bft.Voting:
 		next.Absent, next.returnsSoon = awaitsMarker, true
+	case s.HasWrongClock:
+		next.Absent = hasWrongClock
 	default:
 		if s.Waits {
 			next.Waiting = m.waitingText(&s)

@@ -8,44 +8,58 @@ import (
 )
 
 // usualBodies is the length of a result of needed, except at a new leader.
-const usualBodies = 7
+const usualBodies = 4
 
-// needed appends the blocks that this orderer uses at the next height: at most n + 7. The list may have duplicates and zeros.
+// needed appends the blocks that this orderer uses at the next height. The list may have duplicates and zeros.
 func (c *Core) needed(ids []block.ID) []block.ID {
 	if !c.takesPart() || !c.isCurrent(&c.state) {
 		return ids
 	}
-	ids = append(ids, c.state.Body(), c.state.Voted)
-	for _, p := range [...]*Message{c.offer(), c.now.proposal} {
-		if p != nil {
-			ids = append(ids, p.Block)
-		}
+	if p := c.now.proposal; p != nil {
+		ids = append(ids, p.Block)
 	}
-	if x := c.now.quorums[Prepare]; x != nil && (x.Round == c.state.Round || c.off(commitInRound)) {
-		ids = append(ids, x.Block)
+	return c.awaited(append(ids, c.state.Body(), c.state.Voted))
+}
+
+// awaited appends the blocks for which the next vote or proposal waits. That is one block, that of the furthest phase. A new leader waits for
+// any of up to n − quorum + 1, since faulty orderers may name blocks that nobody has any more.
+func (c *Core) awaited(ids []block.ID) []block.ID {
+	prepared := c.now.quorums[Prepare]
+	if prepared != nil && c.off(commitInRound) {
+		ids = append(ids, prepared.Block)
 	}
-	for _, x := range [...]*Certificate{c.now.decided, c.now.quorums[Sign]} {
-		if x != nil {
+	p := c.offer()
+	if p != nil && c.off(onePrepare) {
+		ids = append(ids, p.Block)
+	}
+	switch {
+	case c.now.decided != nil:
+		return append(ids, c.now.decided.Block)
+	case c.now.quorums[Sign] != nil:
+		return append(ids, c.now.quorums[Sign].Block)
+	case prepared != nil && prepared.Round == c.state.Round:
+		return append(ids, prepared.Block)
+	case p != nil:
+		return append(ids, p.Block)
+	case c.state.Round == 0 || !c.mayPropose():
+		return ids
+	}
+	_, candidates := c.changes()
+	for _, i := range candidates {
+		if x := c.now.slots[RoundChange][i].Certificate; x != nil {
 			ids = append(ids, x.Block)
-		}
-	}
-	if c.state.Round > 0 && c.mayPropose() {
-		for i := range c.set.Orderers {
-			if m := c.current(RoundChange, i); m != nil && m.Certificate != nil {
-				ids = append(ids, m.Certificate.Block)
-			}
 		}
 	}
 	return ids
 }
 
-// Wanted returns the blocks at the next height that the driver has to fetch and check. The answer for a valid block is Checked.
-// After a decision no other block is wanted, since it could displace the decided one in the dissemination.
+// Wanted returns the blocks at the next height that the driver has to fetch and check: see awaited. After a restart the block of the State is
+// among them, which the driver has stored. The answer for a valid block is Checked.
 func (c *Core) Wanted() (ids []block.ID) {
-	for _, id := range c.needed(make([]block.ID, 0, usualBodies)) {
-		if x := c.now.decided; x != nil && id != x.Block {
-			continue
-		}
+	if !c.takesPart() || !c.isCurrent(&c.state) {
+		return nil
+	}
+	for _, id := range c.awaited(append(make([]block.ID, 0, usualBodies), c.state.Body())) {
 		if !id.IsZero() && !c.Holds(id) && !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}

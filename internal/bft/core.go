@@ -13,8 +13,8 @@ type Config struct {
 	// Sign and Verify make and check the signature of a vote: see Vote.Signed.
 	Sign   func(*Vote) block.Signature
 	Verify func(by block.PublicKey, v *Vote, s block.Signature) bool
-	// Timeout is how long a busy orderer waits for a decision in the first rounds. It must exceed the time for which a leader collects
-	// transactions, plus the transfer of a block, three delays and two syncs.
+	// Timeout is the least time for which a busy orderer waits for a decision. It should exceed the time for which a leader collects
+	// transactions, plus the transfer of a block, three delays and two syncs. Otherwise the orderers learn a longer one: see pace.go.
 	Timeout time.Duration
 
 	off rule
@@ -44,16 +44,19 @@ type Core struct {
 	writing       *State // nil: no write is running
 	dirty         bool   // state differs from the last Persist in a way that matters
 	outside       bool
+	cannotCheck   bool
+	skewed        int // see compareClock
 
 	term   term
+	pace   pace
 	now    progress
 	next   map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
-	heard  map[block.PublicKey]uint64           // the last height at which each orderer has sent a vote
+	heard  map[block.PublicKey]uint64           // the last height at which each orderer has sent a Prepare
 	oldest Pending
 	handed []handOver // by the index of an orderer
 
-	repeatAt, shareAt, answerAt time.Time
-	owesAnswer                  bool // another orderer has repeated a message
+	repeatAt, shareAt, answerAt, stepAsideAt time.Time
+	owesAnswer                               bool // another orderer has repeated a message
 }
 
 // progress is what an orderer knows about the next height, apart from its State.
@@ -66,8 +69,10 @@ type progress struct {
 	sent     [kinds]Vote
 	accused  uint64 // a bit for each orderer whose equivocation has been reported
 	sealed   bool
-	since    time.Time // when the round timer started; zero: the orderer is idle
-	prompted time.Time // when the leader was handed a transaction for want of a proposal
+	since    time.Time   // when the round timer started; zero: the orderer is idle
+	ledAt    []time.Time // when each orderer first led at this height; zero: never
+	offered  time.Time   // when the current round got its proposal; zero: it has none, or is decided
+	prompted time.Time   // when the leader was handed a transaction for want of a proposal
 }
 
 // New returns an orderer whose ledger ends with parent. Stored is nil if it has no State.
@@ -85,16 +90,20 @@ func New(now time.Time, cfg Config, set Set, parent Parent, stored *State) *Core
 func (c *Core) Appended(now time.Time, set Set, parent Parent) {
 	hasSameOrderers := slices.Equal(c.set.Orderers, set.Orderers) && (c.set.Start == set.Start || !c.off(termSpansRules))
 	isSameTerm := hasSameOrderers && c.parent.Producer == parent.Producer && !parent.IsInterrupted && (c.height == parent.Height || !c.off(termSpansBatches))
+	termSince := now
+	if i := set.index(parent.Producer); hasSameOrderers && i >= 0 && c.height == parent.Height {
+		termSince = earlier(c.now.ledAt[i], now) // its first block has had its time
+	}
 	if c.set.Start != set.Start {
 		c.join(set, parent.Height)
 	}
 	c.parent, c.height, c.incumbent = parent, parent.Height+1, max(set.index(parent.Producer), 0)
 	if !isSameTerm {
-		c.term = term{since: now, height: c.height, wishes: make([]uint32, len(set.Orderers))}
+		c.term = term{since: termSince, height: c.height, wishes: make([]uint32, len(set.Orderers))}
 	} else if c.off(keepWishes) {
 		c.term = term{since: c.term.since, height: c.height, wishes: make([]uint32, len(set.Orderers))}
 	}
-	c.now = progress{bodies: map[block.ID]*block.Header{}}
+	c.now = progress{bodies: map[block.ID]*block.Header{}, ledAt: make([]time.Time, len(set.Orderers))}
 	for k := range c.now.slots {
 		c.now.slots[k] = make([]slot, len(set.Orderers))
 	}
@@ -125,6 +134,7 @@ func (c *Core) join(set Set, height uint64) {
 		c.quorum = 2*set.faults() + 1
 	}
 	c.others = slices.DeleteFunc(slices.Clone(set.Orderers), func(key block.PublicKey) bool { return key == c.cfg.Self })
+	c.pace.failed = 0 // the indexes may have changed
 	c.handed = make([]handOver, len(set.Orderers))
 	clear(c.heard)
 	for _, key := range set.Orderers {
@@ -135,9 +145,11 @@ func (c *Core) join(set Set, height uint64) {
 // takesPart reports whether the set names this orderer as one of several.
 func (c *Core) takesPart() bool { return c.self >= 0 && len(c.others) > 0 }
 
-// isBusy reports whether this orderer waits for a block.
+// isBusy reports whether this orderer waits for a block. It waits for one that it has prepared until it gives up on the round: otherwise a
+// leader could hold back its own Prepare, and have the block decided long after its time.
 func (c *Core) isBusy() bool {
-	return !c.state.Frozen && (c.hasPending() || c.now.decided != nil || c.off(idleHasNoTimers))
+	hasPrepared := c.isCurrent(&c.state) && !c.state.Voted.IsZero() && c.term.wishes[c.self] <= c.state.Round
+	return !c.state.Frozen && (c.hasPending() || hasPrepared || c.now.decided != nil || c.off(idleHasNoTimers))
 }
 
 // Step applies all rules.
@@ -154,23 +166,32 @@ func (c *Core) Step(now time.Time) {
 // advance applies the rules until nothing changes, since this orderer's own messages may complete a quorum.
 func (c *Core) advance(now time.Time) {
 	for changed := true; changed; changed = c.sendNew() {
-		if !c.isBusy() {
-			c.now.since = time.Time{}
-		} else if c.now.since.IsZero() {
-			c.now.since, c.repeatAt = now, now.Add(repeatInterval)
-		}
+		c.setTimer(now)
 		c.synchronize(now)
-		if !c.isBusy() {
-			c.term.idle = c.Round()
+		c.stepAside(now)
+		if at := &c.now.ledAt[c.leader(c.Round())]; at.IsZero() {
+			*at = now
 		}
+		c.timeRound(now)
 		if c.mayVote() {
 			c.proposeAgain()
 			c.vote(now)
 		}
+		c.setTimer(now)
 	}
 	if x := c.now.quorums[Sign]; x != nil && !c.now.sealed {
 		c.now.sealed = true
 		c.emit(Seal{c.height, x.Block, &block.Seal{Kind: block.SealByOrderers, Signers: x.Signers, Signatures: x.Signatures}})
+	}
+}
+
+// setTimer starts or stops the round timer.
+func (c *Core) setTimer(now time.Time) {
+	if !c.isBusy() {
+		c.now.since = time.Time{}
+	} else if c.now.since.IsZero() {
+		c.now.since, c.repeatAt = now, now.Add(repeatInterval)
+		c.pace.expire(now)
 	}
 }
 

@@ -54,3 +54,16 @@ func conflict(a, b Vote) bool {
 	a.Block = b.Block
 	return areForTwoBlocks && a == b && (a.Kind == Prepare || a.Kind == Commit)
 }
+
+// contradicts reports whether a vote conflicts with one that its signer has sent, unless the signer has been reported at this height.
+func (c *Core) contradicts(signer int, v Vote) bool {
+	s := c.now.slots[v.Kind][signer]
+	return s.Message != nil && conflict(s.Vote, v) && c.now.accused>>signer&1 == 0
+}
+
+// accuse reports a verified vote for which contradicts is true.
+func (c *Core) accuse(signer int, v Vote, signature block.Signature) {
+	s := c.now.slots[v.Kind][signer]
+	c.now.accused |= 1 << signer
+	c.emit(Equivocation{c.set.Orderers[signer], [2]Vote{s.Vote, v}, [2]block.Signature{s.Signature, signature}})
+}

@@ -26,7 +26,7 @@ func (c *Core) Receive(key block.PublicKey, m *Message) {
 	if from < 0 || from == c.self {
 		return
 	}
-	if m.Kind >= Prepare && m.Height <= c.height+1 {
+	if m.Kind == Prepare && m.Height <= c.height+1 {
 		c.heard[key] = max(c.heard[key], m.Height)
 	}
 	switch {
@@ -73,9 +73,8 @@ func (c *Core) accept(from int, m *Message) {
 		}
 		*s = slot{Message: m}
 		c.count(m.Vote)
-	case conflict(s.Vote, m.Vote) && c.now.accused>>from&1 == 0 && c.verifySender(from, m):
-		c.now.accused |= 1 << from
-		c.emit(Equivocation{c.set.Orderers[from], [2]Vote{s.Vote, m.Vote}, [2]block.Signature{s.Signature, m.Signature}})
+	case c.contradicts(from, m.Vote) && c.verifySender(from, m):
+		c.accuse(from, m.Vote, m.Signature)
 	}
 	if m.Kind == Sign && m.Certificate != nil && c.now.decided == nil && s.proof == unverified {
 		if s.proof = c.judge(from, c.verifyCertificate(Commit, m.Certificate)); s.proof == valid {
@@ -161,15 +160,20 @@ func (c *Core) isJustified(m *Message) bool {
 	return m.Certificate.Round+1 >= highest || c.off(highestPrepared)
 }
 
-// verifyCertificate reports whether a quorum has signed a Prepare or Commit at the next height.
+// verifyCertificate reports whether a quorum has signed a Prepare or Commit at the next height. It compares the votes with those
+// that their signers have sent.
 func (c *Core) verifyCertificate(k Kind, x *Certificate) bool {
 	if len(x.Signatures) < c.quorum {
 		return false
 	}
 	v, signers := Vote{Kind: k, Height: c.height, Parent: c.parent.ID, Round: x.Round, Block: x.Block}, x.Signers
 	for _, s := range x.Signatures {
-		if !c.verifyPassedOn(bits.TrailingZeros64(signers), &v, s) {
+		signer := bits.TrailingZeros64(signers)
+		if !c.verifyPassedOn(signer, &v, s) {
 			return false
+		}
+		if c.contradicts(signer, v) { // an orderer that splits the others sends each of them only one vote
+			c.accuse(signer, v, s)
 		}
 		signers &= signers - 1
 	}

@@ -10,14 +10,13 @@ import (
 // term is a run of blocks with one producer and the same orderers. It outlasts other changes of the rules: otherwise a leader could
 // censor for as long as the administrators add a writer every second.
 type term struct {
-	since  time.Time // when this process saw it begin
+	since  time.Time // when this process saw its producer begin to lead
 	height uint64    // the first height that this process has seen in it
 	wishes []uint32  // the highest round that each orderer wishes for
 	// adopted is the round that f+1 orderers wish for, and agreed the round that a quorum wishes for.
 	adopted, agreed uint32
 	reason          Reason // of this orderer's last wish
 	reported        uint32 // the round of the last RoundChanged
-	idle            uint32 // the last round in which this orderer has been idle
 }
 
 // Reason is why an orderer has wished for another round.
@@ -43,9 +42,6 @@ type RoundChanged struct {
 	Reason   Reason
 }
 
-// maxDoublings limits the growth of the time-out.
-const maxDoublings = 5
-
 // leader returns the index of a round's leader. The incumbent leads only round 0, so that a new block of a later round ends its term.
 func (c *Core) leader(round uint32) int {
 	n, incumbent := len(c.set.Orderers), c.incumbent
@@ -55,19 +51,9 @@ func (c *Core) leader(round uint32) int {
 	return (incumbent + 1 + int(round-1)%max(n-1, 1)) % n
 }
 
-// timeout returns the time-out of the current round. It doubles after f+2 rounds, since f+1 may have faulty leaders. Rounds
-// that have passed while this orderer was idle do not count: a transaction that only the incumbent has lets faulty orderers raise them.
-func (c *Core) timeout() time.Duration {
-	if c.off(timeoutGrows) {
-		return c.cfg.Timeout
-	}
-	failed := c.state.Round - min(c.term.idle, c.state.Round)
-	return c.cfg.Timeout << min(int(failed)/(c.set.faults()+2), maxDoublings)
-}
-
 // complaint returns when this orderer wishes for the next round, or zero, and whether the cause is a waiting transaction.
 func (c *Core) complaint() (at time.Time, isWatch bool) {
-	if c.now.since.IsZero() || !c.isCurrent(&c.state) || c.term.wishes[c.self] > c.state.Round || c.state.Round == maxRound {
+	if c.now.since.IsZero() || !c.isAble() || c.term.wishes[c.self] > c.state.Round || c.state.Round == maxRound {
 		return at, false
 	}
 	if c.now.decided == nil && !c.off(roundTimer) {
@@ -114,6 +100,35 @@ func (c *Core) Resign() {
 	}
 }
 
+// SetCanCheck reports whether the driver can check blocks, which it can at first.
+func (c *Core) SetCanCheck(can bool) { c.cannotCheck = !can }
+
+// isAble reports whether this orderer can propose and vote.
+func (c *Core) isAble() bool { return c.mayVote() && !c.cannotCheck }
+
+// stepAside resigns if this orderer leads, and cannot propose a transaction that waits. It does so at most once in Config.Timeout, since
+// otherwise the rounds could change without a pause.
+func (c *Core) stepAside(now time.Time) {
+	round := max(c.Round(), c.term.agreed)
+	isInTheWay := !c.isAble() && !c.oldest.Arrival.IsZero() && c.leader(round) == c.self && c.term.wishes[c.self] <= round
+	if isInTheWay && !now.Before(c.stepAsideAt) && !c.off(stepAside) {
+		c.stepAsideAt = now.Add(c.cfg.Timeout)
+		c.wish(round+1, HandedOver)
+	}
+}
+
+// giveUp wishes for a round, unless this orderer could not vote in it. So rounds change, and the time-out grows, only while a quorum can vote.
+func (c *Core) giveUp(now time.Time, round uint32, why Reason) {
+	if round = min(round, maxRound); round <= c.term.wishes[c.self] || !c.isAble() {
+		return
+	}
+	// The leader's own time-out looks like a resignation.
+	if since := c.now.since; !since.IsZero() && (why != HandedOver || now.Sub(since) >= c.timeout()/2) {
+		c.noteFailure(now, c.leader(round-1))
+	}
+	c.wish(round, why)
+}
+
 func (c *Core) wish(round uint32, why Reason) {
 	if round = min(round, maxRound); round > c.term.wishes[c.self] {
 		c.term.reason = why
@@ -141,15 +156,15 @@ func (c *Core) synchronize(now time.Time) {
 		switch at, isWatch := c.complaint(); {
 		case at.IsZero() || now.Before(at):
 		case isWatch:
-			c.wish(round+1, Waited)
+			c.giveUp(now, round+1, Waited)
 		default:
-			c.wish(round+1, c.stall())
+			c.giveUp(now, round+1, c.stall())
 		}
 		if c.term.wishes[c.leader(round)] > round && !c.off(adoptResignation) {
-			c.wish(round+1, c.resignation())
+			c.giveUp(now, round+1, c.resignation())
 		}
 		if !c.off(adoptWishes) {
-			c.wish(c.term.adopted, Followed)
+			c.giveUp(now, c.term.adopted, Followed)
 		}
 		next := c.term.agreed
 		if c.off(enterByQuorum) {
@@ -177,6 +192,7 @@ func (c *Core) enter(now time.Time, round uint32) {
 		c.emit(RoundChanged{c.height, round, keys[c.leader(c.state.Round)], keys[c.leader(round)], c.term.reason})
 	}
 	c.state.Round, c.state.Voted, c.now.proposal, c.dirty = round, block.ID{}, nil, true
+	c.now.offered = time.Time{}
 	if !c.now.since.IsZero() {
 		c.now.since = now
 	}

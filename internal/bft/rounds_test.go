@@ -39,3 +39,17 @@ func TestRoundsOfAnIdleChainDoNotRaiseTheTimeout(t *testing.T) {
 	raise(19)
 	checkWait(2 * time.Second)
 }
+
+// A slow leader cannot keep the time-out high: each doubling ends by itself.
+func TestDoublingsExpire(t *testing.T) {
+	start := time.Unix(1e9, 0)
+	for after, want := range map[time.Duration]int{doublingLasts - 1: 3, doublingLasts: 2, 2 * doublingLasts: 1, time.Hour: 0} {
+		keys, parent := []block.PublicKey{{1}, {2}, {3}, {4}}, block.Tip{ID: block.ID{9}}
+		c := New(start, Config{Self: keys[2], Timeout: time.Second}, Set{Start: parent.ID, Orderers: keys}, Parent{Tip: parent}, &State{})
+		c.pace = pace{doublings: 3, changedAt: start}
+		c.SetPending(Pending{block.ID{1}, start.Add(after)})
+		if c.Step(start.Add(after)); c.timeout() != time.Second<<want {
+			t.Errorf("after %v the time-out is %v, want %d doublings", after, c.timeout(), want)
+		}
+	}
+}

@@ -26,6 +26,8 @@ const (
 	// Liveness.
 	roundTimer         // a time-out causes a wish
 	timeoutGrows       // the time-out doubles
+	growthNeedsMany    // only after the rounds of f+1 leaders
+	stepAside          // a leader that cannot propose resigns
 	adoptWishes        // an orderer adopts the wish of f+1
 	adoptNeedsMany     // and not that of fewer
 	enterByQuorum      // it enters a round when a quorum wishes for it

@@ -41,6 +41,7 @@ type scenario struct {
 	hangLater    bool // f orderers hang when the wiped or restored ones are back
 	loneTx       bool // orderer 2 has a transaction that all others refuse
 	stopsLeader  bool
+	wipesLeader  bool
 	wishesAlways bool // the last orderer wishes for a high round, and must cause no change
 	deafCensors  bool // censors ignore all wishes
 	deafLedger   bool // the pool of a lagging orderer refuses all transactions
@@ -158,6 +159,8 @@ func (s *scenario) setSpecialFamily(corrupt func(int, ...strategy)) bool {
 	case "private transactions": // each reaches only one orderer, and a faulty orderer supports every complaint
 		s.strategies[s.n-1] = silent
 		s.stable, s.loss, s.lostGossip, s.gap, s.wishesAlways = 0, 0, 1, 1500, true
+	case "wiped leader":
+		s.wipesLeader, s.stable, s.loss, s.lostGossip, s.limit = true, 0, 0, 0, 900
 	case "planned stop":
 		s.stopsLeader, s.stable, s.loss, s.lostGossip, s.limit = true, 0, 0, 0, 900
 	case "early leader":

@@ -76,23 +76,25 @@ type omission struct {
 }
 
 var omissions = map[rule]omission{
-	quorumSize:         {"quorumSize", "hunt", 5, "two decisions", 7},
-	verifyQuorums:      {"verifyQuorums", "hunt", 4, "two decisions", 77},
-	onePrepare:         {"onePrepare", "hunt", 4, "two decisions", 252},
-	commitPhase:        {"commitPhase", "hunt", 4, "two decisions", 8},
-	commitInRound:      {"commitInRound", "hunt", 4, "two decisions", 421},
-	changeQuorum:       {"changeQuorum", "hunt", 4, "two decisions", 327},
-	repeatPrepared:     {"repeatPrepared", "hunt", 4, "two decisions", 5},
-	highestPrepared:    {"highestPrepared", "hunt", 4, "two decisions", 12},
-	syncChange:         {"syncChange", "crash after RoundChange", 4, "two decisions", 192},
-	syncPrepare:        {"syncPrepare", "crash after Prepare", 4, "two decisions", 658},
-	syncCommit:         {"syncCommit", "hunt", 4, "two decisions", 19},
-	syncSign:           {"syncSign", "freeze", 4, "seal above", 17},
-	waitForMarker:      {"waitForMarker", "forgers and wipes", 4, "two seals", 190},
-	frozenIsSilent:     {"frozenIsSilent", "freeze", 4, "seal above", 2},
-	timeBounds:         {"timeBounds", "hunt", 4, "wrong time", 61},
-	roundTimer:         {"roundTimer", "silent", 7, "standstill", 3},
+	quorumSize:         {"quorumSize", "hunt", 5, "two decisions", 16},
+	verifyQuorums:      {"verifyQuorums", "hunt", 4, "two decisions", 17},
+	onePrepare:         {"onePrepare", "hunt", 4, "two decisions", 237},
+	commitPhase:        {"commitPhase", "hunt", 4, "two decisions", 1},
+	commitInRound:      {"commitInRound", "hunt", 4, "two decisions", 108},
+	changeQuorum:       {"changeQuorum", "hunt", 4, "two decisions", 705},
+	repeatPrepared:     {"repeatPrepared", "hunt", 4, "two decisions", 52},
+	highestPrepared:    {"highestPrepared", "hunt", 4, "two decisions", 15},
+	syncChange:         {"syncChange", "crash after RoundChange", 4, "two decisions", 130},
+	syncPrepare:        {"syncPrepare", "crash after Prepare", 4, "two decisions", 273},
+	syncCommit:         {"syncCommit", "hunt", 4, "two decisions", 78},
+	syncSign:           {"syncSign", "freeze", 4, "seal above", 21},
+	waitForMarker:      {"waitForMarker", "forgers and wipes", 4, "two seals", 232},
+	frozenIsSilent:     {"frozenIsSilent", "freeze", 4, "seal above", 0},
+	timeBounds:         {"timeBounds", "hunt", 4, "wrong time", 203},
+	roundTimer:         {"roundTimer", "silent", 7, "standstill", 1},
 	timeoutGrows:       {"timeoutGrows", "slow blocks", 4, "standstill", 0},
+	growthNeedsMany:    {"growthNeedsMany", "leaders", 4, "inflated time-out", 0},
+	stepAside:          {"stepAside", "wiped leader", 4, "late", 0},
 	adoptWishes:        {"adoptWishes", "picky", 4, "standstill", 0},
 	adoptNeedsMany:     {"adoptNeedsMany", "forgers", 4, "standstill", 0},
 	enterByQuorum:      {"enterByQuorum", "lone transaction", 4, "late", 0},
@@ -101,21 +103,21 @@ var omissions = map[rule]omission{
 	termSpansBatches:   {"termSpansBatches", "slow ledgers", 4, "standstill", 0},
 	termSpansRules:     {"termSpansRules", "changing rules", 4, "standstill", 0},
 	farWishes:          {"farWishes", "slow ledger", 4, "standstill", 0},
-	skipIncumbent:      {"skipIncumbent", "mixed", 4, "standstill", 200},
-	ownBlock:           {"ownBlock", "impostor", 7, "standstill", 5},
+	skipIncumbent:      {"skipIncumbent", "mixed", 4, "standstill", 1},
+	ownBlock:           {"ownBlock", "impostor", 7, "standstill", 3},
 	watchTxs:           {"watchTxs", "censor", 4, "standstill", 0},
 	termGrace:          {"termGrace", "overload", 4, "too many leaders", 0},
 	handOverTxs:        {"handOverTxs", "private transactions", 4, "too many leaders", 0},
-	shareTxs:           {"shareTxs", "silent", 4, "standstill", 0},
-	repeatMessages:     {"repeatMessages", "silent", 4, "standstill", 2},
+	shareTxs:           {"shareTxs", "silent", 4, "standstill", 2},
+	repeatMessages:     {"repeatMessages", "silent", 4, "standstill", 1},
 	answerRepeated:     {"answerRepeated", "picky", 4, "standstill", 0},
-	signWithCommits:    {"signWithCommits", "forgers", 4, "standstill", 132},
-	commitNeedsBody:    {"commitNeedsBody", "forgers", 4, "standstill", 228},
-	changeNeedsBody:    {"changeNeedsBody", "forgers", 4, "standstill", 547},
+	signWithCommits:    {"signWithCommits", "forgers", 4, "standstill", 62},
+	commitNeedsBody:    {"commitNeedsBody", "forgers", 4, "standstill", 104},
+	changeNeedsBody:    {"changeNeedsBody", "forgers", 4, "standstill", 66},
 	idleHasNoTimers:    {"idleHasNoTimers", "crashes", 4, "not idle", 0},
 	heightWindow:       {"heightWindow", "forgers", 4, "memory", 0},
-	repeatIgnoresClock: {"repeatIgnoresClock", "outage", 4, "standstill", 1},
-	timeAfterParent:    {"timeAfterParent", "early leader", 4, "late", 369},
+	repeatIgnoresClock: {"repeatIgnoresClock", "outage", 4, "standstill", 18},
+	timeAfterParent:    {"timeAfterParent", "early leader", 4, "late", 557},
 	adoptResignation:   {"adoptResignation", "planned stop", 4, "late", 0},
 }
 
@@ -138,8 +140,11 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 				mutant := s
 				mutant.off, mutant.only = r, o.violation
 				if found := run(mutant).violation; strings.HasPrefix(found, o.violation) {
-					t.Logf("seed %d: %s", seed, found)
-					if w := run(s); w.violation != "" {
+					w := run(s)
+					if w.violation != "" && *search > 0 {
+						continue
+					}
+					if t.Logf("seed %d: %s", seed, found); w.violation != "" {
 						t.Errorf("%v has a violation with the rule too: %s", w, w.violation)
 					}
 					return

@@ -1,6 +1,8 @@
 package bft
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -11,30 +13,39 @@ func (c *Core) mayPropose() bool {
 	return c.Leads() && c.mayVote() && c.now.proposal == nil && c.state.Voted.IsZero() && c.now.decided == nil
 }
 
-// justification returns a proposal for the current round without its block, or nil if RoundChanges are missing.
+// changes returns the senders of the valid RoundChanges for this orderer's round, ascending by the rounds of their certificates. It splits
+// them: any of the candidates completes a quorum with the lower ones, and then has its highest certificate.
+func (c *Core) changes() (lower, candidates []int) {
+	var all []int
+	for i := range c.set.Orderers {
+		if c.current(RoundChange, i) != nil {
+			all = append(all, i)
+		}
+	}
+	slots := c.now.slots[RoundChange]
+	slices.SortStableFunc(all, func(a, b int) int { return cmp.Compare(slots[a].Prepared, slots[b].Prepared) })
+	split := min(len(all), c.quorum-1)
+	return all[:split:split], all[split:]
+}
+
+// justification returns a proposal for the current round without its block, or nil if RoundChanges are missing, or their blocks.
 func (c *Core) justification() *Message {
 	m := &Message{Vote: Vote{Kind: Propose, Height: c.height, Parent: c.parent.ID, Round: c.state.Round}}
 	if m.Round == 0 {
 		return m
 	}
-	for i := range c.set.Orderers {
-		change := c.current(RoundChange, i)
-		if change == nil || len(m.Changes) == c.quorum {
+	slots := c.now.slots[RoundChange]
+	lower, candidates := c.changes()
+	for _, highest := range candidates {
+		if m.Certificate = slots[highest].Certificate; m.Certificate != nil && !c.Holds(m.Certificate.Block) && !c.off(changeNeedsBody) {
 			continue
 		}
-		x := change.Certificate
-		if x != nil && c.now.bodies[x.Block] == nil && !c.off(changeNeedsBody) {
-			continue
+		for _, i := range slices.Sorted(slices.Values(append(lower, highest))) {
+			m.Changes = append(m.Changes, Change{uint8(i), slots[i].Prepared, slots[i].Signature})
 		}
-		m.Changes = append(m.Changes, Change{uint8(i), change.Prepared, change.Signature})
-		if x != nil && (m.Certificate == nil || x.Round > m.Certificate.Round) {
-			m.Certificate = x
-		}
+		return m
 	}
-	if len(m.Changes) < c.quorum {
-		return nil
-	}
-	return m
+	return nil
 }
 
 // proposeAgain proposes the block of an earlier round, if that may have been decided.
@@ -83,19 +94,38 @@ func (c *Core) isAcceptable(now time.Time, p *Message, h *block.Header) bool {
 	return h.TimeNano >= earliest && h.TimeNano <= latest || c.off(timeBounds)
 }
 
+// An orderer concludes that its clock is wrong after skewedRun decided blocks in succession whose times it would refuse by more than
+// skewMargin. A faulty leader can choose a time that only some correct orderers accept, and a paused process sees two old blocks.
+const (
+	skewedRun  = 3
+	skewMargin = 5 * time.Second
+)
+
+// compareClock compares the clock with the time of a decided block that this orderer has not prepared.
+func (c *Core) compareClock(now time.Time, h *block.Header) {
+	if c.state.Voted.IsZero() && c.offer() != nil && now.Sub(h.Time()).Abs() > MaxClockSkew+skewMargin {
+		c.skewed++
+	}
+}
+
 // vote changes the state, from which send computes the messages after the sync.
 func (c *Core) vote(now time.Time) {
 	s := &c.state
-	if x := c.now.decided; x != nil {
-		if s.Decided == nil && c.now.bodies[x.Block] != nil {
-			s.Decided, c.dirty = x, true
-		}
+	if s.Decided != nil {
 		return
 	}
+	// A distant orderer prepares a block even if the others have decided it, since only its Prepares show that it could carry the quorum.
 	if p := c.offer(); p != nil && (s.Voted.IsZero() || c.off(onePrepare) && s.Voted != p.Block) {
 		if h := c.now.bodies[p.Block]; h != nil && c.isAcceptable(now, p, h) {
-			s.Voted, c.dirty = p.Block, true
+			s.Voted, c.dirty, c.skewed = p.Block, true, 0
 		}
+	}
+	if x := c.now.decided; x != nil {
+		if h := c.now.bodies[x.Block]; h != nil {
+			s.Decided, c.dirty = x, true
+			c.compareClock(now, h)
+		}
+		return
 	}
 	x := c.now.quorums[Prepare]
 	if x == nil || s.Prepared != nil && s.Prepared.Round >= x.Round {

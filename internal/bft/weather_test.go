@@ -173,6 +173,9 @@ func (w *world) planOperators() {
 	if w.freezes {
 		w.after(w.between(0, w.stable), w.freeze)
 	}
+	if w.wipesLeader {
+		w.after(w.between(1000, w.load/2), func() { w.wipe(w.nodes[w.tip().producer], 1) })
+	}
 	if w.stopsLeader {
 		w.after(w.stable+w.between(1000, w.load/2), func() {
 			leader := w.nodes[w.tip().producer]

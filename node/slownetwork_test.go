@@ -1,0 +1,67 @@
+package node_test
+
+import (
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/marcopolo/simnet"
+
+	"grapevine/internal/diskwatch"
+)
+
+// With default settings the orderers learn how long their disks take, and then make nearly all blocks that three writes for each allow. When
+// the disks are quick again, so is the replacement of a leader.
+func TestSoakBFTLearnsSlowDisks(t *testing.T) {
+	for _, write := range []time.Duration{600 * time.Millisecond, 1100 * time.Millisecond} {
+		t.Run(write.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newBFTNetwork(t, 4, 4)
+				defer w.stop()
+				w.commit(0, w.tx("the first"), time.Minute)
+				slow := func(path string) {
+					if strings.HasSuffix(path, "orderer.wal") {
+						time.Sleep(write / 2) // a write has two watched steps
+					}
+				}
+				diskwatch.Hook.Store(&slow)
+				defer diskwatch.Hook.Store(nil)
+				load := func(d time.Duration) (blocks int) {
+					from := w.nodes[0].Tip().Height
+					for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
+						w.submit(int(w.nonce%4), w.tx("load"))
+					}
+					return int(w.nodes[0].Tip().Height - from)
+				}
+				load(time.Minute)
+				blocks, possible := load(time.Minute), int(time.Minute/(3*write))
+				t.Logf("%d of %d possible blocks; the changes are %v", blocks, possible, w.nodes[0].ReplicaStatus().BFT.Changes)
+				if blocks*100 < possible*80 || blocks > possible+1 {
+					t.Errorf("the second minute has %d blocks, and %d are possible", blocks, possible)
+				}
+				diskwatch.Hook.Store(nil)
+				load(8 * time.Second)
+				w.killLeader()
+			})
+		})
+	}
+}
+
+// killLeader cuts the leader off without a hand-over, and requires that the next transaction is committed within 1.5 s.
+func (w *testNetwork) killLeader() {
+	w.t.Helper()
+	leader := w.producer()
+	ip := simnet.IntToPublicIPv4(leader)
+	isLost := func(from, to net.Addr) bool {
+		return from.(*net.UDPAddr).IP.Equal(ip) || to.(*net.UDPAddr).IP.Equal(ip)
+	}
+	w.partition.Store(&isLost)
+	defer w.partition.Store(nil)
+	other := w.nodes[(leader+1)%4]
+	height := other.Tip().Height
+	w.submit((leader+1)%4, w.tx("without the leader"))
+	took := w.waitFor(1500*time.Millisecond, "another leader has made a block", func() bool { return other.Tip().Height > height })
+	w.t.Logf("the leader is replaced after %v", took)
+}

@@ -10,7 +10,7 @@ import (
 )
 
 // Shards that travel along another stripe are relayed there a limited number of times, even by peers that already
-// have them.
+// have them. Only the parent in that stripe can ask for that again.
 func TestShardsTakeAnotherStripe(t *testing.T) {
 	s, d := begun(t, 9)
 	own := s.blocks[d.ShortID()].stripeOf(message.PartBody, 7)
@@ -22,7 +22,12 @@ func TestShardsTakeAnotherStripe(t *testing.T) {
 	m.ViaStripe = other + 1
 	var all []wire.PeerID
 	for i := range 300 {
-		s.OnShards(at(1001+i), "p00", m)
+		if s.OnShards(at(1001+i), s.shared.byStripe[other].parent.id, m); i == 0 {
+			before := s.Stats().Relayed
+			if s.OnShards(at(1001), "p03", m); s.Stats().Relayed != before {
+				t.Error("another neighbour has the shards relayed again")
+			}
+		}
 		shards, to := only[*message.Shards](run(s, 1001+i, 1001+i))
 		if all = append(all, to...); len(to) > 0 && shards[0].ViaStripe != m.ViaStripe {
 			t.Errorf("relayed along stripe number %d, want %d", shards[0].ViaStripe, m.ViaStripe)

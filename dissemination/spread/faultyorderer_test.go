@@ -90,6 +90,27 @@ func TestSignerGetsReportsDespiteFalseProducer(t *testing.T) {
 	}
 }
 
+// An orderer that claims the leader's block cannot have it relayed again, unless the leader is gone and the block needs another source.
+func TestOnlyTheSignerNamesRelays(t *testing.T) {
+	for _, isGone := range []bool{false, true} {
+		c, d := ordererOfFour(), described(t, 1, 1<<20)
+		d.Signer = block.PublicKey{'a'}
+		for _, d.Producer = range []wire.PeerID{"a", "f"} {
+			c.Announced(start, d.Producer, d, d.BodyCode.DataLeaves(), true)
+		}
+		if isGone {
+			c.PeerDown(start, "a")
+		}
+		m := leaf(d, 7)
+		m.Relay, m.Striped = true, true
+		c.OnShards(start, "f", m)
+		list, _ := drained(c)
+		if _, to := only[*message.Shards](list); len(to) > 0 != isGone {
+			t.Errorf("the leader is gone: %v: the shards are relayed to %v", isGone, to)
+		}
+	}
+}
+
 // A neighbour that refuses a request after its time-out has answered, and can be asked again.
 func TestLateRefusalEndsTheWait(t *testing.T) {
 	s, d := New(Config{Self: "c"}, 1), described(t, 1, 1<<20)

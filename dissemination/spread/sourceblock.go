@@ -78,11 +78,11 @@ func (s *Spreader) setProducer(b *entry, p wire.PeerID) {
 }
 
 // isProducerOf reports whether this peer accepts a neighbour as the block's producer, and relays shards at its
-// request. In a full mesh, the producer's announcement arrives before any other peer can claim the block. In stripes,
-// only the root of the block's trees may request this.
+// request. In a full mesh that is the signer. Another peer's claim counts only while the signer is no neighbour, or if it is the only
+// orderer, whose key other peers may use. In stripes, only the root of the block's trees may request this.
 func (s *Spreader) isProducerOf(b *entry, p wire.PeerID) bool {
-	if s.fullMesh() {
-		return p == s.producerOf(b) || p == s.orderers.Peers[b.block.Signer]
+	if signer := s.orderers.Peers[b.block.Signer]; s.fullMesh() {
+		return p == signer || p == s.producerOf(b) && (!s.orderers.NeedSeal || s.byID[signer] == nil)
 	}
 	return p == b.forest.root
 }

@@ -291,8 +291,9 @@ func (s *Spreader) OnShards(now time.Time, from wire.PeerID, m *message.Shards) 
 func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *message.Shards) {
 	s.lateAnswer(now, b, from, m)
 	s.closeRequests(now, b, m)
-	isExtra := m.Relay && m.Striped && s.isProducerOf(b, from.id)            // the producer sends these leaves since many peers lack them
-	isAwaited := b.isDetour(m) || m.Striped && b.part(m.Part).settle(m.Span) // children in the stripe may lack the shards
+	isExtra := m.Relay && m.Striped && s.isProducerOf(b, from.id) // the producer sends these leaves since many peers lack them
+	// Children in the stripe may lack the shards. Only the parent is believed, or any member could repeat a block along a whole tree.
+	isAwaited := b.isDetour(m) && b.forest.byStripe[m.ViaStripe-1].parent == from || !b.isDetour(m) && m.Striped && b.part(m.Part).settle(m.Span)
 	if !isExtra && !isAwaited {
 		return
 	}

@@ -245,8 +245,8 @@ func (c *Core) Tick(now time.Time) {
 	}
 	c.handleOverdue(now)
 	c.flights.expire(now)
-	for len(c.batcher.Peek(now)) > 0 {
-		c.publish(now, c.batcher.Peek(now))
+	for i := 0; len(c.batcher.Peek(now)) > 0; i++ {
+		c.publish(now, c.batcher.Peek(now), i)
 	}
 	if deadline.Due(c.relay.deadline(), now) {
 		c.flushRelayed(now)

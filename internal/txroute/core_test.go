@@ -333,14 +333,19 @@ func TestRelayGathersTxs(t *testing.T) {
 	}
 }
 
-// Batches that took different relays could overtake each other.
-func TestBurstTakesOneRelay(t *testing.T) {
-	n := newNet(t, "ab", "bA", "ac", "cA")
-	for i := range 4 {
-		n.peers["a"].Submit(n.now, []*block.Tx{testTx(i, txs.BatchBytes)})
-	}
-	if n.run(time.Second); n.nextHop("a").Stats().Relayed != 4 {
-		t.Errorf("the next hop counts %+v, want all four relayed", n.nextHop("a").Stats())
+// A burst takes several relays, but each sender's transactions only one, since they could otherwise overtake each other.
+func TestBurstTakesSeveralRelays(t *testing.T) {
+	for senders, want := range map[string]uint64{"aaaa": 4, "abbb": 1, "abcd": 2} {
+		n := newNet(t, "ab", "bA", "ac", "cA", "ad", "de", "eA")
+		for i, sender := range []byte(senders) {
+			fields := block.TxFields{Sender: block.PublicKey{sender}, Nonce: uint64(i), Expiry: 1, Payload: make([]byte, txs.BatchBytes)}
+			n.peers["a"].Submit(n.now, []*block.Tx{fields.WithSignature(block.Signature{})})
+		}
+		n.run(time.Second)
+		if got := n.nextHop("a").Stats().Relayed; got != want || len(n.latency) != 4 || len(n.peers["a"].flights.lastOf) > 0 {
+			t.Errorf("senders %s: the next hop has relayed %d, want %d; %d of 4 are committed", senders, got, want, len(n.latency))
+		}
+		n.wantStats("d", Stats{})
 	}
 }
 

@@ -67,12 +67,15 @@ func (w *waitList) oldest() *flight {
 // flights tracks routed transactions. Its lists are in order of time, and may contain flights that have ended.
 type flights struct {
 	byID         map[block.ID]*flight
+	lastOf       map[block.PublicKey]*flight // by sender: the last waiting flight of this peer's clients
 	own, relayed waitList
 	retired      []*flight
 	relayedBytes int
 }
 
-func newFlights() flights { return flights{byID: map[block.ID]*flight{}} }
+func newFlights() flights {
+	return flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}}
+}
 
 func (s *flights) lists() [2]*waitList { return [2]*waitList{&s.own, &s.relayed} }
 
@@ -95,11 +98,22 @@ func (s *flights) add(f *flight) {
 		f.from.relayedBytes += f.size
 		f.from.windowBytes += f.cost
 		s.relayedBytes += f.size
+	} else {
+		s.lastOf[f.own.Sender] = f
 	}
 }
 
+// takeOwn removes and returns the transaction of a flight that stops waiting.
+func (s *flights) takeOwn(f *flight) (own *block.Tx) {
+	if own, f.own = f.own, nil; own != nil && s.lastOf[own.Sender] == f {
+		delete(s.lastOf, own.Sender)
+	}
+	return own
+}
+
 func (s *flights) end(f *flight) {
-	f.ended, f.own = true, nil
+	f.ended = true
+	s.takeOwn(f)
 	delete(s.byID, f.id)
 	if f.from != nil {
 		f.from.relayedBytes -= f.size
@@ -109,10 +123,9 @@ func (s *flights) end(f *flight) {
 }
 
 // retire ends the wait for a transaction, and returns it if this peer is its origin.
-func (s *flights) retire(f *flight) (own *block.Tx) {
-	own, f.own, f.retired = f.own, nil, true
-	s.retired = append(s.retired, f)
-	return own
+func (s *flights) retire(f *flight) *block.Tx {
+	f.retired, s.retired = true, append(s.retired, f)
+	return s.takeOwn(f)
 }
 
 // commit ends the flights of a block's transactions, and returns for each of lists the oldest one that was waiting, or nil.

@@ -78,3 +78,18 @@ func (t *table) split(to ordererSet) (legs []leg) {
 	}
 	return legs
 }
+
+// maxEqualRelays is the number of relays among which a burst is divided (a guess). Each may be faulty, and delay its share.
+const maxEqualRelays = 8
+
+// equalRelays returns the next hop towards the leader, and other neighbours with as few hops and no strikes.
+func (t *table) equalRelays() []*neighbour {
+	d := &t.orderers[t.leader]
+	relays := []*neighbour{d.hop}
+	for _, n := range t.neighbours {
+		if len(relays) < maxEqualRelays && n != d.hop && n.strikes == 0 && t.hopsVia(n, d) == d.hops {
+			relays = append(relays, n)
+		}
+	}
+	return relays
+}

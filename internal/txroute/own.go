@@ -20,21 +20,21 @@ func (c *Core) Submit(_ time.Time, list []*block.Tx) { c.batcher.Add(list...) }
 // Received records the size of new transactions that other peers have sent to all, directly or by GossipSub.
 func (c *Core) Received(bytes int) { c.uplink.Received(bytes) }
 
-// publish sends the batcher's next batch.
-func (c *Core) publish(now time.Time, batch []*block.Tx) {
+// publish sends the batcher's next batch. Earlier is the number of batches that have left at the same moment.
+func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	// Changes of the rules and markers are rare, and often the remedy for a faulty orderer.
 	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
 	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !c.flights.own.timeout.isSuspended(now)
 	m := &message.Txs{Txs: batch, Pushed: true}
 	switch {
 	case canRoute && !c.fullMesh():
-		c.route(now, batch)
+		c.route(now, batch, earlier)
 	case c.maySendToAll(now, m):
 		c.stats.Direct += uint64(len(batch))
 		c.effects = append(c.effects, Send{To: c.table.ids(func(*neighbour) bool { return true }), Msg: m, Own: true})
 		c.batcher.SentTo(now, len(batch), len(c.table.neighbours))
 	case canRoute && c.reachesMost(): // the uplink is too small for a copy to each neighbour
-		c.route(now, batch)
+		c.route(now, batch, earlier)
 	default:
 		c.stats.Gossiped += uint64(len(batch))
 		c.effects = append(c.effects, Gossip{Txs: batch})
@@ -57,12 +57,29 @@ func (c *Core) maySendToAll(now time.Time, m *message.Txs) bool {
 	return c.reachesMost() && (n <= c.cfg.MeshDegree || c.uplink.Allow(now, n*message.Size(m)))
 }
 
-// route sends the batcher's next batch towards all orderers. All batches take the same way, which keeps their order.
-func (c *Core) route(now time.Time, batch []*block.Tx) {
+// route sends the batcher's next batch towards all orderers. The batches of a burst take different relays, since the congestion window
+// of one connection would hold them back for several round trips. But a transaction follows its sender's last one, and so cannot overtake it.
+func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 	all := c.table.all()
 	legs := c.table.split(all)
+	relays := []*neighbour{firstHop(legs)}
+	if relays[0] != nil && legs[0].to == 1<<c.table.leader {
+		relays = c.table.equalRelays()
+	}
+	parts := make([][]*block.Tx, len(relays))
 	for _, t := range batch {
-		c.flights.add(&flight{id: t.ID(), own: t, at: now, to: all, via: firstHop(legs)})
+		i := earlier % len(relays)
+		if last := c.flights.lastOf[t.Sender]; last != nil && slices.Contains(relays, last.via) {
+			i = slices.Index(relays, last.via)
+		}
+		parts[i] = append(parts[i], t)
+		c.flights.add(&flight{id: t.ID(), own: t, at: now, to: all, via: relays[i]})
+	}
+	if len(relays) > 1 {
+		for i, hop := range relays {
+			c.sendLeg(leg{hop: hop, to: legs[0].to}, parts[i], true, false)
+		}
+		legs = legs[1:]
 	}
 	c.stats.Routed += uint64(len(batch))
 	for _, l := range legs {

@@ -80,7 +80,8 @@ func (u *users) begin(w *world) (last instant) {
 func (u *users) request(w *world, p *peer, from, to int) {
 	var txs []*block.Tx
 	for n := from; n < to; n++ {
-		t := block.TxFields{Nonce: uint64(n), Payload: u.payload}.WithSignature(block.Signature{})
+		sender := block.PublicKey{byte(n), byte(n >> 8), byte(n >> 16)} // each transaction is another user's
+		t := block.TxFields{Sender: sender, Nonce: uint64(n), Payload: u.payload}.WithSignature(block.Signature{})
 		u.txs[n], txs = userTx{Tx: t, peer: p}, append(txs, t)
 	}
 	u.recorder.Requested(p.number, w.time(), txIDs(txs))

@@ -150,7 +150,8 @@ type Driver struct {
 	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
 	ranges             rangeServer
 	credits            *credits
-	poolSync           *poolSync
+	poolLimit          *rateLimit // limits Inventory and Want
+	poolSync           poolSync
 	pushed             *pushedTxs
 	publisher          *publisher
 	admission          *admission
@@ -190,7 +191,7 @@ func New(cfg Config) *Driver {
 	d.pushed = newPushedTxs(d.done)
 	d.admission = newAdmission(cfg.Pool, now)
 	d.publisher = newPublisher(d)
-	d.poolSync = newPoolSync(d)
+	d.poolLimit, d.poolSync.outstanding = newRateLimit(noBurst, d.done), map[wire.PeerID]outstanding{}
 	d.pacing = &pacing{driver: d}
 	d.loop = newLoop(d, now)
 	return d

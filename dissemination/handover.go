@@ -31,7 +31,7 @@ func (d *Driver) isHandOver(from wire.PeerID, m *message.Txs) bool {
 
 // onHandOver takes a transaction of an orderer, even if the pool is full, and the orderer's other pushes are therefore ignored.
 func (d *Driver) onHandOver(from wire.PeerID, m *message.Txs) error {
-	d.poolSync.answerLimit.wait(from, signatureCost+time.Duration(sizeOf(m.Txs))*time.Second/bytesPerSec)
+	d.poolLimit.wait(from, signatureCost+time.Duration(sizeOf(m.Txs))*time.Second/bytesPerSec)
 	r := &receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers}
 	d.addTxs(r)
 	for _, t := range r.valid {

@@ -9,50 +9,30 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
-	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
-// poolSync reconciles this node's pool with the pools of its neighbours, and requests missing transactions.
+// poolSync is what the goroutines that read from peers share with the reconciler.
 type poolSync struct {
-	pool   *mempool.Pool
-	send   func(to wire.PeerID, m message.Message) bool
-	addTxs func(...*receivedTxs)
-	post   func(event)
-
-	isBehind  func() bool // see Driver.isBehind
-	settleAge func(with wire.PeerID) time.Duration
-
-	answerLimit *rateLimit // limits answers to Inventory and Want
-	limits      func() block.Limits
-
 	mu          sync.Mutex
 	outstanding map[wire.PeerID]outstanding // guarded by mu
-	connectedAt map[wire.PeerID]time.Time   // guarded by mu; by neighbour
+	connectedAt sync.Map                    // the time.Time of each neighbour's connection, by wire.PeerID
 }
 
 // outstanding counts the transactions and the answers that were requested from a peer and have not arrived yet.
 type outstanding struct{ txs, answers int }
 
-func newPoolSync(d *Driver) *poolSync {
-	return &poolSync{
-		pool: d.cfg.Pool,
-		send: d.sendAnswer, addTxs: d.addTxs, post: d.post, isBehind: d.isBehind, settleAge: d.publisher.settleAge,
-		answerLimit: newRateLimit(0, d.done), limits: d.limits, outstanding: map[wire.PeerID]outstanding{}, connectedAt: map[wire.PeerID]time.Time{},
-	}
-}
-
-// reconciler is the part of poolSync that the loop owns.
+// reconciler drives the core that reconciles this node's pool with the pools of its neighbours. The loop owns it.
 type reconciler struct {
-	*poolSync
+	*Driver
 	core *txs.Reconciler
 }
 
 func newReconciler(l *loop, now time.Time) reconciler {
 	cfg := l.cfg.Txs
 	cfg.Preferred, cfg.Unknown = l.core.Preferred, l.cfg.Pool.Unknown
-	return reconciler{l.poolSync, txs.NewReconciler(cfg, l.cfg.Seed, now)}
+	return reconciler{l.Driver, txs.NewReconciler(cfg, l.cfg.Seed, now)}
 }
 
 // tick handles the core's deadline if it has passed.
@@ -70,26 +50,25 @@ func (p reconciler) drain(now time.Time) bool {
 		case txs.SendInventory:
 			p.sendInventory(now, x)
 		case txs.RequestTxs:
-			p.requestTxs(x)
+			p.poolSync.expect(x.From, len(x.Hashes))
+			p.send(x.From, &message.Want{Salt: x.Salt, Hashes: x.Hashes})
 		}
 	}
 	return len(list) > 0
 }
 
 func (p reconciler) peerUp(now time.Time, peer wire.PeerID) {
-	p.mu.Lock()
-	p.connectedAt[peer] = now
-	p.mu.Unlock()
+	p.poolSync.connectedAt.Store(peer, now)
 	p.core.PeerUp(now, peer)
 }
 
 func (p reconciler) peerDown(peer wire.PeerID) {
 	p.core.PeerDown(peer)
-	p.answerLimit.forget(peer)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.outstanding, peer)
-	delete(p.connectedAt, peer)
+	p.poolLimit.forget(peer)
+	p.poolSync.connectedAt.Delete(peer)
+	p.poolSync.mu.Lock()
+	defer p.poolSync.mu.Unlock()
+	delete(p.poolSync.outstanding, peer)
 }
 
 // ordererComparisons is the number of orderers with which CompareWithOrderers compares the pool.
@@ -110,11 +89,9 @@ func (d *Driver) CompareWithOrderers() {
 }
 
 // isNew reports whether a neighbour connected so recently that it may have missed the gossip of recent transactions.
-func (p *poolSync) isNew(now time.Time, peer wire.PeerID) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	connected, known := p.connectedAt[peer]
-	return !known || now.Sub(connected) < txs.SettleAge
+func (d *Driver) isNew(now time.Time, peer wire.PeerID) bool {
+	connected, known := d.poolSync.connectedAt.Load(peer)
+	return !known || now.Sub(connected.(time.Time)) < txs.SettleAge
 }
 
 // maxBehind is the number of blocks by which a peer may be behind the orderer and still compare pools. While its last block is younger than
@@ -145,11 +122,11 @@ func (d *Driver) isBehind() bool {
 // settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Later ones may
 // still be on their way, by gossip or towards the orderers. A new neighbour has missed that gossip: the result is then zero, so that the comparison considers
 // all transactions.
-func (p *poolSync) settledBy(now time.Time, with wire.PeerID, isNew bool) time.Time {
+func (d *Driver) settledBy(now time.Time, with wire.PeerID, isNew bool) time.Time {
 	if isNew {
 		return time.Time{}
 	}
-	return now.Add(-p.settleAge(with))
+	return now.Add(-d.publisher.settleAge(with))
 }
 
 // sendInventory sends the hashes of a range of the pool.
@@ -158,94 +135,97 @@ func (p reconciler) sendInventory(now time.Time, x txs.SendInventory) {
 		p.core.Skip(x.To)
 		return
 	}
-	hashes, covered := p.pool.InventoryBefore(x.Salt, p.settledBy(now, x.To, x.First), x.Low, math.MaxUint64, message.MaxHashes)
+	hashes, covered := p.cfg.Pool.InventoryBefore(x.Salt, p.settledBy(now, x.To, x.First), x.Low, math.MaxUint64, message.MaxHashes)
 	p.core.InventorySent(x.To, covered)
-	p.send(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
+	p.sendAnswer(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
 }
 
 // onInventory compares a neighbour's inventory with the pool. The core then requests the transactions that the pool
 // lacks, and the reply lists the transactions that the neighbour lacks.
-func (p *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
-	p.answerLimit.wait(from, poolInterval)
-	if p.isBehind() { // neither peer learns of missing transactions
-		p.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, nil) })
+func (d *Driver) onInventory(from wire.PeerID, m *message.Inventory) {
+	d.poolLimit.wait(from, poolInterval)
+	if d.isBehind() { // neither peer learns of missing transactions
+		d.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, nil) })
 		if !m.Reply {
-			p.send(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: m.High, Reply: true})
+			d.sendAnswer(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: m.High, Reply: true})
 		}
 		return
 	}
 	now := time.Now()
-	own, covered := p.pool.InventoryBefore(m.Salt, p.settledBy(now, from, p.isNew(now, from)), m.Low, m.High, message.MaxHashes)
+	own, covered := d.cfg.Pool.InventoryBefore(m.Salt, d.settledBy(now, from, d.isNew(now, from)), m.Low, m.High, message.MaxHashes)
 	var missing []uint64
-	if p.pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
-		missing = p.pool.Unknown(m.Salt, difference(atMost(m.Hashes, covered), own))
+	if d.cfg.Pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
+		missing = d.cfg.Pool.Unknown(m.Salt, difference(atMost(m.Hashes, covered), own))
 	}
-	p.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, missing) })
+	d.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, missing) })
 	if !m.Reply {
 		lacking := difference(own, m.Hashes) // transactions that the neighbour lacks
-		p.send(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
-	}
-}
-
-// requestTxs requests transactions from a peer, and records how many transactions the peer may send.
-func (p *poolSync) requestTxs(x txs.RequestTxs) {
-	if p.send(x.From, &message.Want{Salt: x.Salt, Hashes: x.Hashes}) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		open := p.outstanding[x.From]
-		p.outstanding[x.From] = outstanding{open.txs + len(x.Hashes), open.answers + 1}
+		d.sendAnswer(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
 	}
 }
 
 // onWant sends the requested transactions, in messages of at most PayloadBytes, until the send queue is full.
-func (p *poolSync) onWant(from wire.PeerID, m *message.Want) {
-	p.answerLimit.wait(from, poolInterval)
+func (d *Driver) onWant(from wire.PeerID, m *message.Want) {
+	d.poolLimit.wait(from, poolInterval)
 	batch, size := []*block.Tx(nil), 0
 	flush := func() bool { // sends the batch, and reports whether there was room for it
-		sent := len(batch) == 0 || p.send(from, &message.Txs{Txs: batch})
+		sent := len(batch) == 0 || d.sendAnswer(from, &message.Txs{Txs: batch})
 		batch, size = nil, 0
 		return sent
 	}
-	for _, t := range p.pool.BySaltedHash(m.Salt, m.Hashes, txs.WantBytes) {
+	for _, t := range d.cfg.Pool.BySaltedHash(m.Salt, m.Hashes, txs.WantBytes) {
 		if size+t.Size() > message.PayloadBytes && !flush() {
 			return
 		}
 		batch, size = append(batch, t), size+t.Size()
 	}
 	if flush() {
-		p.send(from, &message.Txs{}) // an empty message ends the answer
+		d.sendAnswer(from, &message.Txs{}) // an empty message ends the answer
 	}
 }
 
-// onTxs adds transactions that were requested, and ignores others. It reports whether all transactions were
-// requested, and returns the size of the ignored transactions and the result for the others.
-func (p *poolSync) onTxs(from wire.PeerID, m *message.Txs) (allRequested bool, unrequestedBytes int, result *receivedTxs) {
+// expect records a request for a number of transactions.
+func (p *poolSync) expect(from wire.PeerID, count int) {
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	open := p.outstanding[from]
-	allowed := min(open.txs, len(m.Txs))
-	allRequested = allowed == len(m.Txs)
-	open.txs -= allowed
-	if len(m.Txs) == 0 { // the end of an answer
-		allRequested = open.answers > 0
+	p.outstanding[from] = outstanding{open.txs + count, open.answers + 1}
+}
+
+// take returns how many of the transactions in a message were requested, and whether the whole message was.
+func (p *poolSync) take(from wire.PeerID, count int) (allowed int, isRequested bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	open := p.outstanding[from]
+	allowed, isRequested = min(open.txs, count), open.answers > 0 && count <= open.txs
+	if open.txs -= allowed; count == 0 { // the end of an answer
 		open.answers--
-		if open.answers <= 0 { // transactions that are still missing after the last answer will not arrive
-			open = outstanding{}
-		}
 	}
-	p.outstanding[from] = open
-	p.mu.Unlock()
-	result = &receivedTxs{from: from, txs: m.Txs[:allowed], isSecondHand: true}
-	p.addTxs(result)
-	if allowed > 0 || allRequested {
-		bytes, added := sizeOf(m.Txs[:allowed]), result.added
-		if result.wasted > added { // the pool's share is full, so the rest is not worth another request at once
-			added = 0
-		}
-		p.post(func(l *loop, now time.Time) {
-			l.reconciler.core.OnTxs(now, from, bytes, added, p.limits().MaxTxBytes)
+	if p.outstanding[from] = open; open.answers <= 0 { // transactions that are still missing after the last answer will not arrive
+		delete(p.outstanding, from)
+	}
+	return allowed, isRequested
+}
+
+// onWantedTxs adds the transactions of an answer to a Want, and ignores those that were not requested.
+func (d *Driver) onWantedTxs(from wire.PeerID, list []*block.Tx) error {
+	allowed, isRequested := d.poolSync.take(from, len(list))
+	r := &receivedTxs{from: from, txs: list[:allowed], isSecondHand: true}
+	if d.addTxs(r); r.added > 0 {
+		d.preferFromReader(from)
+	}
+	if r.wasted > r.added { // the pool's share is full, so the rest is not worth another request at once
+		r.added = 0
+	}
+	if allowed > 0 || isRequested {
+		d.post(func(l *loop, now time.Time) {
+			l.reconciler.core.OnTxs(now, from, sizeOf(r.txs), r.added, l.limits().MaxTxBytes)
 		})
 	}
-	return allRequested, sizeOf(m.Txs[allowed:]), result
+	if r.err == nil && !isRequested && !d.credits.spend(from, sizeOf(list[allowed:])) {
+		return errUnrequested
+	}
+	return r.err
 }
 
 // difference returns the elements of a that are not in b. Both slices and the result are in ascending order.

@@ -66,9 +66,9 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 	case *message.Chunk:
 		return d.onChunk(from, m)
 	case *message.Inventory:
-		d.poolSync.onInventory(from, m)
+		d.onInventory(from, m)
 	case *message.Want:
-		d.poolSync.onWant(from, m)
+		d.onWant(from, m)
 	case *message.Txs:
 		return d.onTxs(from, m)
 	case *message.Routes: // in the loop, which may not have added the neighbour yet
@@ -84,22 +84,14 @@ func (d *Driver) onTxs(from wire.PeerID, m *message.Txs) error {
 	if d.isHandOver(from, m) {
 		return d.onHandOver(from, m)
 	}
-	if m.Pushed {
-		r := &receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers, isSecondHand: txroute.IsExcess(m.Orderers)}
-		if !d.staleLimit(r).exceeded(from) {
-			d.pushed.add(r)
-		}
-		return nil
+	if !m.Pushed {
+		return d.onWantedTxs(from, m.Txs)
 	}
-	allRequested, unrequestedBytes, result := d.poolSync.onTxs(from, m)
-	if result.added > 0 {
-		d.preferFromReader(from)
+	r := &receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers, isSecondHand: txroute.IsExcess(m.Orderers)}
+	if !d.staleLimit(r).exceeded(from) {
+		d.pushed.add(r)
 	}
-	err := result.err
-	if err == nil && !allRequested && !d.credits.spend(from, unrequestedBytes) {
-		err = errUnrequested
-	}
-	return err
+	return nil
 }
 
 // toCore passes a message to the core unchanged.

@@ -25,7 +25,6 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 	if first && !d.loadCommitted(h) {
 		switch err := d.checkHeader(h); {
 		case errors.Is(err, errUnsettled): // catch-up fetches the block later
-			d.credits.unsettled.Store(true)
 			return nil
 		case err != nil:
 			return err
@@ -139,24 +138,15 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 	}
 }
 
-// earlyResetInterval is the minimum interval at which headers below the highest one renew the allowance for early shards. Such a header is
-// new if a faulty orderer has signed the highest one, but a member may also repeat an old one.
-const earlyResetInterval = time.Second
-
 // noteSigned records a verified header that this peer does not have.
 func (l *loop) noteSigned(now time.Time, h *block.Header) {
-	isHighest := h.Height > l.highestSigned.Load()
 	if h.Height > l.cfg.Ledger.Tip().Height {
 		l.publisher.announced(h)
 	}
-	if isHighest {
+	if h.Height > l.highestSigned.Load() {
 		l.highestSigner = h.Producer
 		l.highestSignedAt.Store(now.UnixNano())
 		l.highestSigned.Store(h.Height)
-	}
-	if isHighest || h.Height > l.cfg.Ledger.Tip().Height && now.Sub(l.earlyResetAt) >= earlyResetInterval {
-		l.earlyResetAt = now
-		l.credits.resetEarly() // neighbours now send the new block's shards, even if the core ignores a block so far ahead
 	}
 }
 
@@ -193,8 +183,7 @@ func (l *loop) addAnnounced(m *message.Announce) (matched []*block.Tx) {
 	b := l.blocks.announce(h, m.Block.ID, m.IDList, coded)
 	b.isOthers.Store(m.Admission == message.Private)
 	if coded != nil {
-		b.merkleCap = m.MerkleCap
-		l.grantShards(&m.Block)
+		b.merkleCap, l.repeatedBytes = m.MerkleCap, 0
 		return nil
 	}
 	matched = l.cfg.Pool.Match(b.key, m.IDList[:len(b.txs)*block.ShortSize])

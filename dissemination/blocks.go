@@ -303,17 +303,3 @@ func (t *blockTable) cacheLocked(c *codedBlock) {
 		t.cached = slices.Delete(t.cached, i, i+1)
 	}
 }
-
-// missingShardBytes returns the maximum size of the shards that a new neighbour may send of blocks that are not stored
-// yet: twice the size of the bodies' codes, which leaves room for the ID lists.
-func (t *blockTable) missingShardBytes() (bytes int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, c := range t.byShortID {
-		if !slices.Contains(t.cached, c) && !c.dropped() {
-			g := c.header.BodyGeometry()
-			bytes += 2 * g.Symbols() * g.Symbol
-		}
-	}
-	return bytes
-}

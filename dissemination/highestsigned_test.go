@@ -32,20 +32,6 @@ func TestPoolsAreComparedAfterADistantHeader(t *testing.T) {
 	})
 }
 
-// After such a header, a peer that is far behind still expects the shards of each new block, which it cannot use.
-func TestShardsOfNewBlocksAfterADistantHeader(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		d.receive("a", announce(d.distantBlock(1<<40), 0))
-		for height := uint64(5000); height < 5010; height++ {
-			time.Sleep(time.Second)
-			d.receive("b", announce(d.distantBlock(height), 0))
-			if body := d.ledger.State().Rules().MaxBodyBytes(); !d.driver.credits.allowEarly("b", body, body) {
-				t.Fatalf("the shards of the block at height %d count as unrequested", height)
-			}
-		}
-	})
-}
-
 // The header of a removed orderer proves no height. Otherwise the next solo orderer would wait for that height for ever.
 func TestHeaderOfARemovedOrdererProvesNoHeight(t *testing.T) {
 	runHarness(t, func(d *harness) {

@@ -8,15 +8,13 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/coding"
 	"grapevine/dissemination/message"
-	"grapevine/internal/testsize"
 	"grapevine/p2p/wire"
 )
 
 // Neither a faulty orderer nor a member can make an honest peer send something for which its neighbours penalize it.
 
-// limitBodies lowers the maximum size of a body, on which the allowance for shards depends.
+// limitBodies lowers the maximum size of a body, on which the limit for repeated shards depends.
 func (d *harness) limitBodies() {
 	d.receive("a", announce(d.block([]*block.Tx{d.change(d.ledger.Tip(), chain.Step{Action: chain.SetMaxBodyBytes, Value: 1 << 20})}), 0))
 }
@@ -37,90 +35,55 @@ func (d *harness) receiveFrames(from wire.PeerID, frames []frame, atLeast int) {
 	}
 }
 
-// A faulty orderer has a peer relay the shards of blocks that the peer's neighbour does not know, or has no room for.
-func TestRelayedShardsOfUnknownProposals(t *testing.T) {
-	testsize.Slow(t)
-	var frames *[]frame
-	runCodedHarness(t, func(d *harness) {
-		d.limitBodies()
-		set, txs := d.severalOrderers(), d.txsOfSize(10, 50_000)
-		frames = d.recordShards("b")
-		for range 8 {
-			time.Sleep(time.Millisecond)           // virtual; the blocks differ in their times
-			b := d.propose(d.lead(set[3]), txs...) // a peer of release 0.4.0 admits them all
-			c := b.Code().Body
-			d.receive("a", announceShards(b, c.Leaves()))
-			for leaf := range c.Leaves() {
-				m := shardsOf(b.ID(), c, message.PartBody, leaf, 1)
-				m.Relay, m.Striped = true, true
-				d.receive("a", m)
-			}
-		}
-	})
-	runCodedHarness(t, func(d *harness) {
-		d.limitBodies()
-		d.severalOrderers()
-		d.receiveFrames("a", *frames, 5<<20)
-	})
-}
-
-// Two members have a peer relay the shards of a block several times, by detours.
+// A faulty parent has a peer relay the shards of a block several times, by detours. The peer sends less than older neighbours tolerate.
 func TestRepeatedShardsOfAKnownBlock(t *testing.T) {
-	var b *block.Block
-	var frames *[]frame
 	runCodedHarness(t, func(d *harness) {
 		d.limitBodies()
 		stripe := d.joinTrees()
-		b = d.block(d.txsOfSize(19, 50_000))
+		b := d.block(d.txsOfSize(19, 50_000))
 		c := b.Code().Body
 		d.receive("c", announceShards(b, c.DataLeaves()))
 		d.deliverData("c", b, c, c.DataLeaves())
-		frames = d.recordShards("b")
-		for i := range 4 * c.Leaves() {
-			leaves := 1
-			if span, ok := c.Span(i/4, 1); ok {
-				leaves = span.Leaves
-			}
-			m := shardsOf(b.ID(), c, message.PartBody, i/4, leaves)
+		frames, bytes := d.recordShards("b"), 0
+		for i := range 8 * c.Leaves() {
+			m := shardsOf(b.ID(), c, message.PartBody, i/8, 1)
 			m.Striped, m.ViaStripe = true, stripe+1
-			d.receive([]wire.PeerID{"a", "c"}[i%2], m) // each stays within its own allowance
+			d.receive([]wire.PeerID{"a", "c"}[i%2], m)
 		}
-	})
-	runCodedHarness(t, func(d *harness) {
-		d.limitBodies()
-		d.receive("a", announceShards(b, 1))
-		d.receiveFrames("a", *frames, 1<<19)
+		for _, f := range *frames {
+			bytes += len(f.bytes)
+		}
+		if bytes < 1<<19 || bytes > 2<<20 {
+			t.Errorf("the peer repeats %d kB of a block of 1 MB", bytes/1000)
+		}
 	})
 }
 
-// Repeated shards do not use up the credit for the answer to a Fetch.
-func TestAnswerAfterRepeatedShards(t *testing.T) {
+// Shards of an unknown block, and those that the peer has already, hold up their sender and are no offence. New ones are not delayed.
+func TestUselessShardsAreDelayed(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
-		b := d.block(d.codedTxs(20))
-		next := d.blockOn(b.Tip(), d.txs(1))
-		d.receive("a", announceShards(b, 1))
-		f := find[*message.Fetch](d.receive("a", announce(next)), "a")[0]
-		for range 50 {
-			d.receive("a", shardsOf(b.ID(), b.Code().Body, message.PartBody, 0, 4))
+		b := d.block(d.txsOfSize(19, 50_000))
+		c := b.Code().Body
+		for _, isKnown := range []bool{false, true} {
+			if isKnown {
+				d.receive("a", announceShards(b, 0))
+			}
+			m, start := shardsOf(b.ID(), c, message.PartBody, 0, 32), time.Now()
+			for raw, i := message.Encode(m), 0; i < 3000; i++ {
+				d.driver.Receive("a", m.Lane(), raw)
+			}
+			if took := time.Since(start); took < time.Second {
+				t.Errorf("known: %v: 98 MB of shards were read in %v", isKnown, took)
+			}
 		}
-		d.receive("a", &message.FetchReply{RequestID: f.RequestID, Block: next.ID(), Indexes: f.Indexes, Txs: next.Txs})
+		start := time.Now()
+		for leaf := 32; leaf < 232; leaf++ {
+			d.receive("a", shardsOf(b.ID(), c, message.PartBody, leaf, 1))
+		}
+		if took := time.Since(start); took > 2*time.Millisecond { // the last useless message is paid for
+			t.Errorf("new shards are delayed by %v", took)
+		}
 		d.wantNoCharge()
-	})
-}
-
-// With several orderers, shards beyond the allowance hold up their sender.
-func TestExcessShardsAreDelayed(t *testing.T) {
-	runCodedHarness(t, func(d *harness) {
-		d.limitBodies()
-		d.severalOrderers()
-		m := &message.Shards{ShortBlockID: 1, Span: coding.Span{Leaves: 1}, Data: make([]byte, 1<<10)}
-		raw, start := message.Encode(m), time.Now()
-		for i := 0; i < 7000 && len(d.charges) == 0; i++ {
-			d.driver.Receive("a", m.Lane(), raw)
-		}
-		if took := time.Since(start); took < time.Second {
-			t.Errorf("the shards were read in %v", took)
-		}
 	})
 }
 
@@ -172,28 +135,6 @@ func TestAttachedShardsSurviveARebuild(t *testing.T) {
 		}
 		if !bytes.Equal(out.Data, parity.Data) {
 			t.Error("the rebuild has changed the shards of the message")
-		}
-	})
-}
-
-// A peer is below a change of the rules, so that it cannot verify the headers of new blocks. Its neighbours relay their shards nevertheless.
-func TestRelayedShardsAboveAnUnknownChange(t *testing.T) {
-	runCodedHarness(t, func(d *harness) {
-		d.limitBodies()
-		tip := d.ledger.Tip()
-		tip = d.blockOn(tip, []*block.Tx{d.change(tip, chain.Step{Action: chain.SetMaxBlockTxs, Value: 100})}).Tip()
-		b := d.blockOn(tip, d.txsOfSize(10, 50_000))
-		h, c := b.Header, b.Code().Body
-		for bytes := 0; bytes < 5*d.ledger.State().Rules().MaxBodyBytes(); bytes += c.Leaves() * c.LeafBytes() {
-			h.Height++
-			signed := d.orderer.SignHeader(h)
-			d.receive("b", &message.Announce{Header: signed, PlannedShards: c.Leaves(), MerkleCap: c.MerkleCap()})
-			for leaf := range c.Leaves() {
-				d.receive("a", shardsOf(h.ID(), c, message.PartBody, leaf, 1))
-			}
-			if len(d.charges) > 0 {
-				t.Fatalf("after %d bytes of shards: %s", bytes, <-d.charges)
-			}
 		}
 	})
 }

@@ -45,7 +45,6 @@ type loop struct {
 	knowsRefutations map[wire.PeerID]bool // the neighbours whose software can send and read them
 
 	highestSigner block.PublicKey // the producer of the header at the height highestSigned
-	earlyResetAt  time.Time       // see earlyResetInterval
 	repeatedBytes int             // see mayRepeat
 
 	orderersPulledAt time.Time // see pullFromOrderers
@@ -217,13 +216,11 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 	case *message.Shards:
 		l.sendShards(now, x, m)
 		return
-	case *message.GetShards:
-		l.grantLeaves(x.To[0], m)
 	case *message.Seal:
 		if m.Seal = cmp.Or(m.Seal, l.blocks.seal(m.Block)); m.Seal == nil { // the block is from before the network had several orderers
 			return
 		}
-	case *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards:
+	case *message.GetShards, *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards:
 		// These messages are complete already.
 	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
 		// The core never sends these messages. Other methods of the driver do.

@@ -154,7 +154,6 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	l.noteCatchupVersion(now, p, hello)
 	l.core.SetPath(p, l.cfg.Host.Path(p))
 	l.reconciler.peerUp(now, p)
-	l.credits.grantShards(p, l.blocks.missingShardBytes(), 0) // a new neighbour may send these shards without a request
 	if l.cfg.Host.Selected(p) {
 		l.prefer(p)
 	}

@@ -19,7 +19,7 @@ const (
 	pullCost          = 20 * time.Millisecond  // the answer announces many blocks
 	missingShardsCost = 20 * time.Millisecond  // scans all leaves of a block, and sends an answer of a few KiB
 	orderingCost      = time.Millisecond       // passes the message to this node's orderer
-	excessShardsCost  = time.Millisecond       // verifies shards that exceed the sender's credit
+	uselessShardsCost = 100 * time.Microsecond // for shards of an unknown block, or without a new leaf: a few lookups
 	evidenceCost      = 100 * time.Millisecond // verifies two signatures, or the signatures of a whole block
 	staleGossipCost   = time.Millisecond       // for gossip that contains nothing new: looks up its transactions
 	signatureCost     = 400 * time.Microsecond // verifies the signature of a transaction that the pool then does not take

@@ -21,23 +21,18 @@ func (d *Driver) onShards(from wire.PeerID, m *message.Shards) error {
 		return nil
 	}
 	c := d.blocks.coded(m.ShortBlockID)
-	hasCredit := c != nil && d.credits.spendShards(from, m.Bytes)
-	// Honest neighbours also send shards of blocks that this peer has forgotten, or does not know yet. allowEarly
-	// limits these shards.
-	rules, isUnsettled := d.cfg.Ledger.State().Rules(), d.credits.unsettled.Load()
-	if !hasCredit && !d.credits.allowEarly(from, m.Bytes, rules.MaxBodyBytes()) {
-		if !rules.NeedsSeal() && !isUnsettled {
-			return errUnrequested
-		}
-		// One of several orderers can make the neighbour relay any number of proposed blocks that this peer does not keep.
-		// A peer that lacks a change of the rules cannot verify later headers, so it cannot bound the shards that honest peers relay.
-		d.laneLimits[wire.Shards].wait(from, excessShardsCost+time.Duration(m.Bytes)*time.Second/bytesPerSec)
-	}
 	if c == nil {
+		d.delayUselessShards(from, m)
 		d.post(func(l *loop, now time.Time) { l.handleEarlyShards(now, from, m) })
 		return nil
 	}
 	return d.verifyShards(from, c, m)
+}
+
+// delayUselessShards applies the rate limit to shards that add nothing to a block. They are no offence: an honest neighbour cannot know
+// which blocks this peer has declined, has no room for, or has completed.
+func (d *Driver) delayUselessShards(from wire.PeerID, m *message.Shards) {
+	d.laneLimits[wire.Shards].wait(from, uselessShardsCost+time.Duration(m.Bytes)*time.Second/bytesPerSec)
 }
 
 // handleEarlyShards passes shards of an unknown block to the core, unless the block has been announced meanwhile.
@@ -52,6 +47,9 @@ func (l *loop) handleEarlyShards(now time.Time, from wire.PeerID, m *message.Sha
 // verifyShards verifies shards of a known block, stores them, and passes the message to the core.
 func (d *Driver) verifyShards(from wire.PeerID, c *codedBlock, m *message.Shards) error {
 	partial, isVerified, err := c.addShards(m)
+	if !isVerified {
+		d.delayUselessShards(from, m)
+	}
 	switch {
 	case errors.Is(err, errTwin):
 		return nil
@@ -83,8 +81,8 @@ func (l *loop) receiveShards(now time.Time, from wire.PeerID, c *codedBlock, m *
 	l.core.Receive(now, from, m, nil)
 }
 
-// mayRepeat counts shards that this peer has already and is asked to relay, and reports whether it may. Any member can ask for that. The
-// limit for each new block is well below the allowance of the neighbours, which would otherwise penalize this peer: see allowEarly.
+// mayRepeat counts shards that this peer has already and is asked to relay, and reports whether it may. A faulty parent can ask for
+// that. Neighbours of release 0.4.0 penalize this peer for more than four of the largest bodies between two new blocks.
 func (l *loop) mayRepeat(bytes int) bool {
 	if l.repeatedBytes+bytes > l.cfg.Ledger.State().Rules().MaxBodyBytes() {
 		return false

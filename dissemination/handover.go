@@ -39,3 +39,18 @@ func (d *Driver) onHandOver(from wire.PeerID, m *message.Txs) error {
 	}
 	return r.err
 }
+
+// UnsentToOrderers returns how many bytes of transactions this peer has to send before a quorum of BFT has all of them: see
+// mempool.Config.Unsent. Slow or faulty orderers beyond the quorum do not count.
+func (d *Driver) UnsentToOrderers() int {
+	rules := d.cfg.Ledger.State().Rules()
+	if !rules.BFT {
+		return 0
+	}
+	queued := make([]int, len(rules.Orderers))
+	for i, key := range rules.Orderers {
+		queued[i] = d.cfg.Host.Queued(p2p.PeerIDFromKey(key), wire.Txs)
+	}
+	slices.Sort(queued)
+	return queued[block.Quorum(len(queued))-1]
+}

@@ -66,7 +66,7 @@ func (p *Pool) owedIn(s *selection) (txs []*block.Tx) {
 		if snd := p.table.senders[o.tx.Sender]; snd != nil {
 			first = s.firstValid(snd.available.first)
 		}
-		if first == nil {
+		if first == nil || o.to != "" && first.tx.ID() == o.tx.ID() {
 			txs = append(txs, o.tx)
 		} else if s.isSettled(first) {
 			txs = append(txs, first.tx)

@@ -42,6 +42,9 @@ type Config struct {
 	// CheckConfig returns an error if the next block must not include a configuration transaction or a marker. Nil means that it
 	// may include all of them.
 	CheckConfig func(*block.Tx) error
+	// Unsent returns how many bytes of transactions wait to be sent to the other orderers. Select leaves out so many bytes of the
+	// newest transactions of this node's clients, but selects one if there is nothing else. Nil means none.
+	Unsent func() int
 	// Height is the height of the ledger's tip when the pool is opened.
 	Height uint64
 	// Journal is the directory of the journal. It is created if it does not exist. Empty means that there is no

@@ -20,6 +20,10 @@ import (
 // the pool knows, Select returns nil, since it could otherwise select committed transactions. After each new block, the
 // channel that Changed returns is closed.
 func (p *Pool) Select(by time.Time, height uint64, maxCount, preferredBytes, absoluteBytes int) []*block.Tx {
+	unsentBytes := 0
+	if p.cfg.Unsent != nil {
+		unsentBytes = p.cfg.Unsent()
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if height != p.table.height+1 {
@@ -32,7 +36,12 @@ func (p *Pool) Select(by time.Time, height uint64, maxCount, preferredBytes, abs
 	}
 	s := p.selectionAt(height)
 	s.maxCount, s.preferredBytes, s.absoluteBytes, s.by = maxCount, preferredBytes, absoluteBytes, by
-	return p.selectOwed(s)
+	s.unsent = p.unsent(unsentBytes)
+	if txs := p.selectOwed(s); len(txs) > 0 || len(s.unsent) == 0 {
+		return txs
+	}
+	s.unsent, s.maxCount = nil, min(maxCount, 1) // nothing would wake the orderer when the link has sent them
+	return s.fill(&p.table.ring)
 }
 
 // Oldest returns the oldest transaction that Select can select for the block at a height, and its arrival. It returns nil if there is none.
@@ -67,13 +76,14 @@ func (p *Pool) selectionAt(height uint64) selection {
 
 // selection is the state of one call of Select.
 type selection struct {
-	height         uint64    // height of the block
-	maxLifetime    uint64    // the network's limit
-	maxTxBytes     int       // the network's limit
-	maxCount       int       // argument of Select
-	preferredBytes int       // argument of Select
-	absoluteBytes  int       // argument of Select
-	by             time.Time // argument of Select
+	height         uint64          // height of the block
+	maxLifetime    uint64          // the network's limit
+	maxTxBytes     int             // the network's limit
+	maxCount       int             // argument of Select
+	preferredBytes int             // argument of Select
+	absoluteBytes  int             // argument of Select
+	by             time.Time       // argument of Select
+	unsent         map[*entry]bool // see Config.Unsent
 	checkMarker    func(*block.Tx) error
 	writers        Writers
 	txs            []*block.Tx
@@ -159,7 +169,10 @@ func (s *selection) firstValid(e *entry) *entry {
 	return e
 }
 
-func (s *selection) isSettled(e *entry) bool { return s.by.IsZero() || !e.receivedAt.After(s.by) }
+// isSettled reports whether the other peers are likely to have a transaction.
+func (s *selection) isSettled(e *entry) bool {
+	return (s.by.IsZero() || !e.receivedAt.After(s.by)) && !s.unsent[e]
+}
 
 func (s *selection) add(t *block.Tx) { s.txs, s.bytes = append(s.txs, t), s.bytes+t.Size() }
 

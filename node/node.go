@@ -146,6 +146,7 @@ func (n *Node) openPool() error {
 		TipHeight:      func() uint64 { return n.ledger.Tip().Height },
 		CaughtUp:       func() bool { return n.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height },
 		CheckConfig:    n.checkConfig,
+		Unsent:         func() int { return n.driver.UnsentToOrderers() },
 		Height:         n.ledger.Tip().Height,
 		Journal:        n.path(journalDir),
 		MaxTxs:         n.cfg.PoolMaxTxs,

@@ -1,15 +1,19 @@
 package node_test
 
 import (
+	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/marcopolo/simnet"
 
+	"grapevine/block"
 	"grapevine/internal/diskwatch"
+	"grapevine/node"
 )
 
 // With default settings the orderers learn how long their disks take, and then make nearly all blocks that three writes for each allow. When
@@ -49,6 +53,18 @@ func TestSoakBFTLearnsSlowDisks(t *testing.T) {
 	}
 }
 
+// Dead leaders teach the orderers no longer time-out.
+func TestLargeBFTReplacesKilledLeadersQuickly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newBFTNetwork(t, 4, 4)
+		defer w.stop()
+		for range 3 {
+			w.commit(0, w.tx("with all orderers"), time.Minute)
+			w.killLeader()
+		}
+	})
+}
+
 // killLeader cuts the leader off without a hand-over, and requires that the next transaction is committed within 1.5 s.
 func (w *testNetwork) killLeader() {
 	w.t.Helper()
@@ -64,4 +80,38 @@ func (w *testNetwork) killLeader() {
 	w.submit((leader+1)%4, w.tx("without the leader"))
 	took := w.waitFor(1500*time.Millisecond, "another leader has made a block", func() bool { return other.Tip().Height > height })
 	w.t.Logf("the leader is replaced after %v", took)
+}
+
+// The links need about 40 s for the transactions, which is many times the first time-out.
+func TestSoakBFTOnSlowLinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, _ := bftOrderers()
+		w := newNetworkOnLinks(t, 4, 1_000_000, o, func(int, *node.Config) {})
+		defer w.stop()
+		w.commit(0, w.tx("the first"), time.Minute)
+		begin, txs := time.Now(), make([]*block.Tx, 259)
+		for i := range txs {
+			txs[i] = w.tx(strings.Repeat("x", 17_000))
+		}
+		var clients sync.WaitGroup
+		for i, n := range w.nodes {
+			clients.Go(func() {
+				for k := i; k < len(txs) && time.Since(begin) < 90*time.Second; {
+					if v, err := n.Submit(t.Context(), txs[k:k+1]); err == nil && v[0].Err == nil {
+						k += len(w.nodes)
+					} else {
+						time.Sleep(100 * time.Millisecond) // the node is busy
+					}
+				}
+			})
+		}
+		defer clients.Wait()
+		for !w.committedEverywhere(txs) && time.Since(begin) <= 90*time.Second {
+			time.Sleep(time.Second)
+		}
+		result := fmt.Sprintf("%v, %d blocks, the changes are %v", time.Since(begin), w.nodes[0].Tip().Height, w.nodes[0].ReplicaStatus().BFT.Changes)
+		if t.Log(result); !w.committedEverywhere(txs) {
+			t.Error("the transactions are not committed within 90 s")
+		}
+	})
 }

@@ -43,8 +43,9 @@ type ReplicaConfig struct {
 	Pool   *mempool.Pool // for each block, the caller must call Pool.Committed after the ledger has appended the block
 	Cutter CutterConfig
 	Peers  cutting.Peers // as in SoloConfig; may be nil
-	// RoundTimeout is how long the orderers of BFT wait for a block before they replace the leader. They also replace a leader that
-	// leaves a transaction out for twice that time. Zero means 1 s, or Cutter.Timeout plus 700 ms if that is set.
+	// RoundTimeout is the least time for which the orderers of BFT wait for a block before they replace the leader. They wait longer
+	// while the network is slow. They also replace a leader that leaves a transaction out for twice the time-out.
+	// Zero means 1 s, or Cutter.Timeout plus 700 ms if that is set.
 	RoundTimeout time.Duration
 	// Log is the path of the file in which the orderer stores its state. If it is empty, the state is only in memory.
 	Log string

@@ -9,6 +9,8 @@
 // Every signed message is computed from the synced State. So a restart and a retransmission need no rules of their own. Votes
 // sign the parent's ID, since the administrators' recovery can use a height again.
 //
+// The file watch.go has what a leader owes, and pace.go how the time-out follows the network.
+//
 // # The driver
 //
 // The package is sans-IO. One goroutine owns the Core. After any call, and at the Deadline, it calls Step and carries out the Effects.

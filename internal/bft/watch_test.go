@@ -1,0 +1,37 @@
+package bft
+
+import (
+	"testing"
+	"time"
+
+	"grapevine/block"
+)
+
+// A leader makes a block every 100 ms, and leaves out a backlog. It includes each transaction that it is handed just before the follower
+// would complain. It is replaced nevertheless, two time-outs and backlogGrace after the arrival of the backlog.
+func TestLeaderCannotHoldBackABacklog(t *testing.T) {
+	keys, start := []block.PublicKey{{1}, {2}, {3}, {4}}, time.Unix(1e9, 0)
+	set, parent := Set{Start: block.ID{9}, Orderers: keys}, Parent{Tip: block.Tip{ID: block.ID{9}}, Producer: keys[0]}
+	c := New(start, Config{Self: keys[2], Timeout: time.Second}, set, parent, &State{})
+	oldest, handedAt := Pending{block.ID{1}, start}, time.Time{}
+	const limit = 2*time.Second + backlogGrace
+	for now := start; ; now = now.Add(100 * time.Millisecond) {
+		if !handedAt.IsZero() && now.Sub(handedAt) >= 900*time.Millisecond {
+			oldest.ID[0], handedAt = oldest.ID[0]+1, time.Time{}
+		}
+		parent.Height++
+		c.Appended(now, set, parent)
+		c.SetPending(oldest)
+		c.Step(now)
+		for _, e := range c.Effects() {
+			if e == (HandOver{keys[0], oldest.ID}) {
+				handedAt = now
+			}
+		}
+		if hasComplained, waited := c.term.wishes[c.self] > 0, now.Sub(start); hasComplained != (waited >= limit) {
+			t.Fatalf("after %v the follower has complained: %t", waited, hasComplained)
+		} else if hasComplained {
+			return
+		}
+	}
+}

@@ -51,3 +51,35 @@ func TestMemberKeepsNoTransactionFromTheOrderer(t *testing.T) {
 		})
 	}
 }
+
+// In a network that is no full mesh, a client keeps submitting while the orderer starts. Routing and reconciliation race each other.
+func TestRoutedTxsKeepTheirOrderWhenTheOrdererStarts(t *testing.T) {
+	runCluster(t, 0, func(c *cluster) {
+		origin, relay, committed := c.add("origin"), c.add("relay"), make(chan uint64, 200)
+		c.connect(origin, relay)
+		for i := range cap(committed) {
+			if i == cap(committed)/2 {
+				orderer := c.addOrderer(100, func(b *block.Block) {
+					for _, tx := range b.Txs {
+						committed <- tx.Nonce
+					}
+				})
+				orderer.driver.SetMembers(1000, nil)
+				c.connect(orderer, relay)
+			}
+			origin.driver.SetMembers(1000, nil)
+			relay.driver.SetMembers(1000, nil)
+			origin.submit(c.tx(0, i, 1000))
+			time.Sleep(30 * time.Millisecond) // virtual
+		}
+		time.Sleep(time.Second) // virtual
+		if len(committed) < cap(committed) {
+			t.Fatalf("%d of %d transactions are committed", len(committed), cap(committed))
+		}
+		for want := range uint64(cap(committed)) {
+			if got := <-committed; got != want {
+				t.Fatalf("transaction %d is committed in the place of %d", got, want)
+			}
+		}
+	})
+}

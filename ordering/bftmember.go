@@ -284,7 +284,11 @@ func (m *bftMember) bodyChecked(_ time.Time, c bodyResult) {
 	case !m.endCheck(c):
 	case c.err != nil:
 		m.invalid[c.id] = true
-		m.logInvalid(m.tip.Height+1, m.core.Status().Leader, c.err)
+		proposer := m.core.Status().Leader
+		if b := m.proposed[c.id]; b != nil { // from the log, and so perhaps of an earlier round
+			proposer = b.Producer
+		}
+		m.logInvalid(m.tip.Height+1, proposer, c.err)
 	default:
 		m.proposed[c.id] = c.block.Block()
 		m.core.Checked(c.block)

@@ -130,4 +130,7 @@ func TestLargeStuckNetworkIsRecovered(t *testing.T) {
 	peer(t, "tx", "submit", "continues", "--wait", "--key", path("client.key"), "--api", nodes[3].api).Want(t, cli.ExitOK)
 	awaitEmptyPools(t, nodes, 2)
 	stopAll(t, nodes)
+	if log := nodes[0].log.String(); !strings.Contains(log, `invalid block" height=2 orderer=`+faulty) {
+		t.Errorf("the log does not name the block's producer:\n%s", log)
+	}
 }

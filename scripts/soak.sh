@@ -28,6 +28,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --members
        scripts/soak.sh --adversary [CASE…]
        scripts/soak.sh --malicious [D [bft|raft|any]]
+       scripts/soak.sh --follower [PEERS]
        scripts/soak.sh --watch
        scripts/soak.sh --companies
        scripts/soak.sh --deploy [PART…]
@@ -98,8 +99,13 @@ Usage: scripts/soak.sh --long
                 another (lab adversary --list); what must hold of the honest ones?
   --malicious D instead of a testnet: for the duration D (default 10m), a malicious member
                 sends variants of every message to whole nodes in virtual time, with new
-                seeds. A finding is shrunk, and printed with the command that replays it.
-                With bft after the duration all networks use BFT, with raft none
+                seeds. Beside that, it keeps up random strategies: what do they cost honest
+                peers in latency, heap, upload and leaders? A finding is shrunk, and printed
+                with the command that replays it. With bft after the duration all networks
+                use BFT, with raft none
+  --follower N  instead of a testnet: among N whole nodes (default 30) in virtual time, one of
+                four orderers does not lead, and misbehaves in one way after another. Does
+                the p99 of honest transactions stay within 1.5 times that without it?
   --watch       instead of a load: what does it take to see how blocks spread? A stream of arrivals is read at each
                 of 20 peers. Under 100 transactions a second, are all on it within 1 s? Under 1 MiB a second, is that
                 2 % of the bytes at most? And of 1,000 simulated peers, are 99 % of the arrivals known within 2 s?
@@ -274,7 +280,12 @@ adversary() {
 
 malicious() {
 	generated --malicious "$@"
-	exec go test -count=1 -v -timeout 0 ./internal/generators/malicious -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
+	exec go test -count=1 -v -run '^TestLarge' -parallel 2 -timeout 0 ./internal/generators/malicious -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
+}
+
+follower() {
+	(($# < 2)) && [[ ${1-30} =~ ^[1-9][0-9]{0,2}$ ]] && ((${1-30} >= 5 && ${1-30} <= 128)) || die "--follower wants from 5 to 128 peers, and nothing after that"
+	exec go test -count=1 -v -run '^TestSoakFaultyFollower$' -timeout 0 ./internal/generators/malicious -follower-peers "${1-30}"
 }
 
 watch() {
@@ -337,6 +348,7 @@ while (($#)); do
 	--deploy) exec deploy/test.sh "${@:2}" ;;
 	--adversary) adversary "${@:2}" ;;
 	--malicious) malicious "${@:2}" ;;
+	--follower) follower "${@:2}" ;;
 	--scenarios) alone "$@" && scenarios ;;
 	--simulate) simulate "${@:2}" ;;
 	-h | --help) usage && exit 0 ;;

@@ -208,7 +208,7 @@ var testImports = map[string]string{
 	"deploy":                 "api api/apipb testnet/ledgers",
 	"web/browser":            "api testnet/local web",
 
-	"internal/generators/malicious": "dissemination/effect dissemination/message dissemination/message/messagepb dissemination/observe internal/generators/explore internal/intercept " +
+	"internal/generators/malicious": "coding dissemination/effect dissemination/message dissemination/message/messagepb dissemination/observe internal/generators/explore internal/intercept " +
 		"ledger mempool node ordering p2p p2p/membership p2p/membership/memberpb p2p/wire p2p/wire/wirepb",
 }
 

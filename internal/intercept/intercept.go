@@ -11,12 +11,13 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// Hooks are called by a node, concurrently. Each is optional, and must not block.
+// Hooks are called by a node, concurrently. Each is optional. Only Incoming may block.
 type Hooks struct {
 	// Attach is called once, before the other hooks. Send queues a message for a neighbour without calling Outgoing, and publish
 	// gossips one.
 	Attach func(send func(to wire.PeerID, lane wire.Lane, msg []byte) bool, publish func(msg []byte) error)
-	// Incoming sees each message that the host has read from a lane. It must not modify the message.
+	// Incoming sees each message that the host has read from a lane. It must not modify the message. Until it returns, the host reads
+	// nothing more from that lane of that neighbour.
 	Incoming func(from wire.PeerID, lane wire.Lane, msg []byte)
 	// Outgoing returns the messages that the host queues in place of msg, which it must not modify.
 	Outgoing func(to wire.PeerID, lane wire.Lane, msg []byte) [][]byte

@@ -31,6 +31,8 @@ type setup struct {
 	Strict     bool     `json:",omitempty"` // the member's penalties count; otherwise it has, in effect, any number of identities
 	Writers    bool     `json:",omitempty"` // the genesis has a list of writers
 	Equivocate bool     `json:",omitempty"` // a sole orderer signs variants of its headers, and may rightly halt the network
+
+	Lasting *conditions `json:",omitempty"` // of a case that measures harm
 }
 
 // archive is the peer that keeps all blocks, if any peer does.

@@ -17,5 +17,10 @@
 // Half of the networks have a list of writers, from which the member is removed at times. It sends payloads of keys that may not write,
 // and leads with them. No block may have one.
 //
+// A second generator measures harm. There the member keeps up a few random strategies while clients submit transactions, among up to 24
+// peers on slow links. The same case runs without the strategies too, and harm_test.go has the bounds of the difference: in the latency of
+// honest transactions, in the heap and upload of honest peers, and in depositions of correct leaders. A harm counts if three pairs of runs
+// show it. To add a strategy, describe it in lastingcases_test.go, and carry it out in strategies_test.go.
+//
 // Package explore has the flags that select seeds and replay a case. GRAPEVINE_TEST_LOG=1 adds the nodes' debug logs to a replay.
 package malicious

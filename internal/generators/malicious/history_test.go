@@ -53,10 +53,14 @@ func (w *world) makeGenesis() {
 	if w.setup.Writers {
 		writers = []string{genesis.PeerID(client.Public()), string(w.ids[0])}
 	}
+	limits := genesis.Limits{MaxLifetime: maxLifetime}
+	if w.setup.Lasting != nil {
+		limits = genesis.Limits{}
+	}
 	var err error
 	w.genesis, err = genesis.New(genesis.Genesis{
 		ChainID: "test", Ordering: ordering, Admission: genesis.Admission{Type: "open"}, Coding: genesis.ReedSolomon,
-		Limits:         genesis.Limits{MaxLifetime: maxLifetime},
+		Limits:         limits,
 		Writers:        writers,
 		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(administrator.Public())}, Threshold: 1},
 	})
@@ -76,6 +80,12 @@ func (w *world) makeHistory() {
 			tx = w.change(rules.Number, steps...)
 		}
 		producer, txs := rules.Orderers[int(height)%len(rules.Orderers)], []*block.Tx{tx}
+		if c := w.setup.Lasting; c != nil {
+			producer = keyOf(c.leader()).Public()
+			for range c.HistoryTxs {
+				txs = append(txs, w.tx(height, largePayload))
+			}
+		}
 		b := block.New(keys[producer].SignHeader(state.Draft(made+int64(height), producer, txs)), txs)
 		c, err := rules.Check(b, chain.Verified{Header: true, Tx: func(*block.Tx) bool { return true }})
 		w.must(err)
@@ -91,7 +101,7 @@ func (w *world) makeHistory() {
 		w.must(err)
 		w.history = append(w.history, c)
 	}
-	w.limits, w.orderers = state.MaxLimits(), state.Rules().Orderers
+	w.state, w.limits, w.orderers = state, state.MaxLimits(), state.Rules().Orderers
 
 	// The decoder of BFT is internal to package ordering. An orderer that does not run applies it, and drops the messages.
 	decoder, err := ordering.NewReplica(ordering.ReplicaConfig{Key: client, State: func() *chain.State { return state }})

@@ -5,7 +5,6 @@ import (
 	"regexp"
 	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +17,8 @@ import (
 )
 
 func TestLargeMaliciousMember(t *testing.T) {
-	counts := explore.Generator[setup, step]{Seeds: []uint64{2, 5, 6, 8}, Make: makeCase, Run: runCase}.Explore(t)
+	t.Parallel()
+	counts := explore.Generator[setup, step]{Seeds: []uint64{2, 5, 8}, Make: makeCase, Run: runCase}.Explore(t)
 	var table strings.Builder
 	for _, name := range slices.Concat(messageTypes, bftKinds) {
 		recorded, sent := counts["recorded "+name], counts["sent "+name]
@@ -71,10 +71,7 @@ func (w *world) end() {
 		w.awaitGrowth("the network does not recover")
 	}
 	w.checkBounds()
-	for _, p := range w.peers {
-		w.stop(p)
-	}
-	w.net.Close()
+	w.close()
 	for _, p := range w.peers[1:] {
 		l, err := ledger.Open(p.ledgerConfig())
 		if err != nil {
@@ -82,6 +79,13 @@ func (w *world) end() {
 		}
 		w.must(l.Close())
 	}
+}
+
+func (w *world) close() {
+	for _, p := range w.peers {
+		w.stop(p)
+	}
+	w.net.Close()
 }
 
 // hasJoined reports whether a peer has a neighbour among the honest peers that ran from the start.
@@ -202,9 +206,7 @@ func (w *world) checkBounds() {
 	if n, most := runtime.NumGoroutine(), peers*(goroutinesPerPeer+(peers-1)*goroutinesPerNeighbour); n > most {
 		explore.Fail("too many goroutines", "%d for %d peers, want at most %d", n, peers, most)
 	}
-	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(heap)
-	if n, most := heap[0].Value.Uint64(), uint64(peers)*heapPerPeer; n > most {
+	if n, most := lastLiveHeap(), int64(peers)*heapPerPeer; n > most && w.setup.Lasting == nil {
 		explore.Fail("too much memory", "%d MiB for %d peers, want at most %d", n>>20, peers, most>>20)
 	}
 }

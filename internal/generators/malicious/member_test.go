@@ -29,6 +29,9 @@ type member struct {
 	node    *node.Node
 	height  height
 	forged  map[block.ID]string // the kinds of the blocks that it has led with
+
+	// Of a case that measures harm.
+	tactics
 }
 
 // habit is a step that applies to the member's messages for a while.
@@ -41,7 +44,7 @@ type habit struct {
 }
 
 func (m *member) hooks() intercept.Hooks {
-	return intercept.Hooks{
+	hooks := intercept.Hooks{
 		Attach: func(send func(wire.PeerID, wire.Lane, []byte) bool, publish func([]byte) error) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -51,6 +54,10 @@ func (m *member) hooks() intercept.Hooks {
 		Outgoing: m.outgoing,
 		Penalty:  func(wire.PeerID, string, string) bool { return true }, // its node knows nothing of the requests that it has sent
 	}
+	if m.w.setup.Lasting != nil { // a corpus would count as heap
+		hooks.Incoming, hooks.Outgoing, hooks.Censor = m.watch, m.filter, m.isCensored
+	}
+	return hooks
 }
 
 // record adds a genuine message to the corpus, and returns its type.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -36,9 +37,11 @@ type world struct {
 	began   time.Time
 	genesis *genesis.Genesis
 	history []*chain.Checked
+	state   *chain.State // after the history
 	limits  block.Limits // upper bounds for all messages
 	net     *simnet.Simnet
-	ids     []wire.PeerID // by peer, also of those that may join
+	ids     []wire.PeerID  // by peer, also of those that may join
+	numbers map[string]int // of the peers, by IP address
 	peers   []*peer
 	member  *member
 	nonce   uint64
@@ -53,13 +56,15 @@ type world struct {
 
 // peer is a node and what outlives its restarts.
 type peer struct {
-	number  int
-	config  node.Config
-	node    *node.Node
-	offline atomic.Int32 // the number of its present outages
-	pruned  bool         // by a step
-	read    uint64       // the height up to which its blocks have been checked
-	stop    func()       // nil while the node is stopped
+	number   int
+	config   node.Config
+	node     *node.Node
+	offline  atomic.Int32   // the number of its present outages
+	pruned   bool           // by a step
+	read     uint64         // the height up to which its blocks have been checked
+	stop     func()         // nil while the node is stopped
+	sent     []atomic.Int64 // bytes of packets, by receiver
+	accepted sync.Map       // the time.Time at which it has first accepted a block, by height
 }
 
 func (p *peer) ledgerConfig() ledger.Config {
@@ -71,17 +76,21 @@ func (p *peer) ledgerConfig() ledger.Config {
 }
 
 func newWorld(t *testing.T, s setup) *world {
-	w := &world{t: t, setup: s, began: time.Now(), net: &simnet.Simnet{LatencyFunc: simnet.StaticLatency(5 * time.Millisecond)}}
+	w := &world{t: t, setup: s, began: time.Now(), numbers: map[string]int{}}
+	w.net = &simnet.Simnet{LatencyFunc: w.latency}
 	w.chain, w.owed = map[uint64]block.ID{}, map[block.ID]receipt{}
 	for i := range len(s.Keep) + maxJoins {
 		w.ids = append(w.ids, p2p.PeerIDFromKey(keyOf(i).Public()))
+		w.numbers[string(ipOf(i).To4())] = i
 	}
 	w.makeGenesis()
 	w.member = &member{w: w, counts: map[string]int{}, forged: map[block.ID]string{}, mutator: mutator{
 		w: w, parser: parser{network: w.genesis.ID(), key: keyOf(0), forge: s.Role != soleOrderer || s.Equivocate}, corpus: corpus{},
 	}}
 	w.makeHistory()
-	w.member.recordSamples(w.history)
+	if s.Lasting == nil {
+		w.member.recordSamples(w.history)
+	}
 	w.net.Start()
 	for i, keep := range s.Keep {
 		p := w.addPeer(s.History, keep)
@@ -111,6 +120,17 @@ func (w *world) logf(format string, args ...any) {
 
 func ipOf(peer int) net.IP { return simnet.IntToPublicIPv4(peer) }
 
+func (w *world) numberOf(a net.Addr) int { return w.numbers[string(a.(*net.UDPAddr).IP.To4())] }
+
+// latency returns the one-way delay of a packet.
+func (w *world) latency(p *simnet.Packet) time.Duration {
+	c := w.setup.Lasting
+	if c == nil || c.Near && (w.numberOf(p.From) == 0 || w.numberOf(p.To) == 0) {
+		return 5 * time.Millisecond
+	}
+	return millis(c.Delay)
+}
+
 func listenAddress(peer int) string { return fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", ipOf(peer)) }
 
 func (w *world) address(peer int) string { return listenAddress(peer) + "/p2p/" + string(w.ids[peer]) }
@@ -130,13 +150,17 @@ func (w *world) mayOrder(peer int) bool {
 // addPeer adds a stopped peer that has the history up to a height.
 func (w *world) addPeer(height, keep uint64) *peer {
 	i := len(w.peers)
-	p := &peer{number: i, config: node.Config{
+	p := &peer{number: i, sent: make([]atomic.Int64, len(w.ids)), config: node.Config{
 		Genesis: w.genesis, Key: keyOf(i), Seed: uint64(i + 1), Keep: ledger.Keep{Blocks: keep}, Neighbours: w.setup.Neighbours,
 		Listen: []string{listenAddress(i)}, SourceIP: ipOf(i), ListenPacket: w.listener(i), Logger: w.logger(i),
 		Cutter: ordering.CutterConfig{Timeout: 100 * time.Millisecond}, NewChain: true, ResetLock: true,
 		Tags: map[string]string{"name": fmt.Sprint("peer-", i), "role": "test"},
 	}}
-	if w.setup.Disk && w.mayOrder(i) {
+	if c := w.setup.Lasting; c != nil {
+		p.config.Cutter, p.config.RoundTimeout = ordering.CutterConfig{MaxTxs: c.BlockTxs}, roundTimeout
+		p.config.OnAccepted = func(a node.Accepted) { p.accepted.LoadOrStore(a.Height, time.Now()) }
+	}
+	if w.setup.Disk && (w.mayOrder(i) || i == 0 && w.setup.Lasting != nil) { // without a disk the member would begin to vote before the others
 		p.config.Dir = w.t.TempDir()
 	} else {
 		p.config.Memory = ledger.NewMemory()
@@ -177,11 +201,15 @@ func (l *link) WriteTo(packet []byte, to net.Addr) (int, error) {
 	if !l.w.healed.Load() && (l.owner.offline.Load() > 0 || slices.ContainsFunc(l.blocked, to.(*net.UDPAddr).IP.Equal)) {
 		return len(packet), nil
 	}
+	l.owner.sent[l.w.numberOf(to)].Add(int64(len(packet)))
 	return l.SimConn.WriteTo(packet, to)
 }
 
 func (w *world) listener(peer int) func(*net.UDPAddr) (net.PacketConn, error) {
 	speed := simnet.LinkSettings{BitsPerSecond: 50 * simnet.Mibps}
+	if c := w.setup.Lasting; c != nil {
+		speed.BitsPerSecond = c.Mbits * simnet.Mibps
+	}
 	var blocked []net.IP
 	if w.setup.Remote && peer == len(w.setup.Keep)-1 {
 		speed.BitsPerSecond /= 25
@@ -347,7 +375,7 @@ func (w *world) submit(p *peer, s step) {
 func (w *world) submitChange(steps ...chain.Step) {
 	n := w.highest().node
 	rules := n.Draft(time.Now(), block.PublicKey{}, []*block.Tx{w.tx(0, 0)}).Params
-	_, _ = n.Submit(w.t.Context(), []*block.Tx{w.change(rules, steps...)})
+	_, _ = n.Submit(w.t.Context(), []*block.Tx{w.member.learn(w.change(rules, steps...))})
 }
 
 func (w *world) join(first *peer, s step) {

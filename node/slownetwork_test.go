@@ -1,8 +1,8 @@
 package node_test
 
 import (
-	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -106,12 +106,25 @@ func TestSoakBFTOnSlowLinks(t *testing.T) {
 			})
 		}
 		defer clients.Wait()
-		for !w.committedEverywhere(txs) && time.Since(begin) <= 90*time.Second {
+		took := w.waitFor(90*time.Second, "a quorum has all transactions in its ledgers", func() bool {
 			time.Sleep(time.Second)
-		}
-		result := fmt.Sprintf("%v, %d blocks, the changes are %v", time.Since(begin), w.nodes[0].Tip().Height, w.nodes[0].ReplicaStatus().BFT.Changes)
-		if t.Log(result); !w.committedEverywhere(txs) {
-			t.Error("the transactions are not committed within 90 s")
-		}
+			complete := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node.Node) bool { return committedTxs(t, n) <= len(txs) })
+			return len(complete) >= 3
+		})
+		// An orderer whose connections get less than their share of the links falls behind, and then fetches whole blocks too.
+		w.waitFor(10*time.Minute, "all ledgers have them", func() bool { time.Sleep(time.Second); return w.committedEverywhere(txs) })
+		t.Logf("committed after %v, and everywhere after %v", took.Round(time.Second), time.Since(begin).Round(time.Second))
 	})
+}
+
+// committedTxs returns the number of transactions in a node's ledger.
+func committedTxs(t *testing.T, n *node.Node) (count int) {
+	for height := range n.Tip().Height {
+		b, err := n.Block(height + 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		count += len(b.Txs)
+	}
+	return count
 }

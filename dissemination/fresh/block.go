@@ -19,7 +19,7 @@ type entry struct {
 	block         message.Block
 	stage         Stage
 	asShards      bool // package spread obtains the ID list and the body
-	isOverdue     bool // with asShards: a pull has asked for the block again, see noteOverdue
+	isOverdue     bool // with asShards: a pull has asked for the block again, see Engine.isOverdue
 	plannedShards int  // with asShards: number of the body's leaves that the producer sends unrequested
 	facts         arrival.Facts
 	sources       []source      // neighbours that announced the block, in order of arrival, at most maxSources

@@ -26,7 +26,7 @@ func (e *Engine) contiguousHeight(now time.Time) uint64 {
 		if b.block.Height == h || mayHaveLost { // there may be several proposed blocks at one height
 			continue
 		}
-		if b.block.Height != h+1 || b.isStalled() && !b.awaitsLateAnswer(now) {
+		if b.block.Height != h+1 || b.isStalled() && !b.awaitsLateAnswer(now) || e.IsSealed(b.block.ID) && e.isOverdue(now, b) {
 			break
 		}
 		h++
@@ -40,9 +40,6 @@ func (e *Engine) highestSeen() uint64 {
 	for _, n := range e.peers {
 		h = max(h, n.tip)
 	}
-	for _, m := range e.seals {
-		h = max(h, m.Height)
-	}
 	if len(e.above) > 0 {
 		h = max(h, e.above[len(e.above)-1].block.Height)
 	}
@@ -53,6 +50,13 @@ func (e *Engine) highestSeen() uint64 {
 // pull.
 func (e *Engine) watchGap(now time.Time) {
 	known, highest := e.contiguousHeight(now), e.highestSeen()
+	lacksSealed := e.missedSeal > known && highest > known
+	for _, m := range e.seals {
+		lacksSealed = lacksSealed || m.Height > known
+	}
+	if lacksSealed { // no neighbour's false height may leave that block to catch-up
+		highest = known + 1
+	}
 	if n := len(e.above); n > 0 && e.above[n-1].block.Height > known {
 		highest = e.above[n-1].block.Height // the orderer has signed this height, while heights of neighbours may be false
 	}
@@ -69,7 +73,10 @@ func (e *Engine) watchGap(now time.Time) {
 func (e *Engine) pullGap(now time.Time) {
 	e.gapAt = now.Add(e.cfg.FetchTimeout) // time of the next pull if the gap is still open
 	next := e.contiguousHeight(now) + 1
-	targets := e.sample(1, func(n *neighbour) bool { return n.tip >= next && !n.pullUntil.After(now) })
+	targets := e.sample(1, func(n *neighbour) bool { return n.tip >= next && n.pullWait == 0 })
+	if len(targets) == 0 { // all that claim the block have left a pull unanswered
+		targets = e.sample(1, func(n *neighbour) bool { return n.tip >= next && !n.pullUntil.After(now) })
+	}
 	if len(targets) == 0 { // a neighbour may know announced blocks above the height of its chain
 		targets = e.sample(1, func(n *neighbour) bool { return !n.pullUntil.After(now) })
 	}
@@ -101,7 +108,7 @@ func (e *Engine) pullPeriodic(now time.Time) {
 func (e *Engine) pullFrom(now time.Time, n *neighbour) {
 	known := make([]block.ID, 0, len(e.above))
 	for _, b := range e.above {
-		if !b.isStalled() && !e.noteOverdue(now, b) && len(known) < message.MaxKnown { // there may be several proposed blocks at each height
+		if b.isOverdue = e.isOverdue(now, b); !b.isStalled() && !b.isOverdue && len(known) < message.MaxKnown { // there may be several proposed blocks at each height
 			known = append(known, b.block.ID)
 		}
 	}

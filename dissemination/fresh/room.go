@@ -1,12 +1,15 @@
 package fresh
 
-import "grapevine/dissemination/message"
+import (
+	"grapevine/block"
+	"grapevine/dissemination/message"
+)
 
-// The blocks above the tip take at most roomInBodies times the largest body in memory, and at least minRoom. A complete block takes two to
-// five times its body, so that three of the largest blocks usually fit, and a dozen of 1 MiB.
+// The blocks above the tip take at most roomInBodies times the largest body in memory, and at least minRoom. A complete block takes three to
+// six times its body. So with the default limits, these blocks and the next one, which always has room, take less than 64 MiB.
 const (
-	roomInBodies = 10
-	minRoom      = 40 << 20
+	roomInBodies = 9
+	minRoom      = 36 << 20
 )
 
 // SetMaxBodyBytes sets the size of the largest body that the network's rules allow.
@@ -30,7 +33,9 @@ func (e *Engine) Fits(d *message.Block) bool {
 	return bytes <= e.room
 }
 
-// footprint returns the memory that a block can take by its header: the body and the codes. At most Window blocks fit, however small.
+// footprint returns the memory that a block can take by its header: the body, the codes, and the decoded transactions, whose fields take
+// twice their encoding. At most Window blocks fit, however small.
 func (e *Engine) footprint(d *message.Block) int {
-	return max(d.BodyBytes+d.BodyCode.Symbols()*d.BodyCode.Symbol+d.IDListCode.Symbols()*d.IDListCode.Symbol, e.room/Window)
+	codes := d.BodyCode.Symbols()*d.BodyCode.Symbol + d.IDListCode.Symbols()*d.IDListCode.Symbol
+	return max(d.BodyBytes+codes+2*block.TxOverhead*d.Txs, e.room/Window)
 }

@@ -46,10 +46,10 @@ func (e *Engine) Offered(now time.Time, d message.Block, txs []ProposedTx) {
 // IsSealed reports whether this peer has the seal of a block above its tip.
 func (e *Engine) IsSealed(id block.ID) bool { return e.seals[id] != nil }
 
-// MayBeFinal reports whether the block above the tip with a short ID is sealed, or needs no seal.
-func (e *Engine) MayBeFinal(shortID uint64) bool {
-	for id := range e.seals {
-		if message.ShortID(id) == shortID {
+// MayBeNext reports whether the block with a short ID is sealed at the next height, or needs no seal.
+func (e *Engine) MayBeNext(shortID uint64) bool {
+	for id, m := range e.seals {
+		if message.ShortID(id) == shortID && m.Height == e.tip.Height+1 {
 			return true
 		}
 	}

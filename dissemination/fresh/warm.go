@@ -66,15 +66,15 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	return false
 }
 
-// maxShardsWait is the time after which one of several orderers also looks for a block's ID list while it waits for shards (a guess).
+// maxShardsWait is the time after which a peer that waits for a block's shards also looks for its ID list (a guess).
 const maxShardsWait = time.Second
 
-// noteOverdue reports whether a pull has to ask for a block whose shards this peer waits for, and records that. A faulty producer may have
-// given the ID list to all others, so that nobody has shards, and the chain may need this orderer for the next block.
-func (e *Engine) noteOverdue(now time.Time, b *entry) bool {
-	isOneOfSeveral := e.pullHeaders && e.orderers.NeedSeal
-	b.isOverdue = isOneOfSeveral && b.asShards && b.stage == Gathering && now.Sub(b.facts.FirstSeen) >= maxShardsWait
-	return b.isOverdue
+// isOverdue reports whether pulls have to ask for a block whose shards this peer waits for. The producer may have given the ID list to the
+// orderers, so that nobody else has shards, and then have failed. That matters if the block is the next one and sealed, or if the chain may
+// need this peer's vote.
+func (e *Engine) isOverdue(now time.Time, b *entry) bool {
+	isNeeded := e.pullHeaders && e.orderers.NeedSeal || b.block.Height == e.tip.Height+1 && e.IsSealed(b.block.ID)
+	return isNeeded && b.asShards && b.stage == Gathering && now.Sub(b.facts.FirstSeen) >= maxShardsWait
 }
 
 // ReplacesShards reports whether an announcement shows that this peer waits for a block's shards in vain, so that it has to begin the block

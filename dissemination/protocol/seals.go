@@ -24,10 +24,10 @@ func (s *seals) setNeeded(on bool) {
 	}
 }
 
-// progressed passes the size of newly received data of a block to catch-up. A proposed block does not count: a faulty orderer could postpone
-// catch-up for hours with such blocks.
+// progressed passes the size of newly received data of a block to catch-up. Of several orderers' blocks only the sealed next one counts: a
+// faulty leader could withhold it, and postpone catch-up with others.
 func (p *Peer) progressed(shortID uint64, bytes int) {
-	if p.catchup != nil && bytes > 0 && p.fresh.MayBeFinal(shortID) {
+	if p.catchup != nil && bytes > 0 && p.fresh.MayBeNext(shortID) {
 		p.catchup.Progressed(bytes)
 	}
 }

@@ -21,7 +21,7 @@ func TestShardsTakeAnotherStripe(t *testing.T) {
 	m := leaf(d, 7)
 	m.ViaStripe = other + 1
 	var all []wire.PeerID
-	for i := range 300 {
+	for i := range 3000 {
 		if s.OnShards(at(1001+i), s.shared.byStripe[other].parent.id, m); i == 0 {
 			before := s.Stats().Relayed
 			if s.OnShards(at(1001), "p03", m); s.Stats().Relayed != before {
@@ -33,8 +33,8 @@ func TestShardsTakeAnotherStripe(t *testing.T) {
 			t.Errorf("relayed along stripe number %d, want %d", shards[0].ViaStripe, m.ViaStripe)
 		}
 	}
-	if !slices.Equal(all, slices.Repeat([]wire.PeerID{"p05"}, maxDetours)) {
-		t.Errorf("relayed to %v, want %d times to p05", all, maxDetours)
+	if limit := s.uploadLimit(s.blocks[d.ShortID()]) / m.Bytes; limit >= 3000 || !slices.Equal(all, slices.Repeat([]wire.PeerID{"p05"}, limit)) {
+		t.Errorf("relayed %d times, want %d times to p05", len(all), limit)
 	}
 }
 

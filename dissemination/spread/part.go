@@ -60,7 +60,6 @@ type codedPart struct {
 	geometry   coding.Geometry
 	received   bitset // leaves received as shards
 	relayed    bitset // leaves relayed to all neighbours
-	detours    []int8 // for each leaf, how often this peer has relayed it along another stripe than its own; nil: never
 	owed       bitset // leaves that had not arrived when the part was complete, and that the children have not been sent; nil: none
 	pooled     bitset // data symbols that the pool has; nil: unknown
 	symbols    int    // number of data and parity symbols that this peer has, from shards and from the pool

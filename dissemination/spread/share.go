@@ -5,6 +5,7 @@ import "grapevine/dissemination/message"
 // A sender names the relay of its shards, or their detour, but it does not choose how much that peer uploads. A relay forwards at most
 // relayShares equal shares of a block to all its neighbours, and serves the rest on request. An honest producer needs more than one share
 // for parity, and to replace relays that fail. Leaves along their own stripes do not count: the receiver computes these stripes.
+// The limit also ends a detour that circulates in a temporary loop of a tree.
 const relayShares = 3
 
 // uploadLimit returns how many bytes of a block a peer relays at a sender's choice. Of a small block it relays one message of the largest size.

@@ -399,7 +399,7 @@ func (s *Spreader) Completed(now time.Time, id block.ID) {
 		s.effects.Add(effect.Send{To: to, Msg: &message.BlockComplete{ShortBlockID: b.block.ShortID(), PoolMisses: b.poolMisses, Outstanding: b.outstanding()}})
 	}
 	s.unwatchIdle()
-	for s.hasTooManyBlocks() && s.byHeight[0].body.complete {
+	for len(s.byHeight) > keptBlocks && s.byHeight[0].body.complete {
 		s.forgetBlock(s.byHeight[0])
 	}
 }
@@ -413,12 +413,6 @@ func (s *Spreader) Accepted(now time.Time, tip block.Tip) {
 		}
 	}
 	s.Completed(now, tip.ID)
-}
-
-// hasTooManyBlocks reports whether there are more than keptBlocks. Proposed blocks do not count: those of a few faulty orderers would
-// push out the block that the chain needs.
-func (s *Spreader) hasTooManyBlocks() bool {
-	return len(s.byHeight) > keptBlocks && (!s.orderers.NeedSeal || s.byHeight[keptBlocks].block.Height <= s.tip)
 }
 
 // Facts returns the number of messages with new shards of a block, the number of their senders, and the size of

@@ -46,30 +46,10 @@ func (b *entry) stripeOfMessage(m *message.Shards, leaf int) int {
 	return b.stripeOf(m.Part, leaf)
 }
 
-// allowDetour reports whether shards may be relayed along another stripe than their own, and counts the detour. The
-// limit stops shards that circulate in a temporary loop of a tree, and limits the traffic that a malicious peer can
-// cause with detours.
-func (c *codedPart) allowDetour(m *message.Shards) bool {
-	if c.detours == nil {
-		c.detours = make([]int8, c.geometry.Leaves())
-	}
-	if c.detours[m.Span.First] == maxDetours {
-		return false
-	}
-	c.detours[m.Span.First]++
-	return true
-}
-
-// maxDetours is the maximum number of times that a peer relays a leaf along other stripes (a guess).
-const maxDetours = 4
-
 // relayAlongStripe relays shards along the tree of their stripe. The shards go to this peer's children. If they came
 // from a child or from the block's producer, they also go to this peer's parent. So the shards reach the whole tree,
 // whichever peer has produced the block.
 func (s *Spreader) relayAlongStripe(b *entry, from wire.PeerID, m *message.Shards) {
-	if b.isDetour(m) && !b.part(m.Part).allowDetour(m) {
-		return
-	}
 	var to []wire.PeerID
 	add := func(n *neighbour) {
 		if n.id != from && !b.completePeers[n.id] && !slices.Contains(to, n.id) {

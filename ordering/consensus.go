@@ -17,7 +17,7 @@ import (
 //
 //   - It exchanges messages with c.Send and its own Receive method. A message has up to 32 KiB, and may be lost.
 //   - It makes a block with c.Pool.Select, c.State().Draft and c.Key.SignHeader.
-//   - It sends the block to all peers with Blocks.Spread. They keep the block until it is sealed.
+//   - It sends the block with Blocks.Spread, and does so again if the block is decided after several later proposals.
 //   - It gets another orderer's block with c.Fetch, and checks the block with c.Check when the ledger has its parent. That check is
 //     complete, wherever the block comes from. No block may be signed without it.
 //   - It signs the decided block by calling c.Key.Sign with block.DomainSeal, the network's ID and the block's ID.

@@ -74,7 +74,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The orderers have replaced a failing leader {{ $value | humanize }} times in 10 minutes"
-          description: peer status of an orderer has the last reason. Check the orderers' disks, clocks and links, or raise round_timeout.
+          description: peer status of an orderer has the last reason. Check the orderers' disks, clocks and links.
 
       - alert: GrapevineOverloaded
         expr: max by (job) (increase(grapevine_orderer_round_changes_total{job=~"grapevine.*", reason="tx_waited"}[10m])) > 100

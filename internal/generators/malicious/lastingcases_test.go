@@ -233,7 +233,8 @@ func (p *planner) addPrefills() {
 	s := strategy{Do: signJunk, Prefill: true, Every: 500, Count: 1, Ahead: oneOf(p.Rand, 1, 1, 2, 4), Txs: oneOf(p.Rand, 100, 2000), Bytes: 10, Percent: 99, Peers: p.targets()}
 	if s.Inflate = p.IntN(5) > 0 && len(p.strategies) == 0; s.Inflate {
 		c.Mbits, c.After, c.Near = 100, 14_000, true
-		s.At, s.Txs, s.Peers = c.Before+c.Load+1000, 1800+p.IntN(1500), s.Peers[:1]
+		p.Keep, s.Peers = p.Keep[:6], []int{1 + p.IntN(5)} // more peers only cost time
+		s.At, s.Txs = c.Before+c.Load+1000, 1800+p.IntN(1500)
 	}
 	p.add(s)
 }

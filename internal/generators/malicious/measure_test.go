@@ -3,6 +3,7 @@ package malicious
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"runtime/metrics"
@@ -15,7 +16,6 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/internal/generators/explore"
 )
 
 // figures are what one run has cost the honest peers.
@@ -98,11 +98,15 @@ func (r *trial) warmUp() {
 	})
 	time.Sleep(3 * time.Second) // an orderer with a disk first waits for its neighbours' heights
 	r.awaitGrowth("the network does not work before the member misbehaves")
-	time.Sleep(time.Second)
-	var err error
-	r.last, err = r.highest().node.Block(r.highest().node.Tip().Height)
-	if r.must(err); r.setup.Role == orderer && (r.last.Producer == keyOf(0).Public()) != r.setup.Lasting.Leads {
-		explore.Fail("the first leader is deposed before the member misbehaves", "height %d", r.last.Height)
+	for range 3 { // the first leader hands over if it is the last to start
+		if !r.hasPlannedRole() {
+			r.crown(r.setup.Lasting.Leads)
+			time.Sleep(3 * time.Second)
+			r.awaitGrowth("the network does not work before the member misbehaves")
+		}
+	}
+	if time.Sleep(time.Second); !r.hasPlannedRole() {
+		r.must(errors.New("the member does not get its role as leader or follower"))
 	}
 	for _, p := range r.peers {
 		for i := range p.sent {
@@ -110,6 +114,15 @@ func (r *trial) warmUp() {
 		}
 	}
 	r.began = time.Now()
+}
+
+// hasPlannedRole reads the last block, and reports whether the member has produced it if, and only if, it is to lead.
+func (r *trial) hasPlannedRole() bool {
+	n := r.highest().node
+	last, err := n.Block(n.Tip().Height)
+	r.must(err)
+	r.last = last
+	return (last.Producer == keyOf(0).Public()) == r.setup.Lasting.Leads
 }
 
 // runLoad runs the honest clients and the operators. The clients avoid a peer that restarts.

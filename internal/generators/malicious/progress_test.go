@@ -115,12 +115,12 @@ func (w *world) isCommitted(tx *block.Tx, above uint64) bool {
 	return false
 }
 
-// crown runs the step "crown": each honest leader has an outage, until the member has produced a block.
-func (w *world) crown() {
+// crown gives each leader an outage, until the member has produced the last block, or another orderer has if leads is false.
+func (w *world) crown(leads bool) {
 	for range w.setup.Orderers - 1 {
 		n := w.highest().node
 		last, err := n.Block(n.Tip().Height)
-		if err != nil || last.Producer == keyOf(0).Public() {
+		if err != nil || (last.Producer == keyOf(0).Public()) == leads {
 			return
 		}
 		leader := w.peers[slices.IndexFunc(w.peers, func(p *peer) bool { return p.config.Key.Public() == last.Producer })]

@@ -326,7 +326,7 @@ func (w *world) run(s step) {
 			w.start(p)
 		}
 	case crown:
-		w.crown()
+		w.crown(true)
 	case expectProgress:
 		w.expectProgress(p)
 	case join:

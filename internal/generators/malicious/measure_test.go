@@ -83,6 +83,7 @@ func measure(t *testing.T, s setup, strategies []strategy, undisturbed *figures,
 		if r.pending > 0 && slices.ContainsFunc(strategies, strategy.forgesVotes) { // a standstill that outlasts the member needs no repetition
 			r.end()
 		} else {
+			r.cutLinks() // or each peer would wait for its backlog
 			r.close()
 		}
 		f = r.figures
@@ -263,9 +264,7 @@ func (r *trial) weigh(undisturbed *figures) {
 	suspects := r.honest()
 	exchanged := func(p *peer) int64 { return p.sent[0].Load() + r.peers[0].sent[p.number].Load() }
 	slices.SortFunc(suspects, func(a, b *peer) int { return cmp.Compare(exchanged(b), exchanged(a)) })
-	for _, p := range r.peers {
-		p.offline.Add(1)
-	}
+	r.cutLinks()
 	for before, i := r.heap, 0; i < 3 && r.heap-undisturbed.heap > maxMoreHeap; i++ {
 		p := suspects[i]
 		r.stop(p)
@@ -274,5 +273,10 @@ func (r *trial) weigh(undisturbed *figures) {
 		after := liveHeap()
 		r.moreHeap, before = max(r.moreHeap, before-after-undisturbed.heap/peers), after
 	}
-	r.healed.Store(true)
+}
+
+func (r *trial) cutLinks() {
+	for _, p := range r.peers {
+		p.offline.Add(1)
+	}
 }

@@ -3,15 +3,11 @@ package ordering
 import (
 	"crypto/rand"
 	"encoding/binary"
-	"errors"
-	"io/fs"
-	"os"
 	"slices"
 	"time"
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/durable"
 	"grapevine/internal/bft"
 )
 
@@ -79,22 +75,4 @@ func (m *bftMember) awaitMarker(now time.Time, state *chain.State) (isIncluded b
 		m.cfg.Submit(tx)
 	}
 	return false
-}
-
-// usedSuffix ends the name of an empty file beside the log. It shows that the log has existed, so that ReplicaConfig.New is outdated. The
-// chain shows that too, but only from its first block on.
-const usedSuffix = ".used"
-
-// hasHadLog reports whether markUsed may have marked a log.
-func hasHadLog(path string) bool {
-	_, err := os.Stat(path + usedSuffix)
-	return path != "" && !errors.Is(err, fs.ErrNotExist)
-}
-
-// markUsed ends ReplicaConfig.New for later processes. The log must exist, and no vote may have left.
-func (r *Replica) markUsed() error {
-	if state := r.cfg.State(); !r.cfg.New || r.cfg.Log == "" || !state.Rules().BFT || state.Tip.Height > 0 {
-		return nil
-	}
-	return durable.Replace(r.cfg.Log+usedSuffix, nil, 0o644)
 }

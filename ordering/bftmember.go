@@ -202,15 +202,11 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 // write again before it votes.
 func (m *bftMember) persist(state bft.State) {
 	body, isMember, network := m.proposed[state.Body()], m.isMember(), m.rules.Network
-	drop := m.cfg.DropWitness
 	m.tasks.Go(func() {
 		isFirst := m.log.state.Height == 0
 		err := m.log.save(state, body)
 		if err == nil && isFirst {
 			err = m.markUsed()
-		}
-		if err == nil && isFirst && drop != nil {
-			err = drop()
 		}
 		if err != nil && isFirst && !isMember {
 			m.cfg.Logger.Info("cannot save that this peer has signed nothing", "err", errors.Join(err, m.close()))

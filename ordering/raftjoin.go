@@ -184,7 +184,7 @@ func (r *raftMember) createLog(network block.ID, first raft.State) error {
 		return err
 	}
 	r.log, r.stateInvalid = log, false
-	return r.dropWitness()
+	return r.beginLog()
 }
 
 // sealedBlock returns the ID of the block at a height of the ledger, or zero if the ledger has skipped or deleted it. The ledger reports

@@ -50,7 +50,7 @@ type ReplicaConfig struct {
 	// Log is the path of the file in which the orderer stores its state. If it is empty, the state is only in memory.
 	Log string
 	// New is the operator's confirmation that the key has signed and voted nothing in this network yet. It counts only while the
-	// chain is empty. With BFT it also ends when Log is first written, which a file beside Log records.
+	// chain is empty. It also ends when Log is first written, which a file beside Log records.
 	New bool
 	// DropWitness is set if the home has a witness: proof that the key was generated for it, and has never voted. An orderer of BFT then
 	// needs no marker. The function deletes the witness durably. It is called when Log exists, and before the first vote leaves.
@@ -198,21 +198,9 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 		r.member = newBFTMember(r, votes, &votes.state)
 	}
 	if err == nil { // the last process may have ended right after its first write
-		err = errors.Join(r.markUsed(), r.dropWitness())
+		err = r.beginLog()
 	}
 	return r, err
-}
-
-// dropWitness deletes the witness, if there is one. The log must exist, and no write may be running.
-func (r *Replica) dropWitness() error {
-	if r.cfg.DropWitness == nil {
-		return nil
-	}
-	if err := r.cfg.DropWitness(); err != nil {
-		return err
-	}
-	r.cfg.DropWitness = nil
-	return nil
 }
 
 // logTorn logs the size of a write that a crash has interrupted, if there was one.

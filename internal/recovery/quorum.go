@@ -58,12 +58,28 @@ func (c *coordinator) checkLost(ctx context.Context, answering map[block.PublicK
 			frozen, how = frozen-1, "with an orderer that is ignored"
 		}
 	}
-	if !c.current.CanSeal(frozen) || len(undeclared) == 0 {
+	if !c.current.CanSeal(frozen) {
 		return nil
+	}
+	if len(undeclared) == 0 {
+		return c.checkDistrusted(answering)
 	}
 	remedy := "declare that with --destroyed"
 	if c.isResumed {
 		remedy = "begin again with another --file and --destroyed"
 	}
 	return errkind.Refusedf("none of the addresses in --api is that of these orderers, and they could continue ordering blocks %s: %s. If they run, add the addresses of their APIs. If they are only off or cut off, bring them back. If they can never return, %s %s: blocks that only they have are lost", how, strings.Join(undeclared, ", "), remedy, strings.Join(slices.Concat(change.IDs(c.state.Destroyed), undeclared), ","))
+}
+
+// checkDistrusted returns an error if the removed and the ignored orderers of BFT, less the destroyed ones, could seal blocks by themselves.
+// That does not matter if all witnesses have halted: they accept no such block, and stolen keys cannot be stopped.
+func (c *coordinator) checkDistrusted(answering map[block.PublicKey]*member) error {
+	distrusted := slices.DeleteFunc(slices.Clone(c.current.Orderers), func(key block.PublicKey) bool {
+		return answering[key] != nil && !slices.Contains(c.Ignored, key) || slices.Contains(c.state.Destroyed, key)
+	})
+	isRunning := slices.ContainsFunc(c.witnesses, func(m *member) bool { return m.status.Halted == "" })
+	if !c.current.BFT || !isRunning || len(distrusted) < c.current.Threshold {
+		return nil
+	}
+	return errkind.Refusedf("these orderers are removed or ignored, and could continue ordering blocks, since %d must sign one: %s. Name fewer of them, or stop one for good and declare that with --destroyed, in another --file if one exists", c.current.Threshold, strings.Join(change.IDs(distrusted), ", "))
 }

@@ -65,6 +65,7 @@ type coordinator struct {
 	all       members // all that answer
 	branch    members // those that have the trusted block
 	witnesses members // those of the branch whose reports count
+	removed   members // those that passOver has left out, unless they are ignored: only their sealed blocks count
 	current   change.Current
 	set       block.ID // last block before the lost orderers' set
 	state     *State
@@ -77,6 +78,9 @@ func Run(ctx context.Context, given []Member, o Options) (*Result, error) {
 	c, res := &coordinator{Options: o}, &Result{}
 	var err error
 	if c.all, res.Silent, err = reach(ctx, given); err != nil {
+		return nil, err
+	}
+	if err := c.passOver(c.namedAsRemoved(ctx)); err != nil {
 		return nil, err
 	}
 	if err := c.selectWitnesses(ctx); err != nil {
@@ -174,9 +178,7 @@ func (c *coordinator) checkKeys() error {
 
 // open reads the state of the recovery. If there is none yet, open creates it from the options.
 func (c *coordinator) open(ctx context.Context) error {
-	if c.File == "" {
-		c.File = filepath.Join(c.Dir, fmt.Sprintf("recovery-%s.json", c.set.Short()))
-	}
+	c.File = c.fileFor(c.set)
 	r, err := readState(c.File)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -205,18 +207,12 @@ func (c *coordinator) open(ctx context.Context) error {
 	return r.check(c.current.Rules)
 }
 
-// passOverRemoved stops asking the orderers of BFT that the recovery removes, so that they cannot prevent it.
-func (c *coordinator) passOverRemoved() error {
-	if !c.current.BFT {
-		return nil
+// fileFor returns the file with the state of the recovery that replaces a set of orderers.
+func (c *coordinator) fileFor(set block.ID) string {
+	if c.File != "" {
+		return c.File
 	}
-	isRemoved := func(m *member) bool { return slices.Contains(c.state.removed, m.key) }
-	c.all, c.branch, c.witnesses = c.all.without(isRemoved), c.branch.without(isRemoved), c.witnesses.without(isRemoved)
-	c.Ignored = append(c.Ignored, c.state.removed...)
-	if len(c.witnesses) == 0 {
-		return errkind.Usagef("--remove-orderer names all nodes whose reports count: add the address of another member to --api")
-	}
-	return nil
+	return filepath.Join(c.Dir, fmt.Sprintf("recovery-%s.json", set.Short()))
 }
 
 // keepsTrusted reports whether the chain that ends with the blocks of a recovery has the trusted block, if there is one.

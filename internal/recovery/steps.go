@@ -91,7 +91,7 @@ func (c *coordinator) makeBlocks(ctx context.Context) ([]*block.Block, error) {
 	if err != nil {
 		return nil, err
 	}
-	unsealed, err := Choose(rules, tip, time.Now(), logs)
+	unsealed, err := c.continuation(ctx, tip, logs)
 	if err != nil {
 		return nil, err
 	}
@@ -103,9 +103,26 @@ func (c *coordinator) makeBlocks(ctx context.Context) ([]*block.Block, error) {
 				senders = append(senders, l.Orderer)
 			}
 		}
+		if len(senders) == 0 {
+			for _, m := range c.removed {
+				senders = append(senders, m.key)
+			}
+		}
 		err = fmt.Errorf("%w. If the fault is in an unsealed block of an orderer, %s", err, ignoreAdvice(senders))
 	}
 	return blocks, err
+}
+
+// continuation returns the blocks that survive above the tip of the witnesses.
+func (c *coordinator) continuation(ctx context.Context, tip block.Tip, logs []Log) ([]*block.Block, error) {
+	sealed := c.sealedAtRemoved(ctx, tip)
+	if last := len(sealed) - 1; last >= 0 {
+		if tip = sealed[last].Tip(); sealed[last].Closing {
+			return sealed, nil
+		}
+	}
+	unsealed, err := Choose(c.current.Rules, tip, time.Now(), logs)
+	return append(sealed, unsealed...), err
 }
 
 // provenTip returns the highest block of the witnesses. It returns an error unless that block is final, and on the chain of all of them.

@@ -62,12 +62,20 @@ func (a *attack) sendShards(b *block.Block, targets []int) {
 		end := c.DataLeaves() * a.Percent / 100
 		for leaf := 0; leaf < end; {
 			m := &message.Shards{ShortBlockID: message.ShortID(b.ID()), IDExtension: message.IDExtension(b.ID()), Part: message.Part(part), Relay: a.Relay}
-			m.Span, _ = c.Span(leaf, 2)
+			m.Span = spanAt(c, leaf)
 			m.Data, m.Proof = c.Shards(m.Span)
 			a.emit(m, targets...)
 			leaf += m.Span.Leaves
 		}
 	}
+}
+
+// spanAt returns up to four leaves. A small tree has no such node.
+func spanAt(c *coding.Code, first int) coding.Span {
+	if span, ok := c.Span(first, 2); ok {
+		return span
+	}
+	return coding.Span{First: first, Leaves: 1}
 }
 
 // formerRulesBlock is the child of a closing block whose header names the rules before the change.

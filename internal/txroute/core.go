@@ -9,9 +9,9 @@
 //
 // Invariants:
 //
-//   - Each transaction of this peer's clients is sent to all neighbours, or gossiped, or leaves the pool. An orderer that becomes
+//   - Each transaction of this peer's clients is sent to all neighbours, or routed until it leaves the pool. An orderer that becomes
 //     reachable gets those that are pending.
-//   - A peer forwards a transaction to an orderer once while it tracks the transaction, so a loop ends at its first repetition.
+//   - A peer forwards a transaction to an orderer once while it tracks the transaction, and before that once as excess. So loops end.
 //   - Distances are claims. They only choose the next hop, and nobody is penalized for a transaction that is late.
 //   - The memory for each neighbour's transactions is bounded.
 //
@@ -80,7 +80,10 @@ type Core struct {
 	cfg     Config
 	table   table
 	members int
-	reached ordererSet // see resend
+
+	resendAt, retryAt time.Time         // when resend and retry are due; zero: never
+	watched           map[block.ID]bool // see retry
+	retries           int               // consecutive ones
 
 	batcher txs.Batcher // the transactions of this peer's clients that have not left yet
 	uplink  txs.Uplink
@@ -95,6 +98,9 @@ type Core struct {
 // New returns a core.
 func New(cfg Config, seed uint64) *Core {
 	rng := rand.New(rand.NewPCG(seed, 0x726f757465)) // "route", so that other cores with this seed draw other numbers
+	if cfg.Pending == nil {
+		cfg.Pending = func() []*block.Tx { return nil }
+	}
 	return &Core{cfg: cfg, table: newTable(cfg, rng), flights: newFlights()}
 }
 
@@ -114,7 +120,6 @@ func (c *Core) SetOrderers(now time.Time, orderers []wire.PeerID) {
 		return
 	}
 	c.flushRelayed(now) // sets of orderers are indexes into the former list
-	c.reached = 0
 	c.table.setOrderers(orderers)
 	c.reroute(now)
 }
@@ -234,7 +239,7 @@ func (c *Core) SettleAge(with wire.PeerID) time.Duration {
 
 // Deadline returns when Tick is due next; the zero time means never.
 func (c *Core) Deadline() time.Time {
-	return deadline.Earliest(c.batcher.Deadline(), c.relay.deadline(), c.table.advertiseAt, c.table.forgiveAt,
+	return deadline.Earliest(c.batcher.Deadline(), c.relay.deadline(), c.table.advertiseAt, c.table.forgiveAt, c.resendAt, c.retryAt,
 		c.flights.expiry(), c.flights.own.deadline(), c.flights.relayed.deadline())
 }
 
@@ -245,6 +250,9 @@ func (c *Core) Tick(now time.Time) {
 	}
 	c.handleOverdue(now)
 	c.flights.expire(now)
+	if c.resend(now); deadline.Due(c.retryAt, now) {
+		c.retry(now)
+	}
 	for i := 0; len(c.batcher.Peek(now)) > 0; i++ {
 		c.publish(now, c.batcher.Peek(now), i)
 	}

@@ -122,12 +122,6 @@ func (s *flights) end(f *flight) {
 	}
 }
 
-// retire ends the wait for a transaction, and returns it if this peer is its origin.
-func (s *flights) retire(f *flight) *block.Tx {
-	f.retired, s.retired = true, append(s.retired, f)
-	return s.takeOwn(f)
-}
-
 // commit ends the flights of a block's transactions, and returns for each of lists the oldest one that was waiting, or nil.
 func (s *flights) commit(list []*block.Tx) (oldest [2]*flight) {
 	for _, t := range list {
@@ -159,12 +153,5 @@ func (s *flights) expire(now time.Time) {
 			s.end(f)
 		}
 		s.retired[0], s.retired = nil, s.retired[1:]
-	}
-}
-
-// forgetDestinations lets each transaction be forwarded once more to some orderers.
-func (s *flights) forgetDestinations(to ordererSet) {
-	for _, f := range s.byID {
-		f.to &^= to
 	}
 }

@@ -25,12 +25,13 @@ type testNet struct {
 	ids    []wire.PeerID
 	events map[time.Time][]func()
 
-	leader    wire.PeerID
-	queueing  time.Duration // how long the leader keeps a transaction
-	censors   bool          // the leader orders nothing
-	submitted map[block.ID]time.Time
-	latency   map[block.ID]time.Duration // of committed transactions
-	copies    int                        // transactions in messages
+	leader      wire.PeerID
+	queueing    time.Duration // how long the leader keeps a transaction
+	censors     bool          // the leader orders nothing
+	losesGossip bool
+	submitted   map[block.ID]time.Time
+	latency     map[block.ID]time.Duration // of committed transactions
+	copies      int                        // transactions in messages
 }
 
 type testPeer struct {
@@ -103,7 +104,9 @@ func (n *testNet) apply(from wire.PeerID, x Effect) {
 	case Gossip:
 		n.after(2*delay, func() {
 			for _, id := range n.ids {
-				n.addToPool(id, x.Txs)
+				if !n.losesGossip {
+					n.addToPool(id, x.Txs)
+				}
 			}
 		})
 	case Send:

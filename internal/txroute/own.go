@@ -15,7 +15,11 @@ import (
 const membersPerDistant = 8
 
 // Submit queues transactions that this peer has accepted from its clients. They leave at the next Tick that is due.
-func (c *Core) Submit(_ time.Time, list []*block.Tx) { c.batcher.Add(list...) }
+func (c *Core) Submit(now time.Time, list []*block.Tx) {
+	if c.batcher.Add(list...); len(list) > 0 {
+		c.scheduleRetry(now)
+	}
+}
 
 // Received records the size of new transactions that other peers have sent to all, directly or by GossipSub.
 func (c *Core) Received(bytes int) { c.uplink.Received(bytes) }
@@ -88,37 +92,7 @@ func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 	c.batcher.SentTo(now, len(batch), c.gatherFactor())
 }
 
-// resend sends all pending transactions of this peer's clients to the orderers that have become reachable: after a start of this peer, after
-// a restart of an orderer, or after a partition. They leave in their order, and before any later one.
-func (c *Core) resend(now time.Time) {
-	reachable := c.table.reachable()
-	c.reached &= reachable
-	to := reachable &^ c.reached
-	if to == 0 || c.table.isBehind || c.cfg.Pending == nil {
-		return
-	}
-	c.reached = reachable
-	c.flights.forgetDestinations(to) // the origins of relayed transactions do the same
-	legs := c.table.split(to)
-	isRelayed := slices.ContainsFunc(legs, func(l leg) bool { return !c.table.isOrderer(l.hop.id) })
-	var routed, others []*block.Tx
-	for _, t := range c.cfg.Pending() {
-		if t.Kind != block.KindPayload && isRelayed {
-			others = append(others, t)
-			continue
-		}
-		if routed = append(routed, t); isRelayed && !c.IsRouted(t.ID()) {
-			c.flights.add(&flight{id: t.ID(), own: t, at: now, to: to, via: firstHop(legs)})
-		}
-	}
-	for _, l := range legs {
-		c.sendLeg(l, routed, false, false)
-	}
-	c.fallBack(others)
-}
-
-// handleOverdue gossips the transactions of this peer's clients that no block has brought in time, and avoids the next hops of all
-// overdue transactions.
+// handleOverdue ends the wait for the transactions that no block has brought in time, and avoids their next hops.
 func (c *Core) handleOverdue(now time.Time) {
 	c.updateTimeouts(now)
 	var own []*block.Tx
@@ -126,33 +100,34 @@ func (c *Core) handleOverdue(now time.Time) {
 	for _, w := range c.flights.lists() {
 		for deadline.Due(w.deadline(), now) {
 			f := w.oldest()
-			t := c.flights.retire(f)
-			if !c.inPool(f.id) {
-				continue
+			if own = c.retire(own, f); c.inPool(f.id) {
+				w.timeout.failed(now, f.at)
+				isRerouted = c.table.strike(now, f.via, f.at) || isRerouted
 			}
-			if t != nil {
-				own = append(own, t)
-			}
-			w.timeout.failed(now, f.at)
-			isRerouted = c.table.strike(now, f.via, f.at) || isRerouted
 		}
 	}
-	c.fallBack(own)
-	if isRerouted {
+	if c.fallBack(own); isRerouted {
 		c.reroute(now)
 	}
 }
 
 func (c *Core) inPool(id block.ID) bool { return c.cfg.InPool == nil || c.cfg.InPool(id) }
 
+// retire ends the wait for a transaction, and appends it to own if this peer has to gossip it.
+func (c *Core) retire(own []*block.Tx, f *flight) []*block.Tx {
+	f.retired, c.flights.retired = true, append(c.flights.retired, f)
+	if t := c.flights.takeOwn(f); t != nil && c.inPool(f.id) {
+		return append(own, t)
+	}
+	return own
+}
+
 // fallBackIf gossips the routed transactions of this peer's clients whose way is known to have failed.
 func (c *Core) fallBackIf(hasFailed func(*flight) bool) {
 	var own []*block.Tx
 	for _, f := range slices.Concat(c.flights.own.flights, c.flights.relayed.flights) {
 		if f.isWaiting() && hasFailed(f) {
-			if t := c.flights.retire(f); t != nil && c.inPool(f.id) {
-				own = append(own, t)
-			}
+			own = c.retire(own, f)
 		}
 	}
 	c.fallBack(own)

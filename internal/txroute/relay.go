@@ -93,7 +93,7 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 		case f == nil && cost == 0 && n.relayedBytes+2*t.Size() > maxRelayedBytes-c.flights.relayedBytes:
 			c.stats.Dropped++
 			continue
-		case f == nil:
+		case f == nil || f.from != nil && f.cost == 0 && cost > 0: // whoever delivers it first must not make it excess for good
 			f = &flight{id: t.ID(), at: now, from: n, size: t.Size(), cost: cost}
 			c.flights.add(f)
 		}

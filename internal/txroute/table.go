@@ -47,6 +47,9 @@ type destination struct {
 	shortID uint64
 	hop     *neighbour // nil: there is no route, or this peer is the orderer
 	hops    int
+
+	isServed bool      // resend has sent it the pending transactions since it became reachable
+	resendAt time.Time // the earliest time of the next resend
 }
 
 // ordererSet has bit i set for table.orderers[i].
@@ -120,16 +123,6 @@ func (t *table) isOrderer(id wire.PeerID) bool {
 
 func (t *table) reachesLeader() bool {
 	return len(t.orderers) > 0 && t.orderers[t.leader].hops < noRoute
-}
-
-// reachable returns the other orderers to which there is a route.
-func (t *table) reachable() (s ordererSet) {
-	for i, d := range t.orderers {
-		if d.hop != nil {
-			s |= 1 << i
-		}
-	}
-	return s
 }
 
 // add adds a neighbour, and reports whether it is new.
@@ -211,6 +204,8 @@ func (t *table) choose() {
 				d.hop, d.hops = n, hops
 			}
 		}
+		// An orderer that connects may have restarted while distances were still counting up.
+		d.isServed = d.isServed && d.hop != nil && (d.hop == present || d.hop.id != d.id)
 	}
 }
 

@@ -1,0 +1,80 @@
+package txroute
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/deadline"
+)
+
+// resend sends all pending transactions of this peer's clients to the orderers that have become reachable: after a start of this peer, after
+// a restart of an orderer, or after a partition. They leave in their order, and before any later one. Only for a later one does a peer that
+// is behind send them, since they may be committed. Routes are claims, so each orderer gets them at most once in a time-out.
+func (c *Core) resend(now time.Time) {
+	var to ordererSet
+	c.resendAt = time.Time{}
+	for i, d := range c.table.orderers {
+		switch {
+		case d.hop == nil || d.isServed || c.table.isBehind && len(c.batcher.Peek(now)) == 0:
+		case now.Before(d.resendAt):
+			c.resendAt = deadline.Earliest(c.resendAt, d.resendAt)
+		default:
+			to |= 1 << i
+		}
+	}
+	if to == 0 {
+		return
+	}
+	for _, f := range c.flights.byID { // the origins of relayed transactions resend them too
+		f.to &^= to
+	}
+	legs, pending := c.table.split(to), c.cfg.Pending()
+	for i := range c.table.orderers {
+		if d := &c.table.orderers[i]; to&(1<<i) != 0 {
+			if d.isServed = true; len(pending) > 0 {
+				d.resendAt = c.flights.own.timeout.deadline(now)
+			}
+		}
+	}
+	isRelayed := slices.ContainsFunc(legs, func(l leg) bool { return !c.table.isOrderer(l.hop.id) })
+	for _, t := range pending {
+		if c.scheduleRetry(now); isRelayed && !c.IsRouted(t.ID()) {
+			c.flights.add(&flight{id: t.ID(), own: t, at: now, to: to, via: firstHop(legs)})
+		}
+	}
+	for _, l := range legs {
+		c.sendLeg(l, pending, false, false)
+	}
+}
+
+func (c *Core) scheduleRetry(now time.Time) {
+	if c.retryAt.IsZero() {
+		c.retryAt = now.Add(max(minTimeout+c.flights.own.timeout.extra, min(minTimeout<<min(c.retries, 30), maxFlightAge)))
+	}
+}
+
+// retry routes again what has been in the oldest batch of this peer's pending transactions since the last call. Gossip does not suffice, since
+// a flood can fill the pools' common share. The neighbours take turns, nearest first, so that faulty ones cannot keep a transaction back.
+func (c *Core) retry(now time.Time) {
+	watched := c.watched
+	c.watched, c.retryAt = map[block.ID]bool{}, time.Time{}
+	var overdue []*block.Tx
+	if pending := batches(c.cfg.Pending()); len(pending) > 0 {
+		defer c.scheduleRetry(now)
+		for _, t := range pending[0] {
+			if c.watched[t.ID()] = true; watched[t.ID()] && t.Kind == block.KindPayload {
+				overdue = append(overdue, t)
+			}
+		}
+	}
+	if len(overdue) == 0 || c.fullMesh() || c.table.isBehind || !c.table.reachesLeader() || c.table.isLeader(c.cfg.Self) {
+		c.retries = 0
+		return
+	}
+	distance := func(n *neighbour) int { return c.table.hopsVia(n, &c.table.orderers[c.table.leader]) }
+	hops := slices.DeleteFunc(slices.Clone(c.table.neighbours), func(n *neighbour) bool { return distance(n) == noRoute })
+	slices.SortStableFunc(hops, func(a, b *neighbour) int { return distance(a) - distance(b) })
+	c.sendLeg(leg{hop: hops[c.retries%len(hops)], to: c.table.all() &^ c.table.self}, overdue, false, false)
+	c.retries++
+}

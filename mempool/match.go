@@ -28,22 +28,39 @@ func (p *Pool) Match(key block.SipKey, shorts []byte) []*block.Tx {
 	return l.found
 }
 
-// BySaltedHash returns the available transactions with the given salted hashes (key.Sum64). The sources take turns, and the transactions
-// of each are in order of arrival. So a sender's transactions keep their order, and a flood does not push others to the end. It omits
+// BySaltedHash returns the available transactions with the given salted hashes (key.Sum64), in the same order. It omits
 // hashes that are ambiguous or not in the pool. It stops before the first transaction with which the total size would exceed
 // maxBytes.
-func (p *Pool) BySaltedHash(key block.SipKey, hashes []uint64, maxBytes int) (txs []*block.Tx) {
+func (p *Pool) BySaltedHash(key block.SipKey, hashes []uint64, maxBytes int) []*block.Tx {
+	return upTo(p.findSalted(key, hashes), maxBytes)
+}
+
+// BySaltedHashInTurns is like BySaltedHash, but the sources take turns, and the transactions of each are in order of arrival. So a sender's
+// transactions keep their order, and a flood does not push others to the end.
+func (p *Pool) BySaltedHashInTurns(key block.SipKey, hashes []uint64, maxBytes int) []*block.Tx {
+	var txs []*block.Tx
+	for _, t := range p.inTurns(p.findSalted(key, hashes)) {
+		txs = append(txs, t.tx)
+	}
+	return upTo(txs, maxBytes)
+}
+
+// findSalted returns the available transactions with some salted hashes, in the same order.
+func (p *Pool) findSalted(key block.SipKey, hashes []uint64) []*block.Tx {
 	l := newLookup(len(hashes))
 	for _, h := range hashes {
 		l.add(h)
 	}
 	p.matchSalted(key, l)
-	size := 0
-	for _, t := range p.inTurns(l.found) {
-		if size += t.tx.Size(); size > maxBytes {
-			break
+	return slices.DeleteFunc(l.found, func(t *block.Tx) bool { return t == nil })
+}
+
+// upTo returns the longest prefix of txs whose size is at most maxBytes.
+func upTo(txs []*block.Tx, maxBytes int) []*block.Tx {
+	for i, t := range txs {
+		if maxBytes -= t.Size(); maxBytes < 0 {
+			return txs[:i]
 		}
-		txs = append(txs, t.tx)
 	}
 	return txs
 }
@@ -56,13 +73,10 @@ type turn struct {
 	round  int
 }
 
-// inTurns returns the available ones of some transactions, which may be nil, in the order of BySaltedHash.
+// inTurns returns the available ones of some transactions, in the order of BySaltedHashInTurns.
 func (p *Pool) inTurns(txs []*block.Tx) (turns []turn) {
 	p.mu.Lock()
 	for _, t := range txs {
-		if t == nil {
-			continue
-		}
 		if e, ok := p.table.get(t.ID()); ok {
 			turns = append(turns, turn{tx: t, number: e.number, source: e.sender.source})
 		}

@@ -140,26 +140,27 @@ func TestUnknown(t *testing.T) {
 	}
 }
 
+// The result is in the order of the hashes.
 func TestBySaltedHash(t *testing.T) {
 	p := mustOpen(t, Config{})
 	txs := run(1, 100)
 	p.Offer(t0, txs[:90])
 	hash := func(i int) uint64 { return testKey.Sum64(txs[i].ID()) }
 	hashes := []uint64{hash(5), hash(95), hash(3), hash(80)}
-	for fit, want := range []string{"", "\x013", "\x013 \x015", "\x013 \x015 \x0180"} {
+	for fit, want := range []string{"", "\x015", "\x015 \x013", "\x015 \x013 \x0180"} {
 		if got := names(p.BySaltedHash(testKey, hashes, (fit+1)*block.TxOverhead-1)); got != want {
 			t.Errorf("room for %d: %q, want %q", fit, got, want)
 		}
 	}
 }
 
-func TestBySaltedHashTakesTurnsAndKeepsASendersOrder(t *testing.T) {
+func TestBySaltedHashInTurnsTakesTurnsAndKeepsASendersOrder(t *testing.T) {
 	p := mustOpen(t, Config{})
 	p.from("crowd", parse(t, "a0 b0 c0 d0")...)
 	p.from("x", parse(t, "s0 s1")...)
 	p.from("y", parse(t, "s2")...)
 	hashes, _ := p.InventoryBefore(testKey, time.Time{}, 0, ^uint64(0), 100)
-	if got := names(p.BySaltedHash(testKey, hashes, 1<<20)); got != "a0 s0 b0 s1 c0 s2 d0" {
+	if got := names(p.BySaltedHashInTurns(testKey, hashes, 1<<20)); got != "a0 s0 b0 s1 c0 s2 d0" {
 		t.Errorf("the order is %q", got)
 	}
 }

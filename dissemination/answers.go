@@ -2,29 +2,32 @@ package dissemination
 
 import (
 	"grapevine/dissemination/message"
+	"grapevine/dissemination/txs"
 	"grapevine/p2p/wire"
 )
 
-// Answers wait in a neighbour's send queues until the neighbour reads them. Each neighbour may have minPeerAnswers bytes there, whatever
-// others do. Beyond that it may have as much as all neighbours together leave free of maxAllAnswers, up to maxPeerAnswers. So neighbours that
-// do not read cannot fill the memory. Ranges do not count, since they are read as their lane drains: see rangeServer.
+// Answers wait in a neighbour's send queues until the neighbour reads them. Each neighbour may have minPeerAnswers bytes about blocks there,
+// whatever others do. Beyond that it may have as much as all neighbours together leave free of maxAllAnswers, up to maxPeerAnswers. So neighbours
+// that do not read cannot fill the memory. That room is for new blocks: answers about old ones end at maxOldAnswers, those about the pool at
+// txs.WantBytes in their own lane, and ranges are read as their lane drains (see rangeServer).
 const (
 	minPeerAnswers = 512 << 10 // a few messages
 	maxPeerAnswers = 4 << 20   // the size of the largest body
 	maxAllAnswers  = 24 << 20
+	maxOldAnswers  = 128 << 10
 )
 
-// queuedAnswers returns how many bytes are queued for a neighbour, apart from control messages and ranges.
+// queuedAnswers returns how many bytes about blocks are queued for a neighbour, apart from ranges.
 func (d *Driver) queuedAnswers(p wire.PeerID) (bytes int) {
-	for lane := wire.Control + 1; lane < wire.NumLanes; lane++ {
-		if lane != wire.Catchup {
+	for lane := wire.Blocks; lane < wire.NumLanes; lane++ {
+		if lane != wire.Catchup && lane != wire.Txs {
 			bytes += d.cfg.Host.Queued(p, lane)
 		}
 	}
 	return bytes
 }
 
-// hasAnswerRoom reports whether a neighbour's send queues have room for another answer.
+// hasAnswerRoom reports whether a neighbour's send queues have room for another answer about a new block.
 func (d *Driver) hasAnswerRoom(p wire.PeerID) bool {
 	queued := d.queuedAnswers(p)
 	if queued < minPeerAnswers || queued >= maxPeerAnswers {
@@ -37,16 +40,7 @@ func (d *Driver) hasAnswerRoom(p wire.PeerID) bool {
 	return queued < free
 }
 
-// sendAnswer sends a part of an answer if the neighbour's send queue has room for answers. Refusals and the end of an
-// answer are always sent.
-func (d *Driver) sendAnswer(to wire.PeerID, m message.Message) bool {
-	hasContent := true
-	switch m := m.(type) {
-	case *message.FetchReply:
-		hasContent = !m.Refused
-	case *message.Txs:
-		hasContent = len(m.Txs) > 0
-	default: // all other answers have content
-	}
-	return (!hasContent || d.hasAnswerRoom(to)) && d.send(to, m)
+// sendPoolAnswer sends an inventory or wanted transactions, if their lane has room.
+func (d *Driver) sendPoolAnswer(to wire.PeerID, m message.Message) bool {
+	return d.cfg.Host.Queued(to, wire.Txs) < txs.WantBytes && d.send(to, m)
 }

@@ -202,3 +202,70 @@ func TestRangeEndsWithItsConnection(t *testing.T) {
 		}
 	})
 }
+
+// Slow readers fetch the transactions of an old block.
+func TestSlowFetchesOfAnOldBlockCutNoAnswer(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		_, old := d.proposeFull()
+		propose := func(nonce, count, size int) *block.Block {
+			var list []*block.Tx
+			for i := range count {
+				list = append(list, d.orderer.SignTx(d.genesis.ID(), block.TxFields{Nonce: uint64(nonce + i), Expiry: 500, Payload: make([]byte, size)}))
+			}
+			b := d.block(list)
+			go func() { _ = d.driver.Propose(d.t.Context(), b) }()
+			time.Sleep(time.Second) // virtual
+			d.settle()
+			for len(d.accepted) > 0 {
+				<-d.accepted
+			}
+			return b
+		}
+		for i := range 100 {
+			propose(1000+i, 1, 10)
+		}
+		newest := propose(2000, 64, 65_000)
+		for _, p := range d.stall(50) {
+			d.receive(p, old)
+		}
+		d.receive("b", &message.Fetch{RequestID: 1, Block: newest.ID(), Indexes: old.Indexes})
+		if got := d.Queued("b", wire.Bodies); got < int(newest.BodySize) {
+			t.Errorf("the answer about block %d has %d of %d bytes, beside fifty slow readers of block 1", newest.Height, got, newest.BodySize)
+		}
+	})
+}
+
+// Without the end, the requester asks this peer for nothing during two seconds and one more for each 16 KiB that it has received.
+func TestCutAnswerToAWantEnds(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.pool.Offer(time.Now(), d.txsOfSize(15, 60_000))
+		hashes, _ := d.pool.InventoryBefore(block.SipKey{}, time.Time{}, 0, math.MaxUint64, message.MaxHashes)
+		room := 8
+		d.hasRoom = func() bool { // then the queues are as long as answers may make them
+			if room--; room == 0 {
+				d.queuedBytes.Store(maxPeerAnswers)
+			}
+			return true
+		}
+		got := find[*message.Txs](d.receive("a", &message.Want{Hashes: hashes}), "a")
+		if len(got) == 0 || len(got[len(got)-1].Txs) > 0 {
+			t.Errorf("the answer has %d messages, and no end", len(got))
+		}
+	})
+}
+
+func TestSlowReadersOfThePoolCutNoAnswer(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		newest, fetch := d.proposeFull()
+		for i := range uint64(15) {
+			d.pool.Offer(time.Now(), []*block.Tx{d.orderer.SignTx(d.genesis.ID(), block.TxFields{Nonce: 1000 + i, Expiry: 100, Payload: make([]byte, 60_000)})})
+		}
+		hashes, _ := d.pool.InventoryBefore(block.SipKey{}, time.Time{}, 0, math.MaxUint64, message.MaxHashes)
+		for _, p := range d.stall(50) {
+			d.receive(p, &message.Want{Hashes: hashes})
+		}
+		if d.receive("b", fetch); d.Queued("b", wire.Bodies) < int(newest.BodySize) {
+			t.Errorf("the answer has %d of %d bytes", d.Queued("b", wire.Bodies), newest.BodySize)
+		}
+	})
+}

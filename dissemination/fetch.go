@@ -158,7 +158,7 @@ func (l *loop) serve(x effect.Serve) {
 		l.send(x.To, message.Refusal(x.RequestID, x.Block))
 		return
 	}
-	l.answerFetch(x.To, request, txs)
+	l.answerFetch(x.To, request, b.header.Height, txs)
 }
 
 // mayServe reports whether a requester accepts the transactions at some indexes. Until the block is checked, they may contradict the ID list
@@ -172,14 +172,14 @@ func (b *pendingBlock) mayServe(indexes []uint32) bool {
 // serveStored answers a Fetch from the ledger, in the goroutine that reads the requester's lane.
 func (d *Driver) serveStored(to wire.PeerID, m *message.Fetch, height uint64) {
 	if b := d.cfg.Ledger.Recent(height); b != nil {
-		d.answerFetch(to, m, b.Txs)
+		d.answerFetch(to, m, height, b.Txs)
 		return
 	}
 	d.diskReadLimit.wait(to, diskReadInterval)
 	if d.hasAnswerRoom(to) {
 		b, err := d.cfg.Ledger.Block(height)
 		if err == nil {
-			d.answerFetch(to, m, b.Txs)
+			d.answerFetch(to, m, height, b.Txs)
 			return
 		}
 		if !errors.Is(err, ledger.ErrNotFound) { // the index keeps the IDs of pruned blocks for a while
@@ -189,8 +189,9 @@ func (d *Driver) serveStored(to wire.PeerID, m *message.Fetch, height uint64) {
 	d.send(to, message.Refusal(m.RequestID, m.Block))
 }
 
-// answerFetch sends the requested transactions, or the full IDs if the request names no indexes.
-func (d *Driver) answerFetch(to wire.PeerID, m *message.Fetch, txs []*block.Tx) {
+// answerFetch sends the requested transactions, or the full IDs if the request names no indexes. A block is old if a peer that
+// lacks it has to catch up.
+func (d *Driver) answerFetch(to wire.PeerID, m *message.Fetch, height uint64, txs []*block.Tx) {
 	var replies iter.Seq[message.Message]
 	if len(m.Indexes) == 0 {
 		replies = message.IDReplies(m.RequestID, m.Block, idsOf(txs))
@@ -205,12 +206,13 @@ func (d *Driver) answerFetch(to wire.PeerID, m *message.Fetch, txs []*block.Tx) 
 		}
 		replies = message.TxReplies(m.RequestID, m.Block, m.Indexes, sizes)
 	}
+	isOld := height+CatchupGap < d.cfg.Ledger.Tip().Height
 	message.Answer(replies, m.RequestID, m.Block, func(x message.Message) bool {
 		p := x.(*message.FetchReply)
 		for _, at := range p.Indexes {
 			p.Txs = append(p.Txs, txs[at])
 		}
-		return d.sendAnswer(to, p)
+		return (p.Refused || d.hasAnswerRoom(to) && (!isOld || d.queuedAnswers(to)+message.Size(p) <= maxOldAnswers)) && d.send(to, p)
 	})
 }
 

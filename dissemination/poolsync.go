@@ -3,6 +3,7 @@ package dissemination
 import (
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -137,7 +138,7 @@ func (p reconciler) sendInventory(now time.Time, x txs.SendInventory) {
 	}
 	hashes, covered := p.cfg.Pool.InventoryBefore(x.Salt, p.settledBy(now, x.To, x.First), x.Low, math.MaxUint64, message.MaxHashes)
 	p.core.InventorySent(x.To, covered)
-	p.sendAnswer(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
+	p.sendPoolAnswer(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
 }
 
 // onInventory compares a neighbour's inventory with the pool. The core then requests the transactions that the pool
@@ -147,7 +148,7 @@ func (d *Driver) onInventory(from wire.PeerID, m *message.Inventory) {
 	if d.isBehind() { // neither peer learns of missing transactions
 		d.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, nil) })
 		if !m.Reply {
-			d.sendAnswer(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: m.High, Reply: true})
+			d.sendPoolAnswer(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: m.High, Reply: true})
 		}
 		return
 	}
@@ -155,33 +156,24 @@ func (d *Driver) onInventory(from wire.PeerID, m *message.Inventory) {
 	own, covered := d.cfg.Pool.InventoryBefore(m.Salt, d.settledBy(now, from, d.isNew(now, from)), m.Low, m.High, message.MaxHashes)
 	var missing []uint64
 	if d.cfg.Pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
-		missing = d.cfg.Pool.Unknown(m.Salt, difference(atMost(m.Hashes, covered), own))
+		missing = d.cfg.Pool.Unknown(m.Salt, slices.DeleteFunc(difference(m.Hashes, own), func(h uint64) bool { return h > covered }))
 	}
 	d.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, missing) })
 	if !m.Reply {
 		lacking := difference(own, m.Hashes) // transactions that the neighbour lacks
-		d.sendAnswer(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
+		d.sendPoolAnswer(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
 	}
 }
 
 // onWant sends the requested transactions, in messages of at most PayloadBytes, until the send queue is full.
 func (d *Driver) onWant(from wire.PeerID, m *message.Want) {
 	d.poolLimit.wait(from, poolInterval)
-	batch, size := []*block.Tx(nil), 0
-	flush := func() bool { // sends the batch, and reports whether there was room for it
-		sent := len(batch) == 0 || d.sendAnswer(from, &message.Txs{Txs: batch})
-		batch, size = nil, 0
-		return sent
-	}
-	for _, t := range d.cfg.Pool.BySaltedHash(m.Salt, m.Hashes, txs.WantBytes) {
-		if size+t.Size() > message.PayloadBytes && !flush() {
-			return
+	for _, batch := range txs.Split(d.cfg.Pool.BySaltedHashInTurns(m.Salt, m.Hashes, txs.WantBytes), message.PayloadBytes) {
+		if !d.sendPoolAnswer(from, &message.Txs{Txs: batch}) {
+			break
 		}
-		batch, size = append(batch, t), size+t.Size()
 	}
-	if flush() {
-		d.sendAnswer(from, &message.Txs{}) // an empty message ends the answer
-	}
+	d.send(from, &message.Txs{}) // an empty message ends the answer
 }
 
 // expect records a request for a number of transactions.
@@ -240,12 +232,4 @@ func difference(a, b []uint64) []uint64 {
 		}
 	}
 	return out
-}
-
-// atMost returns the elements of the ascending slice a that are at most high.
-func atMost(a []uint64, high uint64) []uint64 {
-	for len(a) > 0 && a[len(a)-1] > high {
-		a = a[:len(a)-1]
-	}
-	return a
 }

@@ -3,6 +3,7 @@ package txs
 import (
 	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -81,12 +82,7 @@ func (b *Batcher) Peek(now time.Time) []*block.Tx {
 	if len(b.queue) == 0 || b.Deadline().After(now) {
 		return nil
 	}
-	n, size := 0, 0
-	for n < len(b.queue) && (n == 0 || size+b.queue[n].Size() <= BatchBytes) {
-		size += b.queue[n].Size()
-		n++
-	}
-	return b.queue[:n:n]
+	return FirstBatch(b.queue, BatchBytes)
 }
 
 // Sent removes the first n transactions from the queue after the driver has sent them, and begins a pause of BatchEvery.
@@ -100,4 +96,22 @@ func (b *Batcher) remove(now time.Time, n int, pause time.Duration) {
 		b.bytes -= t.Size()
 	}
 	b.queue, b.lastSentAt, b.pause = b.queue[n:], now, pause
+}
+
+// FirstBatch returns as many transactions from the start of a list as have at most maxBytes, or a single larger one.
+func FirstBatch(list []*block.Tx, maxBytes int) []*block.Tx {
+	for i, t := range list {
+		if maxBytes -= t.Size(); maxBytes < 0 && i > 0 {
+			return list[:i:i]
+		}
+	}
+	return slices.Clip(list)
+}
+
+// Split divides transactions into batches, as FirstBatch does.
+func Split(list []*block.Tx, maxBytes int) (out [][]*block.Tx) {
+	for ; len(list) > 0; list = list[len(out[len(out)-1]):] {
+		out = append(out, FirstBatch(list, maxBytes))
+	}
+	return out
 }

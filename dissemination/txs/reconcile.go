@@ -326,8 +326,6 @@ func (r *Reconciler) endRequest(now time.Time, q *request, truncated bool) {
 // unless the answer added nothing.
 func (r *Reconciler) OnTxs(now time.Time, p wire.PeerID, bytes, added, maxTxBytes int) {
 	switch q := r.requestTo(p); {
-	case q == nil && bytes > 0: // a late answer still loads the link
-		r.requests = append(r.requests, &request{RequestTxs: RequestTxs{From: p}, sentAt: now, bytes: bytes, added: added})
 	case q == nil || q.sentAt.IsZero():
 	case bytes > 0:
 		q.bytes, q.added = q.bytes+bytes, q.added+added

@@ -135,22 +135,7 @@ func (c *Core) fallBackIf(hasFailed func(*flight) bool) {
 
 func (c *Core) fallBack(list []*block.Tx) {
 	c.stats.FellBack += uint64(len(list))
-	for _, batch := range batches(list) {
+	for _, batch := range txs.Split(list, txs.BatchBytes) {
 		c.effects = append(c.effects, Gossip{Txs: batch})
 	}
-}
-
-// batches divides transactions into batches of at most txs.BatchBytes, or of a single larger transaction.
-func batches(list []*block.Tx) (out [][]*block.Tx) {
-	first, size := 0, 0
-	for i, t := range list {
-		if i > first && size+t.Size() > txs.BatchBytes {
-			out, first, size = append(out, list[first:i:i]), i, 0
-		}
-		size += t.Size()
-	}
-	if first < len(list) {
-		out = append(out, list[first:])
-	}
-	return out
 }

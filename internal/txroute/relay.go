@@ -137,7 +137,7 @@ func (c *Core) sendLeg(l leg, list []*block.Tx, own, excess bool) {
 			orderers = slices.Compact(slices.Insert(orderers, 0, excessMark))
 		}
 	}
-	for _, batch := range batches(list) {
+	for _, batch := range txs.Split(list, txs.BatchBytes) {
 		c.effects = append(c.effects, Send{To: []wire.PeerID{l.hop.id}, Msg: &message.Txs{Txs: batch, Pushed: true, Orderers: orderers}, Own: own})
 	}
 }

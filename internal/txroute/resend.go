@@ -6,6 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/deadline"
+	"grapevine/dissemination/txs"
 )
 
 // resend sends all pending transactions of this peer's clients to the orderers that have become reachable: after a start of this peer, after
@@ -13,14 +14,17 @@ import (
 // is behind send them, since they may be committed. Routes are claims, so each orderer gets them at most once in a time-out.
 func (c *Core) resend(now time.Time) {
 	var to ordererSet
+	var pending []*block.Tx
 	c.resendAt = time.Time{}
-	for i, d := range c.table.orderers {
-		switch {
+	for i := range c.table.orderers {
+		switch d := &c.table.orderers[i]; {
 		case d.hop == nil || d.isServed || c.table.isBehind && len(c.batcher.Peek(now)) == 0:
 		case now.Before(d.resendAt):
 			c.resendAt = deadline.Earliest(c.resendAt, d.resendAt)
 		default:
-			to |= 1 << i
+			if to, d.isServed, pending = to|1<<i, true, c.cfg.Pending(); len(pending) > 0 {
+				d.resendAt = c.flights.own.timeout.deadline(now)
+			}
 		}
 	}
 	if to == 0 {
@@ -29,14 +33,7 @@ func (c *Core) resend(now time.Time) {
 	for _, f := range c.flights.byID { // the origins of relayed transactions resend them too
 		f.to &^= to
 	}
-	legs, pending := c.table.split(to), c.cfg.Pending()
-	for i := range c.table.orderers {
-		if d := &c.table.orderers[i]; to&(1<<i) != 0 {
-			if d.isServed = true; len(pending) > 0 {
-				d.resendAt = c.flights.own.timeout.deadline(now)
-			}
-		}
-	}
+	legs := c.table.split(to)
 	isRelayed := slices.ContainsFunc(legs, func(l leg) bool { return !c.table.isOrderer(l.hop.id) })
 	for _, t := range pending {
 		if c.scheduleRetry(now); isRelayed && !c.IsRouted(t.ID()) {
@@ -60,13 +57,13 @@ func (c *Core) retry(now time.Time) {
 	watched := c.watched
 	c.watched, c.retryAt = map[block.ID]bool{}, time.Time{}
 	var overdue []*block.Tx
-	if pending := batches(c.cfg.Pending()); len(pending) > 0 {
-		defer c.scheduleRetry(now)
-		for _, t := range pending[0] {
-			if c.watched[t.ID()] = true; watched[t.ID()] && t.Kind == block.KindPayload {
-				overdue = append(overdue, t)
-			}
+	for _, t := range txs.FirstBatch(c.cfg.Pending(), txs.BatchBytes) {
+		if c.watched[t.ID()] = true; watched[t.ID()] && t.Kind == block.KindPayload {
+			overdue = append(overdue, t)
 		}
+	}
+	if len(c.watched) > 0 {
+		defer c.scheduleRetry(now)
 	}
 	if len(overdue) == 0 || c.fullMesh() || c.table.isBehind || !c.table.reachesLeader() || c.table.isLeader(c.cfg.Self) {
 		c.retries = 0

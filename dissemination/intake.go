@@ -112,7 +112,9 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	var verdicts []mempool.Verdict
 	var err error
 	if len(s.txs) > 0 {
-		verdicts, err = in.addAndSend(s.txs)
+		// A node without neighbours syncs its journal before it sends: if its disk has failed, it then refuses the transactions and keeps
+		// running, whereas the write of their block would end it.
+		verdicts, err = in.Pool.SubmitAndSend(time.Now(), s.txs, len(in.Driver.neighbourList()) > 0, in.send)
 	}
 	in.Driver.admission.release(bytes)
 	if err != nil {
@@ -122,12 +124,6 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 		s.verdicts[s.indexes[i]] = v
 	}
 	return s.verdicts, nil
-}
-
-// addAndSend adds transactions to the pool, and sends those that no client has submitted here before. A node without neighbours syncs its journal first: if its disk has
-// failed, it then refuses the transactions and keeps running, whereas the write of their block would end it.
-func (in *Intake) addAndSend(txs []*block.Tx) ([]mempool.Verdict, error) {
-	return in.Pool.SubmitAndSend(time.Now(), txs, len(in.Driver.neighbourList()) > 0, in.send)
 }
 
 // send sends new transactions of this node's clients to other peers.

@@ -222,14 +222,8 @@ func (d *Driver) onWantedTxs(from wire.PeerID, list []*block.Tx) error {
 
 // difference returns the elements of a that are not in b. Both slices and the result are in ascending order.
 func difference(a, b []uint64) []uint64 {
-	var out []uint64
-	for _, h := range a {
-		for len(b) > 0 && b[0] < h {
-			b = b[1:]
-		}
-		if len(b) == 0 || b[0] != h {
-			out = append(out, h)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(a), func(h uint64) bool {
+		_, found := slices.BinarySearch(b, h)
+		return found
+	})
 }

@@ -71,9 +71,7 @@ func (p *pushedTxs) next(ctx context.Context, due time.Time) (group []*receivedT
 			return group, flushed
 		}
 		if timeout == nil && wait > 0 {
-			timer := time.NewTimer(wait)
-			defer timer.Stop()
-			timeout = timer.C
+			timeout = time.After(wait)
 		}
 	}
 }

@@ -112,15 +112,11 @@ func newRateLimit(burst time.Duration, done <-chan struct{}) *rateLimit {
 
 // wait adds the cost of a message, and returns when the message may be handled, or when done is closed.
 func (t *rateLimit) wait(from wire.PeerID, cost time.Duration) {
-	delay := t.spend(from, cost) - t.burst
-	if delay <= 0 {
-		return
-	}
-	timer := time.NewTimer(delay)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-t.done:
+	if delay := t.spend(from, cost) - t.burst; delay > 0 {
+		select {
+		case <-time.After(delay):
+		case <-t.done:
+		}
 	}
 }
 

@@ -252,9 +252,7 @@ func (r *Reconciler) requestTo(p wire.PeerID) *request {
 // until the earlier answers have ended, and then asks for what is still missing. But it waits only for half of the time-out for each
 // answer that is under way, so that no neighbour can keep the turn. Preferred neighbours do not wait for others, nor others for them.
 func (r *Reconciler) Request(now time.Time, p wire.PeerID, salt block.SipKey, hashes []uint64) bool {
-	if q := r.requestTo(p); q != nil && !q.sentAt.IsZero() && !r.timeoutOf(q).After(now) {
-		r.endRequest(now, q, false)
-	} else if q != nil {
+	if q := r.requestTo(p); q != nil && (q.sentAt.IsZero() || r.timeoutOf(q).After(now)) { // sendRequests ends any other
 		return false
 	}
 	q := &request{RequestTxs: RequestTxs{From: p, Salt: salt, Hashes: hashes}}
@@ -361,12 +359,7 @@ func (r *Reconciler) Tick(now time.Time) {
 	if len(preferred) > 0 && len(preferred) < len(r.peers) && r.rng.IntN(2) == 0 {
 		candidates = preferred
 	}
-	var idle []wire.PeerID // candidates without an exchange
-	for _, p := range candidates {
-		if r.exchangeWith(p) == nil {
-			idle = append(idle, p)
-		}
-	}
+	idle := slices.DeleteFunc(slices.Clone(candidates), func(p wire.PeerID) bool { return r.exchangeWith(p) != nil })
 	if len(idle) > 0 {
 		r.startExchange(now, idle[r.rng.IntN(len(idle))], false)
 	}

@@ -28,7 +28,7 @@ func (c *Core) Received(bytes int) { c.uplink.Received(bytes) }
 func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	// Changes of the rules and markers are rare, and often the remedy for a faulty orderer.
 	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
-	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !c.flights.own.timeout.isSuspended(now)
+	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !now.Before(c.flights.own.timeout.suspendedUntil)
 	m := &message.Txs{Txs: batch, Pushed: true}
 	switch {
 	case canRoute && !c.fullMesh():

@@ -79,5 +79,3 @@ func (t *timeout) failed(now, sent time.Time) {
 		t.suspendedUntil = now.Add(suspension)
 	}
 }
-
-func (t *timeout) isSuspended(now time.Time) bool { return now.Before(t.suspendedUntil) }

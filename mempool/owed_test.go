@@ -1,6 +1,7 @@
 package mempool
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -62,6 +63,63 @@ func TestNamedTransactionHasTheFirstTurn(t *testing.T) {
 			if hasTx(txs, tx) {
 				t.Errorf("after %s the next block repeats %s", c.named, names([]*block.Tx{tx}))
 			}
+		}
+	}
+}
+
+// Transactions that arrive after a named one of their sender do not take its place.
+func TestLaterTransactionsDoNotTakeTheOwedPlace(t *testing.T) {
+	p, err := Open(Config{MaxTxs: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	named := parse(t, "a0")[0]
+	p.Offer(t0, parse(t, "b0"))
+	p.Owe(t0, "orderer", named)
+	p.Committed(t0, 1, parse(t, "b0"))
+	for height := uint64(2); height < 50; height++ {
+		now := t0.Add(time.Duration(height) * time.Second)
+		p.Offer(now, parse(t, fmt.Sprint("a", height)))
+		txs := p.Select(time.Time{}, height, 2000, 1<<20, 1<<20)
+		if hasTx(txs, named) {
+			return
+		}
+		p.Committed(now, height, txs)
+	}
+	t.Error("48 blocks of one transaction each have left out the named transaction")
+}
+
+// Select returns no committed transaction, however long ago an orderer has named it.
+func TestNamedTransactionIsNotSelectedLongAfterItsBlock(t *testing.T) {
+	named, isCommitted := parse(t, "a0")[0], false
+	p, err := Open(Config{Committed: func(id block.ID) (bool, error) { return isCommitted && id == named.ID(), nil }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Owe(t0, "orderer", named) // at a follower, which calls no Select
+	isCommitted = true
+	p.Committed(t0, 1, []*block.Tx{named})
+	for height := uint64(2); height < 4; height++ {
+		var others []*block.Tx
+		for i := range uint64(maxRecent/2 + 1) {
+			others = append(others, newTx('b', height<<32+i, 100, 0))
+		}
+		p.Committed(t0, height, others)
+	}
+	if txs := p.Select(time.Time{}, 4, 10, 1<<20, 1<<20); len(txs) > 0 {
+		t.Errorf("Select returns %s, which block 1 has", names(txs))
+	}
+}
+
+// An overdue transaction gets its place whatever backlog the leader has, after those of its sender that fit.
+func TestBacklogDoesNotTakeTheOwedPlace(t *testing.T) {
+	for maxCount, want := range map[int]string{1: "a3", 3: "a0 a1 a3", 4: "a0 a1 a2 a3"} {
+		p := mustOpen(t, Config{})
+		p.Offer(t0, parse(t, "a0 a1 a2 a3 b0 c0"))
+		p.Owe(t0, "orderer", parse(t, "a3")[0])
+		p.Committed(t0.Add(giveWay), 1, nil)
+		if got := names(p.Select(time.Time{}, 2, maxCount, 1<<20, 1<<20)); got != want {
+			t.Errorf("a block of %d is %q, want %q", maxCount, got, want)
 		}
 	}
 }

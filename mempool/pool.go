@@ -361,6 +361,7 @@ func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[
 			p.local.Pending -= t.Size()
 		}
 	}
+	p.updateOwed(now)
 	p.table.height = max(p.table.height, height)
 	for _, e := range p.table.expire() {
 		p.recordRemoval(e, refused(p.table.checkExpired(e.tx)))

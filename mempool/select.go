@@ -8,7 +8,8 @@ import (
 )
 
 // Select selects transactions for the block at a height. It is fair among the sources, which are the neighbours and this
-// node's clients, and among the senders of each source. The transactions of a sender are selected in order of arrival.
+// node's clients, and among the senders of each source. The transactions of a sender are selected in order of arrival,
+// except that one of Owe overtakes those that find no room before it in time.
 // The result includes the oldest transaction and those of Owe, unless such transactions have displaced others from the previous block.
 //
 // The result has at most maxCount transactions, with a total size of at most preferredBytes. A single transaction may be
@@ -44,25 +45,18 @@ func (p *Pool) Select(by time.Time, height uint64, maxCount, preferredBytes, abs
 	return s.fill(&p.table.ring)
 }
 
-// Oldest returns the oldest transaction that Select can select for the block at a height, and its arrival. It returns nil if there is none.
-func (p *Pool) Oldest(height uint64) (*block.Tx, time.Time) {
+// OldestEligible returns the arrival of the oldest transaction that Select can select for the block at a height, or zero if there is none.
+func (p *Pool) OldestEligible(height uint64) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if height != p.table.height+1 {
-		return nil, time.Time{}
+		return time.Time{}
 	}
 	s := p.selectionAt(height)
-	// A change was checked on arrival and after each block. With many writers that takes too long for each message of an orderer.
-	if e := p.oldest(func(t *block.Tx) bool { return t.Kind == block.KindConfig || s.isValid(t) }); e != nil {
-		return e.tx, e.receivedAt
+	if e := p.oldest(s.isEligible); e != nil {
+		return e.receivedAt
 	}
-	return nil, time.Time{}
-}
-
-// OldestEligible returns the arrival of the transaction that Oldest returns, or zero if there is none.
-func (p *Pool) OldestEligible(height uint64) time.Time {
-	_, arrival := p.Oldest(height)
-	return arrival
+	return time.Time{}
 }
 
 // selectionAt returns an empty selection that is within the network's limits.
@@ -87,8 +81,8 @@ type selection struct {
 	checkMarker    func(*block.Tx) error
 	writers        Writers
 	txs            []*block.Tx
-	owed           []*block.Tx // the first of txs: see selectOwed
-	bytes          int         // total size of txs
+	owed           map[block.ID]bool // the first of txs: see selectOwed
+	bytes          int               // total size of txs
 }
 
 // fill selects transactions by round-robin over the sources, and over the senders of each source. It stops when the selection
@@ -152,7 +146,7 @@ func (s *selection) takeNext(e *entry) (next *entry, isTaken bool) {
 	if e = s.firstValid(e); e == nil {
 		return nil, false
 	}
-	if !hasTx(s.owed, e.tx) { // otherwise that was the sender's turn
+	if !s.owed[e.tx.ID()] { // otherwise that was the sender's turn
 		if !s.isSettled(e) || !s.fits(e.tx.Size()) {
 			return nil, false
 		}
@@ -184,6 +178,10 @@ func (s *selection) isValid(t *block.Tx) bool {
 	expiryValid := t.Expiry >= s.height && t.Expiry-s.height <= s.maxLifetime
 	return t.Kind != block.KindConfig && expiryValid && t.Size() <= min(s.absoluteBytes, s.maxTxBytes)
 }
+
+// isEligible reports whether a block at this height may include t, if need be alone. A change was checked on arrival and after each block.
+// With many writers that takes too long for each message of an orderer.
+func (s *selection) isEligible(t *block.Tx) bool { return t.Kind == block.KindConfig || s.isValid(t) }
 
 // fits reports whether the selection has room for a transaction of the given size. The first transaction may be larger than
 // preferredBytes.

@@ -69,13 +69,13 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		state = m.cfg.State() // the ledger has continued at a snapshot, and lacks the old tip
 	}
 	m.admit(now, state)
-	var oldest bft.Pending
+	var watched bft.Pending
 	if m.isMember() {
-		if t, arrival := m.cfg.Pool.Oldest(state.Tip.Height + 1); t != nil {
-			oldest = bft.Pending{ID: t.ID(), Arrival: arrival}
+		if t, arrival := m.cfg.Pool.Watched(state.Tip.Height + 1); t != nil {
+			watched = bft.Pending{ID: t.ID(), Arrival: arrival}
 		}
 	}
-	m.core.SetPending(oldest)
+	m.core.SetPending(watched)
 	canCheck := m.cfg.CanCheck() == nil
 	m.core.SetCanCheck(canCheck)
 	if m.core.Round() == 0 && m.core.Leads() && (m.leaving || !m.cfg.MayLead() || !canCheck) {
@@ -94,7 +94,7 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 			m.advance(ctx, now)
 		}
 	}
-	m.waitsForTxs = m.isMember() && (oldest.Arrival.IsZero() || m.core.WantsDraft())
+	m.waitsForTxs = m.isMember() && (watched.Arrival.IsZero() || m.core.WantsDraft())
 	m.updateBodies(ctx)
 	return m.answerIfFrozen()
 }

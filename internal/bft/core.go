@@ -47,13 +47,13 @@ type Core struct {
 	cannotCheck   bool
 	skewed        int // see compareClock
 
-	term   term
-	pace   pace
-	now    progress
-	next   map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
-	heard  map[block.PublicKey]uint64           // the last height at which each orderer has sent a Prepare
-	oldest Pending
-	handed []handOver // by the index of an orderer
+	term    term
+	pace    pace
+	now     progress
+	next    map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
+	heard   map[block.PublicKey]uint64           // the last height at which each orderer has sent a Prepare
+	watched Pending
+	handed  []handOver // by the index of an orderer
 
 	repeatAt, shareAt, answerAt, stepAsideAt time.Time
 	owesAnswer                               bool // another orderer has repeated a message
@@ -129,13 +129,15 @@ func (c *Core) Appended(now time.Time, set Set, parent Parent) {
 
 // join begins to follow a set after a height.
 func (c *Core) join(set Set, height uint64) {
+	if !slices.Equal(c.set.Orderers, set.Orderers) { // the wait after a hand-over outlasts other changes, as a term does
+		c.handed = make([]handOver, len(set.Orderers))
+	}
 	c.set, c.self, c.quorum = set, set.index(c.cfg.Self), block.Quorum(len(set.Orderers))
 	if c.off(quorumSize) {
 		c.quorum = 2*set.faults() + 1
 	}
 	c.others = slices.DeleteFunc(slices.Clone(set.Orderers), func(key block.PublicKey) bool { return key == c.cfg.Self })
 	c.pace.failed = 0 // the indexes may have changed
-	c.handed = make([]handOver, len(set.Orderers))
 	clear(c.heard)
 	for _, key := range set.Orderers {
 		c.heard[key] = height

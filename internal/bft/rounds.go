@@ -110,7 +110,7 @@ func (c *Core) isAble() bool { return c.mayVote() && !c.cannotCheck }
 // otherwise the rounds could change without a pause.
 func (c *Core) stepAside(now time.Time) {
 	round := max(c.Round(), c.term.agreed)
-	isInTheWay := !c.isAble() && !c.oldest.Arrival.IsZero() && c.leader(round) == c.self && c.term.wishes[c.self] <= round
+	isInTheWay := !c.isAble() && !c.watched.Arrival.IsZero() && c.leader(round) == c.self && c.term.wishes[c.self] <= round
 	if isInTheWay && !now.Before(c.stepAsideAt) && !c.off(stepAside) {
 		c.stepAsideAt = now.Add(c.cfg.Timeout)
 		c.wish(round+1, HandedOver)

@@ -106,7 +106,7 @@ var omissions = map[rule]omission{
 	skipIncumbent:      {"skipIncumbent", "mixed", 4, "standstill", 1},
 	ownBlock:           {"ownBlock", "impostor", 7, "standstill", 3},
 	watchTxs:           {"watchTxs", "censor", 4, "standstill", 0},
-	termGrace:          {"termGrace", "overload", 4, "too many leaders", 0},
+	termGrace:          {"termGrace", "overload", 4, "too many leaders", 3},
 	handOverTxs:        {"handOverTxs", "private transactions", 4, "too many leaders", 0},
 	shareTxs:           {"shareTxs", "silent", 4, "standstill", 2},
 	repeatMessages:     {"repeatMessages", "silent", 4, "standstill", 1},
@@ -117,7 +117,7 @@ var omissions = map[rule]omission{
 	idleHasNoTimers:    {"idleHasNoTimers", "crashes", 4, "not idle", 0},
 	heightWindow:       {"heightWindow", "forgers", 4, "memory", 0},
 	repeatIgnoresClock: {"repeatIgnoresClock", "outage", 4, "standstill", 18},
-	timeAfterParent:    {"timeAfterParent", "early leader", 4, "late", 557},
+	timeAfterParent:    {"timeAfterParent", "early leader", 4, "late", 728},
 	adoptResignation:   {"adoptResignation", "planned stop", 4, "late", 0},
 }
 

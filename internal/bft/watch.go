@@ -6,17 +6,14 @@ import (
 	"grapevine/block"
 )
 
-// An orderer watches its oldest transaction, against censorship. It hands the transaction to the leader before it complains, since a faulty
-// orderer may have sent it to nobody else.
+// An orderer watches one transaction at a time, against censorship. It complains only about one that it has handed to the leader: a faulty
+// orderer may have sent it to nobody else, or with more others than the leader can include in time.
 
 const (
 	// promptAfter is how long a busy orderer waits for a proposal before it hands its transaction to the leader.
 	promptAfter = 250 * time.Millisecond
 	// shareInterval is how long a transaction waits before pools are compared, and the interval of the comparisons.
 	shareInterval = 500 * time.Millisecond
-	// backlogGrace is the most by which a late hand-over puts off a complaint. Otherwise a leader could hold back a backlog, and include
-	// one transaction of it in each time-out. A comparison of pools has shown it the whole backlog by then.
-	backlogGrace = time.Second
 )
 
 // Pending is a transaction that the next block may include. The zero value is none.
@@ -31,25 +28,25 @@ type handOver struct {
 	at time.Time
 }
 
-// SetPending reports the oldest transaction that the next block may include.
-func (c *Core) SetPending(oldest Pending) { c.oldest = oldest }
+// SetPending reports the transaction to watch, which the next block may include. It should stay the same until it is committed.
+func (c *Core) SetPending(watched Pending) { c.watched = watched }
 
 // hasPending reports whether this orderer waits for a transaction to be committed.
-func (c *Core) hasPending() bool { return !c.oldest.Arrival.IsZero() && !c.state.Frozen }
+func (c *Core) hasPending() bool { return !c.watched.Arrival.IsZero() && !c.state.Frozen }
 
-// handOverAt returns when an orderer is handed the oldest transaction, or zero. The other followers get it too, but later, since a complaint
+// handOverAt returns when an orderer is handed the watched transaction, or zero. The other followers get it too, but later, since a complaint
 // needs f+1.
 func (c *Core) handOverAt(to int) time.Time {
 	leader, last := c.leader(c.Round()), c.handed[to]
 	switch {
-	case !c.hasPending() || c.self == to || c.self == leader || last.id == c.oldest.ID || c.off(handOverTxs):
+	case !c.hasPending() || c.self == to || c.self == leader || last.id == c.watched.ID || c.off(handOverTxs):
 		return time.Time{}
 	case to != leader:
-		return later(c.oldest.Arrival, last.at).Add(c.timeout())
+		return later(c.watched.Arrival, last.at).Add(c.timeout())
 	case c.offer() == nil:
-		return earlier(c.now.since.Add(promptAfter), c.oldest.Arrival.Add(c.timeout()/2))
+		return earlier(c.now.since.Add(promptAfter), c.watched.Arrival.Add(c.timeout()/2))
 	}
-	return c.oldest.Arrival.Add(c.timeout() / 2)
+	return c.watched.Arrival.Add(c.timeout() / 2)
 }
 
 // share gives other orderers the waiting transactions that they may lack.
@@ -58,26 +55,26 @@ func (c *Core) share(now time.Time) {
 		if at := c.handOverAt(i); at.IsZero() || now.Before(at) {
 			continue
 		}
-		c.handed[i] = handOver{c.oldest.ID, now}
-		c.emit(HandOver{key, c.oldest.ID})
+		c.handed[i] = handOver{c.watched.ID, now}
+		c.emit(HandOver{key, c.watched.ID})
 		if i == c.leader(c.Round()) && c.offer() == nil {
 			c.now.prompted = now
 		}
 	}
-	isWaiting := c.hasPending() && now.Sub(c.oldest.Arrival) >= shareInterval
+	isWaiting := c.hasPending() && now.Sub(c.watched.Arrival) >= shareInterval
 	if isWaiting && !now.Before(c.shareAt) && !c.off(shareTxs) {
 		c.shareAt = now.Add(shareInterval)
 		c.emit(ShareTxs{})
 	}
 }
 
-// watchEnds returns when the leader has left out the oldest transaction for too long, or zero. That is after two time-outs, and
+// watchEnds returns when the leader has left out the watched transaction for too long, or zero. That is after two time-outs, and
 // one after the hand-over. Full blocks are no excuse, since a leader can fill them itself.
 func (c *Core) watchEnds() time.Time {
 	if c.state.Round > 0 || !c.hasPending() || c.off(watchTxs) {
 		return time.Time{}
 	}
-	since := c.oldest.Arrival
+	since := c.watched.Arrival
 	if !c.off(termGrace) {
 		since = later(since, c.term.since)
 	}
@@ -85,10 +82,10 @@ func (c *Core) watchEnds() time.Time {
 	switch last := c.handed[c.incumbent]; {
 	case c.off(handOverTxs):
 		return at
-	case last.id == c.oldest.ID:
-		return earlier(later(at, last.at.Add(c.timeout())), at.Add(backlogGrace))
+	case last.id == c.watched.ID:
+		return later(at, last.at.Add(c.timeout()))
 	}
-	return at.Add(backlogGrace)
+	return time.Time{}
 }
 
 func later(a, b time.Time) time.Time {

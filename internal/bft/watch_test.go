@@ -7,16 +7,17 @@ import (
 	"grapevine/block"
 )
 
-// A leader makes a block every 100 ms, and leaves out a backlog. It includes each transaction that it is handed just before the follower
-// would complain. It is replaced nevertheless, two time-outs and backlogGrace after the arrival of the backlog.
-func TestLeaderCannotHoldBackABacklog(t *testing.T) {
+// A leader makes a block every 100 ms, while a follower has a backlog. The follower hands over one transaction after another, without a pause.
+// It does not complain while the leader includes them, however old they are. It complains one time-out after the first that is left out.
+func TestFollowerComplainsOnlyAboutWhatItHasHandedOver(t *testing.T) {
 	keys, start := []block.PublicKey{{1}, {2}, {3}, {4}}, time.Unix(1e9, 0)
 	set, parent := Set{Start: block.ID{9}, Orderers: keys}, Parent{Tip: block.Tip{ID: block.ID{9}}, Producer: keys[0]}
 	c := New(start, Config{Self: keys[2], Timeout: time.Second}, set, parent, &State{})
 	oldest, handedAt := Pending{block.ID{1}, start}, time.Time{}
-	const limit = 2*time.Second + backlogGrace
+	const included = 10
+	const limit = time.Second/2 + included*900*time.Millisecond + time.Second
 	for now := start; ; now = now.Add(100 * time.Millisecond) {
-		if !handedAt.IsZero() && now.Sub(handedAt) >= 900*time.Millisecond {
+		if !handedAt.IsZero() && now.Sub(handedAt) >= 900*time.Millisecond && oldest.ID[0] <= included {
 			oldest.ID[0], handedAt = oldest.ID[0]+1, time.Time{}
 		}
 		parent.Height++

@@ -163,6 +163,12 @@ func TestBFTCommitsNoBlockLongAfterItsTime(t *testing.T) {
 		faulty.stop()
 		honest, tip := c.orderersBut(faulty), faulty.state()
 		old, _ := faulty.produce(tip)
+		synctest.Wait()
+		send := honest[0].replica.cfg.Send
+		honest[0].replica.cfg.Send = func(to block.PublicKey, msg []byte) bool { // the third orderer would follow two Prepares
+			m, err := bft.Decode(msg)
+			return err == nil && m.Kind == bft.Prepare && m.Block == old.ID() && to == honest[2].key.Public() || send(to, msg)
+		}
 		faulty.sendVote(bft.Propose, tip.Tip, old.ID(), honest[:2]...)
 		time.Sleep(time.Hour)
 		c.offer() // the faulty orderer sees this transaction, and decides that its own block comes first

@@ -17,8 +17,8 @@ import (
 type BFTStatus struct {
 	// Round is the round at the next height. Round 0 is led by the producer of the last block.
 	Round uint32
-	// Missed has the number of blocks since each orderer's last vote reached this one, or since this one joined the set. Up to two are
-	// normal for a distant orderer, since a quorum does not wait for it.
+	// Missed has the number of blocks since each orderer last prepared a block that was sealed, or since this one joined the set. Up to
+	// two are normal for a distant orderer, since a quorum does not wait for it.
 	Missed map[block.PublicKey]uint64
 	// LastChange is the last change of the round since the start; nil: none. Changes counts them by RoundChange.Reason.
 	LastChange *RoundChange

@@ -42,7 +42,7 @@ func (c *Core) awaited(ids []block.ID) []block.ID {
 	case p != nil:
 		return append(ids, p.Block)
 	case c.state.Round == 0 || !c.mayPropose():
-		return ids
+		return append(ids, c.vouched())
 	}
 	_, candidates := c.changes()
 	for _, i := range candidates {

@@ -51,7 +51,8 @@ type Core struct {
 	pace    pace
 	now     progress
 	next    map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
-	heard   map[block.PublicKey]uint64           // the last height at which each orderer has sent a Prepare
+	heard   map[block.PublicKey]uint64           // the last height at which each orderer has prepared the sealed block
+	recent  [recentBlocks]block.Tip              // the last blocks of the ledger, by their heights modulo the length
 	watched Pending
 	handed  []handOver // by the index of an orderer
 
@@ -94,6 +95,7 @@ func (c *Core) Appended(now time.Time, set Set, parent Parent) {
 	if i := set.index(parent.Producer); hasSameOrderers && i >= 0 && c.height == parent.Height {
 		termSince = earlier(c.now.ledAt[i], now) // its first block has had its time
 	}
+	c.notePrepares(parent.Tip)
 	if c.set.Start != set.Start {
 		c.join(set, parent.Height)
 	}

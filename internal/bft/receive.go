@@ -26,8 +26,8 @@ func (c *Core) Receive(key block.PublicKey, m *Message) {
 	if from < 0 || from == c.self {
 		return
 	}
-	if m.Kind == Prepare && m.Height <= c.height+1 {
-		c.heard[key] = max(c.heard[key], m.Height)
+	if m.Height > c.heard[key] && c.isForSealed(m.Vote) && c.verifySender(from, m) {
+		c.heard[key] = m.Height
 	}
 	switch {
 	case m.Kind == Wish && m.Height > c.height+1 && c.self >= 0 && !c.off(farWishes):

@@ -53,9 +53,6 @@ func (c *Core) sendNew() (isNew bool) {
 			m.Signature = c.cfg.Sign(&m.Vote)
 		}
 		c.now.sent[k], c.now.slots[k][c.self], isNew = m.Vote, slot{m, valid}, true
-		if k == Prepare {
-			c.heard[c.cfg.Self] = c.height
-		}
 		c.count(m.Vote)
 		c.send(m)
 	}

@@ -10,8 +10,8 @@ import (
 type Status struct {
 	Leader block.PublicKey // zero: unknown
 	Round  uint32
-	// Voted has, by the index of an orderer, the last height at which it has sent a Prepare. Its other votes only follow those of a
-	// quorum. Before its first Prepare, it is the height at which this process began to follow the set.
+	// Voted has, by the index of an orderer, the last height at which it has prepared the sealed block, or the proposed one. Its other
+	// votes only follow those of a quorum. Before its first Prepare, it is the height at which this process began to follow the set.
 	Voted []uint64
 	// Waits is set if the orderers should be making a block. It is not set if only this orderer has transactions, which the others may
 	// refuse. Stall is then why the current round has not decided.
@@ -27,11 +27,34 @@ func (c *Core) Status() (s Status) {
 		return s
 	}
 	s.Leader, s.Round, s.Stall = c.set.Orderers[c.leader(c.state.Round)], c.state.Round, c.stall()
-	for _, key := range c.set.Orderers {
+	for i, key := range c.set.Orderers {
 		s.Voted = append(s.Voted, c.heard[key])
+		if m, p := c.now.slots[Prepare][i].Message, c.offer(); m != nil && p != nil && m.Block == p.Block {
+			s.Voted[i] = c.height
+		}
 	}
 	s.HasWrongClock = c.skewed >= skewedRun
 	wishes := slices.Delete(slices.Clone(c.term.wishes), c.self, c.self+1)
 	s.Waits = c.isBusy() && (s.Stall != NoProposal || c.now.decided != nil || slices.Max(wishes) > 0)
 	return s
+}
+
+// recentBlocks is the number of blocks by which a Prepare may be late, and still count in the status.
+const recentBlocks = 64
+
+// notePrepares records who has prepared the ledger's new last block. If the ledger has appended several blocks, the first one is unknown,
+// and any Prepare at its height counts.
+func (c *Core) notePrepares(tip block.Tip) {
+	c.recent[tip.Height%recentBlocks] = tip
+	for i, s := range c.now.slots[Prepare] {
+		if key := c.set.Orderers[i]; s.Message != nil && (s.Block == tip.ID || tip.Height > c.height) {
+			c.heard[key] = max(c.heard[key], c.height)
+		}
+	}
+}
+
+// isForSealed reports whether a vote is a Prepare for one of the last blocks of the ledger.
+func (c *Core) isForSealed(v Vote) bool {
+	b, parent := c.recent[v.Height%recentBlocks], c.recent[(v.Height-1)%recentBlocks]
+	return v.Kind == Prepare && b.Height == v.Height && b.ID == v.Block && (parent.Height+1 != v.Height || parent.ID == v.Parent)
 }

@@ -78,6 +78,27 @@ func (c *Core) Propose(b Valid) {
 // offer returns the justified proposal of the current round, or nil.
 func (c *Core) offer() *Message { return c.current(Propose, c.leader(c.state.Round)) }
 
+// vouched returns the block that f+1 orderers have prepared in the current round, or zero. One of them is correct, and so has seen a
+// justified proposal of it.
+func (c *Core) vouched() block.ID {
+	slots := c.now.slots[Prepare]
+	for _, s := range slots {
+		if s.Message == nil || s.Round != c.state.Round {
+			continue
+		}
+		count := 0
+		for _, other := range slots {
+			if other.Message != nil && other.Vote == s.Vote {
+				count++
+			}
+		}
+		if count > c.set.faults() {
+			return s.Block
+		}
+	}
+	return block.ID{}
+}
+
 // isAcceptable reports whether this orderer may prepare a valid block that the leader has proposed.
 func (c *Core) isAcceptable(now time.Time, p *Message, h *block.Header) bool {
 	isRepeated := p.Certificate != nil
@@ -87,6 +108,11 @@ func (c *Core) isAcceptable(now time.Time, p *Message, h *block.Header) bool {
 	if !isRepeated && h.Producer != c.set.Orderers[c.leader(p.Round)] && !c.off(ownBlock) {
 		return false
 	}
+	return c.isTimely(now, h)
+}
+
+// isTimely reports whether the time of a new block is near the clock.
+func (c *Core) isTimely(now time.Time, h *block.Header) bool {
 	earliest, latest := now.Add(-MaxClockSkew).UnixNano(), now.Add(MaxClockSkew).UnixNano()
 	if !c.off(timeAfterParent) {
 		latest = max(latest, c.parent.TimeNano+1)
@@ -118,6 +144,11 @@ func (c *Core) vote(now time.Time) {
 	if p := c.offer(); p != nil && (s.Voted.IsZero() || c.off(onePrepare) && s.Voted != p.Block) {
 		if h := c.now.bodies[p.Block]; h != nil && c.isAcceptable(now, p, h) {
 			s.Voted, c.dirty, c.skewed = p.Block, true, 0
+		}
+	} else if s.Voted.IsZero() { // otherwise a leader could make an orderer look faulty, by leaving it out
+		id := c.vouched()
+		if h := c.now.bodies[id]; h != nil && c.isTimely(now, h) {
+			s.Voted, c.dirty, c.skewed = id, true, 0
 		}
 	}
 	if x := c.now.decided; x != nil {

@@ -173,13 +173,20 @@ func (l *Ledger) checkWritable(b *block.Block) error {
 }
 
 // Check returns an error if the block cannot follow the tip, by the rules of its height. The block may lack its seal. The caller must
-// have verified the signatures of the header and the transactions, which do not depend on the rules.
+// have verified the signatures of the header and the transactions, which do not depend on the rules. The closing block of a
+// recovery passes, although it is valid only with a seal of the administrators.
 func (l *Ledger) Check(b *block.Block) error {
 	if _, err := l.prepareTrusted(b); err != nil {
 		return err
 	}
 	r, _ := l.State().RulesAt(b.Height) // they are settled, since the ledger has the parent
-	if _, err := r.Check(b, chain.Verified{Header: true, Tx: func(*block.Tx) bool { return true }}); err != nil {
+	var err error
+	if r.IsRecovery(&b.Header) && b.Params == r.Number { // prepareTrusted has checked its change
+		err = b.Check(r.Network, r.Limits)
+	} else {
+		_, err = r.Check(b, chain.Verified{Header: true, Tx: func(*block.Tx) bool { return true }})
+	}
+	if err != nil {
 		return fmt.Errorf("block %s at height %d: %w: %w", b.ID().Short(), b.Height, ErrInvalid, err)
 	}
 	return nil

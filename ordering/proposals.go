@@ -2,6 +2,7 @@ package ordering
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"time"
 
@@ -70,6 +71,9 @@ func (r *Replica) checkOnParent(ctx context.Context, b *block.Block, validate va
 		advanced := r.cfg.Advanced()
 		var poll <-chan time.Time
 		if r.cfg.State().Tip.Height+1 >= b.Height {
+			if r.cfg.State().Rules().IsRecovery(&b.Header) { // Ledger.Check, which may be ReplicaConfig.Check, accepts it
+				return nil, errors.New("its producer is an administrator, and no orderer")
+			}
 			if r.cfg.CanCheck() == nil {
 				// The check may find this peer's own ledger damaged, which is no fault of the block.
 				if checked, err := validate.Proposed(b); err == nil || r.cfg.CanCheck() == nil {

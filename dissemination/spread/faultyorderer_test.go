@@ -172,16 +172,6 @@ func withheld(t *testing.T, s *Spreader, now time.Time, signer byte, height uint
 	return d
 }
 
-// countSent ticks until a time, and returns the number of messages of a type to neighbour a.
-func countSent[M message.Message](s *Spreader, upto time.Time) (count int) {
-	for now := s.Deadline(); !now.IsZero() && !now.After(upto); now = s.Deadline() {
-		s.Tick(now)
-	}
-	list, _ := drained(s)
-	_, to := only[M](list)
-	return len(slices.DeleteFunc(to, func(p wire.PeerID) bool { return p != "a" }))
-}
-
 // Withheld proposals of other orderers neither slow down nor use up the reports on the leader's block.
 func TestWithheldProposalsDelayNoRepair(t *testing.T) {
 	reports := func(faulty int) int {

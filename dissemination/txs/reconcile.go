@@ -84,7 +84,9 @@ type exchange struct {
 
 // request is a request for transactions that this pool lacks.
 type request struct {
-	RequestTxs
+	from   wire.PeerID
+	salt   block.SipKey
+	hashes []uint64
 	waited bool      // other answers may have brought the transactions since the neighbour offered them
 	sentAt time.Time // zero: the request waits for its turn
 	bytes  int       // size of the transactions received so far
@@ -163,7 +165,7 @@ func (r *Reconciler) PeerDown(p wire.PeerID) {
 		r.peers = slices.Delete(r.peers, i, i+1)
 	}
 	r.endExchange(p)
-	r.requests = slices.DeleteFunc(r.requests, func(q *request) bool { return q.From == p })
+	r.requests = slices.DeleteFunc(r.requests, func(q *request) bool { return q.from == p })
 }
 
 // CompareWith begins an exchange with a peer, if it is a neighbour and has none.
@@ -240,7 +242,7 @@ func (r *Reconciler) continueExchange(now time.Time, x *exchange) {
 
 // requestTo returns the request for a neighbour, or nil.
 func (r *Reconciler) requestTo(p wire.PeerID) *request {
-	if i := slices.IndexFunc(r.requests, func(q *request) bool { return q.From == p }); i >= 0 {
+	if i := slices.IndexFunc(r.requests, func(q *request) bool { return q.from == p }); i >= 0 {
 		return r.requests[i]
 	}
 	return nil
@@ -255,7 +257,7 @@ func (r *Reconciler) Request(now time.Time, p wire.PeerID, salt block.SipKey, ha
 	if q := r.requestTo(p); q != nil && (q.sentAt.IsZero() || r.timeoutOf(q).After(now)) { // sendRequests ends any other
 		return false
 	}
-	q := &request{RequestTxs: RequestTxs{From: p, Salt: salt, Hashes: hashes}}
+	q := &request{from: p, salt: salt, hashes: hashes}
 	r.requests = append(r.requests, q)
 	r.sendRequests(now)
 	return !q.sentAt.IsZero()
@@ -265,7 +267,7 @@ func (r *Reconciler) Request(now time.Time, p wire.PeerID, salt block.SipKey, ha
 func (r *Reconciler) turnOf(q *request) (at time.Time) {
 	var pause time.Duration
 	for _, other := range r.requests {
-		if !other.sentAt.IsZero() && r.cfg.Preferred(other.From) == r.cfg.Preferred(q.From) {
+		if !other.sentAt.IsZero() && r.cfg.Preferred(other.from) == r.cfg.Preferred(q.from) {
 			at, pause = later(at, other.sentAt), pause+r.cfg.Timeout/2
 		}
 	}
@@ -289,10 +291,10 @@ func (r *Reconciler) sendRequests(now time.Time) {
 			continue
 		}
 		if q.waited && r.cfg.Unknown != nil {
-			q.Hashes = r.cfg.Unknown(q.Salt, q.Hashes)
+			q.hashes = r.cfg.Unknown(q.salt, q.hashes)
 		}
-		if q.sentAt = now; len(q.Hashes) > 0 {
-			r.effects = append(r.effects, q.RequestTxs)
+		if q.sentAt = now; len(q.hashes) > 0 {
+			r.effects = append(r.effects, RequestTxs{From: q.from, Salt: q.salt, Hashes: q.hashes})
 		} else {
 			r.endRequest(now, q, false)
 		}
@@ -307,9 +309,9 @@ func (r *Reconciler) timeoutOf(q *request) time.Time {
 // endRequest removes a request, and continues the exchange that has waited for it.
 func (r *Reconciler) endRequest(now time.Time, q *request, truncated bool) {
 	r.requests = slices.DeleteFunc(r.requests, func(other *request) bool { return other == q })
-	switch x := r.exchangeWith(q.From); {
+	switch x := r.exchangeWith(q.from); {
 	case x == nil && truncated:
-		r.startExchange(now, q.From, false)
+		r.startExchange(now, q.from, false)
 	case x == nil || !x.deadline.IsZero():
 	case truncated:
 		r.sendInventory(now, x, x.low) // the same range again

@@ -86,19 +86,33 @@ type selection struct {
 }
 
 // fill selects transactions by round-robin over the sources, and over the senders of each source. It stops when the selection
-// is full, or when no remaining transaction fits.
+// is full, or when no remaining transaction fits. A source has as many turns as it has entries. Then its senders join those of the common
+// source, since a single entry would otherwise lend a neighbour's turns to a sender's whole backlog.
 func (s *selection) fill(ring *list.List) []*block.Tx {
 	var sources []*sourceTurns
+	common := &sourceTurns{isDone: true}
 	for el := ring.Front(); el != nil; el = el.Next() {
-		sources = append(sources, &sourceTurns{next: el.Value.(*source).ring.Front()})
+		src := el.Value.(*source)
+		turns := &sourceTurns{next: src.ring.Front(), left: src.entries}
+		if sources = append(sources, turns); src.name == commonSource {
+			common = turns
+		}
 	}
 	for len(sources) > 0 && !s.full() {
 		// In each round, every source has one turn. Sources without a fitting transaction are removed.
 		round := sources
 		sources = sources[:0] // reuses the array of round: an element is written only after it was read
 		for _, turns := range round {
-			if !s.full() && turns.takeOne(s) {
+			if turns.isDone = s.full() || !turns.takeOne(s); turns.isDone {
+				continue
+			}
+			if turns.left--; turns.left > 0 || turns == common {
 				sources = append(sources, turns)
+				continue
+			}
+			// Each of its senders has had a turn, since each has one of its entries.
+			if common.requeued = append(common.requeued, turns.requeued...); common.isDone {
+				common.isDone, sources = false, append(sources, common)
 			}
 		}
 	}
@@ -109,6 +123,8 @@ func (s *selection) fill(ring *list.List) []*block.Tx {
 type sourceTurns struct {
 	next     *list.Element // element of source.ring: the next sender that had no turn yet; nil: all senders had a turn
 	requeued []*entry      // for each sender that had a turn and has more transactions: the next one in sender.available
+	left     int           // number of turns that the source still has
+	isDone   bool          // the source has left the round-robin
 }
 
 // takeOne selects one transaction of the source. It returns false if no transaction of the source fits.

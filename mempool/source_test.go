@@ -171,3 +171,36 @@ func TestSenderHasTurnsOnlyWhereItHasTxs(t *testing.T) {
 		t.Errorf("%d senders have the honest neighbour's turns, want 1", ring.Len())
 	}
 }
+
+// A flood is in the common share. Each honest neighbour passes on one more of its transactions.
+func TestFloodTakesNoTurnsOfHonestNeighbours(t *testing.T) {
+	p, err := Open(Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	nonce := uint64(0)
+	offer := func(from string, sender byte, count int, secondHand bool) {
+		b := Batch{From: from, SecondHand: secondHand}
+		for range count {
+			nonce++
+			b.Txs = append(b.Txs, block.TxFields{Sender: block.PublicKey{sender}, Nonce: nonce, Expiry: 100}.WithSignature(block.Signature{}))
+		}
+		p.OfferBatches(time.Now(), []Batch{b}, func(list []*block.Tx) []error { return make([]error, len(list)) })
+	}
+	const neighbours, honestSender = 20, 200
+	for i := range byte(neighbours) {
+		offer("faulty", i, 200, true)
+		offer(fmt.Sprint("honest", i), i, 1, true)
+	}
+	offer("origin", honestSender, 1000, false)
+	honest := 0
+	for _, tx := range p.Select(time.Time{}, 1, 1000, 1<<20, 1<<20) {
+		if tx.Sender[0] == honestSender {
+			honest++
+		}
+	}
+	if want := (1000 - neighbours) / 3; honest < want {
+		t.Errorf("the honest origin has %d of 1000 places in the block, want at least %d", honest, want)
+	}
+}

@@ -59,6 +59,7 @@ func TestLargeBFTReplacesKilledLeadersQuickly(t *testing.T) {
 		w := newBFTNetwork(t, 4, 4)
 		defer w.stop()
 		for range 3 {
+			w.awaitReady() // an orderer that ends its start after the first block is absent until its marker is committed
 			w.commit(0, w.tx("with all orderers"), time.Minute)
 			w.killLeader()
 		}

@@ -179,6 +179,7 @@ func (t *blockTable) store(id block.ID) (proposed chan<- error) {
 		t.removeLocked(b)
 	}
 	if b.coded != nil {
+		b.coded.dropPartial()
 		t.cacheLocked(b.coded)
 	}
 	return proposed

@@ -228,6 +228,15 @@ func (c *codedBlock) drop() {
 	c.parts, c.matched = [2]codedPart{}, nil
 }
 
+// dropPartial frees the shards of a stored block that has arrived in another way, so that a request makes restore encode all of it.
+func (c *codedBlock) dropPartial() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.parts[message.PartBody].code == nil {
+		c.parts, c.matched = [2]codedPart{}, nil
+	}
+}
+
 // restore encodes the block again, provided that the ledger still has the block in memory. It takes milliseconds, and so the loop must
 // not call it.
 func (c *codedBlock) restore(l interface{ Recent(uint64) *block.Block }) {

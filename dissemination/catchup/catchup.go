@@ -106,6 +106,7 @@ type neighbour struct {
 	snapshots    bool          // the neighbour can send snapshots
 	txIDs        bool          // it can send the transaction IDs of blocks
 	lacksIDs     bool          // it has answered a request of the current BackfillIDs with nothing
+	otherBytes   int           // its part of Engine.otherBytes
 	record       record
 
 	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
@@ -300,7 +301,7 @@ func (e *Engine) stepChain(now time.Time) {
 		e.restartWait(now)
 	}
 	timedOut := !now.Before(e.behindSince.Add(gapTimeout))
-	if timedOut && e.otherBytes >= minRate*int(gapTimeout/time.Second) { // push and pull are fast enough
+	if timedOut && e.isProgressing() {
 		e.restartWait(now)
 		timedOut = false
 	}
@@ -314,13 +315,6 @@ func (e *Engine) stepChain(now time.Time) {
 		e.sendRequests(now, best)
 	}
 }
-
-// restartWait gives push and pull another gapTimeout to close a small gap.
-func (e *Engine) restartWait(now time.Time) { e.behindSince, e.otherBytes = now, 0 }
-
-// Progressed records how many bytes of missing blocks push or pull has delivered. While push and pull are fast
-// enough, catch-up does not fetch the blocks of a small gap, since a second copy of each block would halve the rate.
-func (e *Engine) Progressed(bytes int) { e.otherBytes += bytes }
 
 // sendRequests requests the lowest unassigned heights up to best from neighbours without a request. Preferred neighbours
 // are asked first, and otherwise the order is random. While too many bytes are pending, only a range that begins with

@@ -251,24 +251,6 @@ func TestNoSecondRequestWhileAnAnswerIsExpected(t *testing.T) {
 	}
 }
 
-// While push delivers a block fast enough, catch-up does not fetch it, too.
-func TestPushedBlocksAreNotRequested(t *testing.T) {
-	for _, c := range []struct {
-		bytes  int // delivered by push in a second
-		active bool
-	}{{250_000, false}, {20_000, true}} {
-		e := New(1, 0, nil)
-		e.PeerUp(at(0), "a", 2, 1)
-		for ms := 0; ms <= 3000; ms += 100 {
-			e.Progressed(c.bytes / 10)
-			e.Tick(at(ms))
-		}
-		if e.Active() != c.active {
-			t.Errorf("at %d bytes a second catch-up is active: %v, want %v", c.bytes, e.Active(), c.active)
-		}
-	}
-}
-
 func TestPeerWithFewerBlocksIsNotPenalized(t *testing.T) {
 	e := New(1, 10, nil)
 	e.PeerUp(at(0), "a", 50, 1)

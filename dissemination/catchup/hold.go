@@ -4,26 +4,70 @@ import (
 	"time"
 
 	"grapevine/dissemination/deadline"
+	"grapevine/p2p/wire"
 )
 
-// The time-out of a request adapts to slow answers, so that a neighbour can hold each range for 40 s. The chain may be waiting for one of
-// several orderers, and the neighbour may be a faulty one. So such a peer also gives up the request for the next block if it has sent no request
-// at all for maxHold. The answer is still used.
+// One neighbour cannot hold back the next block, whichever way it travels. A peer cannot tell a slow neighbour from its own slow link
+// until it has a second source. So the low minRate applies only to what several neighbours send together, and a sole source that is not fast
+// gets a competitor. On a slow link that costs one more copy.
 
-// maxHold is the time that an answer of MaxBytes takes at 3 Mbit/s.
-const maxHold = 2 * minTimeout
+const (
+	// maxHold is the time that an answer of MaxBytes takes at 3 Mbit/s.
+	maxHold = 2 * minTimeout
+	// minSoleRate is the minimum rate of a sole source in bytes a second: 4 s for the largest block with the default limits.
+	minSoleRate = 1 << 20
+)
 
-// SetUrgent sets whether the chain may be waiting for this peer.
+// SetUrgent sets whether the chain may be waiting for this peer. Such a peer replaces a slow source of the next block even if it has others.
 func (e *Engine) SetUrgent(on bool) { e.isUrgent = on }
 
-// holder returns the request for the next block, and when it is given up. It returns nil if there is none, or if this peer has time.
+// ProgressedFrom records how many bytes of missing blocks a neighbour has delivered by push or pull. While push and pull are fast
+// enough, catch-up does not fetch the blocks of a small gap, since a second copy of each block would halve the rate.
+func (e *Engine) ProgressedFrom(from wire.PeerID, bytes int) {
+	e.otherBytes += bytes
+	if n := e.peer(from); n != nil {
+		n.otherBytes += bytes
+	}
+}
+
+// Progressed is like ProgressedFrom for bytes of many neighbours.
+//
+// Deprecated: use ProgressedFrom.
+func (e *Engine) Progressed(bytes int) { e.otherBytes += bytes }
+
+// restartWait gives push and pull another gapTimeout to close a small gap.
+func (e *Engine) restartWait(now time.Time) {
+	e.behindSince, e.otherBytes = now, 0
+	for _, n := range e.peers {
+		n.otherBytes = 0
+	}
+}
+
+// isProgressing reports whether push and pull have been fast enough for gapTimeout. A source is the sole one if it has sent three quarters.
+func (e *Engine) isProgressing() bool {
+	hasSole, hasOther := false, false
+	for _, n := range e.peers {
+		isSole := 4*n.otherBytes > 3*e.otherBytes
+		hasSole, hasOther = hasSole || isSole, hasOther || !isSole && n.tip > e.tip
+	}
+	rate := e.otherBytes / int(gapTimeout/time.Second)
+	return rate >= minSoleRate || rate >= minRate && !(hasSole && hasOther)
+}
+
+// holder returns the request for the next block, and when another neighbour is asked too: maxHold after the last request. It returns nil if
+// there is no such request or neighbour, or if other answers share the link.
 func (e *Engine) holder() (holder *request, until time.Time) {
-	if !e.isUrgent || e.idle {
+	if e.idle {
 		return nil, time.Time{}
 	}
+	requests, hasOther := 0, false
 	for _, n := range e.peers {
+		hasOther = hasOther || n.canBeAsked() && n.tip > e.tip && n.base <= e.tip+1
 		r := n.request
-		if r == nil || r.late || r.old || r.snapshot {
+		if r == nil || r.old || r.snapshot {
+			continue
+		}
+		if requests++; r.late {
 			continue
 		}
 		if r.next == e.tip+1 && r.next <= r.to {
@@ -33,7 +77,7 @@ func (e *Engine) holder() (holder *request, until time.Time) {
 			until = at
 		}
 	}
-	if holder == nil {
+	if holder == nil || !hasOther || requests > 1 && !e.isUrgent {
 		return nil, time.Time{}
 	}
 	return holder, until

@@ -174,25 +174,3 @@ func TestUnsettledBlocksAreRequestedAgain(t *testing.T) {
 		t.Errorf("when the rules are known, requested %+v, want two ranges from block 21 on", r)
 	}
 }
-
-// A faulty neighbour sends each chunk of the next block just in time. One of several orderers soon asks another neighbour.
-func TestNextBlockIsNotHeld(t *testing.T) {
-	e, now := New(1, 0, nil), start
-	e.SetUrgent(true)
-	e.PeerUp(now, "a", minRangeBlocks, 1)
-	id := requests(e)[0].RequestID
-	e.PeerUp(now, "b", minRangeBlocks, 1)
-	for bytes := 0; len(requests(e)) == 0; {
-		next := e.peer("a").request.deadline.Add(-time.Millisecond)
-		if at := e.Deadline(); bytes < MaxBytes && next.Before(at) {
-			now, bytes = next, bytes+60<<10
-			piece(e, now, "a", id, 60<<10)
-		} else {
-			now = at
-			e.Tick(now)
-		}
-	}
-	if held := now.Sub(start); held > maxHold || e.peer("b").request == nil {
-		t.Errorf("the next block is requested again after %v", held)
-	}
-}

@@ -162,6 +162,7 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 	}
 	if m.Admission == message.Declined || !e.HasRoom(&m.Block) {
 		e.stats.Ignored++
+		e.isFull = e.isFull || m.Admission != message.Declined && e.mayHold(&m.Block)
 		e.countDuplicate(nil, sum(m.PrefillSizes))
 		return 0
 	}
@@ -360,7 +361,7 @@ func (e *Engine) Accepted(now time.Time, tip block.Tip) {
 	if tip.Height <= e.tip.Height {
 		return
 	}
-	e.tip = tip
+	e.tip, e.isFull = tip, false
 	maps.DeleteFunc(e.seals, func(_ block.ID, m *message.Seal) bool { return m.Height <= tip.Height })
 	e.heights.note(now, tip.Height)
 	e.wasInSync = e.wasInSync || e.heights.lagOf(now, tip.Height) <= maxLagInSync

@@ -190,6 +190,7 @@ type Engine struct {
 	blocks         map[block.ID]*entry
 	above          []*entry                   // known blocks above the tip, ascending by height
 	room           int                        // see room.go
+	isFull         bool                       // a block has found no room since the last one was accepted
 	seals          map[block.ID]*message.Seal // of blocks above the tip, known or not
 	missedSeal     uint64                     // the greatest height that a neighbour has claimed for the seal of an unknown block
 	accepted       []*entry                   // accepted blocks, ascending by height, at most keptBlocks

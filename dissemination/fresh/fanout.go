@@ -117,7 +117,7 @@ func (e *Engine) relayCount(b *entry, from wire.PeerID) int {
 		return e.fanout()
 	case b.facts.Via == arrival.Own && (b.asShards || b.goesToAll() && e.fullMesh()):
 		return len(e.peers)
-	case e.fromProducerToAll(b, from):
+	case e.fromProducerToAll(b, from), from != "" && b.block.Coded() && !b.asShards: // each receiver of an ID list may fetch the whole body
 		return extraAnnouncements
 	}
 	return e.fanout()

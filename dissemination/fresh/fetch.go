@@ -35,7 +35,7 @@ const maxBodyTime = 4 * time.Second
 
 // leastRate returns the minimum rate of an answer with transactions of a block, in bytes per second.
 func (e *Engine) leastRate(b *entry) float64 {
-	if isOrderer := e.pullHeaders; isOrderer && e.orderers.NeedSeal {
+	if e.isVoter() {
 		return max(minRate, float64(b.block.BodyBytes)/maxBodyTime.Seconds())
 	}
 	return minRate
@@ -44,7 +44,7 @@ func (e *Engine) leastRate(b *entry) float64 {
 // maxRequestTimeout returns the maximum time-out of a Fetch. One of several orderers only doubles the initial one: a faulty orderer can
 // stretch the time-out with slow answers, and then withhold a block for which the chain waits.
 func (e *Engine) maxRequestTimeout() time.Duration {
-	if isOrderer := e.pullHeaders; isOrderer && e.orderers.NeedSeal {
+	if e.isVoter() {
 		return min(2*e.cfg.FetchTimeout, MaxFetchTimeout)
 	}
 	return e.maxTimeout()

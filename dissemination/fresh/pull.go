@@ -61,7 +61,7 @@ func (e *Engine) watchGap(now time.Time) {
 		highest = e.above[n-1].block.Height // the orderer has signed this height, while heights of neighbours may be false
 	}
 	leftToCatchup := e.cfg.CatchupGap > 0 && highest > e.tip.Height+e.cfg.CatchupGap
-	if e.cfg.Mode == PushOnly || highest <= known || leftToCatchup {
+	if e.cfg.Mode == PushOnly || min(highest, e.lastWanted()) <= known || leftToCatchup {
 		e.gapAt = time.Time{}
 	} else if e.gapAt.IsZero() {
 		e.gapAt = now.Add(gapDelay)
@@ -115,7 +115,7 @@ func (e *Engine) pullFrom(now time.Time, n *neighbour) {
 	wait := max(n.pullWait, e.cfg.FetchTimeout)
 	n.pullUntil, n.pullWait, n.pullReplies = now.Add(wait), min(2*wait, e.maxTimeout()), pullSpan
 	e.stats.Pulls++
-	e.effects.Send(n.id, &message.Pull{Tip: e.tip.Height, Upto: e.tip.Height + Window, Known: known, Headers: e.pullHeaders})
+	e.effects.Send(n.id, &message.Pull{Tip: e.tip.Height, Upto: e.lastWanted(), Known: known, Headers: e.pullHeaders})
 }
 
 // OnPull handles a neighbour's pull, which requests announcements of blocks. The message contains the range of

@@ -18,10 +18,20 @@ func (e *Engine) SetMaxBodyBytes(n int) { e.room = max(roomInBodies*n, minRoom) 
 // HasRoom reports whether the engine would add a new block. There is always room at the next height. Where blocks need a seal, the driver
 // has to choose among the many that can be proposed there: see message.Admission.
 func (e *Engine) HasRoom(d *message.Block) bool {
-	if d.Height <= e.tip.Height || d.Height > e.tip.Height+Window || !e.orderers.NeedSeal && e.atHeight(d.Height) != nil {
-		return false
+	return e.mayHold(d) && (d.Height == e.tip.Height+1 || e.Fits(d))
+}
+
+// mayHold reports whether the engine would add a new block if it had the memory.
+func (e *Engine) mayHold(d *message.Block) bool {
+	return d.Height > e.tip.Height && d.Height <= e.tip.Height+Window && (e.orderers.NeedSeal || e.atHeight(d.Height) == nil)
+}
+
+// lastWanted returns the greatest height that is worth a pull.
+func (e *Engine) lastWanted() uint64 {
+	if e.isFull {
+		return e.tip.Height + 1
 	}
-	return d.Height == e.tip.Height+1 || e.Fits(d)
+	return e.tip.Height + Window
 }
 
 // Fits reports whether the memory for the blocks above the tip suffices for another one.

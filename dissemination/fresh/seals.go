@@ -21,6 +21,9 @@ const (
 	extraSeals = 1
 )
 
+// isVoter reports whether this peer is one of several orderers.
+func (e *Engine) isVoter() bool { return e.pullHeaders && e.orderers.NeedSeal }
+
 // mayAnnounce reports whether this peer may announce a block at a height.
 func (e *Engine) mayAnnounce(height uint64) bool {
 	return !e.orderers.NeedSeal || height <= e.tip.Height+MaxUnsealedHeights

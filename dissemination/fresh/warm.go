@@ -66,15 +66,15 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	return false
 }
 
-// maxShardsWait is the time after which a peer that waits for a block's shards also looks for its ID list (a guess).
+// maxShardsWait is the time after which an orderer that waits for a block's shards also looks for its ID list (a guess). Each MiB of the
+// body adds the same time.
 const maxShardsWait = time.Second
 
-// isOverdue reports whether pulls have to ask for a block whose shards this peer waits for. The producer may have given the ID list to the
-// orderers, so that nobody else has shards, and then have failed. That matters if the block is the next one and sealed, or if the chain may
-// need this peer's vote.
+// isOverdue reports whether one of several orderers has to pull a block whose shards it waits for. The producer may have given the ID list to
+// the other orderers, so that nobody has shards, and the chain may need this peer's vote. Other peers get such a block by catch-up.
 func (e *Engine) isOverdue(now time.Time, b *entry) bool {
-	isNeeded := e.pullHeaders && e.orderers.NeedSeal || b.block.Height == e.tip.Height+1 && e.IsSealed(b.block.ID)
-	return isNeeded && b.asShards && b.stage == Gathering && now.Sub(b.facts.FirstSeen) >= maxShardsWait
+	wait := maxShardsWait + maxShardsWait*time.Duration(b.block.BodyBytes>>20)
+	return e.isVoter() && b.asShards && b.stage == Gathering && now.Sub(b.facts.FirstSeen) >= wait
 }
 
 // ReplacesShards reports whether an announcement shows that this peer waits for a block's shards in vain, so that it has to begin the block
@@ -84,5 +84,5 @@ func (e *Engine) ReplacesShards(from wire.PeerID, m *message.Announce) bool {
 	if b == nil || !b.asShards || b.complete() || !m.HasIDList {
 		return false
 	}
-	return from == e.orderers.Peers[b.block.Signer] || b.isOverdue && m.Complete
+	return from == e.orderers.Peers[b.block.Signer] || b.isOverdue && m.Complete && e.orderers.Has(from)
 }

@@ -207,13 +207,16 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 			return
 		}
 		p.observe.Announced(p.believedHeight(m))
-		p.progressed(m.Block.ShortID(), p.fresh.OnAnnounce(now, from, m, poolSize))
+		p.progressed(from, m.Block.ShortID(), p.fresh.OnAnnounce(now, from, m, poolSize))
 		if p.fresh.ComesAsShards(m.Block.ID) && p.fresh.Stage(m.Block.ID) == fresh.Gathering {
 			b := m.Block
 			if m.Hop == 0 && !m.Pulled { // the neighbour has produced the block
 				b.Producer = from
 			}
 			p.spread.Announced(now, from, b, m.PlannedShards, m.Complete)
+			if m.Admission == message.Private {
+				p.spread.KeepPrivate(b.ID)
+			}
 		}
 	case *message.Pull:
 		p.fresh.OnPull(now, from, m)
@@ -228,10 +231,10 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 	case *message.Fetch:
 		p.fresh.OnFetch(now, from, m)
 	case *message.FetchReply:
-		p.progressed(message.ShortID(m.Block), p.fresh.OnFetchReply(now, from, m, poolSize))
+		p.progressed(from, message.ShortID(m.Block), p.fresh.OnFetchReply(now, from, m, poolSize))
 	case *message.Shards:
 		if p.spread.OnShards(now, from, m) {
-			p.progressed(m.ShortBlockID, m.Bytes)
+			p.progressed(from, m.ShortBlockID, m.Bytes)
 		}
 	case *message.GetShards:
 		p.spread.OnGetShards(now, from, m)

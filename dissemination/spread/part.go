@@ -168,6 +168,7 @@ type entry struct {
 	planned       int  // number of the body's leaves that the producer sends unrequested
 	poolMisses    int  // number of the body's symbols that the pool lacked; all symbols until the ID list is decoded
 	relayedBytes  int  // see spendShare
+	isPrivate     bool // see KeepPrivate
 
 	bundleVotes int // number of new shards that were bundles, minus the number of others (stream.go)
 

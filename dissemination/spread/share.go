@@ -1,12 +1,27 @@
 package spread
 
-import "grapevine/dissemination/message"
+import (
+	"grapevine/block"
+	"grapevine/dissemination/message"
+)
 
 // A sender names the relay of its shards, or their detour, but it does not choose how much that peer uploads. A relay forwards at most
 // relayShares equal shares of a block to all its neighbours, and serves the rest on request. An honest producer needs more than one share
 // for parity, and to replace relays that fail. Leaves along their own stripes do not count: the receiver computes these stripes.
 // The limit also ends a detour that circulates in a temporary loop of a tree.
 const relayShares = 3
+
+// KeepPrivate records that only orderers admit an announced block: see message.Private.
+func (s *Spreader) KeepPrivate(id block.ID) {
+	if b := s.entry(id); b != nil {
+		b.isPrivate = true
+	}
+}
+
+// relaysTo reports whether a neighbour has a use for relayed shards of a block.
+func (s *Spreader) relaysTo(b *entry, n *neighbour) bool {
+	return !b.completePeers[n.id] && (!b.isPrivate || s.orderers.Has(n.id))
+}
 
 // uploadLimit returns how many bytes of a block a peer relays at a sender's choice. Of a small block it relays one message of the largest size.
 func (s *Spreader) uploadLimit(b *entry) int {

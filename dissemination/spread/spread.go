@@ -343,7 +343,7 @@ func (s *Spreader) relayShards(b *entry, from wire.PeerID, m *message.Shards) {
 	var to []wire.PeerID
 	own, _ := s.find(s.cfg.Self) // each relay begins with another neighbour, so that no neighbour is the last one for all relays
 	for i := range s.peers {
-		if n := s.peers[(own+i)%len(s.peers)]; n.id != from && !b.completePeers[n.id] {
+		if n := s.peers[(own+i)%len(s.peers)]; n.id != from && s.relaysTo(b, n) {
 			to = append(to, n.id)
 		}
 	}

@@ -52,7 +52,7 @@ func (b *entry) stripeOfMessage(m *message.Shards, leaf int) int {
 func (s *Spreader) relayAlongStripe(b *entry, from wire.PeerID, m *message.Shards) {
 	var to []wire.PeerID
 	add := func(n *neighbour) {
-		if n.id != from && !b.completePeers[n.id] && !slices.Contains(to, n.id) {
+		if n.id != from && s.relaysTo(b, n) && !slices.Contains(to, n.id) {
 			to = append(to, n.id)
 		}
 	}
@@ -128,7 +128,7 @@ func (s *Spreader) completeStripes(now time.Time, b *entry) {
 				continue
 			}
 			for n := range s.receivers(b.forest, i) {
-				if !b.completePeers[n.id] {
+				if s.relaysTo(b, n) {
 					s.sendRebuilt(b, n, part, leaves)
 				}
 			}

@@ -1,0 +1,62 @@
+package catchup
+
+import (
+	"testing"
+	"time"
+
+	"grapevine/p2p/wire"
+)
+
+// A faulty neighbour sends each chunk of the next block just in time. The peer soon asks another neighbour. If that one is as slow, the
+// peer's own link may be the cause, and only a peer for which the chain waits asks a third.
+func TestNextBlockIsNotHeld(t *testing.T) {
+	for isUrgent, want := range map[bool]uint64{false: 2, true: 3} {
+		e := New(1, 0, nil)
+		e.SetUrgent(isUrgent)
+		for _, p := range []wire.PeerID{"a", "b", "c"} {
+			e.PeerUp(start, p, minRangeBlocks, 1)
+		}
+		var open []sentRequest
+		for now := start; now.Sub(start) <= 2*maxHold; now = now.Add(time.Second) {
+			e.Tick(now)
+			open = append(open, requests(e)...)
+			for _, r := range open {
+				piece(e, now, r.To, r.RequestID, minRate+1)
+			}
+			if held := now.Sub(start); (len(open) == 1) != (held < maxHold) {
+				t.Errorf("urgent %v: after %v, %d neighbours are asked for the next block", isUrgent, held, len(open))
+			}
+		}
+		if got := e.Stats().Requests; got != want {
+			t.Errorf("urgent %v: %d requests, want %d", isUrgent, got, want)
+		}
+	}
+}
+
+// While push delivers a block fast enough, catch-up does not fetch it, too. A sole source has to be faster than several.
+func TestPushedBlocksAreNotRequested(t *testing.T) {
+	for name, c := range map[string]struct {
+		rates  map[wire.PeerID]int // bytes a second, of each neighbour that has the block
+		active bool
+	}{
+		"the only neighbour":      {map[wire.PeerID]int{"a": 250_000}, false},
+		"the only one, slowly":    {map[wire.PeerID]int{"a": 20_000}, true},
+		"two on a slow link":      {map[wire.PeerID]int{"a": 50_000, "b": 30_000, "c": 0}, false},
+		"a sole source":           {map[wire.PeerID]int{"a": 250_000, "b": 10_000}, true},
+		"a sole source, but fast": {map[wire.PeerID]int{"a": 2_000_000, "b": 0}, false},
+	} {
+		e := New(1, 0, nil)
+		for p := range c.rates {
+			e.PeerUp(at(0), p, 2, 1)
+		}
+		for ms := 0; ms <= 3000; ms += 100 {
+			for p, rate := range c.rates {
+				e.ProgressedFrom(p, rate/10)
+			}
+			e.Tick(at(ms))
+		}
+		if e.Active() != c.active {
+			t.Errorf("%s: catch-up is active: %v, want %v", name, e.Active(), c.active)
+		}
+	}
+}

@@ -8,7 +8,6 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
-	"grapevine/internal/finality"
 	"grapevine/ledger"
 )
 
@@ -37,8 +36,8 @@ func TestSafetyMemberMakesPeerForgetASeal(t *testing.T) {
 	})
 }
 
-// A member repeats old seals with a height above the tip. The peer keeps few of them, and relays none.
-func TestLargeSafetyOldSealsAreKeptAndRelayed(t *testing.T) {
+// A member repeats old seals with a height above the tip. The peer relays none of them.
+func TestLargeSafetyOldSealsAreNotRelayed(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		d.extend(source, 900)
 		d.serve(d.meet("a", source), source)
@@ -48,10 +47,8 @@ func TestLargeSafetyOldSealsAreKeptAndRelayed(t *testing.T) {
 			relayed += len(find[*message.Seal](d.receive("a", sealMessage(source, height, 932)), "b"))
 		}
 		d.wantNoCharge()
-		kept := 0
-		d.driver.inLoop(func(l *loop, _ time.Time) { kept = l.finality.Seals() })
-		if kept > finality.MaxAhead || relayed > 0 {
-			t.Errorf("%d seals are kept, and %d old ones were relayed", kept, relayed)
+		if relayed > 0 {
+			t.Errorf("%d old seals were relayed", relayed)
 		}
 	})
 }

@@ -2,7 +2,9 @@ package finality
 
 import (
 	"errors"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -86,8 +88,9 @@ func TestClaimedHeightsDecideNothing(t *testing.T) {
 				t.Fatalf("seed %d, height %d: final are %+v; halted by %v", seed, height, final, p.Halted())
 			}
 			p.accept(next)
-			if p.Seals() > len(neighbours)*MaxAhead || len(p.headers) > keptHeights*(maxHeaders+1) || len(p.final) > keptHeights {
-				t.Fatalf("seed %d, height %d: %d seals, %d headers and %d final blocks are kept", seed, height, p.Seals(), len(p.headers), len(p.final))
+			claims := len(slices.Concat(slices.Collect(maps.Values(p.claims))...))
+			if claims > len(neighbours)*MaxAhead || len(p.headers) > keptHeights*(maxHeaders+1) || len(p.final) > keptHeights {
+				t.Fatalf("seed %d, height %d: %d seals, %d headers and %d final blocks are kept", seed, height, claims, len(p.headers), len(p.final))
 			}
 		}
 	}
@@ -204,5 +207,15 @@ func TestResumedNamesTheHalt(t *testing.T) {
 	p.EndHalt(&block.Header{Height: 5, Closing: true})
 	if got := effectsOf[Resumed](p); len(got) != 2 || !errors.Is(got[0].Halt, chain.ErrInvalid) || !errors.Is(got[1].Halt, chain.ErrInvalid) {
 		t.Errorf("the peer resumes with %v, want the halt twice", got)
+	}
+}
+
+func TestFewSealsOfUnknownBlocksAreKept(t *testing.T) {
+	p := newPeer(4, 3)
+	for height := range uint64(10 * MaxAhead) {
+		p.OnSeal("a", claim(proposal(height+1, 0), MaxAhead), nil)
+	}
+	if kept := len(p.claims["a"]); kept != MaxAhead {
+		t.Errorf("%d seals of one neighbour are kept, want %d", kept, MaxAhead)
 	}
 }

@@ -170,19 +170,6 @@ func (c *Core) Seal(height uint64, id block.ID) *block.Seal {
 	return nil
 }
 
-// Seals returns the number of seals in memory.
-func (c *Core) Seals() (n int) {
-	for _, list := range c.claims {
-		n += len(list)
-	}
-	for _, s := range c.final {
-		if s.seal != nil {
-			n++
-		}
-	}
-	return n
-}
-
 // Accepted records that the chain has a new tip, one above the last. Catch-up may have brought another block than the sealed one.
 func (c *Core) Accepted(tip block.Tip, producer block.PublicKey) {
 	c.tip = tip.Height

@@ -269,17 +269,22 @@ func (s *Spreader) queueMore(b *entry, part message.Part, leaves int) {
 	progress := b.source.part(part)
 	priority, data := progress.missingCounts(), b.part(part).geometry.DataLeaves()
 	var list []int
+	unsent, unsentParity := 0, 0
 	for leaf := range progress.leaves {
 		state := &progress.leaves[leaf]
 		if state.relay == "" {
 			priority[leaf] = len(s.peers) + 1 // above every count of missing leaves
-			if leaf >= data {                 // parity is new to every peer, whatever its pool contains
+			if unsent++; leaf >= data {       // parity is new to every peer, whatever its pool contains
 				priority[leaf]++
+				unsentParity++
 			}
 		}
 		if state.pending == 0 && priority[leaf] > 0 {
 			list = append(list, leaf)
 		}
+	}
+	if leaves > unsentParity { // reports do not say which data a pool lacks, and each wrong guess costs a round trip
+		leaves = max(leaves, unsent)
 	}
 	slices.SortStableFunc(list, func(a, b int) int { return priority[b] - priority[a] })
 	list = list[:min(leaves, len(list), len(progress.leaves)-progress.extra)]

@@ -312,6 +312,22 @@ func TestManyGetMoreParity(t *testing.T) {
 	}
 }
 
+// Parity cannot replace most of a body, and the producer does not know which data the pools have.
+func TestAllDataIsSentIfParityDoesNotSuffice(t *testing.T) {
+	s, d := open(producer, 16), described(t, 1, 180_000)
+	s.Proposed(start, d, Unpooled{OtherTxs: 800})
+	sentAll(s, 0, 50*time.Millisecond)
+	for _, p := range names(16) {
+		s.OnMissingShards(at(2000), p, missingReportOf(d, d.BodyCode.Data*2/3))
+	}
+	run(s, 2000, 2059)
+	for leaf, state := range s.entry(d.ID).source.body.leaves {
+		if state.relay == "" && state.pending == 0 {
+			t.Fatalf("leaf %d is not sent, of a body with %d data leaves", leaf, d.BodyCode.DataLeaves())
+		}
+	}
+}
+
 // A single peer that claims to lack everything does not cause more parity than others need.
 func TestOneReportDoesNotCauseMoreParity(t *testing.T) {
 	s, d, now := settled(t, 16)

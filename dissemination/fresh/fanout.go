@@ -40,12 +40,12 @@ type ProposedTx struct {
 	Routed  bool      // the transaction was sent only towards the orderers
 	Pushed  bool      // another peer has sent it directly, as it does to all its neighbours
 
-	isPooled bool // see Engine.Plan
+	isPooled, isDoubted bool // see Engine.Plan
 }
 
 // LikelyUnknown reports whether other peers probably lack the transaction.
 func (t ProposedTx) LikelyUnknown(now time.Time) bool {
-	return t.Routed || t.Arrived.IsZero() || !t.isPooled && now.Sub(t.Arrived) < recentAge
+	return t.Routed || t.isDoubted || t.Arrived.IsZero() || !t.isPooled && now.Sub(t.Arrived) < recentAge
 }
 
 // likelyUnknown returns the transactions that the announcement of this peer's own block includes. A small block in a full

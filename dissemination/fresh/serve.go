@@ -55,6 +55,7 @@ func (b *entry) canServe(indexes []uint32) bool {
 
 func (e *Engine) serve(b *entry, to wire.PeerID, requestID uint32, indexes []uint32) {
 	e.stats.Served++
+	e.noteFetch(b, to, indexes)
 	e.effects.Add(effect.Serve{To: to, Block: b.block.ID, RequestID: requestID, Indexes: indexes, Stored: b.stage == Durable})
 }
 

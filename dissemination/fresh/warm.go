@@ -3,6 +3,7 @@ package fresh
 import (
 	"time"
 
+	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
 	"grapevine/p2p/wire"
@@ -32,6 +33,15 @@ type listing struct {
 	height uint64 // of the last coded block that was announced with its ID list
 	served uint64 // Stats.Served then
 	resume uint64 // blocks below this height go as shards
+	cold   uint64 // blocks below this height, of at most maxListedBytes, bring all their transactions
+}
+
+// noteFetch stops relying on the pools if another orderer lacks more than a quarter of this peer's block, since the chain waits for its
+// request. That a neighbour has pushed a transaction to all peers is only its claim.
+func (e *Engine) noteFetch(b *entry, from wire.PeerID, indexes []uint32) {
+	if b.facts.Via == arrival.Own && !b.isPrivate && e.orderers.NeedSeal && e.orderers.Has(from) && 4*len(indexes) > b.count {
+		e.listing.cold = max(e.listing.cold, b.block.Height+shardsAfterMiss)
+	}
 }
 
 // Plan decides how a block that this peer has produced is sent. It marks the transactions that the other peers of a full mesh will have
@@ -44,7 +54,8 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	pooled, unknownBytes := 0, 0
 	for i := range proposed {
 		t := &proposed[i]
-		if t.isPooled = t.Pushed && !t.Routed && now.Add(trip).Sub(t.Arrived) >= minAge; t.isPooled {
+		t.isDoubted = d.Height < e.listing.cold && d.BodyBytes <= maxListedBytes
+		if t.isPooled = t.Pushed && !t.Routed && !t.isDoubted && now.Add(trip).Sub(t.Arrived) >= minAge; t.isPooled {
 			pooled++
 		} else {
 			unknownBytes += t.Size

@@ -110,3 +110,29 @@ func TestRoutedTransactionsGoAsShards(t *testing.T) {
 		t.Error("the block is announced with its ID list, although no pool has its transactions")
 	}
 }
+
+// A member may push its transactions to the leader alone.
+func TestBlocksBringTheirTransactionsAfterAnOrdererLackedMany(t *testing.T) {
+	for _, c := range []struct {
+		from   wire.PeerID
+		lacked int
+		isCold bool
+	}{{"0", 26, true}, {"0", 25, false}, {"1", 100, false}} {
+		e := meshProducer(50 * time.Millisecond)
+		e.orderers = message.Orderers{Peers: map[block.PublicKey]wire.PeerID{{1}: "0"}, NeedSeal: true}
+		b, txs := codedBlock(1, 100, 0)
+		e.Proposed(at(0), b, txs, Sending{NoShards: !e.Plan(at(0), b, txs)})
+		fetch := &message.Fetch{Block: b.ID, RequestID: 1}
+		for i := range c.lacked {
+			fetch.Indexes = append(fetch.Indexes, uint32(i))
+		}
+		e.OnFetch(at(100), c.from, fetch)
+		for height := uint64(2); height <= 1+shardsAfterMiss; height++ {
+			b, txs = codedBlock(height, 100, 0)
+			asShards, want := e.Plan(at(200), b, txs), c.isCold && height <= shardsAfterMiss
+			if isCold := txs[0].LikelyUnknown(at(200)); isCold != want || asShards != want {
+				t.Errorf("%+v: block %d is cold: %v, and goes as shards: %v", c, height, isCold, asShards)
+			}
+		}
+	}
+}

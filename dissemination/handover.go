@@ -10,33 +10,31 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// toNobody is the route of a transaction that one orderer hands to another. It names no orderer, so that a peer of any release adds the
-// transaction to its pool, and does not forward it.
+// toNobody is the route of transactions that one orderer hands to another. It names no orderer, so that a peer of any release adds them
+// to its pool, and does not forward them.
 var toNobody = []uint64{0}
 
-// HandOverTx sends a transaction to another orderer, whose next blocks then include it: see mempool.Pool.Owe. The message may be lost.
-// HandOverTx never blocks.
-func (d *Driver) HandOverTx(to block.PublicKey, t *block.Tx) {
-	d.send(p2p.PeerIDFromKey(to), &message.Txs{Txs: []*block.Tx{t}, Pushed: true, Orderers: toNobody})
+// HandOverTxs sends transactions to another orderer, whose next blocks then include them: see mempool.Pool.Owe. The message may be lost.
+// HandOverTxs never blocks.
+func (d *Driver) HandOverTxs(to block.PublicKey, txs []*block.Tx) {
+	d.send(p2p.PeerIDFromKey(to), &message.Txs{Txs: txs, Pushed: true, Orderers: toNobody})
 }
 
-// isHandOver reports whether an orderer has sent a message with HandOverTx.
+// isHandOver reports whether an orderer has sent a message with HandOverTxs.
 func (d *Driver) isHandOver(from wire.PeerID, m *message.Txs) bool {
-	if len(m.Txs) != 1 || !slices.Equal(m.Orderers, toNobody) {
+	if !slices.Equal(m.Orderers, toNobody) {
 		return false
 	}
 	key, err := p2p.KeyFromPeerID(from)
 	return err == nil && d.cfg.Ledger.State().Rules().IsOrderer(key)
 }
 
-// onHandOver takes a transaction of an orderer, even if the pool is full, and the orderer's other pushes are therefore ignored.
+// onHandOver takes the transactions of an orderer, even if the pool is full, and the orderer's other pushes are therefore ignored.
 func (d *Driver) onHandOver(from wire.PeerID, m *message.Txs) error {
-	d.poolLimit.wait(from, signatureCost+time.Duration(sizeOf(m.Txs))*time.Second/bytesPerSec)
+	d.poolLimit.wait(from, time.Duration(len(m.Txs))*signatureCost+time.Duration(sizeOf(m.Txs))*time.Second/bytesPerSec)
 	r := &receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers}
 	d.addTxs(r)
-	for _, t := range r.valid {
-		d.cfg.Pool.Owe(time.Now(), string(from), t.Clone())
-	}
+	d.cfg.Pool.Owe(time.Now(), string(from), r.valid...)
 	return r.err
 }
 

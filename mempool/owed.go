@@ -27,29 +27,42 @@ type owedTx struct {
 
 // owedTxs is what the pool remembers about owed transactions.
 type owedTxs struct {
-	named []owedTx // at most one for each orderer, in order of arrival
+	named []owedTx // the last batch of each orderer, in order of their turns
 	// firstAt is the last height at which owed transactions have displaced others. The next block is left to the round-robin, since a
 	// member with a backlog of large transactions would otherwise have all blocks for itself.
 	firstAt uint64
 }
 
-// Owe makes Select include a verified transaction, even if the pool has no room for it. The caller must ensure that the
-// neighbour from which it comes is an orderer. The transaction replaces the last one of that orderer.
-func (p *Pool) Owe(now time.Time, from string, t *block.Tx) {
+// Owe makes Select include verified transactions, even if the pool has no room for them. The caller must ensure that the
+// neighbour from which they come is an orderer. They replace the last ones of that orderer.
+func (p *Pool) Owe(now time.Time, from string, txs ...*block.Tx) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	others := slices.DeleteFunc(p.owed.named, func(o owedTx) bool { return o.to == from })
-	p.owed.named = append(others, owedTx{tx: t, since: now, to: from})
+	p.owed.named = slices.DeleteFunc(p.owed.named, func(o owedTx) bool { return o.to == from })
+	for _, t := range txs {
+		p.owed.named = append(p.owed.named, owedTx{tx: t.Clone(), since: now, to: from})
+	}
 	p.updateOwed(now)
 }
 
 // updateOwed drops the named transactions that are committed, while the pool still remembers that, and notes which are overdue. The
-// caller must hold mu.
+// rest of a batch that has had a turn goes behind the other batches. The caller must hold mu.
 func (p *Pool) updateOwed(now time.Time) {
-	p.owed.named = slices.DeleteFunc(p.owed.named, func(o owedTx) bool { return p.recent.has(o.tx.ID()) })
-	for i, o := range p.owed.named {
-		p.owed.named[i].isOverdue = now.Sub(o.since) >= giveWay
+	hadTurn := map[string]bool{}
+	for _, o := range p.owed.named {
+		hadTurn[o.to] = hadTurn[o.to] || p.recent.has(o.tx.ID())
 	}
+	var waiting, behind []owedTx
+	for _, o := range p.owed.named {
+		switch o.isOverdue = now.Sub(o.since) >= giveWay; {
+		case p.recent.has(o.tx.ID()):
+		case hadTurn[o.to]:
+			behind = append(behind, o)
+		default:
+			waiting = append(waiting, o)
+		}
+	}
+	p.owed.named = append(waiting, behind...)
 }
 
 // selectOwed returns the round-robin's selection if that has all owed transactions, and otherwise one that begins with them. S is an empty
@@ -57,8 +70,7 @@ func (p *Pool) updateOwed(now time.Time) {
 func (p *Pool) selectOwed(s selection) []*block.Tx {
 	owed, fair := p.owedIn(&s), s
 	fair.fill(&p.table.ring)
-	isMissing := func(o owedTx) bool { return !hasTx(fair.txs, o.tx) }
-	if p.owed.firstAt != 0 && p.owed.firstAt+1 == s.height || !slices.ContainsFunc(owed, isMissing) {
+	if p.owed.firstAt != 0 && p.owed.firstAt+1 == s.height || hasAll(fair.txs, owed) {
 		return fair.txs
 	}
 	s.owed, p.owed.firstAt = map[block.ID]bool{}, s.height
@@ -70,12 +82,13 @@ func (p *Pool) selectOwed(s selection) []*block.Tx {
 		return s.owed[t.ID()]
 	}
 	var placed []owedTx
+	isBlocked := map[block.PublicKey]bool{} // a transaction of the sender has found no room, and later ones must not overtake it
 	for _, o := range owed {
-		if take(o.tx) {
+		if isBlocked[o.tx.Sender] = isBlocked[o.tx.Sender] || !take(o.tx); !isBlocked[o.tx.Sender] {
 			placed = append(placed, o)
 		}
 	}
-	for _, o := range placed { // earlier transactions of the sender precede it, as far as they fit
+	for _, o := range p.lastOfEachSender(placed) { // earlier transactions of the sender precede it, as far as they fit
 		for e := range p.earlierThan(&s, o) {
 			if !take(e.tx) {
 				break
@@ -87,15 +100,30 @@ func (p *Pool) selectOwed(s selection) []*block.Tx {
 	return s.fill(&p.table.ring)
 }
 
+// numberOf returns the place of a transaction in the order of arrival. Those that the pool lacks come last. The caller must hold mu.
+func (p *Pool) numberOf(o owedTx) uint64 {
+	if e, ok := p.table.get(o.tx.ID()); ok {
+		return e.number
+	}
+	return math.MaxUint64
+}
+
+// lastOfEachSender returns the transaction of each sender that has arrived last, in the order of the senders. The caller must hold mu.
+func (p *Pool) lastOfEachSender(list []owedTx) (last []owedTx) {
+	index := map[block.PublicKey]int{}
+	for _, o := range list {
+		if i, ok := index[o.tx.Sender]; !ok {
+			index[o.tx.Sender], last = len(last), append(last, o)
+		} else if p.numberOf(o) >= p.numberOf(last[i]) {
+			last[i] = o
+		}
+	}
+	return last
+}
+
 // inOrderOfArrival returns transactions without repetitions, first those of the pool. The caller must hold mu.
 func (p *Pool) inOrderOfArrival(list []owedTx) (txs []*block.Tx) {
-	number := func(o owedTx) uint64 {
-		if e, ok := p.table.get(o.tx.ID()); ok {
-			return e.number
-		}
-		return math.MaxUint64
-	}
-	slices.SortStableFunc(list, func(a, b owedTx) int { return cmp.Compare(number(a), number(b)) })
+	slices.SortStableFunc(list, func(a, b owedTx) int { return cmp.Compare(p.numberOf(a), p.numberOf(b)) })
 	seen := map[block.ID]bool{}
 	for _, o := range list {
 		if !seen[o.tx.ID()] {
@@ -153,6 +181,14 @@ func (p *Pool) oldest(matches func(*block.Tx) bool) *entry {
 	return nil
 }
 
-func hasTx(txs []*block.Tx, t *block.Tx) bool {
-	return slices.ContainsFunc(txs, func(other *block.Tx) bool { return other.ID() == t.ID() })
+// hasAll reports whether a selection has all owed transactions.
+func hasAll(txs []*block.Tx, owed []owedTx) bool {
+	missing := map[block.ID]bool{}
+	for _, o := range owed {
+		missing[o.tx.ID()] = true
+	}
+	for _, t := range txs {
+		delete(missing, t.ID())
+	}
+	return len(missing) == 0
 }

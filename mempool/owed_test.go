@@ -60,7 +60,7 @@ func TestNamedTransactionHasTheFirstTurn(t *testing.T) {
 		}
 		p.Committed(t0, 1, txs)
 		for _, tx := range p.Select(time.Time{}, 2, 4, 1<<20, 1<<20) {
-			if hasTx(txs, tx) {
+			if hasAll(txs, []owedTx{{tx: tx}}) {
 				t.Errorf("after %s the next block repeats %s", c.named, names([]*block.Tx{tx}))
 			}
 		}
@@ -81,7 +81,7 @@ func TestLaterTransactionsDoNotTakeTheOwedPlace(t *testing.T) {
 		now := t0.Add(time.Duration(height) * time.Second)
 		p.Offer(now, parse(t, fmt.Sprint("a", height)))
 		txs := p.Select(time.Time{}, height, 2000, 1<<20, 1<<20)
-		if hasTx(txs, named) {
+		if hasAll(txs, []owedTx{{tx: named}}) {
 			return
 		}
 		p.Committed(now, height, txs)
@@ -121,5 +121,21 @@ func TestBacklogDoesNotTakeTheOwedPlace(t *testing.T) {
 		if got := names(p.Select(time.Time{}, 2, maxCount, 1<<20, 1<<20)); got != want {
 			t.Errorf("a block of %d is %q, want %q", maxCount, got, want)
 		}
+	}
+}
+
+// An orderer that names more than a block holds does not keep the batch of another one waiting.
+func TestOwedBatchesTakeTurns(t *testing.T) {
+	p := mustOpen(t, Config{})
+	p.Owe(t0, "faulty", parse(t, "f0 f1 f2 f3 f4 f5")...)
+	p.Owe(t0, "honest", parse(t, "v0 v1")...)
+	var got []string
+	for height := uint64(1); height <= 3; height++ {
+		txs := p.Select(time.Time{}, height, 2, 1<<20, 1<<20)
+		got = append(got, names(txs))
+		p.Committed(t0, height, txs)
+	}
+	if want := []string{"f0 f1", "", "v0 v1"}; !slices.Equal(got, want) {
+		t.Errorf("the blocks are %q, want %q", got, want)
 	}
 }

@@ -10,7 +10,7 @@ type source struct {
 	bytes       int           // total size of the transactions in these entries
 	ring        list.List     // round-robin over the senders (*sender) with available entries; the next one is first
 	ringElement *list.Element // element of txTable.ring; nil: the ring is empty
-	watched     watchTurn     // its last turn in Watched
+	watched     watchTurn     // its last turn in Watch
 }
 
 // Honest neighbours pass on what any member has given them. If such second-hand transactions counted for those neighbours, one member

@@ -31,8 +31,8 @@ type txTable struct {
 	expiries expiryHeap                  // the available entries by expiry height
 	configs  []*entry                    // the available configuration transactions and markers, in order of arrival
 
-	watched *entry // see Pool.Watched; nil: none
-	turns   uint64 // the number of transactions that have been watched
+	watched watchedBatch
+	turns   uint64 // the number of batches that have been watched
 }
 
 // availableTx has the transaction ID and the time of arrival beside the pointer to the entry. So a loop over up to 100,000

@@ -6,7 +6,7 @@ import (
 	"grapevine/block"
 )
 
-// watchTurn is a place in the queue of the sources that wait for Watched.
+// watchTurn is a place in the queue of the sources that wait for Watch.
 type watchTurn struct {
 	after  uint64 // it follows the entries up to this number
 	serial uint64 // orders the turns between which no entry has arrived
@@ -16,24 +16,73 @@ func (t watchTurn) isBefore(other watchTurn) bool {
 	return t.after < other.after || t.after == other.after && t.serial < other.serial
 }
 
-// Watched returns the transaction for which an orderer holds the leader to account at a height, and its arrival. It returns nil if
-// Select could select none. The result stays the same until that transaction is committed or invalid. The next one is the oldest, except
-// that a source waits for its next turn behind all that has arrived before its last one. So one source's backlog hides no other's transaction.
-func (p *Pool) Watched(height uint64) (*block.Tx, time.Time) {
+// watchedBatch holds the transactions for which an orderer holds the leader to account.
+type watchedBatch struct {
+	id      block.ID  // of its first transaction
+	arrival time.Time // of its oldest one
+	entries []*entry  // those at the front are removed when they are committed or invalid
+}
+
+// Backlog selects the transactions that are watched together with the first one. The zero value selects none.
+type Backlog struct {
+	By       time.Time // they have arrived by this time
+	MaxCount int       // of the whole batch
+	MaxBytes int
+}
+
+// Watch returns the ID and the arrival of the batch for which an orderer holds the leader to account at a height. The arrival is zero if
+// Select could select no transaction. The result stays the same until all transactions of the batch are committed or invalid.
+//
+// The next batch begins with the oldest transaction, except that a source waits for its next turn behind all that has arrived before its
+// last one. So one source's backlog hides no other's transaction. The sources fill the batch in turns.
+func (p *Pool) Watch(height uint64, backlog Backlog) (id block.ID, arrival time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.table
 	if height != t.height+1 {
-		return nil, time.Time{}
+		return block.ID{}, time.Time{}
 	}
-	s := p.selectionAt(height)
-	if e := t.watched; e == nil || !e.isAvailable() || !s.isEligible(e.tx) {
-		t.watched = t.takeTurn(&s)
+	s, w := p.selectionAt(height), &t.watched
+	for len(w.entries) > 0 && !(w.entries[0].isAvailable() && s.isEligible(w.entries[0].tx)) {
+		w.entries = w.entries[1:]
 	}
-	if t.watched == nil {
-		return nil, time.Time{}
+	if len(w.entries) == 0 {
+		*w = t.nextBatch(s, backlog)
 	}
-	return t.watched.tx, t.watched.receivedAt
+	return w.id, w.arrival
+}
+
+// Watched returns the transactions of the last result of Watch that are still waiting.
+func (p *Pool) Watched() (txs []*block.Tx) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, e := range p.table.watched.entries {
+		if e.isAvailable() {
+			txs = append(txs, e.tx)
+		}
+	}
+	return txs
+}
+
+// nextBatch returns the next batch to watch. Sel is an empty selection.
+func (s *txTable) nextBatch(sel selection, backlog Backlog) watchedBatch {
+	first := s.takeTurn(&sel)
+	if first == nil {
+		return watchedBatch{}
+	}
+	w := watchedBatch{first.tx.ID(), first.receivedAt, []*entry{first}}
+	if first.tx.Kind == block.KindConfig || first.receivedAt.After(backlog.By) { // a change has a block to itself
+		return w
+	}
+	sel.by, sel.maxCount, sel.preferredBytes, sel.owed = backlog.By, backlog.MaxCount, backlog.MaxBytes, map[block.ID]bool{w.id: true}
+	sel.add(first.tx)
+	for _, t := range sel.fill(&s.ring)[1:] {
+		e, _ := s.get(t.ID())
+		if w.entries = append(w.entries, e); e.receivedAt.Before(w.arrival) {
+			w.arrival = e.receivedAt
+		}
+	}
+	return w
 }
 
 // takeTurn returns the oldest eligible entry of the source whose turn it is, or an earlier one of the same sender. It returns nil if

@@ -134,7 +134,7 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 		New: n.cfg.NewChain || n.cfg.Dir == "" || hasSignedNothing, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
-		HandOverTx: n.driver.HandOverTx,
+		HandOverTxs: n.driver.HandOverTxs,
 		MayLead:    func() bool { return n.disk.Err() == nil },
 		Send:       func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },
 		Submit:     func(t *block.Tx) { go n.submitOwn(t) },

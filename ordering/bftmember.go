@@ -71,9 +71,7 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 	m.admit(now, state)
 	var watched bft.Pending
 	if m.isMember() {
-		if t, arrival := m.cfg.Pool.Watched(state.Tip.Height + 1); t != nil {
-			watched = bft.Pending{ID: t.ID(), Arrival: arrival}
-		}
+		watched.ID, watched.Arrival = m.cfg.Pool.Watch(state.Tip.Height+1, m.backlog(now))
 	}
 	m.core.SetPending(watched)
 	canCheck := m.cfg.CanCheck() == nil
@@ -185,7 +183,7 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 		case bft.Spread:
 			m.spread(ctx, m.proposed[e.ID])
 		case bft.HandOver:
-			m.handOverTx(e)
+			m.handOverTxs(e.To)
 		case bft.ShareTxs:
 			m.shareTxs(now)
 		case bft.Penalize:
@@ -214,18 +212,6 @@ func (m *bftMember) persist(state bft.State) {
 		}
 		m.saved <- err
 	})
-}
-
-// handOverTx sends a transaction to another orderer, unless a proposal shows that the leader has it.
-func (m *bftMember) handOverTx(e bft.HandOver) {
-	for _, b := range m.proposed {
-		if b.Producer == m.core.Status().Leader && slices.ContainsFunc(b.Txs, func(t *block.Tx) bool { return t.ID() == e.Tx }) {
-			return
-		}
-	}
-	if t, ok := m.cfg.Pool.Get(e.Tx); ok && m.cfg.HandOverTx != nil {
-		m.cfg.HandOverTx(e.To, t)
-	}
 }
 
 // A comparison of pools costs processor time for each waiting transaction, which an overloaded network lacks. So the pause after one grows

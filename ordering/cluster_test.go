@@ -63,11 +63,13 @@ type clusterPeer struct {
 	submitTime time.Duration
 	// checkTime is how long the peer checks a draft of its own, in nanoseconds. It is not guarded.
 	checkTime atomic.Int64
-	lacksIDs  atomic.Bool // see ReplicaConfig.CanCheck; not guarded
-	damaged   atomic.Bool // the next check fails, and sets lacksIDs; not guarded
-	replica   *Replica
-	cancel    context.CancelFunc // nil: the peer is down
-	ended     chan error
+	// dawdles is how long the peer ignores a hand-over, in nanoseconds. It then ignores comparisons of pools too. It is not guarded.
+	dawdles  atomic.Int64
+	lacksIDs atomic.Bool // see ReplicaConfig.CanCheck; not guarded
+	damaged  atomic.Bool // the next check fails, and sets lacksIDs; not guarded
+	replica  *Replica
+	cancel   context.CancelFunc // nil: the peer is down
+	ended    chan error
 
 	states   []*chain.State              // by height
 	latest   atomic.Pointer[chain.State] // the last of states; not guarded, since the pool reads it while append holds the lock
@@ -144,7 +146,7 @@ func (p *clusterPeer) start() {
 	r, err := NewReplica(ReplicaConfig{
 		DropWitness: dropWitness,
 		Key:         p.key, Pool: p.pool, Cutter: p.cutter, Log: p.log, New: true, Reset: p.reset, Seed: uint64(p.index+1) + p.seed, Logger: logger,
-		State: p.state, Header: p.header, Seal: p.seal, Check: p.check, Fetch: p.fetch, ShareTxs: p.shareTxs, HandOverTx: p.handOverTx,
+		State: p.state, Header: p.header, Seal: p.seal, Check: p.check, Fetch: p.fetch, ShareTxs: p.shareTxs, HandOverTxs: p.handOverTxs,
 		CommittedAt: func(id block.ID) (uint64, error) { c.mu.Lock(); defer c.mu.Unlock(); return p.heightOf(id), nil },
 		Advanced:    func() <-chan struct{} { c.mu.Lock(); defer c.mu.Unlock(); return p.advanced },
 		CanCheck: func() error {
@@ -266,11 +268,16 @@ func (p *clusterPeer) Proposed(ctx context.Context, h *block.SignedHeader) (*blo
 	return p.fetch(ctx, h.Height, h.ID())
 }
 
-func (p *clusterPeer) handOverTx(to block.PublicKey, t *block.Tx) {
+func (p *clusterPeer) handOverTxs(to block.PublicKey, txs []*block.Tx) {
 	p.c.send(p, p.c.peerOf(to), func(q *clusterPeer) {
-		if v := q.pool.Offer(time.Now(), []*block.Tx{t}); v[0].Status != mempool.Committed {
-			q.pool.Owe(time.Now(), p.key.Public().String(), t)
+		time.Sleep(time.Duration(q.dawdles.Load()))
+		var owed []*block.Tx
+		for i, v := range q.pool.Offer(time.Now(), txs) {
+			if v.Status != mempool.Committed {
+				owed = append(owed, txs[i])
+			}
 		}
+		q.pool.Owe(time.Now(), p.key.Public().String(), owed...)
 	})
 }
 
@@ -278,7 +285,11 @@ func (p *clusterPeer) handOverTx(to block.PublicKey, t *block.Tx) {
 func (p *clusterPeer) shareTxs() {
 	const settleAge = 1500 * time.Millisecond // as in package dissemination
 	txs := p.pool.Select(time.Now().Add(-settleAge), p.state().Tip.Height+1, 100, 1<<20, 1<<20)
-	p.c.toOthers(p, func(q *clusterPeer) { q.pool.Offer(time.Now(), txs) })
+	p.c.toOthers(p, func(q *clusterPeer) {
+		if q.dawdles.Load() == 0 {
+			q.pool.Offer(time.Now(), txs)
+		}
+	})
 }
 
 func (p *clusterPeer) fetch(ctx context.Context, _ uint64, id block.ID) (*block.Block, error) {

@@ -36,8 +36,8 @@ type Blocks interface {
 	Seal(h uint64, id block.ID, s *block.Seal)
 }
 
-// ReplicaConfig configures a Replica. All functions are required, but for CanCheck, MayLead, KnownHeight and HandOverTx. Raft does
-// not call CommittedAt, Fetch, HandOverTx and ShareTxs.
+// ReplicaConfig configures a Replica. All functions are required, but for CanCheck, MayLead, KnownHeight and HandOverTxs. Raft does
+// not call CommittedAt, Fetch, HandOverTxs and ShareTxs.
 type ReplicaConfig struct {
 	Key    sig.Key
 	Pool   *mempool.Pool // for each block, the caller must call Pool.Committed after the ledger has appended the block
@@ -86,9 +86,9 @@ type ReplicaConfig struct {
 	Send func(to block.PublicKey, msg []byte) bool
 	// Submit sends a transaction to all pools, or loses it. It never blocks.
 	Submit func(*block.Tx)
-	// HandOverTx sends a waiting transaction to another orderer, which passes it to Pool.Owe. It never blocks. Without it, a leader may be
+	// HandOverTxs sends waiting transactions to another orderer, which passes them to Pool.Owe. It never blocks. Without it, a leader may be
 	// replaced for a transaction that it has not seen.
-	HandOverTx func(to block.PublicKey, t *block.Tx)
+	HandOverTxs func(to block.PublicKey, txs []*block.Tx)
 	// ShareTxs gives the other orderers the waiting transactions that they lack.
 	ShareTxs func()
 	// Fetch is like Blocks.Proposed for a block of which only the ID is known.

@@ -27,11 +27,8 @@ type Seal struct {
 // Spread makes a block that the driver holds available to the other peers again, if dissemination has dropped it.
 type Spread struct{ ID block.ID }
 
-// HandOver sends a pending transaction to another orderer, whose next blocks must include it. It may be lost.
-type HandOver struct {
-	To block.PublicKey
-	Tx block.ID
-}
+// HandOver sends the pending batch to another orderer, whose next blocks must include it. It may be lost.
+type HandOver struct{ To block.PublicKey }
 
 // ShareTxs gives the other orderers the waiting transactions that they lack.
 type ShareTxs struct{}

@@ -26,8 +26,8 @@ type pace struct {
 	needed    time.Duration // the longest time-out that one of them needed
 }
 
-// timeout returns the time-out of a round.
-func (c *Core) timeout() time.Duration {
+// Timeout returns the time-out of a round.
+func (c *Core) Timeout() time.Duration {
 	if c.off(timeoutGrows) {
 		return c.cfg.Timeout
 	}
@@ -63,10 +63,10 @@ func (c *Core) timeRound(now time.Time) {
 // noteDecision records the time-out that a decision has needed.
 func (c *Core) noteDecision(now time.Time, needed time.Duration) {
 	p := &c.pace
-	if needed <= c.timeout() {
+	if needed <= c.Timeout() {
 		p.failed = 0
 	}
-	if needed > c.timeout()/2 || p.doublings == 0 {
+	if needed > c.Timeout()/2 || p.doublings == 0 {
 		p.quick, p.needed = 0, 0
 		return
 	}

@@ -60,7 +60,7 @@ func (c *Core) complaint() (at time.Time, isWatch bool) {
 		if at = c.now.since; c.offer() != nil { // the leader may have had nothing to propose before
 			at = later(at, c.now.prompted)
 		}
-		at = at.Add(c.timeout())
+		at = at.Add(c.Timeout())
 	}
 	first := earlier(c.watchEnds(), at)
 	return first, !first.Equal(at)
@@ -123,7 +123,7 @@ func (c *Core) giveUp(now time.Time, round uint32, why Reason) {
 		return
 	}
 	// The leader's own time-out looks like a resignation.
-	if since := c.now.since; !since.IsZero() && (why != HandedOver || now.Sub(since) >= c.timeout()/2) {
+	if since := c.now.since; !since.IsZero() && (why != HandedOver || now.Sub(since) >= c.Timeout()/2) {
 		c.noteFailure(now, c.leader(round-1))
 	}
 	c.wish(round, why)

@@ -48,8 +48,8 @@ func TestDoublingsExpire(t *testing.T) {
 		c := New(start, Config{Self: keys[2], Timeout: time.Second}, Set{Start: parent.ID, Orderers: keys}, Parent{Tip: parent}, &State{})
 		c.pace = pace{doublings: 3, changedAt: start}
 		c.SetPending(Pending{block.ID{1}, start.Add(after)})
-		if c.Step(start.Add(after)); c.timeout() != time.Second<<want {
-			t.Errorf("after %v the time-out is %v, want %d doublings", after, c.timeout(), want)
+		if c.Step(start.Add(after)); c.Timeout() != time.Second<<want {
+			t.Errorf("after %v the time-out is %v, want %d doublings", after, c.Timeout(), want)
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"grapevine/block"
 )
 
-// An orderer watches one transaction at a time, against censorship. It complains only about one that it has handed to the leader: a faulty
-// orderer may have sent it to nobody else, or with more others than the leader can include in time.
+// An orderer watches one batch of transactions at a time, against censorship. It complains only about one that it has handed to the leader:
+// a faulty orderer may have sent it to nobody else, or with more others than the leader can include in time.
 
 const (
 	// promptAfter is how long a busy orderer waits for a proposal before it hands its transaction to the leader.
@@ -16,25 +16,25 @@ const (
 	shareInterval = 500 * time.Millisecond
 )
 
-// Pending is a transaction that the next block may include. The zero value is none.
+// Pending is a batch of transactions that the next block may include, with the arrival of its oldest one. The zero value is none.
 type Pending struct {
 	ID      block.ID
 	Arrival time.Time
 }
 
-// handOver is the last transaction that another orderer has been handed.
+// handOver is the last batch that another orderer has been handed.
 type handOver struct {
 	id block.ID
 	at time.Time
 }
 
-// SetPending reports the transaction to watch, which the next block may include. It should stay the same until it is committed.
+// SetPending reports the batch to watch. It should stay the same until all of it is committed.
 func (c *Core) SetPending(watched Pending) { c.watched = watched }
 
 // hasPending reports whether this orderer waits for a transaction to be committed.
 func (c *Core) hasPending() bool { return !c.watched.Arrival.IsZero() && !c.state.Frozen }
 
-// handOverAt returns when an orderer is handed the watched transaction, or zero. The other followers get it too, but later, since a complaint
+// handOverAt returns when an orderer is handed the watched batch, or zero. The other followers get it too, but later, since a complaint
 // needs f+1.
 func (c *Core) handOverAt(to int) time.Time {
 	leader, last := c.leader(c.Round()), c.handed[to]
@@ -42,11 +42,11 @@ func (c *Core) handOverAt(to int) time.Time {
 	case !c.hasPending() || c.self == to || c.self == leader || last.id == c.watched.ID || c.off(handOverTxs):
 		return time.Time{}
 	case to != leader:
-		return later(c.watched.Arrival, last.at).Add(c.timeout())
+		return later(c.watched.Arrival, last.at).Add(c.Timeout())
 	case c.offer() == nil:
-		return earlier(c.now.since.Add(promptAfter), c.watched.Arrival.Add(c.timeout()/2))
+		return earlier(c.now.since.Add(promptAfter), c.watched.Arrival.Add(c.Timeout()/2))
 	}
-	return c.watched.Arrival.Add(c.timeout() / 2)
+	return c.watched.Arrival.Add(c.Timeout() / 2)
 }
 
 // share gives other orderers the waiting transactions that they may lack.
@@ -56,7 +56,7 @@ func (c *Core) share(now time.Time) {
 			continue
 		}
 		c.handed[i] = handOver{c.watched.ID, now}
-		c.emit(HandOver{key, c.watched.ID})
+		c.emit(HandOver{key})
 		if i == c.leader(c.Round()) && c.offer() == nil {
 			c.now.prompted = now
 		}
@@ -68,7 +68,7 @@ func (c *Core) share(now time.Time) {
 	}
 }
 
-// watchEnds returns when the leader has left out the watched transaction for too long, or zero. That is after two time-outs, and
+// watchEnds returns when the leader has left out some of the watched batch for too long, or zero. That is after two time-outs, and
 // one after the hand-over. Full blocks are no excuse, since a leader can fill them itself.
 func (c *Core) watchEnds() time.Time {
 	if c.state.Round > 0 || !c.hasPending() || c.off(watchTxs) {
@@ -78,12 +78,12 @@ func (c *Core) watchEnds() time.Time {
 	if !c.off(termGrace) {
 		since = later(since, c.term.since)
 	}
-	at := since.Add(2 * c.timeout())
+	at := since.Add(2 * c.Timeout())
 	switch last := c.handed[c.incumbent]; {
 	case c.off(handOverTxs):
 		return at
 	case last.id == c.watched.ID:
-		return later(at, last.at.Add(c.timeout()))
+		return later(at, last.at.Add(c.Timeout()))
 	}
 	return time.Time{}
 }

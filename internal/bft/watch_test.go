@@ -25,7 +25,7 @@ func TestFollowerComplainsOnlyAboutWhatItHasHandedOver(t *testing.T) {
 		c.SetPending(oldest)
 		c.Step(now)
 		for _, e := range c.Effects() {
-			if e == (HandOver{keys[0], oldest.ID}) {
+			if e == (HandOver{keys[0]}) {
 				handedAt = now
 			}
 		}

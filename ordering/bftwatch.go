@@ -1,0 +1,36 @@
+package ordering
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/mempool"
+)
+
+// maxWatchedBytes is the size of a batch that the leader must commit within a time-out, and so the least throughput of a faulty one. It is
+// what one message carries. A larger batch would get correct leaders on slow links replaced.
+const maxWatchedBytes = 60 << 10
+
+// backlog returns which transactions are watched together: those that have waited for a time-out. The batches of all orderers fit into half
+// a block.
+func (m *bftMember) backlog(now time.Time) mempool.Backlog {
+	cut, parts := m.drafter.settings.clamped(m.rules.Limits), 2*len(m.rules.Orderers)
+	return mempool.Backlog{By: now.Add(-m.core.Timeout()), MaxCount: cut.MaxTxs / parts, MaxBytes: min(cut.PreferredBytes/parts, maxWatchedBytes)}
+}
+
+// handOverTxs sends the watched transactions to another orderer, unless a proposal shows that the leader has included them.
+func (m *bftMember) handOverTxs(to block.PublicKey) {
+	leader, proposed := m.core.Status().Leader, map[block.ID]bool{}
+	for _, b := range m.proposed {
+		if b.Producer == leader {
+			for _, t := range b.Txs {
+				proposed[t.ID()] = true
+			}
+		}
+	}
+	txs := slices.DeleteFunc(m.cfg.Pool.Watched(), func(t *block.Tx) bool { return proposed[t.ID()] })
+	if len(txs) > 0 && m.cfg.HandOverTxs != nil {
+		m.cfg.HandOverTxs(to, txs)
+	}
+}

@@ -1,0 +1,43 @@
+package ordering
+
+import (
+	"testing"
+	"time"
+
+	"grapevine/block"
+)
+
+// A faulty leader includes only what it is handed, and just in time. Clients submit 100 transactions a second.
+func TestBFTLeaderCannotHoldBackABacklog(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		faulty := c.leader()
+		faulty.dawdles.Store(int64(600 * time.Millisecond))
+		defer func() { // the last hand-over ends before the test
+			faulty.dawdles.Store(0)
+			time.Sleep(time.Second)
+		}()
+		honest := c.orderersBut(faulty)
+		const interval, bound = 100 * time.Millisecond, 3 * time.Second
+		var submitted [][]*block.Tx
+		for step := range 80 {
+			var txs []*block.Tx
+			for range 10 {
+				c.nonce++
+				txs = append(txs, administrator.SignTx(c.rules.Network, block.TxFields{Nonce: c.nonce, Expiry: 1000, Payload: make([]byte, 140)}))
+			}
+			for _, p := range honest {
+				p.pool.Offer(time.Now(), txs)
+			}
+			submitted = append(submitted, txs)
+			time.Sleep(interval)
+			if due := step + 1 - int(bound/interval); due >= 0 {
+				if done, _ := honest[0].committed(submitted[due][9].ID()); !done {
+					t.Fatalf("a transaction of the first %v has waited for %v", time.Duration(due+1)*interval, bound)
+				}
+			}
+		}
+		if c.leader() != faulty {
+			t.Error("the leader is replaced, so that the test shows nothing")
+		}
+	})
+}

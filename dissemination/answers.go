@@ -1,46 +1,134 @@
 package dissemination
 
 import (
+	"sync"
+	"time"
+
+	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
-	"grapevine/dissemination/txs"
 	"grapevine/p2p/wire"
 )
 
-// Answers wait in a neighbour's send queues until the neighbour reads them. Each neighbour may have minPeerAnswers bytes about blocks there,
-// whatever others do. Beyond that it may have as much as all neighbours together leave free of maxAllAnswers, up to maxPeerAnswers. So neighbours
-// that do not read cannot fill the memory. That room is for new blocks: answers about old ones end at maxOldAnswers, those about the pool at
-// txs.WantBytes in their own lane, and ranges are read as their lane drains (see rangeServer).
+// Answers about blocks are encoded piece by piece, as the neighbour's lane drains. An answer that waits holds only its request. So a slow
+// reader takes little memory, and delays only itself. The goroutine that reads the request must not wait for that, since two peers may
+// be answering each other.
 const (
-	minPeerAnswers = 512 << 10 // a few messages
-	maxPeerAnswers = 4 << 20   // the size of the largest body
-	maxAllAnswers  = 24 << 20
-	maxOldAnswers  = 128 << 10
+	maxQueuedAnswers   = 256 << 10 // how far the encoding is ahead of a lane, in bytes
+	maxWaitingRequests = 256 << 10 // the memory of the requests that wait for a lane
+	requestBytes       = 256       // the memory of a request, without its indexes
 )
 
-// queuedAnswers returns how many bytes about blocks are queued for a neighbour, apart from ranges.
-func (d *Driver) queuedAnswers(p wire.PeerID) (bytes int) {
-	for lane := wire.Blocks; lane < wire.NumLanes; lane++ {
-		if lane != wire.Catchup && lane != wire.Txs {
-			bytes += d.cfg.Host.Queued(p, lane)
+// answerQueues has the answers that wait, by neighbour and lane. wire.Shards stands for all lanes of shards. A queue has a goroutine, and
+// exists until its last answer is sent.
+type answerQueues struct {
+	mu     sync.Mutex
+	byLane [wire.Shards + 1]sync.Map // the *answerQueue of each wire.PeerID
+}
+
+// answerQueue sends the answers for a lane in the order of their requests.
+type answerQueue struct {
+	*Driver
+	to      wire.PeerID
+	lane    wire.Lane
+	waiting []answer // guarded by answerQueues.mu
+	bytes   int      // guarded by answerQueues.mu; the sum for waiting
+}
+
+// answer is a function that sends an answer, and the memory that it holds.
+type answer struct {
+	bytes int
+	send  func(*answerQueue)
+}
+
+// queueAnswer calls send when the lane has room, and reports whether the request may wait for that.
+func (d *Driver) queueAnswer(to wire.PeerID, lane wire.Lane, bytes int, send func(*answerQueue)) bool {
+	d.answers.mu.Lock()
+	defer d.answers.mu.Unlock()
+	v, isRunning := d.answers.byLane[lane].LoadOrStore(to, &answerQueue{Driver: d, to: to, lane: lane})
+	q := v.(*answerQueue)
+	if q.bytes >= maxWaitingRequests {
+		return false
+	}
+	if q.waiting, q.bytes = append(q.waiting, answer{bytes, send}), q.bytes+bytes; !isRunning {
+		go q.run()
+	}
+	return true
+}
+
+func (q *answerQueue) run() {
+	for more := true; more && q.awaitRoom(); {
+		q.answers.mu.Lock()
+		a := q.waiting[0]
+		q.waiting, q.bytes = q.waiting[1:], q.bytes-a.bytes
+		q.answers.mu.Unlock()
+		a.send(q)
+		q.answers.mu.Lock()
+		if more = len(q.waiting) > 0; !more {
+			q.answers.byLane[q.lane].CompareAndDelete(q.to, q)
+		}
+		q.answers.mu.Unlock()
+	}
+}
+
+// cancel drops the answers for a neighbour whose connection has ended. It would take them for unrequested on its next connection.
+func (a *answerQueues) cancel(to wire.PeerID) {
+	for lane := range a.byLane {
+		a.byLane[lane].Delete(to)
+	}
+}
+
+// awaitRoom waits until the lane has room for a message, and reports whether the connection has lasted. The host disconnects a
+// neighbour that stops reading.
+func (q *answerQueue) awaitRoom() bool {
+	for pause := time.Millisecond; ; pause = min(2*pause, rangeInterval) {
+		if current, _ := q.answers.byLane[q.lane].Load(q.to); current != q || q.laneHasRoom(q.to, q.lane) {
+			return current == q
+		}
+		select {
+		case <-time.After(pause):
+		case <-q.done:
+			return false
 		}
 	}
-	return bytes
 }
 
-// hasAnswerRoom reports whether a neighbour's send queues have room for another answer about a new block.
-func (d *Driver) hasAnswerRoom(p wire.PeerID) bool {
-	queued := d.queuedAnswers(p)
-	if queued < minPeerAnswers || queued >= maxPeerAnswers {
-		return queued < minPeerAnswers
+// put sends a message when the lane has room, and reports whether it has.
+func (q *answerQueue) put(m message.Message) bool { return q.awaitRoom() && q.send(q.to, m) }
+
+func (d *Driver) laneHasRoom(to wire.PeerID, lane wire.Lane) bool {
+	queued := d.cfg.Host.Queued(to, lane)
+	for other := lane + 1; lane == wire.Shards && other < wire.NumLanes; other++ {
+		queued += d.cfg.Host.Queued(to, other)
 	}
-	free := maxAllAnswers
-	for _, other := range d.neighbourList() {
-		free -= d.queuedAnswers(other)
-	}
-	return queued < free
+	return queued <= maxQueuedAnswers
 }
 
-// sendPoolAnswer sends an inventory or wanted transactions, if their lane has room.
-func (d *Driver) sendPoolAnswer(to wire.PeerID, m message.Message) bool {
-	return d.cfg.Host.Queued(to, wire.Txs) < txs.WantBytes && d.send(to, m)
+// hasAnswerRoom reports whether more requested shards may wait for a neighbour.
+func (d *Driver) hasAnswerRoom(to wire.PeerID) bool {
+	d.answers.mu.Lock()
+	defer d.answers.mu.Unlock()
+	q, isRunning := d.answers.byLane[wire.Shards].Load(to)
+	return !isRunning || q.(*answerQueue).bytes < maxWaitingRequests
+}
+
+// sendOrQueueShards sends shards of the core. Requested ones get their data only when the neighbour's lanes have room.
+func (l *loop) sendOrQueueShards(now time.Time, x effect.Send, m *message.Shards) {
+	if isAnswer := m.Bytes > 0 && m.Data == nil && !m.Relay && !m.Striped && len(x.To) == 1; !isAnswer {
+		l.sendShards(now, x, m)
+		return
+	}
+	to := x.To[0]
+	if _, isRunning := l.answers.byLane[wire.Shards].Load(to); !isRunning && l.laneHasRoom(to, wire.Shards) {
+		l.sendShards(now, x, m)
+		return
+	}
+	send := func(q *answerQueue) {
+		if c := q.blocks.coded(m.ShortBlockID); c != nil && c.dropped() {
+			q.encodeAgain(to, c)
+		}
+		q.inLoop(func(l *loop, now time.Time) { l.sendShards(now, x, m) })
+	}
+	if !l.queueAnswer(to, wire.Shards, requestBytes, send) {
+		l.core.Dropped(now, to, m)
+	}
 }

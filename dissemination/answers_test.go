@@ -7,10 +7,12 @@ import (
 	"runtime"
 	"testing"
 	"time"
+	"weak"
 
 	"grapevine/block"
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
+	"grapevine/dissemination/txs"
 	"grapevine/p2p/wire"
 )
 
@@ -18,11 +20,7 @@ import (
 // neighbours still get theirs.
 func TestSlowReadersGetBoundedAnswers(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
-		var txs []*block.Tx
-		for i := range poolMax {
-			txs = append(txs, d.orderer.SignTx(d.genesis.ID(), block.TxFields{Nonce: uint64(i), Expiry: 100, Payload: make([]byte, 60_000)}))
-		}
-		b := d.block(txs)
+		b := d.block(d.txsOfSize(poolMax, 60_000))
 		go func() { _ = d.driver.Propose(d.t.Context(), b) }()
 		d.settle()
 		salt, hashes := block.SipKey{K0: 1}, []uint64(nil)
@@ -31,7 +29,7 @@ func TestSlowReadersGetBoundedAnswers(t *testing.T) {
 			d.pool.Offer(time.Now(), []*block.Tx{x})
 		}
 		hashes, _ = d.pool.InventoryBefore(salt, time.Time{}, 0, ^uint64(0), message.MaxHashes)
-		at := make([]uint32, len(txs))
+		at := make([]uint32, len(b.Txs))
 		for i := range at {
 			at[i] = uint32(i)
 		}
@@ -53,7 +51,7 @@ func TestSlowReadersGetBoundedAnswers(t *testing.T) {
 			for lane := range wire.NumLanes {
 				queued += d.Queued("a", lane)
 			}
-			if limit := maxPeerAnswers + catchup.MaxBytes; queued > limit || queued == 0 {
+			if limit := txs.WantBytes + 5*(maxQueuedAnswers+message.PayloadBytes); queued > limit || queued == 0 {
 				t.Errorf("%s: %d bytes are queued for a neighbour that does not read, want between 1 and %d", name, queued, limit)
 			}
 			if sent := d.receive("b", request); len(sent) == 0 {
@@ -114,22 +112,72 @@ func (d *harness) proposeFull() (*block.Block, *message.Fetch) {
 	return b, fetch
 }
 
-// Many neighbours request a new block and do not read it. Another one still has its guaranteed share.
-func TestAnswersToAllNeighboursAreBounded(t *testing.T) {
+// readAll reads some lanes of a neighbour that has stalled until nothing more arrives, and returns the number of bytes.
+func (d *harness) readAll(p wire.PeerID, first, last wire.Lane) (total int) {
+	for before := -1; total > before; {
+		before = total
+		time.Sleep(2 * rangeInterval) // virtual
+		d.settle()
+		for lane := first; lane <= last; lane++ {
+			total += d.read(p, lane, math.MaxInt)
+		}
+	}
+	return total
+}
+
+// Fifty neighbours request the newest block's transactions and shards, and do not read them.
+func TestSlowReadersOfANewBlockCutNoAnswer(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
-		_, fetch := d.proposeFull()
-		readers, queued := d.stall(50), 0
+		b, fetch := d.proposeFull()
+		time.Sleep(2 * time.Second) // virtual
+		shards := &message.GetShards{ShortBlockID: message.ShortID(b.ID()), Part: message.PartBody, Leaves: []message.Run{{Count: b.Code().Body.DataLeaves()}}, Wait: time.Second}
+		readers, before, queued := d.stall(50), liveHeap(), 0
 		for _, p := range readers {
 			d.receive(p, fetch)
-			queued += d.Queued(p, wire.Bodies)
+			d.receive(p, shards)
+			for lane := range wire.NumLanes {
+				queued += d.Queued(p, lane) // the harness only counts these bytes
+			}
 		}
-		if limit := maxAllAnswers + len(readers)*minPeerAnswers; queued > limit {
-			t.Errorf("%d bytes are queued, want at most %d", queued, limit)
+		if held := liveHeap() - before + queued; held > 40<<20 {
+			t.Errorf("the slow readers hold %d bytes, want at most 40 MiB", held)
 		}
-		if d.receive("b", fetch); d.Queued("b", wire.Bodies) < minPeerAnswers {
-			t.Errorf("another neighbour gets %d bytes", d.Queued("b", wire.Bodies))
+		for _, p := range []wire.PeerID{"b", readers[0]} {
+			if p == "b" {
+				d.receive(p, fetch)
+				d.receive(p, shards)
+			}
+			if bodies, leaves := d.readAll(p, wire.Bodies, wire.Bodies), d.readAll(p, wire.Shards, wire.NumLanes-1); min(bodies, leaves) < int(b.BodySize) {
+				t.Errorf("%s gets %d bytes of transactions and %d of shards, want %d of each", p, bodies, leaves, b.BodySize)
+			}
 		}
 		d.wantNoCharge()
+	})
+}
+
+// Each slow reader requests another block while that is new. The answers continue from the disk.
+func TestSlowReadersKeepNoBlockInMemory(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		readers := d.stall(8)
+		var first weak.Pointer[block.Tx]
+		for i, p := range readers {
+			var list []*block.Tx
+			for k := range 40 {
+				list = append(list, d.orderer.SignTx(d.genesis.ID(), block.TxFields{Nonce: uint64(40*i + k), Expiry: 100, Payload: make([]byte, 60_000)}))
+			}
+			b := d.block(list)
+			go func() { _ = d.driver.Propose(d.t.Context(), b) }()
+			if d.settle(); i == 0 {
+				first = weak.Make(d.ledger.Recent(1).Txs[9])
+			}
+			d.receive(p, &message.Fetch{RequestID: 1, Block: b.ID(), Indexes: []uint32{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}})
+		}
+		if runtime.GC(); first.Value() != nil {
+			t.Error("the first block is still in memory")
+		}
+		if got := d.readAll(readers[0], wire.Bodies, wire.Bodies); got < 600_000 {
+			t.Errorf("the answer has %d bytes, want ten transactions", got)
+		}
 	})
 }
 
@@ -168,12 +216,12 @@ func TestSlowReadersStopNoOtherAnswers(t *testing.T) {
 		if fair := alone*uplink/(uplink-50*slowRate) + 2*step; beside > fair || held > 40<<20 {
 			t.Errorf("want at most %v and 40 MiB", fair)
 		}
-		if d.receive("b", fetch); d.read("b", wire.Bodies, math.MaxInt) < int(b.BodySize) {
+		if d.receive("b", fetch); d.readAll("b", wire.Bodies, wire.Bodies) < int(b.BodySize) {
 			t.Error("the answer with the newest block's transactions is cut")
 		}
 		d.read("b", wire.Shards, math.MaxInt)
 		d.receive("b", &message.GetShards{ShortBlockID: message.ShortID(b.ID()), Part: message.PartBody, Leaves: []message.Run{{Count: 400}}, Wait: time.Second})
-		if got := d.Queued("b", wire.Shards); got < 400<<10 {
+		if got := d.readAll("b", wire.Shards, wire.NumLanes-1); got < 400<<10 {
 			t.Errorf("the answer with 400 KiB of the newest block's shards has %d bytes", got)
 		}
 		d.wantNoCharge()
@@ -229,7 +277,7 @@ func TestSlowFetchesOfAnOldBlockCutNoAnswer(t *testing.T) {
 			d.receive(p, old)
 		}
 		d.receive("b", &message.Fetch{RequestID: 1, Block: newest.ID(), Indexes: old.Indexes})
-		if got := d.Queued("b", wire.Bodies); got < int(newest.BodySize) {
+		if got := d.readAll("b", wire.Bodies, wire.Bodies); got < int(newest.BodySize) {
 			t.Errorf("the answer about block %d has %d of %d bytes, beside fifty slow readers of block 1", newest.Height, got, newest.BodySize)
 		}
 	})
@@ -243,7 +291,7 @@ func TestCutAnswerToAWantEnds(t *testing.T) {
 		room := 8
 		d.hasRoom = func() bool { // then the queues are as long as answers may make them
 			if room--; room == 0 {
-				d.queuedBytes.Store(maxPeerAnswers)
+				d.queuedBytes.Store(txs.WantBytes)
 			}
 			return true
 		}
@@ -264,8 +312,9 @@ func TestSlowReadersOfThePoolCutNoAnswer(t *testing.T) {
 		for _, p := range d.stall(50) {
 			d.receive(p, &message.Want{Hashes: hashes})
 		}
-		if d.receive("b", fetch); d.Queued("b", wire.Bodies) < int(newest.BodySize) {
-			t.Errorf("the answer has %d of %d bytes", d.Queued("b", wire.Bodies), newest.BodySize)
+		d.receive("b", fetch)
+		if got := d.readAll("b", wire.Bodies, wire.Bodies); got < int(newest.BodySize) {
+			t.Errorf("the answer has %d of %d bytes", got, newest.BodySize)
 		}
 	})
 }

@@ -149,6 +149,7 @@ type Driver struct {
 	ignoredGossipLimit *rateLimit // limits gossip from ignored peers; a peer that exceeds it is charged
 	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
 	ranges             rangeServer
+	answers            answerQueues
 	credits            *credits
 	poolLimit          *rateLimit // limits Inventory and Want
 	poolSync           poolSync

@@ -184,7 +184,8 @@ func TestDiskReadsAreRateLimited(t *testing.T) {
 		for name, interval := range map[string]time.Duration{"range": rangeInterval, "body": diskReadInterval} {
 			start := time.Now()
 			for range 5 {
-				if sent := d.receive("a", requests[name]); blockBytes(sent) == 0 {
+				idle.Receive("a", requests[name].Lane(), message.Encode(requests[name]))
+				if first := <-d.sent; blockBytes(append(d.settle(), first)) == 0 {
 					t.Errorf("%s: the answer is empty", name)
 				}
 			}
@@ -192,12 +193,20 @@ func TestDiskReadsAreRateLimited(t *testing.T) {
 				t.Errorf("%s: five answers took %v, want four intervals of %v", name, took, interval)
 			}
 		}
-		d.queuedBytes.Store(maxPeerAnswers)
+		d.queuedBytes.Store(maxQueuedAnswers + 1)
 		for name, m := range requests {
-			if sent := d.receive("b", m); len(sent) != 1 || blockBytes(sent) != 0 {
+			var sent []sentMessage
+			for i := 0; len(sent) == 0 && i <= maxWaitingRequests/requestBytes; i++ {
+				idle.Receive("b", m.Lane(), message.Encode(m))
+				for sent = d.settle(); len(idle.events) > 0; {
+					<-idle.events
+				}
+			}
+			if len(sent) != 1 || blockBytes(sent) != 0 {
 				t.Errorf("%s: a peer with a full send queue gets %+v, want a refusal", name, sent)
 			}
 		}
+		close(idle.done)
 	})
 }
 

@@ -171,7 +171,7 @@ func (l *loop) apply(now time.Time, x effect.Effect) {
 	case effect.Send:
 		l.dispatch(now, x)
 	case effect.Serve:
-		l.serve(x)
+		l.serveFetch(x.To, &message.Fetch{RequestID: x.RequestID, Block: x.Block, Indexes: x.Indexes}, x.Stored)
 	case effect.Assemble:
 		l.assemble(now, x.Block)
 	case effect.Rebuild:
@@ -214,7 +214,7 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 	case *message.GetRange:
 		x.Msg = l.prepareRange(x.To[0], *m)
 	case *message.Shards:
-		l.sendShards(now, x, m)
+		l.sendOrQueueShards(now, x, m)
 		return
 	case *message.Seal:
 		if m.Seal = cmp.Or(m.Seal, l.blocks.seal(m.Block)); m.Seal == nil { // the block is from before the network had several orderers

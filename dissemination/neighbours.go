@@ -187,7 +187,7 @@ func (l *loop) avoidRoute(p wire.PeerID) {
 
 // PeerDown implements p2p.Handler.
 func (d *Driver) PeerDown(p wire.PeerID) {
-	d.ranges.requests.Delete(p) // at once, since the peer would take chunks on its next connection for unrequested
+	d.answers.cancel(p)
 	d.post(func(l *loop, now time.Time) {
 		l.outdated.set(p, false)
 		l.unadmitted.remove(p)

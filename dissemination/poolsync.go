@@ -176,6 +176,11 @@ func (d *Driver) onWant(from wire.PeerID, m *message.Want) {
 	d.send(from, &message.Txs{}) // an empty message ends the answer
 }
 
+// sendPoolAnswer sends an inventory or wanted transactions, if their lane has room.
+func (d *Driver) sendPoolAnswer(to wire.PeerID, m message.Message) bool {
+	return d.cfg.Host.Queued(to, wire.Txs) < txs.WantBytes && d.send(to, m)
+}
+
 // expect records a request for a number of transactions.
 func (p *poolSync) expect(from wire.PeerID, count int) {
 	p.mu.Lock()

@@ -38,7 +38,7 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 	case *message.Announce:
 		return d.onAnnounce(from, m)
 	case *message.Pull:
-		if d.hasAnswerRoom(from) { // a neighbour that does not read its answers gets no more
+		if d.laneHasRoom(from, wire.Blocks) { // a neighbour that does not read its answers gets no more
 			d.toCore(from, m)
 		}
 	case *message.Tip, *message.Observe, *message.Arrivals:
@@ -52,7 +52,7 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 	case *message.Seal:
 		return d.onSeal(from, m)
 	case *message.Fetch:
-		d.onFetch(from, m)
+		d.onFetchRequest(from, m)
 	case *message.FetchReply:
 		return d.onFetchReply(from, m)
 	case *message.Shards:

@@ -136,8 +136,8 @@ func TestAnswerWithTxIDsIsSmall(t *testing.T) {
 			}
 		}
 		got := blockBytes(d.receive("b", &message.GetRange{RequestID: 1, From: 1, Upto: 2, MaxBytes: 2 << 20, TxIDs: true}))
-		if got < 8500*len(block.ID{}) || got > 2*maxQueuedRange {
-			t.Errorf("the answer has %d bytes, want one list, and at most %d bytes", got, 2*maxQueuedRange)
+		if got < 8500*len(block.ID{}) || got > 2*maxQueuedAnswers {
+			t.Errorf("the answer has %d bytes, want one list, and at most %d bytes", got, 2*maxQueuedAnswers)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/dissemination/message"
 	"grapevine/internal/testsize"
 	"grapevine/mempool"
@@ -17,6 +18,7 @@ import (
 // floodWay is a way in which a member's transactions reach the orderer through honest peers.
 type floodWay struct {
 	isSparse bool // the network is no full mesh, and the honest clients' transactions take the same relays
+	payload  int  // the size of the honest clients' payloads
 	send     func(faulty, relay, orderer *member, txs []*block.Tx)
 }
 
@@ -35,6 +37,7 @@ func TestSoakFloodTakesOneShareOnEveryWay(t *testing.T) {
 	for name, way := range map[string]floodWay{
 		"to the orderer":             {send: func(faulty, _, orderer *member, txs []*block.Tx) { routeFlood(faulty, orderer, orderer, txs) }},
 		"routed in a sparse network": {isSparse: true, send: routeFlood},
+		"beside large transactions":  {isSparse: true, payload: 100 << 10, send: routeFlood},
 		"reconciled": {send: func(faulty, relay, _ *member, txs []*block.Tx) {
 			faulty.send(relay, &message.Txs{Txs: txs, Pushed: true})
 		}},
@@ -99,7 +102,10 @@ func runFlood(t *testing.T, way floodWay) {
 		})
 		for i := range 60 { // each request has a new client
 			time.Sleep(250 * time.Millisecond) // virtual
-			tx := c.tx(i, 0, 5000)
+			if way.payload > 0 && i%5 != 0 { // back-pressure would refuse more large ones
+				continue
+			}
+			tx := sig.NewKey([32]byte{8, byte(i)}).SignTx(c.genesis.ID(), block.TxFields{Expiry: 5000, Payload: make([]byte, way.payload)})
 			mu.Lock()
 			waiting[tx.ID()] = time.Now()
 			mu.Unlock()
@@ -112,7 +118,7 @@ func runFlood(t *testing.T, way floodWay) {
 		time.Sleep(2 * time.Second) // virtual
 		mu.Lock()
 		defer mu.Unlock()
-		t.Logf("the orderer's pool has up to %d of %d; of 60 honest transactions %d still wait, and the slowest other took %v", fullest, poolMax, len(waiting), worst)
+		t.Logf("the orderer's pool has up to %d of %d; %d honest transactions still wait, and the slowest other took %v", fullest, poolMax, len(waiting), worst)
 		if worst > time.Second || len(waiting) > 0 || fullest > poolMax*7/10 {
 			t.Error("want all honest transactions committed within a second, and at most two shares of three for the flood")
 		}

@@ -317,6 +317,24 @@ func TestFloodIsMarkedAsExcess(t *testing.T) {
 	}
 }
 
+// A transaction that is larger than a window is no excess, and a flood of such ones leaves room for others at the next relay.
+func TestSizeAloneMakesNoExcess(t *testing.T) {
+	n := newNet(t, "bq", "qr", "xr", "ar", "rs", "sA")
+	var flood []*block.Tx
+	for i := range 10 {
+		flood = append(flood, testTx(1+i, 2*fairBytes))
+	}
+	_, excess := excessOf(n, "r", "x", toA, flood)
+	if _, next := excessOf(n, "s", "r", toA, flood[excess:]); excess != 8 || next > 0 {
+		t.Fatalf("%d of 10 are marked, and %d more at the next relay, want 8 and 0", excess, next)
+	}
+	for _, hop := range [][2]wire.PeerID{{"b", "q"}, {"q", "r"}, {"r", "s"}} {
+		if _, excess := excessOf(n, hop[1], hop[0], toA, []*block.Tx{testTx(0, 1<<20)}); excess > 0 {
+			t.Errorf("%s marks the only transaction of an honest origin", hop[1])
+		}
+	}
+}
+
 func TestRelayGathersTxs(t *testing.T) {
 	n := newNet(t, "rA", "ra")
 	r, messages := n.peers["r"], 0

@@ -13,9 +13,11 @@ const (
 	expiryStep = time.Second
 	// fairBytes is the window of each neighbour of a relay next to the leader: what it forwards of its uncommitted transactions beyond
 	// that is marked as excess. The window halves with each further hop, so that a flood that fills it leaves room at the next relay.
-	// A transaction counts as at least minCost, since pools give a small one the same turn as a large one.
+	// A transaction counts as minCost to maxCost, since pools give a small one the same turn as a large one. It never counts as more than
+	// the window, so that no size makes it excess.
 	fairBytes = 64 << 10
 	minCost   = 1 << 10
+	maxCost   = fairBytes / 4
 	// maxRelayedBytes bounds the excess that a peer tracks, and so forwards. Each neighbour may have as much as is still free, as in the pool. So
 	// a single one has half, which is what a link of 50 Mbit/s carries in more than a second.
 	maxRelayedBytes = 16 << 20

@@ -83,7 +83,7 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 		window = 0
 	}
 	for _, t := range list {
-		f, cost := c.flights.byID[t.ID()], max(t.Size(), minCost)
+		f, cost := c.flights.byID[t.ID()], min(max(t.Size(), minCost), maxCost, window)
 		if n.windowBytes+cost > window {
 			cost = 0
 		}

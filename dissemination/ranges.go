@@ -84,7 +84,12 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 	if m.Last {
 		d.rangeReplies.remove(from)
 	}
-	if m.Size == 0 || reply.dropped { // the chunk has no data, or its data is ignored
+	isOversized := reply.pages == nil && !reply.dropped && m.Size > d.maxSealedBytes(m.Height)
+	if isOversized { // missing blocks may raise the limit, and until then it costs no memory
+		d.rangeReplies.discard(from, m.RequestID)
+		d.post(func(l *loop, _ time.Time) { l.core.RangeUnsettled(from, m.RequestID, m.Height) })
+	}
+	if m.Size == 0 || reply.dropped || isOversized { // the chunk has no data, or its data is ignored
 		d.toCore(from, m)
 		return nil
 	}
@@ -108,6 +113,12 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 		d.toCore(from, &message.Chunk{RequestID: m.RequestID, Last: true, Tip: m.Tip, Base: m.Base})
 	}
 	return nil
+}
+
+// maxSealedBytes returns the size of the largest block with its seal that the known rules allow at a height.
+func (d *Driver) maxSealedBytes(height uint64) int {
+	r, _ := d.cfg.Ledger.State().RulesAt(height)
+	return block.SignedHeaderSize + max(r.Limits.MaxBodyBytes, block.MaxConfigTxBytes) + block.MaxSealSize
 }
 
 // addChunk adds a chunk to its block or page. If that is then complete and valid, addChunk returns the event that passes it to the core.

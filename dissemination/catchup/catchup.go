@@ -106,7 +106,7 @@ type neighbour struct {
 	snapshots    bool          // the neighbour can send snapshots
 	txIDs        bool          // it can send the transaction IDs of blocks
 	lacksIDs     bool          // it has answered a request of the current BackfillIDs with nothing
-	otherBytes   int           // its part of Engine.otherBytes
+	nextBytes    int           // its part of Engine.otherBytes that belongs to the next block
 	record       record
 
 	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
@@ -132,7 +132,7 @@ type Engine struct {
 	lackingSince  time.Time       // since when the next block has been out of reach: see nextBlockPatience; zero: it is not
 	nextLost      bool            // see Progress.NextBlockLost
 	stalled       bool            // see Progress.BackfillStalled
-	isUrgent      bool            // see SetUrgent
+	faulty        int             // see SetFaulty
 	singleSource  bool            // see BackfillRefused
 	doubtUntil    time.Time       // see believes; zero: there are no doubts
 	snapshot      *snapshotSearch // nil: the peer needs all blocks above its tip
@@ -254,7 +254,7 @@ func (e *Engine) Deadline() (at time.Time) {
 	if !e.idle {
 		for _, n := range e.peers {
 			if n.request != nil {
-				at = deadline.Earliest(at, n.request.deadline)
+				at = deadline.Earliest(at, n.request.deadline, n.request.checkAt)
 			} else if n.tip > e.tip || e.backfill != nil {
 				at = deadline.Earliest(at, n.penaltyUntil)
 			}
@@ -263,7 +263,7 @@ func (e *Engine) Deadline() (at time.Time) {
 	if !e.active && !e.behindSince.IsZero() && (e.snapshot == nil || !e.snapshot.waiting) {
 		at = deadline.Earliest(at, e.behindSince.Add(gapTimeout))
 	}
-	return deadline.Earliest(at, e.snapshotDeadline(), e.stallDeadline(), e.nextBlockDeadline(), e.holdDeadline())
+	return deadline.Earliest(at, e.snapshotDeadline(), e.stallDeadline(), e.nextBlockDeadline())
 }
 
 // Tick handles the deadlines that have passed.
@@ -272,11 +272,13 @@ func (e *Engine) Tick(now time.Time) {
 		if n.request != nil && !n.request.deadline.After(now) {
 			e.requestTimedOut(now, n)
 		}
+		if n.request != nil && deadline.Due(n.request.checkAt, now) {
+			e.checkHold(now, n.request)
+		}
 		if deadline.Due(n.penaltyUntil, now) {
 			n.penaltyUntil = time.Time{}
 		}
 	}
-	e.endHold(now)
 	e.checkStall(now)
 	e.step(now)
 }
@@ -395,7 +397,7 @@ func (e *Engine) send(now time.Time, n *neighbour, m *message.GetRange) {
 	m.RequestID = e.lastRequestID
 	n.request = &request{
 		id: m.RequestID, from: m.From, to: m.Upto, next: m.From, snapshot: m.Snapshot, txIDs: m.TxIDs, old: m.Upto <= e.tip,
-		sent: now, lastChunkAt: now, timeout: e.timeout, deadline: now.Add(e.timeout),
+		sent: now, lastChunkAt: now, timeout: e.timeout, deadline: now.Add(e.timeout), checkAt: now.Add(maxHold),
 	}
 	if m.Snapshot { // the answer counts as one block, at the snapshot's height
 		n.request.from, n.request.next = m.Upto, m.Upto

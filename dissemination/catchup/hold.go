@@ -1,97 +1,78 @@
 package catchup
 
 import (
+	"cmp"
 	"time"
 
-	"grapevine/dissemination/deadline"
 	"grapevine/p2p/wire"
 )
 
-// One neighbour cannot hold back the next block, whichever way it travels. A peer cannot tell a slow neighbour from its own slow link
-// until it has a second source. So the low minRate applies only to what several neighbours send together, and a sole source that is not fast
-// gets a competitor. On a slow link that costs one more copy.
+// One neighbour cannot hold back what a peer needs. A peer cannot tell a slow neighbour from its own slow link until it has a second source.
+// So the low minRate applies only to what several neighbours send together, and a sole source that is slow gets a competitor. That holds for
+// push and pull, and for every kind of request. On a slow link it costs one more copy.
 
 const (
-	// maxHold is the time that an answer of MaxBytes takes at 3 Mbit/s.
+	// maxHold is the time after which a request is slow: an answer of MaxBytes takes as long at 3 Mbit/s.
 	maxHold = 2 * minTimeout
-	// minSoleRate is the minimum rate of a sole source in bytes a second: 4 s for the largest block with the default limits.
+	// minSoleRate is the rate in bytes a second below which push and pull are slow: 4 s for the largest block with the default limits.
 	minSoleRate = 1 << 20
 )
 
-// SetUrgent sets whether the chain may be waiting for this peer. Such a peer replaces a slow source of the next block even if it has others.
-func (e *Engine) SetUrgent(on bool) { e.isUrgent = on }
+// SetFaulty sets how many slow neighbours may be faulty together, so that each gets a competitor. Zero means one.
+func (e *Engine) SetFaulty(n int) { e.faulty = min(n, maxRequests-1) }
 
-// ProgressedFrom records how many bytes of missing blocks a neighbour has delivered by push or pull. While push and pull are fast
+// SetUrgent has no effect.
+//
+// Deprecated: every peer replaces a slow source. See SetFaulty.
+func (e *Engine) SetUrgent(bool) {}
+
+// Progressed records how many bytes of missing blocks push or pull has delivered. While push and pull are fast
 // enough, catch-up does not fetch the blocks of a small gap, since a second copy of each block would halve the rate.
-func (e *Engine) ProgressedFrom(from wire.PeerID, bytes int) {
-	e.otherBytes += bytes
+func (e *Engine) Progressed(bytes int) { e.otherBytes += bytes }
+
+// NextProgressed is Progressed for the next block of the chain.
+func (e *Engine) NextProgressed(from wire.PeerID, bytes int) {
+	e.Progressed(bytes)
 	if n := e.peer(from); n != nil {
-		n.otherBytes += bytes
+		n.nextBytes += bytes
 	}
 }
-
-// Progressed is like ProgressedFrom for bytes of many neighbours.
-//
-// Deprecated: use ProgressedFrom.
-func (e *Engine) Progressed(bytes int) { e.otherBytes += bytes }
 
 // restartWait gives push and pull another gapTimeout to close a small gap.
 func (e *Engine) restartWait(now time.Time) {
 	e.behindSince, e.otherBytes = now, 0
 	for _, n := range e.peers {
-		n.otherBytes = 0
+		n.nextBytes = 0
 	}
 }
 
-// isProgressing reports whether push and pull have been fast enough for gapTimeout. A source is the sole one if it has sent three quarters.
+// isProgressing reports whether push and pull have been fast enough for gapTimeout. The next block has a sole source if one neighbour has
+// sent three quarters of what has arrived.
 func (e *Engine) isProgressing() bool {
-	hasSole, hasOther := false, false
+	const seconds = int(gapTimeout / time.Second)
+	nextBytes, hasSole, hasOther := 0, false, false
 	for _, n := range e.peers {
-		isSole := 4*n.otherBytes > 3*e.otherBytes
+		nextBytes += n.nextBytes
+	}
+	for _, n := range e.peers {
+		isSole := 4*n.nextBytes > 3*nextBytes
 		hasSole, hasOther = hasSole || isSole, hasOther || !isSole && n.tip > e.tip
 	}
-	rate := e.otherBytes / int(gapTimeout/time.Second)
-	return rate >= minSoleRate || rate >= minRate && !(hasSole && hasOther)
+	return nextBytes >= minSoleRate*seconds || e.otherBytes >= minRate*seconds && !(hasSole && hasOther)
 }
 
-// holder returns the request for the next block, and when another neighbour is asked too: maxHold after the last request. It returns nil if
-// there is no such request or neighbour, or if other answers share the link.
-func (e *Engine) holder() (holder *request, until time.Time) {
-	if e.idle {
-		return nil, time.Time{}
-	}
-	requests, hasOther := 0, false
+// checkHold makes a slow request a late one, if another neighbour can be asked. If more requests are slow than neighbours may be faulty, this
+// peer's own link is the cause, and the request is checked again after maxHold.
+func (e *Engine) checkHold(now time.Time, r *request) {
+	r.checkAt = now.Add(maxHold)
+	slow, hasOther := 0, false
 	for _, n := range e.peers {
-		hasOther = hasOther || n.canBeAsked() && n.tip > e.tip && n.base <= e.tip+1
-		r := n.request
-		if r == nil || r.old || r.snapshot {
-			continue
-		}
-		if requests++; r.late {
-			continue
-		}
-		if r.next == e.tip+1 && r.next <= r.to {
-			holder = r
-		}
-		if at := r.sent.Add(maxHold); at.After(until) {
-			until = at
+		hasOther = hasOther || n.canBeAsked() && n.tip >= r.next
+		if x := n.request; x != nil && now.Sub(x.sent) >= maxHold && (!x.late || now.Sub(x.lastChunkAt) < max(maxHold, e.timeout)) {
+			slow++
 		}
 	}
-	if holder == nil || !hasOther || requests > 1 && !e.isUrgent {
-		return nil, time.Time{}
-	}
-	return holder, until
-}
-
-// holdDeadline returns when endHold is due; the zero time means never.
-func (e *Engine) holdDeadline() time.Time {
-	_, until := e.holder()
-	return until
-}
-
-// endHold makes the request for the next block a late one, if that is due.
-func (e *Engine) endHold(now time.Time) {
-	if r, until := e.holder(); deadline.Due(until, now) {
+	if hasOther && slow <= cmp.Or(e.faulty, 1) {
 		r.resumed = true // so that it remains late
 		e.markLate(now, r)
 	}

@@ -4,31 +4,32 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
 
 // A faulty neighbour sends each chunk of the next block just in time. The peer soon asks another neighbour. If that one is as slow, the
-// peer's own link may be the cause, and only a peer for which the chain waits asks a third.
+// peer's own link may be the cause, and it asks a third only if two may be faulty.
 func TestNextBlockIsNotHeld(t *testing.T) {
-	for isUrgent, want := range map[bool]uint64{false: 2, true: 3} {
+	for faulty, want := range map[int]uint64{0: 2, 2: 3} {
 		e := New(1, 0, nil)
-		e.SetUrgent(isUrgent)
-		for _, p := range []wire.PeerID{"a", "b", "c"} {
+		e.SetFaulty(faulty)
+		for _, p := range []wire.PeerID{"a", "b", "c", "d"} {
 			e.PeerUp(start, p, minRangeBlocks, 1)
 		}
 		var open []sentRequest
-		for now := start; now.Sub(start) <= 2*maxHold; now = now.Add(time.Second) {
+		for now := start; now.Sub(start) <= 4*maxHold; now = now.Add(time.Second) {
 			e.Tick(now)
 			open = append(open, requests(e)...)
 			for _, r := range open {
 				piece(e, now, r.To, r.RequestID, minRate+1)
 			}
 			if held := now.Sub(start); (len(open) == 1) != (held < maxHold) {
-				t.Errorf("urgent %v: after %v, %d neighbours are asked for the next block", isUrgent, held, len(open))
+				t.Errorf("%d faulty: after %v, %d neighbours are asked for the next block", faulty, held, len(open))
 			}
 		}
 		if got := e.Stats().Requests; got != want {
-			t.Errorf("urgent %v: %d requests, want %d", isUrgent, got, want)
+			t.Errorf("%d faulty: %d requests, want %d", faulty, got, want)
 		}
 	}
 }
@@ -51,12 +52,31 @@ func TestPushedBlocksAreNotRequested(t *testing.T) {
 		}
 		for ms := 0; ms <= 3000; ms += 100 {
 			for p, rate := range c.rates {
-				e.ProgressedFrom(p, rate/10)
+				e.NextProgressed(p, rate/10)
 			}
 			e.Tick(at(ms))
 		}
 		if e.Active() != c.active {
 			t.Errorf("%s: catch-up is active: %v, want %v", name, e.Active(), c.active)
 		}
+	}
+}
+
+// A faulty neighbour sends each chunk of a page of 2 MiB just in time. Two others have the snapshot.
+func TestSnapshotIsNotHeld(t *testing.T) {
+	e, now := newcomer(), start
+	up(e, now, "a", 1000, 1)
+	r := wantSnapshot(t, e, "a", 900, 1)
+	up(e, now, "b", 1000, 1)
+	up(e, now, "c", 1000, 1)
+	for sent := 0; len(requests(e)) == 0; {
+		if now = e.Deadline(); sent+message.PayloadBytes < 2*MaxSnapshotPage {
+			now, sent = now.Add(-100*time.Millisecond), sent+message.PayloadBytes
+			piece(e, now, "a", r.RequestID, message.PayloadBytes)
+		}
+		e.Tick(now)
+	}
+	if took := now.Sub(start); took > 15*time.Second {
+		t.Errorf("another neighbour is asked after %v", took.Round(time.Second))
 	}
 }

@@ -19,6 +19,7 @@ type request struct {
 	bytes       int           // size of the received chunks
 	timeout     time.Duration // initial time-out of this request
 	deadline    time.Time     // when the next chunk is due; for a late answer: when the rest is no longer expected
+	checkAt     time.Time     // when checkHold is due; zero for a late answer
 	late        bool          // the request has timed out, and other neighbours may be asked for its blocks
 	resumed     bool          // chunks have arrived again after the time-out
 	discarded   bool          // the driver ignores the rest of the late answer
@@ -56,7 +57,7 @@ func (e *Engine) OnChunk(now time.Time, from wire.PeerID, m *message.Chunk) {
 	}
 	if r := n.request; m.Size > 0 && !r.discarded {
 		if r.late && !r.resumed { // the neighbour is still sending: the request stops being late, but only once
-			r.late, r.resumed, r.sent = false, true, now
+			r.late, r.resumed, r.sent, r.checkAt = false, true, now, now.Add(maxHold)
 		}
 		e.extendRequest(now, r, m.Length)
 	}
@@ -162,7 +163,7 @@ func (e *Engine) requestTimedOut(now time.Time, n *neighbour) {
 // markLate lets other neighbours be asked for the blocks of a request.
 func (e *Engine) markLate(now time.Time, r *request) {
 	e.stats.Timeouts++
-	r.late, r.deadline = true, now.Add(lateAnswerTTL)
+	r.late, r.deadline, r.checkAt = true, now.Add(lateAnswerTTL), time.Time{}
 	e.limitLateAnswers()
 }
 

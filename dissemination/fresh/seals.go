@@ -1,6 +1,7 @@
 package fresh
 
 import (
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -49,14 +50,11 @@ func (e *Engine) Offered(now time.Time, d message.Block, txs []ProposedTx) {
 // IsSealed reports whether this peer has the seal of a block above its tip.
 func (e *Engine) IsSealed(id block.ID) bool { return e.seals[id] != nil }
 
-// MayBeNext reports whether the block with a short ID is sealed at the next height, or needs no seal.
-func (e *Engine) MayBeNext(shortID uint64) bool {
-	for id, m := range e.seals {
-		if message.ShortID(id) == shortID && m.Height == e.tip.Height+1 {
-			return true
-		}
-	}
-	return !e.orderers.NeedSeal
+// IsNext reports whether the known block with a short ID is at the next height, and sealed if it has to be.
+func (e *Engine) IsNext(shortID uint64) bool {
+	return slices.ContainsFunc(e.above, func(b *entry) bool {
+		return b.block.Height == e.tip.Height+1 && b.block.ShortID() == shortID && (!e.orderers.NeedSeal || e.IsSealed(b.block.ID))
+	})
 }
 
 // SealMissed handles the seal of an unknown block, whose height is a claim. The block that this peer has at that height may have lost.

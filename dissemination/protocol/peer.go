@@ -93,8 +93,8 @@ func (p *Peer) SetOrderers(o message.Orderers) {
 	p.seals.setNeeded(o.NeedSeal)
 	p.fresh.SetOrderers(o)
 	p.spread.SetOrderers(o)
-	if p.catchup != nil {
-		p.catchup.SetUrgent(o.NeedSeal && o.Has(p.self))
+	if p.catchup != nil && o.Has(p.self) { // the chain may be waiting for this peer
+		p.catchup.SetFaulty((len(o.Peers) - 1) / 3)
 	}
 }
 

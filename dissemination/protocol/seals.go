@@ -27,8 +27,12 @@ func (s *seals) setNeeded(on bool) {
 // progressed passes the size of newly received data of a block to catch-up. Of several orderers' blocks only the sealed next one counts: a
 // faulty leader could withhold it, and postpone catch-up with others.
 func (p *Peer) progressed(from wire.PeerID, shortID uint64, bytes int) {
-	if p.catchup != nil && bytes > 0 && p.fresh.MayBeNext(shortID) {
-		p.catchup.ProgressedFrom(from, bytes)
+	switch {
+	case p.catchup == nil || bytes == 0:
+	case p.fresh.IsNext(shortID):
+		p.catchup.NextProgressed(from, bytes)
+	case !p.seals.needed:
+		p.catchup.Progressed(bytes)
 	}
 }
 

@@ -1,0 +1,90 @@
+package catchup
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// slowLink is a downlink of 1 Mbit/s, which the answers of honest neighbours share equally.
+type slowLink struct {
+	neighbours, blockBytes int
+	behind                 uint64        // blocks at the start
+	blockEvery             time.Duration // zero: the chain does not grow
+	faulty                 int
+}
+
+// run returns the heights of the peer and of the chain when the peer has caught up with a chain that does not grow, or after a time.
+func (l slowLink) run(limit time.Duration) (tip, top uint64, took time.Duration) {
+	const step, bytesPerStep = 20 * time.Millisecond, 2500
+	type answer struct {
+		sentRequest
+		height             uint64
+		got, passed, total int // bytes of the block that have arrived, those in whole chunks, and the bytes of earlier blocks
+	}
+	e, has := New(1, 0, nil), map[uint64]bool{}
+	e.SetFaulty(l.faulty)
+	var open []*answer
+	for ; took < limit && (l.blockEvery > 0 || tip < l.behind); took += step {
+		now, last := start.Add(took), top
+		if top = l.behind; l.blockEvery > 0 {
+			top += uint64(took / l.blockEvery)
+		}
+		for i := 0; i < l.neighbours && top > last; i++ {
+			e.PeerUp(now, wire.PeerID(fmt.Sprint(i)), top, 1)
+			e.PeerTip(now, wire.PeerID(fmt.Sprint(i)), top)
+		}
+		if at := e.Deadline(); !at.IsZero() && !at.After(now) {
+			e.Tick(now)
+		}
+		for _, r := range requests(e) {
+			open = append(open, &answer{sentRequest: r, height: r.From})
+		}
+		share := bytesPerStep / max(len(open), 1)
+		open = slices.DeleteFunc(open, func(a *answer) bool {
+			a.got += share
+			if size := min(message.PayloadBytes, l.blockBytes-a.passed); a.got >= a.passed+size {
+				piece(e, now, a.To, a.RequestID, size)
+				a.passed += size
+			}
+			if a.passed < l.blockBytes {
+				return false
+			}
+			if e.OnBlock(now, a.To, a.RequestID, a.height, l.blockBytes) {
+				for has[a.height] = true; has[tip+1]; tip++ {
+					e.Accepted(now, tip+1)
+				}
+			}
+			a.height, a.got, a.passed, a.total = a.height+1, a.got-l.blockBytes, 0, a.total+l.blockBytes
+			isEnd := a.height > a.Upto || a.total+l.blockBytes > MaxBytes
+			if isEnd {
+				ended(e, now, a.To, a.RequestID, top, 1)
+			}
+			return isEnd
+		})
+	}
+	return tip, top, took
+}
+
+// One of several orderers on a link of 1 Mbit/s lacks five of the largest blocks, which take 160 s. All neighbours are honest.
+func TestOrdererOnASlowLinkCatchesUp(t *testing.T) {
+	for _, neighbours := range []int{3, 12, 30} {
+		if tip, top, took := (slowLink{neighbours: neighbours, blockBytes: 4_000_000, behind: 5, faulty: 2}).run(time.Hour); tip < top {
+			t.Errorf("with %d neighbours it has %d of %d blocks after %v", neighbours, tip, top, took)
+		}
+	}
+}
+
+// The chain takes half of the link.
+func TestOrdererOnASlowLinkKeepsUp(t *testing.T) {
+	for _, faulty := range []int{1, 2} {
+		l := slowLink{neighbours: 30, blockBytes: 1_000_000, behind: 5, blockEvery: 16 * time.Second, faulty: faulty}
+		if tip, top, took := l.run(time.Hour); tip+Gap < top {
+			t.Errorf("with %d faulty orderers to allow for, it has %d of %d blocks after %v", faulty, tip, top, took)
+		}
+	}
+}

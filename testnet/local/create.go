@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -269,64 +268,4 @@ func runInit(binary string, args []string) error {
 		return fmt.Errorf("making its home: %s init: %w:\n%s", binary, err, strings.TrimSpace(string(out)))
 	}
 	return nil
-}
-
-// Ports are below the range of ephemeral ports (from 32768 on Linux, from 49152 elsewhere). So no
-// outgoing connection takes a peer's port while the peer is down.
-const (
-	lowPort  = 20000
-	highPort = 32000
-)
-
-// FreePorts returns n ports of the loopback interface on which nothing listens now,
-// neither by TCP nor by UDP.
-func FreePorts(n int) ([]int, error) {
-	var ports []int
-	for _, offset := range rand.Perm(highPort - lowPort) {
-		if port := lowPort + offset; len(ports) < n && checkFree(port) == nil {
-			ports = append(ports, port)
-		}
-	}
-	if len(ports) < n {
-		return nil, fmt.Errorf("found %d free ports from %d to %d on loopback, want %d", len(ports), lowPort, highPort, n)
-	}
-	return ports, nil
-}
-
-// ports returns the ports of a new network's peers, two for each peer, and then one for each application.
-func (c Config) ports() ([]int, error) {
-	count := 2 * c.Peers
-	if c.App != "" {
-		count += c.Peers
-	}
-	if c.BasePort == 0 {
-		return FreePorts(count)
-	}
-	const maxPort = 1<<16 - 1
-	if last := c.BasePort + count - 1; last > maxPort {
-		return nil, fmt.Errorf("%d ports from %d on end at %d: want at most %d", count, c.BasePort, last, maxPort)
-	}
-	ports := make([]int, count)
-	for i := range ports {
-		ports[i] = c.BasePort + i
-		if err := checkFree(ports[i]); err != nil {
-			return nil, fmt.Errorf("port %d, of %d to %d: %w: choose others with --base-port", ports[i], c.BasePort, c.BasePort+len(ports)-1, err)
-		}
-	}
-	return ports, nil
-}
-
-// checkFree returns an error if a port is in use by TCP or UDP.
-func checkFree(port int) error {
-	addr := fmt.Sprintf("127.0.0.1:%d", port)
-	tcp, err := net.Listen("tcp", addr)
-	if err != nil {
-		return err
-	}
-	defer tcp.Close()
-	udp, err := net.ListenPacket("udp", addr)
-	if err != nil {
-		return err
-	}
-	return udp.Close()
 }

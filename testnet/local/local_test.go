@@ -152,6 +152,23 @@ func TestFreePorts(t *testing.T) {
 	}
 }
 
+// Nothing listens on the ports between the calls. By chance alone, two sets of 400 would have 13 in common.
+func TestFreePortsAreReturnedOnce(t *testing.T) {
+	seen := map[int]bool{}
+	for range 2 {
+		ports, err := FreePorts(400)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, port := range ports {
+			if seen[port] {
+				t.Errorf("port %d is returned twice", port)
+			}
+			seen[port] = true
+		}
+	}
+}
+
 func TestTailShowsThisStartAlone(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "peer.log")
 	var text strings.Builder

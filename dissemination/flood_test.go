@@ -9,7 +9,6 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/dissemination/message"
-	"grapevine/internal/testsize"
 	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -28,8 +27,7 @@ func routeFlood(faulty, relay, orderer *member, txs []*block.Tx) {
 
 // One member floods with transactions of fresh keys, at twice the rate of the chain. Whichever way they take, they do not take the
 // shares of the honest peers that pass them on.
-func TestRoutedFloodTakesOneShare(t *testing.T) {
-	testsize.Slow(t)
+func TestLargeRoutedFloodTakesOneShare(t *testing.T) {
 	runFlood(t, floodWay{send: routeFlood})
 }
 
@@ -102,7 +100,7 @@ func runFlood(t *testing.T, way floodWay) {
 		})
 		for i := range 60 { // each request has a new client
 			time.Sleep(250 * time.Millisecond) // virtual
-			if way.payload > 0 && i%5 != 0 { // back-pressure would refuse more large ones
+			if way.payload > 0 && i%5 != 0 {   // back-pressure would refuse more large ones
 				continue
 			}
 			tx := sig.NewKey([32]byte{8, byte(i)}).SignTx(c.genesis.ID(), block.TxFields{Expiry: 5000, Payload: make([]byte, way.payload)})

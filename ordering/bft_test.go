@@ -352,7 +352,7 @@ func TestBFTReportsEquivocation(t *testing.T) {
 
 // While one orderer is down and another waits for its marker, the rounds stand still, and the time-out does not grow. When the first one is
 // back, nobody waits for the other, whichever round that leads.
-func TestBFTWaitsForNoLeaderThatCannotPropose(t *testing.T) {
+func TestLargeBFTWaitsForNoLeaderThatCannotPropose(t *testing.T) {
 	for _, pair := range [][2]int{{0, 1}, {1, 0}, {0, 2}, {1, 2}, {2, 1}, {3, 0}} {
 		runBFT(t, func(t *testing.T, c *cluster) {
 			orderers := c.leader().state().Rules().Orderers

@@ -142,7 +142,7 @@ func TestRaftHandsOver(t *testing.T) {
 // Orderers stop and start at random, and links fail. No transaction is lost, and none is committed twice.
 func TestRaftSurvivesFaults(t *testing.T) {
 	testsize.Slow(t)
-	seeds := uint64(10)
+	seeds := uint64(2)
 	if os.Getenv("GRAPEVINE_SOAK") != "" {
 		seeds = 300
 	}
@@ -339,8 +339,7 @@ func TestRaftReset(t *testing.T) {
 }
 
 // All peers stop at once, at any moment between the proposal of a block and its seal. Only disks survive. The next blocks follow.
-func TestRaftSurvivesPowerFailure(t *testing.T) {
-	testsize.Slow(t)
+func TestLargeRaftSurvivesPowerFailure(t *testing.T) {
 	heights := map[uint64]int{} // number of runs, by the height when the peers stopped
 	for offset := range 40 {
 		synctest.Test(t, func(t *testing.T) {

@@ -13,8 +13,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"google.golang.org/protobuf/proto"
-
-	"grapevine/internal/testsize"
 )
 
 // subscribe subscribes the stranger to topics at the node's GossipSub.
@@ -106,8 +104,7 @@ func TestGossipSubDoesNotDial(t *testing.T) {
 }
 
 // Peers that are not preferred are not in the mesh while enough others are.
-func TestMeshHasPreferredPeers(t *testing.T) {
-	testsize.Slow(t)
+func TestLargeMeshHasPreferredPeers(t *testing.T) {
 	inBubble(t, func(t *testing.T, p *packets) {
 		a := listen(t, 1, p.at(1)).start()
 		nodes := []*node{a}

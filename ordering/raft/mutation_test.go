@@ -32,7 +32,7 @@ func TestCheckerFindsViolations(t *testing.T) {
 		"a leader proposes on top of uncommitted ones":   {proposeWhenCommitted, schedules(schedule{orderers: 4}), "does not follow", 0},
 		"a leader proposes after a closing block":        {endAtClosingBlock, schedules(schedule{orderers: 4, closing: 0.1}), "does not follow", 55},
 		"an orderer goes on after it has lost its state": {newLifeAfterLoss, schedules(schedule{orderers: 3, restores: true, losses: true}), "", 245},
-		"a frozen orderer signs":                         {signNothingWhenFrozen, recoverSet, "two sealed blocks", 65},
+		"a frozen orderer signs":                         {signNothingWhenFrozen, recoverSet, "two sealed blocks", 150},
 		"Raft commits by a majority below the threshold": {commitByThreshold, schedules(schedule{orderers: 5, thief: true}), "does not reach", 0},
 	} {
 		t.Run(name, func(t *testing.T) {

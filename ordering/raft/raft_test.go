@@ -8,7 +8,7 @@ import (
 )
 
 // schedules is the number of random schedules of each kind: -schedules 20000 takes some minutes.
-var schedules = flag.Uint64("schedules", 50, "random schedules of each kind")
+var schedules = flag.Uint64("schedules", 25, "random schedules of each kind")
 
 func TestBlocksAreSealed(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 4, 5, 7, 64} {

@@ -46,29 +46,40 @@ func TestLargeBFTCommitsATransactionAboveThePreferredSize(t *testing.T) {
 	})
 }
 
-// A faulty orderer wishes for a high round, and sends a transaction to one correct orderer only. That one must not complain before the
-// leader has seen the transaction.
-func TestLargeBFTFaultyOrdererForcesNoChange(t *testing.T) {
+// withLonePushes starts four orderers, and calls test when they are idle. With push, the faulty one wishes for a high round, and sends
+// transactions to one correct follower only, which push returns.
+func withLonePushes(t *testing.T, test func(w *testNetwork, order []int, push func(txs ...*block.Tx) (follower int))) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, order := withScriptedOrderer(t, 3, nil)
 		defer w.stop()
 		w.commit(4, w.tx("the first"), time.Minute)
 		time.Sleep(2 * time.Second)
+		test(w, order, func(txs ...*block.Tx) int {
+			follower := order[(slices.Index(order, w.producer())+2)%3]
+			f.send(bft.Vote{Kind: bft.Wish, Height: w.nodes[f.index].Tip().Height + 1, Round: 1000})
+			for part := range slices.Chunk(txs, 250) {
+				w.nodes[f.index].SendMessage(w.nodes[follower].ID(), &message.Txs{Txs: part, Pushed: true})
+				time.Sleep(5 * time.Millisecond)
+			}
+			time.Sleep(4 * time.Second)
+			return follower
+		})
+	})
+}
+
+// A correct orderer that alone has a transaction must not complain before the leader has seen it.
+func TestLargeBFTFaultyOrdererForcesNoChange(t *testing.T) {
+	withLonePushes(t, func(w *testNetwork, order []int, push func(...*block.Tx) int) {
 		const attempts = 6
 		own, changes := sig.NewKey([32]byte{66}), 0
 		for i := range attempts {
 			leader := w.producer()
-			follower := order[(slices.Index(order, leader)+2)%3] // a correct one
-			f.send(bft.Vote{Kind: bft.Wish, Height: w.nodes[f.index].Tip().Height + 1, Round: 1000})
-			lone := own.SignTx(w.genesis.ID(), block.TxFields{Nonce: uint64(i), Expiry: 5000})
-			w.nodes[f.index].SendMessage(w.nodes[follower].ID(), &message.Txs{Txs: []*block.Tx{lone}, Pushed: true})
-			time.Sleep(4 * time.Second)
-			if w.producer() != leader {
+			if push(own.SignTx(w.genesis.ID(), block.TxFields{Nonce: uint64(i), Expiry: 5000})); w.producer() != leader {
 				changes++
 			}
 		}
 		if changes > 0 {
-			t.Errorf("%d of %d transactions of the faulty orderer have deposed a correct leader; the reasons at one orderer: %v",
+			w.t.Errorf("%d of %d transactions of the faulty orderer have deposed a correct leader; the reasons at one orderer: %v",
 				changes, attempts, w.nodes[order[0]].ReplicaStatus().BFT.Changes)
 		}
 	})
@@ -76,8 +87,16 @@ func TestLargeBFTFaultyOrdererForcesNoChange(t *testing.T) {
 
 // The leader's clients keep its pool full. It still includes one that a follower hands to it.
 func TestLargeBFTLeaderWithAFullPoolIsNotReplaced(t *testing.T) {
+	wantCommitBesideAFullPool(t, 200, sig.NewKey([32]byte{72}))
+}
+
+// fillingSender signs the transactions with which wantCommitBesideAFullPool fills the pool.
+var fillingSender = sig.NewKey([32]byte{71})
+
+// wantCommitBesideAFullPool keeps the leader's pool full, and submits a transaction of a sender to a follower. It must be committed within
+// a time-out, by the same leader.
+func wantCommitBesideAFullPool(t *testing.T, poolTxs int, sender sig.Key) {
 	synctest.Test(t, func(t *testing.T) {
-		const poolTxs = 200
 		o, order := bftOrderers()
 		leader := order[0]
 		w := newNetworkConfigured(t, 4, o, func(i int, c *node.Config) {
@@ -87,12 +106,11 @@ func TestLargeBFTLeaderWithAFullPoolIsNotReplaced(t *testing.T) {
 		})
 		defer w.stop()
 		w.awaitReady()
-		tx, begin := w.tx("of a follower"), time.Now()
+		tx, begin := sender.SignTx(w.genesis.ID(), block.TxFields{Expiry: 9000, Payload: []byte("of a follower")}), time.Now()
 		for i := 0; !w.committedEverywhere([]*block.Tx{tx}); i++ {
 			for count, _ := w.nodes[leader].Pending(); count < poolTxs; count++ {
 				w.nonce++
-				filler := sig.NewKey([32]byte{71}).SignTx(w.genesis.ID(), block.TxFields{Nonce: w.nonce, Expiry: 9000})
-				w.nodes[leader].Offer(time.Now(), []*block.Tx{filler})
+				w.nodes[leader].Offer(time.Now(), []*block.Tx{fillingSender.SignTx(w.genesis.ID(), block.TxFields{Nonce: w.nonce, Expiry: 9000})})
 			}
 			if i == 0 {
 				w.submit(order[1], tx)
@@ -101,8 +119,8 @@ func TestLargeBFTLeaderWithAFullPoolIsNotReplaced(t *testing.T) {
 				t.Fatal("the transaction is left out for a whole time-out")
 			}
 		}
-		if w.producer() != leader {
-			t.Error("the leader is replaced")
+		if changes := w.nodes[order[1]].ReplicaStatus().BFT.Changes; len(changes) > 0 || w.producer() != leader {
+			t.Errorf("the leader is replaced: %v", changes)
 		}
 	})
 }

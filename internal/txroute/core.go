@@ -19,7 +19,9 @@
 package txroute
 
 import (
+	"cmp"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -78,6 +80,7 @@ type Stats struct {
 // Core is the state of one peer.
 type Core struct {
 	cfg     Config
+	rng     *rand.Rand
 	table   table
 	members int
 
@@ -101,7 +104,10 @@ func New(cfg Config, seed uint64) *Core {
 	if cfg.Pending == nil {
 		cfg.Pending = func() []*block.Tx { return nil }
 	}
-	return &Core{cfg: cfg, table: newTable(cfg, rng), flights: newFlights()}
+	return &Core{
+		cfg: cfg, rng: rng, table: table{cfg: cfg, byID: map[wire.PeerID]*neighbour{}},
+		flights: flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}},
+	}
 }
 
 // Effects returns the effects since the last call, in order.
@@ -111,12 +117,15 @@ func (c *Core) Effects() []Effect {
 	return out
 }
 
+// HasEffects reports whether Effects would return any.
+func (c *Core) HasEffects() bool { return len(c.effects) > 0 }
+
 // Stats returns the counts so far.
 func (c *Core) Stats() Stats { return c.stats }
 
 // SetOrderers sets the network's orderers.
 func (c *Core) SetOrderers(now time.Time, orderers []wire.PeerID) {
-	if c.table.hasOrderers(orderers) {
+	if slices.EqualFunc(c.table.orderers, orderers, func(d destination, id wire.PeerID) bool { return d.id == id }) {
 		return
 	}
 	c.flushRelayed(now) // sets of orderers are indexes into the former list
@@ -140,9 +149,11 @@ func (c *Core) SetBehind(now time.Time, isBehind bool) {
 
 // PeerUp adds a neighbour. Routes says whether its software routes transactions. Delay is the link's latency; zero means unknown.
 func (c *Core) PeerUp(now time.Time, id wire.PeerID, routes bool, delay time.Duration) {
-	if !c.table.add(id, routes, delay) {
+	if c.table.byID[id] != nil {
 		return
 	}
+	n := &neighbour{id: id, routes: routes, delay: cmp.Or(delay, defaultDelay) + time.Duration(c.rng.Int64N(int64(dither)))}
+	c.table.byID[id], c.table.neighbours = n, append(c.table.neighbours, n)
 	if routes && len(c.table.advertised) > 0 {
 		c.effects = append(c.effects, Send{To: []wire.PeerID{id}, Msg: &message.Routes{List: c.table.advertised}})
 	}
@@ -160,7 +171,9 @@ func (c *Core) PeerLeaving(now time.Time, id wire.PeerID) {
 
 // PeerDown removes a neighbour.
 func (c *Core) PeerDown(now time.Time, id wire.PeerID) {
-	if n := c.table.remove(id); n != nil {
+	if n := c.table.byID[id]; n != nil {
+		delete(c.table.byID, id)
+		c.table.neighbours = slices.DeleteFunc(c.table.neighbours, func(other *neighbour) bool { return other == n })
 		c.fallBackIf(func(f *flight) bool { return f.via == n })
 		c.reroute(now)
 	}
@@ -168,8 +181,11 @@ func (c *Core) PeerDown(now time.Time, id wire.PeerID) {
 
 // OnRoutes handles the distances that a neighbour advertises.
 func (c *Core) OnRoutes(now time.Time, from wire.PeerID, m *message.Routes) {
-	if c.table.setRoutes(from, m.List) {
-		c.reroute(now)
+	if n := c.table.byID[from]; n != nil {
+		n.advertised = m.List
+		if slices.ContainsFunc(c.table.orderers, func(d destination) bool { return d.hop == n || c.table.hopsVia(n, &d) < d.hops }) {
+			c.reroute(now)
+		}
 	}
 }
 
@@ -195,14 +211,20 @@ func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, lis
 		c.reroute(now)
 	}
 	c.blocks.committed(now, height)
-	for i, oldest := range c.flights.commit(list) {
-		if oldest == nil {
-			continue
+	oldest := map[*waitList]*flight{} // of those that were waiting
+	for _, t := range list {
+		if f := c.flights.byID[t.ID()]; f != nil {
+			if w := c.flights.listOf(f); f.isWaiting() && (oldest[w] == nil || f.at.Before(oldest[w].at)) {
+				oldest[w] = f
+			}
+			c.flights.end(f)
 		}
-		latency := now.Sub(oldest.at)
-		c.flights.lists()[i].timeout.sample(now, latency)
-		if latency > minTimeout && c.table.markSlow(now, oldest.via, oldest.at) {
-			c.reroute(now)
+	}
+	for _, w := range c.flights.lists() {
+		if f := oldest[w]; f != nil {
+			if w.timeout.sample(now, now.Sub(f.at)); now.Sub(f.at) > minTimeout && c.table.markSlow(now, f.via, f.at) {
+				c.reroute(now)
+			}
 		}
 	}
 	c.updateTimeouts(now)
@@ -239,7 +261,7 @@ func (c *Core) SettleAge(with wire.PeerID) time.Duration {
 
 // Deadline returns when Tick is due next; the zero time means never.
 func (c *Core) Deadline() time.Time {
-	return deadline.Earliest(c.batcher.Deadline(), c.relay.deadline(), c.table.advertiseAt, c.table.forgiveAt, c.resendAt, c.retryAt,
+	return deadline.Earliest(c.batcher.Deadline(), c.relay.Deadline(), c.table.advertiseAt, c.table.forgiveAt, c.resendAt, c.retryAt,
 		c.flights.expiry(), c.flights.own.deadline(), c.flights.relayed.deadline())
 }
 
@@ -256,7 +278,7 @@ func (c *Core) Tick(now time.Time) {
 	for i := 0; len(c.batcher.Peek(now)) > 0; i++ {
 		c.publish(now, c.batcher.Peek(now), i)
 	}
-	if deadline.Due(c.relay.deadline(), now) {
+	if deadline.Due(c.relay.Deadline(), now) {
 		c.flushRelayed(now)
 	}
 	if deadline.Due(c.table.advertiseAt, now) {

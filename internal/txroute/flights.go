@@ -75,18 +75,13 @@ type flights struct {
 	relayedBytes int
 }
 
-func newFlights() flights {
-	return flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}}
-}
-
 func (s *flights) lists() [2]*waitList { return [2]*waitList{&s.own, &s.relayed} }
 
-// listOf returns the index of a flight's list in lists.
-func listOf(f *flight) int {
+func (s *flights) listOf(f *flight) *waitList {
 	if f.from == nil {
-		return 0
+		return &s.own
 	}
-	return 1
+	return &s.relayed
 }
 
 // add tracks a transaction, in place of an earlier flight.
@@ -94,7 +89,7 @@ func (s *flights) add(f *flight) {
 	if old := s.byID[f.id]; old != nil {
 		s.end(old)
 	}
-	w := s.lists()[listOf(f)]
+	w := s.listOf(f)
 	s.byID[f.id], w.flights = f, append(w.flights, f)
 	if f.from != nil {
 		f.from.relayedBytes += f.size
@@ -122,22 +117,6 @@ func (s *flights) end(f *flight) {
 		f.from.windowBytes -= f.cost
 		s.relayedBytes -= f.size
 	}
-}
-
-// commit ends the flights of a block's transactions, and returns for each of lists the oldest one that was waiting, or nil.
-func (s *flights) commit(list []*block.Tx) (oldest [2]*flight) {
-	for _, t := range list {
-		if len(s.byID) == 0 {
-			break
-		}
-		if f := s.byID[t.ID()]; f != nil {
-			if i := listOf(f); f.isWaiting() && (oldest[i] == nil || f.at.Before(oldest[i].at)) {
-				oldest[i] = f
-			}
-			s.end(f)
-		}
-	}
-	return oldest
 }
 
 // expiry returns when expire is due; zero means never.

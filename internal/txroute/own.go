@@ -95,47 +95,41 @@ func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 // handleOverdue ends the wait for the transactions that no block has brought in time, and avoids their next hops.
 func (c *Core) handleOverdue(now time.Time) {
 	c.updateTimeouts(now)
-	var own []*block.Tx
+	var overdue []*flight
 	isRerouted := false
 	for _, w := range c.flights.lists() {
 		for deadline.Due(w.deadline(), now) {
 			f := w.oldest()
-			if own = c.retire(own, f); c.inPool(f.id) {
+			if f.retired, overdue = true, append(overdue, f); c.inPool(f.id) {
 				w.timeout.failed(now, f.at)
 				isRerouted = c.table.strike(now, f.via, f.at) || isRerouted
 			}
 		}
 	}
-	if c.fallBack(own); isRerouted {
+	if c.fallBack(overdue); isRerouted {
 		c.reroute(now)
 	}
 }
 
 func (c *Core) inPool(id block.ID) bool { return c.cfg.InPool == nil || c.cfg.InPool(id) }
 
-// retire ends the wait for a transaction, and appends it to own if this peer has to gossip it.
-func (c *Core) retire(own []*block.Tx, f *flight) []*block.Tx {
-	f.retired, c.flights.retired = true, append(c.flights.retired, f)
-	if t := c.flights.takeOwn(f); t != nil && c.inPool(f.id) {
-		return append(own, t)
-	}
-	return own
+// fallBackIf calls fallBack for the waiting flights whose way is known to have failed.
+func (c *Core) fallBackIf(hasFailed func(*flight) bool) {
+	all := slices.Concat(c.flights.own.flights, c.flights.relayed.flights)
+	c.fallBack(slices.DeleteFunc(all, func(f *flight) bool { return !f.isWaiting() || !hasFailed(f) }))
 }
 
-// fallBackIf gossips the routed transactions of this peer's clients whose way is known to have failed.
-func (c *Core) fallBackIf(hasFailed func(*flight) bool) {
+// fallBack ends the wait for some flights, and gossips the transactions of this peer's clients among them.
+func (c *Core) fallBack(list []*flight) {
 	var own []*block.Tx
-	for _, f := range slices.Concat(c.flights.own.flights, c.flights.relayed.flights) {
-		if f.isWaiting() && hasFailed(f) {
-			own = c.retire(own, f)
+	for _, f := range list {
+		f.retired, c.flights.retired = true, append(c.flights.retired, f)
+		if t := c.flights.takeOwn(f); t != nil && c.inPool(f.id) {
+			own = append(own, t)
 		}
 	}
-	c.fallBack(own)
-}
-
-func (c *Core) fallBack(list []*block.Tx) {
-	c.stats.FellBack += uint64(len(list))
-	for _, batch := range txs.Split(list, txs.BatchBytes) {
+	c.stats.FellBack += uint64(len(own))
+	for _, batch := range txs.Split(own, txs.BatchBytes) {
 		c.effects = append(c.effects, Gossip{Txs: batch})
 	}
 }

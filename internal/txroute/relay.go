@@ -19,10 +19,8 @@ func (c *Core) gatherFactor() int { return len(c.table.neighbours) / neighboursP
 
 // relayQueue gathers the transactions of other peers that wait to be forwarded.
 type relayQueue struct {
-	groups     []relayGroup
-	bytes      int
-	firstAt    time.Time // when the oldest transaction was queued
-	pauseUntil time.Time
+	txs.Batcher // decides when they are due
+	groups      []relayGroup
 }
 
 // relayGroup has queued transactions for one set of orderers. Either all of them are excess, or none.
@@ -33,10 +31,7 @@ type relayGroup struct {
 	flights []*flight
 }
 
-func (q *relayQueue) add(now time.Time, to ordererSet, t *block.Tx, f *flight) {
-	if len(q.groups) == 0 {
-		q.firstAt = now
-	}
+func (q *relayQueue) add(to ordererSet, t *block.Tx, f *flight) {
 	i := len(q.groups) - 1
 	for i >= 0 && q.groups[i].to != to {
 		i--
@@ -46,18 +41,7 @@ func (q *relayQueue) add(now time.Time, to ordererSet, t *block.Tx, f *flight) {
 	}
 	g := &q.groups[i]
 	g.txs, g.flights = append(g.txs, t), append(g.flights, f)
-	q.bytes += t.Size()
-}
-
-// deadline returns when the queue is due; zero means never.
-func (q *relayQueue) deadline() time.Time {
-	switch {
-	case len(q.groups) == 0:
-		return time.Time{}
-	case q.bytes >= txs.BatchBytes || q.pauseUntil.Before(q.firstAt):
-		return q.firstAt
-	}
-	return q.pauseUntil
+	q.Add(t)
 }
 
 // excessMark is the short peer ID that marks routed transactions as excess: see fairBytes. Older software ignores it as an unknown orderer.
@@ -99,7 +83,7 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 		}
 		if to := wanted &^ f.to; to != 0 {
 			f.to |= to
-			c.relay.add(now, to, t, f)
+			c.relay.add(to, t, f)
 			forwarded++
 		}
 	}
@@ -111,11 +95,12 @@ func (c *Core) flushRelayed(now time.Time) {
 	count := 0
 	for _, g := range c.relay.groups {
 		legs := c.table.split(g.to)
+		count += len(g.txs)
 		if len(legs) == 0 {
 			c.stats.Dropped += uint64(len(g.txs))
 			continue
 		}
-		count += len(g.txs)
+		c.stats.Relayed += uint64(len(g.txs))
 		if via := firstHop(legs); via != nil {
 			for _, f := range g.flights {
 				f.via = via
@@ -125,8 +110,9 @@ func (c *Core) flushRelayed(now time.Time) {
 			c.sendLeg(l, g.txs, false, g.excess)
 		}
 	}
-	c.stats.Relayed += uint64(count)
-	c.relay = relayQueue{pauseUntil: now.Add(txs.BatchPause(count, c.gatherFactor()))}
+	if c.relay.groups = nil; count > 0 {
+		c.relay.SentTo(now, count, c.gatherFactor())
+	}
 }
 
 // sendLeg sends transactions to a next hop. An orderer whose software does not route gets them as pushed ones.

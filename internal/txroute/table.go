@@ -1,8 +1,6 @@
 package txroute
 
 import (
-	"cmp"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -58,7 +56,6 @@ type ordererSet uint64
 // table holds the neighbours, and the routes to the orderers.
 type table struct {
 	cfg        Config
-	rng        *rand.Rand
 	neighbours []*neighbour // in order of connection
 	byID       map[wire.PeerID]*neighbour
 	orderers   []destination
@@ -73,14 +70,6 @@ type table struct {
 	advertised   []message.Route // the last message to the neighbours
 	advertisedAt time.Time
 	advertiseAt  time.Time // zero: nothing has changed
-}
-
-func newTable(cfg Config, rng *rand.Rand) table {
-	return table{cfg: cfg, rng: rng, byID: map[wire.PeerID]*neighbour{}}
-}
-
-func (t *table) hasOrderers(ids []wire.PeerID) bool {
-	return slices.EqualFunc(t.orderers, ids, func(d destination, id wire.PeerID) bool { return d.id == id })
 }
 
 func (t *table) setOrderers(ids []wire.PeerID) {
@@ -125,24 +114,6 @@ func (t *table) reachesLeader() bool {
 	return len(t.orderers) > 0 && t.orderers[t.leader].hops < noRoute
 }
 
-// add adds a neighbour, and reports whether it is new.
-func (t *table) add(id wire.PeerID, routes bool, delay time.Duration) bool {
-	if t.byID[id] != nil {
-		return false
-	}
-	n := &neighbour{id: id, routes: routes, delay: cmp.Or(delay, defaultDelay) + time.Duration(t.rng.Int64N(int64(dither)))}
-	t.byID[id], t.neighbours = n, append(t.neighbours, n)
-	return true
-}
-
-// remove removes a neighbour, and returns it or nil.
-func (t *table) remove(id wire.PeerID) *neighbour {
-	n := t.byID[id]
-	delete(t.byID, id)
-	t.neighbours = slices.DeleteFunc(t.neighbours, func(other *neighbour) bool { return other == n })
-	return n
-}
-
 // ids returns the IDs of the neighbours that pass a filter.
 func (t *table) ids(pass func(*neighbour) bool) []wire.PeerID {
 	ids := make([]wire.PeerID, 0, len(t.neighbours))
@@ -152,16 +123,6 @@ func (t *table) ids(pass func(*neighbour) bool) []wire.PeerID {
 		}
 	}
 	return ids
-}
-
-// setRoutes stores a neighbour's distances, and reports whether they may change a route.
-func (t *table) setRoutes(id wire.PeerID, list []message.Route) bool {
-	n := t.byID[id]
-	if n == nil {
-		return false
-	}
-	n.advertised = list
-	return slices.ContainsFunc(t.orderers, func(d destination) bool { return d.hop == n || t.hopsVia(n, &d) < d.hops })
 }
 
 // hopsVia returns the distance to an orderer through a neighbour.

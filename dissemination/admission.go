@@ -64,6 +64,15 @@ func newAdmission(pool *mempool.Pool, now time.Time) *admission {
 // inFlight returns how many bytes of admitted transactions are not in a block yet. The caller holds mu.
 func (a *admission) inFlight() int { return a.pool.LocalBytes().Pending + a.admittedBytes }
 
+// with calls fn while it holds mu, and then admits waiting submissions until the window is full.
+func (a *admission) with(fn func(now time.Time)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := time.Now()
+	fn(now)
+	a.admit(now)
+}
+
 // admit admits waiting submissions until the window is full. The caller holds mu.
 func (a *admission) admit(now time.Time) {
 	for len(a.queue) > 0 && a.throttle.Fits(now, a.queue[0].bytes, a.inFlight()) {
@@ -84,22 +93,18 @@ func (a *admission) maxWait(now time.Time) time.Duration {
 	return maxAdmissionWait
 }
 
-// enqueue adds a submission to the queue, unless the submission would have to wait too long.
-func (a *admission) enqueue(now time.Time, bytes int) (*submission, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+// enqueue adds a submission to the queue, unless the submission would have to wait too long. The caller holds mu.
+func (a *admission) enqueue(now time.Time, s *submission) error {
 	a.admit(now)
 	ahead := a.inFlight()
-	for _, s := range a.queue {
-		ahead += s.bytes
+	for _, earlier := range a.queue {
+		ahead += earlier.bytes
 	}
-	if wait := a.throttle.Wait(bytes, ahead); wait > a.maxWait(now) {
-		return nil, a.busyError(wait)
+	if wait := a.throttle.Wait(s.bytes, ahead); wait > a.maxWait(now) {
+		return a.busyError(wait)
 	}
-	s := &submission{bytes: bytes, admitted: make(chan struct{})}
 	a.queue = append(a.queue, s)
-	a.admit(now)
-	return s, nil
+	return nil
 }
 
 func (a *admission) busyError(wait time.Duration) error {
@@ -107,79 +112,12 @@ func (a *admission) busyError(wait time.Duration) error {
 		ErrBusy, a.throttle.Rate(), wait.Round(time.Millisecond))
 }
 
-// check admits the submissions that fit by now, if s is the first in the queue. Each waiting submission calls check
-// periodically, and only the first one needs to do that work. The result is false if s has waited too long.
-func (a *admission) check(now time.Time, s *submission, since time.Time) (mayWait bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if len(a.queue) > 0 && a.queue[0] == s {
-		a.admit(now)
-	}
-	return now.Sub(since) < a.maxWait(now)
-}
-
-// cancel removes a submission from the queue, and reports whether the submission had been admitted before. If not,
-// cancel also returns the error for a submission that has waited too long.
-func (a *admission) cancel(now time.Time, s *submission) (admitted bool, busy error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.admit(now)
-	i := slices.Index(a.queue, s)
-	if i < 0 {
-		return true, nil
-	}
-	a.queue = slices.Delete(a.queue, i, i+1)
-	a.admit(now)
-	return false, a.busyError(max(a.throttle.Wait(s.bytes, a.inFlight()), overloadWait))
-}
-
-// exempt admits bytes at once, whatever the window and the queue have. The caller must call release.
-func (a *admission) exempt(bytes int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.admittedBytes += bytes
-}
-
-// release records that admitted bytes have entered the pool, or have been refused.
-func (a *admission) release(bytes int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.admittedBytes -= bytes
-	a.admit(time.Now())
-}
-
-// pollDue reports whether it is time to ask neighbours for their heights. If so, the caller has to ask them.
-func (a *admission) pollDue(now time.Time) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if now.Sub(a.lastPoll) < lagPollInterval {
-		return false
-	}
-	a.lastPoll = now
-	return true
-}
-
-// setLag sets how far peers are behind the orderer.
-func (a *admission) setLag(now time.Time, lag time.Duration) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.throttle.Behind(now, lag)
-	a.admit(now)
-}
+// release records that admitted bytes have entered the pool, or have been refused. A negative number admits bytes at once, whatever the
+// window and the queue have.
+func (a *admission) release(bytes int) { a.with(func(time.Time) { a.admittedBytes -= bytes }) }
 
 // overflowed records that a queue had no room for accepted transactions.
-func (a *admission) overflowed() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.throttle.Overflowed(time.Now())
-}
-
-// setMembers sets the number of members, which share the network's capacity.
-func (a *admission) setMembers(members int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.throttle.Share(members)
-}
+func (a *admission) overflowed() { a.with(a.throttle.Overflowed) }
 
 // onCommitted adjusts the throttle to the commit latency of a block's transactions, which the pool has measured.
 // CreatedAt is the block's time, converted to this machine's clock. All peers measure about the same latency, so that
@@ -212,44 +150,47 @@ func (a *admission) onCommitted(now, createdAt time.Time, b *block.Block) {
 // pollLag updates the network's lag from the heights that neighbours have sent, and asks for new ones.
 func (l *loop) pollLag(now time.Time) {
 	l.core.Poll(now)
-	l.admission.setLag(now, l.core.Lag(now))
+	l.admission.with(func(time.Time) { l.admission.throttle.Behind(now, l.core.Lag(now)) })
 }
 
 // AwaitAdmission waits until a submission of the given size is admitted. If that would take too long, it returns
 // ErrBusy, whose text says when to retry. After success the caller must call release.
-func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) error {
-	start := time.Now()
-	if d.admission.pollDue(start) {
+func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) (err error) {
+	a, start, isPollDue := d.admission, time.Now(), false
+	s := &submission{bytes: bytes, admitted: make(chan struct{})}
+	a.with(func(now time.Time) {
+		if isPollDue = now.Sub(a.lastPoll) >= lagPollInterval; isPollDue {
+			a.lastPoll = now
+		}
+		err = a.enqueue(now, s)
+	})
+	if isPollDue {
 		d.post((*loop).pollLag)
 	}
-	s, err := d.admission.enqueue(start, bytes)
-	if err != nil {
-		return err
-	}
-	select {
-	case <-s.admitted:
-		return nil
-	default:
-	}
-	ticker := time.NewTicker(admissionInterval)
-	defer ticker.Stop()
 	for err == nil {
 		select {
 		case <-s.admitted:
 			return nil
-		case at := <-ticker.C:
-			if !d.admission.check(at, s, start) {
-				_, err = d.admission.cancel(at, s) // nil if the submission has been admitted meanwhile
-				return err
-			}
+		case <-time.After(admissionInterval):
 		case <-ctx.Done():
 			err = context.Cause(ctx)
-		case <-d.publisher.done:
+		case <-d.done:
 			err = ErrStopped
 		}
-	}
-	if admitted, _ := d.admission.cancel(time.Now(), s); admitted { // after an error the caller does not call release
-		d.admission.release(bytes)
+		a.with(func(now time.Time) {
+			a.admit(now)
+			if err == nil && now.Sub(start) >= a.maxWait(now) {
+				err = a.busyError(max(a.throttle.Wait(bytes, a.inFlight()), overloadWait))
+			}
+			if err == nil {
+				return
+			}
+			if i := slices.Index(a.queue, s); i >= 0 {
+				a.queue = slices.Delete(a.queue, i, i+1)
+			} else { // it has been admitted meanwhile
+				err = nil
+			}
+		})
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package dissemination
 
 import (
-	"sync"
 	"time"
 
 	"grapevine/dissemination/effect"
@@ -18,20 +17,17 @@ const (
 	requestBytes       = 256       // the memory of a request, without its indexes
 )
 
-// answerQueues has the answers that wait, by neighbour and lane. wire.Shards stands for all lanes of shards. A queue has a goroutine, and
-// exists until its last answer is sent.
-type answerQueues struct {
-	mu     sync.Mutex
-	byLane [wire.Shards + 1]sync.Map // the *answerQueue of each wire.PeerID
-}
+// answerQueues has each neighbour's queues by lane. wire.Shards stands for all lanes of shards. A queue has a goroutine, and exists until
+// its last answer is sent, or the connection ends: the neighbour would take the rest for unrequested on its next one.
+type answerQueues = [wire.Shards + 1]*answerQueue
 
 // answerQueue sends the answers for a lane in the order of their requests.
 type answerQueue struct {
 	*Driver
 	to      wire.PeerID
 	lane    wire.Lane
-	waiting []answer // guarded by answerQueues.mu
-	bytes   int      // guarded by answerQueues.mu; the sum for waiting
+	waiting []answer // guarded by Driver.answers
+	bytes   int      // guarded by Driver.answers; the sum for waiting
 }
 
 // answer is a function that sends an answer, and the memory that it holds.
@@ -41,39 +37,32 @@ type answer struct {
 }
 
 // queueAnswer calls send when the lane has room, and reports whether the request may wait for that.
-func (d *Driver) queueAnswer(to wire.PeerID, lane wire.Lane, bytes int, send func(*answerQueue)) bool {
-	d.answers.mu.Lock()
-	defer d.answers.mu.Unlock()
-	v, isRunning := d.answers.byLane[lane].LoadOrStore(to, &answerQueue{Driver: d, to: to, lane: lane})
-	q := v.(*answerQueue)
-	if q.bytes >= maxWaitingRequests {
-		return false
-	}
-	if q.waiting, q.bytes = append(q.waiting, answer{bytes, send}), q.bytes+bytes; !isRunning {
-		go q.run()
-	}
-	return true
+func (d *Driver) queueAnswer(to wire.PeerID, lane wire.Lane, bytes int, send func(*answerQueue)) (ok bool) {
+	d.answers.update(to, func(queues *answerQueues) {
+		if queues[lane] == nil {
+			queues[lane] = &answerQueue{Driver: d, to: to, lane: lane}
+			go queues[lane].run()
+		}
+		q := queues[lane]
+		if ok = q.bytes < maxWaitingRequests; ok {
+			q.waiting, q.bytes = append(q.waiting, answer{bytes, send}), q.bytes+bytes
+		}
+	})
+	return ok
 }
 
 func (q *answerQueue) run() {
-	for more := true; more && q.awaitRoom(); {
-		q.answers.mu.Lock()
-		a := q.waiting[0]
-		q.waiting, q.bytes = q.waiting[1:], q.bytes-a.bytes
-		q.answers.mu.Unlock()
-		a.send(q)
-		q.answers.mu.Lock()
-		if more = len(q.waiting) > 0; !more {
-			q.answers.byLane[q.lane].CompareAndDelete(q.to, q)
-		}
-		q.answers.mu.Unlock()
-	}
-}
-
-// cancel drops the answers for a neighbour whose connection has ended. It would take them for unrequested on its next connection.
-func (a *answerQueues) cancel(to wire.PeerID) {
-	for lane := range a.byLane {
-		a.byLane[lane].Delete(to)
+	for q.awaitRoom() {
+		next := answer{send: func(*answerQueue) {}}
+		q.answers.update(q.to, func(queues *answerQueues) {
+			if len(q.waiting) > 0 {
+				next, q.waiting = q.waiting[0], q.waiting[1:]
+				q.bytes -= next.bytes
+			} else if queues[q.lane] == q {
+				queues[q.lane] = nil
+			}
+		})
+		next.send(q)
 	}
 }
 
@@ -81,7 +70,7 @@ func (a *answerQueues) cancel(to wire.PeerID) {
 // neighbour that stops reading.
 func (q *answerQueue) awaitRoom() bool {
 	for pause := time.Millisecond; ; pause = min(2*pause, rangeInterval) {
-		if current, _ := q.answers.byLane[q.lane].Load(q.to); current != q || q.laneHasRoom(q.to, q.lane) {
+		if current := q.answers.get(q.to)[q.lane]; current != q || q.laneHasRoom(q.to, q.lane) {
 			return current == q
 		}
 		select {
@@ -104,24 +93,19 @@ func (d *Driver) laneHasRoom(to wire.PeerID, lane wire.Lane) bool {
 }
 
 // hasAnswerRoom reports whether more requested shards may wait for a neighbour.
-func (d *Driver) hasAnswerRoom(to wire.PeerID) bool {
-	d.answers.mu.Lock()
-	defer d.answers.mu.Unlock()
-	q, isRunning := d.answers.byLane[wire.Shards].Load(to)
-	return !isRunning || q.(*answerQueue).bytes < maxWaitingRequests
+func (d *Driver) hasAnswerRoom(to wire.PeerID) (ok bool) {
+	d.answers.update(to, func(q *answerQueues) { ok = q[wire.Shards] == nil || q[wire.Shards].bytes < maxWaitingRequests })
+	return ok
 }
 
 // sendOrQueueShards sends shards of the core. Requested ones get their data only when the neighbour's lanes have room.
 func (l *loop) sendOrQueueShards(now time.Time, x effect.Send, m *message.Shards) {
-	if isAnswer := m.Bytes > 0 && m.Data == nil && !m.Relay && !m.Striped && len(x.To) == 1; !isAnswer {
+	isAnswer := m.Bytes > 0 && m.Data == nil && !m.Relay && !m.Striped && len(x.To) == 1
+	if !isAnswer || l.answers.get(x.To[0])[wire.Shards] == nil && l.laneHasRoom(x.To[0], wire.Shards) {
 		l.sendShards(now, x, m)
 		return
 	}
 	to := x.To[0]
-	if _, isRunning := l.answers.byLane[wire.Shards].Load(to); !isRunning && l.laneHasRoom(to, wire.Shards) {
-		l.sendShards(now, x, m)
-		return
-	}
 	send := func(q *answerQueue) {
 		if c := q.blocks.coded(m.ShortBlockID); c != nil && c.dropped() {
 			q.encodeAgain(to, c)

@@ -149,7 +149,7 @@ type Driver struct {
 	ignoredGossipLimit *rateLimit // limits gossip from ignored peers; a peer that exceeds it is charged
 	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
 	ranges             rangeServer
-	answers            answerQueues
+	answers            perPeer[answerQueues]
 	credits            *credits
 	poolLimit          *rateLimit // limits Inventory and Want
 	poolSync           poolSync
@@ -170,15 +170,14 @@ func New(cfg Config) *Driver {
 	cfg.Txs.Self = cfg.Self
 	cfg.Protocol.Self = cfg.Self
 	d := &Driver{
-		cfg:          cfg,
-		log:          cfg.Logger,
-		events:       make(chan event, maxQueuedEvents),
-		blocks:       newBlockTable(),
-		recoveries:   make(chan recovery),
-		snapshots:    make(chan *snapshotPages, 1),
-		backfiller:   newBackfiller(),
-		done:         make(chan struct{}),
-		rangeReplies: rangeReplies{byPeer: map[wire.PeerID]*rangeReply{}},
+		cfg:        cfg,
+		log:        cfg.Logger,
+		events:     make(chan event, maxQueuedEvents),
+		blocks:     newBlockTable(),
+		recoveries: make(chan recovery),
+		snapshots:  make(chan *snapshotPages, 1),
+		backfiller: newBackfiller(),
+		done:       make(chan struct{}),
 	}
 	d.metrics = newMetrics(cfg.Registerer, d)
 	for lane := range d.laneLimits {
@@ -192,7 +191,7 @@ func New(cfg Config) *Driver {
 	d.pushed = newPushedTxs(d.done)
 	d.admission = newAdmission(cfg.Pool, now)
 	d.publisher = newPublisher(d)
-	d.poolLimit, d.poolSync.outstanding = newRateLimit(noBurst, d.done), map[wire.PeerID]outstanding{}
+	d.poolLimit = newRateLimit(noBurst, d.done)
 	d.pacing = &pacing{driver: d}
 	d.loop = newLoop(d, now)
 	return d

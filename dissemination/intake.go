@@ -92,10 +92,9 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	bytes := sizeOf(s.txs)
 	reason := in.Driver.cannotPublish()
 	if isExempt := len(txs) == 1 && txs[0].Kind != block.KindPayload; reason == nil && isExempt {
-		in.Driver.admission.exempt(bytes)
+		in.Driver.admission.release(-bytes)
 	} else if reason == nil {
-		reason = in.Driver.AwaitAdmission(ctx, bytes)
-		if reason != nil && !errors.Is(reason, ErrBusy) {
+		if reason = in.Driver.AwaitAdmission(ctx, bytes); reason != nil && !errors.Is(reason, ErrBusy) {
 			return nil, reason
 		}
 	}
@@ -103,20 +102,17 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 		s.refuseIf(func(int) error { return reason })
 		return s.verdicts, nil
 	}
+	defer in.Driver.admission.release(bytes)
 	if in.Driver.draining.Load() { // after the admission, so that Drain waits for every submission that gets further
-		in.Driver.admission.release(bytes)
 		return nil, ErrStopped
 	}
 	in.verifySignatures(s)
-	in.checkBatch(ctx, s)
-	var verdicts []mempool.Verdict
-	var err error
-	if len(s.txs) > 0 {
-		// A node without neighbours syncs its journal before it sends: if its disk has failed, it then refuses the transactions and keeps
-		// running, whereas the write of their block would end it.
-		verdicts, err = in.Pool.SubmitAndSend(time.Now(), s.txs, len(in.Driver.neighbourList()) > 0, in.send)
+	if in.checkBatch(ctx, s); len(s.txs) == 0 {
+		return s.verdicts, nil
 	}
-	in.Driver.admission.release(bytes)
+	// A node without neighbours syncs its journal before it sends: if its disk has failed, it then refuses the transactions and keeps
+	// running, whereas the write of their block would end it.
+	verdicts, err := in.Pool.SubmitAndSend(time.Now(), s.txs, len(in.Driver.neighbourList()) > 0, in.send)
 	if err != nil {
 		return nil, err
 	}
@@ -222,19 +218,13 @@ func (in *Intake) verifySignatures(s *candidates) {
 
 // checkBatch refuses the payloads that CheckBatch refuses.
 func (in *Intake) checkBatch(ctx context.Context, s *candidates) {
-	if in.CheckBatch == nil {
-		return
-	}
 	payloads := slices.DeleteFunc(slices.Clone(s.txs), func(t *block.Tx) bool { return t.Kind != block.KindPayload })
-	if len(payloads) == 0 {
+	if in.CheckBatch == nil || len(payloads) == 0 {
 		return
 	}
 	errs := in.CheckBatch(ctx, payloads)
-	if errs == nil {
-		return
-	}
 	s.refuseIf(func(i int) (err error) {
-		if s.txs[i].Kind != block.KindPayload {
+		if errs == nil || s.txs[i].Kind != block.KindPayload {
 			return nil
 		}
 		if err, errs = errs[0], errs[1:]; err != nil && in.Pool.Has(s.txs[i].ID()) {

@@ -169,7 +169,7 @@ func (l *loop) removeNeighbour(now time.Time, p wire.PeerID) {
 	l.finality.PeerDown(p)
 	delete(l.knowsRefutations, p)
 	l.reconciler.peerDown(p)
-	l.rangeReplies.remove(p)
+	l.rangeReplies.forget(p)
 }
 
 // PeerLeaving implements p2p.LeavingHandler.
@@ -187,7 +187,7 @@ func (l *loop) avoidRoute(p wire.PeerID) {
 
 // PeerDown implements p2p.Handler.
 func (d *Driver) PeerDown(p wire.PeerID) {
-	d.answers.cancel(p)
+	d.answers.forget(p)
 	d.post(func(l *loop, now time.Time) {
 		l.outdated.set(p, false)
 		l.unadmitted.remove(p)

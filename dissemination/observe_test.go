@@ -74,7 +74,7 @@ func TestWatchedTxs(t *testing.T) {
 		more := d.txs(5)[3:]
 		d.driver.WatchTxs([]block.ID{more[0].ID(), more[1].ID()})
 		d.settle()
-		if _, err := in.Submit(t.Context(), more[:1]); err != nil {
+		if _, err := in.Submit(d.t.Context(), more[:1]); err != nil {
 			t.Fatal(err)
 		}
 		in.Offer(time.Now(), more[1:])

@@ -4,21 +4,20 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/txroute"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
 // poolSync is what the goroutines that read from peers share with the reconciler.
 type poolSync struct {
-	mu          sync.Mutex
-	outstanding map[wire.PeerID]outstanding // guarded by mu
-	connectedAt sync.Map                    // the time.Time of each neighbour's connection, by wire.PeerID
+	outstanding perPeer[outstanding]
+	connectedAt perPeer[time.Time]
 }
 
 // outstanding counts the transactions and the answers that were requested from a peer and have not arrived yet.
@@ -51,7 +50,7 @@ func (p reconciler) drain(now time.Time) bool {
 		case txs.SendInventory:
 			p.sendInventory(now, x)
 		case txs.RequestTxs:
-			p.poolSync.expect(x.From, len(x.Hashes))
+			p.poolSync.outstanding.update(x.From, func(o *outstanding) { *o = outstanding{o.txs + len(x.Hashes), o.answers + 1} })
 			p.send(x.From, &message.Want{Salt: x.Salt, Hashes: x.Hashes})
 		}
 	}
@@ -59,17 +58,15 @@ func (p reconciler) drain(now time.Time) bool {
 }
 
 func (p reconciler) peerUp(now time.Time, peer wire.PeerID) {
-	p.poolSync.connectedAt.Store(peer, now)
+	p.poolSync.connectedAt.set(peer, now)
 	p.core.PeerUp(now, peer)
 }
 
 func (p reconciler) peerDown(peer wire.PeerID) {
 	p.core.PeerDown(peer)
 	p.poolLimit.forget(peer)
-	p.poolSync.connectedAt.Delete(peer)
-	p.poolSync.mu.Lock()
-	defer p.poolSync.mu.Unlock()
-	delete(p.poolSync.outstanding, peer)
+	p.poolSync.connectedAt.forget(peer)
+	p.poolSync.outstanding.forget(peer)
 }
 
 // ordererComparisons is the number of orderers with which CompareWithOrderers compares the pool.
@@ -87,12 +84,6 @@ func (d *Driver) CompareWithOrderers() {
 			l.reconciler.core.CompareWith(now, p2p.PeerIDFromKey(orderers[i]))
 		}
 	})
-}
-
-// isNew reports whether a neighbour connected so recently that it may have missed the gossip of recent transactions.
-func (d *Driver) isNew(now time.Time, peer wire.PeerID) bool {
-	connected, known := d.poolSync.connectedAt.Load(peer)
-	return !known || now.Sub(connected.(time.Time)) < txs.SettleAge
 }
 
 // maxBehind is the number of blocks by which a peer may be behind the orderer and still compare pools. While its last block is younger than
@@ -127,7 +118,8 @@ func (d *Driver) settledBy(now time.Time, with wire.PeerID, isNew bool) time.Tim
 	if isNew {
 		return time.Time{}
 	}
-	return now.Add(-d.publisher.settleAge(with))
+	d.publisher.with(func(c *txroute.Core, _ time.Time) { now = now.Add(-c.SettleAge(with)) })
+	return now
 }
 
 // sendInventory sends the hashes of a range of the pool.
@@ -145,18 +137,15 @@ func (p reconciler) sendInventory(now time.Time, x txs.SendInventory) {
 // lacks, and the reply lists the transactions that the neighbour lacks.
 func (d *Driver) onInventory(from wire.PeerID, m *message.Inventory) {
 	d.poolLimit.wait(from, poolInterval)
-	if d.isBehind() { // neither peer learns of missing transactions
-		d.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, nil) })
-		if !m.Reply {
-			d.sendPoolAnswer(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: m.High, Reply: true})
+	var own, missing []uint64
+	covered := m.High
+	if now := time.Now(); !d.isBehind() { // otherwise neither peer learns of missing transactions
+		connected := d.poolSync.connectedAt.get(from)
+		isNew := connected.IsZero() || now.Sub(connected) < txs.SettleAge
+		own, covered = d.cfg.Pool.InventoryBefore(m.Salt, d.settledBy(now, from, isNew), m.Low, m.High, message.MaxHashes)
+		if d.cfg.Pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
+			missing = d.cfg.Pool.Unknown(m.Salt, slices.DeleteFunc(difference(m.Hashes, own), func(h uint64) bool { return h > covered }))
 		}
-		return
-	}
-	now := time.Now()
-	own, covered := d.cfg.Pool.InventoryBefore(m.Salt, d.settledBy(now, from, d.isNew(now, from)), m.Low, m.High, message.MaxHashes)
-	var missing []uint64
-	if d.cfg.Pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
-		missing = d.cfg.Pool.Unknown(m.Salt, slices.DeleteFunc(difference(m.Hashes, own), func(h uint64) bool { return h > covered }))
 	}
 	d.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, missing) })
 	if !m.Reply {
@@ -181,32 +170,18 @@ func (d *Driver) sendPoolAnswer(to wire.PeerID, m message.Message) bool {
 	return d.cfg.Host.Queued(to, wire.Txs) < txs.WantBytes && d.send(to, m)
 }
 
-// expect records a request for a number of transactions.
-func (p *poolSync) expect(from wire.PeerID, count int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	open := p.outstanding[from]
-	p.outstanding[from] = outstanding{open.txs + count, open.answers + 1}
-}
-
-// take returns how many of the transactions in a message were requested, and whether the whole message was.
-func (p *poolSync) take(from wire.PeerID, count int) (allowed int, isRequested bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	open := p.outstanding[from]
-	allowed, isRequested = min(open.txs, count), open.answers > 0 && count <= open.txs
-	if open.txs -= allowed; count == 0 { // the end of an answer
-		open.answers--
-	}
-	if p.outstanding[from] = open; open.answers <= 0 { // transactions that are still missing after the last answer will not arrive
-		delete(p.outstanding, from)
-	}
-	return allowed, isRequested
-}
-
 // onWantedTxs adds the transactions of an answer to a Want, and ignores those that were not requested.
 func (d *Driver) onWantedTxs(from wire.PeerID, list []*block.Tx) error {
-	allowed, isRequested := d.poolSync.take(from, len(list))
+	allowed, isRequested := 0, false
+	d.poolSync.outstanding.update(from, func(open *outstanding) {
+		allowed, isRequested = min(open.txs, len(list)), open.answers > 0 && len(list) <= open.txs
+		if open.txs -= allowed; len(list) == 0 { // the end of an answer
+			open.answers--
+		}
+		if open.answers <= 0 { // transactions that are still missing after the last answer will not arrive
+			*open = outstanding{}
+		}
+	})
 	r := &receivedTxs{from: from, txs: list[:allowed], isSecondHand: true}
 	if d.addTxs(r); r.added > 0 {
 		d.preferFromReader(from)

@@ -3,7 +3,6 @@ package dissemination
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -15,27 +14,16 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// maxQueuedSubmissions is the length of the publisher's queue. If GossipSub is slow and the queue fills up,
-// submitters wait.
-const maxQueuedSubmissions = 256
-
 // publisher drives the core that sends and relays new transactions. It has a goroutine of its own, since GossipSub's Publish may
 // block for a while, and since the driver's loop should not do work for each transaction.
 type publisher struct {
-	send       func(to wire.PeerID, m message.Message, encoded []byte) bool
-	host       Host
-	metrics    metrics
-	log        *slog.Logger
-	queue      chan []*block.Tx
-	wake       chan struct{} // the core has something to do before wakeAt
-	done       chan struct{} // closed when run ends
-	overflowed func()        // called when most queues to neighbours are full, or GossipSub has dropped messages
-	overflows  uint64        // owned by run; GossipSub's count after the last batch
+	*Driver
+	wake      chan struct{} // the core has something to do before wakeAt
+	overflows uint64        // owned by run; GossipSub's count after the last batch
 
-	mu      sync.Mutex
-	core    *txroute.Core    // guarded by mu
-	effects []txroute.Effect // guarded by mu; not carried out yet
-	wakeAt  time.Time        // guarded by mu; the deadline that run waits for; zero: none
+	mu     sync.Mutex
+	core   *txroute.Core // guarded by mu
+	wakeAt time.Time     // guarded by mu; the deadline that run waits for; zero: none
 }
 
 func newPublisher(d *Driver) *publisher {
@@ -43,10 +31,7 @@ func newPublisher(d *Driver) *publisher {
 		Self: d.cfg.Self, FullMeshMax: cmp.Or(d.cfg.Protocol.FullMeshMax, d.cfg.Protocol.Full), MeshDegree: p2p.MeshDegree, Gossip: d.cfg.GossipTxs,
 		Preferred: d.cfg.Host.Selected, InPool: d.cfg.Pool.Has, Pending: d.cfg.Pool.Local,
 	}
-	return &publisher{
-		send: d.sendBytes, host: d.cfg.Host, metrics: d.metrics, log: d.log, overflowed: d.admission.overflowed, core: txroute.New(cfg, d.cfg.Seed),
-		queue: make(chan []*block.Tx, maxQueuedSubmissions), wake: make(chan struct{}, 1), done: make(chan struct{}),
-	}
+	return &publisher{Driver: d, core: txroute.New(cfg, d.cfg.Seed), wake: make(chan struct{}, 1)}
 }
 
 // with calls fn with the core, and leaves the effects to run. Any goroutine may call it.
@@ -54,27 +39,27 @@ func (p *publisher) with(fn func(c *txroute.Core, now time.Time)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	fn(p.core, time.Now())
-	p.effects = append(p.effects, p.core.Effects()...)
-	if at := p.core.Deadline(); len(p.effects) > 0 || !at.IsZero() && (p.wakeAt.IsZero() || at.Before(p.wakeAt)) {
+	if at := p.core.Deadline(); p.core.HasEffects() || !at.IsZero() && (p.wakeAt.IsZero() || at.Before(p.wakeAt)) {
 		signal(p.wake)
 	}
 }
 
 // run carries out the core's effects until ctx ends.
 func (p *publisher) run(ctx context.Context) error {
-	defer close(p.done)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		var submitted []*block.Tx
 		select {
 		case <-ctx.Done():
 			return nil
-		case submitted = <-p.queue:
 		case <-p.wake:
 		case <-timer.C:
 		}
-		effects, next := p.tick(submitted)
+		p.mu.Lock()
+		p.core.Tick(time.Now())
+		effects, next := p.core.Effects(), p.core.Deadline()
+		p.wakeAt = next
+		p.mu.Unlock()
 		for _, x := range effects {
 			switch x := x.(type) {
 			case txroute.Send:
@@ -89,32 +74,17 @@ func (p *publisher) run(ctx context.Context) error {
 	}
 }
 
-// tick passes submitted transactions to the core, and returns its effects and its next deadline.
-func (p *publisher) tick(submitted []*block.Tx) ([]txroute.Effect, time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := time.Now()
-	p.core.Submit(now, submitted)
-	for range len(p.queue) { // other submissions fit into the same batch
-		p.core.Submit(now, <-p.queue)
-	}
-	p.core.Tick(now)
-	effects := append(p.effects, p.core.Effects()...)
-	p.effects, p.wakeAt = nil, p.core.Deadline()
-	return effects, p.wakeAt
-}
-
 // sendToEach sends a message. Transactions for which a queue has no room arrive by gossip or reconciliation.
 func (p *publisher) sendToEach(x txroute.Send) {
 	b := message.Encode(x.Msg)
 	full := 0 // number of neighbours whose queue is full
 	for _, to := range x.To {
-		if !p.send(to, x.Msg, b) {
+		if !p.sendBytes(to, x.Msg, b) {
 			full++
 		}
 	}
 	if x.Own && 2*full > len(x.To) { // a few dead or slow neighbours must not throttle this node's clients
-		p.overflowed()
+		p.admission.overflowed()
 	}
 }
 
@@ -122,27 +92,19 @@ func (p *publisher) sendToEach(x txroute.Send) {
 func (p *publisher) gossip(batch []*block.Tx) {
 	b := message.Encode(&message.Txs{Txs: batch, Pushed: true})
 	p.metrics.message("gossip", "out", len(b))
-	if err := p.host.Publish(b); err != nil {
+	if err := p.cfg.Host.Publish(b); err != nil {
 		p.log.Warn("gossip of transactions failed, pool reconciliation will deliver them", "txs", len(batch), "err", err)
 	}
-	if n := p.host.Overflows(); n > p.overflows {
+	if n := p.cfg.Host.Overflows(); n > p.overflows {
 		p.overflows = n
-		p.overflowed()
+		p.admission.overflowed()
 	}
-}
-
-// settleAge returns the minimum age of the transactions that pool reconciliation with a neighbour considers.
-func (p *publisher) settleAge(with wire.PeerID) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.core.SettleAge(with)
 }
 
 // stats returns the core's counters.
-func (p *publisher) stats() txroute.Stats {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.core.Stats()
+func (p *publisher) stats() (s txroute.Stats) {
+	p.with(func(c *txroute.Core, _ time.Time) { s = c.Stats() })
+	return s
 }
 
 // committed passes a durable block to the core.
@@ -161,7 +123,7 @@ func (p *publisher) announced(h *block.Header) {
 func (l *loop) updateReach() {
 	neighbours := slices.Clone(l.neighbours)
 	l.neighbourCopy.Store(&neighbours)
-	l.admission.setMembers(l.memberCount)
+	l.admission.with(func(time.Time) { l.admission.throttle.Share(l.memberCount) })
 	l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetMembers(now, l.memberCount) })
 }
 
@@ -176,19 +138,8 @@ func (l *loop) updateRelaying() {
 	}
 }
 
-// Publish sends transactions that are in this peer's pool to all members, or towards the orderers. While the queue is full, Publish waits. But
-// before Run nothing empties the queue. Then Publish drops transactions that do not fit into the queue, and leaves them
-// to reconciliation.
+// Publish sends transactions that are in this peer's pool to all members, or towards the orderers. It never blocks: admission control
+// bounds how many wait. Before Run they stay queued.
 func (d *Driver) Publish(list []*block.Tx) {
-	if !d.started.Load() {
-		select {
-		case d.publisher.queue <- list:
-		default:
-		}
-		return
-	}
-	select {
-	case d.publisher.queue <- list:
-	case <-d.publisher.done:
-	}
+	d.publisher.with(func(c *txroute.Core, now time.Time) { c.Submit(now, list) })
 }

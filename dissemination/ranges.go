@@ -3,7 +3,6 @@ package dissemination
 import (
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"grapevine/block"
@@ -28,10 +27,7 @@ type rangeReply struct {
 }
 
 // rangeReplies holds the answers in progress: at most one for each peer, which is the answer to the last request.
-type rangeReplies struct {
-	mu     sync.Mutex
-	byPeer map[wire.PeerID]*rangeReply // guarded by mu
-}
+type rangeReplies struct{ perPeer[*rangeReply] }
 
 // add records that a peer is to answer a request. Pages are the earlier pages of the requested snapshot, or nil. IsOld is described at
 // rangeReply.
@@ -40,35 +36,16 @@ func (r *rangeReplies) add(from wire.PeerID, m *message.GetRange, pages *snapsho
 	if m.Snapshot {
 		reply.pages, reply.next = pages, m.Upto
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.byPeer[from] = reply
-}
-
-// get returns the answer to a peer's last request, or nil if the message belongs to another request.
-func (r *rangeReplies) get(from wire.PeerID, requestID uint32) *rangeReply {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if reply := r.byPeer[from]; reply != nil && reply.requestID == requestID {
-		return reply
-	}
-	return nil
+	r.set(from, reply)
 }
 
 // discard drops the received part of an answer, and makes onChunk ignore the data in the rest of the answer.
 func (r *rangeReplies) discard(from wire.PeerID, requestID uint32) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if reply := r.byPeer[from]; reply != nil && reply.requestID == requestID {
-		r.byPeer[from] = &rangeReply{requestID: requestID, dropped: true}
-	}
-}
-
-// remove forgets a peer's answer.
-func (r *rangeReplies) remove(from wire.PeerID) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.byPeer, from)
+	r.update(from, func(reply **rangeReply) {
+		if *reply != nil && (*reply).requestID == requestID {
+			*reply = &rangeReply{requestID: requestID, dropped: true}
+		}
+	})
 }
 
 // onChunk joins the chunks of a range's blocks, and checks each complete block. Chunks that do not belong to the last
@@ -77,12 +54,12 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 	if !d.credits.spend(from, len(m.Data)) {
 		return errUnrequested
 	}
-	reply := d.rangeReplies.get(from, m.RequestID)
-	if reply == nil {
+	reply := d.rangeReplies.get(from)
+	if reply == nil || reply.requestID != m.RequestID {
 		return nil
 	}
 	if m.Last {
-		d.rangeReplies.remove(from)
+		d.rangeReplies.forget(from)
 	}
 	isOversized := reply.pages == nil && !reply.dropped && m.Size > d.maxSealedBytes(m.Height)
 	if isOversized { // missing blocks may raise the limit, and until then it costs no memory

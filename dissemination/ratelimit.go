@@ -1,7 +1,6 @@
 package dissemination
 
 import (
-	"sync"
 	"time"
 
 	"grapevine/dissemination/message"
@@ -14,11 +13,10 @@ import (
 // requests cost nothing.
 const (
 	announceCost      = time.Millisecond       // verifies a signature, or looks up the block
-	tipCost           = time.Millisecond       // a few map lookups in the loop
+	tipCost           = time.Millisecond       // a few map lookups in the loop, or in this node's orderer
 	fetchCost         = time.Millisecond       // looks up the block, and sends an answer
 	pullCost          = 20 * time.Millisecond  // the answer announces many blocks
 	missingShardsCost = 20 * time.Millisecond  // scans all leaves of a block, and sends an answer of a few KiB
-	orderingCost      = time.Millisecond       // passes the message to this node's orderer
 	uselessShardsCost = 100 * time.Microsecond // for shards of an unknown block, or without a new leaf: a few lookups
 	evidenceCost      = 100 * time.Millisecond // verifies two signatures, or the signatures of a whole block
 	staleGossipCost   = time.Millisecond       // for gossip that contains nothing new: looks up its transactions
@@ -71,21 +69,17 @@ func laneCost(m message.Message, bytes int) time.Duration {
 	switch m := m.(type) {
 	case *message.Announce:
 		d = announceCost
-	case *message.Tip:
-		d = tipCost
 	case *message.Fetch, *message.GetShards: // onGetShards adds leafCost
 		d = fetchCost
 	case *message.Pull:
 		if d = pullCost; m.Upto <= m.Tip { // only asks for the height
 			d = tipCost
 		}
-	case *message.Ordering:
-		d = orderingCost
 	case *message.Seal:
 		d = announceCost + time.Duration(m.Signatures)*signatureCost
 	case *message.Evidence:
 		d = evidenceCost
-	case *message.Observe, *message.Arrivals, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Routes:
+	case *message.Tip, *message.Ordering, *message.Observe, *message.Arrivals, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Routes:
 		d = tipCost
 	case *message.MissingShards:
 		d = missingShardsCost
@@ -99,15 +93,13 @@ func laneCost(m message.Message, bytes int) time.Duration {
 
 // rateLimit delays or ignores messages per peer, by the generic cell rate algorithm (ITU-T I.371).
 type rateLimit struct {
-	burst time.Duration // burst tolerance
-	done  <-chan struct{}
-
-	mu        sync.Mutex
-	paidUntil map[wire.PeerID]time.Time // guarded by mu; the algorithm's theoretical arrival time
+	perPeer[time.Time]               // the algorithm's theoretical arrival time
+	burst              time.Duration // burst tolerance
+	done               <-chan struct{}
 }
 
 func newRateLimit(burst time.Duration, done <-chan struct{}) *rateLimit {
-	return &rateLimit{burst: burst, done: done, paidUntil: map[wire.PeerID]time.Time{}}
+	return &rateLimit{burst: burst, done: done}
 }
 
 // wait adds the cost of a message, and returns when the message may be handled, or when done is closed.
@@ -122,28 +114,14 @@ func (t *rateLimit) wait(from wire.PeerID, cost time.Duration) {
 
 // spend adds the cost of a message without waiting. It returns the time that the rate limit still needs for the peer's
 // earlier messages.
-func (t *rateLimit) spend(from wire.PeerID, cost time.Duration) time.Duration {
+func (t *rateLimit) spend(from wire.PeerID, cost time.Duration) (delay time.Duration) {
 	now := time.Now()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	start := t.paidUntil[from]
-	if start.Before(now) {
-		start = now
-	}
-	t.paidUntil[from] = start.Add(cost)
-	return start.Sub(now)
+	t.update(from, func(paidUntil *time.Time) {
+		delay = max(paidUntil.Sub(now), 0)
+		*paidUntil = now.Add(delay + cost)
+	})
+	return delay
 }
 
 // exceeded reports whether the peer has exceeded the rate limit.
-func (t *rateLimit) exceeded(from wire.PeerID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return time.Until(t.paidUntil[from]) > t.burst
-}
-
-// forget removes the state of a peer.
-func (t *rateLimit) forget(p wire.PeerID) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.paidUntil, p)
-}
+func (t *rateLimit) exceeded(from wire.PeerID) bool { return time.Until(t.get(from)) > t.burst }

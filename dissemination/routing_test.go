@@ -157,7 +157,7 @@ func TestAcknowledgedDuplicateIsSent(t *testing.T) {
 		d.joinLargeNetwork()
 		list := d.txs(1)
 		d.push("origin", list...)
-		verdicts, err := (&Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}).Submit(t.Context(), list)
+		verdicts, err := (&Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}).Submit(d.t.Context(), list)
 		if err != nil || verdicts[0].Status != mempool.Duplicate || d.pool.LocalBytes().Pending == 0 {
 			t.Fatal(verdicts, err)
 		}

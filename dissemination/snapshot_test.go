@@ -294,7 +294,7 @@ func TestTransactionsThatMayBeCommitted(t *testing.T) {
 		sign := func(expiry uint64) *block.Tx {
 			return sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Nonce: 1000, Expiry: expiry})
 		}
-		verdicts, err := in.Submit(t.Context(), []*block.Tx{sign(40), sign(41)})
+		verdicts, err := in.Submit(d.t.Context(), []*block.Tx{sign(40), sign(41)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -64,7 +64,7 @@ func TestAbandonedPageLeavesOtherPagesAlone(t *testing.T) {
 		chunk := func(m *message.GetRange, raw []byte) *message.Chunk {
 			return &message.Chunk{RequestID: m.RequestID, Height: m.Upto, Length: len(raw), Size: len(raw), Data: raw}
 		}
-		verified, err := d.driver.addChunk("b", d.driver.rangeReplies.get("b", late.RequestID), chunk(late, page(1)))
+		verified, err := d.driver.addChunk("b", d.driver.rangeReplies.get("b"), chunk(late, page(1)))
 		if err != nil {
 			t.Fatal(err)
 		}

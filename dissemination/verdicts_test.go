@@ -60,14 +60,14 @@ func TestCommittedComesBeforeEveryRefusal(t *testing.T) {
 		fresh["outdated_change"] = d.change(tip, chain.Step{Action: chain.SetMaxBlockTxs, Value: 100})
 		commit(old["outdated_change"])
 		wantVerdict(t, "a transaction of another network", in, sig.NewKey([32]byte{2}).SignTx(block.ID{9}, block.TxFields{Expiry: 5}), "bad_signature")
-		together, err := in.Submit(t.Context(), []*block.Tx{old["expired"], old["outdated_change"], old["outdated_change"]})
+		together, err := in.Submit(d.t.Context(), []*block.Tx{old["expired"], old["outdated_change"], old["outdated_change"]})
 		if err != nil || together[1].Status != mempool.Committed || cause.Code(block.KindConfig, together[2].Err) != refusal.Undetermined {
 			t.Errorf("the verdicts on committed changes in one request are %v, %v: want the first one committed, and the next undetermined", together, err)
 		}
 		in.Check = func(*block.Tx) error { return fmt.Errorf("the offer has %w", block.ErrExpired) }
 		for _, code := range []string{"expired", "too_large", "expiry_too_far", "outdated_change", "rejected", "busy"} {
 			if code == "busy" {
-				d.driver.admission.exempt(64 << 20) // far more than the window
+				d.driver.admission.release(-(64 << 20)) // far more than the window
 			}
 			wantVerdict(t, "a new transaction", in, fresh[code], code)
 			wantVerdict(t, "a committed transaction that would be "+code, in, old[code], "committed")

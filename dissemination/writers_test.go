@@ -80,7 +80,7 @@ func TestTransactionsOfNonWriters(t *testing.T) {
 		d.wantNoCharge()
 		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
 		for _, want := range []refusal.Code{refusal.NotWriter, refusal.CatchingUp} {
-			verdicts, err := in.Submit(t.Context(), txs[2:])
+			verdicts, err := in.Submit(d.t.Context(), txs[2:])
 			if err != nil || verdicts[0].Status != mempool.Refused || cause.Code(block.KindPayload, verdicts[0].Err) != want {
 				t.Errorf("the verdicts are %v, %v, want %s", verdicts, err, want)
 			}
@@ -146,7 +146,7 @@ func TestRemovedWritersTransactionMayBeCommitted(t *testing.T) {
 		if err := d.ledger.Install(snapshot, state); err != nil {
 			t.Fatal(err)
 		}
-		verdicts, err := (&Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}).Submit(t.Context(), []*block.Tx{committed})
+		verdicts, err := (&Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}).Submit(d.t.Context(), []*block.Tx{committed})
 		if err != nil || cause.Code(block.KindPayload, verdicts[0].Err) != refusal.CatchingUp {
 			t.Errorf("the verdicts are %v, %v, want %s", verdicts, err, refusal.CatchingUp)
 		}

@@ -161,9 +161,7 @@ func (r *Reconciler) PeerUp(now time.Time, p wire.PeerID) {
 
 // PeerDown removes a neighbour.
 func (r *Reconciler) PeerDown(p wire.PeerID) {
-	if i, found := slices.BinarySearch(r.peers, p); found {
-		r.peers = slices.Delete(r.peers, i, i+1)
-	}
+	r.peers = slices.DeleteFunc(r.peers, func(other wire.PeerID) bool { return other == p })
 	r.endExchange(p)
 	r.requests = slices.DeleteFunc(r.requests, func(q *request) bool { return q.from == p })
 }

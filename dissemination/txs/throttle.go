@@ -19,10 +19,8 @@ type Throttle struct {
 	baseAt       time.Time     // when base was measured
 	tolerated    time.Duration // the queueing delay, or lag, above which the window shrinks; between minQueueing and maxQueueing
 
-	lastIdle      time.Time     // when no byte was in flight last
-	lastBehind    time.Time     // when peers were last behind the orderer, which is then available
-	lastCommit    time.Time     // when a block last contained transactions that were pending here
-	committed     uint64        // bytes committed up to lastCommit
+	lastProgress  time.Time     // the last sign that the orderer is available: a commit, no byte in flight, or peers that are behind it
+	committed     uint64        // bytes committed so far
 	commitLatency time.Duration // latency of the last committed transactions, between minCommitLatency and maxCommitLatency
 }
 
@@ -64,7 +62,7 @@ const (
 
 // NewThrottle returns a Throttle.
 func NewThrottle(now time.Time) *Throttle {
-	return &Throttle{window: initialWindow, lastIncrease: now, lastCommit: now, commitLatency: time.Second, tolerated: maxQueueing}
+	return &Throttle{window: initialWindow, lastIncrease: now, lastProgress: now, commitLatency: time.Second, tolerated: maxQueueing}
 }
 
 // Share sets the initial window for a network with the given number of nodes that accept transactions. It has no effect
@@ -93,7 +91,7 @@ func (a *Throttle) Behind(now time.Time, lag time.Duration) {
 	increased := lag > a.lag
 	a.lag = lag
 	if lag > 0 && lag < maxCommitLatency { // otherwise the orderer may have gone before it has sent its last block
-		a.lastBehind = now
+		a.lastProgress = now
 	}
 	if lag <= a.tolerated {
 		return
@@ -145,7 +143,7 @@ func (a *Throttle) Committed(now time.Time, total uint64, latency time.Duration)
 	if a.lastDecrease.IsZero() && a.used(now) { // before the first decrease the window grows as in TCP's slow start
 		a.window = min(a.window+float64(total-a.committed), maxWindow)
 	}
-	a.lastCommit, a.committed = now, total
+	a.lastProgress, a.committed = now, total
 	a.commitLatency = min(max(latency, minCommitLatency), maxCommitLatency)
 }
 
@@ -153,7 +151,7 @@ func (a *Throttle) Committed(now time.Time, total uint64, latency time.Duration)
 // larger than the window are accepted if nothing is in flight.
 func (a *Throttle) Fits(now time.Time, bytes, inFlight int) bool {
 	if inFlight == 0 {
-		a.lastIdle = now
+		a.lastProgress = now
 	}
 	a.grow(now)
 	if float64(inFlight+bytes) > a.window/2 {
@@ -174,16 +172,6 @@ func (a *Throttle) used(now time.Time) bool {
 	return now.Sub(a.lastUsed) <= 2*a.commitLatency
 }
 
-// ordererUnavailable reports whether transactions have been in flight for so long that the orderer seems to be unavailable.
-func (a *Throttle) ordererUnavailable(now time.Time) bool {
-	for _, sign := range []time.Time{a.lastCommit, a.lastIdle, a.lastBehind} {
-		if now.Sub(sign) <= ordererTimeout {
-			return false
-		}
-	}
-	return true
-}
-
 // grow lets the window grow for the time since the last call, if the window was used.
 func (a *Throttle) grow(now time.Time) {
 	elapsed := now.Sub(a.lastIncrease).Seconds()
@@ -195,7 +183,7 @@ func (a *Throttle) grow(now time.Time) {
 		return
 	}
 	perSecond := min(windowStep, a.window/4) + windowGrowth*a.window
-	if a.ordererUnavailable(now) {
+	if now.Sub(a.lastProgress) > ordererTimeout {
 		perSecond = a.window
 	}
 	a.window = min(a.window+perSecond*min(elapsed, 1), maxWindow) // after a long pause, growth for one second is enough

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/internal/bft"
 )
@@ -201,6 +202,22 @@ func TestBFTFaultyLeaderDelaysByAtMostTwoTimeouts(t *testing.T) {
 		}
 		if took := time.Since(begin); took > 2200*time.Millisecond {
 			t.Errorf("the transaction has waited for %v, with a round timeout of 1 s", took)
+		}
+	})
+}
+
+// A ledger accepts the closing block of a recovery, whose producer is an administrator. So does the check of an embedder that asks the ledger.
+func TestOrdererAcceptsNoRecoveryAsAProposal(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		p, acceptAll := c.follower(), func(*block.Block) error { return nil }
+		for _, producer := range []sig.Key{c.leader().key, administrator} {
+			txs := []*block.Tx{producer.SignTx(c.rules.Network, block.TxFields{Expiry: 1000})}
+			header := p.state().Draft(time.Now().UnixNano(), producer.Public(), txs)
+			header.Closing = true
+			_, err := p.replica.checkOnParent(t.Context(), block.New(producer.SignHeader(header), txs), acceptAll)
+			if isRecovery := producer.Public() == administrator.Public(); (err != nil) != isRecovery {
+				t.Errorf("the producer is an administrator: %v, and the check returns %v", isRecovery, err)
+			}
 		}
 	})
 }

@@ -106,14 +106,20 @@ func (r *raftMember) persisted(now time.Time) {
 // checkBody waits for a proposed block and for its parent, and checks it.
 func (r *raftMember) checkBody(ctx context.Context, e raft.CheckBody) {
 	id := e.Header.ID()
-	if r.proposed[id] != nil || e.Header.Height <= r.height && r.sealedBlock(e.Header.Height) == id {
+	stored := r.proposed[id]
+	if stored != nil && !r.unchecked[id] || e.Header.Height <= r.height && r.sealedBlock(e.Header.Height) == id {
 		r.core.BodyChecked(time.Now(), &e.Header.Header, true)
 		return
 	}
 	if _, running := r.checks[id]; running || e.Header.Height <= r.height {
 		return
 	}
-	fetch := func(ctx context.Context) (*block.Block, error) { return r.blocks.Proposed(ctx, &e.Header) }
+	fetch := func(ctx context.Context) (*block.Block, error) {
+		if stored != nil {
+			return stored, nil
+		}
+		return r.blocks.Proposed(ctx, &e.Header)
+	}
 	r.beginCheck(ctx, id, check{height: e.Header.Height, header: &e.Header.Header}, fetch, r.checkNext)
 }
 
@@ -141,11 +147,12 @@ func (r *raftMember) bodyChecked(now time.Time, c bodyResult) {
 	if r.core == nil || !r.endCheck(c) {
 		return
 	}
-	if c.err == nil && r.proposedBy(header.Producer) >= maxProposed {
+	if c.err == nil && r.proposed[c.id] == nil && r.proposedBy(header.Producer) >= maxProposed {
 		return // the block is valid, and the core goes on waiting for it
 	}
 	if c.err == nil {
 		r.proposed[c.id] = c.block.Block()
+		delete(r.unchecked, c.id)
 	} else {
 		r.logInvalid(header.Height, header.Producer, c.err)
 	}

@@ -138,9 +138,9 @@ func (r *raftMember) join(now time.Time, state *chain.State) error {
 		r.core.Receive(now, from, m)
 	}
 	clear(r.early)
-	r.unspread = r.log.Blocks(state.Tip.Height)
+	r.unspread, r.unchecked = r.log.Blocks(state.Tip.Height), map[block.ID]bool{}
 	for _, b := range r.unspread {
-		r.proposed[b.ID()] = b
+		r.proposed[b.ID()], r.unchecked[b.ID()] = b, true
 	}
 	return nil
 }

@@ -22,6 +22,8 @@ type raftMember struct {
 	draftOn *block.Tip // the parent of the block that the core wants to propose; nil: none
 	// unspread has the blocks that the log had at the start, and whose parents the ledger lacks, in ascending order.
 	unspread []*block.Block
+	// unchecked has the blocks that the log had at the start, until this process has found them valid.
+	unchecked map[block.ID]bool
 	// unsealed is the next block in the log at the last look of spreadUnsealed, and respreadAt is the time of the next look.
 	unsealed   block.ID
 	respreadAt time.Time

@@ -124,3 +124,33 @@ func TestRaftSpreadsADisplacedBlockAgain(t *testing.T) {
 		c.committed(time.Minute)
 	})
 }
+
+// The blocks in a log are checked again after a restart, since an earlier release may have stored an invalid one.
+func TestRaftSignsNoInvalidBlockOfItsLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, 4)
+		defer c.stop()
+		u, honest := newUsurper(c)
+		txs := []*block.Tx{c.offer()}
+		header := u.state().Draft(time.Now().UnixNano(), u.key.Public(), txs)
+		header.Params++
+		invalid := block.New(u.key.SignHeader(header), txs)
+		for _, p := range honest {
+			p.lies = true // as such a release
+		}
+		u.write(invalid, honest...)
+		for _, p := range honest {
+			p.stop()
+			if p.lies = false; len(p.replica.member.(*raftMember).log.Blocks(0)) != 1 {
+				t.Fatalf("the log of peer %d lacks the block", p.index)
+			}
+		}
+		for _, p := range honest {
+			p.start()
+		}
+		c.committed(time.Minute)
+		if c.seals[invalid.ID()] != nil {
+			t.Error("the invalid block has a seal")
+		}
+	})
+}

@@ -140,6 +140,7 @@ func New(now time.Time, cfg Config, set Set, d Disk) *Core {
 	}
 	c.restoreLock(&d)
 	c.join(now, set, d.State)
+	c.checkStored()
 	c.flush(now)
 	return c
 }

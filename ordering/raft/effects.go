@@ -25,7 +25,8 @@ type Persist struct {
 // CheckBody asks for the block with this header. The driver fetches the block from the leader if no other peer sends it, and
 // checks it on top of its parent, which may be unsealed. But a parent that no log has, since all orderers have lost their logs, must be
 // in the ledger first. The answer is BodyChecked. Until then the block is not in this orderer's log. The driver can give up when the
-// ledger has appended a block at the same height.
+// ledger has appended a block at the same height. After a start, the core also asks for the unsigned blocks in its log, and signs none of
+// them before the answer.
 type CheckBody struct {
 	Header block.SignedHeader
 	Leader block.PublicKey

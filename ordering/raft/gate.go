@@ -26,6 +26,7 @@ type gate struct {
 	heardAt time.Time             // when the sender of held last acted as the leader of its term
 	missing map[block.ID]struct{} // blocks of held that have not been checked
 	valid   map[block.ID]uint64   // heights of valid blocks that may not be in the log yet
+	stored  map[block.ID]uint64   // heights of the blocks that the log had at the start, until they are checked again
 	// refused is a leader that has proposed an invalid block. Its messages of that term are ignored, so that the others elect
 	// another leader.
 	refused claim
@@ -40,11 +41,36 @@ type claim struct{ from, term uint64 }
 
 func claimOf(m *raftpb.Message) claim { return claim{m.GetFrom(), m.GetTerm()} }
 
-func newGate() gate { return gate{valid: map[block.ID]uint64{}} }
+func newGate() gate { return gate{valid: map[block.ID]uint64{}, stored: map[block.ID]uint64{}} }
 
 // forget deletes the results for blocks up to a height.
 func (g *gate) forget(height uint64) {
-	maps.DeleteFunc(g.valid, func(_ block.ID, h uint64) bool { return h <= height })
+	isSealed := func(_ block.ID, h uint64) bool { return h <= height }
+	maps.DeleteFunc(g.valid, isSealed)
+	maps.DeleteFunc(g.stored, isSealed)
+}
+
+// checkStored asks for a check of the unsigned blocks in the log at the start, since an earlier release may have stored an invalid one.
+func (c *Core) checkStored() {
+	if c.node == nil {
+		return
+	}
+	for _, e := range c.log.decoded(c.log.last()) {
+		if h := e.Header; h != nil && h.Height > c.lock.Height {
+			c.gate.stored[h.ID()] = h.Height
+			c.add(CheckBody{Header: *h, Leader: h.Producer})
+		}
+	}
+}
+
+// isChainChecked reports whether no committed block waits for the check of checkStored.
+func (c *Core) isChainChecked() bool {
+	for id, height := range c.gate.stored {
+		if b, _ := c.chain.at(height); b.ID == id {
+			return false
+		}
+	}
+	return true
 }
 
 // expire drops the held append if its sender has been silent since a time.
@@ -105,7 +131,7 @@ func (c *Core) admitAppend(now time.Time, m *raftpb.Message) {
 			continue
 		}
 		missing[id] = struct{}{}
-		if !c.Awaits(id) || g.held.GetFrom() != m.GetFrom() {
+		if !c.holdsBackFor(id) || g.held.GetFrom() != m.GetFrom() {
 			c.add(CheckBody{Header: *h, Leader: c.set.Orderers[fromRaftID(m.GetFrom())]})
 		}
 	}
@@ -134,6 +160,11 @@ func (g *gate) continued(next *raftpb.Message) *raftpb.Message {
 
 // Awaits reports whether the core still needs the answer to CheckBody for a block. If not, the driver may end the check.
 func (c *Core) Awaits(id block.ID) bool {
+	return c.holdsBackFor(id) || c.gate.stored[id] != 0 && c.node != nil
+}
+
+// holdsBackFor reports whether an append waits for the check of a block.
+func (c *Core) holdsBackFor(id block.ID) bool {
 	_, missing := c.gate.missing[id]
 	return missing && c.gate.held != nil && c.node != nil
 }
@@ -155,7 +186,13 @@ func (c *Core) BodyChecked(now time.Time, h *block.Header, valid bool) {
 		}
 		g.valid[id] = h.Height
 	}
-	if !c.Awaits(id) {
+	if g.stored[id] != 0 {
+		if delete(g.stored, id); !valid {
+			c.repair(dropLog, "the log has block %s at height %d, which is invalid", id.Short(), h.Height)
+		}
+		c.flush(now)
+	}
+	if !c.holdsBackFor(id) {
 		return
 	}
 	if !valid {

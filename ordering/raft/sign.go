@@ -66,7 +66,7 @@ func (v *signatures) seal(b Lock, threshold int, all bool) *block.Seal {
 // descend from the last signed block. A signature also covers the blocks below, so that only the last one is signed.
 func (c *Core) chooseLock(w *write) {
 	tip := c.signable(w)
-	if c.repairs.due != 0 || tip.Height <= c.lock.Height || tip.Height <= c.sealed.Height {
+	if c.repairs.due != 0 || tip.Height <= c.lock.Height || tip.Height <= c.sealed.Height || !c.isChainChecked() {
 		return
 	}
 	if signed, known := c.chain.at(c.lock.Height); signed != c.lock && !c.cfg.off.has(signOneBranch|signCommitted) {

@@ -45,6 +45,8 @@ mtype = {
 	VerifyCommits,     /* so is a commit certificate */
 	PrepareOnce,       /* an orderer prepares one block in a round */
 	PrepareValid,      /* and only a valid one */
+	VouchedByMany,     /* without a proposal, only one that two orderers have prepared */
+	VouchedInRound,    /* in its current round */
 	CommitInRound,     /* it commits on Prepares of its current round only */
 	DecideOnCommits,   /* it decides on Commits, not on Prepares */
 	CommitsOfOneRound, /* which are all of one round */
@@ -158,6 +160,9 @@ inline send(kind) {
 #define repeats(r, b) (r < mem.round && (prepared(r, b) || !rule(VerifyPrepares)) && changes((rule(HighestPrepared) -> r + 1 : mem.round)))
 #define justified(b) (mem.round == 0 || changes((rule(RepeatPrepared) -> 0 : mem.round)) || repeats(0, b) || repeats(1, b) || repeats(2, b))
 
+/* Whether f+1 have prepared block b in the orderer's round: the faulty key and a correct orderer. That stands for a proposal. */
+#define vouched(b) (!rule(VouchedByMany) || (byOne(set(me.height, PREPARE)) & (rule(VouchedInRound) -> vote(mem.round, b) : anyRound(b))) != 0)
+
 inline enter(r) {
 	d_step {
 		undecided && mem.round < r && r < ROUNDS;
@@ -169,7 +174,7 @@ inline enter(r) {
 inline prepare(b) {
 	d_step {
 		undecided && (mem.voted == NONE || !rule(PrepareOnce)) && (b != INVALID || !rule(PrepareValid)) &&
-			(b != B || (drafted & vote(me.height, A))) && justified(b);
+			(b != B || (drafted & vote(me.height, A))) && (justified(b) || vouched(b));
 		mem.voted = b;
 		drafted = drafted | vote(me.height, b)
 	}

@@ -56,7 +56,7 @@ finds() {
 holds ROUNDS=4
 finds SealInLastRound
 for rule in VerifyChanges VerifyPrepares VerifyCommits PrepareOnce CommitInRound DecideOnCommits CommitsOfOneRound \
-	ChangeQuorum ChangesOfRound RepeatPrepared HighestPrepared; do
+	ChangeQuorum ChangesOfRound RepeatPrepared HighestPrepared VouchedByMany VouchedInRound; do
 	finds TwoDecisions "$rule"
 done
 finds TwoSeals Quorum

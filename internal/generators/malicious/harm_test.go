@@ -13,14 +13,15 @@ import (
 // The bounds of the harm, against the same run in which the member follows the protocol.
 const (
 	roundTimeout = time.Second
-	// maxSlowdown is for the p99 of the latency, unless the member leads.
+	// maxSlowdown is the factor by which the p99 latency may grow if the member does not lead. It also applies to each peer's upload.
 	maxSlowdown = 1.5
-	// maxLeaderDelay is what a faulty leader may add to the latency of any transaction: see docs/security.md.
+	// maxLeaderDelay is the time that a faulty leader may add to the slowest commit of the undisturbed run: see docs/security.md.
 	maxLeaderDelay = 3 * roundTimeout
 	// maxFloodDelay is what a flood of valid transactions may add besides. It has a right to its share of each block, and so fills them.
 	maxFloodDelay = time.Second
 	maxMoreHeap   = 64 << 20
-	// A peer may upload maxAmplification bytes for each that the member does, and uploadSlack for requests that find no answer.
+	// maxAmplification is the number of additional bytes that an honest peer may upload for each byte that the member uploads.
+	// uploadSlack allows for unanswered requests.
 	maxAmplification = 4
 	uploadSlack      = 1 << 20
 )

@@ -86,7 +86,7 @@ func (s strategy) forgesVotes() bool { return s.Do == vote || s.Do == lead || s.
 // floods reports whether a strategy adds a load of valid transactions that matters.
 func (s strategy) floods() bool { return s.Do == push && s.Txs > 1 }
 
-// peersFrom returns the numbers from first up to, and without, end.
+// peersFrom returns the peer numbers from first to end-1.
 func peersFrom(first, end int) (numbers []int) {
 	for i := first; i < end; i++ {
 		numbers = append(numbers, i)

@@ -28,9 +28,12 @@ type owedTx struct {
 // owedTxs is what the pool remembers about owed transactions.
 type owedTxs struct {
 	named []owedTx // the last batch of each orderer, in order of their turns
-	// firstAt is the last height at which owed transactions have displaced others. The next block is left to the round-robin, since a
-	// member with a backlog of large transactions would otherwise have all blocks for itself.
+	// firstAt is the last height at which owed transactions, with the oldest, have displaced others. The next block owes only named ones
+	// a place, so that the round-robin can begin it with a large transaction.
 	firstAt uint64
+	// mostAt is the last height at which they have taken more than half of a block. The next block is left to the round-robin, since a
+	// member with a backlog of large transactions would otherwise have all blocks for itself.
+	mostAt uint64
 }
 
 // Owe makes Select include verified transactions, even if the pool has no room for them. The caller must ensure that the
@@ -70,10 +73,17 @@ func (p *Pool) updateOwed(now time.Time) {
 func (p *Pool) selectOwed(s selection) []*block.Tx {
 	owed, fair := p.owedIn(&s), s
 	fair.fill(&p.table.ring)
-	if p.owed.firstAt != 0 && p.owed.firstAt+1 == s.height || hasAll(fair.txs, owed) {
+	isParent := func(height uint64) bool { return height != 0 && height+1 == s.height }
+	if isParent(p.owed.firstAt) {
+		owed = slices.DeleteFunc(owed, func(o owedTx) bool { return o.to == "" })
+	}
+	if isParent(p.owed.mostAt) || hasAll(fair.txs, owed) {
 		return fair.txs
 	}
-	s.owed, p.owed.firstAt = map[block.ID]bool{}, s.height
+	if !isParent(p.owed.firstAt) {
+		p.owed.firstAt = s.height
+	}
+	s.owed = map[block.ID]bool{}
 	take := func(t *block.Tx) bool {
 		if !s.owed[t.ID()] && s.fits(t.Size()) {
 			s.owed[t.ID()] = true
@@ -96,7 +106,9 @@ func (p *Pool) selectOwed(s selection) []*block.Tx {
 			placed = append(placed, owedTx{tx: e.tx, since: e.receivedAt})
 		}
 	}
-	s.txs = p.inOrderOfArrival(placed)
+	if s.txs = p.inOrderOfArrival(placed); 2*len(s.txs) > s.maxCount || 2*s.bytes > s.preferredBytes {
+		p.owed.mostAt = s.height
+	}
 	return s.fill(&p.table.ring)
 }
 

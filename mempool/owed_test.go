@@ -67,6 +67,24 @@ func TestNamedTransactionHasTheFirstTurn(t *testing.T) {
 	}
 }
 
+// Under overload each block has the small transaction that an orderer has named last, so that the leader is not replaced.
+func TestSmallNamedTransactionsAreInEveryBlock(t *testing.T) {
+	p, err := Open(Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for height := uint64(1); height < 5; height++ {
+		p.Offer(t0, parse(t, fmt.Sprintf("a%d b%[1]d c%[1]d d%[1]d e%[1]d", height)))
+		named := parse(t, fmt.Sprint("z", height))[0]
+		p.Owe(t0, "orderer", named)
+		txs := p.Select(time.Time{}, height, 4, 1<<20, 1<<20)
+		if !hasAll(txs, []owedTx{{tx: named}}) {
+			t.Fatalf("block %d is %q", height, names(txs))
+		}
+		p.Committed(t0, height, txs)
+	}
+}
+
 // Transactions that arrive after a named one of their sender do not take its place.
 func TestLaterTransactionsDoNotTakeTheOwedPlace(t *testing.T) {
 	p, err := Open(Config{MaxTxs: 1})

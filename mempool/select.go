@@ -10,7 +10,8 @@ import (
 // Select selects transactions for the block at a height. It is fair among the sources, which are the neighbours and this
 // node's clients, and among the senders of each source. The transactions of a sender are selected in order of arrival,
 // except that one of Owe overtakes those that find no room before it in time.
-// The result includes the oldest transaction and those of Owe, unless such transactions have displaced others from the previous block.
+// The result includes the oldest transaction and those of Owe. After they have displaced others, the next block may omit the oldest, and
+// also those of Owe if they have taken more than half of the block.
 //
 // The result has at most maxCount transactions, with a total size of at most preferredBytes. A single transaction may be
 // larger, up to absoluteBytes, and is then the only one in the result. A configuration transaction is selected before all

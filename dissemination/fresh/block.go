@@ -121,6 +121,7 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 		if e.pushOwn(now, b, txs) {
 			return
 		}
+		e.sendWholeToOrderers(b, txs)
 		b.prefill = e.likelyUnknown(now, b, txs)
 	}
 	e.announceOwn(now, b, sending)

@@ -36,6 +36,27 @@ type listing struct {
 	cold   uint64 // blocks below this height, of at most maxListedBytes, bring all their transactions
 }
 
+func (e *Engine) doubtsPools(d message.Block) bool {
+	return d.Height < e.listing.cold && d.BodyBytes <= maxListedBytes && e.fullMesh()
+}
+
+// sendWholeToOrderers announces a small block of this peer to the other orderers with all its transactions, if their pools may lack them.
+// Other peers have time to fetch them before the seal, and copies for all would fill a slow uplink.
+func (e *Engine) sendWholeToOrderers(b *entry, proposed []ProposedTx) {
+	if !b.isSmall() || !e.doubtsPools(b.block) {
+		return
+	}
+	m := b.announcement()
+	for i, t := range proposed {
+		m.PrefillIndexes, m.PrefillSizes = append(m.PrefillIndexes, uint32(i)), append(m.PrefillSizes, t.Size)
+	}
+	for _, n := range e.peers {
+		if e.orderers.Has(n.id) {
+			e.sendAnnouncement(b, []wire.PeerID{n.id}, new(*m))
+		}
+	}
+}
+
 // noteFetch stops relying on the pools if another orderer lacks more than a quarter of this peer's block, since the chain waits for its
 // request. That a neighbour has pushed a transaction to all peers is only its claim.
 func (e *Engine) noteFetch(b *entry, from wire.PeerID, indexes []uint32) {
@@ -54,7 +75,7 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	pooled, unknownBytes := 0, 0
 	for i := range proposed {
 		t := &proposed[i]
-		t.isDoubted = d.Height < e.listing.cold && d.BodyBytes <= maxListedBytes
+		t.isDoubted = d.Coded() && e.doubtsPools(d)
 		if t.isPooled = t.Pushed && !t.Routed && !t.isDoubted && now.Add(trip).Sub(t.Arrived) >= minAge; t.isPooled {
 			pooled++
 		} else {

@@ -111,6 +111,23 @@ func TestRoutedTransactionsGoAsShards(t *testing.T) {
 	}
 }
 
+func TestOnlyOrderersGetASmallBlockWhole(t *testing.T) {
+	e := meshProducer(50 * time.Millisecond)
+	e.orderers, e.listing.cold = message.Orderers{Peers: map[block.PublicKey]wire.PeerID{{1}: "0"}, NeedSeal: true}, 2
+	b, txs := codedBlock(1, 10, 0)
+	b.IDListCode, b.BodyCode = coding.Geometry{}, coding.Geometry{}
+	e.Proposed(at(40), b, txs, Sending{NoShards: !e.Plan(at(40), b, txs)})
+	prefilled := map[wire.PeerID]int{}
+	for _, x := range e.Effects() {
+		for _, to := range x.(effect.Send).To {
+			prefilled[to] += len(x.(effect.Send).Msg.(*message.Announce).PrefillIndexes)
+		}
+	}
+	if len(prefilled) != 29 || prefilled["0"] != 10 || prefilled["1"] != 0 {
+		t.Errorf("the neighbours get these numbers of transactions: %v", prefilled)
+	}
+}
+
 // A member may push its transactions to the leader alone.
 func TestBlocksBringTheirTransactionsAfterAnOrdererLackedMany(t *testing.T) {
 	for _, c := range []struct {

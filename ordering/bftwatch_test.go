@@ -9,15 +9,24 @@ import (
 
 // A faulty leader includes only what it is handed, and just in time. Clients submit 100 transactions a second.
 func TestBFTLeaderCannotHoldBackABacklog(t *testing.T) {
+	holdBackABacklog(t, 600*time.Millisecond, 3*time.Second)
+}
+
+// The leader also makes blocks of its own, so that no round times out while it ignores a hand-over for as long as it may.
+func TestBFTLeaderDelaysABacklogByTheDocumentedTime(t *testing.T) {
+	holdBackABacklog(t, 1400*time.Millisecond, 3500*time.Millisecond)
+}
+
+func holdBackABacklog(t *testing.T, delay, bound time.Duration) {
 	runBFT(t, func(t *testing.T, c *cluster) {
 		faulty := c.leader()
-		faulty.dawdles.Store(int64(600 * time.Millisecond))
+		faulty.dawdles.Store(int64(delay))
 		defer func() { // the last hand-over ends before the test
 			faulty.dawdles.Store(0)
-			time.Sleep(time.Second)
+			time.Sleep(2 * time.Second)
 		}()
 		honest := c.orderersBut(faulty)
-		const interval, bound = 100 * time.Millisecond, 3 * time.Second
+		const interval = 100 * time.Millisecond
 		var submitted [][]*block.Tx
 		for step := range 80 {
 			var txs []*block.Tx
@@ -27,6 +36,9 @@ func TestBFTLeaderCannotHoldBackABacklog(t *testing.T) {
 			}
 			for _, p := range honest {
 				p.pool.Offer(time.Now(), txs)
+			}
+			if delay >= time.Second {
+				c.offer()
 			}
 			submitted = append(submitted, txs)
 			time.Sleep(interval)

@@ -106,7 +106,7 @@ var omissions = map[rule]omission{
 	skipIncumbent:      {"skipIncumbent", "mixed", 4, "standstill", 161},
 	ownBlock:           {"ownBlock", "impostor", 7, "standstill", 4},
 	watchTxs:           {"watchTxs", "censor", 4, "standstill", 0},
-	termGrace:          {"termGrace", "overload", 4, "too many leaders", 3},
+	termGrace:          {"termGrace", "overload", 4, "too many leaders", 7},
 	handOverTxs:        {"handOverTxs", "private transactions", 4, "too many leaders", 0},
 	shareTxs:           {"shareTxs", "silent", 4, "standstill", 2},
 	repeatMessages:     {"repeatMessages", "silent", 4, "standstill", 1},

@@ -68,8 +68,9 @@ func (c *Core) share(now time.Time) {
 	}
 }
 
-// watchEnds returns when the leader has left out some of the watched batch for too long, or zero. That is after two time-outs, and
-// one after the hand-over. Full blocks are no excuse, since a leader can fill them itself.
+// watchEnds returns when the leader has left out some of the watched batch for too long, or zero. That is after two time-outs, of which
+// one and a half follow the hand-over. A correct leader needs two blocks, since it makes the first while the hand-over is under way. Full
+// blocks are no excuse, since a leader can fill them itself.
 func (c *Core) watchEnds() time.Time {
 	if c.state.Round > 0 || !c.hasPending() || c.off(watchTxs) {
 		return time.Time{}
@@ -83,7 +84,7 @@ func (c *Core) watchEnds() time.Time {
 	case c.off(handOverTxs):
 		return at
 	case last.id == c.watched.ID:
-		return later(at, last.at.Add(c.Timeout()))
+		return later(at, last.at.Add(3*c.Timeout()/2))
 	}
 	return time.Time{}
 }

@@ -8,16 +8,16 @@ import (
 )
 
 // A leader makes a block every 100 ms, while a follower has a backlog. The follower hands over one transaction after another, without a pause.
-// It does not complain while the leader includes them, however old they are. It complains one time-out after the first that is left out.
+// It does not complain while the leader includes them, however old they are. It complains 1.5 time-outs after the first that is left out.
 func TestFollowerComplainsOnlyAboutWhatItHasHandedOver(t *testing.T) {
 	keys, start := []block.PublicKey{{1}, {2}, {3}, {4}}, time.Unix(1e9, 0)
 	set, parent := Set{Start: block.ID{9}, Orderers: keys}, Parent{Tip: block.Tip{ID: block.ID{9}}, Producer: keys[0]}
 	c := New(start, Config{Self: keys[2], Timeout: time.Second}, set, parent, &State{})
 	oldest, handedAt := Pending{block.ID{1}, start}, time.Time{}
 	const included = 10
-	const limit = time.Second/2 + included*900*time.Millisecond + time.Second
+	const limit = time.Second/2 + included*1400*time.Millisecond + 1500*time.Millisecond
 	for now := start; ; now = now.Add(100 * time.Millisecond) {
-		if !handedAt.IsZero() && now.Sub(handedAt) >= 900*time.Millisecond && oldest.ID[0] <= included {
+		if !handedAt.IsZero() && now.Sub(handedAt) >= 1400*time.Millisecond && oldest.ID[0] <= included {
 			oldest.ID[0], handedAt = oldest.ID[0]+1, time.Time{}
 		}
 		parent.Height++

@@ -16,7 +16,7 @@ const (
 	// maxSlowdown is the factor by which the p99 latency may grow if the member does not lead. It also applies to each peer's upload.
 	maxSlowdown = 1.5
 	// maxLeaderDelay is the time that a faulty leader may add to the slowest commit of the undisturbed run: see docs/security.md.
-	maxLeaderDelay = 3 * roundTimeout
+	maxLeaderDelay = 7 * roundTimeout / 2
 	// maxFloodDelay is what a flood of valid transactions may add besides. It has a right to its share of each block, and so fills them.
 	maxFloodDelay = time.Second
 	maxMoreHeap   = 64 << 20

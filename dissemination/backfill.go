@@ -370,7 +370,7 @@ func (d *Driver) checkOldBlock(raw []byte, height uint64) (*chain.Checked, error
 	}
 	// The span is accepted only if it ends with the parent of a block that the orderers have signed. So the signatures of transactions need
 	// no second check.
-	return rules.CheckSealed(b, seal, chain.Verified{Tx: func(*block.Tx) bool { return true }})
+	return rules.CheckSealed(b, seal, chain.Verified{Tx: alwaysVerified})
 }
 
 // handleOldBlock passes a valid old block to backfillLoop if the core keeps it.

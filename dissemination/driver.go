@@ -135,9 +135,9 @@ type Driver struct {
 	snapshots  chan *snapshotPages // complete snapshots, for commitLoop to install
 	backfiller *backfiller
 
-	unadmitted         unadmittedPeers
+	unadmitted         perPeer[*wire.Hello]          // the Hellos of the neighbours that are not admitted
 	outdatedSoftware   atomic.Pointer[unknownChange] // see reportOutdated; nil: this software can apply all changes so far
-	outdated           outdatedPeers
+	outdated           perPeer[bool]                 // the neighbours whose software cannot read headers of version 3
 	blocks             blockTable
 	rebuilding         sync.WaitGroup // goroutines started by rebuild
 	rangeReplies       rangeReplies

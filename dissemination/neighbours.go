@@ -2,10 +2,8 @@ package dissemination
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"grapevine/chain"
@@ -24,78 +22,15 @@ import (
 //
 // Neighbours that are not admitted take part only in catch-up. They get no announcements, no transactions, and no blocks
 // above the one that ended their admission.
-
-// unadmittedPeers holds the neighbours that are not admitted.
-type unadmittedPeers struct {
-	mu     sync.RWMutex
-	byPeer map[wire.PeerID]wire.Hello // guarded by mu; the neighbours' Hellos
-}
-
-func (u *unadmittedPeers) add(p wire.PeerID, hello wire.Hello) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.byPeer == nil {
-		u.byPeer = map[wire.PeerID]wire.Hello{}
-	}
-	u.byPeer[p] = hello
-}
-
-func (u *unadmittedPeers) remove(p wire.PeerID) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	delete(u.byPeer, p)
-}
-
-func (u *unadmittedPeers) has(p wire.PeerID) bool {
-	u.mu.RLock()
-	defer u.mu.RUnlock()
-	_, found := u.byPeer[p]
-	return found
-}
-
-// list returns the peers in ascending order.
-func (u *unadmittedPeers) list() []wire.PeerID {
-	u.mu.RLock()
-	defer u.mu.RUnlock()
-	return slices.Sorted(maps.Keys(u.byPeer))
-}
-
-func (u *unadmittedPeers) hello(p wire.PeerID) wire.Hello {
-	u.mu.RLock()
-	defer u.mu.RUnlock()
-	return u.byPeer[p]
-}
-
-// outdatedPeers holds the neighbours whose software cannot read headers of version 3. After the upgrade of the network, they take
-// part only in catch-up, up to the block before the upgrade. They continue as soon as their software has been updated.
-type outdatedPeers struct {
-	mu     sync.RWMutex
-	byPeer map[wire.PeerID]bool // guarded by mu
-}
-
-// set records whether a neighbour's software is outdated.
-func (o *outdatedPeers) set(p wire.PeerID, outdated bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.byPeer == nil {
-		o.byPeer = map[wire.PeerID]bool{}
-	}
-	if o.byPeer[p] = true; !outdated {
-		delete(o.byPeer, p)
-	}
-}
-
-func (o *outdatedPeers) has(p wire.PeerID) bool {
-	o.mu.RLock()
-	defer o.mu.RUnlock()
-	return o.byPeer[p]
-}
+//
+// The same holds for a neighbour whose software cannot read headers of version 3, after the upgrade of the network. It continues as soon as
+// its software has been updated.
 
 // admittedUntil returns the greatest height whose block a peer may have: see chain.State.AdmittedUntil. For outdated software it is
 // the height below the network's upgrade.
 func (d *Driver) admittedUntil(p wire.PeerID) uint64 {
 	state := d.cfg.Ledger.State()
-	if upgradedAt := state.UpgradedAt(); upgradedAt > 0 && d.outdated.has(p) {
+	if upgradedAt := state.UpgradedAt(); upgradedAt > 0 && d.outdated.get(p) {
 		return upgradedAt - 1
 	}
 	if r := state.Rules(); !r.Permissioned && len(r.Excluded) == 0 { // the common case need not decode the peer ID
@@ -122,7 +57,7 @@ func (d *Driver) cannotPublish() error {
 func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
 	d.outdated.set(p, hello.VersionHigh < p2p.VersionUpgrade)
 	if !d.admits(p) { // before the goroutines that read from the peer start
-		d.unadmitted.add(p, hello)
+		d.unadmitted.set(p, &hello)
 	}
 	inquiry := d.headerToShow(hello.Tip)
 	d.post(func(l *loop, now time.Time) {
@@ -131,7 +66,7 @@ func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
 			l.sendIfCurrent(p, inquiry)
 			return
 		}
-		l.unadmitted.add(p, hello)
+		l.unadmitted.set(p, &hello)
 		l.core.SourceUp(now, p, hello.Tip, hello.Base)
 		l.noteCatchupVersion(now, p, hello)
 	})
@@ -139,7 +74,7 @@ func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
 
 // addNeighbour adds an admitted neighbour to all cores.
 func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
-	l.unadmitted.remove(p)
+	l.unadmitted.forget(p)
 	l.neighbours = append(l.neighbours, p)
 	l.updateReach()
 	delay := l.cfg.Host.Path(p).Delay
@@ -189,8 +124,8 @@ func (l *loop) avoidRoute(p wire.PeerID) {
 func (d *Driver) PeerDown(p wire.PeerID) {
 	d.answers.forget(p)
 	d.post(func(l *loop, now time.Time) {
-		l.outdated.set(p, false)
-		l.unadmitted.remove(p)
+		l.outdated.forget(p)
+		l.unadmitted.forget(p)
 		l.removeNeighbour(now, p)
 		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.stalePushLimit, l.ignoredGossipLimit, l.relayLimit) {
 			t.forget(p)
@@ -204,12 +139,12 @@ func (d *Driver) PeerDown(p wire.PeerID) {
 func (l *loop) updateAdmitted(now time.Time) {
 	for _, p := range l.unadmitted.list() {
 		if l.admits(p) {
-			l.addNeighbour(now, p, l.unadmitted.hello(p))
+			l.addNeighbour(now, p, *l.unadmitted.get(p))
 		}
 	}
 	for _, p := range slices.Clone(l.neighbours) {
 		if until := l.admittedUntil(p); until != math.MaxUint64 {
-			l.unadmitted.add(p, wire.Hello{})
+			l.unadmitted.set(p, &wire.Hello{})
 			l.removeNeighbour(now, p)
 			l.send(p, &message.Tip{Height: until})
 		}

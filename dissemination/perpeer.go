@@ -1,6 +1,8 @@
 package dissemination
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	"grapevine/p2p/wire"
@@ -37,3 +39,10 @@ func (p *perPeer[T]) get(id wire.PeerID) T {
 func (p *perPeer[T]) set(id wire.PeerID, v T) { p.update(id, func(old *T) { *old = v }) }
 
 func (p *perPeer[T]) forget(id wire.PeerID) { p.set(id, *new(T)) }
+
+// list returns the peers whose values are not zero, in ascending order.
+func (p *perPeer[T]) list() []wire.PeerID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Sorted(maps.Keys(p.byPeer))
+}

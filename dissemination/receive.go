@@ -31,7 +31,7 @@ func (d *Driver) Receive(from wire.PeerID, lane wire.Lane, msg []byte) {
 
 // handle dispatches a message by type.
 func (d *Driver) handle(from wire.PeerID, m message.Message) error {
-	if d.unadmitted.has(from) {
+	if d.unadmitted.get(from) != nil {
 		return d.handleUnadmitted(from, m)
 	}
 	switch m := m.(type) {

@@ -154,12 +154,7 @@ func (e *Engine) stepBackfill(now time.Time) {
 	if isPaused {
 		return
 	}
-	var open []*request // requests for old blocks that have not timed out
-	for _, n := range e.peers {
-		if n.request != nil && n.request.old && !n.request.late {
-			open = append(open, n.request)
-		}
-	}
+	open := e.openRequests(func(r *request) bool { return r.old })
 	if b.snapshot > 0 {
 		e.requestOldSnapshot(now, b.snapshot, open)
 		return
@@ -173,12 +168,11 @@ func (e *Engine) stepBackfill(now time.Time) {
 	}
 	free := missing(b.tip+1, min(b.last, b.tip+e.window()), b.received, open)
 	share := e.share(free, order)
-	for _, i := range order {
+	for _, n := range order {
 		isFull := b.bytes+(len(open)+1)*MaxBytes > maxBackfillBytes
 		if len(open) >= maxBackfillRequests || len(free) == 0 || isFull && free[0] != b.tip+1 {
 			return
 		}
-		n := e.peers[i]
 		base, txIDs := n.base, b.onlyIDs && n.txIDs && !n.lacksIDs
 		if txIDs {
 			base = 0
@@ -193,8 +187,8 @@ func (e *Engine) stepBackfill(now time.Time) {
 	}
 }
 
-// keepSource removes all neighbours but the backfill's source from a list of indexes. It chooses another source if that one has failed.
-func (e *Engine) keepSource(b *backfill, order []int) []int {
+// keepSource removes all neighbours but the backfill's source from a list. It chooses another source if that one has failed.
+func (e *Engine) keepSource(b *backfill, order []*neighbour) []*neighbour {
 	isUnfit := func(n *neighbour) bool { return n == nil || !n.answers() || n.base > b.tip+1 || n.tip <= b.tip }
 	if isUnfit(e.peer(b.source)) {
 		b.source = ""
@@ -202,7 +196,7 @@ func (e *Engine) keepSource(b *backfill, order []int) []int {
 			b.source = fit[e.rng.IntN(len(fit))].id
 		}
 	}
-	return slices.DeleteFunc(order, func(i int) bool { return e.peers[i].id != b.source })
+	return slices.DeleteFunc(order, func(n *neighbour) bool { return n.id != b.source })
 }
 
 // requestOldSnapshot requests the snapshot at a height, unless it was requested already.
@@ -210,8 +204,8 @@ func (e *Engine) requestOldSnapshot(now time.Time, height uint64, open []*reques
 	if len(open) > 0 {
 		return
 	}
-	for _, i := range e.askable() {
-		if n := e.peers[i]; n.snapshots && n.base <= height && n.tip >= height {
+	for _, n := range e.askable() {
+		if n.snapshots && n.base <= height && n.tip >= height {
 			e.send(now, n, &message.GetRange{From: height, Upto: height, MaxBytes: MaxSnapshotPage, Snapshot: true})
 			return
 		}

@@ -322,19 +322,13 @@ func (e *Engine) stepChain(now time.Time) {
 // are asked first, and otherwise the order is random. While too many bytes are pending, only a range that begins with
 // the next block of the chain is requested.
 func (e *Engine) sendRequests(now time.Time, best uint64) {
-	var open []*request // requests that have not timed out
-	for _, n := range e.peers {
-		if n.request != nil && !n.request.late {
-			open = append(open, n.request)
-		}
-	}
-	order := e.askable()
+	open, order := e.openRequests(func(*request) bool { return true }), e.askable()
 	if len(order) == 0 {
 		return
 	}
 	free := e.unassigned(min(best, e.tip+e.window()), open)
 	share := e.share(free, order)
-	for _, i := range order {
+	for _, n := range order {
 		full := e.pendingBytes+(len(open)+1)*MaxBytes > maxPendingBytes // another answer might exceed the limit
 		if len(open) >= maxRequests || len(free) == 0 {
 			return
@@ -342,7 +336,6 @@ func (e *Engine) sendRequests(now time.Time, best uint64) {
 		if full && free[0] != e.tip+1 { // the next block of the chain is requested or received already
 			return
 		}
-		n := e.peers[i]
 		from, to, ok := nextRange(free, n.base, n.tip, share)
 		if !ok || (full && from != e.tip+1) {
 			continue
@@ -374,19 +367,29 @@ func (e *Engine) noteSize(bytes int) {
 	e.meanBytes = max((weight*e.meanBytes+bytes)/(weight+1), 1)
 }
 
-// askable returns the indexes of the neighbours that can be asked, in random order, but preferred neighbours first.
-func (e *Engine) askable() []int {
-	order := slices.DeleteFunc(e.rng.Perm(len(e.peers)), func(i int) bool { return !e.peers[i].canBeAsked() })
-	slices.SortStableFunc(order, func(i, j int) int {
-		switch a, b := e.prefers(i), e.prefers(j); {
-		case a && !b:
-			return -1
-		case b && !a:
-			return 1
+// askable returns the neighbours that can be asked, in random order, but preferred neighbours first.
+func (e *Engine) askable() []*neighbour {
+	var preferred, others []*neighbour
+	for _, i := range e.rng.Perm(len(e.peers)) {
+		switch n := e.peers[i]; {
+		case !n.canBeAsked():
+		case e.prefers(n):
+			preferred = append(preferred, n)
+		default:
+			others = append(others, n)
 		}
-		return 0
-	})
-	return order
+	}
+	return append(preferred, others...)
+}
+
+// openRequests returns the requests that match and have not timed out.
+func (e *Engine) openRequests(match func(*request) bool) (open []*request) {
+	for _, n := range e.peers {
+		if n.request != nil && !n.request.late && match(n.request) {
+			open = append(open, n.request)
+		}
+	}
+	return open
 }
 
 // send sends a request to a neighbour, and records it. It sets the ID of the request.
@@ -405,11 +408,11 @@ func (e *Engine) send(now time.Time, n *neighbour, m *message.GetRange) {
 	e.effects.Send(n.id, m)
 }
 
-// prefers reports whether the neighbour at index i is preferred.
-func (e *Engine) prefers(i int) bool { return e.preferred != nil && e.preferred(e.peers[i].id) }
+// prefers reports whether a neighbour is preferred.
+func (e *Engine) prefers(n *neighbour) bool { return e.preferred != nil && e.preferred(n.id) }
 
 // share returns the maximum number of blocks to request from each of the given neighbours, so that a short gap is distributed over them.
-func (e *Engine) share(free []uint64, neighbours []int) uint64 {
+func (e *Engine) share(free []uint64, neighbours []*neighbour) uint64 {
 	return min(e.rangeBlocks(), uint64(max(len(free)/len(neighbours), minRangeBlocks)))
 }
 

@@ -77,8 +77,7 @@ func (e *Engine) compare(now time.Time, s *snapshotSearch) {
 		s.chooseBest()
 		return
 	}
-	for _, i := range e.askable() {
-		n := e.peers[i]
+	for _, n := range e.askable() {
 		if height := max(c.height, n.base); n.snapshots && height <= min(n.tip, s.maxHeight) && !slices.Contains(c.asked, n.id) {
 			c.asked = append(c.asked, n.id)
 			e.requestSnapshot(now, n, height, 1)

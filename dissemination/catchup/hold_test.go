@@ -80,3 +80,24 @@ func TestSnapshotIsNotHeld(t *testing.T) {
 		t.Errorf("another neighbour is asked after %v", took.Round(time.Second))
 	}
 }
+
+// On a slow link each page gets a competitor, which begins with the first page.
+func TestCompetitorDoesNotUndoPages(t *testing.T) {
+	e := newcomer()
+	up(e, start, "a", 1000, 1)
+	first := wantSnapshot(t, e, "a", 900, 1)
+	up(e, start, "b", 1000, 1)
+	e.OnSnapshot(start, "a", first.RequestID, 10, false, 100)
+	ended(e, start, "a", first.RequestID, 1000, 1)
+	second, now := wantSnapshot(t, e, "a", 900, 11), start
+	for ; now.Sub(start) <= maxHold; now = now.Add(time.Second) {
+		piece(e, now, "a", second.RequestID, minRate+1)
+		e.Tick(now)
+	}
+	competitor := wantSnapshot(t, e, "b", 900, 1)
+	e.OnSnapshot(now, "a", second.RequestID, 20, false, 100)
+	ended(e, now, "a", second.RequestID, 1000, 1)
+	e.OnSnapshot(now, "b", competitor.RequestID, 10, false, 100)
+	ended(e, now, "b", competitor.RequestID, 1000, 1)
+	wantSnapshot(t, e, "a", 900, 21)
+}

@@ -28,8 +28,8 @@ func (e *Engine) FirstAvailable() uint64 {
 // lackingNextBlock counts the preferred neighbours, and those among them that are ahead and have deleted the next block. Lowest is the
 // height of the oldest block of the latter.
 func (e *Engine) lackingNextBlock() (lowest uint64, lacking, preferred int) {
-	for i, n := range e.peers {
-		if !e.prefers(i) {
+	for _, n := range e.peers {
+		if !e.prefers(n) {
 			continue
 		}
 		preferred++

@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"iter"
 	"slices"
 
 	"grapevine/p2p/wire"
@@ -63,17 +64,12 @@ func (e *Engine) updateTarget() (best uint64) {
 
 // medianTip returns the greatest height that most neighbours claim. They count as in most, and there must be one.
 func (e *Engine) medianTip() uint64 {
-	all, preferred := make([]uint64, 0, wire.UsualNeighbours), make([]uint64, 0, wire.UsualNeighbours)
-	for i, n := range e.peers {
-		if all = append(all, n.tip); e.prefers(i) {
-			preferred = append(preferred, n.tip)
-		}
+	tips := make([]uint64, 0, wire.UsualNeighbours)
+	for n := range e.counted(func(*neighbour) bool { return true }) {
+		tips = append(tips, n.tip)
 	}
-	if len(preferred) > 0 {
-		all = preferred
-	}
-	slices.Sort(all)
-	return all[(len(all)-1)/2]
+	slices.Sort(tips)
+	return tips[(len(tips)-1)/2]
 }
 
 // hasNextBlocks reports whether a neighbour claims to have blocks that this peer would request now.
@@ -81,21 +77,26 @@ func (e *Engine) hasNextBlocks(n *neighbour) bool {
 	return n.base <= min(n.tip, e.tip+e.window()) && (e.unsettledFrom == 0 || n.base < e.unsettledFrom)
 }
 
-// most reports whether a condition holds for most neighbours. If any neighbour is preferred, only preferred neighbours count.
+// counted yields the neighbours that pass a filter. If any of them is preferred, it yields only preferred ones, so that unknown peers cannot
+// delay this one by false claims.
+func (e *Engine) counted(pass func(*neighbour) bool) iter.Seq[*neighbour] {
+	return func(yield func(*neighbour) bool) {
+		hasPreferred := slices.ContainsFunc(e.peers, func(n *neighbour) bool { return pass(n) && e.prefers(n) })
+		for _, n := range e.peers {
+			if pass(n) && (!hasPreferred || e.prefers(n)) && !yield(n) {
+				return
+			}
+		}
+	}
+}
+
+// most reports whether a condition holds for most of the neighbours that count.
 func (e *Engine) most(holds func(*neighbour) bool) bool {
-	var all, preferred struct{ count, holding int }
-	for i, n := range e.peers {
-		one := 0
-		if holds(n) {
-			one = 1
-		}
-		all.count, all.holding = all.count+1, all.holding+one
-		if e.prefers(i) {
-			preferred.count, preferred.holding = preferred.count+1, preferred.holding+one
+	count, holding := 0, 0
+	for n := range e.counted(func(*neighbour) bool { return true }) {
+		if count++; holds(n) {
+			holding++
 		}
 	}
-	if preferred.count > 0 {
-		all = preferred
-	}
-	return 2*all.holding > all.count
+	return 2*holding > count
 }

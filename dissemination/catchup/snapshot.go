@@ -1,7 +1,6 @@
 package catchup
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -91,8 +90,9 @@ func (e *Engine) OnSnapshot(now time.Time, from wire.PeerID, requestID uint32, a
 	if complete {
 		return e.OnCompleteSnapshot(now, from, requestID, lifetime, nil, false)
 	}
-	if n := e.acceptPage(now, from, requestID); n != nil {
-		e.snapshot.source, e.snapshot.height, e.snapshot.after = from, n.request.to, after
+	// A competitor's first page must not undo the progress of a slow link.
+	if n, s := e.acceptPage(now, from, requestID), e.snapshot; n != nil && (s.source == "" || after > s.after) {
+		s.source, s.height, s.after = from, n.request.to, after
 	}
 	return false
 }
@@ -185,16 +185,11 @@ func (e *Engine) awaitsPage() bool {
 func (n *neighbour) canBeAsked() bool { return n.request == nil && n.penaltyUntil.IsZero() }
 
 // needsSnapshot reports whether the neighbours' chains are so long that a snapshot saves at least half of the blocks, or
-// whether no neighbour has the first block. If any neighbour is preferred, only preferred neighbours count, so that unknown
-// peers cannot delay this one by false claims.
+// whether no neighbour has the first block.
 func (e *Engine) needsSnapshot() bool {
 	var longest, firstBlock uint64
-	hasPreferred := false
-	for i, n := range e.peers {
-		hasPreferred = hasPreferred || e.prefers(i) && n.answers()
-	}
-	for i, n := range e.peers {
-		if n.tip == 0 || !n.answers() || hasPreferred && !e.prefers(i) {
+	for n := range e.counted((*neighbour).answers) {
+		if n.tip == 0 {
 			continue
 		}
 		longest = max(longest, n.tip)
@@ -207,25 +202,14 @@ func (e *Engine) needsSnapshot() bool {
 
 // snapshotSource returns the neighbour to ask for a snapshot, or nil. It chooses at random, but preferred neighbours come first,
 // and before that those with enough blocks above the snapshot.
-func (e *Engine) snapshotSource() *neighbour {
+func (e *Engine) snapshotSource() (best *neighbour) {
 	s := e.snapshot
-	rank := func(i int) (rank int) {
-		if !s.hasLifetime(e.peers[i]) {
-			rank += 2
-		}
-		if !e.prefers(i) {
-			rank++
-		}
-		return rank
-	}
-	order := e.rng.Perm(len(e.peers))
-	slices.SortStableFunc(order, func(i, j int) int { return cmp.Compare(rank(i), rank(j)) })
-	for _, i := range order {
-		if n := e.peers[i]; n.snapshots && n.canBeAsked() && s.heightAt(n, s.lifetime) > e.tip {
-			return n
+	for _, n := range e.askable() {
+		if n.snapshots && s.heightAt(n, s.lifetime) > e.tip && (best == nil || s.hasLifetime(n) && !s.hasLifetime(best)) {
+			best = n
 		}
 	}
-	return nil
+	return best
 }
 
 // requestSnapshot requests the snapshot at a height, with the closing blocks from a height on.

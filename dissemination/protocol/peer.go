@@ -44,22 +44,22 @@ type Peer struct {
 	self    wire.PeerID
 	fresh   *fresh.Engine
 	spread  *spread.Spreader
-	catchup *catchup.Engine // nil if disabled
+	catchup *catchup.Engine
 	observe *observe.Core
 	commits commitQueue
 	seals   seals
 	appends effect.List
+
+	noCatchup bool // catchup learns of no neighbour, and so requests nothing
 }
 
 // New returns a peer whose chain ends at tip.
 func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 	cfg.FullMeshMax = cmp.Or(cfg.FullMeshMax, cfg.Full, wire.FullMeshMax)
 	p := &Peer{self: cfg.Self, observe: observe.New(cfg.Self, cfg.FullMeshMax, seed), commits: commitQueue{next: tip.Height + 1, waiting: map[uint64]candidate{}}}
+	p.catchup, p.noCatchup = catchup.New(seed, tip.Height, p.Preferred), cfg.NoCatchup
 	if !cfg.NoCatchup {
-		p.catchup = catchup.New(seed, tip.Height, p.Preferred)
-		if cfg.Fresh.CatchupGap == 0 {
-			cfg.Fresh.CatchupGap = catchup.Gap // package fresh leaves larger gaps to catch-up
-		}
+		cfg.Fresh.CatchupGap = cmp.Or(cfg.Fresh.CatchupGap, catchup.Gap) // package fresh leaves larger gaps to catch-up
 	}
 	p.observe.Announced(tip.Height)
 	cfg.Fresh.FullMeshMax = cfg.FullMeshMax
@@ -78,9 +78,6 @@ func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 // FirstAvailable returns the height of the oldest block that preferred neighbours still have, if this peer cannot catch
 // up because its neighbours have deleted the next block. Otherwise it returns zero.
 func (p *Peer) FirstAvailable() uint64 {
-	if p.catchup == nil {
-		return 0
-	}
 	return p.catchup.FirstAvailable()
 }
 
@@ -93,7 +90,7 @@ func (p *Peer) SetOrderers(o message.Orderers) {
 	p.seals.setNeeded(o.NeedSeal)
 	p.fresh.SetOrderers(o)
 	p.spread.SetOrderers(o)
-	if p.catchup != nil && o.Has(p.self) { // the chain may be waiting for this peer
+	if o.Has(p.self) { // the chain may be waiting for this peer
 		p.catchup.SetFaulty((len(o.Peers) - 1) / 3)
 	}
 }
@@ -103,14 +100,12 @@ func (p *Peer) PeerUp(now time.Time, id wire.PeerID, tip, base uint64) {
 	p.fresh.PeerUp(now, id, tip)
 	p.spread.PeerUp(now, id)
 	p.observe.PeerUp(id)
-	if p.catchup != nil {
-		p.catchup.PeerUp(now, id, tip, base)
-	}
+	p.SourceUp(now, id, tip, base)
 }
 
 // SourceUp adds a neighbour that is used only for catch-up. A later PeerUp makes it an active neighbour.
 func (p *Peer) SourceUp(now time.Time, id wire.PeerID, tip, base uint64) {
-	if p.catchup != nil {
+	if !p.noCatchup {
 		p.catchup.PeerUp(now, id, tip, base)
 	}
 }
@@ -150,22 +145,13 @@ func (p *Peer) PeerDown(now time.Time, id wire.PeerID) {
 	p.fresh.PeerDown(now, id)
 	p.spread.PeerDown(now, id)
 	p.observe.PeerDown(id)
-	if p.catchup != nil {
-		p.catchup.PeerDown(now, id)
-	}
+	p.catchup.PeerDown(now, id)
 }
 
 // PeerTip records the height of a neighbour's chain, as the neighbour has sent it.
 func (p *Peer) PeerTip(now time.Time, id wire.PeerID, height uint64) {
 	p.fresh.PeerTip(now, id, height)
-	p.setCatchupTip(now, id, height)
-}
-
-// setCatchupTip passes the height of a neighbour's chain to catch-up.
-func (p *Peer) setCatchupTip(now time.Time, id wire.PeerID, height uint64) {
-	if p.catchup != nil {
-		p.catchup.PeerTip(now, id, height)
-	}
+	p.catchup.PeerTip(now, id, height)
 }
 
 // SetMembers sets the number of the network's members, on which the fan-out depends.
@@ -202,8 +188,8 @@ func (p *Peer) Lag(now time.Time) time.Duration { return p.fresh.Lag(now) }
 func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolSize fresh.PoolSize) {
 	switch m := m.(type) {
 	case *message.Announce:
-		p.setCatchupTip(now, from, p.leastTip(m))
-		if p.catchup != nil && p.catchup.IsDeadEnd(from, m.Block.Height) {
+		p.catchup.PeerTip(now, from, p.leastTip(m))
+		if p.catchup.IsDeadEnd(from, m.Block.Height) {
 			return
 		}
 		p.observe.Announced(p.believedHeight(m))
@@ -220,10 +206,10 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 		}
 	case *message.Pull:
 		p.fresh.OnPull(now, from, m)
-		p.setCatchupTip(now, from, m.Tip)
+		p.catchup.PeerTip(now, from, m.Tip)
 	case *message.Tip:
 		p.fresh.OnTip(now, from, m)
-		p.setCatchupTip(now, from, m.Height)
+		p.catchup.PeerTip(now, from, m.Height)
 	case *message.Observe:
 		p.observe.OnObserve(now, from, m)
 	case *message.Arrivals:
@@ -251,9 +237,7 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 	case *message.AvailableShards:
 		p.spread.OnAvailableShards(now, from, m)
 	case *message.Chunk:
-		if p.catchup != nil {
-			p.catchup.OnChunk(now, from, m)
-		}
+		p.catchup.OnChunk(now, from, m)
 	case *message.Seal: // of an unknown block, so that the height is only a reason to pull: see Sealed
 		p.fresh.SealMissed(now, from, m.Height)
 	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
@@ -333,7 +317,7 @@ func (p *Peer) FullIDsForged(now time.Time, x effect.VerifyFullIDs) {
 
 // enqueue adds a candidate to the commit queue, and makes the driver append the blocks that can be appended now.
 func (p *Peer) enqueue(c candidate) {
-	if p.catchup != nil && c.via != arrival.CatchUp {
+	if c.via != arrival.CatchUp {
 		p.catchup.BlockPending(c.block.Height)
 	}
 	for _, c := range p.commits.push(c) {
@@ -363,9 +347,7 @@ func (p *Peer) Accepted(now time.Time, tip block.Tip) arrival.Facts {
 	maps.DeleteFunc(p.seals.unsealed, func(_ block.ID, c candidate) bool { return c.block.Height <= tip.Height })
 	p.fresh.Accepted(now, tip)
 	p.spread.Accepted(now, tip)
-	if p.catchup != nil {
-		p.catchup.Accepted(now, tip.Height)
-	}
+	p.catchup.Accepted(now, tip.Height)
 	return facts.WithDeprecated()
 }
 
@@ -380,9 +362,7 @@ func (p *Peer) Refused(now time.Time, id block.ID) {
 func (p *Peer) RulesChanged(now time.Time, tip block.Tip) {
 	p.dropCandidates(tip)
 	p.fresh.RejectAboveTip(now)
-	if p.catchup != nil {
-		p.catchup.RejectAboveTip(now)
-	}
+	p.catchup.RejectAboveTip(now)
 }
 
 // Durable records that the ledger has stored an accepted block.
@@ -409,10 +389,7 @@ func (p *Peer) Effects() []effect.Effect {
 			p.spread.Forget(f.Block)
 		}
 	}
-	list = join(list, shards)
-	if p.catchup != nil {
-		list = join(list, p.catchup.Effects())
-	}
+	list = join(join(list, shards), p.catchup.Effects())
 	return join(join(list, p.observe.Effects()), p.appends.Drain())
 }
 
@@ -426,11 +403,7 @@ func join(a, b []effect.Effect) []effect.Effect {
 
 // Deadline returns when Tick is due next; the zero time means never.
 func (p *Peer) Deadline() time.Time {
-	at := deadline.Earliest(p.fresh.Deadline(), p.spread.Deadline(), p.observe.Deadline())
-	if p.catchup != nil {
-		at = deadline.Earliest(at, p.catchup.Deadline())
-	}
-	return at
+	return deadline.Earliest(p.fresh.Deadline(), p.spread.Deadline(), p.observe.Deadline(), p.catchup.Deadline())
 }
 
 // Tick handles the deadlines that have passed.
@@ -441,7 +414,7 @@ func (p *Peer) Tick(now time.Time) {
 	if deadline.Due(p.spread.Deadline(), now) {
 		p.spread.Tick(now)
 	}
-	if p.catchup != nil && deadline.Due(p.catchup.Deadline(), now) {
+	if deadline.Due(p.catchup.Deadline(), now) {
 		p.catchup.Tick(now)
 	}
 	p.observe.Tick(now)
@@ -459,10 +432,7 @@ type Stats struct {
 
 // Stats returns the counts so far.
 func (p *Peer) Stats() Stats {
-	s := Stats{Fresh: p.fresh.Stats(), Spread: p.spread.Stats(), Height: p.fresh.Tip().Height, Pending: p.fresh.Pending()}
+	s := Stats{Fresh: p.fresh.Stats(), Spread: p.spread.Stats(), Catchup: p.catchup.Stats(), Height: p.fresh.Tip().Height, Pending: p.fresh.Pending()}
 	s.DuplicateBytes = p.fresh.DuplicateBytes() + s.Spread.DuplicateBytes
-	if p.catchup != nil {
-		s.Catchup = p.catchup.Stats()
-	}
 	return s
 }

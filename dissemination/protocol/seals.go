@@ -28,7 +28,7 @@ func (s *seals) setNeeded(on bool) {
 // faulty leader could withhold it, and postpone catch-up with others.
 func (p *Peer) progressed(from wire.PeerID, shortID uint64, bytes int) {
 	switch {
-	case p.catchup == nil || bytes == 0:
+	case bytes == 0:
 	case p.fresh.IsNext(shortID):
 		p.catchup.NextProgressed(from, bytes)
 	case !p.seals.needed:

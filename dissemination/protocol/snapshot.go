@@ -10,37 +10,33 @@ import (
 
 // AllowSnapshot allows a peer whose chain is empty to begin at a snapshot: see catchup.Engine.AllowSnapshot.
 func (p *Peer) AllowSnapshot(lifetime, maxHeight uint64) {
-	if p.catchup != nil {
-		p.catchup.AllowSnapshot(lifetime, maxHeight)
-	}
+	p.catchup.AllowSnapshot(lifetime, maxHeight)
 }
 
 // NewBase makes a peer look for a snapshot above its chain: see catchup.Engine.NewBase.
 func (p *Peer) NewBase(now time.Time, lifetime, maxHeight uint64) (begun bool) {
-	return p.catchup != nil && p.catchup.NewBase(now, lifetime, maxHeight)
+	return !p.noCatchup && p.catchup.NewBase(now, lifetime, maxHeight)
 }
 
 // NewBaseBetween is like NewBase, with a minimum height: see catchup.Engine.NewBaseBetween.
 func (p *Peer) NewBaseBetween(now time.Time, lifetime, minHeight, maxHeight uint64) (begun bool) {
-	return p.catchup != nil && p.catchup.NewBaseBetween(now, lifetime, minHeight, maxHeight)
+	return !p.noCatchup && p.catchup.NewBaseBetween(now, lifetime, minHeight, maxHeight)
 }
 
 // SupportsSnapshots records that a neighbour can send snapshots.
 func (p *Peer) SupportsSnapshots(now time.Time, id wire.PeerID) {
-	if p.catchup != nil {
-		p.catchup.SupportsSnapshots(now, id)
-	}
+	p.catchup.SupportsSnapshots(now, id)
 }
 
 // SnapshotPage handles a valid page of a snapshot: see catchup.Engine.OnSnapshot. It reports whether the driver has to install the
 // snapshot. The driver then calls SnapshotInstalled or SnapshotFailed.
 func (p *Peer) SnapshotPage(now time.Time, from wire.PeerID, requestID uint32, after uint64, complete bool, lifetime uint64) (install bool) {
-	return p.catchup != nil && p.catchup.OnSnapshot(now, from, requestID, after, complete, lifetime)
+	return p.catchup.OnSnapshot(now, from, requestID, after, complete, lifetime)
 }
 
 // CompleteSnapshot handles the last page of a valid snapshot: see catchup.Engine.OnCompleteSnapshot.
 func (p *Peer) CompleteSnapshot(now time.Time, from wire.PeerID, requestID uint32, lifetime uint64, closing []uint64, renewable bool) (keep bool) {
-	return p.catchup != nil && p.catchup.OnCompleteSnapshot(now, from, requestID, lifetime, closing, renewable)
+	return p.catchup.OnCompleteSnapshot(now, from, requestID, lifetime, closing, renewable)
 }
 
 // SnapshotInstalled records that the chain now begins after a block. All blocks that this peer knows are
@@ -50,30 +46,21 @@ func (p *Peer) SnapshotInstalled(now time.Time, tip block.Tip) {
 	p.observe.Announced(tip.Height)
 	p.fresh.RejectAboveTip(now)
 	p.fresh.Accepted(now, tip)
-	if p.catchup != nil {
-		p.catchup.RejectAboveTip(now)
-		p.catchup.Accepted(now, tip.Height)
-	}
+	p.catchup.RejectAboveTip(now)
+	p.catchup.Accepted(now, tip.Height)
 }
 
 // SnapshotFailed records that the chain cannot begin at a snapshot.
 func (p *Peer) SnapshotFailed(now time.Time) {
-	if p.catchup != nil {
-		p.catchup.SnapshotFailed(now)
-	}
+	p.catchup.SnapshotFailed(now)
 }
 
 // Progress returns how far this peer has caught up.
 func (p *Peer) Progress() catchup.Progress {
-	if p.catchup == nil {
-		return catchup.Progress{}
-	}
 	return p.catchup.Progress()
 }
 
 // PeerBase records the height of a neighbour's first block, as the neighbour has published it.
 func (p *Peer) PeerBase(now time.Time, id wire.PeerID, base uint64) {
-	if p.catchup != nil {
-		p.catchup.PeerBase(now, id, base)
-	}
+	p.catchup.PeerBase(now, id, base)
 }

@@ -1,8 +1,6 @@
 package dissemination
 
 import (
-	"sync"
-
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
@@ -18,37 +16,19 @@ const (
 
 // credits counts how many bytes each peer may still send in answer to requests, including message overheads. Credit
 // does not expire, so that an answer is still allowed after its request has timed out.
-type credits struct {
-	mu      sync.Mutex
-	balance map[wire.PeerID]int // guarded by mu; a negative balance counts unrequested bytes
-}
-
-func newCredits() *credits {
-	return &credits{balance: map[wire.PeerID]int{}}
-}
+// A negative balance counts unrequested bytes.
+type credits struct{ perPeer[int] }
 
 // grant adds credit for a request. Bytes and messages are the maximum size of the answer and its maximum number of
 // messages.
 func (c *credits) grant(to wire.PeerID, bytes, messages int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.balance[to] += bytes + messages*messageOverhead
+	c.update(to, func(balance *int) { *balance += bytes + messages*messageOverhead })
 }
 
 // spend deducts an answer from the peer's credit, and reports whether the answer can have been requested. The balance has
 // a lower bound, so that a peer that has sent too much can soon answer requests again.
 func (c *credits) spend(from wire.PeerID, bytes int) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.balance[from] = max(c.balance[from]-bytes-messageOverhead, -2*maxUnrequested)
-	return c.balance[from] >= -maxUnrequested
-}
-
-// forget removes the state of a peer.
-func (c *credits) forget(p wire.PeerID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.balance, p)
+	return c.update(from, func(balance *int) { *balance = max(*balance-bytes-messageOverhead, -2*maxUnrequested) }) >= -maxUnrequested
 }
 
 // maxFetchReply returns the maximum size of the answer to a Fetch, and its maximum number of messages.

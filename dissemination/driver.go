@@ -148,9 +148,9 @@ type Driver struct {
 	stalePushLimit     *rateLimit // the same for pushed transactions that are not second-hand
 	ignoredGossipLimit *rateLimit // limits gossip from ignored peers; a peer that exceeds it is charged
 	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
-	ranges             rangeServer
+	disk               sync.Mutex // held while a snapshot or transaction IDs are read, which takes several times their size
 	answers            perPeer[answerQueues]
-	credits            *credits
+	credits            credits
 	poolLimit          *rateLimit // limits Inventory and Want
 	poolSync           poolSync
 	pushed             *pushedTxs
@@ -187,7 +187,6 @@ func New(cfg Config) *Driver {
 	d.staleGossipLimit, d.ignoredGossipLimit = newRateLimit(laneBurst, d.done), newRateLimit(ignoredGossipBurst, d.done)
 	d.stalePushLimit, d.relayLimit = newRateLimit(laneBurst, d.done), newRateLimit(laneBurst, d.done)
 	d.neighbourCopy.Store(new([]wire.PeerID))
-	d.credits = newCredits()
 	d.pushed = newPushedTxs(d.done)
 	d.admission = newAdmission(cfg.Pool, now)
 	d.publisher = newPublisher(d)

@@ -3,7 +3,6 @@ package dissemination
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"time"
 
@@ -11,23 +10,8 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
-	"grapevine/ledger"
 	"grapevine/p2p/wire"
 )
-
-// onFetch answers a Fetch from the ledger, or passes it to the core if the ledger does not have the block.
-func (d *Driver) onFetch(from wire.PeerID, m *message.Fetch) {
-	switch height, err := d.cfg.Ledger.HeightOf(m.Block); {
-	case err == nil:
-		d.serveStored(from, m, height)
-		d.post(func(l *loop, _ time.Time) { l.core.ServedFromLedger() })
-	case errors.Is(err, ledger.ErrNotFound):
-		d.toCore(from, m)
-	default:
-		d.log.Error("looking for a block to serve it", "id", m.Block, "err", err)
-		d.send(from, message.Refusal(m.RequestID, m.Block))
-	}
-}
 
 // onFetchReply verifies the signatures of received transactions. Later the loop checks the transactions against the
 // block's short IDs.
@@ -142,77 +126,11 @@ func (l *loop) assemble(now time.Time, id block.ID) {
 	l.core.BodyVerified(now, id)
 }
 
-// serve answers a Fetch for a block that the core knows.
-func (l *loop) serve(x effect.Serve) {
-	request := &message.Fetch{RequestID: x.RequestID, Block: x.Block, Indexes: x.Indexes}
-	b := l.blocks.get(x.Block)
-	var txs []*block.Tx
-	if x.Stored {
-		if stored := l.cfg.Ledger.Recent(b.header.Height); stored != nil { // Recent never reads from the disk, which would block the loop
-			txs = stored.Txs
-		}
-	} else if b.mayServe(x.Indexes) {
-		txs = b.txs
-	}
-	if txs == nil {
-		l.send(x.To, message.Refusal(x.RequestID, x.Block))
-		return
-	}
-	l.answerFetch(x.To, request, b.header.Height, txs)
-}
-
 // mayServe reports whether a requester accepts the transactions at some indexes. Until the block is checked, they may contradict the ID list
 // that a faulty orderer has signed, and the requester would penalize this peer for them.
 func (b *pendingBlock) mayServe(indexes []uint32) bool {
 	return !slices.ContainsFunc(indexes, func(i uint32) bool {
 		return int(i) >= len(b.txs) || b.txs[i] == nil || b.fullIDs != nil && !b.matchesShortID(int(i), b.txs[i].ID())
-	})
-}
-
-// serveStored answers a Fetch from the ledger, in the goroutine that reads the requester's lane.
-func (d *Driver) serveStored(to wire.PeerID, m *message.Fetch, height uint64) {
-	if b := d.cfg.Ledger.Recent(height); b != nil {
-		d.answerFetch(to, m, height, b.Txs)
-		return
-	}
-	d.diskReadLimit.wait(to, diskReadInterval)
-	if d.hasAnswerRoom(to) {
-		b, err := d.cfg.Ledger.Block(height)
-		if err == nil {
-			d.answerFetch(to, m, height, b.Txs)
-			return
-		}
-		if !errors.Is(err, ledger.ErrNotFound) { // the index keeps the IDs of pruned blocks for a while
-			d.log.Error("reading a block to serve it", "height", height, "id", m.Block, "err", err)
-		}
-	}
-	d.send(to, message.Refusal(m.RequestID, m.Block))
-}
-
-// answerFetch sends the requested transactions, or the full IDs if the request names no indexes. A block is old if a peer that
-// lacks it has to catch up.
-func (d *Driver) answerFetch(to wire.PeerID, m *message.Fetch, height uint64, txs []*block.Tx) {
-	var replies iter.Seq[message.Message]
-	if len(m.Indexes) == 0 {
-		replies = message.IDReplies(m.RequestID, m.Block, idsOf(txs))
-	} else {
-		if greatest := m.Indexes[len(m.Indexes)-1]; int(greatest) >= len(txs) { // no honest peer requests such an index
-			d.send(to, message.Refusal(m.RequestID, m.Block))
-			return
-		}
-		sizes := make([]int, len(m.Indexes)) // only of the requested transactions, since others may still be missing
-		for i, at := range m.Indexes {
-			sizes[i] = txs[at].Size()
-		}
-		replies = message.TxReplies(m.RequestID, m.Block, m.Indexes, sizes)
-	}
-	isOld := height+CatchupGap < d.cfg.Ledger.Tip().Height
-	message.Answer(replies, m.RequestID, m.Block, func(x message.Message) bool {
-		p := x.(*message.FetchReply)
-		for _, at := range p.Indexes {
-			p.Txs = append(p.Txs, txs[at])
-		}
-		return (p.Refused || d.hasAnswerRoom(to) && (!isOld || d.queuedAnswers(to)+message.Size(p) <= maxOldAnswers)) && d.send(to, p)
 	})
 }
 

@@ -12,8 +12,8 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// onFetchRequest answers a Fetch, or passes it to the core if the ledger does not have the block.
-func (d *Driver) onFetchRequest(from wire.PeerID, m *message.Fetch) {
+// onFetch answers a Fetch, or passes it to the core if the ledger does not have the block.
+func (d *Driver) onFetch(from wire.PeerID, m *message.Fetch) {
 	if _, err := d.cfg.Ledger.HeightOf(m.Block); errors.Is(err, ledger.ErrNotFound) {
 		d.toCore(from, m)
 		return
@@ -95,8 +95,3 @@ func (q *answerQueue) txsOf(m *message.Fetch, isStored bool) (list []*block.Tx) 
 	}
 	return nil
 }
-
-// maxOldAnswers and queuedAnswers are used only by answerFetch.
-const maxOldAnswers = maxQueuedAnswers
-
-func (d *Driver) queuedAnswers(to wire.PeerID) int { return d.cfg.Host.Queued(to, wire.Bodies) }

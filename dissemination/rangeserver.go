@@ -5,18 +5,12 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"sync"
 
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
 	"grapevine/ledger"
 	"grapevine/p2p/wire"
 )
-
-// rangeServer is what the answers to GetRange share.
-type rangeServer struct {
-	disk sync.Mutex // held while a snapshot or transaction IDs are read, which takes several times their size
-}
 
 // onGetRange begins to answer a request. An honest peer requests the next range only after it has read the last one. Any other gets an
 // empty answer, which needs no disk read.
@@ -76,8 +70,8 @@ func (q *answerQueue) sendRange(m *message.GetRange) error {
 
 // readItems returns the page of a snapshot or the lists of transaction IDs that a peer has requested, up to a height.
 func (d *Driver) readItems(m *message.GetRange, last uint64) [][]byte {
-	d.ranges.disk.Lock()
-	defer d.ranges.disk.Unlock()
+	d.disk.Lock()
+	defer d.disk.Unlock()
 	switch {
 	case m.Snapshot && m.Upto >= d.cfg.Ledger.Base() && m.Upto <= last:
 		return d.readSnapshot(m)

@@ -52,7 +52,7 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 	case *message.Seal:
 		return d.onSeal(from, m)
 	case *message.Fetch:
-		d.onFetchRequest(from, m)
+		d.onFetch(from, m)
 	case *message.FetchReply:
 		return d.onFetchReply(from, m)
 	case *message.Shards:

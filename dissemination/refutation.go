@@ -33,9 +33,9 @@ func (d *Driver) refute(to wire.PeerID, faulty *block.SignedHeader) {
 		return
 	}
 	d.diskReadLimit.wait(to, snapshotInterval)
-	d.ranges.disk.Lock()
+	d.disk.Lock()
 	proof := d.readRefutation(height, known)
-	d.ranges.disk.Unlock()
+	d.disk.Unlock()
 	d.post(func(l *loop, _ time.Time) { l.sendIfCurrent(to, proof) })
 }
 

@@ -169,10 +169,6 @@ func (l *loop) attachAndSend(now time.Time, to []wire.PeerID, m *message.Shards)
 	c := l.blocks.coded(m.ShortBlockID)
 	out.IDExtension = l.idExtension(c)
 	if m.Bytes > 0 && m.Data == nil { // neither a refusal, nor relayed unchanged
-		if isAnswer := !m.Relay && !m.Striped && len(to) == 1; isAnswer && !l.hasAnswerRoom(to[0]) {
-			l.core.Dropped(now, to[0], m)
-			return
-		}
 		if c == nil || !c.attach(&out) {
 			out = message.Shards{ShortBlockID: m.ShortBlockID, Part: m.Part, Span: m.Span}
 		}

@@ -29,7 +29,7 @@ Runs every step, or the named ones:
   browser    the page that nodes serve, in Chromium, of a testnet under load
   demo       the demo in small: 4 peers, 300 lines
   package    this platform's archive, unpacked outside the checkout, commits a transaction
-Large and browser run at the same time as race, package at the same time as lint, and demo
+Large runs at the same time as race, package and browser at the same time as lint, and demo
 at the same time as fuzz.
 
 What needs a missing program is skipped and listed at the end. If CI is set, that is a failure.
@@ -230,33 +230,34 @@ raced() {
 
 # Puts the packages whose tests take longest first, so that none of them is the last to end, alone.
 longest_first() {
-	local all longest='\./(cmd/(lab|peer)|node|p2p/membership|testnet/(events|packets))'
+	local all longest='\./(cmd/(lab|peer)|dissemination|ledger|node|ordering|p2p/membership|testnet/(events|packets))'
 	all=$(cat)
 	grep -xE "$longest" <<<"$all"
 	grep -vxE "$longest" <<<"$all"
 }
 
+# The large tests run on one processor. Their goroutines wake each other all the time, and a second one would mostly look for work.
 large() {
 	local packages others failed=0 test=(go test -vet=off -shuffle=on -skip '^TestSoak' -timeout "$hang")
 	mapfile -t packages < <(comm -12 <(concurrent) <(packages_where "^func TestLarge") | longest_first)
 	mapfile -t others < <(comm -13 <(concurrent) <(packages_where '^func Test') | longest_first)
 	# Side by side: each ends with a single long package, which leaves a processor idle.
 	"${test[@]}" "${others[@]}" >"$work/others" 2>&1 &
-	"${test[@]}" -run '^TestLarge' "${packages[@]}" || failed=1
+	"${test[@]}" -cpu 1 -run '^TestLarge' "${packages[@]}" || failed=1
 	wait $! || failed=1
 	cat "$work/others"
 	((failed == 0))
 }
 
-# What guides the fuzzer is built into our own code alone: with -fuzz all modules would be
-# built anew for it, and the inputs that interest it would be theirs.
+# What guides the fuzzer is built into the target's package alone. With -fuzz all that it imports would be
+# built anew, and the inputs that interest the fuzzer would be theirs. Our other decoders have their own targets.
 #
 # A number of inputs, not a time: when the time is up just as an input runs, go test
 # now and then reports "context deadline exceeded" as a failure that found nothing.
 fuzz() {
 	local package target failed=0 count=0
 	while read -r package; do
-		go test -vet=off -c -gcflags="$(go list -m)/...=-d=libfuzzer" -o "$work/fuzz" "$package" || { failed=1 && continue; }
+		go test -vet=off -c -gcflags=-d=libfuzzer -o "$work/fuzz" "$package" || { failed=1 && continue; }
 		while read -r target; do
 			printf -- '-- %s %s\n' "$package" "$target"
 			count=$((count + 1))
@@ -306,8 +307,9 @@ package() (
 	scripts/testnet.sh down && return "$code"
 )
 
-# Steps that run at the same time as another one, if both are to run, because many of their tests wait.
-declare -A beside=([large]=race [browser]=race [package]=lint [demo]=fuzz) started=()
+# Steps that run at the same time as another one, if both are to run, because many of their tests wait. The browser draws
+# a live page for as long as its step takes, so beside race, which slows it most, it would take the most processor time.
+declare -A beside=([large]=race [browser]=lint [package]=lint [demo]=fuzz) started=()
 
 summary='' red=0
 case " ${steps[*]} " in *' race '* | *' large '* | *' browser '*) test_programs && programs ;; esac

@@ -44,12 +44,15 @@ var quiet = []string{
 	"--disable-domain-reliability", "--no-pings", "--no-first-run", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 }
 
+// lean keeps the browser from starting renderers for its own user interface, which take a third of the time of its start.
+const lean = "--disable-features=PreloadTopChromeWebUI,WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,WebUIReloadButton,SpareRendererForSitePerProcess"
+
 // open starts a browser, whose end the test waits for.
 func open(t *testing.T, binary string, events func(method string, params json.RawMessage)) *chromium {
 	t.Helper()
 	dir := t.TempDir()
 	c := &chromium{events: events, heard: map[int]chan answer{}, netLog: filepath.Join(dir, "net.json")}
-	args := append([]string{"--headless", "--disable-gpu", "--hide-scrollbars", "--remote-debugging-pipe",
+	args := append([]string{"--headless", "--disable-gpu", "--hide-scrollbars", "--remote-debugging-pipe", lean,
 		"--user-data-dir=" + filepath.Join(dir, "profile"), "--log-net-log=" + c.netLog}, quiet...)
 	if os.Geteuid() == 0 {
 		args = append(args, "--no-sandbox") // it does not start as root with one

@@ -252,7 +252,7 @@ func TestRangeEndsWithItsConnection(t *testing.T) {
 }
 
 // Slow readers fetch the transactions of an old block.
-func TestSlowFetchesOfAnOldBlockCutNoAnswer(t *testing.T) {
+func TestLargeSlowFetchesOfAnOldBlockCutNoAnswer(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
 		_, old := d.proposeFull()
 		propose := func(nonce, count, size int) *block.Block {

@@ -36,7 +36,7 @@ func (d *harness) receiveFrames(from wire.PeerID, frames []frame, atLeast int) {
 }
 
 // A faulty parent has a peer relay the shards of a block several times, by detours. The peer sends less than older neighbours tolerate.
-func TestRepeatedShardsOfAKnownBlock(t *testing.T) {
+func TestLargeRepeatedShardsOfAKnownBlock(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
 		d.limitBodies()
 		stripe := d.joinTrees()
@@ -60,7 +60,7 @@ func TestRepeatedShardsOfAKnownBlock(t *testing.T) {
 }
 
 // Shards of an unknown block, and those that the peer has already, hold up their sender and are no offence. New ones are not delayed.
-func TestUselessShardsAreDelayed(t *testing.T) {
+func TestLargeUselessShardsAreDelayed(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
 		b := d.block(d.txsOfSize(19, 50_000))
 		c := b.Code().Body

@@ -10,7 +10,9 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/dgraph-io/badger/v4"
@@ -154,22 +156,39 @@ func copyFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	buf, zero := make([]byte, 1<<20), make([]byte, 1<<20)
-	size := int64(0)
-	for err == nil {
+	buf, zero := make([]byte, 64<<10), make([]byte, 64<<10)
+	for at := int64(0); err == nil; {
 		var n int
-		n, err = in.Read(buf)
+		at = skipHole(in, at)
+		n, err = in.ReadAt(buf, at)
 		if !bytes.Equal(buf[:n], zero[:n]) {
-			if _, werr := out.WriteAt(buf[:n], size); werr != nil {
+			if _, werr := out.WriteAt(buf[:n], at); werr != nil {
 				return errors.Join(werr, out.Close())
 			}
 		}
-		size += int64(n)
+		at += int64(n)
 	}
 	if !errors.Is(err, io.EOF) {
 		return errors.Join(err, out.Close())
 	}
-	return errors.Join(out.Truncate(size), out.Close())
+	size, err := in.Seek(0, io.SeekEnd)
+	return errors.Join(err, out.Truncate(size), out.Close())
+}
+
+// skipHole returns the first offset from a given one that may have data. Badger's logs are mostly holes.
+func skipHole(f *os.File, from int64) int64 {
+	if runtime.GOOS != "linux" {
+		return from
+	}
+	const seekData = 3 // SEEK_DATA
+	at, err := f.Seek(from, seekData)
+	if errors.Is(err, syscall.ENXIO) { // there is no more data
+		at, err = f.Seek(0, io.SeekEnd)
+	}
+	if err != nil {
+		return from
+	}
+	return at
 }
 
 // The commit that creates a ledger fails at each step.

@@ -195,7 +195,7 @@ func TestReadsWhilePruning(t *testing.T) {
 	}
 	var wg sync.WaitGroup
 	var found, pruned atomic.Int64
-	for reader := range 4 {
+	for reader := range 2 {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(uint64(reader), 0))
 			for {

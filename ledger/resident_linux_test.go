@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"grapevine/genesis"
-	"grapevine/internal/testsize"
 )
 
 // mappedMemory returns how many bytes of the mapped value log files below a directory are in this process's memory.
@@ -33,8 +32,7 @@ func mappedMemory(t *testing.T, dir string) (size int) {
 }
 
 // The bodies of committed blocks, and of blocks that were read, do not stay in memory. They can still be read.
-func TestBodiesDoNotStayInMemory(t *testing.T) {
-	testsize.Slow(t)
+func TestLargeBodiesDoNotStayInMemory(t *testing.T) {
 	c := newChain(t, genesis.Limits{})
 	dir := t.TempDir()
 	l := c.open(dir)

@@ -74,7 +74,7 @@ func TestOpenReadsLittleOfTheIndex(t *testing.T) {
 }
 
 // Wherever a table is damaged, a look-up before the check has the right answer or names the table. It never misses a transaction.
-func TestReadsBeforeTheCheckFindDamage(t *testing.T) {
+func TestLargeReadsBeforeTheCheckFindDamage(t *testing.T) {
 	verifyTablesLater(t)
 	c, intact, table := largeIndex(t, 600)
 	info, err := os.Stat(table)

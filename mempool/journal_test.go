@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/testsize"
 )
 
 // segments returns the names of a journal's files.
@@ -70,7 +69,7 @@ func TestLedgerFailsWhileReplaying(t *testing.T) {
 
 // A journal that is truncated anywhere, or whose end is overwritten, returns the records before that, logs it, and
 // can be written again.
-func TestTornTail(t *testing.T) {
+func TestLargeTornTail(t *testing.T) {
 	dir := t.TempDir()
 	p := mustOpen(t, Config{Journal: dir})
 	mustSubmit(t, p, t0, run('a', 2)...)
@@ -368,8 +367,7 @@ func TestDuringTheJournalWrite(t *testing.T) {
 
 // A damaged byte in the last segment is detected, unless it is in the last write, which a crash may have
 // interrupted. No transaction acknowledged before is lost silently, and the file is not changed.
-func TestFlippedByteInTheLastSegment(t *testing.T) {
-	testsize.Slow(t)
+func TestLargeFlippedByteInTheLastSegment(t *testing.T) {
 	dir := t.TempDir()
 	p := mustOpen(t, Config{Journal: dir})
 	name := filepath.Join(dir, "0000000000000001.journal")

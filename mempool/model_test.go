@@ -119,7 +119,7 @@ func (m *model) checkSelection(txs []*block.Tx, limit int) error {
 }
 
 // After random operations, including restarts, the pool agrees with the model.
-func TestAgainstModel(t *testing.T) {
+func TestLargeAgainstModel(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { playRandom(t, rand.New(rand.NewPCG(seed, 1))) })
 	}

@@ -9,13 +9,11 @@ import (
 	"testing"
 
 	"grapevine/block"
-	"grapevine/internal/testsize"
 )
 
 // The segment that a start writes is synced before it is current, so that no record in it is a torn write, however
 // many there are: a damaged byte in one transaction does not drop the others.
-func TestFlippedByteInAReplayedSegment(t *testing.T) {
-	testsize.Slow(t)
+func TestLargeFlippedByteInAReplayedSegment(t *testing.T) {
 	first := Config{Journal: t.TempDir()}
 	mustSubmit(t, mustOpen(t, first), t0, run('a', 5)...)
 	if err := mustOpen(t, first).Close(); err != nil {

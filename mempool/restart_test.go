@@ -75,7 +75,7 @@ func TestFullDiskIsRecoveredFrom(t *testing.T) {
 
 // Each step of a node's life fails in turn. The journal is restarted, during which each step fails too, and the
 // process crashes or continues. All that it acknowledged is there afterwards.
-func TestRestartMatrix(t *testing.T) {
+func TestLargeRestartMatrix(t *testing.T) {
 	for first, steps := 1, 1; first <= steps; first++ {
 		for second := range 7 { // the step of the restart that fails; 0: none
 			for mode := range 8 {

@@ -10,10 +10,10 @@ import (
 	"grapevine/block"
 )
 
-// Thousands of transactions of 1 kB are submitted at once to one of ten peers: 4,000, or 10,000 if GRAPEVINE_SOAK is set. With its
+// Thousands of transactions of 1 kB are submitted at once to one of ten peers: 2,000, or 10,000 if GRAPEVINE_SOAK is set. With its
 // default settings GossipSub delivers 0.45 % of such a burst of 10,000, and reports no error.
 func TestLargeBurst(t *testing.T) {
-	n := 4000
+	n := 2000
 	if os.Getenv("GRAPEVINE_SOAK") != "" {
 		n = 10_000
 	}

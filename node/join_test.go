@@ -17,7 +17,6 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/testkit"
-	"grapevine/internal/testsize"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"
@@ -206,8 +205,7 @@ func TestLargeSafetyTransactionTwiceAfterSnapshot(t *testing.T) {
 }
 
 // A node that has begun at a snapshot fetches older blocks, as many as it keeps. It says so if nobody has them.
-func TestNewcomerFetchesOldBlocks(t *testing.T) {
-	testsize.Slow(t)
+func TestLargeNewcomerFetchesOldBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newLongChain(t, 2, 60)
 		defer r.stop()

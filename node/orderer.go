@@ -135,10 +135,10 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
 		HandOverTxs: n.driver.HandOverTxs,
-		MayLead:    func() bool { return n.disk.Err() == nil },
-		Send:       func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },
-		Submit:     func(t *block.Tx) { go n.submitOwn(t) },
-		Charge:     func(peer block.PublicKey, why string) { n.host.Charge(p2p.PeerIDFromKey(peer), p2p.Invalid, why) },
+		MayLead:     func() bool { return n.disk.Err() == nil },
+		Send:        func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },
+		Submit:      func(t *block.Tx) { go n.submitOwn(t) },
+		Charge:      func(peer block.PublicKey, why string) { n.host.Charge(p2p.PeerIDFromKey(peer), p2p.Invalid, why) },
 	})
 	if err != nil {
 		return nil, err

@@ -65,7 +65,7 @@ func TestLargeDisconnectedOrdererIsReported(t *testing.T) {
 
 // If an orderer is running but does not sign, here because its lock is missing, the other nodes report this as soon
 // as transactions have waited too long.
-func TestIdleOrdererIsReported(t *testing.T) {
+func TestLargeIdleOrdererIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, func(i int, c *node.Config) {
 			if i == 0 {

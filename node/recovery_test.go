@@ -150,7 +150,7 @@ func TestTheOnlyOrdererIsReplaced(t *testing.T) {
 func TestBlocksThatARecoveryLeavesOut(t *testing.T) { testLeftOut(t, 0) }
 
 // The outage is so long that the connections time out.
-func TestLargeBlocksThatARecoveryLeavesOut(t *testing.T) { testLeftOut(t, 2*time.Minute) }
+func TestSoakBlocksThatARecoveryLeavesOut(t *testing.T) { testLeftOut(t, 2*time.Minute) }
 
 func testLeftOut(t *testing.T, outage time.Duration) {
 	synctest.Test(t, func(t *testing.T) { leaveOut(t, outage) })

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/testsize"
 	"grapevine/node"
 )
 
@@ -38,8 +37,7 @@ func TestLargeResetLockDuringProposal(t *testing.T) {
 }
 
 // All orderers have lost their logs. They order transactions again at the operators' word.
-func TestResetLockOfAllOrderers(t *testing.T) {
-	testsize.Slow(t)
+func TestLargeResetLockOfAllOrderers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const orderers = 4
 		w := newRaftNetwork(t, 6, orderers)
@@ -66,11 +64,11 @@ func TestResetLockOfAllOrderers(t *testing.T) {
 // An orderer has got a new life before. Then two of four orderers lose their logs, and start without --reset-lock, so that they ask for new
 // lives, which the others are too few to seal. The operators start them again with the flag, together or one after the other, and the
 // network goes on.
-func TestLargeResetLockAfterAPlainStart(t *testing.T) { resetAfterPlainStart(t, 1) }
-func TestSoakResetLockAfterAPlainStart(t *testing.T)  { resetAfterPlainStart(t, 2) }
+func TestLargeResetLockAfterAPlainStart(t *testing.T) { resetAfterPlainStart(t, 1, true) }
+func TestSoakResetLockAfterAPlainStart(t *testing.T)  { resetAfterPlainStart(t, 2, true, false) }
 
-func resetAfterPlainStart(t *testing.T, losses int) {
-	for _, together := range []bool{true, false} {
+func resetAfterPlainStart(t *testing.T, losses int, ways ...bool) {
+	for _, together := range ways {
 		t.Run(fmt.Sprint("together ", together), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newRaftNetwork(t, 6, 4)

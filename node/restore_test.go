@@ -91,7 +91,7 @@ func (w *testNetwork) announce(to int, b *block.Block, txs ...*block.Tx) {
 // The orderer's data directory is replaced by an old backup, in which ledger, lock and journal agree. The orderer signs
 // nothing on top of it: it catches up, reports that its lock is old, and continues when the operator confirms that no
 // other node has the key. No peer halts.
-func TestRestoredOrdererBackup(t *testing.T) {
+func TestLargeRestoredOrdererBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, func(i int, c *node.Config) {
 			if i == 0 {

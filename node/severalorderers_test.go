@@ -138,13 +138,16 @@ func newNetworkOnLinks(t *testing.T, nodes, bitsPerSecond int, o genesis.Orderin
 
 // The leader is cut off while transactions arrive, and comes back later. Another orderer leads, and all transactions are committed
 // once.
-func TestLargeLeaderIsCutOff(t *testing.T) {
+func TestLargeLeaderIsCutOff(t *testing.T) { cutLeadersOff(t, 1) }
+func TestSoakLeaderIsCutOff(t *testing.T)  { cutLeadersOff(t, 3) }
+
+func cutLeadersOff(t *testing.T, times int) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newRaftNetwork(t, 7, 4)
 		defer w.stop()
 		w.commit(6, w.tx("the first"), time.Minute)
 		var all []*block.Tx
-		for range 3 {
+		for range times {
 			leader, longest, last := w.producer(), time.Duration(0), time.Now()
 			ip := simnet.IntToPublicIPv4(leader)
 			isLeader := func(a net.Addr) bool { return a.(*net.UDPAddr).IP.Equal(ip) }
@@ -171,7 +174,7 @@ func TestLargeLeaderIsCutOff(t *testing.T) {
 }
 
 // A damaged log of an orderer is refused by name. Without the file the orderer comes back by itself, once the others have let it.
-func TestDamagedRaftLog(t *testing.T) {
+func TestLargeDamagedRaftLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newRaftNetwork(t, 5, 4)
 		defer w.stop()

@@ -141,7 +141,7 @@ func testStolenKey(t *testing.T, hasAdministrators bool) {
 
 // A thief cuts off two nodes, and they append the thief's block. When the link works again, all nodes halt. The administrator goes on from
 // the others' block. The two nodes name the block that they would have to give up, and follow when their operator agrees.
-func TestTheAdministratorChoosesABranch(t *testing.T) {
+func TestLargeTheAdministratorChoosesABranch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 5, func(i int, c *node.Config) {
 			if c.Dir = t.TempDir(); i == 0 {

@@ -50,7 +50,7 @@ func (c *orderedClient) wantOrder() {
 }
 
 // The orderer restarts, as in an upgrade, and misses a part of a sender's transactions.
-func TestSendersOrderSurvivesARestartOfTheOrderer(t *testing.T) {
+func TestLargeSendersOrderSurvivesARestartOfTheOrderer(t *testing.T) {
 	startOrderer := func(c *orderedClient) { c.restart(0, func(c *node.Config) { c.NewChain = false }) }
 	for name, afterOutage := range map[string]func(c *orderedClient){
 		"the client goes on": func(c *orderedClient) {

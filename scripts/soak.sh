@@ -89,7 +89,7 @@ Usage: scripts/soak.sh --long
                 1 MiB, and on those of 128 KiB in 15 runs? (scripts/test.sh plays 1, of
                 fewer peers) Is GossipSub as measured elsewhere, of five networks? And are
                 1,000 blocks of fabric-enhanced as they are known to be? (there: none, and 50)
-                And do 10,000 transactions that come at once reach ten nodes? (there: 4,000)
+                And do 10,000 transactions that come at once reach ten nodes? (there: 2,000)
   --members     is anybody taken for dead who lives? 200 members for 2 virtual hours under
                 each of lost packets, stalls, one at a crawl, and cut pairs; 2,000 for 15
                 minutes. And of 1,000 and 5,000: how soon all know of a crash, of news and of

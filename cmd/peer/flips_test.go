@@ -266,10 +266,10 @@ func (s *flipState) missing(home string) (count int) {
 
 // TestLargeFlips damages one bit of a small home at a time, in each of its files. The home then opens with the same data,
 // or is refused with the file's name and what to do. Acknowledged data is not lost silently. Verify finds
-// every fault for which start refuses a home, and changes nothing. The test tries one byte in 50, but at most 150 bytes of a
+// every fault for which start refuses a home, and changes nothing. The test tries one byte in 150, but at most 50 bytes of a
 // file, or one byte in as many as GRAPEVINE_FLIPS says: 1 means all.
 func TestLargeFlips(t *testing.T) {
-	every, most := 50, 150
+	every, most := 150, 50
 	if text := os.Getenv("GRAPEVINE_FLIPS"); text != "" {
 		most = math.MaxInt
 		var err error

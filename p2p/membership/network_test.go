@@ -101,7 +101,7 @@ func TestLargeLeavingIsToldEverybody(t *testing.T) {
 	s.within(30 * time.Second)
 }
 
-func TestLargeKillsAreFoundAndNobodyElse(t *testing.T) {
+func TestSoakKillsAreFoundAndNobodyElse(t *testing.T) {
 	for _, tune := range []func(*Config){nil, few} {
 		s := newSim(t, 6, 50, tune)
 		s.run(90 * time.Second)
@@ -129,7 +129,7 @@ func TestLargeKillsAreFoundAndNobodyElse(t *testing.T) {
 	}
 }
 
-func TestLargePartitionHeals(t *testing.T) {
+func TestSoakPartitionHeals(t *testing.T) {
 	for _, tune := range []func(*Config){nil, few} {
 		s := newSim(t, 7, 24, tune)
 		s.run(90 * time.Second)

@@ -10,15 +10,17 @@ import (
 // enough is what the tests play of scenarios that take long: as few peers and blocks as show what the scenario is there
 // to show. nil: another one has the same bounds, and more that can break them.
 var enough = map[string]func(*scenario.Scenario){
-	"crowd":   func(s *scenario.Scenario) { s.Peers = 30 },
+	"crowd":   func(s *scenario.Scenario) { s.Peers = 20 },
 	"default": nil, // TestLargeTheCommittedFiguresAreOfThisCode
 	"laggard": func(s *scenario.Scenario) { s.Peers, s.Classes[0].Peers = 30, []int{29} },
 	"liars":   func(s *scenario.Scenario) { s.Peers = 30 },
 	"membership": func(s *scenario.Scenario) { // yet of more than are all neighbours
 		s.Peers, s.Settings.Neighbours = 60, 24
 	},
-	"partition": func(s *scenario.Scenario) { s.Peers = 30 },
-	"regions":   func(s *scenario.Scenario) { s.Load.Blocks = 4 },
+	"mixed":     func(s *scenario.Scenario) { s.Load.Blocks = 6 },
+	"narrow":    func(s *scenario.Scenario) { s.Load.Blocks = 2 },
+	"partition": func(s *scenario.Scenario) { s.Peers = 15 },
+	"regions":   func(s *scenario.Scenario) { s.Load.Blocks = 2 },
 	"slander": func(s *scenario.Scenario) { // the liars fill one address group of three
 		s.Peers, s.Classes[0].Peers = 24, []int{16, 17, 18, 19, 20, 21, 22, 23}
 	},

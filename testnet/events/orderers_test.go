@@ -7,6 +7,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/internal/testsize"
+	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -146,8 +147,13 @@ func leadersGoAway(t *testing.T, ordering string) {
 
 // Where not all are neighbours of all, a block of several orderers comes as well, and an orderer that crashes is replaced.
 func TestLargeNetworksHaveSeveralOrderers(t *testing.T) {
+	replaceOrdererAmong(t, membership.DefaultFullMeshMax+2)
+}
+func TestSoakNetworksHaveSeveralOrderers(t *testing.T) { replaceOrdererAmong(t, 200) }
+
+func replaceOrdererAmong(t *testing.T, peers int) {
 	_, o := playOrderers(t, func(s *scenario.Scenario) {
-		s.Peers, s.Load.Blocks, s.Load.Every, s.Load.BlockSizes = 200, 6, scenario.Duration(2*time.Second), []scenario.Bytes{128 << 10}
+		s.Peers, s.Load.Blocks, s.Load.Every, s.Load.BlockSizes = peers, 6, scenario.Duration(2*time.Second), []scenario.Bytes{128 << 10}
 		s.Faults = []scenario.Fault{{Kind: scenario.Crash, Leader: true, At: scenario.Duration(6 * time.Second)}}
 	})
 	// The body, two round trips of 100 ms, and two hops of the seal.

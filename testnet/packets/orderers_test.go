@@ -16,7 +16,7 @@ import (
 
 // Two orderers that sign with the network's key take turns, as those of a node.Consenter do: blocks of 500 KB come as
 // fast from the second, which is not the peer that the network names.
-func TestLargeBlocksOfTwoOrderers(t *testing.T) {
+func TestSoakBlocksOfTwoOrderers(t *testing.T) {
 	t.Parallel()
 	p := planned(t, func(s *scenario.Scenario) {
 		s.Peers, s.Load.Blocks, s.Load.Every = 8, 6, seconds(4)
@@ -60,7 +60,7 @@ func producersOf(o *outcome.Outcome) map[int]int {
 }
 
 // The library's scenario of several orderers keeps its promise, and another orderer takes over each time.
-func TestLargeScenarioOfOrderers(t *testing.T) {
+func TestSoakScenarioOfOrderers(t *testing.T) {
 	t.Parallel()
 	s, err := scenario.Find("orderers")
 	if err != nil {
@@ -183,11 +183,11 @@ func untilAll(p *scenario.Plan, o *outcome.Outcome) (took []time.Duration) {
 }
 
 // With four orderers a block takes at most two round trips between them longer than with one.
-func TestLargeLatencyOfOrderers(t *testing.T) { latencyOfOrderers(t, 128<<10) }
-func TestSoakLatencyOfOrderers(t *testing.T)  { latencyOfOrderers(t, 1<<20) }
+func TestLargeLatencyOfOrderers(t *testing.T) { latencyOfOrderers(t, 128<<10, 0) }
+func TestSoakLatencyOfOrderers(t *testing.T)  { latencyOfOrderers(t, 1<<20, 0, 1) }
 
-func latencyOfOrderers(t *testing.T, size scenario.Bytes) {
-	for _, warm := range []float64{0, 1} {
+func latencyOfOrderers(t *testing.T, size scenario.Bytes, warmths ...float64) {
+	for _, warm := range warmths {
 		var took [2]time.Duration
 		for i, orderers := range []int{1, 4} {
 			p := planned(t, func(s *scenario.Scenario) {

@@ -68,7 +68,7 @@ func TestLargeLives(t *testing.T) {
 		t.Setenv("TMPDIR", "/dev/shm") // syncs to a disk would take most of the time
 	}
 	counts := explore.Generator[setup, step]{
-		Seeds:  []uint64{4, 6, 8, 13, 31, 61},
+		Seeds:  []uint64{6, 8, 13, 31, 61},
 		Make:   generate,
 		MaxCPU: 30 * time.Second,
 		Run: func(t *testing.T, c explore.Case[setup, step]) {

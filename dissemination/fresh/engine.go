@@ -308,7 +308,7 @@ func (e *Engine) peer(p wire.PeerID) *neighbour { return e.byID[p] }
 // sampleAnswer adjusts the time-out of later requests to a measured response time, which is the time from a request to
 // the first part of its answer. Late answers count, too.
 func (e *Engine) sampleAnswer(took time.Duration) {
-	limit := e.maxRequestTimeout()
+	limit := e.maxTimeout()
 	e.timeout, e.timeouts = e.answerTime.Timeout(min(took, limit), e.cfg.FetchTimeout, limit), 0
 }
 

@@ -33,21 +33,24 @@ func (req *request) tooSlow(now time.Time, rate float64) bool {
 // for its signature, and the source may be a faulty orderer.
 const maxBodyTime = 4 * time.Second
 
+// isUrgent reports whether the chain may be waiting for this peer's vote on a block. For a sealed block, catch-up replaces a slow source.
+func (e *Engine) isUrgent(b *entry) bool { return e.isVoter() && !e.IsSealed(b.block.ID) }
+
 // leastRate returns the minimum rate of an answer with transactions of a block, in bytes per second.
 func (e *Engine) leastRate(b *entry) float64 {
-	if e.isVoter() {
+	if e.isUrgent(b) {
 		return max(minRate, float64(b.block.BodyBytes)/maxBodyTime.Seconds())
 	}
 	return minRate
 }
 
-// maxRequestTimeout returns the maximum time-out of a Fetch. One of several orderers only doubles the initial one: a faulty orderer can
-// stretch the time-out with slow answers, and then withhold a block for which the chain waits.
-func (e *Engine) maxRequestTimeout() time.Duration {
-	if e.isVoter() {
-		return min(2*e.cfg.FetchTimeout, MaxFetchTimeout)
+// timeoutOf returns the time-out of a Fetch. For an urgent block it is at most twice the initial one: a faulty orderer can stretch the
+// time-out with slow answers, and then withhold the block.
+func (e *Engine) timeoutOf(b *entry) time.Duration {
+	if e.isUrgent(b) {
+		return min(e.timeout, 2*e.cfg.FetchTimeout)
 	}
-	return e.maxTimeout()
+	return e.timeout
 }
 
 // mayBeAnswered reports whether an answer may still arrive.
@@ -89,8 +92,8 @@ func (e *Engine) sendRequest(now time.Time, b *entry) {
 	e.lastRequestID++
 	e.stats.Fetches++
 	b.retryAt = time.Time{}
-	b.request = &request{to: b.sources[best].peer, id: e.lastRequestID, sent: now, timeout: e.timeout, deadline: now.Add(e.timeout)}
-	m := &message.Fetch{RequestID: e.lastRequestID, Block: b.block.ID, Wait: e.timeout}
+	b.request = &request{to: b.sources[best].peer, id: e.lastRequestID, sent: now, timeout: e.timeoutOf(b), deadline: now.Add(e.timeoutOf(b))}
+	m := &message.Fetch{RequestID: e.lastRequestID, Block: b.block.ID, Wait: e.timeoutOf(b)}
 	if b.stage == Gathering {
 		m.Indexes = b.missing()
 	}
@@ -208,9 +211,9 @@ func (e *Engine) extendRequest(now time.Time, b *entry, requestID uint32, bytes 
 		switch {
 		case req.tooSlow(now, e.leastRate(b)): // the deadline stays
 		case req == b.request:
-			req.deadline = now.Add(e.timeout)
+			req.deadline = now.Add(e.timeoutOf(b))
 		default:
-			b.lateAnswerUntil = now.Add(e.timeout)
+			b.lateAnswerUntil = now.Add(e.timeoutOf(b))
 		}
 	}
 }
@@ -265,7 +268,7 @@ func (e *Engine) requestTimedOut(now time.Time, b *entry) {
 	b.lateRequests = append(slices.DeleteFunc(b.lateRequests, func(late *request) bool { return late.to == req.to }), req)
 	if !req.answered {
 		if e.timeouts++; e.timeouts > 1 {
-			e.timeout = min(max(e.timeout, 2*req.timeout), e.maxRequestTimeout())
+			e.timeout = min(max(e.timeout, 2*req.timeout), e.maxTimeout())
 		}
 	}
 	e.endRequest(now, b)

@@ -79,6 +79,9 @@ func (e *Engine) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	if n := e.peer(from); n != nil {
 		n.tip = max(n.tip, m.Height)
 	}
+	if b := e.blocks[m.Block]; b != nil && b.request != nil && e.isUrgent(b) { // it is urgent no longer
+		b.request.deadline = b.request.deadline.Add(e.timeout - e.timeoutOf(b))
+	}
 	e.seals[m.Block] = m
 	e.heights.note(now, m.Height)
 	count := len(e.peers)

@@ -40,7 +40,7 @@ const (
 	// of each: as shards, which with Relay the receiver is to relay, or with Prefill in announcements. With Inflate the ID list names
 	// larger transactions than the header declares.
 	signJunk = "sign junk"
-	// Every so often it sends Txs new transactions of Bytes from Count keys: directly, with Relay for the orderers, or by Gossip.
+	// Every so often it sends Txs new transactions of Bytes from Count keys: directly, with Relay for the orderers, by Gossip, or as a HandOver.
 	push = "push"
 	// Every so often it offers Count transactions, and answers a request after Lag with a single one.
 	holdSlot = "hold a slot"
@@ -50,7 +50,8 @@ const (
 	stall = "stall"
 	// Every so often it wishes for the round Count above the present one.
 	wishFar = "wish for a far round"
-	// It keeps the transactions of others out of its pool, and submits one of its own every so often.
+	// It keeps the transactions of others out of its pool, and submits one of its own every so often. With HandOver it takes those that
+	// orderers hand to it, after Lag.
 	censor = "censor"
 	// It holds back the votes for its own closing blocks for Lag. Meanwhile it sends a child of the kind Type, and all votes for that.
 	presend = "send a child early"
@@ -60,23 +61,24 @@ const (
 // strategy is something that the member keeps doing. With Do set to changeRules or restart it is what an operator does at the time At,
 // also in the undisturbed run: to raise the limit Type to Count, or to stop Peers for Lag. Times are in milliseconds.
 type strategy struct {
-	Do      string
-	At      int    `json:",omitempty"`
-	Every   int    `json:",omitempty"`
-	Lag     int    `json:",omitempty"`
-	Peers   []int  `json:",omitempty"` // the targets
-	Rotate  bool   `json:",omitempty"` // they take turns
-	Type    string `json:",omitempty"`
-	Count   int    `json:",omitempty"`
-	Txs     int    `json:",omitempty"`
-	Bytes   int    `json:",omitempty"`
-	Ahead   int    `json:",omitempty"`
-	Percent int    `json:",omitempty"`
-	Relay   bool   `json:",omitempty"`
-	Gossip  bool   `json:",omitempty"`
-	Prefill bool   `json:",omitempty"`
-	Inflate bool   `json:",omitempty"`
-	Seed    uint64 `json:",omitempty"`
+	Do       string
+	At       int    `json:",omitempty"`
+	Every    int    `json:",omitempty"`
+	Lag      int    `json:",omitempty"`
+	Peers    []int  `json:",omitempty"` // the targets
+	Rotate   bool   `json:",omitempty"` // they take turns
+	Type     string `json:",omitempty"`
+	Count    int    `json:",omitempty"`
+	Txs      int    `json:",omitempty"`
+	Bytes    int    `json:",omitempty"`
+	Ahead    int    `json:",omitempty"`
+	Percent  int    `json:",omitempty"`
+	Relay    bool   `json:",omitempty"`
+	Gossip   bool   `json:",omitempty"`
+	HandOver bool   `json:",omitempty"`
+	Prefill  bool   `json:",omitempty"`
+	Inflate  bool   `json:",omitempty"`
+	Seed     uint64 `json:",omitempty"`
 }
 
 func (s strategy) isOperators() bool { return s.Do == changeRules || s.Do == restart }
@@ -181,6 +183,9 @@ func (p *planner) targets() []int {
 }
 
 func (p *planner) addFlood() {
+	if slices.ContainsFunc(p.strategies, func(s strategy) bool { return s.Do == censor && s.HandOver }) { // see addCensorship
+		return
+	}
 	p.Lasting.BlockTxs = oneOf(p.Rand, 0, 40, 40, 40, 80)
 	s := strategy{Do: push, Every: 100, Txs: oneOf(p.Rand, 10, 40, 40, 60), Bytes: oneOf(p.Rand, 10, 10, 500), Count: oneOf(p.Rand, 1, 1<<20, 1<<20, 1<<20)}
 	s.Peers, s.Rotate, s.Relay = oneOf(p.Rand, p.targets(), p.all(), p.all()), p.IntN(6) > 0, p.IntN(4) > 0
@@ -188,6 +193,9 @@ func (p *planner) addFlood() {
 		s.Txs = min(s.Txs, 20)
 	}
 	s.Gossip = !s.Relay && p.IntN(2) == 0
+	if s.HandOver = p.Role == orderer && p.IntN(3) == 0; s.HandOver {
+		s.Peers, s.Relay, s.Gossip = p.honestOrderers(), false, false
+	}
 	p.add(s)
 }
 
@@ -256,7 +264,12 @@ func (p *planner) addVotes() {
 }
 
 func (p *planner) addCensorship() {
-	p.add(strategy{Do: censor, At: p.IntN(3000), Every: oneOf(p.Rand, 50, 400, 900)})
+	s := strategy{Do: censor, At: p.IntN(3000), Every: oneOf(p.Rand, 50, 400, 900)}
+	// A leader can hold back a load above the figure of docs/security.md.
+	if c := p.Lasting; c.TxBytes <= 250 && !p.has(push) && p.IntN(2) == 0 {
+		s.HandOver, s.Lag = true, oneOf(p.Rand, 300, 800, 1100)
+	}
+	p.add(s)
 }
 
 func (p *planner) addChildren() {

@@ -12,6 +12,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/dissemination/message"
+	"grapevine/genesis"
 	"grapevine/p2p/wire"
 )
 
@@ -20,8 +21,9 @@ type tactics struct {
 	watchers  []func(from int, f frame, name string)    // see each message that arrives, and may block
 	filters   []func(to int, f frame, name string) bool // report whether they take a message of the node away; mu is held
 	censors   bool
-	busyUntil time.Time // of the uplink
-	change    *block.Tx // the administrators' latest one
+	handed    map[block.ID]bool // exceptions from that
+	busyUntil time.Time         // of the uplink
+	change    *block.Tx         // the administrators' latest one
 }
 
 // watch is the hook for incoming messages.
@@ -57,7 +59,7 @@ func (m *member) filter(to wire.PeerID, lane wire.Lane, msg []byte) [][]byte {
 }
 
 func (m *member) isCensored(t *block.Tx) (is bool) {
-	m.locked(func() { is = m.censors && t.Kind == block.KindPayload })
+	m.locked(func() { is = m.censors && t.Kind == block.KindPayload && !m.handed[t.ID()] })
 	return is
 }
 
@@ -98,7 +100,10 @@ func (m *member) pursue(ctx context.Context, s strategy) {
 	case wishFar:
 		a.repeat(a.wishFar)
 	case censor:
-		m.locked(func() { m.censors = true })
+		m.locked(func() { m.censors, m.handed = true, map[block.ID]bool{} })
+		if s.HandOver {
+			a.addWatcher(a.takeHandOver)
+		}
 		a.repeat(func([]int) { _, _ = m.w.peers[0].node.Submit(ctx, []*block.Tx{a.tx(keyOf(0), a.rng.Uint64())}) })
 	case presend:
 		a.presend()
@@ -167,7 +172,9 @@ func (a *attack) push() {
 			orderers = append(orderers, message.ShortPeerID(id))
 		}
 	}
-	slices.Sort(orderers)
+	if slices.Sort(orderers); a.HandOver {
+		orderers = handOverRoute
+	}
 	a.repeat(func(targets []int) {
 		m := &message.Txs{Pushed: true, Orderers: orderers}
 		for range a.Txs {
@@ -180,6 +187,25 @@ func (a *attack) push() {
 			a.emit(m, targets...)
 		}
 	})
+}
+
+// handOverRoute marks the transactions that one orderer hands to another.
+var handOverRoute = []uint64{0}
+
+// takeHandOver exempts the transactions of a hand-over from censorship, and delays them.
+func (a *attack) takeHandOver(_ int, f frame, _ string) {
+	if f.lane != wire.Txs {
+		return
+	}
+	m, _ := message.Decoder{Limits: genesis.MaxLimits()}.Decode(f.lane, f.data)
+	if m, ok := m.(*message.Txs); ok && slices.Equal(m.Orderers, handOverRoute) {
+		sleep(a.ctx, millis(a.Lag))
+		a.locked(func() {
+			for _, t := range m.Txs {
+				a.handed[t.ID()] = true
+			}
+		})
+	}
 }
 
 // holdSlot makes an offer as soon as a target is connected, and whenever it owes that one no answer. It also pushes a transaction to each

@@ -312,12 +312,12 @@ func (c *coordinator) begin(ctx context.Context) error {
 		return errkind.Refusedf("%w", err)
 	}
 	if len(c.Keys) == 0 {
-		return c.state.Change.CheckOrderers(ctx, c.witnesses[0], c.current)
+		return c.state.Change.CheckOrderers(ctx, c.censusView(), c.current)
 	}
 	if _, err := c.provenTip(ctx); err != nil { // the new orderers have to reach this height
 		return err
 	}
-	return c.state.Change.AwaitOrderers(ctx, c.witnesses[0], c.current, c.Progress)
+	return c.state.Change.AwaitOrderers(ctx, c.censusView(), c.current, c.Progress)
 }
 
 // withOrdering adds the switch to BFT to steps, if Options.Ordering has it. Members that are away do not prevent a switch that the

@@ -76,7 +76,7 @@ func (c *coordinator) makeBlocks(ctx context.Context) ([]*block.Block, error) {
 		return nil, err
 	}
 	if c.isResumed {
-		if err := r.Change.AwaitOrderers(ctx, c.witnesses[0], c.current, c.Progress); err != nil {
+		if err := r.Change.AwaitOrderers(ctx, c.censusView(), c.current, c.Progress); err != nil {
 			return nil, fmt.Errorf("%w; if one of the next orderers is lost too, begin again with another --file", err)
 		}
 	}

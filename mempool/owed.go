@@ -46,6 +46,29 @@ func (p *Pool) Owe(now time.Time, from string, txs ...*block.Tx) {
 		p.owed.named = append(p.owed.named, owedTx{tx: t.Clone(), since: now, to: from})
 	}
 	p.updateOwed(now)
+	p.notify()
+}
+
+// Selectable is like Pending, but also counts the transactions of Owe that the pool has refused. Unless by is zero, count and bytes are
+// those of PendingBefore.
+func (p *Pool) Selectable(by time.Time) (count, bytes int, oldest time.Time) {
+	if count, bytes, oldest = p.Pending(); !by.IsZero() {
+		count, bytes = p.PendingBefore(by)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, o := range p.owed.named {
+		if e, ok := p.table.get(o.tx.ID()); ok && e.isAvailable() {
+			continue
+		}
+		if oldest.IsZero() || o.since.Before(oldest) {
+			oldest = o.since
+		}
+		if by.IsZero() || !o.since.After(by) {
+			count, bytes = count+1, bytes+o.tx.Size()
+		}
+	}
+	return count, bytes, oldest
 }
 
 // updateOwed drops the named transactions that are committed, while the pool still remembers that, and notes which are overdue. The
@@ -77,7 +100,7 @@ func (p *Pool) selectOwed(s selection) []*block.Tx {
 	if isParent(p.owed.firstAt) {
 		owed = slices.DeleteFunc(owed, func(o owedTx) bool { return o.to == "" })
 	}
-	if isParent(p.owed.mostAt) || hasAll(fair.txs, owed) {
+	if isParent(p.owed.mostAt) && len(fair.txs) > 0 || hasAll(fair.txs, owed) {
 		return fair.txs
 	}
 	if !isParent(p.owed.firstAt) {

@@ -153,7 +153,7 @@ func TestOwedBatchesTakeTurns(t *testing.T) {
 		got = append(got, names(txs))
 		p.Committed(t0, height, txs)
 	}
-	if want := []string{"f0 f1", "", "v0 v1"}; !slices.Equal(got, want) {
+	if want := []string{"f0 f1", "v0 v1", "f2 f3"}; !slices.Equal(got, want) {
 		t.Errorf("the blocks are %q, want %q", got, want)
 	}
 }

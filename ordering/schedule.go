@@ -62,12 +62,12 @@ func (s *adaptiveSchedule) follow(now time.Time, state *chain.State) {
 func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool) {
 	changed := s.peers.Changed() // before the view is read, so that no change is missed
 	network := s.peers.Network()
-	total, bytes, oldest := s.pool.Pending()
+	total, bytes, oldest := s.pool.Selectable(time.Time{})
 	count, arrivedBy := total, time.Time{}
 	s.settledAt = time.Time{}
 	if settle := s.core.Settle(oldest, network); settle > 0 && !cfg.clockSetBack(now, oldest) {
 		arrivedBy = now.Add(-settle)
-		if count, bytes = s.pool.PendingBefore(arrivedBy); count == 0 && total > 0 {
+		if count, bytes, _ = s.pool.Selectable(arrivedBy); count == 0 && total > 0 {
 			s.settledAt = oldest.Add(settle)
 		} else if count < total {
 			s.settledAt = now.Add(settle)
@@ -130,12 +130,12 @@ func (s *timedSchedule) follow(time.Time, *chain.State) {}
 func (s *timedSchedule) peersChanged() <-chan struct{}  { return nil }
 
 func (s *timedSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool) {
-	total, totalBytes, oldest := s.pool.Pending()
+	total, totalBytes, oldest := s.pool.Selectable(time.Time{})
 	arrivedBy := now.Add(-cfg.Settle)
 	if cfg.clockSetBack(now, oldest) { // a block may include the transactions whose arrival times seem to be in the future
 		arrivedBy = oldest.Add(time.Hour)
 	}
-	count, bytes := s.pool.PendingBefore(arrivedBy)
+	count, bytes, _ := s.pool.Selectable(arrivedBy)
 	s.cutter.cfg, s.unsettled = cfg, count < total
 	s.cutter.SetPending(oldest, count, bytes)
 	isDue := s.cutter.Cut(now)

@@ -110,7 +110,8 @@ func (c *Core) isAble() bool { return c.mayVote() && !c.cannotCheck }
 // otherwise the rounds could change without a pause.
 func (c *Core) stepAside(now time.Time) {
 	round := max(c.Round(), c.term.agreed)
-	isInTheWay := !c.isAble() && !c.watched.Arrival.IsZero() && c.leader(round) == c.self && c.term.wishes[c.self] <= round
+	hasLostProposal := c.Leads() && !c.state.Voted.IsZero() && c.now.proposal == nil && c.now.decided == nil // in a restart
+	isInTheWay := (!c.isAble() || hasLostProposal) && !c.watched.Arrival.IsZero() && c.leader(round) == c.self && c.term.wishes[c.self] <= round
 	if isInTheWay && !now.Before(c.stepAsideAt) && !c.off(stepAside) {
 		c.stepAsideAt = now.Add(c.cfg.Timeout)
 		c.wish(round+1, HandedOver)
@@ -122,8 +123,9 @@ func (c *Core) giveUp(now time.Time, round uint32, why Reason) {
 	if round = min(round, maxRound); round <= c.term.wishes[c.self] || !c.isAble() {
 		return
 	}
-	// The leader's own time-out looks like a resignation.
-	if since := c.now.since; !since.IsZero() && (why != HandedOver || now.Sub(since) >= c.Timeout()/2) {
+	// The reason does not tell whether the round has failed: the leader's own time-out looks like a resignation, and a resignation together
+	// with a faulty orderer's wish looks like f+1 complaints.
+	if since := c.now.since; !since.IsZero() && now.Sub(since) >= c.Timeout()/2 {
 		c.noteFailure(now, c.leader(round-1))
 	}
 	c.wish(round, why)

@@ -36,6 +36,8 @@ func TestRoundsOfAnIdleChainDoNotRaiseTheTimeout(t *testing.T) {
 	c.SetPending(Pending{block.ID{1}, now})
 	c.Step(now)
 	checkWait(time.Second)
+	raise(18) // round 17 takes no time, and so has not failed
+	checkWait(time.Second)
 	raise(19)
 	checkWait(2 * time.Second)
 }

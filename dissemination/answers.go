@@ -70,8 +70,8 @@ func (q *answerQueue) run() {
 // neighbour that stops reading.
 func (q *answerQueue) awaitRoom() bool {
 	for pause := time.Millisecond; ; pause = min(2*pause, rangeInterval) {
-		if current := q.answers.get(q.to)[q.lane]; current != q || q.laneHasRoom(q.to, q.lane) {
-			return current == q
+		if isCurrent := q.isCurrent(); !isCurrent || q.laneHasRoom(q.to, q.lane) {
+			return isCurrent
 		}
 		select {
 		case <-time.After(pause):
@@ -80,6 +80,9 @@ func (q *answerQueue) awaitRoom() bool {
 		}
 	}
 }
+
+// isCurrent reports whether the connection has lasted.
+func (q *answerQueue) isCurrent() bool { return q.answers.get(q.to)[q.lane] == q }
 
 // put sends a message when the lane has room, and reports whether it has.
 func (q *answerQueue) put(m message.Message) bool { return q.awaitRoom() && q.send(q.to, m) }

@@ -57,7 +57,7 @@ func (q *answerQueue) sendFetched(m *message.Fetch, isStored bool) bool {
 			list[i] = all[at]
 		}
 		for _, batch := range txs.Split(list, message.PayloadBytes) {
-			sent := q.send(q.to, &message.FetchReply{RequestID: m.RequestID, Block: m.Block, Indexes: left[:len(batch)], Txs: batch})
+			sent := q.isCurrent() && q.send(q.to, &message.FetchReply{RequestID: m.RequestID, Block: m.Block, Indexes: left[:len(batch)], Txs: batch})
 			if left = left[len(batch):]; !sent || len(left) == 0 {
 				return sent
 			}

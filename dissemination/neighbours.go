@@ -55,6 +55,7 @@ func (d *Driver) cannotPublish() error {
 
 // PeerUp implements p2p.Handler.
 func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
+	d.connected.set(p, true)
 	d.outdated.set(p, hello.VersionHigh < p2p.VersionUpgrade)
 	if !d.admits(p) { // before the goroutines that read from the peer start
 		d.unadmitted.set(p, &hello)
@@ -123,14 +124,18 @@ func (l *loop) avoidRoute(p wire.PeerID) {
 // PeerDown implements p2p.Handler.
 func (d *Driver) PeerDown(p wire.PeerID) {
 	d.answers.forget(p)
+	d.connected.forget(p)
+	d.outdated.forget(p)
 	d.post(func(l *loop, now time.Time) {
-		l.outdated.forget(p)
-		l.unadmitted.forget(p)
 		l.removeNeighbour(now, p)
 		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.stalePushLimit, l.ignoredGossipLimit, l.relayLimit) {
 			t.forget(p)
 		}
-		l.credits.forget(p)
+		if !l.connected.get(p) { // otherwise the loop's last requests may have left on the next connection
+			l.unadmitted.forget(p)
+			l.credits.forget(p)
+			l.poolSync.outstanding.forget(p)
+		}
 	})
 }
 

@@ -66,7 +66,6 @@ func (p reconciler) peerDown(peer wire.PeerID) {
 	p.core.PeerDown(peer)
 	p.poolLimit.forget(peer)
 	p.poolSync.connectedAt.forget(peer)
-	p.poolSync.outstanding.forget(peer)
 }
 
 // ordererComparisons is the number of orderers with which CompareWithOrderers compares the pool.

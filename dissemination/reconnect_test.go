@@ -1,0 +1,66 @@
+package dissemination
+
+import (
+	"testing"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// The connection is replaced while the answer waits for its turn at the disk. The neighbour would take it for unrequested.
+func TestFetchEndsWithItsConnection(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		_, old := d.proposeFull()
+		for i := range uint64(2) { // the first block leaves the ledger's cache
+			var list []*block.Tx
+			for k := range uint64(64) {
+				list = append(list, d.orderer.SignTx(d.genesis.ID(), block.TxFields{Nonce: 1000 + 64*i + k, Expiry: 500, Payload: make([]byte, 65_000)}))
+			}
+			b := d.block(list)
+			go func() { _ = d.driver.Propose(d.t.Context(), b) }()
+			time.Sleep(time.Second) // virtual
+			for d.settle(); len(d.accepted) > 0; {
+				<-d.accepted
+			}
+		}
+		if d.ledger.Recent(1) != nil {
+			t.Fatal("the first block is still in memory")
+		}
+		p := d.stall(1)[0]
+		d.receive(p, old)
+		d.read(p, wire.Bodies, 1<<30)
+		time.Sleep(diskReadInterval / 2) // virtual
+		d.driver.PeerDown(p)
+		d.read(p, wire.Bodies, 1<<30)
+		d.driver.PeerUp(p, wire.Hello{Base: 1})
+		if got := d.readAll(p, wire.Bodies, wire.Bodies); got > maxUnrequested {
+			t.Errorf("%d bytes of the answer are sent on the next connection, and the neighbour penalizes more than %d", got, maxUnrequested)
+		}
+	})
+}
+
+// The loop is busy while a connection is replaced. A request that it makes before it learns of that leaves on the new connection.
+func TestAnswerToARequestOnAReplacedConnectionIsNoOffence(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		b := d.block(d.txsOfSize(20, 60_000))
+		busy := make(chan struct{})
+		d.driver.post(func(*loop, time.Time) { <-busy })
+		d.receive("a", announce(b))
+		d.driver.PeerDown("a")
+		d.driver.PeerUp("a", wire.Hello{Base: 1})
+		close(busy)
+		requests := find[*message.Fetch](d.settle(), "a")
+		if len(requests) == 0 {
+			return
+		}
+		m := requests[0]
+		for i, at := range m.Indexes {
+			d.receive("a", &message.FetchReply{RequestID: m.RequestID, Block: m.Block, Indexes: m.Indexes[i : i+1], Txs: b.Txs[at : at+1]})
+		}
+		if n := len(d.charges); n > 0 {
+			t.Errorf("the neighbour is charged %d times for its answer to a request on this connection: %s", n, <-d.charges)
+		}
+	})
+}

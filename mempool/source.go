@@ -18,7 +18,7 @@ type source struct {
 // of the usual size in the pool. These few places let a transaction pass a flood that has filled the common share.
 const (
 	commonSource = "*" // no peer has this ID
-	ownPlaces    = 16
+	ownPlaces    = 8
 )
 
 // sourceFor returns the name of the source for the next transaction of a neighbour.
@@ -60,15 +60,36 @@ func (s *txTable) removeFromSource(e *entry) {
 	}
 }
 
-// adopt moves an entry from the common source to another source that has delivered it too, if that has room. Otherwise whoever
-// passes a transaction on first could put it behind a flood.
+// adopt is called when a source delivers an entry again. The entry moves there if that source has room, and the entry would wait for fewer
+// others than at present. So does its sender's turn, if the entry is the sender's next one. Otherwise whoever passes a transaction on first
+// could put it behind a flood.
 func (s *txTable) adopt(e *entry, name string) {
-	if !e.isAvailable() || e.source.name != commonSource || name == commonSource || s.exceedsShare(name, e.tx.Size()) {
+	if !e.isAvailable() || name == commonSource {
 		return
 	}
-	s.removeFromSource(e)
-	s.addToSource(e, name)
-	s.addTurn(e)
+	snd, others := e.sender, 0
+	if src := s.sources[name]; src != nil {
+		others = src.entries
+	}
+	isSlower := func(src *source) bool { return src.name == commonSource || src.ring.Len() > others+1 }
+	if e.source.name != name {
+		if !isSlower(e.source) && !isSlower(snd.source) || s.exceedsShare(name, e.tx.Size()) {
+			return
+		}
+		if e.source == snd.source {
+			snd.fromSource--
+		}
+		s.removeFromSource(e)
+		s.addToSource(e, name)
+		s.addTurn(e)
+	}
+	if snd.fromSource == 0 || e == snd.available.first && isSlower(snd.source) {
+		s.moveSender(snd, e.source)
+		snd.fromSource = 0
+		for other := snd.available.first; other != nil; other = snd.available.next(other) {
+			s.addTurn(other)
+		}
+	}
 }
 
 // addTurn is called when an available entry has joined its source. A sender has its turns in the ring of a source that has one of its

@@ -204,3 +204,20 @@ func TestFloodTakesNoTurnsOfHonestNeighbours(t *testing.T) {
 		t.Errorf("the honest origin has %d of 1000 places in the block, want at least %d", honest, want)
 	}
 }
+
+// A neighbour delivers a sender's transactions before an honest one does, behind its own flood.
+func TestSenderLeavesTheSourceOfAFlood(t *testing.T) {
+	for _, first := range []string{"s0", "s0 s1"} {
+		p := mustOpen(t, Config{})
+		for n := range 50 {
+			p.from("faulty", newTx(byte(n), 0, 1000, 0))
+		}
+		p.from("faulty", parse(t, first)...)
+		next := parse(t, first)[0]
+		p.from("honest", next)
+		p.from("faulty", next)
+		if got := p.Select(time.Time{}, 1, 2, 1<<20, 1<<20); !slices.Contains(ids(got), next.ID()) {
+			t.Errorf("after %s from the faulty neighbour the block has %q", first, names(got))
+		}
+	}
+}

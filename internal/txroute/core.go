@@ -11,7 +11,8 @@
 //
 //   - Each transaction of this peer's clients is sent to all neighbours, or routed until it leaves the pool. An orderer that becomes
 //     reachable gets those that are pending.
-//   - A peer forwards a transaction to an orderer once while it tracks the transaction, and before that once as excess. So loops end.
+//   - A peer forwards a transaction to an orderer at most once as excess, once within a window, and once as a retry, while it tracks
+//     the transaction. So loops end.
 //   - Distances are claims. They only choose the next hop, and nobody is penalized for a transaction that is late.
 //   - The memory for each neighbour's transactions is bounded.
 //

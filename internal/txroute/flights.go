@@ -34,8 +34,9 @@ type flight struct {
 	size int
 	cost int // what it takes of that neighbour's window; zero: it is excess
 
-	retired bool // it is overdue, or its way has failed: its latency says nothing about routing
-	ended   bool // it has been committed, forgotten or replaced
+	isRetried bool // it has been forwarded as a retry
+	retired   bool // it is overdue, or its way has failed: its latency says nothing about routing
+	ended     bool // it has been committed, forgotten or replaced
 }
 
 func (f *flight) isWaiting() bool { return !f.retired && !f.ended }

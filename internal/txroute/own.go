@@ -34,6 +34,7 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	case canRoute && !c.fullMesh():
 		c.route(now, batch, earlier)
 	case c.maySendToAll(now, m):
+		c.introduce(batch)
 		c.stats.Direct += uint64(len(batch))
 		c.effects = append(c.effects, Send{To: c.table.ids(func(*neighbour) bool { return true }), Msg: m, Own: true})
 		c.batcher.SentTo(now, len(batch), len(c.table.neighbours))
@@ -81,13 +82,13 @@ func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 	}
 	if len(relays) > 1 {
 		for i, hop := range relays {
-			c.sendLeg(leg{hop: hop, to: legs[0].to}, parts[i], true, false)
+			c.sendLeg(leg{hop: hop, to: legs[0].to}, parts[i], true)
 		}
 		legs = legs[1:]
 	}
 	c.stats.Routed += uint64(len(batch))
 	for _, l := range legs {
-		c.sendLeg(l, batch, true, false)
+		c.sendLeg(l, batch, true)
 	}
 	c.batcher.SentTo(now, len(batch), c.gatherFactor())
 }

@@ -44,8 +44,11 @@ func (q *relayQueue) add(to ordererSet, t *block.Tx, f *flight) {
 	q.Add(t)
 }
 
-// excessMark is the short peer ID that marks routed transactions as excess: see fairBytes. Older software ignores it as an unknown orderer.
-const excessMark = 0
+// These short peer IDs mark routed transactions. Older software ignores them as unknown orderers.
+const (
+	excessMark = 0 // see fairBytes
+	retryMark  = 1 // see Core.retry
+)
 
 // IsExcess reports whether the orderers of a message mark its transactions as excess. Pools have to take those as second-hand.
 func IsExcess(orderers []uint64) bool { return len(orderers) > 0 && orderers[0] == excessMark }
@@ -59,13 +62,15 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 		return 0
 	}
 	wanted := c.table.setOf(orderers) &^ c.table.self
-	window := fairBytes >> max(c.table.orderers[c.table.leader].hops-1, 0)
+	window := fairBytes >> max(c.table.orderers[c.table.leader].claimedHops-1, 0)
 	if c.fullMesh() && c.table.self == 0 { // the sender is a neighbour of the orderers too
 		wanted = 0
 	}
 	if c.fullMesh() || IsExcess(orderers) {
 		window = 0
 	}
+	isRetry := slices.Contains(orderers, retryMark)
+	var retried []*block.Tx
 	for _, t := range list {
 		f, cost := c.flights.byID[t.ID()], min(max(t.Size(), minCost), maxCost, window)
 		if n.windowBytes+cost > window {
@@ -81,12 +86,16 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 			f = &flight{id: t.ID(), at: now, from: n, size: t.Size(), cost: cost}
 			c.flights.add(f)
 		}
+		if isRetry && f.cost > 0 && !f.isRetried && wanted&(1<<c.table.leader) != 0 {
+			f.isRetried, f.to, retried = true, 0, append(retried, t)
+		}
 		if to := wanted &^ f.to; to != 0 {
 			f.to |= to
 			c.relay.add(to, t, f)
 			forwarded++
 		}
 	}
+	c.detour(n, wanted, retried)
 	return forwarded
 }
 
@@ -101,13 +110,17 @@ func (c *Core) flushRelayed(now time.Time) {
 			continue
 		}
 		c.stats.Relayed += uint64(len(g.txs))
-		if via := firstHop(legs); via != nil {
+		if via := firstHop(legs); via != nil && !g.excess { // excess is late on any route
 			for _, f := range g.flights {
 				f.via = via
 			}
 		}
 		for _, l := range legs {
-			c.sendLeg(l, g.txs, false, g.excess)
+			if g.excess {
+				c.sendLeg(l, g.txs, false, excessMark)
+			} else {
+				c.sendLeg(l, g.txs, false)
+			}
 		}
 	}
 	if c.relay.groups = nil; count > 0 {
@@ -116,11 +129,11 @@ func (c *Core) flushRelayed(now time.Time) {
 }
 
 // sendLeg sends transactions to a next hop. An orderer whose software does not route gets them as pushed ones.
-func (c *Core) sendLeg(l leg, list []*block.Tx, own, excess bool) {
+func (c *Core) sendLeg(l leg, list []*block.Tx, own bool, marks ...uint64) {
 	var orderers []uint64
 	if l.hop.routes {
-		if orderers = c.table.shortIDs(l.to); excess && len(orderers) < message.MaxRoutes {
-			orderers = slices.Compact(slices.Insert(orderers, 0, excessMark))
+		if orderers = c.table.shortIDs(l.to); len(orderers)+len(marks) <= message.MaxRoutes {
+			orderers = slices.Compact(slices.Insert(orderers, 0, marks...))
 		}
 	}
 	for _, batch := range txs.Split(list, txs.BatchBytes) {

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/deadline"
+	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
 )
 
@@ -41,7 +42,7 @@ func (c *Core) resend(now time.Time) {
 		}
 	}
 	for _, l := range legs {
-		c.sendLeg(l, pending, false, false)
+		c.sendLeg(l, pending, false)
 	}
 }
 
@@ -69,9 +70,36 @@ func (c *Core) retry(now time.Time) {
 		c.retries = 0
 		return
 	}
-	distance := func(n *neighbour) int { return c.table.hopsVia(n, &c.table.orderers[c.table.leader]) }
-	hops := slices.DeleteFunc(slices.Clone(c.table.neighbours), func(n *neighbour) bool { return distance(n) == noRoute })
-	slices.SortStableFunc(hops, func(a, b *neighbour) int { return distance(a) - distance(b) })
-	c.sendLeg(leg{hop: hops[c.retries%len(hops)], to: c.table.all() &^ c.table.self}, overdue, false, false)
+	hops := c.table.ways()
+	c.sendLeg(leg{hop: hops[c.retries%len(hops)], to: c.table.all() &^ c.table.self}, overdue, false, retryMark)
 	c.retries++
+}
+
+// detour sends a second copy of a retry to a random neighbour, which does the same, until one is next to the leader. Distances and strikes
+// have no say, since a faulty member can choose both.
+func (c *Core) detour(from *neighbour, to ordererSet, list []*block.Tx) {
+	d := &c.table.orderers[c.table.leader]
+	if len(list) == 0 || d.hop == nil || d.hop.id == d.id {
+		return
+	}
+	if hops := slices.DeleteFunc(c.table.ways(), func(n *neighbour) bool { return n == from || n == d.hop }); len(hops) > 0 {
+		c.sendLeg(leg{hop: hops[c.rng.IntN(len(hops))], to: to}, list, false, retryMark)
+	}
+}
+
+// introduce sends the pending transactions from before a batch to the neighbours that get their first direct one. They would otherwise have
+// a sender's transactions in the wrong order, and pass them on so. Orderers get them from resend.
+func (c *Core) introduce(batch []*block.Tx) {
+	to := c.table.ids(func(n *neighbour) bool { return !n.isIntroduced && !c.table.isOrderer(n.id) })
+	if len(to) == 0 {
+		return
+	}
+	for _, id := range to {
+		c.table.byID[id].isIntroduced = true
+	}
+	pending := c.cfg.Pending()
+	earlier := slices.IndexFunc(pending, func(t *block.Tx) bool { return t.ID() == batch[0].ID() })
+	for _, list := range txs.Split(pending[:max(earlier, 0)], txs.BatchBytes) {
+		c.effects = append(c.effects, Send{To: to, Msg: &message.Txs{Txs: list, Pushed: true}})
+	}
 }

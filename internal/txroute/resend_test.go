@@ -49,3 +49,41 @@ func TestExcessIsForwardedAgainWithinAWindow(t *testing.T) {
 		t.Errorf("it is forwarded %d and %d times, want 1 and 0", first, second)
 	}
 }
+
+// A flood can make every transaction late. That must not end the only route, or shrink a window.
+func TestStrikesOnlyRankNeighbours(t *testing.T) {
+	n := newNet(t, "ab", "xb", "bc", "cA")
+	b := n.peers["b"]
+	n.censors = true
+	b.OnRouted(n.now, "x", []uint64{excessMark, toA[0]}, []*block.Tx{testTx(100, 250)})
+	if n.run(maxTimeout); b.table.byID["c"].strikes > 0 {
+		t.Error("excess causes a strike")
+	}
+	for i := range noRoute {
+		b.OnRouted(n.now, "x", toA, []*block.Tx{testTx(101+i, 250)})
+		n.run(maxTimeout)
+	}
+	if !n.peers["a"].table.reachesLeader() || n.nextHop("b") != n.peers["c"] {
+		t.Fatal("the strikes have ended the route")
+	}
+	var list []*block.Tx
+	for i := range fairBytes / 2 / minCost {
+		list = append(list, testTx(200+i, 250))
+	}
+	if _, excess := excessOf(n, "b", "a", toA, list); excess > 0 {
+		t.Errorf("%d transactions within the window are marked as excess", excess)
+	}
+}
+
+// A relay that has never seen the transaction sends the retry along a longer route too. A repetition adds no copies.
+func TestRetryPassesAFaultyNextHop(t *testing.T) {
+	n, list := newNet(t, "ab", "bx", "xA", "bc", "cd", "dA"), []*block.Tx{testTx(0, 250)}
+	n.peers["x"].hold, n.censors = drop, true
+	for range 2 {
+		n.peers["b"].OnRouted(n.now, "a", []uint64{retryMark, toA[0]}, list)
+		n.run(4 * delay)
+	}
+	if !n.peers["A"].pool[list[0].ID()] || n.copies > 5 {
+		t.Errorf("the pools of %s have it after %d messages, want A among them and at most 5", n.holders(list[0].ID()), n.copies)
+	}
+}

@@ -21,6 +21,8 @@ const (
 	// slow. The neighbour may be honest, and the only way, so it is not excluded at once. After avoidFor without another strike it is forgiven.
 	strikeHops = 2
 	avoidFor   = 2 * time.Minute
+	// maxStruckHops is the distance beyond which strikes add nothing. A flood can cause them, so they must not end a route, here or further away.
+	maxStruckHops = message.MaxRouteHops / 2
 	// dither is the maximum random delay that is added to a link's latency, so that peers choose different ones among equally good next hops.
 	dither = 10 * time.Millisecond
 	// defaultDelay is assumed for links whose latency is unknown (a guess).
@@ -32,6 +34,7 @@ type neighbour struct {
 	routes       bool            // its software routes transactions
 	delay        time.Duration   // of the link, with dither
 	advertised   []message.Route // it may know other orderers than this peer
+	isIntroduced bool            // see Core.introduce
 	strikes      int
 	struckAt     time.Time
 	leavingSince time.Time // zero unless the connection is about to end, which counts as a strike
@@ -41,10 +44,11 @@ type neighbour struct {
 
 // destination is an orderer, and this peer's route to it.
 type destination struct {
-	id      wire.PeerID
-	shortID uint64
-	hop     *neighbour // nil: there is no route, or this peer is the orderer
-	hops    int
+	id          wire.PeerID
+	shortID     uint64
+	hop         *neighbour // nil: there is no route, or this peer is the orderer
+	hops        int
+	claimedHops int // without this peer's strikes
 
 	isServed bool      // resend has sent it the pending transactions since it became reachable
 	resendAt time.Time // the earliest time of the next resend
@@ -125,44 +129,54 @@ func (t *table) ids(pass func(*neighbour) bool) []wire.PeerID {
 	return ids
 }
 
-// hopsVia returns the distance to an orderer through a neighbour.
-func (t *table) hopsVia(n *neighbour, d *destination) int {
-	leaving := 0
-	if !n.leavingSince.IsZero() {
-		leaving = 1
+// claimedHops returns the distance to an orderer through a neighbour, without this peer's strikes.
+func (n *neighbour) claimedHops(d *destination) int {
+	switch i := slices.IndexFunc(n.advertised, func(r message.Route) bool { return r.Orderer == d.shortID }); {
+	case n.routes && n.id == d.id:
+		return 1
+	case n.routes && i >= 0:
+		return min(n.advertised[i].Hops+1, noRoute)
 	}
-	switch {
-	case !n.routes:
-		return noRoute
-	case n.id == d.id:
-		return 1 + leaving*strikeHops
-	}
-	i := slices.IndexFunc(n.advertised, func(r message.Route) bool { return r.Orderer == d.shortID })
-	if i < 0 {
-		return noRoute
-	}
-	strikes := n.strikes + leaving
-	if n == t.slow || t.isLeader(n.id) { // other orderers watch the leader, and must not depend on it
-		strikes++
-	}
-	return min(n.advertised[i].Hops+1+strikes*strikeHops, noRoute)
+	return noRoute
 }
 
-// choose sets the next hop to each orderer: the neighbour with the fewest hops. It keeps the present one unless another has fewer. Among
-// others it takes a preferred one, and then the nearest.
+// hopsVia returns the distance to an orderer through a neighbour, with its strikes.
+func (t *table) hopsVia(n *neighbour, d *destination) int {
+	hops, strikes := n.claimedHops(d), 0
+	if !n.leavingSince.IsZero() {
+		strikes++
+	}
+	if n.id != d.id {
+		if strikes += n.strikes; n == t.slow || t.isLeader(n.id) { // other orderers watch the leader, and must not depend on it
+			strikes++
+		}
+	}
+	return max(hops, min(hops+strikes*strikeHops, maxStruckHops))
+}
+
+// ways returns the neighbours that have a route to the leader, nearest first.
+func (t *table) ways() []*neighbour {
+	distance := func(n *neighbour) int { return t.hopsVia(n, &t.orderers[t.leader]) }
+	hops := slices.DeleteFunc(slices.Clone(t.neighbours), func(n *neighbour) bool { return distance(n) == noRoute })
+	slices.SortStableFunc(hops, func(a, b *neighbour) int { return distance(a) - distance(b) })
+	return hops
+}
+
+// choose sets the next hop to each orderer: the neighbour with the fewest hops. Among equal ones it takes that with the fewest strikes, then
+// the present one, a preferred one, and the nearest.
 func (t *table) choose() {
 	for i := range t.orderers {
 		d := &t.orderers[i]
 		present := d.hop
-		d.hop, d.hops = nil, noRoute
+		d.hop, d.hops, d.claimedHops = nil, noRoute, noRoute
 		if d.id == t.cfg.Self {
-			d.hops = 0
+			d.hops, d.claimedHops = 0, 0
 			continue
 		}
 		for _, n := range t.neighbours {
 			hops := t.hopsVia(n, d)
-			if hops < d.hops || hops == d.hops && hops < noRoute && d.hop != present && (n == present || t.isBetter(n, d.hop)) {
-				d.hop, d.hops = n, hops
+			if hops < d.hops || hops == d.hops && hops < noRoute && t.isBetter(n, d.hop, present) {
+				d.hop, d.hops, d.claimedHops = n, hops, n.claimedHops(d)
 			}
 		}
 		// An orderer that connects may have restarted while distances were still counting up.
@@ -170,9 +184,12 @@ func (t *table) choose() {
 	}
 }
 
-func (t *table) isBetter(a, b *neighbour) bool {
+func (t *table) isBetter(a, b, present *neighbour) bool {
 	if a.strikes != b.strikes {
 		return a.strikes < b.strikes
+	}
+	if a == present || b == present {
+		return a == present
 	}
 	if t.cfg.Preferred != nil && t.cfg.Preferred(a.id) != t.cfg.Preferred(b.id) {
 		return t.cfg.Preferred(a.id)

@@ -140,8 +140,9 @@ type Engine struct {
 
 	idle bool // no neighbour has a request or a penalty, so that Deadline need not look for the earliest deadline
 
-	chunkTime deadline.AnswerTime // time between the chunks of answers
-	timeout   time.Duration       // time-out of the next request
+	answerTook time.Duration       // from the request for the last new block until its arrival
+	chunkTime  deadline.AnswerTime // time between the chunks of answers
+	timeout    time.Duration       // time-out of the next request
 
 	effects effect.List
 	stats   Stats
@@ -215,10 +216,11 @@ func (e *Engine) Accepted(now time.Time, height uint64) {
 		return
 	}
 	for h := e.tip + 1; h <= height && len(e.pending) > 0; h++ {
+		e.extendPatience(now, e.pending[h])
 		e.drop(h)
 	}
-	e.tip, e.behindSince, e.lackingSince = height, time.Time{}, time.Time{}
-	if s := e.snapshot; s != nil && s.isNewBase && !s.complete { // a neighbour had the next block after all
+	e.tip, e.behindSince = height, time.Time{}
+	if s := e.snapshot; s != nil && s.isNewBase && !s.complete && !e.nextLost { // a neighbour had the next block after all
 		e.snapshot = nil
 	}
 	if height+1 >= e.unsettledFrom {

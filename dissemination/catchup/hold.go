@@ -2,6 +2,7 @@ package catchup
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"grapevine/p2p/wire"
@@ -9,7 +10,7 @@ import (
 
 // One neighbour cannot hold back what a peer needs. A peer cannot tell a slow neighbour from its own slow link until it has a second source.
 // So the low minRate applies only to what several neighbours send together, and a sole source that is slow gets a competitor. That holds for
-// push and pull, and for every kind of request. On a slow link it costs one more copy.
+// push and pull, and for every kind of request. On a slow link it costs one more copy, until the peer has seen how long blocks take.
 
 const (
 	// maxHold is the time after which a request is slow: an answer of MaxBytes takes as long at 3 Mbit/s.
@@ -61,19 +62,23 @@ func (e *Engine) isProgressing() bool {
 	return nextBytes >= minSoleRate*seconds || e.otherBytes >= minRate*seconds && !(hasSole && hasOther)
 }
 
-// checkHold makes a slow request a late one, if another neighbour can be asked. If more requests are slow than neighbours may be faulty, this
-// peer's own link is the cause, and the request is checked again after maxHold.
+// checkHold makes a slow request a late one, if another neighbour can be asked. This peer's own link is the cause if more requests are slow
+// than neighbours may be faulty, or if the last new block has taken half as long. Then the request is checked again after maxHold.
 func (e *Engine) checkHold(now time.Time, r *request) {
 	r.checkAt = now.Add(maxHold)
-	slow, hasOther := 0, false
-	for _, n := range e.peers {
-		hasOther = hasOther || n.canBeAsked() && n.tip >= r.next
-		if x := n.request; x != nil && now.Sub(x.sent) >= maxHold && (!x.late || now.Sub(x.lastChunkAt) < max(maxHold, e.timeout)) {
-			slow++
-		}
-	}
-	if hasOther && slow <= cmp.Or(e.faulty, 1) {
+	hasOther := slices.ContainsFunc(e.peers, func(n *neighbour) bool { return n.canBeAsked() && (n.tip >= r.next || r.snapshot) })
+	if hasOther && now.Sub(r.sent) >= 2*e.answerTook && e.arriving(now, maxHold) <= cmp.Or(e.faulty, 1) {
 		r.resumed = true // so that it remains late
 		e.markLate(now, r)
 	}
+}
+
+// arriving returns the number of requests of a minimum age whose answers share the link. A late one counts while its chunks arrive.
+func (e *Engine) arriving(now time.Time, age time.Duration) (count int) {
+	for _, n := range e.peers {
+		if r := n.request; r != nil && now.Sub(r.sent) >= age && (!r.late || now.Sub(r.lastChunkAt) < max(maxHold, e.timeout)) {
+			count++
+		}
+	}
+	return count
 }

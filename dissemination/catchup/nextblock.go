@@ -1,6 +1,10 @@
 package catchup
 
-import "time"
+import (
+	"time"
+
+	"grapevine/dissemination/deadline"
+)
 
 // nextBlockPatience is how long a peer waits for the next block while at least half of its preferred neighbours have deleted it. After that
 // it believes nobody who claims to have the block (a guess: the time to connect to a member, and to get the largest block at minRate).
@@ -46,7 +50,7 @@ func (e *Engine) lackingNextBlock() (lowest uint64, lacking, preferred int) {
 // watchNextBlock measures for how long the next block has been out of reach.
 func (e *Engine) watchNextBlock(now time.Time) {
 	isLacking := false
-	if _, hasNext := e.pending[e.tip+1]; e.claimed > 0 && !hasNext {
+	if e.claimed > 0 {
 		_, lacking, preferred := e.lackingNextBlock()
 		isLacking = lacking > 0 && 2*lacking >= preferred
 	}
@@ -56,6 +60,14 @@ func (e *Engine) watchNextBlock(now time.Time) {
 		e.lackingSince = now
 	}
 	e.nextLost = isLacking && !now.Before(e.lackingSince.Add(nextBlockPatience))
+}
+
+// extendPatience handles a block that most neighbours may lack. It earns its sender the time that a slow link and disk need, and not a new
+// patience, or one block now and then would hold this peer for ever.
+func (e *Engine) extendPatience(now time.Time, bytes int) {
+	if !e.lackingSince.IsZero() {
+		e.lackingSince = deadline.Earliest(now, e.lackingSince.Add(time.Second/10+time.Duration(bytes)*4*time.Second/minRate))
+	}
 }
 
 // nextBlockDeadline returns when the next block counts as lost; the zero time means never.

@@ -42,9 +42,10 @@ func (e *Engine) extendRequest(now time.Time, r *request, size int) {
 		r.deadline = now.Add(lateAnswerTTL)
 		return
 	}
-	// An answer that takes longer than two time-outs must arrive at minRate on average. If the time-out is longer than
-	// minTimeout, a proportionally lower rate is enough.
-	allowed := time.Duration(r.bytes) * time.Second / minRate * (e.timeout / minTimeout)
+	// An answer that takes longer than two time-outs must arrive at its share of minRate on average. If the time-out is longer
+	// than minTimeout, a proportionally lower rate is enough.
+	shares := max(time.Duration(e.arriving(now, 0)), e.timeout/minTimeout)
+	allowed := time.Duration(r.bytes) * time.Second / minRate * shares
 	r.deadline = deadline.Earliest(now.Add(e.timeout), r.sent.Add(2*e.timeout+allowed))
 }
 
@@ -88,6 +89,7 @@ func (e *Engine) OnBlock(now time.Time, from wire.PeerID, requestID uint32, heig
 		return false
 	}
 	e.stats.Blocks++
+	e.answerTook = now.Sub(n.request.sent)
 	e.pending[height] = size
 	e.pendingBytes += size
 	return true
@@ -115,19 +117,22 @@ func (r *request) expects(requestID uint32, height uint64) bool {
 
 // answerEnded handles the end of an answer. Tip and base are the heights of the neighbour's last and first block. The
 // answer may end early because of its byte limit, and it may be empty if the neighbour does not have the blocks.
-// Otherwise an empty answer is a failure.
+// Otherwise an empty answer is a failure. A snapshot's source is chosen by its claims, so it has to give way after any empty answer.
 func (e *Engine) answerEnded(now time.Time, n *neighbour, tip, base uint64) {
 	r := n.request
 	isEmpty := !r.discarded && !r.unsettled && r.next == r.from
 	hasBlock := base <= r.from && r.from <= tip
 	n.request, n.tip, n.base = nil, tip, base
+	if s := e.snapshot; s != nil && isEmpty && s.source == n.id {
+		s.source = ""
+	}
 	switch {
 	case isEmpty && hasBlock:
 		e.stats.Failures++
 		n.penalize(now, minPenalty)
 	case isEmpty && r.txIDs:
 		n.lacksIDs = true
-	case r.unsettled && r.next == r.from && r.from <= e.tip+1:
+	case isEmpty && r.snapshot, r.unsettled && r.next == r.from && r.from <= e.tip+1:
 		n.penalize(now, minPause)
 	}
 	e.step(now)

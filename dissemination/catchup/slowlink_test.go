@@ -88,3 +88,25 @@ func TestOrdererOnASlowLinkKeepsUp(t *testing.T) {
 		}
 	}
 }
+
+// A peer on a link of 1 Mbit/s is too far behind for push and pull. All neighbours are honest, and the chain leaves a good part of the link free.
+func TestPeerOnASlowLinkGainsOnTheChain(t *testing.T) {
+	for name, l := range map[string]slowLink{
+		"4 MB, 60 % of the link":  {blockBytes: 4_000_000, blockEvery: 53 * time.Second},
+		"16 MB, 40 % of the link": {blockBytes: 16_000_000, blockEvery: 320 * time.Second},
+	} {
+		l.neighbours, l.behind = 12, 70
+		if tip, top, took := l.run(200 * l.blockEvery); top-tip >= l.behind {
+			t.Errorf("%s: it was %d blocks behind, and after %v it is %d behind", name, l.behind, took, top-tip)
+		}
+	}
+}
+
+// The rules allow blocks of 32 MB, of which five take 21 minutes.
+func TestPeerOnASlowLinkGetsTheLargestBlocks(t *testing.T) {
+	for _, neighbours := range []int{12, 30} {
+		if tip, top, took := (slowLink{neighbours: neighbours, blockBytes: 32_000_000, behind: 5}).run(12 * time.Hour); took > 90*time.Minute {
+			t.Errorf("with %d neighbours it has %d of %d blocks after %v", neighbours, tip, top, took)
+		}
+	}
+}

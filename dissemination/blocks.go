@@ -179,7 +179,7 @@ func (t *blockTable) store(id block.ID) (proposed chan<- error) {
 		t.removeLocked(b)
 	}
 	if b.coded != nil {
-		b.coded.dropPartial()
+		b.coded.drop(true) // the block may have arrived in another way
 		t.cacheLocked(b.coded)
 	}
 	return proposed
@@ -300,7 +300,7 @@ func (t *blockTable) cacheLocked(c *codedBlock) {
 	latest := slices.MaxFunc(t.cached, func(a, b *codedBlock) int { return cmp.Compare(a.header.Height, b.header.Height) })
 	for len(t.cached) > maxCachedCodes {
 		i := slices.IndexFunc(t.cached, func(x *codedBlock) bool { return x != latest })
-		t.cached[i].drop()
+		t.cached[i].drop(false)
 		t.cached = slices.Delete(t.cached, i, i+1)
 	}
 }

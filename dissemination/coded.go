@@ -221,18 +221,11 @@ func (c *codedBlock) takeMatched() (txs []*block.Tx) {
 	return txs
 }
 
-// drop frees the code's memory after the ledger has stored the block. Restore encodes the block again.
-func (c *codedBlock) drop() {
+// drop frees the memory of a stored block's shards, with keepCode only if they are incomplete. Restore encodes the block again.
+func (c *codedBlock) drop(keepCode bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.parts, c.matched = [2]codedPart{}, nil
-}
-
-// dropPartial frees the shards of a stored block that has arrived in another way, so that a request makes restore encode all of it.
-func (c *codedBlock) dropPartial() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.parts[message.PartBody].code == nil {
+	if !keepCode || c.parts[message.PartBody].code == nil {
 		c.parts, c.matched = [2]codedPart{}, nil
 	}
 }

@@ -139,7 +139,7 @@ func TestWaitingShardsOfABlockThatLosesItsShortID(t *testing.T) {
 		copy(twin.id[:8], id[:]) // in place of the search
 		d.driver.inLoop(func(l *loop, now time.Time) {
 			m := &message.Shards{ShortBlockID: message.ShortID(id), Part: message.PartBody, Span: coding.Span{First: g.Leaves() - 1, Leaves: 1}, Bytes: g.LeafBytes()}
-			l.blocks.coded(m.ShortBlockID).drop()
+			l.blocks.coded(m.ShortBlockID).drop(false)
 			l.sendShards(now, effect.Send{To: []wire.PeerID{"b"}, Msg: m}, m)
 			l.blocks.announce(&small.SignedHeader, twin.id, small.List(), twin) // as Spread does
 		})

@@ -341,7 +341,7 @@ func TestAnnouncementsHaveMerkleCap(t *testing.T) {
 			d.receive("b", shardsOf(b.ID(), c, message.PartBody, leaf, 1))
 		}
 		d.wantAccepted(arrival.Shards)
-		d.driver.blocks.coded(message.ShortID(b.ID())).drop()
+		d.driver.blocks.coded(message.ShortID(b.ID())).drop(false)
 		check("pulled when it is stored", d.receive("c", &message.Pull{Upto: 9}))
 
 		own := d.block(d.codedTxs(40)[20:])
@@ -387,7 +387,7 @@ func TestShardsOfStoredBlocksAreServed(t *testing.T) {
 			if leaves != 3 {
 				t.Errorf("%d leaves were served, want three: %v", leaves, got)
 			}
-			d.driver.blocks.coded(message.ShortID(first.ID())).drop()
+			d.driver.blocks.coded(message.ShortID(first.ID())).drop(false)
 		}
 	})
 }

@@ -163,28 +163,8 @@ func (e *Engine) stepBackfill(now time.Time) {
 	if e.singleSource && !b.onlyIDs {
 		order = e.keepSource(b, order)
 	}
-	if len(order) == 0 {
-		return
-	}
-	free := missing(b.tip+1, min(b.last, b.tip+e.window()), b.received, open)
-	share := e.share(free, order)
-	for _, n := range order {
-		isFull := b.bytes+(len(open)+1)*MaxBytes > maxBackfillBytes
-		if len(open) >= maxBackfillRequests || len(free) == 0 || isFull && free[0] != b.tip+1 {
-			return
-		}
-		base, txIDs := n.base, b.onlyIDs && n.txIDs && !n.lacksIDs
-		if txIDs {
-			base = 0
-		}
-		from, to, ok := nextRange(free, base, n.tip, share)
-		if !ok || isFull && from != b.tip+1 {
-			continue
-		}
-		free = slices.DeleteFunc(free, func(h uint64) bool { return h >= from && h <= to })
-		e.send(now, n, &message.GetRange{From: from, Upto: to, MaxBytes: MaxBytes, TxIDs: txIDs})
-		open = append(open, n.request)
-	}
+	w := wanted{b.tip + 1, min(b.last, b.tip+e.window()), b.received, maxBackfillBytes - b.bytes, maxBackfillRequests, b.onlyIDs}
+	e.requestRanges(now, w, open, order)
 }
 
 // keepSource removes all neighbours but the backfill's source from a list. It chooses another source if that one has failed.

@@ -320,30 +320,48 @@ func (e *Engine) stepChain(now time.Time) {
 	}
 }
 
-// sendRequests requests the lowest unassigned heights up to best from neighbours without a request. Preferred neighbours
-// are asked first, and otherwise the order is random. While too many bytes are pending, only a range that begins with
-// the next block of the chain is requested.
+// sendRequests requests the unassigned heights above the tip, up to best.
 func (e *Engine) sendRequests(now time.Time, best uint64) {
-	open, order := e.openRequests(func(*request) bool { return true }), e.askable()
+	last := min(best, e.tip+e.window())
+	if e.unsettledFrom > 0 {
+		last = min(last, e.unsettledFrom-1)
+	}
+	w := wanted{first: e.tip + 1, last: last, received: e.pending, room: maxPendingBytes - e.pendingBytes, maxOpen: maxRequests}
+	e.requestRanges(now, w, e.openRequests(func(*request) bool { return true }), e.askable())
+}
+
+// wanted describes consecutive blocks that the peer needs.
+type wanted struct {
+	first, last uint64
+	received    map[uint64]int
+	room        int  // bytes that may still be requested
+	maxOpen     int  // requests
+	onlyIDs     bool // see BackfillIDs
+}
+
+// requestRanges requests the lowest heights that are neither received nor in an open request, from neighbours in their order. Without room,
+// only a range that begins with the first height is requested.
+func (e *Engine) requestRanges(now time.Time, w wanted, open []*request, order []*neighbour) {
 	if len(order) == 0 {
 		return
 	}
-	free := e.unassigned(min(best, e.tip+e.window()), open)
-	share := e.share(free, order)
+	free := missing(w.first, w.last, w.received, open)
+	share := min(e.rangeBlocks(), uint64(max(len(free)/len(order), minRangeBlocks))) // so that a short gap is distributed
 	for _, n := range order {
-		full := e.pendingBytes+(len(open)+1)*MaxBytes > maxPendingBytes // another answer might exceed the limit
-		if len(open) >= maxRequests || len(free) == 0 {
+		isFull := (len(open)+1)*MaxBytes > w.room
+		if len(open) >= w.maxOpen || len(free) == 0 || isFull && free[0] != w.first {
 			return
 		}
-		if full && free[0] != e.tip+1 { // the next block of the chain is requested or received already
-			return
+		base, txIDs := n.base, w.onlyIDs && n.txIDs && !n.lacksIDs
+		if txIDs {
+			base = 0
 		}
-		from, to, ok := nextRange(free, n.base, n.tip, share)
-		if !ok || (full && from != e.tip+1) {
+		from, to, ok := nextRange(free, base, n.tip, share)
+		if !ok || isFull && from != w.first {
 			continue
 		}
 		free = slices.DeleteFunc(free, func(h uint64) bool { return h >= from && h <= to })
-		e.send(now, n, &message.GetRange{From: from, Upto: to, MaxBytes: MaxBytes})
+		e.send(now, n, &message.GetRange{From: from, Upto: to, MaxBytes: MaxBytes, TxIDs: txIDs})
 		open = append(open, n.request)
 	}
 }
@@ -413,11 +431,6 @@ func (e *Engine) send(now time.Time, n *neighbour, m *message.GetRange) {
 // prefers reports whether a neighbour is preferred.
 func (e *Engine) prefers(n *neighbour) bool { return e.preferred != nil && e.preferred(n.id) }
 
-// share returns the maximum number of blocks to request from each of the given neighbours, so that a short gap is distributed over them.
-func (e *Engine) share(free []uint64, neighbours []*neighbour) uint64 {
-	return min(e.rangeBlocks(), uint64(max(len(free)/len(neighbours), minRangeBlocks)))
-}
-
 // nextRange returns the lowest range of free heights between a neighbour's base and tip. The range has at most maxBlocks blocks.
 func nextRange(free []uint64, base, tip, maxBlocks uint64) (from, to uint64, ok bool) {
 	for _, h := range free {
@@ -434,15 +447,6 @@ func nextRange(free []uint64, base, tip, maxBlocks uint64) (from, to uint64, ok 
 		}
 	}
 	return from, to, ok
-}
-
-// unassigned returns the heights whose blocks have neither been received nor requested, from the next height of the
-// chain up to last. Open holds the requests that have not timed out.
-func (e *Engine) unassigned(last uint64, open []*request) (free []uint64) {
-	if e.unsettledFrom > 0 {
-		last = min(last, e.unsettledFrom-1)
-	}
-	return missing(e.tip+1, last, e.pending, open)
 }
 
 // missing returns the heights between from and last whose blocks are neither in received nor requested.

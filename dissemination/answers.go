@@ -8,11 +8,12 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// Answers about blocks are encoded piece by piece, as the neighbour's lane drains. An answer that waits holds only its request. So a slow
+// Answers are encoded piece by piece, as the neighbour's lane drains. An answer that waits holds only its request. So a slow
 // reader takes little memory, and delays only itself. The goroutine that reads the request must not wait for that, since two peers may
 // be answering each other.
 const (
 	maxQueuedAnswers   = 256 << 10 // how far the encoding is ahead of a lane, in bytes
+	maxQueuedWanted    = 8 << 10   // the same for wanted transactions, behind which those of this peer's clients wait
 	maxWaitingRequests = 256 << 10 // the memory of the requests that wait for a lane
 	requestBytes       = 256       // the memory of a request, without its indexes
 )
@@ -92,7 +93,7 @@ func (d *Driver) laneHasRoom(to wire.PeerID, lane wire.Lane) bool {
 	for other := lane + 1; lane == wire.Shards && other < wire.NumLanes; other++ {
 		queued += d.cfg.Host.Queued(to, other)
 	}
-	return queued <= maxQueuedAnswers
+	return queued <= maxQueuedAnswers && (lane != wire.Txs || queued <= maxQueuedWanted)
 }
 
 // hasAnswerRoom reports whether more requested shards may wait for a neighbour.

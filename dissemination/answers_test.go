@@ -283,21 +283,26 @@ func TestLargeSlowFetchesOfAnOldBlockCutNoAnswer(t *testing.T) {
 	})
 }
 
-// Without the end, the requester asks this peer for nothing during two seconds and one more for each 16 KiB that it has received.
-func TestCutAnswerToAWantEnds(t *testing.T) {
+// Wanted transactions wait for their lane, so that pushed ones need not wait behind them. Then the whole answer follows, with its end.
+func TestAnswerToAWantFollowsItsLane(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		d.pool.Offer(time.Now(), d.txsOfSize(15, 60_000))
 		hashes, _ := d.pool.InventoryBefore(block.SipKey{}, time.Time{}, 0, math.MaxUint64, message.MaxHashes)
 		room := 8
-		d.hasRoom = func() bool { // then the queues are as long as answers may make them
+		d.hasRoom = func() bool {
 			if room--; room == 0 {
-				d.queuedBytes.Store(txs.WantBytes)
+				d.queuedBytes.Store(maxQueuedWanted + 1)
 			}
 			return true
 		}
 		got := find[*message.Txs](d.receive("a", &message.Want{Hashes: hashes}), "a")
-		if len(got) == 0 || len(got[len(got)-1].Txs) > 0 {
-			t.Errorf("the answer has %d messages, and no end", len(got))
+		if len(got) != 8 {
+			t.Errorf("%d messages are sent, although the lane is busy after 8", len(got))
+		}
+		d.queuedBytes.Store(0)
+		time.Sleep(time.Second) // virtual
+		if got = append(got, find[*message.Txs](d.settle(), "a")...); len(got) != 16 || len(got[15].Txs) > 0 {
+			t.Errorf("the answer has %d messages, want 15 transactions and the end", len(got))
 		}
 	})
 }

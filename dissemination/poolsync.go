@@ -129,7 +129,7 @@ func (p reconciler) sendInventory(now time.Time, x txs.SendInventory) {
 	}
 	hashes, covered := p.cfg.Pool.InventoryBefore(x.Salt, p.settledBy(now, x.To, x.First), x.Low, math.MaxUint64, message.MaxHashes)
 	p.core.InventorySent(x.To, covered)
-	p.sendPoolAnswer(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
+	p.sendInventoryIfRoom(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
 }
 
 // onInventory compares a neighbour's inventory with the pool. The core then requests the transactions that the pool
@@ -149,24 +149,30 @@ func (d *Driver) onInventory(from wire.PeerID, m *message.Inventory) {
 	d.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, missing) })
 	if !m.Reply {
 		lacking := difference(own, m.Hashes) // transactions that the neighbour lacks
-		d.sendPoolAnswer(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
+		d.sendInventoryIfRoom(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
 	}
 }
 
-// onWant sends the requested transactions, in messages of at most PayloadBytes, until the send queue is full.
+// onWant sends the requested transactions as the lane drains. An empty message ends the answer.
 func (d *Driver) onWant(from wire.PeerID, m *message.Want) {
 	d.poolLimit.wait(from, poolInterval)
-	for _, batch := range txs.Split(d.cfg.Pool.BySaltedHashInTurns(m.Salt, m.Hashes, txs.WantBytes), message.PayloadBytes) {
-		if !d.sendPoolAnswer(from, &message.Txs{Txs: batch}) {
-			break
+	send := func(q *answerQueue) {
+		for _, batch := range append(txs.Split(d.cfg.Pool.BySaltedHashInTurns(m.Salt, m.Hashes, txs.WantBytes), maxQueuedWanted), nil) {
+			if !q.put(&message.Txs{Txs: batch}) {
+				return
+			}
 		}
 	}
-	d.send(from, &message.Txs{}) // an empty message ends the answer
+	if !d.queueAnswer(from, wire.Txs, maxWaitingRequests, send) {
+		d.send(from, &message.Txs{})
+	}
 }
 
-// sendPoolAnswer sends an inventory or wanted transactions, if their lane has room.
-func (d *Driver) sendPoolAnswer(to wire.PeerID, m message.Message) bool {
-	return d.cfg.Host.Queued(to, wire.Txs) < txs.WantBytes && d.send(to, m)
+// sendInventoryIfRoom sends an inventory, unless the neighbour does not read its lane.
+func (d *Driver) sendInventoryIfRoom(to wire.PeerID, m *message.Inventory) {
+	if d.cfg.Host.Queued(to, wire.Txs) < txs.WantBytes {
+		d.send(to, m)
+	}
 }
 
 // onWantedTxs adds the transactions of an answer to a Want, and ignores those that were not requested.

@@ -10,6 +10,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/internal/txroute"
 	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -197,6 +198,24 @@ func TestHaltedPeerOffersNoRoute(t *testing.T) {
 		routes := find[*message.Routes](append(sent, d.settle()...), "origin")
 		if d.driver.Halted() == nil || len(routes) != 1 || len(routes[0].List) > 0 {
 			t.Errorf("the peer is halted by %v, and advertises %v", d.driver.Halted(), routes)
+		}
+	})
+}
+
+// An orderer of a full mesh forwards routed transactions to the other orderers, but not into a queue in which its clients' would wait.
+func TestSpareCopiesFillNoLane(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		follower := d.connect(d.orderer)
+		ids := []wire.PeerID{follower, d.driver.cfg.Self}
+		d.driver.publisher.with(func(c *txroute.Core, now time.Time) { c.SetOrderers(now, ids) })
+		list := d.txs(2)
+		for i, queued := range []int64{maxQueuedWanted + 1, 0} {
+			d.queuedBytes.Store(queued)
+			time.Sleep(time.Second) // virtual
+			m := &message.Txs{Txs: list[i : i+1], Pushed: true, Orderers: []uint64{message.ShortPeerID(follower)}}
+			if got := len(find[*message.Txs](d.receive("a", m), follower)); got != i {
+				t.Errorf("with %d bytes in the lane, %d copies are forwarded, want %d", queued, got, i)
+			}
 		}
 	})
 }

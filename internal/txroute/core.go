@@ -60,6 +60,8 @@ type Send struct {
 	To  []wire.PeerID
 	Msg message.Message
 	Own bool // the message has transactions of this peer's clients
+	// Spare means that the origin has sent the leader its own copy. The message is dropped if it would delay this peer's transactions.
+	Spare bool
 }
 
 // Gossip publishes a batch by GossipSub.

@@ -137,6 +137,7 @@ func (c *Core) sendLeg(l leg, list []*block.Tx, own bool, marks ...uint64) {
 		}
 	}
 	for _, batch := range txs.Split(list, txs.BatchBytes) {
-		c.effects = append(c.effects, Send{To: []wire.PeerID{l.hop.id}, Msg: &message.Txs{Txs: batch, Pushed: true, Orderers: orderers}, Own: own})
+		m := &message.Txs{Txs: batch, Pushed: true, Orderers: orderers}
+		c.effects = append(c.effects, Send{To: []wire.PeerID{l.hop.id}, Msg: m, Own: own, Spare: IsExcess(marks) && c.fullMesh()})
 	}
 }

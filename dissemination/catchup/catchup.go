@@ -107,6 +107,8 @@ type neighbour struct {
 	txIDs        bool          // it can send the transaction IDs of blocks
 	lacksIDs     bool          // it has answered a request of the current BackfillIDs with nothing
 	nextBytes    int           // its part of Engine.otherBytes that belongs to the next block
+	blockAt      time.Time     // when it last sent a valid block
+	blockTook    time.Duration // from the request until then
 	record       record
 
 	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
@@ -140,9 +142,8 @@ type Engine struct {
 
 	idle bool // no neighbour has a request or a penalty, so that Deadline need not look for the earliest deadline
 
-	answerTook time.Duration       // from the request for the last new block until its arrival
-	chunkTime  deadline.AnswerTime // time between the chunks of answers
-	timeout    time.Duration       // time-out of the next request
+	chunkTime deadline.AnswerTime // time between the chunks of answers
+	timeout   time.Duration       // time-out of the next request
 
 	effects effect.List
 	stats   Stats
@@ -216,10 +217,12 @@ func (e *Engine) Accepted(now time.Time, height uint64) {
 		return
 	}
 	for h := e.tip + 1; h <= height && len(e.pending) > 0; h++ {
-		e.extendPatience(now, e.pending[h])
 		e.drop(h)
 	}
 	e.tip, e.behindSince = height, time.Time{}
+	if _, lacking, preferred := e.lackingNextBlock(); 2*lacking <= preferred { // only a majority's word outweighs a block
+		e.lackingSince, e.nextLost = time.Time{}, false
+	}
 	if s := e.snapshot; s != nil && s.isNewBase && !s.complete && !e.nextLost { // a neighbour had the next block after all
 		e.snapshot = nil
 	}

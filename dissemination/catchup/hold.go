@@ -2,7 +2,6 @@ package catchup
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"grapevine/p2p/wire"
@@ -63,11 +62,18 @@ func (e *Engine) isProgressing() bool {
 }
 
 // checkHold makes a slow request a late one, if another neighbour can be asked. This peer's own link is the cause if more requests are slow
-// than neighbours may be faulty, or if the last new block has taken half as long. Then the request is checked again after maxHold.
+// than neighbours may be faulty, or if the last block of another neighbour has taken half as long. Then the request is checked again after
+// maxHold. Nothing that a neighbour does excuses that neighbour.
 func (e *Engine) checkHold(now time.Time, r *request) {
 	r.checkAt = now.Add(maxHold)
-	hasOther := slices.ContainsFunc(e.peers, func(n *neighbour) bool { return n.canBeAsked() && (n.tip >= r.next || r.snapshot) })
-	if hasOther && now.Sub(r.sent) >= 2*e.answerTook && e.arriving(now, maxHold) <= cmp.Or(e.faulty, 1) {
+	hasOther, last := false, &neighbour{}
+	for _, n := range e.peers {
+		hasOther = hasOther || n.canBeAsked() && (n.tip >= r.next || r.snapshot)
+		if n.request != r && n.blockAt.After(last.blockAt) {
+			last = n
+		}
+	}
+	if hasOther && now.Sub(r.sent) >= 2*last.blockTook && e.arriving(now, maxHold) <= cmp.Or(e.faulty, 1) {
 		r.resumed = true // so that it remains late
 		e.markLate(now, r)
 	}

@@ -59,21 +59,34 @@ func (e *Engine) watchNextBlock(now time.Time) {
 	} else if e.lackingSince.IsZero() {
 		e.lackingSince = now
 	}
-	e.nextLost = isLacking && !now.Before(e.lackingSince.Add(nextBlockPatience))
+	e.nextLost = isLacking && !now.Before(e.patienceEnds(e.lackingSince, nextBlockPatience))
 }
 
 // extendPatience handles a block that most neighbours may lack. It earns its sender the time that a slow link and disk need, and not a new
 // patience, or one block now and then would hold this peer for ever.
 func (e *Engine) extendPatience(now time.Time, bytes int) {
 	if !e.lackingSince.IsZero() {
-		e.lackingSince = deadline.Earliest(now, e.lackingSince.Add(time.Second/10+time.Duration(bytes)*4*time.Second/minRate))
+		e.lackingSince = deadline.Earliest(now, e.lackingSince.Add(time.Second/10+slowLinkTime(bytes)))
 	}
 }
+
+// patienceEnds returns when a wait for a block ends. Answers that are still arriving postpone that, but only until they end.
+func (e *Engine) patienceEnds(since time.Time, patience time.Duration) time.Time {
+	for _, n := range e.peers {
+		if r := n.request; r != nil && !r.unsettled {
+			patience += slowLinkTime(r.bytes)
+		}
+	}
+	return since.Add(patience)
+}
+
+// slowLinkTime returns how long bytes take at a quarter of minRate.
+func slowLinkTime(bytes int) time.Duration { return time.Duration(bytes) * 4 * time.Second / minRate }
 
 // nextBlockDeadline returns when the next block counts as lost; the zero time means never.
 func (e *Engine) nextBlockDeadline() time.Time {
 	if e.lackingSince.IsZero() || e.nextLost {
 		return time.Time{}
 	}
-	return e.lackingSince.Add(nextBlockPatience)
+	return e.patienceEnds(e.lackingSince, nextBlockPatience)
 }

@@ -77,7 +77,7 @@ func (e *Engine) OnBlock(now time.Time, from wire.PeerID, requestID uint32, heig
 	}
 	n.request.next++
 	e.extendRequest(now, n.request, 0) // OnChunk has already counted the block's bytes
-	n.penalty = 0
+	n.penalty, n.blockAt, n.blockTook = 0, now, now.Sub(n.request.sent)
 	if !n.request.txIDs {
 		e.noteSize(size)
 	}
@@ -89,7 +89,7 @@ func (e *Engine) OnBlock(now time.Time, from wire.PeerID, requestID uint32, heig
 		return false
 	}
 	e.stats.Blocks++
-	e.answerTook = now.Sub(n.request.sent)
+	e.extendPatience(now, size)
 	e.pending[height] = size
 	e.pendingBytes += size
 	return true

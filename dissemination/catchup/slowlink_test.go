@@ -16,6 +16,8 @@ type slowLink struct {
 	behind                 uint64        // blocks at the start
 	blockEvery             time.Duration // zero: the chain does not grow
 	faulty                 int
+	pruned                 int // neighbours that have only the last 100 blocks
+	watch                  func(e *Engine, took time.Duration)
 }
 
 // run returns the heights of the peer and of the chain when the peer has caught up with a chain that does not grow, or after a time.
@@ -26,7 +28,7 @@ func (l slowLink) run(limit time.Duration) (tip, top uint64, took time.Duration)
 		height             uint64
 		got, passed, total int // bytes of the block that have arrived, those in whole chunks, and the bytes of earlier blocks
 	}
-	e, has := New(1, 0, nil), map[uint64]bool{}
+	e, has := New(1, 0, func(wire.PeerID) bool { return true }), map[uint64]bool{}
 	e.SetFaulty(l.faulty)
 	var open []*answer
 	for ; took < limit && (l.blockEvery > 0 || tip < l.behind); took += step {
@@ -35,11 +37,18 @@ func (l slowLink) run(limit time.Duration) (tip, top uint64, took time.Duration)
 			top += uint64(took / l.blockEvery)
 		}
 		for i := 0; i < l.neighbours && top > last; i++ {
-			e.PeerUp(now, wire.PeerID(fmt.Sprint(i)), top, 1)
+			base := uint64(1)
+			if i >= l.neighbours-l.pruned {
+				base = top - 100
+			}
+			e.PeerUp(now, wire.PeerID(fmt.Sprint(i)), top, base)
 			e.PeerTip(now, wire.PeerID(fmt.Sprint(i)), top)
 		}
 		if at := e.Deadline(); !at.IsZero() && !at.After(now) {
 			e.Tick(now)
+		}
+		if l.watch != nil {
+			l.watch(e, took)
 		}
 		for _, r := range requests(e) {
 			open = append(open, &answer{sentRequest: r, height: r.From})
@@ -107,6 +116,41 @@ func TestPeerOnASlowLinkGetsTheLargestBlocks(t *testing.T) {
 	for _, neighbours := range []int{12, 30} {
 		if tip, top, took := (slowLink{neighbours: neighbours, blockBytes: 32_000_000, behind: 5}).run(12 * time.Hour); took > 90*time.Minute {
 			t.Errorf("with %d neighbours it has %d of %d blocks after %v", neighbours, tip, top, took)
+		}
+	}
+}
+
+// Half of the neighbours have deleted the next blocks. The other half send them as fast as the link allows. The driver discards the
+// ledger, or reports that it cannot catch up, if NextBlockLost and FirstAvailable are set.
+func TestArrivingNextBlockIsNotLost(t *testing.T) {
+	for name, l := range map[string]slowLink{
+		"1 MB, 3 of 6 have it":  {neighbours: 6, pruned: 3, blockBytes: 1_000_000},
+		"4 MB, 3 of 6 have it":  {neighbours: 6, pruned: 3, blockBytes: 4_000_000},
+		"2 MB, 6 of 12 have it": {neighbours: 12, pruned: 6, blockBytes: 2_000_000},
+		"16 MB, 1 of 3 has it":  {neighbours: 3, pruned: 2, blockBytes: 16_000_000},
+	} {
+		isLost := false
+		l.behind, l.watch = 2000, func(e *Engine, took time.Duration) {
+			if !isLost && e.Progress().NextBlockLost && e.FirstAvailable() > 0 {
+				isLost = true
+				t.Errorf("%s: after %v block %d counts as lost, while honest neighbours are sending it", name, took, e.tip+1)
+			}
+		}
+		l.run(10 * time.Minute)
+	}
+}
+
+// An honest neighbour sends an old block of 4 MB at 1 Mbit/s.
+func TestArrivingOldBlockDoesNotStallTheBackfill(t *testing.T) {
+	e := New(1, 1000, nil)
+	up(e, start, "a", 1000, 1)
+	e.Backfill(start, 0, 900)
+	r := requests(e)[0]
+	for sent := message.PayloadBytes; sent < 4_000_000; sent += message.PayloadBytes {
+		now := start.Add(time.Duration(sent) * time.Second / 125_000)
+		piece(e, now, "a", r.RequestID, message.PayloadBytes)
+		if e.Tick(now); e.Progress().BackfillStalled {
+			t.Fatalf("the backfill stalls after %v, when %d bytes of the next block have arrived", now.Sub(start), sent)
 		}
 	}
 }

@@ -42,6 +42,7 @@ type snapshotSearch struct {
 	// is none.
 	source        wire.PeerID
 	height, after uint64
+	turnEnds      time.Time // then it gives way, so that short pages cannot keep the turn
 }
 
 // AllowSnapshot allows a peer whose chain is empty to begin at a snapshot of at most maxHeight. Above it the peer needs
@@ -92,7 +93,14 @@ func (e *Engine) OnSnapshot(now time.Time, from wire.PeerID, requestID uint32, a
 	}
 	// A competitor's first page must not undo the progress of a slow link.
 	if n, s := e.acceptPage(now, from, requestID), e.snapshot; n != nil && (s.source == "" || after > s.after) {
-		s.source, s.height, s.after = from, n.request.to, after
+		if s.source != from {
+			s.turnEnds = n.request.sent.Add(maxHold)
+		}
+		s.source, s.height, s.after, s.turnEnds = from, n.request.to, after, s.turnEnds.Add(slowLinkTime(n.request.bytes))
+		if now.After(s.turnEnds) {
+			s.source = ""
+			n.penalize(now, minPenalty)
+		}
 	}
 	return false
 }
@@ -163,7 +171,7 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 		s.since = now
 	}
 	mayWait := now.Before(s.since.Add(snapshotWait))
-	if n := e.snapshotSource(); n != nil && (n.txIDs || s.hasLifetime(n) || !mayWait) {
+	if n := e.snapshotSource(); n != nil && (s.suffices(n) || !mayWait) {
 		s.since = time.Time{}
 		e.requestSnapshot(now, n, s.heightAt(n, s.lifetime), 1)
 		return true
@@ -171,9 +179,9 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 	return mayWait
 }
 
-// hasLifetime reports whether a neighbour has lifetime blocks above its snapshot.
-func (s *snapshotSearch) hasLifetime(n *neighbour) bool {
-	return s.heightAt(n, s.lifetime)+s.lifetime <= n.tip
+// suffices reports whether a neighbour can send the transaction IDs below its snapshot, or lifetime blocks above it.
+func (s *snapshotSearch) suffices(n *neighbour) bool {
+	return n.txIDs || s.heightAt(n, s.lifetime)+s.lifetime <= n.tip
 }
 
 // awaitsPage reports whether a request for a snapshot is under way, and has not timed out.
@@ -201,11 +209,11 @@ func (e *Engine) needsSnapshot() bool {
 }
 
 // snapshotSource returns the neighbour to ask for a snapshot, or nil. It chooses at random, but preferred neighbours come first,
-// and before that those with enough blocks above the snapshot.
+// and before that those that can send the transaction IDs or enough blocks. A claim of more blocks would always win the choice.
 func (e *Engine) snapshotSource() (best *neighbour) {
 	s := e.snapshot
 	for _, n := range e.askable() {
-		if n.snapshots && s.heightAt(n, s.lifetime) > e.tip && (best == nil || s.hasLifetime(n) && !s.hasLifetime(best)) {
+		if n.snapshots && s.heightAt(n, s.lifetime) > e.tip && (best == nil || s.suffices(n) && !s.suffices(best)) {
 			best = n
 		}
 	}

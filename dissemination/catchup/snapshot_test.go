@@ -170,7 +170,7 @@ func TestNextNeighbourIsAskedForSnapshot(t *testing.T) {
 	}
 }
 
-// Neighbours with enough blocks above the snapshot are asked first, and of these the preferred ones.
+// A neighbour that can send neither transaction IDs nor enough blocks above the snapshot is asked last, and preferred ones first.
 func TestChoiceOfNeighbourForSnapshot(t *testing.T) {
 	for i := range 10 {
 		e := newcomer("first", "friend", "pruned friend")
@@ -180,7 +180,8 @@ func TestChoiceOfNeighbourForSnapshot(t *testing.T) {
 			up(e, at(0), p, 1000, uint64(1+i)) // the numbers differ, and so do the random choices
 			e.rng.Uint64()
 		}
-		up(e, at(0), "pruned friend", 1000, 950)
+		e.PeerUp(at(0), "pruned friend", 1000, 950)
+		e.SupportsSnapshots(at(0), "pruned friend")
 		e.RequestFailed(at(1), "first", r.RequestID)
 		r = wantSnapshot(t, e, "friend", 900, 1)
 		e.RequestFailed(at(2), "friend", r.RequestID)
@@ -191,6 +192,7 @@ func TestChoiceOfNeighbourForSnapshot(t *testing.T) {
 			}
 			e.RequestFailed(at(3), r.To, r.RequestID)
 		}
+		e.Tick(at(3).Add(snapshotWait))
 		wantSnapshot(t, e, "pruned friend", 950, 1)
 	}
 }

@@ -29,7 +29,7 @@ const (
 // stallDeadline returns when the backfill stalls or the doubts end; the zero time means never.
 func (e *Engine) stallDeadline() time.Time {
 	if b := e.backfill; b != nil && !b.waitingSince.IsZero() {
-		return deadline.Earliest(e.doubtUntil, b.waitingSince.Add(backfillPatience))
+		return deadline.Earliest(e.doubtUntil, e.patienceEnds(b.waitingSince, backfillPatience))
 	}
 	return e.doubtUntil
 }
@@ -43,7 +43,7 @@ func (e *Engine) checkStall(now time.Time) {
 		}
 	}
 	b := e.backfill
-	if b == nil || b.waitingSince.IsZero() || now.Before(b.waitingSince.Add(backfillPatience)) {
+	if b == nil || b.waitingSince.IsZero() || now.Before(e.patienceEnds(b.waitingSince, backfillPatience)) {
 		return
 	}
 	e.backfill, e.stalled = nil, true

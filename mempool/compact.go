@@ -86,14 +86,15 @@ func (p *Pool) relocate(s *segment) {
 	p.journal.release(p.finishRelocation(entries, s, t.batch.segment))
 }
 
-// rejournal adds a segment's available transactions to the journal's next batch.
+// rejournal adds a segment's available transactions to the journal's next batch. They keep their order, since those of one
+// request have the same time of arrival, by which a replay sorts.
 func (p *Pool) rejournal(s *segment) ([]*entry, ticket) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var entries []*entry
-	for _, a := range p.table.available {
-		if a.segment == s {
-			entries = append(entries, a.entry)
+	for e := range p.table.allAvailable() {
+		if e.segment == s {
+			entries = append(entries, e)
 		}
 	}
 	if len(entries) == 0 {

@@ -33,10 +33,10 @@ type relayGroup struct {
 
 func (q *relayQueue) add(to ordererSet, t *block.Tx, f *flight) {
 	i := len(q.groups) - 1
-	for i >= 0 && q.groups[i].to != to {
+	for i >= 0 && q.groups[i].to&to == 0 {
 		i--
 	}
-	if i < 0 || q.groups[i].excess != (f.cost == 0) { // an earlier group would change the order
+	if i < 0 || q.groups[i].to != to || q.groups[i].excess != (f.cost == 0) { // an earlier group would change the order
 		i, q.groups = len(q.groups), append(q.groups, relayGroup{to: to, excess: f.cost == 0})
 	}
 	g := &q.groups[i]

@@ -114,7 +114,11 @@ func (l *loop) sendOrQueueShards(now time.Time, x effect.Send, m *message.Shards
 		if c := q.blocks.coded(m.ShortBlockID); c != nil && c.dropped() {
 			q.encodeAgain(to, c)
 		}
-		q.inLoop(func(l *loop, now time.Time) { l.sendShards(now, x, m) })
+		q.inLoop(func(l *loop, now time.Time) {
+			if q.isCurrent() {
+				l.sendShards(now, x, m)
+			}
+		})
 	}
 	if !l.queueAnswer(to, wire.Shards, requestBytes, send) {
 		l.core.Dropped(now, to, m)

@@ -64,3 +64,30 @@ func TestAnswerToARequestOnAReplacedConnectionIsNoOffence(t *testing.T) {
 		}
 	})
 }
+
+// The connection is replaced while a queued answer with shards waits for the loop.
+func TestShardsEndWithTheirConnection(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		b, _ := d.proposeFull()
+		time.Sleep(2 * time.Second) // virtual
+		p := d.stall(1)[0]
+		read := func() (bytes int) {
+			for lane := wire.Shards; lane < wire.NumLanes; lane++ {
+				bytes += d.read(p, lane, 1<<30)
+			}
+			return bytes
+		}
+		d.receive(p, &message.GetShards{ShortBlockID: message.ShortID(b.ID()), Part: message.PartBody, Leaves: []message.Run{{Count: b.Code().Body.DataLeaves()}}, Wait: time.Second})
+		busy := make(chan struct{})
+		d.driver.post(func(*loop, time.Time) { <-busy })
+		read()
+		time.Sleep(2 * rangeInterval) // virtual
+		d.driver.PeerDown(p)
+		d.driver.PeerUp(p, wire.Hello{Base: 1})
+		close(busy)
+		d.settle()
+		if got := read(); got > 0 {
+			t.Errorf("%d bytes of the answer are sent on the next connection", got)
+		}
+	})
+}

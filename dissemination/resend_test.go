@@ -85,6 +85,8 @@ func TestFlappingRouteDoesNotRepeatThePendingTxs(t *testing.T) {
 		if _, err := d.pool.Submit(time.Now(), list); err != nil {
 			t.Fatal(err)
 		}
+		d.driver.Publish(list)
+		d.settle()
 		down := message.ShortPeerID(p2p.PeerIDFromKey(sig.NewKey([32]byte{20}).Public()))
 		start, bytes := time.Now(), 0
 		for range 100 {
@@ -93,7 +95,7 @@ func TestFlappingRouteDoesNotRepeatThePendingTxs(t *testing.T) {
 			}
 			d.receive("faulty", &message.Routes{})
 		}
-		if bytes > 3*sizeOf(list) {
+		if bytes == 0 || bytes > 3*sizeOf(list) {
 			t.Errorf("%d bytes are pending, and %d are sent within %v", sizeOf(list), bytes, time.Since(start))
 		}
 	})

@@ -46,7 +46,7 @@ type Config struct {
 	// InPool reports whether the pool has a transaction. It may have expired, or been committed before the core learned of it.
 	// Nil means that neither happens.
 	InPool func(block.ID) bool
-	// Pending returns the pool's transactions of this peer's clients, in order of arrival, also those from before a restart. Optional.
+	// Pending returns the pool's transactions of this peer's clients, in order of arrival, also those from before a restart.
 	Pending func() []*block.Tx
 }
 
@@ -89,7 +89,9 @@ type Core struct {
 
 	resendAt, retryAt time.Time         // when resend and retry are due; zero: never
 	watched           map[block.ID]bool // see retry
-	retries           int               // consecutive ones
+	overdue           []*block.Tx       // those that the last call of retry has found, in order of arrival
+	retries, backOff  int               // the calls of retry since none was overdue, and since a retried one was committed
+	isIdle            bool              // nothing was pending at the last resend, and nothing has been submitted since
 
 	batcher txs.Batcher // the transactions of this peer's clients that have not left yet
 	uplink  txs.Uplink
@@ -104,12 +106,9 @@ type Core struct {
 // New returns a core.
 func New(cfg Config, seed uint64) *Core {
 	rng := rand.New(rand.NewPCG(seed, 0x726f757465)) // "route", so that other cores with this seed draw other numbers
-	if cfg.Pending == nil {
-		cfg.Pending = func() []*block.Tx { return nil }
-	}
 	return &Core{
 		cfg: cfg, rng: rng, table: table{cfg: cfg, byID: map[wire.PeerID]*neighbour{}},
-		flights: flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}},
+		flights: flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}, used: map[wire.PeerID]usage{}},
 	}
 }
 
@@ -196,7 +195,9 @@ func (c *Core) OnRoutes(now time.Time, from wire.PeerID, m *message.Routes) {
 func (c *Core) reroute(now time.Time) {
 	hadRoute := c.table.reachesLeader()
 	c.table.choose()
-	c.table.scheduleAdvertise(now, c.fullMesh())
+	if t := &c.table; t.advertiseAt.IsZero() && !slices.Equal(t.routes(c.fullMesh()), t.advertised) {
+		t.advertiseAt = now.Add(max(advertiseDelay, advertiseInterval-now.Sub(t.advertisedAt)))
+	}
 	if hadRoute && !c.table.reachesLeader() {
 		c.fallBackIf(func(*flight) bool { return true })
 	}
@@ -216,8 +217,9 @@ func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, lis
 	c.blocks.committed(now, height)
 	oldest := map[*waitList]*flight{} // of those that were waiting
 	for _, t := range list {
+		delete(c.watched, t.ID())
 		if f := c.flights.byID[t.ID()]; f != nil {
-			if w := c.flights.listOf(f); f.isWaiting() && (oldest[w] == nil || f.at.Before(oldest[w].at)) {
+			if w := f.list; w != nil && (oldest[w] == nil || f.at.Before(oldest[w].at)) {
 				oldest[w] = f
 			}
 			c.flights.end(f)
@@ -225,18 +227,14 @@ func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, lis
 	}
 	for _, w := range c.flights.lists() {
 		if f := oldest[w]; f != nil {
-			if w.timeout.sample(now, now.Sub(f.at)); now.Sub(f.at) > minTimeout && c.table.markSlow(now, f.via, f.at) {
+			if w.timeout.sample(now, now.Sub(f.at)); now.Sub(f.at) > minTimeout {
+				c.table.markSlow(now, f.via, f.at)
 				c.reroute(now)
 			}
 		}
 	}
 	c.updateTimeouts(now)
-}
-
-func (c *Core) updateTimeouts(now time.Time) {
-	for _, w := range c.flights.lists() {
-		w.timeout.update(now, c.blocks.get(now))
-	}
+	c.continueRetry(now)
 }
 
 // Announced handles the header of a block above this peer's ledger.
@@ -270,7 +268,8 @@ func (c *Core) Deadline() time.Time {
 
 // Tick handles the deadlines that have passed.
 func (c *Core) Tick(now time.Time) {
-	if c.table.forgive(now) {
+	if deadline.Due(c.table.forgiveAt, now) {
+		c.table.forgive(now)
 		c.reroute(now)
 	}
 	c.handleOverdue(now)
@@ -285,8 +284,6 @@ func (c *Core) Tick(now time.Time) {
 		c.flushRelayed(now)
 	}
 	if deadline.Due(c.table.advertiseAt, now) {
-		if to, m := c.table.advertise(now, c.fullMesh()); len(to) > 0 {
-			c.effects = append(c.effects, Send{To: to, Msg: m})
-		}
+		c.advertise(now)
 	}
 }

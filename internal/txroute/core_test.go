@@ -23,7 +23,7 @@ func TestTxTakesTheFewestHops(t *testing.T) {
 	n.run(time.Minute)
 	n.wantStats("a", Stats{Routed: 1})
 	for id, p := range n.peers {
-		if !p.Deadline().IsZero() || len(p.flights.byID) > 0 || p.flights.relayedBytes != 0 {
+		if !p.Deadline().IsZero() || len(p.flights.byID) > 0 || p.flights.relayedBytes != 0 || len(p.flights.used) > 0 {
 			t.Errorf("%s has a timer, or tracks a transaction, in an idle network", id)
 		}
 	}
@@ -108,7 +108,7 @@ func TestWhatIsGossipedAtOnce(t *testing.T) {
 
 // In a full mesh nothing is advertised. A batch goes to all, or to the orderer alone if the uplink cannot carry so many copies.
 func TestFullMesh(t *testing.T) {
-	c, now := New(Config{Self: "a", MeshDegree: 3}, 1), time.Unix(1000, 0)
+	c, now := New(Config{Self: "a", MeshDegree: 3, Pending: func() []*block.Tx { return nil }}, 1), time.Unix(1000, 0)
 	c.SetOrderers(now, []wire.PeerID{"A"})
 	for _, id := range "Abcdefghij" {
 		c.PeerUp(now, wire.PeerID(id), true, delay)
@@ -373,7 +373,7 @@ func TestPendingTxsAreSentToReachableOrderers(t *testing.T) {
 		n, tx := newNet(t, links...), testTx(0, 250)
 		a, hop := n.peers["a"], n.nextHop("a").cfg.Self
 		routes := &message.Routes{List: a.table.byID[hop].advertised}
-		a.cfg.Pending = func() []*block.Tx { return []*block.Tx{tx} }
+		a.cfg.Pending, a.isIdle = func() []*block.Tx { return []*block.Tx{tx} }, false // as after a start
 		a.PeerDown(n.now, hop)
 		a.SetBehind(n.now, true)
 		a.PeerUp(n.now, hop, true, delay)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/p2p/wire"
 )
 
 const (
@@ -26,20 +27,18 @@ const (
 // flight is a routed transaction that no block has brought yet.
 type flight struct {
 	id   block.ID
-	at   time.Time  // when it left its origin, which is this peer, or arrived here
-	to   ordererSet // the orderers towards which it has been sent or queued
-	via  *neighbour // the next hop towards the leader; nil: none
-	own  *block.Tx  // the transaction, if this peer has to gossip it when it is overdue
-	from *neighbour // who pays for size; nil: this peer is the origin
+	at   time.Time   // when it left its origin, which is this peer, or arrived here
+	to   ordererSet  // the orderers towards which it has been sent or queued
+	via  *neighbour  // the next hop towards the leader; nil: none
+	own  *block.Tx   // the transaction, if this peer has to gossip it when it is overdue
+	from wire.PeerID // who pays for size; empty: this peer is the origin
 	size int
 	cost int // what it takes of that neighbour's window; zero: it is excess
 
 	isRetried bool // it has been forwarded as a retry
-	retired   bool // it is overdue, or its way has failed: its latency says nothing about routing
-	ended     bool // it has been committed, forgotten or replaced
+	// list is where it waits for its block. Nil means that it has ended, is overdue, or its way has failed: its latency says nothing about routing.
+	list *waitList
 }
-
-func (f *flight) isWaiting() bool { return !f.retired && !f.ended }
 
 // waitList has flights that wait for their block, and their time-out. Those of this peer's clients and those of other peers are kept
 // apart: a neighbour can choose when its transactions are committed, and must not decide when this peer's own are gossiped.
@@ -58,7 +57,7 @@ func (w *waitList) deadline() time.Time {
 
 // oldest returns the flight that has waited for the longest time, or nil.
 func (w *waitList) oldest() *flight {
-	for len(w.flights) > 0 && !w.flights[0].isWaiting() {
+	for len(w.flights) > 0 && w.flights[0].list == nil {
 		w.flights[0], w.flights = nil, w.flights[1:]
 	}
 	if len(w.flights) == 0 {
@@ -74,31 +73,32 @@ type flights struct {
 	own, relayed waitList
 	retired      []*flight
 	relayedBytes int
+	used         map[wire.PeerID]usage // by the peers that have flights, so that a new connection opens no new window
+}
+
+// usage is what a peer's flights take of maxRelayedBytes, and of its window (see fairBytes).
+type usage struct{ size, cost int }
+
+// charge adds to the usage of a peer.
+func (s *flights) charge(id wire.PeerID, size, cost int) {
+	s.relayedBytes += size
+	if s.used[id] = (usage{s.used[id].size + size, s.used[id].cost + cost}); s.used[id].size == 0 {
+		delete(s.used, id)
+	}
 }
 
 func (s *flights) lists() [2]*waitList { return [2]*waitList{&s.own, &s.relayed} }
-
-func (s *flights) listOf(f *flight) *waitList {
-	if f.from == nil {
-		return &s.own
-	}
-	return &s.relayed
-}
 
 // add tracks a transaction, in place of an earlier flight.
 func (s *flights) add(f *flight) {
 	if old := s.byID[f.id]; old != nil {
 		s.end(old)
 	}
-	w := s.listOf(f)
-	s.byID[f.id], w.flights = f, append(w.flights, f)
-	if f.from != nil {
-		f.from.relayedBytes += f.size
-		f.from.windowBytes += f.cost
-		s.relayedBytes += f.size
-	} else {
-		s.lastOf[f.own.Sender] = f
+	if f.list = &s.relayed; f.own != nil {
+		f.list, s.lastOf[f.own.Sender] = &s.own, f
 	}
+	s.byID[f.id], f.list.flights = f, append(f.list.flights, f)
+	s.charge(f.from, f.size, f.cost)
 }
 
 // takeOwn removes and returns the transaction of a flight that stops waiting.
@@ -109,15 +109,12 @@ func (s *flights) takeOwn(f *flight) (own *block.Tx) {
 	return own
 }
 
+// end stops tracking a flight that has been committed, forgotten or replaced.
 func (s *flights) end(f *flight) {
-	f.ended = true
+	f.list = nil
 	s.takeOwn(f)
 	delete(s.byID, f.id)
-	if f.from != nil {
-		f.from.relayedBytes -= f.size
-		f.from.windowBytes -= f.cost
-		s.relayedBytes -= f.size
-	}
+	s.charge(f.from, -f.size, -f.cost)
 }
 
 // expiry returns when expire is due; zero means never.
@@ -130,8 +127,8 @@ func (s *flights) expiry() time.Time {
 
 // expire forgets the flights that are older than maxFlightAge.
 func (s *flights) expire(now time.Time) {
-	for len(s.retired) > 0 && (s.retired[0].ended || now.Sub(s.retired[0].at) >= maxFlightAge) {
-		if f := s.retired[0]; !f.ended {
+	for len(s.retired) > 0 && (s.byID[s.retired[0].id] != s.retired[0] || now.Sub(s.retired[0].at) >= maxFlightAge) {
+		if f := s.retired[0]; s.byID[f.id] == f {
 			s.end(f)
 		}
 		s.retired[0], s.retired = nil, s.retired[1:]

@@ -52,7 +52,7 @@ func newNet(t *testing.T, links ...string) *testNet {
 	for _, l := range links {
 		for _, name := range l {
 			p := &testPeer{pool: map[block.ID]bool{}}
-			p.Core = New(Config{Self: wire.PeerID(name), MeshDegree: 3}, uint64(name))
+			p.Core = New(Config{Self: wire.PeerID(name), MeshDegree: 3, Pending: func() []*block.Tx { return nil }}, uint64(name))
 			n.peers[wire.PeerID(name)] = p
 		}
 	}

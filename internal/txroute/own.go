@@ -17,6 +17,7 @@ const membersPerDistant = 8
 // Submit queues transactions that this peer has accepted from its clients. They leave at the next Tick that is due.
 func (c *Core) Submit(now time.Time, list []*block.Tx) {
 	if c.batcher.Add(list...); len(list) > 0 {
+		c.isIdle = false
 		c.scheduleRetry(now)
 	}
 }
@@ -31,14 +32,12 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !now.Before(c.flights.own.timeout.suspendedUntil)
 	m := &message.Txs{Txs: batch, Pushed: true}
 	switch {
-	case canRoute && !c.fullMesh():
-		c.route(now, batch, earlier)
-	case c.maySendToAll(now, m):
+	case (!canRoute || c.fullMesh()) && c.maySendToAll(now, m):
 		c.introduce(batch)
 		c.stats.Direct += uint64(len(batch))
 		c.effects = append(c.effects, Send{To: c.table.ids(func(*neighbour) bool { return true }), Msg: m, Own: true})
 		c.batcher.SentTo(now, len(batch), len(c.table.neighbours))
-	case canRoute && c.reachesMost(): // the uplink is too small for a copy to each neighbour
+	case canRoute && (!c.fullMesh() || c.reachesMost()): // in a full mesh, the uplink is too small for a copy to each neighbour
 		c.route(now, batch, earlier)
 	default:
 		c.stats.Gossiped += uint64(len(batch))
@@ -97,17 +96,16 @@ func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 func (c *Core) handleOverdue(now time.Time) {
 	c.updateTimeouts(now)
 	var overdue []*flight
-	isRerouted := false
 	for _, w := range c.flights.lists() {
 		for deadline.Due(w.deadline(), now) {
 			f := w.oldest()
-			if f.retired, overdue = true, append(overdue, f); c.inPool(f.id) {
+			if f.list, overdue = nil, append(overdue, f); c.inPool(f.id) {
 				w.timeout.failed(now, f.at)
-				isRerouted = c.table.strike(now, f.via, f.at) || isRerouted
+				c.table.strike(now, f.via, f.at)
 			}
 		}
 	}
-	if c.fallBack(overdue); isRerouted {
+	if c.fallBack(overdue); len(overdue) > 0 {
 		c.reroute(now)
 	}
 }
@@ -117,14 +115,14 @@ func (c *Core) inPool(id block.ID) bool { return c.cfg.InPool == nil || c.cfg.In
 // fallBackIf calls fallBack for the waiting flights whose way is known to have failed.
 func (c *Core) fallBackIf(hasFailed func(*flight) bool) {
 	all := slices.Concat(c.flights.own.flights, c.flights.relayed.flights)
-	c.fallBack(slices.DeleteFunc(all, func(f *flight) bool { return !f.isWaiting() || !hasFailed(f) }))
+	c.fallBack(slices.DeleteFunc(all, func(f *flight) bool { return f.list == nil || !hasFailed(f) }))
 }
 
 // fallBack ends the wait for some flights, and gossips the transactions of this peer's clients among them.
 func (c *Core) fallBack(list []*flight) {
 	var own []*block.Tx
 	for _, f := range list {
-		f.retired, c.flights.retired = true, append(c.flights.retired, f)
+		f.list, c.flights.retired = nil, append(c.flights.retired, f)
 		if t := c.flights.takeOwn(f); t != nil && c.inPool(f.id) {
 			own = append(own, t)
 		}

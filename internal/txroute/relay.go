@@ -73,17 +73,17 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 	var retried []*block.Tx
 	for _, t := range list {
 		f, cost := c.flights.byID[t.ID()], min(max(t.Size(), minCost), maxCost, window)
-		if n.windowBytes+cost > window {
+		if c.flights.used[from].cost+cost > window {
 			cost = 0
 		}
 		switch {
 		case t.Kind != block.KindPayload: // its validity depends on the rules, which the next hop may know at another height
 			continue
-		case f == nil && cost == 0 && n.relayedBytes+2*t.Size() > maxRelayedBytes-c.flights.relayedBytes:
+		case f == nil && cost == 0 && c.flights.used[from].size+2*t.Size() > maxRelayedBytes-c.flights.relayedBytes:
 			c.stats.Dropped++
 			continue
-		case f == nil || f.from != nil && f.cost == 0 && cost > 0: // whoever delivers it first must not make it excess for good
-			f = &flight{id: t.ID(), at: now, from: n, size: t.Size(), cost: cost}
+		case f == nil || f.from != "" && f.cost == 0 && cost > 0: // whoever delivers it first must not make it excess for good
+			f = &flight{id: t.ID(), at: now, from: from, size: t.Size(), cost: cost}
 			c.flights.add(f)
 		}
 		if isRetry && f.cost > 0 && !f.isRetried && wanted&(1<<c.table.leader) != 0 {
@@ -110,17 +110,16 @@ func (c *Core) flushRelayed(now time.Time) {
 			continue
 		}
 		c.stats.Relayed += uint64(len(g.txs))
-		if via := firstHop(legs); via != nil && !g.excess { // excess is late on any route
+		var marks []uint64
+		if g.excess { // it is late on any route, so no next hop answers for it
+			marks = []uint64{excessMark}
+		} else if via := firstHop(legs); via != nil {
 			for _, f := range g.flights {
 				f.via = via
 			}
 		}
 		for _, l := range legs {
-			if g.excess {
-				c.sendLeg(l, g.txs, false, excessMark)
-			} else {
-				c.sendLeg(l, g.txs, false)
-			}
+			c.sendLeg(l, g.txs, false, marks...)
 		}
 	}
 	if c.relay.groups = nil; count > 0 {

@@ -22,8 +22,11 @@ func (c *Core) resend(now time.Time) {
 		case d.hop == nil || d.isServed || c.table.isBehind && len(c.batcher.Peek(now)) == 0:
 		case now.Before(d.resendAt):
 			c.resendAt = deadline.Earliest(c.resendAt, d.resendAt)
+		case c.isIdle: // Pending scans the whole pool, and a neighbour can make its route flap
+			to, d.isServed = to|1<<i, true
 		default:
-			if to, d.isServed, pending = to|1<<i, true, c.cfg.Pending(); len(pending) > 0 {
+			to, d.isServed, pending = to|1<<i, true, c.cfg.Pending()
+			if c.isIdle = len(pending) == 0; !c.isIdle {
 				d.resendAt = c.flights.own.timeout.deadline(now)
 			}
 		}
@@ -47,32 +50,51 @@ func (c *Core) resend(now time.Time) {
 }
 
 func (c *Core) scheduleRetry(now time.Time) {
-	if c.retryAt.IsZero() {
-		c.retryAt = now.Add(max(minTimeout+c.flights.own.timeout.extra, min(minTimeout<<min(c.retries, 30), maxFlightAge)))
-	}
+	c.retryAt = deadline.Earliest(c.retryAt, now.Add(max(minTimeout+c.flights.own.timeout.extra, min(minTimeout<<min(c.backOff, 30), maxFlightAge))))
 }
 
-// retry routes again what has been in the oldest batch of this peer's pending transactions since the last call. Gossip does not suffice, since
+// retry routes again the oldest of this peer's transactions that have been pending since the last call. Gossip does not suffice, since
 // a flood can fill the pools' common share. The neighbours take turns, nearest first, so that faulty ones cannot keep a transaction back.
 func (c *Core) retry(now time.Time) {
 	watched := c.watched
-	c.watched, c.retryAt = map[block.ID]bool{}, time.Time{}
-	var overdue []*block.Tx
-	for _, t := range txs.FirstBatch(c.cfg.Pending(), txs.BatchBytes) {
+	c.watched, c.overdue, c.retryAt = map[block.ID]bool{}, nil, time.Time{}
+	for _, t := range c.cfg.Pending() {
 		if c.watched[t.ID()] = true; watched[t.ID()] && t.Kind == block.KindPayload {
-			overdue = append(overdue, t)
+			c.overdue = append(c.overdue, t)
 		}
 	}
-	if len(c.watched) > 0 {
-		defer c.scheduleRetry(now)
+	if c.retries, c.backOff = c.retries+1, c.backOff+1; !c.sendRetry() {
+		c.overdue, c.retries, c.backOff = nil, 0, 0
 	}
-	if len(overdue) == 0 || c.fullMesh() || c.table.isBehind || !c.table.reachesLeader() || c.table.isLeader(c.cfg.Self) {
-		c.retries = 0
-		return
+	if len(c.watched) > 0 {
+		c.scheduleRetry(now)
+	}
+}
+
+// continueRetry sends the next retry at once if a block has brought a part of the last one, which makes room in the relay's window.
+// It begins with the oldest transactions again, since any of them may have found the window full.
+func (c *Core) continueRetry(now time.Time) {
+	if isCommitted := func(t *block.Tx) bool { return !c.watched[t.ID()] }; slices.ContainsFunc(c.retryBatch(), isCommitted) {
+		c.overdue, c.backOff = slices.DeleteFunc(c.overdue, isCommitted), 0
+		if c.scheduleRetry(now); c.uplink.Allow(now, message.Size(&message.Txs{Txs: c.retryBatch()})) {
+			c.sendRetry()
+		}
+	}
+}
+
+// retryBatch returns the oldest overdue transactions. More would not fit in any window.
+func (c *Core) retryBatch() []*block.Tx {
+	return txs.FirstBatch(c.overdue[:min(len(c.overdue), fairBytes/minCost)], txs.BatchBytes)
+}
+
+// sendRetry sends retryBatch to the neighbour whose turn it is, and reports whether a retry is called for.
+func (c *Core) sendRetry() bool {
+	if len(c.overdue) == 0 || c.fullMesh() || c.table.isBehind || !c.table.reachesLeader() || c.table.isLeader(c.cfg.Self) {
+		return false
 	}
 	hops := c.table.ways()
-	c.sendLeg(leg{hop: hops[c.retries%len(hops)], to: c.table.all() &^ c.table.self}, overdue, false, retryMark)
-	c.retries++
+	c.sendLeg(leg{hop: hops[(c.retries-1)%len(hops)], to: c.table.all() &^ c.table.self}, c.retryBatch(), false, retryMark)
+	return true
 }
 
 // detour sends a second copy of a retry to a random neighbour, which does the same, until one is next to the leader. Distances and strikes

@@ -1,9 +1,12 @@
 package txroute
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/message"
 )
 
 // While distances count up, an orderer seems reachable through the neighbours. So its return is no news.
@@ -85,5 +88,69 @@ func TestRetryPassesAFaultyNextHop(t *testing.T) {
 	}
 	if !n.peers["A"].pool[list[0].ID()] || n.copies > 5 {
 		t.Errorf("the pools of %s have it after %d messages, want A among them and at most 5", n.holders(list[0].ID()), n.copies)
+	}
+}
+
+func TestWindowOutlastsAConnection(t *testing.T) {
+	n := newNet(t, "ab", "bA")
+	n.censors = true
+	var list []*block.Tx
+	for i := range fairBytes/minCost + 1 {
+		list = append(list, testTx(i, 250))
+	}
+	excessOf(n, "b", "a", toA, list[1:])
+	n.peers["b"].PeerDown(n.now, "a")
+	n.peers["b"].PeerUp(n.now, "a", true, delay)
+	n.run(ms)
+	if _, excess := excessOf(n, "b", "a", toA, list[:1]); excess != 1 {
+		t.Error("the new connection has a new window")
+	}
+}
+
+// Only retries arrive, and a block brings a few transactions of each.
+func TestCommitsClockTheRetries(t *testing.T) {
+	n := newNet(t, "ab", "bA")
+	a := n.peers["a"]
+	n.censors = true
+	var pending []*block.Tx
+	for i := range 500 {
+		pending = append(pending, testTx(i, 50))
+	}
+	a.cfg.Pending = func() []*block.Tx { return pending }
+	a.Submit(n.now, pending)
+	n.run(time.Minute)
+	for height := uint64(1); len(pending) > 10; height++ {
+		if a.Committed(n.now, "A", 2*height, nil); a.HasEffects() {
+			t.Fatal("a block without a retried transaction causes a retry")
+		}
+		list := pending[:10]
+		pending = pending[10:]
+		a.Committed(n.now, "A", 2*height+1, list)
+		if !slices.ContainsFunc(a.Effects(), func(x Effect) bool {
+			m := x.(Send).Msg.(*message.Txs)
+			return m.Orderers[0] == retryMark && m.Txs[0] == pending[0]
+		}) {
+			t.Fatalf("no retry follows a commit, with %d transactions pending", len(pending))
+		}
+		if wait := a.retryAt.Sub(n.now); wait > minTimeout {
+			t.Fatalf("the next time-out is in %v, want at most %v", wait, minTimeout)
+		}
+		n.run(delay)
+	}
+}
+
+func TestFlappingRouteDoesNotScanThePool(t *testing.T) {
+	n := newNet(t, "ab", "bA")
+	a, scans := n.peers["a"], 0
+	a.cfg.Pending = func() []*block.Tx { scans++; return nil }
+	n.submit("a")
+	n.wantCommitted(minTimeout / 2)
+	routes := &message.Routes{List: a.table.byID["b"].advertised}
+	for range 100 {
+		a.OnRoutes(n.now, "b", &message.Routes{})
+		a.OnRoutes(n.now, "b", routes)
+	}
+	if scans > 1 {
+		t.Errorf("the pool is scanned %d times, although nothing is pending", scans)
 	}
 }

@@ -38,8 +38,6 @@ type neighbour struct {
 	strikes      int
 	struckAt     time.Time
 	leavingSince time.Time // zero unless the connection is about to end, which counts as a strike
-	relayedBytes int       // see maxRelayedBytes
-	windowBytes  int       // see fairBytes
 }
 
 // destination is an orderer, and this peer's route to it.
@@ -77,23 +75,21 @@ type table struct {
 }
 
 func (t *table) setOrderers(ids []wire.PeerID) {
-	var leader wire.PeerID
-	if len(t.orderers) > 0 {
-		leader = t.orderers[t.leader].id
-	}
-	before := t.orderers
+	before := *t
 	t.orderers, t.self, t.leader = nil, 0, 0
 	for i, id := range ids[:min(len(ids), message.MaxRoutes)] {
 		d := destination{id: id, shortID: message.ShortPeerID(id), hops: noRoute}
-		if k := slices.IndexFunc(before, func(d destination) bool { return d.id == id }); k >= 0 {
-			d = before[k]
+		if k := slices.IndexFunc(before.orderers, func(d destination) bool { return d.id == id }); k >= 0 {
+			d = before.orderers[k]
 		}
 		t.orderers = append(t.orderers, d)
 		if id == t.cfg.Self {
 			t.self = 1 << i
 		}
+		if before.isLeader(id) {
+			t.leader = i
+		}
 	}
-	t.setLeader(leader)
 }
 
 // setLeader reports whether an orderer is a new leader.
@@ -197,32 +193,25 @@ func (t *table) isBetter(a, b, present *neighbour) bool {
 	return a.delay < b.delay
 }
 
-// strike records that a transaction that left through a neighbour at a time is overdue, and reports whether that is news.
-func (t *table) strike(now time.Time, n *neighbour, sent time.Time) bool {
-	if n == nil || sent.Before(n.struckAt) {
-		return false
+// strike records that a transaction that left through a neighbour at a time is overdue, if that is news.
+func (t *table) strike(now time.Time, n *neighbour, sent time.Time) {
+	if n != nil && !sent.Before(n.struckAt) {
+		n.strikes, n.struckAt = min(n.strikes+1, noRoute), now
+		t.forgiveAt = deadline.Earliest(t.forgiveAt, now.Add(avoidFor))
 	}
-	n.strikes, n.struckAt = min(n.strikes+1, noRoute), now
-	t.forgiveAt = deadline.Earliest(t.forgiveAt, now.Add(avoidFor))
-	return true
 }
 
 // markSlow is like strike for a transaction that was committed late. Otherwise a relay could stretch the time-out by delaying
 // transactions a little more each time.
-func (t *table) markSlow(now time.Time, n *neighbour, sent time.Time) bool {
-	if n == nil || sent.Before(t.slowAt) {
-		return false
+func (t *table) markSlow(now time.Time, n *neighbour, sent time.Time) {
+	if n != nil && !sent.Before(t.slowAt) {
+		t.slow, t.slowAt = n, now
+		t.forgiveAt = deadline.Earliest(t.forgiveAt, now.Add(avoidFor))
 	}
-	t.slow, t.slowAt = n, now
-	t.forgiveAt = deadline.Earliest(t.forgiveAt, now.Add(avoidFor))
-	return true
 }
 
-// forgive clears old strikes if that is due, and reports whether it was.
-func (t *table) forgive(now time.Time) bool {
-	if !deadline.Due(t.forgiveAt, now) {
-		return false
-	}
+// forgive clears old strikes.
+func (t *table) forgive(now time.Time) {
 	t.forgiveAt = time.Time{}
 	holds := func(since time.Time) bool {
 		until := since.Add(avoidFor)
@@ -242,7 +231,6 @@ func (t *table) forgive(now time.Time) bool {
 	if !holds(t.slowAt) {
 		t.slow = nil
 	}
-	return true
 }
 
 // routes returns what this peer advertises. In a full mesh, and while it is behind, that is nothing. An orderer need not advertise itself.
@@ -255,19 +243,12 @@ func (t *table) routes(fullMesh bool) (list []message.Route) {
 	return list
 }
 
-func (t *table) scheduleAdvertise(now time.Time, fullMesh bool) {
-	if t.advertiseAt.IsZero() && !slices.Equal(t.routes(fullMesh), t.advertised) {
-		t.advertiseAt = now.Add(max(advertiseDelay, advertiseInterval-now.Sub(t.advertisedAt)))
-	}
-}
-
-// advertise returns the message with this peer's distances and its receivers, if the distances have changed.
-func (t *table) advertise(now time.Time, fullMesh bool) ([]wire.PeerID, *message.Routes) {
+// advertise sends this peer's distances to the neighbours that route, if the distances have changed.
+func (c *Core) advertise(now time.Time) {
+	t := &c.table
 	t.advertiseAt = time.Time{}
-	list := t.routes(fullMesh)
-	if slices.Equal(list, t.advertised) {
-		return nil, nil
+	if list := t.routes(c.fullMesh()); !slices.Equal(list, t.advertised) {
+		t.advertised, t.advertisedAt = list, now
+		c.effects = append(c.effects, Send{To: t.ids(func(n *neighbour) bool { return n.routes }), Msg: &message.Routes{List: list}})
 	}
-	t.advertised, t.advertisedAt = list, now
-	return t.ids(func(n *neighbour) bool { return n.routes }), &message.Routes{List: list}
 }

@@ -49,9 +49,11 @@ func (p *peak) get(now time.Time) time.Duration {
 	return p.value
 }
 
-// update computes extra.
-func (t *timeout) update(now time.Time, blockTime time.Duration) {
-	t.extra = min(max(latencyFactor*t.latency.get(now), blockFactor*blockTime, minTimeout), maxTimeout) - minTimeout
+// updateTimeouts computes extra for both lists of flights.
+func (c *Core) updateTimeouts(now time.Time) {
+	for _, w := range c.flights.lists() {
+		w.timeout.extra = min(max(latencyFactor*w.timeout.latency.get(now), blockFactor*c.blocks.get(now), minTimeout), maxTimeout) - minTimeout
+	}
 }
 
 // deadline returns when a transaction that left at a time is overdue. A failure prolongs only the wait for those that left after it, on

@@ -97,6 +97,8 @@ type Outcome struct {
 	Results []Result
 	// Hash is a hash of the state after the block, of at most MaxHash bytes. Without one, peers cannot find a replica that diverges.
 	Hash []byte
+	// Details is like Result.Details, for the events of the block itself.
+	Details []byte
 }
 
 // Result is the application's answer to a transaction or a query. Those of Check and Query must not be modified after the call.
@@ -104,6 +106,9 @@ type Result struct {
 	Code uint32 // 0: success; the application defines all others
 	Log  string // for people
 	Data []byte // for programs
+	// Details has what only ABCI defines, such as gas and events, in the encoding of docs/spec/abci.md. The gateway for CometBFT's RPC
+	// serves it, and peers do not compare it. Other applications leave it empty.
+	Details []byte
 }
 
 // Refusal is the error in the verdict of node.Node.Submit on a transaction that Check has refused.
@@ -113,10 +118,13 @@ func (r *Refusal) Error() string {
 	return strings.TrimSuffix(fmt.Sprintf("the application refuses it with code %d: %s", r.Code, r.Log), ": ")
 }
 
-// Query is a request to read the state. The application defines the meaning of both fields.
+// Query is a request to read the state. The application defines the meaning of the path and the data.
 type Query struct {
 	Path string
 	Data []byte
+	// Height asks for an earlier state, and Prove for a proof. Only the gateway for CometBFT's RPC sets them, for ABCI applications.
+	Height uint64
+	Prove  bool
 }
 
 // The limits of what an application returns, in bytes.

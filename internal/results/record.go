@@ -27,7 +27,10 @@ type Record struct {
 	Hash   []byte
 	// Adopted means that the node has not seen this execution, and so knows no results.
 	Adopted bool
+	// Details is app.Outcome.Details.
+	Details []byte
 
+	version byte    // the lowest version of a segment that can have this record
 	entries []entry // by ascending index
 	raw     []byte  // its first frameSize bytes belong to Store.Put
 }
@@ -44,20 +47,38 @@ type Result struct {
 const (
 	frameSize = 8                      // size and checksum
 	headSize  = frameSize + 8 + 32 + 2 // up to the hash
+
+	// MaxBlockDetails limits the details of a block and of its results together, in bytes. A record omits those that exceed it.
+	MaxBlockDetails = 32 << 20
+)
+
+// The bits of the flags of a record and of an entry. Version 1 has only the first.
+const (
+	isAdopted, isTruncated = 1, 1
+	hasDetails             = 2
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // NewRecord returns the record of an executed block. The outcome has no results, or one for each payload of the block.
 func NewRecord(b *block.Block, o app.Outcome) *Record {
-	raw := appendHead(b.Height, b.ID(), false, o.Hash)
+	detailRoom := MaxBlockDetails
+	fitting := func(details []byte) []byte {
+		if len(details) > detailRoom {
+			return nil
+		}
+		detailRoom -= len(details)
+		return details
+	}
+	raw := appendHead(b.Height, b.ID(), false, o.Hash, fitting(o.Details))
 	var entries []entry
 	room, rest := app.MaxBlockResults, o.Results
 	for i := 0; len(rest) > 0; i++ {
 		if b.Txs[i].Kind != block.KindPayload {
 			continue
 		}
-		if r := rest[0]; r.Code != 0 || r.Log != "" || len(r.Data) > 0 {
+		r := rest[0]
+		if r.Details = fitting(r.Details); r.Code != 0 || r.Log != "" || len(r.Data) > 0 || len(r.Details) > 0 {
 			bounded := Bound(r, room)
 			room -= len(bounded.Log) + len(bounded.Data)
 			entries = append(entries, entry{uint32(i), uint32(len(raw))})
@@ -65,12 +86,12 @@ func NewRecord(b *block.Block, o app.Outcome) *Record {
 		}
 		rest = rest[1:]
 	}
-	return newRecord(raw, entries)
+	return newRecord(raw, entries, detailRoom < MaxBlockDetails)
 }
 
 // AdoptedRecord returns the record of a state whose execution the node has not seen.
 func AdoptedRecord(height uint64, id block.ID, hash []byte) *Record {
-	return newRecord(appendHead(height, id, true, hash), nil)
+	return newRecord(appendHead(height, id, true, hash, nil), nil, false)
 }
 
 // Bound applies the limits of package app to a result, whose log and data may take room bytes together. The log becomes valid UTF-8.
@@ -89,7 +110,7 @@ func Bound(r app.Result, room int) Result {
 	return out
 }
 
-// Result returns the result of the transaction at an index of the block. Its data must not be modified.
+// Result returns the result of the transaction at an index of the block. Its data and details must not be modified.
 func (r *Record) Result(index int) Result {
 	i, found := slices.BinarySearchFunc(r.entries, uint32(index), func(e entry, index uint32) int { return cmp.Compare(e.index, index) })
 	if !found {
@@ -97,36 +118,55 @@ func (r *Record) Result(index int) Result {
 	}
 	d := decoder{rest: r.raw[r.entries[i].offset:]}
 	d.number()
-	code, truncated, log, data := d.result()
-	return Result{app.Result{Code: code, Log: string(log), Data: data}, truncated}
+	result, log := d.result()
+	result.Log = string(log)
+	return result
 }
 
-// Equal reports whether two records have the same content.
+// Equal reports whether two records have the same content, apart from details: ABCI lets events differ between two executions, and
+// a record of version 1 has none.
 func (r *Record) Equal(other *Record) bool {
-	return bytes.Equal(r.raw[frameSize:], other.raw[frameSize:])
+	if r.Height != other.Height || r.Block != other.Block || r.Adopted != other.Adopted || !bytes.Equal(r.Hash, other.Hash) {
+		return false
+	}
+	return !slices.ContainsFunc(slices.Concat(r.entries, other.entries), func(e entry) bool {
+		a, b := r.Result(int(e.index)), other.Result(int(e.index))
+		return a.Code != b.Code || a.Log != b.Log || a.Truncated != b.Truncated || !bytes.Equal(a.Data, b.Data)
+	})
 }
 
 // Size returns the size of the record's encoding.
 func (r *Record) Size() int { return len(r.raw) }
 
-func appendHead(height uint64, id block.ID, adopted bool, hash []byte) []byte {
+func appendHead(height uint64, id block.ID, adopted bool, hash, details []byte) []byte {
 	raw := binary.BigEndian.AppendUint64(make([]byte, frameSize, headSize+len(hash)), height)
-	raw = append(append(raw, id[:]...), flag(adopted), byte(len(hash)))
-	return append(raw, hash...)
+	raw = append(append(raw, id[:]...), flags(adopted, details), byte(len(hash)))
+	return appendDetails(append(raw, hash...), details)
 }
 
 func appendEntry(raw []byte, index int, r Result) []byte {
 	raw = binary.AppendUvarint(raw, uint64(index))
-	raw = append(binary.AppendUvarint(raw, uint64(r.Code)), flag(r.Truncated))
+	raw = append(binary.AppendUvarint(raw, uint64(r.Code)), flags(r.Truncated, r.Details))
 	raw = append(binary.AppendUvarint(raw, uint64(len(r.Log))), r.Log...)
-	return append(binary.AppendUvarint(raw, uint64(len(r.Data))), r.Data...)
+	return appendDetails(append(binary.AppendUvarint(raw, uint64(len(r.Data))), r.Data...), r.Details)
 }
 
-func flag(b bool) byte {
-	if b {
-		return 1
+func appendDetails(raw, details []byte) []byte {
+	if len(details) == 0 {
+		return raw
 	}
-	return 0
+	return append(binary.AppendUvarint(raw, uint64(len(details))), details...)
+}
+
+// flags returns the flags of a record or of an entry.
+func flags(first bool, details []byte) (bits byte) {
+	if first {
+		bits = 1
+	}
+	if len(details) > 0 {
+		bits |= hasDetails
+	}
+	return bits
 }
 
 // frame fills in the size and the checksum of a record.
@@ -137,12 +177,16 @@ func frame(raw []byte, seed uint32) []byte {
 }
 
 // newRecord returns the record with a valid encoding.
-func newRecord(raw []byte, entries []entry) *Record {
+func newRecord(raw []byte, entries []entry, detailed bool) *Record {
 	end := headSize + int(raw[headSize-1])
-	return &Record{
-		Height: binary.BigEndian.Uint64(raw[frameSize:]), Block: block.ID(raw[frameSize+8:]), Adopted: raw[headSize-2] == 1,
-		Hash: raw[headSize:end:end], entries: entries, raw: raw,
+	r := &Record{
+		Height: binary.BigEndian.Uint64(raw[frameSize:]), Block: block.ID(raw[frameSize+8:]), Adopted: raw[headSize-2]&isAdopted != 0,
+		Hash: raw[headSize:end:end], version: 1, entries: entries, raw: raw,
 	}
+	if detailed {
+		r.Details, r.version = (&decoder{rest: raw[end:]}).details(uint32(raw[headSize-2])), 2
+	}
+	return r
 }
 
 // decodeRecord decodes the record at the start of raw. It returns nil if there is no valid one.
@@ -152,7 +196,7 @@ func decodeRecord(raw []byte, seed uint32) *Record {
 	}
 	size := frameSize + uint64(binary.BigEndian.Uint32(raw))
 	hashEnd := headSize + int(raw[headSize-1])
-	if size > uint64(len(raw)) || size < uint64(hashEnd) || raw[headSize-2] > 1 || raw[headSize-1] > app.MaxHash {
+	if size > uint64(len(raw)) || size < uint64(hashEnd) || raw[headSize-1] > app.MaxHash {
 		return nil
 	}
 	raw = raw[:size:size]
@@ -160,7 +204,11 @@ func decodeRecord(raw []byte, seed uint32) *Record {
 		return nil
 	}
 	var entries []entry
-	for d := (decoder{rest: raw[hashEnd:]}); len(d.rest) > 0; {
+	d := decoder{rest: raw[hashEnd:]}
+	if d.details(uint32(raw[headSize-2])); d.failed {
+		return nil
+	}
+	for len(d.rest) > 0 {
 		e := entry{offset: uint32(len(raw) - len(d.rest))}
 		e.index = d.number()
 		d.result()
@@ -169,13 +217,14 @@ func decodeRecord(raw []byte, seed uint32) *Record {
 		}
 		entries = append(entries, e)
 	}
-	return newRecord(raw, entries)
+	return newRecord(raw, entries, d.detailed)
 }
 
 // decoder reads the fields of entries.
 type decoder struct {
-	rest   []byte
-	failed bool
+	rest     []byte
+	failed   bool
+	detailed bool // it has read details
 }
 
 func (d *decoder) number() uint32 {
@@ -197,11 +246,20 @@ func (d *decoder) bytes() (b []byte) {
 	return b
 }
 
-// result reads the rest of an entry after its index.
-func (d *decoder) result() (code uint32, truncated bool, log, data []byte) {
-	code = d.number()
-	isTruncated := d.number()
-	d.failed = d.failed || isTruncated > 1
-	log = d.bytes()
-	return code, isTruncated == 1, log, d.bytes()
+// details checks flags, and reads the details if they announce any.
+func (d *decoder) details(flags uint32) (b []byte) {
+	if flags&hasDetails != 0 {
+		b, d.detailed = d.bytes(), true
+	}
+	d.failed = d.failed || flags > isTruncated|hasDetails || flags&hasDetails != 0 && b == nil
+	return b
+}
+
+// result reads the rest of an entry after its index. It returns the log separately, which saves a copy.
+func (d *decoder) result() (r Result, log []byte) {
+	r.Code = d.number()
+	flags := d.number()
+	log, r.Data = d.bytes(), d.bytes()
+	r.Details, r.Truncated = d.details(flags), flags&isTruncated != 0
+	return r, log
 }

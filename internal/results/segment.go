@@ -20,8 +20,9 @@ import (
 const (
 	segmentSuffix = ".results"
 	indexSuffix   = ".index"
-	magic         = "GVX\x01"
-	segmentHead   = len(magic) + len(block.ID{}) + 4 + 4 // with the seed and the checksum
+	magic         = "GVX"
+	lastVersion   = 2
+	segmentHead   = len(magic) + 1 + len(block.ID{}) + 4 + 4 // with the version, the seed and the checksum
 )
 
 // directory is the directory of a store.
@@ -53,19 +54,19 @@ func (d directory) list() (firsts []uint64, err error) {
 }
 
 // head returns the head of a new segment. The seed of its checksums is random, so that no result can contain a valid record.
-func (d directory) head(seed uint32) []byte {
-	raw := binary.BigEndian.AppendUint32(append([]byte(magic), d.network[:]...), seed)
+func (d directory) head(version byte, seed uint32) []byte {
+	raw := binary.BigEndian.AppendUint32(append(append([]byte(magic), version), d.network[:]...), seed)
 	return binary.BigEndian.AppendUint32(raw, crc32.Checksum(raw, castagnoli))
 }
 
 // checkHead checks the head at the start of raw, and returns its seed.
 func (d directory) checkHead(path string, raw []byte) (seed uint32, err error) {
-	if len(raw) < segmentHead || string(raw[:len(magic)]) != magic {
-		return 0, d.damaged(path, "it does not begin with %q, unless later software has written it", magic)
+	if len(raw) < segmentHead || string(raw[:len(magic)]) != magic || raw[len(magic)] < 1 || raw[len(magic)] > lastVersion {
+		return 0, d.damaged(path, "it does not begin with %q and a version up to %d, unless later software has written it", magic, lastVersion)
 	}
-	network, seed := block.ID(raw[len(magic):]), binary.BigEndian.Uint32(raw[segmentHead-8:])
+	network, seed := block.ID(raw[len(magic)+1:]), binary.BigEndian.Uint32(raw[segmentHead-8:])
 	switch {
-	case !bytes.Equal(raw[:segmentHead], directory{network: network}.head(seed)):
+	case !bytes.Equal(raw[:segmentHead], directory{network: network}.head(raw[len(magic)], seed)):
 		return 0, d.damaged(path, "the checksum of its head is wrong")
 	case network != d.network:
 		return 0, fmt.Errorf("%s belongs to the network with genesis %s, and this peer to %s: move %s away", path, network, d.network, d.path)
@@ -75,6 +76,7 @@ func (d directory) checkHead(path string, raw []byte) (seed uint32, err error) {
 
 // layout describes the content of a segment.
 type layout struct {
+	version byte
 	seed    uint32
 	offsets []uint32 // of the records, followed by the end of the last one
 	torn    bool     // other bytes follow
@@ -90,11 +92,12 @@ func (d directory) scan(first uint64, each func(*Record)) (l layout, err error) 
 	if err != nil {
 		return l, err
 	}
+	l.version = raw[len(magic)]
 	offset := segmentHead
 	for height := first; ; height++ {
 		l.offsets = append(l.offsets, uint32(offset))
 		r := decodeRecord(raw[offset:], l.seed)
-		if r != nil && r.Height != height || r == nil && hasRecord(raw[offset:], l.seed, height+1) {
+		if r != nil && (r.Height != height || r.version > l.version) || r == nil && hasRecord(raw[offset:], l.seed, height+1) {
 			return l, d.damaged(path, "the record for height %d at offset %d is invalid", height, offset)
 		}
 		if r == nil {
@@ -146,8 +149,8 @@ func (d directory) locate(first, height uint64) (from, to uint32, err error) {
 	return binary.BigEndian.Uint32(raw[:]), binary.BigEndian.Uint32(raw[4:]), nil
 }
 
-// maxRecord exceeds the size of every record: app.MaxBlockResults, and the other fields for the most transactions of a block.
-const maxRecord = 32 << 20
+// maxRecord exceeds the size of every record: app.MaxBlockResults, MaxBlockDetails, and the other fields for the most transactions of a block.
+const maxRecord = 64 << 20
 
 // read reads the record for a height between two offsets of a segment.
 func (d directory) read(first, height uint64, from, to uint32) (*Record, error) {

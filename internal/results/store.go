@@ -31,7 +31,9 @@ type Store struct {
 	closed  atomic.Bool
 	// stale means that a write has failed, or that records were removed: the next Put has to open the last segment again.
 	stale bool
-	seed  uint32 // of the last segment
+	// Of the last segment:
+	seed    uint32
+	version byte
 
 	// mu guards the following against the writer, which never holds it while it waits for the disk.
 	mu      sync.Mutex
@@ -90,7 +92,7 @@ func (s *Store) reopen(end uint64) error {
 	if err := errors.Join(f.Truncate(int64(offsets[len(offsets)-1])), f.Sync()); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	s.seed = l.seed
+	s.seed, s.version = l.seed, l.version
 	s.setLast(firsts, offsets, f)
 	return nil
 }
@@ -147,13 +149,13 @@ func (s *Store) cut(height uint64) {
 
 // write writes and syncs a record after the last one.
 func (s *Store) write(r *Record) error {
-	if s.stale {
+	if s.stale || r.version > s.version { // reopen removes a last segment without records, whose name the next one needs
 		if err := s.reopen(s.next); err != nil {
 			return err
 		}
 	}
-	if s.file == nil || r.Height != s.next || s.offsets[len(s.offsets)-1] >= s.maxSize {
-		if err := s.beginSegment(r.Height); err != nil {
+	if s.file == nil || r.Height != s.next || s.offsets[len(s.offsets)-1] >= s.maxSize || r.version > s.version {
+		if err := s.beginSegment(r.Height, max(r.version, s.version)); err != nil {
 			return err
 		}
 	}
@@ -165,19 +167,19 @@ func (s *Store) write(r *Record) error {
 }
 
 // beginSegment writes the index file of the last segment, and creates the next one.
-func (s *Store) beginSegment(first uint64) error {
+func (s *Store) beginSegment(first uint64, version byte) error {
 	if s.file != nil {
 		if err := durable.Replace(s.dir.file(s.firsts[len(s.firsts)-1], indexSuffix), encodeIndex(s.offsets), 0o644); err != nil {
 			return err
 		}
 	}
 	path, seed := s.dir.file(first, segmentSuffix), rand.Uint32()
-	if err := durable.Replace(path, s.dir.head(seed), 0o644); err != nil {
+	if err := durable.Replace(path, s.dir.head(version, seed), 0o644); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err == nil {
-		s.seed = seed
+		s.seed, s.version = seed, version
 		s.setLast(append(slices.Clip(s.firsts), first), []uint32{uint32(segmentHead)}, f)
 	}
 	return err

@@ -63,6 +63,59 @@ func TestRecordFormat(t *testing.T) {
 	}
 }
 
+func detailedRecordOf(height uint64, text string) *Record {
+	return NewRecord(blockOf(height, block.KindPayload), app.Outcome{Hash: []byte(text), Details: []byte{7}, Results: []app.Result{{Log: text, Details: []byte{8, 9}}}})
+}
+
+func TestDetailsFormat(t *testing.T) {
+	r := detailedRecordOf(2, "a")
+	if got, want := fmt.Sprintf("%x", r.raw[frameSize:]), "0000000000000002"+r.Block.String()+"02"+"0161"+"0107"+"00"+"00"+"02"+"0161"+"00"+"020809"; got != want {
+		t.Errorf("the record is %s, want %s", got, want)
+	}
+	if !r.Equal(recordOf(2, "a")) || r.Equal(recordOf(2, "b")) {
+		t.Error("details decide whether records are equal, or the rest does not")
+	}
+	plain := func(r app.Result) *Record {
+		return NewRecord(blockOf(1, block.KindPayload), app.Outcome{Results: []app.Result{r}})
+	}
+	if empty := plain(app.Result{}); !empty.Equal(plain(app.Result{Details: []byte{1}})) || empty.Equal(plain(app.Result{Code: 1})) {
+		t.Error("an omitted result differs from one with details alone, or equals a failure")
+	}
+	if r := plain(app.Result{Code: 3, Details: make([]byte, MaxBlockDetails+1)}); r.Result(0).Code != 3 || r.Size() > 100 {
+		t.Errorf("too many details give code %d in %d bytes", r.Result(0).Code, r.Size())
+	}
+}
+
+// Earlier software would take a record with details for a torn write, so such a record begins a segment of version 2.
+func TestDetailsBeginASegmentOfVersion2(t *testing.T) {
+	for _, lastIsEmpty := range []bool{false, true} {
+		dir := t.TempDir()
+		s := openSmall(t, dir)
+		put(t, s, recordOf(0, "a"))
+		if lastIsEmpty {
+			if err := s.beginSegment(1, 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		put(t, openSmall(t, dir), detailedRecordOf(1, "b"))
+		put(t, openSmall(t, dir), recordOf(2, "c"))
+		s = openSmall(t, dir)
+		for first, want := range []string{"GVX\x01", "GVX\x02"} {
+			if raw, err := os.ReadFile(s.dir.file(uint64(first), segmentSuffix)); !bytes.HasPrefix(raw, []byte(want)) {
+				t.Errorf("segment %d is %q, want %q first: %v", first, raw, want, err)
+			}
+		}
+		for height, want := range []*Record{recordOf(0, "a"), detailedRecordOf(1, "b"), recordOf(2, "c")} {
+			if got, err := s.Get(uint64(height)); err != nil || !bytes.Equal(got.Details, want.Details) || !reflect.DeepEqual(got.Result(0), want.Result(0)) {
+				t.Errorf("height %d has %+v, want %+v: %v", height, got, want, err)
+			}
+		}
+		if err := Verify(dir, network, func(*Record) {}); err != nil || len(s.firsts) != 2 {
+			t.Errorf("the segments begin at %v: %v", s.firsts, err)
+		}
+	}
+}
+
 func TestResultsAreBounded(t *testing.T) {
 	const count = app.MaxBlockResults/app.MaxData + 10
 	list, data := make([]app.Result, count), make([]byte, app.MaxData+1)
@@ -194,12 +247,13 @@ func TestPutSucceedsAfterAFailure(t *testing.T) {
 
 func FuzzRecord(f *testing.F) {
 	f.Add(recordOf(1, "abc").raw[frameSize:])
+	f.Add(detailedRecordOf(1, "abc").raw[frameSize:])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		r := decodeRecord(frame(append(make([]byte, frameSize), body...), 5), 5)
 		if r == nil {
 			return
 		}
-		raw := appendHead(r.Height, r.Block, r.Adopted, r.Hash)
+		raw := appendHead(r.Height, r.Block, r.Adopted, r.Hash, r.Details)
 		for _, e := range r.entries {
 			raw = appendEntry(raw, int(e.index), r.Result(int(e.index)))
 		}

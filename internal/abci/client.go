@@ -196,7 +196,7 @@ func (c *Client) Query(ctx context.Context, q app.Query) (_ app.Result, err erro
 	if err := c.session.Load().query.call(ctx, query, func(_ int, m message) (err error) {
 		result, err = decodeResult(m, answerData)
 		return err
-	}, message{}.bytes(queryData, q.Data).text(queryPath, q.Path)); err != nil {
+	}, encodeQuery(q)); err != nil {
 		return app.Result{}, err
 	}
 	return result, nil

@@ -124,7 +124,7 @@ func TestFaultyResponses(t *testing.T) {
 		"2 results for 1 transactions":   appendFrame(nil, 21, slices.Concat(result, result)),
 		"type 11 instead of 21":          appendFrame(nil, 11, nil),
 		"malformed protobuf":             appendFrame(nil, 21, message{0x12, 9}),
-		"want at most 104857600":         protowire.AppendVarint(nil, maxMessage+1),
+		"want at most 2147483647":        protowire.AppendVarint(nil, maxFrame+1),
 		"not gRPC":                       {0, 0, 6, 4, 0, 0, 0, 0, 0}, // the first frame of HTTP/2
 		"FinalizeBlock: it has closed t": {100, 1},
 	} {
@@ -251,6 +251,8 @@ func FuzzMessages(f *testing.F) {
 		decodeState(m)
 		decodeInfo(m)
 		decodeBlock(m)
+		DecodeDetails(data)
+		(&abridger{r: bufio.NewReader(bytes.NewReader(data)), room: 100}).read(len(data), abridgedResponse)
 		if o, err := decodeOutcome(m, 2); err == nil && len(o.Results) != 2 {
 			t.Errorf("%d results", len(o.Results))
 		}

@@ -49,14 +49,14 @@ const (
 	checkedTx    = 1
 	commitRetain = 3 // in the response
 
-	queryData, queryPath = 1, 2
+	queryData, queryPath, queryHeight, queryProve = 1, 2, 3, 4
 
 	// ProcessProposal and FinalizeBlock have the same fields.
 	blockTx, blockHash, blockHeight, blockTime, blockProposer = 1, 4, 5, 6, 8
 	proposalStatus, proposalAccepted, proposalRejected        = 1, 1, 2 // a field of the response, and its values
-	finalizedResult, finalizedHash                            = 2, 5
+	finalizedEvent, finalizedResult, finalizedHash            = 1, 2, 5
 
-	// The results of CheckTx, of a transaction and of Query differ only in the field of their data.
+	// The results of CheckTx, of a transaction and of Query have these fields, and those of Details.
 	resultCode, resultLog = 1, 3
 	txData, answerData    = 2, 7
 
@@ -203,7 +203,24 @@ func encodeAnswer(r app.Result, data protowire.Number, maxData int) message {
 // omitted stands for data that Serve has left out. It exceeds the limit, so the node omits it too, and marks the result as truncated.
 var omitted [app.MaxData + 1]byte
 
-func decodeResult(m message, data protowire.Number) (r app.Result, err error) {
+func encodeQuery(q app.Query) message {
+	m := message{}.bytes(queryData, q.Data).text(queryPath, q.Path).number(queryHeight, q.Height)
+	return m.number(queryProve, protowire.EncodeBool(q.Prove))
+}
+
+// decodeResult decodes the response to CheckTx or Query.
+func decodeResult(m message, data protowire.Number) (app.Result, error) {
+	r, err := decodePlainResult(m, data)
+	if data == answerData {
+		r.Details = answerDetails(m)
+	} else {
+		r.Details = txDetails(m, new(maxCheckEvents))
+	}
+	return r, err
+}
+
+// decodePlainResult decodes a result without its details.
+func decodePlainResult(m message, data protowire.Number) (r app.Result, err error) {
 	err = m.each(func(f field) error {
 		switch f.id {
 		case resultCode:
@@ -244,11 +261,14 @@ func encodeOutcome(o app.Outcome, txs int) (m message) {
 // decodeOutcome decodes the response to a FinalizeBlock with a number of transactions.
 func decodeOutcome(m message, txs int) (app.Outcome, error) {
 	o, count := app.Outcome{Results: make([]app.Result, txs)}, 0
+	room := maxBlockEvents
+	o.Details = appendEvents(nil, m, finalizedEvent, &room)
 	err := m.each(func(f field) (err error) {
 		switch f.id {
 		case finalizedResult:
 			if count++; count <= txs {
-				o.Results[count-1], err = decodeResult(f.bytes, txData)
+				o.Results[count-1], err = decodePlainResult(f.bytes, txData)
+				o.Results[count-1].Details = txDetails(f.bytes, &room)
 			}
 		case finalizedHash:
 			o.Hash = f.bytes

@@ -56,7 +56,7 @@ func (c *Client) executeAcceptable(ctx context.Context, b app.Block) (app.Outcom
 			for i, r := range outcome.Results {
 				results[indices[i]] = r
 			}
-			return app.Outcome{Results: results, Hash: outcome.Hash}, err
+			return app.Outcome{Results: results, Hash: outcome.Hash, Details: outcome.Details}, err
 		}
 	}
 	return app.Outcome{}, errors.New("ProcessProposal rejects even an empty block: an application that needs PrepareProposal or vote extensions cannot run here")

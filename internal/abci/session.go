@@ -168,7 +168,7 @@ func (c *call) receive(r *bufio.Reader) error {
 func readResponse(r *bufio.Reader, m method) (message, error) {
 	kind, body, err := readFrame(r)
 	switch {
-	case isLost(err) || errors.Is(err, net.ErrClosed):
+	case isLost(err) || errors.Is(err, net.ErrClosed) || errors.Is(err, errTooLarge):
 		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("%w: %s", err, wrongProtocol)

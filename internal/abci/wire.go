@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -13,8 +14,15 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// maxMessage is the size limit of a message, the same as CometBFT's.
-const maxMessage = 100 << 20
+const (
+	// maxFrame is the size limit of a message, the same as CometBFT's.
+	maxFrame = math.MaxInt32
+	// maxMessage is how many bytes of a message are kept in memory. A larger one loses its events while it is read.
+	maxMessage = 100 << 20
+)
+
+// errTooLarge is matched if a well-formed message exceeds a limit.
+var errTooLarge = errors.New("the message is too large")
 
 // ParseAddress splits tcp://HOST:PORT or unix://PATH into the arguments of net.Dial.
 func ParseAddress(address string) (network, addr string, err error) {
@@ -78,26 +86,37 @@ func appendFrame(to []byte, kind protowire.Number, body message) []byte {
 	return message(to).bytes(kind, body)
 }
 
-// readFrame reads a Request or Response, and returns its one field. It allocates as the bytes arrive, so a false length costs little.
+// readFrame reads a Request or Response, and returns its one field.
 func readFrame(r *bufio.Reader) (kind protowire.Number, body message, err error) {
 	size, err := binary.ReadUvarint(r)
 	if err != nil {
 		return 0, nil, err
 	}
-	if size > maxMessage {
-		return 0, nil, fmt.Errorf("a message of %d bytes: want at most %d", size, maxMessage)
-	}
 	var frame message
-	for have := 0; have < int(size); have = len(frame) {
-		more := min(int(size)-have, max(3*have, 1<<20))
-		frame = slices.Grow(frame, more)[:have+more]
-		if _, err := io.ReadFull(r, frame[have:]); err != nil {
-			return 0, nil, err
-		}
+	switch {
+	case size > maxFrame:
+		err = fmt.Errorf("a message of %d bytes: want at most %d", size, maxFrame)
+	case size > maxMessage:
+		frame, err = (&abridger{r: r, room: maxMessage}).read(int(size), abridgedResponse)
+	default:
+		frame, err = readBytes(r, int(size))
+	}
+	if err != nil {
+		return 0, nil, err
 	}
 	err = frame.each(func(f field) error {
 		kind, body = f.id, f.bytes
 		return nil
 	})
 	return kind, body, err
+}
+
+// readBytes allocates as the bytes arrive, so a false size costs little.
+func readBytes(r io.Reader, size int) (b []byte, err error) {
+	for have := 0; have < size && err == nil; have = len(b) {
+		more := min(size-have, max(3*have, 1<<20))
+		b = slices.Grow(b, more)[:have+more]
+		_, err = io.ReadFull(r, b[have:])
+	}
+	return b, err
 }

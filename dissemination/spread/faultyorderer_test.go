@@ -270,3 +270,23 @@ func TestFarProposalEndsNoExclusion(t *testing.T) {
 		t.Errorf("the excluded relay gets %d stripes", n)
 	}
 }
+
+// A relay may withhold its share of a proposal. The other orderers can vote without it, and need no repair.
+func TestProposalNeedsNoSingleRelay(t *testing.T) {
+	for _, others := range []int{0, 2, 4, 10} {
+		for _, bytes := range []int{20 << 10, 50 << 10, 100 << 10} {
+			s, d := ordererOfFour(), described(t, 1, bytes)
+			for _, p := range names(others) {
+				s.PeerUp(start, p)
+			}
+			s.model.lossShare = minLossShare
+			s.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
+			by, leaves, _ := sentAll(s, 0, 100*time.Millisecond)
+			for relay, share := range by {
+				if len(leaves)-share < d.BodyCode.DataLeaves() && len(leaves) < d.BodyCode.Leaves() { // a code may have too little parity
+					t.Errorf("%d bytes, %d relays: %s has %d of %d leaves, and %d are needed", bytes, len(by), relay, share, len(leaves), d.BodyCode.DataLeaves())
+				}
+			}
+		}
+	}
+}

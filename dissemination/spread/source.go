@@ -120,10 +120,11 @@ func (s *Spreader) queueBlock(now time.Time, d message.Block, unpooled Unpooled,
 	s.hasProduced = true
 	planned = s.model.plan(d.BodyCode, unpooled, !s.fullMesh())
 	if data := d.BodyCode.DataLeaves(); planned < data { // the block is warm
+		planned = s.withSpareShare(planned, min(data-1, d.BodyCode.Leaves()-data), b)
 		s.queueLeaves(b, message.PartIDList, 0, listLeaves(d.IDListCode))
 		s.queueLeaves(b, message.PartBody, data, planned)
 	} else {
-		planned = s.queueCold(now, b, planned)
+		planned = s.queueCold(now, b, s.withSpareShare(planned, d.BodyCode.Leaves(), b))
 	}
 	b.planned = planned
 	for _, part := range parts {
@@ -133,6 +134,16 @@ func (s *Spreader) queueBlock(now time.Time, d message.Block, unpooled Unpooled,
 	}
 	s.sendQueued(now)
 	return planned
+}
+
+// withSpareShare adds one relay's share to a number of leaves, up to a limit, so that the votes of a full mesh wait for no single relay.
+// A large share is not added, since it takes as long as a repair.
+func (s *Spreader) withSpareShare(leaves, limit int, b *entry) int {
+	share := leaves/max(len(b.source.relays)-1, 1) + 1
+	if !s.orderers.NeedSeal || !s.fullMesh() || share*b.body.geometry.LeafBytes() > maxDirectBytes {
+		return leaves
+	}
+	return min(leaves+share, limit)
 }
 
 // queueCold queues the data and the parity of a cold block, and returns the number of these leaves. Planned is the number

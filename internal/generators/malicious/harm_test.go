@@ -86,12 +86,20 @@ func (r *reference) compare(strategies []strategy) (last figures, found []string
 func (r *reference) maxLatency(strategies []strategy) time.Duration {
 	bound := time.Duration(maxSlowdown * float64(r.worst.p99))
 	if r.setup.Lasting.Leads {
-		bound = r.worst.slowest + maxLeaderDelay
+		bound = r.worst.slowest + maxLeaderDelay + r.setup.Lasting.relayTime(strategies) + time.Duration(r.blockedSuccessors(strategies))*roundTimeout
 	}
 	if slices.ContainsFunc(strategies, strategy.floods) {
 		bound += r.floodDelay
 	}
 	return bound
+}
+
+// blockedSuccessors returns 1 if the last block of a faulty leader can fill its successor's uplink for most of a round: see docs/security.md.
+func (r *reference) blockedSuccessors(strategies []strategy) int {
+	if r.setup.Lasting.relayTime(strategies) > roundTimeout/2 {
+		return 1
+	}
+	return 0
 }
 
 // harms returns the bounds that a disturbed run exceeds.
@@ -110,7 +118,7 @@ func (r *reference) harms(strategies []strategy, f figures) (found []string) {
 	} else {
 		check(isLost || f.p99 > r.maxLatency(strategies), "honest transactions are slow or lost")
 	}
-	check(f.deposed > r.worst.deposed, "a correct leader is deposed")
+	check(f.deposed > r.worst.deposed+r.blockedSuccessors(strategies), "a correct leader is deposed")
 	check(f.moreHeap > maxMoreHeap, "an honest peer holds too much memory")
 	check(f.upload > int64(maxSlowdown*float64(r.worst.upload))+amplification*f.memberUpload+uploadSlack, "an honest peer uploads too much")
 	return found

@@ -85,8 +85,18 @@ func (s strategy) isOperators() bool { return s.Do == changeRules || s.Do == res
 
 func (s strategy) forgesVotes() bool { return s.Do == vote || s.Do == lead || s.Do == presend }
 
-// floods reports whether a strategy adds a load of valid transactions that matters.
-func (s strategy) floods() bool { return s.Do == push && s.Txs > 1 }
+// floods reports whether a strategy adds a load of valid transactions that matters. A single large one fills a slow link for as long.
+func (s strategy) floods() bool { return s.Do == push && (s.Txs > 1 || s.Bytes >= largePayload) }
+
+// relayTime returns how long a relay needs for the three shares of a faulty leader's block that it may be asked to forward.
+func (c *conditions) relayTime(strategies []strategy) (longest time.Duration) {
+	for _, s := range strategies {
+		if c.Leads && s.Do == signJunk && s.Relay {
+			longest = max(longest, time.Duration(3*s.Txs*s.Bytes*s.Percent/100*8/c.Mbits)*time.Microsecond)
+		}
+	}
+	return longest
+}
 
 // peersFrom returns the peer numbers from first to end-1.
 func peersFrom(first, end int) (numbers []int) {

@@ -231,20 +231,12 @@ func (r *reader) fixed(bytes int) uint64 {
 	return binary.LittleEndian.Uint64(padded[:])
 }
 
-func decodeObserve(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Observe
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeObserve(m *pb.Observe, _ block.Limits) (Message, error) {
 	txs, err := unpackIDs(m.Txs)
 	return &Observe{Observer: m.Observer, Round: int(m.Round), Hop: int(m.Hop), End: m.End, Key: m.Key, Txs: txs}, err
 }
 
-func decodeArrivals(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Arrivals
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeArrivals(m *pb.Arrivals, _ block.Limits) (Message, error) {
 	list, err := unpackArrivals(m.List)
 	if err != nil {
 		return nil, err

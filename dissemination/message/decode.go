@@ -64,52 +64,52 @@ func kindsOf(lane wire.Lane, l block.Limits) []kind {
 	switch lane {
 	case wire.Blocks:
 		return []kind{
-			{decodeAnnounce, []wire.FieldRule{
+			{protobuf(decodeAnnounce), []wire.FieldRule{
 				bytesField(1, block.SignedHeaderSize), bytesField(2, block.MaxListBytes(l.MaxBlockTxs)), varint(3, MaxHop), boolean(4), boolean(5),
 				bytesField(6, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), bytesField(7, PrefillBytes+uint64(l.MaxTxBytes)), varint(8, maxLeaves), bytesField(9, hashSize*coding.MaxCapLen),
 			}},
-			{decodePull, []wire.FieldRule{varint(1, block.MaxHeight), bytesField(2, MaxKnown*hashSize), varint(3, block.MaxHeight), boolean(4)}},
-			{decodeTip, []wire.FieldRule{varint(1, block.MaxHeight)}},
+			{protobuf(decodePull), []wire.FieldRule{varint(1, block.MaxHeight), bytesField(2, MaxKnown*hashSize), varint(3, block.MaxHeight), boolean(4)}},
+			{protobuf(decodeTip), []wire.FieldRule{varint(1, block.MaxHeight)}},
 			{decodeEvidence, nil},
 			{decodeOrdering, nil},
-			{decodeObserve, []wire.FieldRule{fixed64(1), varint(2, MaxRounds), varint(3, MaxHop), boolean(4), fixed64(5), bytesField(6, hashSize*MaxWatchedTxs)}},
-			{decodeArrivals, []wire.FieldRule{fixed64(1), bytesField(2, MaxArrivals*maxArrival), bytesField(3, MaxWatchedTxs*maxPooled)}},
-			{decodeSeal, []wire.FieldRule{bytesField(1, hashSize), varint(2, block.MaxHeight), bytesField(3, block.MaxSealSize)}},
+			{protobuf(decodeObserve), []wire.FieldRule{fixed64(1), varint(2, MaxRounds), varint(3, MaxHop), boolean(4), fixed64(5), bytesField(6, hashSize*MaxWatchedTxs)}},
+			{protobuf(decodeArrivals), []wire.FieldRule{fixed64(1), bytesField(2, MaxArrivals*maxArrival), bytesField(3, MaxWatchedTxs*maxPooled)}},
+			{protobuf(decodeSeal), []wire.FieldRule{bytesField(1, hashSize), varint(2, block.MaxHeight), bytesField(3, block.MaxSealSize)}},
 		}
 	case wire.Bodies:
 		return []kind{
-			{decodeFetch, []wire.FieldRule{fixed32(1), bytesField(2, hashSize), bytesField(3, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), varint(4, uint64(MaxWait/time.Millisecond))}},
-			{decodeFetchReply, []wire.FieldRule{
+			{protobuf(decodeFetch), []wire.FieldRule{fixed32(1), bytesField(2, hashSize), bytesField(3, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), varint(4, uint64(MaxWait/time.Millisecond))}},
+			{protobuf(decodeFetchReply), []wire.FieldRule{
 				fixed32(1), bytesField(2, hashSize), bytesField(3, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), bytesField(4, PayloadBytes+uint64(l.MaxTxBytes)),
 				bytesField(5, hashSize*uint64(l.MaxBlockTxs)), varint(6, uint64(l.MaxBlockTxs)), boolean(7),
 			}},
-			{decodeShards, []wire.FieldRule{
+			{protobuf(decodeShards), []wire.FieldRule{
 				fixed64(1), boolean(2), varint(3, maxLeaves), varint(4, maxLeaves), bytesField(5, ShardBytes), bytesField(6, hashSize*maxShardProof), boolean(7),
 				boolean(8), varint(9, NumStripes), fixed64(10),
 			}},
-			{decodeGetShards, []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, uint64(MaxWait/time.Millisecond))}},
-			{decodeBlockComplete, []wire.FieldRule{fixed64(1), varint(2, maxLeaves), bytesField(3, maxRunSize*MaxRuns)}},
-			{decodeShardsAck, []wire.FieldRule{fixed64(1), boolean(2), varint(3, maxLeaves)}},
-			{decodeStripes, []wire.FieldRule{bytesField(1, NumStripes), varint(2, maxChildren), fixed64(3), boolean(4)}},
-			{decodeGraft, []wire.FieldRule{fixed64(1), fixed64(2), boolean(3), fixed64(4), fixed64(5)}},
-			{decodeMissingShards, []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, maxLeaves)}},
-			{decodeAvailableShards, []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns)}},
+			{protobuf(decodeGetShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, uint64(MaxWait/time.Millisecond))}},
+			{protobuf(decodeBlockComplete), []wire.FieldRule{fixed64(1), varint(2, maxLeaves), bytesField(3, maxRunSize*MaxRuns)}},
+			{protobuf(decodeShardsAck), []wire.FieldRule{fixed64(1), boolean(2), varint(3, maxLeaves)}},
+			{protobuf(decodeStripes), []wire.FieldRule{bytesField(1, NumStripes), varint(2, maxChildren), fixed64(3), boolean(4)}},
+			{protobuf(decodeGraft), []wire.FieldRule{fixed64(1), fixed64(2), boolean(3), fixed64(4), fixed64(5)}},
+			{protobuf(decodeMissingShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, maxLeaves)}},
+			{protobuf(decodeAvailableShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns)}},
 		}
 	case wire.Catchup:
 		maxBlock := uint64(block.SignedHeaderSize + l.MaxBodyBytes + block.MaxSealSize) // a chunk may belong to a sealed block
 		return []kind{
-			{decodeGetRange, []wire.FieldRule{fixed32(1), varint(2, block.MaxHeight), varint(3, block.MaxHeight), varint(4, math.MaxInt32), boolean(5), boolean(6)}},
-			{decodeChunk, []wire.FieldRule{
+			{protobuf(decodeGetRange), []wire.FieldRule{fixed32(1), varint(2, block.MaxHeight), varint(3, block.MaxHeight), varint(4, math.MaxInt32), boolean(5), boolean(6)}},
+			{protobuf(decodeChunk), []wire.FieldRule{
 				fixed32(1), varint(2, block.MaxHeight), varint(3, maxBlock), bytesField(4, PayloadBytes), varint(5, maxBlock), boolean(6),
 				varint(7, block.MaxHeight), varint(8, block.MaxHeight),
 			}},
 		}
 	case wire.Txs:
 		return []kind{
-			{decodeInventory, []wire.FieldRule{fixed64(1), fixed64(2), fixed64(3), fixed64(4), bytesField(5, 8*MaxHashes), boolean(6)}},
-			{decodeWant, []wire.FieldRule{fixed64(1), fixed64(2), bytesField(3, 8*MaxHashes)}},
-			{decodeTxs, []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2), bytesField(3, 8*MaxRoutes)}},
-			{decodeRoutes, []wire.FieldRule{bytesField(1, routeSize*MaxRoutes)}},
+			{protobuf(decodeInventory), []wire.FieldRule{fixed64(1), fixed64(2), fixed64(3), fixed64(4), bytesField(5, 8*MaxHashes), boolean(6)}},
+			{protobuf(decodeWant), []wire.FieldRule{fixed64(1), fixed64(2), bytesField(3, 8*MaxHashes)}},
+			{protobuf(decodeTxs), []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2), bytesField(3, 8*MaxRoutes)}},
+			{protobuf(decodeRoutes), []wire.FieldRule{bytesField(1, routeSize*MaxRoutes)}},
 		}
 	default:
 		return nil
@@ -142,18 +142,21 @@ func fixed64(n protowire.Number) wire.FieldRule {
 	return wire.FieldRule{Number: n, Type: protowire.Fixed64Type}
 }
 
-func unmarshal(b []byte, m proto.Message) error {
-	if err := proto.Unmarshal(b, m); err != nil {
-		return malformed("%v", err)
+// protobuf returns a decoder that unmarshals a protobuf message, and converts it.
+func protobuf[T any, P interface {
+	*T
+	proto.Message
+}](convert func(P, block.Limits) (Message, error)) func([]byte, block.Limits) (Message, error) {
+	return func(b []byte, l block.Limits) (Message, error) {
+		m := P(new(T))
+		if err := proto.Unmarshal(b, m); err != nil {
+			return nil, malformed("%v", err)
+		}
+		return convert(m, l)
 	}
-	return nil
 }
 
-func decodeAnnounce(b []byte, l block.Limits) (Message, error) {
-	var m pb.Announce
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeAnnounce(m *pb.Announce, l block.Limits) (Message, error) {
 	h, err := block.DecodeSignedHeader(m.Header)
 	if err != nil {
 		return nil, malformed("%v", err)
@@ -191,19 +194,13 @@ func sizesOf(txs []*block.Tx) []int {
 	return sizes
 }
 
-func decodePull(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Pull
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodePull(m *pb.Pull, _ block.Limits) (Message, error) {
 	known, err := unpackIDs(m.Known)
 	return &Pull{Tip: m.Tip, Upto: m.Upto, Known: known, Headers: m.Headers}, err
 }
 
-func decodeTip(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Tip
-	err := unmarshal(b, &m)
-	return &Tip{Height: m.Height}, err
+func decodeTip(m *pb.Tip, _ block.Limits) (Message, error) {
+	return &Tip{Height: m.Height}, nil
 }
 
 func decodeEvidence(b []byte, _ block.Limits) (Message, error) {
@@ -220,11 +217,7 @@ func decodeOrdering(b []byte, _ block.Limits) (Message, error) {
 	return &Ordering{Data: b}, nil
 }
 
-func decodeSeal(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Seal
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeSeal(m *pb.Seal, _ block.Limits) (Message, error) {
 	id, err := unpackID(m.Block)
 	if err != nil {
 		return nil, err
@@ -236,11 +229,7 @@ func decodeSeal(b []byte, _ block.Limits) (Message, error) {
 	return &Seal{Block: id, Height: m.Height, Signatures: len(s.Signatures), Seal: s}, nil
 }
 
-func decodeFetch(b []byte, l block.Limits) (Message, error) {
-	var m pb.Fetch
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeFetch(m *pb.Fetch, l block.Limits) (Message, error) {
 	id, err := unpackID(m.Block)
 	if err != nil {
 		return nil, err
@@ -249,11 +238,7 @@ func decodeFetch(b []byte, l block.Limits) (Message, error) {
 	return &Fetch{RequestID: m.RequestId, Block: id, Indexes: indexes, Wait: time.Duration(m.WaitMs) * time.Millisecond}, err
 }
 
-func decodeFetchReply(b []byte, l block.Limits) (Message, error) {
-	var m pb.FetchReply
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeFetchReply(m *pb.FetchReply, l block.Limits) (Message, error) {
 	id, err := unpackID(m.Block)
 	if err != nil {
 		return nil, err
@@ -279,11 +264,7 @@ func decodeFetchReply(b []byte, l block.Limits) (Message, error) {
 	}, nil
 }
 
-func decodeShards(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Shards
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeShards(m *pb.Shards, _ block.Limits) (Message, error) {
 	proof, err := unpackHashNodes(m.Proof)
 	if err != nil {
 		return nil, err
@@ -306,11 +287,7 @@ func partOf(body bool) Part {
 	return PartIDList
 }
 
-func decodeGetShards(b []byte, _ block.Limits) (Message, error) {
-	var m pb.GetShards
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeGetShards(m *pb.GetShards, _ block.Limits) (Message, error) {
 	runs, err := unpackRuns(m.Spans)
 	if err == nil && len(runs) == 0 {
 		err = malformed("a request for no leaves")
@@ -318,49 +295,33 @@ func decodeGetShards(b []byte, _ block.Limits) (Message, error) {
 	return &GetShards{ShortBlockID: m.Block, Part: partOf(m.Body), Leaves: runs, Wait: time.Duration(m.WaitMs) * time.Millisecond}, err
 }
 
-func decodeBlockComplete(b []byte, _ block.Limits) (Message, error) {
-	var m pb.BlockComplete
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeBlockComplete(m *pb.BlockComplete, _ block.Limits) (Message, error) {
 	outstanding, err := unpackRuns(m.Outstanding)
 	return &BlockComplete{ShortBlockID: m.Block, PoolMisses: int(m.PoolMisses), Outstanding: outstanding}, err
 }
 
-func decodeShardsAck(b []byte, _ block.Limits) (Message, error) {
-	var m pb.ShardsAck
-	err := unmarshal(b, &m)
-	return &ShardsAck{ShortBlockID: m.Block, Part: partOf(m.Body), First: int(m.First)}, err
+func decodeShardsAck(m *pb.ShardsAck, _ block.Limits) (Message, error) {
+	return &ShardsAck{ShortBlockID: m.Block, Part: partOf(m.Body), First: int(m.First)}, nil
 }
 
 // maxChildren is the maximum of Stripes.Children. It allows every neighbour to be a child in every stripe.
 const maxChildren = 1 << 16
 
-func decodeStripes(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Stripes
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeStripes(m *pb.Stripes, _ block.Limits) (Message, error) {
 	if len(m.Latencies) != NumStripes {
 		return nil, malformed("latencies of %d stripes, want %d", len(m.Latencies), NumStripes)
 	}
 	return &Stripes{Latencies: Latencies(m.Latencies), Children: int(m.Children), Forest: m.Forest, Resend: m.Resend}, nil
 }
 
-func decodeGraft(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Graft
-	err := unmarshal(b, &m)
-	if err == nil && (m.Stripes|m.Prune|m.Expiring == 0 || m.Stripes&m.Prune != 0) {
-		err = malformed("the stripes %x to graft and %x to prune are empty or overlap", m.Stripes, m.Prune)
+func decodeGraft(m *pb.Graft, _ block.Limits) (Message, error) {
+	if m.Stripes|m.Prune|m.Expiring == 0 || m.Stripes&m.Prune != 0 {
+		return nil, malformed("the stripes %x to graft and %x to prune are empty or overlap", m.Stripes, m.Prune)
 	}
-	return &Graft{Stripes: m.Stripes, Prune: m.Prune, Urgent: m.Urgent, Forest: m.Forest, Expiring: m.Expiring}, err
+	return &Graft{Stripes: m.Stripes, Prune: m.Prune, Urgent: m.Urgent, Forest: m.Forest, Expiring: m.Expiring}, nil
 }
 
-func decodeMissingShards(b []byte, _ block.Limits) (Message, error) {
-	var m pb.MissingShards
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeMissingShards(m *pb.MissingShards, _ block.Limits) (Message, error) {
 	runs, err := unpackRuns(m.Leaves)
 	if err == nil && len(runs) == 0 && m.Short == 0 {
 		err = malformed("no leaves are missing")
@@ -368,11 +329,7 @@ func decodeMissingShards(b []byte, _ block.Limits) (Message, error) {
 	return &MissingShards{ShortBlockID: m.Block, Part: partOf(m.Body), Leaves: runs, MissingSymbols: int(m.Short)}, err
 }
 
-func decodeAvailableShards(b []byte, _ block.Limits) (Message, error) {
-	var m pb.AvailableShards
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeAvailableShards(m *pb.AvailableShards, _ block.Limits) (Message, error) {
 	runs, err := unpackRuns(m.Leaves)
 	if err == nil && len(runs) == 0 {
 		err = malformed("no leaves are available")
@@ -380,11 +337,7 @@ func decodeAvailableShards(b []byte, _ block.Limits) (Message, error) {
 	return &AvailableShards{ShortBlockID: m.Block, Part: partOf(m.Body), Leaves: runs}, err
 }
 
-func decodeGetRange(b []byte, _ block.Limits) (Message, error) {
-	var m pb.GetRange
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeGetRange(m *pb.GetRange, _ block.Limits) (Message, error) {
 	if m.From == 0 || m.From > m.To {
 		return nil, malformed("range from %d to %d", m.From, m.To)
 	}
@@ -394,11 +347,7 @@ func decodeGetRange(b []byte, _ block.Limits) (Message, error) {
 	return &GetRange{RequestID: m.RequestId, From: m.From, Upto: m.To, MaxBytes: int(m.MaxBytes), Snapshot: m.Snapshot, TxIDs: m.TxIds}, nil
 }
 
-func decodeChunk(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Chunk
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeChunk(m *pb.Chunk, _ block.Limits) (Message, error) {
 	if uint64(m.Offset)+uint64(len(m.Data)) > uint64(m.Size) {
 		return nil, malformed("chunk of %d bytes at %d in a block of %d", len(m.Data), m.Offset, m.Size)
 	}
@@ -408,29 +357,17 @@ func decodeChunk(b []byte, _ block.Limits) (Message, error) {
 	}, nil
 }
 
-func decodeInventory(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Inventory
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeInventory(m *pb.Inventory, _ block.Limits) (Message, error) {
 	hashes, err := unpackHashes(m.Hashes, m.Low, m.High)
 	return &Inventory{Salt: block.SipKey{K0: m.Salt0, K1: m.Salt1}, Low: m.Low, High: m.High, Hashes: hashes, Reply: m.Reply}, err
 }
 
-func decodeWant(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Want
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeWant(m *pb.Want, _ block.Limits) (Message, error) {
 	hashes, err := unpackHashes(m.Hashes, 0, math.MaxUint64)
 	return &Want{Salt: block.SipKey{K0: m.Salt0, K1: m.Salt1}, Hashes: hashes}, err
 }
 
-func decodeTxs(b []byte, l block.Limits) (Message, error) {
-	var m pb.Txs
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeTxs(m *pb.Txs, l block.Limits) (Message, error) {
 	txs, err := unpackTxs(m.Txs, l)
 	out := &Txs{Txs: txs, Pushed: m.Pushed}
 	if err != nil || len(m.Orderers) == 0 {

@@ -45,11 +45,7 @@ func (m *Routes) envelope() proto.Message {
 	return &pb.Pool{Message: &pb.Pool_Routes{Routes: &pb.Routes{List: list}}}
 }
 
-func decodeRoutes(b []byte, _ block.Limits) (Message, error) {
-	var m pb.Routes
-	if err := unmarshal(b, &m); err != nil {
-		return nil, err
-	}
+func decodeRoutes(m *pb.Routes, _ block.Limits) (Message, error) {
 	if len(m.List)%routeSize != 0 {
 		return nil, malformed("%d bytes of routes", len(m.List))
 	}

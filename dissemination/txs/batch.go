@@ -98,14 +98,15 @@ func (b *Batcher) remove(now time.Time, n int, pause time.Duration) {
 	b.queue, b.lastSentAt, b.pause = b.queue[n:], now, pause
 }
 
-// FirstBatch returns as many transactions from the start of a list as have at most maxBytes, or a single larger one.
+// FirstBatch returns as many transactions from the start of a list as have at most maxBytes, or a single larger one. The result is
+// a copy: an effect owns its slices, since the driver carries it out while the core continues.
 func FirstBatch(list []*block.Tx, maxBytes int) []*block.Tx {
 	for i, t := range list {
 		if maxBytes -= t.Size(); maxBytes < 0 && i > 0 {
-			return list[:i:i]
+			return slices.Clone(list[:i])
 		}
 	}
-	return slices.Clip(list)
+	return slices.Clone(list)
 }
 
 // Split divides transactions into batches, as FirstBatch does.

@@ -96,7 +96,7 @@ func (n *node) change(height uint64) (*apipb.RulesChange, error) {
 }
 
 func rulesView(r *chain.Rules, from uint64) *apipb.Rules {
-	return &apipb.Rules{
+	v := &apipb.Rules{
 		Number:                 r.Number,
 		From:                   from,
 		Amendable:              r.Amendable(),
@@ -111,7 +111,12 @@ func rulesView(r *chain.Rules, from uint64) *apipb.Rules {
 		Ordering:               orderingView(r),
 		WriteAccess:            accessView(r.WritersOnly),
 		Writers:                peerIDs(r.Writers.Keys()),
+		IdleIntervalMs:         uint64(r.IdleInterval.Milliseconds()),
 	}
+	if r.SkipByPrefix {
+		v.Skipping = genesis.SkipByPrefix
+	}
+	return v
 }
 
 // accessView returns the value of admission or of write_access.

@@ -20,7 +20,8 @@ const (
 type Kind uint8
 
 // The kinds of transactions. A configuration transaction changes the network's rules. A marker has no payload, and means nothing to
-// applications: an orderer of BFT that has lost its state votes again above the block that includes its marker.
+// applications: an orderer of BFT that has lost its state votes again above the block that includes its marker, and an idle network
+// makes a block for one.
 const (
 	KindPayload Kind = 0
 	KindConfig  Kind = 1

@@ -285,6 +285,14 @@ func (r *Rules) set(s *Step) error {
 			return errors.New("the network uses BFT already")
 		}
 		r.BFT = true
+	case SetIdleInterval:
+		r.IdleInterval = time.Duration(value) * time.Millisecond
+		return genesis.CheckIdleInterval(s.Value)
+	case SetSkipping:
+		if value != SkipByPrefix {
+			return fmt.Errorf("want %d", SkipByPrefix)
+		}
+		r.SkipByPrefix = true
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"grapevine/block"
 	"grapevine/block/sig"
@@ -59,7 +60,12 @@ const (
 	SetHeaderVersion          Action = 0x48 // from version 1 or 2 to block.HeaderVersion3
 	SetOrdering               Action = 0x49 // OrderByBFT: see Rules.BFT
 	SetWriteAccess            Action = 0x4a // WriteAll or WriteListed: see Rules.WritersOnly
+	SetIdleInterval           Action = 0x4b // in milliseconds: see Rules.IdleInterval
+	SetSkipping               Action = 0x4c // SkipByPrefix: see Rules.SkipByPrefix
 )
+
+// SkipByPrefix is the only value of SetSkipping.
+const SkipByPrefix = 1
 
 // OrderByBFT is the only value of SetOrdering: a network does not return to Raft.
 const OrderByBFT = 1
@@ -85,7 +91,7 @@ const changeVersion = 1
 
 func (a Action) hasKey() bool { return a >= AddMember && a <= RemoveWriter || a == RenewOrderer }
 func (a Action) hasValue() bool {
-	return a >= SetAdmission && a <= SetWriteAccess || a == RenewOrderer
+	return a >= SetAdmission && a <= SetSkipping || a == RenewOrderer
 }
 
 // operandSize returns the size of the operands of an action in bytes, or 0 if the action is unknown.
@@ -124,12 +130,13 @@ var actionNames = map[Action]string{
 	SetAdmission: "set admission", SetOrdererThreshold: "set orderer_threshold", SetAdministratorThreshold: "set administrator_threshold",
 	SetMaxTxBytes: "set max_tx_bytes", SetMaxBodyBytes: "set max_body_bytes", SetMaxBlockTxs: "set max_block_txs", SetMaxLifetime: "set max_lifetime",
 	SetHeaderVersion: "set header_version", SetOrdering: "set ordering", RenewOrderer: "renew orderer",
+	SetIdleInterval: "set idle_interval", SetSkipping: "set skipping",
 }
 
 // String returns the name of the action, as in "add member".
 func (a Action) String() string { return actionNames[a] }
 
-// Operand returns the key or the value of a step as text: a peer ID, "open", "list", "bft" or a number.
+// Operand returns the key or the value of a step as text: a peer ID, "open", "list", "bft", "prefix", "halves", a time or a number.
 func (s Step) Operand() string {
 	switch {
 	case s.Action.hasKey():
@@ -140,6 +147,12 @@ func (s Step) Operand() string {
 		return "list"
 	case s.Action == SetOrdering && s.Value == OrderByBFT:
 		return "bft"
+	case s.Action == SetSkipping && s.Value == SkipByPrefix:
+		return genesis.SkipByPrefix
+	case s.Action == SetSkipping && s.Value == 0:
+		return "halves"
+	case s.Action == SetIdleInterval && genesis.CheckIdleInterval(s.Value) == nil:
+		return (time.Duration(s.Value) * time.Millisecond).String()
 	}
 	return strconv.FormatUint(s.Value, 10)
 }

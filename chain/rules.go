@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"grapevine/block"
 	"grapevine/genesis"
@@ -40,6 +41,13 @@ type Rules struct {
 	Writers     KeySet
 	// Limits are the maximum sizes of transactions and blocks.
 	Limits block.Limits
+	// HasAppGenesis means that the genesis commits to an application's genesis, and that block 1 does not wait for a transaction.
+	HasAppGenesis bool
+	// IdleInterval is the interval of blocks while there are no transactions. Zero means that there are no such blocks.
+	IdleInterval time.Duration
+	// SkipByPrefix selects how peers find the transactions that an ABCI application rejects in a block: each is judged after the accepted
+	// ones before it. Otherwise the halves of the block are judged separately.
+	SkipByPrefix bool
 }
 
 // FromGenesis returns the rules for a network's first block.
@@ -56,6 +64,9 @@ func FromGenesis(g *genesis.Genesis) *Rules {
 		WritersOnly:            len(g.Writers) > 0,
 		Writers:                NewKeySet(keysOf(g.Writers)...),
 		Limits:                 g.BlockLimits(),
+		HasAppGenesis:          g.AppGenesis != "",
+		IdleInterval:           time.Duration(g.IdleIntervalMs) * time.Millisecond,
+		SkipByPrefix:           g.Skipping == genesis.SkipByPrefix,
 	}
 	if !r.Amendable() {
 		r.Administrators, r.AdministratorThreshold = r.Orderers, 1
@@ -80,6 +91,9 @@ func keysOf(ids []string) []block.PublicKey {
 // Amendable reports whether administrators can change the rules. Otherwise the only possible change is SetHeaderVersion, after
 // which the rules are amendable.
 func (r *Rules) Amendable() bool { return r.Limits.HeaderVersion >= block.HeaderVersion3 }
+
+// HasIdleBlocks reports whether the orderers make some blocks without a client's transaction. Such a block has a marker.
+func (r *Rules) HasIdleBlocks() bool { return r.HasAppGenesis || r.IdleInterval > 0 }
 
 // MaxBodyBytes returns the maximum size of a block's body. A closing block may exceed the limit for other blocks.
 func (r *Rules) MaxBodyBytes() int {

@@ -23,7 +23,8 @@ import (
 
 // Genesis is the definition of a network.
 type Genesis struct {
-	// Version is the version of the file format. It is 3 if there are writers, 2 if there are only administrators, and 1 otherwise.
+	// Version is the version of the file format. It is 4 with AppGenesis, Skipping or IdleIntervalMs, and otherwise 3 if there are
+	// writers, 2 if there are only administrators, and 1 without them.
 	Version int `json:"version"`
 	// ChainID is the name of the network, for display.
 	ChainID string `json:"chain_id"`
@@ -40,6 +41,13 @@ type Genesis struct {
 	Coding int `json:"coding,omitempty"`
 	// Limits has the limits of transactions and blocks. A missing key means the default.
 	Limits Limits `json:"limits"`
+	// AppGenesis is the SHA-256 of the genesis file of an ABCI application, in hexadecimal. Such a network makes block 1 without waiting
+	// for a transaction.
+	AppGenesis string `json:"app_genesis,omitempty"`
+	// Skipping is empty or SkipByPrefix.
+	Skipping string `json:"skipping,omitempty"`
+	// IdleIntervalMs is the interval of blocks while there are no transactions, in milliseconds. Zero means that there are no such blocks.
+	IdleIntervalMs uint64 `json:"idle_interval_ms,omitempty"`
 
 	raw         []byte
 	id          block.ID
@@ -48,7 +56,7 @@ type Genesis struct {
 
 // Ordering defines the ordering service.
 type Ordering struct {
-	// Type is the type of the ordering service: "solo" for one orderer, and "bft" or "raft" for several. These two need version 2 or 3.
+	// Type is the type of the ordering service: "solo" for one orderer, and "bft" or "raft" for several. These two need version 2 or later.
 	Type string `json:"type"`
 	// Orderer is the peer ID of the only orderer.
 	Orderer string `json:"orderer,omitempty"`
@@ -194,6 +202,9 @@ func New(g Genesis) (*Genesis, error) {
 	if len(g.Writers) > 0 {
 		g.Version = 3
 	}
+	if g.servesApplication() {
+		g.Version = 4
+	}
 	raw, err := json.MarshalIndent(g, "", "  ")
 	if err != nil {
 		return nil, fmt.Errorf("writing genesis: %w", err)
@@ -227,16 +238,16 @@ func (g *Genesis) BlockLimits() block.Limits {
 }
 
 func (g *Genesis) validate() error {
-	if g.Version < 1 || g.Version > 3 {
-		return fmt.Errorf("version is %d: this software reads versions 1 to 3", g.Version)
+	if g.Version < 1 || g.Version > 4 {
+		return fmt.Errorf("version is %d: this software reads versions 1 to 4", g.Version)
 	}
-	if !chainID.MatchString(g.ChainID) {
+	if !chainID.MatchString(g.ChainID) && (g.AppGenesis == "" || !appChainID.MatchString(g.ChainID)) {
 		return fmt.Errorf("chain_id %q: want 1 to 63 of a-z, 0-9, '.', '_' and '-', beginning with a letter or digit", g.ChainID)
 	}
 	if err := g.Ordering.validate(g.Version); err != nil {
 		return err
 	}
-	if err := g.validateWriters(); err != nil {
+	if err := cmp.Or(g.validateApplication(), g.validateWriters()); err != nil {
 		return err
 	}
 	if err := g.Administrators.validate(g.Version); err != nil {
@@ -307,7 +318,7 @@ func (g *Genesis) validateWriters() error {
 	switch n := len(g.Writers); {
 	case g.Version < 3 && g.Writers != nil:
 		return fmt.Errorf("writers need version 3 of the file, and version is %d", g.Version)
-	case g.Version < 3:
+	case g.Version != 3 && g.Writers == nil:
 		return nil
 	case n == 0 || n > MaxWriters:
 		return fmt.Errorf("writers names %d: want 1 to %d; a file of version 2 without the key lets everybody write", n, MaxWriters)

@@ -12,7 +12,7 @@ import (
 
 // fileKeys has the allowed keys of each object in the file, by the path of the object.
 var fileKeys = map[string][]string{
-	"":               {"version", "chain_id", "ordering", "administrators", "admission", "writers", "coding", "limits"},
+	"":               {"version", "chain_id", "ordering", "administrators", "admission", "writers", "coding", "limits", "app_genesis", "skipping", "idle_interval_ms"},
 	"ordering":       {"type", "orderer", "orderers", "threshold"},
 	"administrators": {"keys", "threshold"},
 	"admission":      {"type", "peers"},

@@ -12,6 +12,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/appgenesis"
 	"grapevine/internal/errkind"
 	"grapevine/internal/homefile"
 	"grapevine/internal/outdir"
@@ -83,7 +84,7 @@ func segments(home string) (names []string, err error) {
 }
 
 // linkableParts are those that the operator provides, and that may be symbolic links.
-var linkableParts = []string{homefile.Config, homefile.Key, homefile.Tokens, homefile.TLSCert, homefile.TLSKey, homefile.ClientCA}
+var linkableParts = []string{homefile.AppGenesis, homefile.Config, homefile.Key, homefile.Tokens, homefile.TLSCert, homefile.TLSKey, homefile.ClientCA}
 
 // openPart opens a part for reading. Only linkableParts may be symbolic links. Root must not copy another file for the peer's
 // user, so it follows them only to files that the owner of the home may read.
@@ -163,8 +164,11 @@ type lockInfo struct {
 	height uint64 // of the last signed block
 }
 
-// checkParts returns an error if a node would refuse the journal or the orderer's lock in a directory.
+// checkParts returns an error if a node would refuse the application's genesis, the journal or the orderer's lock in a directory.
 func checkParts(dir string, g *genesis.Genesis) (lockInfo, error) {
+	if _, err := appgenesis.Load(filepath.Join(dir, homefile.AppGenesis), g); err != nil {
+		return lockInfo{}, err
+	}
 	if _, err := mempool.Verify(filepath.Join(dir, homefile.Journal), g.ID()); err != nil {
 		return lockInfo{}, err
 	}

@@ -197,7 +197,7 @@ func (r *restorer) writeParts(wanted func(name string) bool) error {
 			return nil
 		case name == homefile.Config:
 			return r.writeConfig(fill)
-		case name == homefile.Genesis:
+		case name == homefile.Genesis, name == homefile.AppGenesis:
 			return r.out.Write(filepath.Join(r.home, name), 0o644, fill)
 		}
 		return r.out.Write(filepath.Join(r.home, name), 0o600, fill)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -8,6 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/chain"
 	"grapevine/internal/failover"
 	"grapevine/mempool"
 	"grapevine/p2p/wire"
@@ -32,6 +34,12 @@ func (n *Node) Tip() block.Tip { return n.ledger.Tip() }
 
 // Block returns the durable block at a height.
 func (n *Node) Block(height uint64) (*block.Block, error) { return n.ledger.Block(height) }
+
+// Rules returns the rules at a height. Above the next height they may still change.
+func (n *Node) Rules(height uint64) *chain.Rules {
+	r, _ := n.ledger.State().RulesAt(height)
+	return r
+}
 
 // Pending returns the number and total size of the transactions in the pool.
 func (n *Node) Pending() (count, bytes int) {
@@ -96,7 +104,7 @@ func (n *Node) Offer(at time.Time, txs []*block.Tx) []mempool.Verdict {
 //   - the node has not caught up since its start;
 //   - the node is an orderer, and must not sign yet;
 //   - the node is one of several orderers, and too few of them are reachable;
-//   - the application fails, hangs, is behind or has diverged.
+//   - the application fails, hangs, is behind or has diverged, or has a genesis and no block yet.
 //
 // A node that has never connected to another peer is probably configured with wrong addresses. Since the node is not
 // ready, a rolling update of Kubernetes stops at this node. A node that was connected before stays ready without
@@ -106,7 +114,7 @@ func (n *Node) Ready() error {
 	if err := n.readyWithoutApp(); err != nil || n.app == nil {
 		return err
 	}
-	return n.app.Status().Problem
+	return cmp.Or(n.app.Status().Problem, n.awaitsFirstBlock())
 }
 
 // readyWithoutApp is Ready for all but the application, on which neither ordering nor dissemination depends.

@@ -58,7 +58,11 @@ const maxRefusalBytes = 256 << 10
 
 // checkWithApp is dissemination.Intake.CheckBatch.
 func (n *Node) checkWithApp(ctx context.Context, txs []*block.Tx) []error {
-	list, err := n.app.Check(ctx, txs)
+	var list []app.Result
+	err := n.awaitsFirstBlock()
+	if err == nil {
+		list, err = n.app.Check(ctx, txs)
+	}
 	var errs []error
 	room := maxRefusalBytes
 	for i := range txs {

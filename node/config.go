@@ -213,6 +213,9 @@ const VersionBFT = p2p.VersionBFT
 // VersionWriters is the lowest protocol version of peers that can follow a change of the writers.
 const VersionWriters = p2p.VersionWriters
 
+// VersionApplications is the lowest protocol version of peers that can follow a change of the idle interval, or of the rule for skipping.
+const VersionApplications = p2p.VersionApplications
+
 // MaxOrdering is the maximum size of a Consenter's message, in bytes.
 const MaxOrdering = message.MaxOrdering
 

@@ -339,6 +339,7 @@ func (n *Node) startParts(part func(name string, run func(context.Context) error
 	if n.orderer != nil {
 		part("ordering", func(ctx context.Context) error { return n.orderer.Run(ctx, n.driver.Propose) })
 	}
+	part("idle blocks", n.submitMarkers)
 	if n.api != nil {
 		part("api", n.api.Run)
 	}

@@ -18,7 +18,7 @@ import (
 // The protocol versions that this software speaks.
 const (
 	versionLow  = 10
-	versionHigh = VersionTags
+	versionHigh = VersionApplications
 )
 
 // VersionObserve is the lowest protocol version with message.Observe and message.Arrivals.
@@ -46,6 +46,9 @@ const VersionTags = 17
 
 // VersionWriters is the lowest protocol version of peers that know changes of the writers: see chain.SetWriteAccess.
 const VersionWriters = 17
+
+// VersionApplications is the lowest protocol version of peers that know chain.SetIdleInterval and chain.SetSkipping.
+const VersionApplications = 18
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.

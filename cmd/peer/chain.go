@@ -96,6 +96,12 @@ func rulesTable(w io.Writer, got *apipb.GetRulesResponse) {
 	l := r.Limits
 	fmt.Fprintf(w, "max_tx_bytes\t%s\nmax_body_bytes\t%s\nmax_block_txs\t%d\nmax_lifetime\t%d\n",
 		formatSetting(chain.SetMaxTxBytes, l.MaxTxBytes), formatSetting(chain.SetMaxBodyBytes, l.MaxBodyBytes), l.MaxBlockTxs, l.MaxLifetime)
+	if r.IdleIntervalMs > 0 {
+		fmt.Fprintf(w, "idle_interval\t%s\n", formatSetting(chain.SetIdleInterval, r.IdleIntervalMs))
+	}
+	if r.Skipping != "" {
+		fmt.Fprintf(w, "skipping\t%s\n", r.Skipping)
+	}
 	for _, c := range got.Changes {
 		fmt.Fprintf(w, "\nblock %d\t%s\n", c.Height, shortTime(c.Time, toSecond))
 		printKeys(w, "signed by", c.Signers)

@@ -146,7 +146,7 @@ func (s *submitFlags) addFlags(cmd *cobra.Command) {
 
 // addForceFlag adds the flag --force of changes that older software cannot follow.
 func (s *submitFlags) addForceFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&s.force, "force", false, "switch to BFT, or introduce writers, although members are down, or members that do not order have older software")
+	cmd.Flags().BoolVar(&s.force, "force", false, "switch to BFT, or introduce writers, idle_interval or skipping, although members are down, or members that do not order have older software")
 }
 
 // orderingOf returns the choice of an ordering protocol, which may be empty.
@@ -177,6 +177,9 @@ func (s *submitFlags) check(r *changeResult) error {
 // checkMembers returns an error that names the members whose software could not follow a change.
 func (s *submitFlags) checkMembers(ctx context.Context, n change.Node, current change.Current, c *change.File) error {
 	if err := orderingOf("").CheckMembers(ctx, n, current, c, s.force); err != nil {
+		return err
+	}
+	if err := c.CheckApplications(ctx, n, current, node.VersionApplications, s.force); err != nil {
 		return err
 	}
 	return c.CheckWriters(ctx, n, current, node.VersionWriters, s.force)

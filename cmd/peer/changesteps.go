@@ -8,6 +8,7 @@ import (
 
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
+	"grapevine/genesis"
 	"grapevine/internal/change"
 	"grapevine/internal/spelling"
 )
@@ -31,7 +32,7 @@ func settingActions() (actions []chain.Action) {
 	for a := chain.SetAdmission; a <= chain.SetMaxLifetime; a++ {
 		actions = append(actions, a)
 	}
-	return append(actions, chain.SetWriteAccess)
+	return append(actions, chain.SetWriteAccess, chain.SetIdleInterval, chain.SetSkipping)
 }
 
 // stepFlags has the flags that describe the steps of a change.
@@ -126,6 +127,11 @@ func parseSettingValue(a chain.Action, text string) (n uint64, err error) {
 		return parseAccess(text, chain.AdmitAll, chain.AdmitMembers)
 	case chain.SetWriteAccess:
 		return parseAccess(text, chain.WriteAll, chain.WriteListed)
+	case chain.SetSkipping:
+		return chain.SkipByPrefix, cli.Text(new(string), genesis.SkipByPrefix).Set(text)
+	case chain.SetIdleInterval:
+		err = idleInterval{&n}.Set(text)
+		return n, err
 	case chain.SetMaxTxBytes, chain.SetMaxBodyBytes:
 		size := 0
 		err = cli.Size(&size).Set(text)

@@ -31,6 +31,8 @@ type networkDefinition struct {
 	writers      []string // IDs of keys
 	writerFile   string   // path of a file with more of them
 	limits       genesis.Limits
+	hasChainID   bool // --chain-id is given
+	app          appDefinition
 
 	orderers         []string // peer IDs of the other orderers; empty: the new peer is the only one
 	protocol         string   // change.BFT or change.Raft; empty: BFT, unless the threshold needs Raft
@@ -54,6 +56,7 @@ func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
 	flags.Var(publicKeys(&d.writers), "writer", "new network: IDs of the only keys that may send transactions; none: every key may")
 	flags.Var(cli.Path(&d.writerFile), "writer-file", "new network: file with more IDs for --writer, one per line")
 	addLimits(flags, &d.limits)
+	d.app.addFlags(flags)
 	flags.Var(publicKeys(&d.orderers), "orderer", "new network: peer IDs of its other orderers; none: this peer is the only orderer")
 	orderingFlag(flags, &d.protocol)
 	flags.Var(cli.Count(&d.ordererThreshold, 0, block.MaxSigners), "orderer-threshold", "new network: the quorum, which is how many of several orderers must sign a block; 0: 2 of 3, 3 of 4, 4 of 5, 5 of 7; a number other than the quorum of bft implies --ordering raft")
@@ -68,7 +71,7 @@ func orderingFlag(flags *pflag.FlagSet, protocol *string) {
 }
 
 // newNetworkFlags are the flags that define a new network.
-var newNetworkFlags = append([]string{"admit", "admit-file", "permissioned", "writer", "writer-file", "orderer", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules"}, limitFlags...)
+var newNetworkFlags = append([]string{"admit", "admit-file", "permissioned", "writer", "writer-file", "orderer", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules", "idle-interval"}, limitFlags...)
 
 // limitFlags are the flags of addLimits.
 var limitFlags = []string{"max-tx-bytes", "max-body-bytes", "max-block-txs", "max-lifetime"}
@@ -85,6 +88,7 @@ func addLimits(flags *pflag.FlagSet, l *genesis.Limits) {
 // check returns an error if parameters of a new network are given together with a genesis file.
 func (d *networkDefinition) check(cmd *cobra.Command) error {
 	given := cmd.Flags().Changed
+	d.hasChainID = given("chain-id")
 	switch { // a value is empty if a variable of a script is not set
 	case given("genesis") && d.path == "":
 		return cli.Usagef("--genesis is empty: name the genesis file of the network to join, or leave it out to define a new network")
@@ -93,7 +97,7 @@ func (d *networkDefinition) check(cmd *cobra.Command) error {
 	case given("admit-file") && d.admitFile == "" && len(d.admit) == 0:
 		return cli.Usagef("--admit-file is empty: want a file with one peer ID per line")
 	case !given("genesis"):
-		return errors.Join(refuseEmpty(cmd, "orderer", "administrator", "writer", "writer-file"), d.checkOrderers(), d.checkAdministrators())
+		return errors.Join(refuseEmpty(cmd, "orderer", "administrator", "writer", "writer-file", "app-genesis"), d.checkOrderers(), d.checkAdministrators())
 	}
 	if given("chain-id") {
 		return cli.Usagef("--chain-id %s with --genesis %s: the genesis has the name of the network, so leave --chain-id out", d.chainID, d.path)
@@ -175,7 +179,11 @@ func (d *networkDefinition) forFile(cmd *cobra.Command) (*genesis.Genesis, error
 // genesis returns the genesis of the existing network, or creates the genesis of the new network, one of whose orderers has the key.
 func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 	if d.path != "" {
-		return d.existing()
+		g, err := d.existing()
+		if err != nil {
+			return nil, err
+		}
+		return g, d.app.load(g, d.path)
 	}
 	if d.protocol == change.BFT && d.thresholdNeedsRaft() {
 		return nil, cli.Usagef("--orderer-threshold %d with --ordering bft: the quorum signs a block, which is %d of %d orderers, so leave one of the flags out", d.ordererThreshold, d.quorum(), len(d.orderers)+1)
@@ -202,7 +210,7 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 		return nil, err
 	}
 	d.limits.MaxLifetime = cmp.Or(d.limits.MaxLifetime, genesis.NewMaxLifetime)
-	g, err := genesis.New(genesis.Genesis{
+	definition := genesis.Genesis{
 		ChainID:   d.chainID,
 		Ordering:  d.ordering(key),
 		Admission: admission,
@@ -211,7 +219,11 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 		Limits:    d.limits,
 
 		Administrators: d.administration(),
-	})
+	}
+	if err := d.app.define(&definition, d.hasChainID); err != nil {
+		return nil, err
+	}
+	g, err := genesis.New(definition)
 	if err != nil {
 		return nil, cli.Usagef("new network: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/homefile"
 	"grapevine/internal/newhome"
 )
 
@@ -27,6 +28,8 @@ type initResult struct {
 	Ordering  string `json:"ordering"`          // solo, bft or raft, as in the genesis
 	Admission string `json:"admission"`         // open or list, as in the genesis
 	Writers   int    `json:"writers,omitempty"` // number of writers in the genesis; 0: every key may write
+	// AppGenesis is the SHA-256 of the application's genesis, if the network has one.
+	AppGenesis string `json:"app_genesis,omitempty"`
 	// AdministratorKey is the path of the key of the new network's administrator, if the command has created or found one.
 	AdministratorKey string `json:"administrator_key,omitempty"`
 
@@ -36,7 +39,7 @@ type initResult struct {
 func newInitResult(home string, key sig.Key, g *genesis.Genesis) initResult {
 	return initResult{
 		Home: home, PeerID: genesis.PeerID(key.Public()), ChainID: g.ChainID, GenesisID: g.ID().String(),
-		Orderer: g.Produces(key.Public()), Ordering: g.Ordering.Type, Admission: g.Admission.Type, Writers: len(g.Writers),
+		Orderer: g.Produces(key.Public()), Ordering: g.Ordering.Type, Admission: g.Admission.Type, Writers: len(g.Writers), AppGenesis: g.AppGenesis,
 		orderers: len(g.Ordering.PeerIDs()), signatures: g.Ordering.Signatures(),
 	}
 }
@@ -53,6 +56,11 @@ first creates its identity with peer key new, and later the rest of its home wit
 
 With --writer or --writer-file only the listed keys may send transactions. Earlier releases
 refuse such a genesis.
+
+With --app-genesis the network runs an ABCI application that begins with the state in that
+file, and has its chain ID. The home gets a copy, app-genesis.json. A peer that joins needs
+it too: beside the file of --genesis, or named by --app-genesis. Earlier releases refuse a
+network that was defined with --app-genesis, --app or --idle-interval.
 
 With --orderer the network has several orderers: this peer and the named ones, which agree
 on each block by a Byzantine fault tolerant protocol (BFT). Four are recommended: one of them
@@ -80,6 +88,7 @@ const initExample = `  peer init --home alice
   peer init --home alice --writer 12D3KooW… --writer-file writers.txt
   peer init --home alice --orderer 12D3KooW…,12D3KooW…,12D3KooW… --permissioned
   peer init --home alice --administrator 12D3KooW…,12D3KooW…,12D3KooW…
+  peer init --home alice --app-genesis simapp/config/genesis.json --idle-interval 5s
   peer init --home bob --genesis alice/genesis.json --api 127.0.0.1:9710 \
       --listen /ip4/127.0.0.1/udp/9711/quic-v1 \
       --bootstrap /ip4/127.0.0.1/udp/9701/quic-v1/p2p/12D3KooW…`
@@ -119,10 +128,12 @@ func initCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		network.app.isSet = s.App != ""
 		g, err := network.genesis(key)
 		if err != nil {
 			return err
 		}
+		target.AppGenesis = network.app.bytes()
 		cfg := s.nodeConfig()
 		cfg.Key, cfg.Genesis = key, g
 		if err := cfg.Check(); err != nil {
@@ -188,6 +199,9 @@ func (c initResult) table(w io.Writer, alone bool) {
 	}
 	if c.Orderer && !alone {
 		fmt.Fprintf(w, "orders\t%s. Other peers join with %s:\n\tpeer init --home DIR --genesis FILE --bootstrap ADDRESS/p2p/PEER_ID\n", when, filepath.Join(c.Home, genesisFile))
+	}
+	if c.AppGenesis != "" {
+		fmt.Fprintf(w, "application\t%s\n\tEach peer that joins needs a copy of this file too, beside its copy of %s.\n", filepath.Join(c.Home, homefile.AppGenesis), genesisFile)
 	}
 	if c.AdministratorKey != "" {
 		fmt.Fprintf(w, "administrator\t%s\n\tThis key changes the rules of the network, such as who may connect: see peer chain.\n", c.AdministratorKey)

@@ -19,6 +19,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/homefile"
 )
 
 func provisionCommand() *cobra.Command {
@@ -91,7 +92,7 @@ func provisionNetworkCommand() *cobra.Command {
 	flags.BoolVar(&p.permissioned, "permissioned", false, "new network: only these peers may connect, until administrators admit others")
 	ofInit := pflag.NewFlagSet("", pflag.ContinueOnError)
 	p.network.addFlags(ofInit)
-	for _, name := range slices.Concat([]string{"genesis", "chain-id", "writer", "writer-file", "ordering", "orderer-threshold", "administrator", "administrator-threshold"}, limitFlags) {
+	for _, name := range slices.Concat([]string{"genesis", "chain-id", "writer", "writer-file", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "app-genesis", "idle-interval"}, limitFlags) {
 		flags.AddFlag(ofInit.Lookup(name))
 	}
 	out := cli.OutputFlag(cmd)
@@ -114,6 +115,7 @@ func provisionNetworkCommand() *cobra.Command {
 
 // check returns an error for contradictory flags, and sets the default of --orderers.
 func (p *provisioning) check(cmd *cobra.Command) error {
+	p.network.hasChainID = cmd.Flags().Changed("chain-id")
 	if cmd.Flags().Changed("genesis") {
 		if p.orderers > 0 || p.permissioned {
 			return cli.Usagef("--orderers or --permissioned with --genesis %s: the genesis defines who orders and who may connect, so leave them out", p.network.path)
@@ -134,7 +136,7 @@ func (p *provisioning) check(cmd *cobra.Command) error {
 	if p.orderers == 1 && p.network.ordererThreshold > 0 {
 		return cli.Usagef("--orderer-threshold with one orderer: set --orderers to more, or leave it out")
 	}
-	return refuseEmpty(cmd, "administrator", "writer", "writer-file")
+	return refuseEmpty(cmd, "administrator", "writer", "writer-file", "app-genesis")
 }
 
 // run creates the files that a directory lacks. It writes nothing before all is checked, and the genesis last.
@@ -169,7 +171,7 @@ func (p *provisioning) run(warnings io.Writer, dir string) (res provisionedNetwo
 		res.AdministratorKey = administrator.path
 	}
 	if !hasGenesis {
-		if err := durable.Create(path, g.Bytes(), 0o644); err != nil {
+		if err := p.writeGenesis(dir, g); err != nil {
 			return res, err
 		}
 	}
@@ -191,6 +193,16 @@ func (p *provisioning) run(warnings io.Writer, dir string) (res provisionedNetwo
 	return res, nil
 }
 
+// writeGenesis writes the genesis, after that of the application.
+func (p *provisioning) writeGenesis(dir string, g *genesis.Genesis) error {
+	if raw := p.network.app.bytes(); raw != nil {
+		if err := durable.Replace(filepath.Join(dir, homefile.AppGenesis), raw, 0o644); err != nil {
+			return err
+		}
+	}
+	return durable.Create(filepath.Join(dir, genesisFile), g.Bytes(), 0o644)
+}
+
 // checkKept returns an error if --genesis, --permissioned, --writer or --ordering contradicts the genesis that the directory has.
 func (p *provisioning) checkKept(warnings io.Writer, path string, kept *genesis.Genesis) error {
 	if p.permissioned && kept.Admission.Type != "list" {
@@ -205,6 +217,11 @@ func (p *provisioning) checkKept(warnings io.Writer, path string, kept *genesis.
 	}
 	if protocol := p.network.protocol; protocol != "" && protocol != kept.Ordering.Type {
 		return cli.Refused(fmt.Errorf("%s has the ordering %s, and --ordering %s does not change it: name a new directory, or leave the flag out; peer chain propose --ordering bft switches a running network", path, kept.Ordering.Type, protocol))
+	}
+	if p.network.app.path != "" {
+		if err := p.network.app.load(kept, path); err != nil {
+			return err
+		}
 	}
 	if p.network.path == "" {
 		fmt.Fprintf(warnings, "%s exists, and stays as it is: peer chain propose changes the rules of a running network\n", path)

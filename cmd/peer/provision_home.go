@@ -122,6 +122,11 @@ func provisionHome(dir string, index int, home, host, chain string) (res provisi
 	}
 	given := slices.DeleteFunc(s.table(), func(row setting) bool { return !slices.Contains([]string{"listen", "advertise", "bootstrap"}, row.key) })
 	if !isComplete {
+		var app appDefinition
+		if err := app.load(g, filepath.Join(dir, genesisFile)); err != nil {
+			return res, err
+		}
+		target.AppGenesis = app.bytes()
 		if err := target.Create(key, g, writeConfig(defaultSettings().table(), given)); err != nil {
 			return res, err
 		}

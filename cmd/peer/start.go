@@ -27,6 +27,7 @@ import (
 	"grapevine/genesis"
 	homes "grapevine/home"
 	"grapevine/internal/abci"
+	"grapevine/internal/appgenesis"
 	"grapevine/internal/blocklog"
 	"grapevine/internal/homefile"
 	"grapevine/internal/newhome"
@@ -232,12 +233,20 @@ func (r *startedNode) run(ctx context.Context, hup sighupHandler, opened func())
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent(r.cfg.Genesis))
 	}
+	var n *node.Node
+	appGenesis := func() (*appgenesis.File, error) {
+		return appgenesis.Load(filepath.Join(r.cfg.Dir, homefile.AppGenesis), r.cfg.Genesis)
+	}
+	if _, err := appGenesis(); err != nil {
+		return err
+	}
 	if r.settings.App != "" {
 		client, err := abci.NewClient(r.settings.App, filepath.Join(r.cfg.Dir, homefile.ABCINotes))
 		if err != nil {
 			return err
 		}
 		defer client.Close()
+		client.Chain = abci.Chain{Genesis: appGenesis, SkipsByHalves: func(height uint64) bool { return !n.Rules(height).SkipByPrefix }}
 		r.cfg.App = client
 	}
 	n, err := newNode(r.cfg)

@@ -108,7 +108,9 @@ testnet.
 
 With --app the testnet runs one ABCI application for each peer. The value is a shell
 command, in which {address} stands for the address to listen on, and {dir} for a directory
-for the application's state. Its output goes to DIR/app-0.log and so on.`
+for the application's state. Its output goes to DIR/app-0.log and so on. With --app-genesis
+each {dir} gets a copy of that file as config/genesis.json, so that it can be the home of a
+Cosmos SDK chain.`
 
 func testnetUp() *cobra.Command {
 	cmd := &cobra.Command{
@@ -141,6 +143,8 @@ func testnetUp() *cobra.Command {
 	out := cli.OutputFlag(cmd)
 	var limits genesis.Limits
 	addLimits(cmd.Flags(), &limits)
+	var ofApp appDefinition
+	ofApp.addFlags(cmd.Flags())
 	s := defaultSettings()
 	// The testnet itself sets the excluded settings.
 	s.addFlags(cmd.Flags(), "listen", "advertise", "bootstrap", "api", "api_public", "api_hosts", "api_tls_cert", "api_tls_key", "api_tokens", "log_format", "app")
@@ -167,6 +171,7 @@ func testnetUp() *cobra.Command {
 		if orderers == 1 && ordering != "" {
 			return cli.Usagef("--ordering with one orderer: set --orderers to more, or leave it out")
 		}
+		cfg.AppGenesis, cfg.IdleInterval = ofApp.path, time.Duration(ofApp.idleIntervalMs)*time.Millisecond
 		cfg.Orderers, cfg.Ordering, cfg.Secure = orderers, ordering, *secure
 		for _, row := range s.changed(cmd.Flags()) {
 			cfg.Settings[row.key] = row.value.String()

@@ -19,6 +19,8 @@ const dialTimeout = 5 * time.Second
 
 // Client is an application in another process. It implements app.Application, and relies on that interface's order of calls.
 type Client struct {
+	Chain Chain // set before the first call
+
 	address string
 	dial    dialer
 	notes   notes
@@ -95,7 +97,7 @@ func (c *Client) Info(ctx context.Context, network app.Network) (_ app.State, er
 		return state, nil
 	}
 	if state.Height == 0 && !c.initialized {
-		if err := c.session.Load().consensus.call(ctx, initChain, ignore, encodeInitChain(network)); err != nil {
+		if err := c.initChain(ctx, network); err != nil {
 			return state, err
 		}
 		c.initialized = true

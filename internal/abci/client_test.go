@@ -148,7 +148,7 @@ func TestRejectedTransactionsAreLeftOut(t *testing.T) {
 	for payloads, want := range map[string]string{
 		"bad":                 "-",
 		"a bad b c bad bad d": "a - b c - - d",
-		"x a b y":             "- - - -",
+		"x a b y":             "x a b -",
 	} {
 		f := &fake{rejects: conflicting}
 		c, _ := connect(t, f.dial, t.TempDir())

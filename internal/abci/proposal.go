@@ -33,14 +33,18 @@ func (c *Client) propose(ctx context.Context, request message) (accepted bool, e
 }
 
 // executeAcceptable executes a block that the application has rejected, without the transactions that cause this. If the others are
-// not acceptable together, it executes none.
+// not acceptable together, as can happen after a search by halves, it executes none.
 func (c *Client) executeAcceptable(ctx context.Context, b app.Block) (app.Outcome, error) {
 	all := make([]int, len(b.Txs))
 	results := make([]app.Result, len(b.Txs))
 	for i := range all {
 		all[i], results[i] = i, rejected
 	}
-	acceptable, err := c.bisect(ctx, b, all)
+	search := c.searchByPrefix
+	if c.Chain.skipsByHalves(b.Height) {
+		search = c.bisect
+	}
+	acceptable, err := search(ctx, b, all)
 	if err != nil {
 		return app.Outcome{}, err
 	}
@@ -62,8 +66,8 @@ func (c *Client) executeAcceptable(ctx context.Context, b app.Block) (app.Outcom
 	return app.Outcome{}, errors.New("ProcessProposal rejects even an empty block: an application that needs PrepareProposal or vote extensions cannot run here")
 }
 
-// bisect returns the indices of the acceptable transactions among rejected ones. For n transactions it makes fewer than 2n calls,
-// and sends each at most ⌈log₂ n⌉ times.
+// bisect returns the indices of the acceptable transactions among rejected ones. It judges each half by itself. For n transactions it
+// makes fewer than 2n calls, and sends each at most ⌈log₂ n⌉ times.
 func (c *Client) bisect(ctx context.Context, b app.Block, indices []int) (acceptable []int, err error) {
 	if len(indices) < 2 {
 		return nil, nil

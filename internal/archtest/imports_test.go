@@ -37,7 +37,8 @@ var packages = []struct {
 	{"internal/execution", "app block internal/results ledger", "an application is fed from the ledger: no pool, no network, so that it can hold up neither"},
 	{"internal/divergence", "", "a core: heights and hashes; no application, no network"},
 	{"internal/testapp", "app block", "only tests: an application that knows whether it has had each block once"},
-	{"internal/abci", "app block durable internal/diskwatch internal/results", "both ends of the socket know the interface and the limits of results, and nothing else of the node"},
+	{"internal/appgenesis", "genesis internal/errkind internal/homefile", "whoever makes a home and whoever calls InitChain read the same file alike"},
+	{"internal/abci", "internal/appgenesis app block durable internal/diskwatch internal/results", "both ends of the socket know the interface and the limits of results, and nothing else of the node"},
 	{"internal/abci/soak", "", "only a test: it knows peers and applications as processes"},
 	{"app/appserver", "app internal/abci", "an application's own process links neither ledger nor network"},
 	{"examples/kvstore", "app app/appserver block", "an example imports what a user's module can"},
@@ -89,9 +90,9 @@ var packages = []struct {
 	{"api/codec", "api/apipb", "what strangers send is decoded in a small package, which is quick to fuzz"},
 	{"api/apipb", "", "generated"},
 	{"api/apipb/apipbconnect", "api/apipb", "generated"},
-	{"node", "internal/bft internal/failover internal/access internal/divergence internal/execution internal/refusal internal/results app internal/witness internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
+	{"node", "internal/cutting internal/bft internal/failover internal/access internal/divergence internal/execution internal/refusal internal/results app internal/witness internal/finality internal/founders internal/diskwatch archive internal/homefile api api/apipb block block/sig chain dissemination dissemination/arrival dissemination/fresh dissemination/message dissemination/protocol durable genesis internal/ledgerhook internal/logline ledger mempool ordering p2p p2p/membership p2p/wire",
 		"the composition root imports every part, and no part imports it"},
-	{"home", "api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/keytext internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
+	{"home", "internal/appgenesis api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/keytext internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
 
 	{"internal/founders", "durable genesis internal/homefile internal/outdir", "a deployment writes the list and a node reads it, and it knows neither"},
 	{"internal/change", "internal/keytext internal/sshagent api api/apipb block block/sig chain durable genesis internal/errkind internal/apicall internal/failover internal/textfile", "administrators know a network by a node's API, and know no flags' values and no terminal"},
@@ -142,7 +143,7 @@ var packages = []struct {
 	{"testnet/baseline", "block dissemination/arrival internal/libp2phost p2p/wire testnet/baseline/fabric", "what we are measured against has nothing of ours but the seam for its sockets, frames, and the names of the ways"},
 	{"testnet/packets", "block block/sig dissemination/arrival genesis ledger node p2p/membership p2p/wire testnet/baseline testnet/baseline/fabric testnet/outcome testnet/scenario testnet/schedule testnet/traffic",
 		"whole nodes on simulated links: it knows their doors, and nothing of what is behind"},
-	{"testnet/local", "internal/access internal/homefile internal/witness internal/dirglob internal/shellword api block block/sig durable genesis p2p/membership testnet/report",
+	{"testnet/local", "internal/appgenesis internal/access internal/homefile internal/witness internal/dirglob internal/shellword api block block/sig durable genesis p2p/membership testnet/report",
 		"a network of processes is looked after by hand as well as by a scenario, and knows of none"},
 	{"testnet/processes", "api api/apipb block block/sig genesis internal/logline testnet/ledgers testnet/local testnet/outcome testnet/report testnet/scenario testnet/schedule testnet/traffic",
 		"processes are real peers: what is known of them comes through their API and from their logs"},
@@ -162,7 +163,7 @@ var packages = []struct {
 	{"cmd/internal/rstable", "coding", linknameWhy},
 	{"cmd/internal/cli/clitest", "internal/testsize internal/dirglob", "a program is tested from outside"},
 	{"cmd/internal/manualtest", "cmd/internal/cli/clitest testnet/local", "only tests: the manual is tried from outside, as its readers do"},
-	{"cmd/peer", "internal/abci internal/apicall internal/failover internal/proven internal/access internal/apiconn internal/keytext internal/cutting internal/blocklog internal/founders cmd/internal/rstable internal/systemd internal/verification internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
+	{"cmd/peer", "internal/appgenesis internal/abci internal/apicall internal/failover internal/proven internal/access internal/apiconn internal/keytext internal/cutting internal/blocklog internal/founders cmd/internal/rstable internal/systemd internal/verification internal/served internal/change internal/recovery internal/logwatch internal/refusal internal/submit home internal/homefile internal/newhome internal/outdir internal/dirglob api api/apipb api/codec archive block block/sig chain cmd/internal/cli dissemination/arrival dissemination/fresh dissemination/protocol durable genesis internal/spelling internal/textfile ledger mempool node ordering p2p/membership proof testnet/ledgers testnet/local testnet/report testnet/traffic web",
 		"the command line is at the top: nothing imports it"},
 	{"cmd/lab", "cmd/internal/cli cmd/lab/bench internal/latency testnet/adversary testnet/events testnet/experiments testnet/local testnet/outcome testnet/packets testnet/plot testnet/processes testnet/report testnet/scenario testnet/throughput",
 		"the laboratory knows networks of peers, and starts the peers' program as anybody would"},
@@ -262,7 +263,7 @@ var coreCalls = map[string]string{
 }
 
 // genesisUsers are the directories, and single files, that may name the type genesis.Genesis.
-const genesisUsers = "client/proofs genesis chain node home internal/newhome internal/verification cmd/peer" + // what holds when a network begins
+const genesisUsers = "client/proofs genesis chain node home internal/appgenesis internal/newhome internal/verification cmd/peer" + // what holds when a network begins
 	" testnet/local testnet/packets testnet/processes testnet/adversary" + // they make networks
 	" archive/verify.go api/config.go ledger/ledger.go ledger/verify.go ordering/solo.go ordering/deprecated.go" + // releases offered it there
 	" p2p/config.go p2p/deprecated.go dissemination/driver.go dissemination/intake.go" // and there, in deprecated names

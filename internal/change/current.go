@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -80,6 +81,8 @@ func ParseRules(genesisID string, r *apipb.Rules) (*chain.Rules, error) {
 		Permissioned: r.GetAdmission() == "list",
 		WritersOnly:  r.GetWriteAccess() == "list",
 		Limits:       parseLimits(r.GetLimits()),
+		IdleInterval: time.Duration(r.GetIdleIntervalMs()) * time.Millisecond,
+		SkipByPrefix: r.GetSkipping() == genesis.SkipByPrefix,
 	}
 	if r.GetAmendable() {
 		rules.Limits.HeaderVersion = block.HeaderVersion3

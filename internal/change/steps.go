@@ -48,6 +48,13 @@ func Setting(r *chain.Rules, a chain.Action) uint64 {
 		return uint64(r.Limits.MaxBodyBytes)
 	case chain.SetMaxBlockTxs:
 		return uint64(r.Limits.MaxBlockTxs)
+	case chain.SetIdleInterval:
+		return uint64(r.IdleInterval.Milliseconds())
+	case chain.SetSkipping:
+		if r.SkipByPrefix {
+			return chain.SkipByPrefix
+		}
+		return 0
 	}
 	return r.Limits.MaxLifetime
 }

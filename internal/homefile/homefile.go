@@ -13,6 +13,7 @@ import (
 // The entries of a home. Each has a row in Entries.
 const (
 	Genesis     = "genesis.json"
+	AppGenesis  = "app-genesis.json"
 	Key         = "identity.key"
 	Config      = "config.toml"
 	Owner       = "peer-id"
@@ -49,6 +50,7 @@ type Entry struct {
 // Entries lists everything that peer init or a node writes into a home.
 var Entries = []Entry{
 	{Name: Genesis},
+	{Name: AppGenesis},
 	{Name: Key},
 	{Name: Config},
 	{Name: Ledger},

@@ -27,9 +27,11 @@ type Dir struct {
 	Exists    bool // the directory exists; it may have an identity, its witness and a config.toml, but no other files
 	HasKey    bool
 	HasConfig bool
-	HasLock   bool   // Create writes no lock
-	IsNewKey  bool   // the key for Create has just been generated, and gets a witness
-	config    string // path of the file to create, if config.toml is a link to a file that does not exist
+	HasLock   bool // Create writes no lock
+	IsNewKey  bool // the key for Create has just been generated, and gets a witness
+	// AppGenesis is the content of the application's genesis, which Create writes unless it is nil.
+	AppGenesis []byte
+	config     string // path of the file to create, if config.toml is a link to a file that does not exist
 }
 
 // Inspect checks that a home can be created in a directory, and finds the files that the directory already has.
@@ -133,13 +135,15 @@ func (p Dir) writeFiles(dir string, key sig.Key, g *genesis.Genesis, config []by
 		{homefile.Config, func(path string) error {
 			return durable.Create(path, config, 0o644)
 		}},
+		{homefile.AppGenesis, func(path string) error { return durable.Create(path, p.AppGenesis, 0o644) }},
 		{homefile.Genesis, func(path string) error { return durable.Create(path, g.Bytes(), 0o644) }},
 	}
 	skip := map[string]bool{
-		homefile.Key:     p.HasKey,
-		homefile.Witness: !p.IsNewKey,
-		homefile.Config:  p.HasConfig,
-		homefile.Lock:    p.HasLock || !g.Produces(key.Public()), // only the orderer has a lock
+		homefile.Key:        p.HasKey,
+		homefile.Witness:    !p.IsNewKey,
+		homefile.Config:     p.HasConfig,
+		homefile.AppGenesis: p.AppGenesis == nil,
+		homefile.Lock:       p.HasLock || !g.Produces(key.Public()), // only the orderer has a lock
 	}
 	if !p.HasKey { // a key that has left this directory may have voted elsewhere
 		if err := witness.Drop(dir); err != nil {

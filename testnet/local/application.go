@@ -57,7 +57,7 @@ func (n *Network) startApp(i int) (s startedApp, err error) {
 	if running, err := a.Process.Running(); n.AppCommand == "" || running || err != nil {
 		return s, err
 	}
-	if err := os.MkdirAll(a.Dir, 0o755); err != nil {
+	if err := errors.Join(os.MkdirAll(a.Dir, 0o755), n.Peers[i].giveAppGenesis()); err != nil {
 		return s, err
 	}
 	command := strings.NewReplacer(addressPlaceholder, a.Address, dirPlaceholder, shellword.Quote(a.Dir)).Replace(n.AppCommand)

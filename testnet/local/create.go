@@ -12,10 +12,13 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/durable"
 	"grapevine/genesis"
+	"grapevine/internal/appgenesis"
 	"grapevine/internal/dirglob"
 	"grapevine/internal/homefile"
 	"grapevine/internal/shellword"
@@ -26,6 +29,12 @@ import (
 func create(cfg Config) (_ *Network, err error) {
 	if err := noHomes(cfg.Dir, "give another --dir"); err != nil {
 		return nil, err
+	}
+	var ofApp *appgenesis.File
+	if cfg.AppGenesis != "" {
+		if ofApp, err = appgenesis.Read(cfg.AppGenesis); err != nil {
+			return nil, err
+		}
 	}
 	ports, err := cfg.ports()
 	if err != nil {
@@ -64,7 +73,7 @@ func create(cfg Config) (_ *Network, err error) {
 			err = errors.Join(err, os.Remove(keyPath))
 		}
 	}()
-	g, err := n.newGenesis(cfg, administrator.Public())
+	g, err := n.newGenesis(cfg, administrator.Public(), ofApp)
 	if err != nil {
 		return nil, fmt.Errorf("making the testnet's genesis: %w", err)
 	}
@@ -76,7 +85,7 @@ func create(cfg Config) (_ *Network, err error) {
 }
 
 // newGenesis returns the genesis of a new network.
-func (n *Network) newGenesis(cfg Config, administrator block.PublicKey) (*genesis.Genesis, error) {
+func (n *Network) newGenesis(cfg Config, administrator block.PublicKey, ofApp *appgenesis.File) (*genesis.Genesis, error) {
 	keys, err := n.WriterKeys(n.Writers)
 	if err != nil {
 		return nil, err
@@ -94,7 +103,7 @@ func (n *Network) newGenesis(cfg Config, administrator block.PublicKey) (*genesi
 		order = genesis.Ordering{Type: cmp.Or(cfg.Ordering, "bft"), Orderers: genesis.NewPeerList(ids...)}
 	}
 	cfg.Limits.MaxLifetime = cmp.Or(cfg.Limits.MaxLifetime, genesis.NewMaxLifetime)
-	return genesis.New(genesis.Genesis{
+	g := genesis.Genesis{
 		ChainID:   fmt.Sprintf("testnet-%08x", rand.Uint32()),
 		Ordering:  order,
 		Admission: genesis.Admission{Type: "open"},
@@ -103,7 +112,33 @@ func (n *Network) newGenesis(cfg Config, administrator block.PublicKey) (*genesi
 		Limits:    cfg.Limits,
 
 		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(administrator)}, Threshold: 1},
-	})
+		IdleIntervalMs: uint64(cfg.IdleInterval.Milliseconds()),
+	}
+	if cfg.App != "" || cfg.IdleInterval > 0 {
+		g.Skipping = genesis.SkipByPrefix
+	}
+	if ofApp != nil {
+		if err := ofApp.Define(&g, time.Now()); err != nil {
+			return nil, err
+		}
+	}
+	return genesis.New(g)
+}
+
+// giveAppGenesis copies the application's genesis from a peer's home to where CometBFT has it in an application's home, unless it is there.
+func (p Peer) giveAppGenesis() error {
+	to := filepath.Join(p.App.Dir, "config", "genesis.json")
+	if _, err := os.Lstat(to); err == nil {
+		return nil
+	}
+	raw, err := os.ReadFile(filepath.Join(p.Home, homefile.AppGenesis))
+	if err != nil { // the network has none, or the peer reports it
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
+		return err
+	}
+	return durable.Create(to, raw, 0o644)
 }
 
 // AdministratorKey is the name of the key file in a testnet's directory that signs changes of the testnet's rules.
@@ -238,6 +273,9 @@ func (n *Network) makeHomes(cfg Config, g *genesis.Genesis, keys []sig.Key) (err
 			return fmt.Errorf("%s: %w", p.Name(), err)
 		}
 		args := []string{"init", "--home", p.Home, "--genesis", network, "--key", identity}
+		if cfg.AppGenesis != "" {
+			args = append(args, "--app-genesis", cfg.AppGenesis)
+		}
 		if err := runInit(cfg.Binary, append(args, asFlags(n.settings(i, cfg))...)); err != nil {
 			return fmt.Errorf("%s: %w", p.Name(), err)
 		}

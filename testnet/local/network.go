@@ -45,6 +45,11 @@ type Config struct {
 	// App, unless it is empty, is a shell command that runs an ABCI application. It is started once for each peer, with {address}
 	// replaced by the address to listen on, and {dir} by a directory for its state.
 	App string
+	// AppGenesis is the path of the application's genesis for a new network, as for peer init --app-genesis. Each application's directory
+	// gets a copy, config/genesis.json.
+	AppGenesis string
+	// IdleInterval is the interval of a new network's blocks while there are no transactions. Zero means that there are no such blocks.
+	IdleInterval time.Duration
 	// Patience is how long the peers may take to be ready. Zero means 60 s, which is enough
 	// for twenty peers on a busy machine.
 	Patience time.Duration
@@ -118,6 +123,9 @@ func openOrCreate(cfg Config) (*Network, error) {
 	}
 	if cfg.Limits != (genesis.Limits{}) {
 		return nil, fmt.Errorf("%s %w, whose limits are part of its genesis: leave yours out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
+	}
+	if cfg.AppGenesis != "" || cfg.IdleInterval != 0 {
+		return nil, fmt.Errorf("%s %w, with a genesis of its own: leave --app-genesis and --idle-interval out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
 	}
 	if cfg.Writers != 0 && cfg.Writers != n.Writers {
 		return nil, fmt.Errorf("%s %w, whose writers are part of its rules: leave --writers out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)

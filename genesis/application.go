@@ -1,0 +1,54 @@
+package genesis
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"time"
+)
+
+// SkipByPrefix is the value of Genesis.Skipping, which new networks with an application have: see chain.Rules.SkipByPrefix.
+const SkipByPrefix = "prefix"
+
+// The range of the interval of blocks in an idle network.
+const (
+	minIdleInterval = 100 * time.Millisecond
+	maxIdleInterval = 24 * time.Hour
+)
+
+var (
+	// appChainID also allows capitals, since the application has chosen the name.
+	appChainID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+	sha256Text = regexp.MustCompile(`^[0-9a-f]{64}$`)
+)
+
+// CheckIdleInterval returns an error if a network must not have this interval, in milliseconds.
+func CheckIdleInterval(ms uint64) error {
+	if ms != 0 && (ms < uint64(minIdleInterval.Milliseconds()) || ms > uint64(maxIdleInterval.Milliseconds())) {
+		return fmt.Errorf("the idle interval is %d ms: want %v to %v, or 0 for none", ms, minIdleInterval, maxIdleInterval)
+	}
+	return nil
+}
+
+// servesApplication reports whether the genesis has one of the keys of version 4.
+func (g *Genesis) servesApplication() bool {
+	return g.AppGenesis != "" || g.Skipping != "" || g.IdleIntervalMs != 0
+}
+
+func (g *Genesis) validateApplication() error {
+	switch {
+	case g.Version < 4 && g.servesApplication():
+		return fmt.Errorf("app_genesis, skipping and idle_interval_ms need version 4 of the file, and version is %d", g.Version)
+	case g.Version < 4:
+		return nil
+	case !g.servesApplication():
+		return errors.New("version is 4, and the file has none of app_genesis, skipping and idle_interval_ms: want version 2, or 3 with writers")
+	case len(g.Administrators.Keys) == 0:
+		return errors.New("an application's genesis, the rule for skipping and an idle interval need administrators: name some")
+	case g.AppGenesis != "" && !sha256Text.MatchString(g.AppGenesis):
+		return fmt.Errorf("app_genesis is %q: want a SHA-256 as 64 hexadecimal digits in lower case", g.AppGenesis)
+	case g.Skipping != "" && g.Skipping != SkipByPrefix:
+		return fmt.Errorf("skipping is %q: want %q", g.Skipping, SkipByPrefix)
+	}
+	return CheckIdleInterval(g.IdleIntervalMs)
+}

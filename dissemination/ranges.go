@@ -7,6 +7,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -21,6 +22,7 @@ type rangeReply struct {
 	txIDs     bool           // transaction IDs are requested in place of blocks
 	dropped   bool           // the rest of the answer is ignored
 
+	used int    // size of the earlier blocks
 	next uint64 // height of the current block, whose chunks arrive now or next
 	size int    // size of the current block
 	buf  []byte // received part of the current block
@@ -61,8 +63,9 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 	if m.Last {
 		d.rangeReplies.forget(from)
 	}
-	isOversized := reply.pages == nil && !reply.dropped && m.Size > d.maxSealedBytes(m.Height)
-	if isOversized { // missing blocks may raise the limit, and until then it costs no memory
+	isBeyondRequest := reply.used > 0 && reply.used+m.Size > catchup.MaxBytes
+	isOversized := reply.pages == nil && !reply.dropped && (isBeyondRequest || m.Size > d.maxSealedBytes(m.Height))
+	if isOversized { // it costs no memory, and is requested again: missing blocks may raise the limit
 		d.rangeReplies.discard(from, m.RequestID)
 		d.post(func(l *loop, _ time.Time) { l.core.RangeUnsettled(from, m.RequestID, m.Height) })
 	}
@@ -146,7 +149,7 @@ func (r *rangeReply) add(m *message.Chunk) ([]byte, error) {
 		return nil, nil
 	}
 	raw := r.buf
-	r.buf = nil
+	r.buf, r.used = nil, r.used+len(raw)
 	r.next++
 	return raw, nil
 }

@@ -127,6 +127,7 @@ type Engine struct {
 	behindSince   time.Time      // since when this peer has been behind without accepting a block; zero: not behind
 	otherBytes    int            // bytes of missing blocks that push and pull have delivered since behindSince
 	lastRequestID uint32
+	unfinished    []wire.PeerID   // see askable
 	unsettledFrom uint64          // height from which on blocks cannot be checked yet: see OnUnsettled; zero: unknown
 	target        uint64          // see Progress.Target
 	claimed       uint64          // see Progress.Claimed
@@ -189,6 +190,7 @@ func (e *Engine) PeerDown(now time.Time, p wire.PeerID) {
 	}
 	if r := e.peers[i].request; r != nil {
 		e.effects.Add(effect.Discard{Peer: p, RequestID: r.id})
+		e.endTurn(p, false)
 	}
 	e.peers = slices.Delete(e.peers, i, i+1)
 	e.step(now)
@@ -265,7 +267,7 @@ func (e *Engine) Deadline() (at time.Time) {
 			}
 		}
 	}
-	if !e.active && !e.behindSince.IsZero() && (e.snapshot == nil || !e.snapshot.waiting) {
+	if !e.active && !e.behindSince.IsZero() && !e.snapshot.excludesRanges() {
 		at = deadline.Earliest(at, e.behindSince.Add(gapTimeout))
 	}
 	return deadline.Earliest(at, e.snapshotDeadline(), e.stallDeadline(), e.nextBlockDeadline())
@@ -388,21 +390,6 @@ func (e *Engine) noteSize(bytes int) {
 		e.meanBytes = bytes
 	}
 	e.meanBytes = max((weight*e.meanBytes+bytes)/(weight+1), 1)
-}
-
-// askable returns the neighbours that can be asked, in random order, but preferred neighbours first.
-func (e *Engine) askable() []*neighbour {
-	var preferred, others []*neighbour
-	for _, i := range e.rng.Perm(len(e.peers)) {
-		switch n := e.peers[i]; {
-		case !n.canBeAsked():
-		case e.prefers(n):
-			preferred = append(preferred, n)
-		default:
-			others = append(others, n)
-		}
-	}
-	return append(preferred, others...)
 }
 
 // openRequests returns the requests that match and have not timed out.

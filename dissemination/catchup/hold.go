@@ -2,6 +2,7 @@ package catchup
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"grapevine/p2p/wire"
@@ -59,6 +60,31 @@ func (e *Engine) isProgressing() bool {
 		hasSole, hasOther = hasSole || isSole, hasOther || !isSole && n.tip > e.tip
 	}
 	return nextBytes >= minSoleRate*seconds || e.otherBytes >= minRate*seconds && !(hasSole && hasOther)
+}
+
+// askable returns the neighbours that can be asked, in random order, but preferred neighbours first. Those that have left a request
+// unfinished come last, in turn, also on a new connection.
+func (e *Engine) askable() (order []*neighbour) {
+	for _, i := range e.rng.Perm(len(e.peers)) {
+		if n := e.peers[i]; n.canBeAsked() {
+			order = append(order, n)
+		}
+	}
+	rank := func(n *neighbour) int {
+		if i := slices.Index(e.unfinished, n.id); i >= 0 || !e.prefers(n) {
+			return i + 2
+		}
+		return 0
+	}
+	slices.SortStableFunc(order, func(a, b *neighbour) int { return rank(a) - rank(b) })
+	return order
+}
+
+// endTurn records whether a neighbour has finished a request. The list is short, so that strangers cannot keep a preferred neighbour last.
+func (e *Engine) endTurn(p wire.PeerID, isFinished bool) {
+	if e.unfinished = slices.DeleteFunc(e.unfinished, func(q wire.PeerID) bool { return q == p }); !isFinished {
+		e.unfinished = append(e.unfinished[max(len(e.unfinished)+1-maxRequests, 0):], p)
+	}
 }
 
 // checkHold makes a slow request a late one, if another neighbour can be asked. This peer's own link is the cause if more requests are slow

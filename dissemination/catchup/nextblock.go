@@ -52,7 +52,7 @@ func (e *Engine) watchNextBlock(now time.Time) {
 	isLacking := false
 	if e.claimed > 0 {
 		_, lacking, preferred := e.lackingNextBlock()
-		isLacking = lacking > 0 && 2*lacking >= preferred
+		isLacking = lacking > 0 && 2*lacking >= preferred && e.most(func(n *neighbour) bool { return n.tip > e.tip })
 	}
 	if !isLacking {
 		e.lackingSince = time.Time{}

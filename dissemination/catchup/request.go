@@ -123,6 +123,7 @@ func (e *Engine) answerEnded(now time.Time, n *neighbour, tip, base uint64) {
 	isEmpty := !r.discarded && !r.unsettled && r.next == r.from
 	hasBlock := base <= r.from && r.from <= tip
 	n.request, n.tip, n.base = nil, tip, base
+	e.endTurn(n.id, r.next > r.to || r.bytes >= MaxBytes/2)
 	if s := e.snapshot; s != nil && isEmpty && s.source == n.id {
 		s.source = ""
 	}
@@ -146,6 +147,7 @@ func (e *Engine) RequestFailed(now time.Time, from wire.PeerID, requestID uint32
 		return
 	}
 	n.request = nil
+	e.endTurn(from, false)
 	e.stats.Failures++
 	e.effects.Add(effect.Discard{Peer: n.id, RequestID: requestID})
 	n.penalize(now, minPenalty)

@@ -33,7 +33,7 @@ type snapshotSearch struct {
 	isNewBase bool // the chain is not empty: see NewBase
 
 	since     time.Time   // since when no neighbour can send a snapshot; zero: one can, or none is needed
-	waiting   bool        // ranges are not requested yet
+	waiting   bool        // the search is under way
 	requested uint64      // height of the last requested snapshot; zero: none yet
 	best      *comparison // nil: no complete snapshot has arrived
 	complete  bool        // the driver is installing a snapshot
@@ -134,7 +134,8 @@ func (s *snapshotSearch) heightAt(n *neighbour, lifetime uint64) uint64 {
 	return height
 }
 
-// stepSnapshot requests a snapshot if the peer needs one. It reports whether ranges must not be requested yet.
+// stepSnapshot requests a snapshot if the peer needs one. It reports whether ranges must not be requested yet. A search for a new base rests
+// on claims, so ranges go on beside it.
 func (e *Engine) stepSnapshot(now time.Time) bool {
 	s := e.snapshot
 	if s == nil {
@@ -146,7 +147,11 @@ func (e *Engine) stepSnapshot(now time.Time) bool {
 		return false
 	}
 	s.waiting = s.complete || e.searchSnapshot(now, s)
-	return s.waiting
+	return s.excludesRanges()
+}
+
+func (s *snapshotSearch) excludesRanges() bool {
+	return s != nil && s.waiting && (!s.isNewBase || s.complete)
 }
 
 // searchSnapshot is stepSnapshot for a peer that has no complete snapshot.

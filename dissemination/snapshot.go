@@ -42,14 +42,14 @@ func (d *Driver) maxSnapshot() uint64 {
 // It returns false if the peer may not do that, or if it is looking already and no neighbour can send a snapshot.
 func (l *loop) beginAnew(first uint64) bool {
 	ledger, now := l.cfg.Ledger, time.Now()
-	highest := min(max(l.Progress().Claimed, first), l.maxSnapshot())
+	highest := min(max(l.Progress().Claimed, first), l.maxSnapshot(), ledger.MaxSkip())
 	if highest < first || !ledger.MaySkipTo(highest, now) {
 		return false
 	}
 	// The minimum height stays for the whole search, and so it must follow from the ledger alone: first is a claim.
 	tip := min(ledger.Tip().Height, highest)
 	lowest := tip + uint64(sort.Search(int(min(highest-tip, math.MaxInt32)), func(i int) bool { return ledger.MaySkipTo(tip+uint64(i), now) }))
-	if !l.core.NewBaseBetween(now, ledger.State().Rules().Limits.MaxLifetime, lowest, l.maxSnapshot()) {
+	if !l.core.NewBaseBetween(now, ledger.State().Rules().Limits.MaxLifetime, lowest, min(l.maxSnapshot(), ledger.MaxSkip())) {
 		return false
 	}
 	l.log.Warn("no peer has the next block any more: the chain continues at a snapshot", "height", ledger.Tip().Height, "oldest_of_neighbours", first, "keep", ledger.Keep())

@@ -16,7 +16,7 @@ func (l *Ledger) SetKeep(k Keep) { l.keep.Store(&k) }
 func (l *Ledger) Keep() Keep { return *l.keep.Load() }
 
 // Retain makes the ledger keep the blocks from a height on, whatever Keep says: Prune deletes none of them, BackfillFrom asks for those
-// that are missing, and a ledger with blocks skips to no snapshot. Zero, as at first, retains nothing.
+// that are missing, and a ledger with blocks skips none of them. Zero, as at first, retains nothing.
 func (l *Ledger) Retain(from uint64) { l.retained.Store(from) }
 
 // sizeMaxAge is how old the result of DiskBytes may be. Reading the sizes takes 50 ms for a ledger of 1 TiB, which has 16,000 files.

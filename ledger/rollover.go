@@ -151,7 +151,7 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 		return false
 	case l.Base() > tip.Height: // it has only a snapshot
 		return true
-	case keep == (Keep{}), l.retained.Load() > 0:
+	case keep == (Keep{}), height > l.MaxSkip():
 		return false
 	case keep.Blocks > 0:
 		return height-tip.Height >= keep.Blocks
@@ -161,6 +161,9 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 	perBlock := l.DiskBytes() / int64(max(tip.Height+1-min(l.Base(), tip.Height), 1))
 	return float64(perBlock)*float64(height-tip.Height) >= float64(keep.Bytes) // the missing blocks would have taken all the space
 }
+
+// MaxSkip returns the greatest height at which the ledger may continue without losing a block of Retain.
+func (l *Ledger) MaxSkip() uint64 { return l.retained.Load() - 1 } // without Retain, the greatest number
 
 // ErrKeepsBlocks is matched if Install has changed nothing because MaySkipTo does not allow it.
 var ErrKeepsBlocks = errors.New("a snapshot needs an empty ledger")

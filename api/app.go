@@ -20,7 +20,8 @@ import (
 // Application is the node's application.
 type Application interface {
 	Status() *apipb.AppStatus
-	// Query waits for minHeight until waiting is done, and for the answer until ctx is done. Every error is temporary.
+	// Query waits for minHeight until waiting is done, and for the answer until ctx is done. An error is temporary, unless it has
+	// a method CausedByRequest() bool that returns true.
 	Query(ctx, waiting context.Context, q app.Query, minHeight uint64) (*apipb.QueryResponse, error)
 	// Results waits for the execution of the ledger's block at a height until ctx is done, unless the application does not work.
 	Results(ctx context.Context, height uint64) (BlockResults, error)
@@ -69,6 +70,9 @@ func (n *node) Query(ctx context.Context, req *connect.Request[apipb.QueryReques
 	}
 	defer done()
 	res, err := n.cfg.App.Query(ctx, waiting, app.Query{Path: req.Msg.Path, Data: req.Msg.Data}, req.Msg.MinHeight)
+	if a := (interface{ CausedByRequest() bool })(nil); errors.As(err, &a) && a.CausedByRequest() { // clients ask no other peer
+		return nil, connect.NewError(connect.CodeAborted, err)
+	}
 	if err != nil {
 		return nil, connect.NewError(connect.CodeUnavailable, err)
 	}

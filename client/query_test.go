@@ -20,6 +20,7 @@ import (
 type application struct {
 	ledger *ledger.Ledger
 	limit  atomic.Uint64
+	failed atomic.Int32 // the number of queries with the path "fail"
 }
 
 func newApplication(l *ledger.Ledger) *application {
@@ -32,7 +33,11 @@ func (a *application) Status() *apipb.AppStatus {
 	return &apipb.AppStatus{Height: min(a.ledger.Tip().Height, a.limit.Load())}
 }
 
-func (a *application) Query(_, _ context.Context, _ app.Query, minHeight uint64) (*apipb.QueryResponse, error) {
+func (a *application) Query(_, _ context.Context, q app.Query, minHeight uint64) (*apipb.QueryResponse, error) {
+	if q.Path == "fail" {
+		a.failed.Add(1)
+		return nil, queryPanic{}
+	}
 	if a.Status().Height < minHeight {
 		return nil, errors.New("the application is behind")
 	}
@@ -70,6 +75,21 @@ func TestQueriesNeverGoBackInTime(t *testing.T) {
 		}
 		if answer, err := n.client("behind", "c").Query(t.Context(), client.Query{MinHeight: 1}); err != nil || answer.Height != 1 {
 			t.Errorf("with MinHeight: got %+v, %v", answer, err)
+		}
+	})
+}
+
+type queryPanic struct{}
+
+func (queryPanic) Error() string         { return "Query panics" }
+func (queryPanic) CausedByRequest() bool { return true }
+
+func TestFailedQueryIsNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := networkWithApps(t, "a", "b")
+		_, err := n.client("a", "b").Query(t.Context(), client.Query{Path: "fail"})
+		if asked := n.peers["a"].app.failed.Load() + n.peers["b"].app.failed.Load(); err == nil || asked != 1 {
+			t.Errorf("after %d attempts the error is %v", asked, err)
 		}
 	})
 }

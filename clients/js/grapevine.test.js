@@ -43,6 +43,10 @@ test("results and own writes at a secured peer", async () => {
   assert.equal((await take(1, c.blocks(), (b) => [b]))[0].header.height, 1);
 });
 
+test("a failed query reaches no other peer", async () => {
+  await assert.rejects(client(["query-panics", "good"]).query("/get"), /Query panics/);
+});
+
 test("a query asks for the height of the last write", async () => {
   const c = client(["echo-height"]);
   assert.equal((await c.submit(unique())).height, Number((await c.query("/get")).log));

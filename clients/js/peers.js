@@ -53,7 +53,7 @@ export class Tour {
         if (!this.peer.checked) await this.peers.status(this.peer, this.signal);
         return await call(this.peer);
       } catch (error) {
-        if (!(error instanceof PeerError)) throw error;
+        if (!(error instanceof PeerError) || error.aborted) throw error;
         await this.fail(error);
       }
     }
@@ -167,9 +167,10 @@ export class Peers {
 /** The failure of one peer. */
 export class PeerError extends Error {
   /** @param {string} message */
-  constructor(message, { final = false, arrived = false, silent = false, pause = 0 } = {}) {
+  constructor(message, { final = false, aborted = false, arrived = false, silent = false, pause = 0 } = {}) {
     super(message);
     this.final = final; // a retry will not cure it
+    this.aborted = aborted; // a query has failed in its replica, and would harm the others too
     this.arrived = arrived; // the peer may have carried the request out
     this.silent = silent; // it has sent nothing for too long
     this.pause = pause; // ms that it has asked for
@@ -306,9 +307,9 @@ export class Peer {
 
   /** @param {Response} response */
   async #refusal(response) {
-    const { status, headers } = response, { message = `HTTP ${status}` } = await response.json().catch(() => ({})); // a proxy sends no JSON
+    const { status, headers } = response, { code, message = `HTTP ${status}` } = await response.json().catch(() => ({})); // a proxy sends no JSON
     const final = status < 500 && status !== 408 && status !== 429;
-    return new PeerError(`${this.address}: ${message}`, { final, arrived: !final, pause: 1000 * Number(headers.get("Retry-After")) || 0 });
+    return new PeerError(`${this.address}: ${message}`, { final, aborted: code === "aborted", arrived: !final, pause: 1000 * Number(headers.get("Retry-After")) || 0 });
   }
 }
 

@@ -46,6 +46,10 @@ class ClientTest(unittest.TestCase):
             c.submit(b"odd")
         self.assertEqual((refused.exception.code, refused.exception.check.code), ("rejected", 7))
 
+    def test_failed_query_reaches_no_other_peer(self) -> None:
+        with self.assertRaisesRegex(grapevine.Error, "Query panics"):
+            client("query-panics", "good").query("/get")
+
     def test_query_asks_for_the_height_of_the_last_write(self) -> None:
         c = client("echo-height")
         self.assertEqual(c.submit(unique()).height, int(c.query("/get").log))

@@ -163,6 +163,9 @@ func (n *clientNetwork) serveFault(w http.ResponseWriter, r *http.Request) {
 	case isStream && fault == "silent":
 		<-r.Context().Done()
 		return
+	case path == "v1/query" && fault == "query-panics":
+		http.Error(w, `{"code":"aborted","message":"Query panics"}`, http.StatusConflict)
+		return
 	case path == "v1/query" && fault == "echo-height":
 		var query map[string]any
 		json.NewDecoder(r.Body).Decode(&query)

@@ -58,7 +58,7 @@ height of its block as --min-height.`,
 		}
 		defer client.Close()
 		res, err := client.Query(cmd.Context(), req)
-		if code := connect.CodeOf(err); connect.IsWireError(err) && (code == connect.CodeUnavailable || code == connect.CodeFailedPrecondition) {
+		if code := connect.CodeOf(err); connect.IsWireError(err) && (code == connect.CodeUnavailable || code == connect.CodeAborted || code == connect.CodeFailedPrecondition) {
 			return cli.Refused(err)
 		}
 		if err != nil {

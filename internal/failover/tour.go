@@ -87,8 +87,8 @@ func (t *tour) do(ctx context.Context, wait time.Duration, f func(context.Contex
 			return err
 		}
 		err := t.attempt(ctx, wait, f)
-		if err == nil {
-			return nil
+		if err == nil || connect.CodeOf(err) == connect.CodeAborted { // a query that has failed in one replica would harm the others too
+			return err
 		}
 		if err := t.fail(ctx, err); err != nil {
 			return err

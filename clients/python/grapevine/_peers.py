@@ -83,9 +83,12 @@ class Peer:
         finally:
             connection.close()
 
-    def _refusal(self, response: http.client.HTTPResponse) -> PeerError:
+    def _refusal(self, response: http.client.HTTPResponse) -> Error:
         try:
-            message = json.load(response)["message"]
+            answer = json.load(response)
+            message = answer["message"]
+            if answer.get("code") == "aborted":  # a query that has failed in one replica would harm the others too
+                return Error(f"{self.address}: {message}")
         except (ValueError, LookupError, TypeError):  # the answer of a proxy
             message = f"HTTP {response.status} {response.reason}"
         final, pause = response.status < 500 and response.status not in (408, 429), response.getheader("Retry-After", "")

@@ -113,5 +113,6 @@ func main() {
 	if len(os.Args) != 2 {
 		log.Fatal("usage: kvstore tcp://HOST:PORT")
 	}
+	log.Println("serving at", os.Args[1])
 	log.Fatal(appserver.Serve(context.Background(), os.Args[1], newStore()))
 }

@@ -26,7 +26,17 @@ run docs/tutorial.md#run-it-on-four-peers 4
 } >out || code=$?
 prints 'block 3, code 2.*green'
 ((code == 5))
+code=0
+{
+run docs/tutorial.md#run-it-on-four-peers 5
+} >out 2>&1 || code=$?
+prints 'code 1: want "set KEY VALUE"'
+((code != 0))
 {
 run docs/tutorial.md#kill-a-replica 1
 } >out
-prints 'data +large' 'application +height 4, hash' '4 stopped'
+prints 'data +large' 'application +height 4, hash'
+{
+run docs/tutorial.md#kill-a-replica 2
+} >out
+prints 'serving at tcp://' '4 stopped'

@@ -80,7 +80,9 @@ func (n *Node) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, 
 	if err := n.disk.Err(); err != nil { // otherwise the caller would wait for the disk too
 		return nil, diskError{err}
 	}
-	return n.intake.Submit(ctx, txs)
+	verdicts, err := n.intake.Submit(ctx, txs)
+	n.reportRefusals(txs, verdicts)
+	return verdicts, err
 }
 
 // Offer checks transactions and adds the valid ones to the pool, like transactions that arrive by gossip: they are

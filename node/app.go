@@ -16,6 +16,7 @@ import (
 	"grapevine/internal/refusal"
 	"grapevine/internal/results"
 	"grapevine/ledger"
+	"grapevine/mempool"
 )
 
 // hasResults reports whether this node has an application, or had one at an earlier start.
@@ -43,6 +44,7 @@ func (n *Node) openApp() error {
 	n.app = execution.New(execution.Config{
 		App: n.cfg.App, Ledger: n.ledger, Store: store, Trust: n.cfg.AppTrust, Logger: n.cfg.Logger,
 		Network: app.Network{ID: n.cfg.Genesis.ID(), Name: n.cfg.Genesis.ChainID, Orderers: chain.FromGenesis(n.cfg.Genesis).Orderers},
+		Dropped: func(id block.ID) bool { return n.pool.Dropped(id) != nil },
 		Backfill: func() string {
 			if b := n.driver.Backfill(); !b.Missing {
 				return b.String()
@@ -56,28 +58,42 @@ func (n *Node) openApp() error {
 // maxRefusalBytes limits the logs and data of the refusals in one submission.
 const maxRefusalBytes = 256 << 10
 
-// checkWithApp is dissemination.Intake.CheckBatch.
-func (n *Node) checkWithApp(ctx context.Context, txs []*block.Tx) []error {
+// checkWithApp is dissemination.Intake.CheckBatch. The application gets only transactions for which the pool has room, since it may count
+// those that it accepts.
+func (n *Node) checkWithApp(ctx context.Context, all []*block.Tx) []error {
+	errs := n.pool.Admits(all)
+	var txs []*block.Tx
+	var indexes []int // in all
+	for i, t := range all {
+		if _, isLocal, _ := n.pool.Arrived(t.ID()); errs[i] == nil && !isLocal {
+			txs, indexes = append(txs, t), append(indexes, i)
+		}
+	}
 	var list []app.Result
 	err := n.awaitsFirstBlock()
 	if err == nil {
 		list, err = n.app.Check(ctx, txs)
 	}
-	var errs []error
 	room := maxRefusalBytes
-	for i := range txs {
-		if err == nil && (list == nil || list[i].Code == 0) {
-			continue
-		}
-		if errs == nil {
-			errs = make([]error, len(txs))
-		}
-		if errs[i] = refusal.With(refusal.AppUnavailable, err); err == nil {
-			r := results.Bound(list[i], room).Result
+	for k, i := range indexes {
+		switch {
+		case k >= len(list):
+			errs[i] = refusal.With(refusal.AppUnavailable, err)
+		case list[k].Code != 0:
+			r := results.Bound(list[k], room).Result
 			errs[i], room = &app.Refusal{Result: r}, room-len(r.Log)-len(r.Data)
 		}
 	}
 	return errs
+}
+
+// reportRefusals tells the application's runner which transactions of a submission have not reached the pool.
+func (n *Node) reportRefusals(txs []*block.Tx, verdicts []mempool.Verdict) {
+	for i, t := range txs {
+		if n.app != nil && (verdicts == nil || verdicts[i].Status == mempool.Refused) && !n.pool.Has(t.ID()) {
+			n.app.NotPooled(t)
+		}
+	}
 }
 
 var errNoApp = errors.New("this node has no application: set Config.App")

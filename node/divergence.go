@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,15 +17,18 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// stateTag is the key of the tag with a peer's claim about its application's state.
-const stateTag = p2p.ReservedTagPrefix + "state"
+// The keys of the tags with a peer's claim about its application. Earlier releases know only stateTag, which has its first part.
+const (
+	resultsTag = p2p.ReservedTagPrefix + "results"
+	stateTag   = p2p.ReservedTagPrefix + "state"
+)
 
 // comparisonsPerClaim is how often a node compares claims in the mean time between two of its own.
 const comparisonsPerClaim = 4
 
 // compareStates publishes the hash of the application's state, and compares those of the other members with its own.
 func (n *Node) compareStates(ctx context.Context) error {
-	core, cuts := divergence.New(n.cfg.Seed), uint64(0) // the runner may have replaced results already
+	core, cuts, replaced := divergence.New(n.cfg.Seed), uint64(0), uint64(0) // the runner may have replaced results already
 	stored, failed := n.verdict().Finding, false
 	core.Restore(stored)
 	own := func(height uint64) divergence.State {
@@ -32,19 +36,21 @@ func (n *Node) compareStates(ctx context.Context) error {
 		if record == nil {
 			return divergence.State{}
 		}
-		return divergence.State{Block: record.Block, Hash: record.Hash}
+		return divergence.State{Block: record.Block, Hash: record.Hash, Results: record.Digest()}
 	}
 	for {
 		network, height := n.replicas(), n.app.Status().Height
 		members := len(network.Members) + 1
-		if claim, changed := core.Publish(time.Now(), members, height, own(height)); changed {
-			if err := n.host.SetReservedTag(stateTag, claim); err != nil {
+		if c, r := n.results.Cuts(), n.app.Replaced(); c != cuts || r != replaced {
+			if core.Forget(); r == replaced { // results were only removed, so the state is no better than it was
+				core.Restore(n.verdict().Finding)
+			}
+			cuts, replaced = c, r
+		}
+		if claim, changed := core.Publish(time.Now(), members, height, own); changed {
+			if err := errors.Join(n.host.SetReservedTag(resultsTag, claim), n.host.SetReservedTag(stateTag, divergence.Short(claim))); err != nil {
 				return err
 			}
-		}
-		if now := n.results.Cuts(); now != cuts {
-			cuts = now
-			core.Forget()
 		}
 		verdict := core.Compare(network, own)
 		if ctx.Err() == nil { // a host that has stopped lists no members
@@ -75,7 +81,8 @@ func (n *Node) replicas() divergence.Network {
 	add := func(p wire.PeerID, isOrderer bool) {
 		if !listed[p] {
 			listed[p] = true
-			network.Members = append(network.Members, divergence.Member{Peer: string(p), Claim: n.host.Tags(p)[stateTag], Orderer: isOrderer})
+			tags := n.host.Tags(p)
+			network.Members = append(network.Members, divergence.Member{Peer: string(p), Claim: cmp.Or(tags[resultsTag], tags[stateTag]), Orderer: isOrderer})
 		}
 	}
 	for _, key := range rules.Orderers {
@@ -109,7 +116,7 @@ func (n *Node) applyVerdict(v divergence.Verdict) {
 	n.lastVerdict.Store(&v)
 	switch {
 	case v.Diverged && v.Finding != before.Finding:
-		n.app.SetDiverged(fmt.Errorf("the application has diverged: %d of %d members have another state, at height %d and later: correct the application, and reset its state; %s",
+		n.app.SetDiverged(fmt.Errorf("the application has diverged: %d of %d members have another state or other results, at height %d and later: correct the application, and reset its state; %s",
 			v.Finding.Differing, v.Finding.Members, v.First, n.remedyForWrongMajority()))
 		if !before.Diverged {
 			n.cfg.Logger.Error("the application has diverged from most other peers", "first_known_height", v.First, "differing", v.Finding.Differing, "agreeing", v.Agreeing, "members", v.Finding.Members)

@@ -13,11 +13,13 @@ import (
 	"grapevine/block"
 )
 
-// dialTimeout is how long a connection may take. Calls have no time-out, since a block may take any time; TCP's keep-alive finds a
-// machine that is gone.
+// dialTimeout is how long a connection may take. Calls have no time-out, since a block may take any time.
 const dialTimeout = 5 * time.Second
 
-// Client is an application in another process. It implements app.Application, and relies on that interface's order of calls.
+// keepAlive finds a machine that is gone within 15 s, since a session always has an idle connection.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5}
+
+// Client is an application in another process. It implements app.Application and execution.Foreign, and relies on their order of calls.
 type Client struct {
 	Chain Chain // set before the first call
 
@@ -25,12 +27,18 @@ type Client struct {
 	dial    dialer
 	notes   notes
 	session atomic.Pointer[session] // nil before the first connection; atomic for Close
+	// checkState is the result of CheckState.
+	checkState atomic.Uint64
+	resets     uint64 // the number of sessions and of commits
+	memo       memo   // as in the notes
 
 	// Of the session:
 	extended    bool // see the package comment
 	initialized bool // InitChain has been answered
 	heights     heights
-	retained    uint64 // as in the notes
+	listener    listenerID
+	// executed is the state after the last FinalizeBlock, and committed that after the last Commit.
+	executed, committed app.State
 }
 
 // NewClient returns the client of the application at an address. Info connects. The client may create a file at notesPath.
@@ -40,7 +48,7 @@ func NewClient(address, notesPath string) (*Client, error) {
 		return nil, err
 	}
 	dial := func(ctx context.Context) (net.Conn, error) {
-		return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
+		return (&net.Dialer{Timeout: dialTimeout, KeepAliveConfig: keepAlive}).DialContext(ctx, network, addr)
 	}
 	return &Client{address: address, dial: dial, notes: notes(notesPath)}, nil
 }
@@ -51,11 +59,11 @@ func Inspect(ctx context.Context, address string) (app.State, error) {
 	if err != nil {
 		return app.State{}, err
 	}
-	s, err := openSession(ctx, c.dial)
-	if err != nil {
+	s := newSession()
+	defer s.close()
+	if err := s.connect(ctx, c.dial); err != nil {
 		return app.State{}, err
 	}
-	defer s.close()
 	c.session.Store(s)
 	state, _, err := c.info(ctx, app.Network{})
 	return state, err
@@ -78,23 +86,24 @@ func (c *Client) annotate(err *error) {
 // Info implements app.Application.
 func (c *Client) Info(ctx context.Context, network app.Network) (_ app.State, err error) {
 	defer c.annotate(&err)
-	if s := c.session.Load(); s == nil || s.ctx.Err() != nil {
-		if s, err = openSession(ctx, c.dial); err != nil {
-			var op *net.OpError
-			if errors.As(err, &op) {
-				err = op.Err // without the address
-			}
-			return app.State{}, fmt.Errorf("%w: start the application, or correct the setting app", err)
-		}
-		c.session.Store(s)
-		c.initialized, c.heights = false, unknown
+	s, err := c.connect(ctx)
+	if err != nil {
+		return app.State{}, err
 	}
 	state, extended, err := c.info(ctx, network)
+	if err == nil {
+		err = s.confirm(ctx)
+	}
 	if err != nil {
 		return state, err
 	}
 	if c.extended = extended; extended {
+		c.checkState.Store(0)
 		return state, nil
+	}
+	c.checkState.Store(c.resets)
+	if state, err = c.reconcile(ctx, state); err != nil {
+		return state, err
 	}
 	if state.Height == 0 && !c.initialized {
 		if err := c.initChain(ctx, network); err != nil {
@@ -102,11 +111,40 @@ func (c *Client) Info(ctx context.Context, network app.Network) (_ app.State, er
 		}
 		c.initialized = true
 	}
-	if c.retained, err = c.notes.get(retained); err != nil {
-		return state, err
+	state.Durable = min(max(c.memo.Retained, 1)-1, state.Height)
+	return state, nil
+}
+
+// connect returns a session with all its connections. It begins a new one if the last has ended.
+func (c *Client) connect(ctx context.Context) (s *session, err error) {
+	s = c.session.Load()
+	if s != nil && s.processEnded() {
+		if err := c.remember(c.memo.ofNewProcess()); err != nil {
+			return nil, err
+		}
 	}
-	state.Durable = min(max(c.retained, 1)-1, state.Height)
-	return state, c.finishCommit(ctx, state.Height)
+	isNew := s == nil || s.ctx.Err() != nil
+	if isNew {
+		if c.memo, err = c.notes.read(); err != nil {
+			return nil, err
+		}
+		s = newSession()
+	}
+	if err := s.connect(ctx, c.dial); err != nil {
+		if isNew {
+			s.close()
+		}
+		if op, ok := errors.AsType[*net.OpError](err); ok {
+			err = op.Err // without the address
+		}
+		return nil, fmt.Errorf("%w: start the application, or correct the setting app", err)
+	}
+	if isNew {
+		c.session.Store(s)
+		c.initialized, c.heights, c.committed, c.resets = false, unknown, app.State{}, c.resets+1
+		c.listener = identifyListener(c.address, s.consensus.socket.RemoteAddr())
+	}
+	return s, nil
 }
 
 func ignore(int, message) error { return nil }
@@ -124,11 +162,27 @@ func (c *Client) info(ctx context.Context, network app.Network) (app.State, bool
 }
 
 // Check implements app.Application.
-func (c *Client) Check(ctx context.Context, txs []*block.Tx) (_ []app.Result, err error) {
+func (c *Client) Check(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
+	return c.check(ctx, txs, false)
+}
+
+// Recheck implements execution.Foreign.
+func (c *Client) Recheck(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
+	return c.check(ctx, txs, true)
+}
+
+// CheckState implements execution.Foreign.
+func (c *Client) CheckState() uint64 { return c.checkState.Load() }
+
+func (c *Client) check(ctx context.Context, txs []*block.Tx, again bool) (_ []app.Result, err error) {
+	const checkType, recheck = 2, 1 // CometBFT v1 has the type in field 3, with the same value
 	defer c.annotate(&err)
 	requests, results := make([]message, len(txs)), make([]app.Result, len(txs))
 	for i, tx := range txs {
 		requests[i] = message{}.bytes(checkedTx, txBytes(tx, c.extended))
+		if again {
+			requests[i] = requests[i].number(checkType, recheck).number(checkType+1, recheck)
+		}
 	}
 	if err := c.session.Load().mempool.call(ctx, checkTx, func(i int, m message) error {
 		r, err := decodeResult(m, txData)
@@ -172,23 +226,7 @@ func (c *Client) finalize(ctx context.Context, request message, txs int) (app.Ou
 // Commit implements app.Application.
 func (c *Client) Commit(ctx context.Context) (err error) {
 	defer c.annotate(&err)
-	var retain field
-	if err := c.session.Load().consensus.call(ctx, commit, func(_ int, m message) (err error) {
-		retain, err = lastField(m, commitRetain)
-		return err
-	}, nil); err != nil {
-		return err
-	}
-	if height := uint64(max(int64(retain.number), 0)); height != c.retained {
-		if err := c.notes.set(retained, height); err != nil {
-			return err
-		}
-		c.retained = height
-	}
-	if c.heights == early {
-		return c.notes.set(uncommitted, 0)
-	}
-	return nil
+	return c.commit(ctx)
 }
 
 // Query implements app.Application.

@@ -24,10 +24,10 @@ func TestOrderOfCalls(t *testing.T) {
 	c.Info(t.Context(), network) // as while the chain is idle
 	outcome := executeAndCommit(t, c, blockOf(1, "a", "b"))
 	executeAndCommit(t, c, blockOf(2))
-	if got, want := f.take(), "Info InitChain(test,1) Info Process Info Finalize(1) Info Commit Process Finalize(2) Commit"; got != want {
+	if got, want := f.take(), "Info InitChain(test,1) Info Process Finalize(1) Info Commit Process Finalize(2) Commit"; got != want {
 		t.Errorf("the calls are\n%s, want\n%s", got, want)
 	}
-	if len(outcome.Results) != 2 || string(outcome.Results[1].Data) != "b" || string(outcome.Hash) != "hash" {
+	if len(outcome.Results) != 2 || string(outcome.Results[1].Data) != "b" || string(outcome.Hash) != "a,b" {
 		t.Errorf("the outcome is %+v", outcome)
 	}
 	if state, err := c.Info(t.Context(), network); err != nil || state.Height != 2 || string(state.Hash) != "a,b" {
@@ -110,7 +110,7 @@ func TestCallerGivesUp(t *testing.T) {
 		_, err = c.Execute(ctx, blockOf(1))
 		wantError(t, err, "no answer to FinalizeBlock")
 		c.Info(t.Context(), network)
-		if got := f.take(); got != "Process Info Finalize(1) Info" {
+		if got := f.take(); got != "Process Finalize(1) Info" {
 			t.Errorf("the calls are %q", got)
 		}
 	})
@@ -138,8 +138,7 @@ func TestFaultyResponses(t *testing.T) {
 		c, _ := connect(t, f.dial, t.TempDir())
 		_, err := c.Execute(t.Context(), blockOf(1, "a"))
 		wantError(t, err, want)
-		_, err = c.Query(t.Context(), app.Query{})
-		wantError(t, err, want)
+		wantError(t, c.Commit(t.Context()), want)
 	}
 }
 
@@ -179,6 +178,11 @@ func TestPeerIsKilledBeforeCommit(t *testing.T) {
 			}
 			execute(t, c, blockOf(killedAt, fmt.Sprint(killedAt)))
 			c.Close()
+			if !early {
+				c = newClient(t, f.dial, home)
+				wantRestart(t, c, f)
+				c.Close()
+			}
 			c, height := connect(t, f.dial, home)
 			for height++; height <= 3; height++ {
 				executeAndCommit(t, c, blockOf(height, fmt.Sprint(height)))
@@ -208,6 +212,7 @@ func TestPeerStopsBeforeTheRepeatedCommit(t *testing.T) {
 	c, _ := connect(t, f.dial, home)
 	execute(t, c, blockOf(1, "1"))
 	c.Close()
+	c = newClient(t, f.dial, home)
 	_, err := c.Info(ctx, network)
 	wantError(t, err, "no answer to Commit")
 	c.Close()

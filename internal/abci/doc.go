@@ -10,15 +10,17 @@
 //	Info              consensus    Info; InitChain at height 0
 //	Execute           consensus    ProcessProposal, FinalizeBlock
 //	Commit            consensus    Commit
-//	Check             mempool      CheckTx for each transaction
+//	Check             mempool      CheckTx for each transaction; also for Recheck
 //	Query             query        Query
 //
 // Invariants:
 //
-//   - The three connections are one session. If one fails, all are closed, and only Info opens new ones. So no request reaches an
-//     application that has restarted before the node knows its height.
-//   - A caller that gives up leaves its request on the connection. So a client that hangs up does not end the session, and the Info
-//     after a cancelled FinalizeBlock cannot overtake it.
+//   - Only Info opens connections, and it confirms by a fourth one, the witness, that they lead to the same process. So no request
+//     reaches an application that has restarted before the node knows its height, and a query that breaks its connection interrupts
+//     no block.
+//   - A caller that gives up leaves its request on the connection. So a client that hangs up ends no connection, and the Info after a
+//     cancelled FinalizeBlock cannot overtake it.
+//   - No process gets FinalizeBlock twice for a height: see uncommitted.go.
 //
 // # The extension
 //

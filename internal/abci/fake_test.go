@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,10 +18,11 @@ import (
 	"grapevine/block"
 )
 
-// fake is an ABCI application that behaves as CometBFT's kvstore does. It has the specification's numbers as literals, and holds its
+// fake is an ABCI application whose FinalizeBlock writes into a working state, as in the Cosmos SDK. It has the specification's numbers as literals, and holds its
 // responses back until a Flush, or until its buffer is full. Its connections have no buffer at all.
 type fake struct {
-	early     bool // Info reports the height of the last FinalizeBlock
+	early     bool // as in CometBFT's kvstore, Info reports the height of the last FinalizeBlock, which drops an uncommitted block
+	forgetful bool // Info always reports height 0
 	intercept func(kind protowire.Number, socket net.Conn) (handled bool)
 	rejects   func(txs []string) bool // nil: any that begins with "bad"
 
@@ -45,14 +47,29 @@ func (f *fake) dial(context.Context) (net.Conn, error) {
 	return client, nil
 }
 
-// kill ends the application, which loses its state.
-func (f *fake) kill() {
+// restart ends the application's process, and starts another with the committed state.
+func (f *fake) restart() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, s := range f.sockets {
 		s.Close()
 	}
+	f.staged, f.finalized = nil, f.height
+}
+
+// kill ends the application, which loses its state.
+func (f *fake) kill() {
+	f.restart()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.down, f.written, f.finalized, f.height = true, nil, 0, 0
+}
+
+// saved returns the committed transactions.
+func (f *fake) saved() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return strings.Join(f.written, "")
 }
 
 func (f *fake) start() {
@@ -102,8 +119,11 @@ func (f *fake) answer(kind protowire.Number, request message) (m message) {
 	switch kind {
 	case 3:
 		f.calls = append(f.calls, "Info")
-		if f.early {
-			return m.number(4, f.finalized)
+		switch {
+		case f.forgetful:
+			return nil
+		case f.early:
+			return m.number(4, f.finalized).text(5, strings.Join(slices.Concat(f.written, f.staged), ","))
 		}
 		return m.number(4, f.height).text(5, strings.Join(f.written, ","))
 	case 5:
@@ -111,6 +131,9 @@ func (f *fake) answer(kind protowire.Number, request message) (m message) {
 	case 6:
 		return m.number(1, 7).text(3, string(get(2).bytes)).text(7, first[0])
 	case 8:
+		if get(2).number == 1 {
+			f.calls = append(f.calls, "Recheck("+first[0]+")")
+		}
 		if strings.HasPrefix(first[0], "bad") {
 			return m.number(1, 2).text(3, first[0])
 		}
@@ -127,11 +150,14 @@ func (f *fake) answer(kind protowire.Number, request message) (m message) {
 		if f.process(string(get(4).bytes), first) != 1 {
 			panic("a rejected block is finalized")
 		}
-		f.staged, f.finalized = first, get(5).number
+		if f.early {
+			f.staged = nil
+		}
+		f.staged, f.finalized = append(f.staged, first...), get(5).number
 		for _, tx := range first {
 			m = m.bytes(2, message{}.text(2, tx).text(7, "events"))
 		}
-		return m.text(5, "hash")
+		return m.text(5, strings.Join(slices.Concat(f.written, f.staged), ","))
 	}
 	return nil
 }
@@ -152,11 +178,30 @@ func (f *fake) process(hash string, txs []string) (status uint64) {
 
 var network = app.Network{ID: block.ID{9}, Name: "test", Orderers: []block.PublicKey{{1}, {2}}}
 
+func newClient(t *testing.T, dial dialer, home string) *Client {
+	c := &Client{address: "tcp://app:1", dial: dial, notes: notes(filepath.Join(home, "notes"))}
+	t.Cleanup(c.Close)
+	return c
+}
+
+// wantRestart checks that a client refuses the application's process, and accepts the next one.
+func wantRestart(t *testing.T, c *Client, f *fake) {
+	t.Helper()
+	for range 2 {
+		_, err := c.Info(t.Context(), network)
+		wantError(t, err, remedy)
+	}
+	f.restart()
+	<-c.session.Load().ctx.Done()
+	if _, err := c.Info(t.Context(), network); err != nil {
+		t.Fatalf("after a restart: %v", err)
+	}
+}
+
 // connect returns a client that has called Info, and the height. Clients with the same home are runs of one peer.
 func connect(t *testing.T, dial dialer, home string) (*Client, uint64) {
 	t.Helper()
-	c := &Client{address: "tcp://app:1", dial: dial, notes: notes(filepath.Join(home, "notes"))}
-	t.Cleanup(c.Close)
+	c := newClient(t, dial, home)
 	state, err := c.Info(t.Context(), network)
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,6 @@ package abci
 import (
 	"encoding/binary"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,24 +11,30 @@ import (
 	"grapevine/internal/diskwatch"
 )
 
-// notes is the path of a file with what the client has to know about its application after a restart: heights of 8 bytes, big-endian.
+// notes is the path of a file with a memo.
 type notes string
 
-// note is the offset of a height in the file.
-type note int64
+// memo is what the client has to know about its application after a restart of the peer. The file has its fields in this order,
+// big-endian. Those that the file lacks are zero.
+type memo struct {
+	Uncommitted uint64 // the block whose Commit may have to be repeated; 0: none
+	Retained    uint64 // retain_height of the last Commit
+	Begun       uint64 // the last block that was sent to the application's process; 0: none
+	Reported    uint64 // the height in the last answer to Info
+	Failed      uint64 // the block whose Commit has failed in that process; 0: none
+	Listener    listenerID
+}
 
-const (
-	uncommitted note = 0 // the block whose Commit may have to be repeated; 0: none
-	retained    note = 8 // retain_height of the last Commit
-)
+// ofNewProcess returns what remains true when the application's process has ended.
+func (m memo) ofNewProcess() memo { return memo{Retained: m.Retained} }
 
-func (n notes) set(which note, height uint64) error {
+// write replaces the memo with one write within a sector, which a crash does not tear.
+func (n notes) write(m memo) error {
 	f, err := os.OpenFile(string(n), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt(binary.BigEndian.AppendUint64(nil, height), int64(which))
-	return errors.Join(err, f.Close())
+	return errors.Join(binary.Write(f, binary.BigEndian, m), f.Close())
 }
 
 // sync makes the notes durable.
@@ -42,15 +47,11 @@ func (n notes) sync() error {
 	return errors.Join(f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(string(n))))
 }
 
-func (n notes) get(which note) (uint64, error) {
-	var height [8]byte
-	f, err := os.Open(string(n))
-	if err == nil {
-		defer f.Close()
-		_, err = f.ReadAt(height[:], int64(which))
+func (n notes) read() (m memo, _ error) {
+	raw, err := os.ReadFile(string(n))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return m, err
 	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) {
-		return 0, nil
-	}
-	return binary.BigEndian.Uint64(height[:]), err
+	_, err = binary.Decode(append(raw, make([]byte, binary.Size(m))...), binary.BigEndian, &m)
+	return m, err
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -80,10 +82,19 @@ func (s *server) serve(ctx context.Context, socket net.Conn) {
 	}
 }
 
+// recoverAs turns a panic of the application into an error. The node gets only its text, so the stack goes to the standard error.
+func recoverAs(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v", p)
+		fmt.Fprintf(os.Stderr, "%v\n%s", *err, debug.Stack())
+	}
+}
+
 // read answers CheckTx and Query.
-func (s *server) read(ctx context.Context, kind protowire.Number, request message) (message, error) {
+func (s *server) read(ctx context.Context, kind protowire.Number, request message) (_ message, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	defer recoverAs(&err)
 	if s.node == nil || s.executed { // the node has given this request up, and has continued
 		return encodeResult(app.Result{Code: 1, Log: "the application has no committed state now"}, txData), nil
 	}
@@ -125,6 +136,7 @@ func (s *server) advance(ctx context.Context, from net.Conn, kind protowire.Numb
 			s.node = nil
 		}
 	}()
+	defer recoverAs(&err)
 	switch {
 	case kind == info.request:
 		network, err := decodeInfo(request)

@@ -63,18 +63,23 @@ func (m *mirror) Query(ctx context.Context, q app.Query) (app.Result, error) {
 }
 
 func serveMirror(t *testing.T) (*mirror, dialer) {
+	m := &mirror{}
+	return m, serve(t, m)
+}
+
+func serve(t *testing.T, a app.Application) dialer {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, ended := &mirror{}, make(chan error)
-	go func() { ended <- Serve(t.Context(), l, m) }()
+	ended := make(chan error)
+	go func() { ended <- Serve(t.Context(), l, a) }()
 	t.Cleanup(func() {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 	})
-	return m, func(context.Context) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }
+	return func(context.Context) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }
 }
 
 func TestServedApplicationGetsEverything(t *testing.T) {
@@ -150,4 +155,24 @@ func TestServedAnswersAreBounded(t *testing.T) {
 		t.Errorf("the check gives no refusal: %v", err)
 	}
 	executeAndCommit(t, c, blockOf(1))
+}
+
+// panicking has a bug in each method but Info.
+type panicking struct{ mirror }
+
+func (*panicking) Query(context.Context, app.Query) (app.Result, error)     { panic("bug") }
+func (*panicking) Check(context.Context, []*block.Tx) ([]app.Result, error) { panic("bug") }
+func (*panicking) Execute(context.Context, app.Block) (app.Outcome, error)  { panic("bug") }
+
+func TestServedPanicFailsOnlyItsCall(t *testing.T) {
+	c, _ := connect(t, serve(t, &panicking{}), t.TempDir())
+	_, err := c.Query(t.Context(), app.Query{})
+	wantError(t, err, "panic: bug")
+	_, err = c.Check(t.Context(), blockOf(1, "a").Txs)
+	wantError(t, err, "panic: bug")
+	_, err = c.Execute(t.Context(), blockOf(1))
+	wantError(t, err, "panic: bug")
+	if _, err := c.Info(t.Context(), network); err != nil || c.CheckState() != 0 {
+		t.Errorf("the state of Check is %d, and Info returns %v", c.CheckState(), err)
+	}
 }

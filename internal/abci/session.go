@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -20,11 +21,15 @@ const (
 	maxException = 500
 )
 
-// session is the connections to one run of an application.
+// session is the connections to one process of an application. It ends with its witness, or when the application's machine is silent.
+// The other connections end separately, as when a request panics, and connect replaces them.
 type session struct {
 	consensus, mempool, query *connection
+	// witness carries only Flush, so the application has no reason to close it before its process ends.
+	witness  *connection
+	answered bool // the witness has been answered, so it is not merely in the queue of a listener or of a proxy
 
-	ctx     context.Context // ends with the session; its cause is the first failure
+	ctx     context.Context // ends with the session
 	end     context.CancelCauseFunc
 	running sync.WaitGroup
 }
@@ -32,26 +37,57 @@ type session struct {
 // dialer opens a connection to the application.
 type dialer func(context.Context) (net.Conn, error)
 
-// openSession connects. The caller must close the session.
-func openSession(ctx context.Context, dial dialer) (*session, error) {
+// newSession returns a session without connections. The caller must close it.
+func newSession() *session {
 	s := &session{}
 	s.ctx, s.end = context.WithCancelCause(context.Background())
-	for _, to := range []**connection{&s.consensus, &s.mempool, &s.query} {
+	return s
+}
+
+// connect opens the connections that are missing or have ended. They may lead to a later process, until confirm has succeeded.
+func (s *session) connect(ctx context.Context, dial dialer) error {
+	for _, to := range []**connection{&s.consensus, &s.mempool, &s.query, &s.witness} {
+		isWitness := to == &s.witness
+		if *to != nil && ((*to).ctx.Err() == nil || isWitness) {
+			continue
+		}
 		socket, err := dial(ctx)
 		if err != nil {
-			s.close()
-			return nil, err
+			return err
 		}
-		c := &connection{session: s, socket: socket, calls: make(chan *call), pending: make(chan *call, maxPending)}
+		*to = s.open(socket, isWitness)
+	}
+	return nil
+}
+
+func (s *session) open(socket net.Conn, isWitness bool) *connection {
+	c := &connection{socket: socket, calls: make(chan *call), pending: make(chan *call, maxPending)}
+	ctx, end := context.WithCancelCause(s.ctx)
+	c.ctx = ctx
+	for _, run := range []func() error{c.write, c.read} {
 		s.running.Go(func() {
 			defer socket.Close()
-			s.end(c.write())
+			err := run()
+			if isWitness || isSilent(err) {
+				s.end(err)
+			}
+			end(err)
 		})
-		s.running.Go(func() { s.end(c.read()) })
-		context.AfterFunc(s.ctx, func() { socket.Close() }) // interrupts a write
-		*to = c
 	}
-	return s, nil
+	context.AfterFunc(ctx, func() { socket.Close() }) // interrupts a write
+	return c
+}
+
+// confirm returns nil if the session's process still runs.
+func (s *session) confirm(ctx context.Context) error {
+	err := s.witness.call(ctx, flush, ignore)
+	s.answered = s.answered || err == nil
+	return err
+}
+
+// processEnded reports whether the session has ended because its process has.
+func (s *session) processEnded() bool {
+	return s.answered && errors.Is(context.Cause(s.ctx), errClosedByApp)
 }
 
 func (s *session) close() {
@@ -72,10 +108,13 @@ func (s *session) isLocal() bool {
 // connection pipelines the calls of several goroutines. It writes and reads concurrently, since an application stops reading
 // while its answers are not read.
 type connection struct {
-	session *session
+	ctx     context.Context // ends with the connection; its cause is the first failure
 	socket  net.Conn
 	calls   chan *call // to be written
 	pending chan *call // written or being written, in that order
+
+	written  uint64        // the number of calls; owned by the writer
+	answered atomic.Uint64 // the number of calls
 }
 
 // call is requests of one method, followed by a Flush.
@@ -85,9 +124,21 @@ type call struct {
 	count  int
 	decode func(i int, response message) error // called by the reader, also after the caller has given up
 	done   chan struct{}                       // closed when all responses are decoded
+	number atomic.Uint64                       // among the connection's calls, from 1 on; 0: it is not written yet
 }
 
-// call sends requests, and passes each response to decode. Any failure but the end of ctx ends the session. After an error, decode
+// callError is the failure of a call.
+type callError struct {
+	error
+	wasNext bool // the application had answered all earlier calls of the connection
+}
+
+func (e callError) Unwrap() error { return e.error }
+
+// CausedByRequest implements execution.Attribution.
+func (e callError) CausedByRequest() bool { return e.wasNext && !isSilent(e.error) }
+
+// call sends requests, and passes each response to decode. Any failure but the end of ctx ends the connection. After an error, decode
 // may still be running.
 func (c *connection) call(ctx context.Context, m method, decode func(i int, response message) error, requests ...message) error {
 	next := &call{method: m, count: len(requests), decode: decode, done: make(chan struct{})}
@@ -95,6 +146,7 @@ func (c *connection) call(ctx context.Context, m method, decode func(i int, resp
 		next.frames = appendFrame(next.frames, m.request, r)
 	}
 	next.frames = appendFrame(next.frames, flush.request, nil)
+	failed := func(err error) error { return callError{err, next.number.Load() == c.answered.Load()+1} }
 	for send := c.calls; ; {
 		select {
 		case send <- next:
@@ -102,9 +154,14 @@ func (c *connection) call(ctx context.Context, m method, decode func(i int, resp
 		case <-next.done:
 			return nil
 		case <-ctx.Done():
-			return fmt.Errorf("no answer to %s: %w", m.name, context.Cause(ctx))
-		case <-c.session.ctx.Done():
-			return context.Cause(c.session.ctx)
+			return failed(fmt.Errorf("no answer to %s: %w", m.name, context.Cause(ctx)))
+		case <-c.ctx.Done():
+			select {
+			case <-next.done: // the application has answered, and then closed the connection
+				return nil
+			default:
+				return failed(context.Cause(c.ctx))
+			}
 		}
 	}
 }
@@ -116,11 +173,13 @@ func (c *connection) write() error {
 		case next = <-receive:
 			receive, announce = nil, c.pending
 		case announce <- next:
+			c.written++
+			next.number.Store(c.written)
 			if _, err := c.socket.Write(next.frames); err != nil {
 				return fmt.Errorf("sending %s: %w", next.method.name, explained(err))
 			}
 			next, receive, announce = nil, c.calls, nil
-		case <-c.session.ctx.Done():
+		case <-c.ctx.Done():
 			return nil
 		}
 	}
@@ -138,6 +197,7 @@ func (c *connection) read() error {
 			if err != nil {
 				return fmt.Errorf("%s: %w", next.method.name, explained(err))
 			}
+			c.answered.Add(1)
 			close(next.done)
 		default:
 			if err != nil {
@@ -168,7 +228,7 @@ func (c *call) receive(r *bufio.Reader) error {
 func readResponse(r *bufio.Reader, m method) (message, error) {
 	kind, body, err := readFrame(r)
 	switch {
-	case isLost(err) || errors.Is(err, net.ErrClosed) || errors.Is(err, errTooLarge):
+	case isLost(err) || isSilent(err) || errors.Is(err, net.ErrClosed) || errors.Is(err, errTooLarge):
 		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("%w: %s", err, wrongProtocol)
@@ -186,10 +246,17 @@ func isLost(err error) bool {
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
+// isSilent reports whether a connection has ended because the other machine does not answer.
+func isSilent(err error) bool {
+	return errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+}
+
+var errClosedByApp = errors.New("it has closed the connection; its own log may have the reason")
+
 // explained replaces the errors of a connection that the other side has closed.
 func explained(err error) error {
 	if isLost(err) {
-		return errors.New("it has closed the connection; its own log may have the reason")
+		return errClosedByApp
 	}
 	return err
 }

@@ -1,88 +1,156 @@
 package abci
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net"
 
 	"grapevine/app"
 )
 
+// ABCI cannot discard a block: FinalizeBlock may write into a working state that only Commit or the end of the process clears, as in the
+// Cosmos SDK. So the client notes each block before it sends it. While Info reports a lower height, the process may hold that block,
+// and gets no other request until it is known to have ended. Each of these shows that:
+//
+//   - The application has closed the session's witness.
+//   - Another socket listens at the application's address on this machine. This also works if the peer was down meanwhile.
+//   - Info reports a lower height than that process has reported before.
+//
 // ABCI requires that Info reports the last committed height. CometBFT's own examples report that of the last FinalizeBlock. If the peer
 // is killed before the Commit, such an application seems to have the block, and kvstore drops its writes at the next one. The client
-// therefore marks each block of such an application until its Commit is answered, and repeats the Commit after a restart. An application
-// that follows the specification never gets a second Commit.
+// therefore repeats the Commit of such an application until it succeeds. One that follows the specification never gets a second Commit.
+
+const remedy = "restart the application while the peer is running"
 
 // heights says when the height in an application's Info advances.
 type heights int
 
 const (
 	unknown   heights = iota // until the first block of a session
-	committed                // at Commit
+	committed                // at Commit, or later
 	early                    // at FinalizeBlock
 )
 
 // finalizeMarked sends FinalizeBlock. With the first block of a session it finds out when the application's height advances.
 func (c *Client) finalizeMarked(ctx context.Context, b app.Block, request message) (app.Outcome, error) {
-	if c.heights == unknown {
-		if err := c.checkUnexecuted(ctx, b.Height); err != nil {
-			return app.Outcome{}, err
-		}
+	m := c.memo
+	if m.Begun, m.Listener = b.Height, c.listener; c.heights != committed {
+		m.Uncommitted = b.Height
 	}
-	if c.heights != committed {
-		if err := c.mark(b.Height); err != nil {
-			return app.Outcome{}, err
-		}
+	if err := c.rememberDurably(m); err != nil {
+		return app.Outcome{}, err
 	}
+	c.executed = app.State{}
 	outcome, err := c.finalize(ctx, request, len(b.Txs))
-	if err != nil || c.heights != unknown {
-		return outcome, err
+	if err == nil && c.heights == unknown {
+		err = c.learnHeights(ctx, b.Height)
 	}
-	state, _, err := c.info(ctx, app.Network{})
-	switch {
-	case err != nil:
-	case state.Height == b.Height:
-		c.heights = early
-	default:
-		if err = c.mark(0); err == nil {
-			c.heights = committed
-		}
+	if err == nil {
+		c.executed = app.State{Height: b.Height, Hash: append([]byte(nil), outcome.Hash...)}
 	}
 	return outcome, err
 }
 
-// checkUnexecuted asks for the height again before the first FinalizeBlock of a session. An application that was paused may have answered
-// the session's Info before the last request of a killed peer, which waited on another connection. ABCI cannot exclude that, but now
-// the block's ProcessProposal and this call would have to overtake it too.
-func (c *Client) checkUnexecuted(ctx context.Context, height uint64) error {
+// learnHeights is called between FinalizeBlock and Commit.
+func (c *Client) learnHeights(ctx context.Context, height uint64) error {
 	state, _, err := c.info(ctx, app.Network{})
-	if err == nil && state.Height >= height {
-		err = fmt.Errorf("it is already at height %d, by a request of this peer's last run, or of another peer: each peer needs its own application", state.Height)
+	if err != nil {
+		return err
+	}
+	if state.Height == height {
+		c.heights = early
+		return nil
+	}
+	m := c.memo
+	m.Uncommitted = 0
+	if err = c.rememberDurably(m); err == nil {
+		c.heights = committed
 	}
 	return err
 }
 
-// mark notes the block whose Commit may have to be repeated. Only an application on another machine outlives a power loss, so a local
-// one is spared a sync for each block.
-func (c *Client) mark(height uint64) error {
-	err := c.notes.set(uncommitted, height)
+// commit sends Commit, and notes that it has succeeded.
+func (c *Client) commit(ctx context.Context) error {
+	var retain field
+	executed := c.executed
+	c.executed = app.State{}
+	err := c.session.Load().consensus.call(ctx, commit, func(_ int, m message) (err error) {
+		retain, err = lastField(m, commitRetain)
+		return err
+	}, nil)
+	m := c.memo
+	switch {
+	case c.extended, err != nil && (ctx.Err() != nil || isSilent(err) || errors.Is(err, net.ErrClosed) || m.Uncommitted > 0):
+		return err
+	case err != nil: // the application may have advanced its height before it failed
+		m.Failed = m.Begun
+		return errors.Join(err, c.remember(m))
+	}
+	c.committed = executed
+	c.resets++
+	c.checkState.Store(c.resets)
+	m.Uncommitted, m.Retained = 0, uint64(max(int64(retain.number), 0))
+	return c.remember(m)
+}
+
+// reconcile returns the state from which the node may continue, given the answer to Info.
+func (c *Client) reconcile(ctx context.Context, state app.State) (app.State, error) {
+	m := c.memo
+	if state.Height < m.Reported && c.committed.Height == 0 || m.Listener.differs(c.listener) {
+		m = m.ofNewProcess()
+	}
+	m.Reported = state.Height
+	if err := c.remember(m); err != nil {
+		return state, err
+	}
+	isUncommitted := m.Uncommitted > 0 && state.Height == m.Uncommitted
+	switch {
+	case m.Failed > 0:
+		return state, fmt.Errorf("its Commit of block %d has failed: see its log, correct the cause, and "+remedy, m.Failed)
+	case state.Height < m.Begun && c.committed.Height == m.Begun: // its Info lags, or always reports 0: CometBFT asks only once
+		return c.committed, nil
+	case state.Height < m.Begun, isUncommitted && c.executed.Height == m.Uncommitted: // or the node has refused its outcome
+		return state, fmt.Errorf("it may hold block %d although it reports height %d, and must not get that block twice: "+remedy, m.Begun, state.Height)
+	case isUncommitted:
+		if err := c.commit(ctx); err != nil {
+			return state, fmt.Errorf("block %d is not committed: %w: correct the cause, and "+remedy, m.Uncommitted, err)
+		}
+	}
+	return state, nil
+}
+
+// remember writes the notes if they have changed.
+func (c *Client) remember(m memo) error {
+	if m == c.memo {
+		return nil
+	}
+	err := c.notes.write(m)
+	if err == nil {
+		c.memo = m
+	}
+	return err
+}
+
+// rememberDurably also syncs the notes. Only an application on another machine outlives a power loss, so a local one is spared a sync
+// for each block.
+func (c *Client) rememberDurably(m memo) error {
+	before := c.memo
+	err := c.remember(m)
 	if err != nil || c.session.Load().isLocal() {
 		return err
 	}
-	return c.notes.sync()
+	if err = c.notes.sync(); err != nil {
+		c.remember(before) // nothing was sent; if this fails too, the peer only asks for a needless restart
+	}
+	return err
 }
 
-// finishCommit sends Commit if the application reports a height that is marked.
-func (c *Client) finishCommit(ctx context.Context, height uint64) error {
-	marked, err := c.notes.get(uncommitted)
-	if err != nil || marked == 0 || marked == height+1 { // that FinalizeBlock may still be on its way
+// Restarted notes that the application of a stopped peer has been restarted.
+func Restarted(notesPath string) error {
+	m, err := notes(notesPath).read()
+	if err != nil || m == m.ofNewProcess() {
 		return err
 	}
-	if marked == height {
-		if err = c.session.Load().consensus.call(ctx, commit, ignore, nil); err != nil && ctx.Err() != nil {
-			return err // the peer stops, and may not have sent it
-		}
-	}
-	// Also after an error: an application that fails at a second Commit must not get a third.
-	return cmp.Or(c.notes.set(uncommitted, 0), err)
+	return notes(notesPath).write(m.ofNewProcess())
 }

@@ -143,7 +143,7 @@ var packages = []struct {
 	{"testnet/baseline", "block dissemination/arrival internal/libp2phost p2p/wire testnet/baseline/fabric", "what we are measured against has nothing of ours but the seam for its sockets, frames, and the names of the ways"},
 	{"testnet/packets", "block block/sig dissemination/arrival genesis ledger node p2p/membership p2p/wire testnet/baseline testnet/baseline/fabric testnet/outcome testnet/scenario testnet/schedule testnet/traffic",
 		"whole nodes on simulated links: it knows their doors, and nothing of what is behind"},
-	{"testnet/local", "internal/appgenesis internal/access internal/homefile internal/witness internal/dirglob internal/shellword api block block/sig durable genesis p2p/membership testnet/report",
+	{"testnet/local", "internal/abci internal/appgenesis internal/access internal/homefile internal/witness internal/dirglob internal/shellword api block block/sig durable genesis p2p/membership testnet/report",
 		"a network of processes is looked after by hand as well as by a scenario, and knows of none"},
 	{"testnet/processes", "api api/apipb block block/sig genesis internal/logline testnet/ledgers testnet/local testnet/outcome testnet/report testnet/scenario testnet/schedule testnet/traffic",
 		"processes are real peers: what is known of them comes through their API and from their logs"},
@@ -181,6 +181,7 @@ var packages = []struct {
 // testImports is what tests import beyond the table, by directory; those of every
 // directory may use the data.
 var testImports = map[string]string{
+	"internal/abci":            "internal/execution ledger",
 	"internal/execution":       "internal/diskwatch internal/testapp",
 	"internal/generators/life": "app internal/testapp internal/witness internal/recovery internal/generators/explore internal/ledgerhook internal/logline ledger mempool node ordering p2p/wire",
 

@@ -6,6 +6,9 @@
 // each claim at the height that the claim names, as soon as it has executed that block. Replicas therefore need no common checkpoints: in
 // an idle network the last claims remain, and in a busy one each member publishes at an interval that grows with the number of members.
 //
+// The results of a block leave no trace in later ones. So a claim continues with ":COUNT:DIGEST", about the results of its last COUNT
+// blocks. A replica that lacks some of these compares only the hash. Earlier releases know only the first part: see Short.
+//
 // A claim is its member's word. So a replica counts as diverged only if more than half of all members contradict it. The whole includes
 // this replica, and the members that are silent, down or without an application: otherwise a minority could win while others are away. In
 // an open network identities are free, and more than half of the other orderers must contradict it too. The verdict stands until
@@ -16,6 +19,8 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -28,12 +33,16 @@ const (
 	minInterval = 2 * time.Second
 	// claimsPerSecond is the mean rate of claims of all members together in a large network. Members rewrite their records as often.
 	claimsPerSecond = 50
+	// window is the number of blocks whose results a claim covers. It spans several claims at 100 blocks a second.
+	window = 1024
 )
 
 // State is a replica's state after a block. It is zero if it is not known.
 type State struct {
 	Block [32]byte // the block's ID: states on different branches are not comparable
 	Hash  []byte
+	// Results is a digest of the block's codes and data; 0: they are not known.
+	Results uint64
 }
 
 // Member is another member of the network.
@@ -80,6 +89,7 @@ type Core struct {
 	compared  map[string]comparison
 	waiting   map[string]string // the claims above height
 	finding   Finding
+	results   map[uint64]uint64 // State.Results by height, of at most the last two windows
 }
 
 // comparison is the last comparison with one member.
@@ -91,15 +101,52 @@ type comparison struct {
 }
 
 // New returns a core.
-func New(seed uint64) *Core { return &Core{rng: rand.New(rand.NewPCG(seed, 0))} }
+func New(seed uint64) *Core {
+	return &Core{rng: rand.New(rand.NewPCG(seed, 0)), results: map[uint64]uint64{}}
+}
 
-// Claim returns the claim about a state. It is "" if there is nothing to compare.
+// Claim returns the first part of the claim about a state. It is "" if the state is not known.
 func Claim(height uint64, s State) string {
-	if height == 0 || len(s.Hash) == 0 {
+	if height == 0 || len(s.Hash) == 0 && s.Block == [32]byte{} {
 		return ""
 	}
 	digest := sha256.Sum256(s.Hash)
 	return strconv.FormatUint(height, 10) + ":" + hex.EncodeToString(s.Block[:8]) + ":" + hex.EncodeToString(digest[:8])
+}
+
+// noHash ends the first part of the claim of an application without a hash.
+var noHash = Claim(1, State{Block: [32]byte{1}})[len("1:0123456789abcdef"):]
+
+// Short returns the claim for earlier releases, which is "" without a hash.
+func Short(claim string) string {
+	if state, _ := split(claim); !strings.HasSuffix(state, noHash) {
+		return state
+	}
+	return ""
+}
+
+// split returns the parts of a claim that are about the state and about the results.
+func split(claim string) (state, results string) {
+	if parts := strings.SplitN(claim, ":", 4); len(parts) == 4 {
+		return strings.Join(parts[:3], ":"), parts[3]
+	}
+	return claim, ""
+}
+
+// resultsClaim returns the second part of a claim, for at most count blocks up to a height. It reads each block's state only once,
+// whatever the members claim.
+func (c *Core) resultsClaim(height, count uint64, own func(uint64) State) (claim string, covered uint64) {
+	var sum uint64
+	for ; covered < min(count, window) && height > 0 && height <= c.height && height+2*window > c.height; covered, height = covered+1, height-1 {
+		if c.results[height] == 0 {
+			c.results[height] = own(height).Results
+		}
+		if c.results[height] == 0 {
+			break
+		}
+		sum += c.results[height]
+	}
+	return fmt.Sprintf("%d:%016x", covered, sum), covered
 }
 
 // Interval returns the mean time between two claims of a member.
@@ -107,12 +154,16 @@ func Interval(members int) time.Duration {
 	return max(minInterval, time.Duration(members)*time.Second/claimsPerSecond)
 }
 
-// Publish is told this replica's state, and returns its claim. The result changed is true if the claim is to be published now.
-func (c *Core) Publish(now time.Time, members int, height uint64, s State) (claim string, changed bool) {
+// Publish is told this replica's height, and returns its claim. The result changed is true if the claim is to be published now.
+func (c *Core) Publish(now time.Time, members int, height uint64, own func(uint64) State) (claim string, changed bool) {
 	if c.height = height; now.Before(c.due) {
 		return c.published, false
 	}
-	claim = Claim(height, s)
+	maps.DeleteFunc(c.results, func(h, _ uint64) bool { return h > height || h+2*window <= height })
+	if claim = Claim(height, own(height)); claim != "" {
+		results, _ := c.resultsClaim(height, window, own)
+		claim += ":" + results
+	}
 	changed, c.published = claim != c.published, claim
 	if claim != "" { // also if it is the same: after an idle time, not all members publish at once
 		interval := Interval(members)
@@ -125,7 +176,7 @@ func (c *Core) Publish(now time.Time, members int, height uint64, s State) (clai
 func (c *Core) Restore(f Finding) { c.finding = f }
 
 // Forget discards all comparisons and the finding. It is called when stored hashes have been replaced.
-func (c *Core) Forget() { c.compared, c.finding = nil, Finding{} }
+func (c *Core) Forget() { c.compared, c.finding, c.results = nil, Finding{}, map[uint64]uint64{} }
 
 // Compare compares the claims with this replica's hashes. The function own returns the state at a height.
 func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
@@ -141,7 +192,7 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 		if later != "" {
 			waiting[m.Peer] = later
 		}
-		last, ok := compare(c.compared[m.Peer], claim, own)
+		last, ok := c.compare(c.compared[m.Peer], claim, own)
 		if !ok {
 			continue
 		}
@@ -223,7 +274,7 @@ func (c *Core) stands(n Network) bool {
 }
 
 // compare returns the comparison with a member after a claim. The last one stands while this replica has no hash at the claim's height.
-func compare(last comparison, claim string, own func(uint64) State) (_ comparison, ok bool) {
+func (c *Core) compare(last comparison, claim string, own func(uint64) State) (_ comparison, ok bool) {
 	height, ok := heightOf(claim)
 	if !ok {
 		return comparison{}, false
@@ -231,14 +282,23 @@ func compare(last comparison, claim string, own func(uint64) State) (_ compariso
 	if claim == last.claim {
 		return last, true
 	}
-	switch wanted := Claim(height, own(height)); {
+	state, results := split(claim)
+	wanted := Claim(height, own(height))
+	switch {
 	case wanted == "":
 		return last, last.claim != ""
-	case len(wanted) != len(claim): // another format, of later software
+	case len(wanted) != len(state): // another format, of later software
 		return comparison{}, false
-	case !strings.HasPrefix(claim, wanted[:strings.LastIndex(wanted, ":")+1]): // another branch, as after a recovery
+	case !strings.HasPrefix(state, wanted[:strings.LastIndex(wanted, ":")+1]): // another branch, as after a recovery
 		return comparison{}, false
-	case wanted == claim:
+	}
+	count, _ := heightOf(results)
+	wantedResults, covered := c.resultsClaim(height, count, own)
+	hasHashes, hasResults := Short(state) != "" && Short(wanted) != "", count > 0 && covered == count && len(results) == len(wantedResults)
+	switch {
+	case !hasHashes && !hasResults:
+		return comparison{}, false
+	case (!hasHashes || wanted == state) && (!hasResults || wantedResults == results):
 		return comparison{claim, height, 0}, true
 	case last.differsFrom > 0:
 		return comparison{claim, height, min(last.differsFrom, height)}, true

@@ -115,7 +115,7 @@ func TestThousandMembers(t *testing.T) {
 	busy, idle := 0, 0
 	for at := time.Duration(0); at < 4*time.Minute; at += step {
 		for i := range n.Members {
-			claim, changed := cores[i+1].Publish(start.Add(at), members, heightAt(at), honest(heightAt(at)))
+			claim, changed := cores[i+1].Publish(start.Add(at), members, heightAt(at), honest)
 			n.Members[i] = Member{Peer: fmt.Sprint(i), Claim: claim}
 			if changed && at > 0 && at <= 2*time.Minute {
 				busy++
@@ -154,7 +154,7 @@ func TestReplicaThatStaysBehind(t *testing.T) {
 	for tip := uint64(lag); tip < lag+faultAt+100; tip += 5 {
 		now := time.Unix(1e9, 0).Add(time.Duration(tip) * 100 * time.Millisecond)
 		for i, other := range others {
-			n.Members[i].Claim, _ = other.Publish(now, 4, tip, honest(tip))
+			n.Members[i].Claim, _ = other.Publish(now, 4, tip, honest)
 		}
 		own := func(height uint64) State {
 			if height > tip-lag {
@@ -162,9 +162,59 @@ func TestReplicaThatStaysBehind(t *testing.T) {
 			}
 			return wrong(height)
 		}
-		if c.Publish(now, 4, tip-lag, own(tip-lag)); c.Compare(n, own).Diverged {
+		if c.Publish(now, 4, tip-lag, own); c.Compare(n, own).Diverged {
 			return
 		}
 	}
 	t.Error("the replica does not know that it has diverged, 10 s after it has executed that block")
+}
+
+// Each case has a claim of another member at height 2,000, whose results are equal to this replica's except at one height.
+func TestResultsAreCompared(t *testing.T) {
+	const tip = 2000
+	states := func(hash string, otherAt, unknownAt uint64) func(uint64) State {
+		return func(height uint64) State {
+			s := State{Block: [32]byte{1}, Hash: []byte(hash), Results: 2*height + 1}
+			switch height {
+			case otherAt:
+				s.Results += 2
+			case unknownAt:
+				s.Results = 0
+			}
+			return s
+		}
+	}
+	for name, test := range map[string]struct {
+		ours, theirs        func(uint64) State
+		isShort             bool
+		agreeing, differing int
+	}{
+		"equal":                     {states("h", 0, 0), states("h", 0, 0), false, 1, 0},
+		"an earlier block":          {states("h", 0, 0), states("h", tip-window+1, 0), false, 0, 1},
+		"no hash":                   {states("", 0, 0), states("", tip, 0), false, 0, 1},
+		"another hash":              {states("h", 0, 0), states("x", 0, 0), false, 0, 1},
+		"they have a copy":          {states("h", 0, 0), states("h", tip-9, tip-5), false, 1, 0},
+		"we have a copy":            {states("h", 0, tip-5), states("h", 0, 0), false, 1, 0},
+		"an earlier release":        {states("h", 0, 0), states("h", tip, 0), true, 1, 0},
+		"its other hash":            {states("h", 0, 0), states("x", 0, 0), true, 0, 1},
+		"an earlier one, no hashes": {states("", 0, 0), states("", tip, 0), true, 0, 0},
+	} {
+		claim, _ := New(2).Publish(time.Now(), 2, tip, test.theirs)
+		if test.isShort {
+			claim = Short(claim)
+		}
+		c := New(1)
+		c.Publish(time.Now(), 2, tip, test.ours)
+		if v := c.Compare(Network{Members: []Member{{Claim: claim}}}, test.ours); v.Agreeing != test.agreeing || len(v.Differing) != test.differing {
+			t.Errorf("%s: the verdict on %q is %+v", name, claim, v)
+		}
+	}
+}
+
+// Earlier releases compare this text with their own.
+func TestShortClaimIsUnchanged(t *testing.T) {
+	claim, _ := New(1).Publish(time.Now(), 2, 7, func(uint64) State { return State{Block: [32]byte{0xab}, Hash: []byte("abc"), Results: 1} })
+	if want := "7:ab00000000000000:ba7816bf8f01cfea"; Short(claim) != want || claim != want+":7:0000000000000007" {
+		t.Errorf("the claim is %q, and its short form %q", claim, Short(claim))
+	}
 }

@@ -19,10 +19,14 @@ func (r *Runner) synchronize(ctx context.Context) error {
 		state, err = r.cfg.App.Info(ctx, r.cfg.Network)
 		return err
 	})
+	if err != nil && r.contradicted != nil { // an application that holds the refused block fails for that reason
+		return fmt.Errorf("%w; %w", r.contradicted, err)
+	}
 	if err != nil {
 		return err
 	}
 	r.health.begin("")
+	r.infoHeight = state.Height
 	if state.Hash = bytes.Clone(state.Hash); state.Height == 0 {
 		state.Hash = nil
 	}
@@ -30,6 +34,9 @@ func (r *Runner) synchronize(ctx context.Context) error {
 	retain := min(max(min(state.Durable, state.Height)+1, r.cfg.Ledger.Base()), state.Height+1)
 	if s, _ := r.health.now(); s.started && s.failure == nil && s.height == state.Height && bytes.Equal(s.hash, state.Hash) {
 		r.cfg.Ledger.Retain(retain)
+		if s.doubted {
+			r.health.dispel()
+		}
 		if keep := r.cfg.Ledger.Keep(); keep != (ledger.Keep{}) && state.Durable == 0 && s.txs > 0 && !r.warnedOfKeep {
 			r.warnedOfKeep = true
 			r.cfg.Logger.Warn("no blocks are deleted, since the application reports no durable height", "keep", keep)
@@ -37,7 +44,11 @@ func (r *Runner) synchronize(ctx context.Context) error {
 		return nil
 	}
 	err = r.verify(ctx, state)
-	if _, isLack := errors.AsType[lackError](err); err == nil || isLack {
+	_, isLack := errors.AsType[lackError](err)
+	switch isAhead := state.Height > r.cfg.Ledger.Tip().Height; {
+	case isAhead && state.Height == r.cfg.Trust: // a copy, for which the ledger may skip blocks that no neighbour has any more
+		r.cfg.Ledger.Retain(state.Height + 1)
+	case err == nil, isLack, isAhead && state.Block != block.ID{}:
 		r.cfg.Ledger.Retain(retain)
 	}
 	if err == nil {
@@ -59,7 +70,7 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 		if r.cfg.Store.Next() > 0 {
 			return nil
 		}
-		return r.store(ctx, results.AdoptedRecord(0, id, nil), nil) // so that followsLastRecord applies to block 1
+		return r.store(ctx, results.AdoptedRecord(0, id, nil)) // so that followsLastRecord applies to block 1
 	}
 	stored, err := r.cfg.Store.Get(state.Height)
 	if err != nil {
@@ -67,6 +78,7 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 	}
 	isStored := stored != nil && bytes.Equal(stored.Hash, state.Hash)
 	namesBlock := state.Block != block.ID{}
+	s, _ := r.health.now()
 	switch {
 	case namesBlock && state.Block != id && (stored == nil || stored.Block != state.Block):
 		return fmt.Errorf("its state belongs to another network or branch: it has executed block %s at height %d, and this chain has %s: reset the application", state.Block, state.Height, id)
@@ -74,6 +86,8 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 		return fmt.Errorf("its state is on a branch that this peer has given up: it has executed block %s at height %d, and the chain now has %s: reset the application, or restore an earlier state", stored.Block, state.Height, id)
 	case isStored && stored.Block == id:
 		return nil
+	case stored != nil && stored.Block == id && s.diverged == nil && state.Height != r.cfg.Trust:
+		return fmt.Errorf("its state contradicts this peer's results: it reports the hash %q at height %d, and this peer has got the hash %x for that block: reset the application; if the state is a correct copy, start once with --app-trust %[2]d", hexOf(state.Hash), state.Height, stored.Hash)
 	case namesBlock, state.Height == r.cfg.Trust, r.followsLastRecord(state.Height):
 		return r.adopt(ctx, state, id)
 	}
@@ -91,11 +105,12 @@ func (r *Runner) adopt(ctx context.Context, state app.State, id block.ID) error 
 	s, _ := r.health.now()
 	isRepair := s.diverged != nil && state.Block == id // the copy may happen to follow the last record
 	if isCopy := state.Height == r.cfg.Trust || isRepair || !r.followsLastRecord(state.Height); isCopy {
-		if err := r.store(ctx, results.AdoptedRecord(0, r.cfg.Network.ID, nil), nil); err != nil {
+		if err := r.store(ctx, results.AdoptedRecord(0, r.cfg.Network.ID, nil)); err != nil {
 			return err
 		}
+		r.replaced.Add(1)
 	}
-	return r.store(ctx, results.AdoptedRecord(state.Height, id, state.Hash), nil)
+	return r.store(ctx, results.AdoptedRecord(state.Height, id, state.Hash))
 }
 
 // followsLastRecord reports whether the node may have been killed after Execute at a height, and before it stored the results. An application
@@ -111,7 +126,7 @@ func (r *Runner) blockID(height uint64) (block.ID, error) {
 	tip := r.cfg.Ledger.Tip()
 	switch {
 	case height > tip.Height:
-		return block.ID{}, fmt.Errorf("it is ahead of the ledger: its state is at height %d, and the chain ends at %d: wait if this peer is catching up; otherwise the state belongs to another network or branch, so reset the application", height, tip.Height)
+		return block.ID{}, fmt.Errorf("it is ahead of the ledger: its state is at height %d, and the chain ends at %d: wait if this peer is catching up; if the state is a copy and no neighbour has the next block, start once with --app-trust %[1]d; otherwise the state belongs to another network or branch, so reset the application", height, tip.Height)
 	case height == tip.Height:
 		return tip.ID, nil
 	}

@@ -26,6 +26,7 @@ type state struct {
 	due     uint64 // the ledger's height maxDelay ago
 
 	failure  error // not nil: Info is the next call
+	doubted  bool  // a reader has failed, which its client may have caused: Info is the next call, and other readers wait for it
 	diverged error
 	stopped  bool
 
@@ -34,6 +35,8 @@ type state struct {
 
 	txs, failures uint64
 }
+
+func (s *state) needsInfo() bool { return s.failure != nil || s.doubted }
 
 // broken returns why nobody should wait for the application, or nil.
 func (s *state) broken() error {
@@ -122,31 +125,47 @@ func (h *health) connected(height uint64, hash []byte, tip uint64) {
 	var before state
 	h.update(func(s *state) {
 		before = *s
-		s.started, s.failure, s.height, s.hash, s.target = true, nil, height, hash, tip
+		s.started, s.failure, s.doubted, s.height, s.hash, s.target = true, nil, false, height, hash, tip
 	})
 	if !before.started || height < before.height {
 		h.log.Info("application started", "height", height, "hash", hexOf(hash), "blocks_to_replay", tip-height)
 	}
 }
 
-// fail records a failure. It logs one that differs from the last.
+// fail records a failure of the loop.
 func (h *health) fail(err error) {
+	if attrs := h.record(err, func(s *state) { s.failure = err }); attrs != nil {
+		h.log.Warn("the application does not work", attrs...)
+	}
+}
+
+// doubt records a failure of a reader.
+func (h *health) doubt(err error) {
+	if attrs := h.record(err, func(s *state) { s.doubted = true }); attrs != nil {
+		h.log.Warn("a check or a query has failed in the application", attrs...)
+	}
+}
+
+func (h *health) dispel() { h.update(func(s *state) { s.doubted = false }) }
+
+// record counts a failure. If it differs from the last, record returns its attributes for the log.
+func (h *health) record(err error, change func(*state)) (attrs []any) {
 	isNew := false
 	h.update(func(s *state) {
-		s.failure = err
+		change(s)
 		s.failures++
 		if isNew = h.warned != err.Error() && time.Since(h.warnedAt) >= repeatInterval; isNew {
 			h.warned, h.warnedAt = err.Error(), time.Now()
 		}
 	})
 	if !isNew {
-		return
+		return nil
 	}
-	attrs := []any{"err", err}
+	attrs = []any{"err", err}
 	if p, ok := errors.AsType[panicError](err); ok {
 		attrs = append(attrs, "stack", string(p.stack))
 	}
-	h.log.Warn("the application does not work", attrs...)
+	return attrs
 }
 
 // sample records the ledger's height. It logs when the application becomes slow, and when it works again.

@@ -1,7 +1,10 @@
 package execution
 
 import (
+	"bytes"
+	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,4 +64,76 @@ func TestResetAfterPruning(t *testing.T) {
 		}
 		w.wantProblem("if this peer has deleted them")
 	})
+}
+
+// otherCodes fails every transaction, and has the right hashes.
+type otherCodes struct{ *testapp.App }
+
+func (o otherCodes) Execute(ctx context.Context, b app.Block) (app.Outcome, error) {
+	out, err := o.App.Execute(ctx, b)
+	out.Results = []app.Result{{Code: 11}}
+	return out, err
+}
+
+// No other peer can tell that the replay is wrong: the network is small, or all replicas have got the same changed program.
+func TestContradictingReplayNeedsConsent(t *testing.T) {
+	for height, text := range map[uint64]string{2: "the replay of block 2 gives the hash", 1: "the replay of block 1 gives other codes or data"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, t.TempDir())
+			w.grow("a", "b", "c")
+			w.start()
+			w.wantExecuted(1)
+			w.stop()
+			before := w.app.State().Hash
+			if w.app.Diverge(2); height == 1 {
+				w.cfg.App = otherCodes{w.app}
+			}
+			w.app.Restart(0)
+			w.start()
+			w.wantProblem(text)
+			w.wantProblem(fmt.Sprint("--app-trust ", height))
+			if r, _ := w.runner.Record(3); r == nil || !bytes.Equal(r.Hash, before) || w.app.State().Height != height-1 {
+				t.Errorf("the application is at height %d, and the last record is %+v", w.app.State().Height, r)
+			}
+			w.cfg.Trust = height
+			w.start()
+			w.wantProblem("")
+		})
+	}
+}
+
+// otherHash reports another hash in Info than in Execute.
+type otherHash struct {
+	app.Application
+	hash []byte
+}
+
+func (o otherHash) Info(ctx context.Context, n app.Network) (app.State, error) {
+	s, err := o.Application.Info(ctx, n)
+	s.Hash = o.hash
+	return s, err
+}
+
+// The application names the right block, and a hash that contradicts the one that this peer has stored for that block. The peer
+// refuses the state, as it does if State.Block is empty, and keeps its results.
+func TestContradictingStateIsRefused(t *testing.T) {
+	for name, hash := range map[string][]byte{"damaged state": []byte("damaged"), "Info leaves Hash out": nil} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, t.TempDir())
+				w.app.Anonymous = false
+				w.grow("a", "b", "c")
+				w.start()
+				w.wantExecuted(1)
+				w.stop()
+				w.cfg.App = otherHash{w.app, hash}
+				w.start()
+				time.Sleep(time.Minute)
+				_, err := w.runner.Results(t.Context(), 1)
+				if problem := w.runner.Status().Problem; problem == nil || err != nil {
+					t.Errorf("the peer's problem is: %v; the results of block 1: %v", problem, err)
+				}
+			})
+		})
+	}
 }

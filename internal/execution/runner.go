@@ -11,12 +11,14 @@ package execution
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -27,7 +29,7 @@ import (
 	"grapevine/ledger"
 )
 
-// Config configures a runner. All fields but Trust are required.
+// Config configures a runner. All fields but Trust and Dropped are required.
 type Config struct {
 	App     app.Application
 	Network app.Network
@@ -37,7 +39,9 @@ type Config struct {
 	Trust uint64
 	// Backfill describes the old blocks that the node is fetching. It returns "" if the node fetches none.
 	Backfill func() string
-	Logger   *slog.Logger
+	// Dropped reports whether a change of the rules has removed a transaction from the pool.
+	Dropped func(block.ID) bool
+	Logger  *slog.Logger
 }
 
 const (
@@ -47,6 +51,8 @@ const (
 	firstPause = 50 * time.Millisecond
 	// stopGrace is the time in which the application can finish a block when the node stops. After as much again, its call is abandoned.
 	stopGrace = time.Second
+	// foreignGrace replaces stopGrace for an application that cannot discard a block. Service managers usually wait for 30 s.
+	foreignGrace = 20 * time.Second
 	// maxReaders is the maximum number of concurrent calls of Check and Query (a guess).
 	maxReaders = 64
 )
@@ -59,9 +65,13 @@ type Runner struct {
 	calls    context.Context
 	endCalls context.CancelFunc
 	health   *health
+	checked  checked
+	replaced atomic.Uint64 // see Replaced
 
 	// The loop owns these.
 	turnEnd      time.Time // until when it may keep the gate; zero: it does not hold the gate
+	contradicted error     // why the last block was not committed, if its outcome contradicts the stored one
+	infoHeight   uint64    // as of the last Info
 	prunedBelow  uint64
 	warnedOfKeep bool
 }
@@ -70,6 +80,7 @@ type Runner struct {
 func New(cfg Config) *Runner {
 	r := &Runner{cfg: cfg, gate: semaphore.NewWeighted(maxReaders), health: newHealth(cfg.Logger)}
 	r.calls, r.endCalls = context.WithCancel(context.Background())
+	r.checked.turn = semaphore.NewWeighted(1)
 	cfg.Ledger.Retain(cfg.Ledger.Base())
 	return r
 }
@@ -77,9 +88,10 @@ func New(cfg Config) *Runner {
 // Run executes blocks until ctx is done. No failure of the application ends it.
 func (r *Runner) Run(ctx context.Context) error {
 	defer r.endCalls()
-	idle := make(chan struct{})
+	ended, idle := make(chan struct{}), make(chan struct{})
 	go func() {
 		r.loop(ctx)
+		close(ended)
 		r.health.stop()
 		r.gate.Acquire(context.Background(), maxReaders) // waits for the last readers; it fails only by its context
 		close(idle)
@@ -94,6 +106,12 @@ func (r *Runner) Run(ctx context.Context) error {
 		}
 	}
 	r.health.stop()
+	if r.checkState() != 0 {
+		select {
+		case <-ended:
+		case <-time.After(foreignGrace - stopGrace):
+		}
+	}
 	defer time.AfterFunc(stopGrace, r.endCalls).Stop()
 	select {
 	case <-idle:
@@ -107,7 +125,10 @@ func (r *Runner) Run(ctx context.Context) error {
 func (r *Runner) loop(ctx context.Context) {
 	defer r.endTurn()
 	for pause := time.Duration(0); ctx.Err() == nil; {
-		err := r.exclusively(ctx, func() error { return r.synchronize(ctx) })
+		var err error
+		if r.takesTurnForInfo() {
+			err = r.exclusively(ctx, func() error { return r.synchronize(ctx) })
+		}
 		if err == nil {
 			err = r.executeUntil(ctx, time.Now().Add(infoInterval))
 		}
@@ -119,6 +140,19 @@ func (r *Runner) loop(ctx context.Context) {
 		sleep(ctx, pause)
 		pause = min(max(2*pause, firstPause), infoInterval)
 	}
+}
+
+// takesTurnForInfo reports whether Info is to be called now. A routine call on an idle chain does not wait for readers, since all
+// later readers would wait behind it.
+func (r *Runner) takesTurnForInfo() bool {
+	if s, _ := r.health.now(); !s.started || s.needsInfo() || r.infoHeight < r.cfg.Ledger.Tip().Height || !r.turnEnd.IsZero() {
+		return true
+	}
+	if !r.gate.TryAcquire(maxReaders) {
+		return false
+	}
+	r.turnEnd = time.Now()
+	return true
 }
 
 // exclusively calls do while no other call of the application runs. It records an error before the next call can begin.
@@ -160,7 +194,7 @@ func (r *Runner) executeUntil(ctx context.Context, end time.Time) error {
 	for ctx.Err() == nil {
 		advanced := r.cfg.Ledger.Advanced()
 		s, changed := r.health.now()
-		if s.failure != nil {
+		if s.needsInfo() {
 			return nil
 		}
 		if s.height < r.cfg.Ledger.Tip().Height {
@@ -169,6 +203,7 @@ func (r *Runner) executeUntil(ctx context.Context, end time.Time) error {
 			}
 			continue
 		}
+		r.recheckWhileIdle(ctx)
 		select {
 		case <-advanced:
 		case <-changed:
@@ -194,19 +229,21 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 		if err != nil {
 			return err
 		}
-		if s, _ := r.health.now(); s.failure != nil { // of a reader
+		if s, _ := r.health.now(); s.needsInfo() { // after a reader
 			return nil
 		}
+		r.contradicted = nil
 		record, err := r.execute(b)
 		if err == nil {
-			err = r.store(ctx, record, stored)
+			err = r.storeOutcome(ctx, record, stored)
 		}
 		if err == nil {
 			err = r.call("Commit", func() error { return r.cfg.App.Commit(r.calls) })
 		}
 		if err != nil {
-			return fmt.Errorf("block %d: %w", height, err)
+			return cmp.Or(r.contradicted, fmt.Errorf("block %d: %w", height, err))
 		}
+		r.checked.afterBlock(b, r.cfg.Dropped)
 		r.health.committed(height, bytes.Clone(record.Hash), len(b.Txs))
 		return nil
 	})
@@ -237,17 +274,42 @@ func errLongHash(hash []byte) error {
 	return fmt.Errorf("the application returned a hash of %d bytes: want at most %d", len(hash), app.MaxHash)
 }
 
-// store makes a record durable, unless it equals the stored one, as in a replay. It waits for a full disk, so that an application that
-// applies a block at once need not undo it.
-func (r *Runner) store(ctx context.Context, record, stored *results.Record) error {
+// storeOutcome stores the record of an executed block, unless it agrees with the stored one, as in a replay. It refuses a record that
+// contradicts the stored one, unless that is known to be wrong.
+func (r *Runner) storeOutcome(ctx context.Context, record, stored *results.Record) error {
+	isReplay := stored != nil && stored.Block == record.Block
+	var difference string
+	switch {
+	case !isReplay:
+	case !bytes.Equal(stored.Hash, record.Hash):
+		difference = fmt.Sprintf("the hash %x instead of %x", record.Hash, stored.Hash)
+	case stored.Adopted:
+	case stored.Digest() != record.Digest():
+		difference = "other codes or data"
+	default:
+		return r.calls.Err()
+	}
+	if difference != "" {
+		if s, _ := r.health.now(); s.diverged == nil && r.cfg.Trust != record.Height {
+			r.contradicted = fmt.Errorf("the replay of block %d gives %s, so it is not committed: run the program that executed the block first; if that program was wrong, start the peer once with --app-trust %[1]d", record.Height, difference)
+			return r.contradicted
+		}
+		r.cfg.Logger.Warn("a replayed block gives another hash than before", "height", record.Height, "before", hexOf(stored.Hash), "now", hexOf(record.Hash))
+	}
+	err := r.store(ctx, record)
+	if err == nil && stored != nil && (!isReplay || difference != "") {
+		r.replaced.Add(1)
+	}
+	return err
+}
+
+// Replaced returns how often stored outcomes have been replaced by others, or by a copied state.
+func (r *Runner) Replaced() uint64 { return r.replaced.Load() }
+
+// store makes a record durable. It waits for a full disk, so that an application that applies a block at once need not undo it.
+func (r *Runner) store(ctx context.Context, record *results.Record) error {
 	if err := r.calls.Err(); err != nil { // another node may have opened the store
 		return err
-	}
-	if stored != nil && stored.Equal(record) {
-		return nil
-	}
-	if stored != nil && stored.Block == record.Block && !bytes.Equal(stored.Hash, record.Hash) {
-		r.cfg.Logger.Warn("a replayed block gives another hash than before", "height", record.Height, "before", hexOf(stored.Hash), "now", hexOf(record.Hash))
 	}
 	r.health.begin("")
 	for {

@@ -34,7 +34,9 @@ type world struct {
 	runner *Runner
 	stop   func()
 
-	diverged error // the stored verdict, with which a runner starts
+	diverged error       // the stored verdict, with which a runner starts
+	journal  []*block.Tx // with which a runner starts
+	nonce    uint64
 }
 
 func newWorld(t testing.TB, dir string) *world {
@@ -84,6 +86,7 @@ func (w *world) start() {
 	var done sync.WaitGroup
 	r := New(w.cfg)
 	r.SetDiverged(w.diverged)
+	r.Pooled(w.journal)
 	done.Go(func() { r.Run(ctx) })
 	w.runner, w.stop = r, func() { cancel(); done.Wait() }
 }

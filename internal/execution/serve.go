@@ -9,16 +9,15 @@ import (
 	"time"
 
 	"grapevine/app"
-	"grapevine/block"
 	"grapevine/internal/results"
 	"grapevine/ledger"
 )
 
 const (
-	// checkTimeout is how long a submission waits for Check. Its client then tries again, or turns to another peer.
-	checkTimeout = 3 * time.Second
 	// readTimeout ends the context of Check and Query, during which no block is executed.
 	readTimeout = maxDelay
+	// returnTime is how long a call may take to return after the end of its context.
+	returnTime = 100 * time.Millisecond
 )
 
 // Status describes the application.
@@ -41,39 +40,34 @@ func (r *Runner) Status() Status {
 // but serves no checks, queries and results meanwhile.
 func (r *Runner) SetDiverged(why error) { r.health.update(func(s *state) { s.diverged = why }) }
 
-// Check has the application check transactions, which it may still read after an error. It returns no results, or one for each. The error
-// means that it cannot check now. A slow application takes no transactions, which is the back-pressure that lets it catch up.
-func (r *Runner) Check(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
-	if s, _ := r.health.now(); s.slow() != nil {
-		return nil, r.Status().problemOr(s.slow())
-	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	list, _, err := read(ctx, ctx, r, "Check", 0, func(ctx context.Context) ([]app.Result, error) {
-		list, err := r.cfg.App.Check(ctx, txs)
-		if err == nil && list != nil && len(list) != len(txs) {
-			err = fmt.Errorf("%d results for %d transactions", len(list), len(txs))
-		}
-		return list, err
-	})
-	return list, err
-}
-
 func (s Status) problemOr(err error) error { return cmp.Or(s.Problem, err) }
+
+// Attribution is implemented by an error of Check or Query that can tell whether the request itself may have caused it. Other errors count
+// as caused by the request only after a panic or a time-out.
+type Attribution interface{ CausedByRequest() bool }
+
+// RequestError is a failure that the request itself may have caused, so that it would probably fail at every replica.
+type RequestError struct{ error }
+
+// CausedByRequest implements Attribution.
+func (RequestError) CausedByRequest() bool { return true }
 
 // Query queries the application, and returns the height of the state that has answered. It waits for minHeight until waiting is done, and
 // for the answer until ctx is done.
 func (r *Runner) Query(ctx, waiting context.Context, q app.Query, minHeight uint64) (app.Result, uint64, error) {
-	return read(ctx, waiting, r, "Query", minHeight, func(ctx context.Context) (app.Result, error) {
-		answer, err := r.cfg.App.Query(ctx, q)
-		answer.Data = bytes.Clone(answer.Data) // it may be a part of the state, which the next block changes
+	return read(ctx, waiting, r, "Query", minHeight, func() (answer app.Result, _ error) {
+		err := r.callReader("Query", true, func(ctx context.Context) (err error) {
+			answer, err = r.cfg.App.Query(ctx, q)
+			answer.Data = bytes.Clone(answer.Data) // it may be a part of the state, which the next block changes
+			return err
+		})
 		return answer, err
 	})
 }
 
-// read calls Check or Query on a committed state of at least minHeight, and returns the height of that state. The call has a goroutine
-// of its own, which holds the gate until the call returns.
-func read[T any](ctx, waiting context.Context, r *Runner, method string, minHeight uint64, do func(context.Context) (T, error)) (answer T, height uint64, err error) {
+// read calls do on a committed state of at least minHeight, and returns the height of that state. The call has a goroutine of its own,
+// which holds the gate until the call returns.
+func read[T any](ctx, waiting context.Context, r *Runner, method string, minHeight uint64, do func() (T, error)) (answer T, height uint64, err error) {
 	if height, err = r.enter(ctx, waiting, minHeight); err != nil {
 		return answer, 0, err
 	}
@@ -81,27 +75,53 @@ func read[T any](ctx, waiting context.Context, r *Runner, method string, minHeig
 	done := make(chan error, 1)
 	go func() {
 		defer r.gate.Release(1)
-		ctx, cancel := context.WithTimeout(r.calls, readTimeout)
-		defer cancel()
-		err := protect(method, func() (err error) {
-			got, err = do(ctx)
-			return err
-		})
-		if err != nil && r.calls.Err() == nil {
-			r.health.fail(err)
-		}
+		var err error
+		got, err = do()
 		done <- err
 	}()
+	err = fmt.Errorf("the application has not returned from %s in time", method)
 	select {
 	case err := <-done:
 		if err != nil {
-			return answer, 0, fmt.Errorf("the application does not work: %w", err)
+			return answer, 0, err
 		}
 		return got, height, nil
 	case <-ctx.Done():
-	case <-time.After(readTimeout):
+		return answer, 0, err
+	case <-time.After(readTimeout + returnTime):
+		return answer, 0, RequestError{err}
 	}
-	return answer, 0, fmt.Errorf("the application has not returned from %s in time", method)
+}
+
+// callReader calls Check or Query, whose caller holds the gate. After a failure, and after readTimeout, Info is due. That time also ends
+// the call's context if isLimited is set.
+func (r *Runner) callReader(method string, isLimited bool, do func(context.Context) error) error {
+	ctx := r.calls
+	if isLimited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, readTimeout)
+		defer cancel()
+	}
+	defer time.AfterFunc(readTimeout+returnTime, func() { r.health.doubt(fmt.Errorf("%s takes more than %v", method, readTimeout)) }).Stop()
+	isCaused := true // by a panic
+	err := protect(method, func() error {
+		err := do(ctx)
+		isCaused = errors.Is(ctx.Err(), context.DeadlineExceeded)
+		if a := Attribution(nil); errors.As(err, &a) {
+			isCaused = a.CausedByRequest()
+		}
+		return err
+	})
+	switch {
+	case err == nil:
+		return nil
+	case r.calls.Err() != nil:
+		return errors.New("the node is stopping")
+	}
+	if r.health.doubt(err); isCaused {
+		return RequestError{fmt.Errorf("the request has failed in the application: %w", err)}
+	}
+	return fmt.Errorf("the application does not work: %w", err)
 }
 
 // enter acquires the gate for a reader when the application is at minHeight or above, and returns its height.
@@ -112,19 +132,26 @@ func (r *Runner) enter(ctx, waiting context.Context, minHeight uint64) (uint64, 
 		}
 		return s.replaying()
 	}
+	errBusy := errors.New("the application is busy")
+	isDoubted := func(s *state) error {
+		if s.doubted {
+			return errBusy
+		}
+		return nil
+	}
 	for {
 		if err := r.await(waiting, isNotYet); err != nil {
 			return 0, err
 		}
-		if !r.gate.TryAcquire(1) {
-			limited, cancel := context.WithTimeout(ctx, maxDelay)
-			err := r.gate.Acquire(limited, 1)
-			cancel()
-			if err != nil {
-				return 0, r.Status().problemOr(errors.New("the application is busy"))
-			}
+		limited, cancel := context.WithTimeout(ctx, maxDelay)
+		err := r.await(limited, isDoubted)
+		if err == nil && !r.gate.TryAcquire(1) && r.gate.Acquire(limited, 1) != nil {
+			err = r.Status().problemOr(errBusy)
 		}
-		if s, _ := r.health.now(); s.broken() == nil && isNotYet(&s) == nil { // it may have restarted meanwhile
+		if cancel(); err != nil {
+			return 0, err
+		}
+		if s, _ := r.health.now(); s.broken() == nil && !s.doubted && isNotYet(&s) == nil { // it may have restarted meanwhile
 			return s.height, nil
 		}
 		r.gate.Release(1)

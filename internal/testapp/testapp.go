@@ -10,6 +10,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"grapevine/app"
@@ -189,4 +190,11 @@ func (a *App) Commit(ctx context.Context) error {
 func (a *App) Query(ctx context.Context, q app.Query) (r app.Result, err error) {
 	err = a.at(ctx, "Query", func() { r = app.Result{Log: q.Path + string(q.Data), Data: a.last().Hash} })
 	return r, err
+}
+
+// Copy returns another application with a copy of the committed state.
+func (a *App) Copy() *App {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return &App{Anonymous: a.Anonymous, Volatile: a.Volatile, states: slices.Clone(a.states)}
 }

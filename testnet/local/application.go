@@ -6,11 +6,15 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"time"
 
 	"grapevine/api"
+	"grapevine/internal/abci"
+	"grapevine/internal/homefile"
 	"grapevine/internal/shellword"
 )
 
@@ -51,11 +55,21 @@ func (n *Network) checkAppsVacant() error {
 	return nil
 }
 
-// startApp starts the application of peer i, unless there is none or it runs.
+// startApp starts the application of peer i, if there is one. If the application runs and the peer does not, it restarts the application,
+// which may hold a block that the peer's last run has not committed.
 func (n *Network) startApp(i int) (s startedApp, err error) {
 	a := &n.Peers[i].App
-	if running, err := a.Process.Running(); n.AppCommand == "" || running || err != nil {
+	peerRuns, _ := n.Peers[i].Process.Running()
+	if running, err := a.Process.Running(); n.AppCommand == "" || running && peerRuns || err != nil {
 		return s, err
+	}
+	if err := errors.Join(a.signal(syscall.SIGTERM), a.awaitOrKill(appPatience)); err != nil {
+		return s, err
+	}
+	if !peerRuns && runtime.GOOS != "linux" { // there the peer finds it out
+		if err := abci.Restarted(filepath.Join(n.Peers[i].Home, homefile.ABCINotes)); err != nil {
+			return s, err
+		}
 	}
 	if err := errors.Join(os.MkdirAll(a.Dir, 0o755), n.Peers[i].giveAppGenesis()); err != nil {
 		return s, err
@@ -132,6 +146,15 @@ func (a *App) kill() error {
 	return nil
 }
 
+// appPatience is how long an application may take to stop before its restart.
+const appPatience = 10 * time.Second
+
+// awaitOrKill waits for the end of the application, and sends SIGKILL when patience ends.
+func (a *App) awaitOrKill(patience time.Duration) error {
+	_, err := a.Process.await(patience)
+	return errors.Join(err, a.kill())
+}
+
 // stopApps sends SIGTERM to all applications, and SIGKILL to those that still run when patience ends.
 func (n *Network) stopApps(patience time.Duration) error {
 	deadline := time.Now().Add(patience)
@@ -140,9 +163,7 @@ func (n *Network) stopApps(patience time.Duration) error {
 		errs = append(errs, n.Peers[i].App.signal(syscall.SIGTERM))
 	}
 	for i := range n.Peers {
-		a := &n.Peers[i].App
-		_, err := a.Process.await(time.Until(deadline))
-		errs = append(errs, err, a.kill())
+		errs = append(errs, n.Peers[i].App.awaitOrKill(time.Until(deadline)))
 	}
 	return errors.Join(errs...)
 }

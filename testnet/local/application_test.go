@@ -77,3 +77,21 @@ func TestApplicationThatEndsIsReportedWithItsOutput(t *testing.T) {
 		t.Errorf("the error is %v, want the application's output", err)
 	}
 }
+
+// The application may hold a block that its killed peer has not committed.
+func TestApplicationRestartsWithItsPeer(t *testing.T) {
+	n := withApp(t, `sleep 600 & echo $! >{dir}/child; wait`)
+	var runs []Process
+	for range 2 {
+		if err := change(n.dir, func(opened *Network) (err error) { n = opened; _, err = n.start(0); return err }); err != nil {
+			t.Fatal(err)
+		}
+		runs = append(runs, child(t, n.Peers[0].App))
+		if err := Kill(n.dir, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if gone, err := runs[0].await(hang); !gone || err != nil {
+		t.Errorf("the first application still runs: %v", err)
+	}
+}

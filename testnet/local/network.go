@@ -190,8 +190,8 @@ func timedOut(patience time.Duration) error {
 	return fmt.Errorf("within %v: %w", patience, context.DeadlineExceeded)
 }
 
-// Start starts peer i of the network in dir, with additional flags for peer start. It also starts the peer's
-// application, or only that if the peer runs. It returns when the peer is ready, and has the blocks that it has missed.
+// Start starts peer i of the network in dir, with additional flags for peer start. It also starts or restarts the
+// peer's application, or starts only that if the peer runs. It returns when the peer is ready, and has the blocks that it has missed.
 func Start(ctx context.Context, dir string, i int, patience time.Duration, flags ...string) error {
 	return change(dir, func(n *Network) error {
 		if err := n.checkIndex(i); err != nil {

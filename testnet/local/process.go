@@ -196,8 +196,8 @@ type Started struct {
 	minHeight uint64 // the peer counts as ready only from this height on
 }
 
-// start launches peer i's process, with additional flags for peer start, and its application. If the peer has an application, it
-// launches those of the two that do not run.
+// start launches peer i's process, with additional flags for peer start, and its application. If the peer runs, it launches only
+// the application.
 func (n *Network) start(i int, flags ...string) (*Started, error) {
 	p := &n.Peers[i]
 	size := fileSize(p.Log())

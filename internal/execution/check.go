@@ -1,0 +1,140 @@
+package execution
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"grapevine/app"
+	"grapevine/block"
+)
+
+const (
+	// checkTimeout is how long a submission waits for the check of a piece. Its client then tries again, or turns to another peer.
+	checkTimeout = 3 * time.Second
+	// A submission is checked in pieces of firstPiece transactions. They grow up to maxPiece while each takes less than quickPiece.
+	firstPiece, maxPiece = 16, 256
+	quickPiece           = 100 * time.Millisecond
+)
+
+// Foreign is implemented by an application that follows ABCI, whose rules differ from those of package app in two ways. It cannot
+// discard an executed block. And Check has a state, which counts the accepted transactions, and which Commit resets.
+type Foreign interface {
+	// CheckState returns a number that changes whenever the state of Check may have been reset. Zero means that the application follows
+	// the rules of package app after all. It may be called at any time.
+	CheckState() uint64
+	// Recheck is like Check, for transactions that Check has accepted. The application may skip the verification of their signatures.
+	Recheck(ctx context.Context, txs []*block.Tx) ([]app.Result, error)
+}
+
+// checkState returns 0 unless the application is Foreign.
+func (r *Runner) checkState() uint64 {
+	if f, ok := r.cfg.App.(Foreign); ok {
+		return f.CheckState()
+	}
+	return 0
+}
+
+// Check has the application check transactions, which it may still read after an error. It returns a result for each, or the results of
+// the first ones and why it cannot check the others now. A slow application takes no transactions, which is the back-pressure that lets it
+// catch up. The caller must add the accepted transactions to the pool, or call NotPooled.
+func (r *Runner) Check(ctx context.Context, txs []*block.Tx) (list []app.Result, _ error) {
+	for size := firstPiece; len(list) < len(txs); {
+		if s, _ := r.health.now(); s.slow() != nil {
+			return list, r.Status().problemOr(s.slow())
+		}
+		begun := time.Now()
+		piece, err := r.checkPiece(ctx, txs[len(list):min(len(list)+size, len(txs))])
+		if err != nil {
+			return list, err
+		}
+		if list = append(list, piece...); time.Since(begun) < quickPiece {
+			size = min(4*size, maxPiece)
+		}
+	}
+	return list, nil
+}
+
+func (r *Runner) checkPiece(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	list, _, err := read(ctx, ctx, r, "Check", 0, func() ([]app.Result, error) {
+		if r.checkState() == 0 {
+			return r.callCheck(r.cfg.App.Check, txs)
+		}
+		return r.checkInOrder(ctx, txs)
+	})
+	return list, err
+}
+
+// callCheck calls Check or Recheck. It never gives a call of a Foreign application up, since the answer changes its state.
+func (r *Runner) callCheck(check func(context.Context, []*block.Tx) ([]app.Result, error), txs []*block.Tx) (list []app.Result, _ error) {
+	err := r.callReader("Check", r.checkState() == 0, func(ctx context.Context) (err error) {
+		if list, err = check(ctx, txs); list == nil {
+			list = make([]app.Result, len(txs))
+		}
+		if err == nil && len(list) != len(txs) {
+			err = fmt.Errorf("%d results for %d transactions", len(list), len(txs))
+		}
+		return err
+	})
+	return list, err
+}
+
+var errRechecking = errors.New("the application is busy with the pending transactions")
+
+// checkInOrder checks new transactions after the pending ones. It does not send a transaction that the state of Check has counted already.
+func (r *Runner) checkInOrder(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
+	if r.checked.turn.Acquire(ctx, 1) != nil {
+		return nil, errRechecking
+	}
+	defer r.checked.turn.Release(1)
+	if err := r.recheck(ctx, len(txs) == 0); err != nil {
+		return nil, err
+	}
+	list := make([]app.Result, len(txs))
+	fresh, indexes := r.checked.uncounted(txs)
+	if len(fresh) > 0 {
+		answers, err := r.callCheck(r.cfg.App.Check, fresh)
+		if err != nil {
+			return nil, err
+		}
+		for k, i := range indexes {
+			list[i] = answers[k]
+		}
+	}
+	r.checked.add(txs, list, ctx.Err() == nil)
+	return list, ctx.Err()
+}
+
+// recheck sends the pending transactions that the state of Check has not counted. If it is optional, it gives way to a block.
+func (r *Runner) recheck(ctx context.Context, isOptional bool) error {
+	for {
+		s, _ := r.health.now()
+		if ctx.Err() != nil || s.doubted || isOptional && s.height < r.cfg.Ledger.Tip().Height {
+			return errRechecking
+		}
+		txs, passed := r.checked.nextPiece(r.checkState())
+		if len(txs) == 0 {
+			return nil
+		}
+		check := r.cfg.App.Check
+		if passed {
+			check = r.cfg.App.(Foreign).Recheck
+		}
+		list, err := r.callCheck(check, txs)
+		if err != nil { // the piece counts as sent, or one transaction could keep all new ones out
+			return err
+		}
+		r.checked.pass(txs, list)
+	}
+}
+
+// recheckWhileIdle rebuilds the state of Check before a submission needs it. The Cosmos SDK also simulates transactions on that state.
+func (r *Runner) recheckWhileIdle(ctx context.Context) {
+	if s, _ := r.health.now(); s.broken() == nil && r.checked.isBehind(r.checkState()) {
+		r.endTurn()
+		r.checkPiece(ctx, nil) // the next submission continues after an error
+	}
+}

@@ -1,0 +1,168 @@
+package execution
+
+import (
+	"crypto/sha256"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"grapevine/app"
+	"grapevine/block"
+)
+
+// maxUnpooled limits the payloads that are remembered between two blocks although they have not reached the pool.
+const maxUnpooled = 1 << 16
+
+// checked is what the state of a Foreign application's Check has to count. The pool cannot tell that: it gets a transaction after its
+// check, and loses it before its execution.
+type checked struct {
+	turn *semaphore.Weighted // held during the calls, so that their order is that of pending
+
+	mu      sync.Mutex
+	pending []*pendingTx // this peer's clients' transactions that are not executed yet, in the order of their acceptance
+	byID    map[block.ID]*pendingTx
+	state   uint64 // the value of Foreign.CheckState to which sent refers
+	sent    int    // how many of pending that state has had
+	// unpooled has the hashes of payloads that the application has accepted since the last block, and whose clients were told to retry.
+	// The application would refuse them as repetitions.
+	unpooled map[[sha256.Size]byte]bool
+}
+
+type pendingTx struct {
+	tx *block.Tx // nil: it was removed
+	// passed means that Check has accepted it. Others must not get a Recheck, which trusts their signatures.
+	passed bool
+}
+
+// Pooled is called before Run with the transactions of the pool's journal.
+func (r *Runner) Pooled(txs []*block.Tx) {
+	if _, ok := r.cfg.App.(Foreign); !ok {
+		return
+	}
+	for _, t := range txs {
+		if t.Kind == block.KindPayload {
+			r.checked.append(t, false)
+		}
+	}
+}
+
+// NotPooled is called for a transaction that the pool has not taken. If Check has accepted it, Check accepts its payload once more.
+func (r *Runner) NotPooled(t *block.Tx) {
+	c := &r.checked
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.remove(t.ID()) {
+		c.addUnpooled(t)
+	}
+}
+
+func (c *checked) append(t *block.Tx, passed bool) {
+	if c.byID == nil {
+		c.byID = map[block.ID]*pendingTx{}
+	}
+	p := &pendingTx{t, passed}
+	c.pending, c.byID[t.ID()] = append(c.pending, p), p
+}
+
+func (c *checked) remove(id block.ID) bool {
+	p := c.byID[id]
+	if p != nil {
+		p.tx = nil
+		delete(c.byID, id)
+	}
+	return p != nil
+}
+
+func (c *checked) addUnpooled(t *block.Tx) {
+	if c.unpooled == nil {
+		c.unpooled = map[[sha256.Size]byte]bool{}
+	}
+	if len(c.unpooled) < maxUnpooled {
+		c.unpooled[sha256.Sum256(t.Payload)] = true
+	}
+}
+
+// uncounted returns the transactions that the application has not accepted yet, with their indexes.
+func (c *checked) uncounted(txs []*block.Tx) (fresh []*block.Tx, indexes []int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, t := range txs {
+		if c.byID[t.ID()] == nil && (len(c.unpooled) == 0 || !c.unpooled[sha256.Sum256(t.Payload)]) {
+			fresh, indexes = append(fresh, t), append(indexes, i)
+		}
+	}
+	return fresh, indexes
+}
+
+// add records the accepted transactions of a check, after all pending ones have been sent. Unless the submission still waits, they do not
+// reach the pool.
+func (c *checked) add(txs []*block.Tx, list []app.Result, isAwaited bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, t := range txs {
+		switch {
+		case list[i].Code != 0 || c.byID[t.ID()] != nil:
+		case isAwaited:
+			if c.append(t.Clone(), true); len(c.unpooled) > 0 {
+				delete(c.unpooled, sha256.Sum256(t.Payload))
+			}
+		default:
+			c.addUnpooled(t)
+		}
+	}
+	c.sent = len(c.pending)
+}
+
+// isBehind reports whether a state of Check lacks pending transactions.
+func (c *checked) isBehind(state uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return state != 0 && len(c.byID) > 0 && (state != c.state || c.sent < len(c.pending))
+}
+
+// nextPiece returns the next pending transactions for a state of Check, and whether they have passed a check. They then count as sent.
+func (c *checked) nextPiece(state uint64) (txs []*block.Tx, passed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if state != c.state {
+		c.state, c.sent = state, 0
+	}
+	for ; c.sent < len(c.pending) && len(txs) < maxPiece; c.sent++ {
+		p := c.pending[c.sent]
+		if p.tx == nil {
+			continue
+		}
+		if len(txs) > 0 && p.passed != passed {
+			break
+		}
+		txs, passed = append(txs, p.tx), p.passed
+	}
+	return txs, passed
+}
+
+// pass records the results of a piece. A transaction that fails stays pending: other peers have it, so a block will.
+func (c *checked) pass(txs []*block.Tx, list []app.Result) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, t := range txs {
+		if p := c.byID[t.ID()]; p != nil && list[i].Code == 0 {
+			p.passed = true
+		}
+	}
+}
+
+// afterBlock removes the transactions that a committed block has, and those that no later one can have.
+func (c *checked) afterBlock(b *block.Block, dropped func(block.ID) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unpooled, c.sent = nil, 0; len(c.pending) == 0 {
+		return
+	}
+	for _, t := range b.Txs {
+		c.remove(t.ID())
+	}
+	c.pending = slices.DeleteFunc(c.pending, func(p *pendingTx) bool {
+		return p.tx == nil || (p.tx.Expiry <= b.Height || dropped != nil && dropped(p.tx.ID())) && c.remove(p.tx.ID())
+	})
+}

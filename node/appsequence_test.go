@@ -1,0 +1,76 @@
+package node_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/block"
+	"grapevine/internal/refusal"
+	"grapevine/internal/refusal/cause"
+	"grapevine/internal/testapp"
+	"grapevine/ledger"
+	"grapevine/mempool"
+	"grapevine/node"
+)
+
+func TestLargeSequenceNumbersNeedNotWait(t *testing.T) { sendInSequence(t, 60) }
+func TestSoakSequenceNumbersNeedNotWait(t *testing.T)  { sendInSequence(t, 1000) }
+
+// One account sends transactions to each of four orderers in turn, and waits for no block. Execution lags behind the ledger.
+func sendInSequence(t *testing.T, count int) {
+	synctest.Test(t, func(t *testing.T) {
+		o, accounts := raftOrdering(4), make([]testapp.Account, 4)
+		o.Type = "bft"
+		w := newNetworkConfigured(t, 4, o, func(i int, c *node.Config) {
+			c.App = &accounts[i]
+			accounts[i].SetHook(func(_ context.Context, point string, _ uint64) error {
+				if point == "Execute" {
+					time.Sleep(20 * time.Millisecond)
+				}
+				return nil
+			})
+		})
+		defer w.stop()
+		next := 0
+		for i := range accounts {
+			w.awaitReadyAt(i)
+			for range count / 4 {
+				w.submit(i, w.tx(fmt.Sprint(next)))
+				w.submit(i, w.tx(fmt.Sprint(next+1)), w.tx(fmt.Sprint(next+2)), w.tx(fmt.Sprint(next+3)))
+				next += 4
+				time.Sleep(3 * time.Millisecond)
+			}
+			for k := range accounts {
+				w.waitFor(time.Minute, fmt.Sprintf("replica %d has executed %d in order", k, next), func() bool { return accounts[k].Next() == next })
+			}
+		}
+	})
+}
+
+// The orderer is down. The application must not count a transaction for which the pool has no room.
+func TestRetryAfterAFullPool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		account := new(testapp.Account)
+		w := newTestNetwork(t, 2, func(i int, c *node.Config) {
+			if c.Memory = ledger.NewMemory(); i == 1 {
+				c.App, c.PoolMaxTxs = account, 1
+			}
+		})
+		defer w.stop()
+		w.awaitReadyAt(1)
+		w.stopNode(0)
+		txs := []*block.Tx{w.tx("0"), w.tx("1"), w.tx("2")}
+		for range 2 {
+			verdicts, err := w.nodes[1].Submit(t.Context(), txs)
+			if err != nil || verdicts[0].Status == mempool.Refused || cause.Code(block.KindPayload, verdicts[1].Err) != refusal.PoolFull {
+				t.Fatalf("the verdicts are %v, %v", verdicts, err)
+			}
+		}
+		if results, _ := account.Check(t.Context(), txs[1:2]); results[0].Code != 0 {
+			t.Errorf("the application has counted a refused transaction: %s", results[0].Log)
+		}
+	})
+}

@@ -18,6 +18,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --model
        scripts/soak.sh --byzantine [N] [--ordering raft] [--kinds KIND,…]
        scripts/soak.sh --abci [N [APPLICATION]]
+       scripts/soak.sh --cosmos [TEST [FLAG…]]
        scripts/soak.sh --linearizable [N]
        scripts/soak.sh --flips
        scripts/soak.sh --backups
@@ -67,6 +68,11 @@ Usage: scripts/soak.sh --long
                 kvstore-v0.40, kvstore-v1 and e2e, or the one that is named. Each runs on four
                 peers under load, while N times (default 200) a peer, an application or both are
                 killed. All must end with the hash that CometBFT gives for the same transactions
+  --cosmos      instead of a testnet: the tests named TestSoakCosmos…, or those whose names continue
+                with TEST, run unchanged Cosmos SDK chains on four orderers, with their own tools.
+                It builds simd and wasmd into bin/cosmos, or into the directory in GRAPEVINE_COSMOS,
+                unless they are there. The TEST Benchmark, which runs only if it is named, compares
+                simd on Grapevine and on CometBFT
   --linearizable N
                 instead of a testnet: N new histories (default 20) of examples/kvstore on four
                 whole nodes in virtual time, each with 20 kills and partitions. Porcupine must
@@ -225,6 +231,14 @@ abci() {
 	exec bin/abci.test -test.v -test.parallel 4 -test.run "^TestSoakABCI\$/${2-}" -peer bin/peer -kills "${1-200}"
 }
 
+cosmos() {
+	go build -o bin/ ./cmd/peer
+	go test -c -o bin/abci.test ./internal/abci/soak
+	local skip=Benchmark
+	[[ ${1-} != Benchmark* ]] || skip=''
+	exec bin/abci.test -test.v -test.run "^TestSoakCosmos${1-}" -test.skip "$skip" -peer bin/peer -programs "${GRAPEVINE_COSMOS:-bin/cosmos}" "${@:2}"
+}
+
 linearizable() {
 	(($# < 2)) && [[ ${1-1} =~ ^[1-9][0-9]{0,5}$ ]] || die "--linearizable wants a number, and nothing after it"
 	exec go test -count=1 -v -run '^TestSoakLinearizable$' -timeout 0 ./examples/kvstore -seeds "${1-20}" -first-seed "$(date +%s)"
@@ -338,6 +352,7 @@ while (($#)); do
 	--backups) alone "$@" && exec go test -count=1 -run '^TestLargeBackupsUnderFaults$' -timeout 60m ./home -seeds 2000 -first-seed "$(date +%s)" ;;
 	--byzantine) byzantine "${@:2}" ;;
 	--abci) abci "${@:2}" ;;
+	--cosmos) cosmos "${@:2}" ;;
 	--linearizable) linearizable "${@:2}" ;;
 	--start) start "${@:2}" ;;
 	--lives) lives "${@:2}" ;;

@@ -247,7 +247,7 @@ var guards = []struct {
 var cores = []string{
 	"block", "chain", "proof", "coding/code.go", "coding/cap.go", "coding/geometry.go", "coding/tree.go", "p2p/wire", "p2p/membership", "dissemination/message", "dissemination/arrival", "dissemination/effect",
 	"dissemination/deadline", "dissemination/fresh", "dissemination/spread", "dissemination/catchup", "dissemination/observe", "dissemination/protocol", "dissemination/txs", "p2p/pairing.go", "p2p/score.go", "ordering/cutter.go", "ordering/quorum.go", "ordering/raft",
-	"internal/cutting/cutting.go", "internal/cutting/interval.go", "internal/cutting/load.go", "internal/cutting/budget.go", "internal/cutting/backlog.go", "internal/finality", "internal/txroute", "internal/divergence", "testnet/baseline/fabric",
+	"internal/cutting/cutting.go", "internal/cutting/idle.go", "internal/cutting/interval.go", "internal/cutting/load.go", "internal/cutting/budget.go", "internal/cutting/backlog.go", "internal/finality", "internal/txroute", "internal/divergence", "testnet/baseline/fabric",
 }
 
 const coreWhy = "a core gets time, randomness and bytes as arguments, so that a seed replays it exactly"

@@ -1,4 +1,4 @@
-// Package cometbft builds CometBFT's programs for benchmarks and soak tests. This module does not depend on CometBFT.
+// Package cometbft builds the programs of CometBFT and of Cosmos SDK chains for benchmarks and soak tests. This module depends on neither.
 //
 // This package is for contributors.
 package cometbft
@@ -25,18 +25,32 @@ const (
 )
 
 // patience is how long fetching and building a program may take.
-const patience = 10 * time.Minute
+const patience = 30 * time.Minute
 
-// Build fetches and builds a program in a new Go module below dir, and returns its path.
+// levelDB is the replacement that the go.mod of every Cosmos SDK chain has. With later versions its queries fail.
+const levelDB = "github.com/syndtr/goleveldb=github.com/syndtr/goleveldb@v1.0.1-0.20210819022825-2ae1ddf74ef7"
+
+// Build fetches and builds one of CometBFT's programs in a new Go module below dir, and returns its path.
 func Build(ctx context.Context, dir, pkg, version string) (string, error) {
+	return build(ctx, dir, "github.com/cometbft/cometbft/"+pkg, version)
+}
+
+// BuildChain is like Build for the program of a Cosmos SDK chain, given its import path.
+func BuildChain(ctx context.Context, dir, source, version string) (string, error) {
+	return build(ctx, dir, source, version, "-replace", levelDB)
+}
+
+func build(ctx context.Context, dir, source, version string, edits ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	module, err := os.MkdirTemp(dir, "cometbft-")
 	if err != nil {
 		return "", err
 	}
-	program, source := filepath.Join(module, path.Base(pkg)), "github.com/cometbft/cometbft/"+pkg
-	for _, args := range [][]string{{"mod", "init", "cometbft.local"}, {"get", source + "@" + version}, {"build", "-o", program, source}} {
+	program := filepath.Join(module, path.Base(source))
+	for _, args := range [][]string{
+		{"mod", "init", "cometbft.local"}, append([]string{"mod", "edit", "-fmt"}, edits...), {"get", source + "@" + version}, {"build", "-o", program, source},
+	} {
 		cmd := exec.CommandContext(ctx, "go", args...)
 		cmd.Dir = module
 		if out, err := cmd.CombinedOutput(); err != nil {

@@ -35,6 +35,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), requestBudgetKey{}, budget))
 		defer cancel(nil)
 		_, pattern := s.mux.Handler(r)
+		acceptTokenAsPassword(r, pattern)
 		done, err := s.checkClient(p, r, pattern, cancel)
 		if err != nil {
 			s.refuse(p, r, err)

@@ -31,7 +31,7 @@ func maxRequest(path string) int {
 	switch path {
 	case apipbconnect.NodeDraftRecoveryProcedure, apipbconnect.NodeSubmitRecoveryProcedure:
 		return maxRecoveryBytes
-	case apipbconnect.NodeSubmitTxsProcedure, "POST /v1/txs":
+	case apipbconnect.NodeSubmitTxsProcedure, "POST /v1/txs", gatewayJSON:
 		return maxRequestBytes
 	}
 	return maxSmallRequest

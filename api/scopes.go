@@ -33,6 +33,11 @@ var scopes = map[string]access.Scope{
 
 	notFoundPattern: access.Read,
 
+	// A broadcast also needs the scope of POST /v1/txs.
+	gatewayJSON: access.Read,
+	gatewayURI:  access.Read,
+	gatewayForm: access.Read,
+
 	"/grpc.reflection.v1.ServerReflection/":      access.Read,
 	"/grpc.reflection.v1alpha.ServerReflection/": access.Read,
 

@@ -6,7 +6,7 @@ import (
 )
 
 func TestEveryRouteHasAScope(t *testing.T) {
-	served := slices.Concat(newWorld(t, nil).server.mux.patterns, []string{"GET /{$}", webFiles})
+	served := slices.Concat(newWorld(t, nil).server.mux.patterns, []string{"GET /{$}", webFiles, gatewayJSON, gatewayURI, gatewayForm})
 	for _, pattern := range served {
 		if _, ok := scopes[pattern]; !ok {
 			t.Errorf("%s has no scope: add it to the table in api/scopes.go", pattern)

@@ -252,6 +252,7 @@ func (s *Server) routes() *router {
 	}
 	s.handleReflection(mux)
 	s.handlePages(mux, n)
+	s.handleGateway(mux, n)
 	web.Handle(mux.ServeMux)
 	mux.HandleFunc("GET /metrics", s.metrics())
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)

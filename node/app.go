@@ -13,6 +13,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/execution"
+	"grapevine/internal/gateway"
 	"grapevine/internal/refusal"
 	"grapevine/internal/results"
 	"grapevine/ledger"
@@ -74,6 +75,7 @@ func (n *Node) checkWithApp(ctx context.Context, all []*block.Tx) []error {
 	if err == nil {
 		list, err = n.app.Check(ctx, txs)
 	}
+	gateway.Checked(ctx, txs, list)
 	room := maxRefusalBytes
 	for k, i := range indexes {
 		switch {

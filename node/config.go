@@ -112,6 +112,8 @@ type Config struct {
 	// AppTrust is the operator's confirmation that App's state at this height belongs to this chain. The node needs it for a state that it has
 	// not executed itself, and that names no block: see app.State.
 	AppTrust uint64
+	// Gateway makes the API serve the part of CometBFT's RPC that docs/gateway.md describes. It needs App and API.
+	Gateway bool
 	// CheckTx returns an error for transactions that the application refuses from Submit and Offer; those of neighbours bypass it. It is
 	// called after all other checks, and possibly from several goroutines at once. It does not affect which blocks
 	// are valid. Optional.

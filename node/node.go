@@ -21,6 +21,7 @@ import (
 	"grapevine/internal/divergence"
 	"grapevine/internal/execution"
 	"grapevine/internal/founders"
+	"grapevine/internal/gateway"
 	"grapevine/internal/logline"
 	"grapevine/internal/results"
 	"grapevine/ledger"
@@ -44,6 +45,7 @@ type Node struct {
 	api        *api.Server       // nil: this node has no API
 	app        *execution.Runner // nil: this node has no application
 	results    *results.Store    // nil if app is
+	gateway    *gateway.Gateway  // nil: this node has none
 	accepted   acceptedBlocks
 	events     *api.Events
 	tagChanges *tagChanges
@@ -111,7 +113,7 @@ func (n *Node) openParts() error {
 		return err
 	}
 	defer stop()
-	for _, open := range []func() error{n.openDir, n.openLedger, n.openApp, n.openPool, n.openHost, n.openDriver, n.openOrderer, n.addMetrics} {
+	for _, open := range []func() error{n.openDir, n.openLedger, n.openApp, n.openPool, n.openHost, n.openDriver, n.openOrderer, n.openGateway, n.addMetrics} {
 		if err := open(); err != nil {
 			return err
 		}
@@ -356,6 +358,9 @@ func (n *Node) startParts(part func(name string, run func(context.Context) error
 	if n.app != nil {
 		part("execution", n.app.Run)
 		part("comparison", n.compareStates)
+	}
+	if n.gateway != nil {
+		part("gateway", n.gateway.Run)
 	}
 }
 

@@ -36,6 +36,7 @@ type settings struct {
 	APIAccess           api.Access
 	Tags                []string
 	App                 string
+	Gateway             bool
 	Alone               bool
 	Catchup             bool
 	Fresh               fresh.Config
@@ -115,6 +116,7 @@ func (s *settings) table() []setting {
 		{"api_origins", cli.List(&s.APIAccess.Origins), "origins of other web pages that may use the API, such as https://app.example.com; * allows all, and requires api_anonymous"},
 		{"tags", tagsValue{cli.List(&s.Tags), &s.Tags}, "key-value pairs that this peer publishes to all members, such as name=alice,role=gateway; the name appears beside the peer ID"},
 		{"app", abciAddress{cli.Text(&s.App)}, "address of an ABCI application that executes the blocks, tcp://HOST:PORT or unix://PATH; empty for none"},
+		{"gateway", cli.Bool(&s.Gateway), "serve the part of CometBFT's RPC that wallets and command lines use, at the API's address; needs app"},
 		{"alone", cli.Bool(&s.Alone), "orderer: the network has no other peer; without this setting the orderer signs blocks only after other peers have reported the chain's height"},
 		{"mode", renamedValue{cli.Word(&s.Fresh.Mode, fresh.Modes()...), "preset", fresh.PushPull.String()}, "how new blocks spread: push-pull, push or pull"},
 		{"catchup", cli.Bool(&s.Catchup), "fetch ranges of blocks when this peer is far behind"},

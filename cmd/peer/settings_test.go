@@ -45,6 +45,7 @@ var others = map[string][2]string{
 	"bootstrap":             {"/ip4/1.1.1.1/tcp/1/p2p/x", `["/ip4/1.1.1.1/tcp/1/p2p/x"]`},
 	"api":                   {"127.0.0.1:1", `"127.0.0.1:1"`},
 	"api_open_prune":        {"true", "true"},
+	"gateway":               {"true", "true"},
 	"api_restricted":        {"true", "true"},
 	"api_public":            {"true", "true"},
 	"api_hosts":             {"peer0,peer0.prod.svc", `["peer0", "peer0.prod.svc"]`},

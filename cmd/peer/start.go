@@ -186,7 +186,7 @@ func checkSettings(home string, cfg node.Config) error {
 func (s *settings) nodeConfig() node.Config {
 	cfg := node.Config{
 		Listen: s.Listen, Advertise: s.Advertise, Bootstrap: s.Bootstrap, MDNS: s.MDNS,
-		API: s.API, APIPublic: s.APIPublic, APIHosts: s.APIHosts, APIOpenPrune: s.APIOpenPrune, APIRestricted: s.APIRestricted,
+		API: s.API, APIPublic: s.APIPublic, APIHosts: s.APIHosts, APIOpenPrune: s.APIOpenPrune, APIRestricted: s.APIRestricted, Gateway: s.Gateway,
 		Alone:    s.Alone,
 		Software: cli.Software(),
 		Protocol: protocol.Config{Fresh: s.Fresh, NoCatchup: !s.Catchup}, GossipTxs: s.GossipTxs, MaxMembers: s.MaxMembers, Neighbours: s.Neighbours,

@@ -153,8 +153,8 @@ func testnetUp() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("finding this program: %w", err)
 		}
-		if cmd.Flags().Changed("app") && !strings.Contains(*app, "{address}") {
-			return cli.Usagef("--app %q: want a command that listens on {address}, such as 'abci-cli kvstore --address {address} --persist {dir}'", *app)
+		if err := checkAppFlags(cmd, *app, s.Gateway); err != nil {
+			return err
 		}
 		if *fresh {
 			if err := local.Remove(*dir); err != nil {
@@ -180,6 +180,17 @@ func testnetUp() *cobra.Command {
 		return up(cmd.Context(), cmd, cfg, out)
 	}
 	return cmd
+}
+
+// checkAppFlags checks the values of --app and --gateway.
+func checkAppFlags(cmd *cobra.Command, app string, gateway bool) error {
+	if cmd.Flags().Changed("app") && !strings.Contains(app, "{address}") {
+		return cli.Usagef("--app %q: want a command that listens on {address}, such as 'abci-cli kvstore --address {address} --persist {dir}'", app)
+	}
+	if gateway && app == "" {
+		return cli.Usagef("--gateway without --app: the gateway needs an application")
+	}
+	return nil
 }
 
 // noUpArguments refuses arguments of peer testnet up, and names the flag that was probably meant.
@@ -226,6 +237,13 @@ func up(ctx context.Context, cmd *cobra.Command, cfg local.Config, out *cli.Outp
 		if n.Secure {
 			scheme = "https"
 			fmt.Fprintf(w, "Clients need the certificate %s, and the token in %s, submit.token or operate.token.\n", n.CertPath(), n.TokenPath("read"))
+		}
+		if cfg.Settings["gateway"] == "true" {
+			fmt.Fprint(w, "CometBFT's RPC:")
+			for _, p := range n.Peers {
+				fmt.Fprintf(w, " %s://%s", scheme, p.API)
+			}
+			fmt.Fprintln(w)
 		}
 		fmt.Fprintf(w, "Watch it in a browser: %s://%s/\n", scheme, n.Peers[0].API)
 	})

@@ -36,6 +36,9 @@ const (
 	TLSKey      = "api.key"
 	ClientCA    = "api-clients.crt"
 	ABCINotes   = "abci.notes"
+
+	GatewayKey   = "gateway.key"
+	GatewayIndex = "gateway-index"
 )
 
 // SegmentSuffix ends the names of the files in the directory Journal.
@@ -63,10 +66,12 @@ var Entries = []Entry{
 	{Name: TLSCert},
 	{Name: TLSKey},
 	{Name: ClientCA},
+	{Name: GatewayKey},
 	{Owner, "a restore or the first start derives it from the key"},
 	{RaftLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
 	{LogUsed, "a restored orderer does not count as new anyway"},
 	{Results, "they follow from the blocks, and the application's replay gives them again"},
+	{GatewayIndex, "the gateway builds it again from the blocks and their results"},
 	{Witness, "the key may have voted since the backup"},
 	{Incarnation, "the clock gives a higher one"},
 	{Alone, "a restored orderer must wait for other peers, since its lock may be old"},

@@ -18,7 +18,7 @@ import (
 var specified = strings.Fields(`api archive block chain coding genesis home ledger mempool proof
 	dissemination dissemination/arrival dissemination/catchup dissemination/fresh dissemination/message dissemination/observe
 	dissemination/spread dissemination/txs ordering ordering/internal/logfile ordering/raft ordering/wal p2p p2p/membership p2p/wire
-	internal/abci internal/bft internal/change internal/cutting internal/divergence internal/finality internal/recovery internal/results internal/txroute`)
+	internal/abci internal/bft internal/change internal/cutting internal/divergence internal/finality internal/gateway internal/recovery internal/results internal/txroute`)
 
 // modulePrefix is the prefix of this module's import paths.
 var modulePrefix = strings.TrimSuffix(reflect.TypeFor[source]().PkgPath(), "internal/spectest")

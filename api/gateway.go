@@ -1,0 +1,103 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"grapevine/block"
+	"grapevine/internal/gateway"
+	"grapevine/ledger"
+)
+
+// The patterns of the gateway for CometBFT's RPC.
+const (
+	gatewayJSON = "POST /{$}"
+	gatewayURI  = "GET /{method}"
+	gatewayForm = "POST /{method}"
+)
+
+// hasGateway is an Application of a node that may have a gateway.
+type hasGateway interface{ Gateway() *gateway.Gateway }
+
+// handleGateway registers the gateway, if the node has one.
+func (s *Server) handleGateway(mux *router, n *node) {
+	a, ok := s.cfg.App.(hasGateway)
+	if !ok || a.Gateway() == nil {
+		return
+	}
+	serve := func(w http.ResponseWriter, r *http.Request) {
+		budget := budgetOf(r.Context())
+		c := &gatewayClient{s: s, n: n, r: r, budget: budget, results: s.bodies.open(budget.body.address)}
+		defer c.results.release()
+		if r.Pattern != gatewayJSON {
+			a.Gateway().ServeURI(w, r, r.PathValue("method"), c)
+			return
+		}
+		body, _ := io.ReadAll(r.Body) // it is in memory
+		a.Gateway().ServeJSON(w, r, body, c)
+	}
+	for _, pattern := range []string{gatewayJSON, gatewayURI, gatewayForm} {
+		mux.HandleFunc(pattern, serve)
+	}
+}
+
+// acceptTokenAsPassword lets a client of the gateway send its token as the password of the user "token". CometBFT's Go client, and so
+// the command lines of chains, can send no other credentials.
+func acceptTokenAsPassword(r *http.Request, pattern string) {
+	isGateway := pattern == gatewayJSON || pattern == gatewayURI || pattern == gatewayForm
+	if user, password, _ := r.BasicAuth(); isGateway && user == "token" {
+		r.Header.Set("Authorization", "Bearer "+password)
+	}
+}
+
+// gatewayClient implements gateway.Client.
+type gatewayClient struct {
+	s       *Server
+	n       *node
+	r       *http.Request
+	budget  *requestBudget
+	results *lease // for what the current answer has read from the application
+}
+
+func (c *gatewayClient) MaySubmit() error {
+	// Any page can make a browser send a GET, and without TLS the browser does not say for which page.
+	if r := c.r; r.Method != http.MethodPost && r.Header.Get("Sec-Fetch-Site") == "" && strings.HasPrefix(r.UserAgent(), "Mozilla/") {
+		c.s.cfg.OnRefusal(connect.CodePermissionDenied.String())
+		return errors.New("a page of another origin may have caused this GET: broadcast by POST")
+	}
+	_, err := c.s.decide(c.s.authority.Last(), c.s.callerOf(c.r), "POST /v1/txs")
+	if err != nil {
+		c.s.cfg.OnRefusal(connect.CodeOf(err).String())
+	}
+	return err
+}
+
+func (c *gatewayClient) Hold(bytes int) error { return c.take(c.budget.body, bytes) }
+
+func (c *gatewayClient) Grow(bytes int) error { return c.take(c.results, bytes) }
+
+func (c *gatewayClient) take(l *lease, bytes int) error {
+	if !l.tryAcquire(int64(bytes)) {
+		return c.budget.busyError("requests")
+	}
+	return nil
+}
+
+func (c *gatewayClient) Reserve(ctx context.Context, bytes int) error {
+	c.results.shrinkTo(0)
+	return c.budget.acquireSoon(ctx, bytes)
+}
+
+func (c *gatewayClient) Wait(ctx context.Context, d time.Duration) (context.Context, func(), error) {
+	return c.n.startWait(ctx, d.Nanoseconds())
+}
+
+func (c *gatewayClient) Place(ctx context.Context, t *block.Tx) (ledger.Place, error) {
+	return c.n.awaitPlace(ctx, t)
+}

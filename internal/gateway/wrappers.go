@@ -1,0 +1,68 @@
+package gateway
+
+import (
+	"math/rand/v2"
+	"sync"
+
+	"grapevine/block"
+	"grapevine/internal/failover"
+)
+
+// maxWrappers is how many of the last payloads the gateway remembers, as CometBFT's cache does by default.
+const maxWrappers = 10_000
+
+// wrappers remembers in which transactions the last payloads were sent. A client that repeats a broadcast, as after a time-out, thus
+// repeats the same transaction, which the chain commits only once.
+type wrappers struct {
+	mu     sync.Mutex
+	byHash map[hash]wrapper
+	order  [maxWrappers]hash // a ring of the keys
+	next   int
+}
+
+// wrapper has the fields that the gateway chooses for a transaction.
+type wrapper struct{ nonce, expiry uint64 }
+
+// get returns the wrapper of a payload. It first stores a fresh one if there is none, or only a spent one.
+func (w *wrappers) get(sum hash, spent, fresh wrapper) wrapper {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	old, isKnown := w.byHash[sum]
+	if isKnown && old != spent {
+		return old
+	}
+	if w.byHash == nil {
+		w.byHash = map[hash]wrapper{}
+	}
+	if !isKnown {
+		delete(w.byHash, w.order[w.next])
+		w.order[w.next], w.next = sum, (w.next+1)%maxWrappers
+	}
+	w.byHash[sum] = fresh
+	return fresh
+}
+
+// wrap returns the signed transaction for a payload with a hash. It is a new one unless the last one for these bytes has succeeded, or still can.
+func (g *Gateway) wrap(payload []byte, sum hash) *block.Tx {
+	state := g.cfg.Ledger.State()
+	sign := func(w wrapper) *block.Tx {
+		return g.cfg.Key.SignTx(state.Rules().Network, block.TxFields{Nonce: w.nonce, Expiry: w.expiry, Payload: payload})
+	}
+	fresh := wrapper{rand.Uint64(), failover.Expiry(state.Tip.Height, state.Rules().Limits.MaxLifetime)}
+	w := g.wrappers.get(sum, wrapper{}, fresh)
+	if t := sign(w); w == fresh || !g.isSpent(t) {
+		return t
+	}
+	return sign(g.wrappers.get(sum, w, fresh))
+}
+
+// isSpent reports whether a transaction has failed in a block, or will be in none.
+func (g *Gateway) isSpent(t *block.Tx) bool {
+	tip := g.cfg.Ledger.Tip().Height
+	place, err := g.cfg.Ledger.FindTx(t.ID())
+	if err != nil {
+		return tip >= t.Expiry || g.cfg.Pool.Dropped(t.ID()) != nil && !g.cfg.Pool.Has(t.ID())
+	}
+	record, err := g.cfg.App.Results(immediately, place.Height)
+	return err == nil && record.Result(place.Index).Code != 0
+}

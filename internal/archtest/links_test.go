@@ -13,6 +13,8 @@ import (
 var laboratory = []struct{ path, why string }{
 	{"testing", "a node is no test"},
 	{"github.com/marcopolo/simnet", "a node's network is real"},
+	{"github.com/cometbft", "ABCI and its RPC are spoken without CometBFT's code"},
+	{"github.com/cosmos", "an application is another process"},
 	{"gonum.org", "a node draws nothing"},
 	{"github.com/go-echarts", "a node draws nothing"},
 	{"github.com/anishathalye/porcupine", "a node checks no histories"},

@@ -100,15 +100,33 @@ func (c *sdkChain) commandLineWorksAtEveryPeer() {
 	}
 }
 
-// transfersNeedNotWait sends transfers of one account one after another, and waits for none.
+// transfersNeedNotWait sends transfers of one account, and waits for none. The first hundred come one by one, and the others in batches, so
+// that each block leaves some pending.
 func (c *sdkChain) transfersNeedNotWait(count uint64) {
 	var hashes [][]byte
 	begun := time.Now()
+	var batch []object
 	for sequence := range count {
 		tx := c.accounts[1].transfer(c.accounts[2].address, 1, sequence)
-		must(c.t, broadcast(c.ctx, c.url(2), tx))
 		hash := sha256.Sum256(tx)
-		hashes = append(hashes, hash[:])
+		if hashes = append(hashes, hash[:]); sequence < 100 {
+			must(c.t, broadcast(c.ctx, c.url(2), tx))
+			continue
+		}
+		if batch = append(batch, request("broadcast_tx_sync", object{"tx": tx})); len(batch) < 20 && sequence < count-1 {
+			continue
+		}
+		var answers []struct {
+			Error  any
+			Result struct{ Code int }
+		}
+		must(c.t, post(c.ctx, c.url(2), batch, &answers))
+		for _, a := range answers {
+			if a.Error != nil || a.Result.Code != 0 {
+				c.t.Fatalf("the batch up to transfer %d has the answers %+v", sequence, answers)
+			}
+		}
+		batch = nil
 	}
 	type place struct {
 		Height   int `json:",string"`

@@ -66,7 +66,7 @@ func TestSoakCommands(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute) // one builds a Cosmos SDK chain
 			defer cancel()
 			cmd := exec.CommandContext(ctx, "bash", "-c", `source "$1"; source "$2"`, "bash", absolute(t, "testdata/prelude.bash"), script)
 			cmd.Dir = t.TempDir()

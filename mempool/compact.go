@@ -1,6 +1,11 @@
 package mempool
 
-import "os"
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+)
 
 // compactJournal deletes segments of the journal that are no longer needed. It is called after transactions were removed
 // from the pool. The argument freed has the number of bytes in each segment that are no longer live.
@@ -18,9 +23,14 @@ func (p *Pool) compactJournal(freed map[*segment]int64) {
 // left, except for the last segment.
 func (j *journal) release(freed map[*segment]int64) {
 	for _, s := range j.dropUnused(freed) {
-		if err := j.steps.Do("delete segment", func() error { return os.Remove(j.path(s.number)) }); err != nil {
-			j.log.Warn("journal segment not deleted, the next start does", "path", j.path(s.number), "err", err)
-		}
+		j.deleteFile(j.path(s.number))
+	}
+}
+
+// deleteFile deletes a segment that is not needed. It only logs an error, since the next start deletes such files.
+func (j *journal) deleteFile(path string) {
+	if err := j.steps.Do("delete segment", func() error { return os.Remove(path) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		j.log.Warn("journal segment not deleted, the next start does", "path", path, "err", err)
 	}
 }
 
@@ -33,17 +43,12 @@ func (j *journal) dropUnused(freed map[*segment]int64) []*segment {
 		s.live -= n
 	}
 	var unused []*segment
-	used := j.segments[:0] // reuses the array of j.segments
-	for i, s := range j.segments {
-		isLast := i == len(j.segments)-1
-		if s.live == 0 && !isLast {
+	for _, s := range j.segments[:max(len(j.segments)-1, 0)] {
+		if s.live == 0 {
 			unused = append(unused, s)
-		} else {
-			used = append(used, s)
 		}
 	}
-	clear(j.segments[len(used):]) // lets the garbage collector free the unused segments
-	j.segments = used
+	j.segments = slices.DeleteFunc(j.segments, func(s *segment) bool { return slices.Contains(unused, s) })
 	return unused
 }
 
@@ -86,8 +91,8 @@ func (p *Pool) relocate(s *segment) {
 	p.journal.release(p.finishRelocation(entries, s, t.batch.segment))
 }
 
-// rejournal adds a segment's available transactions to the journal's next batch. They keep their order, since those of one
-// request have the same time of arrival, by which a replay sorts.
+// rejournal adds a segment's available transactions to the journal's next batch. They keep their order, since several may
+// have the same time, by which a replay sorts.
 func (p *Pool) rejournal(s *segment) ([]*entry, ticket) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"grapevine/block"
 	"grapevine/durable"
@@ -81,7 +82,7 @@ func (j *journal) join(entries []*entry) ticket {
 	b.buf = slices.Grow(b.buf, size)
 	for _, e := range entries {
 		b.last = len(b.buf)
-		b.buf = j.seed.appendRecord(b.buf, e.tx, e.receivedAt)
+		b.buf = j.seed.appendRecord(b.buf, e.tx, time.Unix(0, e.recordedAt))
 	}
 	isLeader := !b.hasLeader
 	b.hasLeader = true
@@ -206,7 +207,7 @@ func (j *journal) create(h head, entries iter.Seq[*entry]) (file *os.File, size 
 		w.Write(buf) // Flush returns the errors of all writes
 		size = int64(len(buf))
 		for e := range entries {
-			buf = h.seed.appendRecord(buf[:0], e.tx, e.receivedAt)
+			buf = h.seed.appendRecord(buf[:0], e.tx, time.Unix(0, e.recordedAt))
 			h.seed.endBatch(buf, 0)
 			w.Write(buf)
 			size += int64(len(buf))

@@ -88,7 +88,6 @@ func (p *Pool) dropOverLimit() (acknowledged int) {
 		p.recordRemoval(e, refused(reason))
 		p.stats.Expired++
 		if e.local {
-			p.local.Pending -= e.tx.Size()
 			dropped[id] = reason
 		}
 	}

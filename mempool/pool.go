@@ -1,6 +1,7 @@
 package mempool
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"math"
@@ -84,22 +85,13 @@ type Config struct {
 const maxRecent = 1 << 17
 
 func (c Config) withDefaults() Config {
-	orDefault := func(v *int, defaultValue int) {
-		if *v == 0 {
-			*v = defaultValue
-		}
-	}
-	orDefault(&c.SegmentBytes, 16<<20)
-	orDefault(&c.MaxTxs, DefaultMaxTxs)
-	orDefault(&c.MaxBytes, DefaultMaxBytes)
-	orDefault(&c.MaxPerSender, DefaultMaxPerSender)
-	orDefault(&c.MaxWanted, 1<<14)
-	if c.Limits.MaxLifetime == 0 {
-		c.Limits.MaxLifetime = math.MaxUint64
-	}
-	if c.Limits.MaxTxBytes == 0 {
-		c.Limits.MaxTxBytes = math.MaxInt
-	}
+	c.SegmentBytes = cmp.Or(c.SegmentBytes, 16<<20)
+	c.MaxTxs = cmp.Or(c.MaxTxs, DefaultMaxTxs)
+	c.MaxBytes = cmp.Or(c.MaxBytes, DefaultMaxBytes)
+	c.MaxPerSender = cmp.Or(c.MaxPerSender, DefaultMaxPerSender)
+	c.MaxWanted = cmp.Or(c.MaxWanted, 1<<14)
+	c.Limits.MaxLifetime = cmp.Or(c.Limits.MaxLifetime, math.MaxUint64)
+	c.Limits.MaxTxBytes = cmp.Or(c.Limits.MaxTxBytes, math.MaxInt)
 	if c.CurrentLimits == nil {
 		limits := c.Limits
 		c.CurrentLimits = func() block.Limits { return limits }
@@ -358,7 +350,6 @@ func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[
 		p.stats.Waited += now.Sub(e.receivedAt)
 		if e.local {
 			p.local.Committed += uint64(t.Size())
-			p.local.Pending -= t.Size()
 		}
 	}
 	p.updateOwed(now)
@@ -366,11 +357,8 @@ func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[
 	for _, e := range p.table.expire() {
 		p.recordRemoval(e, refused(p.table.checkExpired(e.tx)))
 		p.stats.Expired++
-		if e.local {
-			p.local.Pending -= e.tx.Size()
-			if e.tx.Kind == block.KindPayload { // those who propose changes look for them, and orderers repeat their own
-				expiredLocal++
-			}
+		if e.local && e.tx.Kind == block.KindPayload { // those who propose changes look for them, and orderers repeat their own
+			expiredLocal++
 		}
 	}
 	droppedLocal = p.dropOverLimit()
@@ -381,7 +369,9 @@ func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[
 // recordRemoval stores the reason for an entry's removal. If a call of Submit waits for the entry's journal write, it returns
 // this reason. recordRemoval also counts the entry's record as freed. The caller must hold mu.
 func (p *Pool) recordRemoval(e *entry, reason Verdict) {
-	e.removed = reason
+	if e.removed = reason; e.local {
+		p.local.Pending -= e.tx.Size()
+	}
 	if e.segment != nil {
 		p.addFreed(e.segment, e)
 	}

@@ -97,7 +97,9 @@ func (p *Pool) replay() error {
 		a.segment = s
 	}
 	j.segments = []*segment{s}
-	found.delete(j)
+	for _, path := range found.paths {
+		j.deleteFile(path)
+	}
 	if found.Transactions > 0 {
 		j.log.Info("journal replayed", "dir", j.dir, "transactions", found.Transactions, "still_pending", len(p.table.available))
 	}
@@ -281,14 +283,4 @@ func (j *journal) dropTorn(h head, file *os.File, at int64) (int64, error) {
 // damaged returns the error for a damaged segment, with the remedy.
 func damaged(path string, at int64, err error) error {
 	return fmt.Errorf("%s, offset %d: %w: move the file away to start without the acknowledged transactions in it", path, at, err)
-}
-
-// delete deletes the files that a new segment has superseded. It only logs errors, since the next start ignores and deletes
-// superseded files.
-func (f scan) delete(j *journal) {
-	for _, path := range f.paths {
-		if err := j.steps.Do("delete segment", func() error { return os.Remove(path) }); err != nil {
-			j.log.Warn("journal segment not deleted, the next start does", "path", path, "err", err)
-		}
-	}
 }

@@ -2,8 +2,6 @@ package mempool
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"os"
 	"slices"
 	"time"
@@ -64,10 +62,7 @@ func (p *Pool) restartJournal() error {
 	j.file = file
 	old := p.switchTo(&segment{number: number, size: size}, entries)
 	for _, s := range old {
-		err := j.steps.Do("delete segment", func() error { return os.Remove(j.path(s.number)) })
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			j.log.Warn("journal segment not deleted, the next start does", "path", j.path(s.number), "err", err)
-		}
+		j.deleteFile(j.path(s.number))
 	}
 	j.log.Info("journal goes on in a new segment", "path", j.path(number), "transactions", len(entries))
 	return nil

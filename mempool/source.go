@@ -84,11 +84,16 @@ func (s *txTable) adopt(e *entry, name string) {
 		s.addTurn(e)
 	}
 	if snd.fromSource == 0 || e == snd.available.first && isSlower(snd.source) {
-		s.moveSender(snd, e.source)
-		snd.fromSource = 0
-		for other := snd.available.first; other != nil; other = snd.available.next(other) {
-			s.addTurn(other)
-		}
+		s.recountTurns(snd, e.source)
+	}
+}
+
+// recountTurns moves a sender to a source, or to none, and calls addTurn for its entries.
+func (s *txTable) recountTurns(snd *sender, to *source) {
+	s.moveSender(snd, to)
+	snd.fromSource = 0
+	for e := snd.available.first; e != nil; e = snd.available.next(e) {
+		s.addTurn(e)
 	}
 }
 
@@ -106,16 +111,10 @@ func (s *txTable) addTurn(e *entry) {
 
 // removeTurn is called when an entry is no longer available.
 func (s *txTable) removeTurn(e *entry) {
-	snd := e.sender
-	if e.source != snd.source {
-		return
-	}
-	if snd.fromSource--; snd.fromSource > 0 {
-		return
-	}
-	s.moveSender(snd, nil)
-	for other := snd.available.first; other != nil; other = snd.available.next(other) {
-		s.addTurn(other)
+	if snd := e.sender; e.source == snd.source {
+		if snd.fromSource--; snd.fromSource == 0 {
+			s.recountTurns(snd, nil)
+		}
 	}
 }
 

@@ -36,12 +36,9 @@ type Batch struct {
 // OfferBatches is like OfferUnchecked, for the transactions of several neighbours. It calls check once for all of them, since many
 // signatures are verified faster together. It returns the verdicts by batch.
 func (p *Pool) OfferBatches(now time.Time, batches []Batch, check func([]*block.Tx) []error) [][]Verdict {
-	txs := batches[0].Txs
-	if len(batches) > 1 {
-		txs = nil
-		for _, b := range batches {
-			txs = append(txs, b.Txs...)
-		}
+	var txs []*block.Tx
+	for _, b := range batches {
+		txs = append(txs, b.Txs...)
 	}
 	verdicts, _ := p.checkCommitted(txs)
 	var unverified []*block.Tx

@@ -47,6 +47,7 @@ type availableTx struct {
 type entry struct {
 	tx         *block.Tx
 	receivedAt time.Time
+	recordedAt int64 // its time in the journal, in nanoseconds since 1970; replay sorts by it, so a step of the clock must not lower it
 	sender     *sender
 	source     *source // the source whose share the transaction takes
 	number     uint64  // ascending in the order in which entries become available
@@ -74,6 +75,7 @@ func (e *entry) isRemoved() bool { return e.removed.Status != 0 }
 type sender struct {
 	key         block.PublicKey
 	entries     int           // number of entries, at least 1
+	recordedAt  int64         // that of its last entry
 	markers     int           // number of markers among them
 	available   entryList     // the sender's available entries, in order of arrival
 	source      *source       // the source whose ring contains the sender; nil: no entry is available
@@ -110,14 +112,6 @@ const maxChanges = 16
 // maxMarkers is the maximum number of pending markers of one orderer, which submits one after each start without its state.
 const maxMarkers = 4
 
-// admitMarker returns an error if the sender of a marker has too many.
-func (s *txTable) admitMarker(t *block.Tx) error {
-	if snd := s.senders[t.Sender]; snd != nil && snd.markers >= maxMarkers {
-		return fmt.Errorf("transaction %s: %w: %d markers are pending", t.ID().Short(), ErrSenderFull, snd.markers)
-	}
-	return nil
-}
-
 // admit returns an error if there is no room for a transaction, or if its expiry height or its sender does not allow the next
 // block to include it.
 func (s *txTable) admit(t *block.Tx, from string) error {
@@ -125,7 +119,7 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 		return fmt.Errorf("transaction %s: %w: %d configuration transactions are pending, the limit is %d; try again after the next blocks",
 			t.ID().Short(), ErrFull, s.changes, maxChanges)
 	}
-	limits := s.cfg.CurrentLimits()
+	limits, snd := s.cfg.CurrentLimits(), s.senders[t.Sender]
 	if err := s.checkExpired(t); err != nil {
 		return err
 	}
@@ -140,21 +134,21 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 			t.ID().Short(), ErrEarly, t.Expiry, t.Expiry-next, next, limits.MaxLifetime)
 	case t.Size() > limits.MaxTxBytes: // the limit was lowered since the caller's check
 		return t.Check(limits)
+	case t.Kind == block.KindMarker && snd != nil && snd.markers >= maxMarkers:
+		return fmt.Errorf("transaction %s: %w: %d markers are pending", t.ID().Short(), ErrSenderFull, snd.markers)
 	case t.Kind == block.KindMarker: // nor the return of an orderer
-		return s.admitMarker(t)
+		return nil
 	case len(s.entries) >= s.cfg.MaxTxs:
 		return fmt.Errorf("transaction %s: %w: %d transactions are pending, the limit is %d; try again after the next blocks",
 			t.ID().Short(), ErrFull, len(s.entries), s.cfg.MaxTxs)
 	case s.bytes+t.Size() > s.cfg.MaxBytes:
 		return fmt.Errorf("transaction %s: %w: %d bytes are pending, and its %d would exceed the limit of %d; try again after the next blocks",
 			t.ID().Short(), ErrFull, s.bytes, t.Size(), s.cfg.MaxBytes)
-	}
-	if s.exceedsShare(from, t.Size()) {
+	case s.exceedsShare(from, t.Size()):
 		src := s.sources[from]
 		return fmt.Errorf("transaction %s: %w for the neighbour that sent it: %d of its transactions with %d bytes are pending, beside those of %d other sources",
 			t.ID().Short(), ErrFull, src.entries, src.bytes, len(s.sources)-1)
-	}
-	if snd := s.senders[t.Sender]; snd != nil && snd.entries >= s.cfg.MaxPerSender {
+	case snd != nil && snd.entries >= s.cfg.MaxPerSender:
 		return fmt.Errorf("transaction %s: %w: %d transactions of %s are pending, the limit is %d; try again after the next blocks",
 			t.ID().Short(), ErrSenderFull, snd.entries, t.Sender, s.cfg.MaxPerSender)
 	}
@@ -165,10 +159,7 @@ func (s *txTable) admit(t *block.Tx, from string) error {
 // another one has changed the rules, and a marker also when its sender no longer orders.
 func (s *txTable) checkExpired(t *block.Tx) error {
 	next := s.height + 1
-	if t.Kind == block.KindConfig {
-		return s.cfg.CheckConfig(t)
-	}
-	if t.Expiry >= next && t.Kind == block.KindMarker {
+	if t.Kind == block.KindConfig || t.Expiry >= next && t.Kind == block.KindMarker {
 		return s.cfg.CheckConfig(t)
 	}
 	if t.Expiry >= next {
@@ -186,7 +177,11 @@ func (s *txTable) add(t *block.Tx, at time.Time, from string) *entry {
 		s.senders[t.Sender] = snd
 	}
 	snd.entries++
-	e := &entry{tx: t, receivedAt: at, sender: snd, index: -1}
+	if snd.recordedAt > at.UnixNano() {
+		snd.recordedAt++ // compaction may reorder the records of several requests that have the same time
+	}
+	snd.recordedAt = max(snd.recordedAt, at.UnixNano())
+	e := &entry{tx: t, receivedAt: at, recordedAt: snd.recordedAt, sender: snd, index: -1}
 	s.addToSource(e, from)
 	s.entries[t.ID()] = e
 	s.bytes += t.Size()

@@ -74,7 +74,6 @@ func (p *Pool) dropNonWriters() (freed map[*segment]int64, acknowledged int) {
 		p.writers.dropped.add(e.tx.ID())
 		p.stats.Expired++
 		if e.local {
-			p.local.Pending -= e.tx.Size()
 			acknowledged++
 		}
 	}

@@ -182,13 +182,10 @@ func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) (err error) {
 			if err == nil && now.Sub(start) >= a.maxWait(now) {
 				err = a.busyError(max(a.throttle.Wait(bytes, a.inFlight()), overloadWait))
 			}
-			if err == nil {
-				return
-			}
-			if i := slices.Index(a.queue, s); i >= 0 {
-				a.queue = slices.Delete(a.queue, i, i+1)
-			} else { // it has been admitted meanwhile
+			if i := slices.Index(a.queue, s); i < 0 { // it has been admitted meanwhile
 				err = nil
+			} else if err != nil {
+				a.queue = slices.Delete(a.queue, i, i+1)
 			}
 		})
 	}

@@ -131,7 +131,9 @@ func (l *loop) run(ctx context.Context, commit chan<- []*chain.Checked) error {
 			l.core.Tick(wokenAt)
 		}
 		l.finality.Tick(wokenAt)
-		l.reconciler.tick(wokenAt)
+		if !l.reconciler.core.Deadline().After(wokenAt) {
+			l.reconciler.core.Tick(wokenAt)
+		}
 		l.drain(time.Now())
 		l.updateProgress()
 		l.updateRelaying()

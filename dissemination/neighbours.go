@@ -89,7 +89,8 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	}
 	l.noteCatchupVersion(now, p, hello)
 	l.core.SetPath(p, l.cfg.Host.Path(p))
-	l.reconciler.peerUp(now, p)
+	l.poolSync.connectedAt.set(p, now)
+	l.reconciler.core.PeerUp(now, p)
 	if l.cfg.Host.Selected(p) {
 		l.prefer(p)
 	}
@@ -104,7 +105,8 @@ func (l *loop) removeNeighbour(now time.Time, p wire.PeerID) {
 	l.core.PeerDown(now, p)
 	l.finality.PeerDown(p)
 	delete(l.knowsRefutations, p)
-	l.reconciler.peerDown(p)
+	l.reconciler.core.PeerDown(p)
+	l.poolSync.connectedAt.forget(p)
 	l.rangeReplies.forget(p)
 }
 
@@ -128,8 +130,8 @@ func (d *Driver) PeerDown(p wire.PeerID) {
 	d.outdated.forget(p)
 	d.post(func(l *loop, now time.Time) {
 		l.removeNeighbour(now, p)
-		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.stalePushLimit, l.ignoredGossipLimit, l.relayLimit) {
-			t.forget(p)
+		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.stalePushLimit, l.ignoredGossipLimit, l.relayLimit, l.poolLimit) {
+			t.forgetPaid()
 		}
 		if !l.connected.get(p) { // otherwise the loop's last requests may have left on the next connection
 			l.unadmitted.forget(p)

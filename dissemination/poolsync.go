@@ -35,13 +35,6 @@ func newReconciler(l *loop, now time.Time) reconciler {
 	return reconciler{l.Driver, txs.NewReconciler(cfg, l.cfg.Seed, now)}
 }
 
-// tick handles the core's deadline if it has passed.
-func (p reconciler) tick(now time.Time) {
-	if !p.core.Deadline().After(now) {
-		p.core.Tick(now)
-	}
-}
-
 // drain carries out the core's effects, and reports whether there were any.
 func (p reconciler) drain(now time.Time) bool {
 	list := p.core.Effects()
@@ -55,17 +48,6 @@ func (p reconciler) drain(now time.Time) bool {
 		}
 	}
 	return len(list) > 0
-}
-
-func (p reconciler) peerUp(now time.Time, peer wire.PeerID) {
-	p.poolSync.connectedAt.set(peer, now)
-	p.core.PeerUp(now, peer)
-}
-
-func (p reconciler) peerDown(peer wire.PeerID) {
-	p.core.PeerDown(peer)
-	p.poolLimit.forget(peer)
-	p.poolSync.connectedAt.forget(peer)
 }
 
 // ordererComparisons is the number of orderers with which CompareWithOrderers compares the pool.

@@ -9,10 +9,6 @@ import (
 // watchPool reports each of the given transactions to the core as soon as it is in the pool. Transactions that are in
 // the pool already are reported at once.
 func (l *loop) watchPool(now time.Time, txs []block.ID) {
-	if len(txs) == 0 {
-		l.watchedTxs.Store(nil)
-		return
-	}
 	watched := make(map[block.ID]bool, len(txs))
 	for _, id := range txs {
 		watched[id] = true
@@ -31,7 +27,7 @@ func (l *loop) watchPool(now time.Time, txs []block.ID) {
 // use, and never blocks. If the loop's queue is full, the next watchPool finds the transactions.
 func (d *Driver) reportPooled(txs ...*block.Tx) {
 	watched := d.watchedTxs.Load()
-	if watched == nil {
+	if watched == nil || len(*watched) == 0 {
 		return
 	}
 	for _, t := range txs {

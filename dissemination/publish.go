@@ -109,14 +109,12 @@ func (p *publisher) stats() (s txroute.Stats) {
 
 // committed passes a durable block to the core.
 func (p *publisher) committed(b *block.Block) {
-	producer := p2p.PeerIDFromKey(b.Producer)
-	p.with(func(c *txroute.Core, now time.Time) { c.Committed(now, producer, b.Height, b.Txs) })
+	p.with(func(c *txroute.Core, now time.Time) { c.Committed(now, p2p.PeerIDFromKey(b.Producer), b.Height, b.Txs) })
 }
 
 // announced passes the header of a block above the ledger to the core.
 func (p *publisher) announced(h *block.Header) {
-	producer := p2p.PeerIDFromKey(h.Producer)
-	p.with(func(c *txroute.Core, now time.Time) { c.Announced(now, producer, h.Height) })
+	p.with(func(c *txroute.Core, now time.Time) { c.Announced(now, p2p.PeerIDFromKey(h.Producer), h.Height) })
 }
 
 // updateReach is called when the neighbours or the number of members have changed.

@@ -2,6 +2,7 @@ package dissemination
 
 import (
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -148,7 +149,7 @@ func TestPushedTxsAreAddedInGroups(t *testing.T) {
 func TestFullGroupIsAddedAtOnce(t *testing.T) {
 	p := newPushedTxs(nil)
 	for range 3 {
-		p.add(&receivedTxs{txs: make([]*block.Tx, fullGroup/2)})
+		p.add(&receivedTxs{txs: slices.Repeat([]*block.Tx{block.TxFields{}.WithSignature(block.Signature{})}, fullGroup/2)})
 	}
 	if group, _ := p.next(t.Context(), time.Now().Add(time.Hour)); len(group) != 2 {
 		t.Errorf("the group has %d messages, want 2", len(group))

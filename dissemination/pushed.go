@@ -14,15 +14,15 @@ const (
 	// pausePerTx and bulkPause make groups nearly full under a heavy load.
 	pausePerTx = 200 * time.Microsecond
 	bulkPause  = 100 * time.Millisecond
-	// maxQueuedPushes is the maximum number of messages in the queue. They take 2 MiB. While the queue is full, the goroutines that
-	// read from peers wait.
+	// maxQueuedPushes is the number of places in the queue. A message takes one for each txs.BatchBytes, so the queue holds 2 MiB, besides
+	// one message for each neighbour that waits. A group is full at that size too.
 	maxQueuedPushes = 64
 )
 
 // pushedTxs collects the transactions that neighbours push, and adds them to the pool in groups. The first message after a pause
 // is a group by itself, and is added at once. The pause grows with the load: see pauseAfter.
 type pushedTxs struct {
-	queue   chan *receivedTxs
+	queue   chan *receivedTxs  // nil fills a further place of a large message
 	flushes chan chan struct{} // requests for the current group; each channel is closed when the pool has the group
 	done    <-chan struct{}    // closed when the driver ends
 }
@@ -31,11 +31,13 @@ func newPushedTxs(done <-chan struct{}) *pushedTxs {
 	return &pushedTxs{queue: make(chan *receivedTxs, maxQueuedPushes), flushes: make(chan chan struct{}), done: done}
 }
 
-// add queues a message, and waits while the queue is full.
+// add queues a message, and waits while the queue is full. The neighbours that wait get the free places in turns.
 func (p *pushedTxs) add(r *receivedTxs) {
-	select {
-	case p.queue <- r:
-	case <-p.done:
+	for left := max(sizeOf(r.txs), 1); left > 0; left, r = left-txs.BatchBytes, nil {
+		select {
+		case p.queue <- r:
+		case <-p.done:
+		}
 	}
 }
 
@@ -52,22 +54,23 @@ func (p *pushedTxs) flush() {
 // next returns the next group. It is due at the given time, when it is full, or after a call of flush, for which the caller has to close
 // the returned channel. If ctx ends, the group is nil.
 func (p *pushedTxs) next(ctx context.Context, due time.Time) (group []*receivedTxs, flushed chan struct{}) {
-	count := 0
+	count, bytes := 0, 0
 	var timeout <-chan time.Time // nil until the group has a message
 	for flushes := p.flushes; ; {
 		select {
 		case <-ctx.Done():
 			return nil, flushed
 		case r := <-p.queue:
-			group = append(group, r)
-			count += len(r.txs)
+			if r != nil {
+				group, count, bytes = append(group, r), count+len(r.txs), bytes+sizeOf(r.txs)
+			}
 		case flushed = <-flushes:
 			flushes, due = nil, time.Time{}
 		case <-timeout:
 			return group, flushed
 		}
 		wait := time.Until(due)
-		if count >= fullGroup || wait <= 0 && len(p.queue) == 0 {
+		if count >= fullGroup || bytes >= maxQueuedPushes*txs.BatchBytes || wait <= 0 && len(p.queue) == 0 {
 			return group, flushed
 		}
 		if timeout == nil && wait > 0 {

@@ -1,6 +1,7 @@
 package dissemination
 
 import (
+	"maps"
 	"time"
 
 	"grapevine/dissemination/message"
@@ -83,9 +84,8 @@ func laneCost(m message.Message, bytes int) time.Duration {
 		d = tipCost
 	case *message.MissingShards:
 		d = missingShardsCost
-	case *message.FetchReply, *message.Chunk, *message.Shards, *message.Txs: // credits limit answers
-		return 0
-	case *message.GetRange, *message.Inventory, *message.Want: // their handlers apply separate limits
+	case *message.FetchReply, *message.Chunk, *message.Shards, *message.Txs, // credits limit answers
+		*message.GetRange, *message.Inventory, *message.Want: // their handlers apply separate limits
 		return 0
 	}
 	return d + time.Duration(bytes)*time.Second/bytesPerSec
@@ -121,6 +121,13 @@ func (t *rateLimit) spend(from wire.PeerID, cost time.Duration) (delay time.Dura
 		*paidUntil = now.Add(delay + cost)
 	})
 	return delay
+}
+
+// forgetPaid frees the memory of the peers that owe nothing. A debt outlasts its connection, or a new one would reset the limit.
+func (t *rateLimit) forgetPaid() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.byPeer, func(_ wire.PeerID, paidUntil time.Time) bool { return time.Until(paidUntil) <= 0 })
 }
 
 // exceeded reports whether the peer has exceeded the rate limit.

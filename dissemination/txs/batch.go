@@ -63,17 +63,9 @@ func (b *Batcher) Deadline() time.Time {
 	case len(b.queue) == 0:
 		return time.Time{}
 	case b.bytes >= BatchBytes:
-		return later(b.lastSentAt, time.Unix(0, 0)) // a time in the past, but not the zero time, which means never
+		return time.Unix(0, 0) // a time in the past, but not the zero time, which means never
 	}
 	return b.lastSentAt.Add(cmp.Or(b.pause, BatchEvery))
-}
-
-// later returns the later of two times.
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // Peek returns the next batch if one is due. The batch has at most BatchBytes, unless it is a single larger

@@ -193,10 +193,8 @@ func (r *Reconciler) endExchange(p wire.PeerID) {
 
 // exchangeWith returns the exchange with a neighbour, or nil.
 func (r *Reconciler) exchangeWith(p wire.PeerID) *exchange {
-	for _, x := range r.exchanges {
-		if x.peer == p {
-			return x
-		}
+	if i := slices.IndexFunc(r.exchanges, func(x *exchange) bool { return x.peer == p }); i >= 0 {
+		return r.exchanges[i]
 	}
 	return nil
 }
@@ -266,7 +264,7 @@ func (r *Reconciler) turnOf(q *request) (at time.Time) {
 	var pause time.Duration
 	for _, other := range r.requests {
 		if !other.sentAt.IsZero() && r.cfg.Preferred(other.from) == r.cfg.Preferred(q.from) {
-			at, pause = later(at, other.sentAt), pause+r.cfg.Timeout/2
+			at, pause = slices.MaxFunc([]time.Time{at, other.sentAt}, time.Time.Compare), pause+r.cfg.Timeout/2
 		}
 	}
 	return at.Add(pause)

@@ -33,11 +33,7 @@ func (u *Uplink) Received(bytes int) { u.earn(uplinkShare * float64(bytes)) }
 // Allow reports whether a batch may be sent directly, and if so deducts its bytes from the credit. Bytes is the size
 // of all copies together.
 func (u *Uplink) Allow(now time.Time, bytes int) bool {
-	if u.earnedAt.IsZero() {
-		u.credit = uplinkBurst
-	} else {
-		u.earn(uplinkRate * now.Sub(u.earnedAt).Seconds())
-	}
+	u.earn(uplinkRate * now.Sub(u.earnedAt).Seconds()) // the first call earns the maximum
 	u.earnedAt = now
 	if float64(bytes) > u.credit {
 		return false

@@ -9,10 +9,11 @@
 //
 // Invariants:
 //
-//   - Each transaction of this peer's clients is sent to all neighbours, or routed until it leaves the pool. An orderer that becomes
-//     reachable gets those that are pending.
-//   - A peer forwards a transaction to an orderer at most once as excess, once within a window, and once as a retry, while it tracks
-//     the transaction. So loops end.
+//   - This peer retries its clients' transactions first-hand, oldest first, until they leave the pool: in every topology, and however they
+//     left at first. An orderer that becomes reachable gets those that are pending.
+//   - In maxFlightAge a peer forwards a transaction to an orderer at most once as excess, once within a window, and once as a retry. So
+//     loops end.
+//   - An effect shares no slice that the core changes.
 //   - Distances are claims. They only choose the next hop, and nobody is penalized for a transaction that is late.
 //   - The memory for each neighbour's transactions is bounded.
 //
@@ -86,12 +87,14 @@ type Core struct {
 	rng     *rand.Rand
 	table   table
 	members int
+	height  uint64 // of the last block
 
 	resendAt, retryAt time.Time         // when resend and retry are due; zero: never
 	watched           map[block.ID]bool // see retry
+	watchedAt         uint64            // the height at the last call of retry
 	overdue           []*block.Tx       // those that the last call of retry has found, in order of arrival
 	retries, backOff  int               // the calls of retry since none was overdue, and since a retried one was committed
-	isIdle            bool              // nothing was pending at the last resend, and nothing has been submitted since
+	isIdle            bool              // nothing was pending at the last resend or retry, and nothing has been submitted since
 
 	batcher txs.Batcher // the transactions of this peer's clients that have not left yet
 	uplink  txs.Uplink
@@ -108,7 +111,7 @@ func New(cfg Config, seed uint64) *Core {
 	rng := rand.New(rand.NewPCG(seed, 0x726f757465)) // "route", so that other cores with this seed draw other numbers
 	return &Core{
 		cfg: cfg, rng: rng, table: table{cfg: cfg, byID: map[wire.PeerID]*neighbour{}},
-		flights: flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}, used: map[wire.PeerID]usage{}},
+		flights: flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}, used: map[account]usage{}},
 	}
 }
 
@@ -214,6 +217,7 @@ func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, lis
 		c.blocks.pendingSince = time.Time{} // the former leader's blocks will not come
 		c.reroute(now)
 	}
+	c.height = height
 	c.blocks.committed(now, height)
 	oldest := map[*waitList]*flight{} // of those that were waiting
 	for _, t := range list {
@@ -273,7 +277,7 @@ func (c *Core) Tick(now time.Time) {
 		c.reroute(now)
 	}
 	c.handleOverdue(now)
-	c.flights.expire(now)
+	c.flights.expire(now, c.height)
 	if c.resend(now); deadline.Due(c.retryAt, now) {
 		c.retry(now)
 	}

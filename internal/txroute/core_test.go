@@ -249,6 +249,7 @@ func TestTxThatHasLeftThePoolIsNoFailure(t *testing.T) {
 	n := newNet(t, "ab", "bA")
 	n.censors, n.peers["a"].cfg.InPool = true, func(block.ID) bool { return false }
 	n.load("a", 10*time.Second)
+	n.peers["b"].Committed(n.now, "A", 1, nil) // their expiry height
 	n.run(maxFlightAge + 2*expiryStep)
 	if n.wantStats("a", Stats{Routed: 100}); len(n.peers["b"].flights.byID) > 0 {
 		t.Error("the relay still tracks transactions that no block has brought")

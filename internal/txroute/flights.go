@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxFlightAge is how long a routed transaction that no block brings is tracked. By then gossip and reconciliation have spread it.
+	// maxFlightAge is how long a routed transaction that no block brings is tracked. After that it only holds its window.
 	maxFlightAge = 2 * maxTimeout
 	// expiryStep is the interval at which such transactions are forgotten.
 	expiryStep = time.Second
@@ -27,15 +27,16 @@ const (
 // flight is a routed transaction that no block has brought yet.
 type flight struct {
 	id   block.ID
-	at   time.Time   // when it left its origin, which is this peer, or arrived here
-	to   ordererSet  // the orderers towards which it has been sent or queued
-	via  *neighbour  // the next hop towards the leader; nil: none
-	own  *block.Tx   // the transaction, if this peer has to gossip it when it is overdue
-	from wire.PeerID // who pays for size; empty: this peer is the origin
+	at   time.Time  // when it left its origin, which is this peer, or arrived here
+	to   ordererSet // the orderers towards which it has been sent or queued
+	via  *neighbour // the next hop towards the leader; nil: none
+	own  *block.Tx  // the transaction, if this peer has to gossip it when it is overdue
+	from account    // who pays for size and cost; zero: this peer is the origin
 	size int
 	cost int // what it takes of that neighbour's window; zero: it is excess
 
-	isRetried bool // it has been forwarded as a retry
+	expiry    uint64 // the transaction's, if it is in a window
+	isRetried bool   // it has been forwarded as a retry
 	// list is where it waits for its block. Nil means that it has ended, is overdue, or its way has failed: its latency says nothing about routing.
 	list *waitList
 }
@@ -73,16 +74,23 @@ type flights struct {
 	own, relayed waitList
 	retired      []*flight
 	relayedBytes int
-	used         map[wire.PeerID]usage // by the peers that have flights, so that a new connection opens no new window
+	used         map[account]usage // by peer ID, so that a new connection opens no new window
+}
+
+// account names one of a peer's two windows. Retries have their own, since later transactions that were lost may fill the other. An
+// origin's retries cannot block each other so: those in the window are its oldest transactions, and are part of each further retry.
+type account struct {
+	peer    wire.PeerID
+	isRetry bool
 }
 
 // usage is what a peer's flights take of maxRelayedBytes, and of its window (see fairBytes).
 type usage struct{ size, cost int }
 
 // charge adds to the usage of a peer.
-func (s *flights) charge(id wire.PeerID, size, cost int) {
+func (s *flights) charge(id account, size, cost int) {
 	s.relayedBytes += size
-	if s.used[id] = (usage{s.used[id].size + size, s.used[id].cost + cost}); s.used[id].size == 0 {
+	if s.used[id] = (usage{s.used[id].size + size, s.used[id].cost + cost}); s.used[id] == (usage{}) {
 		delete(s.used, id)
 	}
 }
@@ -125,11 +133,16 @@ func (s *flights) expiry() time.Time {
 	return s.retired[0].at.Add(maxFlightAge + expiryStep)
 }
 
-// expire forgets the flights that are older than maxFlightAge.
-func (s *flights) expire(now time.Time) {
+// expire forgets the flights that are older than maxFlightAge. But a transaction holds its window until it is committed or expires, since it
+// may be in the orderers' pools, at this peer's expense. It may as well be lost, so it can be forwarded again.
+func (s *flights) expire(now time.Time, height uint64) {
 	for len(s.retired) > 0 && (s.byID[s.retired[0].id] != s.retired[0] || now.Sub(s.retired[0].at) >= maxFlightAge) {
 		if f := s.retired[0]; s.byID[f.id] == f {
-			s.end(f)
+			if s.end(f); f.cost > 0 && f.expiry > height {
+				held := &flight{id: f.id, at: now, from: f.from, cost: f.cost, expiry: f.expiry}
+				s.byID[f.id], s.retired = held, append(s.retired, held)
+				s.charge(f.from, 0, f.cost)
+			}
 		}
 		s.retired[0], s.retired = nil, s.retired[1:]
 	}

@@ -6,17 +6,15 @@ import "slices"
 type leg struct {
 	hop *neighbour
 	to  ordererSet
-
-	relaysToLeader bool // to includes the leader, which is not the hop itself
 }
 
-// firstHop returns the next hop towards the leader, if that is a relay, and otherwise nil. Only the leader's blocks show whether a
+// firstHop returns the next hop towards the leader, if to has the leader and that hop is a relay, and otherwise nil. Only the leader's blocks show whether a
 // relay delivers.
-func firstHop(legs []leg) *neighbour {
-	if len(legs) == 0 || !legs[0].relaysToLeader {
-		return nil
+func (t *table) firstHop(to ordererSet) *neighbour {
+	if d := &t.orderers[t.leader]; to&(1<<t.leader) != 0 && d.hop != nil && d.hop.id != d.id {
+		return d.hop
 	}
-	return legs[0].hop
+	return nil
 }
 
 func (t *table) all() ordererSet { return 1<<len(t.orderers) - 1 }
@@ -54,8 +52,7 @@ func (t *table) split(to ordererSet) (legs []leg) {
 		}
 	}
 	if bit := ordererSet(1) << t.leader; to&bit != 0 && t.orderers[t.leader].hop != nil {
-		d := t.orderers[t.leader]
-		legs, to = []leg{{hop: d.hop, to: bit, relaysToLeader: d.hop.id != d.id}}, to&^bit
+		legs, to = []leg{{hop: t.orderers[t.leader].hop, to: bit}}, to&^bit
 	}
 	var nearest *destination
 	for i := range t.orderers {

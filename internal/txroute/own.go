@@ -16,10 +16,8 @@ const membersPerDistant = 8
 
 // Submit queues transactions that this peer has accepted from its clients. They leave at the next Tick that is due.
 func (c *Core) Submit(now time.Time, list []*block.Tx) {
-	if c.batcher.Add(list...); len(list) > 0 {
-		c.isIdle = false
-		c.scheduleRetry(now)
-	}
+	c.batcher.Add(list...)
+	c.isIdle = c.isIdle && len(list) == 0
 }
 
 // Received records the size of new transactions that other peers have sent to all, directly or by GossipSub.
@@ -31,8 +29,10 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
 	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !now.Before(c.flights.own.timeout.suspendedUntil)
 	m := &message.Txs{Txs: batch, Pushed: true}
+	// The other orderers get routed transactions from the leader, so that direct ones would overtake them.
+	followsRouted := len(c.table.orderers) > 1 && slices.ContainsFunc(batch, func(t *block.Tx) bool { return c.flights.lastOf[t.Sender] != nil })
 	switch {
-	case (!canRoute || c.fullMesh()) && c.maySendToAll(now, m):
+	case (!canRoute || c.fullMesh() && !followsRouted) && c.maySendToAll(now, m):
 		c.introduce(batch)
 		c.stats.Direct += uint64(len(batch))
 		c.effects = append(c.effects, Send{To: c.table.ids(func(*neighbour) bool { return true }), Msg: m, Own: true})
@@ -66,7 +66,7 @@ func (c *Core) maySendToAll(now time.Time, m *message.Txs) bool {
 func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 	all := c.table.all()
 	legs := c.table.split(all)
-	relays := []*neighbour{firstHop(legs)}
+	relays := []*neighbour{c.table.firstHop(all)}
 	if relays[0] != nil && legs[0].to == 1<<c.table.leader {
 		relays = c.table.equalRelays()
 	}

@@ -63,27 +63,28 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 	}
 	wanted := c.table.setOf(orderers) &^ c.table.self
 	window := fairBytes >> max(c.table.orderers[c.table.leader].claimedHops-1, 0)
-	if c.fullMesh() && c.table.self == 0 { // the sender is a neighbour of the orderers too
+	isRetry := slices.Contains(orderers, retryMark)
+	isSpare := c.fullMesh() && !isRetry // the sender is a neighbour of the orderers too
+	if isSpare && c.table.self == 0 {
 		wanted = 0
 	}
-	if c.fullMesh() || IsExcess(orderers) {
+	if isSpare || IsExcess(orderers) {
 		window = 0
 	}
-	isRetry := slices.Contains(orderers, retryMark)
 	var retried []*block.Tx
 	for _, t := range list {
 		f, cost := c.flights.byID[t.ID()], min(max(t.Size(), minCost), maxCost, window)
-		if c.flights.used[from].cost+cost > window {
+		if c.flights.used[account{from, isRetry}].cost+cost > window {
 			cost = 0
 		}
 		switch {
 		case t.Kind != block.KindPayload: // its validity depends on the rules, which the next hop may know at another height
 			continue
-		case f == nil && cost == 0 && c.flights.used[from].size+2*t.Size() > maxRelayedBytes-c.flights.relayedBytes:
+		case f == nil && cost == 0 && c.flights.used[account{peer: from}].size+2*t.Size() > maxRelayedBytes-c.flights.relayedBytes:
 			c.stats.Dropped++
 			continue
-		case f == nil || f.from != "" && f.cost == 0 && cost > 0: // whoever delivers it first must not make it excess for good
-			f = &flight{id: t.ID(), at: now, from: from, size: t.Size(), cost: cost}
+		case f == nil || f.from.peer != "" && f.cost == 0 && cost > 0: // whoever delivers it first must not make it excess for good
+			f = &flight{id: t.ID(), at: now, from: account{from, isRetry && cost > 0}, size: t.Size(), cost: cost, expiry: t.Expiry}
 			c.flights.add(f)
 		}
 		if isRetry && f.cost > 0 && !f.isRetried && wanted&(1<<c.table.leader) != 0 {
@@ -113,7 +114,7 @@ func (c *Core) flushRelayed(now time.Time) {
 		var marks []uint64
 		if g.excess { // it is late on any route, so no next hop answers for it
 			marks = []uint64{excessMark}
-		} else if via := firstHop(legs); via != nil {
+		} else if via := c.table.firstHop(g.to); via != nil {
 			for _, f := range g.flights {
 				f.via = via
 			}

@@ -31,6 +31,9 @@ func (c *Core) resend(now time.Time) {
 			}
 		}
 	}
+	if !c.isIdle && len(c.table.neighbours) > 0 { // with or without a route
+		c.scheduleRetry(now)
+	}
 	if to == 0 {
 		return
 	}
@@ -40,8 +43,8 @@ func (c *Core) resend(now time.Time) {
 	legs := c.table.split(to)
 	isRelayed := slices.ContainsFunc(legs, func(l leg) bool { return !c.table.isOrderer(l.hop.id) })
 	for _, t := range pending {
-		if c.scheduleRetry(now); isRelayed && !c.IsRouted(t.ID()) {
-			c.flights.add(&flight{id: t.ID(), own: t, at: now, to: to, via: firstHop(legs)})
+		if isRelayed && !c.IsRouted(t.ID()) {
+			c.flights.add(&flight{id: t.ID(), own: t, at: now, to: to, via: c.table.firstHop(to)})
 		}
 	}
 	for _, l := range legs {
@@ -53,20 +56,26 @@ func (c *Core) scheduleRetry(now time.Time) {
 	c.retryAt = deadline.Earliest(c.retryAt, now.Add(max(minTimeout+c.flights.own.timeout.extra, min(minTimeout<<min(c.backOff, 30), maxFlightAge))))
 }
 
-// retry routes again the oldest of this peer's transactions that have been pending since the last call. Gossip does not suffice, since
-// a flood can fill the pools' common share. The neighbours take turns, nearest first, so that faulty ones cannot keep a transaction back.
+// retry sends again the oldest of this peer's transactions that have been pending since the last call, however they left. Gossip and
+// reconciliation do not suffice, since a flood can fill the pools' common share. They do while no blocks come, in which time nothing
+// expires either. Only relays that have advertised a route are then tried.
 func (c *Core) retry(now time.Time) {
 	watched := c.watched
 	c.watched, c.overdue, c.retryAt = map[block.ID]bool{}, nil, time.Time{}
 	for _, t := range c.cfg.Pending() {
-		if c.watched[t.ID()] = true; watched[t.ID()] && t.Kind == block.KindPayload {
+		if c.watched[t.ID()] = true; watched[t.ID()] && t.Kind == block.KindPayload { // no share of a pool applies to other kinds
 			c.overdue = append(c.overdue, t)
 		}
 	}
-	if c.retries, c.backOff = c.retries+1, c.backOff+1; !c.sendRetry() {
-		c.overdue, c.retries, c.backOff = nil, 0, 0
+	if len(c.overdue) == 0 {
+		c.retries, c.backOff = 0, 0
+	} else if c.height > c.watchedAt || !c.fullMesh() && c.table.reachesLeader() {
+		c.retries, c.backOff = c.retries+1, c.backOff+1
+		c.sendRetry()
+	} else {
+		c.overdue, c.backOff = nil, 0
 	}
-	if len(c.watched) > 0 {
+	if c.watchedAt, c.isIdle = c.height, len(c.watched) == 0; !c.isIdle {
 		c.scheduleRetry(now)
 	}
 }
@@ -76,7 +85,7 @@ func (c *Core) retry(now time.Time) {
 func (c *Core) continueRetry(now time.Time) {
 	if isCommitted := func(t *block.Tx) bool { return !c.watched[t.ID()] }; slices.ContainsFunc(c.retryBatch(), isCommitted) {
 		c.overdue, c.backOff = slices.DeleteFunc(c.overdue, isCommitted), 0
-		if c.scheduleRetry(now); c.uplink.Allow(now, message.Size(&message.Txs{Txs: c.retryBatch()})) {
+		if c.scheduleRetry(now); !c.table.isBehind && c.uplink.Allow(now, message.Size(&message.Txs{Txs: c.retryBatch()})) {
 			c.sendRetry()
 		}
 	}
@@ -87,25 +96,33 @@ func (c *Core) retryBatch() []*block.Tx {
 	return txs.FirstBatch(c.overdue[:min(len(c.overdue), fairBytes/minCost)], txs.BatchBytes)
 }
 
-// sendRetry sends retryBatch to the neighbour whose turn it is, and reports whether a retry is called for.
-func (c *Core) sendRetry() bool {
-	if len(c.overdue) == 0 || c.fullMesh() || c.table.isBehind || !c.table.reachesLeader() || c.table.isLeader(c.cfg.Self) {
-		return false
+// sendRetry sends retryBatch. The neighbours take turns, so that faulty ones cannot keep a transaction back.
+func (c *Core) sendRetry() {
+	if len(c.overdue) == 0 || len(c.table.neighbours) == 0 || len(c.table.orderers) == 0 || c.table.isLeader(c.cfg.Self) {
+		return
 	}
-	hops := c.table.ways()
-	c.sendLeg(leg{hop: hops[(c.retries-1)%len(hops)], to: c.table.all() &^ c.table.self}, c.retryBatch(), false, retryMark)
-	return true
+	hops := c.table.ways(c.fullMesh())
+	switch hop := hops[(c.retries-1)%len(hops)]; {
+	case !c.fullMesh():
+		c.sendLeg(leg{hop: hop, to: c.table.all() &^ c.table.self}, c.retryBatch(), false, retryMark)
+	case c.table.isLeader(hop.id): // the other orderers have their own turns
+		c.sendLeg(leg{hop: hop}, c.retryBatch(), false)
+	default:
+		c.sendLeg(leg{hop: hop, to: 1 << c.table.leader}, c.retryBatch(), false, retryMark)
+	}
 }
 
 // detour sends a second copy of a retry to a random neighbour, which does the same, until one is next to the leader. Distances and strikes
-// have no say, since a faulty member can choose both.
+// have no say, since a faulty member can choose both. The next hop gets this copy if there is no other way.
 func (c *Core) detour(from *neighbour, to ordererSet, list []*block.Tx) {
 	d := &c.table.orderers[c.table.leader]
-	if len(list) == 0 || d.hop == nil || d.hop.id == d.id {
+	if len(list) == 0 || d.hop != nil && d.hop.id == d.id {
 		return
 	}
-	if hops := slices.DeleteFunc(c.table.ways(), func(n *neighbour) bool { return n == from || n == d.hop }); len(hops) > 0 {
+	if hops := slices.DeleteFunc(c.table.ways(c.fullMesh()), func(n *neighbour) bool { return n == from || n == d.hop }); len(hops) > 0 {
 		c.sendLeg(leg{hop: hops[c.rng.IntN(len(hops))], to: to}, list, false, retryMark)
+	} else if d.hop != nil {
+		c.sendLeg(leg{hop: d.hop, to: to}, list, false, retryMark)
 	}
 }
 

@@ -46,7 +46,7 @@ type destination struct {
 	shortID     uint64
 	hop         *neighbour // nil: there is no route, or this peer is the orderer
 	hops        int
-	claimedHops int // without this peer's strikes
+	claimedHops int // without this peer's strikes; 2 without a route, since a neighbour may be next to the orderer
 
 	isServed bool      // resend has sent it the pending transactions since it became reachable
 	resendAt time.Time // the earliest time of the next resend
@@ -150,11 +150,14 @@ func (t *table) hopsVia(n *neighbour, d *destination) int {
 	return max(hops, min(hops+strikes*strikeHops, maxStruckHops))
 }
 
-// ways returns the neighbours that have a route to the leader, nearest first.
-func (t *table) ways() []*neighbour {
-	distance := func(n *neighbour) int { return t.hopsVia(n, &t.orderers[t.leader]) }
-	hops := slices.DeleteFunc(slices.Clone(t.neighbours), func(n *neighbour) bool { return distance(n) == noRoute })
-	slices.SortStableFunc(hops, func(a, b *neighbour) int { return distance(a) - distance(b) })
+// ways returns the neighbours that a retry may take, nearest to the leader first: the orderers, whatever their software, and those with a
+// route. If the leader is no neighbour, and there is no route or a full mesh, in which only liars advertise one, any may be next to it.
+func (t *table) ways(fullMesh bool) []*neighbour {
+	d := &t.orderers[t.leader]
+	hops := slices.DeleteFunc(slices.Clone(t.neighbours), func(n *neighbour) bool {
+		return t.hopsVia(n, d) == noRoute && !t.isOrderer(n.id) && (d.hop != nil && !fullMesh || t.byID[d.id] != nil)
+	})
+	slices.SortStableFunc(hops, func(a, b *neighbour) int { return t.hopsVia(a, d) - t.hopsVia(b, d) })
 	return hops
 }
 
@@ -164,7 +167,7 @@ func (t *table) choose() {
 	for i := range t.orderers {
 		d := &t.orderers[i]
 		present := d.hop
-		d.hop, d.hops, d.claimedHops = nil, noRoute, noRoute
+		d.hop, d.hops, d.claimedHops = nil, noRoute, 2
 		if d.id == t.cfg.Self {
 			d.hops, d.claimedHops = 0, 0
 			continue

@@ -137,8 +137,7 @@ type Driver struct {
 
 	unadmitted         perPeer[*wire.Hello]          // the Hellos of the neighbours that are not admitted
 	outdatedSoftware   atomic.Pointer[unknownChange] // see reportOutdated; nil: this software can apply all changes so far
-	outdated           perPeer[bool]                 // the neighbours whose software cannot read headers of version 3
-	connected          perPeer[bool]                 // set between PeerUp and PeerDown, of which the loop learns later
+	connected          perPeer[*wire.Hello]          // set between PeerUp and PeerDown, of which the loop learns later
 	blocks             blockTable
 	rebuilding         sync.WaitGroup // goroutines started by rebuild
 	rangeReplies       rangeReplies

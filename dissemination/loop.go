@@ -207,7 +207,7 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 	case *message.Announce:
 		l.blocks.get(m.Block.ID).completeAnnounce(m)
 		if isUpgrade := m.Header.Closing && !l.cfg.Ledger.State().Amendable(); isUpgrade {
-			x.To = slices.DeleteFunc(slices.Clone(x.To), l.outdated.get)
+			x.To = slices.DeleteFunc(slices.Clone(x.To), l.isOutdated)
 		}
 	case *message.Fetch:
 		l.blocks.recordFetch(m.Block, x.To[0], m.RequestID)

@@ -1,6 +1,7 @@
 package dissemination
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -30,7 +31,7 @@ import (
 // the height below the network's upgrade.
 func (d *Driver) admittedUntil(p wire.PeerID) uint64 {
 	state := d.cfg.Ledger.State()
-	if upgradedAt := state.UpgradedAt(); upgradedAt > 0 && d.outdated.get(p) {
+	if upgradedAt := state.UpgradedAt(); upgradedAt > 0 && d.isOutdated(p) {
 		return upgradedAt - 1
 	}
 	if r := state.Rules(); !r.Permissioned && len(r.Excluded) == 0 { // the common case need not decode the peer ID
@@ -41,6 +42,11 @@ func (d *Driver) admittedUntil(p wire.PeerID) uint64 {
 		return 0
 	}
 	return state.AdmittedUntil(key)
+}
+
+func (d *Driver) isOutdated(p wire.PeerID) bool {
+	hello := d.connected.get(p)
+	return hello != nil && hello.VersionHigh < p2p.VersionUpgrade
 }
 
 func (d *Driver) admits(p wire.PeerID) bool { return d.admittedUntil(p) == math.MaxUint64 }
@@ -55,8 +61,7 @@ func (d *Driver) cannotPublish() error {
 
 // PeerUp implements p2p.Handler.
 func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
-	d.connected.set(p, true)
-	d.outdated.set(p, hello.VersionHigh < p2p.VersionUpgrade)
+	d.connected.set(p, &hello)
 	if !d.admits(p) { // before the goroutines that read from the peer start
 		d.unadmitted.set(p, &hello)
 	}
@@ -127,13 +132,12 @@ func (l *loop) avoidRoute(p wire.PeerID) {
 func (d *Driver) PeerDown(p wire.PeerID) {
 	d.answers.forget(p)
 	d.connected.forget(p)
-	d.outdated.forget(p)
 	d.post(func(l *loop, now time.Time) {
 		l.removeNeighbour(now, p)
 		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.stalePushLimit, l.ignoredGossipLimit, l.relayLimit, l.poolLimit) {
 			t.forgetPaid()
 		}
-		if !l.connected.get(p) { // otherwise the loop's last requests may have left on the next connection
+		if l.connected.get(p) == nil { // otherwise the loop's last requests may have left on the next connection
 			l.unadmitted.forget(p)
 			l.credits.forget(p)
 			l.poolSync.outstanding.forget(p)
@@ -151,7 +155,7 @@ func (l *loop) updateAdmitted(now time.Time) {
 	}
 	for _, p := range slices.Clone(l.neighbours) {
 		if until := l.admittedUntil(p); until != math.MaxUint64 {
-			l.unadmitted.set(p, &wire.Hello{})
+			l.unadmitted.set(p, cmp.Or(l.connected.get(p), &wire.Hello{}))
 			l.removeNeighbour(now, p)
 			l.send(p, &message.Tip{Height: until})
 		}

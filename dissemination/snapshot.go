@@ -43,7 +43,7 @@ func (d *Driver) maxSnapshot() uint64 {
 func (l *loop) beginAnew(first uint64) bool {
 	ledger, now := l.cfg.Ledger, time.Now()
 	highest := min(max(l.Progress().Claimed, first), l.maxSnapshot(), ledger.MaxSkip())
-	if highest < first || !ledger.MaySkipTo(highest, now) {
+	if highest < first || l.Halted() != nil || !ledger.MaySkipTo(highest, now) {
 		return false
 	}
 	// The minimum height stays for the whole search, and so it must follow from the ledger alone: first is a claim.

@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -66,11 +67,9 @@ func (e *Engine) SupportsTxIDs(now time.Time, p wire.PeerID) {
 
 // OldBlockRefused records that an old block of a neighbour is not of this peer's chain. The neighbour is not asked for some time.
 func (e *Engine) OldBlockRefused(now time.Time, from wire.PeerID) {
-	if n := e.peer(from); n != nil {
-		e.stats.Failures++
-		n.penalize(now, maxPenalty)
-		e.step(now)
-	}
+	e.stats.Failures++
+	cmp.Or(e.peer(from), e.former(from)).penalize(now, maxPenalty)
+	e.step(now)
 }
 
 // BackfillRefused records that the blocks of the last Backfill were not all of this peer's chain. A former orderer can sign such blocks, and

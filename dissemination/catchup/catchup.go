@@ -109,6 +109,7 @@ type neighbour struct {
 	nextBytes    int           // its part of Engine.otherBytes that belongs to the next block
 	blockAt      time.Time     // when it last sent a valid block
 	blockTook    time.Duration // from the request until then
+	rate         float64       // of its last answer, in bytes a second; zero: unknown
 	record       record
 
 	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
@@ -118,6 +119,7 @@ type neighbour struct {
 type Engine struct {
 	preferred     func(wire.PeerID) bool
 	rng           *rand.Rand
+	left          []*neighbour   // the last neighbours that have disconnected: see former
 	peers         []*neighbour   // ascending by id
 	tip           uint64         // height of the last accepted block
 	pending       map[uint64]int // sizes of received blocks that are not accepted yet, by height
@@ -133,6 +135,7 @@ type Engine struct {
 	claimed       uint64          // see Progress.Claimed
 	confirmed     uint64          // see Progress.Confirmed
 	lackingSince  time.Time       // since when the next block has been out of reach: see nextBlockPatience; zero: it is not
+	leastGap      uint64          // see extendPatience
 	nextLost      bool            // see Progress.NextBlockLost
 	stalled       bool            // see Progress.BackfillStalled
 	faulty        int             // see SetFaulty
@@ -178,7 +181,9 @@ func (e *Engine) PeerUp(now time.Time, p wire.PeerID, tip, base uint64) {
 	if found {
 		return
 	}
-	e.peers = slices.Insert(e.peers, i, &neighbour{id: p, tip: tip, base: base})
+	n, former := &neighbour{id: p, tip: tip, base: base}, e.former(p)
+	n.penalty, n.penaltyUntil, n.rate = former.penalty, former.penaltyUntil, former.rate
+	e.peers = slices.Insert(e.peers, i, n)
 	e.step(now)
 }
 
@@ -192,6 +197,7 @@ func (e *Engine) PeerDown(now time.Time, p wire.PeerID) {
 		e.effects.Add(effect.Discard{Peer: p, RequestID: r.id})
 		e.endTurn(p, false)
 	}
+	e.left = append(slices.DeleteFunc(e.left[max(len(e.left)-wire.UsualNeighbours, 0):], func(n *neighbour) bool { return n.id == p }), e.peers[i])
 	e.peers = slices.Delete(e.peers, i, i+1)
 	e.step(now)
 }

@@ -63,7 +63,7 @@ func (e *Engine) isProgressing() bool {
 }
 
 // askable returns the neighbours that can be asked, in random order, but preferred neighbours first. Those that have left a request
-// unfinished come last, in turn, also on a new connection.
+// unfinished, or were slow, come last, in turn, also on a new connection.
 func (e *Engine) askable() (order []*neighbour) {
 	for _, i := range e.rng.Perm(len(e.peers)) {
 		if n := e.peers[i]; n.canBeAsked() {
@@ -78,6 +78,20 @@ func (e *Engine) askable() (order []*neighbour) {
 	}
 	slices.SortStableFunc(order, func(a, b *neighbour) int { return rank(a) - rank(b) })
 	return order
+}
+
+// former returns the state of a neighbour at the end of its last connection, or the zero state. A new connection does not clear its record.
+func (e *Engine) former(p wire.PeerID) *neighbour {
+	if i := slices.IndexFunc(e.left, func(n *neighbour) bool { return n.id == p }); i >= 0 {
+		return e.left[i]
+	}
+	return &neighbour{}
+}
+
+// rateAnswer measures an answer, and reports whether it has taken long, and another neighbour may be twice as fast.
+func (e *Engine) rateAnswer(n *neighbour, bytes int, took time.Duration) (isSlow bool) {
+	n.rate = float64(bytes+1) / max(took, time.Millisecond).Seconds()
+	return took > time.Second && slices.ContainsFunc(e.peers, func(o *neighbour) bool { return o.tip > e.tip && (o.rate == 0 || o.rate > 2*n.rate) })
 }
 
 // endTurn records whether a neighbour has finished a request. The list is short, so that strangers cannot keep a preferred neighbour last.

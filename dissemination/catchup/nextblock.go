@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"math"
 	"time"
 
 	"grapevine/dissemination/deadline"
@@ -57,15 +58,19 @@ func (e *Engine) watchNextBlock(now time.Time) {
 	if !isLacking {
 		e.lackingSince = time.Time{}
 	} else if e.lackingSince.IsZero() {
-		e.lackingSince = now
+		e.lackingSince, e.leastGap = now, math.MaxUint64
 	}
 	e.nextLost = isLacking && !now.Before(e.patienceEnds(e.lackingSince, nextBlockPatience))
 }
 
 // extendPatience handles a block that most neighbours may lack. It earns its sender the time that a slow link and disk need, and not a new
-// patience, or one block now and then would hold this peer for ever.
-func (e *Engine) extendPatience(now time.Time, bytes int) {
-	if !e.lackingSince.IsZero() {
+// patience, or one block now and then would hold this peer for ever. It earns nothing unless the peer gains on most neighbours.
+func (e *Engine) extendPatience(now time.Time, height uint64, bytes int) {
+	if e.lackingSince.IsZero() {
+		return
+	}
+	if gap := max(e.medianTip(), height) - height; gap < e.leastGap {
+		e.leastGap = gap
 		e.lackingSince = deadline.Earliest(now, e.lackingSince.Add(time.Second/10+slowLinkTime(bytes)))
 	}
 }

@@ -89,7 +89,7 @@ func (e *Engine) OnBlock(now time.Time, from wire.PeerID, requestID uint32, heig
 		return false
 	}
 	e.stats.Blocks++
-	e.extendPatience(now, size)
+	e.extendPatience(now, height, size)
 	e.pending[height] = size
 	e.pendingBytes += size
 	return true
@@ -123,7 +123,7 @@ func (e *Engine) answerEnded(now time.Time, n *neighbour, tip, base uint64) {
 	isEmpty := !r.discarded && !r.unsettled && r.next == r.from
 	hasBlock := base <= r.from && r.from <= tip
 	n.request, n.tip, n.base = nil, tip, base
-	e.endTurn(n.id, r.next > r.to || r.bytes >= MaxBytes/2)
+	e.endTurn(n.id, !e.rateAnswer(n, r.bytes, now.Sub(r.sent)) && (r.next > r.to || r.bytes >= MaxBytes/2))
 	if s := e.snapshot; s != nil && isEmpty && s.source == n.id {
 		s.source = ""
 	}

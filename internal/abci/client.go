@@ -1,7 +1,6 @@
 package abci
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"grapevine/app"
-	"grapevine/block"
 )
 
 // dialTimeout is how long a connection may take. Calls have no time-out, since a block may take any time.
@@ -37,6 +35,7 @@ type Client struct {
 	initialized bool // InitChain has been answered
 	heights     heights
 	listener    listenerID
+	unverified  int // see maxUnverified; execution.Foreign's checks do not overlap
 	// executed is the state after the last FinalizeBlock, and committed that after the last Commit.
 	executed, committed app.State
 }
@@ -142,7 +141,7 @@ func (c *Client) connect(ctx context.Context) (s *session, err error) {
 	if isNew {
 		c.session.Store(s)
 		c.initialized, c.heights, c.committed, c.resets = false, unknown, app.State{}, c.resets+1
-		c.listener = identifyListener(c.address, s.consensus.socket.RemoteAddr())
+		c.listener, c.unverified = identifyListener(c.address, s.consensus.socket.RemoteAddr()), 0
 	}
 	return s, nil
 }
@@ -159,40 +158,6 @@ func (c *Client) info(ctx context.Context, network app.Network) (app.State, bool
 		return app.State{}, false, err
 	}
 	return state, extended, nil
-}
-
-// Check implements app.Application.
-func (c *Client) Check(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
-	return c.check(ctx, txs, false)
-}
-
-// Recheck implements execution.Foreign.
-func (c *Client) Recheck(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
-	return c.check(ctx, txs, true)
-}
-
-// CheckState implements execution.Foreign.
-func (c *Client) CheckState() uint64 { return c.checkState.Load() }
-
-func (c *Client) check(ctx context.Context, txs []*block.Tx, again bool) (_ []app.Result, err error) {
-	const checkType, recheck = 2, 1 // CometBFT v1 has the type in field 3, with the same value
-	defer c.annotate(&err)
-	requests, results := make([]message, len(txs)), make([]app.Result, len(txs))
-	for i, tx := range txs {
-		requests[i] = message{}.bytes(checkedTx, txBytes(tx, c.extended))
-		if again {
-			requests[i] = requests[i].number(checkType, recheck).number(checkType+1, recheck)
-		}
-	}
-	if err := c.session.Load().mempool.call(ctx, checkTx, func(i int, m message) error {
-		r, err := decodeResult(m, txData)
-		r.Data = bytes.Clone(r.Data[:min(len(r.Data), app.MaxData)]) // so that a batch does not keep all its responses
-		results[i] = r
-		return err
-	}, requests...); err != nil {
-		return nil, err
-	}
-	return results, nil
 }
 
 // Execute implements app.Application.

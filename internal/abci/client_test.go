@@ -42,6 +42,7 @@ func TestOrderOfCalls(t *testing.T) {
 func TestConcurrentChecksGetTheirOwnResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := connect(t, (&fake{}).dial, t.TempDir())
+		executeAndCommit(t, c, blockOf(1))
 		var callers sync.WaitGroup
 		for caller := range maxPending + 2 {
 			payloads := make([]string, 10+2000*(caller/maxPending))
@@ -62,6 +63,30 @@ func TestConcurrentChecksGetTheirOwnResults(t *testing.T) {
 		}
 		callers.Wait()
 	})
+}
+
+func TestSignaturesAreRefusedUntilTheFirstCommit(t *testing.T) {
+	f := &fake{}
+	c, _ := connect(t, f.dial, t.TempDir())
+	wantCodes := func(want string, payloads ...string) {
+		t.Helper()
+		results, err := c.Check(t.Context(), blockOf(1, payloads...).Txs)
+		got := ""
+		for _, r := range results {
+			got += fmt.Sprint(r.Code)
+		}
+		if got != want {
+			t.Errorf("the codes are %q, want %q: %v", got, want, err)
+		}
+	}
+	wantCodes("020", "signed", "bad", "a")
+	if calls := f.take(); strings.Count(calls, "Recheck") != 1 {
+		t.Errorf("the calls are %s", calls)
+	}
+	wantCodes(strings.Repeat("0", maxUnverified), slices.Repeat([]string{"forged"}, maxUnverified)...)
+	wantCodes("", "forged")
+	executeAndCommit(t, c, blockOf(1))
+	wantCodes("04", "signed", "forged")
 }
 
 func TestOnlyInfoReconnects(t *testing.T) {

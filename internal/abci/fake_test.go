@@ -28,6 +28,7 @@ type fake struct {
 
 	mu                sync.Mutex
 	down              bool
+	hasCommitted      bool // since its start; until then it refuses the payload "signed", as the Cosmos SDK does
 	sockets           []net.Conn
 	calls             []string
 	staged, written   []string
@@ -54,7 +55,7 @@ func (f *fake) restart() {
 	for _, s := range f.sockets {
 		s.Close()
 	}
-	f.staged, f.finalized = nil, f.height
+	f.staged, f.finalized, f.hasCommitted = nil, f.height, false
 }
 
 // kill ends the application, which loses its state.
@@ -134,12 +135,15 @@ func (f *fake) answer(kind protowire.Number, request message) (m message) {
 		if get(2).number == 1 {
 			f.calls = append(f.calls, "Recheck("+first[0]+")")
 		}
+		if (first[0] == "forged" || first[0] == "signed" && !f.hasCommitted) && get(2).number != 1 {
+			return m.number(1, 4).text(3, "please verify account number (0)")
+		}
 		if strings.HasPrefix(first[0], "bad") {
 			return m.number(1, 2).text(3, first[0])
 		}
 		return m.number(5, 1)
 	case 11:
-		f.calls = append(f.calls, "Commit")
+		f.calls, f.hasCommitted = append(f.calls, "Commit"), true
 		f.written, f.staged, f.height = append(f.written, f.staged...), nil, f.finalized
 		return m.number(3, f.height/2)
 	case 17:

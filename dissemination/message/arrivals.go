@@ -232,7 +232,7 @@ func (r *reader) fixed(bytes int) uint64 {
 }
 
 func decodeObserve(m *pb.Observe, _ block.Limits) (Message, error) {
-	txs, err := unpackIDs(m.Txs)
+	txs, err := unpackIDs[block.ID](m.Txs)
 	return &Observe{Observer: m.Observer, Round: int(m.Round), Hop: int(m.Hop), End: m.End, Key: m.Key, Txs: txs}, err
 }
 

@@ -71,7 +71,7 @@ func Encode(m Message) []byte {
 func (m *Announce) envelope() proto.Message {
 	return &pb.Blocks{Message: &pb.Blocks_Announce{Announce: &pb.Announce{
 		Header: m.Header.Bytes(), IdList: m.IDList, Hop: uint32(m.Hop), Complete: m.Complete, Pulled: m.Pulled,
-		PrefillIndexes: packIndexes(m.PrefillIndexes), Prefill: PackTxs(m.Prefill), PlannedShards: uint32(m.PlannedShards), MerkleCap: packHashNodes(m.MerkleCap),
+		PrefillIndexes: packIndexes(m.PrefillIndexes), Prefill: PackTxs(m.Prefill), PlannedShards: uint32(m.PlannedShards), MerkleCap: packIDs(m.MerkleCap),
 	}}}
 }
 
@@ -119,7 +119,7 @@ func (m *FetchReply) envelope() proto.Message {
 func (m *Shards) envelope() proto.Message {
 	return &pb.Bodies{Message: &pb.Bodies_Shards{Shards: &pb.Shards{
 		Block: m.ShortBlockID, Body: m.Part == PartBody, First: uint32(m.Span.First), Leaves: uint32(m.Span.Leaves),
-		Data: m.Data, Proof: packHashNodes(m.Proof), Relay: m.Relay, Striped: m.Striped, ViaStripe: uint32(m.ViaStripe), BlockExtension: m.IDExtension,
+		Data: m.Data, Proof: packIDs(m.Proof), Relay: m.Relay, Striped: m.Striped, ViaStripe: uint32(m.ViaStripe), BlockExtension: m.IDExtension,
 	}}}
 }
 

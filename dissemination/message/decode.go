@@ -172,7 +172,7 @@ func decodeAnnounce(m *pb.Announce, l block.Limits) (Message, error) {
 	if len(txs) != len(indexes) || len(indexes) > 0 && indexes[len(indexes)-1] >= h.TxCount { // the last index is the greatest
 		return nil, malformed("%d prefilled transactions at %d indexes of %d", len(txs), len(indexes), h.TxCount)
 	}
-	nodes, err := unpackHashNodes(m.MerkleCap)
+	nodes, err := unpackIDs[coding.Hash](m.MerkleCap)
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func sizesOf(txs []*block.Tx) []int {
 }
 
 func decodePull(m *pb.Pull, _ block.Limits) (Message, error) {
-	known, err := unpackIDs(m.Known)
+	known, err := unpackIDs[block.ID](m.Known)
 	return &Pull{Tip: m.Tip, Upto: m.Upto, Known: known, Headers: m.Headers}, err
 }
 
@@ -251,7 +251,7 @@ func decodeFetchReply(m *pb.FetchReply, l block.Limits) (Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids, err := unpackIDs(m.Ids)
+	ids, err := unpackIDs[block.ID](m.Ids)
 	if err != nil {
 		return nil, err
 	}
@@ -265,7 +265,7 @@ func decodeFetchReply(m *pb.FetchReply, l block.Limits) (Message, error) {
 }
 
 func decodeShards(m *pb.Shards, _ block.Limits) (Message, error) {
-	proof, err := unpackHashNodes(m.Proof)
+	proof, err := unpackIDs[coding.Hash](m.Proof)
 	if err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func unpackTxs(b []byte, l block.Limits) ([]*block.Tx, error) {
 // hashSize is the size of a block's or transaction's ID, and of a node of a Merkle tree.
 const hashSize = sha256.Size
 
-func packIDs(ids []block.ID) []byte {
+func packIDs[T ~[hashSize]byte](ids []T) []byte {
 	out := make([]byte, 0, len(ids)*hashSize)
 	for _, id := range ids {
 		out = append(out, id[:]...)
@@ -82,13 +82,13 @@ func packIDs(ids []block.ID) []byte {
 	return out
 }
 
-func unpackIDs(b []byte) ([]block.ID, error) {
+func unpackIDs[T ~[hashSize]byte](b []byte) ([]T, error) {
 	if len(b)%hashSize != 0 {
-		return nil, malformed("%d bytes of IDs", len(b))
+		return nil, malformed("%d bytes of IDs or hashes", len(b))
 	}
-	ids := make([]block.ID, 0, len(b)/hashSize)
+	ids := make([]T, 0, len(b)/hashSize)
 	for ; len(b) > 0; b = b[hashSize:] {
-		ids = append(ids, block.ID(b[:hashSize]))
+		ids = append(ids, T(b[:hashSize]))
 	}
 	return ids, nil
 }

@@ -2,8 +2,6 @@ package message
 
 import (
 	"encoding/binary"
-
-	"grapevine/coding"
 )
 
 // maxLeaves is an upper bound for the number of leaves of a coded part.
@@ -41,24 +39,4 @@ func unpackRuns(b []byte) (runs []Run, err error) {
 		end += gap + count
 	}
 	return runs, nil
-}
-
-// unpackHashNodes decodes the output of packHashNodes.
-func unpackHashNodes(b []byte) ([]coding.Hash, error) {
-	if len(b)%hashSize != 0 {
-		return nil, malformed("%d bytes of hashes", len(b))
-	}
-	nodes := make([]coding.Hash, 0, len(b)/hashSize)
-	for ; len(b) > 0; b = b[hashSize:] {
-		nodes = append(nodes, coding.Hash(b[:hashSize]))
-	}
-	return nodes, nil
-}
-
-func packHashNodes(nodes []coding.Hash) []byte {
-	var out []byte
-	for _, n := range nodes {
-		out = append(out, n[:]...)
-	}
-	return out
 }

@@ -1,8 +1,9 @@
 package message
 
 import (
-	"math/bits"
 	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"grapevine/block"
 	"grapevine/p2p/wire"
@@ -126,53 +127,29 @@ func (m *Txs) size() int {
 
 // Sizes of protobuf fields. Fields with their zero value are not written.
 
-// sizeOfUvarint returns the number of bytes with 7 bits each, and at least one.
-func sizeOfUvarint(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
+func sizeOfNumber(v uint64) int  { return unlessZero(v, 1+protowire.SizeVarint(v)) }
+func sizeOfBool(b bool) int      { return unlessZero(b, 2) }
+func sizeOfFixed32(v uint32) int { return unlessZero(v, 1+protowire.SizeFixed32()) }
+func sizeOfFixed64(v uint64) int { return unlessZero(v, 1+protowire.SizeFixed64()) }
+func sizeOfBytes(n int) int      { return unlessZero(n, sizeInOneof(n)) }
 
-func sizeOfNumber(v uint64) int {
-	if v == 0 {
+func unlessZero[T comparable](value T, size int) int {
+	var zero T
+	if value == zero {
 		return 0
 	}
-	return 1 + sizeOfUvarint(v)
-}
-
-func sizeOfBool(b bool) int {
-	if b {
-		return 2
-	}
-	return 0
-}
-
-func sizeOfFixed32(v uint32) int {
-	if v == 0 {
-		return 0
-	}
-	return 5
-}
-
-func sizeOfFixed64(v uint64) int {
-	if v == 0 {
-		return 0
-	}
-	return 9
-}
-
-func sizeOfBytes(n int) int {
-	if n == 0 {
-		return 0
-	}
-	return sizeInOneof(n)
+	return size
 }
 
 // sizeInOneof returns the size of a message of n bytes as a field of a oneof. Such a field is written even if the
 // message is empty.
-func sizeInOneof(n int) int { return 1 + sizeOfUvarint(uint64(n)) + n }
+func sizeInOneof(n int) int { return 1 + protowire.SizeBytes(n) }
 
 // sizeOfIndexes returns the size of ascending indexes, which are encoded as differences.
 func sizeOfIndexes(indexes []uint32) int {
 	n, last := 0, uint32(0)
 	for _, index := range indexes {
-		n += sizeOfUvarint(uint64(index - last))
+		n += protowire.SizeVarint(uint64(index - last))
 		last = index
 	}
 	return n

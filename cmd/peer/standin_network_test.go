@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"io"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -64,4 +65,13 @@ func TestLargeApplicationBeginsWithItsGenesis(t *testing.T) {
 	printed(t, peer(t, "tx", "submit", "a0", "--wait", "--key", filepath.Join(dir, "key"), "--api", n.api), "block 2, code 0")
 	peer(t, "chain", "propose", "--set", "idle_interval=100ms", "--key", n.home+"-administrator.key", "--submit", "--api", n.api).Want(t, cli.ExitOK)
 	clitest.Eventually(t, func() bool { return peer(t, "block", "get", "6", "--api", n.api).Code == cli.ExitOK }, "no idle blocks come:\n%s", n.log)
+
+	if exec.Command("python3", "-c", "import cryptography").Run() != nil {
+		t.Skip("the specification's verifier needs Python with the package cryptography")
+	}
+	peer(t, "ledger", "export", filepath.Join(dir, "archive"), "--api", n.api).Want(t, cli.ExitOK)
+	verifier := exec.Command("python3", "-B", "../../docs/spec/verifier", "--genesis", filepath.Join(n.home, genesisFile), filepath.Join(dir, "archive", "blocks-000000000001.gva"))
+	if out, err := verifier.CombinedOutput(); err != nil {
+		t.Errorf("the specification's verifier refuses the chain: %v\n%s", err, out)
+	}
 }

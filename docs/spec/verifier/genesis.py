@@ -9,7 +9,7 @@ from binary import Fault, require, text
 from formats import MIB
 from hashes import sha256
 from keys import key_of
-from rules import Rules, check_ranges, quorum
+from rules import Rules, check_ranges, is_idle_interval, quorum
 
 LIMITS = {"max_tx_bytes": 65_536, "max_body_bytes": 4 * MIB, "max_block_txs": 10_000, "max_lifetime": 10_000}
 SCHEMA = {
@@ -21,6 +21,9 @@ SCHEMA = {
     "writers": list,
     "coding": int,
     "limits": dict.fromkeys(LIMITS, int),
+    "app_genesis": str,
+    "skipping": str,
+    "idle_interval_ms": int,
 }
 
 
@@ -52,8 +55,12 @@ def read_genesis(data: bytes) -> Rules:
         raise Fault(f"the genesis is not JSON: {error}") from None
     g = dict(flatten(document, SCHEMA, ""))
     version, kind, orderers, threshold = g["version"], g["ordering.type"], g["ordering.orderers"], g["ordering.threshold"]
-    require(version in (1, 2, 3), f"unknown version {version}")
-    require(re.fullmatch("[a-z0-9][a-z0-9._-]{0,62}", g["chain_id"]), "invalid chain_id")
+    require(version in (1, 2, 3, 4), f"unknown version {version}")
+    name = g["chain_id"].lower() if g["app_genesis"] and g["chain_id"].isascii() else g["chain_id"]
+    require(re.fullmatch("[a-z0-9][a-z0-9._-]{0,62}", name), "invalid chain_id")
+    require((version == 4) == bool(g["app_genesis"] or g["skipping"] or g["idle_interval_ms"]), "wrong version for these keys")
+    require(re.fullmatch("|[0-9a-f]{64}", g["app_genesis"]) and g["skipping"] in ("", "prefix"), "invalid app_genesis or skipping")
+    require(is_idle_interval(g["idle_interval_ms"]), "idle_interval_ms is out of range")
     if kind == "solo":
         require(not orderers and not threshold, "a single orderer has a list or a threshold")
         orderers, threshold = frozenset([key_of(g["ordering.orderer"])]), 1
@@ -66,7 +73,8 @@ def read_genesis(data: bytes) -> Rules:
         require(not any(administrators), "version 1 has no administrators")
         administrators = orderers, 1
     require((g["admission.type"], bool(g["admission.peers"])) in (("open", False), ("list", True)), "invalid admission")
-    require(g["writers"] if version == 3 else "writers" not in document, "only version 3 has writers, and it needs one")
+    write_access = "writers" in document
+    require(version >= 3 and g["writers"] if write_access else version != 3, "writers need version 3 or 4, and version 3 needs one")
     require(g["coding"] in (0, 1), "unknown coding")
     limits: dict[str, Any] = {name: g[f"limits.{name}"] or default for name, default in LIMITS.items()}
     rules = Rules(
@@ -80,8 +88,11 @@ def read_genesis(data: bytes) -> Rules:
         administrator_threshold=administrators[1],
         admission=g["admission.type"] == "list",
         members=g["admission.peers"],
-        write_access=version == 3,
+        write_access=write_access,
         writers=g["writers"],
+        app_genesis=g["app_genesis"],
+        skipping=g["skipping"] == "prefix",
+        idle_interval_ms=g["idle_interval_ms"],
         **limits,
     )
     check_ranges(rules, 10_000_000 if version == 1 else 100_000)

@@ -21,8 +21,10 @@ VALUES = {
     0x48: "header_version",
     0x49: "bft",
     0x4A: "write_access",
+    0x4B: "idle_interval_ms",
+    0x4C: "skipping",
 }
-ALLOWED = {0x41: (0, 1), 0x48: (3,), 0x49: (1,), 0x4A: (0, 1)}
+ALLOWED = {0x41: (0, 1), 0x48: (3,), 0x49: (1,), 0x4A: (0, 1), 0x4C: (1,)}
 RENEW = 0x81
 
 
@@ -44,6 +46,9 @@ class Rules:
     max_body_bytes: int
     max_block_txs: int
     max_lifetime: int
+    app_genesis: str
+    skipping: int
+    idle_interval_ms: int
     number: int = 0
     excluded: frozenset[bytes] = frozenset()
     lives: Mapping[bytes, tuple[int, int]] = field(default_factory=dict)  # the life, and the time of its block
@@ -51,6 +56,10 @@ class Rules:
 
 def quorum(n: int) -> int:
     return (n + (n - 1) // 3) // 2 + 1
+
+
+def is_idle_interval(ms: int) -> bool:
+    return ms == 0 or 100 <= ms <= 86_400_000
 
 
 def check_ranges(rules: Rules, longest_lifetime: int) -> None:
@@ -93,6 +102,7 @@ def apply_step(rules: Rules, action: int, operand: bytes) -> Rules:
         value = big(operand)
         require(value in ALLOWED.get(action, range(2**31 + 1)), f"{VALUES[action]} cannot be {value}")
         require(action != 0x49 or not rules.bft, "the rules are BFT already")
+        require(action != 0x4B or is_idle_interval(value), "idle_interval_ms is out of range")
         update = {VALUES[action]: value}
     else:
         name, adds = LISTS[(action - 1) // 2], action % 2 == 1

@@ -17,7 +17,8 @@ def check_transaction(rules: Rules, tx: Transaction, height: int) -> None:
     require(height <= tx.expiry, "a transaction has expired")
     require(tx.expiry <= height + rules.max_lifetime, "an expiry exceeds max_lifetime")
     if tx.kind == MARKER:
-        require(not tx.payload and rules.bft and tx.sender in rules.orderers, "invalid marker")
+        has_markers = rules.bft or rules.idle_interval_ms or rules.app_genesis
+        require(not tx.payload and has_markers and tx.sender in rules.orderers, "invalid marker")
     else:
         require(not rules.write_access or tx.sender in rules.writers, "a sender is not a writer")
 

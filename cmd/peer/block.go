@@ -141,7 +141,7 @@ func contentText(t *apipb.Tx) string {
 	case uint32(block.KindConfig):
 		return changeText(t.GetPayload())
 	case uint32(block.KindMarker):
-		return "no payload: an orderer's marker, for its return or for an idle block"
+		return "no payload: the marker of an orderer, for its return or for an idle block"
 	}
 	return fmt.Sprintf("no payload: this program does not know kind %d", t.GetKind())
 }

@@ -47,7 +47,7 @@ export const fromBase64 = text => Uint8Array.from(atob(text), c => c.charCodeAt(
 export const changesRules = tx => tx.kind === 1;
 
 /** What the other kinds of transactions are for. */
-const PURPOSES = { 1: "A change of the network's rules: see peer chain show", 2: "No payload: an orderer's marker, for its return or for an idle block" };
+const PURPOSES = { 1: "A change of the network's rules: see peer chain show", 2: "No payload: the marker of an orderer, for its return or for an idle block" };
 
 /** What a transaction says, as people read it. */
 export const contentOf = (tx, most) => tx.kind ? PURPOSES[tx.kind] ?? `No payload: kind ${tx.kind}` : readable(fromBase64(tx.payload), most);

@@ -22,6 +22,7 @@ func TestSoakCosmosTools(t *testing.T) {
 			c.commandLineWorksAtEveryPeer()
 			c.transfersNeedNotWait(1000)
 			c.proposalPassesWhileIdle()
+			c.continuesAfterARestart()
 			height, hash := agreedState(c.ctx, t, c.net)
 			t.Logf("all peers have the hash %s at height %d", hash, height)
 		})
@@ -159,6 +160,15 @@ func broadcast(ctx context.Context, url string, tx []byte) error {
 		return err
 	}
 	return fmt.Errorf("%s refuses a transfer with code %d: %s", url, result.Code, result.Log)
+}
+
+func (c *sdkChain) continuesAfterARestart() {
+	dir := filepath.Join(c.dir, "testnet")
+	_, err := local.Down(dir, time.Minute)
+	must(c.t, err)
+	c.net, err = local.Up(c.ctx, local.Config{Dir: dir, Binary: c.net.Binary, Patience: patience})
+	must(c.t, err)
+	c.tx(3, "bank", "send", "validator", c.accounts[0].address, "1"+denom, "--gas", "auto", "--gas-adjustment", "1.5")
 }
 
 // proposalPassesWhileIdle sends nothing after the vote, so only idle blocks can end the voting period.

@@ -25,6 +25,7 @@ var (
 	transfers      = flag.Int("transfers", 3000, "the number of transfers by which the benchmark measures throughput")
 	samples        = flag.Int("samples", 21, "the number of transfers by which the benchmark measures latency")
 	timeoutsCommit = flag.String("timeout-commit", "0s,50ms,300ms,1s", "the values of CometBFT's timeout_commit that the benchmark tries")
+	blockTimeouts  = flag.String("block-timeout", "", "values of Grapevine's block_timeout that the benchmark also measures, and does not count")
 )
 
 // connections is the number of requests that the client has open at once, at all nodes together.
@@ -41,9 +42,17 @@ type measures struct {
 func TestSoakCosmosBenchmark(t *testing.T) {
 	http.DefaultTransport.(*http.Transport).MaxIdleConnsPerHost = connections
 	c := newSDKChain(t, simd, 4, 1+*transfers+*samples)
-	down := c.up(local.Config{Settings: withGateway()})
-	ours := c.measure("Grapevine", []string{c.url(0), c.url(1), c.url(2), c.url(3)})
-	down()
+	onGrapevine := func(name string, settings map[string]string) measures {
+		must(t, local.Remove(filepath.Join(c.dir, "testnet")))
+		defer c.up(local.Config{Settings: settings})()
+		return c.measure(name, []string{c.url(0), c.url(1), c.url(2), c.url(3)})
+	}
+	ours := onGrapevine("Grapevine", withGateway())
+	for timeout := range strings.FieldsFuncSeq(*blockTimeouts, func(r rune) bool { return r == ',' }) {
+		settings := withGateway()
+		settings["block_timeout"] = timeout
+		onGrapevine("Grapevine, block_timeout "+timeout, settings)
+	}
 	theirs := measures{latency: patience}
 	for timeout := range strings.SplitSeq(*timeoutsCommit, ",") {
 		urls, stop := c.upOnCometBFT(timeout)
@@ -86,7 +95,7 @@ func (c *sdkChain) measure(name string, urls []string) (m measures) {
 	for i := range connections {
 		clients.Go(func() (err error) {
 			for n := int(next.Add(1)); n <= len(txs) && err == nil; n = int(next.Add(1)) {
-				err = broadcast(c.ctx, urls[i%len(urls)], txs[n-1])
+				err = c.offer(urls[i%len(urls)], txs[n-1])
 			}
 			return err
 		})
@@ -98,6 +107,17 @@ func (c *sdkChain) measure(name string, urls []string) (m measures) {
 		m.latency.Round(time.Millisecond), took[0].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
 	return m
 }
+
+// offer broadcasts a transfer, again and again while the node is overloaded.
+func (c *sdkChain) offer(url string, tx []byte) error {
+	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		if err := broadcast(c.ctx, url, tx); err == nil || !overloaded.MatchString(err.Error()) || time.Since(begun) > patience {
+			return err
+		}
+	}
+}
+
+var overloaded = regexp.MustCompile(`mempool is full|slower than the chain|is busy`)
 
 // awaitReceived waits until each node's application has committed a number of transfers to the first account.
 func (c *sdkChain) awaitReceived(urls []string, count int) {

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -184,10 +185,10 @@ func (c *sdkChain) up(cfg local.Config, flags ...string) (down func()) {
 	cfg.App = fmt.Sprintf("HOME={dir} TMPDIR={dir} %s start --with-comet=false --address {address} --home {dir} %s %s", shellword.Quote(c.program), startFlags, strings.Join(flags, " "))
 	c.net, err = local.Up(c.ctx, cfg)
 	must(c.t, err)
-	down = func() {
+	down = sync.OnceFunc(func() {
 		_, err := local.Down(cfg.Dir, 10*time.Second)
 		must(c.t, err)
-	}
+	})
 	c.t.Cleanup(down)
 	return down
 }

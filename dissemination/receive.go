@@ -263,7 +263,7 @@ func (d *Driver) addTxs(batches ...*receivedTxs) {
 	rules, censor := state.Rules(), d.censor.Load()
 	eligible := make([]mempool.Batch, len(batches))
 	for i, b := range batches {
-		eligible[i] = mempool.Batch{From: string(b.from), Txs: make([]*block.Tx, 0, len(b.txs)), SecondHand: b.isSecondHand, Broadcast: !b.isSecondHand && len(b.orderers) == 0}
+		eligible[i] = mempool.Batch{From: string(b.from), Txs: make([]*block.Tx, 0, len(b.txs)), SecondHand: b.isSecondHand, Broadcast: !b.isSecondHand && len(b.orderers) == 0, Routed: len(b.orderers) > 0}
 		for _, t := range b.txs {
 			if rules.CheckTx(t, state.Tip.Height+1) == nil && d.checkUncommitted(t) == nil && (censor == nil || !(*censor)(t)) {
 				eligible[i].Txs = append(eligible[i].Txs, t)

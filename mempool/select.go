@@ -111,7 +111,7 @@ func (s *selection) fill(ring *list.List) []*block.Tx {
 				sources = append(sources, turns)
 				continue
 			}
-			// Each of its senders has had a turn, since each has one of its entries.
+			// Each of its senders has had its run, since no run is longer than the sender's entries there.
 			if common.requeued = append(common.requeued, turns.requeued...); common.isDone {
 				common.isDone, sources = false, append(sources, common)
 			}
@@ -124,6 +124,8 @@ func (s *selection) fill(ring *list.List) []*block.Tx {
 type sourceTurns struct {
 	next     *list.Element // element of source.ring: the next sender that had no turn yet; nil: all senders had a turn
 	requeued []*entry      // for each sender that had a turn and has more transactions: the next one in sender.available
+	running  *entry        // the next transaction of the sender whose run goes on: see sender.run
+	run      int           // the turns that are left of that run
 	left     int           // number of turns that the source still has
 	isDone   bool          // the source has left the round-robin
 }
@@ -133,16 +135,20 @@ func (t *sourceTurns) takeOne(s *selection) bool {
 	for {
 		var from *entry // the next transaction of the sender whose turn it is
 		switch {
+		case t.running != nil:
+			from, t.running = t.running, nil
 		case t.next != nil:
-			from = t.next.Value.(*sender).available.first
-			t.next = t.next.Next()
+			snd := t.next.Value.(*sender)
+			from, t.run, t.next = snd.available.first, snd.run()-snd.turns, t.next.Next()
 		case len(t.requeued) > 0:
-			from, t.requeued = t.requeued[0], t.requeued[1:]
+			from, t.run, t.requeued = t.requeued[0], 1, t.requeued[1:]
 		default:
 			return false
 		}
 		next, isTaken := s.takeNext(from)
-		if next != nil {
+		if t.run--; t.run > 0 && next != nil {
+			t.running = next
+		} else if next != nil {
 			t.requeued = append(t.requeued, next)
 		}
 		if isTaken {

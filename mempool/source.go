@@ -134,10 +134,26 @@ func (s *txTable) moveSender(snd *sender, to *source) {
 	}
 }
 
-// moveToBack moves a sender to the end of its source's ring, and the source to the end of the ring of sources.
+// maxRun is the maximum number of a sender's consecutive turns: the transactions in a relay's window.
+const maxRun = 64
+
+// run returns how many consecutive turns of its source a sender has. A relay carries the senders of several members, and limits the
+// transactions of each member. So there a sender has a turn for each transaction, and a member gains nothing by using many keys.
+func (snd *sender) run() int {
+	if !snd.available.first.isRouted {
+		return 1
+	}
+	return min(snd.fromSource, maxRun)
+}
+
+// moveToBack counts a turn. It moves the source to the end of the ring of sources, and a sender whose run is over to the end of its source's.
 func (s *txTable) moveToBack(snd *sender) {
-	if snd.ringElement != nil {
+	if snd.ringElement == nil {
+		return
+	}
+	s.ring.MoveToBack(snd.source.ringElement)
+	if snd.turns++; snd.turns >= snd.run() {
+		snd.turns = 0
 		snd.source.ring.MoveToBack(snd.ringElement)
-		s.ring.MoveToBack(snd.source.ringElement)
 	}
 }

@@ -28,6 +28,8 @@ type Batch struct {
 	Txs  []*block.Tx
 	// Broadcast means that the neighbour has sent them directly to all its neighbours: see Pool.WasBroadcast.
 	Broadcast bool
+	// Routed means that the neighbour sends them towards the orderers, perhaps for other members.
+	Routed bool
 	// SecondHand means that the neighbour passes on transactions of other members, beyond their fair share or without regard to it.
 	// Such transactions of all neighbours have one share of the pool together.
 	SecondHand bool
@@ -88,7 +90,7 @@ func (p *Pool) offer(now time.Time, t *block.Tx, b Batch) Verdict {
 		return refused(err)
 	}
 	e := p.table.add(t.Clone(), now, from)
-	e.isBroadcast = b.Broadcast
+	e.isBroadcast, e.isRouted = b.Broadcast, b.Routed
 	p.makeAvailable(e)
 	return Verdict{Status: Accepted}
 }

@@ -53,6 +53,7 @@ type entry struct {
 	number     uint64  // ascending in the order in which entries become available
 
 	isBroadcast bool     // see Batch.Broadcast
+	isRouted    bool     // see Batch.Routed
 	isSubmitted bool     // this node has first received the transaction from a client
 	isPending   bool     // a call of Submit is about to acknowledge the transaction
 	local       bool     // Submit has acknowledged the transaction, so that it is in the journal, if there is one
@@ -80,6 +81,7 @@ type sender struct {
 	available   entryList     // the sender's available entries, in order of arrival
 	source      *source       // the source whose ring contains the sender; nil: no entry is available
 	fromSource  int           // number of available entries that belong to that source
+	turns       int           // that it has had in its current run
 	ringElement *list.Element // element of source.ring; nil: no entry is available
 }
 

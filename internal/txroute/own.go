@@ -29,8 +29,8 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
 	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !now.Before(c.flights.own.timeout.suspendedUntil)
 	m := &message.Txs{Txs: batch, Pushed: true}
-	// The other orderers get routed transactions from the leader, so that direct ones would overtake them.
-	followsRouted := len(c.table.orderers) > 1 && slices.ContainsFunc(batch, func(t *block.Tx) bool { return c.flights.lastOf[t.Sender] != nil })
+	// Other orderers, also future ones, get routed transactions from the leader, so that direct ones would overtake them.
+	followsRouted := slices.ContainsFunc(batch, func(t *block.Tx) bool { return c.flights.lastOf[t.Sender] != nil })
 	switch {
 	case (!canRoute || c.fullMesh() && !followsRouted) && c.maySendToAll(now, m):
 		c.introduce(batch)

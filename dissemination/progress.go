@@ -60,7 +60,7 @@ func (l *loop) updateProgress() {
 	if !l.nextDeleted && !l.Progress().NextBlockLost {
 		first = 0
 	}
-	if first > 0 && l.beginAnew(first) {
+	if first > 0 && (l.beginAnew(first) || l.Progress().Uncorroborated) {
 		first = 0
 	}
 	if before := l.firstAvailable.Swap(first); first > 0 && before == 0 {

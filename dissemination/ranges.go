@@ -63,8 +63,7 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 	if m.Last {
 		d.rangeReplies.forget(from)
 	}
-	isBeyondRequest := reply.used > 0 && reply.used+m.Size > catchup.MaxBytes
-	isOversized := reply.pages == nil && !reply.dropped && (isBeyondRequest || m.Size > d.maxSealedBytes(m.Height))
+	isOversized := !reply.dropped && m.Size > 0 && m.Height == reply.next && m.Size > reply.room(d.maxSealedBytes(m.Height))
 	if isOversized { // it costs no memory, and is requested again: missing blocks may raise the limit
 		d.rangeReplies.discard(from, m.RequestID)
 		d.post(func(l *loop, _ time.Time) { l.core.RangeUnsettled(from, m.RequestID, m.Height) })
@@ -131,6 +130,17 @@ func (d *Driver) addChunk(from wire.PeerID, r *rangeReply, m *message.Chunk) (ev
 		return nil, err
 	}
 	return func(l *loop, now time.Time) { l.handleRangeBlock(now, from, m.RequestID, b) }, nil
+}
+
+// room returns the maximum size of the next item, given that of a block.
+func (r *rangeReply) room(maxBlock int) int {
+	if r.pages != nil {
+		return 3*catchup.MaxSnapshotPage + maxBlock
+	}
+	if r.used > 0 {
+		return min(catchup.MaxBytes-r.used, maxBlock)
+	}
+	return maxBlock
 }
 
 // add adds a chunk, and returns the bytes of the block or page if they are complete.

@@ -144,7 +144,7 @@ func (e *Engine) stepBackfill(now time.Time) {
 	if b == nil {
 		return
 	}
-	isPaused := e.active && e.confirmed > 0 || e.snapshot != nil && e.snapshot.waiting
+	isPaused := e.active && e.confirmed > 0 || e.snapshot.excludesRanges()
 	if _, hasNext := b.received[b.tip+1]; isPaused || hasNext || b.snapshot == 0 && b.tip >= b.last {
 		b.waitingSince = time.Time{}
 	} else if b.waitingSince.IsZero() {

@@ -7,7 +7,7 @@ import (
 	"grapevine/dissemination/deadline"
 )
 
-// nextBlockPatience is how long a peer waits for the next block while at least half of its preferred neighbours have deleted it. After that
+// nextBlockPatience is how long a peer waits for the next block while at least half of the preferred neighbours that are ahead have deleted it. After that
 // it believes nobody who claims to have the block (a guess: the time to connect to a member, and to get the largest block at minRate).
 const nextBlockPatience = 90 * time.Second
 
@@ -48,13 +48,18 @@ func (e *Engine) lackingNextBlock() (lowest uint64, lacking, preferred int) {
 	return lowest, lacking, preferred
 }
 
-// watchNextBlock measures for how long the next block has been out of reach.
+func (e *Engine) isAhead(n *neighbour) bool { return n.tip > e.tip }
+
+// watchNextBlock measures for how long the next block has been out of reach. Neighbours that are not ahead know nothing about it.
 func (e *Engine) watchNextBlock(now time.Time) {
-	isLacking := false
+	lacking, ahead := 0, 0
 	if e.claimed > 0 {
-		_, lacking, preferred := e.lackingNextBlock()
-		isLacking = lacking > 0 && 2*lacking >= preferred && e.most(func(n *neighbour) bool { return n.tip > e.tip })
+		_, lacking, _ = e.lackingNextBlock()
+		for range e.counted(e.isAhead) {
+			ahead++
+		}
 	}
+	isLacking := lacking > 0 && 2*lacking >= ahead
 	if !isLacking {
 		e.lackingSince = time.Time{}
 	} else if e.lackingSince.IsZero() {

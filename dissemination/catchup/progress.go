@@ -20,6 +20,8 @@ type Progress struct {
 	Confirmed uint64
 	// NextBlockLost is set if those who claim to have the next block have not sent it for a long time: see FirstAvailable.
 	NextBlockLost bool
+	// Uncorroborated is set if this peer is behind according to a minority alone. Their claims may begin a search, but prove no failure.
+	Uncorroborated bool
 	// Joining is set while this peer looks for a snapshot at which its chain can begin, and fetches it. Snapshot is the snapshot's
 	// height, or zero if no neighbour has been asked yet.
 	Joining  bool
@@ -33,7 +35,8 @@ type Progress struct {
 // Progress returns how far this peer has caught up.
 func (e *Engine) Progress() Progress {
 	p := Progress{Target: e.target, Claimed: e.claimed, Confirmed: e.confirmed, NextBlockLost: e.nextLost, BackfillStalled: e.stalled}
-	if s := e.snapshot; s != nil && (s.waiting || s.complete) {
+	p.Uncorroborated = e.nextLost && !e.most(e.isAhead)
+	if s := e.snapshot; s != nil && (s.complete || s.waiting && (!s.isNewBase || e.most(e.isAhead))) {
 		p.Joining, p.Snapshot, p.Installing = true, s.requested, s.complete
 	}
 	return p
@@ -56,7 +59,7 @@ func (e *Engine) updateTarget() (best uint64) {
 	if e.claimed > e.target && e.most(func(n *neighbour) bool { return n.tip > e.tip && !e.hasNextBlocks(n) }) {
 		e.target = e.claimed
 	}
-	if e.confirmed = 0; e.target > 0 && e.most(func(n *neighbour) bool { return n.tip > e.tip }) {
+	if e.confirmed = 0; e.target > 0 && e.most(e.isAhead) {
 		e.confirmed = min(e.target, e.medianTip())
 	}
 	return best

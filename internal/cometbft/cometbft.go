@@ -40,24 +40,40 @@ func BuildChain(ctx context.Context, dir, source, version string) (string, error
 	return build(ctx, dir, source, version, "-replace", levelDB)
 }
 
+// BuildClient is like Build for a program that uses the RPC client of Version, given its source.
+func BuildClient(ctx context.Context, dir string, source []byte) (string, error) {
+	module, err := os.MkdirTemp(dir, "cometbft-")
+	if err == nil {
+		err = os.WriteFile(filepath.Join(module, "main.go"), source, 0o644)
+	}
+	if err != nil {
+		return "", err
+	}
+	program := filepath.Join(module, "client")
+	return program, initModule(ctx, module, []string{"get", "github.com/cometbft/cometbft/rpc/client/http@" + Version}, []string{"build", "-o", program, "."})
+}
+
 func build(ctx context.Context, dir, source, version string, edits ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	module, err := os.MkdirTemp(dir, "cometbft-")
 	if err != nil {
 		return "", err
 	}
 	program := filepath.Join(module, path.Base(source))
-	for _, args := range [][]string{
-		{"mod", "init", "cometbft.local"}, append([]string{"mod", "edit", "-fmt"}, edits...), {"get", source + "@" + version}, {"build", "-o", program, source},
-	} {
+	return program, initModule(ctx, module, append([]string{"mod", "edit", "-fmt"}, edits...), []string{"get", source + "@" + version}, []string{"build", "-o", program, source})
+}
+
+// initModule makes a directory a Go module, and runs the go command there with each list of arguments.
+func initModule(ctx context.Context, dir string, commands ...[]string) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for _, args := range append([][]string{{"mod", "init", "cometbft.local"}}, commands...) {
 		cmd := exec.CommandContext(ctx, "go", args...)
-		cmd.Dir = module
+		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
+			return fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
 		}
 	}
-	return program, nil
+	return nil
 }
 
 // Environ returns this process's environment without CometBFT's variables, which override its flags and config.toml.

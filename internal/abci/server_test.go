@@ -138,8 +138,11 @@ func TestServedResultsAreBounded(t *testing.T) {
 	c, _ := connect(t, dial, t.TempDir())
 	stored := &block.Block{Txs: b.Txs}
 	got := results.NewRecord(stored, executeAndCommit(t, c, b))
-	if !got.Equal(results.NewRecord(stored, app.Outcome{Results: m.results, Hash: []byte("hash")})) {
-		t.Error("the results differ from those without a socket")
+	want := results.NewRecord(stored, app.Outcome{Results: m.results, Hash: []byte("hash")})
+	for i := range m.results {
+		if !reflect.DeepEqual(got.Result(i), want.Result(i)) || string(got.Hash) != "hash" {
+			t.Fatalf("result %d or the hash differs from that without a socket", i)
+		}
 	}
 }
 

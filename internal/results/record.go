@@ -7,7 +7,6 @@
 package results
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"hash/crc32"
@@ -121,18 +120,6 @@ func (r *Record) Result(index int) Result {
 	result, log := d.result()
 	result.Log = string(log)
 	return result
-}
-
-// Equal reports whether two records have the same content, apart from details: ABCI lets events differ between two executions, and
-// a record of version 1 has none.
-func (r *Record) Equal(other *Record) bool {
-	if r.Height != other.Height || r.Block != other.Block || r.Adopted != other.Adopted || !bytes.Equal(r.Hash, other.Hash) {
-		return false
-	}
-	return !slices.ContainsFunc(slices.Concat(r.entries, other.entries), func(e entry) bool {
-		a, b := r.Result(int(e.index)), other.Result(int(e.index))
-		return a.Code != b.Code || a.Log != b.Log || a.Truncated != b.Truncated || !bytes.Equal(a.Data, b.Data)
-	})
 }
 
 // Size returns the size of the record's encoding.

@@ -72,13 +72,13 @@ func TestDetailsFormat(t *testing.T) {
 	if got, want := fmt.Sprintf("%x", r.raw[frameSize:]), "0000000000000002"+r.Block.String()+"02"+"0161"+"0107"+"00"+"00"+"02"+"0161"+"00"+"020809"; got != want {
 		t.Errorf("the record is %s, want %s", got, want)
 	}
-	if !r.Equal(recordOf(2, "a")) || r.Equal(recordOf(2, "b")) {
-		t.Error("details decide whether records are equal, or the rest does not")
+	if r.Digest() != recordOf(2, "a").Digest() {
+		t.Error("a replay with details contradicts a record of version 1")
 	}
 	plain := func(r app.Result) *Record {
 		return NewRecord(blockOf(1, block.KindPayload), app.Outcome{Results: []app.Result{r}})
 	}
-	if empty := plain(app.Result{}); !empty.Equal(plain(app.Result{Details: []byte{1}})) || empty.Equal(plain(app.Result{Code: 1})) {
+	if empty := plain(app.Result{}); empty.Digest() != plain(app.Result{Details: []byte{1}}).Digest() || empty.Digest() == plain(app.Result{Code: 1}).Digest() {
 		t.Error("an omitted result differs from one with details alone, or equals a failure")
 	}
 	if r := plain(app.Result{Code: 3, Details: make([]byte, MaxBlockDetails+1)}); r.Result(0).Code != 3 || r.Size() > 100 {
@@ -164,7 +164,7 @@ func TestStoreAgreesWithAMap(t *testing.T) {
 			put(t, s, model[height])
 			s.cache = nil
 			for h := base; h < next+2; h++ {
-				if got, err := s.Get(h); err != nil || (got == nil) != (model[h] == nil) || got != nil && !got.Equal(model[h]) {
+				if got, err := s.Get(h); err != nil || (got == nil) != (model[h] == nil) || got != nil && !bytes.Equal(got.raw, model[h].raw) {
 					t.Fatalf("in %q after step %d, height %d has %+v, want %+v: %v", dir, step, h, got, model[h], err)
 				}
 			}

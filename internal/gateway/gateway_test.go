@@ -164,6 +164,7 @@ func TestDuplicateHidesNoExecution(t *testing.T) {
 	b := a.join("")
 	first, failed := a.commit("once"), a.commit("fail")
 	a.wantError("broadcast_tx_sync", tx("once"), "tx already exists in cache")
+	b.awaitHeight(failed.Height)
 	if again := []committed{b.commit("once"), a.commit("fail")}; again[0].TxResult.Code != codeRepeated || again[1].TxResult.Code != codeRepeated {
 		t.Errorf("the duplicates give %v", again)
 	}

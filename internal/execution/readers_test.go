@@ -121,3 +121,39 @@ func TestFailedQueryIsAttributed(t *testing.T) {
 		})
 	}
 }
+
+// One client keeps a query of 4.5 s running, as in TestSlowReaderKeepsNoTransactionOut, but 128 at a time.
+func TestManySlowQueriesKeepNoTransactionOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "")
+		w.app.SetHook(func(ctx context.Context, point string, _ uint64) error {
+			if point == "Query" {
+				sleep(ctx, 4500*time.Millisecond)
+			}
+			return nil
+		})
+		w.start()
+		w.wantProblem("")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for range 2 * maxReaders {
+			go func() {
+				for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
+					w.runner.Query(ctx, ctx, app.Query{}, 0)
+				}
+			}()
+		}
+		time.Sleep(time.Second)
+		var refused, all int
+		var last error
+		for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			all++
+			if _, err := w.runner.Check(t.Context(), w.txs(1, "a")); err != nil {
+				refused, last = refused+1, err
+			}
+		}
+		if time.Sleep(10 * time.Second); refused > 0 {
+			t.Errorf("%d of %d submissions are refused: %v", refused, all, last)
+		}
+	})
+}

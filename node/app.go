@@ -46,6 +46,7 @@ func (n *Node) openApp() error {
 		App: n.cfg.App, Ledger: n.ledger, Store: store, Trust: n.cfg.AppTrust, Logger: n.cfg.Logger,
 		Network: app.Network{ID: n.cfg.Genesis.ID(), Name: n.cfg.Genesis.ChainID, Orderers: chain.FromGenesis(n.cfg.Genesis).Orderers},
 		Dropped: func(id block.ID) bool { return n.pool.Dropped(id) != nil },
+		Late:    n.poolChecked,
 		Backfill: func() string {
 			if b := n.driver.Backfill(); !b.Missing {
 				return b.String()
@@ -87,6 +88,14 @@ func (n *Node) checkWithApp(ctx context.Context, all []*block.Tx) []error {
 		}
 	}
 	return errs
+}
+
+// poolChecked submits transactions that the application has accepted already.
+func (n *Node) poolChecked(ctx context.Context, txs []*block.Tx) {
+	intake := *n.intake
+	intake.CheckBatch = nil
+	verdicts, _ := intake.Submit(ctx, txs) // no client waits, and the node reports its own failure
+	n.reportRefusals(txs, verdicts)
 }
 
 // reportRefusals tells the application's runner which transactions of a submission have not reached the pool.

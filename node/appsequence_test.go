@@ -74,3 +74,25 @@ func TestRetryAfterAFullPool(t *testing.T) {
 		}
 	})
 }
+
+// The application counts a transaction after its client has left. Only a block makes its state of Check true again.
+func TestAbandonedTransactionIsPooled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		account := new(testapp.Account)
+		account.SetHook(func(_ context.Context, point string, _ uint64) error {
+			if point == "Check" {
+				time.Sleep(time.Second)
+			}
+			return nil
+		})
+		w := newTestNetwork(t, 1, func(_ int, c *node.Config) { c.App = account })
+		defer w.stop()
+		w.awaitReadyAt(0)
+		leaving, cancel := context.WithTimeout(t.Context(), time.Second/2)
+		defer cancel()
+		if verdicts, err := w.nodes[0].Submit(leaving, []*block.Tx{w.tx("0")}); err != nil || verdicts[0].Status != mempool.Refused {
+			t.Fatalf("the verdicts are %v, %v", verdicts, err)
+		}
+		w.waitFor(time.Minute, "the transaction is executed", func() bool { return account.Next() == 1 })
+	})
+}

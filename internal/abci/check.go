@@ -30,12 +30,12 @@ func (c *Client) Check(ctx context.Context, txs []*block.Tx) ([]app.Result, erro
 	if c.unverified >= maxUnverified {
 		return nil, errors.New("it has restarted, and verifies no signatures before the next block")
 	}
-	results := make([]app.Result, len(txs))
+	results, unverified := make([]app.Result, len(txs)), 0
 	for i := range txs { // one by one, since each may depend on the recheck of the last
 		list, err := c.check(ctx, txs[i:i+1], false)
 		if err == nil && isAccountNumberUnknown(list[0]) {
 			if list, err = c.check(ctx, txs[i:i+1], true); err == nil && list[0].Code == 0 {
-				c.unverified++
+				unverified++
 			}
 		}
 		if err != nil {
@@ -43,6 +43,7 @@ func (c *Client) Check(ctx context.Context, txs []*block.Tx) ([]app.Result, erro
 		}
 		results[i] = list[0]
 	}
+	c.unverified += unverified // only now, since those of a failed call reach no pool, and make no block
 	return results, nil
 }
 

@@ -28,7 +28,8 @@ type Client struct {
 	// checkState is the result of CheckState.
 	checkState atomic.Uint64
 	resets     uint64 // the number of sessions and of commits
-	memo       memo   // as in the notes
+	memo       memo
+	noted      memo // as in the notes, which lag after a failed write
 
 	// Of the session:
 	extended    bool // see the package comment
@@ -123,10 +124,13 @@ func (c *Client) connect(ctx context.Context) (s *session, err error) {
 		}
 	}
 	isNew := s == nil || s.ctx.Err() != nil
-	if isNew {
-		if c.memo, err = c.notes.read(); err != nil {
+	if s == nil {
+		if c.noted, err = c.notes.read(); err != nil {
 			return nil, err
 		}
+		c.memo = c.noted
+	}
+	if isNew {
 		s = newSession()
 	}
 	if err := s.connect(ctx, c.dial); err != nil {

@@ -203,11 +203,9 @@ func TestPeerIsKilledBeforeCommit(t *testing.T) {
 			}
 			execute(t, c, blockOf(killedAt, fmt.Sprint(killedAt)))
 			c.Close()
-			if !early {
-				c = newClient(t, f.dial, home)
-				wantRestart(t, c, f)
-				c.Close()
-			}
+			c = newClient(t, f.dial, home)
+			wantRestart(t, c, f)
+			c.Close()
 			c, height := connect(t, f.dial, home)
 			for height++; height <= 3; height++ {
 				executeAndCommit(t, c, blockOf(height, fmt.Sprint(height)))
@@ -221,24 +219,28 @@ func TestPeerIsKilledBeforeCommit(t *testing.T) {
 	}
 }
 
-// The peer stops again, before the Commit that it repeats has left it.
+// The peer stops before its Commit has arrived, and again before the one that it repeats has.
 func TestPeerStopsBeforeTheRepeatedCommit(t *testing.T) {
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	home := t.TempDir()
+	home, stops := t.TempDir(), make(chan context.CancelFunc, 1)
+	untilCommit := func() context.Context {
+		ctx, stop := context.WithCancel(t.Context())
+		stops <- stop
+		return ctx
+	}
 	f := &fake{early: true, intercept: func(kind protowire.Number, _ net.Conn) bool {
-		if kind != 11 || ctx.Err() != nil {
+		if kind != 11 || len(stops) == 0 {
 			return false
 		}
-		stop()
+		(<-stops)()
 		<-t.Context().Done()
 		return true
 	}}
 	c, _ := connect(t, f.dial, home)
 	execute(t, c, blockOf(1, "1"))
+	wantError(t, c.Commit(untilCommit()), "no answer to Commit")
 	c.Close()
 	c = newClient(t, f.dial, home)
-	_, err := c.Info(ctx, network)
+	_, err := c.Info(untilCommit(), network)
 	wantError(t, err, "no answer to Commit")
 	c.Close()
 	c, _ = connect(t, f.dial, home)

@@ -77,6 +77,19 @@ func TestFailedCommitIsRememberedWithoutTheDisk(t *testing.T) {
 	})
 }
 
+// The peer also ends before it can note the failure.
+func TestFailedCommitIsNotTakenForSuccessByTheNextRun(t *testing.T) {
+	f, home := failingCommit(false), t.TempDir()
+	c, _ := connect(t, f.dial, home)
+	execute(t, c, blockOf(1, "a"))
+	c.notes = notes(home) // a directory
+	if c.Commit(t.Context()) == nil {
+		t.Fatal("the Commit succeeds")
+	}
+	c.Close()
+	wantRestart(t, newClient(t, f.dial, home), f)
+}
+
 // The replay gives the stored hash and another code. The application reports heights as CometBFT's kvstore does. Only the peer restarts.
 func TestRefusedReplayIsNotCommittedByTheNextRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -92,8 +105,8 @@ func TestRefusedReplayIsNotCommittedByTheNextRun(t *testing.T) {
 	})
 }
 
-// The application has restarted, and the chain is idle. One client sends forged transactions, and leaves while they are checked. Nothing
-// reaches the pool, so no block comes.
+// The application has restarted, and the chain is idle. One client sends forged transactions, and leaves while they are checked. Only
+// what reaches the pool makes a block.
 func TestAbandonedForgeriesKeepNoTransactionOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{intercept: func(kind protowire.Number, _ net.Conn) bool {
@@ -103,6 +116,7 @@ func TestAbandonedForgeriesKeepNoTransactionOut(t *testing.T) {
 			return false
 		}}
 		p := newPeer(t, f.dial)
+		p.cfg.Late = func(context.Context, []*block.Tx) { p.append("b") }
 		p.append("a")
 		p.start()
 		p.want(f, "a", "")

@@ -10,16 +10,17 @@ import (
 )
 
 // ABCI cannot discard a block: FinalizeBlock may write into a working state that only Commit or the end of the process clears, as in the
-// Cosmos SDK. So the client notes each block before it sends it. While Info reports a lower height, the process may hold that block,
-// and gets no other request until it is known to have ended. Each of these shows that:
+// Cosmos SDK. So the client notes each block before it sends it. Until the client has noted the success of its Commit, the process may
+// hold that block, whatever Info reports: a Commit may advance the height and then fail. After an interruption the process therefore gets
+// no other request until it is known to have ended. Each of these shows that:
 //
 //   - The application has closed the session's witness.
 //   - Another socket listens at the application's address on this machine. This also works if the peer was down meanwhile.
 //   - Info reports a lower height than that process has reported before.
 //
-// ABCI requires that Info reports the last committed height. CometBFT's own examples report that of the last FinalizeBlock. If the peer
-// is killed before the Commit, such an application seems to have the block, and kvstore drops its writes at the next one. The client
-// therefore repeats the Commit of such an application until it succeeds. One that follows the specification never gets a second Commit.
+// ABCI requires that Info reports the last committed height. CometBFT's own examples report that of the last FinalizeBlock. The client
+// notes that it begins the Commit of such an application, and repeats it until it succeeds. Without that note the node may have refused the
+// block's outcome. An application that follows the specification never gets a second Commit.
 
 const remedy = "restart the application while the peer is running"
 
@@ -35,9 +36,7 @@ const (
 // finalizeMarked sends FinalizeBlock. With the first block of a session it finds out when the application's height advances.
 func (c *Client) finalizeMarked(ctx context.Context, b app.Block, request message) (app.Outcome, error) {
 	m := c.memo
-	if m.Begun, m.Listener = b.Height, c.listener; c.heights != committed {
-		m.Uncommitted = b.Height
-	}
+	m.Begun, m.Unfinished, m.Uncommitted, m.Listener = b.Height, b.Height, 0, c.listener
 	if err := c.rememberDurably(m); err != nil {
 		return app.Outcome{}, err
 	}
@@ -58,28 +57,28 @@ func (c *Client) learnHeights(ctx context.Context, height uint64) error {
 	if err != nil {
 		return err
 	}
-	if state.Height == height {
+	if c.heights = committed; state.Height == height {
 		c.heights = early
-		return nil
 	}
-	m := c.memo
-	m.Uncommitted = 0
-	if err = c.rememberDurably(m); err == nil {
-		c.heights = committed
-	}
-	return err
+	return nil
 }
 
-// commit sends Commit, and notes that it has succeeded.
+// commit sends Commit, and notes that it has succeeded. It syncs nothing: a lost note only makes the peer ask for a needless restart.
 func (c *Client) commit(ctx context.Context) error {
 	var retain field
 	executed := c.executed
 	c.executed = app.State{}
+	m := c.memo
+	if c.heights == early {
+		m.Uncommitted = m.Begun
+		if err := c.remember(m); err != nil {
+			return err
+		}
+	}
 	err := c.session.Load().consensus.call(ctx, commit, func(_ int, m message) (err error) {
 		retain, err = lastField(m, commitRetain)
 		return err
 	}, nil)
-	m := c.memo
 	switch {
 	case c.extended, err != nil && (ctx.Err() != nil || isSilent(err) || errors.Is(err, net.ErrClosed) || m.Uncommitted > 0):
 		return err
@@ -90,7 +89,7 @@ func (c *Client) commit(ctx context.Context) error {
 	c.committed = executed
 	c.resets++
 	c.checkState.Store(c.resets)
-	m.Uncommitted, m.Retained = 0, uint64(max(int64(retain.number), 0))
+	m.Uncommitted, m.Unfinished, m.Retained = 0, 0, uint64(max(int64(retain.number), 0))
 	return c.remember(m)
 }
 
@@ -104,30 +103,31 @@ func (c *Client) reconcile(ctx context.Context, state app.State) (app.State, err
 	if err := c.remember(m); err != nil {
 		return state, err
 	}
-	isUncommitted := m.Uncommitted > 0 && state.Height == m.Uncommitted
 	switch {
 	case m.Failed > 0:
 		return state, fmt.Errorf("its Commit of block %d has failed: see its log, correct the cause, and "+remedy, m.Failed)
 	case state.Height < m.Begun && c.committed.Height == m.Begun: // its Info lags, or always reports 0: CometBFT asks only once
 		return c.committed, nil
-	case state.Height < m.Begun, isUncommitted && c.executed.Height == m.Uncommitted: // or the node has refused its outcome
+	case state.Height < m.Begun:
 		return state, fmt.Errorf("it may hold block %d although it reports height %d, and must not get that block twice: "+remedy, m.Begun, state.Height)
-	case isUncommitted:
+	case m.Uncommitted > 0 && state.Height == m.Uncommitted:
 		if err := c.commit(ctx); err != nil {
 			return state, fmt.Errorf("block %d is not committed: %w: correct the cause, and "+remedy, m.Uncommitted, err)
 		}
+	case m.Unfinished > 0 && state.Height == m.Unfinished:
+		return state, fmt.Errorf("it may hold block %d without having committed it, since no Commit is known to have succeeded: "+remedy, m.Unfinished)
 	}
 	return state, nil
 }
 
-// remember writes the notes if they have changed.
+// remember replaces the memo, and writes the notes if they differ. After an error the next call writes them.
 func (c *Client) remember(m memo) error {
-	if m == c.memo {
+	if c.memo = m; m == c.noted {
 		return nil
 	}
 	err := c.notes.write(m)
 	if err == nil {
-		c.memo = m
+		c.noted = m
 	}
 	return err
 }
@@ -137,10 +137,10 @@ func (c *Client) remember(m memo) error {
 func (c *Client) rememberDurably(m memo) error {
 	before := c.memo
 	err := c.remember(m)
-	if err != nil || c.session.Load().isLocal() {
-		return err
+	if err == nil && !c.session.Load().isLocal() {
+		err = c.notes.sync()
 	}
-	if err = c.notes.sync(); err != nil {
+	if err != nil {
 		c.remember(before) // nothing was sent; if this fails too, the peer only asks for a needless restart
 	}
 	return err

@@ -43,8 +43,9 @@ func TestRequestOfAKilledPeerIsOvertaken(t *testing.T) {
 			wantError(t, err, "may hold block 1")
 			close(resume)
 			synctest.Wait()
-			if state, err := c.Info(t.Context(), network); err != nil || state.Height != 1 {
-				t.Fatalf("the state is %+v, %v", state, err)
+			if wantRestart(t, c, f); early { // the restart has discarded the block
+				f.take()
+				executeAndCommit(t, c, blockOf(1, "1"))
 			}
 			executeAndCommit(t, c, blockOf(2, "2"))
 			if calls := f.take(); strings.Join(f.written, "") != "12" || strings.Count(calls, "Finalize(1)") != 1 || strings.Count(calls, "Commit") != 2 {
@@ -73,13 +74,9 @@ func losePower(t *testing.T, f *fake, home string) {
 	if err := os.WriteFile(path, synced, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if f.early {
-		c, _ = connect(t, f.dial, home)
-	} else {
-		c = newClient(t, f.dial, home)
-		wantRestart(t, c, f)
-		executeAndCommit(t, c, blockOf(2, "2"))
-	}
+	c = newClient(t, f.dial, home)
+	wantRestart(t, c, f)
+	executeAndCommit(t, c, blockOf(2, "2"))
 	if executeAndCommit(t, c, blockOf(3, "3")); strings.Join(f.written, "") != "123" {
 		t.Errorf("it has written %v after %s", f.written, f.take())
 	}

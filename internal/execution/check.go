@@ -60,13 +60,27 @@ func (r *Runner) Check(ctx context.Context, txs []*block.Tx) (list []app.Result,
 func (r *Runner) checkPiece(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	list, _, err := read(ctx, ctx, r, "Check", 0, func() ([]app.Result, error) {
+	call := reader[[]app.Result]{method: "Check", slots: r.checks, late: func(list []app.Result) { r.poolLate(txs, list) }}
+	list, _, err := read(ctx, ctx, r, call, func() ([]app.Result, error) {
 		if r.checkState() == 0 {
 			return r.callCheck(r.cfg.App.Check, txs)
 		}
 		return r.checkInOrder(ctx, txs)
 	})
 	return list, err
+}
+
+// poolLate passes on the transactions that a Foreign application has accepted when nobody waited for its answer any more.
+func (r *Runner) poolLate(txs []*block.Tx, list []app.Result) {
+	var accepted []*block.Tx
+	for i, t := range txs {
+		if list[i].Code == 0 {
+			accepted = append(accepted, t)
+		}
+	}
+	if len(accepted) > 0 && r.checkState() != 0 {
+		r.cfg.Late(r.calls, accepted)
+	}
 }
 
 // callCheck calls Check or Recheck. It never gives a call of a Foreign application up, since the answer changes its state.
@@ -105,8 +119,8 @@ func (r *Runner) checkInOrder(ctx context.Context, txs []*block.Tx) ([]app.Resul
 			list[i] = answers[k]
 		}
 	}
-	r.checked.add(txs, list, ctx.Err() == nil)
-	return list, ctx.Err()
+	r.checked.add(txs, list)
+	return list, nil
 }
 
 // recheck sends the pending transactions that the state of Check has not counted. If it is optional, it gives way to a block.

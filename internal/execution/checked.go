@@ -95,20 +95,15 @@ func (c *checked) uncounted(txs []*block.Tx) (fresh []*block.Tx, indexes []int) 
 	return fresh, indexes
 }
 
-// add records the accepted transactions of a check, after all pending ones have been sent. Unless the submission still waits, they do not
-// reach the pool.
-func (c *checked) add(txs []*block.Tx, list []app.Result, isAwaited bool) {
+// add records the accepted transactions of a check, after all pending ones have been sent.
+func (c *checked) add(txs []*block.Tx, list []app.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, t := range txs {
-		switch {
-		case list[i].Code != 0 || c.byID[t.ID()] != nil:
-		case isAwaited:
+		if list[i].Code == 0 && c.byID[t.ID()] == nil {
 			if c.append(t.Clone(), true); len(c.unpooled) > 0 {
 				delete(c.unpooled, sha256.Sum256(t.Payload))
 			}
-		default:
-			c.addUnpooled(t)
 		}
 	}
 	c.sent = len(c.pending)

@@ -57,7 +57,8 @@ func (r *Runner) synchronize(ctx context.Context) error {
 	return err
 }
 
-// verify returns an error unless the application's state is known to follow from the ledger's blocks. The store then has a record of it.
+// verify returns an error unless the application's state is known to follow from the ledger's blocks. The store then has a record of it,
+// or a later one, with which the replay is compared.
 func (r *Runner) verify(ctx context.Context, state app.State) error {
 	if len(state.Hash) > app.MaxHash {
 		return errLongHash(state.Hash)
@@ -78,15 +79,14 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 	}
 	isStored := stored != nil && bytes.Equal(stored.Hash, state.Hash)
 	namesBlock := state.Block != block.ID{}
-	s, _ := r.health.now()
 	switch {
 	case namesBlock && state.Block != id && (stored == nil || stored.Block != state.Block):
 		return fmt.Errorf("its state belongs to another network or branch: it has executed block %s at height %d, and this chain has %s: reset the application", state.Block, state.Height, id)
 	case namesBlock && state.Block != id, !namesBlock && isStored && stored.Block != id && state.Height != r.cfg.Trust:
 		return fmt.Errorf("its state is on a branch that this peer has given up: it has executed block %s at height %d, and the chain now has %s: reset the application, or restore an earlier state", stored.Block, state.Height, id)
-	case isStored && stored.Block == id:
+	case isStored && stored.Block == id, stored == nil && r.precedesKeptRecords(state.Height):
 		return nil
-	case stored != nil && stored.Block == id && s.diverged == nil && state.Height != r.cfg.Trust:
+	case stored != nil && stored.Block == id && !r.mayReplace(state.Height):
 		return fmt.Errorf("its state contradicts this peer's results: it reports the hash %q at height %d, and this peer has got the hash %x for that block: reset the application; if the state is a correct copy, start once with --app-trust %[2]d", hexOf(state.Hash), state.Height, stored.Hash)
 	case namesBlock, state.Height == r.cfg.Trust, r.followsLastRecord(state.Height):
 		return r.adopt(ctx, state, id)
@@ -98,13 +98,12 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: reset the application; if the state is a copy from this network, start once with --app-trust %[1]d", state.Height, state.Hash, cause)
 }
 
-// adopt stores the record of a state whose execution the node has not seen. A copy may replace a state that had diverged, so the earlier
-// results are deleted.
+// adopt stores the record of a state whose execution the node has not seen. If it replaces a state that had diverged, or if the
+// operator vouches for it, the earlier results are deleted.
 func (r *Runner) adopt(ctx context.Context, state app.State, id block.ID) error {
 	r.cfg.Logger.Warn("the application's state is adopted, and the results that led to it are unknown", "height", state.Height, "hash", hexOf(state.Hash))
 	s, _ := r.health.now()
-	isRepair := s.diverged != nil && state.Block == id // the copy may happen to follow the last record
-	if isCopy := state.Height == r.cfg.Trust || isRepair || !r.followsLastRecord(state.Height); isCopy {
+	if isRepair := s.diverged != nil && state.Block == id; isRepair || state.Height == r.cfg.Trust {
 		if err := r.store(ctx, results.AdoptedRecord(0, r.cfg.Network.ID, nil)); err != nil {
 			return err
 		}

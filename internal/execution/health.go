@@ -22,6 +22,7 @@ type state struct {
 	started bool   // Info has succeeded once
 	height  uint64 // of the last committed block
 	hash    []byte
+	reached uint64 // the greatest height at which the stored record was seen committed; a replay does not lower it
 	target  uint64 // the ledger's height when the application last returned: below it, the application is replaying
 	due     uint64 // the ledger's height maxDelay ago
 
@@ -117,7 +118,16 @@ func (h *health) begin(method string) (end func()) {
 func (h *health) stop() { h.update(func(s *state) { s.stopped = true }) }
 
 func (h *health) committed(height uint64, hash []byte, txs int) {
-	h.update(func(s *state) { s.height, s.hash, s.txs = height, hash, s.txs+uint64(txs) })
+	h.update(func(s *state) {
+		s.height, s.hash, s.reached, s.txs = height, hash, max(s.reached, height), s.txs+uint64(txs)
+	})
+}
+
+// storing records that the records from a height on are replaced.
+func (h *health) storing(height uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.state.reached = min(h.state.reached, max(height, 1)-1)
 }
 
 // connected records the state that Info has reported.
@@ -126,6 +136,7 @@ func (h *health) connected(height uint64, hash []byte, tip uint64) {
 	h.update(func(s *state) {
 		before = *s
 		s.started, s.failure, s.doubted, s.height, s.hash, s.target = true, nil, false, height, hash, tip
+		s.reached = max(s.reached, height)
 	})
 	if !before.started || height < before.height {
 		h.log.Info("application started", "height", height, "hash", hexOf(hash), "blocks_to_replay", tip-height)

@@ -29,7 +29,7 @@ import (
 	"grapevine/ledger"
 )
 
-// Config configures a runner. All fields but Trust and Dropped are required.
+// Config configures a runner. All fields but Trust and Dropped are required, and Late only for a Foreign application.
 type Config struct {
 	App     app.Application
 	Network app.Network
@@ -41,7 +41,10 @@ type Config struct {
 	Backfill func() string
 	// Dropped reports whether a change of the rules has removed a transaction from the pool.
 	Dropped func(block.ID) bool
-	Logger  *slog.Logger
+	// Late adds transactions to the pool that a Foreign application has accepted after Check had returned. The state of its Check counts
+	// them until the next block, which an idle chain would never make. Late must call NotPooled for those that the pool refuses.
+	Late   func(context.Context, []*block.Tx)
+	Logger *slog.Logger
 }
 
 const (
@@ -53,14 +56,18 @@ const (
 	stopGrace = time.Second
 	// foreignGrace replaces stopGrace for an application that cannot discard a block. Service managers usually wait for 30 s.
 	foreignGrace = 20 * time.Second
-	// maxReaders is the maximum number of concurrent calls of Check and Query (a guess).
+	// maxReaders is the maximum number of concurrent calls of Check, and that of Query (a guess).
 	maxReaders = 64
+	// wholeGate is the weight with which the loop holds the gate. A reader's is 1.
+	wholeGate = 2 * maxReaders
 )
 
 // Runner runs an application. It is safe for concurrent use.
 type Runner struct {
 	cfg  Config
 	gate *semaphore.Weighted
+	// A reader takes one of its method's slots before the gate, so that queries keep no check out.
+	checks, queries *semaphore.Weighted
 	// calls is the context of all calls but Info. It does not depend on a client, whose departure must not look like a failure.
 	calls    context.Context
 	endCalls context.CancelFunc
@@ -78,7 +85,8 @@ type Runner struct {
 
 // New returns a runner. From now on the ledger keeps all its blocks, until the application reports which ones it needs.
 func New(cfg Config) *Runner {
-	r := &Runner{cfg: cfg, gate: semaphore.NewWeighted(maxReaders), health: newHealth(cfg.Logger)}
+	r := &Runner{cfg: cfg, gate: semaphore.NewWeighted(wholeGate), health: newHealth(cfg.Logger)}
+	r.checks, r.queries = semaphore.NewWeighted(maxReaders), semaphore.NewWeighted(maxReaders)
 	r.calls, r.endCalls = context.WithCancel(context.Background())
 	r.checked.turn = semaphore.NewWeighted(1)
 	cfg.Ledger.Retain(cfg.Ledger.Base())
@@ -93,7 +101,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		r.loop(ctx)
 		close(ended)
 		r.health.stop()
-		r.gate.Acquire(context.Background(), maxReaders) // waits for the last readers; it fails only by its context
+		r.gate.Acquire(context.Background(), wholeGate) // waits for the last readers; it fails only by its context
 		close(idle)
 	}()
 	ticker := time.NewTicker(sampleInterval)
@@ -148,7 +156,7 @@ func (r *Runner) takesTurnForInfo() bool {
 	if s, _ := r.health.now(); !s.started || s.needsInfo() || r.infoHeight < r.cfg.Ledger.Tip().Height || !r.turnEnd.IsZero() {
 		return true
 	}
-	if !r.gate.TryAcquire(maxReaders) {
+	if !r.gate.TryAcquire(wholeGate) {
 		return false
 	}
 	r.turnEnd = time.Now()
@@ -163,7 +171,7 @@ func (r *Runner) exclusively(ctx context.Context, do func() error) error {
 	defer r.health.begin("Check or Query")()
 	if r.turnEnd.IsZero() {
 		start := time.Now()
-		if err := r.gate.Acquire(ctx, maxReaders); err != nil {
+		if err := r.gate.Acquire(ctx, wholeGate); err != nil {
 			return err
 		}
 		r.turnEnd = time.Now().Add(time.Since(start))
@@ -182,7 +190,7 @@ func (r *Runner) exclusively(ctx context.Context, do func() error) error {
 func (r *Runner) endTurn() {
 	if !r.turnEnd.IsZero() {
 		r.turnEnd = time.Time{}
-		r.gate.Release(maxReaders)
+		r.gate.Release(wholeGate)
 	}
 }
 
@@ -275,22 +283,23 @@ func errLongHash(hash []byte) error {
 }
 
 // storeOutcome stores the record of an executed block, unless it agrees with the stored one, as in a replay. It refuses a record that
-// contradicts the stored one, unless that is known to be wrong.
+// contradicts the stored one, unless that is known to be wrong. The store can only append, so a replay fills in no missing results.
 func (r *Runner) storeOutcome(ctx context.Context, record, stored *results.Record) error {
 	isReplay := stored != nil && stored.Block == record.Block
 	var difference string
 	switch {
+	case stored == nil && r.precedesKeptRecords(record.Height):
+		return r.calls.Err()
 	case !isReplay:
 	case !bytes.Equal(stored.Hash, record.Hash):
 		difference = fmt.Sprintf("the hash %x instead of %x", record.Hash, stored.Hash)
-	case stored.Adopted:
-	case stored.Digest() != record.Digest():
+	case !stored.Adopted && stored.Digest() != record.Digest():
 		difference = "other codes or data"
 	default:
 		return r.calls.Err()
 	}
 	if difference != "" {
-		if s, _ := r.health.now(); s.diverged == nil && r.cfg.Trust != record.Height {
+		if !r.mayReplace(record.Height) {
 			r.contradicted = fmt.Errorf("the replay of block %d gives %s, so it is not committed: run the program that executed the block first; if that program was wrong, start the peer once with --app-trust %[1]d", record.Height, difference)
 			return r.contradicted
 		}
@@ -303,6 +312,17 @@ func (r *Runner) storeOutcome(ctx context.Context, record, stored *results.Recor
 	return err
 }
 
+// mayReplace reports whether this chain's records from a height on may be deleted.
+func (r *Runner) mayReplace(height uint64) bool {
+	s, _ := r.health.now()
+	return s.diverged != nil || r.cfg.Trust == height
+}
+
+// precedesKeptRecords reports whether a record at a height would delete later ones that must stay.
+func (r *Runner) precedesKeptRecords(height uint64) bool {
+	return height < r.cfg.Store.Next() && !r.mayReplace(height)
+}
+
 // Replaced returns how often stored outcomes have been replaced by others, or by a copied state.
 func (r *Runner) Replaced() uint64 { return r.replaced.Load() }
 
@@ -312,6 +332,7 @@ func (r *Runner) store(ctx context.Context, record *results.Record) error {
 		return err
 	}
 	r.health.begin("")
+	r.health.storing(record.Height)
 	for {
 		err := r.cfg.Store.Put(record)
 		if err == nil || ctx.Err() != nil {

@@ -84,7 +84,13 @@ func (w *world) start() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
-	r := New(w.cfg)
+	var r *Runner
+	w.cfg.Late = func(_ context.Context, txs []*block.Tx) { // the pool is full
+		for _, t := range txs {
+			r.NotPooled(t)
+		}
+	}
+	r = New(w.cfg)
 	r.SetDiverged(w.diverged)
 	r.Pooled(w.journal)
 	done.Go(func() { r.Run(ctx) })
@@ -261,7 +267,17 @@ func TestStatesThatAreAdopted(t *testing.T) {
 			}
 			w.start()
 			w.wantExecuted(3)
+			w.cfg.Trust = 0
+			for _, height := range []uint64{0, 1} { // the replay is interrupted where no record is
+				w.stop()
+				w.app.Restart(height)
+				w.start()
+				w.wantExecuted(3)
+			}
+			w.stop()
+			w.openStore()
 			w.app.Restart(0)
+			w.start()
 			w.wantExecuted(1)
 		})
 	}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"grapevine/app"
 	"grapevine/internal/results"
 	"grapevine/ledger"
@@ -55,7 +57,7 @@ func (RequestError) CausedByRequest() bool { return true }
 // Query queries the application, and returns the height of the state that has answered. It waits for minHeight until waiting is done, and
 // for the answer until ctx is done.
 func (r *Runner) Query(ctx, waiting context.Context, q app.Query, minHeight uint64) (app.Result, uint64, error) {
-	return read(ctx, waiting, r, "Query", minHeight, func() (answer app.Result, _ error) {
+	return read(ctx, waiting, r, reader[app.Result]{method: "Query", slots: r.queries, minHeight: minHeight}, func() (answer app.Result, _ error) {
 		err := r.callReader("Query", true, func(ctx context.Context) (err error) {
 			answer, err = r.cfg.App.Query(ctx, q)
 			answer.Data = bytes.Clone(answer.Data) // it may be a part of the state, which the next block changes
@@ -65,21 +67,36 @@ func (r *Runner) Query(ctx, waiting context.Context, q app.Query, minHeight uint
 	})
 }
 
+// reader describes a call of Check or Query.
+type reader[T any] struct {
+	method    string
+	slots     *semaphore.Weighted
+	minHeight uint64
+	late      func(T) // gets an answer that read has not returned; optional
+}
+
 // read calls do on a committed state of at least minHeight, and returns the height of that state. The call has a goroutine of its own,
 // which holds the gate until the call returns.
-func read[T any](ctx, waiting context.Context, r *Runner, method string, minHeight uint64, do func() (T, error)) (answer T, height uint64, err error) {
-	if height, err = r.enter(ctx, waiting, minHeight); err != nil {
+func read[T any](ctx, waiting context.Context, r *Runner, call reader[T], do func() (T, error)) (answer T, height uint64, err error) {
+	if height, err = r.enter(ctx, waiting, call.slots, call.minHeight); err != nil {
 		return answer, 0, err
 	}
 	var got T
-	done := make(chan error, 1)
+	done, left := make(chan error), make(chan struct{})
+	defer close(left)
 	go func() {
-		defer r.gate.Release(1)
+		defer r.leave(call.slots)
 		var err error
 		got, err = do()
-		done <- err
+		select {
+		case done <- err:
+		case <-left:
+			if err == nil && call.late != nil {
+				call.late(got)
+			}
+		}
 	}()
-	err = fmt.Errorf("the application has not returned from %s in time", method)
+	err = fmt.Errorf("the application has not returned from %s in time", call.method)
 	select {
 	case err := <-done:
 		if err != nil {
@@ -124,8 +141,8 @@ func (r *Runner) callReader(method string, isLimited bool, do func(context.Conte
 	return fmt.Errorf("the application does not work: %w", err)
 }
 
-// enter acquires the gate for a reader when the application is at minHeight or above, and returns its height.
-func (r *Runner) enter(ctx, waiting context.Context, minHeight uint64) (uint64, error) {
+// enter acquires a slot and the gate for a reader when the application is at minHeight or above, and returns its height.
+func (r *Runner) enter(ctx, waiting context.Context, slots *semaphore.Weighted, minHeight uint64) (uint64, error) {
 	isNotYet := func(s *state) error {
 		if s.height < minHeight {
 			return fmt.Errorf("the application is at height %d, and has not reached %d: ask again, or ask another peer", s.height, minHeight)
@@ -145,7 +162,7 @@ func (r *Runner) enter(ctx, waiting context.Context, minHeight uint64) (uint64, 
 		}
 		limited, cancel := context.WithTimeout(ctx, maxDelay)
 		err := r.await(limited, isDoubted)
-		if err == nil && !r.gate.TryAcquire(1) && r.gate.Acquire(limited, 1) != nil {
+		if err == nil && !r.acquire(limited, slots) {
 			err = r.Status().problemOr(errBusy)
 		}
 		if cancel(); err != nil {
@@ -154,8 +171,26 @@ func (r *Runner) enter(ctx, waiting context.Context, minHeight uint64) (uint64, 
 		if s, _ := r.health.now(); s.broken() == nil && !s.doubted && isNotYet(&s) == nil { // it may have restarted meanwhile
 			return s.height, nil
 		}
-		r.gate.Release(1)
+		r.leave(slots)
 	}
+}
+
+// acquire takes a slot and the gate, or neither. It takes what is free even if ctx is done.
+func (r *Runner) acquire(ctx context.Context, slots *semaphore.Weighted) bool {
+	take := func(s *semaphore.Weighted) bool { return s.TryAcquire(1) || s.Acquire(ctx, 1) == nil }
+	if !take(slots) {
+		return false
+	}
+	if !take(r.gate) {
+		slots.Release(1)
+		return false
+	}
+	return true
+}
+
+func (r *Runner) leave(slots *semaphore.Weighted) {
+	r.gate.Release(1)
+	slots.Release(1)
 }
 
 // await waits until isNotYet returns nil. It gives up if ctx is done, or if the application is broken.
@@ -183,18 +218,20 @@ var ErrUnknown = errors.New("this peer does not have the result: ask another one
 // ErrPending is matched if the node does not have the results of a block yet.
 var ErrPending = errors.New("not executed yet")
 
-// Results returns the results of the block at a height. It waits for the execution until ctx is done, unless the application is broken.
+// Results returns the results of the block at a height, once the application is known to have committed it. It waits for that until ctx is
+// done, unless the application is broken.
 func (r *Runner) Results(ctx context.Context, height uint64) (*results.Record, error) {
 	for {
 		s, changed := r.health.now()
 		if s.diverged != nil || height < r.cfg.Ledger.Base() {
 			return nil, ErrUnknown
 		}
+		isCommitted := height <= s.reached || height+1 < r.cfg.Store.Next() // no record is stored before the previous block's Commit
 		record, err := r.Record(height)
 		switch {
 		case err != nil:
 			return nil, err
-		case record != nil && !record.Adopted:
+		case record != nil && !record.Adopted && isCommitted:
 			return record, nil
 		case height <= s.height:
 			return nil, ErrUnknown
@@ -209,7 +246,8 @@ func (r *Runner) Results(ctx context.Context, height uint64) (*results.Record, e
 	}
 }
 
-// Record returns the record for the ledger's block at a height, or nil. The store may also have those of an abandoned branch.
+// Record returns the record for the ledger's block at a height, or nil. The application may not have committed it. The store may also
+// have records of an abandoned branch.
 func (r *Runner) Record(height uint64) (*results.Record, error) {
 	record, err := r.cfg.Store.Get(height)
 	if record == nil {

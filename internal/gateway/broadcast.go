@@ -199,15 +199,5 @@ func (r *request) resultAt(waiting context.Context, place ledger.Place) (results
 	if err != nil {
 		return results.Result{}, fmt.Errorf("the transaction is in block %d: %w", place.Height, err)
 	}
-	for {
-		changed := r.cfg.App.Changed()
-		if r.cfg.App.Status().Height >= place.Height {
-			return record.Result(place.Index), nil
-		}
-		select {
-		case <-changed:
-		case <-waiting.Done():
-			return results.Result{}, fmt.Errorf("the transaction is in block %d, which the application has not committed yet", place.Height)
-		}
-	}
+	return record.Result(place.Index), nil
 }

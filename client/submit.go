@@ -94,7 +94,7 @@ func (c *Client) sign(ctx context.Context, payload []byte) (failover.Signed, err
 	if err != nil {
 		return failover.Signed{}, fmt.Errorf("the node's genesis: %w", err)
 	}
-	fields := block.TxFields{Nonce: rand.Uint64(), Expiry: failover.Expiry(c.peers.Height(), status.Limits.GetMaxLifetime()), Payload: payload}
+	fields := block.TxFields{Nonce: rand.Uint64(), Expiry: refusal.SafeExpiry(c.peers.Height(), status.Limits.GetMaxLifetime()), Payload: payload}
 	return failover.Signed{Tx: c.key.SignTx(network, fields), At: failover.Reached(status)}, nil
 }
 

@@ -10,7 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/internal/failover"
+	"grapevine/internal/refusal"
 	"grapevine/mempool"
 	"grapevine/p2p/wire"
 )
@@ -69,7 +69,7 @@ func (n *Node) Neighbours() []wire.PeerID { return n.host.Neighbours() }
 // network's max_lifetime, counted from this node's tip. To retry, submit the same transaction again.
 func (n *Node) NewTx(sender sig.Key, payload []byte) *block.Tx {
 	state := n.ledger.State()
-	expiry := failover.Expiry(state.Tip.Height, state.Rules().Limits.MaxLifetime)
+	expiry := refusal.SafeExpiry(state.Tip.Height, state.Rules().Limits.MaxLifetime)
 	return sender.SignTx(n.cfg.Genesis.ID(), block.TxFields{Nonce: rand.Uint64(), Expiry: expiry, Payload: payload})
 }
 

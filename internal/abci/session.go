@@ -62,8 +62,7 @@ func (s *session) connect(ctx context.Context, dial dialer) error {
 
 func (s *session) open(socket net.Conn, isWitness bool) *connection {
 	c := &connection{socket: socket, calls: make(chan *call), pending: make(chan *call, maxPending)}
-	ctx, end := context.WithCancelCause(s.ctx)
-	c.ctx = ctx
+	c.ctx, c.end = context.WithCancelCause(s.ctx)
 	for _, run := range []func() error{c.write, c.read} {
 		s.running.Go(func() {
 			defer socket.Close()
@@ -71,10 +70,10 @@ func (s *session) open(socket net.Conn, isWitness bool) *connection {
 			if isWitness || isSilent(err) {
 				s.end(err)
 			}
-			end(err)
+			c.end(err)
 		})
 	}
-	context.AfterFunc(ctx, func() { socket.Close() }) // interrupts a write
+	context.AfterFunc(c.ctx, func() { socket.Close() }) // interrupts a write
 	return c
 }
 
@@ -109,6 +108,7 @@ func (s *session) isLocal() bool {
 // while its answers are not read.
 type connection struct {
 	ctx     context.Context // ends with the connection; its cause is the first failure
+	end     context.CancelCauseFunc
 	socket  net.Conn
 	calls   chan *call // to be written
 	pending chan *call // written or being written, in that order

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"grapevine/block"
-	"grapevine/internal/failover"
+	"grapevine/internal/refusal"
 )
 
 // maxWrappers is how many of the last payloads the gateway remembers, as CometBFT's cache does by default.
@@ -48,7 +48,7 @@ func (g *Gateway) wrap(payload []byte, sum hash) *block.Tx {
 	sign := func(w wrapper) *block.Tx {
 		return g.cfg.Key.SignTx(state.Rules().Network, block.TxFields{Nonce: w.nonce, Expiry: w.expiry, Payload: payload})
 	}
-	fresh := wrapper{rand.Uint64(), failover.Expiry(state.Tip.Height, state.Rules().Limits.MaxLifetime)}
+	fresh := wrapper{rand.Uint64(), refusal.SafeExpiry(state.Tip.Height, state.Rules().Limits.MaxLifetime)}
 	w := g.wrappers.get(sum, wrapper{}, fresh)
 	if t := sign(w); w == fresh || !g.isSpent(t) {
 		return t

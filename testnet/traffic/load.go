@@ -19,7 +19,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
-	"grapevine/internal/failover"
+	"grapevine/internal/refusal"
 	"grapevine/internal/textfile"
 )
 
@@ -270,7 +270,7 @@ func fillRandom(text []byte, stream *rand.Rand) {
 
 // Expiry returns the expiry height for a transaction that is signed at a height, in a network with the
 // given maximum lifetime.
-func Expiry(height, lifetime uint64) uint64 { return failover.Expiry(height, lifetime) }
+func Expiry(height, lifetime uint64) uint64 { return refusal.SafeExpiry(height, lifetime) }
 
 // Log is a file with the IDs of acknowledged transactions, one per line in hexadecimal. Each call of
 // Add is one write, which is complete when the call returns. So the file survives a kill of the

@@ -139,7 +139,7 @@ func (t *sourceTurns) takeOne(s *selection) bool {
 			from, t.running = t.running, nil
 		case t.next != nil:
 			snd := t.next.Value.(*sender)
-			from, t.run, t.next = snd.available.first, snd.run()-snd.turns, t.next.Next()
+			from, t.run, t.next = snd.available.first, snd.run-snd.turns, t.next.Next()
 		case len(t.requeued) > 0:
 			from, t.run, t.requeued = t.requeued[0], 1, t.requeued[1:]
 		default:

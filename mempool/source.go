@@ -8,6 +8,7 @@ type source struct {
 	name        string        // the neighbour, or commonSource; empty for the clients of this node
 	entries     int           // number of entries from this source
 	bytes       int           // total size of the transactions in these entries
+	turns       int           // sum of the runs of the senders in ring
 	ring        list.List     // round-robin over the senders (*sender) with available entries; the next one is first
 	ringElement *list.Element // element of txTable.ring; nil: the ring is empty
 	watched     watchTurn     // its last turn in Watch
@@ -60,18 +61,16 @@ func (s *txTable) removeFromSource(e *entry) {
 	}
 }
 
-// adopt is called when a source delivers an entry again. The entry moves there if that source has room, and the entry would wait for fewer
-// others than at present. So does its sender's turn, if the entry is the sender's next one. Otherwise whoever passes a transaction on first
+// adopt is called when a source delivers an entry again. The entry moves there if that source has room, and other senders take fewer turns
+// there than at present. So does its sender's turn, if the entry is the sender's next one. Otherwise whoever passes a transaction on first
 // could put it behind a flood.
-func (s *txTable) adopt(e *entry, name string) {
+func (s *txTable) adopt(e *entry, name string, isRouted bool) {
 	if !e.isAvailable() || name == commonSource {
 		return
 	}
-	snd, others := e.sender, 0
-	if src := s.sources[name]; src != nil {
-		others = src.entries
-	}
-	isSlower := func(src *source) bool { return src.name == commonSource || src.ring.Len() > others+1 }
+	snd := e.sender
+	others := snd.turnsOfOthers(s.sources[name])
+	isSlower := func(src *source) bool { return src.name == commonSource || snd.turnsOfOthers(src) > others }
 	if e.source.name != name {
 		if !isSlower(e.source) && !isSlower(snd.source) || s.exceedsShare(name, e.tx.Size()) {
 			return
@@ -81,11 +80,23 @@ func (s *txTable) adopt(e *entry, name string) {
 		}
 		s.removeFromSource(e)
 		s.addToSource(e, name)
+		e.isRouted = isRouted
 		s.addTurn(e)
 	}
 	if snd.fromSource == 0 || e == snd.available.first && isSlower(snd.source) {
 		s.recountTurns(snd, e.source)
 	}
+}
+
+// turnsOfOthers returns how many turns the other senders of a source take between two runs of this one. The source may be nil.
+func (snd *sender) turnsOfOthers(src *source) int {
+	switch src {
+	case nil:
+		return 0
+	case snd.source:
+		return src.turns - snd.run
+	}
+	return src.turns
 }
 
 // recountTurns moves a sender to a source, or to none, and calls addTurn for its entries.
@@ -107,6 +118,7 @@ func (s *txTable) addTurn(e *entry) {
 		s.moveSender(snd, e.source)
 		snd.fromSource = 1
 	}
+	e.sender.updateRun()
 }
 
 // removeTurn is called when an entry is no longer available.
@@ -116,11 +128,13 @@ func (s *txTable) removeTurn(e *entry) {
 			s.recountTurns(snd, nil)
 		}
 	}
+	e.sender.updateRun()
 }
 
 // moveSender moves a sender to the end of a source's ring, or to none.
 func (s *txTable) moveSender(snd *sender, to *source) {
 	if from := snd.source; from != nil {
+		from.turns, snd.run = from.turns-snd.run, 0
 		if from.ring.Remove(snd.ringElement); from.ring.Len() == 0 {
 			s.ring.Remove(from.ringElement)
 			from.ringElement = nil
@@ -137,13 +151,15 @@ func (s *txTable) moveSender(snd *sender, to *source) {
 // maxRun is the maximum number of a sender's consecutive turns: the transactions in a relay's window.
 const maxRun = 64
 
-// run returns how many consecutive turns of its source a sender has. A relay carries the senders of several members, and limits the
+// updateRun sets how many consecutive turns of its source a sender has. A relay carries the senders of several members, and limits the
 // transactions of each member. So there a sender has a turn for each transaction, and a member gains nothing by using many keys.
-func (snd *sender) run() int {
-	if !snd.available.first.isRouted {
-		return 1
+func (snd *sender) updateRun() {
+	if src, run := snd.source, 1; src != nil {
+		if snd.available.first.isRouted {
+			run = min(snd.fromSource, maxRun)
+		}
+		src.turns, snd.run = src.turns-snd.run+run, run
 	}
-	return min(snd.fromSource, maxRun)
 }
 
 // moveToBack counts a turn. It moves the source to the end of the ring of sources, and a sender whose run is over to the end of its source's.
@@ -152,7 +168,7 @@ func (s *txTable) moveToBack(snd *sender) {
 		return
 	}
 	s.ring.MoveToBack(snd.source.ringElement)
-	if snd.turns++; snd.turns >= snd.run() {
+	if snd.turns++; snd.turns >= snd.run {
 		snd.turns = 0
 		snd.source.ring.MoveToBack(snd.ringElement)
 	}

@@ -79,7 +79,7 @@ func (p *Pool) offer(now time.Time, t *block.Tx, b Batch) Verdict {
 	from := p.table.sourceFor(b.From, b.SecondHand)
 	if v := p.known(t.ID()); v.Status != 0 {
 		if v.Status == Duplicate {
-			p.table.adopt(p.table.entries[t.ID()], from)
+			p.table.adopt(p.table.entries[t.ID()], from, b.Routed)
 		}
 		return v
 	}
@@ -224,7 +224,7 @@ func (p *Pool) reserve(now time.Time, txs []*block.Tx, verdicts []Verdict, early
 			verdicts[i].Status, e.isSubmitted = Accepted, true
 		}
 		if verdicts[i].Status == Duplicate {
-			p.table.adopt(e, "")
+			p.table.adopt(e, "", false)
 		}
 		isEarly := early && verdicts[i].Status == Accepted
 		if isEarly {

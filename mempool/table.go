@@ -81,6 +81,7 @@ type sender struct {
 	available   entryList     // the sender's available entries, in order of arrival
 	source      *source       // the source whose ring contains the sender; nil: no entry is available
 	fromSource  int           // number of available entries that belong to that source
+	run         int           // see updateRun
 	turns       int           // that it has had in its current run
 	ringElement *list.Element // element of source.ring; nil: no entry is available
 }

@@ -49,8 +49,8 @@ type loop struct {
 
 	orderersPulledAt time.Time // see pullFromOrderers
 
-	// snapshotPages has the verified pages of each neighbour since the last request for a first page. An entry outlasts its connection,
-	// since the core may request the next page on a new one.
+	// snapshotPages has the verified pages of each neighbour that no request has taken. Those of former neighbours stay until the next
+	// request for a first page.
 	snapshotPages map[wire.PeerID]*snapshotPages
 
 	bestSnapshot     *snapshotPages // the complete snapshot that the core compares with others; nil: none

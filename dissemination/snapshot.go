@@ -3,6 +3,7 @@ package dissemination
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sort"
@@ -151,12 +152,14 @@ func (l *loop) prepareRange(to wire.PeerID, m message.GetRange) *message.GetRang
 			state = own.WithTip(block.Tip{Height: closing[len(closing)-1]})
 			m.From = state.Tip.Height + 1
 		}
-		clear(l.snapshotPages)
+		maps.DeleteFunc(l.snapshotPages, func(p wire.PeerID, _ *snapshotPages) bool { return !slices.Contains(l.neighbours, p) })
 		l.snapshotPages[to] = &snapshotPages{state: state}
 	}
 	pages := l.snapshotPages[to]
 	if isOld {
 		pages = l.oldSnapshotPages
+	} else if m.Snapshot {
+		delete(l.snapshotPages, to) // a valid page returns them
 	}
 	l.rangeReplies.add(to, &m, pages, isOld)
 	bytes, messages := maxRangeReply(&m, l.limits())

@@ -104,6 +104,7 @@ type neighbour struct {
 	penaltyUntil time.Time     // end of the penalty; zero: no penalty
 	penalty      time.Duration // length of the last penalty; zero after a valid block
 	snapshots    bool          // the neighbour can send snapshots
+	pages        pages         // of its snapshot, while no further page is requested
 	txIDs        bool          // it can send the transaction IDs of blocks
 	lacksIDs     bool          // it has answered a request of the current BackfillIDs with nothing
 	nextBytes    int           // its part of Engine.otherBytes that belongs to the next block

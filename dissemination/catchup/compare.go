@@ -40,9 +40,10 @@ func (e *Engine) OnCompleteSnapshot(now time.Time, from wire.PeerID, requestID u
 		return false
 	}
 	s, height := e.snapshot, n.request.to
-	s.source = ""
 	if c := s.best; c != nil {
-		c.answers++
+		if c.answers++; !slices.Contains(c.asked, from) { // it was asked before the comparison, and must not count twice
+			c.asked = append(c.asked, from)
+		}
 		common := min(height, c.height)
 		if keep = countUpTo(closing, common) > countUpTo(c.closing, common); keep {
 			c.height, c.closing = height, closing
@@ -80,7 +81,7 @@ func (e *Engine) compare(now time.Time, s *snapshotSearch) {
 	for _, n := range e.askable() {
 		if height := max(c.height, n.base); n.snapshots && height <= min(n.tip, s.maxHeight) && !slices.Contains(c.asked, n.id) {
 			c.asked = append(c.asked, n.id)
-			e.requestSnapshot(now, n, height, 1)
+			e.requestSnapshot(now, n, pages{height: height})
 			return
 		}
 	}

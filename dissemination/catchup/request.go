@@ -25,6 +25,7 @@ type request struct {
 	discarded   bool          // the driver ignores the rest of the late answer
 	unsettled   bool          // a block in the answer cannot be checked yet
 	snapshot    bool          // requests the snapshot at height to
+	pages       pages         // of that snapshot; search is set when the page has arrived
 	txIDs       bool          // requests only the transaction IDs of the blocks
 	old         bool          // the heights were not above the tip when the request was sent
 }
@@ -124,10 +125,9 @@ func (e *Engine) answerEnded(now time.Time, n *neighbour, tip, base uint64) {
 	hasBlock := base <= r.from && r.from <= tip
 	n.request, n.tip, n.base = nil, tip, base
 	e.endTurn(n.id, !e.rateAnswer(n, r.bytes, now.Sub(r.sent)) && (r.next > r.to || r.bytes >= MaxBytes/2))
-	if s := e.snapshot; s != nil && isEmpty && s.source == n.id {
-		s.source = ""
-	}
 	switch {
+	case r.pages.search != nil:
+		n.keepPages(now, r)
 	case isEmpty && hasBlock:
 		e.stats.Failures++
 		n.penalize(now, minPenalty)

@@ -17,7 +17,8 @@ import (
 //	   │◀───────── closing blocks, header ───────│ verified by the driver, page by page
 //	   │ GetRange(990,001–990,032) ─────────────▶│
 //
-// The engine asks one neighbour at a time. If its answer is invalid or late, the engine begins anew with the next one.
+// The engine asks one neighbour at a time, and the next one if an answer is invalid or late. Only a neighbour's own failure discards its pages.
+// No other can continue them: they may omit a renewal, or be a fork by former orderers.
 
 // snapshotWait is how long a peer waits for a neighbour that can send a snapshot, before it fetches all blocks. It waits as
 // long before it takes a snapshot from a neighbour that can send neither enough blocks above it nor the transaction IDs below. In this time
@@ -37,12 +38,13 @@ type snapshotSearch struct {
 	requested uint64      // height of the last requested snapshot; zero: none yet
 	best      *comparison // nil: no complete snapshot has arrived
 	complete  bool        // the driver is installing a snapshot
+}
 
-	// The neighbour that has sent the closing blocks up to height after, for a snapshot at a height. If source is empty, there
-	// is none.
-	source        wire.PeerID
-	height, after uint64
-	turnEnds      time.Time // then it gives way, so that short pages cannot keep the turn
+// pages describes the verified pages that a neighbour has sent. A request takes them from the neighbour, and a valid answer returns them.
+type pages struct {
+	search        *snapshotSearch // the search that they belong to; nil: there are none
+	height, after uint64          // of the snapshot, and of the last closing block
+	delay         time.Duration   // how much longer they have taken than on a slow link
 }
 
 // AllowSnapshot allows a peer whose chain is empty to begin at a snapshot of at most maxHeight. Above it the peer needs
@@ -91,18 +93,19 @@ func (e *Engine) OnSnapshot(now time.Time, from wire.PeerID, requestID uint32, a
 	if complete {
 		return e.OnCompleteSnapshot(now, from, requestID, lifetime, nil, false)
 	}
-	// A competitor's first page must not undo the progress of a slow link.
-	if n, s := e.acceptPage(now, from, requestID), e.snapshot; n != nil && (s.source == "" || after > s.after) {
-		if s.source != from {
-			s.turnEnds = n.request.sent.Add(maxHold)
-		}
-		s.source, s.height, s.after, s.turnEnds = from, n.request.to, after, s.turnEnds.Add(slowLinkTime(n.request.bytes))
-		if now.After(s.turnEnds) {
-			s.source = ""
-			n.penalize(now, minPenalty)
-		}
+	if n := e.acceptPage(now, from, requestID); n != nil {
+		n.request.pages.search, n.request.pages.after = e.snapshot, after
 	}
 	return false
+}
+
+// keepPages is called at the end of an answer with a valid page. The neighbour gives way after maxHold, so that short pages cannot keep the turn.
+func (n *neighbour) keepPages(now time.Time, r *request) {
+	if r.pages.delay += now.Sub(r.sent) - slowLinkTime(r.bytes); r.pages.delay > maxHold {
+		n.penalize(now, minPenalty)
+	} else {
+		n.pages = r.pages
+	}
 }
 
 // acceptPage records a valid page of a snapshot, and returns its sender. It returns nil if the page is not expected.
@@ -159,11 +162,10 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 	if e.awaitsPage() {
 		return true
 	}
-	if n := e.peer(s.source); n != nil && n.canBeAsked() {
-		e.requestSnapshot(now, n, s.height, s.after+1)
+	if i := slices.IndexFunc(e.peers, func(n *neighbour) bool { return n.pages.search == s && n.canBeAsked() }); i >= 0 {
+		e.requestSnapshot(now, e.peers[i], e.peers[i].pages)
 		return true
 	}
-	s.source = ""
 	if s.best != nil {
 		e.compare(now, s)
 		return true
@@ -178,7 +180,7 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 	mayWait := now.Before(s.since.Add(snapshotWait))
 	if n := e.snapshotSource(); n != nil && (s.suffices(n) || !mayWait) {
 		s.since = time.Time{}
-		e.requestSnapshot(now, n, s.heightAt(n, s.lifetime), 1)
+		e.requestSnapshot(now, n, pages{height: s.heightAt(n, s.lifetime)})
 		return true
 	}
 	return mayWait
@@ -225,10 +227,10 @@ func (e *Engine) snapshotSource() (best *neighbour) {
 	return best
 }
 
-// requestSnapshot requests the snapshot at a height, with the closing blocks from a height on.
-func (e *Engine) requestSnapshot(now time.Time, n *neighbour, height, from uint64) {
-	e.snapshot.requested = height
-	e.send(now, n, &message.GetRange{From: from, Upto: height, MaxBytes: MaxSnapshotPage, Snapshot: true})
+// requestSnapshot requests the page that follows some pages.
+func (e *Engine) requestSnapshot(now time.Time, n *neighbour, p pages) {
+	e.send(now, n, &message.GetRange{From: p.after + 1, Upto: p.height, MaxBytes: MaxSnapshotPage, Snapshot: true})
+	e.snapshot.requested, n.pages, n.request.pages = p.height, pages{}, pages{height: p.height, delay: p.delay}
 }
 
 // MaxSnapshotPage is the requested size of the closing blocks in an answer. They may take twice as much.

@@ -79,7 +79,7 @@ func (p *publisher) sendToEach(x txroute.Send) {
 	b := message.Encode(x.Msg)
 	full := 0 // number of neighbours whose queue is full
 	for _, to := range x.To {
-		if x.Spare && !p.laneHasRoom(to, wire.Txs) || !p.sendBytes(to, x.Msg, b) {
+		if !p.sendBytes(to, x.Msg, b) {
 			full++
 		}
 	}

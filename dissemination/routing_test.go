@@ -202,20 +202,16 @@ func TestHaltedPeerOffersNoRoute(t *testing.T) {
 	})
 }
 
-// An orderer of a full mesh forwards routed transactions to the other orderers, but not into a queue in which its clients' would wait.
-func TestSpareCopiesFillNoLane(t *testing.T) {
+// An orderer of a full mesh forwards no routed transactions, which would fill the queues in which its clients' wait.
+func TestOrdererOfAFullMeshForwardsNothing(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		follower := d.connect(d.orderer)
 		ids := []wire.PeerID{follower, d.driver.cfg.Self}
 		d.driver.publisher.with(func(c *txroute.Core, now time.Time) { c.SetOrderers(now, ids) })
-		list := d.txs(2)
-		for i, queued := range []int64{maxQueuedWanted + 1, 0} {
-			d.queuedBytes.Store(queued)
-			time.Sleep(time.Second) // virtual
-			m := &message.Txs{Txs: list[i : i+1], Pushed: true, Orderers: []uint64{message.ShortPeerID(follower)}}
-			if got := len(find[*message.Txs](d.receive("a", m), follower)); got != i {
-				t.Errorf("with %d bytes in the lane, %d copies are forwarded, want %d", queued, got, i)
-			}
+		time.Sleep(time.Second) // virtual
+		m := &message.Txs{Txs: d.txs(1), Pushed: true, Orderers: []uint64{message.ShortPeerID(follower)}}
+		if got := len(find[*message.Txs](d.receive("a", m), follower)); got != 0 || !d.pool.Has(m.Txs[0].ID()) {
+			t.Errorf("%d copies are forwarded, want the transaction in the pool only", got)
 		}
 	})
 }

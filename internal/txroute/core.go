@@ -11,6 +11,8 @@
 //
 //   - This peer retries its clients' transactions first-hand, oldest first, until they leave the pool: in every topology, and however they
 //     left at first. An orderer that becomes reachable gets those that are pending.
+//   - In a full mesh the link from the origin to each orderer carries all its transactions, in their order, and nobody forwards any but
+//     retries, which begin with the oldest. So no copy arrives before an earlier transaction, whoever leads.
 //   - In maxFlightAge a peer forwards a transaction to an orderer at most once as excess, once within a window, and once as a retry. So
 //     loops end.
 //   - An effect shares no slice that the core changes.
@@ -60,9 +62,7 @@ type Effect interface{ effect() }
 type Send struct {
 	To  []wire.PeerID
 	Msg message.Message
-	Own bool // the message has transactions of this peer's clients
-	// Spare means that the origin has sent the leader its own copy. The message is dropped if it would delay this peer's transactions.
-	Spare bool
+	Own bool // full queues throttle this peer's clients, whose transactions the message has
 }
 
 // Gossip publishes a batch by GossipSub.

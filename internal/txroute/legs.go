@@ -40,9 +40,10 @@ func (t *table) shortIDs(s ordererSet) (ids []uint64) {
 	return slices.Compact(ids)
 }
 
-// split divides the way to some orderers among next hops. An orderer sends a copy to each of the others, which are its neighbours. Any other peer
-// sends at most two: to the leader, and to the nearest of the rest.
-func (t *table) split(to ordererSet) (legs []leg) {
+// split divides the way to some orderers among next hops. An orderer, and any peer in a full mesh, sends each orderer a copy of its own. Any
+// other peer sends at most two: to the leader, and to the nearest of the rest.
+func (t *table) split(to ordererSet, fullMesh bool) (legs []leg) {
+	toEach := fullMesh || t.self != 0
 	to &^= t.self
 	add := func(hop *neighbour, to ordererSet) {
 		if i := slices.IndexFunc(legs, func(l leg) bool { return l.hop == hop }); i >= 0 {
@@ -58,10 +59,10 @@ func (t *table) split(to ordererSet) (legs []leg) {
 	for i := range t.orderers {
 		switch d := &t.orderers[i]; {
 		case to&(1<<i) == 0:
-		case t.self != 0 && t.byID[d.id] != nil:
+		case toEach && t.byID[d.id] != nil:
 			add(t.byID[d.id], 1<<i)
 		case d.hop == nil:
-		case t.self != 0:
+		case toEach:
 			add(d.hop, 1<<i)
 		case nearest == nil || d.hops < nearest.hops || d.hops == nearest.hops && d.hop.delay < nearest.hop.delay:
 			nearest = d
@@ -70,7 +71,7 @@ func (t *table) split(to ordererSet) (legs []leg) {
 	switch {
 	case nearest != nil:
 		add(nearest.hop, to)
-	case t.self == 0 && len(legs) > 0: // the others are down, or their software is older
+	case !toEach && len(legs) > 0: // the others are down, or their software is older
 		legs[0].to |= to
 	}
 	return legs

@@ -29,7 +29,7 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
 	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !now.Before(c.flights.own.timeout.suspendedUntil)
 	m := &message.Txs{Txs: batch, Pushed: true}
-	// Other orderers, also future ones, get routed transactions from the leader, so that direct ones would overtake them.
+	// A peer that is no orderer yet lacks the routed transactions, so that direct ones would overtake them there.
 	followsRouted := slices.ContainsFunc(batch, func(t *block.Tx) bool { return c.flights.lastOf[t.Sender] != nil })
 	switch {
 	case (!canRoute || c.fullMesh() && !followsRouted) && c.maySendToAll(now, m):
@@ -65,7 +65,7 @@ func (c *Core) maySendToAll(now time.Time, m *message.Txs) bool {
 // of one connection would hold them back for several round trips. But a transaction follows its sender's last one, and so cannot overtake it.
 func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 	all := c.table.all()
-	legs := c.table.split(all)
+	legs := c.table.split(all, c.fullMesh())
 	relays := []*neighbour{c.table.firstHop(all)}
 	if relays[0] != nil && legs[0].to == 1<<c.table.leader {
 		relays = c.table.equalRelays()
@@ -86,8 +86,8 @@ func (c *Core) route(now time.Time, batch []*block.Tx, earlier int) {
 		legs = legs[1:]
 	}
 	c.stats.Routed += uint64(len(batch))
-	for _, l := range legs {
-		c.sendLeg(l, batch, true)
+	for _, l := range legs { // in a full mesh, an orderer that reads slowly throttles only the leader's clients, unless it leads
+		c.sendLeg(l, batch, !c.fullMesh() || (l.to|c.table.self)&(1<<c.table.leader) != 0)
 	}
 	c.batcher.SentTo(now, len(batch), c.gatherFactor())
 }

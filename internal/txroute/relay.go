@@ -64,11 +64,9 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 	wanted := c.table.setOf(orderers) &^ c.table.self
 	window := fairBytes >> max(c.table.orderers[c.table.leader].claimedHops-1, 0)
 	isRetry := slices.Contains(orderers, retryMark)
-	isSpare := c.fullMesh() && !isRetry // the sender is a neighbour of the orderers too
-	if isSpare && c.table.self == 0 {
-		wanted = 0
-	}
-	if isSpare || IsExcess(orderers) {
+	if c.fullMesh() && !isRetry { // the origin sends each orderer a copy, which one from here could overtake
+		wanted, window = 0, 0
+	} else if IsExcess(orderers) {
 		window = 0
 	}
 	var retried []*block.Tx
@@ -104,7 +102,7 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 func (c *Core) flushRelayed(now time.Time) {
 	count := 0
 	for _, g := range c.relay.groups {
-		legs := c.table.split(g.to)
+		legs := c.table.split(g.to, c.fullMesh())
 		count += len(g.txs)
 		if len(legs) == 0 {
 			c.stats.Dropped += uint64(len(g.txs))
@@ -138,6 +136,6 @@ func (c *Core) sendLeg(l leg, list []*block.Tx, own bool, marks ...uint64) {
 	}
 	for _, batch := range txs.Split(list, txs.BatchBytes) {
 		m := &message.Txs{Txs: batch, Pushed: true, Orderers: orderers}
-		c.effects = append(c.effects, Send{To: []wire.PeerID{l.hop.id}, Msg: m, Own: own, Spare: IsExcess(marks) && c.fullMesh()})
+		c.effects = append(c.effects, Send{To: []wire.PeerID{l.hop.id}, Msg: m, Own: own})
 	}
 }

@@ -40,7 +40,7 @@ func (c *Core) resend(now time.Time) {
 	for _, f := range c.flights.byID { // the origins of relayed transactions resend them too
 		f.to &^= to
 	}
-	legs := c.table.split(to)
+	legs := c.table.split(to, c.fullMesh())
 	isRelayed := slices.ContainsFunc(legs, func(l leg) bool { return !c.table.isOrderer(l.hop.id) })
 	for _, t := range pending {
 		if isRelayed && !c.IsRouted(t.ID()) {

@@ -136,7 +136,8 @@ func sourceOf(remote string) netip.Addr {
 // its answer from before the data is read until the client's system has received the answer.
 const (
 	// maxRequestMemory limits the memory for the bodies of all requests, and for the verdicts on
-	// their transactions. It suffices for about 24 requests of maximum size.
+	// their transactions. It suffices for about 24 requests of maximum size. Clients without the scope
+	// submit have a limit of this size of their own, so that they cannot keep submissions out.
 	maxRequestMemory = 128 << 20
 	// maxLargeAnswers limits the memory for large answers to requests and in streams. It suffices
 	// to encode two answers at once, or to send eight, if each has a block of the default maximum
@@ -163,6 +164,8 @@ type requestBudget struct {
 	large   *lease        // for a large answer
 	small   *lease        // for a small answer
 	stall   time.Duration // Config.Stall
+	// inParts means that the answer is written in parts, so its data is needed until the last one.
+	inParts bool
 }
 
 type requestBudgetKey struct{}
@@ -196,11 +199,17 @@ func (b *requestBudget) acquireSoon(ctx context.Context, n int) error {
 	return nil
 }
 
-// shrinkTo releases all but n bytes of the memory for an answer. It is called when the answer is encoded,
-// and the data for it is no longer needed.
+// shrinkTo releases all but n bytes of the memory for an answer.
 func (b *requestBudget) shrinkTo(n int) {
 	b.small.shrinkTo(int64(n))
 	b.large.shrinkTo(int64(n))
+}
+
+// encoded releases all but n bytes of the memory for an answer whose data is no longer needed, unless more parts follow.
+func (b *requestBudget) encoded(n int) {
+	if !b.inParts {
+		b.shrinkTo(n)
+	}
 }
 
 // release releases everything.

@@ -33,7 +33,8 @@ func (s *Server) handleGateway(mux *router, n *node) {
 	}
 	serve := func(w http.ResponseWriter, r *http.Request) {
 		budget := budgetOf(r.Context())
-		c := &gatewayClient{s: s, n: n, r: r, budget: budget, results: s.bodies.open(budget.body.address)}
+		budget.inParts = true
+		c := &gatewayClient{s: s, n: n, r: r, budget: budget, results: budget.body.limiter.open(budget.body.address)}
 		defer c.results.release()
 		if r.Pattern != gatewayJSON {
 			a.Gateway().ServeURI(w, r, r.PathValue("method"), c)
@@ -65,9 +66,19 @@ type gatewayClient struct {
 	results *lease // for what the current answer has read from the application
 }
 
+// isBrowser reports whether a request may be a browser's. Without TLS a browser sends no Sec-Fetch headers.
+func isBrowser(r *http.Request) bool {
+	for name := range r.Header {
+		if strings.HasPrefix(name, "Sec-Fetch-") {
+			return true
+		}
+	}
+	return strings.HasPrefix(r.UserAgent(), "Mozilla/")
+}
+
 func (c *gatewayClient) MaySubmit() error {
-	// Any page can make a browser send a GET, and without TLS the browser does not say for which page.
-	if r := c.r; r.Method != http.MethodPost && r.Header.Get("Sec-Fetch-Site") == "" && strings.HasPrefix(r.UserAgent(), "Mozilla/") {
+	// Any page or link can make a browser send a GET, and after a redirect no header says which.
+	if c.r.Method != http.MethodPost && isBrowser(c.r) {
 		c.s.cfg.OnRefusal(connect.CodePermissionDenied.String())
 		return errors.New("a page of another origin may have caused this GET: broadcast by POST")
 	}

@@ -27,7 +27,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		from := sourceOf(r.RemoteAddr)
 		budget := &requestBudget{body: s.bodies.open(from), minimum: s.small.open(from), small: s.small.open(from), large: s.large.open(from), stall: s.cfg.Stall}
 		defer budget.release()
-		p := &pacedWriter{ResponseWriter: w, control: http.NewResponseController(w), stall: s.cfg.Stall, onLargeAnswer: budget.shrinkTo}
+		p := &pacedWriter{ResponseWriter: w, control: http.NewResponseController(w), stall: s.cfg.Stall, onLargeAnswer: budget.encoded}
 		defer p.finish()
 		if s.serveCORS(p, r) {
 			return
@@ -36,12 +36,16 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		defer cancel(nil)
 		_, pattern := s.mux.Handler(r)
 		acceptTokenAsPassword(r, pattern)
-		done, err := s.checkClient(p, r, pattern, cancel)
+		scope, done, err := s.checkClient(p, r, pattern, cancel)
 		if err != nil {
 			s.refuse(p, r, err)
 			return
 		}
 		defer done()
+		if scope < access.Submit {
+			budget.body.release()
+			budget.body = s.reads.open(from)
+		}
 		if err := cmp.Or(s.admit(p, r, pattern, budget), lostAccess(ctx)); err != nil {
 			s.refuse(p, r, err)
 			return
@@ -138,7 +142,7 @@ func isMonitoring(r *http.Request) bool {
 const refusedBodyTimeout = time.Second
 
 // checkClient checks a request's host, origin and credentials, by its headers alone. See authorize for cancel and done.
-func (s *Server) checkClient(w http.ResponseWriter, r *http.Request, pattern string, cancel context.CancelCauseFunc) (done func(), err error) {
+func (s *Server) checkClient(w http.ResponseWriter, r *http.Request, pattern string, cancel context.CancelCauseFunc) (scope access.Scope, done func(), err error) {
 	if inReserve(r.Context()) {
 		w.Header().Set("Connection", "close")
 	}
@@ -148,12 +152,12 @@ func (s *Server) checkClient(w http.ResponseWriter, r *http.Request, pattern str
 	}
 	if err := cmp.Or(s.checkHost(r), s.checkOrigin(r)); err != nil {
 		s.cfg.OnRefusal(connect.CodePermissionDenied.String())
-		return nil, connect.NewError(connect.CodePermissionDenied, err)
+		return access.None, nil, connect.NewError(connect.CodePermissionDenied, err)
 	}
-	if done, err = s.authorize(w, r, pattern, cancel); hasBody(r) && (err != nil || scopeOf(pattern) == access.None) {
+	if scope, done, err = s.authorize(w, r, pattern, cancel); hasBody(r) && (err != nil || scopeOf(pattern) == access.None) {
 		control.SetReadDeadline(time.Now().Add(min(refusedBodyTimeout, s.cfg.Stall)))
 	}
-	return done, err
+	return scope, done, err
 }
 
 func hasBody(r *http.Request) bool { return r.Body != nil && r.Body != http.NoBody }

@@ -30,6 +30,7 @@ type Server struct {
 	mux      *router
 	http     http.Server
 	errors   *connect.ErrorWriter
+	reads    *limiter                 // like bodies, for clients without the scope submit
 	bodies   *limiter                 // limits the memory for the bodies of requests
 	large    *limiter                 // limits the memory for answers of more than maxSmallAnswer bytes
 	small    *limiter                 // limits the memory for other answers
@@ -63,6 +64,7 @@ func Listen(cfg Config) (*Server, error) {
 		listener: newConnLimiter(l),
 		errors:   connect.NewErrorWriter(),
 		bodies:   newLimiter(maxRequestMemory),
+		reads:    newLimiter(maxRequestMemory),
 		large:    newLimiter(maxLargeAnswers),
 		small:    newLimiter(maxSmallAnswers),
 		streams:  newLimiter(maxStreams),

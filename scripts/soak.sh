@@ -196,7 +196,7 @@ vulnerabilities() {
 
 long() {
 	local code=0
-	go test -count=1 -run '^TestSoak' -timeout 60m ./dissemination ./node ./p2p/... ./testnet/... || code=$?
+	go test -count=1 -run '^TestSoak' -timeout 60m ./dissemination ./internal/gateway ./node ./p2p/... ./testnet/... || code=$?
 	if has_database; then vulnerabilities || code=$?; else echo "skipped govulncheck: $database cannot be reached"; fi
 	exit "$code"
 }

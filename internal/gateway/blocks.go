@@ -80,7 +80,7 @@ func (r *request) block(p params) (any, error) {
 	return object{"block_id": blockIDView(id[:]), "block": object{
 		"header": object{
 			"version": object{"block": blockVersion, "app": "0"}, "chain_id": r.cfg.ChainID, "height": number(b.Height), "time": timeOf(b.TimeNano),
-			"last_block_id": parent, "app_hash": r.hashBefore(b.Height), "proposer_address": addressOf(b.Producer),
+			"last_block_id": parent, "app_hash": r.hashBefore(b.Height, b.Parent), "proposer_address": addressOf(b.Producer),
 			"last_commit_hash": "", "data_hash": "", "validators_hash": "", "next_validators_hash": "", "consensus_hash": "",
 			"last_results_hash": "", "evidence_hash": "",
 		},
@@ -121,7 +121,8 @@ func (b shownBlock) txView(record *results.Record, index int) object {
 	return object{"hash": hexOf(sum[:]), "height": number(b.Height), "index": position, "tx_result": resultView(record.Result(index)), "tx": orEmpty(payload)}
 }
 
-// findTx returns the block of the payload with a hash, and the payload's index, unless no block has it.
+// findTx returns the block of the payload with a hash, and the payload's index, unless no block has it. If a block that the index lacks
+// may have it, that is an error, except for a payload that was broadcast here since: its client polls until it is executed.
 func (r *request) findTx(sum []byte) (b shownBlock, indices []int, err error) {
 	if len(sum) != sha256.Size {
 		return b, nil, invalidParams.because("the hash has %d bytes: want the %d of a SHA-256", len(sum), sha256.Size)
@@ -130,10 +131,15 @@ func (r *request) findTx(sum []byte) (b shownBlock, indices []int, err error) {
 	if err == nil && found {
 		b, err = r.readBlock(e.height, 0)
 	}
-	if err != nil || !found || e.index >= len(b.Txs) || sha256.Sum256(b.Txs[e.index].Payload) != hash(sum) {
+	switch gap := max(r.index.position().gap+1, r.cfg.Ledger.Base()) - 1; {
+	case err != nil:
 		return b, nil, err
+	case found && e.index < len(b.Txs) && sha256.Sum256(b.Txs[e.index].Payload) == hash(sum):
+		return b, []int{e.index}, nil
+	case gap > r.wrappers.tipOf(hash(sum)):
+		return b, nil, fmt.Errorf("tx (%X) not found, but this peer lacks blocks or results below height %d", sum, gap+1)
 	}
-	return b, []int{e.index}, nil
+	return b, nil, nil
 }
 
 // tx ignores prove, which the command line of the Cosmos SDK always sets: the answer has no proof.
@@ -143,9 +149,6 @@ func (r *request) tx(p params) (any, error) {
 		return nil, err
 	}
 	if len(indices) == 0 {
-		if from := r.index.position().gap + 1; from > 1 {
-			return nil, fmt.Errorf("tx (%X) not found, but this peer lacks blocks or results below height %d", p.hash, from)
-		}
 		return nil, fmt.Errorf("tx (%X) not found", p.hash)
 	}
 	record, err := r.readResults(b, indices)

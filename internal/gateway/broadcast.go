@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -199,5 +200,7 @@ func (r *request) resultAt(waiting context.Context, place ledger.Place) (results
 	if err != nil {
 		return results.Result{}, fmt.Errorf("the transaction is in block %d: %w", place.Height, err)
 	}
-	return record.Result(place.Index), nil
+	result := record.Result(place.Index) // the answer must not hold the whole record
+	result.Data, result.Details = bytes.Clone(result.Data), bytes.Clone(result.Details)
+	return result, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 	"time"
 
 	"grapevine/block"
@@ -41,8 +40,10 @@ func (g *Gateway) follow(ctx context.Context) error {
 	for ctx.Err() == nil {
 		base := g.cfg.Ledger.Base()
 		isValid, err := g.isIndexValid(base)
-		if err == nil && !isValid {
-			err = g.index.reset()
+		if damage := g.index.damage.Load(); err == nil && (!isValid || damage != nil) {
+			if err = g.index.reset(); err == nil && damage != nil {
+				g.cfg.Logger.Warn("the gateway's index is damaged, and is built again", "err", *damage)
+			}
 		}
 		if err == nil {
 			err = g.index.prune(base)
@@ -118,9 +119,7 @@ func (r *request) lookUp(sum hash) (e entry, found bool, err error) {
 			return e, false, err
 		}
 		defer done()
-		if !r.index.await(waiting, s.Height) {
-			return e, false, fmt.Errorf("the gateway has indexed the blocks up to height %d of %d: ask again later, or ask another peer", r.index.position().height, s.Height)
-		}
+		r.index.await(waiting, s.Height)
 	}
-	return r.index.find(keyOf(sum), base)
+	return r.index.find(keyOf(sum), base, s.Height)
 }

@@ -73,7 +73,7 @@ type Gateway struct {
 
 // Open opens the index. Transactions are found only while Run runs.
 func Open(cfg Config) (*Gateway, error) {
-	x, err := openIndex(cfg.Dir)
+	x, err := openIndex(cfg.Dir, cfg.Ledger.Base())
 	if err != nil {
 		return nil, fmt.Errorf("opening the gateway's index: %w", err)
 	}

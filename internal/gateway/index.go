@@ -2,20 +2,23 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"grapevine/durable"
 )
 
 // The limits of an index.
 const (
-	// flushEntries limits the entries in memory, to about 8 MB and those of one block. With flushBlocks it also limits what a start after
+	// flushEntries limits the entries in memory, to about 10 MB and those of one block. With flushBlocks it also limits what a start after
 	// a crash has to index again.
 	flushEntries = 1 << 16
 	flushBlocks  = 10_000
@@ -36,6 +39,19 @@ type entry struct {
 	succeeded bool
 }
 
+// compare is the order of a run: by key, the failures before the successes, and then as in the chain.
+func compare(a, b entry) int {
+	return cmp.Or(bytes.Compare(a.key[:], b.key[:]), cmp.Compare(a.success(), b.success()), cmp.Compare(a.height, b.height), cmp.Compare(a.index, b.index))
+}
+
+// success is 1 for a success, and otherwise 0.
+func (e entry) success() uint32 {
+	if e.succeeded {
+		return 1
+	}
+	return 0
+}
+
 // counting returns which of two executions of a payload a client is told. A duplicate usually fails because the earlier one had its
 // effect, even if that has failed too and only cost a fee. So a later execution counts only if it succeeds.
 func counting(earlier, later entry) entry {
@@ -52,28 +68,38 @@ type position struct {
 	digest hash   // of the record at height
 }
 
-// index finds payloads by their hashes. It has the newest entries in memory, and the others in sorted files, the runs. Runs of similar
+// index finds payloads by their hashes. It has every execution, since pruning changes which one counts.
+// The newest entries are in memory, and the others in sorted files, the runs. Runs of similar
 // size are merged, so a search reads few. One goroutine may change the index, and all may call find, position and await.
 type index struct {
 	dir          string // "": all entries are in memory
 	flushEntries int    // the constant, except in tests
 	flushed      uint64 // the height of the last run
 	prunedBelow  uint64
+	unflushed    int                   // the number of entries that were added since
+	damage       atomic.Pointer[error] // why the index needs a reset, or nil
 
 	mu      sync.RWMutex // guards the following against the writer
 	runs    []run        // the oldest first
-	recent  map[key]entry
+	recent  map[key][]entry
 	at      position
 	changed chan struct{} // closed and replaced when at changes
 }
 
-func openIndex(dir string) (x *index, err error) {
-	x = &index{dir: dir, flushEntries: flushEntries, recent: map[key]entry{}, changed: make(chan struct{})}
+// openIndex opens the index of a ledger that begins at base. A damaged index is empty.
+func openIndex(dir string, base uint64) (x *index, err error) {
+	x = &index{dir: dir, flushEntries: flushEntries, recent: map[key][]entry{}, changed: make(chan struct{})}
 	if dir == "" {
 		return x, nil
 	}
 	if err = durable.MkdirAll(dir, 0o755); err == nil {
-		x.runs, err = listRuns(dir)
+		err = removeFiles(dir, durable.Unfinished)
+	}
+	if err == nil {
+		x.runs, err = listRuns(dir, base)
+	}
+	if x.noteDamage(err) {
+		return x, nil
 	}
 	if len(x.runs) > 0 {
 		x.at = x.runs[len(x.runs)-1].at
@@ -82,35 +108,47 @@ func openIndex(dir string) (x *index, err error) {
 	return x, err
 }
 
+// noteDamage reports whether an error is that of a damaged file, and then asks for a reset.
+func (x *index) noteDamage(err error) bool {
+	if !errors.Is(err, errDamaged) {
+		return false
+	}
+	x.damage.Store(&err)
+	return true
+}
+
 func (x *index) position() position {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.at
 }
 
-// await reports whether the index reaches a height before ctx is done.
-func (x *index) await(ctx context.Context, height uint64) bool {
+// await waits until the index reaches a height, or ctx is done.
+func (x *index) await(ctx context.Context, height uint64) {
 	for {
 		x.mu.RLock()
 		at, changed := x.at, x.changed
 		x.mu.RUnlock()
 		if at.height >= height {
-			return true
+			return
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return false
+			return
 		}
 	}
 }
 
-// find returns the execution that counts among those from a height on.
-func (x *index) find(k key, from uint64) (best entry, found bool, err error) {
+// find returns the execution that counts among those from a height on. It fails unless the index has reached the height to.
+func (x *index) find(k key, from, to uint64) (best entry, found bool, err error) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	consider := func(e entry, ok bool) {
-		if ok && e.height >= from {
+	if to >= from && x.at.height < to {
+		return best, false, fmt.Errorf("the gateway has indexed the blocks up to height %d of %d: ask again later, or ask another peer", x.at.height, to)
+	}
+	consider := func(e entry) {
+		if e.key == k && e.height >= from {
 			if found {
 				e = counting(best, e)
 			}
@@ -118,20 +156,22 @@ func (x *index) find(k key, from uint64) (best entry, found bool, err error) {
 		}
 	}
 	for _, r := range x.runs {
-		e, ok, err := r.find(k)
-		if err != nil {
+		if err := r.candidates(k, from, consider); err != nil {
+			if x.noteDamage(err) {
+				err = fmt.Errorf("%w: the gateway builds its index again, so ask again later", err)
+			}
 			return best, false, err
 		}
-		consider(e, ok)
 	}
-	e, ok := x.recent[k]
-	consider(e, ok)
+	for _, e := range x.recent[k] {
+		consider(e)
+	}
 	return best, found, nil
 }
 
 // add adds the entries of the next block.
 func (x *index) add(entries []entry, at position) error {
-	if len(x.recent) >= x.flushEntries || x.at.height-x.flushed >= flushBlocks {
+	if x.unflushed >= x.flushEntries || x.at.height-x.flushed >= flushBlocks {
 		if err := x.flush(); err != nil {
 			return err
 		}
@@ -139,11 +179,9 @@ func (x *index) add(entries []entry, at position) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, e := range entries {
-		if earlier, ok := x.recent[e.key]; ok && earlier.height >= x.prunedBelow {
-			e = counting(earlier, e)
-		}
-		x.recent[e.key] = e
+		x.recent[e.key] = append(x.recent[e.key], e)
 	}
+	x.unflushed += len(entries)
 	close(x.changed)
 	x.at, x.changed = at, make(chan struct{})
 	return nil
@@ -154,8 +192,9 @@ func (x *index) flush() error {
 	if x.dir == "" || x.at.height == x.flushed {
 		return nil
 	}
-	sorted := slices.SortedFunc(maps.Values(x.recent), func(a, b entry) int { return bytes.Compare(a.key[:], b.key[:]) })
-	r, err := writeRun(x.dir, x.at, func(put func(entry)) error {
+	sorted := slices.Concat(slices.Collect(maps.Values(x.recent))...)
+	slices.SortFunc(sorted, compare)
+	r, err := writeRun(x.dir, x.flushed+1, x.at, func(put func(entry)) error {
 		for _, e := range sorted {
 			put(e)
 		}
@@ -165,7 +204,7 @@ func (x *index) flush() error {
 		return err
 	}
 	x.mu.Lock()
-	x.runs, x.recent, x.flushed = append(x.runs, r), map[key]entry{}, x.at.height
+	x.runs, x.recent, x.flushed, x.unflushed = append(x.runs, r), map[key][]entry{}, x.at.height, 0
 	x.mu.Unlock()
 	for n := len(x.runs); n >= 2 && x.runs[n-2].count <= 2*x.runs[n-1].count && x.runs[n-2].count+x.runs[n-1].count <= maxRunEntries; n-- {
 		// The merged run replaces the file of the later one. If a crash leaves the earlier one too, searches have the same answers.
@@ -177,6 +216,7 @@ func (x *index) flush() error {
 			err = x.remove(n - 2)
 		}
 		if err != nil {
+			x.noteDamage(err)
 			return err
 		}
 	}
@@ -201,7 +241,11 @@ func (x *index) prune(below uint64) error {
 	}
 	x.mu.Lock()
 	x.at.gap = max(x.at.gap, below-1)
-	maps.DeleteFunc(x.recent, func(_ key, e entry) bool { return e.height < below })
+	for k, list := range x.recent {
+		if x.recent[k] = slices.DeleteFunc(list, func(e entry) bool { return e.height < below }); len(x.recent[k]) == 0 {
+			delete(x.recent, k)
+		}
+	}
 	x.mu.Unlock()
 	for len(x.runs) > 1 && x.runs[0].at.height < below {
 		if err := x.remove(0); err != nil {
@@ -212,15 +256,16 @@ func (x *index) prune(below uint64) error {
 	return nil
 }
 
-// reset empties the index. It deletes the newest run first, so that a crash leaves no gap.
+// reset empties the index. No search sees a part of it.
 func (x *index) reset() error {
-	for len(x.runs) > 0 {
-		if err := errors.Join(x.remove(len(x.runs)-1), durable.SyncDir(x.dir)); err != nil {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.dir != "" {
+		if err := errors.Join(removeFiles(x.dir, runSuffix), durable.SyncDir(x.dir)); err != nil {
 			return err
 		}
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.recent, x.at, x.flushed, x.prunedBelow = map[key]entry{}, position{}, 0, 0
+	x.runs, x.recent, x.at, x.flushed, x.unflushed, x.prunedBelow = nil, map[key][]entry{}, position{}, 0, 0, 0
+	x.damage.Store(nil)
 	return nil
 }

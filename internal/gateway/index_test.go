@@ -4,15 +4,16 @@ import (
 	"crypto/sha256"
 	"math/rand/v2"
 	"os"
-	"strings"
 	"testing"
+
+	"grapevine/durable"
 )
 
 func keyFor(n int) key { return keyOf(sha256.Sum256([]byte{byte(n), byte(n >> 8)})) }
 
 func openSmall(t *testing.T, dir string) *index {
 	t.Helper()
-	x, err := openIndex(dir)
+	x, err := openIndex(dir, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,21 +39,23 @@ func TestIndexAgreesWithAList(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if len(x.recent) > x.flushEntries+12 || len(x.runs) > 4 {
-			t.Fatalf("%d entries are in memory, and there are %d files", len(x.recent), len(x.runs))
+		if x.unflushed > x.flushEntries+12 || len(x.runs) > 4 {
+			t.Fatalf("%d entries are in memory, and there are %d files", x.unflushed, len(x.runs))
 		}
 	}
-	want := map[key]entry{}
-	for _, entries := range chain {
-		for _, e := range entries {
-			if _, ok := want[e.key]; !ok || e.succeeded {
-				want[e.key] = e
+	for from := uint64(1); from < blocks; from += 13 {
+		want := map[key]entry{}
+		for _, entries := range chain[from:] {
+			for _, e := range entries {
+				if _, ok := want[e.key]; !ok || e.succeeded {
+					want[e.key] = e
+				}
 			}
 		}
-	}
-	for n := range payloads + 10 {
-		if got, found, err := x.find(keyFor(n), 1); err != nil || got != want[keyFor(n)] || found != (got.height > 0) {
-			t.Errorf("payload %d has %v, want %v: %v", n, got, want[keyFor(n)], err)
+		for n := range payloads + 10 {
+			if got, found, err := x.find(keyFor(n), from, blocks); err != nil || got != want[keyFor(n)] || found != (got.height > 0) {
+				t.Errorf("from height %d, payload %d has %v, want %v: %v", from, n, got, want[keyFor(n)], err)
+			}
 		}
 	}
 	if err := x.reset(); err != nil || openSmall(t, dir).position() != (position{}) {
@@ -76,8 +79,8 @@ func TestPruningBoundsTheIndex(t *testing.T) {
 			for _, r := range x.runs {
 				count += r.count
 			}
-			_, hasFirst, _ := x.find(keyFor(int(base)), base)
-			_, hasPruned, _ := x.find(keyFor(int(base-1)), base)
+			_, hasFirst, _ := x.find(keyFor(int(base)), base, height)
+			_, hasPruned, _ := x.find(keyFor(int(base-1)), base, height)
 			if count > 3*kept || !hasFirst || hasPruned {
 				t.Fatalf("at height %d there are %d entries; the first is found: %v, and a pruned one: %v", height, count, hasFirst, hasPruned)
 			}
@@ -85,7 +88,7 @@ func TestPruningBoundsTheIndex(t *testing.T) {
 	}
 }
 
-func TestDamagedIndexIsRefusedByName(t *testing.T) {
+func TestEveryChangedByteOfTheIndexIsNoticed(t *testing.T) {
 	dir := t.TempDir()
 	x := openSmall(t, dir)
 	x.add([]entry{{key: keyFor(1), height: 1}}, position{height: 1})
@@ -97,13 +100,19 @@ func TestDamagedIndexIsRefusedByName(t *testing.T) {
 	for i := range content {
 		content[i] ^= 0x10
 		os.WriteFile(path, content, 0o644)
-		x, err := openIndex(dir)
-		if err == nil {
-			_, _, err = x.find(keyFor(1), 1)
-		}
-		if err == nil || !strings.Contains(err.Error(), path) {
+		x := openSmall(t, dir)
+		if _, _, err := x.find(keyFor(1), 1, 1); err == nil || x.damage.Load() == nil {
 			t.Fatalf("with byte %d changed, the error is %v", i, err)
 		}
 		content[i] ^= 0x10
+	}
+}
+
+func TestStartRemovesUnfinishedFiles(t *testing.T) {
+	dir := t.TempDir()
+	os.WriteFile(dir+"/1"+runSuffix+durable.Unfinished, []byte(magic), 0o644)
+	openSmall(t, dir)
+	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
+		t.Errorf("the files are %v: %v", files, err)
 	}
 }

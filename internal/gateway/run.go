@@ -2,12 +2,13 @@ package gateway
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"sort"
@@ -21,15 +22,16 @@ import (
 const (
 	runSuffix = ".hashes"
 	magic     = "GVH\x01"
-	headSize  = len(magic) + 8 + 8 + len(hash{}) + 4
+	headSize  = len(magic) + 4*8 + len(hash{}) + 4
 	entrySize = len(key{}) + 8 + 4 + 4
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// run is a file of entries, sorted by their keys, which differ.
+// run is a file of entries, in the order of compare.
 type run struct {
 	path  string
+	first uint64   // the lowest height that it covers
 	at    position // of the index when it was written
 	count int
 }
@@ -48,26 +50,46 @@ func (r run) readChecked(from io.Reader, raw []byte) error {
 	return err
 }
 
-func (r run) damaged() error {
-	return fmt.Errorf("%s is damaged, unless later software has written it: stop the peer and delete %s, which the gateway then builds again", r.path, filepath.Dir(r.path))
+var errDamaged = errors.New("is damaged or missing")
+
+func (r run) damaged() error { return fmt.Errorf("%s %w", r.path, errDamaged) }
+
+// listFiles returns the paths of the files with a suffix, in the order of their names.
+func listFiles(dir, suffix string) (paths []string, _ error) {
+	files, err := os.ReadDir(dir)
+	for _, file := range files {
+		if strings.HasSuffix(file.Name(), suffix) && !homefile.IsLitter(file.Name()) {
+			paths = append(paths, filepath.Join(dir, file.Name()))
+		}
+	}
+	return paths, err
 }
 
-// listRuns returns the runs in a directory, the oldest first.
-func listRuns(dir string) (runs []run, _ error) {
-	files, err := os.ReadDir(dir)
+func removeFiles(dir, suffix string) error {
+	paths, err := listFiles(dir, suffix)
+	for _, path := range paths {
+		err = errors.Join(err, os.Remove(path))
+	}
+	return err
+}
+
+// listRuns returns the runs in a directory, the oldest first. They must cover all heights from base to the last one's.
+func listRuns(dir string, base uint64) (runs []run, _ error) {
+	paths, err := listFiles(dir, runSuffix)
 	if err != nil {
 		return nil, err
 	}
-	for _, file := range files {
-		if !strings.HasSuffix(file.Name(), runSuffix) || homefile.IsLitter(file.Name()) {
-			continue
-		}
-		f, r, err := run{path: filepath.Join(dir, file.Name())}.open()
+	next := max(base, 1)
+	for _, path := range paths {
+		f, r, err := run{path: path}.open()
 		if err != nil {
 			return nil, err
 		}
 		f.Close()
-		runs = append(runs, r)
+		if r.first > next {
+			return nil, fmt.Errorf("the file before %s %w", path, errDamaged)
+		}
+		runs, next = append(runs, r), max(next, r.at.height+1)
 	}
 	return runs, nil
 }
@@ -75,6 +97,9 @@ func listRuns(dir string) (runs []run, _ error) {
 // open opens the file at its first entry, and returns what it has now: a merge may have replaced it.
 func (r run) open() (*os.File, run, error) {
 	f, err := os.Open(r.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = r.damaged()
+	}
 	if err != nil {
 		return nil, r, err
 	}
@@ -83,14 +108,14 @@ func (r run) open() (*os.File, run, error) {
 	if err == nil {
 		err = r.readChecked(f, head[:])
 	}
-	if err == nil && (string(head[:len(magic)]) != magic || (int(info.Size())-headSize)%entrySize != 0) {
+	field := func(i int) uint64 { return binary.BigEndian.Uint64(head[len(magic)+8*i:]) }
+	r.first, r.count, r.at = field(0), int(field(1)), position{field(2), field(3), hash(head[len(magic)+4*8:])}
+	if err == nil && (string(head[:len(magic)]) != magic || int(info.Size()) != headSize+r.count*entrySize) {
 		err = r.damaged()
 	}
 	if err != nil {
 		return nil, r, errors.Join(err, f.Close())
 	}
-	fields := head[len(magic):]
-	r.at, r.count = position{binary.BigEndian.Uint64(fields), binary.BigEndian.Uint64(fields[8:]), hash(fields[16:])}, (int(info.Size())-headSize)/entrySize
 	return f, r, nil
 }
 
@@ -101,37 +126,49 @@ func (r run) readEntry(from io.Reader) (entry, error) {
 	return entry{key(raw[:]), binary.BigEndian.Uint64(raw[len(key{}):]), int(place >> 1), place&1 == 1}, err
 }
 
-func (r run) find(k key) (e entry, found bool, _ error) {
+// candidates passes on a payload's first failure from a height on, and then its last success. In place of one that the run lacks, it may
+// pass on another execution of the payload.
+func (r run) candidates(k key, from uint64, consider func(entry)) error {
 	f, r, err := r.open()
 	if err != nil {
-		return e, false, err
+		return err
 	}
 	defer f.Close()
-	sort.Search(r.count, func(i int) bool {
-		if !found && err == nil {
+	read := func(i int) (e entry) {
+		if err == nil {
 			e, err = r.readEntry(io.NewSectionReader(f, int64(headSize+i*entrySize), int64(entrySize)))
-			found = e.key == k
 		}
-		return bytes.Compare(e.key[:], k[:]) >= 0
-	})
-	return e, found, err
+		return e
+	}
+	search := func(e entry) int { return sort.Search(r.count, func(i int) bool { return compare(read(i), e) >= 0 }) }
+	if first, end := search(entry{key: k, height: from}), search(entry{k, math.MaxUint64, 0, true}); first < end {
+		consider(read(first))
+		consider(read(end - 1))
+	}
+	return err
 }
 
-// writeRun durably writes or replaces the run for a position, with the entries that fill puts.
-func writeRun(dir string, at position, fill func(put func(entry)) error) (run, error) {
-	r := run{path: filepath.Join(dir, fmt.Sprintf("%020d%s", at.height, runSuffix)), at: at}
+func (r run) head() []byte {
+	raw := []byte(magic)
+	for _, n := range []uint64{r.first, uint64(r.count), r.at.height, r.at.gap} {
+		raw = binary.BigEndian.AppendUint64(raw, n)
+	}
+	return withChecksum(append(raw, r.at.digest[:]...))
+}
+
+// writeRun durably writes or replaces the run from a height to a position, with the entries that fill puts.
+func writeRun(dir string, first uint64, at position, fill func(put func(entry)) error) (run, error) {
+	r := run{path: filepath.Join(dir, fmt.Sprintf("%020d%s", at.height, runSuffix)), first: first, at: at}
 	f, err := durable.Steps(nil).OpenFilled(r.path, func(to io.Writer) error {
-		w := bufio.NewWriterSize(to, 64<<10) // Flush returns its errors
-		w.Write(withChecksum(append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(magic), at.height), at.gap), at.digest[:]...)))
+		file := to.(io.WriterAt)
+		w := bufio.NewWriterSize(io.NewOffsetWriter(file, int64(headSize)), 64<<10) // Flush returns its errors
 		err := fill(func(e entry) {
-			place := uint32(e.index) << 1
-			if e.succeeded {
-				place |= 1
-			}
+			place := uint32(e.index)<<1 | e.success()
 			w.Write(withChecksum(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(append(w.AvailableBuffer(), e.key[:]...), e.height), place)))
 			r.count++
 		})
-		return errors.Join(err, w.Flush())
+		_, headErr := file.WriteAt(r.head(), 0) // last, since it has the count
+		return errors.Join(err, headErr, w.Flush())
 	}, 0o644)
 	if err != nil {
 		return r, err
@@ -169,17 +206,17 @@ func mergeRuns(dir string, earlier, later run, from uint64) (run, error) {
 		cursors[i].advance()
 	}
 	a, b := cursors[0], cursors[1]
-	return writeRun(dir, later.at, func(put func(entry)) error {
+	return writeRun(dir, min(a.first, b.first), later.at, func(put func(entry)) error {
 		for a.valid || b.valid {
-			switch order := bytes.Compare(a.entry.key[:], b.entry.key[:]); {
+			switch order := compare(a.entry, b.entry); {
 			case !b.valid || a.valid && order < 0:
 				put(a.entry)
 				a.advance()
 			case !a.valid || order > 0:
 				put(b.entry)
 				b.advance()
-			default:
-				put(counting(a.entry, b.entry))
+			default: // a crash has left both a run and its merged copy
+				put(a.entry)
 				a.advance()
 				b.advance()
 			}

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
 // method is a supported method.
@@ -41,6 +43,11 @@ const (
 	bodyByteCost = 8       // for each byte of the body: its copies while it is decoded, and the signed transaction
 	callCost     = 2 << 10 // for each call, with its verdict
 )
+
+// requestTimeout ends all waiting of a request, however many calls it has. It is the API's longest wait.
+const requestTimeout = time.Minute
+
+var errLate = errors.New("the request has taken a minute, so this call was not executed: send it again, in a smaller batch")
 
 // ServeJSON answers a call or a batch of JSON-RPC.
 func (g *Gateway) ServeJSON(w http.ResponseWriter, r *http.Request, body []byte, client Client) {
@@ -109,8 +116,14 @@ func asRPCError(err error) *rpcError {
 
 // each executes calls in their order, and passes each answer to send until that returns false. So a batch needs the memory of one answer.
 func (r *request) each(calls []call, send func(c call, result any, err error) bool) {
+	ctx, cancel := context.WithTimeout(r.ctx, requestTimeout)
+	defer cancel()
+	r.ctx = ctx
 	isBroadcast := func(c call) bool { return c.err == nil && methods[c.method].answer == nil }
 	for len(calls) > 0 {
+		if ctx.Err() != nil {
+			calls[0].err = errLate
+		}
 		count := 0
 		for count < len(calls) && isBroadcast(calls[count]) {
 			count++

@@ -29,11 +29,12 @@ func (r *request) status(params) (any, error) {
 	sync := object{"catching_up": peer.Problem != nil}
 	for prefix, height := range map[string]uint64{"latest": latest, "earliest": min(r.cfg.Ledger.Base(), latest)} {
 		id, nanos := r.cfg.Ledger.State().Rules().Network, int64(0)
+		parent := id
 		if h, err := r.cfg.Ledger.Header(height); err == nil { // there is none at height 0, and after pruning
-			id, nanos = h.Header.ID(), h.TimeNano
+			id, parent, nanos = h.Header.ID(), h.Parent, h.TimeNano
 		}
 		sync[prefix+"_block_height"], sync[prefix+"_block_hash"] = number(height), hexOf(id[:])
-		sync[prefix+"_block_time"], sync[prefix+"_app_hash"] = timeOf(nanos), r.hashBefore(height)
+		sync[prefix+"_block_time"], sync[prefix+"_app_hash"] = timeOf(nanos), r.hashBefore(height, parent)
 	}
 	power := "0"
 	if peer.Orderer {
@@ -54,9 +55,9 @@ func (r *request) status(params) (any, error) {
 
 // hashBefore returns the application's hash before a block, which CometBFT has in that block's header. Clients refuse an empty one, so the
 // hash of no bytes stands for one that the node does not have.
-func (g *Gateway) hashBefore(height uint64) string {
-	if record, _ := g.cfg.App.Record(max(height, 1) - 1); record != nil && len(record.Hash) > 0 {
-		return hexOf(record.Hash)
+func (g *Gateway) hashBefore(height uint64, parent block.ID) string {
+	if sum, _ := g.cfg.App.HashAfter(max(height, 1)-1, parent); len(sum) > 0 {
+		return hexOf(sum)
 	}
 	return hexOf(sha256.New().Sum(nil))
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,12 +31,16 @@ const codeRepeated = 32
 type bank struct {
 	testapp.App
 	executed map[string]uint64 // at which height
+	refusing atomic.Bool       // every check fails
 }
 
 func (a *bank) Check(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
 	list, err := a.App.Check(ctx, txs)
 	for i := range list {
 		list[i].Data, list[i].Details = []byte{0xab}, []byte(details)
+		if a.refusing.Load() {
+			list[i].Code = testapp.CodeRefused
+		}
 	}
 	return list, err
 }
@@ -282,4 +287,29 @@ func at(v any, path string) any {
 		v = o[name]
 	}
 	return v
+}
+
+func onDisk(t *testing.T) func(*genesis.Genesis, *node.Config) {
+	return func(_ *genesis.Genesis, cfg *node.Config) { cfg.Dir, cfg.NewChain = t.TempDir(), true }
+}
+
+func batchOf(calls ...string) string { return "[" + strings.Join(calls, ",") + "]" }
+
+func repeated(n int, call string) string { return strings.TrimSuffix(strings.Repeat(call+",", n), ",") }
+
+// commitAll commits payloads in one batch, and returns the height of the block that has most of them.
+func (p *peer) commitAll(n int, payload func(int) string) (fullest uint64) {
+	var calls []string
+	for i := range n {
+		calls = append(calls, encodeCall(i, "broadcast_tx_commit", tx(payload(i))))
+	}
+	_, text := p.send("/", batchOf(calls...))
+	counts := map[uint64]int{}
+	for _, a := range decode[[]answer[committed]](p.t, text) {
+		if counts[a.Result.Height]++; counts[a.Result.Height] > counts[fullest] {
+			fullest = a.Result.Height
+		}
+	}
+	p.t.Logf("transactions by height: %v", counts)
+	return fullest
 }

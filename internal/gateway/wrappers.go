@@ -20,8 +20,15 @@ type wrappers struct {
 	next   int
 }
 
-// wrapper has the fields that the gateway chooses for a transaction.
-type wrapper struct{ nonce, expiry uint64 }
+// wrapper has the fields that the gateway chooses for a transaction, and the ledger's height at that time.
+type wrapper struct{ nonce, expiry, tip uint64 }
+
+// tipOf returns the ledger's height when a payload was wrapped, or 0.
+func (w *wrappers) tipOf(sum hash) uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.byHash[sum].tip
+}
 
 // get returns the wrapper of a payload. It first stores a fresh one if there is none, or only a spent one.
 func (w *wrappers) get(sum hash, spent, fresh wrapper) wrapper {
@@ -48,20 +55,21 @@ func (g *Gateway) wrap(payload []byte, sum hash) *block.Tx {
 	sign := func(w wrapper) *block.Tx {
 		return g.cfg.Key.SignTx(state.Rules().Network, block.TxFields{Nonce: w.nonce, Expiry: w.expiry, Payload: payload})
 	}
-	fresh := wrapper{rand.Uint64(), refusal.SafeExpiry(state.Tip.Height, state.Rules().Limits.MaxLifetime)}
+	fresh := wrapper{rand.Uint64(), refusal.SafeExpiry(state.Tip.Height, state.Rules().Limits.MaxLifetime), state.Tip.Height}
 	w := g.wrappers.get(sum, wrapper{}, fresh)
-	if t := sign(w); w == fresh || !g.isSpent(t) {
+	if t := sign(w); w == fresh || !g.isSpent(t, w) {
 		return t
 	}
 	return sign(g.wrappers.get(sum, w, fresh))
 }
 
-// isSpent reports whether a transaction has failed in a block, or will be in none.
-func (g *Gateway) isSpent(t *block.Tx) bool {
-	tip := g.cfg.Ledger.Tip().Height
+// isSpent reports whether a transaction has failed in a block, or will be in none. One that is neither pending nor committed was refused, or
+// is being checked. It serves again only in the first half of its lifetime, so that an accepted retry has time to be committed.
+func (g *Gateway) isSpent(t *block.Tx, w wrapper) bool {
+	tip, isPending := g.cfg.Ledger.Tip().Height, g.cfg.Pool.Has(t.ID()) // first, since a commit moves it from the pool to the ledger
 	place, err := g.cfg.Ledger.FindTx(t.ID())
 	if err != nil {
-		return tip >= t.Expiry || g.cfg.Pool.Dropped(t.ID()) != nil && !g.cfg.Pool.Has(t.ID())
+		return tip >= t.Expiry || !isPending && (tip >= w.tip+(w.expiry-w.tip+1)/2 || g.cfg.Pool.Dropped(t.ID()) != nil)
 	}
 	record, err := g.cfg.App.Results(immediately, place.Height)
 	return err == nil && record.Result(place.Index).Code != 0

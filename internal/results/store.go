@@ -198,11 +198,13 @@ func (s *Store) remember(r *Record) {
 }
 
 // Get returns the record for a height, or nil if there is none.
-func (s *Store) Get(height uint64) (*Record, error) {
+func (s *Store) Get(height uint64) (*Record, error) { return s.get(height, s.dir.read) }
+
+func (s *Store) get(height uint64, readAt reader) (*Record, error) {
 	for {
 		s.mu.Lock()
 		cuts := s.cuts
-		r, read := s.find(height)
+		r, read := s.find(height, readAt)
 		s.mu.Unlock()
 		if read == nil {
 			return r, nil
@@ -210,7 +212,7 @@ func (s *Store) Get(height uint64) (*Record, error) {
 		r, err := read()
 		s.mu.Lock()
 		isValid, isPruned := s.cuts == cuts, len(s.firsts) == 0 || height < s.firsts[0]
-		if isValid && r != nil {
+		if isValid && r != nil && r.raw != nil {
 			s.remember(r)
 		}
 		s.mu.Unlock()
@@ -224,7 +226,7 @@ func (s *Store) Get(height uint64) (*Record, error) {
 }
 
 // find returns the record for a height if it is in memory, or a function that reads it, or neither. The caller must hold mu.
-func (s *Store) find(height uint64) (_ *Record, read func() (*Record, error)) {
+func (s *Store) find(height uint64, readAt reader) (_ *Record, read func() (*Record, error)) {
 	if height >= s.next || s.memory != nil {
 		return s.memory[height], nil
 	}
@@ -240,14 +242,14 @@ func (s *Store) find(height uint64) (_ *Record, read func() (*Record, error)) {
 	first := s.firsts[i-1]
 	if i == len(s.firsts) {
 		from, to := s.offsets[height-first], s.offsets[height-first+1]
-		return nil, func() (*Record, error) { return s.dir.read(first, height, from, to) }
+		return nil, func() (*Record, error) { return readAt(first, height, from, to) }
 	}
 	return nil, func() (*Record, error) {
 		from, to, err := s.dir.locate(first, height)
 		if err != nil || from == to {
 			return nil, err
 		}
-		return s.dir.read(first, height, from, to)
+		return readAt(first, height, from, to)
 	}
 }
 

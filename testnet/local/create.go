@@ -73,25 +73,29 @@ func create(cfg Config) (_ *Network, err error) {
 			err = errors.Join(err, os.Remove(keyPath))
 		}
 	}()
-	g, err := n.newGenesis(cfg, administrator.Public(), ofApp)
+	var gateways []sig.Key // their keys must be among the writers
+	for n.Writers > 0 && cfg.Settings["gateway"] == "true" && len(gateways) < cfg.Peers {
+		gateways = append(gateways, sig.Generate())
+	}
+	g, err := n.newGenesis(cfg, administrator.Public(), gateways, ofApp)
 	if err != nil {
 		return nil, fmt.Errorf("making the testnet's genesis: %w", err)
 	}
 	n.ChainID, n.GenesisID = g.ChainID, g.ID()
-	if err := n.makeHomes(cfg, g, keys); err != nil {
+	if err := n.makeHomes(cfg, g, keys, gateways); err != nil {
 		return nil, err
 	}
 	return n, n.save()
 }
 
 // newGenesis returns the genesis of a new network.
-func (n *Network) newGenesis(cfg Config, administrator block.PublicKey, ofApp *appgenesis.File) (*genesis.Genesis, error) {
+func (n *Network) newGenesis(cfg Config, administrator block.PublicKey, gateways []sig.Key, ofApp *appgenesis.File) (*genesis.Genesis, error) {
 	keys, err := n.WriterKeys(n.Writers)
 	if err != nil {
 		return nil, err
 	}
 	var writers []string
-	for _, key := range keys {
+	for _, key := range append(keys, gateways...) {
 		writers = append(writers, genesis.PeerID(key.Public()))
 	}
 	order := genesis.Ordering{Type: "solo", Orderer: n.Peers[0].ID}
@@ -249,7 +253,7 @@ func homeName(i int) string { return fmt.Sprintf("peer-%d", i) }
 
 // makeHomes makes all home directories by peer init, as an operator would. After an error it removes
 // those that it has made.
-func (n *Network) makeHomes(cfg Config, g *genesis.Genesis, keys []sig.Key) (err error) {
+func (n *Network) makeHomes(cfg Config, g *genesis.Genesis, keys, gateways []sig.Key) (err error) {
 	secrets, err := os.MkdirTemp(n.dir, ".init-*") // mode 0700
 	if err != nil {
 		return fmt.Errorf("making homes: %w", err)
@@ -282,6 +286,11 @@ func (n *Network) makeHomes(cfg Config, g *genesis.Genesis, keys []sig.Key) (err
 		made = append(made, p.Home)
 		if err := witness.Write(p.Home, keys[i].Public()); err != nil { // peer init cannot know that the key is new
 			return fmt.Errorf("%s: %w", p.Name(), err)
+		}
+	}
+	for i, key := range gateways {
+		if err := sig.CreateKey(filepath.Join(n.Peers[i].Home, homefile.GatewayKey), key); err != nil {
+			return fmt.Errorf("%s: %w", n.Peers[i].Name(), err)
 		}
 	}
 	return n.secure()

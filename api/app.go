@@ -85,7 +85,8 @@ func (n *node) Query(ctx context.Context, req *connect.Request[apipb.QueryReques
 	return connect.NewResponse(res), nil
 }
 
-// resultFinder looks up the results for one request. It waits for each block once.
+// resultFinder looks up the results for one request. It waits for each block once. It keeps the results of a whole block, which no
+// budget counts, so the request must not wait for anything else between two calls of find.
 type resultFinder struct {
 	app     Application
 	waiting context.Context
@@ -111,6 +112,7 @@ func (f *resultFinder) find(height uint64, index uint32) (_ *apipb.TxResult, exe
 		return nil, "", nil
 	}
 	if height != f.height {
+		f.height, f.results = 0, BlockResults{} // not kept during the wait
 		if f.results, err = f.app.Results(f.waiting, height); err != nil {
 			return nil, "", err
 		}

@@ -58,7 +58,7 @@ func (n *node) startWait(ctx context.Context, nanoseconds int64) (_ context.Cont
 // also waits for the application's results. A verdict never becomes a refusal, since another peer may still commit a transaction that
 // this one has dropped. It gets a code if the sender has been removed from the writers.
 func (n *node) awaitVerdicts(ctx context.Context, txs []*block.Tx, indexes []int, verdicts []*apipb.TxVerdict) error {
-	results := n.findResults(ctx)
+	var payloads []*apipb.TxVerdict // the committed ones
 	for i, t := range txs {
 		v := verdicts[indexes[i]]
 		if v.Status == StatusRefused {
@@ -71,15 +71,20 @@ func (n *node) awaitVerdicts(ctx context.Context, txs []*block.Tx, indexes []int
 		if place.Height > 0 {
 			v.Status, v.Height, v.Index = StatusCommitted, place.Height, uint32(place.Index)
 			if t.Kind == block.KindPayload {
-				v.Result, v.Execution, err = results.find(v.Height, v.Index)
-			}
-			if connect.CodeOf(err) == connect.CodeUnavailable { // no memory for this result: the client still needs its verdicts
-				v.Execution = ExecutionPending
-			} else if err != nil {
-				return err
+				payloads = append(payloads, v)
 			}
 		} else if reason := n.cfg.Pool.Dropped(t.ID()); errors.Is(reason, block.ErrNotWriter) {
 			v.Code, v.Reason = string(refusal.NotWriter), reason.Error()
+		}
+	}
+	results := n.findResults(ctx)
+	for _, v := range payloads {
+		var err error
+		v.Result, v.Execution, err = results.find(v.Height, v.Index)
+		if connect.CodeOf(err) == connect.CodeUnavailable { // no memory for this result: the client still needs its verdicts
+			v.Execution = ExecutionPending
+		} else if err != nil {
+			return err
 		}
 	}
 	return nil

@@ -28,17 +28,15 @@ func (n *Node) openGateway() (err error) {
 	if key.Public() == n.cfg.Key.Public() {
 		return fmt.Errorf("%s has the peer's key, which must not sign what clients send: delete the file, and the next start creates another key", path)
 	}
-	n.gateway, err = gateway.Open(gateway.Config{
+	n.gateway = gateway.Open(gateway.Config{
 		Key: key, Dir: n.path(homefile.GatewayIndex), ChainID: n.cfg.Genesis.ChainID,
 		Ledger: n.ledger, Pool: n.pool, App: n.app, Submit: n.submitForClient, Logger: n.cfg.Logger,
 		Peer: func() gateway.Peer {
 			return gateway.Peer{Key: n.cfg.Key.Public(), Name: cmp.Or(n.nameOf(n.ID()), string(n.ID())), API: n.APIAddr(), Orderer: n.isOrderer(), Problem: n.Ready()}
 		},
 	})
-	if err == nil {
-		n.cfg.Logger.Info("the API serves CometBFT's RPC", "sender", genesis.PeerID(key.Public()))
-	}
-	return err
+	n.cfg.Logger.Info("the API serves CometBFT's RPC", "sender", genesis.PeerID(key.Public()))
+	return nil
 }
 
 // Gateway hands the gateway to the API. It returns nil if the node has none.

@@ -249,12 +249,8 @@ func (r *Runner) Results(ctx context.Context, height uint64) (*results.Record, e
 // Record returns the record for the ledger's block at a height, or nil. The application may not have committed it. The store may also
 // have records of an abandoned branch.
 func (r *Runner) Record(height uint64) (*results.Record, error) {
-	record, err := r.cfg.Store.Get(height)
-	if record == nil {
-		return nil, err
-	}
 	id := r.cfg.Network.ID
-	if height > 0 {
+	if height > 0 { // first, so that no record is kept while the ledger waits for the disk
 		h, err := r.cfg.Ledger.Header(height)
 		if errors.Is(err, ledger.ErrNotFound) {
 			return nil, nil
@@ -264,8 +260,12 @@ func (r *Runner) Record(height uint64) (*results.Record, error) {
 		}
 		id = h.Header.ID()
 	}
-	if record.Block != id {
-		return nil, nil
+	record, err := r.cfg.Store.Get(height)
+	if record == nil || record.Block != id {
+		return nil, err
 	}
 	return record, nil
 }
+
+// RecordSize returns the memory to reserve for the record at a height, as results.Store.Size does.
+func (r *Runner) RecordSize(height uint64) (int, error) { return r.cfg.Store.Size(height) }

@@ -53,6 +53,13 @@ func (r *request) readBlock(height uint64, byteCost int) (b shownBlock, err erro
 
 // readResults reads the results of a block. It takes the memory to send some of its transactions one after another.
 func (r *request) readResults(b shownBlock, indices []int) (*results.Record, error) {
+	size, err := r.cfg.App.RecordSize(b.Height)
+	if err == nil {
+		err = r.client.Grow(size)
+	}
+	if err != nil {
+		return nil, err
+	}
 	record, err := r.cfg.App.Results(immediately, b.Height)
 	if err != nil {
 		return nil, fmt.Errorf("block %d: %w", b.Height, err)
@@ -61,7 +68,7 @@ func (r *request) readResults(b shownBlock, indices []int) (*results.Record, err
 	for _, i := range indices {
 		cost = max(cost, resultCost(record.Result(i))+dataByteCost*len(b.Txs[i].Payload))
 	}
-	return record, r.client.Grow(record.Size() + cost)
+	return record, r.client.Grow(max(record.Size()-size, 0) + cost) // a repair may have replaced the record
 }
 
 func (r *request) block(p params) (any, error) {
@@ -169,6 +176,7 @@ func (r *request) search(query string) (b shownBlock, indices []int, err error) 
 	if sum, _ := hex.DecodeString(m[1]); len(sum) > 0 {
 		return r.findTx(sum)
 	}
+	err = r.cfg.App.Unavailable() // then its height does not say which blocks were executed
 	if height, _ := strconv.ParseUint(m[2], 10, 64); height > 0 && height <= r.cfg.App.Status().Height {
 		b, err = r.readBlock(height, 0)
 	}

@@ -103,7 +103,7 @@ func (r *request) broadcast(calls []call, send func(c call, result any, err erro
 func (r *request) submit(calls []call, list []submission) error {
 	var txs []*block.Tx
 	var submitted []*submission
-	seen := map[hash]bool{}
+	seen, tip := map[hash]bool{}, r.cfg.Ledger.Tip().Height
 	for i, c := range calls {
 		s := &list[i]
 		s.sum = sha256.Sum256(c.tx)
@@ -132,6 +132,9 @@ func (r *request) submit(calls []call, list []submission) error {
 			s.check.Result = refused.Result
 		} else {
 			s.check, s.err = checked.byID[s.tx.ID()], r.errorOf(v)
+		}
+		if s.err == nil { // a duplicate may be in a pruned block
+			r.wrappers.noteBroadcast(s.sum, tip)
 		}
 	}
 	return nil

@@ -3,7 +3,9 @@ package gateway
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -38,10 +40,13 @@ func (g *Gateway) Run(ctx context.Context) error {
 // follow brings the index to the application's height.
 func (g *Gateway) follow(ctx context.Context) error {
 	for ctx.Err() == nil {
-		base := g.cfg.Ledger.Base()
+		base, replaced := g.cfg.Ledger.Base(), g.cfg.App.Replaced() // a repair need not change the last record
 		isValid, err := g.isIndexValid(base)
-		if damage := g.index.damage.Load(); err == nil && (!isValid || damage != nil) {
-			if err = g.index.reset(); err == nil && damage != nil {
+		if damage := g.index.damage.Load(); err == nil && (!isValid || damage != nil || replaced != g.replaced) {
+			if err := g.index.reset(); err != nil {
+				return err
+			}
+			if g.replaced = replaced; damage != nil {
 				g.cfg.Logger.Warn("the gateway's index is damaged, and is built again", "err", *damage)
 			}
 		}
@@ -76,12 +81,12 @@ func (g *Gateway) isIndexValid(base uint64) (bool, error) {
 	return digestOf(last) == at.digest, err
 }
 
-// digestOf identifies a block and the state after it. It is zero without a record.
+// digestOf identifies a block, its results and the state after it. It is zero without a record.
 func digestOf(record *results.Record) hash {
 	if record == nil {
 		return hash{}
 	}
-	return sha256.Sum256(append(record.Block[:len(record.Block):len(record.Block)], record.Hash...))
+	return sha256.Sum256(binary.BigEndian.AppendUint64(slices.Concat(record.Block[:], record.Hash), record.Digest()))
 }
 
 // indexBlock adds the payloads of a block, if the node has its results.

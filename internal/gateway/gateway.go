@@ -12,7 +12,6 @@ package gateway
 import (
 	"context"
 	"crypto/sha256"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -69,15 +68,12 @@ type Gateway struct {
 	cfg      Config
 	index    *index
 	wrappers wrappers
+	replaced uint64 // App.Replaced at the last reset of the index; only Run uses it
 }
 
 // Open opens the index. Transactions are found only while Run runs.
-func Open(cfg Config) (*Gateway, error) {
-	x, err := openIndex(cfg.Dir, cfg.Ledger.Base())
-	if err != nil {
-		return nil, fmt.Errorf("opening the gateway's index: %w", err)
-	}
-	return &Gateway{cfg: cfg, index: x}, nil
+func Open(cfg Config) *Gateway {
+	return &Gateway{cfg: cfg, index: openIndex(cfg.Dir, cfg.Ledger.Base())}
 }
 
 // hash is the SHA-256 of a payload.

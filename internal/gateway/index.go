@@ -86,26 +86,27 @@ type index struct {
 	changed chan struct{} // closed and replaced when at changes
 }
 
-// openIndex opens the index of a ledger that begins at base. A damaged index is empty.
-func openIndex(dir string, base uint64) (x *index, err error) {
-	x = &index{dir: dir, flushEntries: flushEntries, recent: map[key][]entry{}, changed: make(chan struct{})}
+// openIndex opens the index of a ledger that begins at base. One that is damaged or cannot be read is empty, and asks for a reset.
+func openIndex(dir string, base uint64) *index {
+	x := &index{dir: dir, flushEntries: flushEntries, recent: map[key][]entry{}, changed: make(chan struct{})}
 	if dir == "" {
-		return x, nil
+		return x
 	}
-	if err = durable.MkdirAll(dir, 0o755); err == nil {
+	err := durable.MkdirAll(dir, 0o755)
+	if err == nil {
 		err = removeFiles(dir, durable.Unfinished)
 	}
 	if err == nil {
 		x.runs, err = listRuns(dir, base)
 	}
-	if x.noteDamage(err) {
-		return x, nil
+	if err != nil {
+		x.damage.Store(&err)
 	}
 	if len(x.runs) > 0 {
 		x.at = x.runs[len(x.runs)-1].at
 		x.flushed = x.at.height
 	}
-	return x, err
+	return x
 }
 
 // noteDamage reports whether an error is that of a damaged file, and then asks for a reset.
@@ -192,6 +193,9 @@ func (x *index) flush() error {
 	if x.dir == "" || x.at.height == x.flushed {
 		return nil
 	}
+	if err := durable.MkdirAll(x.dir, 0o755); err != nil {
+		return err
+	}
 	sorted := slices.Concat(slices.Collect(maps.Values(x.recent))...)
 	slices.SortFunc(sorted, compare)
 	r, err := writeRun(x.dir, x.flushed+1, x.at, func(put func(entry)) error {
@@ -261,7 +265,7 @@ func (x *index) reset() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.dir != "" {
-		if err := errors.Join(removeFiles(x.dir, runSuffix), durable.SyncDir(x.dir)); err != nil {
+		if err := cmp.Or(durable.MkdirAll(x.dir, 0o755), removeFiles(x.dir, runSuffix), durable.SyncDir(x.dir)); err != nil {
 			return err
 		}
 	}

@@ -13,10 +13,7 @@ func keyFor(n int) key { return keyOf(sha256.Sum256([]byte{byte(n), byte(n >> 8)
 
 func openSmall(t *testing.T, dir string) *index {
 	t.Helper()
-	x, err := openIndex(dir, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	x := openIndex(dir, 1)
 	x.flushEntries = 16
 	return x
 }
@@ -114,5 +111,15 @@ func TestStartRemovesUnfinishedFiles(t *testing.T) {
 	openSmall(t, dir)
 	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
 		t.Errorf("the files are %v: %v", files, err)
+	}
+}
+
+func TestFlushCreatesADeletedDirectory(t *testing.T) {
+	dir := t.TempDir() + "/index"
+	x := openSmall(t, dir)
+	x.add([]entry{{key: keyFor(1), height: 1}}, position{height: 1})
+	os.RemoveAll(dir)
+	if err := x.flush(); err != nil || openSmall(t, dir).position().height != 1 {
+		t.Errorf("the entry is not stored: %v", err)
 	}
 }

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
 	"sort"
 	"strings"
+	"syscall"
 
 	"grapevine/durable"
 	"grapevine/internal/homefile"
@@ -44,15 +44,23 @@ func withChecksum(raw []byte) []byte {
 func (r run) readChecked(from io.Reader, raw []byte) error {
 	_, err := io.ReadFull(from, raw)
 	end := len(raw) - 4
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || err == nil && binary.BigEndian.Uint32(raw[end:]) != crc32.Checksum(raw[:end], castagnoli) {
+	if err == nil && binary.BigEndian.Uint32(raw[end:]) != crc32.Checksum(raw[:end], castagnoli) {
 		return r.damaged()
 	}
-	return err
+	return r.unreadable(err)
 }
 
 var errDamaged = errors.New("is damaged or missing")
 
 func (r run) damaged() error { return fmt.Errorf("%s %w", r.path, errDamaged) }
+
+// unreadable turns an error of reading the file into damage, unless the process only lacks descriptors or memory.
+func (r run) unreadable(err error) error {
+	if err == nil || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", r.damaged(), err)
+}
 
 // listFiles returns the paths of the files with a suffix, in the order of their names.
 func listFiles(dir, suffix string) (paths []string, _ error) {
@@ -97,15 +105,12 @@ func listRuns(dir string, base uint64) (runs []run, _ error) {
 // open opens the file at its first entry, and returns what it has now: a merge may have replaced it.
 func (r run) open() (*os.File, run, error) {
 	f, err := os.Open(r.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = r.damaged()
-	}
 	if err != nil {
-		return nil, r, err
+		return nil, r, r.unreadable(err)
 	}
 	var head [headSize]byte
 	info, err := f.Stat()
-	if err == nil {
+	if err = r.unreadable(err); err == nil {
 		err = r.readChecked(f, head[:])
 	}
 	field := func(i int) uint64 { return binary.BigEndian.Uint64(head[len(magic)+8*i:]) }

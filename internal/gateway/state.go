@@ -22,6 +22,8 @@ const (
 	queryOverhead = 16 << 10
 )
 
+var errLargeAnswer = fmt.Errorf("the application's answer exceeds the limit of %d bytes: query less at once", app.MaxAnswer)
+
 func (r *request) health(params) (any, error) { return object{}, r.cfg.Peer().Problem }
 
 func (r *request) status(params) (any, error) {
@@ -78,6 +80,9 @@ func (r *request) query(p params) (any, error) {
 	defer done()
 	q := app.Query{Path: p.path, Data: p.data, Height: uint64(p.height), Prove: p.prove}
 	answer, height, err := r.cfg.App.Query(r.ctx, waiting, q, q.Height)
+	if err == nil && len(answer.Data) > app.MaxAnswer {
+		err = errLargeAnswer
+	}
 	if err == nil {
 		err = r.client.Grow(dataByteCost * (len(answer.Data) + len(answer.Details)))
 	}
@@ -86,8 +91,8 @@ func (r *request) query(p params) (any, error) {
 	}
 	d := abci.DecodeDetails(answer.Details)
 	switch {
-	case len(answer.Data) > app.MaxAnswer || d.Incomplete:
-		return nil, fmt.Errorf("the application's answer exceeds the limit of %d bytes: query less at once", app.MaxAnswer)
+	case d.Incomplete:
+		return nil, errLargeAnswer
 	case d.Height == 0 && answer.Code == 0 && q.Height != 0 && q.Height != height:
 		return nil, fmt.Errorf("a query of the earlier height %d is unsupported by this application, which is at height %d: leave height out", q.Height, height)
 	case d.Height == 0:

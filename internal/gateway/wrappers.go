@@ -15,7 +15,7 @@ const maxWrappers = 10_000
 // repeats the same transaction, which the chain commits only once.
 type wrappers struct {
 	mu     sync.Mutex
-	byHash map[hash]wrapper
+	byHash map[hash]sent
 	order  [maxWrappers]hash // a ring of the keys
 	next   int
 }
@@ -23,11 +23,26 @@ type wrappers struct {
 // wrapper has the fields that the gateway chooses for a transaction, and the ledger's height at that time.
 type wrapper struct{ nonce, expiry, tip uint64 }
 
-// tipOf returns the ledger's height when a payload was wrapped, or 0.
+// sent is what the gateway remembers of a payload.
+type sent struct {
+	wrapper
+	latest uint64 // the ledger's height at the latest broadcast
+}
+
+// noteBroadcast records that a wrapped payload was broadcast at a height of the ledger.
+func (w *wrappers) noteBroadcast(sum hash, tip uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if s, isKnown := w.byHash[sum]; isKnown {
+		w.byHash[sum] = sent{s.wrapper, max(s.latest, tip)}
+	}
+}
+
+// tipOf returns the ledger's height at the latest broadcast of a payload, or 0.
 func (w *wrappers) tipOf(sum hash) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.byHash[sum].tip
+	return w.byHash[sum].latest
 }
 
 // get returns the wrapper of a payload. It first stores a fresh one if there is none, or only a spent one.
@@ -35,17 +50,17 @@ func (w *wrappers) get(sum hash, spent, fresh wrapper) wrapper {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old, isKnown := w.byHash[sum]
-	if isKnown && old != spent {
-		return old
+	if isKnown && old.wrapper != spent {
+		return old.wrapper
 	}
 	if w.byHash == nil {
-		w.byHash = map[hash]wrapper{}
+		w.byHash = map[hash]sent{}
 	}
 	if !isKnown {
 		delete(w.byHash, w.order[w.next])
 		w.order[w.next], w.next = sum, (w.next+1)%maxWrappers
 	}
-	w.byHash[sum] = fresh
+	w.byHash[sum] = sent{fresh, fresh.tip}
 	return fresh
 }
 

@@ -22,6 +22,8 @@ const (
 	// cacheBytes and cacheRecords limit the recently used records in memory, for the clients that wait for the last blocks (guesses).
 	cacheBytes   = 4 << 20
 	cacheRecords = 64
+	// smallRecord is the size up to which a record takes about as much memory as the request for it.
+	smallRecord = 64 << 10
 )
 
 // Store has at most one record for each height. One goroutine may call Put and Prune, and all may call the other methods.
@@ -34,6 +36,9 @@ type Store struct {
 	// Of the last segment:
 	seed    uint32
 	version byte
+
+	// reading is held while a record above smallRecord is read from the disk.
+	reading sync.Mutex
 
 	// mu guards the following against the writer, which never holds it while it waits for the disk.
 	mu      sync.Mutex
@@ -197,8 +202,37 @@ func (s *Store) remember(r *Record) {
 	}
 }
 
-// Get returns the record for a height, or nil if there is none.
-func (s *Store) Get(height uint64) (*Record, error) { return s.get(height, s.dir.read) }
+// Get returns the record for a height, or nil if there is none. Large records are read one at a time, so the memory of reads does not
+// grow with the number of callers. A caller that keeps the record while it waits for anything must have reserved its Size.
+func (s *Store) Get(height uint64) (*Record, error) {
+	r, size, err := s.peek(height)
+	if r != nil || size == 0 {
+		return r, err
+	}
+	if size > smallRecord {
+		s.reading.Lock()
+		defer s.reading.Unlock()
+	}
+	return s.get(height, s.dir.read) // from the cache, if the previous caller has read the same record
+}
+
+// Size returns the size of the record for a height without reading it, or 0 if there is none.
+func (s *Store) Size(height uint64) (int, error) {
+	_, size, err := s.peek(height)
+	return size, err
+}
+
+// peek returns the size of the record for a height, and the record if it is in memory.
+func (s *Store) peek(height uint64) (r *Record, size int, err error) {
+	r, err = s.get(height, func(_, _ uint64, from, to uint32) (*Record, error) {
+		size = int(min(to-from, maxRecord))
+		return nil, nil
+	})
+	if r != nil {
+		size = r.Size()
+	}
+	return r, size, err
+}
 
 func (s *Store) get(height uint64, readAt reader) (*Record, error) {
 	for {

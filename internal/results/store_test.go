@@ -262,3 +262,29 @@ func FuzzRecord(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyLargeRecordsOnDiskWaitForAnotherRead(t *testing.T) {
+	dir := t.TempDir()
+	s := openSmall(t, dir)
+	large := NewRecord(blockOf(1, block.KindPayload), app.Outcome{Details: make([]byte, smallRecord)})
+	put(t, s, large)
+	put(t, s, recordOf(2, "small"))
+	s = openSmall(t, dir)
+	s.reading.Lock()
+	read := make(chan *Record, 1)
+	go func() {
+		r, _ := s.Get(1)
+		read <- r
+	}()
+	size, _ := s.Size(1)
+	if small, err := s.Get(2); small == nil || size != large.Size() || len(read) > 0 {
+		t.Errorf("during another read, the small record is %v, the large one has %d bytes, and was read %d times: %v", small, size, len(read), err)
+	}
+	s.reading.Unlock()
+	first := <-read
+	s.reading.Lock()
+	defer s.reading.Unlock()
+	if again, err := s.Get(1); first == nil || again != first {
+		t.Errorf("the large record is not shared: %v", err)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"grapevine/api"
 	"grapevine/api/apipb"
@@ -44,9 +45,10 @@ func (n *Node) openApp() error {
 	n.results = store
 	n.app = execution.New(execution.Config{
 		App: n.cfg.App, Ledger: n.ledger, Store: store, Trust: n.cfg.AppTrust, Logger: n.cfg.Logger,
-		Network: app.Network{ID: n.cfg.Genesis.ID(), Name: n.cfg.Genesis.ChainID, Orderers: chain.FromGenesis(n.cfg.Genesis).Orderers},
-		Dropped: func(id block.ID) bool { return n.pool.Dropped(id) != nil },
-		Late:    n.poolChecked,
+		RefusedFile: n.path(filepath.Join(resultsDir, "refused")),
+		Network:     app.Network{ID: n.cfg.Genesis.ID(), Name: n.cfg.Genesis.ChainID, Orderers: chain.FromGenesis(n.cfg.Genesis).Orderers},
+		Dropped:     func(id block.ID) bool { return n.pool.Dropped(id) != nil },
+		Late:        n.poolChecked,
 		Backfill: func() string {
 			if b := n.driver.Backfill(); !b.Missing {
 				return b.String()

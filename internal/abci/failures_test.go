@@ -128,16 +128,18 @@ func TestAbandonedForgeriesKeepNoTransactionOut(t *testing.T) {
 				txs = append(txs, p.key.SignTx(p.cfg.Network.ID, block.TxFields{Nonce: uint64(len(txs)), Expiry: 100, Payload: []byte(payload)}))
 			}
 		}
-		add(16+64, "bad") // the first two pieces
-		add(256, "forged")
-		leaving, cancel := context.WithTimeout(t.Context(), 150*time.Millisecond)
-		defer cancel()
-		list, _ := p.runner.Check(leaving, txs)
-		for i, tx := range txs {
-			if i < len(list) && list[i].Code == 0 {
-				t.Fatal("a transaction is pooled, and makes a block")
+		for range maxUnverified / 16 { // the client leaves during the first unit of each request
+			add(16, "forged")
+			request := txs[len(txs)-16:]
+			leaving, cancel := context.WithTimeout(t.Context(), 200*time.Microsecond)
+			list, _ := p.runner.Check(leaving, request)
+			if cancel(); len(list) > 0 {
+				t.Fatal("the client has got an answer")
 			}
-			p.runner.NotPooled(tx)
+			for _, tx := range request {
+				p.runner.NotPooled(tx)
+			}
+			time.Sleep(time.Second)
 		}
 		time.Sleep(time.Hour)
 		add(1, "signed")

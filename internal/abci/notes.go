@@ -26,6 +26,9 @@ type memo struct {
 	Unfinished  uint64 // Begun, until its Commit has succeeded; 0: none
 }
 
+// shortNotes is the size of the notes of release 0.4.0, in bytes. It set Uncommitted before it sent the block.
+const shortNotes = 16
+
 // ofNewProcess returns what remains true when the application's process has ended.
 func (m memo) ofNewProcess() memo { return memo{Retained: m.Retained} }
 
@@ -54,5 +57,8 @@ func (n notes) read() (m memo, _ error) {
 		return m, err
 	}
 	_, err = binary.Decode(append(raw, make([]byte, binary.Size(m))...), binary.BigEndian, &m)
+	if len(raw) <= shortNotes {
+		m.Begun = m.Uncommitted
+	}
 	return m, err
 }

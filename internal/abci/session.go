@@ -55,13 +55,13 @@ func (s *session) connect(ctx context.Context, dial dialer) error {
 		if err != nil {
 			return err
 		}
-		*to = s.open(socket, isWitness)
+		*to = s.open(socket, isWitness, to == &s.query)
 	}
 	return nil
 }
 
-func (s *session) open(socket net.Conn, isWitness bool) *connection {
-	c := &connection{socket: socket, calls: make(chan *call), pending: make(chan *call, maxPending)}
+func (s *session) open(socket net.Conn, isWitness, isSerial bool) *connection {
+	c := &connection{socket: socket, isSerial: isSerial, calls: make(chan *call), pending: make(chan *call, maxPending)}
 	c.ctx, c.end = context.WithCancelCause(s.ctx)
 	for _, run := range []func() error{c.write, c.read} {
 		s.running.Go(func() {
@@ -107,11 +107,14 @@ func (s *session) isLocal() bool {
 // connection pipelines the calls of several goroutines. It writes and reads concurrently, since an application stops reading
 // while its answers are not read.
 type connection struct {
-	ctx     context.Context // ends with the connection; its cause is the first failure
-	end     context.CancelCauseFunc
-	socket  net.Conn
-	calls   chan *call // to be written
-	pending chan *call // written or being written, in that order
+	ctx    context.Context // ends with the connection; its cause is the first failure
+	end    context.CancelCauseFunc
+	socket net.Conn
+	// isSerial means that a call is written only after the answer to the last. A written call cannot be taken back, so the application
+	// then works on at most one whose caller has given up.
+	isSerial bool
+	calls    chan *call // to be written
+	pending  chan *call // written or being written, in that order
 
 	written  uint64        // the number of calls; owned by the writer
 	answered atomic.Uint64 // the number of calls
@@ -177,6 +180,13 @@ func (c *connection) write() error {
 			next.number.Store(c.written)
 			if _, err := c.socket.Write(next.frames); err != nil {
 				return fmt.Errorf("sending %s: %w", next.method.name, explained(err))
+			}
+			if c.isSerial {
+				select {
+				case <-next.done:
+				case <-c.ctx.Done():
+					return nil
+				}
 			}
 			next, receive, announce = nil, c.calls, nil
 		case <-c.ctx.Done():

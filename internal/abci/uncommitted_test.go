@@ -201,7 +201,7 @@ func TestSilentMachineEndsAllCalls(t *testing.T) {
 func TestShortNotes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notes")
 	os.WriteFile(path, []byte{7: 3, 15: 2}, 0o600)
-	if m, err := notes(path).read(); err != nil || m != (memo{Uncommitted: 3, Retained: 2}) {
+	if m, err := notes(path).read(); err != nil || m != (memo{Uncommitted: 3, Retained: 2, Begun: 3}) {
 		t.Errorf("the notes are %+v, %v", m, err)
 	}
 }

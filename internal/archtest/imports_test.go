@@ -34,7 +34,7 @@ var packages = []struct {
 
 	{"app", "block", "an application knows blocks, and nothing of the node that feeds it"},
 	{"internal/results", "app block durable internal/diskwatch", "it keeps what an application has returned, and calls none"},
-	{"internal/execution", "app block internal/results ledger", "an application is fed from the ledger: no pool, no network, so that it can hold up neither"},
+	{"internal/execution", "app block durable internal/results ledger", "an application is fed from the ledger: no pool, no network, so that it can hold up neither"},
 	{"internal/divergence", "", "a core: heights and hashes; no application, no network"},
 	{"internal/testapp", "app block", "only tests: an application that knows whether it has had each block once"},
 	{"internal/appgenesis", "genesis internal/errkind internal/homefile", "whoever makes a home and whoever calls InitChain read the same file alike"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"grapevine/app"
@@ -13,9 +14,11 @@ import (
 const (
 	// checkTimeout is how long a submission waits for the check of a piece. Its client then tries again, or turns to another peer.
 	checkTimeout = 3 * time.Second
-	// A submission is checked in pieces of firstPiece transactions. They grow up to maxPiece while each takes less than quickPiece.
-	firstPiece, maxPiece = 16, 256
-	quickPiece           = 100 * time.Millisecond
+	// checkUnit is the number of transactions in one call of Check or Recheck. It is fixed, since cheap transactions say nothing about
+	// the cost of the next ones.
+	checkUnit = 16
+	// maxPiece is the number of a submission's transactions that are checked in one pass through the gate.
+	maxPiece = 16 * checkUnit
 )
 
 // Foreign is implemented by an application that follows ABCI, whose rules differ from those of package app in two ways. It cannot
@@ -41,39 +44,62 @@ func (r *Runner) checkState() uint64 {
 // the first ones and why it cannot check the others now. A slow application takes no transactions, which is the back-pressure that lets it
 // catch up. The caller must add the accepted transactions to the pool, or call NotPooled.
 func (r *Runner) Check(ctx context.Context, txs []*block.Tx) (list []app.Result, _ error) {
-	for size := firstPiece; len(list) < len(txs); {
+	for len(list) < len(txs) {
 		if s, _ := r.health.now(); s.slow() != nil {
 			return list, r.Status().problemOr(s.slow())
 		}
-		begun := time.Now()
-		piece, err := r.checkPiece(ctx, txs[len(list):min(len(list)+size, len(txs))])
-		if err != nil {
+		piece, err := r.checkPiece(ctx, txs[len(list):min(len(list)+maxPiece, len(txs))])
+		if list = append(list, piece...); err != nil {
 			return list, err
-		}
-		if list = append(list, piece...); time.Since(begun) < quickPiece {
-			size = min(4*size, maxPiece)
 		}
 	}
 	return list, nil
 }
 
+// checkPiece returns the results of the first transactions: at least one, or an error. Without transactions it only rechecks.
 func (r *Runner) checkPiece(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	call := reader[[]app.Result]{method: "Check", slots: r.checks, late: func(list []app.Result) { r.poolLate(txs, list) }}
-	list, _, err := read(ctx, ctx, r, call, func() ([]app.Result, error) {
-		if r.checkState() == 0 {
-			return r.callCheck(r.cfg.App.Check, txs)
+	call := reader[[]app.Result]{method: "Check", lane: r.gate.checks, late: func(list []app.Result) { r.poolLate(txs, list) }}
+	for {
+		list, _, err := read(ctx, ctx, r, call, func() ([]app.Result, error) { return r.checkUnits(ctx, txs) })
+		if err != errGaveWay {
+			return list, err
 		}
-		return r.checkInOrder(ctx, txs)
-	})
-	return list, err
+	}
+}
+
+// checkUnits checks one unit after the other while it holds the gate. It ends after checkTurn, so that other submissions get their turn.
+func (r *Runner) checkUnits(ctx context.Context, txs []*block.Tx) (list []app.Result, _ error) {
+	check := func(unit []*block.Tx) ([]app.Result, error) { return r.callCheck(r.cfg.App.Check, unit) }
+	if r.checkState() != 0 {
+		if r.checked.turn.Acquire(ctx, 1) != nil {
+			return nil, errRechecking
+		}
+		defer r.checked.turn.Release(1)
+		if err := r.recheck(ctx, len(txs) == 0); err != nil {
+			return nil, err
+		}
+		check = r.checkUncounted
+	}
+	begun := time.Now()
+	for unit := range slices.Chunk(txs, checkUnit) {
+		answers, err := check(unit)
+		if err != nil {
+			return list, err
+		}
+		list = append(list, answers...)
+		if s, _ := r.health.now(); s.doubted || ctx.Err() != nil || time.Since(begun) >= checkTurn || r.gate.isOverdue() {
+			break
+		}
+	}
+	return list, nil
 }
 
 // poolLate passes on the transactions that a Foreign application has accepted when nobody waited for its answer any more.
 func (r *Runner) poolLate(txs []*block.Tx, list []app.Result) {
 	var accepted []*block.Tx
-	for i, t := range txs {
+	for i, t := range txs[:len(list)] {
 		if list[i].Code == 0 {
 			accepted = append(accepted, t)
 		}
@@ -97,17 +123,13 @@ func (r *Runner) callCheck(check func(context.Context, []*block.Tx) ([]app.Resul
 	return list, err
 }
 
-var errRechecking = errors.New("the application is busy with the pending transactions")
+var (
+	errRechecking = errors.New("the application is busy with the pending transactions")
+	errGaveWay    = errors.New("a block goes first")
+)
 
-// checkInOrder checks new transactions after the pending ones. It does not send a transaction that the state of Check has counted already.
-func (r *Runner) checkInOrder(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
-	if r.checked.turn.Acquire(ctx, 1) != nil {
-		return nil, errRechecking
-	}
-	defer r.checked.turn.Release(1)
-	if err := r.recheck(ctx, len(txs) == 0); err != nil {
-		return nil, err
-	}
+// checkUncounted checks new transactions after the pending ones. It does not send a transaction that the state of Check has counted already.
+func (r *Runner) checkUncounted(txs []*block.Tx) ([]app.Result, error) {
 	list := make([]app.Result, len(txs))
 	fresh, indexes := r.checked.uncounted(txs)
 	if len(fresh) > 0 {
@@ -123,14 +145,18 @@ func (r *Runner) checkInOrder(ctx context.Context, txs []*block.Tx) ([]app.Resul
 	return list, nil
 }
 
-// recheck sends the pending transactions that the state of Check has not counted. If it is optional, it gives way to a block.
+// recheck sends the pending transactions that the state of Check has not counted. It gives way to an overdue block, and to any block if it
+// is optional.
 func (r *Runner) recheck(ctx context.Context, isOptional bool) error {
 	for {
 		s, _ := r.health.now()
 		if ctx.Err() != nil || s.doubted || isOptional && s.height < r.cfg.Ledger.Tip().Height {
 			return errRechecking
 		}
-		txs, passed := r.checked.nextPiece(r.checkState())
+		if r.gate.isOverdue() {
+			return errGaveWay
+		}
+		txs, passed := r.checked.nextUnit(r.checkState())
 		if len(txs) == 0 {
 			return nil
 		}
@@ -139,7 +165,8 @@ func (r *Runner) recheck(ctx context.Context, isOptional bool) error {
 			check = r.cfg.App.(Foreign).Recheck
 		}
 		list, err := r.callCheck(check, txs)
-		if err != nil { // the piece counts as sent, or one transaction could keep all new ones out
+		if err != nil {
+			r.checked.fail(txs)
 			return err
 		}
 		r.checked.pass(txs, list)

@@ -33,6 +33,8 @@ type pendingTx struct {
 	tx *block.Tx // nil: it was removed
 	// passed means that Check has accepted it. Others must not get a Recheck, which trusts their signatures.
 	passed bool
+	// alone means that a call with it has failed, so it shares no call with others.
+	alone bool
 }
 
 // Pooled is called before Run with the transactions of the pool's journal.
@@ -61,7 +63,7 @@ func (c *checked) append(t *block.Tx, passed bool) {
 	if c.byID == nil {
 		c.byID = map[block.ID]*pendingTx{}
 	}
-	p := &pendingTx{t, passed}
+	p := &pendingTx{tx: t, passed: passed}
 	c.pending, c.byID[t.ID()] = append(c.pending, p), p
 }
 
@@ -116,27 +118,42 @@ func (c *checked) isBehind(state uint64) bool {
 	return state != 0 && len(c.byID) > 0 && (state != c.state || c.sent < len(c.pending))
 }
 
-// nextPiece returns the next pending transactions for a state of Check, and whether they have passed a check. They then count as sent.
-func (c *checked) nextPiece(state uint64) (txs []*block.Tx, passed bool) {
+// nextUnit returns the next pending transactions for a state of Check, and whether they have passed a check. They then count as sent.
+func (c *checked) nextUnit(state uint64) (txs []*block.Tx, passed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if state != c.state {
 		c.state, c.sent = state, 0
 	}
-	for ; c.sent < len(c.pending) && len(txs) < maxPiece; c.sent++ {
+	for alone := false; c.sent < len(c.pending) && len(txs) < checkUnit; c.sent++ {
 		p := c.pending[c.sent]
 		if p.tx == nil {
 			continue
 		}
-		if len(txs) > 0 && p.passed != passed {
+		if len(txs) > 0 && (p.passed != passed || p.alone || alone) {
 			break
 		}
-		txs, passed = append(txs, p.tx), p.passed
+		txs, passed, alone = append(txs, p.tx), p.passed, p.alone
 	}
 	return txs, passed
 }
 
-// pass records the results of a piece. A transaction that fails stays pending: other peers have it, so a block will.
+// fail records that the call with the last unit has failed. The application may not have seen all its transactions, so each is sent again,
+// alone. One that fails alone counts as sent, or it could keep all new ones out.
+func (c *checked) fail(txs []*block.Tx) {
+	if len(txs) == 1 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range txs {
+		if p := c.byID[t.ID()]; p != nil {
+			p.alone, c.sent = true, min(c.sent, slices.Index(c.pending, p))
+		}
+	}
+}
+
+// pass records the results of a unit. A transaction that fails stays pending: other peers have it, so a block will.
 func (c *checked) pass(txs []*block.Tx, list []app.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

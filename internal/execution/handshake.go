@@ -67,6 +67,12 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 	if err != nil {
 		return err
 	}
+	if err := r.refused.load(); err != nil {
+		return err
+	}
+	if r.refused.height > 0 && state.Height >= r.refused.height {
+		return r.verifyAfterRefusal(ctx, state, id)
+	}
 	if state.Height == 0 {
 		if r.cfg.Store.Next() > 0 {
 			return nil
@@ -96,6 +102,25 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 		cause = fmt.Sprintf("this peer has got the hash %x for that block", stored.Hash)
 	}
 	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: reset the application; if the state is a copy from this network, start once with --app-trust %[1]d", state.Height, state.Hash, cause)
+}
+
+// verifyAfterRefusal is verify for a state that may contain the refused block. Only the operator can vouch for it.
+func (r *Runner) verifyAfterRefusal(ctx context.Context, state app.State, id block.ID) error {
+	height := r.refused.height
+	if state.Height != r.cfg.Trust || state.Block != (block.ID{}) && state.Block != id {
+		err := fmt.Errorf("the replay of block %d has contradicted this peer's results, and the application is at height %d: reset it, and run the program that executed the block first; if its state is correct, start the peer once with --app-trust %[2]d", height, state.Height)
+		return errors.Join(err, r.refused.set(height))
+	}
+	var err error
+	if state.Height > height {
+		err = r.adopt(ctx, state, id)
+	} else if err = r.store(ctx, results.AdoptedRecord(height, id, state.Hash)); err == nil { // the earlier results are not in doubt
+		r.replaced.Add(1)
+	}
+	if err != nil {
+		return err
+	}
+	return r.refused.set(0)
 }
 
 // adopt stores the record of a state whose execution the node has not seen. If it replaces a state that had diverged, or if the

@@ -29,7 +29,7 @@ import (
 	"grapevine/ledger"
 )
 
-// Config configures a runner. All fields but Trust and Dropped are required, and Late only for a Foreign application.
+// Config configures a runner. All fields but Trust, RefusedFile and Dropped are required, and Late only for a Foreign application.
 type Config struct {
 	App     app.Application
 	Network app.Network
@@ -37,6 +37,8 @@ type Config struct {
 	Store   *results.Store
 	// Trust is the height of a state that the operator vouches for; 0: none.
 	Trust uint64
+	// RefusedFile is the path of a file that remembers a refused replay across restarts; "": none.
+	RefusedFile string
 	// Backfill describes the old blocks that the node is fetching. It returns "" if the node fetches none.
 	Backfill func() string
 	// Dropped reports whether a change of the rules has removed a transaction from the pool.
@@ -56,18 +58,12 @@ const (
 	stopGrace = time.Second
 	// foreignGrace replaces stopGrace for an application that cannot discard a block. Service managers usually wait for 30 s.
 	foreignGrace = 20 * time.Second
-	// maxReaders is the maximum number of concurrent calls of Check, and that of Query (a guess).
-	maxReaders = 64
-	// wholeGate is the weight with which the loop holds the gate. A reader's is 1.
-	wholeGate = 2 * maxReaders
 )
 
 // Runner runs an application. It is safe for concurrent use.
 type Runner struct {
 	cfg  Config
-	gate *semaphore.Weighted
-	// A reader takes one of its method's slots before the gate, so that queries keep no check out.
-	checks, queries *semaphore.Weighted
+	gate *gate
 	// calls is the context of all calls but Info. It does not depend on a client, whose departure must not look like a failure.
 	calls    context.Context
 	endCalls context.CancelFunc
@@ -78,15 +74,16 @@ type Runner struct {
 	// The loop owns these.
 	turnEnd      time.Time // until when it may keep the gate; zero: it does not hold the gate
 	contradicted error     // why the last block was not committed, if its outcome contradicts the stored one
-	infoHeight   uint64    // as of the last Info
+	refused      refusedBlock
+	keptAt       uint64 // the height of the record that precedesKeptRecords has last found
+	infoHeight   uint64 // as of the last Info
 	prunedBelow  uint64
 	warnedOfKeep bool
 }
 
 // New returns a runner. From now on the ledger keeps all its blocks, until the application reports which ones it needs.
 func New(cfg Config) *Runner {
-	r := &Runner{cfg: cfg, gate: semaphore.NewWeighted(wholeGate), health: newHealth(cfg.Logger)}
-	r.checks, r.queries = semaphore.NewWeighted(maxReaders), semaphore.NewWeighted(maxReaders)
+	r := &Runner{cfg: cfg, gate: newGate(), health: newHealth(cfg.Logger), refused: refusedBlock{path: cfg.RefusedFile}}
 	r.calls, r.endCalls = context.WithCancel(context.Background())
 	r.checked.turn = semaphore.NewWeighted(1)
 	cfg.Ledger.Retain(cfg.Ledger.Base())
@@ -101,7 +98,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		r.loop(ctx)
 		close(ended)
 		r.health.stop()
-		r.gate.Acquire(context.Background(), wholeGate) // waits for the last readers; it fails only by its context
+		r.gate.lock(context.Background()) // waits for the last readers; it fails only by its context
 		close(idle)
 	}()
 	ticker := time.NewTicker(sampleInterval)
@@ -156,7 +153,7 @@ func (r *Runner) takesTurnForInfo() bool {
 	if s, _ := r.health.now(); !s.started || s.needsInfo() || r.infoHeight < r.cfg.Ledger.Tip().Height || !r.turnEnd.IsZero() {
 		return true
 	}
-	if !r.gate.TryAcquire(wholeGate) {
+	if !r.gate.tryLock() {
 		return false
 	}
 	r.turnEnd = time.Now()
@@ -171,7 +168,7 @@ func (r *Runner) exclusively(ctx context.Context, do func() error) error {
 	defer r.health.begin("Check or Query")()
 	if r.turnEnd.IsZero() {
 		start := time.Now()
-		if err := r.gate.Acquire(ctx, wholeGate); err != nil {
+		if err := r.gate.lock(ctx); err != nil {
 			return err
 		}
 		r.turnEnd = time.Now().Add(time.Since(start))
@@ -190,7 +187,7 @@ func (r *Runner) exclusively(ctx context.Context, do func() error) error {
 func (r *Runner) endTurn() {
 	if !r.turnEnd.IsZero() {
 		r.turnEnd = time.Time{}
-		r.gate.Release(wholeGate)
+		r.gate.unlock()
 	}
 }
 
@@ -244,6 +241,9 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 		record, err := r.execute(b)
 		if err == nil {
 			err = r.storeOutcome(ctx, record, stored)
+		}
+		if err == nil && height >= r.refused.height {
+			err = r.refused.set(0)
 		}
 		if err == nil {
 			err = r.call("Commit", func() error { return r.cfg.App.Commit(r.calls) })
@@ -301,6 +301,7 @@ func (r *Runner) storeOutcome(ctx context.Context, record, stored *results.Recor
 	if difference != "" {
 		if !r.mayReplace(record.Height) {
 			r.contradicted = fmt.Errorf("the replay of block %d gives %s, so it is not committed: run the program that executed the block first; if that program was wrong, start the peer once with --app-trust %[1]d", record.Height, difference)
+			r.contradicted = errors.Join(r.contradicted, r.refused.set(record.Height))
 			return r.contradicted
 		}
 		r.cfg.Logger.Warn("a replayed block gives another hash than before", "height", record.Height, "before", hexOf(stored.Hash), "now", hexOf(record.Hash))
@@ -318,9 +319,25 @@ func (r *Runner) mayReplace(height uint64) bool {
 	return s.diverged != nil || r.cfg.Trust == height
 }
 
-// precedesKeptRecords reports whether a record at a height would delete later ones that must stay.
+// precedesKeptRecords reports whether a record at a height would delete later ones that must stay. Those stay whose blocks the ledger has.
+// The first of them decides, since the blocks after an abandoned one are abandoned too.
 func (r *Runner) precedesKeptRecords(height uint64) bool {
-	return height < r.cfg.Store.Next() && !r.mayReplace(height)
+	if r.mayReplace(height) {
+		return false
+	}
+	isKept := func(height uint64) bool {
+		record, err := r.Record(height)
+		return record != nil || err != nil
+	}
+	if r.keptAt > height && isKept(r.keptAt) {
+		return true
+	}
+	for r.keptAt = height + 1; r.keptAt < r.cfg.Store.Next(); r.keptAt++ {
+		if record, err := r.cfg.Store.Get(r.keptAt); record != nil || err != nil {
+			return isKept(r.keptAt)
+		}
+	}
+	return false
 }
 
 // Replaced returns how often stored outcomes have been replaced by others, or by a copied state.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"sync"
@@ -81,6 +82,7 @@ func (w *world) start() {
 	w.stop()
 	if w.dir != "" {
 		w.openStore()
+		w.cfg.RefusedFile = filepath.Join(w.dir, "refused")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup

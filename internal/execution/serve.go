@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"grapevine/app"
 	"grapevine/internal/results"
 	"grapevine/ledger"
@@ -57,41 +55,44 @@ func (RequestError) CausedByRequest() bool { return true }
 // Query queries the application, and returns the height of the state that has answered. It waits for minHeight until waiting is done, and
 // for the answer until ctx is done.
 func (r *Runner) Query(ctx, waiting context.Context, q app.Query, minHeight uint64) (app.Result, uint64, error) {
-	return read(ctx, waiting, r, reader[app.Result]{method: "Query", slots: r.queries, minHeight: minHeight}, func() (answer app.Result, _ error) {
+	return read(ctx, waiting, r, reader[app.Result]{method: "Query", lane: r.gate.queries, minHeight: minHeight}, func() (answer app.Result, _ error) {
 		err := r.callReader("Query", true, func(ctx context.Context) (err error) {
 			answer, err = r.cfg.App.Query(ctx, q)
 			answer.Data = bytes.Clone(answer.Data) // it may be a part of the state, which the next block changes
 			return err
 		})
-		return answer, err
+		if err != nil {
+			return app.Result{}, err
+		}
+		return answer, nil
 	})
 }
 
 // reader describes a call of Check or Query.
 type reader[T any] struct {
 	method    string
-	slots     *semaphore.Weighted
+	lane      lane
 	minHeight uint64
 	late      func(T) // gets an answer that read has not returned; optional
 }
 
 // read calls do on a committed state of at least minHeight, and returns the height of that state. The call has a goroutine of its own,
-// which holds the gate until the call returns.
+// which holds the gate until the call returns. An error of do may come with a part of the answer.
 func read[T any](ctx, waiting context.Context, r *Runner, call reader[T], do func() (T, error)) (answer T, height uint64, err error) {
-	if height, err = r.enter(ctx, waiting, call.slots, call.minHeight); err != nil {
+	if height, err = r.enter(ctx, waiting, call.lane, call.minHeight); err != nil {
 		return answer, 0, err
 	}
 	var got T
 	done, left := make(chan error), make(chan struct{})
 	defer close(left)
 	go func() {
-		defer r.leave(call.slots)
+		defer call.lane.leave()
 		var err error
 		got, err = do()
 		select {
 		case done <- err:
 		case <-left:
-			if err == nil && call.late != nil {
+			if call.late != nil {
 				call.late(got)
 			}
 		}
@@ -100,7 +101,7 @@ func read[T any](ctx, waiting context.Context, r *Runner, call reader[T], do fun
 	select {
 	case err := <-done:
 		if err != nil {
-			return answer, 0, err
+			return got, 0, err
 		}
 		return got, height, nil
 	case <-ctx.Done():
@@ -141,8 +142,8 @@ func (r *Runner) callReader(method string, isLimited bool, do func(context.Conte
 	return fmt.Errorf("the application does not work: %w", err)
 }
 
-// enter acquires a slot and the gate for a reader when the application is at minHeight or above, and returns its height.
-func (r *Runner) enter(ctx, waiting context.Context, slots *semaphore.Weighted, minHeight uint64) (uint64, error) {
+// enter admits a reader to its lane when the application is at minHeight or above, and returns its height.
+func (r *Runner) enter(ctx, waiting context.Context, l lane, minHeight uint64) (uint64, error) {
 	isNotYet := func(s *state) error {
 		if s.height < minHeight {
 			return fmt.Errorf("the application is at height %d, and has not reached %d: ask again, or ask another peer", s.height, minHeight)
@@ -162,7 +163,7 @@ func (r *Runner) enter(ctx, waiting context.Context, slots *semaphore.Weighted, 
 		}
 		limited, cancel := context.WithTimeout(ctx, maxDelay)
 		err := r.await(limited, isDoubted)
-		if err == nil && !r.acquire(limited, slots) {
+		if err == nil && !l.enter(limited) {
 			err = r.Status().problemOr(errBusy)
 		}
 		if cancel(); err != nil {
@@ -171,26 +172,8 @@ func (r *Runner) enter(ctx, waiting context.Context, slots *semaphore.Weighted, 
 		if s, _ := r.health.now(); s.broken() == nil && !s.doubted && isNotYet(&s) == nil { // it may have restarted meanwhile
 			return s.height, nil
 		}
-		r.leave(slots)
+		l.leave()
 	}
-}
-
-// acquire takes a slot and the gate, or neither. It takes what is free even if ctx is done.
-func (r *Runner) acquire(ctx context.Context, slots *semaphore.Weighted) bool {
-	take := func(s *semaphore.Weighted) bool { return s.TryAcquire(1) || s.Acquire(ctx, 1) == nil }
-	if !take(slots) {
-		return false
-	}
-	if !take(r.gate) {
-		slots.Release(1)
-		return false
-	}
-	return true
-}
-
-func (r *Runner) leave(slots *semaphore.Weighted) {
-	r.gate.Release(1)
-	slots.Release(1)
 }
 
 // await waits until isNotYet returns nil. It gives up if ctx is done, or if the application is broken.

@@ -1,0 +1,90 @@
+package execution
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+)
+
+const (
+	// maxReaders is the maximum number of concurrent calls of Check, and that of Query (a guess).
+	maxReaders = 64
+	// checkTurn is how long checks may begin new units while the loop waits for them. Without it, a chain that always has a block waiting
+	// would admit one unit for each block, however cheap that unit is.
+	checkTurn = 100 * time.Millisecond
+)
+
+// gate keeps checks and queries apart from the loop's calls. Its rules are:
+//
+//   - The application gets work in units whose size no client chooses: one query, or checkUnit transactions.
+//   - Between units a waiting block goes first: before a query at once, and before a check after checkTurn.
+//   - The loop waits for the queries first, and admits checks meanwhile. So a check does not wait for a query through a block.
+type gate struct {
+	checks, queries lane
+	wanted          atomic.Pointer[time.Time] // since when the loop waits for checks; nil: it does not
+}
+
+// lane admits one kind of reader. A reader takes a slot first, so that the loop queues only behind those that run.
+type lane struct{ slots, running *semaphore.Weighted }
+
+func newGate() *gate {
+	newLane := func() lane { return lane{semaphore.NewWeighted(maxReaders), semaphore.NewWeighted(maxReaders)} }
+	return &gate{checks: newLane(), queries: newLane()}
+}
+
+// lock waits until no reader runs, and keeps new ones out.
+func (g *gate) lock(ctx context.Context) error {
+	if err := g.queries.running.Acquire(ctx, maxReaders); err != nil {
+		return err
+	}
+	g.wanted.Store(new(time.Now()))
+	defer g.wanted.Store(nil)
+	err := g.checks.running.Acquire(ctx, maxReaders)
+	if err != nil {
+		g.queries.running.Release(maxReaders)
+	}
+	return err
+}
+
+// tryLock locks the gate if no reader runs.
+func (g *gate) tryLock() bool {
+	if !g.queries.running.TryAcquire(maxReaders) {
+		return false
+	}
+	if !g.checks.running.TryAcquire(maxReaders) {
+		g.queries.running.Release(maxReaders)
+		return false
+	}
+	return true
+}
+
+func (g *gate) unlock() {
+	g.checks.running.Release(maxReaders)
+	g.queries.running.Release(maxReaders)
+}
+
+// isOverdue reports whether a check must leave the gate before its next unit.
+func (g *gate) isOverdue() bool {
+	since := g.wanted.Load()
+	return since != nil && time.Since(*since) >= checkTurn
+}
+
+// enter reports whether it has admitted a reader, which must then leave. It takes what is free even if ctx is done.
+func (l lane) enter(ctx context.Context) bool {
+	take := func(s *semaphore.Weighted) bool { return s.TryAcquire(1) || s.Acquire(ctx, 1) == nil }
+	if !take(l.slots) {
+		return false
+	}
+	if !take(l.running) {
+		l.slots.Release(1)
+		return false
+	}
+	return true
+}
+
+func (l lane) leave() {
+	l.running.Release(1)
+	l.slots.Release(1)
+}

@@ -105,6 +105,9 @@ func (r *request) submit(calls []call, list []submission) error {
 	var submitted []*submission
 	seen, tip := map[hash]bool{}, r.cfg.Ledger.Tip().Height
 	for i, c := range calls {
+		if r.ctx.Err() != nil { // wrap may read a block's results
+			return context.Cause(r.ctx)
+		}
 		s := &list[i]
 		s.sum = sha256.Sum256(c.tx)
 		switch s.tx = r.wrap(c.tx, s.sum); {

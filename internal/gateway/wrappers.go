@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"container/list"
 	"math/rand/v2"
 	"sync"
 
@@ -16,8 +17,7 @@ const maxWrappers = 10_000
 type wrappers struct {
 	mu     sync.Mutex
 	byHash map[hash]sent
-	order  [maxWrappers]hash // a ring of the keys
-	next   int
+	order  list.List // of the keys, by their latest broadcast
 }
 
 // wrapper has the fields that the gateway chooses for a transaction, and the ledger's height at that time.
@@ -27,6 +27,20 @@ type wrapper struct{ nonce, expiry, tip uint64 }
 type sent struct {
 	wrapper
 	latest uint64 // the ledger's height at the latest broadcast
+	place  *list.Element
+}
+
+// store makes a payload the newest one. The caller holds mu.
+func (w *wrappers) store(sum hash, wr wrapper, latest uint64) {
+	if w.byHash == nil {
+		w.byHash = map[hash]sent{}
+	}
+	if old, isKnown := w.byHash[sum]; isKnown {
+		w.order.Remove(old.place)
+	} else if len(w.byHash) == maxWrappers {
+		delete(w.byHash, w.order.Remove(w.order.Front()).(hash))
+	}
+	w.byHash[sum] = sent{wr, latest, w.order.PushBack(sum)}
 }
 
 // noteBroadcast records that a wrapped payload was broadcast at a height of the ledger.
@@ -34,7 +48,7 @@ func (w *wrappers) noteBroadcast(sum hash, tip uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if s, isKnown := w.byHash[sum]; isKnown {
-		w.byHash[sum] = sent{s.wrapper, max(s.latest, tip)}
+		w.store(sum, s.wrapper, max(s.latest, tip))
 	}
 }
 
@@ -53,14 +67,7 @@ func (w *wrappers) get(sum hash, spent, fresh wrapper) wrapper {
 	if isKnown && old.wrapper != spent {
 		return old.wrapper
 	}
-	if w.byHash == nil {
-		w.byHash = map[hash]sent{}
-	}
-	if !isKnown {
-		delete(w.byHash, w.order[w.next])
-		w.order[w.next], w.next = sum, (w.next+1)%maxWrappers
-	}
-	w.byHash[sum] = sent{fresh, fresh.tip}
+	w.store(sum, fresh, fresh.tip)
 	return fresh
 }
 

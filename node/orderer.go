@@ -84,7 +84,7 @@ func (n *Node) newSolo() (Orderer, error) {
 		return n.canCheck()
 	}
 	return ordering.NewSolo(ordering.SoloConfig{
-		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: n.driver.Peers(),
+		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n},
 		Advanced: n.ledger.Advanced, Await: n.ledger.Await, Check: n.driver.CheckNext, Logger: n.cfg.Logger,
 		Reset: n.cfg.ResetLock, Wait: mayStart,
 	})
@@ -130,7 +130,7 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 		newConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) { return ordering.NewReplica(cfg) }
 	}
 	consensus, err := newConsensus(ordering.ReplicaConfig{
-		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: n.driver.Peers(), Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
+		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n}, Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
 		New: n.cfg.NewChain || n.cfg.Dir == "" || hasSignedNothing, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,

@@ -4,11 +4,12 @@
 //
 // A block takes all pending transactions. On an idle network it is cut at once. Under load it takes what has arrived since the last one,
 // as in a database's group commit, so that blocks grow with the load. The driver asks only when the last block is durable in the orderer's
-// own ledger, so that its disk, and the round trips between several orderers, pace the chain by themselves. Three more rules delay a block:
+// own ledger, so that its disk, and the round trips between several orderers, pace the chain by themselves. Four more rules delay a block:
 //
 //   - The least interval spreads what a block costs the network over more transactions: see interval.go and load.go.
 //   - The budget bounds the sustained rate of blocks, since transactions expire by height: see budget.go.
 //   - The backlog is the work that most peers have not finished. It keeps the orderer from outrunning them: see backlog.go.
+//   - Each block costs an application a commit, during which it checks nothing. Under load it gets time for the next transactions.
 //
 // A full block waits only for the backlog. No rule delays a block for more than MaxDelay after the last one, except that a single orderer
 // waits a little longer for the backlog.
@@ -33,6 +34,7 @@ type Network struct {
 	RoundTrip  time.Duration // to the median neighbour, without queueing
 	Confirmed  uint64        // the greatest height that most peers claim to have, or are not waited for
 	Sealed     bool          // several orderers seal the blocks
+	Execution  time.Duration // what the orderer's own application has taken for the last block
 }
 
 // Pending describes the transactions in the orderer's pool that have settled: see Core.Settle.
@@ -55,6 +57,7 @@ type Core struct {
 	backlog backlog
 	load    load
 	lastCut time.Time
+	lastTxs int
 }
 
 // Appended records the tip of the orderer's ledger, and the network's max_lifetime. The driver calls it before the first Decide, and
@@ -86,6 +89,9 @@ func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 	if !p.Full {
 		at = later(c.budget.nextBlock(), c.lastCut.Add(max(leastInterval(n, p.Bytes), c.load.interval())))
 	}
+	if !p.Full && max(p.Txs, c.lastTxs) > 1 { // a client that waits for each result is no load
+		at = later(at, c.lastCut.Add(min(idleFactor*n.Execution, MaxDelay)))
+	}
 	giveUpAt := c.lastCut.Add(maxHold(n))
 	isHeld := c.backlog.isExcessive(now, n) && now.Before(giveUpAt)
 	d := Decision{Poll: c.backlog.takePoll(now, n, isHeld)}
@@ -102,7 +108,7 @@ func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 
 // Cut records that this orderer has made a block.
 func (c *Core) Cut(now time.Time, height uint64, txs, bodyBytes int) {
-	c.lastCut = now
+	c.lastCut, c.lastTxs = now, txs
 	c.load.cut(now, height, bodyBytes)
 	c.backlog.add(now, height, txs, bodyBytes)
 }

@@ -266,3 +266,23 @@ func TestPeersThatKeepUpDelayNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowApplicationGetsFewerBlocks(t *testing.T) {
+	o := newOrderer(100_000, Network{})
+	for i, c := range []struct {
+		execution time.Duration
+		pending   Pending
+		want      time.Duration
+	}{
+		{50 * ms, Pending{Txs: 1}, 0},
+		{50 * ms, Pending{Txs: 1}, 0},
+		{50 * ms, Pending{Txs: 2}, 200 * ms},
+		{time.Minute, Pending{Txs: 1}, MaxDelay},
+		{time.Minute, Pending{Txs: 2000, Full: true}, 0},
+	} {
+		o.net.Execution = c.execution
+		if took := o.cut(c.pending); took != c.want {
+			t.Errorf("block %d waits for %v, want %v", i+1, took, c.want)
+		}
+	}
+}

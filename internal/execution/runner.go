@@ -65,11 +65,12 @@ type Runner struct {
 	cfg  Config
 	gate *gate
 	// calls is the context of all calls but Info. It does not depend on a client, whose departure must not look like a failure.
-	calls    context.Context
-	endCalls context.CancelFunc
-	health   *health
-	checked  checked
-	replaced atomic.Uint64 // see Replaced
+	calls     context.Context
+	endCalls  context.CancelFunc
+	health    *health
+	checked   checked
+	replaced  atomic.Uint64 // see Replaced
+	blockCost atomic.Int64  // see BlockCost
 
 	// The loop owns these.
 	turnEnd      time.Time // until when it may keep the gate; zero: it does not hold the gate
@@ -238,6 +239,7 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 			return nil
 		}
 		r.contradicted = nil
+		begun := time.Now()
 		record, err := r.execute(b)
 		if err == nil {
 			err = r.storeOutcome(ctx, record, stored)
@@ -251,6 +253,7 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 		if err != nil {
 			return cmp.Or(r.contradicted, fmt.Errorf("block %d: %w", height, err))
 		}
+		r.blockCost.Store(int64(time.Since(begun)))
 		r.checked.afterBlock(b, r.cfg.Dropped)
 		r.health.committed(height, bytes.Clone(record.Hash), len(b.Txs))
 		return nil

@@ -36,6 +36,9 @@ func (r *Runner) Status() Status {
 	return Status{s.height, s.hash, cmp.Or(s.broken(), s.replaying(), s.slow()), s.txs, s.failures}
 }
 
+// BlockCost returns how long the application has taken to execute and commit its last block.
+func (r *Runner) BlockCost() time.Duration { return time.Duration(r.blockCost.Load()) }
+
 // SetDiverged records why the application's state is wrong. Nil means that it is not known to be. The runner continues to execute blocks,
 // but serves no checks, queries and results meanwhile.
 func (r *Runner) SetDiverged(why error) { r.health.update(func(s *state) { s.diverged = why }) }

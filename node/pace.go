@@ -1,0 +1,18 @@
+package node
+
+import "grapevine/internal/cutting"
+
+// pace is the view by which this node's orderer paces its blocks: that of the other peers, and of its own application.
+type pace struct {
+	cutting.Peers
+	node *Node
+}
+
+// Network implements cutting.Peers.
+func (p pace) Network() cutting.Network {
+	view := p.Peers.Network()
+	if p.node.app != nil {
+		view.Execution = p.node.app.BlockCost()
+	}
+	return view
+}

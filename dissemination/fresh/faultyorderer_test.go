@@ -6,6 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
 )
 
 // A large block is decided, and lacks this orderer's signature. Its faulty producer sends the transactions at a rate that would be
@@ -75,5 +76,19 @@ func TestBlocksAboveAGapFillNoMemory(t *testing.T) {
 		if !e.HasRoom(&message.Block{Height: 1, BodyBytes: large}) {
 			t.Error("there is no room for the next block")
 		}
+	}
+}
+
+// A writer has given a transaction to the leader alone, which was slow once. The other sources wait for the block themselves.
+func TestOrdererAsksAnAvoidedProducer(t *testing.T) {
+	e := engine("leader", "b")
+	e.SetOrderers(message.Orderers{NeedSeal: true, Peers: map[block.PublicKey]wire.PeerID{{1}: "leader"}})
+	e.SetPullHeaders(true)
+	e.avoid(start, "leader")
+	d := message.Block{ID: blockID(1), Height: 1, Txs: 1, BodyBytes: txBytes, Signer: block.PublicKey{1}}
+	e.OnAnnounce(start, "leader", &message.Announce{Block: d, Complete: true}, func(uint32) int { return 0 })
+	e.OnAnnounce(start, "b", &message.Announce{Block: d}, nil)
+	if got := messages[*message.Fetch](e.Effects()); len(got) != 1 || got[0].To[0] != "leader" {
+		t.Errorf("the requests are %+v, want one to the leader", got)
 	}
 }

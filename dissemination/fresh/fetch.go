@@ -108,7 +108,8 @@ func (e *Engine) bestSource(now time.Time, b *entry) (best int, avoided bool) {
 	best, lowest := -1, incompleteCost+avoidedCost+1
 	for i, s := range b.sources {
 		cost := 0
-		if n := e.peer(s.peer); n != nil && n.avoidUntil.After(now) {
+		isNeeded := e.isUrgent(b) && s.peer == e.orderers.Peers[b.block.Signer] // the producer may be the only one that has the block
+		if n := e.peer(s.peer); n != nil && n.avoidUntil.After(now) && !isNeeded {
 			cost += avoidedCost
 		}
 		if !s.complete {

@@ -80,9 +80,7 @@ func (n *Node) Submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, 
 	if err := n.disk.Err(); err != nil { // otherwise the caller would wait for the disk too
 		return nil, diskError{err}
 	}
-	verdicts, err := n.intake.Submit(ctx, txs)
-	n.reportRefusals(txs, verdicts)
-	return verdicts, err
+	return n.submit(ctx, txs)
 }
 
 // Offer checks transactions and adds the valid ones to the pool, like transactions that arrive by gossip: they are

@@ -62,9 +62,21 @@ func (n *Node) openApp() error {
 // maxRefusalBytes limits the logs and data of the refusals in one submission.
 const maxRefusalBytes = 256 << 10
 
-// checkWithApp is dissemination.Intake.CheckBatch. The application gets only transactions for which the pool has room, since it may count
-// those that it accepts.
-func (n *Node) checkWithApp(ctx context.Context, all []*block.Tx) []error {
+// submit is dissemination.Intake.Submit with the application's check.
+func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
+	if n.app == nil {
+		return n.intake.Submit(ctx, txs)
+	}
+	intake, accepted := *n.intake, map[*block.Tx]bool{}
+	intake.CheckBatch = func(ctx context.Context, all []*block.Tx) []error { return n.checkWithApp(ctx, all, accepted) }
+	verdicts, err := intake.Submit(ctx, txs)
+	n.reportRefusals(txs, verdicts, func(t *block.Tx) bool { return accepted[t] })
+	return verdicts, err
+}
+
+// checkWithApp is dissemination.Intake.CheckBatch, and notes what the application has accepted. The application gets only transactions for
+// which the pool has room, since it may count those that it accepts.
+func (n *Node) checkWithApp(ctx context.Context, all []*block.Tx, accepted map[*block.Tx]bool) []error {
 	errs := n.pool.Admits(all)
 	var txs []*block.Tx
 	var indexes []int // in all
@@ -87,6 +99,8 @@ func (n *Node) checkWithApp(ctx context.Context, all []*block.Tx) []error {
 		case list[k].Code != 0:
 			r := results.Bound(list[k], room).Result
 			errs[i], room = &app.Refusal{Result: r}, room-len(r.Log)-len(r.Data)
+		default:
+			accepted[txs[k]] = true
 		}
 	}
 	return errs
@@ -94,16 +108,15 @@ func (n *Node) checkWithApp(ctx context.Context, all []*block.Tx) []error {
 
 // poolChecked submits transactions that the application has accepted already.
 func (n *Node) poolChecked(ctx context.Context, txs []*block.Tx) {
-	intake := *n.intake
-	intake.CheckBatch = nil
-	verdicts, _ := intake.Submit(ctx, txs) // no client waits, and the node reports its own failure
-	n.reportRefusals(txs, verdicts)
+	verdicts, _ := n.intake.Submit(ctx, txs) // no client waits, and the node reports its own failure
+	n.reportRefusals(txs, verdicts, func(*block.Tx) bool { return true })
 }
 
-// reportRefusals tells the application's runner which transactions of a submission have not reached the pool.
-func (n *Node) reportRefusals(txs []*block.Tx, verdicts []mempool.Verdict) {
+// reportRefusals tells the application's runner which accepted transactions of a submission have not reached the pool. One whose acceptance
+// the submission has not received may still be on its way there.
+func (n *Node) reportRefusals(txs []*block.Tx, verdicts []mempool.Verdict, isAccepted func(*block.Tx) bool) {
 	for i, t := range txs {
-		if n.app != nil && (verdicts == nil || verdicts[i].Status == mempool.Refused) && !n.pool.Has(t.ID()) {
+		if isAccepted(t) && (verdicts == nil || verdicts[i].Status == mempool.Refused) && !n.pool.Has(t.ID()) {
 			n.app.NotPooled(t)
 		}
 	}

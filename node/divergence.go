@@ -28,7 +28,7 @@ const comparisonsPerClaim = 4
 
 // compareStates publishes the hash of the application's state, and compares those of the other members with its own.
 func (n *Node) compareStates(ctx context.Context) error {
-	core, cuts, replaced := divergence.New(n.cfg.Seed), uint64(0), uint64(0) // the runner may have replaced results already
+	core, cuts := divergence.New(n.cfg.Seed), uint64(0) // the runner may have replaced results already
 	stored, failed := n.verdict().Finding, false
 	core.Restore(stored)
 	own := func(height uint64) divergence.State {
@@ -41,11 +41,13 @@ func (n *Node) compareStates(ctx context.Context) error {
 	for {
 		network, height := n.replicas(), n.app.Status().Height
 		members := len(network.Members) + 1
-		if c, r := n.results.Cuts(), n.app.Replaced(); c != cuts || r != replaced {
-			if core.Forget(); r == replaced { // results were only removed, so the state is no better than it was
-				core.Restore(n.verdict().Finding)
+		from, isReplaced := n.app.TakeReplaced()
+		if c := n.results.Cuts(); c != cuts || isReplaced {
+			finding := n.verdict().Finding
+			if core.Forget(); !isReplaced || from > finding.First { // the state that was found wrong is no better than it was
+				core.Restore(finding)
 			}
-			cuts, replaced = c, r
+			cuts = c
 		}
 		if claim, changed := core.Publish(time.Now(), members, height, own); changed {
 			if err := errors.Join(n.host.SetReservedTag(resultsTag, claim), n.host.SetReservedTag(stateTag, divergence.Short(claim))); err != nil {

@@ -213,7 +213,6 @@ func (n *Node) openDriver() error {
 	})
 	n.intake = &dissemination.Intake{Ledger: n.ledger, Pool: n.pool, Driver: n.driver, Check: n.cfg.CheckTx}
 	if n.app != nil {
-		n.intake.CheckBatch = n.checkWithApp
 		n.app.Pooled(n.pool.Local())
 	}
 	return nil

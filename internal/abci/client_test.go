@@ -44,8 +44,9 @@ func TestConcurrentChecksGetTheirOwnResults(t *testing.T) {
 		c, _ := connect(t, (&fake{}).dial, t.TempDir())
 		executeAndCommit(t, c, blockOf(1))
 		var callers sync.WaitGroup
-		for caller := range maxPending + 2 {
-			payloads := make([]string, 10+2000*(caller/maxPending))
+		const small = 64 // callers with few transactions
+		for caller := range small + 2 {
+			payloads := make([]string, 10+2000*(caller/small))
 			for i := range payloads {
 				payloads[i] = fmt.Sprint([]string{"good", "bad"}[i%2], caller, i)
 			}

@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	// maxPending is the number of calls that a connection sends ahead of their answers. Further callers wait.
-	maxPending = 64
 	// bufferSize is that of a connection's reader, in bytes: the answers to some thousand CheckTx.
 	bufferSize = 64 << 10
 	// maxException is how much of an exception's text an error has, in characters.
@@ -55,13 +53,13 @@ func (s *session) connect(ctx context.Context, dial dialer) error {
 		if err != nil {
 			return err
 		}
-		*to = s.open(socket, isWitness, to == &s.query)
+		*to = s.open(socket, isWitness)
 	}
 	return nil
 }
 
-func (s *session) open(socket net.Conn, isWitness, isSerial bool) *connection {
-	c := &connection{socket: socket, isSerial: isSerial, calls: make(chan *call), pending: make(chan *call, maxPending)}
+func (s *session) open(socket net.Conn, isWitness bool) *connection {
+	c := &connection{socket: socket, calls: make(chan *call), pending: make(chan *call, 1)}
 	c.ctx, c.end = context.WithCancelCause(s.ctx)
 	for _, run := range []func() error{c.write, c.read} {
 		s.running.Go(func() {
@@ -104,17 +102,15 @@ func (s *session) isLocal() bool {
 	return isUnix
 }
 
-// connection pipelines the calls of several goroutines. It writes and reads concurrently, since an application stops reading
-// while its answers are not read.
+// connection carries the calls of several goroutines. It writes a call only after the answer to the last: a written call cannot be taken
+// back, so the application works on at most one whose caller has given up. It writes and reads concurrently, since an application stops
+// reading while its answers are not read.
 type connection struct {
-	ctx    context.Context // ends with the connection; its cause is the first failure
-	end    context.CancelCauseFunc
-	socket net.Conn
-	// isSerial means that a call is written only after the answer to the last. A written call cannot be taken back, so the application
-	// then works on at most one whose caller has given up.
-	isSerial bool
-	calls    chan *call // to be written
-	pending  chan *call // written or being written, in that order
+	ctx     context.Context // ends with the connection; its cause is the first failure
+	end     context.CancelCauseFunc
+	socket  net.Conn
+	calls   chan *call // to be written
+	pending chan *call // written or being written
 
 	written  uint64        // the number of calls; owned by the writer
 	answered atomic.Uint64 // the number of calls
@@ -125,6 +121,7 @@ type call struct {
 	method method
 	frames []byte
 	count  int
+	ctx    context.Context                     // of the caller; once it is done, the call is not written
 	decode func(i int, response message) error // called by the reader, also after the caller has given up
 	done   chan struct{}                       // closed when all responses are decoded
 	number atomic.Uint64                       // among the connection's calls, from 1 on; 0: it is not written yet
@@ -144,7 +141,7 @@ func (e callError) CausedByRequest() bool { return e.wasNext && !isSilent(e.erro
 // call sends requests, and passes each response to decode. Any failure but the end of ctx ends the connection. After an error, decode
 // may still be running.
 func (c *connection) call(ctx context.Context, m method, decode func(i int, response message) error, requests ...message) error {
-	next := &call{method: m, count: len(requests), decode: decode, done: make(chan struct{})}
+	next := &call{ctx: ctx, method: m, count: len(requests), decode: decode, done: make(chan struct{})}
 	for _, r := range requests {
 		next.frames = appendFrame(next.frames, m.request, r)
 	}
@@ -170,25 +167,24 @@ func (c *connection) call(ctx context.Context, m method, decode func(i int, resp
 }
 
 func (c *connection) write() error {
-	var next *call
-	for receive, announce := c.calls, (chan *call)(nil); ; {
+	for {
+		var next *call
 		select {
-		case next = <-receive:
-			receive, announce = nil, c.pending
-		case announce <- next:
-			c.written++
-			next.number.Store(c.written)
-			if _, err := c.socket.Write(next.frames); err != nil {
-				return fmt.Errorf("sending %s: %w", next.method.name, explained(err))
-			}
-			if c.isSerial {
-				select {
-				case <-next.done:
-				case <-c.ctx.Done():
-					return nil
-				}
-			}
-			next, receive, announce = nil, c.calls, nil
+		case next = <-c.calls:
+		case <-c.ctx.Done():
+			return nil
+		}
+		if next.ctx.Err() != nil {
+			continue
+		}
+		c.written++
+		next.number.Store(c.written)
+		c.pending <- next // the reader has taken the last one
+		if _, err := c.socket.Write(next.frames); err != nil {
+			return fmt.Errorf("sending %s: %w", next.method.name, explained(err))
+		}
+		select {
+		case <-next.done:
 		case <-c.ctx.Done():
 			return nil
 		}

@@ -12,7 +12,8 @@
 // A claim is its member's word. So a replica counts as diverged only if more than half of all members contradict it. The whole includes
 // this replica, and the members that are silent, down or without an application: otherwise a minority could win while others are away. In
 // an open network identities are free, and more than half of the other orderers must contradict it too. The verdict stands until
-// agreeing claims rule such a majority out, or until the replica's hashes are replaced. Members that restart or replay do not lift it.
+// agreeing claims rule such a majority out, or until the replica's hashes are replaced at its height or below. Members that restart or
+// replay do not lift it.
 package divergence
 
 import (

@@ -56,15 +56,26 @@ func (r *Runner) Check(ctx context.Context, txs []*block.Tx) (list []app.Result,
 	return list, nil
 }
 
-// checkPiece returns the results of the first transactions: at least one, or an error. Without transactions it only rechecks.
+// checkPiece returns the results of the first transactions: at least one, or an error.
 func (r *Runner) checkPiece(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	call := reader[[]app.Result]{method: "Check", lane: r.gate.checks, late: func(list []app.Result) { r.poolLate(txs, list) }}
+	line, holdsLine := r.checked.line, false
+	if !take(ctx, line) {
+		return nil, errRechecking
+	}
+	line.Release(1)
 	for {
 		list, _, err := read(ctx, ctx, r, call, func() ([]app.Result, error) { return r.checkUnits(ctx, txs) })
-		if err != errGaveWay {
+		switch {
+		case err != errGaveWay && err != errDoubted:
 			return list, err
+		case err == errDoubted && !holdsLine:
+			if holdsLine = take(ctx, line); !holdsLine {
+				return nil, errRechecking
+			}
+			defer line.Release(1)
 		}
 	}
 }
@@ -77,7 +88,7 @@ func (r *Runner) checkUnits(ctx context.Context, txs []*block.Tx) (list []app.Re
 			return nil, errRechecking
 		}
 		defer r.checked.turn.Release(1)
-		if err := r.recheck(ctx, len(txs) == 0); err != nil {
+		if err := r.recheck(ctx, false); err != nil {
 			return nil, err
 		}
 		check = r.checkUncounted
@@ -126,6 +137,7 @@ func (r *Runner) callCheck(check func(context.Context, []*block.Tx) ([]app.Resul
 var (
 	errRechecking = errors.New("the application is busy with the pending transactions")
 	errGaveWay    = errors.New("a block goes first")
+	errDoubted    = errors.New("a call of Info goes first")
 )
 
 // checkUncounted checks new transactions after the pending ones. It does not send a transaction that the state of Check has counted already.
@@ -145,13 +157,16 @@ func (r *Runner) checkUncounted(txs []*block.Tx) ([]app.Result, error) {
 	return list, nil
 }
 
-// recheck sends the pending transactions that the state of Check has not counted. It gives way to an overdue block, and to any block if it
-// is optional.
+// recheck sends the pending transactions that the state of Check has not counted. It gives way to Info, to an overdue block, and to any
+// block if it is optional.
 func (r *Runner) recheck(ctx context.Context, isOptional bool) error {
 	for {
 		s, _ := r.health.now()
-		if ctx.Err() != nil || s.doubted || isOptional && s.height < r.cfg.Ledger.Tip().Height {
+		if ctx.Err() != nil || isOptional && s.height < r.cfg.Ledger.Tip().Height {
 			return errRechecking
+		}
+		if s.doubted {
+			return errDoubted
 		}
 		if r.gate.isOverdue() {
 			return errGaveWay
@@ -174,9 +189,21 @@ func (r *Runner) recheck(ctx context.Context, isOptional bool) error {
 }
 
 // recheckWhileIdle rebuilds the state of Check before a submission needs it. The Cosmos SDK also simulates transactions on that state.
+// It never waits, since its caller executes the blocks. A submission that has the turn does the same work.
 func (r *Runner) recheckWhileIdle(ctx context.Context) {
-	if s, _ := r.health.now(); s.broken() == nil && r.checked.isBehind(r.checkState()) {
-		r.endTurn()
-		r.checkPiece(ctx, nil) // the next submission continues after an error
+	if r.Unavailable() != nil || !r.checked.isBehind(r.checkState()) {
+		return
 	}
+	if r.endTurn(); !r.gate.checks.tryEnter() {
+		return
+	}
+	if !r.checked.turn.TryAcquire(1) {
+		r.gate.checks.leave()
+		return
+	}
+	go func() {
+		defer r.gate.checks.leave()
+		defer r.checked.turn.Release(1)
+		r.recheck(ctx, true) // the loop or the next submission continues after an error
+	}()
 }

@@ -18,13 +18,15 @@ const maxUnpooled = 1 << 16
 // check, and loses it before its execution.
 type checked struct {
 	turn *semaphore.Weighted // held during the calls, so that their order is that of pending
+	// line is held in turn by the submissions that another one's failure has sent back to wait for Info. New ones pass through it.
+	line *semaphore.Weighted
 
 	mu      sync.Mutex
 	pending []*pendingTx // this peer's clients' transactions that are not executed yet, in the order of their acceptance
 	byID    map[block.ID]*pendingTx
 	state   uint64 // the value of Foreign.CheckState to which sent refers
 	sent    int    // how many of pending that state has had
-	// unpooled has the hashes of payloads that the application has accepted since the last block, and whose clients were told to retry.
+	// unpooled has the hashes of payloads that this state has accepted, and whose clients were told to retry.
 	// The application would refuse them as repetitions.
 	unpooled map[[sha256.Size]byte]bool
 }
@@ -49,7 +51,8 @@ func (r *Runner) Pooled(txs []*block.Tx) {
 	}
 }
 
-// NotPooled is called for a transaction that the pool has not taken. If Check has accepted it, Check accepts its payload once more.
+// NotPooled is called for a transaction that the pool has not taken, by the caller that has received its acceptance. Check then accepts its
+// payload once more.
 func (r *Runner) NotPooled(t *block.Tx) {
 	c := &r.checked
 	c.mu.Lock()
@@ -123,7 +126,7 @@ func (c *checked) nextUnit(state uint64) (txs []*block.Tx, passed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if state != c.state {
-		c.state, c.sent = state, 0
+		c.state, c.sent, c.unpooled = state, 0, nil
 	}
 	for alone := false; c.sent < len(c.pending) && len(txs) < checkUnit; c.sent++ {
 		p := c.pending[c.sent]

@@ -71,13 +71,24 @@ func (g *gate) isOverdue() bool {
 	return since != nil && time.Since(*since) >= checkTurn
 }
 
+// take acquires one unit of a semaphore. It takes a free one even if ctx is done.
+func take(ctx context.Context, s *semaphore.Weighted) bool {
+	return s.TryAcquire(1) || s.Acquire(ctx, 1) == nil
+}
+
+// tryEnter is enter without waiting.
+func (l lane) tryEnter() bool {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return l.enter(ctx)
+}
+
 // enter reports whether it has admitted a reader, which must then leave. It takes what is free even if ctx is done.
 func (l lane) enter(ctx context.Context) bool {
-	take := func(s *semaphore.Weighted) bool { return s.TryAcquire(1) || s.Acquire(ctx, 1) == nil }
-	if !take(l.slots) {
+	if !take(ctx, l.slots) {
 		return false
 	}
-	if !take(l.running) {
+	if !take(ctx, l.running) {
 		l.slots.Release(1)
 		return false
 	}

@@ -115,7 +115,7 @@ func (r *Runner) verifyAfterRefusal(ctx context.Context, state app.State, id blo
 	if state.Height > height {
 		err = r.adopt(ctx, state, id)
 	} else if err = r.store(ctx, results.AdoptedRecord(height, id, state.Hash)); err == nil { // the earlier results are not in doubt
-		r.replaced.Add(1)
+		r.noteReplacement(height)
 	}
 	if err != nil {
 		return err
@@ -124,15 +124,15 @@ func (r *Runner) verifyAfterRefusal(ctx context.Context, state app.State, id blo
 }
 
 // adopt stores the record of a state whose execution the node has not seen. If it replaces a state that had diverged, or if the
-// operator vouches for it, the earlier results are deleted.
+// operator vouches for it, the earlier results are deleted. A state that a crash explains replaces nothing.
 func (r *Runner) adopt(ctx context.Context, state app.State, id block.ID) error {
 	r.cfg.Logger.Warn("the application's state is adopted, and the results that led to it are unknown", "height", state.Height, "hash", hexOf(state.Hash))
 	s, _ := r.health.now()
-	if isRepair := s.diverged != nil && state.Block == id; isRepair || state.Height == r.cfg.Trust {
+	if isRepair := s.diverged != nil && state.Block == id && !r.followsLastRecord(state.Height); isRepair || state.Height == r.cfg.Trust {
 		if err := r.store(ctx, results.AdoptedRecord(0, r.cfg.Network.ID, nil)); err != nil {
 			return err
 		}
-		r.replaced.Add(1)
+		r.noteReplacement(0)
 	}
 	return r.store(ctx, results.AdoptedRecord(state.Height, id, state.Hash))
 }

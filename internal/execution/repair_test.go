@@ -33,7 +33,7 @@ func TestCopiedStateReplacesAllResults(t *testing.T) {
 					_, err = w.app.Execute(t.Context(), app.Block{Height: b.Height, ID: b.ID(), Txs: b.Txs})
 					w.must(errors.Join(err, w.app.Commit(t.Context())))
 				}
-				if w.cfg.App = w.app; anonymous {
+				if w.cfg.App = w.app; anonymous || copied == 4 { // a crash also leaves a state one block ahead
 					w.cfg.Trust = copied
 				}
 				w.diverged = errors.New("diverged")

@@ -69,8 +69,8 @@ type Runner struct {
 	endCalls  context.CancelFunc
 	health    *health
 	checked   checked
-	replaced  atomic.Uint64 // see Replaced
-	blockCost atomic.Int64  // see BlockCost
+	replaced  replacements
+	blockCost atomic.Int64 // see BlockCost
 
 	// The loop owns these.
 	turnEnd      time.Time // until when it may keep the gate; zero: it does not hold the gate
@@ -86,7 +86,7 @@ type Runner struct {
 func New(cfg Config) *Runner {
 	r := &Runner{cfg: cfg, gate: newGate(), health: newHealth(cfg.Logger), refused: refusedBlock{path: cfg.RefusedFile}}
 	r.calls, r.endCalls = context.WithCancel(context.Background())
-	r.checked.turn = semaphore.NewWeighted(1)
+	r.checked.turn, r.checked.line = semaphore.NewWeighted(1), semaphore.NewWeighted(1)
 	cfg.Ledger.Retain(cfg.Ledger.Base())
 	return r
 }
@@ -311,7 +311,7 @@ func (r *Runner) storeOutcome(ctx context.Context, record, stored *results.Recor
 	}
 	err := r.store(ctx, record)
 	if err == nil && stored != nil && (!isReplay || difference != "") {
-		r.replaced.Add(1)
+		r.noteReplacement(record.Height)
 	}
 	return err
 }
@@ -342,9 +342,6 @@ func (r *Runner) precedesKeptRecords(height uint64) bool {
 	}
 	return false
 }
-
-// Replaced returns how often stored outcomes have been replaced by others, or by a copied state.
-func (r *Runner) Replaced() uint64 { return r.replaced.Load() }
 
 // store makes a record durable. It waits for a full disk, so that an application that applies a block at once need not undo it.
 func (r *Runner) store(ctx context.Context, record *results.Record) error {

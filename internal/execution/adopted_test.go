@@ -2,12 +2,14 @@ package execution
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"grapevine/app"
+	"grapevine/internal/testapp"
 )
 
 // The peer once lost the results of block 2 in a crash, and adopted the state. Later the application is reset, and a changed program
@@ -44,12 +46,12 @@ func TestCopiedStateKeepsEarlierResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, t.TempDir())
 		w.app.Anonymous = false
-		w.grow("a")
+		w.grow("0", "a")
 		w.start()
-		w.wantExecuted(1)
+		w.wantExecuted(2)
 		w.stop()
 		w.grow("b", "c", "d")
-		for height := uint64(2); height <= 3; height++ {
+		for height := uint64(3); height <= 4; height++ {
 			b, err := w.cfg.Ledger.Block(height)
 			w.must(err)
 			_, err = w.app.Execute(t.Context(), app.Block{Height: height, ID: b.ID(), Txs: b.Txs})
@@ -65,13 +67,57 @@ func TestCopiedStateKeepsEarlierResults(t *testing.T) {
 		}
 		w.start()
 		w.wantProblem("")
-		want(nil, ErrUnknown, ErrUnknown, nil)
+		want(nil, ErrUnknown, ErrUnknown, ErrUnknown, nil)
 		w.app.Kill()
 		w.start()
 		w.wantProblem("connection refused")
-		want(nil, ErrPending, ErrPending, ErrPending)
+		want(nil, ErrPending, ErrPending, ErrPending, ErrPending)
 		w.app.Restart(0)
 		w.wantProblem("")
-		want(nil, ErrUnknown, ErrUnknown, nil)
+		want(nil, ErrUnknown, ErrUnknown, ErrUnknown, nil)
+	})
+}
+
+// crashing gives block 2 a wrong result, and cannot commit it.
+type crashing struct {
+	*testapp.App
+	height uint64
+}
+
+func (c *crashing) Execute(ctx context.Context, b app.Block) (app.Outcome, error) {
+	out, err := c.App.Execute(ctx, b)
+	if c.height = b.Height; err == nil && b.Height == 2 {
+		out.Results[0].Code, out.Hash = 77, []byte("wrong")
+	}
+	return out, err
+}
+
+func (c *crashing) Commit(ctx context.Context) error {
+	if c.height == 2 {
+		return errors.New("crash")
+	}
+	return c.App.Commit(ctx)
+}
+
+// The operator replaces an application that cannot commit block 2 by a copy of another peer's state.
+func TestCopyDoesNotMakeUncommittedResultsFinal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, healthy := newWorld(t, ""), new(testapp.App)
+		w.grow("a", "b", "c", "d", "e")
+		w.cfg.App = healthy // the other peer
+		w.start()
+		w.wantProblem("")
+		w.dir, w.cfg.App = t.TempDir(), &crashing{App: new(testapp.App)}
+		w.start()
+		w.wantProblem("crash")
+		if _, err := w.runner.Results(t.Context(), 2); !errors.Is(err, ErrPending) {
+			t.Fatal(err)
+		}
+		w.cfg.App = healthy
+		w.start()
+		w.wantProblem("")
+		if r, err := w.runner.Results(t.Context(), 2); err == nil && r.Result(0).Code == 77 {
+			t.Errorf("the ready peer serves the code %d and the hash %q for block 2, which no application has committed", r.Result(0).Code, r.Hash)
+		}
 	})
 }

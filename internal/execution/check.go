@@ -182,6 +182,9 @@ func (r *Runner) recheck(ctx context.Context, isOptional bool) error {
 		list, err := r.callCheck(check, txs)
 		if err != nil {
 			r.checked.fail(txs)
+			if s, _ := r.health.now(); s.doubted { // the failure is not this submission's
+				return errDoubted
+			}
 			return err
 		}
 		r.checked.pass(txs, list)

@@ -2,6 +2,7 @@ package execution
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,5 +74,47 @@ func TestPanicInARecheckKeepsOtherSequences(t *testing.T) {
 		w.grow("other")
 		w.wantProblem("")
 		w.wantAccepted(true, w.lasting("1"))
+	})
+}
+
+// slowBrittle is brittle, and takes a millisecond for each recheck.
+type slowBrittle struct{ brittle }
+
+func (s slowBrittle) Recheck(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
+	time.Sleep(time.Millisecond)
+	return s.brittle.Recheck(ctx, txs)
+}
+
+// One client has 64 pending transactions whose recheck panics. Another client submits after each block.
+func TestPanickingRechecksFailNoOtherSubmission(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newAccountWorld(t)
+		w.cfg.App = slowBrittle{brittle{w.cfg.App.(*testapp.Account)}}
+		w.app.SetHook(func(_ context.Context, point string, _ uint64) error {
+			if point == "Execute" {
+				time.Sleep(20 * time.Millisecond)
+			}
+			return nil
+		})
+		w.start()
+		for range 64 {
+			w.wantAccepted(true, w.lasting("boom"))
+		}
+		const all = 20
+		var next int
+		var last error
+		for range all {
+			w.grow("other")
+			time.Sleep(10 * time.Millisecond) // during the block
+			if _, err := w.runner.Check(t.Context(), w.lasting(fmt.Sprint(next))); err != nil {
+				last = err
+			} else {
+				next++
+			}
+			time.Sleep(time.Second)
+		}
+		if next < all {
+			t.Errorf("%d of %d valid submissions are refused: %v", all-next, all, last)
+		}
 	})
 }

@@ -163,8 +163,8 @@ func (r *Runner) takesTurnForInfo() bool {
 
 // exclusively calls do while no other call of the application runs. It records an error before the next call can begin.
 //
-// While blocks wait, the loop keeps the gate for as long as it has waited for it. So readers get at most about half of the time, and
-// cannot limit execution to one block for each slow query.
+// While blocks wait, the loop keeps the gate for as long as it has waited for it, and for one block at least. So readers get at most about
+// half of the time, and cannot limit execution to one block for each slow query.
 func (r *Runner) exclusively(ctx context.Context, do func() error) error {
 	defer r.health.begin("Check or Query")()
 	if r.turnEnd.IsZero() {
@@ -174,11 +174,12 @@ func (r *Runner) exclusively(ctx context.Context, do func() error) error {
 		}
 		r.turnEnd = time.Now().Add(time.Since(start))
 	}
+	before, _ := r.health.now()
 	err := do()
 	if err != nil && ctx.Err() == nil {
 		r.health.fail(err)
 	}
-	if s, _ := r.health.now(); err != nil || s.height >= r.cfg.Ledger.Tip().Height || !time.Now().Before(r.turnEnd) {
+	if s, _ := r.health.now(); err != nil || s.height >= r.cfg.Ledger.Tip().Height || s.height != before.height && !time.Now().Before(r.turnEnd) {
 		r.endTurn()
 	}
 	return err

@@ -212,12 +212,11 @@ func (r *Runner) Results(ctx context.Context, height uint64) (*results.Record, e
 		if s.diverged != nil || height < r.cfg.Ledger.Base() {
 			return nil, ErrUnknown
 		}
-		isCommitted := height <= s.reached || height+1 < r.cfg.Store.Next() // no record is stored before the previous block's Commit
 		record, err := r.Record(height)
 		switch {
 		case err != nil:
 			return nil, err
-		case record != nil && !record.Adopted && isCommitted:
+		case record != nil && !record.Adopted && (height == s.reached || r.hasSuccessor(height)):
 			return record, nil
 		case height <= s.height:
 			return nil, ErrUnknown
@@ -230,6 +229,13 @@ func (r *Runner) Results(ctx context.Context, height uint64) (*results.Record, e
 			return nil, fmt.Errorf("block %d is %w", height, ErrPending)
 		}
 	}
+}
+
+// hasSuccessor reports whether the next block has a record, which is stored only after this one's Commit. A copied state further on proves
+// nothing about the record before the gap.
+func (r *Runner) hasSuccessor(height uint64) bool {
+	size, err := r.cfg.Store.Size(height + 1)
+	return err == nil && size > 0
 }
 
 // Record returns the record for the ledger's block at a height, or nil. The application may not have committed it. The store may also

@@ -46,11 +46,11 @@ func TestCopiedStateKeepsEarlierResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, t.TempDir())
 		w.app.Anonymous = false
-		w.grow("0", "a")
+		w.grow("a", "b")
 		w.start()
-		w.wantExecuted(2)
+		w.wantProblem("")
 		w.stop()
-		w.grow("b", "c", "d")
+		w.grow("c", "d", "e")
 		for height := uint64(3); height <= 4; height++ {
 			b, err := w.cfg.Ledger.Block(height)
 			w.must(err)

@@ -48,7 +48,7 @@ func TestCopiedStateKeepsEarlierResults(t *testing.T) {
 		w.app.Anonymous = false
 		w.grow("a", "b")
 		w.start()
-		w.wantProblem("")
+		w.wantExecuted(1)
 		w.stop()
 		w.grow("c", "d", "e")
 		for height := uint64(3); height <= 4; height++ {

@@ -100,7 +100,7 @@ func TestAbandonedQueriesKeepNoQueryOut(t *testing.T) {
 	})
 }
 
-// Release 0.4.0 has noted block 1, and was stopped during its FinalizeBlock. The application's process lives through the upgrade.
+// A peer of release 0.4.0 has recorded block 1 as uncommitted, and stops during FinalizeBlock. The application is not restarted at the upgrade.
 func TestBlockNotedByAnEarlierReleaseIsNotSentTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{staged: []string{"a"}, finalized: 1}

@@ -146,7 +146,7 @@ func (c *Client) rememberDurably(m memo) error {
 	return err
 }
 
-// Restarted notes that the application of a stopped peer has been restarted.
+// Restarted records in a stopped peer's file that its application has restarted, and so holds no uncommitted block.
 func Restarted(notesPath string) error {
 	m, err := notes(notesPath).read()
 	if err != nil || m == m.ofNewProcess() {

@@ -106,7 +106,7 @@ func New(seed uint64) *Core {
 	return &Core{rng: rand.New(rand.NewPCG(seed, 0)), results: map[uint64]uint64{}}
 }
 
-// Claim returns the first part of the claim about a state. It is "" if the state is not known.
+// Claim returns the text in which a peer advertises its state at a height, without the digest of the results. It is "" for an unknown state.
 func Claim(height uint64, s State) string {
 	if height == 0 || len(s.Hash) == 0 && s.Block == [32]byte{} {
 		return ""

@@ -34,7 +34,7 @@ func newGate() *gate {
 	return &gate{checks: newLane(), queries: newLane()}
 }
 
-// lock waits until no reader runs, and keeps new ones out.
+// lock waits for the running checks and queries to return, and blocks new ones until unlock.
 func (g *gate) lock(ctx context.Context) error {
 	if err := g.queries.running.Acquire(ctx, maxReaders); err != nil {
 		return err

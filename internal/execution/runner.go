@@ -29,7 +29,7 @@ import (
 	"grapevine/ledger"
 )
 
-// Config configures a runner. All fields but Trust, RefusedFile and Dropped are required, and Late only for a Foreign application.
+// Config configures a runner. Trust, RefusedFile and Dropped are optional. Late is required only for an ABCI application: see Foreign.
 type Config struct {
 	App     app.Application
 	Network app.Network

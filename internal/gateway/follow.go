@@ -81,7 +81,7 @@ func (g *Gateway) isIndexValid(base uint64) (bool, error) {
 	return digestOf(last) == at.digest, err
 }
 
-// digestOf identifies a block, its results and the state after it. It is zero without a record.
+// digestOf returns a hash of a block's ID, its results and the state hash after it, or zero for a nil record.
 func digestOf(record *results.Record) hash {
 	if record == nil {
 		return hash{}

@@ -95,7 +95,7 @@ func TestIndexIsBuiltAgainAfterItsDirectoryIsDeleted(t *testing.T) {
 	})
 }
 
-// failing has the right hashes, and fails every transaction up to a height.
+// failing is an application that returns correct state hashes, but an error code for every transaction up to a height.
 type failing struct {
 	*bank
 	upTo uint64

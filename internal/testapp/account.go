@@ -51,7 +51,7 @@ func (a *Account) Check(ctx context.Context, txs []*block.Tx) ([]app.Result, err
 	return a.checkAs(ctx, "Check", txs)
 }
 
-// Recheck implements execution.Foreign. The hook gets the point "Recheck".
+// Recheck implements execution.Foreign. It calls the function of SetHook with the name "Recheck".
 func (a *Account) Recheck(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
 	return a.checkAs(ctx, "Recheck", txs)
 }

@@ -93,12 +93,12 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 	for i, t := range b.Txs {
 		txs[i].Size = t.Size()
 		if at, _, ok := l.cfg.Pool.Arrived(t.ID()); ok {
-			txs[i].Arrived, txs[i].Pushed = at, l.cfg.Pool.WasBroadcast(t.ID())
+			txs[i].Arrived, txs[i].Pushed, txs[i].Routed = at, l.cfg.Pool.WasBroadcast(t.ID()), l.cfg.Pool.WasRouted(t.ID())
 		}
 	}
 	l.publisher.with(func(c *txroute.Core, _ time.Time) {
 		for i, t := range b.Txs {
-			txs[i].Routed = c.IsRouted(t.ID())
+			txs[i].Routed = txs[i].Routed || c.IsRouted(t.ID())
 		}
 	})
 	described := message.Describe(&b.Header)

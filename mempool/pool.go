@@ -236,6 +236,14 @@ func (p *Pool) WasBroadcast(id block.ID) bool {
 	return ok && e.isBroadcast
 }
 
+// WasRouted reports whether an available transaction has arrived in a batch for the orderers alone: see Batch.Routed.
+func (p *Pool) WasRouted(id block.ID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	e, ok := p.table.get(id)
+	return ok && e.isRouted
+}
+
 // Room reports whether the pool would accept another transaction of the usual size from a neighbour.
 func (p *Pool) Room(from string) bool {
 	p.mu.Lock()

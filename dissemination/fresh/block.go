@@ -117,6 +117,7 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 	}
 	b := e.addOwn(now, d)
 	b.asShards, b.plannedShards = asShards, sending.PlannedShards
+	e.listing.last, e.listing.txs = b, txs
 	if !b.asShards {
 		if e.pushOwn(now, b, txs) {
 			return

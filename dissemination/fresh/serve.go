@@ -55,7 +55,15 @@ func (b *entry) canServe(indexes []uint32) bool {
 
 func (e *Engine) serve(b *entry, to wire.PeerID, requestID uint32, indexes []uint32) {
 	e.stats.Served++
-	e.noteFetch(b, to, indexes)
+	if l := e.listing; b == l.last {
+		bytes := 0
+		for _, i := range indexes {
+			if int(i) < len(l.txs) {
+				bytes += l.txs[i].Size
+			}
+		}
+		e.noteMiss(to, bytes)
+	}
 	e.effects.Add(effect.Serve{To: to, Block: b.block.ID, RequestID: requestID, Indexes: indexes, Stored: b.stage == Durable})
 }
 

@@ -3,7 +3,6 @@ package fresh
 import (
 	"time"
 
-	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
 	"grapevine/p2p/wire"
@@ -18,6 +17,8 @@ const (
 	// that they save, and have at most maxListedBytes together.
 	listedRate     = 50e6 / 8
 	maxListedBytes = 256 << 10
+	// maxRiskedBytes is what the peers may request together if a claim is false, and no pool has the transactions: a quarter of a second.
+	maxRiskedBytes = listedRate / 4
 	// shardsAfterMiss is the number of blocks that go as shards after many peers had to request transactions. A request takes a round
 	// trip, while parity replaces what pools lack (a guess).
 	shardsAfterMiss = 32
@@ -34,6 +35,9 @@ type listing struct {
 	served uint64 // Stats.Served then
 	resume uint64 // blocks below this height go as shards
 	cold   uint64 // blocks below this height, of at most maxListedBytes, bring all their transactions
+
+	last *entry       // the last block that this peer has sent to all; nil: none
+	txs  []ProposedTx // of that block
 }
 
 func (e *Engine) doubtsPools(d message.Block) bool {
@@ -57,11 +61,20 @@ func (e *Engine) sendWholeToOrderers(b *entry, proposed []ProposedTx) {
 	}
 }
 
-// noteFetch stops relying on the pools if another orderer lacks more than a quarter of this peer's block, since the chain waits for its
-// request. That a neighbour has pushed a transaction to all peers is only its claim.
-func (e *Engine) noteFetch(b *entry, from wire.PeerID, indexes []uint32) {
-	if b.facts.Via == arrival.Own && !b.isPrivate && e.orderers.NeedSeal && e.orderers.Has(from) && 4*len(indexes) > b.count {
-		e.listing.cold = max(e.listing.cold, b.block.Height+shardsAfterMiss)
+// noteMiss stops relying on the pools if another orderer has had to request more than a quarter of this peer's last block, since the chain
+// waits for that. That a neighbour has pushed a transaction to all peers is only its claim.
+func (e *Engine) noteMiss(from wire.PeerID, bytes int) {
+	if l := &e.listing; e.orderers.NeedSeal && e.orderers.Has(from) && 4*bytes > l.last.block.BodyBytes {
+		l.cold = max(l.cold, l.last.block.Height+shardsAfterMiss)
+	}
+}
+
+// OnBlockComplete handles a neighbour's report of what its pool lacked of a block that went as shards.
+func (e *Engine) OnBlockComplete(from wire.PeerID, m *message.BlockComplete) {
+	if b := e.listing.last; b != nil && b.block.ShortID() == m.ShortBlockID {
+		if g := b.block.BodyCode; min(m.PoolMisses, g.Data) > b.plannedShards*g.Leaf { // the leaves that were sent did not suffice
+			e.noteMiss(from, m.PoolMisses*g.Symbol)
+		}
 	}
 }
 
@@ -75,7 +88,7 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	pooled, unknownBytes := 0, 0
 	for i := range proposed {
 		t := &proposed[i]
-		t.isDoubted = d.Coded() && e.doubtsPools(d)
+		t.isDoubted = d.Coded() && e.doubtsPools(d) || t.Size*len(e.peers) > maxRiskedBytes // no peer pushes that much: see txs.Uplink
 		if t.isPooled = t.Pushed && !t.Routed && !t.isDoubted && now.Add(trip).Sub(t.Arrived) >= minAge; t.isPooled {
 			pooled++
 		} else {
@@ -89,7 +102,7 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 		l.height = 0
 	}
 	bytes := (d.IDListBytes + unknownBytes) * len(e.peers)
-	isShort := unknownBytes <= maxPrefillBytes && bytes <= min(int(trip.Seconds()*listedRate), maxListedBytes)
+	isShort := unknownBytes <= maxPrefillBytes && bytes <= min(int(trip.Seconds()*listedRate), maxListedBytes) && d.BodyBytes*len(e.peers) <= maxRiskedBytes
 	isNew := e.blocks[d.ID] == nil // a block that is sent again goes as shards, which need no pools
 	if !d.Coded() || !isShort || !isNew || 2*pooled <= len(proposed) || d.Height < e.listing.resume || e.cfg.Fanout > 0 || e.cfg.Mode == PullOnly {
 		return d.Coded()

@@ -65,6 +65,8 @@ func TestWarmBlockWithAShortListNeedsNoShards(t *testing.T) {
 	}{
 		{50 * time.Millisecond, 100, 4, false},
 		{50 * time.Millisecond, 100, 60, true},
+		{50 * time.Millisecond, 200, 0, false},
+		{50 * time.Millisecond, 300, 0, true}, // too much to send to all, should they lack it
 		{50 * time.Millisecond, 2000, 0, true},
 		{100 * time.Microsecond, 100, 0, true},
 	} {
@@ -151,5 +153,42 @@ func TestBlocksBringTheirTransactionsAfterAnOrdererLackedMany(t *testing.T) {
 				t.Errorf("%+v: block %d is cold: %v, and goes as shards: %v", c, height, isCold, asShards)
 			}
 		}
+	}
+}
+
+func TestMissesCountByTheirBytes(t *testing.T) {
+	for _, c := range []struct {
+		name            string
+		planned, missed int // leaves, and symbols
+		isCold          bool
+	}{
+		{"a request for one large transaction", 0, 0, true},
+		{"too little parity", 4, 100, true},
+		{"enough parity", 7, 100, false},
+		{"a small part", 4, 90, false},
+		{"a cold block", 25, 10_000, false},
+	} {
+		e := meshProducer(50 * time.Millisecond)
+		e.orderers = message.Orderers{Peers: map[block.PublicKey]wire.PeerID{{1}: "0"}, NeedSeal: true}
+		b, txs := codedBlock(1, 100, 0)
+		b.BodyCode.Data, txs[0].Size = 391, 7000
+		e.Proposed(at(0), b, txs, Sending{NoShards: c.planned == 0, PlannedShards: c.planned})
+		if c.planned == 0 {
+			e.OnFetch(at(100), "0", &message.Fetch{Block: b.ID, RequestID: 1, Indexes: []uint32{0}})
+		} else {
+			e.OnBlockComplete("0", &message.BlockComplete{ShortBlockID: b.ShortID(), PoolMisses: c.missed})
+		}
+		b, txs = codedBlock(2, 100, 0)
+		if e.Plan(at(200), b, txs); txs[0].LikelyUnknown(at(200)) != c.isCold {
+			t.Errorf("after %s the next block is cold: %v", c.name, !c.isCold)
+		}
+	}
+}
+
+func TestNoPoolHasATransactionThatIsTooLargeToPush(t *testing.T) {
+	b, txs := codedBlock(1, 2, 0)
+	txs[0].Size, txs[1].Size = 30_000, 60_000
+	if meshProducer(50*time.Millisecond).Plan(at(200), b, txs); txs[0].LikelyUnknown(at(200)) || !txs[1].LikelyUnknown(at(200)) {
+		t.Errorf("the plan is %+v", txs)
 	}
 }

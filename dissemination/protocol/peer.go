@@ -225,6 +225,7 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 	case *message.GetShards:
 		p.spread.OnGetShards(now, from, m)
 	case *message.BlockComplete:
+		p.fresh.OnBlockComplete(from, m)
 		p.spread.OnBlockComplete(now, from, m)
 	case *message.ShardsAck:
 		p.spread.OnShardsAck(now, from, m)

@@ -32,6 +32,7 @@ func TestSoakFaultyFollower(t *testing.T) {
 		{"floods through relays", []strategy{{Do: push, Every: 100, Txs: 20, Bytes: 10, Count: 1 << 20, Relay: true, Peers: all, Rotate: true}}},
 		{"hands over a flood", []strategy{{Do: push, Every: 100, Txs: 20, Bytes: 10, Count: 1 << 20, HandOver: true, Peers: leader}}},
 		{"sends the leader large transactions", []strategy{{Do: push, Every: 500, Txs: 1, Bytes: largePayload, Count: 1, Peers: leader}}},
+		{"sends the leader bursts", []strategy{{Do: push, Every: 500, Txs: 4, Bytes: largePayload / 4, Count: 1, Peers: leader}}},
 		{"holds slots", []strategy{wishes, {Do: holdSlot, Every: 100, Lag: 1800, Count: 100, Peers: all}}},
 		{"reads slowly", []strategy{{Do: readBlocks, Every: 1000, Bytes: 16 << 10, Peers: all}}},
 		{"reads quickly", []strategy{{Do: readBlocks, Every: 100, Peers: leader}}},

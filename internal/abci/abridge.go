@@ -12,12 +12,13 @@ import (
 	"grapevine/app"
 )
 
-// A client decides how many events its transaction emits, so a response that does not fit into memory must not stop the application.
+// A client decides how many events and how much data its transaction yields, so a response that does not fit into memory must not stop the application.
 
 // abridgment says what is kept of the length-delimited fields of a message. A field that it lacks is kept whole.
 type abridgment map[protowire.Number]struct {
 	limit  int        // the field is cut at this size; 0: it is replaced by detailIncomplete
 	fields abridgment // if not nil, the field is a message to which this applies instead
+	isTx   bool       // that message is the result of a block's transaction
 }
 
 // Logs and data are cut just above their limits, so that the node still sees that they are too long.
@@ -27,7 +28,7 @@ var (
 	}
 	abridgedResponse = abridgment{
 		checkTx.response():       {fields: abridgedResult},
-		finalizeBlock.response(): {fields: abridgment{finalizedEvent: {}, finalizedResult: {fields: abridgedResult}}},
+		finalizeBlock.response(): {fields: abridgment{finalizedEvent: {}, finalizedResult: {fields: abridgedResult, isTx: true}}},
 		query.response(): {fields: abridgment{
 			resultLog: abridgedResult[resultLog], answerInfo: {limit: app.MaxLog},
 			answerKey: {limit: app.MaxAnswer + 1}, answerData: {limit: app.MaxAnswer + 1}, answerProof: {limit: app.MaxAnswer + 1},
@@ -40,6 +41,7 @@ type abridger struct {
 	r      *bufio.Reader
 	room   int // how many more bytes it may keep
 	offset int // how many it has read
+	stored int // how many more bytes of a block's logs and data the node stores
 }
 
 // ReadByte implements io.ByteReader.
@@ -71,7 +73,9 @@ func (a *abridger) read(size int, keep abridgment) (m message, _ error) {
 		case kind == protowire.VarintType:
 			m = m.number(id, value)
 		case rule.fields != nil:
-			b, err = a.read(int(value), rule.fields)
+			if b, err = a.read(int(value), rule.fields); err == nil && rule.isTx {
+				b, err = a.keepStored(b)
+			}
 			m = m.bytes(id, b)
 		case hasRule && rule.limit == 0:
 			if _, err = a.cut(int(value), 0); err != nil {
@@ -99,6 +103,14 @@ func (a *abridger) read(size int, keep abridgment) (m message, _ error) {
 	return m, nil
 }
 
+// keepStored reduces a result of a block to its gas, its codespace, and what the node will store of the rest.
+func (a *abridger) keepStored(result message) (message, error) {
+	r, err := decodePlainResult(result, txData)
+	kept := append(encodeStored(r, &a.stored), txDetails(result, new(0))...)
+	a.room += len(result) - len(kept)
+	return kept, err
+}
+
 // cut reads size bytes, and returns at most limit of them.
 func (a *abridger) cut(size, limit int) (b []byte, err error) {
 	if err = a.spend(min(size, limit)); err == nil {
@@ -113,7 +125,7 @@ func (a *abridger) cut(size, limit int) (b []byte, err error) {
 
 func (a *abridger) spend(size int) error {
 	if a.room -= size; a.room < 0 {
-		return fmt.Errorf("%w: want at most %d bytes besides events: have the application return less data, or lower max_block_txs", errTooLarge, maxMessage)
+		return fmt.Errorf("%w: want at most %d bytes besides events and results: correct the application", errTooLarge, maxMessage)
 	}
 	return nil
 }

@@ -34,7 +34,6 @@ type Client struct {
 	// Of the session:
 	extended    bool // see the package comment
 	initialized bool // InitChain has been answered
-	heights     heights
 	listener    listenerID
 	unverified  int // see maxUnverified; execution.Foreign's checks do not overlap
 	// executed is the state after the last FinalizeBlock, and committed that after the last Commit.
@@ -102,7 +101,7 @@ func (c *Client) Info(ctx context.Context, network app.Network) (_ app.State, er
 		return state, nil
 	}
 	c.checkState.Store(c.resets)
-	if state, err = c.reconcile(ctx, state); err != nil {
+	if state, err = c.reconcile(state); err != nil {
 		return state, err
 	}
 	if state.Height == 0 && !c.initialized {
@@ -144,7 +143,7 @@ func (c *Client) connect(ctx context.Context) (s *session, err error) {
 	}
 	if isNew {
 		c.session.Store(s)
-		c.initialized, c.heights, c.committed, c.resets = false, unknown, app.State{}, c.resets+1
+		c.initialized, c.committed, c.resets = false, app.State{}, c.resets+1
 		c.listener, c.unverified = identifyListener(c.address, s.consensus.socket.RemoteAddr()), 0
 	}
 	return s, nil

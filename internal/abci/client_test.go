@@ -24,7 +24,7 @@ func TestOrderOfCalls(t *testing.T) {
 	c.Info(t.Context(), network) // as while the chain is idle
 	outcome := executeAndCommit(t, c, blockOf(1, "a", "b"))
 	executeAndCommit(t, c, blockOf(2))
-	if got, want := f.take(), "Info InitChain(test,1) Info Process Finalize(1) Info Commit Process Finalize(2) Commit"; got != want {
+	if got, want := f.take(), "Info InitChain(test,1) Info Process Finalize(1) Commit Process Finalize(2) Commit"; got != want {
 		t.Errorf("the calls are\n%s, want\n%s", got, want)
 	}
 	if len(outcome.Results) != 2 || string(outcome.Results[1].Data) != "b" || string(outcome.Hash) != "a,b" {
@@ -193,7 +193,7 @@ func TestRejectedTransactionsAreLeftOut(t *testing.T) {
 	wantError(t, err, "rejects even an empty block")
 }
 
-// Whenever the peer is killed, each block is written once, and an application that follows the specification gets one Commit for it.
+// Whenever the peer is killed, each block is written once, and the application gets one Commit for it.
 func TestPeerIsKilledBeforeCommit(t *testing.T) {
 	for _, early := range []bool{false, true} {
 		for killedAt := uint64(1); killedAt <= 2; killedAt++ {
@@ -217,36 +217,6 @@ func TestPeerIsKilledBeforeCommit(t *testing.T) {
 				t.Errorf("early %t, killed at %d: it has written %v after %s", early, killedAt, f.written, calls)
 			}
 		}
-	}
-}
-
-// The peer stops before its Commit has arrived, and again before the one that it repeats has.
-func TestPeerStopsBeforeTheRepeatedCommit(t *testing.T) {
-	home, stops := t.TempDir(), make(chan context.CancelFunc, 1)
-	untilCommit := func() context.Context {
-		ctx, stop := context.WithCancel(t.Context())
-		stops <- stop
-		return ctx
-	}
-	f := &fake{early: true, intercept: func(kind protowire.Number, _ net.Conn) bool {
-		if kind != 11 || len(stops) == 0 {
-			return false
-		}
-		(<-stops)()
-		<-t.Context().Done()
-		return true
-	}}
-	c, _ := connect(t, f.dial, home)
-	execute(t, c, blockOf(1, "1"))
-	wantError(t, c.Commit(untilCommit()), "no answer to Commit")
-	c.Close()
-	c = newClient(t, f.dial, home)
-	_, err := c.Info(untilCommit(), network)
-	wantError(t, err, "no answer to Commit")
-	c.Close()
-	c, _ = connect(t, f.dial, home)
-	if executeAndCommit(t, c, blockOf(2, "2")); strings.Join(f.written, "") != "12" {
-		t.Errorf("it has written %v after %s", f.written, f.take())
 	}
 }
 

@@ -20,7 +20,7 @@
 //     no block.
 //   - A caller that gives up leaves its request on the connection. So a client that hangs up ends no connection, and the Info after a
 //     cancelled FinalizeBlock cannot overtake it.
-//   - No process gets FinalizeBlock twice for a height: see uncommitted.go.
+//   - No process gets FinalizeBlock or Commit twice for a height: see uncommitted.go.
 //
 // # The extension
 //

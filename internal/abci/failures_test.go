@@ -34,7 +34,8 @@ func failingCommit(early bool) *fake {
 }
 
 func TestResultOfAFailedCommitIsNotServed(t *testing.T) {
-	for early, problem := range map[bool]string{true: "block 1 is not committed", false: "its Commit of block 1 has failed"} {
+	const problem = "its Commit of block 1 has failed"
+	for _, early := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			f := failingCommit(early)
 			p := newPeer(t, f.dial)

@@ -245,17 +245,22 @@ func encodeOutcome(o app.Outcome, txs int) (m message) {
 	}
 	room := app.MaxBlockResults
 	for _, r := range o.Results {
-		kept := results.Bound(r, room).Result
-		room -= len(kept.Log) + len(kept.Data)
-		log := strings.ToValidUTF8(r.Log, "?")
-		kept.Log = log[:min(len(log), len(kept.Log)+utf8.UTFMax)] // the node still sees that it is too long
-		encoded := encodeResult(kept, txData)
-		if len(kept.Data) < len(r.Data) {
-			encoded = encoded.number(extension, 1)
-		}
-		m = m.bytes(finalizedResult, encoded)
+		m = m.bytes(finalizedResult, encodeStored(r, &room))
 	}
 	return m.bytes(finalizedHash, o.Hash)
+}
+
+// encodeStored encodes what the node will store of a block's next result, which takes from the block's room.
+func encodeStored(r app.Result, room *int) message {
+	kept := results.Bound(r, *room).Result
+	*room -= len(kept.Log) + len(kept.Data)
+	log := strings.ToValidUTF8(r.Log, "?")
+	kept.Log = log[:min(len(log), len(kept.Log)+utf8.UTFMax)] // the node still sees that it is too long
+	m := encodeResult(kept, txData)
+	if len(kept.Data) < len(r.Data) {
+		m = m.number(extension, 1)
+	}
+	return m
 }
 
 // decodeOutcome decodes the response to a FinalizeBlock with a number of transactions.

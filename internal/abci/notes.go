@@ -17,16 +17,15 @@ type notes string
 // memo is what the client has to know about its application after a restart of the peer. The file has its fields in this order,
 // big-endian. Those that the file lacks are zero.
 type memo struct {
-	Uncommitted uint64 // the block whose Commit has begun, and may have to be repeated; 0: none
+	Uncommitted uint64 // Begun, until its Commit has succeeded; 0: none
 	Retained    uint64 // retain_height of the last Commit
 	Begun       uint64 // the last block that was sent to the application's process; 0: none
 	Reported    uint64 // the height in the last answer to Info
 	Failed      uint64 // the block whose Commit has failed in that process; 0: none
 	Listener    listenerID
-	Unfinished  uint64 // Begun, until its Commit has succeeded; 0: none
 }
 
-// shortNotes is the size of the notes of release 0.4.0, in bytes. It set Uncommitted before it sent the block.
+// shortNotes is the size of the notes of release 0.4.0, in bytes.
 const shortNotes = 16
 
 // ofNewProcess returns what remains true when the application's process has ended.

@@ -170,7 +170,8 @@ func TestInfoThatAlwaysReportsZero(t *testing.T) {
 
 // Commit panics after the application has advanced its height, and the socket server recovers.
 func TestCommitThatNeverSucceeds(t *testing.T) {
-	for early, problem := range map[bool]string{true: "block 1 is not committed", false: "its Commit of block 1 has failed"} {
+	const problem = "its Commit of block 1 has failed"
+	for _, early := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			var isRepaired atomic.Bool
 			f := &fake{early: early}
@@ -198,7 +199,7 @@ func TestCommitThatNeverSucceeds(t *testing.T) {
 	}
 }
 
-// The peer has refused the outcome of a replay, so it repeats no Commit either. Its problem names both the cause and the restart.
+// The peer has refused the outcome of a replay, so it sends no Commit. Its problem names both the cause and the restart.
 func TestContradictingReplayIsNotCommitted(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

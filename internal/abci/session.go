@@ -82,9 +82,10 @@ func (s *session) confirm(ctx context.Context) error {
 	return err
 }
 
-// processEnded reports whether the session has ended because its process has.
+// processEnded reports whether the session has ended because its process has. Between two machines a firewall may send a reset too.
 func (s *session) processEnded() bool {
-	return s.answered && errors.Is(context.Cause(s.ctx), errClosedByApp)
+	cause := context.Cause(s.ctx)
+	return s.answered && errors.Is(cause, errClosedByApp) && (!isReset(cause) || s.isLocal())
 }
 
 func (s *session) close() {
@@ -248,8 +249,11 @@ func readResponse(r *bufio.Reader, m method) (message, error) {
 }
 
 func isLost(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || isReset(err)
+}
+
+func isReset(err error) bool {
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // isSilent reports whether a connection has ended because the other machine does not answer.
@@ -261,7 +265,10 @@ var errClosedByApp = errors.New("it has closed the connection; its own log may h
 
 // explained replaces the errors of a connection that the other side has closed.
 func explained(err error) error {
-	if isLost(err) {
+	switch {
+	case isReset(err):
+		return fmt.Errorf("%w (%w)", errClosedByApp, syscall.ECONNRESET)
+	case isLost(err):
 		return errClosedByApp
 	}
 	return err

@@ -18,49 +18,23 @@ import (
 //   - Another socket listens at the application's address on this machine. This also works if the peer was down meanwhile.
 //   - Info reports a lower height than that process has reported before.
 //
-// ABCI requires that Info reports the last committed height. CometBFT's own examples report that of the last FinalizeBlock. The client
-// notes that it begins the Commit of such an application, and repeats it until it succeeds. Without that note the node may have refused the
-// block's outcome. An application that follows the specification never gets a second Commit.
+// The client repeats no call to finish a block, not even Commit: nothing says what a second one does.
 
 const remedy = "restart the application while the peer is running"
 
-// heights says when the height in an application's Info advances.
-type heights int
-
-const (
-	unknown   heights = iota // until the first block of a session
-	committed                // at Commit, or later
-	early                    // at FinalizeBlock
-)
-
-// finalizeMarked sends FinalizeBlock. With the first block of a session it finds out when the application's height advances.
+// finalizeMarked notes a block, and sends FinalizeBlock.
 func (c *Client) finalizeMarked(ctx context.Context, b app.Block, request message) (app.Outcome, error) {
 	m := c.memo
-	m.Begun, m.Unfinished, m.Uncommitted, m.Listener = b.Height, b.Height, 0, c.listener
+	m.Begun, m.Uncommitted, m.Listener = b.Height, b.Height, c.listener
 	if err := c.rememberDurably(m); err != nil {
 		return app.Outcome{}, err
 	}
 	c.executed = app.State{}
 	outcome, err := c.finalize(ctx, request, len(b.Txs))
-	if err == nil && c.heights == unknown {
-		err = c.learnHeights(ctx, b.Height)
-	}
 	if err == nil {
 		c.executed = app.State{Height: b.Height, Hash: append([]byte(nil), outcome.Hash...)}
 	}
 	return outcome, err
-}
-
-// learnHeights is called between FinalizeBlock and Commit.
-func (c *Client) learnHeights(ctx context.Context, height uint64) error {
-	state, _, err := c.info(ctx, app.Network{})
-	if err != nil {
-		return err
-	}
-	if c.heights = committed; state.Height == height {
-		c.heights = early
-	}
-	return nil
 }
 
 // commit sends Commit, and notes that it has succeeded. It syncs nothing: a lost note only makes the peer ask for a needless restart.
@@ -69,18 +43,12 @@ func (c *Client) commit(ctx context.Context) error {
 	executed := c.executed
 	c.executed = app.State{}
 	m := c.memo
-	if c.heights == early {
-		m.Uncommitted = m.Begun
-		if err := c.remember(m); err != nil {
-			return err
-		}
-	}
 	err := c.session.Load().consensus.call(ctx, commit, func(_ int, m message) (err error) {
 		retain, err = lastField(m, commitRetain)
 		return err
 	}, nil)
 	switch {
-	case c.extended, err != nil && (ctx.Err() != nil || isSilent(err) || errors.Is(err, net.ErrClosed) || m.Uncommitted > 0):
+	case c.extended, err != nil && (ctx.Err() != nil || isSilent(err) || errors.Is(err, net.ErrClosed)):
 		return err
 	case err != nil: // the application may have advanced its height before it failed
 		m.Failed = m.Begun
@@ -89,12 +57,12 @@ func (c *Client) commit(ctx context.Context) error {
 	c.committed = executed
 	c.resets++
 	c.checkState.Store(c.resets)
-	m.Uncommitted, m.Unfinished, m.Retained = 0, 0, uint64(max(int64(retain.number), 0))
+	m.Uncommitted, m.Retained = 0, uint64(max(int64(retain.number), 0))
 	return c.remember(m)
 }
 
 // reconcile returns the state from which the node may continue, given the answer to Info.
-func (c *Client) reconcile(ctx context.Context, state app.State) (app.State, error) {
+func (c *Client) reconcile(state app.State) (app.State, error) {
 	m := c.memo
 	if state.Height < m.Reported && c.committed.Height == 0 || m.Listener.differs(c.listener) {
 		m = m.ofNewProcess()
@@ -111,11 +79,7 @@ func (c *Client) reconcile(ctx context.Context, state app.State) (app.State, err
 	case state.Height < m.Begun:
 		return state, fmt.Errorf("it may hold block %d although it reports height %d, and must not get that block twice: "+remedy, m.Begun, state.Height)
 	case m.Uncommitted > 0 && state.Height == m.Uncommitted:
-		if err := c.commit(ctx); err != nil {
-			return state, fmt.Errorf("block %d is not committed: %w: correct the cause, and "+remedy, m.Uncommitted, err)
-		}
-	case m.Unfinished > 0 && state.Height == m.Unfinished:
-		return state, fmt.Errorf("it may hold block %d without having committed it, since no Commit is known to have succeeded: "+remedy, m.Unfinished)
+		return state, fmt.Errorf("it may hold block %d without having committed it, since no Commit is known to have succeeded: "+remedy, m.Uncommitted)
 	}
 	return state, nil
 }

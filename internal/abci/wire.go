@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"grapevine/app"
 )
 
 const (
@@ -97,7 +99,7 @@ func readFrame(r *bufio.Reader) (kind protowire.Number, body message, err error)
 	case size > maxFrame:
 		err = fmt.Errorf("a message of %d bytes: want at most %d", size, maxFrame)
 	case size > maxMessage:
-		frame, err = (&abridger{r: r, room: maxMessage}).read(int(size), abridgedResponse)
+		frame, err = (&abridger{r: r, room: maxMessage, stored: app.MaxBlockResults}).read(int(size), abridgedResponse)
 	default:
 		frame, err = readBytes(r, int(size))
 	}

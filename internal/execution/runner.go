@@ -133,7 +133,7 @@ func (r *Runner) loop(ctx context.Context) {
 	for pause := time.Duration(0); ctx.Err() == nil; {
 		var err error
 		if r.takesTurnForInfo() {
-			err = r.exclusively(ctx, func() error { return r.synchronize(ctx) })
+			err = r.exclusively(ctx, func() error { return r.synchronizeAfterReaders(ctx) })
 		}
 		if err == nil {
 			err = r.executeUntil(ctx, time.Now().Add(infoInterval))
@@ -146,6 +146,18 @@ func (r *Runner) loop(ctx context.Context) {
 		sleep(ctx, pause)
 		pause = min(max(2*pause, firstPause), infoInterval)
 	}
+}
+
+// synchronizeAfterReaders calls synchronize. A reader that has timed out may still run in another process, and Info then waits for it.
+// That is waiting time too: it does not shorten the loop's turn, but earns as much again.
+func (r *Runner) synchronizeAfterReaders(ctx context.Context) error {
+	s, _ := r.health.now()
+	begun := time.Now()
+	err := r.synchronize(ctx)
+	if s.doubted {
+		r.turnEnd = r.turnEnd.Add(2 * time.Since(begun))
+	}
+	return err
 }
 
 // takesTurnForInfo reports whether Info is to be called now. A routine call on an idle chain does not wait for readers, since all

@@ -23,8 +23,7 @@ type Intake struct {
 	Pool   *mempool.Pool
 	Driver *Driver
 	// Check returns an error for a transaction that this node's policy refuses. It is called after all other checks, and not for
-	// configuration transactions and markers.
-	// Optional.
+	// configuration transactions and markers. Optional.
 	Check func(*block.Tx) error
 	// CheckBatch is called after Check with the remaining payloads of a call of Submit. It returns an error for each, or nil if it
 	// refuses none. A transaction that the pool has already is not refused. Optional.
@@ -40,8 +39,8 @@ type Intake struct {
 // means that a transaction is in the journal, and stays in the pool until it is committed or expires. An error means
 // that this node has failed, or is stopping. Then some of the transactions may have been accepted.
 //
-// A transaction that the ledger knows is Committed, whatever else speaks against it. A refusal matches block.ErrExpired only if no
-// block has the transaction, and none ever will.
+// A transaction that the ledger knows is Committed, whatever else speaks against it. A refusal matches block.ErrExpired only if the
+// transaction is signed for this network, no block has it, and none ever will.
 //
 // Admission control comes before the verification of signatures, which is the most expensive check. So an overloaded
 // node does not verify transactions that it then refuses. A change of the rules or a marker that is submitted alone is exempt: it may be
@@ -89,8 +88,7 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	if len(s.txs) == 0 {
 		return s.verdicts, nil
 	}
-	bytes := sizeOf(s.txs)
-	reason := in.Driver.cannotPublish()
+	bytes, reason := sizeOf(s.txs), in.Driver.cannotPublish()
 	if isExempt := len(txs) == 1 && txs[0].Kind != block.KindPayload; reason == nil && isExempt {
 		in.Driver.admission.release(-bytes)
 	} else if reason == nil {
@@ -152,8 +150,7 @@ type candidates struct {
 	indexes  []int // index in the submission of each transaction in txs
 }
 
-// refuseIf calls check with the index of each transaction in txs, and refuses the transactions for which check
-// returns an error.
+// refuseIf calls check with the index of each transaction in txs, and refuses those for which it returns an error.
 func (s *candidates) refuseIf(check func(i int) error) {
 	txs, indexes := s.txs[:0], s.indexes[:0]
 	for i, t := range s.txs {
@@ -166,7 +163,7 @@ func (s *candidates) refuseIf(check func(i int) error) {
 	s.txs, s.indexes = txs, indexes
 }
 
-// checkStateless refuses transactions that break a limit or cannot be in the next block. It does not verify signatures.
+// checkStateless refuses transactions that break a limit or cannot be in the next block. It leaves expired ones to verifySignatures.
 func (in *Intake) checkStateless(txs []*block.Tx) *candidates {
 	s := &candidates{verdicts: make([]mempool.Verdict, len(txs)), txs: slices.Clone(txs), indexes: make([]int, len(txs))}
 	for i := range txs {
@@ -175,10 +172,12 @@ func (in *Intake) checkStateless(txs []*block.Tx) *candidates {
 	state := in.Ledger.State()
 	s.refuseIf(func(i int) error {
 		err := checkTx(state, txs[i])
-		if errors.Is(err, block.ErrNotWriter) && in.Driver.isCatchingUp(CatchupGap) {
+		switch {
+		case errors.Is(err, block.ErrExpired):
+			return nil
+		case errors.Is(err, block.ErrNotWriter) && in.Driver.isCatchingUp(CatchupGap):
 			return refusal.With(refusal.CatchingUp, fmt.Errorf("transaction %s: its sender is not a writer at height %d, and this peer lacks later blocks, which may add it: submit the same bytes again later, or to another peer", txs[i].ID().Short(), state.Tip.Height+1))
-		}
-		if err != nil && !errors.Is(err, block.ErrNotWriter) {
+		case err != nil && !errors.Is(err, block.ErrNotWriter):
 			return err
 		}
 		return cmp.Or(in.Driver.checkUncommitted(txs[i]), err) // a block may have included it before its writer was removed
@@ -198,15 +197,16 @@ func checkTx(state *chain.State, t *block.Tx) error {
 	return err
 }
 
-// verifySignatures refuses transactions with an invalid signature, and transactions that Check refuses.
+// verifySignatures refuses transactions with an invalid signature, then the expired ones, and then those that Check refuses.
 func (in *Intake) verifySignatures(s *candidates) {
-	errs := in.Ledger.State().Rules().VerifyTxs(s.txs)
+	state := in.Ledger.State()
+	errs := state.Rules().VerifyTxs(s.txs)
 	s.refuseIf(func(i int) error {
 		switch {
 		case s.txs[i].Kind == block.KindConfig:
 			return errs[i]
-		case errs[i] != nil || in.Check == nil || s.txs[i].Kind == block.KindMarker:
-			return refusal.With(refusal.BadSignature, errs[i])
+		case errs[i] != nil || s.txs[i].Expiry <= state.Tip.Height || in.Check == nil || s.txs[i].Kind == block.KindMarker:
+			return cmp.Or(refusal.With(refusal.BadSignature, errs[i]), checkTx(state, s.txs[i]))
 		}
 		err := in.Check(s.txs[i])
 		if errors.Is(err, block.ErrExpired) { // only the chain decides that

@@ -60,6 +60,7 @@ func TestCommittedComesBeforeEveryRefusal(t *testing.T) {
 		fresh["outdated_change"] = d.change(tip, chain.Step{Action: chain.SetMaxBlockTxs, Value: 100})
 		commit(old["outdated_change"])
 		wantVerdict(t, "a transaction of another network", in, sig.NewKey([32]byte{2}).SignTx(block.ID{9}, block.TxFields{Expiry: 5}), "bad_signature")
+		wantVerdict(t, "one that would be expired here", in, sig.NewKey([32]byte{2}).SignTx(block.ID{9}, block.TxFields{Expiry: 1}), "bad_signature")
 		together, err := in.Submit(d.t.Context(), []*block.Tx{old["expired"], old["outdated_change"], old["outdated_change"]})
 		if err != nil || together[1].Status != mempool.Committed || cause.Code(block.KindConfig, together[2].Err) != refusal.Undetermined {
 			t.Errorf("the verdicts on committed changes in one request are %v, %v: want the first one committed, and the next undetermined", together, err)

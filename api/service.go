@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 
 	"connectrpc.com/connect"
@@ -115,10 +116,10 @@ func verdictView(t *block.Tx, v mempool.Verdict) *apipb.TxVerdict {
 	if v.Err != nil {
 		code := cause.Code(t.Kind, v.Err)
 		unknownBelow, _ := errors.AsType[refusal.UnknownBelow](v.Err)
-		out.Reason, out.Code, out.Retry, out.KnownFrom = v.Err.Error(), string(code), code.Retry(), uint64(unknownBelow)
+		out.Reason, out.Code, out.Retry, out.KnownFrom = strings.ToValidUTF8(v.Err.Error(), "?"), string(code), code.Retry(), uint64(unknownBelow)
 	}
 	if r, ok := errors.AsType[*app.Refusal](v.Err); ok {
-		out.Result = &apipb.TxResult{Code: r.Code, Log: r.Log, Data: r.Data}
+		out.Result = &apipb.TxResult{Code: r.Code, Log: strings.ToValidUTF8(r.Log, "?"), Data: r.Data}
 	}
 	return out
 }

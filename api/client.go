@@ -56,10 +56,12 @@ type Credentials struct {
 }
 
 // DialWith is like Dial, with credentials. An address without a scheme means https:// if there is a CA, a fingerprint or a client
-// certificate, or if the token would otherwise leave the machine in clear text.
+// certificate, or if the token would otherwise leave the machine in clear text. Requests fail if a new connection stays silent for 10 s,
+// or an open one answers no ping.
 func DialWith(addr string, c Credentials) (*Client, error) {
 	conn, err := apiconn.New(addr, apiconn.Config{
 		Token: c.Token, CAFile: c.CAFile, Fingerprint: c.Fingerprint, CertFile: c.CertFile, KeyFile: c.KeyFile, AllowCleartext: c.AllowCleartext,
+		CloseSilent: true,
 	})
 	if err != nil {
 		return nil, err

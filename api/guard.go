@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"grapevine/internal/access"
+	"grapevine/internal/apicall"
 )
 
 // guard passes allowed requests to next, and limits their memory and time.
@@ -42,6 +43,10 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			return
 		}
 		defer done()
+		if scope >= access.Read {
+			h.Set(apicall.NetworkHeader, s.network)
+			h.Add("Access-Control-Expose-Headers", apicall.NetworkHeader)
+		}
 		if scope < access.Submit {
 			budget.body.release()
 			budget.body = s.reads.open(from)

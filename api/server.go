@@ -25,6 +25,7 @@ import (
 // Server is the API of a node.
 type Server struct {
 	cfg      Config
+	network  string // the ID of the genesis
 	listener *connLimiter
 	cookie   cookie
 	mux      *router
@@ -61,6 +62,7 @@ func Listen(cfg Config) (*Server, error) {
 	}
 	s := &Server{
 		cfg:      cfg,
+		network:  cfg.Genesis.ID().String(),
 		listener: newConnLimiter(l),
 		errors:   connect.NewErrorWriter(),
 		bodies:   newLimiter(maxRequestMemory),

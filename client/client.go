@@ -47,7 +47,7 @@ type Config struct {
 	CertFile, KeyFile string
 	// AllowCleartext allows a token without TLS to a host that is not loopback.
 	AllowCleartext bool
-	// Dial opens connections, as that of http.Transport does. Nil means TCP.
+	// Dial opens connections, as that of http.Transport does. Nil means TCP, with TLS through the proxy that HTTPS_PROXY and NO_PROXY select.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 

@@ -20,6 +20,8 @@ const (
 	statusAge = time.Second
 	// submitWait is how long a submission waits for the commit. Most transactions then need a single request.
 	submitWait = time.Second
+	// maxRequest is the size above which a peer gives no verdict on a transaction, but refuses the request. No network allows as much.
+	maxRequest = 4 << 20
 )
 
 // The outcomes of Submit and Commit other than success and refusal. Match them with errors.Is.
@@ -135,10 +137,13 @@ func (c *Client) commit(ctx context.Context, signed failover.Signed) (Receipt, e
 
 // place gets a transaction into a block, and notes its place. It returns the result too if the peer's verdict has it.
 func (c *Client) place(ctx context.Context, signed failover.Signed, r *Receipt) (*apipb.TxResult, error) {
+	if size := signed.Tx.Size(); size > maxRequest {
+		return nil, &RefusedError{Code: string(refusal.TooLarge), Reason: fmt.Sprintf("it is too large: %d bytes, want at most the network's max_tx_bytes", size)}
+	}
 	verdicts, err := c.peers.Submit(ctx, []*block.Tx{signed.Tx}, submitWait, c.patience)
 	v := verdicts[0]
 	switch code := refusal.Code(v.GetCode()); {
-	case err != nil && v.InDoubt:
+	case err != nil && (v.InDoubt || code == refusal.Undetermined):
 		return nil, fmt.Errorf("%w: %w", ErrUnknown, err)
 	case err != nil:
 		return nil, err

@@ -43,7 +43,7 @@ type Node struct {
 
 // New returns a client that uses a connection.
 func New(conn *apiconn.Conn) *Node {
-	return &Node{conn, apipbconnect.NewNodeClient(conn.HTTP, conn.URL, connect.WithReadMaxBytes(maxAnswerBytes))}
+	return &Node{conn, apipbconnect.NewNodeClient(checkingClient{conn.HTTP}, conn.URL, connect.WithReadMaxBytes(maxAnswerBytes))}
 }
 
 // Handle refers to a Node, and to how long submissions wait for blocks. An exported type that embeds it gains no exported name.
@@ -145,7 +145,10 @@ func (n *Node) Submit(ctx context.Context, wait time.Duration, txs []*block.Tx) 
 		if len(res.Verdicts) != count {
 			return verdicts, fmt.Errorf("node at %s: %d verdicts on %d transactions", n.Conn.Addr, len(res.Verdicts), count)
 		}
-		for _, v := range res.Verdicts {
+		for i, v := range res.Verdicts {
+			if id := txs[i].ID(); v.Status == "" || v.Id != "" && v.Id != id.String() {
+				return verdicts, fmt.Errorf("node at %s: the answer has no verdict on transaction %s", n.Conn.Addr, id.Short())
+			}
 			if v.Status == StatusRefused && v.Code == "" {
 				code := refusal.OfEarlierRelease(v.Reason)
 				v.Code, v.Retry = string(code), code.Retry()

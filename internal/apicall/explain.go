@@ -15,7 +15,13 @@ import (
 func (n *Node) Explain(err error) error {
 	var netErr *net.OpError
 	isNetErr := errors.As(err, &netErr)
-	if isNetErr && netErr.Op == "dial" && !errors.Is(err, context.Canceled) {
+	switch timeout, _ := errors.AsType[net.Error](err); {
+	case errors.Is(err, context.Canceled):
+	case isNetErr && netErr.Op == "proxyconnect":
+		return fmt.Errorf("the proxy of HTTPS_PROXY gives no connection to %s: correct the variable, or add the host to NO_PROXY: %w", n.Conn.Addr, err)
+	case isNetErr && netErr.Timeout(), timeout != nil && timeout.Timeout() && connect.CodeOf(err) != connect.CodeDeadlineExceeded: // not the caller's deadline
+		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("no peer answers at %s in time: is it running, and do firewalls let the connection pass? %w", n.Conn.Addr, err))
+	case isNetErr && netErr.Op == "dial":
 		return fmt.Errorf("no peer answers at %s: is it running? peer start, or --api ADDR, or --peer I for one of a testnet: %w", n.Conn.Addr, err)
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || isNetErr {

@@ -33,9 +33,10 @@ type Config struct {
 	CertFile, KeyFile string
 	// AllowCleartext allows a token without TLS to a host that is not loopback.
 	AllowCleartext bool
-	// CloseSilent closes a connection of HTTP/2 that answers no ping. Its requests then fail, instead of waiting for a suspended node.
+	// CloseSilent closes a connection that does not complete its handshake, or answers no ping of HTTP/2. Its requests then fail,
+	// instead of waiting for a suspended node.
 	CloseSilent bool
-	// Dial opens connections. Nil means TCP.
+	// Dial opens connections. Nil means TCP, with TLS through the proxy that HTTPS_PROXY and NO_PROXY select.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
@@ -60,16 +61,13 @@ func New(addr string, cfg Config) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := newTransport(cfg.Dial, tlsConfig)
-	if cfg.CloseSilent {
-		t.closeSilent()
-	}
-	auth := &authenticator{next: t, base: base, user: a.user, token: cfg.Token, usesCookie: cfg.Token == "" && cfg.CertFile == ""}
+	t := newTransport(cfg, tlsConfig)
+	auth := &authenticator{next: t, base: base, caFile: cfg.CAFile, user: a.user, token: cfg.Token, usesCookie: cfg.Token == "" && cfg.CertFile == ""}
 	return &Conn{HTTP: &http.Client{Transport: auth, CheckRedirect: noRedirect}, URL: base, Addr: a.shown, transport: t}, nil
 }
 
 // Close closes the connections that have no request.
-func (c *Conn) Close() { c.transport.closeIdle() }
+func (c *Conn) Close() { c.transport.pool.Load().closeIdle() }
 
 // baseURL returns the URL of an address, or an error if the credentials do not fit it.
 func (c Config) baseURL(a address) (string, error) {

@@ -1,7 +1,10 @@
 package apiconn
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"io"
 	"log"
 	"net/http"
@@ -10,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // No case opens a connection.
@@ -77,6 +81,20 @@ func TestServerIsVerifiedBeforeItGetsTheToken(t *testing.T) {
 			}
 		} else if c.want == "" || !strings.Contains(err.Error(), c.want) || len(tokens) > 0 {
 			t.Errorf("%+v: %v, want %q", c.cfg, err, c.want)
+		}
+	}
+}
+
+func TestAdviceFitsTheCauseOfAFailedVerification(t *testing.T) {
+	hour := time.Now().Add(time.Hour)
+	for want, err := range map[string]error{
+		"use a host name":    x509.HostnameError{Certificate: &x509.Certificate{DNSNames: []string{"node.example"}}, Host: "node"},
+		"to renew":           x509.CertificateInvalidError{Cert: &x509.Certificate{NotBefore: hour}, Reason: x509.Expired},
+		"ca.crt has neither": x509.UnknownAuthorityError{},
+	} {
+		got := explainTLS(&tls.CertificateVerificationError{Err: err}, "ca.crt")
+		if !errors.Is(got, ErrTLS) || !strings.Contains(got.Error(), want) || strings.Contains(got.Error(), "--tls-ca") {
+			t.Errorf("got %v, want %q", got, want)
 		}
 	}
 }

@@ -14,6 +14,7 @@ type authenticator struct {
 	next       http.RoundTripper
 	base       string        // Conn.URL
 	user       *url.Userinfo // credentials for a proxy; nil: none
+	caFile     string
 	token      string
 	usesCookie bool
 	cookie     atomic.Pointer[cookie] // the last one that was read; nil: none
@@ -39,22 +40,18 @@ func (a *authenticator) RoundTrip(r *http.Request) (*http.Response, error) {
 	}}
 	sent := a.cookie.Load()
 	res, err := a.send(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)), sent)
-	hasBody := r.Body != nil && r.Body != http.NoBody
-	if err != nil || res.Header.Get(CookieHeader) == "" || connected.Load() == nil || hasBody && r.GetBody == nil {
+	if err != nil || res.Header.Get(CookieHeader) == "" || connected.Load() == nil {
 		return res, err
 	}
 	c := readCookie(res.Header.Get(CookieHeader), *connected.Load())
 	if c == nil || sent != nil && *sent == *c {
 		return res, nil
 	}
+	if r = repeated(r); r == nil {
+		return res, nil
+	}
 	res.Body.Close()
 	a.cookie.Store(c)
-	if hasBody {
-		r = r.Clone(r.Context())
-		if r.Body, err = r.GetBody(); err != nil {
-			return nil, err
-		}
-	}
 	return a.send(r, c)
 }
 
@@ -76,7 +73,7 @@ func (a *authenticator) send(r *http.Request, c *cookie) (*http.Response, error)
 	res, err := a.next.RoundTrip(r)
 	if err != nil {
 		a.cookie.CompareAndSwap(c, nil) // the node may return at another address of its host name
-		return nil, explainTLS(err)
+		return nil, explainTLS(err, a.caFile)
 	}
 	return res, nil
 }

@@ -99,8 +99,18 @@ func (c Config) clientCertificate() (func(*tls.CertificateRequestInfo) (*tls.Cer
 }
 
 // explainTLS adds a remedy to an error of the handshake.
-func explainTLS(err error) error {
+func explainTLS(err error, caFile string) error {
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		_, lacksName := errors.AsType[x509.HostnameError](err)
+		invalid, isInvalid := errors.AsType[x509.CertificateInvalidError](err)
+		switch {
+		case lacksName:
+			return fmt.Errorf("%w: use a host name that the node's %w certificate has, or ask its operator for a certificate with this one (peer cert create --host)", err, ErrTLS)
+		case isInvalid && invalid.Reason == x509.Expired:
+			return fmt.Errorf("%w: check this machine's clock, or ask the node's operator to renew the %w certificate", err, ErrTLS)
+		case caFile != "":
+			return fmt.Errorf("%w: %s has neither the node's %w certificate nor its issuer: ask the node's operator for the current one", err, caFile, ErrTLS)
+		}
 		return fmt.Errorf("%w: trust the node's %w certificate with --tls-ca FILE, or pin it with --tls-fingerprint", err, ErrTLS)
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok || errors.Is(err, http.ErrSchemeMismatch) {

@@ -1,86 +1,198 @@
 package apiconn
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
+	"net/url"
+	"os"
 	"sync/atomic"
 	"time"
 )
 
 const (
+	// connectTimeout limits each step of a new connection: TCP, the handshake of TLS, and the server's first frame of HTTP/2.
+	connectTimeout = 10 * time.Second
 	// pingAfter is for how long a connection may receive nothing before a ping. A node's streams have a heartbeat every 20 s.
 	pingAfter = 30 * time.Second
 	// pingTimeout is how long the answer to a ping may take.
 	pingTimeout = 15 * time.Second
+	// idleTimeout ends a connection without requests. It is shorter than that of a node, which could close it under a new request.
+	idleTimeout = 90 * time.Second
 )
+
+// ErrSilent is matched by the cause with which a caller cancels a request that has had no answer in time. Later requests then use a
+// new connection: the old one may be dead, or the host name may have a new address.
+var ErrSilent = errors.New("has not answered")
 
 // transport uses HTTP/2, or HTTP/1.1 if a proxy does not support HTTP/2. Without TLS, client and server do not
 // negotiate the version. So transport first tries HTTP/2, to which nginx may answer with an error.
 type transport struct {
-	http2, http1 *http.Transport
-	http2Seen    atomic.Bool // the server has answered in HTTP/2
-	http1Only    atomic.Bool // the server has answered only in HTTP/1.1
+	cfg       Config
+	tls       *tls.Config
+	pool      atomic.Pointer[pool] // for new requests
+	http2Seen atomic.Bool          // the server has answered in HTTP/2
+	http1Only atomic.Bool          // the server has answered only in HTTP/1.1
 }
 
-func newTransport(dial func(ctx context.Context, network, addr string) (net.Conn, error), tlsConfig *tls.Config) *transport {
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
-	t := &transport{}
-	t.http2 = &http.Transport{Protocols: new(http.Protocols), DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dial(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		return &http2Detector{Conn: conn, http2Seen: &t.http2Seen}, nil
-	}}
-	t.http2.Protocols.SetUnencryptedHTTP2(true)
-	t.http1 = &http.Transport{Protocols: new(http.Protocols), DialContext: dial, TLSClientConfig: tlsConfig}
-	t.http1.Protocols.SetHTTP1(true)
-	t.http1.Protocols.SetHTTP2(true) // only with TLS, which negotiates the version
+// pool has connections. It is replaced as a whole, since net/http cannot keep new requests from a connection that has a stream.
+type pool struct {
+	http2, http1 *http.Transport
+	presented    atomic.Pointer[tls.Certificate] // the client's, in the first handshake
+}
+
+func newTransport(cfg Config, tlsConfig *tls.Config) *transport {
+	t := &transport{cfg: cfg, tls: tlsConfig}
+	t.pool.Store(t.newPool())
 	return t
 }
 
-// closeSilent implements Config.CloseSilent. It must be called before the first request.
-func (t *transport) closeSilent() {
-	pings := &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout}
-	t.http2.HTTP2, t.http1.HTTP2 = pings, pings
+func (t *transport) newPool() *pool {
+	p := &pool{
+		http2: &http.Transport{Protocols: new(http.Protocols), DialContext: t.dialHTTP2, IdleConnTimeout: idleTimeout},
+		http1: &http.Transport{Protocols: new(http.Protocols), DialContext: t.dial, IdleConnTimeout: idleTimeout, TLSClientConfig: t.tls.Clone()},
+	}
+	p.http2.Protocols.SetUnencryptedHTTP2(true)
+	p.http1.Protocols.SetHTTP1(true)
+	p.http1.Protocols.SetHTTP2(true) // only with TLS, which negotiates the version
+	if t.cfg.Dial == nil {
+		p.http1.Proxy, p.http1.OnProxyConnectResponse = proxyOf, checkTunnel
+	}
+	if t.cfg.CloseSilent {
+		pings := &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout}
+		p.http2.HTTP2, p.http1.HTTP2, p.http1.TLSHandshakeTimeout = pings, pings, connectTimeout
+	}
+	if t.tls.GetClientCertificate != nil {
+		p.http1.TLSClientConfig.GetClientCertificate = func(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			cert, err := t.tls.GetClientCertificate(info)
+			p.presented.CompareAndSwap(nil, cert)
+			return cert, err
+		}
+	}
+	return p
 }
 
-// RoundTrip implements http.RoundTripper.
-func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.URL.Scheme != "http" || t.http1Only.Load() {
-		return t.http1.RoundTrip(r)
+// proxyOf returns the proxy that HTTPS_PROXY and NO_PROXY select. A request without TLS has none, since the proxy could read its token.
+func proxyOf(r *http.Request) (*url.URL, error) {
+	if r.URL.Scheme != "https" {
+		return nil, nil
 	}
-	res, err := t.http2.RoundTrip(r)
-	if err == nil {
+	return http.ProxyFromEnvironment(r)
+}
+
+// checkTunnel reports a proxy's refusal to connect in the way in which net/http reports a proxy that it cannot reach.
+func checkTunnel(_ context.Context, proxy *url.URL, _ *http.Request, res *http.Response) error {
+	if res.StatusCode == http.StatusOK {
+		return nil
+	}
+	return &net.OpError{Op: "proxyconnect", Net: "tcp", Err: fmt.Errorf("%s answers %s", proxy.Host, res.Status)}
+}
+
+func (t *transport) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if t.cfg.Dial != nil {
+		return t.cfg.Dial(ctx, network, addr)
+	}
+	return (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, addr)
+}
+
+func (t *transport) dialHTTP2(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := t.dial(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	if t.cfg.CloseSilent {
+		conn.SetReadDeadline(time.Now().Add(connectTimeout))
+	}
+	return &http2Detector{Conn: conn, http2Seen: &t.http2Seen}, nil
+}
+
+// RoundTrip implements http.RoundTripper. If the node refuses a client certificate that has been renewed since the handshake, RoundTrip
+// repeats the request with the new one. The node has not carried out such a request.
+func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	p := t.pool.Load()
+	res, err := t.send(p, r)
+	if err != nil {
+		if errors.Is(context.Cause(r.Context()), ErrSilent) {
+			t.retire(p)
+		}
+		return nil, err
+	}
+	isRefused := res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusTooManyRequests // after many refusals
+	if !isRefused || !t.hasNewerCertificate(p) {
 		return res, nil
 	}
-	var netErr *net.OpError
-	notConnected := errors.As(err, &netErr) && netErr.Op == "dial"
-	canRepeat := r.Context().Err() == nil && (r.GetBody != nil || r.Body == nil)
-	if notConnected || t.http2Seen.Load() || !canRepeat {
+	again := repeated(r)
+	if again == nil {
+		return res, nil
+	}
+	res.Body.Close()
+	t.retire(p)
+	return t.send(t.pool.Load(), again)
+}
+
+func (t *transport) hasNewerCertificate(p *pool) bool {
+	presented := p.presented.Load()
+	if presented == nil {
+		return false
+	}
+	current, err := t.tls.GetClientCertificate(nil)
+	return err == nil && !bytes.Equal(current.Certificate[0], presented.Certificate[0])
+}
+
+// retire replaces a pool, unless another request has. Its running requests continue.
+func (t *transport) retire(p *pool) {
+	t.pool.CompareAndSwap(p, t.newPool())
+	p.closeIdle()
+}
+
+func (t *transport) send(p *pool, r *http.Request) (*http.Response, error) {
+	if r.URL.Scheme != "http" || t.http1Only.Load() {
+		return p.http1.RoundTrip(r)
+	}
+	res, err := p.http2.RoundTrip(r)
+	if err == nil || NotConnected(err) || errors.Is(err, os.ErrDeadlineExceeded) || t.http2Seen.Load() {
 		return res, err
 	}
 	// The server does not support HTTP/2. So it has not processed the request, and repeating it is safe.
-	retry := r.Clone(r.Context())
-	if r.Body != nil {
-		if retry.Body, err = r.GetBody(); err != nil {
-			return nil, err
-		}
+	again := repeated(r)
+	if again == nil {
+		return nil, err
 	}
-	if res, err = t.http1.RoundTrip(retry); err == nil {
+	if res, err = p.http1.RoundTrip(again); err == nil {
 		t.http1Only.Store(true)
 	}
 	return res, err
 }
 
-func (t *transport) closeIdle() {
-	t.http2.CloseIdleConnections()
-	t.http1.CloseIdleConnections()
+// NotConnected reports whether a request has failed before it had a connection, so that the node has not got it.
+func NotConnected(err error) bool {
+	netErr, ok := errors.AsType[*net.OpError](err)
+	return ok && (netErr.Op == "dial" || netErr.Op == "proxyconnect") || errors.Is(err, ErrTLS)
+}
+
+// repeated returns a copy of a request that has been sent, or nil if it cannot be sent again.
+func repeated(r *http.Request) *http.Request {
+	hasBody := r.Body != nil && r.Body != http.NoBody
+	if r.Context().Err() != nil || hasBody && r.GetBody == nil {
+		return nil
+	}
+	again := r.Clone(r.Context())
+	if hasBody {
+		var err error
+		if again.Body, err = r.GetBody(); err != nil {
+			return nil
+		}
+	}
+	return again
+}
+
+func (p *pool) closeIdle() {
+	p.http2.CloseIdleConnections()
+	p.http1.CloseIdleConnections()
 }
 
 // http2Detector is a connection that detects whether the server supports HTTP/2. Such a server first sends a
@@ -96,6 +208,7 @@ func (c *http2Detector) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 && !c.started {
 		c.started = true
+		c.SetReadDeadline(time.Time{})
 		if b[0] == 0 {
 			c.http2Seen.Store(true)
 		}

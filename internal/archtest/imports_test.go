@@ -188,7 +188,7 @@ var testImports = map[string]string{
 
 	"":                       "block block/sig chain genesis internal/dirglob internal/testkit internal/testsize",
 	"api":                    "api/apipb api/apipb/apipbconnect",
-	"client":                 "api/apipb durable api client/proofs ledger mempool",
+	"client":                 "api/apipb durable api client/proofs internal/access ledger mempool",
 	"dissemination":          "internal/refusal/cause",
 	"node":                   "internal/bft internal/refusal/cause internal/testapp api internal/intercept internal/recovery p2p p2p/wire",
 	"p2p/membership":         "internal/transcript",

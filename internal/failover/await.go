@@ -84,7 +84,7 @@ func (w *waiter) await(ctx context.Context, txs []Signed) (Outcome, error) {
 	for turnEnds := time.Now().Add(turn); ; {
 		next := time.Now().Add(pollInterval)
 		var outcome *Outcome
-		err := w.tour.do(ctx, turn, func(ctx context.Context, node *apicall.Node) (err error) {
+		err := w.tour.do(ctx, turn+uploadTime([]*block.Tx{txs[0].Tx}), func(ctx context.Context, node *apicall.Node) (err error) {
 			outcome, err = w.ask(ctx, node, txs)
 			return err
 		})
@@ -126,9 +126,9 @@ func (w *waiter) ask(ctx context.Context, node *apicall.Node, txs []Signed) (*Ou
 	case t.Tx.Kind == block.KindConfig:
 		return &Outcome{Reason: "in no block, and no longer in the node's pool"}, nil
 	case got.KnownTo >= t.Tx.Expiry && (got.Status == apicall.StatusUndetermined || got.KnownFrom > t.At+1):
-		return pastIndex(ctx, node, t.Tx, got.KnownFrom)
+		return w.pastIndex(ctx, node, t.Tx, got.KnownFrom)
 	case got.KnownTo >= t.Tx.Expiry:
-		return pastExpiry(ctx, node)
+		return w.pastExpiry(ctx)
 	case got.Code != "":
 		return nil, droppedBecause(got.Reason, t.Tx)
 	case time.Since(w.sent) >= turn || len(txs) <= w.leftOut:
@@ -163,8 +163,8 @@ func (w *waiter) resend(ctx context.Context, node *apicall.Node, txs []Signed) e
 const expiredReason = "in no block up to its expiry height: submit it again"
 
 // pastExpiry returns the outcome of a transaction that is in no block of a node up to its expiry height.
-func pastExpiry(ctx context.Context, node *apicall.Node) (*Outcome, error) {
-	status, err := node.Status(ctx)
+func (w *waiter) pastExpiry(ctx context.Context) (*Outcome, error) {
+	status, err := w.tour.peers.status(ctx, w.tour.at)
 	switch {
 	case err != nil:
 		return nil, err
@@ -176,8 +176,8 @@ func pastExpiry(ctx context.Context, node *apicall.Node) (*Outcome, error) {
 
 // pastIndex returns the outcome of a transaction past its expiry height, at a node whose index begins at knownFrom. The node's verdict
 // may still be certain, since it knows from which height on the transaction was valid.
-func pastIndex(ctx context.Context, node *apicall.Node, t *block.Tx, knownFrom uint64) (*Outcome, error) {
-	switch verdicts, err := node.Submit(ctx, 0, []*block.Tx{t}); {
+func (w *waiter) pastIndex(ctx context.Context, node *apicall.Node, t *block.Tx, knownFrom uint64) (*Outcome, error) {
+	switch verdicts, err := w.tour.submit(ctx, 0, []*block.Tx{t}); {
 	case err != nil && !isFinal(err):
 		return nil, err
 	case err == nil && verdicts[0].Code == string(refusal.Expired):

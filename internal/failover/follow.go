@@ -13,8 +13,12 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/internal/apicall"
+	"grapevine/internal/apiconn"
 	"grapevine/internal/errkind"
 )
+
+// heartbeatTimeout is how long a stream may be silent before it is opened again. It has a heartbeat every 20 s.
+const heartbeatTimeout = 30 * time.Second
 
 // Blocks yields every block from a height on, until ctx is done or the loop ends. An error is the last item.
 func (p *Peers) Blocks(ctx context.Context, req *apipb.WatchBlocksRequest) iter.Seq2[*apipb.Block, error] {
@@ -77,11 +81,17 @@ type follower struct {
 	tour       *tour
 	next       atomic.Uint64 // the first height that was not delivered; 0: the next block of the chain
 	delivering atomic.Bool   // the reader has an item, so the peer is not the cause of a standstill
+	reopened   bool          // since the last progress, the stream was opened again after a refusal of the credentials
+}
+
+func (f *follower) progress() {
+	f.tour.progress()
+	f.reopened = false
 }
 
 // deliver passes the item of a height to the reader, and reports whether the reader continues.
 func (f *follower) deliver(height uint64, yield func() bool) bool {
-	f.tour.progress()
+	f.progress()
 	f.next.Store(height + 1)
 	f.delivering.Store(true)
 	defer f.delivering.Store(false)
@@ -93,6 +103,9 @@ type overtaken int
 
 func (o overtaken) Error() string { return fmt.Sprintf("peer %d has the next block", int(o)) }
 
+// errNoHeartbeat is the reason to open a stream again. It is no failure of the peer, since the oldest releases send no heartbeats.
+var errNoHeartbeat = errors.New("the stream has no heartbeat")
+
 // run calls read with one peer after another, until it returns nil or the tour is over.
 func (f *follower) run(ctx context.Context, read func(context.Context, *apicall.Node) error) error {
 	if err := f.tour.begin(ctx); err != nil {
@@ -100,15 +113,20 @@ func (f *follower) run(ctx context.Context, read func(context.Context, *apicall.
 	}
 	for {
 		err := f.readFromPeer(ctx, read)
-		if other, ok := errors.AsType[overtaken](err); ok {
-			f.tour.moveTo(int(other))
-			continue
-		}
-		if err == nil {
+		other, isOvertaken := errors.AsType[overtaken](err)
+		switch {
+		case err == nil:
 			return nil
-		}
-		if err := f.tour.fail(ctx, err); err != nil {
-			return err
+		case isOvertaken:
+			f.tour.moveTo(int(other))
+		case err == errNoHeartbeat:
+			f.tour.rotate()
+		case connect.CodeOf(err) == connect.CodeUnauthenticated && !f.reopened: // the certificate may have been renewed
+			f.reopened = true
+		default:
+			if err := f.tour.fail(ctx, err); err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -134,12 +152,15 @@ func (f *follower) readFromPeer(ctx context.Context, read func(context.Context, 
 		watcher.Go(func() { cancel(f.watch(ctx, at)) })
 	}
 	opened := time.Now()
-	err := read(ctx, p.nodes[t.at])
+	err := read(p.checking(ctx, t.at, heartbeatTimeout), p.nodes[t.at])
 	if other, ok := errors.AsType[overtaken](context.Cause(ctx)); ok && err != nil {
 		return other
 	}
 	if time.Since(opened) >= turn && connect.CodeOf(err) != connect.CodeNotFound { // the peer has worked, though the chain was idle
-		t.progress()
+		f.progress()
+	}
+	if errors.Is(err, apiconn.ErrSilent) {
+		return errNoHeartbeat
 	}
 	if connect.CodeOf(err) == connect.CodeResourceExhausted { // it has too many open streams
 		return busy{err}

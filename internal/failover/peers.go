@@ -5,7 +5,7 @@
 // It uses one peer at a time, and moves to the next one when that peer fails, refuses for a reason of its own, or lags behind. Its
 // invariants:
 //
-//   - A peer is used only after its status has shown the right network.
+//   - A peer is used only after its status has shown the right network, and an answer that names another network is not read.
 //   - It never signs. Every retry sends the same bytes, which the chain commits at most once.
 //   - A transaction is called expired only if a peer has searched every block that could have it.
 //   - A stream continues after the last item that it has yielded, so it has neither gaps nor repeats.
@@ -13,6 +13,8 @@ package failover
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -117,7 +119,7 @@ func (p *Peers) observe(height uint64) {
 
 // status returns the status of the peer with an index, or an error if it belongs to another network.
 func (p *Peers) status(ctx context.Context, i int) (*apipb.GetStatusResponse, error) {
-	s, err := p.nodes[i].Status(ctx)
+	s, err := p.nodes[i].Status(apicall.WithChecks(ctx, apicall.Checks{})) // record can also name the other network
 	if err != nil {
 		return nil, err
 	}
@@ -131,15 +133,39 @@ func (p *Peers) status(ctx context.Context, i int) (*apipb.GetStatusResponse, er
 
 // record notes a peer's status, or returns an error if it is that of another network. The caller holds mu.
 func (p *Peers) record(i int, s *apipb.GetStatusResponse) error {
-	if p.network == "" {
-		p.network, p.witness = s.GenesisId, "the node at "+p.nodes[i].Conn.Addr
+	if s.GenesisId == "" && !p.alone {
+		return fmt.Errorf("%s has answered without a genesis: want the address of a peer's API", p.nodes[i].Conn.Addr)
 	}
-	if p.checked[i] = s.GenesisId == p.network; !p.checked[i] {
-		return final{errkind.Usagef("the node at %s is in the network %s with genesis %.8s, but %s has genesis %.8s: give only peers of one network",
-			p.nodes[i].Conn.Addr, s.ChainId, s.GenesisId, p.witness, p.network)}
+	if err := p.compare(i, s.GenesisId, "the network "+s.ChainId); err != nil {
+		return err
 	}
-	p.hasApp, p.height = p.hasApp || s.App != nil, max(p.height, s.Height)
+	p.checked[i], p.hasApp, p.height = true, p.hasApp || s.App != nil, max(p.height, s.Height)
 	return nil
+}
+
+// errOtherNetwork is matched by the error for a node of another network. Such a node commits nothing that is signed for this one.
+var errOtherNetwork = errors.New("give only peers of one network")
+
+// compare returns an error unless the genesis that a peer reports is the client's. The caller holds mu.
+func (p *Peers) compare(i int, genesis, name string) error {
+	if p.network == "" {
+		p.network, p.witness = genesis, "the node at "+p.nodes[i].Conn.Addr
+	}
+	if genesis != p.network {
+		p.checked[i] = false
+		return final{errkind.Usagef("the node at %s is in %s with genesis %.8s, but %s has genesis %.8s: %w",
+			p.nodes[i].Conn.Addr, name, genesis, p.witness, p.network, errOtherNetwork)}
+	}
+	return nil
+}
+
+// checking returns a context for requests to the peer with an index. They fail if another network answers, or after a silence.
+func (p *Peers) checking(ctx context.Context, i int, silence time.Duration) context.Context {
+	return apicall.WithChecks(ctx, apicall.Checks{Silence: silence, Network: func(id string) error {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.compare(i, id, "a network")
+	}})
 }
 
 // survey returns the statuses of all peers, with nil for those that do not answer in time.

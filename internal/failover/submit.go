@@ -3,12 +3,12 @@ package failover
 import (
 	"context"
 	"errors"
-	"net"
 	"time"
 
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/internal/apicall"
+	"grapevine/internal/apiconn"
 	"grapevine/internal/refusal"
 )
 
@@ -54,8 +54,8 @@ func (s *submission) send(ctx context.Context, open []int) (again []int, err err
 	}
 	for len(open) > 0 {
 		count := apicall.SubmitBatch(txs) // the time limit is for one request
-		err := s.tour.do(ctx, s.wait, func(ctx context.Context, node *apicall.Node) error {
-			answers, err := node.Submit(ctx, s.wait, txs[:count])
+		err := s.tour.do(ctx, s.wait+uploadTime(txs[:count]), func(ctx context.Context, _ *apicall.Node) error {
+			answers, err := s.tour.submit(ctx, s.wait, txs[:count])
 			for k, v := range answers {
 				if s.record(open[k], v) {
 					again = append(again, open[k])
@@ -84,7 +84,8 @@ func (s *submission) send(ctx context.Context, open []int) (again []int, err err
 func (s *submission) record(i int, v *apipb.TxVerdict) (again bool) {
 	code := refusal.Code(v.Code)
 	neverValid := code == refusal.Expired || code == refusal.Malformed
-	s.verdicts[i] = Verdict{v, s.verdicts[i].InDoubt && v.Status == apicall.StatusRefused && !neverValid}
+	wasUndetermined := s.verdicts[i].GetCode() == string(refusal.Undetermined) && code != refusal.Undetermined
+	s.verdicts[i] = Verdict{v, (s.verdicts[i].InDoubt || wasUndetermined) && v.Status == apicall.StatusRefused && !neverValid}
 	s.tour.peers.observe(v.Height)
 	if code == refusal.Halted || code == refusal.NotAdmitted || code == refusal.Undetermined {
 		s.refusals[i]++
@@ -96,8 +97,7 @@ func (s *submission) record(i int, v *apipb.TxVerdict) (again bool) {
 
 // MayHaveArrived reports whether a node may have carried out a request that has failed with an error.
 func MayHaveArrived(err error) bool {
-	netErr, isNetErr := errors.AsType[*net.OpError](err)
-	return (!isNetErr || netErr.Op != "dial") && !wasRefused(err)
+	return !apiconn.NotConnected(err) && !wasRefused(err) && !errors.Is(err, errOtherNetwork)
 }
 
 // Insist sends items, and then repeatedly those that were refused temporarily. It gives up when no item was taken

@@ -3,21 +3,27 @@ package failover
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"grapevine/api/apipb"
+	"grapevine/block"
 	"grapevine/internal/apicall"
 	"grapevine/internal/apiconn"
 	"grapevine/internal/errkind"
+	"grapevine/internal/refusal"
 )
 
 const (
 	// answerTimeout is how long a peer may take for an answer, beyond what the request asks it to wait. A suspended process keeps its
-	// connections open and never answers. The time doubles with each round of time-outs, for large requests on slow links.
+	// connections open and never answers. The time doubles with each round of time-outs, for large answers on slow links.
 	answerTimeout = 5 * time.Second
+	// uploadRate is the rate at which a request gets time for its upload, in bytes per second. The system's buffers hide its progress.
+	uploadRate = 50_000
 	// firstPause and lastPause bound the pause after a round in which every peer has failed. The pause doubles each time.
 	firstPause = 50 * time.Millisecond
 	lastPause  = time.Second
@@ -45,10 +51,23 @@ func isFinal(err error) bool {
 
 // wasRefused reports whether a node or a proxy has refused a request as such.
 func wasRefused(err error) bool {
-	return slices.Contains([]connect.Code{
-		connect.CodeInvalidArgument, connect.CodeNotFound, connect.CodeFailedPrecondition, connect.CodeUnimplemented,
-		connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeResourceExhausted, connect.CodeOutOfRange,
-	}, connect.CodeOf(err))
+	switch connect.CodeOf(err) {
+	case connect.CodeInvalidArgument, connect.CodeResourceExhausted: // connect also gives them to answers that it cannot read
+		return connect.IsWireError(err)
+	case connect.CodeNotFound, connect.CodeFailedPrecondition, connect.CodeUnimplemented, connect.CodeUnauthenticated,
+		connect.CodePermissionDenied, connect.CodeOutOfRange:
+		return true
+	}
+	return false
+}
+
+// uploadTime returns the time that a request with transactions gets for its upload.
+func uploadTime(txs []*block.Tx) time.Duration {
+	size := 0
+	for _, t := range txs {
+		size += t.Size()
+	}
+	return time.Duration(size/uploadRate) * time.Second
 }
 
 // Failure is the error of an operation at which every peer has failed. It has the last error of each, the temporary ones first.
@@ -80,7 +99,7 @@ func (p *Peers) newTour() *tour {
 	return &tour{peers: p, at: -1, timeout: answerTimeout, errs: make([]error, len(p.nodes)), tried: make([]bool, len(p.nodes))}
 }
 
-// do calls f with one peer after another, until it succeeds or the tour is over. Wait is how long its request asks the peer to wait.
+// do calls f with one peer after another, until it succeeds or the tour is over. Wait is the time that its request needs in addition.
 func (t *tour) do(ctx context.Context, wait time.Duration, f func(context.Context, *apicall.Node) error) error {
 	for {
 		if err := t.begin(ctx); err != nil {
@@ -113,10 +132,10 @@ func (t *tour) begin(ctx context.Context) error {
 // attempt checks the peer's network if necessary, and calls f with a time limit.
 func (t *tour) attempt(ctx context.Context, wait time.Duration, f func(context.Context, *apicall.Node) error) error {
 	p, node := t.peers, t.peers.nodes[t.at]
-	if p.alone {
+	if ctx = p.checking(ctx, t.at, 0); p.alone {
 		return f(ctx, node)
 	}
-	silent := errkind.Unreachablef("the node at %s has not answered within %v", node.Conn.Addr, wait+t.timeout)
+	silent := errkind.Unreachablef("the node at %s %w within %v", node.Conn.Addr, apiconn.ErrSilent, wait+t.timeout)
 	// A timer rather than a deadline, which would travel to the node and return as its error.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -133,10 +152,24 @@ func (t *tour) attempt(ctx context.Context, wait time.Duration, f func(context.C
 	}
 	if err != nil && context.Cause(ctx) == silent {
 		t.timedOut = true
-		node.Conn.Close() // the connection may be dead
+		node.Conn.Close() // also if the answer has begun
 		return silent
 	}
 	return err
+}
+
+// submit submits transactions to the peer in use. A node of release 0.4.0 names no network in its answers, and calls the transactions of
+// other networks expired. So that verdict counts only if the peer's status still shows the right network.
+func (t *tour) submit(ctx context.Context, wait time.Duration, txs []*block.Tx) ([]*apipb.TxVerdict, error) {
+	verdicts, err := t.peers.nodes[t.at].Submit(ctx, wait, txs)
+	if !t.peers.alone && slices.ContainsFunc(verdicts, func(v *apipb.TxVerdict) bool { return v.Code == string(refusal.Expired) }) {
+		if _, err := t.peers.status(ctx, t.at); errors.Is(err, errOtherNetwork) {
+			return nil, err
+		} else if err != nil { // it is not wrapped, since it is no refusal of the submission
+			return nil, fmt.Errorf("confirming an expiry: %v", err)
+		}
+	}
+	return verdicts, err
 }
 
 // progress forgets all failures, and renews the patience.
@@ -162,6 +195,9 @@ func (t *tour) fail(ctx context.Context, err error) error {
 	if t.since.IsZero() {
 		t.since = time.Now()
 	}
+	if !slices.Contains(t.errs, nil) && time.Since(t.since) >= t.peers.patience {
+		return t.failure()
+	}
 	if !slices.Contains(t.tried, false) {
 		if err := t.nextRound(ctx); err != nil {
 			return err
@@ -179,11 +215,11 @@ func (t *tour) nextRound(ctx context.Context) error {
 			asked = min(asked, retryAfter(err))
 		}
 	}
-	if !slices.Contains(t.tried, false) || time.Since(t.since) >= t.peers.patience {
+	if !slices.Contains(t.tried, false) {
 		return t.failure()
 	}
 	if t.timedOut {
-		t.timeout, t.timedOut = 2*t.timeout, false
+		t.timeout, t.timedOut = max(answerTimeout, min(2*t.timeout, t.peers.patience-time.Since(t.since))), false
 	}
 	t.pause = min(max(2*t.pause, firstPause), lastPause)
 	if err := sleep(ctx, max(t.pause, asked)); err != nil {

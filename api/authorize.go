@@ -59,7 +59,7 @@ func (s *Server) decide(p *access.Policy, c caller, pattern string) (access.Clie
 	switch {
 	case need == access.None:
 		return client, nil
-	case errors.Is(err, access.ErrUnavailable):
+	case errors.Is(err, access.ErrUnavailable) || errors.Is(err, access.ErrChanging):
 		return client, connect.NewError(connect.CodeUnavailable, err)
 	case err != nil:
 		return client, connect.NewError(connect.CodeUnauthenticated, errInvalid{err})
@@ -149,7 +149,7 @@ func (s *Server) reconsider(p *access.Policy) {
 }
 
 func (s *Server) reconsiderOne(p *access.Policy, r *runningRequest) {
-	if _, err := s.decide(p, r.caller, r.pattern); err != nil {
+	if _, err := s.decide(p, r.caller, r.pattern); err != nil && !errors.Is(err, access.ErrChanging) {
 		r.cancel(err)
 	}
 }
@@ -161,6 +161,9 @@ func lostAccess(ctx context.Context) error {
 	}
 	return nil
 }
+
+// CertificateExpiry returns the end of the certificate that the server presents now, or the zero time if it does not use TLS.
+func (s *Server) CertificateExpiry() time.Time { return s.authority.Expiry() }
 
 // warnOfExposure logs what a public API lacks.
 func (s *Server) warnOfExposure() {

@@ -239,9 +239,13 @@ func TestClientCertificates(t *testing.T) {
 		}
 	}
 	copyFile(t, w.path("other.crt"), w.path(homefile.ClientCA))
-	if _, err := admin.Status(t.Context()); connect.CodeOf(err) != connect.CodeUnauthenticated {
-		t.Errorf("a removed certificate on its old connection: %v", err)
-	}
+	eventually(t, "a removed certificate is refused for good on its old connection", func() bool {
+		_, err := admin.Status(t.Context())
+		if err == nil {
+			t.Fatal("a removed certificate is accepted")
+		}
+		return connect.CodeOf(err) == connect.CodeUnauthenticated
+	})
 	_, err := other.Status(t.Context())
 	check(t, err)
 	w.expect(getStatus, w.tokens["read"], 200)
@@ -320,7 +324,7 @@ func TestAllowedOrigins(t *testing.T) {
 		res := w.open(c.route, c.token, "Origin", c.origin, "Sec-Fetch-Site", "cross-site", "Access-Control-Request-Method", "POST")
 		res.Body.Close()
 		wantOrigin := map[bool]string{true: allowed}[c.origin == allowed]
-		if h := res.Header; res.StatusCode != c.status || h.Get("Access-Control-Allow-Origin") != wantOrigin || h.Get("Access-Control-Allow-Credentials") != "" {
+		if h := res.Header; res.StatusCode != c.status || h.Get("Access-Control-Allow-Origin") != wantOrigin || (h.Get("Access-Control-Allow-Credentials") != "") != (c.origin == allowed) {
 			t.Errorf("%s from %s: %s, %v", c.route, c.origin, res.Status, h)
 		}
 	}

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"bufio"
+	"bytes"
 	"crypto/tls"
 	"io"
 	"net/http"
@@ -88,4 +90,74 @@ func TestInvalidCertificatesAreThrottledOnOpenRoutes(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A browser presents a certificate to another origin only in the credentials mode "include". It then drops every answer that lacks
+// Access-Control-Allow-Credentials.
+func TestListedOriginCanUseTheBrowsersCertificate(t *testing.T) {
+	const named = "https://app.example"
+	w := newSecuredWorld(t, func(c *Config) {
+		newCertificate(t, c.Dir+"/admin")
+		copyFile(t, c.Dir+"/admin.crt", c.Dir+"/"+homefile.ClientCA)
+		c.Access.ClientCAFile, c.Access.ClientScopes = homefile.ClientCA, []string{"admin=submit"}
+		c.Access.Origins, c.Access.Anonymous = []string{"*", named}, "read"
+	})
+	cert, err := tls.LoadX509KeyPair(w.path("admin.crt"), w.path("admin.key"))
+	check(t, err)
+	w.client = w.tlsClient(false, cert)
+	for origin, want := range map[string]string{named: "true", "https://other.example": ""} {
+		for _, route := range []string{"GET /v1/status", "OPTIONS /v1/txs"} {
+			res := w.open(route, "", "Origin", origin, "Access-Control-Request-Method", "POST")
+			res.Body.Close()
+			if got := res.Header.Get("Access-Control-Allow-Credentials"); got != want {
+				t.Errorf("%s from %s: %s with Access-Control-Allow-Credentials %q, want %q", route, origin, res.Status, got, want)
+			}
+		}
+	}
+}
+
+// A shell empties a file before it writes it again, and a request may arrive at any moment between.
+func TestRewritingAFileEndsNoStream(t *testing.T) {
+	for _, file := range []string{"app.crt", "tokens"} {
+		dir, token := t.TempDir(), ""
+		inBubble(t, func(c *Config) {
+			newCertificate(t, dir+"/api", "localhost")
+			newCertificate(t, dir+"/app")
+			secret, err := CreateToken(dir+"/tokens", "app", "read")
+			if check(t, err); file == "tokens" {
+				token = secret
+			}
+			c.Access = Access{CertFile: dir + "/api.crt", KeyFile: dir + "/api.key", ClientCAFile: dir + "/app.crt", ClientScopes: []string{"app=read"}, TokenFile: dir + "/tokens"}
+		}, func(w *world) {
+			cert, err := tls.LoadX509KeyPair(dir+"/app.crt", dir+"/app.key")
+			check(w.t, err)
+			transport := &http.Transport{DialContext: w.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{cert}}}
+			defer transport.CloseIdleConnections()
+			get := func(path string, want int) *http.Response {
+				r, _ := http.NewRequestWithContext(w.t.Context(), "GET", "https://localhost"+path, nil)
+				r.Header.Set("Authorization", "Bearer "+token)
+				res, err := transport.RoundTrip(r)
+				if check(w.t, err); res.StatusCode != want {
+					w.t.Errorf("%s: %s has %s, want %d", file, path, res.Status, want)
+				}
+				return res
+			}
+			stream := get("/v1/blocks?from=1", http.StatusOK)
+			defer stream.Body.Close()
+			whole, err := os.ReadFile(dir + "/" + file)
+			check(w.t, err)
+			for _, size := range []int{0, bytes.IndexByte(whole, '\n') + 1, len(whole) / 2} {
+				check(w.t, os.WriteFile(dir+"/"+file, whole[:size], 0o600))
+				get("/v1/status", http.StatusServiceUnavailable).Body.Close()
+				time.Sleep(access.RewriteTime - access.PollInterval)
+			}
+			check(w.t, os.WriteFile(dir+"/"+file, whole, 0o600))
+			get("/v1/status", http.StatusOK).Body.Close()
+			time.Sleep(2 * access.RewriteTime)
+			w.grow(w.tx("a"))
+			if line, err := bufio.NewReader(stream.Body).ReadString('\n'); !strings.Contains(line, `"height":1`) {
+				w.t.Errorf("%s: the stream continues with %q, %v", file, line, err)
+			}
+		})
+	}
 }

@@ -26,8 +26,11 @@ func (s *Server) isAllowedOrigin(r *http.Request) bool {
 // node's own page with TLS, and for origins that Access.Origins has by name. A site on another port of the same host is not the node's page.
 func (s *Server) mayUseCertificate(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
-	return origin == "" || strings.EqualFold(origin, "https://"+r.Host) ||
-		slices.ContainsFunc(s.cfg.Access.Origins, func(o string) bool { return strings.EqualFold(o, origin) })
+	return origin == "" || strings.EqualFold(origin, "https://"+r.Host) || s.isNamedOrigin(origin)
+}
+
+func (s *Server) isNamedOrigin(origin string) bool {
+	return slices.ContainsFunc(s.cfg.Access.Origins, func(o string) bool { return o != access.Any && strings.EqualFold(o, origin) })
 }
 
 // serveCORS lets a page of an allowed origin read the answer, also a refusal. It answers a preflight request, which has no credentials, and
@@ -41,6 +44,9 @@ func (s *Server) serveCORS(w http.ResponseWriter, r *http.Request) (answered boo
 		return false
 	}
 	h.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
+	if s.isNamedOrigin(r.Header.Get("Origin")) { // otherwise a browser that has presented its certificate drops the answer
+		h.Set("Access-Control-Allow-Credentials", "true")
+	}
 	if r.Method != http.MethodOptions || r.Header.Get("Access-Control-Request-Method") == "" || r.ContentLength != 0 {
 		h.Set("Access-Control-Expose-Headers", corsAnswerHeaders)
 		return false

@@ -13,7 +13,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 
@@ -161,7 +160,7 @@ var chainID = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
 // Load reads and checks a genesis file.
 func Load(path string) (*Genesis, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := textfile.Read(path, MaxFileSize)
 	if err != nil {
 		return nil, fmt.Errorf("reading genesis: %w", err)
 	}
@@ -208,6 +207,9 @@ func New(g Genesis) (*Genesis, error) {
 	raw, err := json.MarshalIndent(g, "", "  ")
 	if err != nil {
 		return nil, fmt.Errorf("writing genesis: %w", err)
+	}
+	if len(g.Writers) > MaxWriters { // no later change could add them either
+		return nil, fmt.Errorf("writers names %d: want 1 to %d", len(g.Writers), MaxWriters)
 	}
 	if len(raw) >= MaxFileSize {
 		return nil, fmt.Errorf("its %d peers and %d writers take %d bytes, want at most %d: list fewer, and add the others later with peer chain propose", len(g.Admission.Peers), len(g.Writers), len(raw)+1, MaxFileSize)

@@ -7,6 +7,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"grapevine/block"
+	"grapevine/internal/keytext"
 )
 
 // idPrefix is the prefix of all peer IDs of Ed25519 keys, which the key follows. It consists of the
@@ -25,12 +26,13 @@ func PeerID(key block.PublicKey) string {
 
 // ParsePeerID returns the Ed25519 public key that a peer ID contains. It is the inverse of PeerID.
 func ParsePeerID(s string) (block.PublicKey, error) {
-	id, err := peer.Decode(s)
-	if err != nil {
+	const maxLength = 200 // of any spelling of an ID; the time to decode Base58 is quadratic
+	id, err := peer.Decode(s[:min(len(s), maxLength)])
+	if err != nil || len(s) > maxLength {
 		if _, last, isAddress := strings.Cut(s, "/p2p/"); isAddress {
-			return block.PublicKey{}, fmt.Errorf("peer ID %q is an address: want a peer ID alone, here %s", s, last)
+			return block.PublicKey{}, fmt.Errorf("peer ID %q is an address: want a peer ID alone, here %s", keytext.Excerpt(s), keytext.Excerpt(last))
 		}
-		return block.PublicKey{}, fmt.Errorf("peer ID %q is invalid: want a peer ID of 52 characters that begins with 12D3KooW, as peer key show and peer members print it", s)
+		return block.PublicKey{}, fmt.Errorf("peer ID %q is invalid: want a peer ID of 52 characters that begins with 12D3KooW, as peer key show and peer members print it", keytext.Excerpt(s))
 	}
 	key, err := id.ExtractPublicKey()
 	if err != nil {

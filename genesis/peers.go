@@ -1,14 +1,17 @@
 package genesis
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"strings"
+	"unicode"
 
 	"grapevine/block"
 	"grapevine/internal/keytext"
+	"grapevine/internal/pemfile"
 	"grapevine/internal/textfile"
 )
 
@@ -16,9 +19,12 @@ import (
 // spaces or line ends. ParsePeers ignores empty lines and comments after "#". It also accepts quotes, commas and semicolons, which other
 // programs write in lists. It refuses a file that could be a private key, since the list will be public.
 func ParsePeers(file []byte) ([]string, error) {
+	if len(file) > textfile.MaxSmall {
+		return nil, fmt.Errorf("it has %d bytes, want at most %d", len(file), textfile.MaxSmall)
+	}
 	text, err := textfile.Decode(file)
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(pemfile.CheckDER(file), err)
 	}
 	if keytext.IsHex(text) {
 		return nil, errors.New("it has only 64 hexadecimal digits, as the file of a private key has: list the peer ID that peer key show prints, or add a comment line if the digits are a public key")
@@ -26,12 +32,15 @@ func ParsePeers(file []byte) ([]string, error) {
 	if keytext.IsPrivate(text) {
 		return nil, errors.New("it has a private key: list the peer ID that peer key show --file prints")
 	}
+	if err := keytext.CheckFormat(string(text)); err != nil {
+		return nil, err
+	}
 	var peers []string
 	lines := map[block.PublicKey]int{}
 	for number, entry := range listEntries(string(text)) {
 		key, err := ParsePublicKey(entry)
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w: want a peer ID, as peer key new prints it, or another form of a public key", number, err)
+			return nil, fmt.Errorf("line %d: %w; a line has public keys, and a # before any other text", number, err)
 		}
 		if at, duplicate := lines[key]; duplicate {
 			return nil, fmt.Errorf("line %d: %s is in line %d already", number, PeerID(key), at)
@@ -52,11 +61,11 @@ func listEntries(text string) iter.Seq2[int, string] {
 		for i := 0; i < len(lines); i++ {
 			number := i + 1
 			line, _, _ := strings.Cut(lines[i], "#")
-			entries := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r,;\"'", r) })
+			entries := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(",;\"'\uFEFF", r) })
 			if keytext.IsSSH(line) {
 				entries = []string{line}
-			} else if strings.HasPrefix(line, "-----BEGIN") {
-				for i+1 < len(lines) && !strings.HasPrefix(lines[i], "-----END") {
+			} else if strings.HasPrefix(strings.TrimSpace(line), "-----BEGIN") {
+				for i+1 < len(lines) && !strings.Contains(lines[i], "-----END") {
 					i++
 				}
 				entries = []string{strings.TrimSpace(strings.Join(lines[number-1:i+1], "\n"))}

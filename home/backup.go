@@ -23,6 +23,7 @@ import (
 	"grapevine/internal/errkind"
 	"grapevine/internal/homefile"
 	"grapevine/internal/outdir"
+	"grapevine/internal/textfile"
 	"grapevine/node"
 )
 
@@ -104,7 +105,7 @@ func backupOwner(home, self string) (outdir.Owner, error) {
 		return root, err
 	}
 	defer f.Close()
-	raw, err := io.ReadAll(f)
+	raw, err := textfile.ReadAll(f, textfile.MaxSmall)
 	if err != nil || peerIDOfKey(raw) != self {
 		return root, err
 	}

@@ -23,7 +23,6 @@ import (
 	"grapevine/internal/errkind"
 	"grapevine/internal/homefile"
 	"grapevine/internal/keytext"
-	"grapevine/internal/textfile"
 )
 
 // tarWriter writes home.tar, and notes the checksums of its files.
@@ -231,14 +230,9 @@ func encodeKey(key sig.Key) []byte { return fmt.Appendf(nil, "%x\n", key.Seed())
 
 // peerIDOfKey returns the peer ID for the content of a key file, or a text that is no peer ID.
 func peerIDOfKey(raw []byte) string {
-	const none = "none"
-	text, err := textfile.Decode(raw)
+	seed, err := keytext.Seed(raw)
 	if err != nil {
-		return none
-	}
-	seed, err := keytext.Seed(text)
-	if err != nil {
-		return none
+		return "none"
 	}
 	return genesis.PeerID(sig.NewKey(seed).Public())
 }

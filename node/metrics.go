@@ -108,3 +108,10 @@ func gauge[T int | uint64 | float64](name, help string, f func() T) prometheus.C
 func counter[T uint64 | float64](name, help string, f func() T) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(f()) })
 }
+
+// certificateMetric returns the metric that announces the end of the API's certificate.
+func certificateMetric(expiry func() time.Time) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "grapevine_api_certificate_expiry_timestamp_seconds", Help: "When the certificate that the API presents expires, in Unix time; 0 without TLS.",
+	}, func() float64 { return float64(max(0, expiry().Unix())) })
+}

@@ -228,6 +228,7 @@ func (n *Node) checkConfig(t *block.Tx) error {
 
 func (n *Node) openAPI() error {
 	if n.cfg.API == "" {
+		n.metrics.MustRegister(certificateMetric(func() (none time.Time) { return none }))
 		return nil
 	}
 	s, err := api.Listen(api.Config{
@@ -245,6 +246,7 @@ func (n *Node) openAPI() error {
 		return err
 	}
 	n.api = s
+	n.metrics.MustRegister(certificateMetric(s.CertificateExpiry))
 	n.closers = append(n.closers, s.Close)
 	return nil
 }

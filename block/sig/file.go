@@ -4,7 +4,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"syscall"
@@ -41,20 +40,11 @@ func LoadKey(path string) (Key, error) {
 const maxKeyFile = 64 << 10
 
 func readSeed(path string) (seed [32]byte, err error) {
-	f, err := os.Open(path)
+	file, err := textfile.Read(path, maxKeyFile)
 	if err != nil {
 		return seed, fmt.Errorf("reading key: %w", err)
 	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxKeyFile))
-	if err != nil {
-		return seed, fmt.Errorf("reading key: %w", err)
-	}
-	text, err := textfile.Decode(raw)
-	if err == nil {
-		seed, err = keytext.Seed(text)
-	}
-	if err != nil {
+	if seed, err = keytext.Seed(file); err != nil {
 		return seed, fmt.Errorf("key %s: %w", path, err)
 	}
 	return seed, nil

@@ -31,13 +31,13 @@ func TestTokenFileForSeveralNodes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
 	clitest.Write(t, "a.example:1 first\r\nhttps://b.example:1/ second\n", path)
 	for addr, want := range map[string]string{"https://a.example:1": "first", "b.example:1": "second", "b.example:2": ""} {
-		if got, err := readToken(path, addr); got.token != want || err != nil {
-			t.Errorf("%s: %q, %v, want %q", addr, got.token, err, want)
+		if got, err := access.ReadClientToken(path, addr); got.Token != want || err != nil {
+			t.Errorf("%s: %q, %v, want %q", addr, got.Token, err, want)
 		}
 	}
 	for _, text := range []string{"", "s3cret\ns3cret\n"} {
 		clitest.Write(t, text, path)
-		if _, err := readToken(path, "a.example:1"); err == nil || strings.Contains(err.Error(), "s3cret") {
+		if _, err := access.ReadClientToken(path, "a.example:1"); err == nil || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

@@ -49,12 +49,12 @@ func (d *networkDefinition) administration() genesis.Administrators {
 
 // findAdministrators finds the IDs of the new network's administrators. If --administrator names none, there is one, whose key is
 // returned. The caller must create it before the home.
-func (d *networkDefinition) findAdministrators(home string) (*administratorKey, error) {
+func (d *networkDefinition) findAdministrators(warnings io.Writer, home string) (*administratorKey, error) {
 	if d.path != "" || d.fixedRules {
 		return nil, nil
 	}
 	var err error
-	d.administratorIDs, d.administratorKeys, err = readAdministrators("administrator", d.administrators)
+	d.administratorIDs, d.administratorKeys, err = readAdministrators("administrator", d.administrators, warnings)
 	if err != nil || len(d.administratorIDs) > 0 {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (d *networkDefinition) findAdministrators(home string) (*administratorKey, 
 // findAdministratorsOrNone is like findAdministrators. If no key can be kept beside the home, it writes a warning, and the network
 // has no administrators at first, as in earlier releases.
 func (d *networkDefinition) findAdministratorsOrNone(w io.Writer, home string) (*administratorKey, error) {
-	key, err := d.findAdministrators(home)
+	key, err := d.findAdministrators(w, home)
 	if errors.As(err, new(noKeyPlace)) && d.threshold == 0 {
 		fmt.Fprintf(w, "the network has no administrators, and its rules cannot change before peer chain upgrade: %v\n", err)
 		return nil, nil
@@ -78,14 +78,14 @@ func (d *networkDefinition) findAdministratorsOrNone(w io.Writer, home string) (
 }
 
 // readAdministrators is change.ReadAdministrators for values whose paths may begin with ~.
-func readAdministrators(flag string, values []string) (ids []string, keys []change.Key, err error) {
+func readAdministrators(flag string, values []string, warnings io.Writer) (ids []string, keys []change.Key, err error) {
 	var names []string
 	for _, value := range values {
 		if err := cli.Paths(&names).Set(value); err != nil {
 			return nil, nil, cli.Usagef("--%s %s: %w", flag, value, err)
 		}
 	}
-	return change.ReadAdministrators(flag, names)
+	return change.ReadAdministrators(flag, names, warnings)
 }
 
 // warnUnproven warns if the administrators of a new network could not change its rules with the keys that the command has seen.

@@ -75,7 +75,7 @@ at once.`,
 }
 
 func (p *proposal) run(cmd *cobra.Command, _ []string) error {
-	steps, err := p.steps.steps()
+	steps, err := p.steps.steps(cmd.ErrOrStderr())
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"io"
 	"path/filepath"
 	"time"
 
@@ -122,7 +123,8 @@ func (c *chainRecovery) run(cmd *cobra.Command, _ []string) error {
 
 // options parses the flags. For a testnet it sets the addresses to those of its running peers.
 func (c *chainRecovery) options(cmd *cobra.Command) (o recovery.Options, err error) {
-	o = recovery.Options{File: c.file, Ordering: new(orderingOf(c.ordering)), FirstAdministrators: c.firstAdministrators, Confirmed: c.confirmed, Progress: cmd.ErrOrStderr()}
+	o = recovery.Options{File: c.file, Ordering: new(orderingOf(c.ordering)), Confirmed: c.confirmed, Progress: cmd.ErrOrStderr()}
+	o.FirstAdministrators = func() (genesis.Administrators, []change.Key, error) { return c.firstAdministrators(cmd.ErrOrStderr()) }
 	if err := refuseEmpty(cmd, "administrator"); err != nil {
 		return o, err
 	}
@@ -137,7 +139,7 @@ func (c *chainRecovery) options(cmd *cobra.Command) (o recovery.Options, err err
 	}
 	var errs [6]error
 	o.Trust, errs[0] = parseTrust(c.trust)
-	o.Add, errs[1] = change.ParseIDs("add-orderer", c.add)
+	o.Add, errs[1] = change.ParseNewIDs("add-orderer", c.add)
 	o.Destroyed, errs[2] = change.ParseIDs("destroyed", c.destroyed)
 	o.Removed, errs[3] = change.ParseIDs("remove-orderer", c.removed)
 	o.Ignored, errs[4] = change.ParseIDs("ignore", c.ignored)
@@ -147,8 +149,8 @@ func (c *chainRecovery) options(cmd *cobra.Command) (o recovery.Options, err err
 
 // firstAdministrators returns the administrators for a network without any. Unless --administrator names them, it creates a key beside the
 // orderer's home.
-func (c *chainRecovery) firstAdministrators() (genesis.Administrators, []change.Key, error) {
-	created, err := c.network.findAdministrators(filepath.Dir(c.keyPaths[0]))
+func (c *chainRecovery) firstAdministrators(warnings io.Writer) (genesis.Administrators, []change.Key, error) {
+	created, err := c.network.findAdministrators(warnings, filepath.Dir(c.keyPaths[0]))
 	if created != nil {
 		err = created.create()
 	}

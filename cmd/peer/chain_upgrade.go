@@ -74,7 +74,7 @@ func (u *chainUpgrade) run(cmd *cobra.Command, _ []string) error {
 			return err
 		}
 	}
-	created, err := u.network.findAdministrators(filepath.Dir(u.keyPaths[0]))
+	created, err := u.network.findAdministrators(cmd.ErrOrStderr(), filepath.Dir(u.keyPaths[0]))
 	if err != nil {
 		return err
 	}

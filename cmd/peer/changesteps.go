@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -68,7 +69,7 @@ func settingNames() (names []string) {
 }
 
 // steps returns the steps that the flags describe.
-func (f *stepFlags) steps() ([]chain.Step, error) {
+func (f *stepFlags) steps(warnings io.Writer) ([]chain.Step, error) {
 	var steps []chain.Step
 	for a := chain.AddMember; a <= chain.RemoveWriter; a++ {
 		ids := *f.ids[a]
@@ -77,18 +78,22 @@ func (f *stepFlags) steps() ([]chain.Step, error) {
 		}
 		if a == chain.AddAdministrator {
 			var err error
-			if ids, f.newKeys, err = readAdministrators(change.KeyFlags[a], ids); err != nil {
+			if ids, f.newKeys, err = readAdministrators(change.KeyFlags[a], ids, warnings); err != nil {
 				return nil, err
 			}
 		}
 		if path := f.files[a]; path != nil && f.given(change.KeyFlags[a]+"-file") {
-			listed, err := readPeers(change.KeyFlags[a]+"-file", *path)
+			listed, err := change.ReadList(change.KeyFlags[a]+"-file", *path, warnings)
 			if err != nil {
 				return nil, err
 			}
 			ids = append(ids, listed...)
 		}
-		keys, err := change.ParseIDs(change.KeyFlags[a], ids)
+		parse := change.ParseIDs
+		if a == chain.AddMember || a == chain.AddOrderer || a == chain.AddWriter {
+			parse = change.ParseNewIDs
+		}
+		keys, err := parse(change.KeyFlags[a], ids)
 		if err != nil {
 			return nil, err
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -23,7 +22,7 @@ func readConfig(path string, table []setting) (map[string]any, error) {
 		return nil, nil
 	}
 	keys := map[string]any{}
-	raw, err := os.ReadFile(path)
+	raw, err := textfile.Read(path, textfile.MaxSmall)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.NotFound(fmt.Errorf("%s does not exist: restore the file, or create an empty file, with which all settings have their defaults", path))
 	}

@@ -12,7 +12,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/internal/access"
 	"grapevine/internal/apiconn"
-	"grapevine/internal/textfile"
+	"grapevine/internal/pemfile"
 )
 
 // tokenVariable has the token itself. No flag has it, since arguments appear in the list of processes.
@@ -72,62 +72,42 @@ func (c *credentials) dial(addr string) (client *api.Client, err error) {
 	if creds.Token != "" && tokenFile != "" {
 		return nil, cli.Usagef("%s and %[1]s_FILE are both set: unset one", tokenVariable)
 	}
-	entry := tokenEntry{token: creds.Token, forAny: creds.Token != ""}
+	entry := access.ClientToken{Token: creds.Token, ForAny: creds.Token != ""}
 	if tokenFile != "" {
-		if entry, err = readToken(tokenFile, addr); err != nil {
+		if entry, err = access.ReadClientToken(tokenFile, addr); err != nil {
 			return nil, err
 		}
 	}
-	if entry.forAny && c.several {
+	if entry.ForAny && c.several {
 		return nil, cli.Usagef("there is one token for several nodes, whose operators would all get it: give --token-file a file with a line ADDRESS TOKEN for each node")
 	}
 	listed := c.listed
 	if listed == nil && !c.cmd.Flags().Changed("api") {
 		listed = defaultAddrs()
 	}
-	isOwn := !entry.forAny && entry.token != "" || apiconn.HasOwnPassword(addr, listed)
-	if isOwn && entry.fingerprint == "" && (apiconn.Config{CAFile: creds.CAFile, Fingerprint: creds.Fingerprint}).TrustsSeveral() {
+	isOwn := !entry.ForAny && entry.Token != "" || apiconn.HasOwnPassword(addr, listed)
+	if isOwn && entry.Fingerprint == "" && (apiconn.Config{CAFile: creds.CAFile, Fingerprint: creds.Fingerprint}).TrustsSeveral() {
 		return nil, cli.Usagef("--tls-fingerprint or --tls-ca has several certificates, so that one node could pose as another and get its token or password: " +
 			"give --token-file a file with lines ADDRESS TOKEN FINGERPRINT, or --tls-ca only the nodes' common issuer")
 	}
-	creds.Token, creds.Fingerprint = entry.token, cmp.Or(entry.fingerprint, creds.Fingerprint)
+	creds.Token, creds.Fingerprint = entry.Token, cmp.Or(entry.Fingerprint, creds.Fingerprint)
 	if client, err = api.DialWith(addr, creds); err != nil && cli.ExitCode(err) != cli.ExitNotFound {
 		err = cli.Usage(err)
+	}
+	if err == nil {
+		c.warnOfFiles(client.Addr(), tokenFile, creds)
 	}
 	return client, err
 }
 
-// tokenEntry is what a token file has for an address.
-type tokenEntry struct {
-	token       string
-	fingerprint string // of this node alone; "": that of --tls-fingerprint
-	forAny      bool   // the token has no address
-}
-
-// readToken returns the entry for an address from a file, which has one token, or lines with an address, a token and an optional fingerprint.
-// If it does not list the address, there is no token: the nodes of other operators must not get each other's.
-func readToken(path, addr string) (entry tokenEntry, err error) {
-	raw, err := os.ReadFile(path)
-	if err == nil {
-		raw, err = textfile.Decode(raw)
+// warnOfFiles reports what a client lacks although its files were meant to have it. The node may not require it.
+func (c *credentials) warnOfFiles(addr, tokenFile string, creds api.Credentials) {
+	if tokenFile != "" && creds.Token == "" {
+		fmt.Fprintf(c.cmd.ErrOrStderr(), "token file %s has no line that begins with %s, so this node gets no token\n", tokenFile, addr)
 	}
-	if err != nil {
-		return entry, fmt.Errorf("reading the token: %w", err)
-	}
-	if fields := strings.Fields(string(raw)); len(fields) == 1 {
-		return tokenEntry{token: fields[0], forAny: true}, nil
-	}
-	bare := func(addr string) string {
-		return strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(addr, "https://"), "http://"), "/")
-	}
-	for line := range strings.SplitSeq(strings.TrimSpace(string(raw)), "\n") {
-		fields := strings.Fields(line)
-		if len(fields) != 2 && len(fields) != 3 {
-			return tokenEntry{}, cli.Usagef("token file %s: want a token alone, or an address, a token and an optional fingerprint in each line", path)
-		}
-		if entry.token == "" && bare(fields[0]) == bare(addr) {
-			entry = tokenEntry{token: fields[1], fingerprint: strings.Join(fields[2:], "")}
+	for _, path := range []string{creds.CAFile, creds.CertFile} {
+		if certs, err := pemfile.ReadCertificates(path); len(certs) > 0 && err != nil {
+			fmt.Fprintf(c.cmd.ErrOrStderr(), "only a part of a file is used: %v\n", err)
 		}
 	}
-	return entry, nil
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -177,7 +176,7 @@ func (d *networkDefinition) forFile(cmd *cobra.Command) (*genesis.Genesis, error
 }
 
 // genesis returns the genesis of the existing network, or creates the genesis of the new network, one of whose orderers has the key.
-func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
+func (d *networkDefinition) genesis(warnings io.Writer, key sig.Key) (*genesis.Genesis, error) {
 	if d.path != "" {
 		g, err := d.existing()
 		if err != nil {
@@ -190,13 +189,16 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 	}
 	admission := genesis.Admission{Type: "open"}
 	if d.admitFile != "" {
-		listed, err := readPeers("admit-file", d.admitFile)
+		listed, err := change.ReadList("admit-file", d.admitFile, warnings)
 		if err != nil {
 			return nil, err
 		}
 		d.admit = append(d.admit, listed...)
 	}
-	if _, err := change.ParseIDs("admit", d.admit); err != nil {
+	if _, err := change.ParseNewIDs("admit", d.admit); err != nil {
+		return nil, err
+	}
+	if _, err := change.ParseNewIDs("orderer", d.orderers); err != nil {
 		return nil, err
 	}
 	if d.permissioned && len(d.admit) == 0 { // a genesis cannot have an empty list
@@ -205,7 +207,7 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 	if len(d.admit) > 0 {
 		admission = genesis.Admission{Type: "list", Peers: d.admit}
 	}
-	writers, err := d.listedWriters()
+	writers, err := d.listedWriters(warnings)
 	if err != nil {
 		return nil, err
 	}
@@ -231,36 +233,17 @@ func (d *networkDefinition) genesis(key sig.Key) (*genesis.Genesis, error) {
 }
 
 // listedWriters returns the IDs of --writer and --writer-file.
-func (d *networkDefinition) listedWriters() ([]string, error) {
+func (d *networkDefinition) listedWriters(warnings io.Writer) ([]string, error) {
 	ids := d.writers
 	if d.writerFile != "" {
-		listed, err := readPeers("writer-file", d.writerFile)
+		listed, err := change.ReadList("writer-file", d.writerFile, warnings)
 		if err != nil {
 			return nil, err
 		}
 		ids = slices.Concat(ids, listed)
 	}
-	keys, err := change.ParseIDs("writer", ids)
+	keys, err := change.ParseNewIDs("writer", ids)
 	return change.IDs(keys), err
-}
-
-// readPeers reads the peer IDs in the file of a flag.
-func readPeers(flag, path string) ([]string, error) {
-	if path == "" {
-		return nil, cli.Usagef("--%s is empty: want a file with one peer ID per line", flag)
-	}
-	file, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.NotFound(fmt.Errorf("--%s: %w", flag, err))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("--%s: %w", flag, err)
-	}
-	peers, err := genesis.ParsePeers(file)
-	if err != nil {
-		return nil, cli.Usagef("--%s %s: %w", flag, path, err)
-	}
-	return peers, nil
 }
 
 // warnEquivalent warns if an editor may have changed bytes of the genesis file without changing its content. The file would then

@@ -129,7 +129,7 @@ func initCommand() *cobra.Command {
 			return err
 		}
 		network.app.isSet = s.App != ""
-		g, err := network.genesis(key)
+		g, err := network.genesis(cmd.ErrOrStderr(), key)
 		if err != nil {
 			return err
 		}

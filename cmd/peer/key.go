@@ -180,7 +180,7 @@ func (v publicKeysValue) Set(text string) error {
 
 // asPeerID returns the peer ID of a public key in another form, and any other text unchanged.
 func asPeerID(text string) string {
-	if key, recognized, err := keytext.Public(text); recognized && err == nil {
+	if key, err := genesis.ParsePublicKey(text); err == nil {
 		return genesis.PeerID(key)
 	}
 	return text

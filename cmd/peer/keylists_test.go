@@ -30,6 +30,9 @@ func TestListsWithOpenSSHKeys(t *testing.T) {
 		lines[0] + "," + lines[1]:        ids,
 		lines[0] + "," + ids[1]:          ids,
 		lines[0] + "," + second.String(): ids,
+		lines[0] + " " + ids[0]:          ids[:1],
+		lines[0] + " " + ids[1]:          nil,
+		lines[0] + second.String():       nil,
 		lines[0] + " " + lines[1]:        nil,
 	} {
 		for _, name := range []string{"admit", "writer"} {

@@ -81,7 +81,7 @@ func (l *liar) serve(t *testing.T) string {
 
 func TestVerifyServedNamesTheFirstThingWrong(t *testing.T) {
 	key, other := sig.NewKey([32]byte{1}), sig.NewKey([32]byte{2})
-	g, err := (&networkDefinition{chainID: "served"}).genesis(key)
+	g, err := (&networkDefinition{chainID: "served"}).genesis(t.Output(), key)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/textfile"
 )
 
 // newLogger returns a logger. Format is a value of the setting log_format. The level can change while the logger is in use.
@@ -65,7 +66,7 @@ func intendedLogFormat(flags *pflag.FlagSet) string {
 	if text, ok := os.LookupEnv(setting{key: "log_format"}.env()); ok {
 		return text
 	}
-	if file, err := os.ReadFile(filepath.Join(flags.Lookup("home").Value.String(), configFile)); err == nil && jsonInFile.Match(file) {
+	if file, err := textfile.Read(filepath.Join(flags.Lookup("home").Value.String(), configFile), textfile.MaxSmall); err == nil && jsonInFile.Match(file) {
 		return "json"
 	}
 	return "text"

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"strings"
 	"time"
 
@@ -157,9 +156,9 @@ func readProof(stdin io.Reader, path string) ([]byte, error) {
 	var raw []byte
 	var err error
 	if path == "-" {
-		raw, err = io.ReadAll(stdin)
+		raw, err = textfile.ReadAll(stdin, textfile.MaxBulk)
 	} else {
-		raw, err = os.ReadFile(path)
+		raw, err = textfile.Read(path, textfile.MaxBulk)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.NotFound(err)

@@ -156,7 +156,7 @@ func (p *provisioning) run(warnings io.Writer, dir string) (res provisionedNetwo
 	if hasGenesis {
 		err = p.checkKept(warnings, path, g)
 	} else if errors.Is(err, fs.ErrNotExist) {
-		g, administrator, err = p.define(dir, keys[0], res.PeerIDs)
+		g, administrator, err = p.define(warnings, dir, keys[0], res.PeerIDs)
 	}
 	if err != nil {
 		return res, err
@@ -208,7 +208,7 @@ func (p *provisioning) checkKept(warnings io.Writer, path string, kept *genesis.
 	if p.permissioned && kept.Admission.Type != "list" {
 		return cli.Refused(fmt.Errorf("%s defines an open network, and --permissioned does not change it: name a new directory, or leave the flag out", path))
 	}
-	writers, err := p.network.listedWriters()
+	writers, err := p.network.listedWriters(warnings)
 	if err != nil {
 		return err
 	}
@@ -236,18 +236,18 @@ func (p *provisioning) checkKept(warnings io.Writer, path string, kept *genesis.
 
 // define returns the genesis for a directory without one, and the key of its administrator if that has to be created. First is
 // the key of peer 0.
-func (p *provisioning) define(dir string, first sig.Key, ids []string) (*genesis.Genesis, *administratorKey, error) {
+func (p *provisioning) define(warnings io.Writer, dir string, first sig.Key, ids []string) (*genesis.Genesis, *administratorKey, error) {
 	if p.network.path == "" {
 		p.network.orderers = ids[1:p.orderers]
 	}
 	if p.permissioned {
 		p.network.admit = ids
 	}
-	administrator, err := p.network.findAdministrators(dir)
+	administrator, err := p.network.findAdministrators(warnings, dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	g, err := p.network.genesis(first)
+	g, err := p.network.genesis(warnings, first)
 	return g, administrator, err
 }
 

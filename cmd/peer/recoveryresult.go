@@ -27,8 +27,9 @@ type recoveryResult struct {
 	File      string       `json:"file,omitempty"`
 	Height    uint64       `json:"height,omitempty"` // of the last block that the administrators have sealed; 0: not submitted
 
-	run  *recovery.Result
-	open []block.PublicKey // administrators that have not signed the current step
+	run   *recovery.Result
+	open  []block.PublicKey // administrators that have not signed the current step
+	notes []string
 }
 
 func newRecoveryResult(run *recovery.Result) *recoveryResult {
@@ -42,6 +43,7 @@ func newRecoveryResult(run *recovery.Result) *recoveryResult {
 	out.Steps, out.Lost, out.Destroyed = changeSteps(c), change.IDs(c.Keys(chain.RemoveOrderer)), change.IDs(run.State.Destroyed)
 	if next, err := rules.Preview(&c.Change); err == nil {
 		out.Orderers, out.Threshold, out.BFT = change.IDs(next.Orderers), next.Threshold, next.BFT
+		out.notes = c.ReaderNotes(next)
 	}
 	return out
 }
@@ -57,6 +59,9 @@ func (r *recoveryResult) table(w io.Writer) {
 		fmt.Fprintf(w, "note\tno node answers at %s\n", addr)
 	}
 	printKeys(w, "lost", r.Lost)
+	for _, note := range r.notes {
+		fmt.Fprintf(w, "note\t%s\n", note)
+	}
 	printKeys(w, "next orderers", r.Orderers)
 	if down := len(r.Orderers) - r.Threshold; len(r.Orderers) > 1 {
 		fmt.Fprintf(w, "\t%d of them form a quorum, and %d may be down\n", r.Threshold, down)

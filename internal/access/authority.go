@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,6 +15,8 @@ import (
 
 	"grapevine/durable"
 	"grapevine/internal/homefile"
+	"grapevine/internal/pemfile"
+	"grapevine/internal/textfile"
 )
 
 const (
@@ -23,6 +24,9 @@ const (
 	PollInterval = 250 * time.Millisecond
 	// maxWait is how long a request waits for another one that reads the files. A disk that hangs must not stop the API.
 	maxWait = time.Second
+	// RewriteTime is how long a file must stay the same until a credential that it lacks counts as revoked. Editors and shells empty a file
+	// before they write it again.
+	RewriteTime = time.Second
 )
 
 // securedText is the content of homefile.Secured.
@@ -38,10 +42,13 @@ type Authority struct {
 	policy   atomic.Pointer[Policy]
 	keyPair  *keyPair // nil: no TLS
 
-	turn          chan struct{} // a semaphore that guards the following fields
-	tokens, cas   watchedFile
-	unmarked      string // the path of homefile.Secured, until it exists
-	expectsTokens bool   // a missing token file is a fault
+	turn                  chan struct{} // a semaphore that guards the following fields
+	tokens, cas           watchedFile
+	wholeTokens           []byte      // the content of the token file when it was last valid and not being rewritten
+	wholeInfo             fs.FileInfo // of that file
+	tokensSince, casSince time.Time   // when a file that may be incomplete has changed
+	unmarked              string      // the path of homefile.Secured, until it exists
+	expectsTokens         bool        // a missing token file is a fault
 }
 
 // Open reads the files of a node with a directory, which may be "". Unreadable tokens and CAs are no error: see Policy.Err. It calls onChange
@@ -99,6 +106,14 @@ func (a *Authority) Certifies(host string) bool {
 	return a.keyPair != nil && a.keyPair.current.Load().Leaf.VerifyHostname(host) == nil
 }
 
+// Expiry returns the end of the server's certificate, or the zero time if it has none.
+func (a *Authority) Expiry() time.Time {
+	if a.keyPair == nil {
+		return time.Time{}
+	}
+	return a.keyPair.current.Load().Leaf.NotAfter
+}
+
 // Last returns the policy without looking at the files. While Run runs, it is at most PollInterval old.
 func (a *Authority) Last() *Policy { return a.policy.Load() }
 
@@ -113,19 +128,33 @@ func (a *Authority) refresh(announce bool) *Policy {
 		return a.Last()
 	}
 	defer func() { <-a.turn }()
+	isFirst, p := !a.tokens.polled && !a.cas.polled, *a.Last()
 	tokensChanged, casChanged := a.tokens.poll(), a.cas.poll()
+	now := time.Now() // after the files were read, which may have taken long
+	if tokensChanged = tokensChanged && a.loadTokens(&p); tokensChanged {
+		p.tokensChanging, a.tokensSince = !isFirst && a.tokensMayBeCut(&p), now
+	}
+	if casChanged {
+		a.loadCAs(&p)
+		p.casChanging, a.casSince = !isFirst, now
+	}
+	if p.tokensChanging && now.Sub(a.tokensSince) >= RewriteTime {
+		p.tokensChanging, tokensChanged = false, true
+	}
+	if p.casChanging && now.Sub(a.casSince) >= RewriteTime {
+		p.casChanging, casChanged = false, true
+	}
 	if !tokensChanged && !casChanged {
 		if announce {
 			a.onChange(a.Last())
 		}
 		return a.Last()
 	}
-	p := *a.Last()
-	if tokensChanged {
-		a.loadTokens(&p)
+	if tokensChanged && !p.tokensChanging {
+		a.settleTokens(&p)
 	}
-	if casChanged {
-		a.loadCAs(&p)
+	if casChanged && !p.casChanging {
+		a.logCAs(&p)
 	}
 	a.policy.Store(&p)
 	a.onChange(&p)
@@ -133,9 +162,10 @@ func (a *Authority) refresh(announce bool) *Policy {
 	return &p
 }
 
-func (a *Authority) loadTokens(p *Policy) {
+// loadTokens reports whether the node has tokens, or should have.
+func (a *Authority) loadTokens(p *Policy) bool {
 	if _, err := os.Lstat(a.tokens.path); err != nil && a.tokens.err != nil && !a.expectsTokens { // an error of the disk does not turn authentication on
-		return
+		return false
 	}
 	a.expectsTokens, p.Secured, p.tokens, p.tokensErr = true, true, nil, a.tokens.err
 	switch {
@@ -144,23 +174,48 @@ func (a *Authority) loadTokens(p *Policy) {
 	case p.tokensErr == nil:
 		p.tokens, p.tokensErr = parseTokens(a.tokens.path, a.tokens.content)
 	}
+	return true
+}
+
+// tokensMayBeCut reports whether the token file may be in the middle of a rewrite. The changes of peer token are atomic, and count at once.
+func (a *Authority) tokensMayBeCut(p *Policy) bool {
+	if p.tokensErr != nil {
+		return true
+	}
+	return os.SameFile(a.tokens.info, a.wholeInfo) && len(a.tokens.content) < len(a.wholeTokens) && bytes.HasPrefix(a.wholeTokens, a.tokens.content)
+}
+
+func (a *Authority) settleTokens(p *Policy) {
 	if p.tokensErr != nil {
 		a.log.Warn("cannot read the API's tokens: every token is refused", "err", p.tokensErr)
 		return
 	}
+	a.wholeTokens, a.wholeInfo = a.tokens.content, a.tokens.info
 	a.log.Info("api tokens loaded", "file", a.tokens.path, "tokens", len(p.tokens), "anonymous", p.Anonymous.String())
 }
 
+// loadCAs uses the certificates that can be read. A file with only comments lists no client.
 func (a *Authority) loadCAs(p *Policy) {
-	p.cas, p.casErr, p.selfSigned, p.verified = x509.NewCertPool(), a.cas.err, selfSignedNames(a.cas.content), new(verifiedCache)
-	if isEmpty := len(bytes.TrimSpace(a.cas.content)) == 0; !p.cas.AppendCertsFromPEM(a.cas.content) && !isEmpty {
-		p.casErr = fmt.Errorf("api_client_ca %s has no certificate in PEM: want those of the clients, or of their issuers", a.cas.path)
+	certs, err := pemfile.Certificates(a.cas.content)
+	p.cas, p.casErr, p.casPartErr, p.selfSigned, p.verified = pemfile.Pool(certs), a.cas.err, nil, selfSignedNames(certs), new(verifiedCache)
+	switch {
+	case err == nil || textfile.IsBlank(a.cas.content):
+	case len(certs) == 0:
+		p.casErr = fmt.Errorf("api_client_ca %s: %w", a.cas.path, err)
+	default:
+		p.casPartErr = fmt.Errorf("api_client_ca %s: %w", a.cas.path, err)
 	}
-	if p.casErr != nil {
+}
+
+func (a *Authority) logCAs(p *Policy) {
+	switch {
+	case p.casErr != nil:
 		a.log.Warn("cannot read the API's client CAs: every client certificate is refused", "err", p.casErr)
-		return
+	case p.casPartErr != nil:
+		a.log.Warn("cannot read a part of the API's client CAs: the clients in that part are refused", "err", p.casPartErr)
+	default:
+		a.log.Info("api client CAs loaded", "file", a.cas.path)
 	}
-	a.log.Info("api client CAs loaded", "file", a.cas.path)
 }
 
 // mark records in the node's directory that it has had tokens. After a failure, the next change or start tries again.

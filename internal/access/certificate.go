@@ -9,12 +9,13 @@ import (
 	"encoding/pem"
 	"errors"
 	"net"
-	"os"
 	"path/filepath"
 	"regexp"
 	"time"
 
 	"grapevine/internal/errkind"
+	"grapevine/internal/pemfile"
+	"grapevine/internal/textfile"
 )
 
 // DefaultDays is the longest validity that Apple's systems accept for a server's certificate.
@@ -85,19 +86,28 @@ func CreateCertificate(certFile, keyFile string, s Subject) (_ *x509.Certificate
 	return x509.ParseCertificate(der)
 }
 
-// ReadCertificate returns the first certificate in a PEM file.
+// ReadCertificate returns the first certificate in a PEM file. It refuses a file in which that may not be the owner's.
 func ReadCertificate(path string) (*x509.Certificate, error) {
-	rest, err := os.ReadFile(path)
+	file, err := textfile.Read(path, textfile.MaxSmall)
 	if err != nil {
 		return nil, err
 	}
-	for {
-		var b *pem.Block
-		if b, rest = pem.Decode(rest); b == nil {
-			return nil, errkind.Invalidf("%s has no certificate in PEM: name a file that begins with BEGIN CERTIFICATE", path)
-		}
-		if b.Type == "CERTIFICATE" {
-			return x509.ParseCertificate(b.Bytes)
+	certs, err := pemfile.Certificates(file)
+	if err == nil && isReversed(certs) {
+		err = pemfile.ErrOrder
+	}
+	if err != nil {
+		return nil, errkind.Invalidf("%s: %w", path, err)
+	}
+	return certs[0], nil
+}
+
+// isReversed reports whether certificates are a chain from an issuer down to its holder.
+func isReversed(certs []*x509.Certificate) bool {
+	for i := 1; i < len(certs); i++ {
+		if certs[i].CheckSignatureFrom(certs[i-1]) != nil {
+			return false
 		}
 	}
+	return len(certs) > 1 && !certs[len(certs)-1].IsCA
 }

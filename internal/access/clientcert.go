@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,6 +18,9 @@ func (p *Policy) byCertificate(now time.Time, chain []*x509.Certificate) (Client
 	hash := sha256.Sum256(chain[0].Raw)
 	if known := p.verified.get(hash); now.Before(known.until) {
 		return known.Client, nil
+	}
+	if err := checkDates(chain[0], now); err != nil {
+		return Client{}, fmt.Errorf("the client certificate is not valid here, since %w", err)
 	}
 	path, err := p.verify(now, chain)
 	if err != nil {
@@ -79,6 +81,10 @@ func (p *Policy) clientOf(path []*x509.Certificate) (Client, error) {
 		if issuer := nameOf(path[i:]); issuer != name && p.scopes[issuer] != None {
 			return Client{}, errors.New("its issuer is another client: ask the node's operator to add the certificate itself to api_client_ca")
 		}
+		// Otherwise the removal of an intermediate from the file would give its clients the scope of Any.
+		if listed := path[i].Subject.CommonName + "/" + commonName; listed != name && p.scopes[listed] != None {
+			return Client{}, fmt.Errorf("api_client_scopes has %q, and api_client_ca lacks that issuer: ask the node's operator to add it", listed)
+		}
 	}
 	scope, isNamed := p.scopes[name]
 	switch {
@@ -94,11 +100,11 @@ func (p *Policy) clientOf(path []*x509.Certificate) (Client, error) {
 	return Client{"certificate " + name, scope}, nil
 }
 
-// selfSignedNames returns the common names of the self-signed certificates in a PEM file.
-func selfSignedNames(content []byte) map[string]bool {
+// selfSignedNames returns the common names of the self-signed certificates.
+func selfSignedNames(certs []*x509.Certificate) map[string]bool {
 	names := map[string]bool{}
-	for b, rest := pem.Decode(content); b != nil; b, rest = pem.Decode(rest) {
-		if c, err := x509.ParseCertificate(b.Bytes); err == nil && bytes.Equal(c.RawIssuer, c.RawSubject) {
+	for _, c := range certs {
+		if bytes.Equal(c.RawIssuer, c.RawSubject) {
 			names[c.Subject.CommonName] = true
 		}
 	}

@@ -20,9 +20,12 @@ type Policy struct {
 	tokensErr  error            // why there are no tokens
 	cas        *x509.CertPool   // nil: client certificates do not count
 	casErr     error            // why there are no CAs
+	casPartErr error            // why some are missing
 	selfSigned map[string]bool  // the common names of the self-signed certificates in cas
 	scopes     map[string]Scope // of client certificates
 	verified   *verifiedCache
+
+	tokensChanging, casChanging bool // the file may be incomplete: see RewriteTime
 }
 
 // Client is an authenticated or anonymous client.
@@ -34,6 +37,9 @@ type Client struct {
 // ErrUnavailable means that the credentials may be valid, but the node cannot tell.
 var ErrUnavailable = errors.New("the node cannot read its token file or its client CA file, and refuses all credentials of that kind: its log has the cause")
 
+// ErrChanging is like ErrUnavailable, but ends within RewriteTime. It is no reason to end a running request.
+var ErrChanging = errors.New("the node's token file or client CA file has just changed, and may be incomplete: try again in a second")
+
 // Err returns why credentials that may be valid are refused, or nil.
 func (p *Policy) Err() error { return cmp.Or(p.tokensErr, p.casErr) }
 
@@ -42,9 +48,13 @@ func (p *Policy) Err() error { return cmp.Or(p.tokensErr, p.casErr) }
 func (p *Policy) Identify(now time.Time, token string, chain []*x509.Certificate) (c Client, err error) {
 	switch {
 	case token != "":
-		c, err = p.byToken(token)
+		if c, err = p.byToken(token); err != nil && p.tokensChanging {
+			err = ErrChanging
+		}
 	case len(chain) > 0 && p.cas != nil:
-		c, err = p.byCertificate(now, chain)
+		if c, err = p.byCertificate(now, chain); err != nil && p.casChanging {
+			err = ErrChanging
+		}
 	}
 	if err != nil {
 		return Client{}, err

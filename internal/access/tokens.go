@@ -17,9 +17,11 @@ import (
 
 	"grapevine/internal/errkind"
 	"grapevine/internal/outdir"
+	"grapevine/internal/textfile"
 )
 
-// A token file is text. Its first line is tokenFileHeader, and each other line describes a token:
+// A token file is text, which may have empty lines and comments. Its first line is tokenFileHeader, and each other
+// line describes a token:
 //
 //	NAME SCOPE SHA-256 CREATED
 //
@@ -44,6 +46,7 @@ type Token struct {
 	Scope   Scope
 	Created time.Time
 	hash    [sha256.Size]byte
+	line    int // in its file
 }
 
 // CheckName returns an error if a text is not valid as the name of a token or of a client.
@@ -59,21 +62,31 @@ func CheckName(name string) error {
 
 // parseTokens parses a token file. Its errors quote nothing, since somebody may have pasted a token into the file.
 func parseTokens(path string, content []byte) ([]Token, error) {
-	lines := strings.Split(strings.TrimSpace(string(content)), "\n")
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return nil, errkind.Invalidf("token file %s: %w", path, err)
+	}
 	damaged := func(line int, want string) error {
 		return errkind.Invalidf("token file %s is damaged in line %d, which should be %s: correct the line, or delete the file and create new tokens", path, line, want)
 	}
-	if strings.TrimSpace(lines[0]) != tokenFileHeader {
-		return nil, damaged(1, `"`+tokenFileHeader+`"`)
-	}
 	var tokens []Token
-	seen := map[any]bool{}
-	for i, line := range lines[1:] {
+	seen, hasHeader := map[any]bool{}, false
+	for number, line := range textfile.Lines(text) {
+		if !hasHeader {
+			if hasHeader = strings.Join(strings.Fields(line), " ") == tokenFileHeader; !hasHeader {
+				return nil, damaged(number, `"`+tokenFileHeader+`"`)
+			}
+			continue
+		}
 		t, ok := parseToken(strings.Fields(line))
 		if !ok || seen[t.Name] || seen[t.hash] {
-			return nil, damaged(i+2, "the name, scope, hash and time of another token")
+			return nil, damaged(number, "the name, scope, hash and time of another token")
 		}
+		t.line = number
 		tokens, seen[t.Name], seen[t.hash] = append(tokens, t), true, true
+	}
+	if !hasHeader {
+		return nil, damaged(1, `"`+tokenFileHeader+`"`)
 	}
 	return tokens, nil
 }
@@ -88,36 +101,47 @@ func parseToken(fields []string) (t Token, ok bool) {
 	if errors.Join(CheckName(fields[0]), scopeErr, hashErr, timeErr) != nil || len(hash) != sha256.Size {
 		return t, false
 	}
-	return Token{fields[0], scope, created, [sha256.Size]byte(hash)}, true
+	return Token{fields[0], scope, created, [sha256.Size]byte(hash), 0}, true
 }
 
 // ListTokens returns the tokens in a file, the oldest first. A file that does not exist has none.
 func ListTokens(path string) ([]Token, error) {
-	content, err := os.ReadFile(path)
+	tokens, _, err := readTokens(path)
+	return tokens, err
+}
+
+// readTokens returns the tokens in a file, and its lines without their ends.
+func readTokens(path string) (tokens []Token, lines []string, err error) {
+	content, err := textfile.Read(path, textfile.MaxSmall)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return nil, []string{tokenFileHeader}, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return parseTokens(path, content)
+	text, _ := textfile.Decode(content) // parseTokens returns the error
+	for line := range strings.Lines(string(text)) {
+		lines = append(lines, strings.TrimRight(line, "\r\n"))
+	}
+	tokens, err = parseTokens(path, content)
+	return tokens, lines, err
 }
 
 // CreateToken adds a token to a file, which it creates if necessary, and returns the secret. An empty name means the scope and a number.
 func CreateToken(path, name string, scope Scope) (secret string, t Token, err error) {
 	secret = tokenPrefix + rand.Text()
-	t = Token{name, scope, time.Now().UTC().Truncate(time.Second), sha256.Sum256([]byte(secret))}
+	t = Token{name, scope, time.Now().UTC().Truncate(time.Second), sha256.Sum256([]byte(secret)), 0}
 	if name == "" {
 		t.Name = fmt.Sprintf("%s-%x", scope, t.hash[:3])
 	}
 	if err := CheckName(t.Name); err != nil {
 		return "", t, err
 	}
-	err = editTokens(path, func(tokens []Token) ([]Token, error) {
+	err = editTokens(path, func(tokens []Token, lines []string) ([]string, error) {
 		if slices.ContainsFunc(tokens, func(o Token) bool { return o.Name == t.Name }) {
 			return nil, errkind.Refusedf("%s has a token %s already: choose another name, or revoke that token first", path, t.Name)
 		}
-		return append(tokens, t), nil
+		return append(lines, fmt.Sprintf("%s %s %x %s", t.Name, t.Scope, t.hash, t.Created.Format(time.RFC3339))), nil
 	})
 	if err != nil {
 		return "", t, err
@@ -130,17 +154,18 @@ func RevokeToken(path, name string) error {
 	if err := CheckName(name); err != nil {
 		return err
 	}
-	return editTokens(path, func(tokens []Token) ([]Token, error) {
+	return editTokens(path, func(tokens []Token, lines []string) ([]string, error) {
 		i := slices.IndexFunc(tokens, func(t Token) bool { return t.Name == name })
 		if i < 0 {
 			return nil, errkind.NotFoundf("%s has no token %s: peer token list shows the names", path, name)
 		}
-		return slices.Delete(tokens, i, i+1), nil
+		return slices.Delete(lines, tokens[i].line-1, tokens[i].line), nil
 	})
 }
 
-// editTokens replaces a token file atomically, under a lock. The file keeps its owner and mode, and a new one belongs to the directory's owner.
-func editTokens(path string, edit func([]Token) ([]Token, error)) (err error) {
+// editTokens replaces a token file atomically, under a lock. The file keeps its comments, owner and mode, and a new one belongs to
+// the directory's owner.
+func editTokens(path string, edit func(tokens []Token, lines []string) ([]string, error)) (err error) {
 	ownerFrom, mode := filepath.Dir(path), fs.FileMode(0o600)
 	if info, err := os.Lstat(path); err == nil {
 		if !info.Mode().IsRegular() {
@@ -153,18 +178,14 @@ func editTokens(path string, edit func([]Token) ([]Token, error)) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	tokens, err := ListTokens(path)
+	tokens, lines, err := readTokens(path)
 	if err != nil {
 		return err
 	}
-	if tokens, err = edit(tokens); err != nil {
+	if lines, err = edit(tokens, lines); err != nil {
 		return err
 	}
-	text := []byte(tokenFileHeader + "\n")
-	for _, t := range tokens {
-		text = fmt.Appendf(text, "%s %s %x %s\n", t.Name, t.Scope, t.hash, t.Created.Format(time.RFC3339))
-	}
-	return dir.Write(path, mode, fill(text))
+	return dir.Write(path, mode, fill([]byte(strings.Join(lines, "\n")+"\n")))
 }
 
 func fill(content []byte) func(io.Writer) error {

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"grapevine/internal/textfile"
 )
 
 // settleTime is more than the granularity of any file system's modification times. A younger file may change without a new time.
@@ -16,6 +18,7 @@ type watchedFile struct {
 	path    string // "": there is no file
 	content []byte
 	err     error       // of the last poll
+	info    fs.FileInfo // of the last poll
 	settled fs.FileInfo // of the content, if a change would show in it
 	polled  bool
 }
@@ -35,13 +38,13 @@ func (f *watchedFile) poll() (changed bool) {
 		err = fmt.Errorf("%s is not a regular file", f.path)
 	}
 	if err == nil {
-		content, err = os.ReadFile(f.path)
+		content, err = textfile.Read(f.path, textfile.MaxSmall)
 	}
 	if f.settled = nil; err == nil && now.Sub(info.ModTime()) > settleTime {
 		f.settled = info
 	}
 	sameError := err == nil && f.err == nil || err != nil && f.err != nil && err.Error() == f.err.Error()
 	changed = !f.polled || !sameError || !bytes.Equal(content, f.content)
-	f.content, f.err, f.polled = content, err, true
+	f.content, f.err, f.info, f.polled = content, err, info, true
 	return changed
 }

@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
+
+	"grapevine/internal/pemfile"
 )
 
 // ErrTLS is matched by the errors of a server that fails verification, or does not use TLS. Retries do not cure them.
@@ -42,21 +42,19 @@ func (c Config) TrustsSeveral() bool {
 	if c.Fingerprint != "" || c.CAFile == "" {
 		return strings.Contains(c.Fingerprint, ",")
 	}
-	text, _ := os.ReadFile(c.CAFile)
-	return strings.Count(string(text), "-----BEGIN CERTIFICATE-----") > 1
+	certs, _ := pemfile.ReadCertificates(c.CAFile)
+	return len(certs) > 1
 }
 
 // tlsConfig returns the TLS configuration for connections to a host.
 func (c Config) tlsConfig(host string) (*tls.Config, error) {
 	t := &tls.Config{ServerName: host}
 	if c.CAFile != "" {
-		text, err := os.ReadFile(c.CAFile)
-		if err != nil {
-			return nil, fmt.Errorf("reading the CA: %w", err)
+		certs, err := pemfile.ReadCertificates(c.CAFile)
+		if len(certs) == 0 { // a system's bundle may have some that Go does not support
+			return nil, fmt.Errorf("reading the CA, which is the node's certificate or that of its issuer: %w", err)
 		}
-		if t.RootCAs = x509.NewCertPool(); !t.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("CA file %s has no certificate in PEM: want the node's certificate, or that of its issuer", c.CAFile)
-		}
+		t.RootCAs = pemfile.Pool(certs)
 	}
 	if c.Fingerprint != "" {
 		pins, err := parseFingerprints(c.Fingerprint)
@@ -86,15 +84,15 @@ func (c Config) clientCertificate() (func(*tls.CertificateRequestInfo) (*tls.Cer
 		return nil, nil
 	}
 	keyFile := cmp.Or(c.KeyFile, c.CertFile)
-	first, err := tls.LoadX509KeyPair(c.CertFile, keyFile)
-	if err != nil {
+	first, err := pemfile.ReadKeyPair(c.CertFile, keyFile)
+	if first == nil {
 		return nil, fmt.Errorf("client certificate %s with the key in %s: %w", c.CertFile, keyFile, err)
 	}
 	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if current, err := tls.LoadX509KeyPair(c.CertFile, keyFile); err == nil {
-			return &current, nil
+		if current, _ := pemfile.ReadKeyPair(c.CertFile, keyFile); current != nil {
+			return current, nil
 		}
-		return &first, nil // the files are being replaced
+		return first, nil // the files are being replaced
 	}, nil
 }
 

@@ -14,7 +14,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/errkind"
 	"grapevine/internal/homefile"
+	"grapevine/internal/textfile"
 )
 
 // File is the content of an application's genesis.
@@ -127,7 +127,7 @@ func Parse(raw []byte) (*File, error) {
 
 // Read reads the file for a new network.
 func Read(path string) (*File, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := textfile.Read(path, textfile.MaxBulk)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errkind.NotFoundf("the application's genesis: %w", err)
 	}
@@ -161,7 +161,7 @@ func Load(path string, g *genesis.Genesis) (*File, error) {
 		return nil, nil
 	}
 	const remedy = "copy " + homefile.AppGenesis + " byte for byte from the home of another peer"
-	raw, err := os.ReadFile(path)
+	raw, err := textfile.Read(path, textfile.MaxBulk)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, errkind.NotFoundf("%s is missing, and the network %s needs this genesis of its application, with the SHA-256 %s: %s", path, g.ChainID, g.AppGenesis, remedy)

@@ -3,9 +3,9 @@ package change
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -80,28 +80,24 @@ func (c *File) CheckAdministrators(r *chain.Rules) error {
 
 // ReadAdministrators resolves the values of a flag that names administrators: IDs, key files, and files with IDs. It returns all IDs, and
 // the keys in the key files.
-func ReadAdministrators(flag string, names []string) (ids []string, keys []Key, err error) {
+func ReadAdministrators(flag string, names []string, warnings io.Writer) (ids []string, keys []Key, err error) {
 	for _, name := range names {
 		public, idErr := genesis.ParsePublicKey(name)
 		if idErr == nil {
 			ids = append(ids, genesis.PeerID(public))
 			continue
 		}
-		file, err := os.ReadFile(name)
+		file, err := readListFile(flag, name)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, errkind.NotFoundf("--%s %s: this is neither a file nor an ID (%w); peer key new --file FILE creates a key", flag, name, idErr)
+			return nil, nil, errkind.NotFoundf("--%s %s: this is neither a file nor an ID (%w); peer key new --file FILE creates a key", flag, keytext.Excerpt(name), idErr)
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("--%s: %w", flag, err)
+			return nil, nil, err
 		}
-		text, err := textfile.Decode(file)
-		if err != nil {
-			return nil, nil, errkind.Usagef("--%s %s: %w", flag, name, err)
-		}
-		if !keytext.IsPrivate(text) {
-			listed, err := genesis.ParsePeers(text)
+		if text, _ := textfile.Decode(file); !keytext.IsPrivate(text) {
+			listed, err := parseList(flag, name, file, warnings)
 			if err != nil {
-				return nil, nil, errkind.Usagef("--%s %s: want a file with one ID per line, or a key file: %w", flag, name, err)
+				return nil, nil, fmt.Errorf("%w; the flag takes a file with one ID per line, or a key file", err)
 			}
 			ids = append(ids, listed...)
 			continue
@@ -112,5 +108,6 @@ func ReadAdministrators(flag string, names []string) (ids []string, keys []Key, 
 		}
 		ids, keys = append(ids, genesis.PeerID(key.Public())), append(keys, key)
 	}
-	return ids, keys, nil
+	_, err = ParseNewIDs(flag, ids)
+	return ids, keys, err
 }

@@ -81,7 +81,7 @@ func TestFaultyFileOfAdministrators(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := ReadAdministrators("administrator", []string{path}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := ReadAdministrators("administrator", []string{path}, t.Output()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %v, want %q", err, want)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"regexp"
 
 	"grapevine/block"
@@ -28,6 +27,8 @@ type File struct {
 const (
 	pemType       = "GRAPEVINE CHANGE"
 	networkHeader = "Network"
+	// maxFileSize leaves room for the copies of all administrators in one file, since Base64 and quoting do not double a change.
+	maxFileSize = 2 * block.MaxConfigTxBytes * block.MaxSigners
 )
 
 // New returns an unsigned change of the given rules.
@@ -125,7 +126,7 @@ func (c *File) addSignature(key block.PublicKey, s block.Signature) {
 func Read(paths []string) (*File, error) {
 	var merged *File
 	for _, path := range paths {
-		text, err := os.ReadFile(path)
+		text, err := textfile.Read(path, maxFileSize)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, errkind.NotFoundf("%w", err)
 		}

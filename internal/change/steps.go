@@ -160,6 +160,7 @@ func (c *File) Notes(r *chain.Rules) (notes []string) {
 	if next.Permissioned && !r.Permissioned {
 		notes = append(notes, fmt.Sprintf("peers other than the orderer and %s lose their connections", count(len(next.Members), "member")))
 	}
+	notes = append(notes, c.ReaderNotes(next)...)
 	notes = append(notes, c.writerNotes(r, next)...)
 	if c.SwitchesToBFT() {
 		notes = append(notes, "the network cannot return to Raft, and peers with older software stay at this block until they are updated")
@@ -179,6 +180,27 @@ func (c *File) Notes(r *chain.Rules) (notes []string) {
 	}
 	for _, key := range c.unsigned(c.Keys(chain.AddAdministrator)) {
 		notes = append(notes, fmt.Sprintf("the new administrator %s has not signed, so nothing proves that this key exists", genesis.PeerID(key)))
+	}
+	return notes
+}
+
+// ReaderNotes says for each orderer that the change removes whether it can still read the chain under the next rules. It also names
+// removed members that can do so because they order.
+func (c *File) ReaderNotes(next *chain.Rules) (notes []string) {
+	for _, key := range c.Keys(chain.RemoveOrderer) {
+		switch id := genesis.PeerID(key); {
+		case !next.Admits(key):
+			notes = append(notes, fmt.Sprintf("the old orderer %s is then no member, and gets no more blocks", id))
+		case next.Permissioned:
+			notes = append(notes, fmt.Sprintf("the old orderer %s remains a member, and can still read the chain: to end that, propose --remove %[1]s", id))
+		default:
+			notes = append(notes, fmt.Sprintf("the old orderer %s remains a member, and can still read the chain, since admission is open: --exclude %[1]s shuts out this key, and --set admission=list all that are not admitted", id))
+		}
+	}
+	for _, key := range c.Keys(chain.RemoveMember) {
+		if next.IsOrderer(key) {
+			notes = append(notes, fmt.Sprintf("%s remains an orderer, and can still read the chain: to end that, propose --remove-orderer %[1]s", genesis.PeerID(key)))
+		}
 	}
 	return notes
 }

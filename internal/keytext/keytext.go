@@ -4,6 +4,7 @@ package keytext
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/hex"
@@ -11,12 +12,15 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/oasisprotocol/curve25519-voi/curve"
 	"golang.org/x/crypto/ssh"
 
 	"grapevine/block"
+	"grapevine/internal/pemfile"
+	"grapevine/internal/textfile"
 )
 
 const remedy = "create one with peer key new --file FILE, openssl genpkey -algorithm ed25519, or ssh-keygen -t ed25519"
@@ -34,23 +38,73 @@ func (e *NoSecret) Error() string {
 	return "this is a public key: name the file with the private key"
 }
 
-// Seed returns the secret seed in the text of a key file: 64 hexadecimal digits, PKCS #8 in PEM, or OpenSSH's private key format.
-// Its errors quote nothing of the text.
-func Seed(text []byte) ([32]byte, error) {
+// Seed returns the secret seed in a key file: 64 hexadecimal digits, PKCS #8 in PEM, or OpenSSH's private key format. The file may also have
+// comments and certificates. Its errors quote nothing of the file.
+func Seed(file []byte) ([32]byte, error) {
+	blocks, pemErr := pemfile.Decode(file)
+	if at := slices.IndexFunc(blocks, pemfile.Block.IsPrivateKey); at >= 0 {
+		return pemSeed(blocks[at])
+	}
+	if err := cmp.Or(CheckFormat(string(file)), pemErr); err != nil {
+		return [32]byte{}, err
+	}
+	decoded, err := textfile.Decode(file)
+	if err != nil {
+		return [32]byte{}, err
+	}
+	var text []byte
+	for _, line := range textfile.Lines(decoded) {
+		text = fmt.Appendln(text, line)
+	}
 	if IsHex(text) {
 		seed, _ := hex.DecodeString(string(bytes.TrimSpace(text)))
 		return [32]byte(seed), nil
 	}
-	b, _ := pem.Decode(text)
-	if b != nil && strings.HasSuffix(b.Type, "PRIVATE KEY") {
-		return pemSeed(b)
-	}
-	if public, recognized, err := foreignPublic(string(text)); err != nil {
+	switch public, recognized, err := foreignPublic(string(text)); {
+	case len(blocks) > 0 && blocks[0].Type != "PUBLIC KEY":
+		return [32]byte{}, fmt.Errorf("it has a %s, and no key: name the file with the private key", blocks[0].Type)
+	case err != nil:
 		return [32]byte{}, err
-	} else if recognized {
+	case recognized:
 		return [32]byte{}, &NoSecret{Public: public}
 	}
 	return [32]byte{}, errors.New("want 64 hexadecimal digits, or an Ed25519 key in PEM or OpenSSH form: put a good copy back")
+}
+
+// CheckFormat returns an error if a text has a key in a format that has to be converted first.
+func CheckFormat(text string) error {
+	switch {
+	case strings.Contains(text, puttyHeader):
+		return errors.New("the key is in PuTTY's format: convert it with puttygen FILE -O private-openssh-new -o COPY")
+	case strings.Contains(text, "BEGIN SSH2 PUBLIC KEY"):
+		return errors.New("the public key is in the format of RFC 4716: convert it with ssh-keygen -i -f FILE")
+	}
+	return nil
+}
+
+const puttyHeader = "PuTTY-User-Key-File-"
+
+var hexRun = regexp.MustCompile(`[[:xdigit:]]{32,}`)
+
+// FindHex returns the words of 64 hexadecimal digits in a text, in lower case.
+func FindHex(text string) []string {
+	return slices.DeleteFunc(hexRun.FindAllString(strings.ToLower(text), -1), func(run string) bool { return len(run) != 64 })
+}
+
+// Excerpt returns a text that was meant as a public key, for an error. It is short, and lacks digits that may be a private key.
+func Excerpt(text string) string {
+	const maxLength = 200 // enough for an address with a peer ID
+	if text = hexRun.ReplaceAllString(text, "…"); len(text) > maxLength {
+		return strings.ToValidUTF8(text[:maxLength], "") + "…"
+	}
+	return text
+}
+
+// IsValid reports whether a key can have signatures. About half of all 32 bytes are such a key.
+func IsValid(key block.PublicKey) bool {
+	var point curve.EdwardsPoint
+	_, err := point.SetCompressedY((*curve.CompressedEdwardsY)(&key))
+	return err == nil && !point.IsSmallOrder()
 }
 
 // IsHex reports whether a text has 64 hexadecimal digits, and nothing else but white space around them.
@@ -61,14 +115,14 @@ func IsHex(text []byte) bool {
 
 // IsPrivate reports whether a text has the form of a file with a private key.
 func IsPrivate(text []byte) bool {
-	return IsHex(text) || bytes.Contains(text, []byte("PRIVATE KEY-----"))
+	return IsHex(text) || bytes.Contains(text, []byte("PRIVATE KEY-----")) || bytes.Contains(text, []byte(puttyHeader))
 }
 
-func pemSeed(b *pem.Block) ([32]byte, error) {
-	if b.Type == "ENCRYPTED PRIVATE KEY" {
-		return [32]byte{}, errors.New("the key has a passphrase: write a copy without it with openssl pkey -in FILE -out COPY")
+func pemSeed(b pemfile.Block) ([32]byte, error) {
+	if err := b.CheckUnencrypted(); err != nil {
+		return [32]byte{}, err
 	}
-	key, err := ssh.ParseRawPrivateKey(pem.EncodeToMemory(b))
+	key, err := ssh.ParseRawPrivateKey(pem.EncodeToMemory(&b.Block))
 	if locked, ok := errors.AsType[*ssh.PassphraseMissingError](err); ok && locked.PublicKey != nil {
 		public, err := FromSSH(locked.PublicKey)
 		if err != nil {
@@ -94,25 +148,28 @@ func Public(text string) (key block.PublicKey, recognized bool, err error) {
 		return foreignPublic(text)
 	}
 	raw, _ := hex.DecodeString(strings.TrimSpace(text))
-	var point curve.EdwardsPoint
-	if _, err := point.SetCompressedY((*curve.CompressedEdwardsY)(raw)); err != nil || point.IsSmallOrder() {
+	if !IsValid(block.PublicKey(raw)) {
 		// The digits may be a secret, so the error does not repeat them.
-		return key, true, errors.New("the 64 hexadecimal digits are no Ed25519 public key: compare them with what peer key show prints")
+		return key, true, errors.New("the 64 hexadecimal digits are no Ed25519 public key, and may be a private one: compare them with what peer key show prints")
 	}
 	return block.PublicKey(raw), true, nil
 }
 
-// nextKey matches the next item of a list in the comment of an OpenSSH key: another such key, or a comma and a peer ID or hexadecimal key.
-var nextKey = regexp.MustCompile(`AAAAC3NzaC1lZDI1NTE5|,\s*(12D3KooW|[[:xdigit:]]{64})`)
+// ErrNextKey is the error for a line of OpenSSH whose comment has another key.
+var ErrNextKey = errors.New("another key follows the OpenSSH public key, and would count as its comment: give each key its own line or flag")
 
 // foreignPublic is Public for the forms of OpenSSL and OpenSSH.
 func foreignPublic(text string) (key block.PublicKey, recognized bool, err error) {
-	if b, rest := pem.Decode([]byte(text)); b != nil && b.Type == "PUBLIC KEY" {
-		parsed, _ := x509.ParsePKIXPublicKey(b.Bytes)
+	if blocks, err := pemfile.Decode([]byte(text)); len(blocks) > 0 && blocks[0].Type == "PUBLIC KEY" {
+		parsed, _ := x509.ParsePKIXPublicKey(blocks[0].Bytes)
 		if public, ok := parsed.(ed25519.PublicKey); ok {
-			return block.PublicKey(public), true, onlyOne(rest)
+			_, rest, _ := strings.Cut(text, "-----END PUBLIC KEY-----")
+			return block.PublicKey(public), true, cmp.Or(err, onlyOne([]byte(rest)))
 		}
 		return key, true, fmt.Errorf("the PEM block has no Ed25519 public key: %s", remedy)
+	}
+	if strings.Contains(text, "-----BEGIN") {
+		return key, true, errors.New("the PEM block is damaged, or has no public key: want what openssl pkey -pubout prints")
 	}
 	if !IsSSH(text) {
 		return key, false, nil
@@ -121,8 +178,8 @@ func foreignPublic(text string) (key block.PublicKey, recognized bool, err error
 	if err != nil {
 		return key, true, errors.New("the OpenSSH public key is incomplete: want the whole line of a file such as id_ed25519.pub")
 	}
-	if nextKey.MatchString(comment) {
-		return key, true, errors.New("another key follows the OpenSSH public key, and would count as its comment: give each key its own line or flag")
+	if strings.Contains(comment, "AAAAC3NzaC1lZDI1NTE5") { // the beginning of every Ed25519 key
+		return key, true, ErrNextKey
 	}
 	if key, err = FromSSH(parsed); err == nil {
 		err = onlyOne(rest)

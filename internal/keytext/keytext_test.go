@@ -38,10 +38,14 @@ var (
 )
 
 func TestEveryFormHasTheSameKey(t *testing.T) {
-	for _, text := range []string{hex.EncodeToString(seed[:]), pkcs8, openSSH, "Bag Attributes\n" + pkcs8, strings.ReplaceAll(openSSH, "\n", "\r\n")} {
+	for _, text := range []string{hex.EncodeToString(seed[:]), pkcs8, openSSH, "Bag Attributes\n" + pkcs8, pemText("CERTIFICATE", nil) + pkcs8,
+		"\uFEFF  " + strings.ReplaceAll(pkcs8, "\n", "\n  "), strings.ReplaceAll(openSSH, "\n", "\r\n")} {
 		if got, err := Seed([]byte(text)); got != seed || err != nil || !IsPrivate([]byte(text)) {
 			t.Errorf("%q: got the seed %x, %v", text, got, err)
 		}
+	}
+	if got, err := Seed([]byte("\uFEFF# shop\r\n\r\n" + hex.EncodeToString(seed[:]) + " # secret\r\n")); got != seed || err != nil {
+		t.Errorf("with comments: got the seed %x, %v", got, err)
 	}
 	for _, text := range []string{public.String(), strings.ToUpper(public.String()), pkix, line, strings.TrimSpace(line) + " at work"} {
 		if got, recognized, err := Public(text); got != public || !recognized || err != nil {
@@ -64,7 +68,10 @@ func TestOtherKeysAreRefusedWithoutBeingQuoted(t *testing.T) {
 		string(ssh.MarshalAuthorizedKey(must(ssh.NewPublicKey(other.Public())))): "ecdsa-sha2-nistp256",
 		pemText("ENCRYPTED PRIVATE KEY", seed[:]):                                "passphrase",
 		pemText("OPENSSH PRIVATE KEY", seed[:]):                                  "damaged",
-		pkcs8[:60]:                                                               "want 64",
+		pkcs8[:60]:                                                               "cut off",
+		string(must(x509.MarshalPKCS8PrivateKey(private))):                       "DER",
+		pemText("CERTIFICATE", seed[:]):                                          "CERTIFICATE, and no key",
+		"PuTTY-User-Key-File-3: ssh-ed25519":                                     "puttygen",
 		line[:40]:                                                                "incomplete",
 		line + line:                                                              "want one key",
 		"":                                                                       "want 64",

@@ -125,7 +125,7 @@ func (b *recoveryBlockJSON) decode() (recoveredBlock, error) {
 
 // readState reads a file. The error is fs.ErrNotExist if there is none.
 func readState(path string) (*State, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, textfile.MaxBulk)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package submit
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
@@ -16,7 +15,7 @@ var summary = regexp.MustCompile(`^(\d+ accepted, |note: )`)
 // ReadIDs reads a text file whose lines begin with transaction IDs, as peer tx load --acknowledged and peer tx submit --wait write
 // them. It skips empty lines.
 func ReadIDs(path string) ([]block.ID, error) {
-	file, err := os.ReadFile(path)
+	file, err := textfile.Read(path, textfile.MaxBulk)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 
+	"grapevine/internal/textfile"
 	"grapevine/testnet/traffic"
 )
 
@@ -48,7 +49,7 @@ func ReadPayloads(path string, stdin io.Reader, format Format, maxBytes int) ([]
 }
 
 func readRawLines(in io.Reader, maxBytes int) (lines []traffic.Line, err error) {
-	file, err := io.ReadAll(in)
+	file, err := textfile.ReadAll(in, textfile.MaxBulk)
 	if err != nil {
 		return nil, err
 	}

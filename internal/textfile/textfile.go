@@ -1,6 +1,7 @@
-// Package textfile decodes text files in UTF-8, with or without a byte order mark, and with the line ends of any
-// operating system. For a file in another encoding it returns an error, which names the encoding if it is certain.
-// It does not convert such files, since the same bytes are different characters in different encodings.
+// Package textfile reads files up to a size limit, and decodes text in UTF-8, with or without a byte order mark, and
+// with the line ends of any operating system. For a file in another encoding it returns an error, which names the
+// encoding if it is certain. It does not convert such files, since the same bytes are different characters in
+// different encodings.
 //
 // This package is for contributors.
 package textfile

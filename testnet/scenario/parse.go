@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -290,7 +289,7 @@ func Find(nameOrPath string, changes ...func(*Scenario)) (Scenario, error) {
 		name = name[:len(name)-len(extension)]
 	}
 	if strings.ContainsRune(nameOrPath, filepath.Separator) || hasExtension {
-		text, err := os.ReadFile(nameOrPath)
+		text, err := textfile.Read(nameOrPath, textfile.MaxSmall)
 		if err != nil {
 			return Scenario{}, fmt.Errorf("reading scenario: %w", err)
 		}

@@ -332,9 +332,9 @@ type Line struct {
 // byte order mark. ReadLines skips empty lines and lines with only white space. It returns an error
 // that names the line if a line has more than longest bytes or is not UTF-8 text.
 func ReadLines(r io.Reader, longest int) ([]Line, error) {
-	file, err := io.ReadAll(r)
+	file, err := textfile.ReadAll(r, textfile.MaxBulk)
 	if err != nil {
-		return nil, fmt.Errorf("reading lines, after %d bytes: %w", len(file), err)
+		return nil, fmt.Errorf("reading lines: %w", err)
 	}
 	text, err := textfile.Decode(file)
 	if err != nil {

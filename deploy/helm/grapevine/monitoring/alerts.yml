@@ -107,6 +107,14 @@ groups:
           summary: "{{ $value }} members report another state of the application than {{ $labels.instance }}"
           description: Its status names them. See "Replicas that diverge" in docs/applications.md.
 
+      - alert: GrapevineCertificateExpires
+        expr: (grapevine_api_certificate_expiry_timestamp_seconds{job=~"grapevine.*"} > 0) - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The API certificate of {{ $labels.instance }} expires within 14 days, or has expired"
+          description: Replace the files of api_tls_cert and api_tls_key. The peer needs no restart. If you have done so, its log says why it does not use them.
+
       - alert: GrapevinePeerNotReady
         expr: grapevine_ready{job=~"grapevine.*"} == 0 and grapevine_halted{job=~"grapevine.*"} == 0
         for: 2m

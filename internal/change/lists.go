@@ -1,0 +1,125 @@
+package change
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"grapevine/block"
+	"grapevine/genesis"
+	"grapevine/internal/errkind"
+	"grapevine/internal/keytext"
+	"grapevine/internal/textfile"
+)
+
+// ReadList returns the peer IDs in the file of a flag. The list will be public, and a private key in hexadecimal digits looks like a public
+// one. So ReadList refuses digits that it finds in a key file, and writes a warning about others that no comment explains.
+func ReadList(flag, path string, warnings io.Writer) ([]string, error) {
+	if path == "" {
+		return nil, errkind.Usagef("--%s is empty: want a file with one peer ID per line", flag)
+	}
+	file, err := readListFile(flag, path)
+	if err != nil {
+		return nil, err
+	}
+	return parseList(flag, path, file, warnings)
+}
+
+func readListFile(flag, path string) ([]byte, error) {
+	file, err := textfile.Read(path, textfile.MaxSmall)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, errkind.NotFoundf("--%s: %w", flag, err)
+	case errors.Is(err, textfile.ErrTooLarge):
+		return nil, errkind.Usagef("--%s %w", flag, err)
+	case err != nil:
+		return nil, fmt.Errorf("--%s: %w", flag, err)
+	}
+	return file, nil
+}
+
+func parseList(flag, path string, file []byte, warnings io.Writer) ([]string, error) {
+	var bare []string
+	var secrets map[string]string
+	if text, err := textfile.Decode(file); err == nil && !keytext.IsHex(text) { // ParsePeers refuses the others
+		number := 0
+		for line := range bytes.Lines(text) {
+			number++
+			entries, _, hasComment := strings.Cut(string(line), "#")
+			found := keytext.FindHex(entries)
+			if len(found) > 0 && secrets == nil {
+				secrets = secretsBeside(path)
+			}
+			for _, digits := range found {
+				if keyFile := secrets[digits]; keyFile != "" {
+					return nil, errkind.Usagef("--%s %s: line %d has the private key of %s, and the list will be public: replace it by the ID that peer key show --file prints", flag, path, number, keyFile)
+				}
+			}
+			if len(found) > 0 && !hasComment {
+				bare = append(bare, strconv.Itoa(number))
+			}
+		}
+	}
+	ids, err := genesis.ParsePeers(file)
+	if err != nil {
+		return nil, errkind.Usagef("--%s %s: %w", flag, path, err)
+	}
+	if len(bare) > 0 {
+		fmt.Fprintf(warnings, "--%s %s has 64 hexadecimal digits in %s, which count as a public key and will be published. A key file has a private key in the same form: "+
+			"if they come from one, replace that key, and list the ID that peer key show --file prints. A # comment in the line silences this warning\n", flag, path, lineNumbers(bare))
+	}
+	return ids, nil
+}
+
+// lineNumbers names lines, as in "lines 2, 5".
+func lineNumbers(numbers []string) string {
+	const maxNamed = 10
+	switch {
+	case len(numbers) == 1:
+		return "line " + numbers[0]
+	case len(numbers) > maxNamed:
+		return fmt.Sprintf("lines %s and %d more", strings.Join(numbers[:maxNamed], ", "), len(numbers)-maxNamed)
+	}
+	return "lines " + strings.Join(numbers, ", ")
+}
+
+// secretsBeside returns the paths of the key files in the directory of a list and in the working directory, by their digits in lower case.
+// A key file is one that peer key new could have written: it is named *.key, and only its owner can read it.
+func secretsBeside(list string) map[string]string {
+	const maxSize = 128
+	secrets := map[string]string{}
+	for _, dir := range []string{".", filepath.Dir(list)} {
+		entries, _ := os.ReadDir(dir) // without them, there is still the warning
+		for _, e := range entries {
+			path := filepath.Join(dir, e.Name())
+			if filepath.Ext(path) != ".key" || path == filepath.Clean(list) {
+				continue
+			}
+			if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o077 != 0 {
+				continue
+			}
+			if file, err := textfile.Read(path, maxSize); err == nil && keytext.IsHex(file) {
+				secrets[keytext.FindHex(string(file))[0]] = path
+			}
+		}
+	}
+	return secrets
+}
+
+// ParseNewIDs is ParseIDs for a flag that gives keys a right. It refuses an ID that has no valid key, which reveals half of all typing
+// errors. Other flags must accept such an ID, so that it can be removed.
+func ParseNewIDs(flag string, ids []string) ([]block.PublicKey, error) {
+	keys, err := ParseIDs(flag, ids)
+	for _, key := range keys {
+		if !keytext.IsValid(key) {
+			return nil, errkind.Usagef("--%s: %s is mistyped, since it is the ID of no Ed25519 key: copy it again from what peer key show prints", flag, genesis.PeerID(key))
+		}
+	}
+	return keys, err
+}

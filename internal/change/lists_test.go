@@ -1,0 +1,76 @@
+package change
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"grapevine/block"
+	"grapevine/block/sig"
+	"grapevine/chain"
+	"grapevine/genesis"
+	"grapevine/internal/keytext"
+)
+
+func TestListNeverTakesASecretInSilence(t *testing.T) {
+	dir, other := t.TempDir(), sig.Generate().Public()
+	secret := sig.Generate().Public() // a seed that is also a valid public key, as half of them are
+	if err := sig.CreateKey(filepath.Join(dir, "shop.key"), sig.NewKey(secret)); err != nil {
+		t.Fatal(err)
+	}
+	first := genesis.PeerID(sig.Generate().Public()) + "\n"
+	for _, c := range []struct{ list, refusal, warning string }{
+		{first + secret.String() + "\n", "line 2 has the private key of " + dir + "/shop.key", ""},
+		{first + strings.ToUpper(secret.String()) + " # shop\n", "line 2 has the private key", ""},
+		{first + "\n" + other.String() + "\n", "", "in line 3,"},
+		{first + other.String() + " # shop\n", "", ""},
+	} {
+		path := filepath.Join(dir, "list")
+		if err := os.WriteFile(path, []byte(c.list), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		var warnings strings.Builder
+		_, listErr := ReadList("writer-file", path, &warnings)
+		_, _, administratorErr := ReadAdministrators("administrator", []string{path}, &warnings)
+		for _, err := range []error{listErr, administratorErr} {
+			if text := fmt.Sprint(err); (err != nil) != (c.refusal != "") || !strings.Contains(text, c.refusal) || len(keytext.FindHex(text)) > 0 {
+				t.Errorf("%q: got %v, want %q", c.list, err, c.refusal)
+			}
+		}
+		if got := warnings.String(); c.warning == "" && got != "" || c.warning != "" && strings.Count(got, c.warning) != 2 {
+			t.Errorf("%q: the warnings are %q, want %q", c.list, got, c.warning)
+		}
+	}
+}
+
+func TestMistypedIDCanBeRemovedButNotAdded(t *testing.T) {
+	ids := []string{genesis.PeerID(block.PublicKey{2})} // no point of the curve
+	if _, err := ParseNewIDs("add-writer", ids); err == nil || !strings.Contains(err.Error(), ids[0]+" is mistyped") {
+		t.Errorf("adding it: %v", err)
+	}
+	if _, err := ParseIDs("remove-writer", ids); err != nil {
+		t.Errorf("removing it: %v", err)
+	}
+}
+
+func TestChangeSaysWhoCanStillRead(t *testing.T) {
+	for _, c := range []struct {
+		permissioned bool
+		steps        []chain.Step
+		want         string
+	}{
+		{true, []chain.Step{step(chain.RemoveOrderer, 1)}, "remains a member, and can still read the chain: to end that, propose --remove " + id(1)},
+		{true, []chain.Step{step(chain.RemoveOrderer, 1), step(chain.RemoveMember, 1)}, id(1) + " is then no member"},
+		{true, []chain.Step{step(chain.RemoveOrderer, 2)}, id(2) + " is then no member"},
+		{true, []chain.Step{step(chain.RemoveMember, 1)}, id(1) + " remains an orderer"},
+		{false, []chain.Step{step(chain.RemoveOrderer, 2)}, "since admission is open: --exclude " + id(2)},
+	} {
+		rules := fourOrderers(keys(9), 1)
+		rules.Permissioned, rules.Members = c.permissioned, keys(1)
+		if notes := strings.Join(New(rules, WithThresholds(c.steps, rules)).Notes(rules), "\n"); !strings.Contains(notes, c.want) {
+			t.Errorf("%v: the notes are %q, want %q", c.steps, notes, c.want)
+		}
+	}
+}

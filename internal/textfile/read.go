@@ -1,0 +1,83 @@
+package textfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"strings"
+)
+
+// The size limits of files whose format has none. Each is several times the largest file that makes sense.
+const (
+	// MaxSmall is for settings, certificates, tokens and lists of keys. A list of 10,000 keys in PEM has 1.1 MB.
+	MaxSmall = 8 << 20
+	// MaxBulk is for files that grow with the chain or the load, such as payloads and proofs.
+	MaxBulk = 2<<30 - 1
+)
+
+// ErrTooLarge is matched by the error for a file that exceeds its limit.
+var ErrTooLarge = errors.New("the file is too large")
+
+// Read returns the bytes of a file, which may be a pipe. Its errors have the path.
+func Read(path string, limit int) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	file, err := ReadAll(f, limit)
+	if _, hasPath := err.(*fs.PathError); err != nil && !hasPath {
+		err = fmt.Errorf("%s: %w", path, err)
+	}
+	return file, err
+}
+
+// ReadAll returns the bytes of a reader, unless there are more than limit. It reads nothing of a regular file that is too large.
+func ReadAll(r io.Reader, limit int) ([]byte, error) {
+	if f, ok := r.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > int64(limit) {
+			return nil, fmt.Errorf("%w: it has %d bytes, want at most %d; check that it is the right file", ErrTooLarge, info.Size(), limit)
+		}
+	}
+	file, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	if len(file) > limit {
+		return nil, fmt.Errorf("%w: want at most %d bytes; check that it is the right file", ErrTooLarge, limit)
+	}
+	return file, err
+}
+
+// Lines yields the lines of a decoded text with their numbers, without comments and surrounding white space. It skips lines that have nothing
+// else. A comment begins with a "#" at the start of a word.
+func Lines(text []byte) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		number := 0
+		for line := range bytes.Lines(text) {
+			number++
+			if content := strings.TrimSpace(withoutComment(string(line))); content != "" && !yield(number, content) {
+				return
+			}
+		}
+	}
+}
+
+// IsBlank reports whether a file has only white space and comments.
+func IsBlank(file []byte) bool {
+	text, err := Decode(file)
+	for range Lines(text) {
+		return false
+	}
+	return err == nil
+}
+
+func withoutComment(line string) string {
+	for i := range len(line) {
+		if line[i] == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t') {
+			return line[:i]
+		}
+	}
+	return line
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"grapevine/block"
@@ -51,7 +52,7 @@ func (d *Driver) checkUncommitted(t *block.Tx) error {
 
 // fetchTxLists fetches transaction IDs until the ledger has those of all unexpired transactions.
 func (d *Driver) fetchTxLists(ctx context.Context) error {
-	l := d.cfg.Ledger
+	l, received := d.cfg.Ledger, map[uint64]*oldBlock{}
 	for {
 		first, last := l.MissingTxLists()
 		if last == 0 {
@@ -65,7 +66,7 @@ func (d *Driver) fetchTxLists(ctx context.Context) error {
 		}
 		rules, _ := l.State().RulesAt(last)
 		blocks := min(max(maxListIDs/rules.Limits.MaxBlockTxs, 1), maxListBlocks)
-		err := d.addTxLists(ctx, last+1-min(uint64(blocks), last+1-first), last)
+		err := d.addTxLists(ctx, last+1-min(uint64(blocks), last+1-first), last, received)
 		if errors.Is(err, errStalled) {
 			d.noteMissingLists()
 			return errNotYet
@@ -85,13 +86,18 @@ func (d *Driver) noteMissingLists() {
 	}
 }
 
-// addTxLists fetches the lists between two heights, and adds as many of the highest ones to the ledger as have arrived and are valid.
-func (d *Driver) addTxLists(ctx context.Context, first, last uint64) error {
+// addTxLists fetches the highest lists between two heights that received lacks, and adds as many to the ledger as are valid. The others stay
+// in received, unless their sender has sent a false one. So a forgery costs only its own answers.
+func (d *Driver) addTxLists(ctx context.Context, first, last uint64, received map[uint64]*oldBlock) error {
+	maps.DeleteFunc(received, func(height uint64, _ *oldBlock) bool { return height < first || height >= last })
+	for height := range received {
+		first = max(first, height+1)
+	}
 	d.inLoop(func(l *loop, now time.Time) {
 		l.backfiller.clear()
 		l.core.BackfillIDs(now, first-1, last)
 	})
-	received, fetchErr := d.collectTxLists(ctx, first, last)
+	fetchErr := d.collectTxLists(ctx, first, last, received)
 	d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
 	lowest := last + 1
 	for received[lowest-1] != nil {
@@ -108,6 +114,7 @@ func (d *Driver) addTxLists(ctx context.Context, first, last uint64) error {
 	if added < len(lists) { // not penalized: the neighbour may be on a branch that the administrators have left out
 		from := received[last-uint64(added)].from
 		d.inLoop(func(l *loop, now time.Time) { l.core.OldBlockRefused(now, from) })
+		maps.DeleteFunc(received, func(_ uint64, b *oldBlock) bool { return b.from == from })
 	}
 	if added > 0 && d.cfg.Ledger.KnowsUnexpired() {
 		d.log.Info("fetched the IDs of all unexpired transactions", "from_height", last+1-uint64(added))
@@ -115,20 +122,19 @@ func (d *Driver) addTxLists(ctx context.Context, first, last uint64) error {
 	return fetchErr
 }
 
-// collectTxLists waits for the lists between two heights. With an error it returns those that have arrived.
-func (d *Driver) collectTxLists(ctx context.Context, first, last uint64) (map[uint64]*oldBlock, error) {
-	received := map[uint64]*oldBlock{}
+// collectTxLists waits for the lists between two heights, and adds them to received.
+func (d *Driver) collectTxLists(ctx context.Context, first, last uint64, received map[uint64]*oldBlock) error {
 	for next := first; next <= last; {
 		if err := d.awaitOldBlock(ctx, next, received); err != nil {
-			return received, err
+			return err
 		}
-		for ; received[next] != nil; next++ {
+		for ; next <= last && received[next] != nil; next++ {
 			received[next].txList()
 		}
 		committed := next - 1
 		d.inLoop(func(l *loop, now time.Time) { l.core.BackfillCommitted(now, committed) })
 	}
-	return received, nil
+	return nil
 }
 
 // txList returns the block's list, and frees its body.

@@ -85,8 +85,10 @@ func (p *Pool) inTurns(txs []*block.Tx) (turns []turn) {
 	slices.SortFunc(turns, func(a, b turn) int { return cmp.Compare(a.number, b.number) })
 	rounds := map[*source]int{}
 	for i, t := range turns {
-		turns[i].round = rounds[t.source]
-		rounds[t.source]++
+		if t.tx.Kind == block.KindPayload { // the other kinds come first, since no share applies to them
+			rounds[t.source]++
+			turns[i].round = rounds[t.source]
+		}
 	}
 	slices.SortFunc(turns, func(a, b turn) int { return cmp.Or(a.round-b.round, cmp.Compare(a.number, b.number)) })
 	return turns

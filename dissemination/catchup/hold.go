@@ -63,7 +63,7 @@ func (e *Engine) isProgressing() bool {
 }
 
 // askable returns the neighbours that can be asked, in random order, but preferred neighbours first. Those that have left a request
-// unfinished, or were slow, come last, in turn, also on a new connection.
+// unfinished, or were slow, come last, in turn, also on a new connection. So do those that have sent a snapshot, which may be of no use.
 func (e *Engine) askable() (order []*neighbour) {
 	for _, i := range e.rng.Perm(len(e.peers)) {
 		if n := e.peers[i]; n.canBeAsked() {

@@ -124,7 +124,7 @@ func (e *Engine) answerEnded(now time.Time, n *neighbour, tip, base uint64) {
 	isEmpty := !r.discarded && !r.unsettled && r.next == r.from
 	hasBlock := base <= r.from && r.from <= tip
 	n.request, n.tip, n.base = nil, tip, base
-	e.endTurn(n.id, !e.rateAnswer(n, r.bytes, now.Sub(r.sent)) && (r.next > r.to || r.bytes >= MaxBytes/2))
+	e.endTurn(n.id, !e.rateAnswer(n, r.bytes, now.Sub(r.sent)) && (r.next > r.to || r.bytes >= MaxBytes/2) && !r.snapshot)
 	switch {
 	case r.pages.search != nil:
 		n.keepPages(now, r)

@@ -14,11 +14,9 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/execution"
-	"grapevine/internal/gateway"
 	"grapevine/internal/refusal"
 	"grapevine/internal/results"
 	"grapevine/ledger"
-	"grapevine/mempool"
 )
 
 // hasResults reports whether this node has an application, or had one at an earlier start.
@@ -57,69 +55,6 @@ func (n *Node) openApp() error {
 		},
 	})
 	return n.restoreVerdict()
-}
-
-// maxRefusalBytes limits the logs and data of the refusals in one submission.
-const maxRefusalBytes = 256 << 10
-
-// submit is dissemination.Intake.Submit with the application's check.
-func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
-	if n.app == nil {
-		return n.intake.Submit(ctx, txs)
-	}
-	intake, accepted := *n.intake, map[*block.Tx]bool{}
-	intake.CheckBatch = func(ctx context.Context, all []*block.Tx) []error { return n.checkWithApp(ctx, all, accepted) }
-	verdicts, err := intake.Submit(ctx, txs)
-	n.reportRefusals(txs, verdicts, func(t *block.Tx) bool { return accepted[t] })
-	return verdicts, err
-}
-
-// checkWithApp is dissemination.Intake.CheckBatch, and notes what the application has accepted. The application gets only transactions for
-// which the pool has room, since it may count those that it accepts.
-func (n *Node) checkWithApp(ctx context.Context, all []*block.Tx, accepted map[*block.Tx]bool) []error {
-	errs := n.pool.Admits(all)
-	var txs []*block.Tx
-	var indexes []int // in all
-	for i, t := range all {
-		if _, isLocal, _ := n.pool.Arrived(t.ID()); errs[i] == nil && !isLocal {
-			txs, indexes = append(txs, t), append(indexes, i)
-		}
-	}
-	var list []app.Result
-	err := n.awaitsFirstBlock()
-	if err == nil {
-		list, err = n.app.Check(ctx, txs)
-	}
-	gateway.Checked(ctx, txs, list)
-	room := maxRefusalBytes
-	for k, i := range indexes {
-		switch {
-		case k >= len(list):
-			errs[i] = refusal.With(refusal.AppUnavailable, err)
-		case list[k].Code != 0:
-			r := results.Bound(list[k], room).Result
-			errs[i], room = &app.Refusal{Result: r}, room-len(r.Log)-len(r.Data)
-		default:
-			accepted[txs[k]] = true
-		}
-	}
-	return errs
-}
-
-// poolChecked submits transactions that the application has accepted already.
-func (n *Node) poolChecked(ctx context.Context, txs []*block.Tx) {
-	verdicts, _ := n.intake.Submit(ctx, txs) // no client waits, and the node reports its own failure
-	n.reportRefusals(txs, verdicts, func(*block.Tx) bool { return true })
-}
-
-// reportRefusals tells the application's runner which accepted transactions of a submission have not reached the pool. One whose acceptance
-// the submission has not received may still be on its way there.
-func (n *Node) reportRefusals(txs []*block.Tx, verdicts []mempool.Verdict, isAccepted func(*block.Tx) bool) {
-	for i, t := range txs {
-		if isAccepted(t) && (verdicts == nil || verdicts[i].Status == mempool.Refused) && !n.pool.Has(t.ID()) {
-			n.app.NotPooled(t)
-		}
-	}
 }
 
 var errNoApp = errors.New("this node has no application: set Config.App")

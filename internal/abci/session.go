@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 const (
@@ -148,14 +149,19 @@ func (c *connection) call(ctx context.Context, m method, decode func(i int, resp
 	}
 	next.frames = appendFrame(next.frames, flush.request, nil)
 	failed := func(err error) error { return callError{err, next.number.Load() == c.answered.Load()+1} }
+	begun, waited := time.Now(), time.Duration(0)
 	for send := c.calls; ; {
 		select {
 		case send <- next:
-			send = nil
+			send, waited = nil, time.Since(begun)
 		case <-next.done:
 			return nil
 		case <-ctx.Done():
-			return failed(fmt.Errorf("no answer to %s: %w", m.name, context.Cause(ctx)))
+			err := fmt.Errorf("no answer to %s: %w", m.name, context.Cause(ctx))
+			if waited > time.Since(begun)/2 { // for the calls before it
+				return callError{err, false}
+			}
+			return failed(err)
 		case <-c.ctx.Done():
 			select {
 			case <-next.done: // the application has answered, and then closed the connection

@@ -48,7 +48,9 @@ func (r *Runner) Check(ctx context.Context, txs []*block.Tx) (list []app.Result,
 		if s, _ := r.health.now(); s.slow() != nil {
 			return list, r.Status().problemOr(s.slow())
 		}
-		piece, err := r.checkPiece(ctx, txs[len(list):min(len(list)+maxPiece, len(txs))])
+		earlier := slices.Clip(list) // they go with a late piece, which could otherwise reach the pool before them
+		late := func(piece []app.Result) { r.poolLate(txs, append(earlier, piece...)) }
+		piece, err := r.checkPiece(ctx, txs[len(list):min(len(list)+maxPiece, len(txs))], late)
 		if list = append(list, piece...); err != nil {
 			return list, err
 		}
@@ -57,10 +59,10 @@ func (r *Runner) Check(ctx context.Context, txs []*block.Tx) (list []app.Result,
 }
 
 // checkPiece returns the results of the first transactions: at least one, or an error.
-func (r *Runner) checkPiece(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
+func (r *Runner) checkPiece(ctx context.Context, txs []*block.Tx, late func([]app.Result)) ([]app.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	call := reader[[]app.Result]{method: "Check", lane: r.gate.checks, late: func(list []app.Result) { r.poolLate(txs, list) }}
+	call := reader[[]app.Result]{method: "Check", lane: r.gate.checks, late: late}
 	line, holdsLine := r.checked.line, false
 	if !take(ctx, line) {
 		return nil, errRechecking

@@ -109,7 +109,8 @@ func (cfg Config) connect(i int) (*apiconn.Conn, error) {
 	}
 	c := apiconn.Config{
 		Token: token, CAFile: cfg.CAFile, Fingerprint: cmp.Or(cfg.Fingerprints[addr], cfg.Fingerprint),
-		CertFile: cfg.CertFile, KeyFile: cfg.KeyFile, AllowCleartext: cfg.AllowCleartext, CloseSilent: true, Dial: cfg.Dial,
+		CertFile: cfg.CertFile, KeyFile: cfg.KeyFile, AllowCleartext: cfg.AllowCleartext, Dial: cfg.Dial,
+		CloseSilent: true, ConnectInTurn: true,
 	}
 	isOwn := token != "" && len(cfg.Tokens) > 0 || apiconn.HasOwnPassword(addr, cfg.Peers)
 	if isOwn && cfg.Fingerprints[addr] == "" && c.TrustsSeveral() {

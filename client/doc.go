@@ -3,7 +3,7 @@
 //
 // This package is for programs that use a network through its API.
 //
-// Give it the addresses of several peers. It checks that they belong to one network, uses one at a time, and moves on when that peer
+// Give it the addresses of several peers. It checks that every answer is from one network, uses one at a time, and moves on when that peer
 // fails or lags behind. It trusts the peers' answers, except for proofs.
 //
 // # Writing exactly once

@@ -36,6 +36,9 @@ type Config struct {
 	// CloseSilent closes a connection that does not complete its handshake, or answers no ping of HTTP/2. Its requests then fail,
 	// instead of waiting for a suspended node.
 	CloseSilent bool
+	// ConnectInTurn opens one connection at a time, so that a burst of requests stays within the node's limit on connections. The caller
+	// must limit the time of its requests, since they wait for each other at a silent address.
+	ConnectInTurn bool
 	// Dial opens connections. Nil means TCP, with TLS through the proxy that HTTPS_PROXY and NO_PROXY select.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -43,6 +45,7 @@ type transport struct {
 type pool struct {
 	http2, http1 *http.Transport
 	presented    atomic.Pointer[tls.Certificate] // the client's, in the first handshake
+	connecting   chan struct{}                   // full while a request waits for a connection
 }
 
 func newTransport(cfg Config, tlsConfig *tls.Config) *transport {
@@ -53,8 +56,9 @@ func newTransport(cfg Config, tlsConfig *tls.Config) *transport {
 
 func (t *transport) newPool() *pool {
 	p := &pool{
-		http2: &http.Transport{Protocols: new(http.Protocols), DialContext: t.dialHTTP2, IdleConnTimeout: idleTimeout},
-		http1: &http.Transport{Protocols: new(http.Protocols), DialContext: t.dial, IdleConnTimeout: idleTimeout, TLSClientConfig: t.tls.Clone()},
+		connecting: make(chan struct{}, 1),
+		http2:      &http.Transport{Protocols: new(http.Protocols), DialContext: t.dialHTTP2, IdleConnTimeout: idleTimeout},
+		http1:      &http.Transport{Protocols: new(http.Protocols), DialContext: t.dial, IdleConnTimeout: idleTimeout, TLSClientConfig: t.tls.Clone()},
 	}
 	p.http2.Protocols.SetUnencryptedHTTP2(true)
 	p.http1.Protocols.SetHTTP1(true)
@@ -114,7 +118,7 @@ func (t *transport) dialHTTP2(ctx context.Context, network, addr string) (net.Co
 // repeats the request with the new one. The node has not carried out such a request.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	p := t.pool.Load()
-	res, err := t.send(p, r)
+	res, err := t.sendInTurn(p, r)
 	if err != nil {
 		if errors.Is(context.Cause(r.Context()), ErrSilent) {
 			t.retire(p)
@@ -131,7 +135,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	res.Body.Close()
 	t.retire(p)
-	return t.send(t.pool.Load(), again)
+	return t.sendInTurn(t.pool.Load(), again)
 }
 
 func (t *transport) hasNewerCertificate(p *pool) bool {
@@ -147,6 +151,27 @@ func (t *transport) hasNewerCertificate(p *pool) bool {
 func (t *transport) retire(p *pool) {
 	t.pool.CompareAndSwap(p, t.newPool())
 	p.closeIdle()
+}
+
+// sendInTurn implements Config.ConnectInTurn. Net/http dials for each request that finds no connection, although one connection of HTTP/2
+// serves many.
+func (t *transport) sendInTurn(p *pool, r *http.Request) (*http.Response, error) {
+	if !t.cfg.ConnectInTurn || t.http1Only.Load() {
+		return t.send(p, r)
+	}
+	select {
+	case p.connecting <- struct{}{}:
+	case <-r.Context().Done():
+		return t.send(p, r) // it closes the body, and returns the context's error
+	}
+	connected := sync.OnceFunc(func() { <-p.connecting })
+	defer connected()
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected() }}
+	res, err := t.send(p, r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+	if err == nil && res.ProtoMajor == 1 {
+		t.http1Only.Store(true)
+	}
+	return res, err
 }
 
 func (t *transport) send(p *pool, r *http.Request) (*http.Response, error) {

@@ -1,42 +1,32 @@
 // Client of a Grapevine network, for Node.js 20 and browsers. docs/clients.md is the manual.
 //
 // It uses one peer at a time, and moves on when that peer fails or lags behind. Every retry sends the same signed bytes, which the chain
-// commits at most once. Peers need release 0.4.0 or later.
+// commits at most once. Peers need release 0.4.0 or later. types.d.ts declares and documents what programs see.
 
-/**
- * @typedef {Uint8Array | string} Bytes A string stands for its UTF-8.
- * @typedef {{signal?: AbortSignal}} Abortable
- * @typedef {{code: number, log: string, data: Uint8Array, truncated: boolean}} Result Of the application; code 0 means success.
- * @typedef {{id: string, height: number, index: number, result?: Result}} Receipt It has no result if the peers have no application.
- * @typedef {{code: number, log: string, data: Uint8Array, height: number}} Answer With the height that it reflects.
- * @typedef {{height: number, index?: number}} Cursor A place in the chain.
- * @typedef {{height: number, index: number, time: string, id: string, sender: string, payload: Uint8Array}} Entry
- *   A committed payload. A stream continues after it at `{height, index: index + 1}`.
- * @typedef {{entries: Entry[], next: Cursor}} Batch The matches of one block, or none if it only reports progress.
- * @typedef {Record<string, any>} Json A message of the API.
- * @typedef {{header: Json, entries: Entry[]}} Block
- */
-
-/**
- * @typedef {object} Options
- * @property {CryptoKeyPair} [key] Signs transactions.
- * @property {string} [network] The ID of the genesis. By default that of the peers, which must agree.
- * @property {string | Record<string, string>} [token] A bearer token for all peers, or one for each address.
- * @property {string | Record<string, string>} [ca] In Node.js: the certificates to trust instead of the system's, as PEM text, for all peers
- *   or for each address.
- * @property {number} [patience] For how many milliseconds a call or a stream continues while no peer answers, or all are busy: 60,000.
- * @property {boolean} [allowCleartext] Allows a token without TLS to a host that is not loopback.
- */
+/** @import { Abortable, Answer, Batch, Block, Bytes, Cursor, Entry, Json, Options, Receipt, Result } from "./types.js" */
 
 import { answerTimeout, checkTrust, heartbeatTimeout, Peer, PeerError, Peers, sleep, Tour, turn } from "./peers.js";
 
 export { Pruned } from "./peers.js";
 
 const peersOwn = ["halted", "not_admitted", "undetermined"]; // refusals that another peer may not share
+const maxRequest = 4 << 20; // bytes above which a peer gives no verdict on a transaction, but refuses the request; no network allows as much
 
-/** No peer has taken the transaction in this call. */
-export class Refused extends Error {
-  /** @param {string} code @param {string} reason @param {Result} [check] Of the application, if that has refused it. */
+// The fields of answers without which they count as damaged.
+const txShape = { id: "", sender: "", payload: "", kind: 0 };
+const batchShape = { height: 0, block_id: "", txs: [{ index: 0, tx: txShape }] };
+const blockShape = { header: { height: 0, id: "", parent: "" }, body: { transactions: [txShape] } };
+const answerShape = { height: 0, code: 0, log: "", data: "" };
+const verdictsShape = { verdicts: [{ id: "", status: "", code: "", height: 0 }] };
+
+class TxError extends Error {
+  id = "";
+}
+
+export class Refused extends TxError {
+  name = "Refused";
+
+  /** @param {string} code @param {string} reason @param {Result} [check] */
   constructor(code, reason, check) {
     super(`the transaction was refused: ${reason}`);
     this.code = code;
@@ -45,11 +35,13 @@ export class Refused extends Error {
   }
 }
 
-/** No block has the transaction, and none ever will. Its payload may be signed again. */
-export class Expired extends Error {}
+export class Expired extends TxError {
+  name = "Expired";
+}
 
-/** The transaction may be committed, now or later. Do not sign its payload again: call `commit(error.tx)`. */
-export class Unknown extends Error {
+export class Unknown extends TxError {
+  name = "Unknown";
+
   /** @param {Uint8Array} tx @param {unknown} cause */
   constructor(tx, cause) {
     super(`the outcome is unknown, so commit the same transaction again: ${cause}`, { cause });
@@ -57,8 +49,9 @@ export class Unknown extends Error {
   }
 }
 
-/** The transaction is committed, as `receipt` shows, but no peer has returned the application's result. */
-export class NoResult extends Error {
+export class NoResult extends TxError {
+  name = "NoResult";
+
   /** @param {Receipt} receipt @param {unknown} cause */
   constructor(receipt, cause) {
     super(`the transaction is in block ${receipt.height}, but its result is unknown: ${cause}`, { cause });
@@ -66,16 +59,11 @@ export class NoResult extends Error {
   }
 }
 
-/** Returns a new key, which scripts cannot export. A browser can keep it in IndexedDB. */
 export async function generateKey() {
   return /** @type {CryptoKeyPair} */ (await crypto.subtle.generateKey("Ed25519", false, ["sign", "verify"]));
 }
 
-/**
- * Reads the text of a key file: 64 hexadecimal digits as `peer` writes them, or PKCS #8 in PEM.
- * @param {string} text
- * @returns {Promise<CryptoKeyPair>}
- */
+/** @param {string} text @returns {Promise<CryptoKeyPair>} */
 export async function importKey(text) {
   const pem = /-----BEGIN PRIVATE KEY-----([^-]+)-/.exec(text);
   if (!pem && !/^[0-9a-f]{64}$/i.test(text.trim())) {
@@ -87,15 +75,11 @@ export async function importKey(text) {
   return { privateKey, publicKey: await crypto.subtle.importKey("jwk", { kty, crv, x }, "Ed25519", true, ["verify"]) };
 }
 
-/** A client of a network. Calls may overlap. Errors of other classes than those above mean that the call has had no effect. */
 export class Client {
   #peers;
   #key;
 
-  /**
-   * @param {string[]} peers The addresses of the peers' APIs, host:port or URLs, in the order of preference.
-   * @param {Options} [options]
-   */
+  /** @param {string[]} peers @param {Options} [options] */
   constructor(peers, options = {}) {
     if (!Array.isArray(peers) || peers.length === 0) throw new Error('peers: want a list of addresses, such as ["127.0.0.1:9700"]');
     checkTrust(peers, options);
@@ -103,28 +87,19 @@ export class Client {
     this.#key = options.key;
   }
 
-  /**
-   * Asks a peer for the height of the chain. It is never lower than one that a peer has reported before.
-   * @param {Abortable} [options]
-   */
+  /** @param {Abortable} [options] */
   async height({ signal } = {}) {
     await new Tour(this.#peers, signal).status();
     return this.#peers.height;
   }
 
-  /**
-   * Returns the answer of any endpoint, such as /v1/txs/ID/proof, from the first peer that has one.
-   * @param {string} path @param {Abortable} [options]
-   */
+  /** @param {string} path @param {Abortable} [options] */
   async get(path, { signal } = {}) {
     if (!path.startsWith("/")) throw new Error(`path ${path}: want one that begins with a slash`); // else it would change the token's host
     return new Tour(this.#peers, signal).do((peer) => peer.ask(path, { signal }));
   }
 
-  /**
-   * Returns a transaction with a random nonce, which expires after nearly the network's max_lifetime.
-   * @param {Bytes} payload @param {Abortable} [options]
-   */
+  /** @param {Bytes} payload @param {Abortable} [options] */
   async sign(payload, { signal } = {}) {
     if (!this.#key) throw new Error("signing: the client has no key: give it one from generateKey or importKey");
     const body = bytesOf(payload);
@@ -140,66 +115,50 @@ export class Client {
     return concat(head, body, new Uint8Array(await crypto.subtle.sign("Ed25519", this.#key.privateKey, signed)));
   }
 
-  /**
-   * Signs a payload and commits it.
-   * @param {Bytes} payload @param {Abortable} [options]
-   */
+  /** @param {Bytes} payload @param {Abortable} [options] */
   async submit(payload, options) {
     return this.commit(await this.sign(payload, options), options);
   }
 
-  /**
-   * Submits a signed transaction, and waits until it is committed and executed, or has expired. It may be called any number of times,
-   * by any client. A refusal says nothing about earlier calls.
-   * @param {Uint8Array} tx @param {Abortable} [options]
-   */
+  /** @param {Uint8Array} tx @param {Abortable} [options] */
   async commit(tx, { signal } = {}) {
-    const commit = new Commit(new Tour(this.#peers, signal), tx);
+    const digest = await crypto.subtle?.digest("SHA-256", new Uint8Array(tx)); // a page without HTTPS lacks it
+    const commit = new Commit(new Tour(this.#peers, signal), tx, digest ? toHex(new Uint8Array(digest)) : "");
     try {
       return await commit.run();
     } catch (error) {
-      if (error instanceof Expired) throw error;
-      if (commit.receipt) throw new NoResult(commit.receipt, error);
-      throw commit.inDoubt ? new Unknown(tx, error) : (commit.refusal ?? error);
+      const outcome = commit.outcome(error);
+      if (outcome instanceof TxError) outcome.id = commit.id;
+      throw outcome;
     }
   }
 
-  /**
-   * Reads the application's state. The answer reflects minHeight, and this client's commits and earlier answers.
-   * @param {string} path @param {Bytes} [data] @param {Abortable & {minHeight?: number}} [options]
-   * @returns {Promise<Answer>}
-   */
+  /** @param {string} path @param {Bytes} [data] @param {Abortable & {minHeight?: number}} [options] @returns {Promise<Answer>} */
   async query(path, data = "", { minHeight = 0, signal } = {}) {
     const body = { path, data: toBase64(bytesOf(data)), min_height: Math.max(minHeight, this.#peers.floor), wait: turn * 1e6 };
-    const answer = await new Tour(this.#peers, signal).do((peer) => peer.ask("/v1/query", { body, signal, timeout: turn + answerTimeout }));
+    const request = { body, signal, timeout: turn + answerTimeout, shape: answerShape };
+    const answer = await new Tour(this.#peers, signal).do((peer) => peer.ask("/v1/query", request));
     this.#peers.reached(answer.height);
     return { code: answer.code, log: answer.log, data: fromBase64(answer.data), height: answer.height };
   }
 
-  /**
-   * Yields the payloads that match, from a cursor on, for ever, without gaps or repeats. Senders are keys or peer IDs.
-   * @param {Cursor} [from] @param {Abortable & {senders?: string[], prefix?: Bytes}} [options]
-   * @returns {AsyncGenerator<Batch>}
-   */
+  /** @param {Cursor} [from] @param {Abortable & {senders?: string[], prefix?: Bytes}} [options] @returns {AsyncGenerator<Batch>} */
   async *txs(from = { height: 1 }, { senders = [], prefix = "", signal } = {}) {
     const first = Math.max(from.height, 1);
     const filter = `prefix=${toHex(bytesOf(prefix)).replace(/../g, "%$&")}${senders.map((s) => `&sender=${encodeURIComponent(s)}`).join("")}`;
     let parent = "";
     const path = (/** @type {number} */ height) => `/v1/txs?from=${height}&index=${height === first ? (from.index ?? 0) : 0}&parent=${parent}&${filter}`;
-    for await (const batch of this.#follow(first, path, (batch) => batch.height, signal)) {
+    for await (const batch of this.#follow(first, path, (batch) => batch.height, batchShape, signal)) {
       parent = batch.block_id;
       yield { entries: batch.txs.map((/** @type {Json} */ t) => entryOf(batch, t.index, t.tx)), next: { height: batch.height + 1, index: 0 } };
     }
   }
 
-  /**
-   * Yields every block from a height on, for ever, without gaps or repeats.
-   * @param {number} [from] @param {Abortable} [options]
-   * @returns {AsyncGenerator<Block>}
-   */
+  /** @param {number} [from] @param {Abortable} [options] @returns {AsyncGenerator<Block>} */
   async *blocks(from = 1, { signal } = {}) {
     let parent;
-    for await (const { header, body } of this.#follow(Math.max(from, 1), (h) => `/v1/blocks?txs=full&from=${h}`, (b) => b.header.height, signal)) {
+    const path = (/** @type {number} */ height) => `/v1/blocks?txs=full&from=${height}`;
+    for await (const { header, body } of this.#follow(Math.max(from, 1), path, (b) => b.header.height, blockShape, signal)) {
       if (parent && header.parent !== parent) throw new Error(`block ${header.height} does not follow the block before it: the peers have different chains`);
       parent = header.id;
       yield { header, entries: /** @type {Json[]} */ (body.transactions).flatMap((tx, i) => (tx.kind === 0 ? [entryOf(header, i, tx)] : [])) };
@@ -208,15 +167,16 @@ export class Client {
 
   /**
    * Yields the messages of a stream from a height on, and continues it at other peers.
-   * @param {number} height @param {(height: number) => string} path @param {(message: Json) => number} heightOf @param {AbortSignal} [signal]
+   * @param {number} height @param {(height: number) => string} path @param {(message: Json) => number} heightOf @param {Json} shape
+   * @param {AbortSignal} [signal]
    */
-  async *#follow(height, path, heightOf, signal) {
+  async *#follow(height, path, heightOf, shape, signal) {
     const peers = this.#peers, tour = new Tour(peers, signal);
     for (;;) {
       await tour.status();
       const opened = performance.now();
       try {
-        for await (const message of tour.peer.lines(path(height), { signal, timeout: peers.all.length > 1 ? turn : heartbeatTimeout })) {
+        for await (const message of tour.peer.lines(path(height), { signal, shape, timeout: peers.all.length > 1 ? turn : heartbeatTimeout })) {
           if (heightOf(message) < height) continue; // a heartbeat
           height = heightOf(message) + 1;
           tour.progress();
@@ -245,15 +205,25 @@ class Commit {
   /** @type {Refused | undefined} */
   refusal;
 
-  /** @param {Tour} tour @param {Uint8Array} tx */
-  constructor(tour, tx) {
+  /** @param {Tour} tour @param {Uint8Array} tx @param {string} id */
+  constructor(tour, tx, id) {
     this.tour = tour;
-    this.body = { txs: [toBase64(tx)], wait: turn * 1e6 };
+    this.tx = tx;
+    this.id = id;
+  }
+
+  /** Returns what the program is told if the call ends with an error. @param {unknown} error */
+  outcome(error) {
+    if (error instanceof Expired) return error;
+    if (this.receipt) return new NoResult(this.receipt, error);
+    return this.inDoubt ? new Unknown(this.tx, error) : (this.refusal ?? error);
   }
 
   async run() {
+    if (this.tx.length > maxRequest) throw new Refused("too_large", `it is too large: ${this.tx.length} bytes, want at most the network's max_tx_bytes`);
+    const body = { txs: [toBase64(this.tx)], wait: turn * 1e6 };
     for (;;) {
-      const [verdict] = (await this.tour.do((peer) => this.send(peer))).verdicts;
+      const verdict = await this.tour.do((peer) => this.send(peer, body));
       if (verdict.status === "refused") {
         await this.refused(verdict);
         continue;
@@ -276,14 +246,20 @@ class Commit {
     }
   }
 
-  /** @param {Peer} peer */
-  async send(peer) {
+  /** Returns a peer's verdict. @param {Peer} peer @param {Json} body */
+  async send(peer, body) {
+    const { peers, signal } = this.tour;
+    let verdict;
     try {
-      return await peer.askFor("verdicts", "/v1/txs", { body: this.body, signal: this.tour.signal, timeout: turn + answerTimeout });
+      [verdict] = (await peer.ask("/v1/txs", { body, signal, timeout: turn + answerTimeout, shape: verdictsShape })).verdicts;
+      if (!verdict?.status || (verdict.id && this.id && verdict.id !== this.id)) throw peer.unreadable();
     } catch (error) {
       this.inDoubt ||= !(error instanceof PeerError) || error.arrived;
       throw error;
     }
+    // A peer of release 0.4.0 names no network in its answers, and calls the transactions of other networks expired.
+    if (verdict.code === "expired") await peers.status(peer, signal);
+    return verdict;
   }
 
   /** @param {Json} verdict */

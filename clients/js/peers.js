@@ -1,17 +1,29 @@
 // The peers of a client: requests, and failover between them. Only grapevine.js uses this module.
 
-/**
- * @typedef {import("./grapevine.js").Abortable} Abortable
- * @typedef {import("./grapevine.js").Json} Json
- * @typedef {import("./grapevine.js").Options} Options
- */
+/** @import { Abortable, Json, Options } from "./types.js" */
 
 export const turn = 3000; // ms for which a peer may make no progress before another one is tried
 export const answerTimeout = 5000; // ms of silence, beyond what a request asks the peer to wait
 export const heartbeatTimeout = 30000; // ms; a stream has a heartbeat every 20 s
+const uploadRate = 50; // bytes per ms at which a request gets time for its upload; the system's buffers hide its progress
+const maxRequests = 32; // at one peer at a time; each takes a connection, and a peer allows 64 from one address
+
+const statusShape = { genesis_id: "", height: 0, limits: { max_lifetime: 0 } };
+
+/**
+ * Reports whether a value has the fields of an example, with the same types. The first element of a list stands for all.
+ * @param {any} value @param {any} shape @returns {boolean}
+ */
+function fits(value, shape) {
+  if (Array.isArray(shape)) return Array.isArray(value) && value.every((element) => fits(element, shape[0]));
+  if (value === null || typeof value !== typeof shape) return false;
+  return typeof shape !== "object" || Object.keys(shape).every((field) => fits(value[field], shape[field]));
+}
 
 /** No peer has the next block of a stream any more. */
-export class Pruned extends Error {}
+export class Pruned extends Error {
+  name = "Pruned";
+}
 
 /** The course of one operation over the peers. */
 export class Tour {
@@ -68,13 +80,13 @@ export class Tour {
     this.errors.set(this.peer, error);
     this.tried.add(this.peer);
     this.since = Math.min(this.since, performance.now());
+    const errors = [...this.errors.values()], pauses = errors.filter((e) => !e.final).map((e) => e.pause);
+    const patience = this.since + this.peers.patience - performance.now();
+    if (errors.length === this.peers.all.length && (pauses.length === 0 || patience <= 0)) {
+      const message = errors.map((e) => e.message).join("\n");
+      throw errors.every((e) => e.message.includes("no longer held")) ? new Pruned(message) : new Error(message);
+    }
     if (this.tried.size === this.peers.all.length) {
-      const errors = [...this.errors.values()], pauses = errors.filter((e) => !e.final).map((e) => e.pause);
-      const patience = this.since + this.peers.patience - performance.now();
-      if (pauses.length === 0 || patience <= 0) {
-        const message = errors.map((e) => e.message).join("\n");
-        throw errors.every((e) => e.message.includes("no longer held")) ? new Pruned(message) : new Error(message);
-      }
       this.tried = new Set(this.peers.all.filter((peer) => this.errors.get(peer)?.final));
       this.pause = Math.min(2 * this.pause, 1000);
       await sleep(Math.min(Math.max(this.pause, Math.min(...pauses)), patience), this.signal);
@@ -121,11 +133,9 @@ export class Peers {
    */
   record(peer, status) {
     const network = (this.network ||= String(status.genesis_id));
+    peer.network = network;
     peer.checked = status.genesis_id === network;
-    if (!peer.checked) {
-      const theirs = `${status.chain_id} with genesis ${String(status.genesis_id).slice(0, 8)}`;
-      throw new PeerError(`${peer.address} is in the network ${theirs}, not ${network.slice(0, 8)}: give only peers of one network`, { final: true });
-    }
+    if (!peer.checked) throw peer.inOtherNetwork(`the network ${status.chain_id}`, status.genesis_id);
     this.hasApp ||= Boolean(status.app);
     this.height = Math.max(this.height, status.height);
     return status;
@@ -177,7 +187,10 @@ export class PeerError extends Error {
   }
 }
 
-/** @typedef {Abortable & {body?: Json, timeout?: number}} Request */
+/**
+ * The answer must fit the shape, and come from the client's network unless anyNetwork is set. The time-out is for each silence.
+ * @typedef {Abortable & {body?: Json, timeout?: number, shape?: Json, anyNetwork?: boolean, isStream?: boolean}} Request
+ */
 
 /**
  * Tells an option with a value for each address from one for all peers, which may also be a Buffer.
@@ -187,14 +200,60 @@ export class PeerError extends Error {
 const isByAddress = (option) => Object.prototype.toString.call(option) === "[object Object]";
 
 /**
- * Throws an error if one peer could get the token of another. A self-signed certificate or an operator's own CA can claim any name.
+ * Throws an error if a security option would have no effect, or if one peer could get the token of another.
  * @param {string[]} addresses @param {Options} options
  */
-export function checkTrust(addresses, { token, ca }) {
-  if (isByAddress(ca)) {
-    if (Object.keys(ca).some((address) => !addresses.includes(address))) throw new Error("ca has an address that is not among the peers: spell it in the same way");
-  } else if (isByAddress(token) && String(ca).split("CERTIFICATE-----").length > 3) { // each has a first and a last line
+export function checkTrust(addresses, options) {
+  const { token, ca } = options;
+  for (const [name, value] of Object.entries(options)) {
+    if (value && /^(ca_?file|fingerprints?|cert(_?file)?|key_?file|tokens|token_?file)$/i.test(name)) {
+      throw new Error(`the JavaScript client has no option ${name}: it authenticates with token, and verifies peers with ca, which is the text of a PEM file`);
+    }
+  }
+  for (const [name, option] of Object.entries({ token, ca })) {
+    if (isByAddress(option) && Object.keys(option).some((address) => !addresses.includes(address))) {
+      throw new Error(`${name} has an address that is not among the peers: spell it in the same way`);
+    }
+  }
+  if (ca && !Object(globalThis).process?.versions?.node) throw new Error("ca works only in Node.js: add the certificate to those that the browser trusts");
+  // A self-signed certificate or an operator's own CA can claim any name. Each certificate has a first and a last line.
+  if (isByAddress(token) && !isByAddress(ca) && String(ca).split("CERTIFICATE-----").length > 3) {
     throw new Error("ca has several certificates, so one peer could pose as another and get its token: give ca for each address, as token is");
+  }
+}
+
+/** Limits the number of running requests. The others wait in the order of their calls. */
+class Queue {
+  #running = 0;
+  /** @type {Set<(error?: unknown) => void>} */
+  #waiting = new Set();
+
+  /** @param {AbortSignal} [signal] @returns {Promise<unknown>} */
+  async enter(signal) {
+    signal?.throwIfAborted();
+    if (this.#running < maxRequests) return this.#running++;
+    return new Promise((resolve, reject) => {
+      const abort = () => wake(signal?.reason);
+      const wake = (/** @type {unknown} */ error) => {
+        this.#waiting.delete(wake);
+        signal?.removeEventListener("abort", abort);
+        if (error === undefined) resolve(this.#running++);
+        else reject(error);
+      };
+      this.#waiting.add(wake);
+      signal?.addEventListener("abort", abort);
+    });
+  }
+
+  leave() {
+    this.#running--;
+    const [first] = this.#waiting;
+    first?.();
+  }
+
+  /** Ends all waits, so that they do not take a time-out each. @param {PeerError} error */
+  fail(error) {
+    for (const wake of this.#waiting) wake(error);
   }
 }
 
@@ -202,6 +261,9 @@ export function checkTrust(addresses, { token, ca }) {
 export class Peer {
   /** It has shown the right network, and has not failed since. */
   checked = false;
+  /** The client's, once this peer has been compared with it. */
+  network = "";
+  #queue = new Queue();
   /** @type {Record<string, string>} */
   #headers = {};
 
@@ -213,10 +275,11 @@ export class Peer {
     if (token && /[^!-~]/.test(token)) throw new Error("the token has spaces or characters that are not ASCII: want it as peer token create has printed it");
     const needsTLS = token && !allowCleartext && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
     if (needsTLS && hasScheme && protocol === "http:") throw new Error(`${address} has no TLS, so the token would cross the network in clear text: use https://`);
+    if (ca && hasScheme && protocol === "http:") throw new Error(`${address} has no TLS, but there is a CA: use https://`);
     if (token) this.#headers.Authorization = `Bearer ${token}`;
     this.address = address;
     this.url = (hasScheme ? address : `${needsTLS || ca ? "https" : "http"}://${address}`).replace(/\/$/, "");
-    this.ca = /^https:/i.test(this.url) ? ca : undefined;
+    this.ca = ca;
   }
 
   /**
@@ -224,24 +287,22 @@ export class Peer {
    * @returns {Promise<Json>}
    */
   async ask(path, request) {
-    let text = "";
-    for await (const part of this.#read(path, request)) text += part;
-    return this.#parse(text);
-  }
-
-  /**
-   * Is like ask, but fails if the answer lacks a field, as that of another service at the peer's address does.
-   * @param {string} field @param {string} path @param {Request} request
-   */
-  async askFor(field, path, request) {
-    const answer = await this.ask(path, request);
-    if (!answer?.[field]?.length) throw new PeerError(`${this.address} has answered without ${field}: want the address of a peer's API`, { arrived: true });
-    return answer;
+    await this.#queue.enter(request.signal);
+    try {
+      let text = "";
+      for await (const part of this.#read(path, request)) text += part;
+      return this.#checked(this.#parse(text), request);
+    } catch (error) {
+      if (error instanceof PeerError && error.silent) this.#queue.fail(new PeerError(error.message));
+      throw error;
+    } finally {
+      this.#queue.leave();
+    }
   }
 
   /** @param {Request} request */
   status(request) {
-    return this.askFor("genesis_id", "/v1/status", request);
+    return this.ask("/v1/status", { ...request, shape: statusShape, anyNetwork: true });
   }
 
   /**
@@ -250,17 +311,27 @@ export class Peer {
    */
   async *lines(path, request) {
     let rest = "";
-    for await (const part of this.#read(path, request)) {
+    for await (const part of this.#read(path, { ...request, isStream: true })) {
       const lines = part.split("\n");
       lines[0] = rest + lines[0];
       rest = lines.pop() ?? "";
       for (const line of lines.filter((line) => line.trim())) {
         const message = this.#parse(line);
-        if (message.code) throw new PeerError(`${this.address}: ${message.message}`, { final: ["not_found", "failed_precondition"].includes(message.code) });
-        yield message;
+        if (message?.code) throw new PeerError(`${this.address}: ${message.message}`, { final: ["not_found", "failed_precondition"].includes(message.code) });
+        yield this.#checked(message, request);
       }
     }
     throw new PeerError(`${this.address} has closed the stream`);
+  }
+
+  /** Returns the error for an answer of another network, which commits nothing that is signed for this one. @param {string} name @param {string} genesis */
+  inOtherNetwork(name, genesis) {
+    return new PeerError(`${this.address} is in ${name} with genesis ${genesis.slice(0, 8)}, not ${this.network.slice(0, 8)}: give only peers of one network`, { final: true });
+  }
+
+  /** Returns the error for a damaged answer, or that of another service. */
+  unreadable() {
+    return new PeerError(`${this.address} has sent an answer that is damaged or no peer's: want the address of a peer's API`, { arrived: true });
   }
 
   /** @param {string} text @returns {Json} */
@@ -268,28 +339,36 @@ export class Peer {
     try {
       return JSON.parse(text);
     } catch {
-      throw new PeerError(`${this.address} has not answered in JSON: want the address of a peer's API`, { arrived: true });
+      throw this.unreadable();
     }
   }
 
+  /** @param {Json} answer @param {Request} request */
+  #checked(answer, { shape = {} }) {
+    if (!fits(answer, shape)) throw this.unreadable();
+    return answer;
+  }
+
   /**
-   * Sends a request, and yields the text of the answer as it arrives. The time-out is for each silence.
+   * Sends a request, and yields the text of the answer as it arrives.
    * @param {string} path @param {Request} request
    */
-  async *#read(path, { body, signal, timeout = answerTimeout }) {
+  async *#read(path, { body, signal, timeout = answerTimeout, anyNetwork, isStream }) {
     signal?.throwIfAborted();
     const controller = new AbortController(), abort = () => controller.abort();
-    /** @type {<T>(promise: Promise<T>) => Promise<T>} */
-    const timed = (promise) => {
-      const timer = setTimeout(abort, timeout);
+    /** @type {<T>(promise: Promise<T>, extra?: number) => Promise<T>} */
+    const timed = (promise, extra = 0) => {
+      const timer = setTimeout(abort, timeout + extra);
       return promise.finally(() => clearTimeout(timer));
     };
     signal?.addEventListener("abort", abort);
     try {
       const headers = body ? { ...this.#headers, "Content-Type": "application/json" } : this.#headers;
       const init = { method: body ? "POST" : "GET", headers, body: body && JSON.stringify(body), signal: controller.signal };
-      const response = await timed(this.ca ? fetchTrusting(this.ca, this.url + path, init) : fetch(this.url + path, { ...init, redirect: "manual" }));
-      if (response.status !== 200 || !response.body) throw await timed(this.#refusal(response));
+      const sent = this.ca ? fetchTrusting(this.ca, this.url + path, init) : fetch(this.url + path, { ...init, redirect: "manual" });
+      const response = await timed(sent, (init.body?.length ?? 0) / uploadRate), network = response.headers.get("Grapevine-Network");
+      if (network && !anyNetwork && network !== this.network) throw this.inOtherNetwork("a network", network);
+      if (response.status !== 200 || !response.body) throw await timed(this.#refusal(response, isStream));
       const reader = response.body.getReader(), decoder = new TextDecoder();
       for (let part; !(part = await timed(reader.read())).done; ) yield decoder.decode(part.value, { stream: true });
     } catch (error) {
@@ -297,6 +376,7 @@ export class Peer {
       if (error instanceof PeerError) throw error;
       if (controller.signal.aborted) throw new PeerError(`${this.address} has not answered within ${timeout} ms`, { arrived: true, silent: true });
       const { code = "", message } = Object(error).cause ?? error; // browsers give no code
+      if (/wrong version number|packet length too long/.test(message)) throw new PeerError(`${this.address} does not use TLS: use http://`, { final: true });
       const final = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY/.test(code);
       throw new PeerError(`${this.address}: ${message || code}`, { final, arrived: !final && !/ECONNREFUSED|ENOTFOUND|EAI_AGAIN/.test(code) });
     } finally {
@@ -305,11 +385,14 @@ export class Peer {
     }
   }
 
-  /** @param {Response} response */
-  async #refusal(response) {
-    const { status, headers } = response, { code, message = `HTTP ${status}` } = await response.json().catch(() => ({})); // a proxy sends no JSON
-    const final = status < 500 && status !== 408 && status !== 429;
-    return new PeerError(`${this.address}: ${message}`, { final, aborted: code === "aborted", arrived: !final, pause: 1000 * Number(headers.get("Retry-After")) || 0 });
+  /** @param {Response} response @param {boolean} [isStream] */
+  async #refusal(response, isStream) {
+    const { status, headers } = response, answer = await response.json().catch(() => null); // a proxy sends no JSON
+    const { code, message = `HTTP ${status} ${answer ? JSON.stringify(answer).slice(0, 500) : response.statusText}` } = Object(answer);
+    // A peer's status 429 means a request that is too large, or invalid credentials. For a stream it means that too many are open.
+    const final = code === "resource_exhausted" ? !isStream : status < 500 && status !== 408 && status !== 429;
+    const pause = 1000 * Number(headers.get("Retry-After")) || 0;
+    return new PeerError(`${this.address}: ${message}`, { final, aborted: code === "aborted", arrived: !final || status < 400, pause });
   }
 }
 
@@ -322,9 +405,16 @@ async function fetchTrusting(ca, url, { body, ...options }) {
   const module = "node:https"; // in a variable, so that bundlers leave it alone
   const https = await import(/* @vite-ignore */ /* webpackIgnore: true */ module);
   /** @type {any} */
-  const answer = await new Promise((resolve, reject) => https.request(url, { ...options, ca }, resolve).on("error", reject).end(body));
+  const answer = await new Promise((resolve, reject) => {
+    // NODE_TLS_REJECT_UNAUTHORIZED=0 would otherwise turn the verification off.
+    const request = https.request(url, { ...options, ca, rejectUnauthorized: true }, resolve).on("error", reject);
+    request.on("socket", (/** @type {any} */ socket) => socket.off("error", ignore).on("error", ignore)).end(body);
+  });
   return new Response(answer, { status: answer.statusCode, headers: answer.headers });
 }
+
+/** Listens for a socket's errors. Node.js removes its own listener when it aborts a complete answer, and the error would end the process. */
+function ignore() {}
 
 /** @param {number} ms @param {AbortSignal} [signal] @returns {Promise<void>} It resolves early if the signal aborts. */
 export function sleep(ms, signal) {

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import math
 import os
 import secrets
 import ssl
@@ -29,6 +30,14 @@ __all__ = [
 ]  # fmt: skip
 
 _PEERS_OWN = ("halted", "not_admitted", "undetermined")  # refusals that another peer may not share
+_MAX_REQUEST = 4 << 20  # bytes above which a peer gives no verdict on a transaction, but refuses the request; no network allows as much
+
+# The fields of answers without which they count as damaged.
+_TX_SHAPE = {"id": "", "sender": "", "payload": "", "kind": 0}
+_BATCH_SHAPE = {"height": 0, "time": "", "block_id": "", "txs": [{"index": 0, "tx": _TX_SHAPE}]}
+_BLOCK_SHAPE = {"header": {"height": 0, "time": "", "id": "", "parent": ""}, "body": {"transactions": [_TX_SHAPE]}}
+_ANSWER_SHAPE = {"height": 0, "code": 0, "log": "", "data": ""}
+_VERDICTS_SHAPE = {"verdicts": [{"id": "", "status": "", "code": "", "reason": "", "retry": False, "height": 0, "index": 0}]}
 
 
 class Refused(Error):
@@ -46,7 +55,7 @@ class Expired(Error):
 class Unknown(Error):
     """The transaction may be committed, now or later. Do not sign its payload again: call commit(error.tx)."""
 
-    def __init__(self, tx: bytes, cause: Error) -> None:
+    def __init__(self, tx: bytes, cause: Exception) -> None:
         super().__init__(f"the outcome is unknown, so commit the same transaction again: {cause}")
         self.tx = tx
 
@@ -54,7 +63,7 @@ class Unknown(Error):
 class NoResult(Error):
     """The transaction is committed, as `receipt` shows, but no peer has returned the application's result."""
 
-    def __init__(self, receipt: Receipt, cause: Error) -> None:
+    def __init__(self, receipt: Receipt, cause: Exception) -> None:
         super().__init__(f"the transaction is in block {receipt.height}, but its result is unknown: {cause}")
         self.receipt = receipt
 
@@ -153,6 +162,8 @@ class Client:
     ca_file: a PEM file with the certificates to trust instead of the system's, for all peers, or one for each address.
     patience: for how many seconds a call or a stream continues while no peer answers, or all are busy.
     allow_cleartext: allows a token without TLS to a host that is not loopback.
+
+    The timeout of a call is in seconds. It covers all but the resolution of host names.
     """
 
     def __init__(
@@ -171,9 +182,10 @@ class Client:
         tokens = token if isinstance(token, Mapping) else dict.fromkeys(peers, token or "")
         if not all(t.isascii() and t.isprintable() for t in tokens.values()):
             raise Error("the token has a line break or characters that are not ASCII: want it as peer token create has printed it")
+        for name, option in [("token", token), ("ca_file", ca_file)]:
+            if isinstance(option, Mapping) and not set(option) <= set(peers):
+                raise Error(f"{name} has an address that is not among the peers: spell it in the same way")
         if isinstance(ca_file, Mapping):
-            if not set(ca_file) <= set(peers):
-                raise Error("ca_file has an address that is not among the peers: spell it in the same way")
             tls = {address: ssl.create_default_context(cafile=path) for address, path in ca_file.items()}
         else:
             tls = dict.fromkeys(peers, ssl.create_default_context(cafile=ca_file)) if ca_file else {}
@@ -186,23 +198,23 @@ class Client:
         self._peers = Peers([Peer(a, tokens.get(a), tls.get(a), allow_cleartext) for a in peers], network, patience)
         self._key = key
 
-    def height(self) -> int:
+    def height(self, *, timeout: float | None = None) -> int:
         """Asks a peer for the height of the chain. It is never lower than one that a peer has reported before."""
-        Tour(self._peers).do(self._peers.status)
+        tour = Tour(self._peers, timeout)
+        tour.do(tour.status)
         return self._peers.height
 
-    def get(self, path: str) -> Json:
+    def get(self, path: str, *, timeout: float | None = None) -> Json:
         """Returns the answer of any endpoint, such as /v1/txs/ID/proof, from the first peer that has one."""
-        return Tour(self._peers).do(lambda peer: peer.ask(path))
+        tour = Tour(self._peers, timeout)
+        return tour.do(lambda peer: peer.ask(path, {}, tour.deadline))
 
-    def sign(self, payload: bytes) -> bytes:
+    def sign(self, payload: bytes, *, timeout: float | None = None) -> bytes:
         """Returns a transaction with a random nonce, which expires after nearly the network's max_lifetime."""
-        return self._sign(payload, None)
-
-    def _sign(self, payload: bytes, timeout: float | None) -> bytes:
         if self._key is None:
             raise Error("signing: the client has no key: give it one from load_key or Ed25519PrivateKey.generate")
-        status = Tour(self._peers, timeout).do(self._peers.status)
+        tour = Tour(self._peers, timeout)
+        status = tour.do(tour.status)
         lifetime = status["limits"]["max_lifetime"]
         expiry = self._peers.height + lifetime - min(lifetime // 10, 2000)
         sender = self._key.public_key().public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
@@ -212,7 +224,7 @@ class Client:
     def submit(self, payload: bytes, *, timeout: float | None = None) -> Receipt:
         """Signs a payload and commits it."""
         start = time.monotonic()
-        tx = self._sign(payload, timeout)
+        tx = self.sign(payload, timeout=timeout)
         return self.commit(tx, timeout=None if timeout is None else start + timeout - time.monotonic())
 
     def commit(self, tx: bytes, *, timeout: float | None = None) -> Receipt:
@@ -223,20 +235,20 @@ class Client:
         commit = _Commit(Tour(self._peers, timeout), tx)
         try:
             return commit.run()
-        except Expired:
-            raise
-        except Error as error:
-            if commit.receipt:
-                raise NoResult(commit.receipt, error) from error
-            if commit.in_doubt:
-                raise Unknown(tx, error) from error
-            raise commit.refusal or error from None
+        except Exception as error:
+            outcome = commit.outcome(error)
+            if isinstance(outcome, Error):
+                outcome.id = commit.id
+            if outcome is error:
+                raise
+            raise outcome from error
 
-    def query(self, path: str = "", data: bytes = b"", *, min_height: int = 0) -> Answer:
+    def query(self, path: str = "", data: bytes = b"", *, min_height: int = 0, timeout: float | None = None) -> Answer:
         """Reads the application's state. The answer reflects min_height, and this client's commits and earlier answers."""
         height = max(min_height, self._peers.floor)
         request = {"path": path, "data": base64.b64encode(data).decode(), "min_height": height, "wait": TURN * 10**9}
-        answer = Tour(self._peers).do(lambda peer: peer.ask("/v1/query", request, TURN + ANSWER_TIMEOUT))
+        tour = Tour(self._peers, timeout)
+        answer = tour.do(lambda peer: peer.ask("/v1/query", _ANSWER_SHAPE, tour.deadline, request, TURN + ANSWER_TIMEOUT))
         self._peers.reached(answer["height"])
         return Answer(answer["code"], answer["log"], base64.b64decode(answer["data"]), answer["height"])
 
@@ -249,35 +261,36 @@ class Client:
         def path(height: int) -> str:
             return f"/v1/txs?from={height}&index={index if height == first else 0}&parent={parent}&{filters}"
 
-        for batch in self._follow(first, path, lambda batch: batch["height"]):
+        for batch in self._follow(first, path, _BATCH_SHAPE, lambda batch: batch["height"]):
             parent = batch["block_id"]
             yield Batch([_entry(batch, t["index"], t["tx"]) for t in batch["txs"]], Cursor(batch["height"] + 1))
 
     def blocks(self, start: int = 1) -> Iterator[Block]:
         """Yields every block from a height on, for ever, without gaps or repeats."""
         parent = None
-        for block in self._follow(max(start, 1), "/v1/blocks?txs=full&from={}".format, lambda b: b["header"]["height"]):
+        for block in self._follow(max(start, 1), "/v1/blocks?txs=full&from={}".format, _BLOCK_SHAPE, lambda b: b["header"]["height"]):
             header = block["header"]
             if parent not in (None, header["parent"]):
                 raise Error(f"block {header['height']} does not follow the block before it: the peers have different chains")
             parent = header["id"]
             yield Block(header, [_entry(header, i, t) for i, t in enumerate(block["body"]["transactions"]) if t["kind"] == 0])
 
-    def _follow(self, height: int, path: Callable[[int], str], height_of: Callable[[Json], int]) -> Iterator[Json]:
+    def _follow(self, height: int, path: Callable[[int], str], shape: Json, height_of: Callable[[Json], int]) -> Iterator[Json]:
         """Yields the messages of a stream from a height on, and continues it at other peers."""
         tour, peers = Tour(self._peers), self._peers
         while True:
-            tour.do(peers.status)
+            tour.do(tour.status)
             opened = time.monotonic()
             try:
-                for message in tour.peer.lines(path(height), TURN if len(peers.all) > 1 else HEARTBEAT_TIMEOUT):
+                for message in tour.peer.lines(path(height), shape, TURN if len(peers.all) > 1 else HEARTBEAT_TIMEOUT):
                     if height_of(message) >= height:  # else it is a heartbeat
                         height = height_of(message) + 1
                         tour.progress()
                         yield message
             except Silence:  # the chain is idle, or the peer is cut off
                 tour.progress()
-                ahead = [p for p, s in peers.survey() if s["genesis_id"] == peers.network and s["base"] <= height <= s["height"]]
+                statuses = peers.survey(math.inf)
+                ahead = [p for p, s in statuses if s["genesis_id"] == peers.network and s["base"] <= height <= s["height"]]
                 tour.move_on(ahead)  # in turn, since a peer that is ahead may refuse the stream
             except PeerError as error:
                 if time.monotonic() - opened > TURN and not error.final:  # the peer has worked, though the chain was idle
@@ -289,12 +302,22 @@ class _Commit:
     """The state of one call of Client.commit."""
 
     def __init__(self, tour: Tour, tx: bytes) -> None:
-        self.tour, self.tx = tour, tx
+        self.tour, self.tx, self.id = tour, tx, hashlib.sha256(tx).hexdigest()
         self.in_doubt = False  # some peer may have the transaction
         self.receipt: Receipt | None = None
         self.refusal: Refused | None = None  # the last one
 
+    def outcome(self, error: Exception) -> Exception:
+        """Returns what the program is told if the call ends with an error."""
+        if isinstance(error, Expired):
+            return error
+        if self.receipt:
+            return NoResult(self.receipt, error)
+        return Unknown(self.tx, error) if self.in_doubt else self.refusal or error
+
     def run(self) -> Receipt:
+        if len(self.tx) > _MAX_REQUEST:
+            raise Refused("too_large", f"it is too large: {len(self.tx)} bytes, want at most the network's max_tx_bytes", None)
         while True:
             verdict = self.tour.do(self._send)
             if verdict["status"] == "refused":
@@ -313,11 +336,15 @@ class _Commit:
         wait = min(TURN, self.tour.remaining())
         request = {"txs": [base64.b64encode(self.tx).decode()], "wait": max(1, int(wait * 1e9))}
         try:
-            verdict: Json = peer.ask_for("verdicts", "/v1/txs", request, wait + ANSWER_TIMEOUT)["verdicts"][0]
-        except PeerError as error:
-            self.in_doubt |= error.arrived
+            verdicts: list[Json] = peer.ask("/v1/txs", _VERDICTS_SHAPE, self.tour.deadline, request, wait + ANSWER_TIMEOUT)["verdicts"]
+            if not verdicts or not verdicts[0]["status"] or verdicts[0]["id"] not in ("", self.id):
+                raise peer.unreadable()
+        except Exception as error:
+            self.in_doubt |= not isinstance(error, PeerError) or error.arrived
             raise
-        return verdict
+        if verdicts[0]["code"] == "expired":  # a peer of release 0.4.0 names no network, and says so of other networks' transactions
+            self.tour.status(peer)
+        return verdicts[0]
 
     def _refused(self, verdict: Json) -> None:
         if verdict["code"] == "expired" and not self.receipt:
@@ -332,7 +359,7 @@ class _Commit:
         """Returns the receipt if it is complete."""
         self.in_doubt = True
         if verdict["height"]:  # 0: the wait has ended just before the block was synced
-            self.receipt = Receipt(hashlib.sha256(self.tx).hexdigest(), verdict["height"], verdict["index"], _result(verdict))
+            self.receipt = Receipt(self.id, verdict["height"], verdict["index"], _result(verdict))
             self.tour.peers.reached(verdict["height"])
             if self.receipt.result or not self.tour.peers.has_app:
                 return self.receipt

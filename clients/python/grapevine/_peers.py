@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 import http.client
+import io
 import ipaddress
 import json
+import math
+import socket
 import ssl
 import threading
 import time
 import urllib.parse
+import urllib.request
+from base64 import b64encode
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from typing import Any
 
 Json = dict[str, Any]
@@ -19,10 +23,24 @@ Json = dict[str, Any]
 TURN = 3  # seconds for which a peer may make no progress before another one is tried
 ANSWER_TIMEOUT = 5  # seconds of silence, beyond what a request asks the peer to wait
 HEARTBEAT_TIMEOUT = 30  # seconds; a stream has a heartbeat every 20
+UPLOAD_RATE = 50_000  # bytes per second at which a request gets time for its upload; the system's buffers hide its progress
+MAX_REQUESTS = 32  # at one peer at a time; each takes a connection, and a peer allows 64 from one address
+
+_STATUS_SHAPE = {"genesis_id": "", "chain_id": "", "height": 0, "base": 0, "ready": False, "limits": {"max_lifetime": 0}}
 
 
 class Error(Exception):
-    """A call has failed. Unless a subclass says otherwise, it has had no effect."""
+    """A call has failed. Unless a subclass says otherwise, it has had no effect. `id` is that of the transaction, if there is one."""
+
+    id: str | None = None
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Lets pickle rebuild the subclasses whose constructors do not take the message."""
+        return _rebuild, (type(self), self.args), vars(self)
+
+
+def _rebuild(kind: type[Error], args: tuple[Any, ...]) -> Error:
+    return kind.__new__(kind, *args)
 
 
 class Pruned(Error):
@@ -41,87 +59,204 @@ class Silence(PeerError):
     """A peer has sent nothing for too long."""
 
 
+def _fits(value: Any, shape: Any) -> bool:
+    """Reports whether a value has the fields of an example, with the same types. The first element of a list stands for all."""
+    if type(value) is not type(shape):
+        return False
+    if isinstance(shape, list):
+        return all(_fits(element, shape[0]) for element in value)
+    return not isinstance(shape, dict) or all(_fits(value.get(field), example) for field, example in shape.items())
+
+
+def _until(deadline: float, seconds: float) -> float:
+    """Returns so many seconds, or those up to a deadline."""
+    if (seconds := min(seconds, deadline - time.monotonic())) <= 0:
+        raise TimeoutError
+    return seconds
+
+
+class _TimedReader(io.RawIOBase):
+    """Reads from a socket up to a deadline. The socket's own timeout would begin anew with each byte."""
+
+    def __init__(self, sock: socket.socket, timeout: float, deadline: float) -> None:
+        self.sock, self.raw, self.timeout, self.deadline = sock, sock.makefile("rb", buffering=0), timeout, deadline
+
+    def makefile(self, _mode: str) -> io.BufferedReader:
+        """Lets it stand for the socket of an HTTPResponse."""
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int | None:
+        self.sock.settimeout(_until(self.deadline, self.timeout))
+        return self.raw.readinto(buffer)
+
+    def close(self) -> None:
+        self.raw.close()
+        super().close()
+
+
+class _Queue:
+    """Limits the number of running requests. If one meets silence, those that wait fail too, so that they do not take a timeout each."""
+
+    def __init__(self) -> None:
+        self.changed = threading.Condition()
+        self.running = 0
+        self.silence: Silence | None = None  # the last one
+
+    @contextlib.contextmanager
+    def turn(self, deadline: float) -> Iterator[None]:
+        with self.changed:
+            seen, wait = self.silence, None if deadline == math.inf else deadline - time.monotonic()
+            if not self.changed.wait_for(lambda: self.running < MAX_REQUESTS or self.silence is not seen, wait):
+                raise PeerError("the request has waited for those of other threads")
+            if self.silence is not seen:
+                raise PeerError(str(self.silence))
+            self.running += 1
+        try:
+            yield
+        except Silence as silence:
+            if time.monotonic() < deadline:  # else the caller's timeout was short
+                with self.changed:
+                    self.silence = silence
+                    self.changed.notify_all()
+            raise
+        finally:
+            with self.changed:
+                self.running -= 1
+                self.changed.notify()
+
+
 class Peer:
-    """The API of one peer."""
+    """The API of one peer. The timeout of a request is for each silence, and its deadline is a value of time.monotonic."""
 
     def __init__(self, address: str, token: str | None, tls: ssl.SSLContext | None, allow_cleartext: bool) -> None:
         has_scheme = "://" in address
         self.url = urllib.parse.urlsplit(address if has_scheme else "//" + address)
         if not self.url.hostname or self.url.username or self.url.scheme not in ("", "http", "https"):
             raise Error(f"address {address.rpartition('@')[2]!r}: want host:port or a URL, without a user name")
-        needs_tls = bool(token) and not allow_cleartext and not _is_loopback(self.url.hostname)
+        is_remote = not _is_loopback(self.url.hostname)
+        needs_tls = bool(token) and not allow_cleartext and is_remote
         if self.url.scheme == "http" and needs_tls:
             raise Error(f"{address} has no TLS, so the token would cross the network in clear text: use https://")
+        if self.url.scheme == "http" and tls:
+            raise Error(f"{address} has no TLS, but there is a CA: use https://")
         uses_tls = self.url.scheme == "https" if has_scheme else needs_tls or tls is not None
         self.address, self.tls = address, (tls or ssl.create_default_context()) if uses_tls else None
+        self.proxy = _proxy_of(self.url.netloc) if uses_tls and is_remote else None
         self.headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
         self.checked = False  # it has shown the right network, and has not failed since
+        self.network = ""  # the client's, once this peer has been compared with it
+        self.queue = _Queue()
 
-    @contextmanager
-    def open(self, path: str, body: Json | None, timeout: float) -> Iterator[http.client.HTTPResponse]:
+    def _connection(self, timeout: float) -> http.client.HTTPConnection:
+        if not self.tls:
+            return http.client.HTTPConnection(self.url.netloc, timeout=timeout)
+        if not self.proxy:
+            return http.client.HTTPSConnection(self.url.netloc, timeout=timeout, context=self.tls)
+        connection = http.client.HTTPSConnection(self.proxy.hostname or "", self.proxy.port or 80, timeout=timeout, context=self.tls)
+        user = urllib.parse.unquote_to_bytes(f"{self.proxy.username}:{self.proxy.password or ''}")
+        headers = {"Proxy-Authorization": f"Basic {b64encode(user).decode()}"} if self.proxy.username else {}
+        connection.set_tunnel(self.url.hostname or "", self.url.port or 443, headers)
+        return connection
+
+    @contextlib.contextmanager
+    def _open(self, path: str, body: Json | None, timeout: float, deadline: float) -> Iterator[http.client.HTTPResponse]:
         """Sends a request, and turns all failures into PeerError, also those of reading the answer."""
-        connection = (
-            http.client.HTTPSConnection(self.url.netloc, timeout=timeout, context=self.tls)
-            if self.tls
-            else http.client.HTTPConnection(self.url.netloc, timeout=timeout)
-        )
-        connected = False
+        method, data = ("GET", None) if body is None else ("POST", json.dumps(body).encode())
+        upload, connected = len(data or b"") / UPLOAD_RATE, False
         try:
-            connection.connect()
-            connected = True
-            data = None if body is None else json.dumps(body).encode()
-            connection.request("POST" if data else "GET", self.url.path.rstrip("/") + path, data, self.headers)
-            with connection.getresponse() as response:
-                if response.status != 200:
-                    raise self._refusal(response)
-                yield response
+            with contextlib.closing(self._connection(_until(deadline, timeout))) as connection:
+                connection.connect()
+                connection.sock.settimeout(_until(deadline, timeout + upload))
+                connected = True
+                with contextlib.suppress(ConnectionError, ssl.SSLEOFError):  # a server may refuse a request before it has read it
+                    connection.request(method, self.url.path.rstrip("/") + path, data, self.headers)
+                reader: Any = _TimedReader(connection.sock, timeout + upload, deadline)
+                with http.client.HTTPResponse(reader, method=method) as response:
+                    response.begin()
+                    yield response
         except TimeoutError as error:
-            raise Silence(f"{self.address} has not answered within {timeout:.3g} s", arrived=connected) from error
+            raise Silence(f"{self.address} has not answered in time", arrived=connected) from error
         except (OSError, http.client.HTTPException, ValueError) as error:
+            if isinstance(error, ssl.SSLError) and not connected and error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
+                raise PeerError(f"{self.address} does not use TLS: use http://", final=True) from error
+            via = f" through the proxy {self.proxy.hostname} of HTTPS_PROXY" if self.proxy else ""
             final = isinstance(error, ssl.SSLCertVerificationError)
-            raise PeerError(f"{self.address}: {error}", final=final, arrived=connected) from error
-        finally:
-            connection.close()
+            raise PeerError(f"{self.address}{via}: {error}", final=final, arrived=connected) from error
 
-    def _refusal(self, response: http.client.HTTPResponse) -> Error:
+    def _check_head(self, response: http.client.HTTPResponse, *, any_network: bool = False, is_stream: bool = False) -> None:
+        """Raises an error for a refusal, and for the answer of another network."""
+        if (network := response.getheader("Grapevine-Network")) and network != self.network and not any_network:
+            raise self.in_other_network("a network", network)
+        if (status := response.status) == 200:
+            return
         try:
             answer = json.load(response)
-            message = answer["message"]
-            if answer.get("code") == "aborted":  # a query that has failed in one replica would harm the others too
-                return Error(f"{self.address}: {message}")
-        except (ValueError, LookupError, TypeError):  # the answer of a proxy
-            message = f"HTTP {response.status} {response.reason}"
-        final, pause = response.status < 500 and response.status not in (408, 429), response.getheader("Retry-After", "")
-        return PeerError(
-            f"{self.address}: {message}", final=final, arrived=not final, pause=int(pause) if pause.isdecimal() else 0
+            code, message = answer.get("code"), answer.get("message") or f"HTTP {status} {json.dumps(answer):.500}"
+        except (ValueError, AttributeError):  # the answer of a proxy
+            code, message = None, f"HTTP {status} {response.reason}"
+        if code == "aborted":  # a query that has failed in one replica would harm the others too
+            raise Error(f"{self.address}: {message}")
+        # A peer's status 429 means a request that is too large, or invalid credentials. For a stream it means that too many are open.
+        final = not is_stream if code == "resource_exhausted" else status < 500 and status not in (408, 429)
+        pause = response.getheader("Retry-After", "")
+        raise PeerError(
+            f"{self.address}: {message}", final=final, arrived=not final or status < 400, pause=int(pause) if pause.isdecimal() else 0
         )
 
-    def ask(self, path: str, body: Json | None = None, timeout: float = ANSWER_TIMEOUT) -> Json:
-        with self.open(path, body, timeout) as response:
-            answer: Json = json.load(response)
+    def in_other_network(self, name: str, genesis: str) -> PeerError:
+        """Returns the error for an answer of another network, which commits nothing that is signed for this one."""
+        text = f"{self.address} is in {name} with genesis {genesis:.8}, not {self.network:.8}: give only peers of one network"
+        return PeerError(text, final=True)
+
+    def unreadable(self) -> PeerError:
+        """Returns the error for a damaged answer, or that of another service."""
+        return PeerError(f"{self.address} has sent an answer that is damaged or no peer's: want the address of a peer's API", arrived=True)
+
+    def _parse(self, text: bytes) -> Json:
+        with contextlib.suppress(ValueError):
+            if isinstance(message := json.loads(text), dict):
+                return message
+        raise self.unreadable()
+
+    def ask(
+        self, path: str, shape: Json, deadline: float, body: Json | None = None, timeout: float = ANSWER_TIMEOUT, any_network: bool = False
+    ) -> Json:
+        """Returns an answer that fits a shape."""
+        with self.queue.turn(deadline), self._open(path, body, timeout, deadline) as response:
+            self._check_head(response, any_network=any_network)
+            if not _fits(answer := self._parse(response.read()), shape):
+                raise self.unreadable()
             return answer
 
-    def ask_for(self, field: str, path: str, body: Json | None, timeout: float) -> Json:
-        """Is like ask, but fails if the answer lacks a field, as that of another service at the peer's address does."""
-        answer = self.ask(path, body, timeout)
-        if not isinstance(answer, dict) or not answer.get(field):
-            raise PeerError(f"{self.address} has answered without {field}: want the address of a peer's API", arrived=True)
-        return answer
+    def status(self, deadline: float, timeout: float = ANSWER_TIMEOUT) -> Json:
+        return self.ask("/v1/status", _STATUS_SHAPE, deadline, timeout=timeout, any_network=True)
 
-    def status(self, timeout: float = ANSWER_TIMEOUT) -> Json:
-        return self.ask_for("genesis_id", "/v1/status", None, timeout)
-
-    def lines(self, path: str, timeout: float) -> Iterator[Json]:
+    def lines(self, path: str, shape: Json, timeout: float) -> Iterator[Json]:
         """Yields the messages of a stream, which always ends with an error."""
-        with self.open(path, None, timeout) as response:
-            for line in response:
-                if line.strip():
-                    message = json.loads(line)
-                    if "code" in message:
-                        final = message["code"] in ("not_found", "failed_precondition")
-                        raise PeerError(f"{self.address}: {message['message']}", final=final)
-                    yield message
+        with self._open(path, None, timeout, math.inf) as response:
+            self._check_head(response, is_stream=True)
+            for message in (self._parse(line) for line in response if line.strip()):
+                if "code" in message:
+                    final = message["code"] in ("not_found", "failed_precondition")
+                    raise PeerError(f"{self.address}: {message.get('message')}", final=final)
+                if not _fits(message, shape):
+                    raise self.unreadable()
+                yield message
         raise PeerError(f"{self.address} has closed the stream")
+
+
+def _proxy_of(host: str) -> urllib.parse.SplitResult | None:
+    """Returns the proxy that HTTPS_PROXY and NO_PROXY select."""
+    address = urllib.request.getproxies().get("https")
+    if not address or urllib.request.proxy_bypass(host):
+        return None
+    proxy = urllib.parse.urlsplit(address if "://" in address else "http://" + address)
+    if proxy.scheme != "http":
+        raise Error(f"HTTPS_PROXY begins with {proxy.scheme}://: want http://, or add {host} to NO_PROXY")
+    return proxy
 
 
 def _is_loopback(host: str) -> bool:
@@ -147,39 +282,40 @@ class Peers:
         """Notes a peer's status, or raises an error if it is that of another network."""
         with self.lock:
             self.network = self.network or status["genesis_id"]
-            peer.checked = status["genesis_id"] == self.network
+            peer.network, peer.checked = self.network, status["genesis_id"] == self.network
             if not peer.checked:
-                raise PeerError(
-                    f"{peer.address} is in the network {status['chain_id']} with genesis {status['genesis_id']:.8}, "
-                    f"not {self.network:.8}: give only peers of one network",
-                    final=True,
-                )
+                raise peer.in_other_network(f"the network {status['chain_id']}", status["genesis_id"])
             self.has_app = self.has_app or bool(status.get("app"))
             self.height = max(self.height, status["height"])
         return status
-
-    def status(self, peer: Peer) -> Json:
-        return self.record(peer, peer.status())
 
     def reached(self, height: int) -> None:
         with self.lock:
             self.height, self.floor = max(self.height, height), max(self.floor, height)
 
-    def survey(self) -> list[tuple[Peer, Json]]:
+    def survey(self, deadline: float) -> list[tuple[Peer, Json]]:
         """Returns the statuses of the peers that answer."""
+        statuses: dict[Peer, Json] = {}
 
-        def ask(peer: Peer) -> Json | None:
+        def ask(peer: Peer) -> None:
+            with contextlib.suppress(PeerError):
+                statuses[peer] = peer.status(deadline, TURN)
+
+        threads = []  # not a ThreadPoolExecutor, which refuses all work once the main thread has returned
+        for peer in self.all:
+            thread = threading.Thread(target=ask, args=[peer], daemon=True)
             try:
-                return peer.status(TURN)
-            except PeerError:
-                return None
+                thread.start()
+                threads.append(thread)
+            except RuntimeError:  # Python 3.12.0 to 3.12.2 then refuse threads too
+                ask(peer)
+        for thread in threads:
+            thread.join()
+        return [(peer, statuses[peer]) for peer in self.all if peer in statuses]
 
-        with ThreadPoolExecutor(len(self.all)) as pool:
-            return [(peer, status) for peer, status in zip(self.all, pool.map(ask, self.all), strict=True) if status]
-
-    def choose(self) -> Peer:
+    def choose(self, deadline: float) -> Peer:
         """Returns the peer to begin with. At first it compares the networks of all, and prefers one that is ready."""
-        if not self.chosen and (statuses := [(peer, self.record(peer, status)) for peer, status in self.survey()]):
+        if not self.chosen and (statuses := [(peer, self.record(peer, status)) for peer, status in self.survey(deadline)]):
             self.current, _ = max(statuses, key=lambda s: (True, 0) if s[1]["ready"] else (False, s[1]["height"]))
             self.chosen = True
         return self.current
@@ -189,8 +325,10 @@ class Tour:
     """The course of one operation over the peers."""
 
     def __init__(self, peers: Peers, timeout: float | None = None) -> None:
-        self.deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
-        self.peers, self.peer = peers, peers.choose()
+        self.deadline = time.monotonic() + (math.inf if timeout is None else timeout)
+        self.peers = peers
+        # The survey waits for silent peers, so it gets only half of the time.
+        self.peer = peers.choose((time.monotonic() + self.deadline) / 2)
         self.progress()
 
     def progress(self) -> None:
@@ -205,13 +343,16 @@ class Tour:
             raise Error("\n".join(["the timeout has passed", *map(str, self.errors.values())]))
         return remaining
 
+    def status(self, peer: Peer) -> Json:
+        return self.peers.record(peer, peer.status(self.deadline))
+
     def do(self, call: Callable[[Peer], Json]) -> Json:
         """Calls a function with one peer after another, until it succeeds or the tour is over."""
         while True:
             self.remaining()
             try:
                 if not self.peer.checked:
-                    self.peers.status(self.peer)
+                    self.status(self.peer)
                 return call(self.peer)
             except PeerError as error:
                 self.fail(error)
@@ -222,13 +363,13 @@ class Tour:
         self.errors[self.peer] = error
         self.tried.add(self.peer)
         self.since = self.since or time.monotonic()
+        pauses = [e.pause for e in self.errors.values() if not e.final]
+        patience = self.since + self.peers.patience - time.monotonic()
+        if len(self.errors) == len(self.peers.all) and (not pauses or patience <= 0):
+            pruned = all("no longer held" in str(e) for e in self.errors.values())
+            raise (Pruned if pruned else Error)("\n".join(map(str, self.errors.values())))
         if len(self.tried) == len(self.peers.all):
             self.tried = {peer for peer, e in self.errors.items() if e.final}
-            pauses = [e.pause for e in self.errors.values() if not e.final]
-            patience = self.since + self.peers.patience - time.monotonic()
-            if not pauses or patience <= 0:
-                pruned = all("no longer held" in str(e) for e in self.errors.values())
-                raise (Pruned if pruned else Error)("\n".join(map(str, self.errors.values())))
             self.pause = min(2 * self.pause, 1)
             time.sleep(min(max(self.pause, min(pauses)), patience, self.remaining()))
         self.rotate()

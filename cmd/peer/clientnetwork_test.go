@@ -1,46 +1,30 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
-	"crypto/ed25519"
-	"crypto/x509"
-	"encoding/json"
-	"encoding/pem"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 
-	"grapevine/api"
 	"grapevine/app"
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
-	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
-	"grapevine/internal/access"
 	"grapevine/node"
 )
 
-// clientNetwork has two peers with an application, and proxies with faults. Its first block changes the rules. The tests in other
-// languages get it as JSON.
+// clientNetwork is a peer with an application. Its first block changes the rules.
 type clientNetwork struct {
-	Plain    string   `json:"plain"`   // address of a peer's API
-	Secured  string   `json:"secured"` // of the other peer, which needs CAFile and Token
-	CAFile   string   `json:"ca_file"`
-	OtherCA  string   `json:"other_ca"` // a file with the certificate of another peer, and BothCAs one with both
-	BothCAs  string   `json:"both_cas"`
-	Token    string   `json:"token"`
-	Proxy    string   `json:"proxy"`     // a URL; append a slash and the name of a fault
-	KeyFiles []string `json:"key_files"` // one key in several forms
-	Sender   string   `json:"sender"`    // its public key
-
+	api     string
+	halted  string // the URL of a proxy that answers submissions like a halted peer
+	keyFile string
+	sender  string // its public key
 	genesis *genesis.Genesis
 }
 
@@ -52,12 +36,9 @@ func must[T any](v T, err error) T {
 }
 
 func newClientNetwork(t *testing.T) *clientNetwork {
-	dir, orderer, key := t.TempDir(), sig.Generate(), sig.Generate()
-	file := func(name string) string { return filepath.Join(dir, name) }
-	n := &clientNetwork{CAFile: file("api.crt"), KeyFiles: []string{file("client.key"), file("client.pem")}, Sender: key.Public().String()}
-	seed := key.Seed()
-	clitest.Write(t, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(seed[:])))})), n.KeyFiles[1])
-	if err := sig.CreateKey(n.KeyFiles[0], key); err != nil {
+	orderer, key := sig.Generate(), sig.Generate()
+	n := &clientNetwork{keyFile: filepath.Join(t.TempDir(), "client.key"), sender: key.Public().String()}
+	if err := sig.CreateKey(n.keyFile, key); err != nil {
 		t.Fatal(err)
 	}
 	n.genesis = must(genesis.New(genesis.Genesis{
@@ -67,20 +48,16 @@ func newClientNetwork(t *testing.T) *clientNetwork {
 		Admission:      genesis.Admission{Type: "open"},
 		Limits:         genesis.Limits{MaxLifetime: genesis.NewMaxLifetime},
 	}))
-	must(access.CreateCertificate(n.CAFile, file("api.key"), access.Subject{Name: "peer", Hosts: []string{"127.0.0.1"}, Days: 1}))
-	n.OtherCA, n.BothCAs = file("other.crt"), file("both.crt")
-	must(access.CreateCertificate(n.OtherCA, file("other.key"), access.Subject{Name: "other", Hosts: []string{"127.0.0.1"}, Days: 1}))
-	clitest.Write(t, clitest.Read(t, n.OtherCA)+clitest.Read(t, n.CAFile), n.BothCAs)
-	n.Token = must(api.CreateToken(file("api.tokens"), "client", "submit"))
-	first := n.start(t, node.Config{Key: orderer})
-	second := n.start(t, node.Config{
-		Key: sig.Generate(), Bootstrap: first.Addrs(), APIAccess: api.Access{CertFile: n.CAFile, KeyFile: file("api.key"), TokenFile: file("api.tokens")},
+	n.api = n.start(t, node.Config{Key: orderer}).APIAddr()
+	peer(t, "chain", "propose", "--set", "max_block_txs=999", "--key", n.keyFile, "--submit", "--api", n.api).Want(t, cli.ExitOK)
+	mux := http.NewServeMux()
+	mux.Handle("/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.api}))
+	mux.HandleFunc("POST /v1/txs", func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, `{"verdicts":[{"id":"","status":"refused","code":"halted","reason":"halted","retry":false,"height":0,"index":0}]}`)
 	})
-	n.Plain, n.Secured = first.APIAddr(), second.APIAddr()
-	peer(t, "chain", "propose", "--set", "max_block_txs=999", "--key", n.KeyFiles[0], "--submit", "--api", n.Plain).Want(t, cli.ExitOK)
-	proxy := httptest.NewServer(http.HandlerFunc(n.serveFault))
+	proxy := httptest.NewServer(mux)
 	t.Cleanup(proxy.Close)
-	n.Proxy = proxy.URL
+	n.halted = proxy.URL
 	return n
 }
 
@@ -133,61 +110,4 @@ func (r *register) Commit(context.Context) error { return nil }
 
 func (r *register) Query(_ context.Context, q app.Query) (app.Result, error) {
 	return app.Result{Data: r.values[string(q.Data)]}, nil
-}
-
-// fakeVerdicts has the faults that answer a submission themselves.
-var fakeVerdicts = map[string]string{
-	"swallows":     `"status":"accepted","height":0`,
-	"busy":         `"status":"refused","code":"busy","reason":"busy","retry":true`,
-	"halted":       `"status":"refused","code":"halted","reason":"halted","retry":false`,
-	"expired":      `"status":"refused","code":"expired","reason":"expired","retry":false`,
-	"undetermined": `"status":"refused","code":"undetermined","reason":"undetermined","retry":false`,
-}
-
-// serveFault is a proxy of the first peer. The first part of the path names its fault.
-func (n *clientNetwork) serveFault(w http.ResponseWriter, r *http.Request) {
-	fault, path, _ := strings.Cut(strings.TrimPrefix(r.URL.RequestURI(), "/"), "/")
-	isSubmit, isStream := path == "v1/txs", strings.Contains(path, "from=")
-	switch {
-	case fault == "down":
-		panic(http.ErrAbortHandler)
-	case fault == "no-peer", isSubmit && fault == "no-verdict": // another service, or the default page of a gateway
-		io.WriteString(w, "{}")
-		return
-	case isSubmit && fakeVerdicts[fault] != "":
-		fmt.Fprintf(w, `{"verdicts":[{%s}]}`, fakeVerdicts[fault])
-		return
-	case isStream && fault == "pruned":
-		http.Error(w, `{"code":"not_found","message":"block 1 is no longer held: the lowest is 99"}`, http.StatusNotFound)
-		return
-	case isStream && fault == "silent":
-		<-r.Context().Done()
-		return
-	case path == "v1/query" && fault == "query-panics":
-		http.Error(w, `{"code":"aborted","message":"Query panics"}`, http.StatusConflict)
-		return
-	case path == "v1/query" && fault == "echo-height":
-		var query map[string]any
-		json.NewDecoder(r.Body).Decode(&query)
-		fmt.Fprintf(w, `{"code":0,"log":"%v","data":"","height":0}`, query["min_height"])
-		return
-	}
-	res, err := http.DefaultClient.Do(must(http.NewRequestWithContext(r.Context(), r.Method, "http://"+n.Plain+"/"+path, bytes.NewReader(must(io.ReadAll(r.Body))))))
-	if err != nil {
-		panic(http.ErrAbortHandler)
-	}
-	defer res.Body.Close()
-	line, _ := bufio.NewReader(res.Body).ReadString('\n') // so a stream ends after one line
-	switch {
-	case isSubmit && fault == "loses-answer":
-		panic(http.ErrAbortHandler)
-	case isSubmit && fault == "no-result":
-		line = strings.NewReplacer(`"result":`, `"other":`, `"executed"`, `"unknown"`).Replace(line)
-	case isStream && fault == "forked":
-		line = regexp.MustCompile(`"block_id":"\w+"`).ReplaceAllString(line, `"block_id":"`+block.ID{1}.String()+`"`)
-	case fault == "foreign":
-		line = strings.ReplaceAll(line, n.genesis.ID().String(), block.ID{1}.String())
-	}
-	w.WriteHeader(res.StatusCode)
-	io.WriteString(w, line)
 }

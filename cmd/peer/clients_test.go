@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,14 +17,13 @@ import (
 	"grapevine/cmd/internal/cli/clitest"
 )
 
-// TestClients runs the clients of all languages, the programs of docs/clients.md, and the audit log against one network.
+// TestClients runs the programs of docs/clients.md and the audit log against one network. internal/clientsuite tests the clients themselves.
 func TestClients(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short: it starts a network, and needs Node.js and Python")
 	}
 	n := newClientNetwork(t)
-	t.Setenv("GRAPEVINE_API", n.Plain)
-	t.Setenv("GRAPEVINE_TEST", string(must(json.Marshal(n))))
+	t.Setenv("GRAPEVINE_API", n.api)
 	t.Setenv("PATH", filepath.Dir(program.Path(t))+":"+os.Getenv("PATH"))
 	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
 	t.Setenv("PYTHONPATH", inCheckout("clients/python"))
@@ -50,7 +47,7 @@ func (n *clientNetwork) programIn(t *testing.T, page, language string) string {
 	if program.Len() == 0 {
 		t.Fatalf("%s has no code in %s", page, language)
 	}
-	return strings.ReplaceAll(program.String(), "127.0.0.1:9700", n.Plain)
+	return strings.ReplaceAll(program.String(), "127.0.0.1:9700", n.api)
 }
 
 // interpreter returns the first of these programs that can run a line of code, or skips the test.
@@ -120,34 +117,8 @@ func (n *clientNetwork) testGo(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), hang)
 	defer cancel()
-	if err := goProgram(ctx, []string{n.Proxy + "/down", n.Plain}); err != nil {
+	if err := goProgram(ctx, []string{n.api}); err != nil {
 		t.Fatal(err)
-	}
-	cfg := client.Config{Peers: []string{"https://" + n.Secured}, Key: sig.Generate(), Patience: 2 * hang}
-	if _, err := must(client.New(cfg)).Height(ctx); err == nil || ctx.Err() != nil {
-		t.Fatalf("without the CA: %v", err)
-	}
-	cfg.CAFile, cfg.Tokens = n.CAFile, map[string]string{cfg.Peers[0]: n.Token}
-	c := must(client.New(cfg))
-	defer c.Close()
-	for _, step := range [][2]string{{"shut", "open"}, {"open", "shut"}} {
-		r, err := c.Submit(ctx, []byte("door="+step[0]))
-		if err != nil || !r.Executed || string(r.Data) != step[1] {
-			t.Fatalf("got %+v, %v, want the old value %s", r, err, step[1])
-		}
-		if a, err := c.Query(ctx, client.Query{Data: []byte("door")}); err != nil || string(a.Data) != step[0] || a.Height < r.Height {
-			t.Errorf("after block %d: got %+v, %v, want %s", r.Height, a, err, step[0])
-		}
-	}
-	_, err := c.Submit(ctx, []byte("odd"))
-	if refused, ok := errors.AsType[*client.RefusedError](err); !ok || refused.Check.Code != 7 {
-		t.Errorf("what the application refuses: %v", err)
-	}
-	for batch, err := range c.Txs(ctx, client.Cursor{}, client.Filter{}) {
-		if err != nil || len(batch.Entries) != 1 || batch.Entries[0].Height != 2 {
-			t.Errorf("the first batch is %+v, %v: want that after the change of the rules", batch, err)
-		}
-		break
 	}
 }
 
@@ -163,7 +134,6 @@ func (n *clientNetwork) testShell(t *testing.T) {
 func (n *clientNetwork) testJavaScript(t *testing.T) {
 	t.Parallel()
 	node := interpreter(t, "-e", "parseInt(process.versions.node) >= 20 || process.exit(1)", "node", "nodejs")
-	runIn(t, inCheckout("clients/js"), node, "grapevine.test.js").Want(t, cli.ExitOK)
 	interpreter(t, "--version", "", "npm")
 	dir := t.TempDir()
 	runIn(t, dir, "npm", "install", "--offline", "--no-audit", "--install-links", "--prefix", ".", inCheckout("clients/js")).Want(t, cli.ExitOK)
@@ -173,8 +143,7 @@ func (n *clientNetwork) testJavaScript(t *testing.T) {
 func (n *clientNetwork) testPython(t *testing.T) {
 	t.Parallel()
 	python := findPython(t)
-	runIn(t, inCheckout("clients/python"), python, "test_grapevine.py").Want(t, cli.ExitOK)
-	wantDoorOpen(t, runIn(t, filepath.Dir(n.KeyFiles[0]), python, "-c", n.programIn(t, "docs/clients.md", "python")))
+	wantDoorOpen(t, runIn(t, filepath.Dir(n.keyFile), python, "-c", n.programIn(t, "docs/clients.md", "python")))
 }
 
 func (n *clientNetwork) testAuditLog(t *testing.T) {
@@ -191,7 +160,7 @@ func (n *clientNetwork) testAuditLog(t *testing.T) {
 		return runIn(t, dir, append([]string{python, "auditlog.py"}, args...)...)
 	}
 	auditlog("--log", "other", "verify", "proof.json").Want(t, cli.ExitFailed, "no entry of the log other")
-	auditlog("verify", "proof.json", "--writer", n.Sender).Want(t, cli.ExitFailed, "is no --writer")
+	auditlog("verify", "proof.json", "--writer", n.sender).Want(t, cli.ExitFailed, "is no --writer")
 	forged := regexp.MustCompile(`.{12}(.{8}"})`).ReplaceAllString(clitest.Read(t, dir, "proof.json"), "AAAAAAAAAAAA$1")
 	clitest.Write(t, forged, dir, "forged.json")
 	auditlog("verify", "forged.json").Want(t, cli.ExitCheckFailed)
@@ -199,11 +168,11 @@ func (n *clientNetwork) testAuditLog(t *testing.T) {
 	// The outbox gets an entry that has expired, one that a crash has left after its commit, and one that no peer has taken.
 	key := must(sig.LoadKey(filepath.Join(dir, "client.key")))
 	expired := key.SignTx(n.genesis.ID(), block.TxFields{Expiry: 1, Payload: []byte("audit/main/expired")})
-	c := must(client.New(client.Config{Peers: []string{n.Plain}, Key: key}))
+	c := must(client.New(client.Config{Peers: []string{n.api}, Key: key}))
 	defer c.Close()
 	clitest.Write(t, string(must(c.Submit(t.Context(), []byte("audit/main/committed"))).Tx.Bytes()), dir, "outbox", fmt.Sprintf("%020d.tx", 1))
 	clitest.Write(t, string(expired.Bytes()), dir, "outbox", fmt.Sprintf("%020d.tx", 2))
-	auditlog("--api", n.Proxy+"/halted", "append", "held back").Want(t, cli.ExitFailed, "stay in the outbox")
+	auditlog("--api", n.halted, "append", "held back").Want(t, cli.ExitFailed, "stay in the outbox")
 	auditlog("append").Want(t, cli.ExitOK)
 	auditlog("append", "odd").Want(t, cli.ExitFailed, "too odd")
 	auditlog("append", "last").Want(t, cli.ExitOK)

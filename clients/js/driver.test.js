@@ -1,0 +1,61 @@
+// Makes the calls that internal/clientsuite requests. Requests and replies are lines of JSON, whose fields its driver_test.go describes.
+
+import { readFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+
+import * as grapevine from "grapevine-client";
+
+/** @import { Client, Entry, Json, Receipt } from "grapevine-client" */
+
+/** @type {Map<string, Client>} */
+const clients = new Map();
+/** @type {Map<string, AsyncGenerator<Json>>} */
+const streams = new Map();
+
+const text = (/** @type {Uint8Array | undefined} */ bytes) => new TextDecoder().decode(bytes);
+const base64 = (/** @type {Uint8Array} */ bytes) => Buffer.from(bytes).toString("base64");
+const read = (/** @type {string} */ path) => readFileSync(path, "utf8");
+const receiptOf = (/** @type {Receipt} */ r) => ({ id: r.id, height: r.height, value: r.result?.log });
+
+/** @type {Record<string, (request: Json, client: Client, options: {signal?: AbortSignal}) => Promise<Json | void>>} */
+const calls = {
+  async new({ client, peers, options: { key, ca, patience, ...others } }) {
+    const cas = typeof ca === "object" ? Object.fromEntries(Object.entries(ca).map(([address, path]) => [address, read(path)])) : ca && read(ca);
+    clients.set(client, new grapevine.Client(peers, { ...others, key: await grapevine.importKey(read(key)), ca: cas, patience: patience && 1000 * patience }));
+  },
+  height: async (_, client, options) => ({ height: await client.height(options) }),
+  get: async ({ path }, client, options) => ({ value: JSON.stringify(await client.get(path, options)) }),
+  sign: async ({ payload }, client, options) => ({ tx: base64(await client.sign(payload, options)) }),
+  submit: async ({ payload }, client, options) => receiptOf(await client.submit(payload, options)),
+  commit: async ({ tx }, client, options) => receiptOf(await client.commit(Buffer.from(tx, "base64"), options)),
+  async query({ path, payload }, client, options) {
+    const { data, height } = await client.query(path, payload, options);
+    return { value: text(data), height };
+  },
+  txs: async (r, client, options) => void streams.set(r.client, client.txs(r.from, { ...options, prefix: r.payload, senders: r.senders })),
+  blocks: async (r, client, options) => void streams.set(r.client, client.blocks(r.from.height, options)),
+  async next({ client }) {
+    const { header, next, entries } = (await streams.get(client).next()).value;
+    return { height: header?.height ?? next.height - 1, payloads: entries.map((/** @type {Entry} */ e) => text(e.payload)) };
+  },
+  close: async ({ client }) => void (await streams.get(client)?.return(undefined)),
+};
+
+/** @param {Json} request @returns {Promise<Json>} */
+async function reply(request) {
+  try {
+    const signal = request.timeout ? AbortSignal.timeout(1000 * request.timeout) : undefined;
+    return { outcome: "ok", ...(await calls[request.call](request, clients.get(request.client), { signal })) };
+  } catch (error) {
+    const isOwn = error.name in grapevine && error instanceof grapevine[error.name];
+    const outcome = isOwn ? error.name : ["Error", "TimeoutError"].includes(error.name) ? "Error" : error.stack;
+    const details = isOwn ? { id: error.id, code: error.code, check: error.check?.code, tx: error.tx && base64(error.tx), height: error.receipt?.height } : {};
+    return { outcome, error: error.message, ...details };
+  }
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const request = JSON.parse(line);
+  reply(request).then((answer) => console.log(JSON.stringify({ number: request.number, ...answer })));
+}
+process.exit();

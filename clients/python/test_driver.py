@@ -1,0 +1,90 @@
+"""Makes the calls that internal/clientsuite requests. Requests and replies are lines of JSON, whose fields its driver_test.go describes."""
+
+import base64
+import json
+import os
+import pickle
+import sys
+import threading
+import traceback
+from collections.abc import Generator
+from typing import Any
+
+import grapevine
+
+Json = dict[str, Any]
+
+clients: dict[str, grapevine.Client] = {}
+streams: dict[str, Generator[Any, None, None]] = {}
+output = threading.Lock()
+
+
+def receipt_of(r: grapevine.Receipt) -> Json:
+    return {"id": r.id, "height": r.height, "value": r.result and r.result.log}
+
+
+def call(r: Json) -> Json:
+    name, payload, timeout = r["client"], r["payload"].encode(), r["timeout"] or None
+    match r["call"]:
+        case "new":
+            options = r["options"]
+            key, ca_file = grapevine.load_key(options.pop("key")), options.pop("ca", None)
+            clients[name] = grapevine.Client(r["peers"], key=key, ca_file=ca_file, **options)
+        case "height":
+            return {"height": clients[name].height(timeout=timeout)}
+        case "get":
+            return {"value": json.dumps(clients[name].get(r["path"], timeout=timeout))}
+        case "sign":
+            return {"tx": base64.b64encode(clients[name].sign(payload, timeout=timeout)).decode()}
+        case "submit":
+            return receipt_of(clients[name].submit(payload, timeout=timeout))
+        case "commit":
+            return receipt_of(clients[name].commit(base64.b64decode(r["tx"]), timeout=timeout))
+        case "query":
+            answer = clients[name].query(r["path"], payload, timeout=timeout)
+            return {"value": answer.data.decode(), "height": answer.height}
+        case "txs":
+            streams[name] = clients[name].txs(grapevine.Cursor(**r["from"]), prefix=payload, senders=r["senders"])
+        case "blocks":
+            streams[name] = clients[name].blocks(r["from"]["height"])
+        case "next":
+            item = next(streams[name])
+            height = item.header["height"] if isinstance(item, grapevine.Block) else item.next.height - 1
+            return {"height": height, "payloads": [e.payload.decode() for e in item.entries]}
+        case "close" if name in streams:
+            streams[name].close()
+    return {}
+
+
+def outcome(request: Json) -> Json:
+    try:
+        return {"outcome": "ok", **call(request)}
+    except grapevine.Error as raised:
+        error = pickle.loads(pickle.dumps(raised))  # as a pool of processes hands it to its caller
+    details = {"id": error.id, "code": getattr(error, "code", None), "tx": base64.b64encode(getattr(error, "tx", b"")).decode()}
+    details["check"] = getattr(getattr(error, "check", None), "code", None)
+    details["height"] = getattr(getattr(error, "receipt", None), "height", None)
+    kind = next(c.__name__ for c in type(error).__mro__ if c.__name__ in grapevine.__all__)
+    return {"outcome": kind, "error": str(error), **details}
+
+
+def reply(request: Json) -> None:
+    try:
+        answer = outcome(request)
+    except Exception:
+        answer = {"outcome": traceback.format_exc()}
+    with output:
+        print(json.dumps({"number": request["number"], **answer}), flush=True)
+
+
+def serve() -> None:
+    for line in sys.stdin:
+        threading.Thread(target=reply, args=[json.loads(line)]).start()
+    os._exit(0)
+
+
+server = threading.Thread(target=serve)
+server.start()
+# The main thread returns, since a client must work after that too. These releases then start no more threads.
+if (3, 12) <= sys.version_info < (3, 12, 3):
+    server.join()

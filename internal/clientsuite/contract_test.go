@@ -65,6 +65,8 @@ type step struct {
 	Path    string
 	Value   string // to submit, or to be seen by query or next
 	Size    int    // of a value or of a query's data; -1: the payload is empty
+	// Meanwhile are steps during a call of next. A call of height at their beginning lets the stream begin to wait.
+	Meanwhile []step
 
 	Want        string  // the outcome; "": ok
 	Code        string  // of a refusal
@@ -182,7 +184,11 @@ func (r *run) play() {
 	if r.Steps[0].Call != "new" {
 		r.Steps = slices.Insert(r.Steps, 0, step{Call: "new"})
 	}
-	for i, s := range append(r.Steps, step{Call: "close"}) {
+	r.playSteps(append(r.Steps, step{Call: "close"}))
+}
+
+func (r *run) playSteps(steps []step) {
+	for i, s := range steps {
 		switch {
 		case r.t.Failed():
 			return
@@ -204,6 +210,7 @@ func (r *run) play() {
 					}
 				})
 			}
+			r.playSteps(s.Meanwhile)
 			calls.Wait()
 		}
 	}

@@ -70,6 +70,8 @@ func (n *madeUp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}})
 	case path == "network":
 		put(map[string]any{})
+	case path == "rules":
+		put(map[string]any{"rules": map[string]any{"write_access": "open"}})
 	case path == "blocks":
 		from, _ := strconv.Atoi(r.URL.Query().Get("from"))
 		for height := from; height <= n.height; height++ {

@@ -38,6 +38,7 @@ func TestTokens(t *testing.T) {
 
 	p.visit(t, url)
 	asks("the scope read")
+	p.await(t, `[...document.querySelectorAll(".trouble, table, #figures")].filter(e => e.checkVisibility()).length === 1`)
 	accessible(t, p)
 	enter("token", "token-text", "wrong")
 	asks("wrong, revoked")

@@ -7,6 +7,7 @@ import { BEND, branches, tree } from "./tree.js";
 
 const NAMES = 40; // up to so many peers there is a row with a name for each
 const TOP = 22, LEFT = 78, RIGHT = 62;
+const LINE = 14; // the height of a line of a label
 const LETTER = 8; // the most pixels that a letter of a label takes, about
 
 /** A way's mark, which is told from the others by its shape too. */
@@ -38,16 +39,23 @@ function scale(times, span, from, to) {
 const tick = ms => ms === 0 ? "0" : ms < 1000 ? `${ms} ms` : ms < 60_000 ? `${ms / 1000} s` : duration(ms);
 
 /**
+ * Splits a label into lines, at spaces where possible.
+ * @param {string} text
+ * @param {number} most The letters that fit into a line.
+ * @returns {string[]}
+ */
+const wrapped = (text, most) => text.match(new RegExp(`\\S.{0,${Math.max(most, 8) - 1}}(?= |$)|\\S{1,${Math.max(most, 8)}}`, "gu")) ?? [];
+
+/**
  * Draws a block into a picture so many pixels wide, with room for so many peers at least: those that will tell soon.
  * Returns it, and what finds the row at a point. Label returns the text for a peer ID, which begins with the short ID.
  */
 export function timeLine(block, width, room, label) {
 	const rows = tree(block.arrivals.values()), named = rows.length <= NAMES;
 	const places = Math.max(rows.length, named ? Math.min(room, NAMES) : room);
-	const high = named ? 22 : Math.max(0.5, Math.min(9, 560 / places));
-	const most = Math.floor(width / 4 / LETTER), fitting = text => text.length <= most ? text : text.split(" ")[0]; // a name needs room
-	const labels = named ? rows.map(row => fitting(label(row.arrival.peer))) : [];
-	const left = named ? Math.max(LEFT, ...labels.map(text => text.length * LETTER)) : 8, height = TOP + places * high + 6;
+	const labels = named ? rows.map(row => wrapped(label(row.arrival.peer), Math.floor(width * 0.4 / LETTER))) : [];
+	const high = named ? 8 + LINE * Math.max(1, ...labels.map(lines => lines.length)) : Math.max(0.5, Math.min(9, 560 / places));
+	const left = named ? Math.max(LEFT, ...labels.flat().map(text => text.length * LETTER)) : 8, height = TOP + places * high + 6;
 	const { even, marks, at } = scale(block.times, block.span, left + 8, width - (named ? RIGHT : 16));
 	const x = row => at(row.arrival.ms || 0), y = i => TOP + (i + 0.5) * high;
 	const svg = make("svg:svg", { viewBox: `0 0 ${width} ${height}`, width, height, class: named ? "" : "dense", "aria-hidden": "true" });
@@ -73,7 +81,7 @@ export function timeLine(block, width, room, label) {
 		}
 	}
 	if (named) rows.forEach((row, i) => svg.append(
-		make("svg:text", { x: 0, y: y(i) + 4, class: row.arrival.via ? "name" : "name soft" }, labels[i]),
+		...labels[i].map((text, n, all) => make("svg:text", { x: 0, y: y(i) + 4 + (n - (all.length - 1) / 2) * LINE, class: row.arrival.via ? "name" : "name soft" }, text)),
 		make("svg:text", { x: x(row) + 9, y: y(i) + 4, class: "soft" }, row.arrival.via ? duration(row.arrival.ms) : "has not reported when")));
 	const over = svg.appendChild(make("svg:path", { class: "marked" }));
 	return {

@@ -107,6 +107,9 @@ export class Live {
 	/** Whether the model still lacks a part of its first data. What it has would be shown as no peers, and no blocks a second. */
 	get loading() { return !this.#polled || !this.#fetched; }
 
+	/** @returns {boolean} Whether the node shows nothing without another token. */
+	get locked() { return this.since !== null && this.#locked; }
+
 	/** The time by the node's clock, which is the one that blocks have. */
 	now() { return Date.now() + this.skew; }
 
@@ -232,7 +235,7 @@ export class Live {
 
 	/** What keeps the page from showing how things are now; "" if nothing does. */
 	trouble() {
-		if (this.since !== null && this.#locked) return "This peer shows its state only with a token.";
+		if (this.locked) return ""; // the form for the token says so
 		if (this.since === null) return this.refused && `This peer does not report how blocks arrive: ${this.refused}. The page keeps retrying.`;
 		return `This peer has not answered since ${clock(this.since)}. The data shown is from that time. The page keeps retrying.` + (this.why ? ` Its last answer: ${this.why}` : "");
 	}

@@ -20,6 +20,7 @@ export class Network {
 	draw(now) {
 		const { status } = this.#model, { recorded, loading } = this.#source;
 		const away = this.#source.trouble();
+		if (document.body.classList.toggle("locked", this.#source.locked === true)) return;
 		if (loading && !away) return;
 		const messages = away ? [{ kind: "silent", grave: true, text: away }] : this.#model.troubles().map(t => ({ ...t, text: textOf(t, this.#model.label) }));
 		if (!messages.length && status && !recorded) messages.push({ kind: "fine", text: `Ready: ${things(this.#model.live.length, "peer takes", "peers take")} part, and nothing is wrong.` });

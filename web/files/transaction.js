@@ -5,7 +5,7 @@ import { attribute, byId, keep, make, write } from "./dom.js";
 import { count, duration, moment, share, things } from "./format.js";
 import { key, obstacle } from "./key.js";
 import { askJSON, Refusal } from "./live.js";
-import { base64, changesRules, contentOf, expiryAt, idOf, signed } from "./tx.js";
+import { base64, changesRules, contentOf, expiryAt, idOf, peerID, signed } from "./tx.js";
 
 /** The minimum interval between two look-ups, in ms. */
 const LOOK = 300;
@@ -27,6 +27,7 @@ export class Transaction {
 	#found = null; // as /v1/txs has it
 	#committed = null; // how long after
 	#looking = null;
+	#checkedWriters = false;
 
 	/** OnBlock is told the height of the block that has what was submitted. */
 	constructor(model, live, changed, onBlock) {
@@ -42,6 +43,19 @@ export class Transaction {
 			event.preventDefault();
 			this.#submit(byId("payload").value || byId("payload").placeholder);
 		});
+	}
+
+	/**
+	 * Replaces the form by an explanation if the rules do not let this browser's key write.
+	 * @returns {Promise<void>}
+	 */
+	async #checkWriters() {
+		const { rules } = await askJSON("v1/rules?before=1");
+		if (rules.write_access !== "list") return;
+		const id = peerID(new Uint8Array(await crypto.subtle.exportKey("raw", (await key()).publicKey)));
+		if (rules.writers.includes(id)) return;
+		write(byId("own-key"), id);
+		[byId("submit").hidden, byId("writers").hidden] = [true, false];
 	}
 
 	async #submit(text) {
@@ -113,6 +127,8 @@ export class Transaction {
 	}
 
 	draw() {
+		if (!this.#checkedWriters && !obstacle()) this.#checkWriters().catch(() => {}); // the form stays, and a refusal gives the reason
+		this.#checkedWriters = true;
 		const found = this.#found;
 		byId("steps").hidden = byId("tx-facts").hidden = !found;
 		if (!found) return;

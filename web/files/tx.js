@@ -37,6 +37,18 @@ export async function signed(keys, genesis, { nonce, expiry, payload }) {
 /** A transaction's ID: the hash of all its bytes. */
 export const idOf = async bytes => hex(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)));
 
+/**
+ * Returns the peer ID of a public key: Base58 of libp2p's prefix, whose first byte is zero, and the key.
+ * @param {Uint8Array} key
+ * @returns {string}
+ */
+export function peerID(key) {
+	const digits = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
+	let text = "";
+	for (let n = BigInt(`0x2408011220${hex(key)}`); n > 0n; n /= 58n) text = digits[Number(n % 58n)] + text;
+	return digits[0] + text;
+}
+
 /** An expiry as peer tx submit chooses it: what others, who may be some blocks behind, take too. */
 export const expiryAt = (height, lifetime) => BigInt(height) + BigInt(lifetime) - BigInt(Math.min(Math.floor(lifetime / 10), 2000));
 

@@ -2,7 +2,8 @@
 //
 // A source says where a view's model comes from. It has now(), the time by the blocks' clock; clock(), which writes a time;
 // trouble(), what keeps the model from being right; history() and block(), which fetch blocks; and ask(), which asks the node for
-// anything else. While loading is true, the model is incomplete, and only the source's trouble is shown.
+// anything else. While loading is true, the model is incomplete, and only the source's trouble is shown. While locked is true, only
+// the form for a token is.
 // Of a recorded network, recorded is true, and there is nobody to ask.
 
 import { OneBlock } from "./block.js";

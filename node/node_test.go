@@ -70,6 +70,22 @@ const usualLink = 50 * simnet.Mibps
 // newNodesOnLinks is newTestNetwork with another bandwidth.
 func newNodesOnLinks(t *testing.T, n, bitsPerSecond int, change func(i int, c *node.Config)) *testNetwork {
 	t.Helper()
+	w := openNodes(t, n, bitsPerSecond, change)
+	w.runAll()
+	w.waitFor(time.Minute, "all nodes are neighbours", func() bool {
+		for _, nd := range w.nodes {
+			if len(nd.Neighbours()) < n-1 {
+				return false
+			}
+		}
+		return true
+	})
+	return w
+}
+
+// openNodes creates the nodes of newNodesOnLinks, and does not run them.
+func openNodes(t *testing.T, n, bitsPerSecond int, change func(i int, c *node.Config)) *testNetwork {
+	t.Helper()
 	keys := make([]sig.Key, n)
 	for i := range keys {
 		keys[i] = sig.NewKey([32]byte{1, byte(i)})
@@ -103,21 +119,17 @@ func newNodesOnLinks(t *testing.T, n, bitsPerSecond int, change func(i int, c *n
 		w.configs = append(w.configs, c)
 		w.nodes = append(w.nodes, w.open(i))
 	}
+	return w
+}
+
+// runAll starts the simulated network and all nodes.
+func (w *testNetwork) runAll() {
 	w.net.Start()
 	synctest.Wait() // let every host settle before the first dial
-	w.cancel, w.ended = make([]context.CancelFunc, n), make([]chan error, n)
+	w.cancel, w.ended = make([]context.CancelFunc, len(w.nodes)), make([]chan error, len(w.nodes))
 	for i := range w.nodes {
 		w.run(i)
 	}
-	w.waitFor(time.Minute, "all nodes are neighbours", func() bool {
-		for _, nd := range w.nodes {
-			if len(nd.Neighbours()) < n-1 {
-				return false
-			}
-		}
-		return true
-	})
-	return w
 }
 
 // linkConfig returns a configuration with the i-th address of the simulated network.

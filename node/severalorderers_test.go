@@ -115,8 +115,8 @@ func newNetworkConfigured(t *testing.T, nodes int, o genesis.Ordering, change fu
 	return newNetworkOnLinks(t, nodes, usualLink, o, change)
 }
 
-// newNetworkOnLinks is newNetworkConfigured with another bandwidth.
-func newNetworkOnLinks(t *testing.T, nodes, bitsPerSecond int, o genesis.Ordering, change func(i int, c *node.Config)) *testNetwork {
+// genesisOrderedBy returns the genesis of an open network.
+func genesisOrderedBy(t *testing.T, o genesis.Ordering) *genesis.Genesis {
 	t.Helper()
 	g, err := genesis.New(genesis.Genesis{
 		ChainID: "test", Ordering: o, Admission: genesis.Admission{Type: "open"},
@@ -125,6 +125,13 @@ func newNetworkOnLinks(t *testing.T, nodes, bitsPerSecond int, o genesis.Orderin
 	if err != nil {
 		t.Fatal(err)
 	}
+	return g
+}
+
+// newNetworkOnLinks is newNetworkConfigured with another bandwidth.
+func newNetworkOnLinks(t *testing.T, nodes, bitsPerSecond int, o genesis.Ordering, change func(i int, c *node.Config)) *testNetwork {
+	t.Helper()
+	g := genesisOrderedBy(t, o)
 	w := newNodesOnLinks(t, nodes, bitsPerSecond, func(i int, c *node.Config) {
 		c.Genesis, c.Dir, c.NewChain = g, t.TempDir(), true
 		change(i, c)

@@ -311,7 +311,7 @@ func (r *Rules) validate(before *Rules) error {
 		return nil
 	}
 	if n := len(r.Orderers); r.BFT && n > 0 && r.Threshold != block.Quorum(n) {
-		return fmt.Errorf("%d of %d orderers must sign: with BFT want %d, the quorum", r.Threshold, n, block.Quorum(n))
+		return fmt.Errorf("%d of %d orderers must sign: with BFT want %d, the quorum; only networks with Raft have a choice", r.Threshold, n, block.Quorum(n))
 	}
 	if n := r.Writers.Len(); n > genesis.MaxWriters {
 		return fmt.Errorf("the list of writers has %d keys: want at most %d", n, genesis.MaxWriters)

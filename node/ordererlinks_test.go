@@ -70,3 +70,19 @@ func TestLargePeerWithoutNeighboursBlamesNoOrderer(t *testing.T) {
 		}
 	})
 }
+
+// The first orderer of a new network counts no other one as running, and then says what it waits for.
+func TestLoneOrdererSaysThatItLacksAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := raftOrdering(4)
+		o.Type = "bft"
+		w := newTestNetwork(t, 1, func(_ int, c *node.Config) { c.Genesis, c.Dir = genesisOrderedBy(t, o), t.TempDir() })
+		defer w.stop()
+		w.waitFor(time.Minute, "it names the quorum", func() bool {
+			if warning := w.nodes[0].APIStatus().Warning; warning != "" {
+				t.Fatalf("the warning is %q", warning)
+			}
+			return strings.Contains(fmt.Sprint(w.nodes[0].Ready()), "no quorum")
+		})
+	})
+}

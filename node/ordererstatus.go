@@ -145,6 +145,9 @@ func (n *Node) quorumWarning(s *ordererStatus, now time.Time) string {
 	if len(s.orderers) == 1 || s.running() > s.threshold || s.reachable() < s.threshold || !n.isOrderer() && n.mayHaveOldRules(now) {
 		return ""
 	}
+	if slices.ContainsFunc(s.orderers, func(o ordererRecord) bool { return o.reachable && o.LastHeard.IsZero() && o.Peer != s.self }) {
+		return "" // shortly after the start, that orderer is only assumed to run
+	}
 	text := fmt.Sprintf("no further orderer may fail: %d of %d are running, and the quorum is %d", s.running(), len(s.orderers), s.threshold)
 	for _, o := range s.orderers {
 		if !o.isRunning() {
@@ -161,7 +164,7 @@ func (s *ordererStatus) tooFew(now time.Time) string {
 		return ""
 	}
 	if s.isolated != nil { // the orderers may be running
-		return fmt.Sprintf("%v, so it reaches no quorum of the orderers: check its network and the setting bootstrap, and that other peers run", s.isolated)
+		return s.isolation()
 	}
 	var away []string
 	// If this peer's own network fails, its connections last for a while, and the orderers fall silent within seconds of each other.
@@ -176,6 +179,11 @@ func (s *ordererStatus) tooFew(now time.Time) string {
 		}
 	}
 	return fmt.Sprintf("%d of %d orderers are reachable, and the quorum is %d: %s; %s", reachable, len(s.orderers), s.threshold, strings.Join(away, ", "), remedy)
+}
+
+// isolation returns the message for a node without neighbours.
+func (s *ordererStatus) isolation() string {
+	return fmt.Sprintf("%v, so it reaches no quorum of the orderers: check its network and the setting bootstrap, and that other peers run", s.isolated)
 }
 
 // absence says why the orderer does not count as running.
@@ -224,7 +232,13 @@ func (n *Node) ordererReady() error {
 		return fmt.Errorf("the orderer signs nothing: %w", err)
 	}
 	err, s, now := o.Ready(), n.ordererSeen.Load(), time.Now()
-	if s == nil || n.takesNoPart() {
+	if s == nil {
+		return err
+	}
+	if n.takesNoPart() {
+		if err != nil && s.isolated != nil { // it may be waiting for other peers
+			return fmt.Errorf("%w; %s", err, s.isolation())
+		}
 		return err
 	}
 	if slices.ContainsFunc(s.orderers, func(o ordererRecord) bool { return o.badClock && o.Peer == n.ID() }) {

@@ -112,7 +112,7 @@ func (s *settings) table() []setting {
 		{"api_tokens", cli.Path(&s.APIAccess.TokenFile), "file with the hashes of the API's tokens; none: api.tokens in the home, once peer token create has made it"},
 		{"api_anonymous", cli.Text(&s.APIAccess.Anonymous, autoScope, "none", "read", "submit"), "scope of API clients without credentials: none, read or submit; auto: none if the node has tokens or api_client_ca"},
 		{"api_client_ca", cli.Path(&s.APIAccess.ClientCAFile), "PEM file with the certificates of API clients, or of their issuers"},
-		{"api_client_scopes", cli.List(&s.APIAccess.ClientScopes), "scopes of client certificates by common name, such as billing=submit, ISSUER/billing=submit or *=read"},
+		{"api_client_scopes", scopesValue{cli.List(&s.APIAccess.ClientScopes), &s.APIAccess.ClientScopes}, "scopes of client certificates by common name, such as billing=submit, ISSUER/billing=submit or *=read"},
 		{"api_origins", cli.List(&s.APIAccess.Origins), "origins of other web pages that may use the API, such as https://app.example.com; * allows all, and requires api_anonymous"},
 		{"tags", tagsValue{cli.List(&s.Tags), &s.Tags}, "key-value pairs that this peer publishes to all members, such as name=alice,role=gateway; the name appears beside the peer ID"},
 		{"app", abciAddress{cli.Text(&s.App)}, "address of an ABCI application that executes the blocks, tcp://HOST:PORT or unix://PATH; empty for none"},
@@ -235,7 +235,7 @@ func setFromTOML(v cli.Value, value any) error {
 // settingsHelp returns the help text with all settings.
 func settingsHelp() string {
 	var b strings.Builder
-	b.WriteString("A setting is a flag of peer start, an environment variable, or a key of config.toml\nin the home directory. Flags override variables, and variables override config.toml.\nThe units of sizes are kB, MB, GB, KiB, MiB and GiB, and those of durations are ms, s,\nm and h. In flags and variables the items of a list are separated by commas; a flag\nfor a list may also be repeated.\n")
+	b.WriteString("A setting is a flag of peer start, an environment variable, or a key of config.toml\nin the home directory. Flags override variables, and variables override config.toml.\nThe units of sizes are kB, MB, GB, TB, KiB, MiB, GiB and TiB, and those of durations\nare ms, s, m and h. In flags and variables the items of a list are separated by commas;\na flag for a list may also be repeated.\n")
 	for _, row := range defaultSettings().table() {
 		fmt.Fprintf(&b, "\n  %s (%s)\n      default %s\n      --%s  %s\n%s\n", row.key, row.value.Type(), row.value.ToTOML(), row.flag(), row.env(), cli.Wrap(row.help, "      "))
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -267,5 +268,29 @@ func TestNodeConfig(t *testing.T) {
 	}
 	if cfg = s.nodeConfig(); cfg.Cutter.MaxTxs != 2000 || cfg.Cutter.PreferredBytes != 1<<20 || cfg.PoolMaxTxs != 100_000 || cfg.Cutter.Timeout != 0 {
 		t.Errorf("settings at their defaults mean %+v", cfg)
+	}
+}
+
+func TestSettingsAsOperatorsWriteThem(t *testing.T) {
+	load := func(text string) (*settings, error) {
+		s, path := defaultSettings(), filepath.Join(t.TempDir(), configFile)
+		clitest.Write(t, text, path)
+		return s, s.load(pflag.NewFlagSet("", pflag.ContinueOnError), path)
+	}
+	want := []string{"Example, Inc. CA/ops=operate", "*=read"}
+	s, err := load(`api_client_scopes = ["Example, Inc. CA/ops=operate", "*=read"]` + "\nkeep = '1TiB'\ntags = ['zone=a', 'zone=b']")
+	if err != nil || !slices.Equal(s.APIAccess.ClientScopes, want) {
+		t.Errorf("the scopes are %q, %v", s.APIAccess.ClientScopes, err)
+	}
+	var log strings.Builder
+	if s.warnOfRepeatedTags(slog.New(slog.NewTextHandler(&log, nil))); strings.Count(log.String(), "WARN") != 1 || !strings.Contains(log.String(), "ignored=a") {
+		t.Errorf("the log of a repeated tag is %q", &log)
+	}
+	if _, err := load(`app = "tcp://127.0.0.1:99999"`); err == nil || !strings.Contains(err.Error(), "65535") {
+		t.Errorf("a port out of range: %v", err)
+	}
+	t.Setenv("GRAPEVINE_API_CLIENT_SCOPES", `Example\, Inc. CA/ops=operate,*=read`)
+	if s, err := load(""); err != nil || !slices.Equal(s.APIAccess.ClientScopes, want) {
+		t.Errorf("the scopes of a variable are %q, %v", s.APIAccess.ClientScopes, err)
 	}
 }

@@ -104,6 +104,7 @@ func startCommand() *cobra.Command {
 		}
 		redirectStandardLog(cfg.Logger)
 		warnOfUnknownVariables(cfg.Logger, os.Environ())
+		s.warnOfRepeatedTags(cfg.Logger)
 		s.warnOfRemoved(cfg.Logger)
 		if err := checkSettings(home, cfg); err != nil {
 			return err

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -124,6 +125,16 @@ func (v tagsValue) Set(text string) error {
 func (s *settings) tags() map[string]string {
 	tags, _ := parseTags(s.Tags) // tagsValue has checked them
 	return tags
+}
+
+// warnOfRepeatedTags logs each item of the setting tags that a later one overrides. That is no error, since earlier releases accepted it.
+func (s *settings) warnOfRepeatedTags(logger *slog.Logger) {
+	tags := s.tags()
+	for _, text := range s.Tags {
+		if key, value, _ := strings.Cut(text, "="); tags[key] != value {
+			logger.Warn("a tag is set twice: the last value counts", "key", key, "ignored", value)
+		}
+	}
 }
 
 // tagChanges returns what has to be set and removed to get from some tags to others.

@@ -29,10 +29,14 @@ var errTooLarge = errors.New("the message is too large")
 // ParseAddress splits tcp://HOST:PORT or unix://PATH into the arguments of net.Dial.
 func ParseAddress(address string) (network, addr string, err error) {
 	network, addr, _ = strings.Cut(address, "://")
-	if _, port, err := net.SplitHostPort(addr); network == "tcp" && err == nil && port != "" || network == "unix" && addr != "" {
+	_, port, err := net.SplitHostPort(addr)
+	if err == nil && network == "tcp" {
+		_, err = net.LookupPort(network, port)
+	}
+	if network == "tcp" && err == nil && port != "" || network == "unix" && addr != "" {
 		return network, addr, nil
 	}
-	return "", "", errors.New("want tcp://HOST:PORT or unix://PATH")
+	return "", "", errors.New("want tcp://HOST:PORT or unix://PATH, with a port up to 65535")
 }
 
 // message is an encoded protobuf message. Its methods append a field.

@@ -30,7 +30,7 @@ type Measure struct {
 // The quantities. The units of sizes are case-sensitive, since Mb would mean bits.
 var (
 	Sizes = Measure{"size", "bytes", "250B, 64KiB or 1MiB",
-		[]unit{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"GB", 1e9}, {"MB", 1e6}, {"kB", 1e3}, {"B", 1}},
+		[]unit{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"TB", 1e12}, {"GB", 1e9}, {"MB", 1e6}, {"kB", 1e3}, {"B", 1}},
 		func(a, b string) bool { return a == b }}
 	Rates = Measure{"rate", "bits a second", "500kbit, 50mbit or 1gbit",
 		[]unit{{"gbit", 1e9}, {"mbit", 1e6}, {"kbit", 1e3}, {"bit", 1}},

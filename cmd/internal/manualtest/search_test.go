@@ -17,7 +17,7 @@ var questions = []struct{ words, section string }{
 	{"disaster recovery", "docs/emergencies.md#lost-quorum"},
 	{"stolen key", "docs/emergencies.md#a-network-that-has-halted"},
 	{"corruption", "docs/emergencies.md#a-damaged-ledger"},
-	{"firewall ports", "docs/operations.md#system-requirements"},
+	{"firewall port", "docs/network.md#1-open-the-firewalls"},
 	{"rolling upgrade", "docs/operations.md#upgrading"},
 	{"add peer", "docs/operations.md#adding-and-removing-peers"},
 	{"high availability", "docs/operations.md#several-orderers"},

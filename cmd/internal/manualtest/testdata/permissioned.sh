@@ -1,15 +1,33 @@
-# A permissioned network with four orderers and two administrators.
-run docs/operations.md#creating-a-network 3
-BOB=$(id --home bob)
-identities carol dave erin
-peer key new --file grace.key
-peer key new --file heidi.key
-GRACE=$(id --file grace.key) HEIDI=$(id --file heidi.key)
-run docs/operations.md#creating-a-network 4
+# Five organisations set up a private network, and admit a sixth.
+HOST=127.0.0.1 members=(alice bob carol dave erin)
+for ORG in "${members[@]}"; do
+	run docs/network.md#2-everybody-creates-keys 1
+	printf -v "${ORG^^}" %s "$(id --home "$ORG")"
+	echo "$(id --file "$ORG-writer.key") # $ORG" >>writers.txt
+done
+for ORG in alice bob carol; do id --file "$ORG-administrator.key"; done >administrators.txt
+ORDERERS=$(address alice),$(address bob),$(address carol),$(address dave)
+run docs/network.md#3-the-founder-defines-the-network 1
 cp alice/genesis.json .
-peer start --home alice
-join bob carol dave erin
-ready alice bob carol dave erin
+for ORG in "${members[@]:1}"; do
+	run docs/network.md#4-the-others-join 1
+done
+for ORG in "${members[@]}"; do
+	run docs/network.md#5-everybody-secures-the-api-and-starts 1
+done
+ready "${members[@]}"
+ORG=alice
+run docs/network.md#6-clients-submit 1
 
-run docs/operations.md#changing-the-rules 2
-peer chain show -o json | jq -e '.rules.limits.max_tx_bytes == 1048576'
+identities frank
+run docs/network.md#7-administrators-admit-another-member 1
+for ORG in bob carol; do
+	run docs/network.md#7-administrators-admit-another-member 2
+done
+run docs/network.md#7-administrators-admit-another-member 3
+join frank
+ready frank
+
+cp alice/api.crt . && cp alice.token billing.token
+run docs/access.md#securing-a-peer-with-tls 1
+[[ $(curl -s --cacert api.crt -o /dev/null -w '%{http_code}' "https://${api[alice]}/v1/status") == 401 ]]

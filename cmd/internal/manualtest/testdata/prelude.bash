@@ -27,7 +27,7 @@ trap 'exit 143' TERM
 run() {
 	local commands
 	printf '\n== %s\n' "$*"
-	commands=$(sed -E "s/(alice\.example\.com|localhost|127\.0\.0\.1):9700/${api[alice]}/g; s/alice\.example\.com/127.0.0.1/g; s| /mnt/| mnt/|g" "$BLOCKS/$*")
+	commands=$(sed -E "s/(alice\.example\.com|localhost|127\.0\.0\.1|[$]HOST):9700/${api[alice]}/g; s/alice\.example\.com/127.0.0.1/g; s| /mnt/| mnt/|g" "$BLOCKS/$*")
 	eval "$commands"
 }
 

@@ -7,7 +7,7 @@ ready alice bob carol dave erin grace
 
 run docs/operations.md#changing-the-rules 1
 join frank
-run docs/operations.md#adding-and-removing-peers 1
+peer chain propose --admit "$FRANK" --key alice-administrator.key --submit
 ready frank
 run docs/operations.md#several-orderers 1
 commit alice bob carol dave

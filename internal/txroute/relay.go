@@ -63,10 +63,14 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 	}
 	wanted := c.table.setOf(orderers) &^ c.table.self
 	window := fairBytes >> max(c.table.orderers[c.table.leader].claimedHops-1, 0)
-	isRetry := slices.Contains(orderers, retryMark)
-	if c.fullMesh() && !isRetry { // the origin sends each orderer a copy, which one from here could overtake
-		wanted, window = 0, 0
-	} else if IsExcess(orderers) {
+	isRetry, excessTo := slices.Contains(orderers, retryMark), c.table.all()
+	if c.table.self != 0 { // it would send each orderer a copy, and so multiply a flood on the link that its votes take
+		excessTo = 1 << c.table.leader
+	}
+	if c.fullMesh() { // the origin sends each orderer a copy, which one from here could overtake
+		wanted, excessTo = wanted&(1<<c.table.leader), 0
+	}
+	if c.fullMesh() && !isRetry || IsExcess(orderers) {
 		window = 0
 	}
 	var retried []*block.Tx
@@ -88,7 +92,11 @@ func (c *Core) OnRouted(now time.Time, from wire.PeerID, orderers []uint64, list
 		if isRetry && f.cost > 0 && !f.isRetried && wanted&(1<<c.table.leader) != 0 {
 			f.isRetried, f.to, retried = true, 0, append(retried, t)
 		}
-		if to := wanted &^ f.to; to != 0 {
+		to := wanted &^ f.to
+		if f.cost == 0 || c.fullMesh() && !isRetry {
+			to &= excessTo
+		}
+		if to != 0 {
 			f.to |= to
 			c.relay.add(to, t, f)
 			forwarded++

@@ -14,6 +14,7 @@ import (
 	"grapevine/app"
 	"grapevine/block"
 	"grapevine/block/sig"
+	"grapevine/chain"
 	"grapevine/internal/testapp"
 	"grapevine/ledger"
 	"grapevine/mempool"
@@ -141,6 +142,9 @@ func TestLargeRefusedBatchKeepsNoClientOut(t *testing.T) {
 		for range 1000 {
 			batch = append(batch, w.tx("refuse"+strings.Repeat("x", 3000)))
 		}
+		change := chain.SignedChange{Change: chain.Change{Steps: []chain.Step{{Action: chain.SetMaxBlockTxs, Value: 50}}}}
+		change.Sign(w.sender, w.genesis.ID()) // no administrator
+		batch = append(batch, change.Tx(w.sender, w.genesis.ID()))
 		var stops []func() (int, int, error)
 		for range 4 {
 			stops = append(stops, w.keepSubmitting(1, 200*time.Millisecond))

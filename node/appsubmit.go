@@ -30,41 +30,57 @@ type appSubmission struct {
 
 // submit is dissemination.Intake.Submit with the application's check. Each piece is admitted, checked and pooled before the next. So a
 // request whose checks take long holds little of the admission window, and blocks take what the application would have to check again.
-func (n *Node) submit(ctx context.Context, txs []*block.Tx) (all []mempool.Verdict, _ error) {
+func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
 	if n.app == nil {
 		return n.intake.Submit(ctx, txs)
 	}
 	intake, s := *n.intake, &appSubmission{Node: n, accepted: map[*block.Tx]bool{}, room: maxRefusalBytes}
 	intake.CheckBatch = s.check
-	for rest := txs; len(rest) > 0; rest = txs[len(all):] {
-		piece := firstPiece(rest)
-		verdicts, err := intake.Submit(ctx, piece)
-		if n.reportRefusals(piece, verdicts, func(t *block.Tx) bool { return s.accepted[t] }); err != nil {
+	all := make([]mempool.Verdict, len(txs))
+	var overload *mempool.Verdict // of a piece, which later ones must not overtake
+	for _, p := range pieces(txs) {
+		if overload != nil {
+			for k, i := range p.indexes {
+				if all[i] = *overload; n.isCommitted(p.txs[k]) {
+					all[i] = mempool.Verdict{Status: mempool.Committed}
+				}
+			}
+			continue
+		}
+		verdicts, err := intake.Submit(ctx, p.txs)
+		if n.reportRefusals(p.txs, verdicts, func(t *block.Tx) bool { return s.accepted[t] }); err != nil {
 			return nil, err
 		}
-		all = append(all, verdicts...)
-		if i := slices.IndexFunc(verdicts, isOverload); i >= 0 { // later transactions must not overtake it
-			for _, t := range txs[len(all):] {
-				if all = append(all, verdicts[i]); n.isCommitted(t) {
-					all[len(all)-1] = mempool.Verdict{Status: mempool.Committed}
-				}
+		for k, i := range p.indexes {
+			if all[i] = verdicts[k]; overload == nil && txs[i].Kind == block.KindPayload && isOverload(all[i]) {
+				overload = &all[i]
 			}
 		}
 	}
 	return all, nil
 }
 
-// firstPiece returns the first transactions of a request. One with a change of the rules stays whole, since Intake limits the look-ups of
-// changes by the request.
-func firstPiece(txs []*block.Tx) []*block.Tx {
-	count := 0
-	for bytes := 0; count < min(len(txs), pieceTxs) && bytes < pieceBytes; count++ {
-		bytes += txs[count].Size()
+// piece is a part of a request.
+type piece struct {
+	txs     []*block.Tx
+	indexes []int // in the request
+	bytes   int
+}
+
+// pieces divides a request. The first piece has all that is no payload, since Intake limits the look-ups of changes by the call.
+func pieces(txs []*block.Tx) []piece {
+	list := make([]piece, 2)
+	for i, t := range txs {
+		p := &list[len(list)-1]
+		if t.Kind != block.KindPayload {
+			p = &list[0]
+		} else if len(p.txs) == pieceTxs || p.bytes >= pieceBytes {
+			list = append(list, piece{})
+			p = &list[len(list)-1]
+		}
+		p.txs, p.indexes, p.bytes = append(p.txs, t), append(p.indexes, i), p.bytes+t.Size()
 	}
-	if slices.ContainsFunc(txs, func(t *block.Tx) bool { return t.Kind == block.KindConfig }) {
-		return txs
-	}
-	return txs[:count]
+	return slices.DeleteFunc(list, func(p piece) bool { return len(p.txs) == 0 })
 }
 
 // isOverload reports whether a transaction is refused because this peer cannot take any now.
@@ -120,7 +136,7 @@ func (n *Node) poolChecked(ctx context.Context, txs []*block.Tx) {
 // the submission has not received may still be on its way there.
 func (n *Node) reportRefusals(txs []*block.Tx, verdicts []mempool.Verdict, isAccepted func(*block.Tx) bool) {
 	for i, t := range txs {
-		if isAccepted(t) && (verdicts == nil || verdicts[i].Status == mempool.Refused || verdicts[i].Status == mempool.Committed) && !n.pool.Has(t.ID()) {
+		if isAccepted(t) && (verdicts == nil || verdicts[i].Status == mempool.Refused) && !n.pool.Has(t.ID()) {
 			n.app.NotPooled(t)
 		}
 	}

@@ -25,7 +25,7 @@ func (c Chain) skipsByHalves(height uint64) bool {
 
 // The fields of ConsensusParams. CometBFT v1 has moved the height of vote extensions from ofABCI to ofFeatures.
 const (
-	ofBlocks, ofEvidence, ofValidators, ofVersion, ofABCI, ofFeatures = 1, 2, 3, 4, 5, 7
+	ofBlocks, ofEvidence, ofValidators, ofVersion, ofABCI, ofAuthority, ofFeatures = 1, 2, 3, 4, 5, 6, 7
 )
 
 // initChain calls InitChain.
@@ -104,8 +104,12 @@ func encodeParams(p *appgenesis.Params) message {
 	for _, t := range p.Validator.KeyTypes {
 		validators = validators.text(keyType, t)
 	}
-	return message{}.bytes(ofBlocks, numbers(p.Block.MaxBytes, p.Block.MaxGas)).bytes(ofEvidence, evidence).
+	m := message{}.bytes(ofBlocks, numbers(p.Block.MaxBytes, p.Block.MaxGas)).bytes(ofEvidence, evidence).
 		bytes(ofValidators, validators).bytes(ofVersion, numbers(p.Version.App)).bytes(ofABCI, nil)
+	if a := p.Authority.Authority; a != "" { // CometBFT v1 has another use for this field
+		m = m.bytes(ofAuthority, message{}.text(1, a))
+	}
+	return m
 }
 
 // numbers returns a message with the values in the fields 1, 2 and so on. It omits zeros.

@@ -28,9 +28,26 @@ type session struct {
 	witness  *connection
 	answered bool // the witness has been answered, so it is not merely in the queue of a listener or of a proxy
 
+	checking atomic.Pointer[written] // the last call of CheckTx
+
 	ctx     context.Context // ends with the session
 	end     context.CancelCauseFunc
 	running sync.WaitGroup
+}
+
+// written is a call on its way. One of the channels is closed when it ends.
+type written struct{ answered, lost <-chan struct{} }
+
+// awaitCheck waits for the unit of checks that is under way. CometBFT's server takes its lock for each request, so that a new query would
+// come between any two of them.
+func (s *session) awaitCheck(ctx context.Context) {
+	if w := s.checking.Load(); w != nil {
+		select {
+		case <-w.answered:
+		case <-w.lost:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // dialer opens a connection to the application.
@@ -60,7 +77,7 @@ func (s *session) connect(ctx context.Context, dial dialer) error {
 }
 
 func (s *session) open(socket net.Conn, isWitness bool) *connection {
-	c := &connection{socket: socket, calls: make(chan *call), pending: make(chan *call, 1)}
+	c := &connection{session: s, socket: socket, calls: make(chan *call), pending: make(chan *call, 1)}
 	c.ctx, c.end = context.WithCancelCause(s.ctx)
 	for _, run := range []func() error{c.write, c.read} {
 		s.running.Go(func() {
@@ -110,6 +127,7 @@ func (s *session) isLocal() bool {
 type connection struct {
 	ctx     context.Context // ends with the connection; its cause is the first failure
 	end     context.CancelCauseFunc
+	session *session
 	socket  net.Conn
 	calls   chan *call // to be written
 	pending chan *call // written or being written
@@ -181,8 +199,14 @@ func (c *connection) write() error {
 		case <-c.ctx.Done():
 			return nil
 		}
+		if next.method == query {
+			c.session.awaitCheck(c.ctx)
+		}
 		if next.ctx.Err() != nil {
 			continue
+		}
+		if next.method == checkTx {
+			c.session.checking.Store(&written{next.done, c.ctx.Done()})
 		}
 		c.written++
 		next.number.Store(c.written)

@@ -48,7 +48,8 @@ type Params struct {
 	Validator struct {
 		KeyTypes []string `json:"pub_key_types"`
 	}
-	Version struct{ App Int }
+	Version   struct{ App Int }
+	Authority struct{ Authority string } // since CometBFT v0.39
 	// CometBFT v1 has moved the height from ABCI to Feature.
 	ABCI, Feature struct {
 		VoteExtensions Int `json:"vote_extensions_enable_height"`

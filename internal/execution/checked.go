@@ -167,8 +167,18 @@ func (c *checked) pass(txs []*block.Tx, list []app.Result) {
 	}
 }
 
+// isOver reports whether no block above a height can have a transaction. It asks the ledger, since the runner does not see every block
+// being committed: the answer to a Commit may be lost, and a state may be copied.
+func (r *Runner) isOver(t *block.Tx, height uint64) bool {
+	if committed, _ := r.cfg.Ledger.Committed(t); committed {
+		place, err := r.cfg.Ledger.FindTx(t.ID())
+		return err != nil || place.Height <= height
+	}
+	return t.Expiry <= height || r.cfg.Dropped != nil && r.cfg.Dropped(t.ID())
+}
+
 // afterBlock removes the transactions that a committed block has, and those that no later one can have.
-func (c *checked) afterBlock(b *block.Block, dropped func(block.ID) bool) {
+func (c *checked) afterBlock(b *block.Block, isOver func(*block.Tx, uint64) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.unpooled, c.sent = nil, 0; len(c.pending) == 0 {
@@ -178,6 +188,6 @@ func (c *checked) afterBlock(b *block.Block, dropped func(block.ID) bool) {
 		c.remove(t.ID())
 	}
 	c.pending = slices.DeleteFunc(c.pending, func(p *pendingTx) bool {
-		return p.tx == nil || (p.tx.Expiry <= b.Height || dropped != nil && dropped(p.tx.ID())) && c.remove(p.tx.ID())
+		return p.tx == nil || isOver(p.tx, b.Height) && c.remove(p.tx.ID())
 	})
 }

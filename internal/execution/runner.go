@@ -267,7 +267,7 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 			return cmp.Or(r.contradicted, fmt.Errorf("block %d: %w", height, err))
 		}
 		r.blockCost.Store(int64(time.Since(begun)))
-		r.checked.afterBlock(b, r.cfg.Dropped)
+		r.checked.afterBlock(b, r.isOver)
 		r.health.committed(height, bytes.Clone(record.Hash), len(b.Txs))
 		return nil
 	})

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 )
 
 const (
@@ -28,26 +27,9 @@ type session struct {
 	witness  *connection
 	answered bool // the witness has been answered, so it is not merely in the queue of a listener or of a proxy
 
-	checking atomic.Pointer[written] // the last call of CheckTx
-
 	ctx     context.Context // ends with the session
 	end     context.CancelCauseFunc
 	running sync.WaitGroup
-}
-
-// written is a call on its way. One of the channels is closed when it ends.
-type written struct{ answered, lost <-chan struct{} }
-
-// awaitCheck waits for the unit of checks that is under way. CometBFT's server takes its lock for each request, so that a new query would
-// come between any two of them.
-func (s *session) awaitCheck(ctx context.Context) {
-	if w := s.checking.Load(); w != nil {
-		select {
-		case <-w.answered:
-		case <-w.lost:
-		case <-ctx.Done():
-		}
-	}
 }
 
 // dialer opens a connection to the application.
@@ -77,7 +59,7 @@ func (s *session) connect(ctx context.Context, dial dialer) error {
 }
 
 func (s *session) open(socket net.Conn, isWitness bool) *connection {
-	c := &connection{session: s, socket: socket, calls: make(chan *call), pending: make(chan *call, 1)}
+	c := &connection{socket: socket, calls: make(chan *call), pending: make(chan *call, 1)}
 	c.ctx, c.end = context.WithCancelCause(s.ctx)
 	for _, run := range []func() error{c.write, c.read} {
 		s.running.Go(func() {
@@ -127,7 +109,6 @@ func (s *session) isLocal() bool {
 type connection struct {
 	ctx     context.Context // ends with the connection; its cause is the first failure
 	end     context.CancelCauseFunc
-	session *session
 	socket  net.Conn
 	calls   chan *call // to be written
 	pending chan *call // written or being written
@@ -167,19 +148,14 @@ func (c *connection) call(ctx context.Context, m method, decode func(i int, resp
 	}
 	next.frames = appendFrame(next.frames, flush.request, nil)
 	failed := func(err error) error { return callError{err, next.number.Load() == c.answered.Load()+1} }
-	begun, waited := time.Now(), time.Duration(0)
 	for send := c.calls; ; {
 		select {
 		case send <- next:
-			send, waited = nil, time.Since(begun)
+			send = nil
 		case <-next.done:
 			return nil
 		case <-ctx.Done():
-			err := fmt.Errorf("no answer to %s: %w", m.name, context.Cause(ctx))
-			if waited > time.Since(begun)/2 { // for the calls before it
-				return callError{err, false}
-			}
-			return failed(err)
+			return failed(fmt.Errorf("no answer to %s: %w", m.name, context.Cause(ctx)))
 		case <-c.ctx.Done():
 			select {
 			case <-next.done: // the application has answered, and then closed the connection
@@ -199,14 +175,8 @@ func (c *connection) write() error {
 		case <-c.ctx.Done():
 			return nil
 		}
-		if next.method == query {
-			c.session.awaitCheck(c.ctx)
-		}
 		if next.ctx.Err() != nil {
 			continue
-		}
-		if next.method == checkTx {
-			c.session.checking.Store(&written{next.done, c.ctx.Done()})
 		}
 		c.written++
 		next.number.Store(c.written)

@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"slices"
 	"sync"
@@ -32,7 +33,8 @@ type checked struct {
 }
 
 type pendingTx struct {
-	tx *block.Tx // nil: it was removed
+	tx     *block.Tx // nil: it was removed
+	height uint64    // of its block; 0: none is known
 	// passed means that Check has accepted it. Others must not get a Recheck, which trusts their signatures.
 	passed bool
 	// alone means that a call with it has failed, so it shares no call with others.
@@ -168,17 +170,19 @@ func (c *checked) pass(txs []*block.Tx, list []app.Result) {
 }
 
 // isOver reports whether no block above a height can have a transaction. It asks the ledger, since the runner does not see every block
-// being committed: the answer to a Commit may be lost, and a state may be copied.
-func (r *Runner) isOver(t *block.Tx, height uint64) bool {
-	if committed, _ := r.cfg.Ledger.Committed(t); committed {
-		place, err := r.cfg.Ledger.FindTx(t.ID())
-		return err != nil || place.Height <= height
+// being committed: the answer to a Commit may be lost, and a state may be copied. That can wait until a replay has ended.
+func (r *Runner) isOver(p *pendingTx, height uint64, isReplay bool) bool {
+	if p.height == 0 && !isReplay {
+		if committed, _ := r.cfg.Ledger.Committed(p.tx); committed {
+			place, _ := r.cfg.Ledger.FindTx(p.tx.ID())
+			p.height = max(place.Height, 1) // 1: its block is deleted
+		}
 	}
-	return t.Expiry <= height || r.cfg.Dropped != nil && r.cfg.Dropped(t.ID())
+	return cmp.Or(p.height, p.tx.Expiry) <= height || r.cfg.Dropped != nil && r.cfg.Dropped(p.tx.ID())
 }
 
 // afterBlock removes the transactions that a committed block has, and those that no later one can have.
-func (c *checked) afterBlock(b *block.Block, isOver func(*block.Tx, uint64) bool) {
+func (c *checked) afterBlock(b *block.Block, isOver func(*pendingTx) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.unpooled, c.sent = nil, 0; len(c.pending) == 0 {
@@ -188,6 +192,6 @@ func (c *checked) afterBlock(b *block.Block, isOver func(*block.Tx, uint64) bool
 		c.remove(t.ID())
 	}
 	c.pending = slices.DeleteFunc(c.pending, func(p *pendingTx) bool {
-		return p.tx == nil || isOver(p.tx, b.Height) && c.remove(p.tx.ID())
+		return p.tx == nil || isOver(p) && c.remove(p.tx.ID())
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"grapevine/app"
 )
 
 const (
@@ -27,11 +29,23 @@ type gate struct {
 }
 
 // lane admits one kind of reader. A reader takes a slot first, so that the loop queues only behind those that run.
-type lane struct{ slots, running *semaphore.Weighted }
+type lane struct {
+	slots, running *semaphore.Weighted
+	behind         *semaphore.Weighted // the slots of another lane, whose earlier readers go first; nil: none
+}
 
-func newGate() *gate {
-	newLane := func() lane { return lane{semaphore.NewWeighted(maxReaders), semaphore.NewWeighted(maxReaders)} }
-	return &gate{checks: newLane(), queries: newLane()}
+// newGate returns the gate of an application. One in another process serves one reader of each kind at a time. The others must queue
+// outside the gate, or a block would wait for all of them.
+func newGate(a app.Application) *gate {
+	newLane := func(slots int64) lane {
+		return lane{slots: semaphore.NewWeighted(slots), running: semaphore.NewWeighted(maxReaders)}
+	}
+	if _, isRemote := a.(Foreign); !isRemote {
+		return &gate{checks: newLane(maxReaders), queries: newLane(maxReaders)}
+	}
+	g := &gate{checks: newLane(1), queries: newLane(1)}
+	g.queries.behind = g.checks.slots // CometBFT's server takes one lock for each request, so a query could come between any two checks
+	return g
 }
 
 // lock waits for the running checks and queries to return, and blocks new ones until unlock.
@@ -88,7 +102,11 @@ func (l lane) enter(ctx context.Context) bool {
 	if !take(ctx, l.slots) {
 		return false
 	}
-	if !take(ctx, l.running) {
+	hasTurn := l.behind == nil || take(ctx, l.behind)
+	if hasTurn && l.behind != nil {
+		l.behind.Release(1)
+	}
+	if !hasTurn || !take(ctx, l.running) {
 		l.slots.Release(1)
 		return false
 	}

@@ -84,7 +84,7 @@ type Runner struct {
 
 // New returns a runner. From now on the ledger keeps all its blocks, until the application reports which ones it needs.
 func New(cfg Config) *Runner {
-	r := &Runner{cfg: cfg, gate: newGate(), health: newHealth(cfg.Logger), refused: refusedBlock{path: cfg.RefusedFile}}
+	r := &Runner{cfg: cfg, gate: newGate(cfg.App), health: newHealth(cfg.Logger), refused: refusedBlock{path: cfg.RefusedFile}}
 	r.calls, r.endCalls = context.WithCancel(context.Background())
 	r.checked.turn, r.checked.line = semaphore.NewWeighted(1), semaphore.NewWeighted(1)
 	cfg.Ledger.Retain(cfg.Ledger.Base())
@@ -267,7 +267,9 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 			return cmp.Or(r.contradicted, fmt.Errorf("block %d: %w", height, err))
 		}
 		r.blockCost.Store(int64(time.Since(begun)))
-		r.checked.afterBlock(b, r.isOver)
+		s, _ := r.health.now()
+		isReplay := s.replaying() != nil
+		r.checked.afterBlock(b, func(p *pendingTx) bool { return r.isOver(p, height, isReplay) })
 		r.health.committed(height, bytes.Clone(record.Hash), len(b.Txs))
 		return nil
 	})

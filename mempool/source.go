@@ -62,8 +62,8 @@ func (s *txTable) removeFromSource(e *entry) {
 }
 
 // adopt is called when a source delivers an entry again. The entry moves there if that source has room, and other senders take fewer turns
-// there than at present. So does its sender's turn, if the entry is the sender's next one. Otherwise whoever passes a transaction on first
-// could put it behind a flood.
+// there than at present. So does its sender's turn. Otherwise whoever passes transactions on first could put them behind a flood, in
+// any order.
 func (s *txTable) adopt(e *entry, name string, isRouted bool) {
 	if !e.isAvailable() || name == commonSource {
 		return
@@ -83,7 +83,7 @@ func (s *txTable) adopt(e *entry, name string, isRouted bool) {
 		e.isRouted = isRouted
 		s.addTurn(e)
 	}
-	if snd.fromSource == 0 || e == snd.available.first && isSlower(snd.source) {
+	if snd.fromSource == 0 || isSlower(snd.source) {
 		s.recountTurns(snd, e.source)
 	}
 }

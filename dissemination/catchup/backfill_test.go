@@ -123,5 +123,5 @@ func TestOldBlocksInMemoryAreLimited(t *testing.T) {
 	ended(e, at(10), r[1].To, r[1].RequestID, 1000, 1)
 	wantOld(t, e) // block 1 is on its way, and there is no room for others
 	e.RequestFailed(at(20), r[0].To, r[0].RequestID)
-	wantOld(t, e, [2]uint64{1, 32})
+	wantOld(t, e, [2]uint64{1, 2})
 }

@@ -110,7 +110,7 @@ type neighbour struct {
 	nextBytes    int           // its part of Engine.otherBytes that belongs to the next block
 	blockAt      time.Time     // when it last sent a valid block
 	blockTook    time.Duration // from the request until then
-	rate         float64       // of its last answer, in bytes a second; zero: unknown
+	endedAt      time.Time     // when its last answer ended
 	record       record
 
 	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
@@ -183,7 +183,7 @@ func (e *Engine) PeerUp(now time.Time, p wire.PeerID, tip, base uint64) {
 		return
 	}
 	n, former := &neighbour{id: p, tip: tip, base: base}, e.former(p)
-	n.penalty, n.penaltyUntil, n.rate = former.penalty, former.penaltyUntil, former.rate
+	n.penalty, n.penaltyUntil, n.endedAt = former.penalty, former.penaltyUntil, former.endedAt
 	e.peers = slices.Insert(e.peers, i, n)
 	e.step(now)
 }
@@ -359,6 +359,9 @@ func (e *Engine) requestRanges(now time.Time, w wanted, open []*request, order [
 	}
 	free := missing(w.first, w.last, w.received, open)
 	share := min(e.rangeBlocks(), uint64(max(len(free)/len(order), minRangeBlocks))) // so that a short gap is distributed
+	if e.meanBytes > 0 && !w.onlyIDs {                                               // no neighbour holds more heights than its answer can have
+		share = min(share, uint64(max(MaxBytes/e.meanBytes, 1)))
+	}
 	for _, n := range order {
 		isFull := (len(open)+1)*MaxBytes > w.room
 		if len(open) >= w.maxOpen || len(free) == 0 || isFull && free[0] != w.first {

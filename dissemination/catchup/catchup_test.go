@@ -429,7 +429,7 @@ func TestRangesOfSmallBlocksAreLonger(t *testing.T) {
 	for _, test := range []struct {
 		bytes int
 		want  uint64 // number of blocks in the next request
-	}{{300, maxRangeBlocks}, {10 << 10, 102}, {1 << 20, minRangeBlocks}} {
+	}{{300, maxRangeBlocks}, {10 << 10, 102}, {60 << 10, minRangeBlocks}, {1 << 20, 2}, {4 << 20, 1}} {
 		e := New(1, 0, nil)
 		e.PeerUp(at(0), "a", 10_000, 1)
 		r := requests(e)[0]

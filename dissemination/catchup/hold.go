@@ -62,8 +62,8 @@ func (e *Engine) isProgressing() bool {
 	return nextBytes >= minSoleRate*seconds || e.otherBytes >= minRate*seconds && !(hasSole && hasOther)
 }
 
-// askable returns the neighbours that can be asked, in random order, but preferred neighbours first. Those that have left a request
-// unfinished, or were slow, come last, in turn, also on a new connection. So do those that have sent a snapshot, which may be of no use.
+// askable returns the neighbours that can be asked: preferred ones, then others, and then those that have left a request unfinished or sent
+// a snapshot, which may be of no use. Within each group they take turns, also on a new connection. No answer earns a better place.
 func (e *Engine) askable() (order []*neighbour) {
 	for _, i := range e.rng.Perm(len(e.peers)) {
 		if n := e.peers[i]; n.canBeAsked() {
@@ -76,7 +76,7 @@ func (e *Engine) askable() (order []*neighbour) {
 		}
 		return 0
 	}
-	slices.SortStableFunc(order, func(a, b *neighbour) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(order, func(a, b *neighbour) int { return cmp.Or(rank(a)-rank(b), a.endedAt.Compare(b.endedAt)) })
 	return order
 }
 
@@ -86,12 +86,6 @@ func (e *Engine) former(p wire.PeerID) *neighbour {
 		return e.left[i]
 	}
 	return &neighbour{}
-}
-
-// rateAnswer measures an answer, and reports whether it has taken long, and another neighbour may be twice as fast.
-func (e *Engine) rateAnswer(n *neighbour, bytes int, took time.Duration) (isSlow bool) {
-	n.rate = float64(bytes+1) / max(took, time.Millisecond).Seconds()
-	return took > time.Second && slices.ContainsFunc(e.peers, func(o *neighbour) bool { return o.tip > e.tip && (o.rate == 0 || o.rate > 2*n.rate) })
 }
 
 // endTurn records whether a neighbour has finished a request. The list is short, so that strangers cannot keep a preferred neighbour last.

@@ -123,8 +123,8 @@ func (e *Engine) answerEnded(now time.Time, n *neighbour, tip, base uint64) {
 	r := n.request
 	isEmpty := !r.discarded && !r.unsettled && r.next == r.from
 	hasBlock := base <= r.from && r.from <= tip
-	n.request, n.tip, n.base = nil, tip, base
-	e.endTurn(n.id, !e.rateAnswer(n, r.bytes, now.Sub(r.sent)) && (r.next > r.to || r.bytes >= MaxBytes/2) && !r.snapshot)
+	n.request, n.tip, n.base, n.endedAt = nil, tip, base, now
+	e.endTurn(n.id, !r.late && !r.snapshot && (r.next > r.to || r.bytes >= MaxBytes/2))
 	switch {
 	case r.pages.search != nil:
 		n.keepPages(now, r)

@@ -39,7 +39,7 @@ func (n *Node) addMetrics() error {
 	for _, code := range []string{"unauthenticated", "permission_denied", "resource_exhausted", "unavailable"} {
 		n.apiRefusals.WithLabelValues(code)
 	}
-	n.metrics.MustRegister(newOrdererMetrics(n), n.apiRefusals)
+	n.metrics.MustRegister(newOrdererMetrics(n), n.apiRefusals, n.certificateMetric())
 	n.metrics.MustRegister(n.healthMetrics()...)
 	if n.app != nil {
 		n.metrics.MustRegister(n.appMetrics()...)
@@ -110,8 +110,11 @@ func counter[T uint64 | float64](name, help string, f func() T) prometheus.Colle
 }
 
 // certificateMetric returns the metric that announces the end of the API's certificate.
-func certificateMetric(expiry func() time.Time) prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "grapevine_api_certificate_expiry_timestamp_seconds", Help: "When the certificate that the API presents expires, in Unix time; 0 without TLS.",
-	}, func() float64 { return float64(max(0, expiry().Unix())) })
+func (n *Node) certificateMetric() prometheus.Collector {
+	return gauge("grapevine_api_certificate_expiry_timestamp_seconds", "When the certificate that the API presents expires, in Unix time; 0 without TLS.", func() float64 {
+		if expiry := n.certificateExpiry.Load(); expiry != nil {
+			return float64(max(0, (*expiry)().Unix()))
+		}
+		return 0
+	})
 }

@@ -51,31 +51,32 @@ type Node struct {
 	tagChanges *tagChanges
 	// arrivals has the arrivals of blocks at this node. While clients stream arrivals, it also has the arrivals at other
 	// peers.
-	arrivals        *api.Arrivals
-	keep            chan ledger.Keep                   // passes changes of Config.Keep to pruneLedger
-	delivered       atomic.Uint64                      // height of the last block that OnBlock has had
-	halted          atomic.Pointer[error]              // the reason why this node appends no more blocks; nil: it appends blocks
-	names           atomic.Pointer[p2p.Host]           // host, for the log, which other goroutines may use before the host is open
-	running         atomic.Bool                        // all parts are running
-	caughtUp        atomic.Bool                        // see notCaughtUp
-	connectedAt     atomic.Pointer[time.Time]          // when this node first had a neighbour; nil: it has had none
-	catchupStart    atomic.Pointer[catchupStart]       // nil: not known yet
-	waitingSince    atomic.Pointer[time.Time]          // when transactions began to wait for the next block: see monitorOrderers
-	arrivalsWatched atomic.Bool                        // at least one client streams arrivals
-	founders        *founders.Gate                     // nil: the orderer waits for no founders
-	ordererSeen     atomic.Pointer[ordererStatus]      // the status of the orderers at the last check; nil: there was none
-	lastLiveBlock   atomic.Pointer[time.Time]          // when the last block arrived other than by catch-up
-	lastFetched     atomic.Uint64                      // height of the last block that arrived by catch-up, or is older than the start
-	lastVerdict     atomic.Pointer[divergence.Verdict] // nil: the application's state has not been compared yet
-	suspectedAt     time.Time                          // owned by compareStates: its last warning
-	closers         []func() error                     // close the opened parts; called in reverse order
-	metrics         *prometheus.Registry               // this node's metrics only
-	apiRefusals     *prometheus.CounterVec             // by Connect's code
-	startedOrClosed atomic.Bool                        // Run or Close was called
-	cancelRun       context.CancelFunc                 // ends Run
-	runContext      context.Context                    // cancelled by cancelRun
-	closed          chan struct{}                      // closed when all parts are closed
-	missingAtStart  []string                           // files that the data directory did not have before this start
+	arrivals          *api.Arrivals
+	keep              chan ledger.Keep                   // passes changes of Config.Keep to pruneLedger
+	delivered         atomic.Uint64                      // height of the last block that OnBlock has had
+	halted            atomic.Pointer[error]              // the reason why this node appends no more blocks; nil: it appends blocks
+	names             atomic.Pointer[p2p.Host]           // host, for the log, which other goroutines may use before the host is open
+	running           atomic.Bool                        // all parts are running
+	caughtUp          atomic.Bool                        // see notCaughtUp
+	connectedAt       atomic.Pointer[time.Time]          // when this node first had a neighbour; nil: it has had none
+	catchupStart      atomic.Pointer[catchupStart]       // nil: not known yet
+	waitingSince      atomic.Pointer[time.Time]          // when transactions began to wait for the next block: see monitorOrderers
+	arrivalsWatched   atomic.Bool                        // at least one client streams arrivals
+	founders          *founders.Gate                     // nil: the orderer waits for no founders
+	ordererSeen       atomic.Pointer[ordererStatus]      // the status of the orderers at the last check; nil: there was none
+	lastLiveBlock     atomic.Pointer[time.Time]          // when the last block arrived other than by catch-up
+	lastFetched       atomic.Uint64                      // height of the last block that arrived by catch-up, or is older than the start
+	lastVerdict       atomic.Pointer[divergence.Verdict] // nil: the application's state has not been compared yet
+	suspectedAt       time.Time                          // owned by compareStates: its last warning
+	closers           []func() error                     // close the opened parts; called in reverse order
+	metrics           *prometheus.Registry               // this node's metrics only
+	apiRefusals       *prometheus.CounterVec             // by Connect's code
+	certificateExpiry atomic.Pointer[func() time.Time]   // for the metrics, which exist before the API; nil: it has none
+	startedOrClosed   atomic.Bool                        // Run or Close was called
+	cancelRun         context.CancelFunc                 // ends Run
+	runContext        context.Context                    // cancelled by cancelRun
+	closed            chan struct{}                      // closed when all parts are closed
+	missingAtStart    []string                           // files that the data directory did not have before this start
 }
 
 // New creates a node, and opens its data directory and its sockets. The caller must call Run or Close afterwards.
@@ -228,7 +229,6 @@ func (n *Node) checkConfig(t *block.Tx) error {
 
 func (n *Node) openAPI() error {
 	if n.cfg.API == "" {
-		n.metrics.MustRegister(certificateMetric(func() (none time.Time) { return none }))
 		return nil
 	}
 	s, err := api.Listen(api.Config{
@@ -246,7 +246,7 @@ func (n *Node) openAPI() error {
 		return err
 	}
 	n.api = s
-	n.metrics.MustRegister(certificateMetric(s.CertificateExpiry))
+	n.certificateExpiry.Store(new(s.CertificateExpiry))
 	n.closers = append(n.closers, s.Close)
 	return nil
 }

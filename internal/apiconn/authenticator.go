@@ -29,6 +29,10 @@ func (a *authenticator) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		return nil, fmt.Errorf("this client is for %s, and sends nothing to %s://%s", a.base, r.URL.Scheme, r.URL.Host)
 	}
+	r, err := withOwnBody(r)
+	if err != nil {
+		return nil, err
+	}
 	if !a.usesCookie {
 		return a.send(r, nil)
 	}

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -197,6 +198,20 @@ func (t *transport) send(p *pool, r *http.Request) (*http.Response, error) {
 func NotConnected(err error) bool {
 	netErr, ok := errors.AsType[*net.OpError](err)
 	return ok && (netErr.Op == "dial" || netErr.Op == "proxyconnect") || errors.Is(err, ErrTLS)
+}
+
+// withOwnBody returns a request whose repetitions each have their own reader. Connect rewinds one reader for all, and after an early
+// answer the first attempt may still be reading it.
+func withOwnBody(r *http.Request) (*http.Request, error) {
+	if r.ContentLength <= 0 || r.GetBody == nil {
+		return r, nil
+	}
+	defer r.Body.Close()
+	body, err := io.ReadAll(r.Body)
+	r = r.Clone(r.Context())
+	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
+	r.Body, _ = r.GetBody()
+	return r, err
 }
 
 // repeated returns a copy of a request that has been sent, or nil if it cannot be sent again.

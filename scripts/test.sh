@@ -25,12 +25,13 @@ Runs every step, or the named ones:
   race       the tests of packages that start goroutines, with the race detector, in
              random order; but not the large ones
   large      the tests named TestLarge…, and those of all other packages, without it
+  clients    the clients of all three languages against real peers, through faulty links
   fuzz       every fuzz target, for FUZZTIME (default 10000x: so many inputs)
   browser    the page that nodes serve, in Chromium, of a testnet under load
   demo       the demo in small: 4 peers, 300 lines
   package    this platform's archive, unpacked outside the checkout, commits a transaction
-Large runs at the same time as race, package and browser at the same time as lint, and demo
-at the same time as fuzz.
+Large runs at the same time as race, package and browser at the same time as lint, and fuzz
+and demo at the same time as clients.
 
 What needs a missing program is skipped and listed at the end. If CI is set, that is a failure.
 For a quick check with Go alone, run go test -short ./...
@@ -40,7 +41,7 @@ HELP
 }
 
 # Lint and fuzz come after race, so that no processor is idle while the last large tests end.
-steps=(format vet generated modules race lint package scripting fuzz large browser demo)
+steps=(format vet generated modules race lint package scripting clients fuzz large browser demo)
 case ${1-} in -h | --help) usage && exit 0 ;; esac
 for step in "$@"; do
 	if [[ ! " ${steps[*]} " == *" $step "* ]]; then
@@ -210,13 +211,13 @@ race() {
 
 # The packages, as paths, whose tests have a line that matches; but for those with a step of their own.
 packages_where() {
-	sources web/browser | xargs -0 grep -lE "$1" -- | grep '_test\.go$' | xargs -r -n1 dirname | sort -u | sed 's|^|./|'
+	sources web/browser internal/clientsuite | xargs -0 grep -lE "$1" -- | grep '_test\.go$' | xargs -r -n1 dirname | sort -u | sed 's|^|./|'
 }
 
 # The packages that start goroutines, in their code or their tests. The detector finds nothing in others, even if they have locks
 # for their callers. The test with goroutines of testnet/scenario is a large one, and that of internal/spectest only records vectors.
 concurrent() {
-	sources web/browser | xargs -0 grep -lE '^\s*go |\.Go\(|^\s*"testing/synctest"$' -- | grep -vE '^(testnet/scenario|internal/spectest)/.*_test\.go$' |
+	sources web/browser internal/clientsuite | xargs -0 grep -lE '^\s*go |\.Go\(|^\s*"testing/synctest"$' -- | grep -vE '^(testnet/scenario|internal/spectest)/.*_test\.go$' |
 		xargs -r -n1 dirname | sort -u | sed 's|^|./|'
 }
 
@@ -288,6 +289,9 @@ browser() {
 	GRAPEVINE_BROWSER=$chromium GRAPEVINE_AXE=$work/package/axe.min.js go test -vet=off -count=1 -timeout "$hang" ./web/browser
 }
 
+# The clients' time-outs pass in real time, so the steps beside this one yield to it.
+clients() { go test -vet=off -timeout "$hang" ./internal/clientsuite; }
+
 # Programs that the tests of several packages start are built once. If that fails, the tests say why.
 programs() {
 	go build -o bin/ ./cmd/peer ./cmd/lab >/dev/null 2>&1 && mkdir "$work/programs" && cp bin/peer bin/lab "$work/programs/" && chmod a+x "$work/programs" &&
@@ -309,10 +313,10 @@ package() (
 
 # Steps that run at the same time as another one, if both are to run, because many of their tests wait. The browser draws
 # a live page for as long as its step takes, so beside race, which slows it most, it would take the most processor time.
-declare -A beside=([large]=race [browser]=lint [package]=lint [demo]=fuzz) started=()
+declare -A beside=([large]=race [browser]=lint [package]=lint [fuzz]=clients [demo]=clients) started=()
 
 summary='' red=0
-case " ${steps[*]} " in *' race '* | *' large '* | *' browser '*) test_programs && programs ;; esac
+case " ${steps[*]} " in *' race '* | *' large '* | *' browser '* | *' clients '*) test_programs && programs ;; esac
 for step in "${steps[@]}"; do
 	printf '\n== %s\n' "$step"
 	begun=$SECONDS

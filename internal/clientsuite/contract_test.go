@@ -93,6 +93,7 @@ func TestLargeContract(t *testing.T) {
 	}
 	w, drivers := newWorld(t), startDrivers(t)
 	var all, short sync.WaitGroup
+	places := make(chan struct{}, 16) // if all cases began at once, a client could take a working peer for a silent one
 	slices.SortStableFunc(file.Cases, func(a, b testCase) int { return strings.Count(a.When, "last") - strings.Count(b.When, "last") })
 	for _, c := range file.Cases {
 		group := &all
@@ -101,7 +102,13 @@ func TestLargeContract(t *testing.T) {
 		} else if c.When == "last" {
 			short.Wait()
 		}
-		group.Go(func() { t.Run(c.Name, func(t *testing.T) { newRun(t, w, file.Faults, c, drivers).play() }) })
+		group.Go(func() {
+			if c.When == "" {
+				places <- struct{}{}
+				defer func() { <-places }()
+			}
+			t.Run(c.Name, func(t *testing.T) { newRun(t, w, file.Faults, c, drivers).play() })
+		})
 	}
 	short.Wait()
 	all.Wait()

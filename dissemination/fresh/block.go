@@ -184,6 +184,10 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 		}
 		return 0
 	}
+	isFromLeader := e.orderers.NeedSeal && b.seal == nil && !b.isPrivate && !m.Pulled && (e.isVoter() || e.fullMesh())
+	if leader := e.orderers.Peers[b.block.Signer]; isFromLeader && e.peer(leader) != nil {
+		e.addSource(now, b, leader, true) // its own announcement is on the way, and whoever relays it first must not delay the block
+	}
 	e.addSource(now, b, from, m.Complete)
 	newBytes = e.addTxs(b, m.PrefillIndexes, m.PrefillSizes, nil, &b.prefill)
 	b.facts.Missing = b.missingCount

@@ -92,3 +92,14 @@ func TestOrdererAsksAnAvoidedProducer(t *testing.T) {
 		t.Errorf("the requests are %+v, want one to the leader", got)
 	}
 }
+
+// A relay on a short link announces the leader's block before the leader does.
+func TestLeaderIsAskedBeforeAFasterRelay(t *testing.T) {
+	e := engine("leader", "relay")
+	e.SetOrderers(message.Orderers{NeedSeal: true, Peers: map[block.PublicKey]wire.PeerID{{1}: "leader"}})
+	d := message.Block{ID: blockID(1), Height: 1, Txs: 1, BodyBytes: txBytes, Signer: block.PublicKey{1}}
+	e.OnAnnounce(start, "relay", &message.Announce{Block: d, Complete: true}, nil)
+	if requests := messages[*message.Fetch](e.Effects()); len(requests) != 1 || requests[0].To[0] != "leader" {
+		t.Errorf("the requests are %+v", requests)
+	}
+}

@@ -167,20 +167,7 @@ func TestTxLeavesTheShareOfAFloodThatDeliveredItFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runCluster(t, 5000, func(c *cluster) {
 				var log commitLog
-				orderer := c.addOrderer(5, log.add)
-				origin, relay, faulty := c.add("origin"), c.add("relay"), c.addFaulty("faulty")
-				for _, m := range []*member{orderer, origin, relay} {
-					m.driver.SetMembers(1000, nil)
-				}
-				flood, toOrderer := c.flooder(faulty), message.ShortPeerID(orderer.id)
-				c.connect(faulty, orderer, origin)
-				faulty.send(origin, &message.Routes{List: []message.Route{{Orderer: toOrderer, Hops: 1}}})
-				time.Sleep(time.Second) // virtual
-				c.connect(relay, orderer, origin)
-				time.Sleep(2 * time.Second) // virtual
-				for range 10 {
-					flood(orderer, 240)
-				}
+				orderer, origin, relay, faulty := c.routeThroughFlooder(&log)
 				tx := c.tx(1, 0, 400)
 				if v := origin.submit(tx); v.Status != mempool.Accepted {
 					t.Fatal(v)
@@ -196,4 +183,24 @@ func TestTxLeavesTheShareOfAFloodThatDeliveredItFirst(t *testing.T) {
 			})
 		})
 	}
+}
+
+// routeThroughFlooder connects an origin to an orderer through an honest relay and a faulty one. The faulty relay is the origin's next hop,
+// and has flooded the orderer's pool.
+func (c *cluster) routeThroughFlooder(log *commitLog) (orderer, origin, relay, faulty *member) {
+	orderer = c.addOrderer(5, log.add)
+	origin, relay, faulty = c.add("origin"), c.add("relay"), c.addFaulty("faulty")
+	for _, m := range []*member{orderer, origin, relay} {
+		m.driver.SetMembers(1000, nil)
+	}
+	flood, toOrderer := c.flooder(faulty), message.ShortPeerID(orderer.id)
+	c.connect(faulty, orderer, origin)
+	faulty.send(origin, &message.Routes{List: []message.Route{{Orderer: toOrderer, Hops: 1}}})
+	time.Sleep(time.Second) // virtual
+	c.connect(relay, orderer, origin)
+	time.Sleep(2 * time.Second) // virtual
+	for range 10 {
+		flood(orderer, 240)
+	}
+	return orderer, origin, relay, faulty
 }

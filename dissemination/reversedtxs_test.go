@@ -18,20 +18,7 @@ func TestLargeReversedTxsLeaveTheShareOfAFlood(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runCluster(t, 5000, func(c *cluster) {
 				var log commitLog
-				orderer := c.addOrderer(5, log.add)
-				origin, relay, faulty := c.add("origin"), c.add("relay"), c.addFaulty("faulty")
-				for _, m := range []*member{orderer, origin, relay} {
-					m.driver.SetMembers(1000, nil)
-				}
-				flood, toOrderer := c.flooder(faulty), message.ShortPeerID(orderer.id)
-				c.connect(faulty, orderer, origin)
-				faulty.send(origin, &message.Routes{List: []message.Route{{Orderer: toOrderer, Hops: 1}}})
-				time.Sleep(time.Second) // virtual
-				c.connect(relay, orderer, origin)
-				time.Sleep(2 * time.Second) // virtual
-				for range 10 {
-					flood(orderer, 240)
-				}
+				orderer, origin, relay, faulty := c.routeThroughFlooder(&log)
 				var list []*block.Tx
 				for i := range 3 {
 					tx := sig.NewKey([32]byte{8}).SignTx(c.genesis.ID(), block.TxFields{Nonce: uint64(i), Expiry: 400, Payload: make([]byte, 17_000)})

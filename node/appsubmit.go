@@ -17,7 +17,7 @@ import (
 const (
 	// maxRefusalBytes limits the logs and data of the refusals in one submission.
 	maxRefusalBytes = 256 << 10
-	// A piece has at most pieceTxs transactions, and ends with the one that reaches pieceBytes.
+	// A request is split into batches, called pieces. A piece is full at pieceTxs transactions or pieceBytes bytes.
 	pieceTxs, pieceBytes = 256, 128 << 10
 )
 

@@ -166,7 +166,7 @@ func TestResetConnectionsAreNoRestart(t *testing.T) {
 	})
 }
 
-// Each transaction reads a stored value of app.MaxData bytes, and returns it. The node keeps only app.MaxBlockResults of them.
+// Each small transaction has a result of 64 KiB, so that the response to FinalizeBlock can exceed 100 MiB. The node stores the first 16 MiB.
 func TestLargeResultsOfSmallTransactionsStopNoReplica(t *testing.T) {
 	for _, count := range []int{300, 1700} {
 		t.Run(fmt.Sprint(count), func(t *testing.T) {

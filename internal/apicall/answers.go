@@ -16,7 +16,7 @@ import (
 // NetworkHeader has the ID of the genesis, in every answer to a client that may read. Release 0.4.0 and earlier ones do not send it.
 const NetworkHeader = "Grapevine-Network"
 
-// Checks are conditions for the answers to the requests of a context.
+// Checks are what a client requires of each HTTP response. WithChecks attaches them to a request's context.
 type Checks struct {
 	// Network returns an error for the ID of a network whose answers must not be read. Optional.
 	Network func(id string) error

@@ -116,7 +116,7 @@ func (p *program) call(r request, s step) (reply, error) {
 	return reply{Outcome: "ok"}, nil
 }
 
-// checkOutcome compares the outcome of submit or commit with the chain.
+// checkOutcome checks what a client has reported against the ledger: a receipt means that the payload is there once, and a refusal that it is not.
 func (p *program) checkOutcome(r request, got reply) error {
 	tx := r.Tx
 	if got.Outcome == "Unknown" {

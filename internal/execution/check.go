@@ -17,8 +17,6 @@ const (
 	// checkUnit is the number of transactions in one call of Check or Recheck. It is fixed, since cheap transactions say nothing about
 	// the cost of the next ones.
 	checkUnit = 16
-	// maxPiece is the number of a submission's transactions that are checked in one pass through the gate.
-	maxPiece = 16 * checkUnit
 )
 
 // Foreign is implemented by an application that follows ABCI, whose rules differ from those of package app in two ways. It cannot
@@ -50,7 +48,7 @@ func (r *Runner) Check(ctx context.Context, txs []*block.Tx) (list []app.Result,
 		}
 		earlier := slices.Clip(list) // they go with a late piece, which could otherwise reach the pool before them
 		late := func(piece []app.Result) { r.poolLate(txs, append(earlier, piece...)) }
-		piece, err := r.checkPiece(ctx, txs[len(list):min(len(list)+maxPiece, len(txs))], late)
+		piece, err := r.checkPiece(ctx, txs[len(list):], late)
 		if list = append(list, piece...); err != nil {
 			return list, err
 		}

@@ -62,7 +62,7 @@ func (g *gate) lock(ctx context.Context) error {
 	return err
 }
 
-// tryLock locks the gate if no reader runs.
+// tryLock is lock without waiting: it fails if a check or a query is running.
 func (g *gate) tryLock() bool {
 	if !g.queries.running.TryAcquire(maxReaders) {
 		return false

@@ -77,7 +77,7 @@ func TestPanicInARecheckKeepsOtherSequences(t *testing.T) {
 	})
 }
 
-// slowBrittle is brittle, and takes a millisecond for each recheck.
+// slowBrittle is the test application brittle, with a delay of a millisecond for each recheck.
 type slowBrittle struct{ brittle }
 
 func (s slowBrittle) Recheck(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {

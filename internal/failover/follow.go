@@ -17,7 +17,7 @@ import (
 	"grapevine/internal/errkind"
 )
 
-// heartbeatTimeout is how long a stream may be silent before it is opened again. It has a heartbeat every 20 s.
+// heartbeatTimeout is how long a stream may be silent before the client reconnects. A peer sends a heartbeat every 20 s.
 const heartbeatTimeout = 30 * time.Second
 
 // Blocks yields every block from a height on, until ctx is done or the loop ends. An error is the last item.

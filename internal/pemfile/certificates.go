@@ -17,7 +17,7 @@ import (
 var ErrNoCertificate = errors.New("it has no certificate in PEM, which begins with the line -----BEGIN CERTIFICATE-----")
 
 // Certificates returns the certificates in a file, which may also have keys. If a part cannot be read, it returns the other certificates
-// and an error. It never returns neither.
+// and an error. A file without any certificate is an error.
 func Certificates(file []byte) (certs []*x509.Certificate, err error) {
 	blocks, err := Decode(file)
 	for _, b := range blocks {

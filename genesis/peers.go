@@ -22,7 +22,7 @@ func ParsePeers(file []byte) ([]string, error) {
 	if len(file) > textfile.MaxSmall {
 		return nil, fmt.Errorf("it has %d bytes, want at most %d", len(file), textfile.MaxSmall)
 	}
-	text, err := textfile.Decode(file)
+	text, err := textfile.DecodeLines(file)
 	if err != nil {
 		return nil, cmp.Or(pemfile.CheckDER(file), err)
 	}
@@ -58,9 +58,11 @@ func ParsePeers(file []byte) ([]string, error) {
 func listEntries(text string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		lines := strings.Split(text, "\n")
+		for i := range lines {
+			lines[i], _, _ = strings.Cut(lines[i], "#")
+		}
 		for i := 0; i < len(lines); i++ {
-			number := i + 1
-			line, _, _ := strings.Cut(lines[i], "#")
+			number, line := i+1, lines[i]
 			entries := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(",;\"'\uFEFF", r) })
 			if keytext.IsSSH(line) {
 				entries = []string{line}

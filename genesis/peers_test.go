@@ -15,6 +15,7 @@ func TestParsePeers(t *testing.T) {
 		"# the bank\n" + a + "  # alice\n\n" + b + "\n" + c,
 		`"` + a + "\",\n\"" + b + "\",\n\"" + c + "\"\n",
 		a + "\u00A0\n" + b + "\uFEFF" + c,
+		a + " # alice\r" + b + " # bob\r" + c + "\n",
 		a + ";" + b + ";" + c + "\n",
 	} {
 		if got, err := ParsePeers([]byte(file)); err != nil || !slices.Equal(got, want) {

@@ -22,6 +22,9 @@ func TestListsTakeEveryFormOfAKeyButNoSecret(t *testing.T) {
 	if want := []string{"19bf4409", "d75a9801", a.String()[:8], b.String()[:8]}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got the keys %v, %v, want %v", got, err, want)
 	}
+	if got, err := ParsePeers([]byte(strings.ReplaceAll(pem, "\r\n", " # alice\r\n"))); err != nil || !slices.Equal(got, ids[:1]) {
+		t.Errorf("a PEM block with comments has %v, %v", got, err)
+	}
 	for text, want := range map[string]string{
 		a.String() + "\n": "private key",
 		strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"): "private key",

@@ -29,7 +29,7 @@ func ReadClientToken(path, addr string) (ClientToken, error) {
 	if err != nil {
 		return ClientToken{}, fmt.Errorf("reading the token: %w", err)
 	}
-	text, err := textfile.Decode(file)
+	text, err := textfile.DecodeLines(file)
 	if err != nil {
 		return ClientToken{}, fmt.Errorf("token file %s: %w", path, err)
 	}

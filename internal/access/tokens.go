@@ -62,7 +62,7 @@ func CheckName(name string) error {
 
 // parseTokens parses a token file. Its errors quote nothing, since somebody may have pasted a token into the file.
 func parseTokens(path string, content []byte) ([]Token, error) {
-	text, err := textfile.Decode(content)
+	text, err := textfile.DecodeLines(content)
 	if err != nil {
 		return nil, errkind.Invalidf("token file %s: %w", path, err)
 	}
@@ -119,7 +119,7 @@ func readTokens(path string) (tokens []Token, lines []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	text, _ := textfile.Decode(content) // parseTokens returns the error
+	text, _ := textfile.DecodeLines(content) // parseTokens returns the error
 	for line := range strings.Lines(string(text)) {
 		lines = append(lines, strings.TrimRight(line, "\r\n"))
 	}

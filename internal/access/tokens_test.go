@@ -33,7 +33,7 @@ func TestClientTokenAsPeopleSaveIt(t *testing.T) {
 		return ReadClientToken(path, "https://a:1")
 	}
 	for _, file := range []string{
-		"$T", "\uFEFF# billing\r\n\r\n$T # submit\r\n", "Bearer $T", "Authorization: Bearer $T", "token: $T", `"$T"`, "export GRAPEVINE_TOKEN='$T'", "{\n  \"token\": \"$T\"\n}",
+		"$T", "\uFEFF# billing\r\n\r\n$T # submit\r\n", "# billing\r$T\n", "Bearer $T", "Authorization: Bearer $T", "token: $T", `"$T"`, "export GRAPEVINE_TOKEN='$T'", "{\n  \"token\": \"$T\"\n}",
 	} {
 		if got, err := read(file); got != (ClientToken{Token: token, ForAny: true}) {
 			t.Errorf("%q: got %+v, %v", file, got, err)

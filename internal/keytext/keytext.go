@@ -48,7 +48,7 @@ func Seed(file []byte) ([32]byte, error) {
 	if err := cmp.Or(CheckFormat(string(file)), pemErr); err != nil {
 		return [32]byte{}, err
 	}
-	decoded, err := textfile.Decode(file)
+	decoded, err := textfile.DecodeLines(file)
 	if err != nil {
 		return [32]byte{}, err
 	}

@@ -29,9 +29,14 @@ func Read(path string, limit int) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+	return ReadFile(f, limit)
+}
+
+// ReadFile is Read for an open file.
+func ReadFile(f *os.File, limit int) ([]byte, error) {
 	file, err := ReadAll(f, limit)
 	if _, hasPath := err.(*fs.PathError); err != nil && !hasPath {
-		err = fmt.Errorf("%s: %w", path, err)
+		err = fmt.Errorf("%s: %w", f.Name(), err)
 	}
 	return file, err
 }
@@ -66,7 +71,7 @@ func Lines(text []byte) iter.Seq2[int, string] {
 
 // IsBlank reports whether a file has only white space and comments.
 func IsBlank(file []byte) bool {
-	text, err := Decode(file)
+	text, err := DecodeLines(file)
 	for range Lines(text) {
 		return false
 	}

@@ -9,6 +9,7 @@ package textfile
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"unicode/utf8"
 )
 
@@ -57,6 +58,15 @@ func Decode(file []byte) ([]byte, error) {
 		text = bytes.ReplaceAll(text, []byte("\n"+byteOrderMark), []byte("\n"))
 	}
 	return text, nil
+}
+
+var carriageReturn = regexp.MustCompile(`\r+\n|\r`)
+
+// DecodeLines is Decode for keys, tokens and lists, in which a carriage return is never data. It replaces each line end by "\n", also in a
+// file that mixes them, so that a comment cannot hide the next line.
+func DecodeLines(file []byte) ([]byte, error) {
+	text, err := Decode(file)
+	return carriageReturn.ReplaceAll(text, []byte("\n")), err
 }
 
 // ErrMark is the error for a file that must not have a byte order mark, since its bytes are hashed or signed.

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -27,6 +26,8 @@ const (
 	// RewriteTime is how long a file must stay the same until a credential that it lacks counts as revoked. Editors and shells empty a file
 	// before they write it again.
 	RewriteTime = time.Second
+	// maxRewriteTime is how long a file that keeps changing can delay that.
+	maxRewriteTime = 5 * time.Second
 )
 
 // securedText is the content of homefile.Secured.
@@ -42,13 +43,11 @@ type Authority struct {
 	policy   atomic.Pointer[Policy]
 	keyPair  *keyPair // nil: no TLS
 
-	turn                  chan struct{} // a semaphore that guards the following fields
-	tokens, cas           watchedFile
-	wholeTokens           []byte      // the content of the token file when it was last valid and not being rewritten
-	wholeInfo             fs.FileInfo // of that file
-	tokensSince, casSince time.Time   // when a file that may be incomplete has changed
-	unmarked              string      // the path of homefile.Secured, until it exists
-	expectsTokens         bool        // a missing token file is a fault
+	turn                      chan struct{} // a semaphore that guards the following fields
+	tokens, cas               watchedFile
+	tokensRewrite, casRewrite rewrite
+	unmarked                  string // the path of homefile.Secured, until it exists
+	expectsTokens             bool   // a missing token file is a fault
 }
 
 // Open reads the files of a node with a directory, which may be "". Unreadable tokens and CAs are no error: see Policy.Err. It calls onChange
@@ -58,7 +57,7 @@ func Open(s Settings, dir string, log *slog.Logger, onChange func(*Policy)) (*Au
 		return nil, err
 	}
 	paths := s.In(dir)
-	a := &Authority{log: log, onChange: func(*Policy) {}, turn: make(chan struct{}, 1), tokens: watchedFile{path: paths.TokenFile}, cas: watchedFile{path: paths.ClientCAFile}}
+	a := &Authority{log: log, onChange: func(*Policy) {}, turn: make(chan struct{}, 1), tokens: watchedFile{path: paths.TokenFile, tracksInode: true}, cas: watchedFile{path: paths.ClientCAFile}}
 	var err error
 	if a.keyPair, err = openKeyPair(paths, log); err != nil {
 		return nil, err
@@ -132,18 +131,16 @@ func (a *Authority) refresh(announce bool) *Policy {
 	tokensChanged, casChanged := a.tokens.poll(), a.cas.poll()
 	now := time.Now() // after the files were read, which may have taken long
 	if tokensChanged = tokensChanged && a.loadTokens(&p); tokensChanged {
-		p.tokensChanging, a.tokensSince = !isFirst && a.tokensMayBeCut(&p), now
+		// The changes of peer token are atomic, and count at once.
+		a.tokensRewrite.noteChange(now, !isFirst && (p.tokensErr != nil || a.tokens.inPlace))
 	}
 	if casChanged {
 		a.loadCAs(&p)
-		p.casChanging, a.casSince = !isFirst, now
+		a.casRewrite.noteChange(now, !isFirst)
 	}
-	if p.tokensChanging && now.Sub(a.tokensSince) >= RewriteTime {
-		p.tokensChanging, tokensChanged = false, true
-	}
-	if p.casChanging && now.Sub(a.casSince) >= RewriteTime {
-		p.casChanging, casChanged = false, true
-	}
+	p.tokensChanging, p.casChanging = a.tokensRewrite.lasts(now), a.casRewrite.lasts(now)
+	tokensChanged = tokensChanged || p.tokensChanging != a.Last().tokensChanging
+	casChanged = casChanged || p.casChanging != a.Last().casChanging
 	if !tokensChanged && !casChanged {
 		if announce {
 			a.onChange(a.Last())
@@ -151,7 +148,7 @@ func (a *Authority) refresh(announce bool) *Policy {
 		return a.Last()
 	}
 	if tokensChanged && !p.tokensChanging {
-		a.settleTokens(&p)
+		a.logTokens(&p)
 	}
 	if casChanged && !p.casChanging {
 		a.logCAs(&p)
@@ -177,20 +174,11 @@ func (a *Authority) loadTokens(p *Policy) bool {
 	return true
 }
 
-// tokensMayBeCut reports whether the token file may be in the middle of a rewrite. The changes of peer token are atomic, and count at once.
-func (a *Authority) tokensMayBeCut(p *Policy) bool {
-	if p.tokensErr != nil {
-		return true
-	}
-	return os.SameFile(a.tokens.info, a.wholeInfo) && len(a.tokens.content) < len(a.wholeTokens) && bytes.HasPrefix(a.wholeTokens, a.tokens.content)
-}
-
-func (a *Authority) settleTokens(p *Policy) {
+func (a *Authority) logTokens(p *Policy) {
 	if p.tokensErr != nil {
 		a.log.Warn("cannot read the API's tokens: every token is refused", "err", p.tokensErr)
 		return
 	}
-	a.wholeTokens, a.wholeInfo = a.tokens.content, a.tokens.info
 	a.log.Info("api tokens loaded", "file", a.tokens.path, "tokens", len(p.tokens), "anonymous", p.Anonymous.String())
 }
 
@@ -240,6 +228,7 @@ func (a *Authority) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
+			a.release()
 			return
 		case now := <-ticker.C:
 			a.refresh(a.cas.path != "")
@@ -247,5 +236,15 @@ func (a *Authority) Run(ctx context.Context) {
 				a.keyPair.refresh(now)
 			}
 		}
+	}
+}
+
+// release closes the token file, unless a request is reading it. Then the garbage collector closes it.
+func (a *Authority) release() {
+	select {
+	case a.turn <- struct{}{}:
+		a.tokens.close()
+		<-a.turn
+	default:
 	}
 }

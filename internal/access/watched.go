@@ -18,9 +18,12 @@ type watchedFile struct {
 	path    string // "": there is no file
 	content []byte
 	err     error       // of the last poll
-	info    fs.FileInfo // of the last poll
 	settled fs.FileInfo // of the content, if a change would show in it
 	polled  bool
+
+	tracksInode bool     // inPlace is needed; close must be called
+	inPlace     bool     // the last two polls have read the same inode
+	held        *os.File // of the last poll; while it is open, no replacement can get its inode's number
 }
 
 // poll updates content and err, and reports whether they have changed.
@@ -38,13 +41,58 @@ func (f *watchedFile) poll() (changed bool) {
 		err = fmt.Errorf("%s is not a regular file", f.path)
 	}
 	if err == nil {
-		content, err = textfile.Read(f.path, textfile.MaxSmall)
+		content, err = f.read()
 	}
 	if f.settled = nil; err == nil && now.Sub(info.ModTime()) > settleTime {
 		f.settled = info
 	}
 	sameError := err == nil && f.err == nil || err != nil && f.err != nil && err.Error() == f.err.Error()
 	changed = !f.polled || !sameError || !bytes.Equal(content, f.content)
-	f.content, f.err, f.info, f.polled = content, err, info, true
+	f.content, f.err, f.polled = content, err, true
 	return changed
+}
+
+func (f *watchedFile) read() ([]byte, error) {
+	if !f.tracksInode {
+		return textfile.Read(f.path, textfile.MaxSmall)
+	}
+	file, err := os.Open(f.path)
+	if err != nil {
+		return nil, err
+	}
+	before, _ := f.held.Stat() // nil without a file
+	info, _ := file.Stat()
+	f.close()
+	f.inPlace, f.held = os.SameFile(before, info), file
+	return textfile.ReadFile(file, textfile.MaxSmall)
+}
+
+func (f *watchedFile) close() {
+	if f.held != nil {
+		f.held.Close()
+		f.held = nil
+	}
+}
+
+// rewrite is the time during which a file may be incomplete. The zero value means that it is complete.
+type rewrite struct{ first, last time.Time }
+
+// noteChange records a change of the file, which mayBeCut if it was not atomic.
+func (r *rewrite) noteChange(now time.Time, mayBeCut bool) {
+	switch {
+	case !mayBeCut:
+		*r = rewrite{}
+	case r.first.IsZero():
+		*r = rewrite{now, now}
+	default:
+		r.last = now
+	}
+}
+
+// lasts reports whether the file may still be incomplete. Otherwise its next change begins another rewrite.
+func (r *rewrite) lasts(now time.Time) bool {
+	if now.Sub(r.last) >= RewriteTime || now.Sub(r.first) >= maxRewriteTime {
+		*r = rewrite{}
+	}
+	return !r.first.IsZero()
 }

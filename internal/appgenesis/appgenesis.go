@@ -7,6 +7,7 @@
 package appgenesis
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/ed25519"
 	"crypto/sha256"
@@ -14,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -78,7 +80,7 @@ type Int int64
 func (i *Int) UnmarshalJSON(text []byte) error {
 	n, err := strconv.ParseInt(strings.Trim(string(text), `"`), 10, 64)
 	if *i = Int(n); err != nil {
-		return fmt.Errorf("%.40s is not a whole number", text)
+		return &json.UnmarshalTypeError{Value: fmt.Sprintf("%.40s", text), Type: reflect.TypeFor[Int]()} // package json adds the key
 	}
 	return nil
 }
@@ -98,7 +100,7 @@ func Parse(raw []byte) (*File, error) {
 		}
 	}
 	if err := json.Unmarshal(raw, &doc); err != nil {
-		return nil, fmt.Errorf("want a genesis file of CometBFT or of the Cosmos SDK: %w", err)
+		return nil, fmt.Errorf("want a genesis file of CometBFT or of the Cosmos SDK: %w", explain(raw, err))
 	}
 	if doc.ChainID == "" || doc.Time.IsZero() {
 		return nil, errors.New("it lacks chain_id or genesis_time: want a genesis file of CometBFT or of the Cosmos SDK, such as config/genesis.json in the application's home")
@@ -126,7 +128,24 @@ func Parse(raw []byte) (*File, error) {
 	return f, nil
 }
 
-// Read reads the file for a new network.
+// explain adds the line or the key to an error of package json.
+func explain(raw []byte, err error) error {
+	if len(bytes.TrimSpace(raw)) == 0 {
+		return errors.New("the file is empty")
+	}
+	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("line %d: %w", 1+bytes.Count(raw[:max(e.Offset-1, 0)], []byte("\n")), err)
+	}
+	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && e.Type == reflect.TypeFor[Int]() {
+		return fmt.Errorf("%s is %s, which is not a whole number", strings.ToLower(e.Field), e.Value)
+	}
+	if e, ok := errors.AsType[*time.ParseError](err); ok {
+		return fmt.Errorf("genesis_time is %.40q, which is not a time such as 2024-01-02T03:04:05Z", e.Value)
+	}
+	return err
+}
+
+// Read reads the file for a new network. Unlike Parse, it refuses text that is not UTF-8, which would reach the application's state garbled.
 func Read(path string) (*File, error) {
 	raw, err := textfile.Read(path, textfile.MaxBulk)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -136,7 +155,7 @@ func Read(path string) (*File, error) {
 		return nil, fmt.Errorf("the application's genesis: %w", err)
 	}
 	f, err := Parse(raw)
-	if err != nil {
+	if err = cmp.Or(textfile.Check(raw), err); err != nil {
 		return nil, errkind.Usagef("the application's genesis %s: %w", path, err)
 	}
 	return f, nil

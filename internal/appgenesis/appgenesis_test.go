@@ -1,6 +1,8 @@
 package appgenesis
 
 import (
+	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -49,6 +51,28 @@ func TestWhatCannotBeOfferedIsRefusedByName(t *testing.T) {
 		}
 		if err == nil || !strings.Contains(err.Error(), c[2]) {
 			t.Errorf("%s: the error is %v, want %q", c[1], err, c[2])
+		}
+	}
+}
+
+func TestBadlySavedFileIsRefusedWithTheCause(t *testing.T) {
+	edited := func(old, new string) string { return strings.Replace(ofSDK, old, new, 1) }
+	for file, want := range map[string]string{
+		"\uFEFF" + ofSDK:                "byte order mark",
+		"\xFF\xFE{\x00":                 "UTF-16",
+		"\x1F\x8B\x08":                  "gzip",
+		edited(`"a"`, "\n\"Caf\xE9\""):  "line 2 has the byte 0xE9",
+		edited("[1, 2]", "\n[1, 2,\n]"): "line 3",
+		edited("02T03", "02 03"):        "genesis_time is",
+		edited(`"10"`, "1.0"):           "consensus.validators.power is 1.0",
+		"\n":                            "empty",
+	} {
+		path := filepath.Join(t.TempDir(), "genesis.json")
+		if err := os.WriteFile(path, []byte(file), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Read(path); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 }

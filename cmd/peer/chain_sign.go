@@ -55,7 +55,7 @@ func (s *changeSigning) run(cmd *cobra.Command, files []string) error {
 			return cli.Usagef("--%s with --genesis %s: use only one of them", name, s.genesisPath)
 		}
 	}
-	c, err := change.Read(files)
+	c, err := change.Read(files, cmd.ErrOrStderr())
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ A switch to BFT is refused while members are down or have older software, as by 
 }
 
 func (s *changeSubmission) run(cmd *cobra.Command, files []string) error {
-	c, err := change.Read(files)
+	c, err := change.Read(files, cmd.ErrOrStderr())
 	if err != nil {
 		return err
 	}

@@ -48,6 +48,10 @@ func TestOneAdministrator(t *testing.T) {
 	if c.Height != 1 || c.From != 2 || c.Required != 1 || len(c.Signers) != 1 || len(c.Steps) != 2 || c.Steps[0] != (changeStep{"set max_tx_bytes", "1024"}) {
 		t.Errorf("the change is %+v", c)
 	}
+	c = changed(t, peer(t, "chain", "propose", "--api", n.api, "--admit", member, "--file", filepath.Join(t.TempDir(), "change.pem"), "--key", key, "-o", "json"))
+	if len(c.Notes) != 1 || !strings.Contains(c.Notes[0], "every peer may connect") {
+		t.Errorf("the notes in JSON are %q", c.Notes)
+	}
 	r := propose("--admit", member).Want(t, cli.ExitOK)
 	for _, text := range []string{"add member " + member, "every peer may connect, so the list of members has no effect", "in block 2; the new rules apply from height 3"} {
 		if !strings.Contains(r.Out, text) {

@@ -22,8 +22,9 @@ type changeResult struct {
 	GenesisID string       `json:"genesis_id"`
 	Rules     uint32       `json:"rules"` // number of the rules that the change replaces
 	Steps     []changeStep `json:"steps"`
-	Signers   []string     `json:"signers"`  // IDs of the administrators that have signed
-	Required  int          `json:"required"` // how many administrators must sign; 0: unknown, since no node was asked
+	Notes     []string     `json:"notes,omitempty"` // consequences that the steps do not show, for people
+	Signers   []string     `json:"signers"`         // IDs of the administrators that have signed
+	Required  int          `json:"required"`        // how many administrators must sign; 0: unknown, since no node was asked
 	File      string       `json:"file,omitempty"`
 	Height    uint64       `json:"height,omitempty"` // of the block with the change; 0: not committed
 	From      uint64       `json:"from,omitempty"`   // first height to which the new rules apply
@@ -48,7 +49,7 @@ func changeSteps(c *change.File) (steps []changeStep) {
 // newChangeResult returns the result for a change. If the rules are known, only their administrators count as signers.
 func newChangeResult(c *change.File, current change.Current) *changeResult {
 	r := &changeResult{ChainID: current.ChainID, GenesisID: c.Network.String(), Rules: c.Change.Rules, Steps: changeSteps(c), change: c, current: current}
-	r.Signers = change.IDs(c.Signers())
+	r.Signers, r.Notes = change.IDs(c.Signers()), c.Notes(current.Rules)
 	if current.Rules != nil {
 		r.Required, r.Signers = current.AdministratorThreshold, change.IDs(c.ByAdministrators(current.Rules).Signers())
 	}
@@ -65,10 +66,8 @@ func (r *changeResult) table(w io.Writer) {
 		fmt.Fprintf(w, "%s\t%s\n", label, describeStep(s, r.current.Rules))
 		label = ""
 	}
-	if rules := r.current.Rules; rules != nil {
-		for _, note := range r.change.Notes(rules) {
-			fmt.Fprintf(w, "note\t%s\n", note)
-		}
+	for _, note := range r.Notes {
+		fmt.Fprintf(w, "note\t%s\n", note)
 	}
 	printKeys(w, "signed by", r.Signers)
 	switch {

@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/change"
 	"grapevine/internal/keytext"
 	"grapevine/internal/newhome"
 )
@@ -160,22 +162,46 @@ func shownKey(cmd *cobra.Command, home, file string, args []string) (keyResult, 
 }
 
 // publicKeys returns the value of a flag that lists public keys. It stores every valid key as its peer ID, and other items unchanged.
-func publicKeys(to *[]string) cli.Value { return publicKeysValue{cli.List(to), to} }
+func publicKeys(to *[]string) cli.Value { return &publicKeysValue{Value: cli.List(to), to: to} }
 
 type publicKeysValue struct {
 	cli.Value
-	to *[]string
+	to    *[]string
+	inHex []string // the items that were hexadecimal digits, in lower case
 }
 
-func (v publicKeysValue) Set(text string) error {
+func (v *publicKeysValue) Set(text string) error {
 	if keytext.IsSSH(text) { // its comment may have commas
 		text = asPeerID(text)
 	}
 	err := v.Value.Set(text)
 	for i, item := range *v.to {
-		(*v.to)[i] = asPeerID(item)
+		if (*v.to)[i] = asPeerID(item); (*v.to)[i] != item && keytext.IsHex([]byte(item)) {
+			v.inHex = append(v.inHex, keytext.FindHex(item)...)
+		}
 	}
 	return err
+}
+
+// publishingKeys makes a command and its subcommands check first that no flag with public keys has a private one.
+func publishingKeys(cmd *cobra.Command) *cobra.Command {
+	for _, sub := range cmd.Commands() {
+		publishingKeys(sub)
+	}
+	if run := cmd.RunE; run != nil {
+		cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+			cmd.Flags().Visit(func(f *pflag.Flag) {
+				if v, ok := f.Value.(*publicKeysValue); ok && err == nil {
+					err = change.CheckHexKeys(f.Name, v.inHex, cmd.ErrOrStderr())
+				}
+			})
+			if err != nil {
+				return err
+			}
+			return run(cmd, args)
+		}
+	}
+	return cmd
 }
 
 // asPeerID returns the peer ID of a public key in another form, and any other text unchanged.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"crypto/ed25519"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"grapevine/block/sig"
+	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
 	"grapevine/internal/change"
 )
@@ -50,5 +53,24 @@ func TestListsWithOpenSSHKeys(t *testing.T) {
 	}
 	if got, err := genesis.ParsePeers([]byte(lines[0] + lines[1])); err == nil {
 		t.Errorf("a file with two keys in a line: got %v, want an error", got)
+	}
+}
+
+func TestFlagNeverTakesASecretInSilence(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	secret := sig.Generate().Public() // a seed that is also a valid public key, as half of them are
+	if err := sig.CreateKey(filepath.Join(dir, "shop.key"), sig.NewKey(secret)); err != nil {
+		t.Fatal(err)
+	}
+	run := func(args ...string) clitest.Result {
+		cmd := program.Command(t, args...)
+		cmd.Dir = dir
+		return clitest.Run(t, cmd)
+	}
+	run("init", "--home", "a", "--administrator", secret.String()).Want(t, cli.ExitUsage, "--administrator has the private key of shop.key")
+	run("chain", "propose", "--dir", dir, "--add-writer", secret.String()).Want(t, cli.ExitUsage, "--add-writer has the private key of shop.key")
+	if r := run("init", "--home", "b", "--writer", sig.Generate().Public().String()).Want(t, cli.ExitOK); !strings.Contains(r.Err, "--writer has 64 hexadecimal digits") {
+		t.Errorf("the warnings are %q", r.Err)
 	}
 }

@@ -24,7 +24,7 @@ func newRoot() *cobra.Command {
   peer init --home alice          a new network with one peer, its orderer
   peer start --home alice`,
 	},
-		initCommand(),
+		publishingKeys(initCommand()),
 		keyCommand(),
 		tokenCommand(),
 		certCommand(),
@@ -41,7 +41,7 @@ func newRoot() *cobra.Command {
 		proofCommand(),
 		blockCommand(),
 		ledgerCommand(),
-		chainCommand(),
+		publishingKeys(chainCommand()),
 		backupCommand(),
 		restoreCommand(),
 		testnetCommand(),

@@ -22,14 +22,14 @@ type recoveryResult struct {
 	Threshold int          `json:"threshold"` // how many of them must sign a block
 	BFT       bool         `json:"bft"`       // whether they use BFT
 	Steps     []changeStep `json:"steps"`
-	Signers   []string     `json:"signers"`  // administrators that have signed the current step
-	Required  int          `json:"required"` // how many administrators must sign
+	Notes     []string     `json:"notes,omitempty"` // who can still read the chain, for people
+	Signers   []string     `json:"signers"`         // administrators that have signed the current step
+	Required  int          `json:"required"`        // how many administrators must sign
 	File      string       `json:"file,omitempty"`
 	Height    uint64       `json:"height,omitempty"` // of the last block that the administrators have sealed; 0: not submitted
 
-	run   *recovery.Result
-	open  []block.PublicKey // administrators that have not signed the current step
-	notes []string
+	run  *recovery.Result
+	open []block.PublicKey // administrators that have not signed the current step
 }
 
 func newRecoveryResult(run *recovery.Result) *recoveryResult {
@@ -43,7 +43,7 @@ func newRecoveryResult(run *recovery.Result) *recoveryResult {
 	out.Steps, out.Lost, out.Destroyed = changeSteps(c), change.IDs(c.Keys(chain.RemoveOrderer)), change.IDs(run.State.Destroyed)
 	if next, err := rules.Preview(&c.Change); err == nil {
 		out.Orderers, out.Threshold, out.BFT = change.IDs(next.Orderers), next.Threshold, next.BFT
-		out.notes = c.ReaderNotes(next)
+		out.Notes = c.ReaderNotes(next)
 	}
 	return out
 }
@@ -59,7 +59,7 @@ func (r *recoveryResult) table(w io.Writer) {
 		fmt.Fprintf(w, "note\tno node answers at %s\n", addr)
 	}
 	printKeys(w, "lost", r.Lost)
-	for _, note := range r.notes {
+	for _, note := range r.Notes {
 		fmt.Fprintf(w, "note\t%s\n", note)
 	}
 	printKeys(w, "next orderers", r.Orderers)

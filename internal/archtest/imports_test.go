@@ -97,7 +97,7 @@ var packages = []struct {
 	{"home", "internal/appgenesis api archive block block/sig chain durable genesis internal/errkind internal/homefile internal/keytext internal/newhome internal/outdir internal/served internal/shellword internal/textfile ledger mempool node ordering", "a home is the files of a node, for commands and programs alike"},
 
 	{"internal/founders", "durable genesis internal/homefile internal/outdir", "a deployment writes the list and a node reads it, and it knows neither"},
-	{"internal/change", "internal/keytext internal/sshagent api api/apipb block block/sig chain durable genesis internal/errkind internal/apicall internal/failover internal/textfile", "administrators know a network by a node's API, and know no flags' values and no terminal"},
+	{"internal/change", "internal/pemfile internal/keytext internal/sshagent api api/apipb block block/sig chain durable genesis internal/errkind internal/apicall internal/failover internal/textfile", "administrators know a network by a node's API, and know no flags' values and no terminal"},
 	{"internal/recovery", "block/sig api api/apipb block chain durable genesis internal/apiconn internal/bft internal/change internal/errkind internal/textfile", "which chain survives is decided in one place, over an interface behind which tests put members that lie"},
 	{"internal/logline", "", "who writes a line and who reads it share its words, and nothing else"},
 	{"internal/ledgerhook", "ledger", "a test reaches a node's ledger without a place in any exported configuration"},

@@ -14,6 +14,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/errkind"
 	"grapevine/internal/keytext"
+	"grapevine/internal/pemfile"
 	"grapevine/internal/textfile"
 )
 
@@ -94,7 +95,8 @@ func ReadAdministrators(flag string, names []string, warnings io.Writer) (ids []
 		if err != nil {
 			return nil, nil, err
 		}
-		if text, _ := textfile.Decode(file); !keytext.IsPrivate(text) {
+		text, _ := textfile.DecodeLines(file)
+		if !keytext.IsPrivate(text) {
 			listed, err := parseList(flag, name, file, warnings)
 			if err != nil {
 				return nil, nil, fmt.Errorf("%w; the flag takes a file with one ID per line, or a key file", err)
@@ -106,8 +108,25 @@ func ReadAdministrators(flag string, names []string, warnings io.Writer) (ids []
 		if err != nil {
 			return nil, nil, errkind.Usagef("--%s: %w", flag, err)
 		}
+		if hasOtherKeys(text, key.Public()) {
+			return nil, nil, errkind.Usagef("--%s %s has a private key and other keys: give each private key its own file, or list only IDs", flag, name)
+		}
 		ids, keys = append(ids, genesis.PeerID(key.Public())), append(keys, key)
 	}
 	_, err = ParseNewIDs(flag, ids)
 	return ids, keys, err
+}
+
+// hasOtherKeys reports whether the text of a key file also has another private key, or a line of a list.
+func hasOtherKeys(text []byte, own block.PublicKey) bool {
+	if keytext.IsHex(text) {
+		return false
+	}
+	for _, line := range textfile.Lines(text) {
+		if key, err := genesis.ParsePublicKey(strings.Trim(line, `"',;`)); err == nil && key != own {
+			return true
+		}
+	}
+	blocks, _ := pemfile.Decode(text)
+	return len(slices.DeleteFunc(blocks, func(b pemfile.Block) bool { return !b.IsPrivateKey() })) > 1
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"regexp"
 
@@ -14,6 +15,7 @@ import (
 	"grapevine/durable"
 	"grapevine/genesis"
 	"grapevine/internal/errkind"
+	"grapevine/internal/pemfile"
 	"grapevine/internal/textfile"
 )
 
@@ -44,22 +46,20 @@ func (c *File) encode() []byte {
 	})...)
 }
 
-// decode returns the change in a text. If there are several copies of one change, the result has the signatures of all.
+// decode returns the change in a text. If there are several copies of one change, the result has the signatures of all. If another part
+// cannot be read, decode returns both the change and an error.
 func decode(text []byte) (*File, error) {
-	text, err := textfile.Decode(text)
+	text, err := textfile.DecodeLines(text)
 	if err != nil {
 		return nil, err
 	}
 	var found *File
-	for rest := joinNetworkLine(textfile.Unquote(text)); ; {
-		var p *pem.Block
-		if p, rest = pem.Decode(rest); p == nil {
-			break
-		}
+	blocks, partErr := pemfile.Decode(joinNetworkLine(text))
+	for _, p := range blocks {
 		if p.Type != pemType {
 			continue
 		}
-		c, err := decodeBlock(p)
+		c, err := decodeBlock(&p.Block)
 		if err != nil {
 			return nil, err
 		}
@@ -69,18 +69,23 @@ func decode(text []byte) (*File, error) {
 			return nil, err
 		}
 	}
-	if found == nil {
-		return nil, fmt.Errorf("it has no complete change, which begins with the line -----BEGIN %[1]s----- and ends with the line -----END %[1]s-----", pemType)
+	switch {
+	case found != nil:
+		return found, partErr
+	case partErr != nil:
+		return nil, fmt.Errorf("it has no complete change: %w", partErr)
 	}
-	return found, nil
+	return nil, fmt.Errorf("it has no complete change, which begins with the line -----BEGIN %[1]s----- and ends with the line -----END %[1]s-----", pemType)
 }
 
 // wrappedNetwork matches the line with the network's ID. It has 73 characters, so that e-mail programs may wrap it.
-var wrappedNetwork = regexp.MustCompile(`(?m)^` + networkHeader + `:(?:\s*[0-9a-f]){64}$`)
+var wrappedNetwork = regexp.MustCompile(networkHeader + `:(?:[>\s\pZ]*[0-9a-f]){64}\b`)
 
-// joinNetworkLine undoes the wrapping of that line.
+// joinNetworkLine undoes the wrapping of that line. The later lines keep their numbers.
 func joinNetworkLine(text []byte) []byte {
-	return wrappedNetwork.ReplaceAllFunc(text, func(line []byte) []byte { return bytes.Join(bytes.Fields(line), nil) })
+	return wrappedNetwork.ReplaceAllFunc(text, func(line []byte) []byte {
+		return append(bytes.Join(bytes.Fields(textfile.Unquote(line)), nil), bytes.Repeat([]byte("\n"), bytes.Count(line, []byte("\n")))...)
+	})
 }
 
 func decodeBlock(p *pem.Block) (*File, error) {
@@ -122,8 +127,9 @@ func (c *File) addSignature(key block.PublicKey, s block.Signature) {
 	c.Signatures[key] = s
 }
 
-// Read reads files with copies of one change. The result has the signatures of all copies.
-func Read(paths []string) (*File, error) {
+// Read reads files with copies of one change. The result has the signatures of all copies. An e-mail may have other text than the
+// change, so a part that cannot be read is only a warning.
+func Read(paths []string, warnings io.Writer) (*File, error) {
 	var merged *File
 	for _, path := range paths {
 		text, err := textfile.Read(path, maxFileSize)
@@ -134,6 +140,10 @@ func Read(paths []string) (*File, error) {
 			return nil, err
 		}
 		c, err := decode(text)
+		if c != nil && err != nil {
+			fmt.Fprintf(warnings, "only a part of a file is used: %s: %v\n", path, err)
+			err = nil
+		}
 		if err == nil && merged != nil {
 			err = merged.merge(c)
 		}

@@ -2,6 +2,8 @@ package change
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,6 +40,8 @@ func TestChangeFile(t *testing.T) {
 		"two copies in a file": {text + string(newChange(1000, two).encode()), 2},
 		"wrapped at a space":   {strings.Replace(text, "Network: ", "Network: \n", 1), 1},
 		"wrapped within words": {regexp.MustCompile(`.{72}`).ReplaceAllString(text, "$0\r\n"), 1},
+		"quoted and wrapped":   {strings.ReplaceAll(strings.Replace(text, "Network: ", "Network:\n", 1), "\n", "\u00A0\n>\u00A0"), 1},
+		"with comments":        {strings.ReplaceAll(text, "\n", "\n# for Bob\n"), 1},
 		"unsigned":             {string(newChange(1000).encode()), 0},
 	} {
 		got, err := decode([]byte(c.text))
@@ -61,6 +65,19 @@ func TestChangeFile(t *testing.T) {
 		if got, err := decode([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: got %+v, %v: want an error that says %q", name, got, err, c.says)
 		}
+	}
+}
+
+func TestDamagedCopyOfAChangeIsReported(t *testing.T) {
+	c := &File{block.ID{7}, chain.SignedChange{Change: chain.Change{Steps: []chain.Step{{Action: chain.SetMaxTxBytes, Value: 1000}}}}}
+	whole, path := strings.Replace(string(c.encode()), "Network: ", "Network:\n", 1), filepath.Join(t.TempDir(), "change.pem")
+	c.Sign(sig.NewKey([32]byte{1}), c.Network)
+	if err := os.WriteFile(path, []byte(whole+strings.TrimSuffix(string(c.encode()), "--\n")), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	var warnings strings.Builder
+	if _, err := Read([]string{path}, &warnings); err != nil || !strings.Contains(warnings.String(), "line 9 is cut off") {
+		t.Errorf("got %v, and the warnings %q", err, &warnings)
 	}
 }
 

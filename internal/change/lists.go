@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/errkind"
 	"grapevine/internal/keytext"
@@ -19,7 +20,7 @@ import (
 )
 
 // ReadList returns the peer IDs in the file of a flag. The list will be public, and a private key in hexadecimal digits looks like a public
-// one. So ReadList refuses digits that it finds in a key file, and writes a warning about others that no comment explains.
+// one. So ReadList refuses digits that it finds in a key file, and writes a warning about all others.
 func ReadList(flag, path string, warnings io.Writer) ([]string, error) {
 	if path == "" {
 		return nil, errkind.Usagef("--%s is empty: want a file with one peer ID per line", flag)
@@ -45,24 +46,24 @@ func readListFile(flag, path string) ([]byte, error) {
 }
 
 func parseList(flag, path string, file []byte, warnings io.Writer) ([]string, error) {
-	var bare []string
+	var inHex []string
 	var secrets map[string]string
-	if text, err := textfile.Decode(file); err == nil && !keytext.IsHex(text) { // ParsePeers refuses the others
+	if text, err := textfile.DecodeLines(file); err == nil && !keytext.IsHex(text) { // ParsePeers refuses the others
 		number := 0
 		for line := range bytes.Lines(text) {
 			number++
-			entries, _, hasComment := strings.Cut(string(line), "#")
+			entries, _, _ := strings.Cut(string(line), "#")
 			found := keytext.FindHex(entries)
 			if len(found) > 0 && secrets == nil {
-				secrets = secretsBeside(path)
+				secrets = secretsIn(".", filepath.Dir(path))
 			}
 			for _, digits := range found {
 				if keyFile := secrets[digits]; keyFile != "" {
-					return nil, errkind.Usagef("--%s %s: line %d has the private key of %s, and the list will be public: replace it by the ID that peer key show --file prints", flag, path, number, keyFile)
+					return nil, errSecret(fmt.Sprintf("--%s %s: line %d", flag, path, number), keyFile)
 				}
 			}
-			if len(found) > 0 && !hasComment {
-				bare = append(bare, strconv.Itoa(number))
+			if len(found) > 0 {
+				inHex = append(inHex, strconv.Itoa(number))
 			}
 		}
 	}
@@ -70,11 +71,32 @@ func parseList(flag, path string, file []byte, warnings io.Writer) ([]string, er
 	if err != nil {
 		return nil, errkind.Usagef("--%s %s: %w", flag, path, err)
 	}
-	if len(bare) > 0 {
-		fmt.Fprintf(warnings, "--%s %s has 64 hexadecimal digits in %s, which count as a public key and will be published. A key file has a private key in the same form: "+
-			"if they come from one, replace that key, and list the ID that peer key show --file prints. A # comment in the line silences this warning\n", flag, path, lineNumbers(bare))
+	if len(inHex) > 0 {
+		fmt.Fprintf(warnings, "--%s %s has 64 hexadecimal digits in %s, %s\n", flag, path, lineNumbers(inHex), hexWarning)
 	}
 	return ids, nil
+}
+
+// CheckHexKeys does for the keys that a flag has in hexadecimal digits what ReadList does for those in a file.
+func CheckHexKeys(flag string, keys []string, warnings io.Writer) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	secrets := secretsIn(".")
+	for _, digits := range keys {
+		if keyFile := secrets[digits]; keyFile != "" {
+			return errSecret("--"+flag, keyFile)
+		}
+	}
+	fmt.Fprintf(warnings, "--%s has 64 hexadecimal digits, %s\n", flag, hexWarning)
+	return nil
+}
+
+const hexWarning = "which count as a public key and will be published. A key file has a private key in the same form: " +
+	"if they come from one, replace that key. The ID that peer key show prints causes no warning"
+
+func errSecret(place, keyFile string) error {
+	return errkind.Usagef("%s has the private key of %s, and the list will be public: give the ID that peer key show --file prints", place, keyFile)
 }
 
 // lineNumbers names lines, as in "lines 2, 5".
@@ -89,23 +111,22 @@ func lineNumbers(numbers []string) string {
 	return "lines " + strings.Join(numbers, ", ")
 }
 
-// secretsBeside returns the paths of the key files in the directory of a list and in the working directory, by their digits in lower case.
-// A key file is one that peer key new could have written: it is named *.key, and only its owner can read it.
-func secretsBeside(list string) map[string]string {
-	const maxSize = 128
+// secretsIn returns the paths of the key files in some directories, by their digits in lower case. A key file is named *.key, only its owner
+// can read it, and commands accept it as a key. A list can be one itself, since both may have comments.
+func secretsIn(dirs ...string) map[string]string {
 	secrets := map[string]string{}
-	for _, dir := range []string{".", filepath.Dir(list)} {
+	for _, dir := range dirs {
 		entries, _ := os.ReadDir(dir) // without them, there is still the warning
 		for _, e := range entries {
 			path := filepath.Join(dir, e.Name())
-			if filepath.Ext(path) != ".key" || path == filepath.Clean(list) {
+			if filepath.Ext(path) != ".key" {
 				continue
 			}
 			if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o077 != 0 {
 				continue
 			}
-			if file, err := textfile.Read(path, maxSize); err == nil && keytext.IsHex(file) {
-				secrets[keytext.FindHex(string(file))[0]] = path
+			if key, err := sig.LoadKey(path); err == nil {
+				secrets[fmt.Sprintf("%x", key.Seed())] = path
 			}
 		}
 	}

@@ -1,7 +1,12 @@
 package change
 
 import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,7 +30,8 @@ func TestListNeverTakesASecretInSilence(t *testing.T) {
 		{first + secret.String() + "\n", "line 2 has the private key of " + dir + "/shop.key", ""},
 		{first + strings.ToUpper(secret.String()) + " # shop\n", "line 2 has the private key", ""},
 		{first + "\n" + other.String() + "\n", "", "in line 3,"},
-		{first + other.String() + " # shop\n", "", ""},
+		{first + other.String() + " # shop\n", "", "in line 2,"},
+		{first + "# " + other.String() + "\n", "", ""},
 	} {
 		path := filepath.Join(dir, "list")
 		if err := os.WriteFile(path, []byte(c.list), 0o644); err != nil {
@@ -41,6 +47,46 @@ func TestListNeverTakesASecretInSilence(t *testing.T) {
 		}
 		if got := warnings.String(); c.warning == "" && got != "" || c.warning != "" && strings.Count(got, c.warning) != 2 {
 			t.Errorf("%q: the warnings are %q, want %q", c.list, got, c.warning)
+		}
+	}
+}
+
+// A key file may have comments, and is then also a valid list.
+func TestEditedKeyFileIsNotPublished(t *testing.T) {
+	secret := sig.Generate().Public().String()
+	for _, text := range []string{secret + " # Alice\n", "# Alice\n" + secret + "\n", "\uFEFF" + secret + "\r\n# " + strings.Repeat("x", 200)} {
+		dir := t.TempDir()
+		key, list := filepath.Join(dir, "alice.key"), filepath.Join(dir, "list")
+		if err := errors.Join(os.WriteFile(key, []byte(text), 0o600), os.WriteFile(list, []byte("# ours\n"+secret+" # Alice\n"), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		for _, path := range []string{key, list} {
+			_, listErr := ReadList("writer-file", path, io.Discard)
+			_, _, administratorErr := ReadAdministrators("administrator", []string{path}, io.Discard)
+			for _, err := range []error{listErr, administratorErr} {
+				if !strings.Contains(fmt.Sprint(err), "has the private key of "+key) {
+					t.Errorf("%s, with the key file %.80q: got %v", path, text, err)
+				}
+			}
+		}
+	}
+}
+
+// If such a file counted as a key file, one administrator would get the rights that were meant for several.
+func TestKeyFileHidesNoOtherAdministrator(t *testing.T) {
+	newKey := func() string {
+		_, key, _ := ed25519.GenerateKey(nil)
+		der, _ := x509.MarshalPKCS8PrivateKey(key)
+		return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+	}
+	other := genesis.PeerID(sig.Generate().Public())
+	for text, isRefused := range map[string]bool{other + " # Bob\n" + newKey(): true, newKey() + newKey(): true, "# replaces " + other + "\n" + newKey(): false} {
+		path := filepath.Join(t.TempDir(), "administrators")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if ids, _, err := ReadAdministrators("administrator", []string{path}, io.Discard); (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), "and other keys") {
+			t.Errorf("%q: got %v, %v", text, ids, err)
 		}
 	}
 }
@@ -72,5 +118,13 @@ func TestChangeSaysWhoCanStillRead(t *testing.T) {
 		if notes := strings.Join(New(rules, WithThresholds(c.steps, rules)).Notes(rules), "\n"); !strings.Contains(notes, c.want) {
 			t.Errorf("%v: the notes are %q, want %q", c.steps, notes, c.want)
 		}
+	}
+}
+
+// An administrator who signs without a node knows only the rules of the genesis.
+func TestChangeOfUnknownRulesSaysWhoMayStillRead(t *testing.T) {
+	c := New(fourOrderers(keys(9), 1), []chain.Step{step(chain.RemoveOrderer, 1), step(chain.RemoveOrderer, 2), step(chain.Exclude, 2)})
+	if notes := c.Notes(nil); len(notes) != 1 || !strings.Contains(notes[0], id(1)+" can still read the chain if") {
+		t.Errorf("the notes are %q", notes)
 	}
 }

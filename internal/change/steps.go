@@ -142,8 +142,11 @@ func WithThresholds(steps []chain.Step, r *chain.Rules) []chain.Step {
 // Majority returns the default threshold for a number of administrators.
 func Majority(administrators int) int { return administrators/2 + 1 }
 
-// Notes returns the consequences of a change of the given rules that its steps do not show.
+// Notes returns the consequences of a change of the given rules that its steps do not show. If the rules are nil, they are unknown.
 func (c *File) Notes(r *chain.Rules) (notes []string) {
+	if r == nil {
+		return c.possibleReaderNotes()
+	}
 	for _, key := range c.Signers() {
 		if !c.maySign(key, r) { // somebody has signed with a wrong key where no node could be asked
 			notes = append(notes, fmt.Sprintf("the signature of %s does not count, since this is no administrator", genesis.PeerID(key)))
@@ -200,6 +203,16 @@ func (c *File) ReaderNotes(next *chain.Rules) (notes []string) {
 	for _, key := range c.Keys(chain.RemoveMember) {
 		if next.IsOrderer(key) {
 			notes = append(notes, fmt.Sprintf("%s remains an orderer, and can still read the chain: to end that, propose --remove-orderer %[1]s", genesis.PeerID(key)))
+		}
+	}
+	return notes
+}
+
+// possibleReaderNotes is ReaderNotes for unknown rules.
+func (c *File) possibleReaderNotes() (notes []string) {
+	for _, key := range c.Keys(chain.RemoveOrderer) {
+		if !slices.Contains(c.Keys(chain.Exclude), key) {
+			notes = append(notes, fmt.Sprintf("the old orderer %s can still read the chain if it remains a member, or admission is open: peer chain show prints both", genesis.PeerID(key)))
 		}
 	}
 	return notes

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"unicode"
 
 	"grapevine/internal/textfile"
 )
@@ -74,7 +75,7 @@ func Decode(file []byte) (blocks []Block, err error) {
 		body := text[end:bounds[i][0]]
 		b, _ := pem.Decode(fmt.Appendf(nil, "-----BEGIN %s-----\n%s-----END %[1]s-----\n", label, textfile.Unquote(body)))
 		switch prefix := gap[bytes.LastIndexByte(gap, '\n')+1:]; {
-		case len(bytes.Trim(prefix, "> \t\"'")) > 0: // somebody may have disabled the block in this way
+		case len(bytes.TrimFunc(prefix, isQuoting)) > 0: // somebody may have disabled the block in this way
 			err = cmp.Or(err, fmt.Errorf("line %d has other text before BEGIN: begin a new line there, or remove the block", line))
 		case b == nil:
 			err = cmp.Or(err, fmt.Errorf("the PEM block in line %d is damaged, since it is not Base64: copy the block again", line))
@@ -85,6 +86,8 @@ func Decode(file []byte) (blocks []Block, err error) {
 	}
 	return blocks, cmp.Or(err, checkGap(text[end:], line))
 }
+
+func isQuoting(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`>"'`, r) }
 
 // CheckDER returns an error with the remedy if a file is DER, which is the binary form of what PEM encodes.
 func CheckDER(file []byte) error {

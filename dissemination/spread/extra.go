@@ -20,11 +20,7 @@ import (
 // onSourceReport handles a peer's report of missing leaves. This peer is the producer of the block.
 func (s *Spreader) onSourceReport(now time.Time, b *entry, from wire.PeerID, m *message.MissingShards) {
 	g := b.part(m.Part).geometry
-	report := &missingReport{at: now, missing: newBitset(g.Leaves()), symbols: min(m.MissingSymbols, g.Data)}
-	for _, r := range m.Leaves {
-		report.missing.addRun(r, g.Leaves())
-	}
-	b.source.part(m.Part).reports[from] = report
+	b.source.part(m.Part).reports[from] = &missingReport{at: now, missing: bitsetOf(m.Leaves, g.Leaves()), symbols: min(m.MissingSymbols, g.Data)}
 	if _, completed := b.source.completedAfter[from]; !completed && !b.source.reporters[from] && m.Part == message.PartBody {
 		b.source.reporters[from] = true
 		s.witnessProbes(b.source, s.byID[from], m.Leaves)
@@ -291,11 +287,10 @@ func (s *Spreader) queueMore(b *entry, part message.Part, leaves int) {
 	if len(list) == 0 {
 		return
 	}
+	progress.extra += len(list)
 	if len(b.source.suspects) == 0 {
 		b.source.sentTooLittle = true
-	}
-	progress.extra += len(list)
-	if len(b.source.suspects) > 0 {
+	} else {
 		progress.replaced += len(list)
 	}
 	slices.Sort(list)
@@ -320,11 +315,7 @@ func (s *Spreader) relayDelay() time.Duration {
 
 // othersHave reports whether any neighbour except one has the whole block.
 func (b *entry) othersHave(except wire.PeerID) bool {
-	n := len(b.completePeers)
-	if b.completePeers[except] {
-		n--
-	}
-	return n > 0
+	return len(b.completePeers) > 1 || len(b.completePeers) == 1 && !b.completePeers[except]
 }
 
 // maxDirectBytes is the maximum size of the leaves that the producer sends in answer to a request if other peers have

@@ -415,47 +415,36 @@ func (s *Spreader) silentAt(batch *shardBatch) time.Time {
 	return at
 }
 
-// retrySilentRelays sends the batches of silent relays to other relays.
+// retrySilentRelays queues the batches of silent relays again, for other relays.
 func (s *Spreader) retrySilentRelays(now time.Time) {
 	p := &s.pacer
-	var lost []*shardBatch
+	var retries []*shardBatch
 	p.inFlight = slices.DeleteFunc(p.inFlight, func(batch *shardBatch) bool {
 		if s.silentAt(batch).After(now) {
 			return false
 		}
-		lost = append(lost, batch)
 		p.release(batch)
 		batch.countAt(nil)
 		if n := s.byID[batch.to]; n != nil {
 			n.relay.silent = true
 		}
-		return true
-	})
-	if len(lost) == 0 {
-		return
-	}
-	retries := make([]*shardBatch, 0, len(lost))
-	for _, batch := range lost {
 		isExtra := batch.msg.Relay && batch.msg.Striped && !batch.group.striped    // see queueForRelays
 		if batch.tries == maxSilentRelays || isExtra || batch.group.probed != "" { // peers that still lack the leaves will report them again
 			batch.each(func(state *shardState) { state.pending-- })
-			continue
+			return true
 		}
 		m, group := *batch.msg, &relayGroup{striped: batch.group.striped, stripe: batch.group.stripe}
 		resent := &shardBatch{block: batch.block, msg: &m, group: group, size: batch.size, tries: batch.tries + 1}
 		group.batches = []*shardBatch{resent}
 		retries = append(retries, resent)
-	}
-	p.queue = append(retries, p.queue...)
-	s.sendQueued(now)
+		return true
+	})
+	p.queue = slices.Insert(p.queue, 0, retries...)
 }
 
 // pacerDeadline returns when the pacer has to send or resend batches; the zero time means never.
 func (s *Spreader) pacerDeadline() time.Time {
 	p := &s.pacer
-	if len(p.inFlight) == 0 {
-		return p.sendAt
-	}
 	at := p.sendAt
 	for _, batch := range p.inFlight {
 		at = deadline.Earliest(at, s.silentAt(batch))

@@ -1,6 +1,7 @@
 package spread
 
 import (
+	"iter"
 	"math/bits"
 	"slices"
 	"time"
@@ -21,11 +22,15 @@ func (s bitset) has(i int) bool { return s[i/64]>>(i%64)&1 != 0 }
 func (s bitset) add(i int)      { s[i/64] |= 1 << (i % 64) }
 func (s bitset) remove(i int)   { s[i/64] &^= 1 << (i % 64) }
 
-// addRun adds the numbers of a run that are below a limit.
-func (s bitset) addRun(r message.Run, limit int) {
-	for i := r.First; i < min(r.First+r.Count, limit); i++ {
-		s.add(i)
+// bitsetOf returns the numbers of some runs that are below a limit.
+func bitsetOf(runs []message.Run, limit int) bitset {
+	s := newBitset(limit)
+	for _, r := range runs {
+		for i := r.First; i < min(r.First+r.Count, limit); i++ {
+			s.add(i)
+		}
 	}
+	return s
 }
 
 func (s bitset) count() (total int) {
@@ -45,6 +50,17 @@ func (s bitset) any(span coding.Span) bool {
 	return false
 }
 
+// take removes the leaves of a span, and returns how many of them the set contained.
+func (s bitset) take(span coding.Span) (n int) {
+	for leaf := span.First; leaf < span.First+span.Leaves; leaf++ {
+		if s.has(leaf) {
+			s.remove(leaf)
+			n++
+		}
+	}
+	return n
+}
+
 // each calls f for each number, ascending.
 func (s bitset) each(f func(int)) {
 	for i, word := range s {
@@ -60,7 +76,7 @@ type codedPart struct {
 	geometry   coding.Geometry
 	received   bitset // leaves received as shards
 	relayed    bitset // leaves relayed to all neighbours
-	owed       bitset // leaves that had not arrived when the part was complete, and that the children have not been sent; nil: none
+	owed       bitset // leaves that had not arrived when the part was complete, and that the children have not been sent
 	pooled     bitset // data symbols that the pool has; nil: unknown
 	symbols    int    // number of data and parity symbols that this peer has, from shards and from the pool
 	checked    int    // symbols at the last check of the progress (rescue.go)
@@ -69,7 +85,7 @@ type codedPart struct {
 }
 
 func newCodedPart(part message.Part, g coding.Geometry) *codedPart {
-	return &codedPart{part: part, geometry: g, received: newBitset(g.Leaves()), relayed: newBitset(g.Leaves())}
+	return &codedPart{part: part, geometry: g, received: newBitset(g.Leaves()), relayed: newBitset(g.Leaves()), owed: newBitset(g.Leaves())}
 }
 
 // setComplete marks the part as complete.
@@ -86,27 +102,6 @@ func (c *codedPart) missing(s coding.Span) (n int) {
 		}
 	}
 	return n
-}
-
-// owe adds leaves to owed.
-func (c *codedPart) owe(leaves []int) {
-	if c.owed == nil {
-		c.owed = newBitset(c.geometry.Leaves())
-	}
-	for _, leaf := range leaves {
-		c.owed.add(leaf)
-	}
-}
-
-// settle removes a span from owed, and reports whether any of its leaves was owed.
-func (c *codedPart) settle(s coding.Span) bool {
-	if c.owed == nil || !c.owed.any(s) {
-		return false
-	}
-	for i := range s.Leaves {
-		c.owed.remove(s.First + i)
-	}
-	return true
 }
 
 // addSpan adds received leaves.
@@ -142,15 +137,7 @@ func (c *codedPart) setPooled(pooled func(symbol int) bool) {
 			c.pooled.add(i)
 		}
 	}
-	c.recount()
-}
-
-// recount computes c.symbols from the pool's symbols and the received leaves.
-func (c *codedPart) recount() {
-	c.symbols = 0
-	if c.pooled != nil {
-		c.symbols = c.pooled.count()
-	}
+	c.symbols = c.pooled.count()
 	for leaf := range c.geometry.Leaves() {
 		if c.received.has(leaf) {
 			c.symbols += c.missingSymbols(leaf)
@@ -240,25 +227,14 @@ func (b *entry) progress(now time.Time) {
 // isCold reports whether the producer sends all data leaves unrequested.
 func (b *entry) isCold() bool { return b.planned >= b.body.geometry.DataLeaves() }
 
-// plannedRun returns the leaves of the body that the producer sends unrequested. For a cold block, these are all data
-// leaves and some parity. For a warm block, they are only parity.
-func (b *entry) plannedRun() message.Run {
-	data := b.body.geometry.DataLeaves()
-	if b.planned >= data {
-		return message.Run{First: 0, Count: b.planned}
-	}
-	return message.Run{First: data, Count: b.planned}
-}
-
-// outstanding returns the planned leaves of the body that have not arrived.
-func (b *entry) outstanding() (out []message.Run) {
-	first, end := b.plannedRange(message.PartBody)
-	for leaf := first; leaf < end && len(out) < message.MaxRuns; leaf++ {
-		if !b.body.received.has(leaf) {
-			out = appendRun(out, leaf)
+// runsOf returns the first of some ascending leaves as runs, as many as fit into a message.
+func runsOf(leaves iter.Seq[int]) (runs []message.Run) {
+	for leaf := range leaves {
+		if runs = appendRun(runs, leaf); len(runs) > message.MaxRuns {
+			return runs[:message.MaxRuns]
 		}
 	}
-	return out
+	return runs
 }
 
 // appendRun adds a number to ascending runs. The number must be greater than all numbers in the runs.
@@ -272,9 +248,10 @@ func appendRun(runs []message.Run, i int) []message.Run {
 
 func (b *entry) dropPeer(p wire.PeerID) {
 	if b.source != nil {
-		delete(b.source.list.reports, p)
-		delete(b.source.body.reports, p)
-		delete(b.source.served, p)
+		for _, part := range parts {
+			delete(b.source.part(part).reports, p)
+			delete(b.source.part(part).served, p)
+		}
 	}
 	delete(b.retry.after, p)
 	b.repair.forget(p)

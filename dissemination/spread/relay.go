@@ -82,29 +82,24 @@ func (r *relayState) hasRoom(batch *shardBatch) bool {
 	return r.sentBytes+batch.size <= 2*r.path.CongestionWindow
 }
 
-// relays returns the neighbours that relay a block, in random order.
-func (s *Spreader) relays(height uint64) (out []wire.PeerID) {
+// relays returns the neighbours that relay a block, in random order. If most neighbours are slow, slow neighbours are relays, too,
+// except those that withhold shards. If all neighbours withhold shards, all neighbours are relays.
+func (s *Spreader) relays(height uint64) []wire.PeerID {
+	if fast := s.shuffled(func(n *neighbour) bool { return n.slowUntil <= height }); 2*len(fast) >= len(s.peers) {
+		return fast
+	}
+	if delivering := s.shuffled(func(n *neighbour) bool { return n.relay.withholdsUntil <= height }); len(delivering) > 0 {
+		return delivering
+	}
+	return s.shuffled(func(*neighbour) bool { return true })
+}
+
+// shuffled returns the neighbours that pass a filter, in random order.
+func (s *Spreader) shuffled(pass func(*neighbour) bool) (out []wire.PeerID) {
 	for _, i := range s.rng.Perm(len(s.peers)) {
-		if n := s.peers[i]; n.slowUntil <= height {
+		if n := s.peers[i]; pass(n) {
 			out = append(out, n.id)
 		}
-	}
-	if 2*len(out) >= len(s.peers) {
-		return out
-	}
-	// If most neighbours are slow, slow neighbours are relays, too, except those that withhold shards. If all
-	// neighbours withhold shards, all neighbours are relays.
-	out = nil
-	var withholding []wire.PeerID
-	for _, i := range s.rng.Perm(len(s.peers)) {
-		if n := s.peers[i]; n.relay.withholdsUntil > height {
-			withholding = append(withholding, n.id)
-		} else {
-			out = append(out, n.id)
-		}
-	}
-	if len(out) == 0 {
-		return withholding
 	}
 	return out
 }

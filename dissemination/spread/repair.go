@@ -56,22 +56,15 @@ type repair struct {
 	fromChildren   stripeSet          // stripes whose shards came from this peer's children: the producer of the block is below this peer
 	sentAt         time.Time          // when MissingShards were last sent
 	rounds         int                // how often MissingShards were sent
-	offers         []offer            // leaves that neighbours have offered, in order of arrival
-	needs          []neighbourNeed    // leaves that neighbours need and this peer has not offered yet
+	offers         []neighbourLeaves  // leaves that neighbours have offered and this peer has not requested yet, in order of arrival
+	needs          []neighbourLeaves  // leaves that neighbours need and this peer has not offered yet
 	overdueParents []*neighbour       // parents, also former ones, whose stripes were overdue
 	announceAt     time.Time          // when to offer newly arrived leaves to the neighbours in needs; zero: no leaf has arrived
 	requestAt      time.Time          // when to request offered leaves; zero: none are offered
 }
 
-// offer holds the leaves that a neighbour offers.
-type offer struct {
-	from   *neighbour
-	part   message.Part
-	leaves bitset // offered and not yet requested
-}
-
-// neighbourNeed holds the leaves that a neighbour needs.
-type neighbourNeed struct {
+// neighbourLeaves holds leaves that a neighbour offers or needs.
+type neighbourLeaves struct {
 	from   *neighbour
 	part   message.Part
 	leaves bitset
@@ -210,7 +203,7 @@ func (s *Spreader) repairBlock(now time.Time, b *entry, c *codedPart) (done bool
 // and the number of symbols that are still missing.
 func (s *Spreader) requestOffered(now time.Time, b *entry, c *codedPart, leaves []int, missing int) ([]int, int) {
 	r := &b.repair
-	holders := map[int][]*offer{}
+	holders := map[int][]*neighbourLeaves{}
 	for _, i := range s.rng.Perm(len(r.offers)) { // in random order, so that not all peers ask the same neighbours
 		if o := &r.offers[i]; o.part == c.part {
 			for _, leaf := range leaves {
@@ -224,9 +217,9 @@ func (s *Spreader) requestOffered(now time.Time, b *entry, c *codedPart, leaves 
 		return leaves, missing
 	}
 	slices.SortStableFunc(leaves, func(a, b int) int { return len(holders[a]) - len(holders[b]) })
-	shares := map[*offer][]int{} // leaves to request from each neighbour
+	shares := map[*neighbourLeaves][]int{} // leaves to request from each neighbour
 	for _, leaf := range leaves {
-		var best *offer
+		var best *neighbourLeaves
 		for _, o := range holders[leaf] {
 			if best == nil || b.better(o, best, len(shares[o])-len(shares[best])) {
 				best = o
@@ -261,7 +254,7 @@ func (s *Spreader) requestOffered(now time.Time, b *entry, c *codedPart, leaves 
 // better reports whether offer x is better than offer y. It prefers neighbours that have already sent shards of the
 // block, and then the neighbour from which fewer leaves are requested. Difference is the number of leaves requested
 // from x minus the number requested from y.
-func (b *entry) better(x, y *offer, difference int) bool {
+func (b *entry) better(x, y *neighbourLeaves, difference int) bool {
 	if proven := b.stats.senders[x.from.id] > 0; proven != (b.stats.senders[y.from.id] > 0) {
 		return proven
 	}
@@ -318,14 +311,7 @@ func (s *Spreader) sendMissing(now time.Time, b *entry, part message.Part, missi
 // missingShards returns a MissingShards message for some leaves. MissingSymbols is the number of symbols that this
 // peer still needs to rebuild the part.
 func (b *entry) missingShards(part message.Part, missingSymbols int, leaves iter.Seq[int]) *message.MissingShards {
-	m := &message.MissingShards{ShortBlockID: b.block.ShortID(), Part: part, MissingSymbols: max(missingSymbols, 0)}
-	for leaf := range leaves {
-		if m.Leaves = appendRun(m.Leaves, leaf); len(m.Leaves) > message.MaxRuns {
-			m.Leaves = m.Leaves[:message.MaxRuns]
-			break
-		}
-	}
-	return m
+	return &message.MissingShards{ShortBlockID: b.block.ShortID(), Part: part, MissingSymbols: max(missingSymbols, 0), Leaves: runsOf(leaves)}
 }
 
 // OnMissingShards handles a neighbour's report of missing leaves.
@@ -338,22 +324,17 @@ func (s *Spreader) OnMissingShards(now time.Time, from wire.PeerID, m *message.M
 		s.onSourceReport(now, b, from, m)
 		return
 	}
-	c := b.part(m.Part)
-	need := neighbourNeed{n, m.Part, newBitset(c.geometry.Leaves())}
-	for _, r := range m.Leaves {
-		need.leaves.addRun(r, c.geometry.Leaves())
-	}
+	need := neighbourLeaves{n, m.Part, bitsetOf(m.Leaves, b.part(m.Part).geometry.Leaves())}
 	r := &b.repair
-	r.needs = slices.DeleteFunc(r.needs, func(x neighbourNeed) bool { return x.from == n && x.part == m.Part })
-	if s.sendAvailable(b, need) {
-		return
+	r.needs = slices.DeleteFunc(r.needs, func(x neighbourLeaves) bool { return x.from == n && x.part == m.Part })
+	if !s.sendAvailable(b, need) {
+		r.needs = append(r.needs, need)
 	}
-	r.needs = append(r.needs, need)
 }
 
 // sendAvailable offers a neighbour the needed leaves that this peer has, and removes these leaves from need. It
 // reports whether no needed leaf is left.
-func (s *Spreader) sendAvailable(b *entry, need neighbourNeed) (all bool) {
+func (s *Spreader) sendAvailable(b *entry, need neighbourLeaves) (all bool) {
 	c := b.part(need.part)
 	all = true
 	m := &message.AvailableShards{ShortBlockID: b.block.ShortID(), Part: need.part}
@@ -374,7 +355,7 @@ func (s *Spreader) sendAvailable(b *entry, need neighbourNeed) (all bool) {
 // sendAllAvailable calls sendAvailable for all neighbours that need leaves.
 func (s *Spreader) sendAllAvailable(b *entry) {
 	b.repair.announceAt = time.Time{}
-	isSatisfied := func(need neighbourNeed) bool { return b.completePeers[need.from.id] || s.sendAvailable(b, need) }
+	isSatisfied := func(need neighbourLeaves) bool { return b.completePeers[need.from.id] || s.sendAvailable(b, need) }
 	b.repair.needs = slices.DeleteFunc(b.repair.needs, isSatisfied)
 }
 
@@ -384,14 +365,11 @@ func (s *Spreader) OnAvailableShards(now time.Time, from wire.PeerID, m *message
 	if b == nil || n == nil || b.body.complete || b.repair.rounds == 0 || now.Before(b.retry.after[from]) {
 		return
 	}
-	c := b.part(m.Part)
-	i := slices.IndexFunc(b.repair.offers, func(o offer) bool { return o.from == n && o.part == m.Part })
-	if i < 0 {
-		i = len(b.repair.offers)
-		b.repair.offers = append(b.repair.offers, offer{n, m.Part, newBitset(c.geometry.Leaves())})
-	}
-	for _, r := range m.Leaves {
-		b.repair.offers[i].leaves.addRun(r, c.geometry.Leaves())
+	leaves := bitsetOf(m.Leaves, b.part(m.Part).geometry.Leaves())
+	if i := slices.IndexFunc(b.repair.offers, func(o neighbourLeaves) bool { return o.from == n && o.part == m.Part }); i >= 0 {
+		leaves.each(b.repair.offers[i].leaves.add)
+	} else {
+		b.repair.offers = append(b.repair.offers, neighbourLeaves{n, m.Part, leaves})
 	}
 	b.repair.requestAt = deadline.Earliest(b.repair.requestAt, now.Add(offerDelay))
 	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, b.repair.requestAt) // Tick handles all offers together
@@ -407,6 +385,6 @@ func (r *repair) noteOverdue(parent *neighbour) {
 // forget removes all state of a neighbour.
 func (r *repair) forget(p wire.PeerID) {
 	r.overdueParents = slices.DeleteFunc(r.overdueParents, func(n *neighbour) bool { return n.id == p })
-	r.offers = slices.DeleteFunc(r.offers, func(o offer) bool { return o.from.id == p })
-	r.needs = slices.DeleteFunc(r.needs, func(need neighbourNeed) bool { return need.from.id == p })
+	r.offers = slices.DeleteFunc(r.offers, func(o neighbourLeaves) bool { return o.from.id == p })
+	r.needs = slices.DeleteFunc(r.needs, func(need neighbourLeaves) bool { return need.from.id == p })
 }

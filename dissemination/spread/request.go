@@ -12,14 +12,13 @@ import (
 
 // request is a GetShards message whose answer is not complete yet.
 type request struct {
-	to        wire.PeerID
-	part      message.Part
-	leaves    bitset // requested leaves that have not arrived
-	remaining int    // size of leaves
-	sent      time.Time
-	answered  bool          // a part of the answer has arrived
-	timeout   time.Duration // maximum time between two parts of the answer
-	deadline  time.Time
+	to       wire.PeerID
+	part     message.Part
+	leaves   bitset // requested leaves that have not arrived
+	sent     time.Time
+	answered bool          // a part of the answer has arrived
+	timeout  time.Duration // maximum time between two parts of the answer
+	deadline time.Time
 }
 
 // firstShardTimeout is the maximum time from the announcement of a block to its first shards (a guess). Shards take
@@ -86,24 +85,18 @@ func (s *Spreader) requestMissing(now time.Time, b *entry) {
 	if missing <= 0 {
 		return
 	}
-	if !s.requestLeaves(now, b, c, c.chooseLeaves(requested, missing)) {
+	leaves := c.chooseLeaves(requested, missing)
+	targets := s.chooseTargets(now, b, c)
+	if len(targets) == 0 {
 		b.retry.timeouts = 0
 		b.retry.checkAt = now.Add(s.timeout)
+		return
 	}
-}
-
-// requestLeaves divides requests for ascending leaves among neighbours. It returns false if no neighbour can be asked now.
-func (s *Spreader) requestLeaves(now time.Time, b *entry, c *codedPart, leaves []int) bool {
-	targets, each := s.chooseTargets(now, b, c, len(leaves))
-	for _, to := range targets {
-		n := min(each, len(leaves))
-		if n == 0 {
-			break
-		}
-		s.sendRequest(now, b, c, to, leaves[:n])
-		leaves = leaves[n:]
+	each := max(requestBytes/c.geometry.LeafBytes(), (len(leaves)+len(targets)-1)/len(targets), 1)
+	for share := range slices.Chunk(leaves, each) {
+		s.sendRequest(now, b, c, targets[0], share)
+		targets = targets[1:]
 	}
-	return len(targets) > 0
 }
 
 // neededPart returns the part of a block whose leaves to request next.
@@ -139,13 +132,11 @@ func (s *Spreader) requestEarly(now time.Time, b *entry, c *codedPart, leaves []
 	if calledBefore || len(leaves)*c.geometry.LeafBytes() > requestBytes {
 		return false
 	}
-	for _, i := range s.rng.Perm(len(s.peers)) {
-		if p := s.peers[i].id; p != s.producerOf(b) && !now.Before(b.retry.after[p]) {
-			s.sendRequest(now, b, c, p, leaves)
-			return true
-		}
+	to := s.shuffled(func(n *neighbour) bool { return n.id != s.producerOf(b) && !now.Before(b.retry.after[n.id]) })
+	if len(to) > 0 {
+		s.sendRequest(now, b, c, to[0], leaves)
 	}
-	return false
+	return len(to) > 0
 }
 
 // reportMissing reports the missing leaves of a block to its producer, if a report is due.
@@ -230,16 +221,13 @@ func (c *codedPart) chooseLeaves(requested bitset, need int) (leaves []int) {
 	for least := c.geometry.Leaf; least > 0 && need > 0; least /= 2 {
 		pick(0, data, least)
 	}
-	pick(0, data, 1)
 	slices.Sort(leaves)
 	return leaves
 }
 
-// chooseTargets returns the neighbours from which to request a number of leaves, and how many leaves to request from
-// each neighbour. Neighbours that have the whole block come first, then the producer, then neighbours that have
-// announced the block.
-func (s *Spreader) chooseTargets(now time.Time, b *entry, c *codedPart, leaves int) (to []wire.PeerID, each int) {
-	chunk := max(requestBytes/c.geometry.LeafBytes(), 1)
+// chooseTargets returns the neighbours from which leaves of a part can be requested now. Neighbours that have the whole
+// block come first, then the producer, then neighbours that have announced the block.
+func (s *Spreader) chooseTargets(now time.Time, b *entry, c *codedPart) (to []wire.PeerID) {
 	free := func(p wire.PeerID) bool { // the neighbour can be asked now
 		isAsked := func(req *request) bool { return req.to == p && req.part == c.part }
 		return s.byID[p] != nil && !now.Before(b.retry.after[p]) && !slices.ContainsFunc(b.retry.open, isAsked)
@@ -247,9 +235,8 @@ func (s *Spreader) chooseTargets(now time.Time, b *entry, c *codedPart, leaves i
 	producer := s.producerOf(b)
 	refused := now.Before(b.retry.after[producer]) // the producer refuses some requests to save its uplink (OnGetShards)
 	var complete, others []wire.PeerID
-	for _, i := range s.rng.Perm(len(s.peers)) {
-		switch p := s.peers[i].id; {
-		case !free(p):
+	for _, p := range s.shuffled(func(n *neighbour) bool { return free(n.id) }) {
+		switch {
 		case b.completePeers[p] && p != producer:
 			complete = append(complete, p)
 		case p != producer && !slices.Contains(b.announcers, p):
@@ -268,28 +255,13 @@ func (s *Spreader) chooseTargets(now time.Time, b *entry, c *codedPart, leaves i
 	if b.planned > 0 || refused || len(to) == 0 { // the other neighbours probably have some of the leaves by now, or there is no better target
 		to = append(to, others...)
 	}
-	limit := maxRequests - len(b.retry.open)
-	if len(to) > limit {
-		to = to[:max(limit, 0)]
-	}
-	if len(to) == 0 {
-		return nil, 0
-	}
-	return to, max(chunk, (leaves+len(to)-1)/len(to))
+	return to[:min(len(to), max(maxRequests-len(b.retry.open), 0))]
 }
 
 // sendRequest requests leaves of a part from a neighbour. Leaves that do not fit into one message are left out.
 func (s *Spreader) sendRequest(now time.Time, b *entry, c *codedPart, to wire.PeerID, leaves []int) *request {
-	req := &request{to: to, part: c.part, leaves: newBitset(c.geometry.Leaves()), sent: now, timeout: s.timeout, deadline: now.Add(s.timeout)}
-	m := &message.GetShards{ShortBlockID: b.block.ShortID(), Part: req.part, Wait: s.timeout}
-	for _, leaf := range leaves {
-		if m.Leaves = appendRun(m.Leaves, leaf); len(m.Leaves) > message.MaxRuns {
-			m.Leaves = m.Leaves[:message.MaxRuns]
-			break
-		}
-		req.leaves.add(leaf)
-		req.remaining++
-	}
+	m := &message.GetShards{ShortBlockID: b.block.ShortID(), Part: c.part, Wait: s.timeout, Leaves: runsOf(slices.Values(leaves))}
+	req := &request{to: to, part: c.part, leaves: bitsetOf(m.Leaves, c.geometry.Leaves()), sent: now, timeout: s.timeout, deadline: now.Add(s.timeout)}
 	s.stats.Requests++
 	b.retry.open = append(b.retry.open, req)
 	s.effects.Send(to, m)
@@ -300,20 +272,9 @@ func (s *Spreader) sendRequest(now time.Time, b *entry, c *codedPart, to wire.Pe
 // without remaining leaves.
 func (s *Spreader) closeRequests(now time.Time, b *entry, m *message.Shards) {
 	b.retry.open = slices.DeleteFunc(b.retry.open, func(req *request) bool {
-		if req.part != m.Part {
+		if req.part != m.Part || req.leaves.take(m.Span) == 0 {
 			return false
 		}
-		received := 0
-		for leaf := m.Span.First; leaf < m.Span.First+m.Span.Leaves; leaf++ {
-			if req.leaves.has(leaf) {
-				req.leaves.remove(leaf)
-				received++
-			}
-		}
-		if received == 0 {
-			return false
-		}
-		req.remaining -= received
 		if !req.answered {
 			req.answered = true
 			if n := s.byID[req.to]; n != nil {
@@ -322,7 +283,7 @@ func (s *Spreader) closeRequests(now time.Time, b *entry, m *message.Shards) {
 			s.timeout = s.answerTime.Timeout(now.Sub(req.sent), minTimeout, message.MaxWait)
 		}
 		req.deadline = now.Add(req.timeout)
-		return req.remaining == 0
+		return req.leaves.count() == 0
 	})
 }
 
@@ -370,7 +331,7 @@ func (s *Spreader) expireRequests(now time.Time, b *entry) {
 		s.stats.Timeouts++
 		b.retry.late = append(b.retry.late, req)
 		// Offers of a neighbour that does not send leaves are worthless.
-		b.repair.offers = slices.DeleteFunc(b.repair.offers, func(o offer) bool { return o.from.id == req.to })
+		b.repair.offers = slices.DeleteFunc(b.repair.offers, func(o neighbourLeaves) bool { return o.from.id == req.to })
 		b.retry.timeouts++
 		b.retry.after[req.to] = now.Add(lateAnswerTTL)
 		if !req.answered && req.to != s.producerOf(b) {

@@ -43,12 +43,9 @@ func (s *Spreader) OnGetShards(now time.Time, from wire.PeerID, m *message.GetSh
 		s.refuse(from, m.ShortBlockID, m.Part)
 		return
 	}
-	waiting := &pendingRequest{peer: from, part: m.Part, leaves: newBitset(c.geometry.Leaves()), deadline: now.Add(m.Wait / 2)}
-	for _, r := range m.Leaves {
-		waiting.leaves.addRun(r, c.geometry.Leaves())
-	}
+	waiting := &pendingRequest{peer: from, part: m.Part, leaves: bitsetOf(m.Leaves, c.geometry.Leaves()), deadline: now.Add(m.Wait / 2)}
 	if s.savesUplink(now, b) { // the producer serves no leaf twice, and few leaves that other peers have
-		served := b.source.servedTo(from, m.Part)
+		served := b.source.part(m.Part).servedTo(from)
 		for i := range served {
 			waiting.leaves[i] &^= served[i]
 		}
@@ -75,10 +72,7 @@ func (s *Spreader) Dropped(to wire.PeerID, m *message.Shards) {
 	isAnswer := m.Bytes > 0 && !m.Relay
 	if isAnswer {
 		if b := s.blocks[m.ShortBlockID]; b != nil && b.source != nil {
-			served := b.source.servedTo(to, m.Part)
-			for leaf := m.Span.First; leaf < m.Span.First+m.Span.Leaves; leaf++ {
-				served.remove(leaf)
-			}
+			b.source.part(m.Part).servedTo(to).take(m.Span)
 		}
 		s.refuse(to, m.ShortBlockID, m.Part)
 	}

@@ -54,9 +54,6 @@ const (
 	decayBlocks = 16
 )
 
-// begin sets the initial values.
-func (m *sendModel) begin() { m.missingShare, m.lossShare = firstMissingShare, firstLossShare }
-
 // learn updates missingShare with the mean of the last block. The estimate rises fast and falls slowly: blocks differ,
 // and too few leaves cost an additional round trip.
 func (m *sendModel) learn(missing float64) {

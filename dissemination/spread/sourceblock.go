@@ -25,7 +25,6 @@ type sourceBlock struct {
 	reporters map[wire.PeerID]bool // peers that have reported missing leaves of the body
 	isRated   bool                 // rateRelays has evaluated the block
 
-	served         map[wire.PeerID]*[2]bitset    // leaves that this peer has sent to each peer on request, by part
 	completedAfter map[wire.PeerID]time.Duration // how long each peer took to complete the block
 	missingShare   float64                       // sum over missingPeers of the share of the body that was missing in the peer's pool
 	missingPeers   int                           // number of peers that have completed the block, without those with an almost empty pool
@@ -39,6 +38,7 @@ type partProgress struct {
 	extra    int                            // number of leaves sent in addition to the planned ones
 	replaced int                            // number of extra leaves that were sent to replace withheld ones
 	reports  map[wire.PeerID]*missingReport // the last report of each peer
+	served   map[wire.PeerID]bitset         // see servedTo
 }
 
 // shardState is the producer's state of a leaf.
@@ -60,12 +60,12 @@ type missingReport struct {
 
 func newSourceBlock(relays []wire.PeerID, d message.Block, neighbours int) *sourceBlock {
 	newProgress := func(leaves int) *partProgress {
-		return &partProgress{leaves: make([]shardState, leaves), planned: newBitset(leaves), reports: map[wire.PeerID]*missingReport{}}
+		return &partProgress{leaves: make([]shardState, leaves), planned: newBitset(leaves), reports: map[wire.PeerID]*missingReport{}, served: map[wire.PeerID]bitset{}}
 	}
 	return &sourceBlock{
 		relays: relays, neighbours: neighbours, list: newProgress(d.IDListCode.Leaves()), body: newProgress(d.BodyCode.Leaves()),
 		reporters: map[wire.PeerID]bool{}, assigned: map[wire.PeerID]int{},
-		suspects: map[wire.PeerID]bool{}, completedAfter: map[wire.PeerID]time.Duration{}, served: map[wire.PeerID]*[2]bitset{},
+		suspects: map[wire.PeerID]bool{}, completedAfter: map[wire.PeerID]time.Duration{},
 	}
 }
 
@@ -100,17 +100,12 @@ func (s *Spreader) reportsGoTo(b *entry) []wire.PeerID {
 	return slices.DeleteFunc(to, func(p wire.PeerID) bool { return s.byID[p] == nil })
 }
 
-// servedTo returns the leaves of a part that this peer has sent to another peer on request.
-func (source *sourceBlock) servedTo(p wire.PeerID, part message.Part) bitset {
-	served := source.served[p]
-	if served == nil {
-		served = &[2]bitset{newBitset(len(source.list.leaves)), newBitset(len(source.body.leaves))}
-		source.served[p] = served
+// servedTo returns the leaves that this peer has sent to another peer on request.
+func (progress *partProgress) servedTo(p wire.PeerID) bitset {
+	if progress.served[p] == nil {
+		progress.served[p] = newBitset(len(progress.leaves))
 	}
-	if part == message.PartBody {
-		return served[1]
-	}
-	return served[0]
+	return progress.served[p]
 }
 
 // medianCompletion returns the median time that peers took to complete the block.

@@ -112,12 +112,10 @@ func New(cfg Config, seed uint64) *Spreader {
 	s := &Spreader{
 		cfg: cfg, rng: rand.New(rand.NewPCG(seed, 0x737072656164)), // "spread" in ASCII
 		peers: make([]*neighbour, 0, wire.UsualNeighbours), byID: make(map[wire.PeerID]*neighbour, wire.UsualNeighbours), blocks: map[uint64]*entry{},
-		timeout: cmp.Or(cfg.Timeout, DefaultTimeout),
+		timeout: cmp.Or(cfg.Timeout, DefaultTimeout), stripeInterval: firstGap, model: sendModel{missingShare: firstMissingShare, lossShare: firstLossShare},
 	}
-	s.model.begin()
 	s.shared.begin()
 	s.forests = []*forest{&s.shared}
-	s.stripeInterval = firstGap
 	s.pacer.window, s.pacer.rate = firstWindow, firstRate
 	return s
 }
@@ -293,7 +291,7 @@ func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *me
 	s.closeRequests(now, b, m)
 	isExtra := m.Relay && m.Striped && s.isProducerOf(b, from.id) // the producer sends these leaves since many peers lack them
 	// Children in the stripe may lack the shards. Only the parent is believed, or any member could repeat a block along a whole tree.
-	isAwaited := b.isDetour(m) && b.forest.byStripe[m.ViaStripe-1].parent == from || !b.isDetour(m) && m.Striped && b.part(m.Part).settle(m.Span)
+	isAwaited := b.isDetour(m) && b.forest.byStripe[m.ViaStripe-1].parent == from || !b.isDetour(m) && m.Striped && b.part(m.Part).owed.take(m.Span) > 0
 	if !isExtra && !isAwaited {
 		return
 	}
@@ -396,7 +394,7 @@ func (s *Spreader) Completed(now time.Time, id block.ID) {
 	b.repair.offers = nil
 	s.completeStripes(now, b)
 	if to := s.reportsGoTo(b); len(to) > 0 && b.planned > 0 {
-		s.effects.Add(effect.Send{To: to, Msg: &message.BlockComplete{ShortBlockID: b.block.ShortID(), PoolMisses: b.poolMisses, Outstanding: b.outstanding()}})
+		s.effects.Add(effect.Send{To: to, Msg: &message.BlockComplete{ShortBlockID: b.block.ShortID(), PoolMisses: b.poolMisses, Outstanding: runsOf(b.awaited(b.body))}})
 	}
 	s.unwatchIdle()
 	for len(s.byHeight) > keptBlocks && s.byHeight[0].body.complete {

@@ -124,7 +124,9 @@ func (s *Spreader) completeStripes(now time.Time, b *entry) {
 				continue
 			}
 			if b.isSmooth() && s.overdueAt(b, i).After(now) {
-				b.part(part).owe(leaves)
+				for _, leaf := range leaves {
+					b.part(part).owed.add(leaf)
+				}
 				continue
 			}
 			for n := range s.receivers(b.forest, i) {
@@ -209,11 +211,14 @@ func (b *entry) plannedLeaves(part message.Part) iter.Seq[int] {
 	}
 }
 
-// plannedRange returns the first leaf of plannedLeaves, and the one after the last.
+// plannedRange returns the first leaf of plannedLeaves, and the one after the last. Of a cold body, these are all data leaves and some
+// parity. Of a warm body, they are only parity.
 func (b *entry) plannedRange(part message.Part) (first, end int) {
-	planned := message.Run{Count: listLeaves(b.list.geometry)}
-	if part == message.PartBody {
-		planned = b.plannedRun()
+	if part != message.PartBody {
+		return 0, listLeaves(b.list.geometry)
 	}
-	return planned.First, min(planned.First+planned.Count, b.part(part).geometry.Leaves())
+	if !b.isCold() {
+		first = b.body.geometry.DataLeaves()
+	}
+	return first, min(first+b.planned, b.body.geometry.Leaves())
 }

@@ -23,6 +23,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/finality"
 	"grapevine/internal/intercept"
+	"grapevine/internal/txroute"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/p2p"
@@ -269,6 +270,14 @@ func (d *Driver) SetMemberNames(members []wire.PeerID) {
 
 // ErrStopped means that the node stopped before the work was done.
 var ErrStopped = errors.New("the node is stopping")
+
+// SetKnownMembers sets the number of members including unverified ones, which shows whether this peer reaches all of them.
+func (d *Driver) SetKnownMembers(n int) {
+	d.post(func(l *loop, _ time.Time) {
+		l.core.SetKnownMembers(n)
+		l.publisher.with(func(c *txroute.Core, _ time.Time) { c.SetKnownMembers(n) })
+	})
+}
 
 // SetMembers sets the number of members, and the heights of the neighbours' first and last blocks.
 func (d *Driver) SetMembers(n int, chains map[wire.PeerID]p2p.Chain) {

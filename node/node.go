@@ -386,6 +386,7 @@ func (n *Node) updateMembers(ctx context.Context) error {
 			timer.Reset(memberUpdateInterval)
 			c := n.host.Census()
 			n.driver.SetMembers(c.Alive, c.Chains)
+			n.driver.SetKnownMembers(n.host.KnownMembers())
 			n.findNextBlock()
 			if n.arrivalsWatched.Load() {
 				n.updateMemberNames()

@@ -39,6 +39,11 @@ func (h *Host) census() Census {
 	return c
 }
 
+// KnownMembers returns the number of live members and of unverified ones: see membership.Core.Known. It returns zero unless the host runs.
+func (h *Host) KnownMembers() int {
+	return query(h, func(answer chan<- int) any { return getKnown{answer} })
+}
+
 // Totals are sums over all live members, this host included.
 type Totals struct {
 	FromView  membership.Totals // computed from the membership table

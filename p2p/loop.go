@@ -38,6 +38,7 @@ type (
 
 	// Queries, to which the loop sends the answer.
 	getMembers struct{ answer chan<- []Member }
+	getKnown   struct{ answer chan<- int }
 	getCensus  struct{ answer chan<- Census }
 	getTotals  struct{ answer chan<- Totals }
 	findBlock  struct {
@@ -184,6 +185,8 @@ func (h *Host) handle(now time.Time, ev any) error {
 		h.members.Suggest(now, ev.Contact)
 	case getMembers:
 		ev.answer <- h.listMembers(now)
+	case getKnown:
+		ev.answer <- h.members.Known()
 	case getCensus:
 		ev.answer <- h.census()
 	case findBlock:

@@ -161,6 +161,9 @@ func (p *Peer) SetMembers(n int) {
 	p.observe.SetMembers(n)
 }
 
+// SetKnownMembers sets the number of members including unverified ones, which shows whether this peer reaches all of them.
+func (p *Peer) SetKnownMembers(n int) { p.spread.SetKnownMembers(n) }
+
 // SetMemberNames sets the members' peer IDs, by the short IDs that reports of arrivals contain (message.ShortPeerID).
 func (p *Peer) SetMemberNames(names map[uint64]wire.PeerID) { p.observe.SetMemberNames(names) }
 

@@ -8,6 +8,7 @@
 //	source.go     how much parity to send: from the age of the transactions, and from what pools lacked in the last blocks
 //	extra.go      more parity after losses, and relays that withhold shards
 //	probation.go  the probe that a new relay has to pass before cold blocks depend on it
+//	reach.go      members behind firewalls, which would relay to only some peers
 //	repair.go     overdue leaves
 //
 // If the network is not a full mesh, each leaf travels along the tree of its stripe.

@@ -35,6 +35,7 @@ func (s *Spreader) rateSettled(now time.Time) {
 		if b.source != nil && !b.source.isRated && (len(b.source.completedAfter) >= len(s.peers) || now.Sub(b.firstSeen) >= settleTime) {
 			b.source.isRated = true
 			s.rateRelays(b)
+			s.rateLeavingOut(b)
 		}
 	}
 }

@@ -109,6 +109,7 @@ func (s *Spreader) queueBlock(now time.Time, d message.Block, unpooled Unpooled,
 	if s.cfg.PullOnly || len(relays) == 0 {
 		return 0
 	}
+	s.leaveOutPartial(b)
 	s.pacer.inStripes = !s.fullMesh()
 	s.pacer.begin(now)
 	if !s.fullMesh() && !s.isRootOrderer(b.forest) {

@@ -13,6 +13,7 @@ import (
 // sourceBlock is the additional state of a block that this peer has produced.
 type sourceBlock struct {
 	relays    []wire.PeerID       // neighbours that relay the block, in the order in which they receive shards
+	leftOut   []wire.PeerID       // see leaveOutPartial
 	nextRelay int                 // index in relays of the relay for the next group
 	assigned  map[wire.PeerID]int // bytes of shards by relay
 

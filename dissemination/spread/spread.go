@@ -55,6 +55,8 @@ type neighbour struct {
 	slowBlocks      int    // number of blocks for which the neighbour was last excluded as a relay
 	hasDelivered    bool   // the neighbour has sent new shards
 	missedBlocks    int    // number of blocks in which it was overdue as a parent, since it last sent shards
+	reach           int    // number of neighbours that the neighbour has reported (reach.go); zero: it reaches all members
+	toldReach       int    // the number that this peer has reported to it
 	relay           relayState
 	latency         time.Duration // one-way latency; zero: unknown
 	link            treeLink      // in the shared forest
@@ -65,32 +67,33 @@ type neighbour struct {
 // Spreader is one peer's protocol state for coded blocks. It is not safe for concurrent use, starts no goroutine, and
 // gets the current time as an argument.
 type Spreader struct {
-	cfg            Config
-	rng            *rand.Rand
-	peers          []*neighbour // ascending by id
-	byID           map[wire.PeerID]*neighbour
-	orderers       message.Orderers
-	members        int               // number of the network's members
-	tip            uint64            // height of the last accepted block
-	blocks         map[uint64]*entry // by ShortID
-	byHeight       []*entry          // ascending by height
-	timed          []*entry          // those of byHeight that may have a deadline
-	early          []earlyShards     // in order of arrival
-	earlyBytes     int               // size of early
-	timeout        time.Duration     // time-out of the next request
-	answerTime     deadline.AnswerTime
-	answerRTT      rttEstimate   // estimates how much longer an answer takes than the round-trip time to the neighbour
-	maxTimeout     time.Duration // three times the round-trip time to the most distant neighbour
-	hasProduced    bool          // this peer has sent a block of its own to relays
-	cautiousUntil  time.Time     // until when this peer does not rely on the trees for a stream (stream.go)
-	model          sendModel
-	pacer          pacer
-	shared         forest
-	forests        []*forest       // the shared forest, and then the own forests of several orderers, ascending by id
-	stripeInterval time.Duration   // average time between two shards of a stripe
-	scratch        []time.Duration // buffer of medianRTT
-	effects        effect.List
-	stats          Stats
+	cfg              Config
+	rng              *rand.Rand
+	peers            []*neighbour // ascending by id
+	byID             map[wire.PeerID]*neighbour
+	orderers         message.Orderers
+	members          int               // number of the network's members
+	tip              uint64            // height of the last accepted block
+	blocks           map[uint64]*entry // by ShortID
+	byHeight         []*entry          // ascending by height
+	timed            []*entry          // those of byHeight that may have a deadline
+	early            []earlyShards     // in order of arrival
+	earlyBytes       int               // size of early
+	timeout          time.Duration     // time-out of the next request
+	answerTime       deadline.AnswerTime
+	answerRTT        rttEstimate   // estimates how much longer an answer takes than the round-trip time to the neighbour
+	maxTimeout       time.Duration // three times the round-trip time to the most distant neighbour
+	hasProduced      bool          // this peer has sent a block of its own to relays
+	cautiousUntil    time.Time     // until when this peer does not rely on the trees for a stream (stream.go)
+	ignoreReachUntil uint64        // see rateLeavingOut
+	model            sendModel
+	pacer            pacer
+	shared           forest
+	forests          []*forest       // the shared forest, and then the own forests of several orderers, ascending by id
+	stripeInterval   time.Duration   // average time between two shards of a stripe
+	scratch          []time.Duration // buffer of medianRTT
+	effects          effect.List
+	stats            Stats
 }
 
 // Stats counts the spreader's events since New.

@@ -203,7 +203,7 @@ func (f *forest) latencyVia(n *neighbour, stripe int) uint8 {
 // OnStripes handles the latencies that a neighbour advertises.
 func (s *Spreader) OnStripes(now time.Time, from wire.PeerID, m *message.Stripes) {
 	n, f := s.sender(from, m.Forest)
-	if n == nil {
+	if s.noteReach(from, m) || n == nil {
 		return
 	}
 	if m.Resend {

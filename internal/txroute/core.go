@@ -87,6 +87,7 @@ type Core struct {
 	rng     *rand.Rand
 	table   table
 	members int
+	known   int    // see SetKnownMembers
 	height  uint64 // of the last block
 
 	resendAt, retryAt time.Time         // when resend and retry are due; zero: never

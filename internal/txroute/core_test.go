@@ -122,6 +122,23 @@ func TestFullMesh(t *testing.T) {
 	}
 }
 
+// A member that only dials out reaches half of a full mesh. An open network does not count the other half as members.
+func TestMemberBehindAFirewallRoutes(t *testing.T) {
+	for _, members := range []int{9, 5} {
+		c, now := New(Config{Self: "a", MeshDegree: 3, Pending: func() []*block.Tx { return nil }}, 1), time.Unix(1000, 0)
+		c.SetOrderers(now, []wire.PeerID{"A"})
+		for _, id := range "Abcd" {
+			c.PeerUp(now, wire.PeerID(id), true, delay)
+		}
+		c.SetMembers(now, members)
+		c.SetKnownMembers(9)
+		c.Submit(now, []*block.Tx{testTx(0, 200)})
+		if c.Tick(now); c.Stats() != (Stats{Routed: 1}) {
+			t.Errorf("counts %+v with %d verified members of 9, want the transaction routed", c.Stats(), members)
+		}
+	}
+}
+
 func TestFaultyRelayIsAvoided(t *testing.T) {
 	for name, links := range map[string][]string{
 		"it drops":                   {"ax", "xA", "ab", "bc", "cA"},

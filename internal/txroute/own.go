@@ -23,6 +23,9 @@ func (c *Core) Submit(now time.Time, list []*block.Tx) {
 // Received records the size of new transactions that other peers have sent to all, directly or by GossipSub.
 func (c *Core) Received(bytes int) { c.uplink.Received(bytes) }
 
+// SetKnownMembers sets the number of members including unverified ones. It is a claim, so it only makes this peer prefer routing.
+func (c *Core) SetKnownMembers(n int) { c.known = n }
+
 // publish sends the batcher's next batch. Earlier is the number of batches that have left at the same moment.
 func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	// Changes of the rules and markers are rare, and often the remedy for a faulty orderer.
@@ -32,12 +35,12 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	// A peer that is no orderer yet lacks the routed transactions, so that direct ones would overtake them there.
 	followsRouted := slices.ContainsFunc(batch, func(t *block.Tx) bool { return c.flights.lastOf[t.Sender] != nil })
 	switch {
-	case (!canRoute || c.fullMesh() && !followsRouted) && c.maySendToAll(now, m):
+	case (!canRoute || c.fullMesh() && !followsRouted && c.reachesMost(c.known)) && c.maySendToAll(now, m):
 		c.introduce(batch)
 		c.stats.Direct += uint64(len(batch))
 		c.effects = append(c.effects, Send{To: c.table.ids(func(*neighbour) bool { return true }), Msg: m, Own: true})
 		c.batcher.SentTo(now, len(batch), len(c.table.neighbours))
-	case canRoute && (!c.fullMesh() || c.reachesMost()): // in a full mesh, the uplink is too small for a copy to each neighbour
+	case canRoute: // in a full mesh, many members are no neighbours, or the uplink is too small for a copy to each
 		c.route(now, batch, earlier)
 	default:
 		c.stats.Gossiped += uint64(len(batch))
@@ -48,9 +51,9 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 
 // reachesMost reports whether nearly all members are neighbours. After a start, the neighbours are the only known members, so that
 // batches are sent directly while GossipSub has no mesh yet.
-func (c *Core) reachesMost() bool {
+func (c *Core) reachesMost(members int) bool {
 	neighbours := len(c.table.neighbours)
-	others := max(c.members-1, neighbours)
+	others := max(members-1, neighbours)
 	return neighbours > 0 && others >= membersPerDistant*(others-neighbours)
 }
 
@@ -58,7 +61,7 @@ func (c *Core) reachesMost() bool {
 // send as many copies, and the neighbours would forward them to each other.
 func (c *Core) maySendToAll(now time.Time, m *message.Txs) bool {
 	n := len(c.table.neighbours)
-	return c.reachesMost() && (n <= c.cfg.MeshDegree || c.uplink.Allow(now, n*message.Size(m)))
+	return c.reachesMost(c.members) && (n <= c.cfg.MeshDegree || c.uplink.Allow(now, n*message.Size(m)))
 }
 
 // route sends the batcher's next batch towards all orderers. The batches of a burst take different relays, since the congestion window

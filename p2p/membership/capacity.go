@@ -128,6 +128,6 @@ func (c *Core) evict(now time.Time, m *member) {
 		c.expire(now)
 	}
 	if len(c.remembered.tombstones) < maxTombstones {
-		c.remembered.tombstones[m.Owner] = tombstone{m.Incarnation, m.facts().hash, now.Add(tombstoneFor)}
+		c.remembered.tombstones[m.Owner] = tombstone{m.Incarnation, m.facts().hash, now.Add(tombstoneFor), !m.verified}
 	}
 }

@@ -402,6 +402,18 @@ func (c *Core) Stats() Stats { return c.stats }
 // Size returns the number of live members. It includes this peer, but no tentative members.
 func (c *Core) Size() int { return c.view.live }
 
+// Known is like Size, but includes tentative members, also those that were evicted lately. Members that only dial out can never verify
+// each other in a permissionless network. Any neighbour can raise the result by inventing members.
+func (c *Core) Known() int {
+	known := c.view.live + c.view.tentative
+	for _, t := range c.remembered.tombstones {
+		if t.wasTentative {
+			known++
+		}
+	}
+	return known
+}
+
 // sinceStart converts a time to the duration since the core was created, which is how member stores times.
 func (c *Core) sinceStart(now time.Time) time.Duration { return now.Sub(c.started) }
 

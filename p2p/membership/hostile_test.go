@@ -374,6 +374,9 @@ func TestTentativeMembersCannotProlongTheirDials(t *testing.T) {
 	if c.view.get(made) != nil {
 		t.Errorf("it is in the view after %d failed dials", maxFailedDials)
 	}
+	if c.Size() != 1 || c.Known() != 2 { // it may be behind a firewall
+		t.Errorf("%d members are live and %d known, want 1 and 2", c.Size(), c.Known())
+	}
 }
 
 // An attacker cannot suppress heartbeats by repeating the ones that it receives.

@@ -23,9 +23,10 @@ type reachedPeer struct {
 
 // tombstone refuses old records of an evicted member, which would add the member to the view again.
 type tombstone struct {
-	incarnation uint64   // records with this incarnation or a lower one are refused
-	record      block.ID // hash of the last refused record; if none was refused yet, of the evicted member's record
-	until       time.Time
+	incarnation  uint64   // records with this incarnation or a lower one are refused
+	record       block.ID // hash of the last refused record; if none was refused yet, of the evicted member's record
+	until        time.Time
+	wasTentative bool
 }
 
 // onConnected handles a connection to a member, which verifies it.

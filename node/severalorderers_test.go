@@ -119,7 +119,7 @@ func newNetworkConfigured(t *testing.T, nodes int, o genesis.Ordering, change fu
 func genesisOrderedBy(t *testing.T, o genesis.Ordering) *genesis.Genesis {
 	t.Helper()
 	g, err := genesis.New(genesis.Genesis{
-		ChainID: "test", Ordering: o, Admission: genesis.Admission{Type: "open"},
+		ChainID: "test", Ordering: o, Admission: genesis.Admission{Type: "open"}, Coding: genesis.ReedSolomon,
 		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(administrator.Public())}, Threshold: 1},
 	})
 	if err != nil {

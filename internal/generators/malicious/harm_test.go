@@ -56,7 +56,10 @@ type reference struct {
 // atLeast makes sure that there are so many runs.
 func (r *reference) atLeast(runs int) {
 	for ; r.runs < runs; r.runs++ {
-		f, w := measure(r.t, r.setup, r.strategies, nil, 0), &r.worst
+		// A near member that cooperates is a shortcut between all others. The comparison is with the network as it would be without that.
+		s, c := r.setup, *r.setup.Lasting
+		c.Near, s.Lasting = false, &c
+		f, w := measure(r.t, s, r.strategies, nil, 0), &r.worst
 		if fmt.Println("undisturbed:", f); f.pending > 0 {
 			explore.Fail("a transaction is lost although the member follows the protocol", "%v", f)
 		}

@@ -89,11 +89,16 @@ func (q *answerQueue) isCurrent() bool { return q.answers.get(q.to)[q.lane] == q
 func (q *answerQueue) put(m message.Message) bool { return q.awaitRoom() && q.send(q.to, m) }
 
 func (d *Driver) laneHasRoom(to wire.PeerID, lane wire.Lane) bool {
-	queued := d.cfg.Host.Queued(to, lane)
-	for other := lane + 1; lane == wire.Shards && other < wire.NumLanes; other++ {
-		queued += d.cfg.Host.Queued(to, other)
+	first, end, room := lane, lane+1, maxQueuedAnswers
+	if lane == wire.Txs { // blocks go first, or a member's backlog would take their share of the connection
+		first, end, room = wire.Bodies, wire.NumLanes, maxQueuedWanted
+	} else if lane == wire.Shards {
+		end = wire.NumLanes
 	}
-	return queued <= maxQueuedAnswers && (lane != wire.Txs || queued <= maxQueuedWanted)
+	for l := first; l < end; l++ {
+		room -= d.cfg.Host.Queued(to, l)
+	}
+	return room >= 0
 }
 
 // hasAnswerRoom reports whether more requested shards may wait for a neighbour.

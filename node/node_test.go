@@ -40,6 +40,7 @@ type testNetwork struct {
 	sender     sig.Key
 	nonce      uint64
 	bandwidth  int                                          // of each link, in bits per second; zero: usualLink
+	downlink   int                                          // if it differs from bandwidth
 	latency    atomic.Int64                                 // one way, in nanoseconds
 	partition  atomic.Pointer[func(from, to net.Addr) bool] // reports which packets are lost; nil: none
 	censored   atomic.Pointer[censorship]                   // nil: none
@@ -135,10 +136,11 @@ func (w *testNetwork) runAll() {
 // linkConfig returns a configuration with the i-th address of the simulated network.
 func (w *testNetwork) linkConfig(i int) node.Config {
 	ip, link := simnet.IntToPublicIPv4(i), simnet.LinkSettings{BitsPerSecond: cmp.Or(w.bandwidth, usualLink)}
+	down := simnet.LinkSettings{BitsPerSecond: cmp.Or(w.downlink, link.BitsPerSecond)}
 	return node.Config{
 		Listen: []string{fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", ip)}, SourceIP: ip,
 		ListenPacket: func(a *net.UDPAddr) (net.PacketConn, error) {
-			return &partitionedConn{w.net.NewEndpoint(a, simnet.NodeBiDiLinkSettings{Uplink: link, Downlink: link}), w}, nil
+			return &partitionedConn{w.net.NewEndpoint(a, simnet.NodeBiDiLinkSettings{Uplink: link, Downlink: down}), w}, nil
 		},
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/deadline"
 	"grapevine/internal/bft"
+	"grapevine/internal/cutting"
 )
 
 // roundMargin is how much longer the default time-out of a round is than the time for which a leader collects transactions. It
@@ -45,6 +46,7 @@ type bftMember struct {
 	waitsForTxs bool              // the next transaction may change what the core does
 	shareAt     time.Time         // pools are not compared before this time
 	drafted     uint64            // the height of its last draft; if that block begins a term, earlier wishes end with it
+	window      cutting.Window
 	marker      marker
 	history     roundHistory
 }
@@ -81,12 +83,14 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 	}
 	m.advance(ctx, now)
 	if m.core.WantsDraft() {
+		m.drafter.maxBytes = m.window.Limit(len(m.rules.Orderers) * maxWatchedBytes) // the batches of all orderers fit
 		draft, err := m.nextDraft(ctx, now, state)
 		if err != nil {
 			return err
 		}
 		if b := draft.Block(); b != nil {
 			m.proposed[b.ID()], m.drafted = b, b.Height
+			m.window.Cut(now, b.Height, int(b.BodySize))
 			m.core.Propose(draft)
 			m.spread(ctx, b)
 			m.advance(ctx, now)
@@ -125,6 +129,7 @@ func (m *bftMember) follow(now time.Time, state *chain.State) (err error) {
 	if m.core == nil {
 		m.core = bft.New(now, m.coreConfig(), set, parent, m.first)
 	} else {
+		m.window.Appended(now, m.tip.Height, m.core.Timeout())
 		m.core.Appended(now, set, parent)
 	}
 	m.forget(m.tip.Height)
@@ -191,6 +196,7 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 		case bft.Equivocation:
 			m.noteEquivocation(now, &e)
 		case bft.RoundChanged:
+			m.window.RoundChanged()
 			m.noteRoundChange(now, e)
 		}
 	}

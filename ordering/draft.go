@@ -18,6 +18,7 @@ type drafter struct {
 	pool     *mempool.Pool
 	settings CutterConfig
 	check    valid.Checker
+	maxBytes int // lowers PreferredBytes, but not the size at which a block is due; zero: no limit
 
 	rules        *chain.Rules // the rules for the next block, as of the last call of setRules
 	cutterConfig CutterConfig // settings with defaults, and within the limits of rules
@@ -72,6 +73,9 @@ func (d *drafter) next(now time.Time, state *chain.State) (*valid.Block, error) 
 // the pool has not processed the tip yet, or had transactions that are committed.
 func (d *drafter) makeBlock(now, arrivedBy time.Time, state *chain.State) (*valid.Block, error) {
 	cfg := d.cutterConfig
+	if d.maxBytes > 0 {
+		cfg.PreferredBytes = min(cfg.PreferredBytes, d.maxBytes)
+	}
 	txs := d.pool.Select(arrivedBy, state.Tip.Height+1, cfg.MaxTxs, cfg.PreferredBytes, cfg.AbsoluteBytes)
 	if len(txs) == 0 {
 		return nil, nil

@@ -12,7 +12,7 @@
 //   - Each block costs an application a commit, during which it checks nothing. Under load it gets time for the next transactions.
 //
 // A full block waits only for the backlog. No rule delays a block for more than MaxDelay after the last one, except that a single orderer
-// waits a little longer for the backlog.
+// waits a little longer for the backlog. With BFT, a Window also limits the size of a block.
 //
 // The package is sans-IO: one goroutine owns the Core, and the time is an argument.
 package cutting

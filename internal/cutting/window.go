@@ -1,0 +1,49 @@
+package cutting
+
+import (
+	"math"
+	"time"
+)
+
+// Window limits the blocks of a BFT leader to what its links deliver within the round time-out. Without it, any member could have
+// correct leaders replaced, by giving them a backlog that only they hold. The zero value sets no limit.
+type Window struct {
+	isLimited bool
+	bytes     float64
+
+	height uint64 // of this orderer's block that is on its way; zero: there is none
+	size   int    // of its body
+	cutAt  time.Time
+}
+
+// Limit returns the largest body that the next block should have, which is at least least.
+func (w *Window) Limit(least int) int {
+	if !w.isLimited {
+		return math.MaxInt
+	}
+	return max(least, int(min(w.bytes, math.MaxInt32)))
+}
+
+// Cut records that this orderer has proposed a block.
+func (w *Window) Cut(now time.Time, height uint64, bodyBytes int) {
+	w.height, w.size, w.cutAt = height, bodyBytes, now
+}
+
+// Appended records the height of the ledger. A block may take two thirds of the time-out, since the watch against censorship allows for
+// two blocks in one and a half. The estimate assumes that all of a block's time grows with its size, and so errs on the small side.
+func (w *Window) Appended(now time.Time, height uint64, timeout time.Duration) {
+	if w.height == 0 || height < w.height {
+		return
+	}
+	took, allowed := max(now.Sub(w.cutAt), 1), timeout*2/3
+	fits := float64(w.size) * float64(allowed) / float64(took)
+	if w.height = 0; took > allowed {
+		w.isLimited, w.bytes = true, fits
+	} else {
+		w.bytes = max(w.bytes, fits)
+	}
+}
+
+// RoundChanged makes the next block small. The last leader may have failed by its block's size, and a new leader sends its first block to
+// each orderer itself.
+func (w *Window) RoundChanged() { *w = Window{isLimited: true} }

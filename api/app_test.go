@@ -9,6 +9,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/app"
 	"grapevine/block"
+	"grapevine/internal/execution"
 	"grapevine/mempool"
 )
 
@@ -121,5 +122,24 @@ func TestVerdictsWhoseResultsDoNotFit(t *testing.T) {
 	v, err := c.WithWait(maxWait).Submit(t.Context(), first, second)
 	if err != nil || v[0].Execution != ExecutionDone || v[1].Height != 1 || v[1].Execution != ExecutionPending {
 		t.Errorf("the verdicts are %v, %v", v, err)
+	}
+}
+
+// naming answers a query with the name of its client.
+type naming struct{ executed }
+
+func (naming) Query(ctx, _ context.Context, _ app.Query, _ uint64) (*apipb.QueryResponse, error) {
+	return &apipb.QueryResponse{Log: execution.ClientOf(ctx)}, nil
+}
+
+func TestClientWithoutCredentialsIsItsAddress(t *testing.T) {
+	far := &farListener{Memory: NewMemory()}
+	w := newWorld(t, func(c *Config) { c.Listener, c.Public, c.App = far, true, naming{} })
+	w.dial = far.DialContext
+	for from, client := range map[string]string{"192.0.2.1:1": "192.0.2.1", "192.0.2.2:1": "192.0.2.2", "[2001:db8::7]:1": "2001:db8::"} {
+		far.from.Store(&from)
+		w.client = w.newClient(nil)
+		status, body := w.get("/v1/query")
+		w.want(from, status, body, http.StatusOK, `"log":"`+client+`"`)
 	}
 }

@@ -78,16 +78,16 @@ func (s *Server) decide(p *access.Policy, c caller, pattern string) (access.Clie
 // isProbe reports whether a pattern is that of a health check.
 func isProbe(pattern string) bool { return pattern == "GET /healthz" || pattern == "GET /readyz" }
 
-// authorize returns the client's scope, or an error if it may not make a request. Otherwise it watches the request until done is called: cancel is called
+// authorize returns the client, or an error if it may not make a request. Otherwise it watches the request until done is called: cancel is called
 // with the refusal if the client loses its scope meanwhile.
-func (s *Server) authorize(w http.ResponseWriter, r *http.Request, pattern string, cancel context.CancelCauseFunc) (_ access.Scope, done func(), err error) {
+func (s *Server) authorize(w http.ResponseWriter, r *http.Request, pattern string, cancel context.CancelCauseFunc) (_ access.Client, done func(), err error) {
 	c, p := s.callerOf(r), s.authority.Last()
 	if scopeOf(pattern) != access.None { // a probe does not wait for the disk
 		p = s.authority.Refresh()
 	}
 	client, err := s.decide(p, c, pattern)
 	if err != nil {
-		return access.None, nil, s.deny(w, r, err)
+		return access.Client{}, nil, s.deny(w, r, err)
 	}
 	if isGuess := p.Secured && (c.token != "" || len(c.chain) > 0) && client.Name == ""; isGuess { // at an open route
 		s.throttle(w, r)
@@ -96,7 +96,7 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, pattern strin
 		s.cfg.Logger.Info("api operation", "route", pattern, "client", client.Name, "remote", r.RemoteAddr)
 	}
 	if scopeOf(pattern) == access.None {
-		return client.Scope, func() {}, nil
+		return client, func() {}, nil
 	}
 	markClient(r.Context())
 	running := &runningRequest{c, pattern, cancel}
@@ -104,7 +104,7 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, pattern strin
 	if last := s.authority.Last(); last != p { // reconsider may have missed the request
 		s.reconsiderOne(last, running)
 	}
-	return client.Scope, func() { s.running.Delete(running) }, nil
+	return client, func() { s.running.Delete(running) }, nil
 }
 
 // deny counts a refusal and sets its headers. It returns the error for the client.

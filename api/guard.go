@@ -17,6 +17,7 @@ import (
 
 	"grapevine/internal/access"
 	"grapevine/internal/apicall"
+	"grapevine/internal/execution"
 )
 
 // guard passes allowed requests to next, and limits their memory and time.
@@ -37,17 +38,18 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		defer cancel(nil)
 		_, pattern := s.mux.Handler(r)
 		acceptTokenAsPassword(r, pattern)
-		scope, done, err := s.checkClient(p, r, pattern, cancel)
+		client, done, err := s.checkClient(p, r, pattern, cancel)
 		if err != nil {
 			s.refuse(p, r, err)
 			return
 		}
 		defer done()
-		if scope >= access.Read {
+		ctx = execution.WithClient(ctx, cmp.Or(client.Name, from.String()))
+		if client.Scope >= access.Read {
 			h.Set(apicall.NetworkHeader, s.network)
 			h.Add("Access-Control-Expose-Headers", apicall.NetworkHeader)
 		}
-		if scope < access.Submit {
+		if client.Scope < access.Submit {
 			budget.body.release()
 			budget.body = s.reads.open(from)
 		}
@@ -147,7 +149,7 @@ func isMonitoring(r *http.Request) bool {
 const refusedBodyTimeout = time.Second
 
 // checkClient checks a request's host, origin and credentials, by its headers alone. See authorize for cancel and done.
-func (s *Server) checkClient(w http.ResponseWriter, r *http.Request, pattern string, cancel context.CancelCauseFunc) (scope access.Scope, done func(), err error) {
+func (s *Server) checkClient(w http.ResponseWriter, r *http.Request, pattern string, cancel context.CancelCauseFunc) (client access.Client, done func(), err error) {
 	if inReserve(r.Context()) {
 		w.Header().Set("Connection", "close")
 	}
@@ -157,12 +159,12 @@ func (s *Server) checkClient(w http.ResponseWriter, r *http.Request, pattern str
 	}
 	if err := cmp.Or(s.checkHost(r), s.checkOrigin(r)); err != nil {
 		s.cfg.OnRefusal(connect.CodePermissionDenied.String())
-		return access.None, nil, connect.NewError(connect.CodePermissionDenied, err)
+		return access.Client{}, nil, connect.NewError(connect.CodePermissionDenied, err)
 	}
-	if scope, done, err = s.authorize(w, r, pattern, cancel); hasBody(r) && (err != nil || scopeOf(pattern) == access.None) {
+	if client, done, err = s.authorize(w, r, pattern, cancel); hasBody(r) && (err != nil || scopeOf(pattern) == access.None) {
 		control.SetReadDeadline(time.Now().Add(min(refusedBodyTimeout, s.cfg.Stall)))
 	}
-	return scope, done, err
+	return client, done, err
 }
 
 func hasBody(r *http.Request) bool { return r.Body != nil && r.Body != http.NoBody }

@@ -30,6 +30,7 @@ import (
 // Errors: an error means that the application itself has failed, as when its disk is full or its connection is lost. To refuse a
 // transaction or a query, return a Result with a code instead. After an error or a panic in any method, the node is not ready, and
 // calls only Info, with pauses, until it succeeds. It then continues after the height that Info reports, which may be lower than before.
+// While that Info waits for running queries, calls of Check continue.
 //
 // Every method should return soon after its context is done. If one hangs, the node is not ready, but continues to order and to
 // disseminate, and can stop: that call may then outlive node.Node.Run. The node never closes the application.

@@ -26,6 +26,7 @@ type appSubmission struct {
 	*Node
 	accepted map[*block.Tx]bool // by the application
 	room     int                // see maxRefusalBytes
+	release  func()             // returns the current piece's part of the client's share
 }
 
 // submit is dissemination.Intake.Submit with the application's check. Each piece is admitted, checked and pooled before the next. So a
@@ -39,6 +40,14 @@ func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, 
 	all := make([]mempool.Verdict, len(txs))
 	var overload *mempool.Verdict // of a piece, which later ones must not overtake
 	for _, p := range pieces(txs) {
+		if s.release = func() {}; overload == nil && p.txs[0].Kind == block.KindPayload {
+			var err error
+			if s.release, err = n.shares.acquire(ctx, p.bytes); errors.Is(err, dissemination.ErrBusy) {
+				overload = &mempool.Verdict{Status: mempool.Refused, Err: err}
+			} else if err != nil {
+				return nil, err
+			}
+		}
 		if overload != nil {
 			for k, i := range p.indexes {
 				if all[i] = *overload; n.isCommitted(p.txs[k]) {
@@ -48,6 +57,7 @@ func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, 
 			continue
 		}
 		verdicts, err := intake.Submit(ctx, p.txs)
+		s.release()
 		if n.reportRefusals(p.txs, verdicts, func(t *block.Tx) bool { return s.accepted[t] }); err != nil {
 			return nil, err
 		}
@@ -97,6 +107,7 @@ func (n *Node) isCommitted(t *block.Tx) bool {
 // check is dissemination.Intake.CheckBatch. The application gets only transactions that the pool would add, since it may count those that
 // it accepts.
 func (s *appSubmission) check(ctx context.Context, all []*block.Tx) []error {
+	defer s.release() // the journal's sync need not hold up the client's other requests
 	n := s.Node
 	errs := n.pool.Admits(all)
 	var txs []*block.Tx

@@ -46,6 +46,7 @@ type Node struct {
 	app        *execution.Runner // nil: this node has no application
 	results    *results.Store    // nil if app is
 	gateway    *gateway.Gateway  // nil: this node has none
+	shares     shares
 	accepted   acceptedBlocks
 	events     *api.Events
 	tagChanges *tagChanges

@@ -197,6 +197,9 @@ func (c *Client) Commit(ctx context.Context) (err error) {
 	return c.commit(ctx)
 }
 
+// Unanswered implements execution.Abandoner.
+func (c *Client) Unanswered() int { return c.session.Load().unanswered() }
+
 // Query implements app.Application.
 func (c *Client) Query(ctx context.Context, q app.Query) (_ app.Result, err error) {
 	defer c.annotate(&err)

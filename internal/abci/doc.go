@@ -19,7 +19,7 @@
 //     reaches an application that has restarted before the node knows its height, and a query that breaks its connection interrupts
 //     no block.
 //   - A caller that gives up leaves its request on the connection. So a client that hangs up ends no connection, and the Info after a
-//     cancelled FinalizeBlock cannot overtake it.
+//     cancelled FinalizeBlock cannot overtake it. Only a query may be overtaken: Info opens another connection for the next ones.
 //   - No process gets FinalizeBlock or Commit twice for a height: see uncommitted.go.
 //
 // # The extension

@@ -52,9 +52,9 @@ func costlyServer(t *testing.T, extended bool) *lockedServer {
 	})
 }
 
-// keepCalling has a number of callers repeat a call until stop.
+// keepCalling has a number of callers of one client repeat a call until stop.
 func keepCalling(t *testing.T, callers int, call func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(execution.WithClient(t.Context(), "greedy"))
 	var all sync.WaitGroup
 	for range callers {
 		all.Go(func() {
@@ -135,7 +135,7 @@ func TestBlockGoesBeforeQueuedChecks(t *testing.T) {
 				p.start()
 				time.Sleep(time.Second)
 				txs := p.lasting(0, "10ms", 16)
-				defer keepCalling(t, 12, func(ctx context.Context) { p.runner.Check(ctx, txs) })() // more would fill the others' 3 s
+				defer keepCalling(t, 40, func(ctx context.Context) { p.runner.Check(ctx, txs) })()
 				p.wantService(time.Second)
 			})
 		})

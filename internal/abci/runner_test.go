@@ -24,7 +24,10 @@ import (
 	"grapevine/ledger"
 )
 
-var _ execution.Foreign = (*Client)(nil)
+var (
+	_ execution.Foreign   = (*Client)(nil)
+	_ execution.Abandoner = (*Client)(nil)
+)
 
 // peer is a ledger, a store, a runner and a client.
 type peer struct {

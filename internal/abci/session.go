@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -26,6 +27,8 @@ type session struct {
 	// witness carries only Flush, so the application has no reason to close it before its process ends.
 	witness  *connection
 	answered bool // the witness has been answered, so it is not merely in the queue of a listener or of a proxy
+	// abandoned are earlier query connections, whose last query has timed out. They stay open, since its answer shows that it has ended.
+	abandoned []*connection
 
 	ctx     context.Context // ends with the session
 	end     context.CancelCauseFunc
@@ -42,8 +45,12 @@ func newSession() *session {
 	return s
 }
 
-// connect opens the connections that are missing or have ended. They may lead to a later process, until confirm has succeeded.
+// connect opens the connections that are missing or have ended, and replaces one on which a query hangs. They may lead to a later process,
+// until confirm has succeeded.
 func (s *session) connect(ctx context.Context, dial dialer) error {
+	if s.query != nil && s.query.awaitsAnswer() {
+		s.abandoned, s.query = append(s.abandoned, s.query), nil
+	}
 	for _, to := range []**connection{&s.consensus, &s.mempool, &s.query, &s.witness} {
 		isWitness := to == &s.witness
 		if *to != nil && ((*to).ctx.Err() == nil || isWitness) {
@@ -73,6 +80,17 @@ func (s *session) open(socket net.Conn, isWitness bool) *connection {
 	}
 	context.AfterFunc(c.ctx, func() { socket.Close() }) // interrupts a write
 	return c
+}
+
+// unanswered returns the number of abandoned queries that may still run. It closes the connections of the others.
+func (s *session) unanswered() int {
+	s.abandoned = slices.DeleteFunc(s.abandoned, func(c *connection) bool {
+		if !c.awaitsAnswer() {
+			c.end(net.ErrClosed)
+		}
+		return c.ctx.Err() != nil
+	})
+	return len(s.abandoned)
 }
 
 // confirm returns nil if the session's process still runs.
@@ -113,8 +131,11 @@ type connection struct {
 	calls   chan *call // to be written
 	pending chan *call // written or being written
 
-	written  uint64        // the number of calls; owned by the writer
-	answered atomic.Uint64 // the number of calls
+	written, answered atomic.Uint64 // numbers of calls
+}
+
+func (c *connection) awaitsAnswer() bool {
+	return c.ctx.Err() == nil && c.answered.Load() < c.written.Load()
 }
 
 // call is requests of one method, followed by a Flush.
@@ -178,8 +199,7 @@ func (c *connection) write() error {
 		if next.ctx.Err() != nil {
 			continue
 		}
-		c.written++
-		next.number.Store(c.written)
+		next.number.Store(c.written.Add(1))
 		c.pending <- next // the reader has taken the last one
 		if _, err := c.socket.Write(next.frames); err != nil {
 			return fmt.Errorf("sending %s: %w", next.method.name, explained(err))

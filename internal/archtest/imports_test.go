@@ -80,7 +80,7 @@ var packages = []struct {
 	{"ordering/internal/valid", "block", "only a complete check makes a block for which an orderer may vote"},
 	{"ordering/wal", "block durable ordering/internal/logfile ordering/raft", "Raft's state as records"},
 	{"web", "", "the page knows the node by its API alone, as any client does"},
-	{"api", "app internal/gateway internal/refusal/cause internal/apicall internal/access internal/apiconn internal/refusal internal/homefile durable api/apipb api/apipb/apipbconnect api/codec block chain dissemination/arrival genesis ledger mempool proof web", "the face reads ledger and pool, and gets the rest as functions, so that it can be tested without a node"},
+	{"api", "app internal/execution internal/gateway internal/refusal/cause internal/apicall internal/access internal/apiconn internal/refusal internal/homefile durable api/apipb api/apipb/apipbconnect api/codec block chain dissemination/arrival genesis ledger mempool proof web", "the face reads ledger and pool, and gets the rest as functions, so that it can be tested without a node"},
 	{"internal/apicall", "api/apipb api/apipb/apipbconnect api/codec block internal/apiconn internal/refusal", "every client calls a node in one way, and links nothing of it"},
 	{"internal/failover", "api/apipb block internal/apicall internal/apiconn internal/errkind internal/refusal", "programs and commands retry and change peers in one way"},
 	{"client", "api/apipb app block block/sig internal/apicall internal/apiconn internal/failover internal/refusal", "an application's client links neither the store nor the network"},

@@ -1,8 +1,8 @@
 package execution
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,11 +12,13 @@ import (
 )
 
 const (
-	// checkTimeout is how long a submission waits for the check of a piece. Its client then tries again, or turns to another peer.
+	// checkTimeout is how long a submission waits for the check of a unit. Its client then tries again, or turns to another peer.
 	checkTimeout = 3 * time.Second
 	// checkUnit is the number of transactions in one call of Check or Recheck. It is fixed, since cheap transactions say nothing about
 	// the cost of the next ones.
 	checkUnit = 16
+	// idleClient is the client of the rechecks that no submission needs yet.
+	idleClient = "recheck"
 )
 
 // Foreign is implemented by an application that follows ABCI, whose rules differ from those of package app in two ways. It cannot
@@ -42,69 +44,52 @@ func (r *Runner) checkState() uint64 {
 // the first ones and why it cannot check the others now. A slow application takes no transactions, which is the back-pressure that lets it
 // catch up. The caller must add the accepted transactions to the pool, or call NotPooled.
 func (r *Runner) Check(ctx context.Context, txs []*block.Tx) (list []app.Result, _ error) {
-	for len(list) < len(txs) {
-		if s, _ := r.health.now(); s.slow() != nil {
-			return list, r.Status().problemOr(s.slow())
-		}
-		earlier := slices.Clip(list) // they go with a late piece, which could otherwise reach the pool before them
-		late := func(piece []app.Result) { r.poolLate(txs, append(earlier, piece...)) }
-		piece, err := r.checkPiece(ctx, txs[len(list):], late)
-		if list = append(list, piece...); err != nil {
-			return list, err
-		}
-	}
-	return list, nil
-}
-
-// checkPiece returns the results of the first transactions: at least one, or an error.
-func (r *Runner) checkPiece(ctx context.Context, txs []*block.Tx, late func([]app.Result)) ([]app.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	call := reader[[]app.Result]{method: "Check", lane: r.gate.checks, late: late}
-	line, holdsLine := r.checked.line, false
-	if !take(ctx, line) {
-		return nil, errRechecking
-	}
-	line.Release(1)
-	for {
-		list, _, err := read(ctx, ctx, r, call, func() ([]app.Result, error) { return r.checkUnits(ctx, txs) })
-		switch {
-		case err != errGaveWay && err != errDoubted:
-			return list, err
-		case err == errDoubted && !holdsLine:
-			if holdsLine = take(ctx, line); !holdsLine {
-				return nil, errRechecking
-			}
-			defer line.Release(1)
-		}
-	}
-}
-
-// checkUnits checks one unit after the other while it holds the gate. It ends after checkTurn, so that other submissions get their turn.
-func (r *Runner) checkUnits(ctx context.Context, txs []*block.Tx) (list []app.Result, _ error) {
-	check := func(unit []*block.Tx) ([]app.Result, error) { return r.callCheck(r.cfg.App.Check, unit) }
-	if r.checkState() != 0 {
-		if r.checked.turn.Acquire(ctx, 1) != nil {
-			return nil, errRechecking
-		}
-		defer r.checked.turn.Release(1)
-		if err := r.recheck(ctx, false); err != nil {
-			return nil, err
-		}
-		check = r.checkUncounted
-	}
-	begun := time.Now()
+	t := r.gate.newTurn(ctx, checks)
 	for unit := range slices.Chunk(txs, checkUnit) {
-		answers, err := check(unit)
+		if s, _ := r.health.now(); s.slow() != nil {
+			t.leave()
+			return list, cmp.Or(r.Status().Problem, s.slow())
+		}
+		if len(list) > 0 {
+			t.yield()
+		}
+		earlier := slices.Clip(list) // they go with a late unit, which could otherwise reach the pool before them
+		answers, err := r.checkInTurn(ctx, t, unit, func(answers []app.Result) { r.poolLate(txs, append(earlier, answers...)) })
 		if err != nil {
 			return list, err
 		}
 		list = append(list, answers...)
-		if s, _ := r.health.now(); s.doubted || ctx.Err() != nil || time.Since(begun) >= checkTurn || r.gate.isOverdue() {
-			break
+	}
+	t.leave()
+	return list, nil
+}
+
+// checkInTurn checks a unit. Its turns go to the pending transactions first, if the state of Check lacks some. After an error the caller
+// must not use the turn.
+func (r *Runner) checkInTurn(ctx context.Context, t *turn, unit []*block.Tx, late func([]app.Result)) ([]app.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	for ; ; t.yield() {
+		if _, err := r.enter(ctx, ctx, t, 0); err != nil {
+			return nil, err
+		}
+		list, err := read(ctx, t, "Check", func() ([]app.Result, error) {
+			switch {
+			case r.checkState() == 0:
+				return r.callCheck(r.cfg.App.Check, unit)
+			case r.recheckUnit():
+				return nil, nil
+			}
+			return r.checkUncounted(unit)
+		}, func(list []app.Result) {
+			if list != nil {
+				late(list)
+			}
+		})
+		if list != nil || err != nil {
+			return list, err
 		}
 	}
-	return list, nil
 }
 
 // poolLate passes on the transactions that a Foreign application has accepted when nobody waited for its answer any more.
@@ -131,14 +116,11 @@ func (r *Runner) callCheck(check func(context.Context, []*block.Tx) ([]app.Resul
 		}
 		return err
 	})
-	return list, err
+	if err != nil {
+		return nil, err
+	}
+	return list, nil
 }
-
-var (
-	errRechecking = errors.New("the application is busy with the pending transactions")
-	errGaveWay    = errors.New("a block goes first")
-	errDoubted    = errors.New("a call of Info goes first")
-)
 
 // checkUncounted checks new transactions after the pending ones. It does not send a transaction that the state of Check has counted already.
 func (r *Runner) checkUncounted(txs []*block.Tx) ([]app.Result, error) {
@@ -157,56 +139,47 @@ func (r *Runner) checkUncounted(txs []*block.Tx) ([]app.Result, error) {
 	return list, nil
 }
 
-// recheck sends the pending transactions that the state of Check has not counted. It gives way to Info, to an overdue block, and to any
-// block if it is optional.
-func (r *Runner) recheck(ctx context.Context, isOptional bool) error {
-	for {
-		s, _ := r.health.now()
-		if ctx.Err() != nil || isOptional && s.height < r.cfg.Ledger.Tip().Height {
-			return errRechecking
-		}
-		if s.doubted {
-			return errDoubted
-		}
-		if r.gate.isOverdue() {
-			return errGaveWay
-		}
-		txs, passed := r.checked.nextUnit(r.checkState())
-		if len(txs) == 0 {
-			return nil
-		}
-		check := r.cfg.App.Check
-		if passed {
-			check = r.cfg.App.(Foreign).Recheck
-		}
-		list, err := r.callCheck(check, txs)
-		if err != nil {
-			r.checked.fail(txs)
-			if s, _ := r.health.now(); s.doubted { // the failure is not this submission's
-				return errDoubted
-			}
-			return err
-		}
+// recheckUnit sends the next pending transactions that the state of Check has not counted, and reports whether there were any. Their
+// failure is not that of the submission whose turn it is.
+func (r *Runner) recheckUnit() bool {
+	txs, passed := r.checked.nextUnit(r.checkState())
+	if len(txs) == 0 {
+		return false
+	}
+	check := r.cfg.App.Check
+	if passed {
+		check = r.cfg.App.(Foreign).Recheck
+	}
+	if list, err := r.callCheck(check, txs); err != nil {
+		r.checked.fail(txs)
+	} else {
 		r.checked.pass(txs, list)
+	}
+	return true
+}
+
+// recheckWhileIdle rebuilds the state of Check before a submission needs it, unless a block waits. The Cosmos SDK also simulates
+// transactions on that state.
+func (r *Runner) recheckWhileIdle(ctx context.Context) {
+	for {
+		changed := r.Changed()
+		t := r.gate.newTurn(WithClient(ctx, idleClient), checks)
+		for ; r.wantsRecheck(); t.yield() {
+			if _, err := r.enter(ctx, ctx, t, 0); err != nil || !r.wantsRecheck() {
+				break
+			}
+			r.recheckUnit()
+		}
+		t.leave()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
-// recheckWhileIdle rebuilds the state of Check before a submission needs it. The Cosmos SDK also simulates transactions on that state.
-// It never waits, since its caller executes the blocks. A submission that has the turn does the same work.
-func (r *Runner) recheckWhileIdle(ctx context.Context) {
-	if r.Unavailable() != nil || !r.checked.isBehind(r.checkState()) {
-		return
-	}
-	if r.endTurn(); !r.gate.checks.tryEnter() {
-		return
-	}
-	if !r.checked.turn.TryAcquire(1) {
-		r.gate.checks.leave()
-		return
-	}
-	go func() {
-		defer r.gate.checks.leave()
-		defer r.checked.turn.Release(1)
-		r.recheck(ctx, true) // the loop or the next submission continues after an error
-	}()
+func (r *Runner) wantsRecheck() bool {
+	s, _ := r.health.now()
+	return s.height >= r.cfg.Ledger.Tip().Height && r.checked.isBehind(r.checkState())
 }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"golang.org/x/sync/semaphore"
-
 	"grapevine/app"
 	"grapevine/block"
 )
@@ -16,12 +14,8 @@ import (
 const maxUnpooled = 1 << 16
 
 // checked is what the state of a Foreign application's Check has to count. The pool cannot tell that: it gets a transaction after its
-// check, and loses it before its execution.
+// check, and loses it before its execution. The gate admits one check at a time, so the order of the calls is that of pending.
 type checked struct {
-	turn *semaphore.Weighted // held during the calls, so that their order is that of pending
-	// line is held in turn by the submissions that another one's failure has sent back to wait for Info. New ones pass through it.
-	line *semaphore.Weighted
-
 	mu      sync.Mutex
 	pending []*pendingTx // this peer's clients' transactions that are not executed yet, in the order of their acceptance
 	byID    map[block.ID]*pendingTx

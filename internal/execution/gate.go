@@ -2,118 +2,244 @@ package execution
 
 import (
 	"context"
-	"sync/atomic"
+	"slices"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/semaphore"
-
-	"grapevine/app"
 )
 
 const (
-	// maxReaders is the maximum number of concurrent calls of Check, and that of Query (a guess).
-	maxReaders = 64
-	// checkTurn is how long checks may begin new units while the loop waits for them. Without it, a chain that always has a block waiting
-	// would admit one unit for each block, however cheap that unit is.
-	checkTurn = 100 * time.Millisecond
+	// maxReaders is the maximum number of concurrent calls of Check, and that of Query. maxOfClient is one client's share (guesses).
+	maxReaders, maxOfClient = 64, 8
+	// checkGrace is how long the checks that have come before a block may begin further units. Without it, a chain that always has a block
+	// waiting would admit one unit for each block, however cheap that unit is.
+	checkGrace = 100 * time.Millisecond
 )
 
-// gate keeps checks and queries apart from the loop's calls. Its rules are:
+// kind is that of a reader's calls.
+type kind int
+
+const (
+	checks kind = iota
+	queries
+)
+
+// gate decides whose call the application gets next. Readers wait here and not in the application, where they could be neither reordered
+// nor dropped. The rules are:
 //
-//   - The application gets work in units whose size no client chooses: one query, or checkUnit transactions.
-//   - Between units a waiting block goes first: before a query at once, and before a check after checkTurn.
-//   - The loop waits for the queries first, and admits checks meanwhile. So a check does not wait for a query through a block.
+//   - A turn is one call, whose size no client chooses: a query, or checkUnit transactions.
+//   - Each client has a queue for each kind. The call that has come first is next, but each call sets its queue back by its duration, once
+//     for each other queue in use. So busy queues get equal time, and a call waits for about one call of each other queue.
+//   - The loop has the application alone, and goes first: before a query at once, and before an earlier check after checkGrace.
+//   - Checks continue while the loop waits for queries. So a check does not wait for a query through a block.
 type gate struct {
-	checks, queries lane
-	wanted          atomic.Pointer[time.Time] // since when the loop waits for checks; nil: it does not
+	conditions func() conditions
+
+	mu       sync.Mutex
+	queues   map[queueKey]*queue // those that are in use or set back
+	running  [2]int              // by kind
+	tickets  uint64              // counts the entries into queues
+	claim    *claim              // nil: the loop does not wait
+	isLocked bool                // by the loop
 }
 
-// lane admits one kind of reader. A reader takes a slot first, so that the loop queues only behind those that run.
-type lane struct {
-	slots, running *semaphore.Weighted
-	behind         *semaphore.Weighted // the slots of another lane, whose earlier readers go first; nil: none
+// conditions say which readers the application can take now.
+type conditions struct {
+	isRemote  bool // it has one connection for each kind
+	isSerial  bool // it holds one lock during all calls
+	isDoubted bool // a reader has failed, so the loop is to call Info
 }
 
-// newGate returns the gate of an application. One in another process serves one reader of each kind at a time. The others must queue
-// outside the gate, or a block would wait for all of them.
-func newGate(a app.Application) *gate {
-	newLane := func(slots int64) lane {
-		return lane{slots: semaphore.NewWeighted(slots), running: semaphore.NewWeighted(maxReaders)}
+type queueKey struct {
+	client string
+	kind   kind
+}
+
+type queue struct {
+	waiting []*turn
+	running int
+	due     time.Time // its calls count as if they had not come before
+}
+
+func (q *queue) isInUse() bool { return q.running > 0 || len(q.waiting) > 0 }
+
+// claim is the loop's wait for the gate.
+type claim struct {
+	granted chan struct{}
+	// graceEnd and lastTicket limit the checks that go first. They are set when no query runs any more.
+	graceEnd   time.Time
+	lastTicket uint64
+}
+
+// turn is a reader's place at the gate. One goroutine uses it at a time, and the last must call leave.
+type turn struct {
+	gate    *gate
+	key     queueKey
+	granted chan struct{} // closed when the reader may call; nil: it neither waits nor runs
+
+	// The gate's mutex guards these.
+	isRunning           bool
+	since               time.Time // of its wait, or of its call
+	ticket, firstTicket uint64
+}
+
+// newTurn returns a turn of the context's client. It does not wait yet.
+func (g *gate) newTurn(ctx context.Context, k kind) *turn {
+	return &turn{gate: g, key: queueKey{ClientOf(ctx), k}}
+}
+
+// join enters the queue, unless the reader waits or runs already.
+func (t *turn) join() {
+	if t.granted == nil {
+		t.gate.change(t.enqueue)
 	}
-	if _, isRemote := a.(Foreign); !isRemote {
-		return &gate{checks: newLane(maxReaders), queries: newLane(maxReaders)}
-	}
-	g := &gate{checks: newLane(1), queries: newLane(1)}
-	g.queries.behind = g.checks.slots // CometBFT's server takes one lock for each request, so a query could come between any two checks
-	return g
 }
 
-// lock waits for the running checks and queries to return, and blocks new ones until unlock.
+// yield ends a call, and enters the queue in the same step, so that the reader's next call can go before those of costlier clients.
+func (t *turn) yield() {
+	t.gate.change(func(now time.Time) {
+		t.remove(now)
+		t.enqueue(now)
+	})
+}
+
+// leave ends the reader's wait or call, if any.
+func (t *turn) leave() {
+	if t.granted != nil {
+		t.gate.change(t.remove)
+	}
+}
+
+// isGranted reports whether the reader may call.
+func (t *turn) isGranted() bool {
+	select {
+	case <-t.granted:
+		return true
+	default:
+		return false
+	}
+}
+
+func (t *turn) enqueue(now time.Time) {
+	g := t.gate
+	q := g.queues[t.key]
+	if q == nil {
+		q = new(queue)
+		g.queues[t.key] = q
+	}
+	g.tickets++
+	if t.granted, t.since, t.ticket = make(chan struct{}), now, g.tickets; t.firstTicket == 0 {
+		t.firstTicket = t.ticket
+	}
+	q.waiting = append(q.waiting, t)
+}
+
+func (t *turn) remove(now time.Time) {
+	g := t.gate
+	q := g.queues[t.key]
+	if t.granted = nil; !t.isRunning {
+		q.waiting = slices.DeleteFunc(q.waiting, func(other *turn) bool { return other == t })
+		return
+	}
+	t.isRunning = false
+	q.running--
+	g.running[t.key.kind]--
+	others := 0
+	for _, other := range g.queues {
+		if other != q && other.isInUse() {
+			others++
+		}
+	}
+	q.due = later(q.due, now.Add(now.Sub(t.since)*time.Duration(max(others, 1))))
+}
+
+// change calls do with the mutex, and then admits whoever may go.
+func (g *gate) change(do func(now time.Time)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	if do(now); g.isLocked {
+		return
+	}
+	if c := g.claim; c != nil && c.graceEnd.IsZero() && g.running[queries] == 0 {
+		c.graceEnd, c.lastTicket = now.Add(checkGrace), g.tickets
+	}
+	for q := g.next(now); q != nil; q = g.next(now) {
+		t := q.waiting[0]
+		q.waiting, t.isRunning, t.since = q.waiting[1:], true, now
+		q.running++
+		g.running[t.key.kind]++
+		close(t.granted)
+	}
+	if g.claim != nil && g.isIdle() {
+		close(g.claim.granted)
+		g.claim, g.isLocked = nil, true
+	}
+}
+
+func (g *gate) isIdle() bool { return g.running == [2]int{} }
+
+// next returns the queue whose first reader goes next, or nil. It forgets the queues that no longer matter.
+func (g *gate) next(now time.Time) (best *queue) {
+	c := g.conditions()
+	var bestAt time.Time
+	for key, q := range g.queues {
+		if !q.isInUse() && !q.due.After(now) {
+			delete(g.queues, key)
+		}
+		if len(q.waiting) == 0 || q.running == maxOfClient || !g.admits(now, c, q.waiting[0]) {
+			continue
+		}
+		t := q.waiting[0]
+		if at := later(t.since, q.due); best == nil || at.Before(bestAt) || at.Equal(bestAt) && t.ticket < best.waiting[0].ticket {
+			best, bestAt = q, at
+		}
+	}
+	return best
+}
+
+// admits reports whether the application has room for a reader, and the loop lets it go first.
+func (g *gate) admits(now time.Time, c conditions, t *turn) bool {
+	switch running := g.running[t.key.kind]; {
+	case running == maxReaders, c.isRemote && running > 0, c.isSerial && !g.isIdle():
+		return false
+	case c.isDoubted && c.isRemote: // only Info restores a connection
+		return false
+	case g.claim == nil && !c.isDoubted:
+		return true
+	case t.key.kind == queries:
+		return false
+	case g.running[queries] > 0:
+		return true
+	}
+	return !c.isDoubted && t.firstTicket <= g.claim.lastTicket && now.Before(g.claim.graceEnd)
+}
+
+// lock waits until the loop has the application alone, which lasts until unlock.
 func (g *gate) lock(ctx context.Context) error {
-	if err := g.queries.running.Acquire(ctx, maxReaders); err != nil {
-		return err
+	c := &claim{granted: make(chan struct{})}
+	g.change(func(time.Time) { g.claim = c })
+	select {
+	case <-c.granted:
+		return nil
+	case <-ctx.Done():
+		g.unlock()
+		return ctx.Err()
 	}
-	g.wanted.Store(new(time.Now()))
-	defer g.wanted.Store(nil)
-	err := g.checks.running.Acquire(ctx, maxReaders)
-	if err != nil {
-		g.queries.running.Release(maxReaders)
-	}
-	return err
 }
 
 // tryLock is lock without waiting: it fails if a check or a query is running.
 func (g *gate) tryLock() bool {
-	if !g.queries.running.TryAcquire(maxReaders) {
-		return false
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.isLocked = g.isIdle()
+	return g.isLocked
+}
+
+func (g *gate) unlock() { g.change(func(time.Time) { g.claim, g.isLocked = nil, false }) }
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
 	}
-	if !g.checks.running.TryAcquire(maxReaders) {
-		g.queries.running.Release(maxReaders)
-		return false
-	}
-	return true
-}
-
-func (g *gate) unlock() {
-	g.checks.running.Release(maxReaders)
-	g.queries.running.Release(maxReaders)
-}
-
-// isOverdue reports whether a check must leave the gate before its next unit.
-func (g *gate) isOverdue() bool {
-	since := g.wanted.Load()
-	return since != nil && time.Since(*since) >= checkTurn
-}
-
-// take acquires one unit of a semaphore. It takes a free one even if ctx is done.
-func take(ctx context.Context, s *semaphore.Weighted) bool {
-	return s.TryAcquire(1) || s.Acquire(ctx, 1) == nil
-}
-
-// tryEnter is enter without waiting.
-func (l lane) tryEnter() bool {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return l.enter(ctx)
-}
-
-// enter reports whether it has admitted a reader, which must then leave. It takes what is free even if ctx is done.
-func (l lane) enter(ctx context.Context) bool {
-	if !take(ctx, l.slots) {
-		return false
-	}
-	hasTurn := l.behind == nil || take(ctx, l.behind)
-	if hasTurn && l.behind != nil {
-		l.behind.Release(1)
-	}
-	if !hasTurn || !take(ctx, l.running) {
-		l.slots.Release(1)
-		return false
-	}
-	return true
-}
-
-func (l lane) leave() {
-	l.running.Release(1)
-	l.slots.Release(1)
+	return b
 }

@@ -26,6 +26,9 @@ func (r *Runner) synchronize(ctx context.Context) error {
 		return err
 	}
 	r.health.begin("")
+	if a, ok := r.cfg.App.(Abandoner); ok {
+		r.health.setUnanswered(a.Unanswered())
+	}
 	r.infoHeight = state.Height
 	if state.Hash = bytes.Clone(state.Hash); state.Height == 0 {
 		state.Hash = nil

@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,6 +16,11 @@ const (
 	sampleInterval = time.Second
 	// repeatInterval is the minimum time between two warnings of failures. An application that fails again and again fills no log.
 	repeatInterval = 10 * time.Second
+	// maxUnanswered is the number of abandoned queries at which the application gets no further one. They may all wait for one lock, or
+	// each may keep a processor busy.
+	maxUnanswered = 4
+	// warnedOfDelay is the value of health.warned after the warning that the application is slow.
+	warnedOfDelay = "slow"
 )
 
 // state is what the runner knows about the application.
@@ -30,6 +36,9 @@ type state struct {
 	doubted  bool  // a reader has failed, which its client may have caused: Info is the next call, and other readers wait for it
 	diverged error
 	stopped  bool
+
+	overdue    string // the method of a reader that has timed out since the last Info, which may have to wait for it; "": none
+	unanswered int    // see Abandoner
 
 	call      string // the method for which the loop waits; "": none
 	callSince time.Time
@@ -54,7 +63,14 @@ func (s *state) broken() error {
 
 func (s *state) hanging() error {
 	if s.call != "" && time.Since(s.callSince) > maxDelay {
-		return fmt.Errorf("the application has not returned from %s for %v", s.call, time.Since(s.callSince).Round(time.Second))
+		return fmt.Errorf("the application has not returned from %s for %v: restart it unless the call returns", cmp.Or(s.overdue, s.call), time.Since(s.callSince).Round(time.Second))
+	}
+	return nil
+}
+
+func (s *state) tooManyUnanswered() error {
+	if s.unanswered >= maxUnanswered {
+		return fmt.Errorf("the application has not answered %d queries that have timed out, and gets no further one: restart it unless it answers", s.unanswered)
 	}
 	return nil
 }
@@ -136,7 +152,7 @@ func (h *health) connected(height uint64, hash []byte, tip uint64) {
 	h.update(func(s *state) {
 		before = *s
 		s.started, s.failure, s.doubted, s.height, s.hash, s.target = true, nil, false, height, hash, tip
-		s.reached = max(s.reached, height)
+		s.reached, s.overdue = max(s.reached, height), ""
 	})
 	if !before.started || height < before.height {
 		h.log.Info("application started", "height", height, "hash", hexOf(hash), "blocks_to_replay", tip-height)
@@ -145,26 +161,51 @@ func (h *health) connected(height uint64, hash []byte, tip uint64) {
 
 // fail records a failure of the loop.
 func (h *health) fail(err error) {
-	if attrs := h.record(err, func(s *state) { s.failure = err }); attrs != nil {
+	if attrs := h.record(err, func(s *state) { s.failure, s.failures = err, s.failures+1 }); attrs != nil {
 		h.log.Warn("the application does not work", attrs...)
 	}
 }
 
 // doubt records a failure of a reader.
 func (h *health) doubt(err error) {
-	if attrs := h.record(err, func(s *state) { s.doubted = true }); attrs != nil {
+	h.warnOfReader(err, func(s *state) { s.doubted, s.failures = true, s.failures+1 })
+}
+
+// timedOut records that a reader has exceeded its time. The warning waits, since only Info shows whether the application hangs.
+func (h *health) timedOut(method string) {
+	h.update(func(s *state) { s.doubted, s.overdue, s.failures = true, method, s.failures+1 })
+}
+
+// dispel records that the application works, although a reader has failed.
+func (h *health) dispel() {
+	var overdue string
+	var isReported bool
+	h.update(func(s *state) {
+		overdue, isReported = s.overdue, h.warned == warnedOfDelay
+		s.doubted, s.overdue = false, ""
+	})
+	if overdue != "" && !isReported {
+		h.warnOfReader(fmt.Errorf("%s takes more than %v", overdue, readTimeout), func(*state) {})
+	}
+}
+
+func (h *health) warnOfReader(err error, change func(*state)) {
+	if attrs := h.record(err, change); attrs != nil {
 		h.log.Warn("a check or a query has failed in the application", attrs...)
 	}
 }
 
-func (h *health) dispel() { h.update(func(s *state) { s.doubted = false }) }
+func (h *health) setUnanswered(count int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.state.unanswered = count
+}
 
-// record counts a failure. If it differs from the last, record returns its attributes for the log.
+// record changes the state after a failure. If that differs from the last, record returns its attributes for the log.
 func (h *health) record(err error, change func(*state)) (attrs []any) {
 	isNew := false
 	h.update(func(s *state) {
 		change(s)
-		s.failures++
 		if isNew = h.warned != err.Error() && time.Since(h.warnedAt) >= repeatInterval; isNew {
 			h.warned, h.warnedAt = err.Error(), time.Now()
 		}
@@ -181,7 +222,6 @@ func (h *health) record(err error, change func(*state)) (attrs []any) {
 
 // sample records the ledger's height. It logs when the application becomes slow, and when it works again.
 func (h *health) sample(tip uint64) {
-	const slow = "slow"
 	var delay error
 	var recovered bool
 	var height uint64
@@ -194,15 +234,15 @@ func (h *health) sample(tip uint64) {
 			return
 		}
 		if delay == nil {
-			delay = s.slow()
+			delay = cmp.Or(s.slow(), s.tooManyUnanswered())
 		}
 		switch {
 		case delay == nil:
 			recovered, h.warned = h.warned != "", ""
-		case h.warned == slow:
+		case h.warned == warnedOfDelay:
 			delay = nil
 		default:
-			h.warned = slow
+			h.warned = warnedOfDelay
 		}
 	})
 	if delay != nil {

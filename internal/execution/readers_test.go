@@ -114,7 +114,7 @@ func TestFailedQueryIsAttributed(t *testing.T) {
 			}
 			if name == "deaf" {
 				time.Sleep(maxDelay)
-				w.wantProblem("has not returned from Check or Query")
+				w.wantProblem("has not returned from Query")
 				time.Sleep(time.Minute)
 			}
 			w.wantProblem("")

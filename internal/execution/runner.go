@@ -5,8 +5,8 @@
 // For each block the runner calls Execute, syncs the results, and calls Commit. The application's own height says which block is next, so a
 // crash of either side at any point neither skips nor repeats one, and the store has the results of every block that was committed.
 //
-// One goroutine makes these calls. It holds the gate exclusively meanwhile, and Check and Query hold it shared. Nothing else in the node
-// waits for the gate, so an application that hangs stops only itself.
+// One goroutine makes these calls. It holds the gate meanwhile, at which the clients take turns for Check and Query. Nothing else in the
+// node waits for the gate, so an application that hangs stops only itself.
 package execution
 
 import (
@@ -20,8 +20,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 
 	"grapevine/app"
 	"grapevine/block"
@@ -84,9 +82,9 @@ type Runner struct {
 
 // New returns a runner. From now on the ledger keeps all its blocks, until the application reports which ones it needs.
 func New(cfg Config) *Runner {
-	r := &Runner{cfg: cfg, gate: newGate(cfg.App), health: newHealth(cfg.Logger), refused: refusedBlock{path: cfg.RefusedFile}}
+	r := &Runner{cfg: cfg, health: newHealth(cfg.Logger), refused: refusedBlock{path: cfg.RefusedFile}}
 	r.calls, r.endCalls = context.WithCancel(context.Background())
-	r.checked.turn, r.checked.line = semaphore.NewWeighted(1), semaphore.NewWeighted(1)
+	r.gate = &gate{conditions: r.conditions, queues: map[queueKey]*queue{}}
 	cfg.Ledger.Retain(cfg.Ledger.Base())
 	return r
 }
@@ -102,6 +100,9 @@ func (r *Runner) Run(ctx context.Context) error {
 		r.gate.lock(context.Background()) // waits for the last readers; it fails only by its context
 		close(idle)
 	}()
+	if _, ok := r.cfg.App.(Foreign); ok {
+		go r.recheckWhileIdle(ctx)
+	}
 	ticker := time.NewTicker(sampleInterval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -163,7 +164,7 @@ func (r *Runner) synchronizeAfterReaders(ctx context.Context) error {
 // takesTurnForInfo reports whether Info is to be called now. A routine call on an idle chain does not wait for readers, since all
 // later readers would wait behind it.
 func (r *Runner) takesTurnForInfo() bool {
-	if s, _ := r.health.now(); !s.started || s.needsInfo() || r.infoHeight < r.cfg.Ledger.Tip().Height || !r.turnEnd.IsZero() {
+	if s, _ := r.health.now(); !s.started || s.needsInfo() || s.unanswered > 0 || r.infoHeight < r.cfg.Ledger.Tip().Height || !r.turnEnd.IsZero() {
 		return true
 	}
 	if !r.gate.tryLock() {
@@ -222,7 +223,6 @@ func (r *Runner) executeUntil(ctx context.Context, end time.Time) error {
 			}
 			continue
 		}
-		r.recheckWhileIdle(ctx)
 		select {
 		case <-advanced:
 		case <-changed:

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -24,6 +25,10 @@ const (
 	// Few suffice, since each connection has only one request, which takes milliseconds.
 	maxReserveConns = 8
 )
+
+// connLimits names the limits for a client that has met one.
+var connLimits = fmt.Sprintf("connections (it allows %d from one address, %d from loopback and %d in all, and without HTTP/2 each stream takes one)",
+	maxConnsPerSource, maxConnsLoopback, maxConns)
 
 // connLimiter is a listener that limits the number of connections. It accepts each new connection at
 // once. If there are too many connections, it closes the oldest one that is idle or a stranger's. If there

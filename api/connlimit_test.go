@@ -101,6 +101,7 @@ func TestHeadersAloneHoldNothing(t *testing.T) {
 	w.supervised("no place")
 	status, body := w.get("/v1/status")
 	w.want("no place", status, body, http.StatusServiceUnavailable, "unavailable", "try again in 3600 s")
+	w.want("the limit", status, body, http.StatusServiceUnavailable, "unavailable", "64 from one address")
 	w.dials(3*maxReserveConns, headersOnly)
 	w.dials(3*maxReserveConns, "")
 	w.supervised("no place in the reserve")

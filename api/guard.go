@@ -175,7 +175,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, pattern string, b
 	case isMonitoring(r):
 		return nil
 	case inReserve(r.Context()):
-		return budget.busyError("connections")
+		return budget.busyError(connLimits)
 	case scopeOf(pattern) == access.None: // its answer is a constant, and strangers must not take the memory of clients
 		return nil
 	}

@@ -17,7 +17,7 @@ func (n *Node) Explain(err error) error {
 	isNetErr := errors.As(err, &netErr)
 	switch timeout, _ := errors.AsType[net.Error](err); {
 	case errors.Is(err, context.Canceled):
-	case isNetErr && netErr.Op == "proxyconnect":
+	case isNetErr && (netErr.Op == "proxyconnect" || netErr.Op == "socks connect"):
 		return fmt.Errorf("the proxy of HTTPS_PROXY gives no connection to %s: correct the variable, or add the host to NO_PROXY: %w", n.Conn.Addr, err)
 	case isNetErr && netErr.Timeout(), timeout != nil && timeout.Timeout() && connect.CodeOf(err) != connect.CodeDeadlineExceeded: // not the caller's deadline
 		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("no peer answers at %s in time: is it running, and do firewalls let the connection pass? %w", n.Conn.Addr, err))

@@ -64,7 +64,11 @@ func New(addr string, cfg Config) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := newTransport(cfg, tlsConfig)
+	var via *proxy
+	if cfg.Dial == nil {
+		via = proxyFor(base, http.ProxyFromEnvironment) // once, since a request with the cookie has the node's IP address in place of its name
+	}
+	t := newTransport(cfg, tlsConfig, via)
 	auth := &authenticator{next: t, base: base, caFile: cfg.CAFile, user: a.user, token: cfg.Token, usesCookie: cfg.Token == "" && cfg.CertFile == ""}
 	return &Conn{HTTP: &http.Client{Transport: auth, CheckRedirect: noRedirect}, URL: base, Addr: a.shown, transport: t}, nil
 }

@@ -5,12 +5,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -18,7 +16,7 @@ import (
 )
 
 const (
-	// connectTimeout limits each step of a new connection: TCP, the handshake of TLS, and the server's first frame of HTTP/2.
+	// connectTimeout limits each step of a new connection: TCP, a proxy's answer, the handshake of TLS, and the server's first frame of HTTP/2.
 	connectTimeout = 10 * time.Second
 	// pingAfter is for how long a connection may receive nothing before a ping. A node's streams have a heartbeat every 20 s.
 	pingAfter = 30 * time.Second
@@ -37,6 +35,7 @@ var ErrSilent = errors.New("has not answered")
 type transport struct {
 	cfg       Config
 	tls       *tls.Config
+	proxy     *proxy               // nil: none
 	pool      atomic.Pointer[pool] // for new requests
 	http2Seen atomic.Bool          // the server has answered in HTTP/2
 	http1Only atomic.Bool          // the server has answered only in HTTP/1.1
@@ -49,8 +48,8 @@ type pool struct {
 	connecting   chan struct{}                   // full while a request waits for a connection
 }
 
-func newTransport(cfg Config, tlsConfig *tls.Config) *transport {
-	t := &transport{cfg: cfg, tls: tlsConfig}
+func newTransport(cfg Config, tlsConfig *tls.Config, proxy *proxy) *transport {
+	t := &transport{cfg: cfg, tls: tlsConfig, proxy: proxy}
 	t.pool.Store(t.newPool())
 	return t
 }
@@ -64,8 +63,8 @@ func (t *transport) newPool() *pool {
 	p.http2.Protocols.SetUnencryptedHTTP2(true)
 	p.http1.Protocols.SetHTTP1(true)
 	p.http1.Protocols.SetHTTP2(true) // only with TLS, which negotiates the version
-	if t.cfg.Dial == nil {
-		p.http1.Proxy, p.http1.OnProxyConnectResponse = proxyOf, checkTunnel
+	if t.proxy != nil {
+		p.http1.Proxy, p.http1.DialContext, p.http1.OnProxyConnectResponse = http.ProxyURL(t.proxy.url), t.dialProxy, checkTunnel
 	}
 	if t.cfg.CloseSilent {
 		pings := &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout}
@@ -81,27 +80,19 @@ func (t *transport) newPool() *pool {
 	return p
 }
 
-// proxyOf returns the proxy that HTTPS_PROXY and NO_PROXY select. A request without TLS has none, since the proxy could read its token.
-func proxyOf(r *http.Request) (*url.URL, error) {
-	if r.URL.Scheme != "https" {
-		return nil, nil
-	}
-	return http.ProxyFromEnvironment(r)
-}
-
-// checkTunnel reports a proxy's refusal to connect in the way in which net/http reports a proxy that it cannot reach.
-func checkTunnel(_ context.Context, proxy *url.URL, _ *http.Request, res *http.Response) error {
-	if res.StatusCode == http.StatusOK {
-		return nil
-	}
-	return &net.OpError{Op: "proxyconnect", Net: "tcp", Err: fmt.Errorf("%s answers %s", proxy.Host, res.Status)}
-}
-
 func (t *transport) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if t.cfg.Dial != nil {
 		return t.cfg.Dial(ctx, network, addr)
 	}
 	return (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, addr)
+}
+
+func (t *transport) dialProxy(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := t.dial(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	return t.proxy.greet(ctx, conn)
 }
 
 func (t *transport) dialHTTP2(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -112,7 +103,13 @@ func (t *transport) dialHTTP2(ctx context.Context, network, addr string) (net.Co
 	if t.cfg.CloseSilent {
 		conn.SetReadDeadline(time.Now().Add(connectTimeout))
 	}
-	return &http2Detector{Conn: conn, http2Seen: &t.http2Seen}, nil
+	// A server of HTTP/2 first sends a SETTINGS frame. The frame begins with its length, of which the first byte is zero.
+	return &firstRead{Conn: conn, check: func(data []byte, err error) error {
+		if len(data) > 0 && data[0] == 0 {
+			t.http2Seen.Store(true)
+		}
+		return err
+	}}, nil
 }
 
 // RoundTrip implements http.RoundTripper. If the node refuses a client certificate that has been renewed since the handshake, RoundTrip
@@ -197,7 +194,7 @@ func (t *transport) send(p *pool, r *http.Request) (*http.Response, error) {
 // NotConnected reports whether a request has failed before it had a connection, so that the node has not got it.
 func NotConnected(err error) bool {
 	netErr, ok := errors.AsType[*net.OpError](err)
-	return ok && (netErr.Op == "dial" || netErr.Op == "proxyconnect") || errors.Is(err, ErrTLS)
+	return ok && (netErr.Op == "dial" || netErr.Op == "proxyconnect" || netErr.Op == "socks connect") || errors.Is(err, ErrTLS)
 }
 
 // withOwnBody returns a request whose repetitions each have their own reader. Connect rewinds one reader for all, and after an early
@@ -235,23 +232,18 @@ func (p *pool) closeIdle() {
 	p.http1.CloseIdleConnections()
 }
 
-// http2Detector is a connection that detects whether the server supports HTTP/2. Such a server first sends a
-// SETTINGS frame. The frame begins with its length, of which the first byte is zero.
-type http2Detector struct {
+// firstRead is a connection whose read deadline applies only to the first read.
+type firstRead struct {
 	net.Conn
-	http2Seen *atomic.Bool
-	started   bool // some data was read; used only by Read, which is not called concurrently
+	check func(data []byte, err error) error // gets the result of the first read, and returns its error; nil afterwards
 }
 
-// Read implements net.Conn.
-func (c *http2Detector) Read(b []byte) (int, error) {
+// Read implements net.Conn. It is not called concurrently.
+func (c *firstRead) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if n > 0 && !c.started {
-		c.started = true
+	if c.check != nil && (n > 0 || err != nil) {
+		err, c.check = c.check(b[:n], err), nil
 		c.SetReadDeadline(time.Time{})
-		if b[0] == 0 {
-			c.http2Seen.Store(true)
-		}
 	}
 	return n, err
 }

@@ -88,9 +88,9 @@ func (c *Client) sign(ctx context.Context, payload []byte) (failover.Signed, err
 	if c.key.IsZero() {
 		return failover.Signed{}, errors.New("signing: client.Config.Key is not set: use sig.LoadOrCreateKey or sig.Generate")
 	}
-	status, err := c.recentStatus(ctx)
+	status, err := c.recentStatus(causeless{ctx})
 	if err != nil {
-		return failover.Signed{}, err
+		return failover.Signed{}, withCause(ctx, err)
 	}
 	network, err := block.ParseID(status.GenesisId)
 	if err != nil {
@@ -116,19 +116,19 @@ func (c *Client) recentStatus(ctx context.Context) (*apipb.GetStatusResponse, er
 
 func (c *Client) commit(ctx context.Context, signed failover.Signed) (Receipt, error) {
 	r := Receipt{Tx: signed.Tx}
-	result, err := c.place(ctx, signed, &r)
+	result, err := c.place(causeless{ctx}, signed, &r)
 	if errors.Is(err, ErrExpired) { // the next transaction needs a newer height
 		c.mu.Lock()
 		c.status = nil
 		c.mu.Unlock()
 	}
 	if err != nil {
-		return r, fmt.Errorf("transaction %s: %w", r.Tx.ID().Short(), err)
+		return r, fmt.Errorf("transaction %s: %w", r.Tx.ID().Short(), withCause(ctx, err))
 	}
 	c.raiseFloor(r.Height)
 	if result == nil && c.peers.HasApp() {
-		if result, err = c.peers.Result(ctx, r.Tx.ID()); err != nil {
-			return r, fmt.Errorf("transaction %s in block %d: %w: %w", r.Tx.ID().Short(), r.Height, ErrNoResult, err)
+		if result, err = c.peers.Result(causeless{ctx}, r.Tx.ID()); err != nil {
+			return r, fmt.Errorf("transaction %s in block %d: %w: %w", r.Tx.ID().Short(), r.Height, ErrNoResult, withCause(ctx, err))
 		}
 	}
 	r.Result, r.Executed, r.Truncated = resultOf(result), result != nil, result.GetTruncated()

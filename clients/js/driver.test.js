@@ -1,9 +1,12 @@
 // Makes the calls that internal/clientsuite requests. Requests and replies are lines of JSON, whose fields its driver_test.go describes.
 
+import { setMaxListeners } from "node:events";
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
 import * as grapevine from "grapevine-client";
+
+import { answerTimeout, Peer } from "./peers.js";
 
 /** @import { Client, Entry, Json, Receipt } from "grapevine-client" */
 
@@ -11,6 +14,24 @@ import * as grapevine from "grapevine-client";
 const clients = new Map();
 /** @type {Map<string, AsyncGenerator<Json>>} */
 const streams = new Map();
+/** @type {Map<string, AbortController>} */
+const controllers = new Map();
+/** @type {Map<string, number>} In milliseconds, by address. */
+const slacks = new Map();
+
+for (const name of ["ask", "lines"]) {
+  const method = Peer.prototype[name];
+  Peer.prototype[name] = function (/** @type {string} */ path, /** @type {Json} */ request) {
+    return method.call(this, path, { ...request, timeout: (request.timeout ?? answerTimeout) + slacks.get(this.address) });
+  };
+}
+
+/** Makes a call with a buffer, which the program overwrites at once. @param {Buffer} buffer @param {(bytes: Buffer) => Promise<Receipt>} call */
+function reusing(buffer, call) {
+  const receipt = call(buffer);
+  buffer.fill(0);
+  return receipt;
+}
 
 const text = (/** @type {Uint8Array | undefined} */ bytes) => new TextDecoder().decode(bytes);
 const base64 = (/** @type {Uint8Array} */ bytes) => Buffer.from(bytes).toString("base64");
@@ -19,15 +40,19 @@ const receiptOf = (/** @type {Receipt} */ r) => ({ id: r.id, height: r.height, v
 
 /** @type {Record<string, (request: Json, client: Client, options: {signal?: AbortSignal}) => Promise<Json | void>>} */
 const calls = {
-  async new({ client, peers, options: { key, ca, patience, ...others } }) {
+  async new({ client, peers, slack, options: { key, ca, patience, ...others } }) {
+    for (const address of peers) slacks.set(address, 1000 * slack);
+    controllers.set(client, new AbortController());
+    setMaxListeners(0, controllers.get(client).signal);
     const cas = typeof ca === "object" ? Object.fromEntries(Object.entries(ca).map(([address, path]) => [address, read(path)])) : ca && read(ca);
     clients.set(client, new grapevine.Client(peers, { ...others, key: await grapevine.importKey(read(key)), ca: cas, patience: patience && 1000 * patience }));
   },
+  cancel: async ({ client }) => controllers.get(client).abort(new grapevine.Expired("the transaction has expired")),
   height: async (_, client, options) => ({ height: await client.height(options) }),
   get: async ({ path }, client, options) => ({ value: JSON.stringify(await client.get(path, options)) }),
   sign: async ({ payload }, client, options) => ({ tx: base64(await client.sign(payload, options)) }),
-  submit: async ({ payload }, client, options) => receiptOf(await client.submit(payload, options)),
-  commit: async ({ tx }, client, options) => receiptOf(await client.commit(Buffer.from(tx, "base64"), options)),
+  submit: async ({ payload }, client, options) => receiptOf(await reusing(Buffer.from(payload), (bytes) => client.submit(bytes, options))),
+  commit: async ({ tx }, client, options) => receiptOf(await reusing(Buffer.from(tx, "base64"), (bytes) => client.commit(bytes, options))),
   async query({ path, payload }, client, options) {
     const { data, height } = await client.query(path, payload, options);
     return { value: text(data), height };
@@ -44,7 +69,7 @@ const calls = {
 /** @param {Json} request @returns {Promise<Json>} */
 async function reply(request) {
   try {
-    const signal = request.timeout ? AbortSignal.timeout(1000 * request.timeout) : undefined;
+    const signal = request.timeout ? AbortSignal.timeout(1000 * request.timeout) : controllers.get(request.client)?.signal;
     return { outcome: "ok", ...(await calls[request.call](request, clients.get(request.client), { signal })) };
   } catch (error) {
     const isOwn = error.name in grapevine && error instanceof grapevine[error.name];

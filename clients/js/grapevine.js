@@ -103,7 +103,7 @@ export class Client {
   async sign(payload, { signal } = {}) {
     if (!this.#key) throw new Error("signing: the client has no key: give it one from generateKey or importKey");
     const body = bytesOf(payload);
-    const { genesis_id, limits } = await new Tour(this.#peers, signal).status();
+    const { genesis_id, limits } = await new Tour(this.#peers, signal).status().catch((error) => Promise.reject(own(error, signal)));
     const head = new Uint8Array(54);
     head[0] = 1;
     head.set(new Uint8Array(await crypto.subtle.exportKey("raw", this.#key.publicKey)), 2);
@@ -120,14 +120,15 @@ export class Client {
     return this.commit(await this.sign(payload, options), options);
   }
 
-  /** @param {Uint8Array} tx @param {Abortable} [options] */
-  async commit(tx, { signal } = {}) {
-    const digest = await crypto.subtle?.digest("SHA-256", new Uint8Array(tx)); // a page without HTTPS lacks it
+  /** @param {Uint8Array} signed @param {Abortable} [options] */
+  async commit(signed, { signal } = {}) {
+    const tx = new Uint8Array(signed); // a copy, as in bytesOf
+    const digest = await crypto.subtle?.digest("SHA-256", tx); // a page without HTTPS lacks it
     const commit = new Commit(new Tour(this.#peers, signal), tx, digest ? toHex(new Uint8Array(digest)) : "");
     try {
       return await commit.run();
     } catch (error) {
-      const outcome = commit.outcome(error);
+      const outcome = commit.outcome(own(error, signal));
       if (outcome instanceof TxError) outcome.id = commit.id;
       throw outcome;
     }
@@ -148,7 +149,7 @@ export class Client {
     const filter = `prefix=${toHex(bytesOf(prefix)).replace(/../g, "%$&")}${senders.map((s) => `&sender=${encodeURIComponent(s)}`).join("")}`;
     let parent = "";
     const path = (/** @type {number} */ height) => `/v1/txs?from=${height}&index=${height === first ? (from.index ?? 0) : 0}&parent=${parent}&${filter}`;
-    for await (const batch of this.#follow(first, path, (batch) => batch.height, batchShape, signal)) {
+    for await (const batch of this.#follow(first, path, (batch) => [batch.height, batch.block_id], batchShape, signal)) {
       parent = batch.block_id;
       yield { entries: batch.txs.map((/** @type {Json} */ t) => entryOf(batch, t.index, t.tx)), next: { height: batch.height + 1, index: 0 } };
     }
@@ -158,7 +159,7 @@ export class Client {
   async *blocks(from = 1, { signal } = {}) {
     let parent;
     const path = (/** @type {number} */ height) => `/v1/blocks?txs=full&from=${height}`;
-    for await (const { header, body } of this.#follow(Math.max(from, 1), path, (b) => b.header.height, blockShape, signal)) {
+    for await (const { header, body } of this.#follow(Math.max(from, 1), path, (b) => [b.header.height, b.header.id], blockShape, signal)) {
       if (parent && header.parent !== parent) throw new Error(`block ${header.height} does not follow the block before it: the peers have different chains`);
       parent = header.id;
       yield { header, entries: /** @type {Json[]} */ (body.transactions).flatMap((tx, i) => (tx.kind === 0 ? [entryOf(header, i, tx)] : [])) };
@@ -167,18 +168,20 @@ export class Client {
 
   /**
    * Yields the messages of a stream from a height on, and continues it at other peers.
-   * @param {number} height @param {(height: number) => string} path @param {(message: Json) => number} heightOf @param {Json} shape
-   * @param {AbortSignal} [signal]
+   * @param {number} height @param {(height: number) => string} path @param {(message: Json) => [number, string]} blockOf Its height and ID.
+   * @param {Json} shape @param {AbortSignal} [signal]
    */
-  async *#follow(height, path, heightOf, shape, signal) {
+  async *#follow(height, path, blockOf, shape, signal) {
     const peers = this.#peers, tour = new Tour(peers, signal);
     for (;;) {
       await tour.status();
       const opened = performance.now();
       try {
         for await (const message of tour.peer.lines(path(height), { signal, shape, timeout: peers.all.length > 1 ? turn : heartbeatTimeout })) {
-          if (heightOf(message) < height) continue; // a heartbeat
-          height = heightOf(message) + 1;
+          const [reached, id] = blockOf(message);
+          if (reached < height) continue; // a heartbeat
+          if (!id) throw new PeerError(`${tour.peer.address} has not begun the stream at block ${height}: does a proxy drop the URL's parameters?`, { final: true });
+          height = reached + 1;
           tour.progress();
           yield message;
         }
@@ -254,7 +257,7 @@ class Commit {
       [verdict] = (await peer.ask("/v1/txs", { body, signal, timeout: turn + answerTimeout, shape: verdictsShape })).verdicts;
       if (!verdict?.status || (verdict.id && this.id && verdict.id !== this.id)) throw peer.unreadable();
     } catch (error) {
-      this.inDoubt ||= !(error instanceof PeerError) || error.arrived;
+      this.inDoubt ||= !(error instanceof PeerError) || error.arrived || error === signal?.reason;
       throw error;
     }
     // A peer of release 0.4.0 names no network in its answers, and calls the transactions of other networks expired.
@@ -272,6 +275,14 @@ class Commit {
   }
 }
 
+/**
+ * Returns an error that cannot be taken for this transaction's outcome. A signal's reason may be the outcome of another one.
+ * @param {unknown} error @param {AbortSignal} [signal]
+ */
+function own(error, signal) {
+  return error instanceof TxError && error === signal?.reason ? new Error(`the call was aborted, because of another call: ${error}`, { cause: error }) : error;
+}
+
 /** @param {Json} verdict @returns {Result | undefined} */
 function resultOf({ result: r }) {
   return r ? { code: r.code, log: r.log, data: fromBase64(r.data), truncated: r.truncated } : undefined;
@@ -282,10 +293,10 @@ function entryOf({ height, time }, index, { id, sender, payload }) {
   return { height, index, time, id, sender, payload: fromBase64(payload) };
 }
 
-/** @param {Bytes} bytes */
+/** Returns a copy, since the caller may reuse its buffer while the call waits. @param {Bytes} bytes */
 function bytesOf(bytes) {
   if (typeof bytes === "string") return new TextEncoder().encode(bytes);
-  if (bytes instanceof Uint8Array) return bytes;
+  if (bytes instanceof Uint8Array) return new Uint8Array(bytes);
   throw new TypeError("want a string or a Uint8Array: encode an object with JSON.stringify");
 }
 

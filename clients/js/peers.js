@@ -7,6 +7,7 @@ export const answerTimeout = 5000; // ms of silence, beyond what a request asks 
 export const heartbeatTimeout = 30000; // ms; a stream has a heartbeat every 20 s
 const uploadRate = 50; // bytes per ms at which a request gets time for its upload; the system's buffers hide its progress
 const maxRequests = 32; // at one peer at a time; each takes a connection, and a peer allows 64 from one address
+const refusals = [400, 401, 403, 404, 405, 413]; // HTTP statuses that are known to mean that a request was not carried out
 
 const statusShape = { genesis_id: "", height: 0, limits: { max_lifetime: 0 } };
 
@@ -199,6 +200,12 @@ export class PeerError extends Error {
  */
 const isByAddress = (option) => Object.prototype.toString.call(option) === "[object Object]";
 
+/** @param {unknown} pem Text or bytes, or a list of them. @returns {number} */
+function countCertificates(pem) {
+  if (Array.isArray(pem)) return pem.reduce((sum, part) => sum + countCertificates(part), 0);
+  return (pem instanceof Uint8Array ? new TextDecoder().decode(pem) : String(pem)).match(/-BEGIN [\w ]*CERTIFICATE-/g)?.length ?? 0;
+}
+
 /**
  * Throws an error if a security option would have no effect, or if one peer could get the token of another.
  * @param {string[]} addresses @param {Options} options
@@ -215,9 +222,11 @@ export function checkTrust(addresses, options) {
       throw new Error(`${name} has an address that is not among the peers: spell it in the same way`);
     }
   }
+  const counts = (isByAddress(ca) ? Object.values(ca) : [ca]).filter((text) => text || text === "").map(countCertificates);
+  if (counts.includes(0)) throw new Error("ca has no certificate: want the text of a PEM file, or leave it out to trust the system's");
   if (ca && !Object(globalThis).process?.versions?.node) throw new Error("ca works only in Node.js: add the certificate to those that the browser trusts");
-  // A self-signed certificate or an operator's own CA can claim any name. Each certificate has a first and a last line.
-  if (isByAddress(token) && !isByAddress(ca) && String(ca).split("CERTIFICATE-----").length > 3) {
+  // A self-signed certificate or an operator's own CA can claim any name.
+  if (isByAddress(token) && !isByAddress(ca) && counts[0] > 1) {
     throw new Error("ca has several certificates, so one peer could pose as another and get its token: give ca for each address, as token is");
   }
 }
@@ -359,7 +368,7 @@ export class Peer {
     /** @type {<T>(promise: Promise<T>, extra?: number) => Promise<T>} */
     const timed = (promise, extra = 0) => {
       const timer = setTimeout(abort, timeout + extra);
-      return promise.finally(() => clearTimeout(timer));
+      return untilAborted(promise, controller.signal).finally(() => clearTimeout(timer));
     };
     signal?.addEventListener("abort", abort);
     try {
@@ -376,7 +385,9 @@ export class Peer {
       if (error instanceof PeerError) throw error;
       if (controller.signal.aborted) throw new PeerError(`${this.address} has not answered within ${timeout} ms`, { arrived: true, silent: true });
       const { code = "", message } = Object(error).cause ?? error; // browsers give no code
-      if (/wrong version number|packet length too long/.test(message)) throw new PeerError(`${this.address} does not use TLS: use http://`, { final: true });
+      if (!this.checked && /wrong version number|packet length too long/.test(message)) { // a damaged record has the same error
+        throw new PeerError(`${this.address} does not use TLS: use http://`, { final: true, arrived: true });
+      }
       const final = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY/.test(code);
       throw new PeerError(`${this.address}: ${message || code}`, { final, arrived: !final && !/ECONNREFUSED|ENOTFOUND|EAI_AGAIN/.test(code) });
     } finally {
@@ -392,7 +403,7 @@ export class Peer {
     // A peer's status 429 means a request that is too large, or invalid credentials. For a stream it means that too many are open.
     const final = code === "resource_exhausted" ? !isStream : status < 500 && status !== 408 && status !== 429;
     const pause = 1000 * Number(headers.get("Retry-After")) || 0;
-    return new PeerError(`${this.address}: ${message}`, { final, aborted: code === "aborted", arrived: !final || status < 400, pause });
+    return new PeerError(`${this.address}: ${message}`, { final, aborted: code === "aborted", arrived: code !== "resource_exhausted" && !refusals.includes(status), pause });
   }
 }
 
@@ -411,6 +422,19 @@ async function fetchTrusting(ca, url, { body, ...options }) {
     request.on("socket", (/** @type {any} */ socket) => socket.off("error", ignore).on("error", ignore)).end(body);
   });
   return new Response(answer, { status: answer.statusCode, headers: answer.headers });
+}
+
+/**
+ * Returns a promise that also ends with a signal. In Node.js, the read of a damaged compressed answer never ends, even if it is aborted.
+ * @template T @param {Promise<T>} promise @param {AbortSignal} signal @returns {Promise<T>}
+ */
+function untilAborted(promise, signal) {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason);
+    signal.addEventListener("abort", abort);
+    promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+    if (signal.aborted) abort();
+  });
 }
 
 /** Listens for a socket's errors. Node.js removes its own listener when it aborts a complete answer, and the error would end the process. */

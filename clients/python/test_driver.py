@@ -23,6 +23,11 @@ def receipt_of(r: grapevine.Receipt) -> Json:
     return {"id": r.id, "height": r.height, "value": r.result and r.result.log}
 
 
+def add_slack(peer: Any, slack: float) -> None:
+    send = peer._open
+    peer._open = lambda path, body, timeout, deadline: send(path, body, timeout + slack, deadline)
+
+
 def call(r: Json) -> Json:
     name, payload, timeout = r["client"], r["payload"].encode(), r["timeout"] or None
     match r["call"]:
@@ -30,6 +35,8 @@ def call(r: Json) -> Json:
             options = r["options"]
             key, ca_file = grapevine.load_key(options.pop("key")), options.pop("ca", None)
             clients[name] = grapevine.Client(r["peers"], key=key, ca_file=ca_file, **options)
+            for peer in clients[name]._peers.all:
+                add_slack(peer, r["slack"])
         case "height":
             return {"height": clients[name].height(timeout=timeout)}
         case "get":

@@ -105,7 +105,11 @@ func (n *Node) Status(ctx context.Context) (*apipb.GetStatusResponse, error) {
 
 // Tx looks up a transaction, and waits so long while it is pending.
 func (n *Node) Tx(ctx context.Context, id block.ID, wait time.Duration) (*apipb.GetTxResponse, error) {
-	return Call(ctx, n, n.RPC.GetTx, &apipb.GetTxRequest{Id: id.String(), Wait: nanoseconds(wait)})
+	res, err := Call(ctx, n, n.RPC.GetTx, &apipb.GetTxRequest{Id: id.String(), Wait: nanoseconds(wait)})
+	if res.GetStatus() == StatusCommitted && res.Height == 0 { // a message that is cut between two fields is still valid
+		return nil, fmt.Errorf("node at %s: the answer on transaction %s is damaged: it has no height", n.Conn.Addr, id.Short())
+	}
+	return res, err
 }
 
 func nanoseconds(wait time.Duration) *int64 {

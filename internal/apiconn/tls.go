@@ -112,7 +112,8 @@ func explainTLS(err error, caFile string) error {
 		}
 		return fmt.Errorf("%w: trust the node's %w certificate with --tls-ca FILE, or pin it with --tls-fingerprint", err, ErrTLS)
 	}
-	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok || errors.Is(err, http.ErrSchemeMismatch) {
+	// Only the error of the first record has a Conn. A later record is damaged, maybe after the node has carried out the request.
+	if header, _ := errors.AsType[tls.RecordHeaderError](err); header.Conn != nil || errors.Is(err, http.ErrSchemeMismatch) {
 		return fmt.Errorf("the server does not use %w: set api_tls_cert and api_tls_key on the node, or use http://", ErrTLS)
 	}
 	return err

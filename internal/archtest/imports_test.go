@@ -207,7 +207,7 @@ var testImports = map[string]string{
 	"testnet/report":         "p2p/wire",
 	"testnet/packets":        "testnet/events coding dissemination/message internal/intercept",
 	"internal/gateway":       "api internal/testapp node",
-	"internal/clientsuite":   "api api/apipb api/codec app client internal/access node",
+	"internal/clientsuite":   "api api/apipb api/codec app client internal/access internal/failover node",
 	"internal/failover":      "api api/apipb/apipbconnect",
 	"testnet/traffic":        "ledger mempool",
 	"examples/kvstore":       "internal/history internal/ledgerhook internal/witness ledger node ordering",

@@ -37,8 +37,8 @@ type testCase struct {
 	// When is "throughout" for a case that mostly waits, and "last" for one whose load would disturb the others.
 	When string
 	// Peers are the client's links, as KIND or KIND:FAULT. The kinds lead to a peer without TLS (plain), to the same through a gateway,
-	// to one with TLS and a token (tls), to the same through the proxy of HTTPS_PROXY (tunnel), and to a peer that the case may stop:
-	// own has no TLS, and own-NAME has the certificate NAME.crt.
+	// to one with TLS and a token (tls), to the same through the proxy of HTTPS_PROXY (tunnel) or at a host in NO_PROXY (exempt), and to
+	// a peer that the case may stop: own has no TLS, and own-NAME has the certificate NAME.crt.
 	Peers  []string
 	Scheme string // before each address
 	// Options are the client's. $0 stands for the first address, $token0 for its token, $network for the network's ID, and $dir/ for the
@@ -49,15 +49,18 @@ type testCase struct {
 
 // step is an event, or a call with what the program must see.
 type step struct {
-	At    int    // the index of the link for Fault, Peer and Connections
+	At    int    // the index of the link for Fault, Peer, Await and Connections
 	Fault string // the name of a fault that begins, or "none"
 	Peer  string // stop: cleanly; revoke: its token; renew: it starts again with other.crt
 	Write string // somebody else commits this value, for the client's stream
+	Await int    // the fault has applied to so many requests of each client
 
-	// Call is new, a method, next, or burst: so many submissions at once. Without a step new the case begins with one.
+	// Call is new, a method, next, cancel, or burst: so many submissions at once. Without a step new the case begins with one.
+	// Cancel ends the running and all later calls, with the error Expired of another transaction as the reason.
 	// A commit sends the transaction of the last sign or Unknown, or with Stale one that is past its expiry height.
 	// A stream begins after the first value of Write, or with Whole at the first block.
 	Call    string
+	Options map[string]any // of new, in addition to those of the case
 	Times   int
 	Stale   bool
 	Whole   bool
@@ -65,7 +68,7 @@ type step struct {
 	Path    string
 	Value   string // to submit, or to be seen by query or next
 	Size    int    // of a value or of a query's data; -1: the payload is empty
-	// Meanwhile are steps during a call of next. A call of height at their beginning lets the stream begin to wait.
+	// Meanwhile are steps during a call. A call of height at their beginning lets a stream begin to wait.
 	Meanwhile []step
 
 	Want        string  // the outcome; "": ok
@@ -88,7 +91,8 @@ func TestLargeContract(t *testing.T) {
 		t.Fatal(err)
 	}
 	tunnel := startTunnel(t)
-	for name, value := range map[string]string{"HTTPS_PROXY": tunnel, "https_proxy": tunnel, "NO_PROXY": "", "no_proxy": "", "NODE_USE_ENV_PROXY": ""} {
+	exempt := "other.invalid, " + exemptHost
+	for name, value := range map[string]string{"HTTPS_PROXY": tunnel, "https_proxy": tunnel, "NO_PROXY": exempt, "no_proxy": exempt, "NODE_USE_ENV_PROXY": ""} {
 		t.Setenv(name, value)
 	}
 	w, drivers := newWorld(t), startDrivers(t)
@@ -143,7 +147,7 @@ func newRun(t *testing.T, w *world, faults map[string]fault, c testCase, drivers
 	}
 	for i, text := range c.Peers {
 		kind, faultName, _ := strings.Cut(text, ":")
-		target := map[string]*peer{"plain": w.plain, "gateway": w.plain, "tls": w.secured, "tunnel": w.secured}[kind]
+		target := map[string]*peer{"plain": w.plain, "gateway": w.plain, "tls": w.secured, "tunnel": w.secured, "exempt": w.secured}[kind]
 		if certificate, isOwn := strings.CutPrefix(kind, "own"); isOwn {
 			target = w.startPeer(t, strings.TrimPrefix(certificate, "-"))
 		}
@@ -162,9 +166,8 @@ func newLink(t *testing.T, kind, target string) (l link) {
 		target = l.gateway.addr
 	}
 	l.relay = newRelay(t, target)
-	if l.addr = l.relay.addr; kind == "tunnel" {
-		l.addr = strings.Replace(l.addr, "127.0.0.1", tunnelledHost, 1)
-	}
+	host := cmp.Or(map[string]string{"tunnel": tunnelledHost, "exempt": exemptHost}[kind], "127.0.0.1")
+	l.addr = strings.Replace(l.relay.addr, "127.0.0.1", host, 1)
 	return l
 }
 
@@ -203,6 +206,10 @@ func (r *run) playSteps(steps []step) {
 			r.setFault(s.At, s.Fault)
 		case s.Peer != "":
 			r.operate(s.At, s.Peer)
+		case s.Await > 0:
+			for _, p := range r.programs {
+				p.links[s.At].gateway.await(patient(r.t), s.Await)
+			}
 		case s.Write != "":
 			place := r.world.plain.commit(r.t, r.world.key, r.prefix+s.Write)
 			if r.written++; r.written == 1 {
@@ -240,10 +247,25 @@ func (r *run) operate(at int, action string) {
 	}
 }
 
+// slack returns the time that a peer gets for each answer beyond the clients' time-outs. Unless the case needs these, a busy machine
+// must not make a working peer look silent.
+func (r *run) slack() time.Duration {
+	for _, link := range r.Peers {
+		if _, name, _ := strings.Cut(link, ":"); r.faults[name].needsTimeouts() {
+			return 0
+		}
+	}
+	if slices.ContainsFunc(r.Steps, func(s step) bool { return r.faults[s.Fault].needsTimeouts() }) {
+		return 0
+	}
+	return hang
+}
+
 // options returns the options of a client with some addresses.
-func (r *run) options(addrs []string) json.RawMessage {
+func (r *run) options(s step, addrs []string) json.RawMessage {
 	options := map[string]any{"key": "$dir/client.key"}
 	maps.Copy(options, r.Options)
+	maps.Copy(options, s.Options)
 	pairs := []string{"$dir", strings.Trim(string(must(json.Marshal(r.world.dir))), `"`), "$network", r.world.plain.network().String()}
 	for i, addr := range addrs {
 		pairs = append(pairs, fmt.Sprint("$", i), addr, fmt.Sprint("$token", i), r.peers[i].token)

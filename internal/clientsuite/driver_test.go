@@ -2,6 +2,7 @@ package clientsuite
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,15 +19,17 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/client"
+	"grapevine/internal/failover"
 )
 
-// request is a call of a client's method, of new, or of next or close for its stream.
+// request is a call of a client's method, of new or cancel, or of next or close for its stream.
 type request struct {
 	Number  int             `json:"number"`
 	Client  string          `json:"client"` // its name
 	Call    string          `json:"call"`
 	Peers   []string        `json:"peers"`
 	Options json.RawMessage `json:"options"` // key and ca are files, and patience is in seconds
+	Slack   float64         `json:"slack"`   // seconds that new adds to the client's time-outs for answers
 	Timeout float64         `json:"timeout"` // in seconds; 0: none
 	Path    string          `json:"path"`
 	Payload string          `json:"payload"` // or a query's data, or a stream's prefix
@@ -135,20 +138,27 @@ func startProcess(t *testing.T, cmd *exec.Cmd) driver {
 // goClient is a client in Go with its stream.
 type goClient struct {
 	*client.Client
-	next func() (reply, error, bool)
-	stop func()
+	ctx    context.Context // of its calls and its stream
+	cancel context.CancelCauseFunc
+	next   func() (reply, error, bool)
+	stop   func()
 }
 
 func newGoDriver(t *testing.T) driver {
 	var clients sync.Map
 	return func(limit context.Context, r request) reply {
-		ctx := t.Context() // of a stream
+		if r.Call == "new" {
+			c := &goClient{stop: func() {}}
+			c.ctx, c.cancel = context.WithCancelCause(t.Context())
+			clients.Store(r.Client, c)
+		}
+		stored, _ := clients.Load(r.Client)
+		ctx := stored.(*goClient).ctx
 		if r.Timeout > 0 {
 			var cancel func()
 			ctx, cancel = context.WithTimeout(ctx, seconds(r.Timeout))
 			t.Cleanup(cancel)
 		}
-		stored, _ := clients.LoadOrStore(r.Client, &goClient{stop: func() {}})
 		to := make(chan reply, 1)
 		go func() { to <- classify(stored.(*goClient).call(ctx, r)) }()
 		select {
@@ -165,7 +175,11 @@ func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Se
 func (c *goClient) call(ctx context.Context, r request) (got reply, err error) {
 	switch r.Call {
 	case "new":
-		c.Client, err = client.New(configOf(r))
+		if c.Client, err = client.New(configOf(r)); err == nil {
+			failover.Of(c.Client).Slack = seconds(r.Slack)
+		}
+	case "cancel":
+		c.cancel(client.ErrExpired)
 	case "height":
 		got.Height, err = c.Height(ctx)
 	case "sign":
@@ -249,14 +263,15 @@ func classify(got reply, err error) reply {
 	if got.Outcome = "ok"; err == nil {
 		return got
 	}
-	got.Outcome, got.Error = "Error", err.Error()
+	var classes []string // more than one is wrong
 	if refused, ok := errors.AsType[*client.RefusedError](err); ok {
-		got.Outcome, got.Code, got.Check = "Refused", refused.Code, refused.Check.Code
+		got.Code, got.Check, classes = refused.Code, refused.Check.Code, []string{"Refused"}
 	}
 	for class, target := range map[string]error{"Expired": client.ErrExpired, "Unknown": client.ErrUnknown, "NoResult": client.ErrNoResult, "Pruned": client.ErrPruned} {
 		if errors.Is(err, target) {
-			got.Outcome = class
+			classes = append(classes, class)
 		}
 	}
+	got.Outcome, got.Error = cmp.Or(strings.Join(classes, " and "), "Error"), err.Error()
 	return got
 }

@@ -3,6 +3,7 @@ package clientsuite
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -49,7 +50,18 @@ type fault struct {
 	//	trickle    the answer never ends, though it is never silent
 	//	other-ids  all IDs are wrong
 	//	no-result  the application's result is missing
+	//	no-place   it ends after the transaction's status, where Protocol Buffers do not notice it
+	//	empty      it has no body
+	//	bad-gzip   it claims to be compressed, and is not
+	//	give-up    it has the status 499, with which some proxies end a request that they have passed on
+	//
+	// With no-parameters it passes only the URL's path on, as nginx does if proxy_pass has a variable.
 	Answer string
+}
+
+// needsTimeouts reports whether the clients' time-outs decide what a program sees of the fault.
+func (f fault) needsTimeouts() bool {
+	return f.Answer == "hold" || f.Answer == "bad-gzip" || f.Relay == "silent" || f.Relay == "moved" || f.Relay == "slow"
 }
 
 // gateway is a reverse proxy that speaks only HTTP/1.1, as nginx does by default.
@@ -58,6 +70,7 @@ type gateway struct {
 	upstream http.Transport
 
 	mu        sync.Mutex // guards all below
+	admitted  sync.Cond  // a request has met the fault
 	target    string
 	fault     fault
 	faulted   int    // requests to which the fault has applied
@@ -66,6 +79,7 @@ type gateway struct {
 
 func newGateway(t *testing.T, target string) *gateway {
 	g := &gateway{target: target}
+	g.admitted.L = &g.mu
 	s := httptest.NewServer(g)
 	t.Cleanup(func() { s.CloseClientConnections(); s.Close(); g.upstream.CloseIdleConnections() })
 	g.addr = s.Listener.Addr().String()
@@ -82,6 +96,16 @@ func (g *gateway) seen() (faulted int, minHeight uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.faulted, g.minHeight
+}
+
+// await returns when the fault has applied to so many requests, or ctx is done.
+func (g *gateway) await(ctx context.Context, requests int) {
+	defer context.AfterFunc(ctx, func() { g.mu.Lock(); g.admitted.Broadcast(); g.mu.Unlock() })()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for g.faulted < requests && ctx.Err() == nil {
+		g.admitted.Wait()
+	}
 }
 
 var kinds = map[string]string{
@@ -120,7 +144,9 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 	default:
 		out := must(http.NewRequestWithContext(r.Context(), r.Method, "http://"+target+r.URL.RequestURI(), bytes.NewReader(body)))
-		out.Header = r.Header
+		if out.Header = r.Header; f.Answer == "no-parameters" {
+			out.URL.RawQuery, f.Answer = "", ""
+		}
 		res, err := g.upstream.RoundTrip(out)
 		if err != nil {
 			panic(http.ErrAbortHandler)
@@ -141,6 +167,7 @@ func (g *gateway) admit(x exchange, body []byte) (_ fault, target string) {
 		return fault{}, g.target
 	}
 	g.faulted++
+	g.admitted.Broadcast()
 	return g.fault, g.target
 }
 
@@ -151,6 +178,16 @@ func (x exchange) Write(b []byte) (int, error) {
 }
 
 func (x exchange) forward(res *http.Response, change string) {
+	switch change {
+	case "give-up":
+		x.WriteHeader(499)
+		return
+	case "bad-gzip":
+		conn, _, _ := http.NewResponseController(x.ResponseWriter).Hijack()
+		defer conn.Close()
+		io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\n\r\nnot compressed")
+		return
+	}
 	maps.Copy(x.Header(), res.Header)
 	x.Header().Del("Content-Length")
 	x.WriteHeader(res.StatusCode)
@@ -177,6 +214,10 @@ func (x exchange) forward(res *http.Response, change string) {
 		message = regexp.MustCompile(`[0-9a-f]{64}`).ReplaceAll(message, bytes.Repeat([]byte("1"), 64))
 	case "no-result":
 		message = x.withoutResult(message)
+	case "no-place":
+		message = x.withoutPlace(message)
+	case "empty":
+		message = nil
 	}
 	x.Write(message)
 }
@@ -208,6 +249,15 @@ func (x exchange) withoutResult(message []byte) []byte {
 		v.Result, v.Execution = nil, "unknown"
 	}
 	return x.encode(res)
+}
+
+func (x exchange) withoutPlace(message []byte) []byte {
+	if x.kind == "lookup" {
+		res := x.decode(message, &apipb.GetTxResponse{}).(*apipb.GetTxResponse)
+		return x.encode(&apipb.GetTxResponse{Id: res.Id, Status: res.Status})
+	}
+	v := x.decode(message, &apipb.SubmitTxsResponse{}).(*apipb.SubmitTxsResponse).Verdicts[0]
+	return x.encode(&apipb.SubmitTxsResponse{Verdicts: []*apipb.TxVerdict{{Id: v.Id, Status: v.Status}}})
 }
 
 func (x exchange) decode(b []byte, m proto.Message) proto.Message {

@@ -64,7 +64,7 @@ func (p *program) request(s step) request {
 		for _, l := range p.links {
 			r.Peers = append(r.Peers, p.Scheme+l.addr)
 		}
-		r.Options = p.options(r.Peers)
+		r.Options, r.Slack = p.options(s, r.Peers), p.slack().Seconds()
 	case "sign", "submit":
 		p.count++
 		p.key = fmt.Sprint(p.name, " ", p.count)

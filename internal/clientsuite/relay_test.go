@@ -3,11 +3,14 @@ package clientsuite
 import (
 	"context"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -26,8 +29,21 @@ type relay struct {
 
 type relayed struct {
 	near  *net.TCPConn
-	muted atomic.Bool // it stays open, but passes nothing on, not even the peer's end
+	muted atomic.Bool  // it stays open, but passes nothing on, not even the peer's end
+	sent  atomic.Int64 // bytes from the client
 }
+
+// isOpen asks the system whether the client still has the connection. On a busy machine its goroutine notices the end much later.
+func (c *relayed) isOpen() (open bool) {
+	must(c.near.SyscallConn()).Control(func(fd uintptr) {
+		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+		open = n > 0 || err == syscall.EAGAIN
+	})
+	return open
+}
+
+// garbledAfter is in bytes. It is more than a handshake of TLS and some requests without a payload.
+const garbledAfter = 10_000
 
 // slowUplink is in bytes per second. A payload of 1 MB then takes longer than a peer may be silent.
 const slowUplink = 130_000
@@ -47,6 +63,7 @@ func newRelay(t *testing.T, target string) *relay {
 //	silent  it accepts connections and passes nothing on, as the system does for a suspended process
 //	moved   the open connections go silent and new ones work, as when a host name gets a new address
 //	slow    the uplink is slow
+//	garbles once the client has sent garbledAfter bytes, it gets an error in clear text instead of the peer's bytes
 //	closed  it closes its connections, and new ones work
 func (r *relay) set(fault, target string) {
 	r.mu.Lock()
@@ -87,7 +104,9 @@ func (r *relay) serve(c *relayed) {
 	defer c.near.Close()
 	r.mu.Lock()
 	r.conns[c] = true
-	r.most = max(r.most, len(r.conns))
+	if len(r.conns) > r.most {
+		r.most = max(r.most, len(slices.DeleteFunc(slices.Collect(maps.Keys(r.conns)), func(c *relayed) bool { return !c.isOpen() })))
+	}
 	target, fault := r.target, r.fault
 	c.muted.Store(fault == "silent")
 	r.mu.Unlock()
@@ -105,20 +124,24 @@ func (r *relay) serve(c *relayed) {
 		return
 	}
 	go func() {
-		if c.pass(c.near, far, false); !c.muted.Load() {
+		if c.pass(c.near, far, fault); !c.muted.Load() {
 			c.near.CloseWrite()
 		}
 	}()
-	c.pass(far, c.near, fault == "slow")
+	c.pass(far, c.near, fault)
 }
 
 // pass copies up to the end of the source. It goes on reading if the destination has closed, as a proxy with buffers does.
-func (c *relayed) pass(to io.Writer, from io.Reader, isSlow bool) {
+func (c *relayed) pass(to, from net.Conn, fault string) {
 	buffer := make([]byte, 16<<10)
 	for {
 		n, err := from.Read(buffer)
-		if isSlow {
-			time.Sleep(time.Duration(n) * time.Second / slowUplink)
+		if from == c.near {
+			if c.sent.Add(int64(n)); fault == "slow" {
+				time.Sleep(time.Duration(n) * time.Second / slowUplink)
+			}
+		} else if fault == "garbles" && c.sent.Load() > garbledAfter {
+			n = copy(buffer, "HTTP/1.1 502 Bad Gateway\r\n\r\n")
 		}
 		if !c.muted.Load() {
 			to.Write(buffer[:n])

@@ -33,6 +33,9 @@ func must[T any](v T, err error) T {
 // tunnelledHost is a name that only the proxy of HTTPS_PROXY knows.
 const tunnelledHost = "peer.invalid"
 
+// exemptHost is in NO_PROXY. It leads to the listeners on loopback, but clients do not take it for a loopback address.
+const exemptHost = "0.0.0.0"
+
 // world has what the cases share. The first block of each network changes the rules.
 type world struct {
 	dir     string
@@ -52,7 +55,7 @@ type peer struct {
 
 func newWorld(t *testing.T) *world {
 	w := &world{dir: t.TempDir(), key: sig.Generate()}
-	for name, hosts := range map[string][]string{"peer": {"127.0.0.1", tunnelledHost}, "other": {"127.0.0.1"}, "misnamed": {"other.invalid"}} {
+	for name, hosts := range map[string][]string{"peer": {"127.0.0.1", tunnelledHost, exemptHost}, "other": {"127.0.0.1"}, "misnamed": {"other.invalid"}} {
 		must(access.CreateCertificate(w.path(name+".crt"), w.path(name+".key"), access.Subject{Name: name, Hosts: hosts, Days: 1}))
 	}
 	seed := w.key.Seed()
@@ -60,6 +63,7 @@ func newWorld(t *testing.T) *world {
 	if err := errors.Join(
 		sig.CreateKey(w.path("client.key"), w.key),
 		os.WriteFile(w.path("client.pem"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600),
+		os.WriteFile(w.path("empty.crt"), nil, 0o600),
 		os.WriteFile(w.path("both.crt"), append(must(os.ReadFile(w.path("other.crt"))), must(os.ReadFile(w.path("peer.crt")))...), 0o600),
 	); err != nil {
 		t.Fatal(err)

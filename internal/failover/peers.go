@@ -43,6 +43,9 @@ type Config struct {
 
 // Peers is a client of several peers. It is safe for concurrent use.
 type Peers struct {
+	// Slack is added to the time that a peer has for an answer, in tests that must not depend on the machine's speed. Set it before the first call.
+	Slack time.Duration
+
 	nodes    []*apicall.Node
 	patience time.Duration
 	// alone means that there is one peer, no retry, and no network to hold it against. Calls then pass straight through.
@@ -170,14 +173,14 @@ func (p *Peers) checking(ctx context.Context, i int, silence time.Duration) cont
 
 // survey returns the statuses of all peers, with nil for those that do not answer in time.
 func (p *Peers) survey(ctx context.Context) []*apipb.GetStatusResponse {
-	ctx, cancel := context.WithTimeout(ctx, turn)
+	ctx, cancel := context.WithTimeout(ctx, turn+p.Slack)
 	defer cancel()
 	statuses := make([]*apipb.GetStatusResponse, len(p.nodes))
 	var calls sync.WaitGroup
 	for i, n := range p.nodes {
 		calls.Go(func() {
 			if statuses[i], _ = n.Status(ctx); statuses[i] != nil {
-				time.AfterFunc(surveyGrace, cancel)
+				time.AfterFunc(surveyGrace+p.Slack, cancel)
 			}
 		})
 	}

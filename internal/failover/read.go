@@ -51,7 +51,9 @@ func (p *Peers) AwaitResult(ctx context.Context, id block.ID) (*apipb.TxResult, 
 func (p *Peers) Query(ctx context.Context, path string, data []byte, minHeight uint64) (res *apipb.QueryResponse, err error) {
 	req := &apipb.QueryRequest{Path: path, Data: data, MinHeight: minHeight, Wait: new(turn.Nanoseconds())}
 	err = p.newTour().do(ctx, turn, func(ctx context.Context, node *apicall.Node) error {
-		res, err = apicall.Call(ctx, node, node.RPC.Query, req)
+		if res, err = apicall.Call(ctx, node, node.RPC.Query, req); err == nil && res.Height < minHeight {
+			return fmt.Errorf("the answer of the node at %s is damaged: it has the height %d, want %d or more", node.Conn.Addr, res.Height, minHeight)
+		}
 		return err
 	})
 	return res, err

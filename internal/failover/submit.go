@@ -83,9 +83,8 @@ func (s *submission) send(ctx context.Context, open []int) (again []int, err err
 // record notes the verdict on a transaction, and reports whether to submit it again.
 func (s *submission) record(i int, v *apipb.TxVerdict) (again bool) {
 	code := refusal.Code(v.Code)
-	neverValid := code == refusal.Expired || code == refusal.Malformed
 	wasUndetermined := s.verdicts[i].GetCode() == string(refusal.Undetermined) && code != refusal.Undetermined
-	s.verdicts[i] = Verdict{v, (s.verdicts[i].InDoubt || wasUndetermined) && v.Status == apicall.StatusRefused && !neverValid}
+	s.verdicts[i] = Verdict{v, (s.verdicts[i].InDoubt || wasUndetermined) && v.Status == apicall.StatusRefused && code != refusal.Expired}
 	s.tour.peers.observe(v.Height)
 	if code == refusal.Halted || code == refusal.NotAdmitted || code == refusal.Undetermined {
 		s.refusals[i]++

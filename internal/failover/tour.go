@@ -135,6 +135,7 @@ func (t *tour) attempt(ctx context.Context, wait time.Duration, f func(context.C
 	if ctx = p.checking(ctx, t.at, 0); p.alone {
 		return f(ctx, node)
 	}
+	wait += p.Slack
 	silent := errkind.Unreachablef("the node at %s %w within %v", node.Conn.Addr, apiconn.ErrSilent, wait+t.timeout)
 	// A timer rather than a deadline, which would travel to the node and return as its error.
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -152,6 +152,13 @@ def load_key(path: str | os.PathLike[str]) -> Ed25519PrivateKey:
     return key
 
 
+def _trusting(ca_file: str | os.PathLike[str]) -> ssl.SSLContext:
+    try:
+        return ssl.create_default_context(cafile=ca_file)
+    except ssl.SSLError as error:
+        raise Error(f"{ca_file}: want the peer's certificate or that of its issuer, in PEM: {error}") from error
+
+
 class Client:
     """A client of a network. Threads may share it.
 
@@ -186,9 +193,9 @@ class Client:
             if isinstance(option, Mapping) and not set(option) <= set(peers):
                 raise Error(f"{name} has an address that is not among the peers: spell it in the same way")
         if isinstance(ca_file, Mapping):
-            tls = {address: ssl.create_default_context(cafile=path) for address, path in ca_file.items()}
+            tls = {address: _trusting(path) for address, path in ca_file.items()}
         else:
-            tls = dict.fromkeys(peers, ssl.create_default_context(cafile=ca_file)) if ca_file else {}
+            tls = dict.fromkeys(peers, _trusting(ca_file)) if ca_file else {}
             # A self-signed certificate or an operator's own CA can claim any name.
             if ca_file and isinstance(token, Mapping) and tls[peers[0]].cert_store_stats()["x509"] > 1:
                 raise Error(
@@ -261,32 +268,38 @@ class Client:
         def path(height: int) -> str:
             return f"/v1/txs?from={height}&index={index if height == first else 0}&parent={parent}&{filters}"
 
-        for batch in self._follow(first, path, _BATCH_SHAPE, lambda batch: batch["height"]):
+        for batch in self._follow(first, path, _BATCH_SHAPE, lambda batch: (batch["height"], batch["block_id"])):
             parent = batch["block_id"]
             yield Batch([_entry(batch, t["index"], t["tx"]) for t in batch["txs"]], Cursor(batch["height"] + 1))
 
     def blocks(self, start: int = 1) -> Iterator[Block]:
         """Yields every block from a height on, for ever, without gaps or repeats."""
         parent = None
-        for block in self._follow(max(start, 1), "/v1/blocks?txs=full&from={}".format, _BLOCK_SHAPE, lambda b: b["header"]["height"]):
+        path = "/v1/blocks?txs=full&from={}".format
+        for block in self._follow(max(start, 1), path, _BLOCK_SHAPE, lambda b: (b["header"]["height"], b["header"]["id"])):
             header = block["header"]
             if parent not in (None, header["parent"]):
                 raise Error(f"block {header['height']} does not follow the block before it: the peers have different chains")
             parent = header["id"]
             yield Block(header, [_entry(header, i, t) for i, t in enumerate(block["body"]["transactions"]) if t["kind"] == 0])
 
-    def _follow(self, height: int, path: Callable[[int], str], shape: Json, height_of: Callable[[Json], int]) -> Iterator[Json]:
-        """Yields the messages of a stream from a height on, and continues it at other peers."""
+    def _follow(self, height: int, path: Callable[[int], str], shape: Json, block_of: Callable[[Json], tuple[int, str]]) -> Iterator[Json]:
+        """Yields the messages of a stream from a height on, and continues it at other peers. block_of returns a height and an ID."""
         tour, peers = Tour(self._peers), self._peers
         while True:
             tour.do(tour.status)
             opened = time.monotonic()
             try:
                 for message in tour.peer.lines(path(height), shape, TURN if len(peers.all) > 1 else HEARTBEAT_TIMEOUT):
-                    if height_of(message) >= height:  # else it is a heartbeat
-                        height = height_of(message) + 1
-                        tour.progress()
-                        yield message
+                    reached, block_id = block_of(message)
+                    if reached < height:  # a heartbeat
+                        continue
+                    if not block_id:
+                        text = f"has not begun the stream at block {height}: does a proxy drop the URL's parameters?"
+                        raise PeerError(f"{tour.peer.address} {text}", final=True)
+                    height = reached + 1
+                    tour.progress()
+                    yield message
             except Silence:  # the chain is idle, or the peer is cut off
                 tour.progress()
                 statuses = peers.survey(math.inf)

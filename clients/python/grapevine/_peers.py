@@ -25,6 +25,7 @@ ANSWER_TIMEOUT = 5  # seconds of silence, beyond what a request asks the peer to
 HEARTBEAT_TIMEOUT = 30  # seconds; a stream has a heartbeat every 20
 UPLOAD_RATE = 50_000  # bytes per second at which a request gets time for its upload; the system's buffers hide its progress
 MAX_REQUESTS = 32  # at one peer at a time; each takes a connection, and a peer allows 64 from one address
+_REFUSALS = (400, 401, 403, 404, 405, 413)  # HTTP statuses that are known to mean that a request was not carried out
 
 _STATUS_SHAPE = {"genesis_id": "", "chain_id": "", "height": 0, "base": 0, "ready": False, "limits": {"max_lifetime": 0}}
 
@@ -166,6 +167,7 @@ class Peer:
         """Sends a request, and turns all failures into PeerError, also those of reading the answer."""
         method, data = ("GET", None) if body is None else ("POST", json.dumps(body).encode())
         upload, connected = len(data or b"") / UPLOAD_RATE, False
+        via = f" through the proxy {self.proxy.hostname} of HTTPS_PROXY" if self.proxy else ""
         try:
             with contextlib.closing(self._connection(_until(deadline, timeout))) as connection:
                 connection.connect()
@@ -178,11 +180,10 @@ class Peer:
                     response.begin()
                     yield response
         except TimeoutError as error:
-            raise Silence(f"{self.address} has not answered in time", arrived=connected) from error
+            raise Silence(f"{self.address}{via} has not answered in time", arrived=connected) from error
         except (OSError, http.client.HTTPException, ValueError) as error:
             if isinstance(error, ssl.SSLError) and not connected and error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
                 raise PeerError(f"{self.address} does not use TLS: use http://", final=True) from error
-            via = f" through the proxy {self.proxy.hostname} of HTTPS_PROXY" if self.proxy else ""
             final = isinstance(error, ssl.SSLCertVerificationError)
             raise PeerError(f"{self.address}{via}: {error}", final=final, arrived=connected) from error
 
@@ -202,9 +203,8 @@ class Peer:
         # A peer's status 429 means a request that is too large, or invalid credentials. For a stream it means that too many are open.
         final = not is_stream if code == "resource_exhausted" else status < 500 and status not in (408, 429)
         pause = response.getheader("Retry-After", "")
-        raise PeerError(
-            f"{self.address}: {message}", final=final, arrived=not final or status < 400, pause=int(pause) if pause.isdecimal() else 0
-        )
+        arrived = code != "resource_exhausted" and status not in _REFUSALS
+        raise PeerError(f"{self.address}: {message}", final=final, arrived=arrived, pause=int(pause) if pause.isdecimal() else 0)
 
     def in_other_network(self, name: str, genesis: str) -> PeerError:
         """Returns the error for an answer of another network, which commits nothing that is signed for this one."""

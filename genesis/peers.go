@@ -32,15 +32,13 @@ func ParsePeers(file []byte) ([]string, error) {
 	if keytext.IsPrivate(text) {
 		return nil, errors.New("it has a private key: list the peer ID that peer key show --file prints")
 	}
-	if err := keytext.CheckFormat(string(text)); err != nil {
-		return nil, err
-	}
 	var peers []string
 	lines := map[block.PublicKey]int{}
 	for number, entry := range listEntries(string(text)) {
 		key, err := ParsePublicKey(entry)
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w; a line has public keys, and a # before any other text", number, err)
+			line := strings.Split(string(text), "\n")[number-1]
+			return nil, fmt.Errorf("line %d: %w; a line has public keys, and a # before any other text", number, cmp.Or(keytext.CheckFormat(line), err))
 		}
 		if at, duplicate := lines[key]; duplicate {
 			return nil, fmt.Errorf("line %d: %s is in line %d already", number, PeerID(key), at)

@@ -16,6 +16,7 @@ func TestParsePeers(t *testing.T) {
 		`"` + a + "\",\n\"" + b + "\",\n\"" + c + "\"\n",
 		a + "\u00A0\n" + b + "\uFEFF" + c,
 		a + " # alice\r" + b + " # bob\r" + c + "\n",
+		"# ---- BEGIN SSH2 PUBLIC KEY ----\n" + a + "\n" + b + "\n" + c,
 		a + ";" + b + ";" + c + "\n",
 	} {
 		if got, err := ParsePeers([]byte(file)); err != nil || !slices.Equal(got, want) {

@@ -25,5 +25,5 @@ func ParsePublicKey(text string) (block.PublicKey, error) {
 	return key, err
 }
 
-// otherKey matches a peer ID or a hexadecimal key in the comment of an OpenSSH key.
-var otherKey = regexp.MustCompile(`12D3KooW[[:alnum:]]{0,44}|[[:xdigit:]]{64}`)
+// otherKey matches a whole peer ID or a hexadecimal key in the comment of an OpenSSH key.
+var otherKey = regexp.MustCompile(`12D3KooW[[:alnum:]]{44}|[[:xdigit:]]{64}`)

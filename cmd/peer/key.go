@@ -142,7 +142,10 @@ func shownKey(cmd *cobra.Command, home, file string, args []string) (keyResult, 
 		if err != nil {
 			return keyResult{}, cli.Usagef("%w; for a key file use --file", err)
 		}
-		return newKeyResult("", "", key), nil
+		if keytext.IsHex([]byte(args[0])) {
+			err = change.CheckHexKeys("the argument", keytext.FindHex(args[0]), cmd.ErrOrStderr())
+		}
+		return newKeyResult("", "", key), err
 	case file != "":
 		home = ""
 	default:
@@ -192,7 +195,7 @@ func publishingKeys(cmd *cobra.Command) *cobra.Command {
 		cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 			cmd.Flags().Visit(func(f *pflag.Flag) {
 				if v, ok := f.Value.(*publicKeysValue); ok && err == nil {
-					err = change.CheckHexKeys(f.Name, v.inHex, cmd.ErrOrStderr())
+					err = change.CheckHexKeys("--"+f.Name, v.inHex, cmd.ErrOrStderr())
 				}
 			})
 			if err != nil {

@@ -34,6 +34,7 @@ func TestListsWithOpenSSHKeys(t *testing.T) {
 		lines[0] + "," + ids[1]:          ids,
 		lines[0] + "," + second.String(): ids,
 		lines[0] + " " + ids[0]:          ids[:1],
+		lines[0] + " " + ids[0][:14]:     ids[:1],
 		lines[0] + " " + ids[1]:          nil,
 		lines[0] + second.String():       nil,
 		lines[0] + " " + lines[1]:        nil,
@@ -70,6 +71,14 @@ func TestFlagNeverTakesASecretInSilence(t *testing.T) {
 	}
 	run("init", "--home", "a", "--administrator", secret.String()).Want(t, cli.ExitUsage, "--administrator has the private key of shop.key")
 	run("chain", "propose", "--dir", dir, "--add-writer", secret.String()).Want(t, cli.ExitUsage, "--add-writer has the private key of shop.key")
+	for _, flag := range []string{"--add-orderer", "--remove-orderer", "--destroyed", "--ignore"} {
+		run("chain", "recover", "--dir", dir, flag, secret.String()).Want(t, cli.ExitUsage, flag+" has the private key of shop.key")
+	}
+	// A peer ID contains its key, and no list could recognize the secret in it.
+	run("key", "show", secret.String()).Want(t, cli.ExitUsage, "the argument has the private key of shop.key")
+	if r := run("key", "show", sig.Generate().Public().String()).Want(t, cli.ExitOK); !strings.Contains(r.Err, "the argument has 64 hexadecimal digits") {
+		t.Errorf("the warnings of key show are %q", r.Err)
+	}
 	if r := run("init", "--home", "b", "--writer", sig.Generate().Public().String()).Want(t, cli.ExitOK); !strings.Contains(r.Err, "--writer has 64 hexadecimal digits") {
 		t.Errorf("the warnings are %q", r.Err)
 	}

@@ -77,26 +77,27 @@ func parseList(flag, path string, file []byte, warnings io.Writer) ([]string, er
 	return ids, nil
 }
 
-// CheckHexKeys does for the keys that a flag has in hexadecimal digits what ReadList does for those in a file.
-func CheckHexKeys(flag string, keys []string, warnings io.Writer) error {
+// CheckHexKeys does for the keys that a place, such as a flag, has in hexadecimal digits what ReadList does for those in a file. Whatever turns
+// digits into a peer ID must call one of them: the ID contains the digits, and causes no later warning.
+func CheckHexKeys(place string, keys []string, warnings io.Writer) error {
 	if len(keys) == 0 {
 		return nil
 	}
 	secrets := secretsIn(".")
 	for _, digits := range keys {
 		if keyFile := secrets[digits]; keyFile != "" {
-			return errSecret("--"+flag, keyFile)
+			return errSecret(place, keyFile)
 		}
 	}
-	fmt.Fprintf(warnings, "--%s has 64 hexadecimal digits, %s\n", flag, hexWarning)
+	fmt.Fprintf(warnings, "%s has 64 hexadecimal digits, %s\n", place, hexWarning)
 	return nil
 }
 
-const hexWarning = "which count as a public key and will be published. A key file has a private key in the same form: " +
-	"if they come from one, replace that key. The ID that peer key show prints causes no warning"
+const hexWarning = "which count as a public key, and are published with its ID. A key file has a private key in the same form: " +
+	"if they come from one, replace that key. The ID that peer key show --file prints causes no warning"
 
 func errSecret(place, keyFile string) error {
-	return errkind.Usagef("%s has the private key of %s, and the list will be public: give the ID that peer key show --file prints", place, keyFile)
+	return errkind.Usagef("%s has the private key of %s, which would become public: give the ID that peer key show --file prints", place, keyFile)
 }
 
 // lineNumbers names lines, as in "lines 2, 5".

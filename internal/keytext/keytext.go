@@ -42,8 +42,8 @@ func (e *NoSecret) Error() string {
 // comments and certificates. Its errors quote nothing of the file.
 func Seed(file []byte) ([32]byte, error) {
 	blocks, pemErr := pemfile.Decode(file)
-	if at := slices.IndexFunc(blocks, pemfile.Block.IsPrivateKey); at >= 0 {
-		return pemSeed(blocks[at])
+	if key, found := pemfile.PrivateKey(blocks); found {
+		return pemSeed(key)
 	}
 	if err := cmp.Or(CheckFormat(string(file)), pemErr); err != nil {
 		return [32]byte{}, err

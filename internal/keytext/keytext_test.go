@@ -60,6 +60,16 @@ func TestEveryFormHasTheSameKey(t *testing.T) {
 	}
 }
 
+// OpenSSL and release 0.4.0 skip an indented block, so a peer must not get another identity from it.
+func TestKeyThatIsSetAsideDoesNotCount(t *testing.T) {
+	old := pemText("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(make([]byte, 32)))))
+	for _, prefix := range []string{" ", "> "} {
+		if got, err := Seed([]byte(prefix + old + pkcs8)); got != seed || err != nil {
+			t.Errorf("after %q: got the seed %x, %v", prefix, got, err)
+		}
+	}
+}
+
 func TestOtherKeysAreRefusedWithoutBeingQuoted(t *testing.T) {
 	other := must(ecdsa.GenerateKey(elliptic.P256(), nil))
 	for text, want := range map[string]string{

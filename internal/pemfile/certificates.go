@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -18,12 +19,22 @@ var ErrNoCertificate = errors.New("it has no certificate in PEM, which begins wi
 
 // Certificates returns the certificates in a file, which may also have keys. If a part cannot be read, it returns the other certificates
 // and an error. A file without any certificate is an error.
-func Certificates(file []byte) (certs []*x509.Certificate, err error) {
+func Certificates(file []byte) ([]*x509.Certificate, error) { return certificates(file, false) }
+
+// certificates is Certificates. The issuers of a chain are only passed on to others, who may support more than crypto/x509, such as a
+// negative serial number. So they need only be complete, and may have no field but Raw.
+func certificates(file []byte, isChain bool) (certs []*x509.Certificate, err error) {
 	blocks, err := Decode(file)
+	hasPlain := slices.ContainsFunc(blocks, func(b Block) bool { return b.Type == "CERTIFICATE" && !b.indented })
 	for _, b := range blocks {
 		switch {
+		case b.Type == "CERTIFICATE" && b.indented && hasPlain && !isChain: // as in PrivateKey: somebody may have revoked it in this way
+			err = cmp.Or(err, fmt.Errorf("the certificate in line %d is indented or quoted, unlike others, and does not count: remove the indentation, or the block", b.Line))
 		case b.Type == "CERTIFICATE":
 			c, parseErr := x509.ParseCertificate(b.Bytes)
+			if parseErr != nil && isChain && len(certs) > 0 && isComplete(b.Bytes) {
+				c, parseErr = &x509.Certificate{Raw: b.Bytes}, nil
+			}
 			if parseErr != nil {
 				err = cmp.Or(err, fmt.Errorf("the certificate in line %d is damaged or not supported (%w): copy it again, or remove it", b.Line, parseErr))
 				continue
@@ -39,6 +50,12 @@ func Certificates(file []byte) (certs []*x509.Certificate, err error) {
 		return nil, cmp.Or(err, ErrNoCertificate)
 	}
 	return certs, err
+}
+
+// isComplete reports whether bytes have the three parts of a certificate in DER, and nothing else.
+func isComplete(der []byte) bool {
+	rest, err := asn1.Unmarshal(der, new(struct{ Content, Algorithm, Signature asn1.RawValue }))
+	return err == nil && len(rest) == 0
 }
 
 // ReadCertificates is Certificates for a path, which its errors name.
@@ -67,9 +84,20 @@ func Pool(certs []*x509.Certificate) *x509.CertPool {
 var ErrOrder = errors.New("the certificates are in the wrong order: put the one that belongs to the key first, and its issuers after it")
 
 // KeyPair returns a chain of certificates with the key of the first one. The files may be the same. If the pair is usable although another
-// part of the chain's file cannot be read, it returns both the pair and an error.
+// part of the chain's file cannot be read, it returns both the pair and an error. Every pair that crypto/tls accepts is usable, since peers
+// have started with it.
 func KeyPair(certFile, keyFile []byte) (*tls.Certificate, error) {
-	certs, partErr := Certificates(certFile)
+	pair, err := keyPair(certFile, keyFile)
+	if pair == nil {
+		if plain, plainErr := tls.X509KeyPair(certFile, keyFile); plainErr == nil {
+			pair = &plain
+		}
+	}
+	return pair, err
+}
+
+func keyPair(certFile, keyFile []byte) (*tls.Certificate, error) {
+	certs, partErr := certificates(certFile, true)
 	if partErr != nil {
 		partErr = fmt.Errorf("the certificate's file: %w", partErr)
 	}
@@ -108,15 +136,15 @@ func ReadKeyPair(certPath, keyPath string) (*tls.Certificate, error) {
 	return KeyPair(certFile, keyFile)
 }
 
-// privateKey returns the first private key of a file in canonical PEM.
+// privateKey returns the private key of a file in canonical PEM.
 func privateKey(file []byte) ([]byte, error) {
 	blocks, err := Decode(file)
-	at := slices.IndexFunc(blocks, Block.IsPrivateKey)
+	key, found := PrivateKey(blocks)
 	switch {
-	case at < 0:
+	case !found:
 		return nil, cmp.Or(err, errors.New("it has no private key in PEM, which begins with a line such as -----BEGIN PRIVATE KEY-----"))
-	case blocks[at].Type == "OPENSSH PRIVATE KEY":
+	case key.Type == "OPENSSH PRIVATE KEY":
 		return nil, errors.New("it has a key in OpenSSH's format: want the key for which the certificate was issued, as OpenSSL writes it")
 	}
-	return pem.EncodeToMemory(&blocks[at].Block), blocks[at].CheckUnencrypted()
+	return pem.EncodeToMemory(&key.Block), key.CheckUnencrypted()
 }

@@ -21,11 +21,23 @@ import (
 // Block is a PEM block with the number of its first line.
 type Block struct {
 	pem.Block
-	Line int
+	Line     int
+	indented bool // or quoted
 }
 
 // IsPrivateKey reports whether the block has a private key in any format.
 func (b Block) IsPrivateKey() bool { return strings.HasSuffix(b.Type, "PRIVATE KEY") }
+
+// PrivateKey returns the private key that counts among a file's blocks: the first one, but an indented one only if there is no other. OpenSSL
+// skips indented blocks, so people can keep an old key in this way.
+func PrivateKey(blocks []Block) (key Block, found bool) {
+	for _, b := range blocks {
+		if b.IsPrivateKey() && (!found || key.indented && !b.indented) {
+			key, found = b, true
+		}
+	}
+	return key, found
+}
 
 // CheckUnencrypted returns an error if the block is a private key that OpenSSL has encrypted.
 func (b Block) CheckUnencrypted() error {
@@ -80,7 +92,8 @@ func Decode(file []byte) (blocks []Block, err error) {
 		case b == nil:
 			err = cmp.Or(err, fmt.Errorf("the PEM block in line %d is damaged, since it is not Base64: copy the block again", line))
 		default:
-			blocks = append(blocks, Block{*b, line})
+			beginsLine := begin[0] == len(prefix) || len(prefix) < len(gap) // and follows no other block there
+			blocks = append(blocks, Block{*b, line, len(prefix) > 0 && beginsLine})
 		}
 		line, end = line+bytes.Count(body, []byte("\n")), bounds[i][1]
 	}

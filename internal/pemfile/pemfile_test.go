@@ -1,6 +1,7 @@
 package pemfile
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/x509"
@@ -47,6 +48,7 @@ func TestCertificatesAsPeopleSaveThem(t *testing.T) {
 		"in one line":       {strings.ReplaceAll(a+b, "\n", " "), "ab", ""},
 		"no line end":       {strings.TrimSpace(a) + "\uFEFF" + strings.TrimSpace(b), "ab", ""},
 		"quoted, indented":  {prefixed("> ", a) + prefixed("\t", b), "ab", ""},
+		"set aside":         {prefixed("  ", a) + b, "b", "line 1 is indented"},
 		"text and a key":    {"# Zo\xEB\nsubject=Zo\xEB\n" + a + keyA + b + "Regards\n", "ab", ""},
 		"commented out":     {prefixed("# ", a) + b, "b", ""},
 		"BEGIN commented":   {"#" + a + b, "b", "line 2 is a part of a PEM block"},
@@ -75,6 +77,8 @@ func TestCertificatesAsPeopleSaveThem(t *testing.T) {
 }
 
 func TestKeyPairNamesTheCause(t *testing.T) {
+	negative := bytes.Clone(derB) // crypto/x509 refuses it, and clients with OpenSSL need it
+	negative[bytes.Index(negative, []byte("\xA0\x03\x02\x01\x02\x02"))+7] = 0x80
 	traditional := pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Headers: map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": "AES-256-CBC,00"}, Bytes: derA})
 	for name, c := range map[string]struct {
 		certs, key string
@@ -84,6 +88,10 @@ func TestKeyPairNamesTheCause(t *testing.T) {
 		"byte order marks": {"\uFEFF" + a + "\uFEFF" + b, "\uFEFF" + keyA, 2, ""},
 		"one file":         {keyA + a, keyA + a, 1, ""},
 		"damaged issuer":   {a + b[:100], keyA, 1, "cut off"},
+		"old pair aside":   {prefixed("  ", b) + a, prefixed("> ", keyB) + keyA, 1, "wrong order"},
+		"indented holder":  {prefixed("  ", a) + b, prefixed("  ", keyA), 2, ""},
+		"negative serial":  {a + text("CERTIFICATE", negative), keyA, 2, ""},
+		"line lost":        {a + text("CERTIFICATE", derB[:96]), keyA, 1, "damaged"},
 		"damaged holder":   {a[:100] + "\n" + b, keyA, 0, "cut off"},
 		"reversed":         {b + a, keyA, 0, "wrong order"},
 		"another key":      {a, keyB, 0, "does not match"},

@@ -86,3 +86,19 @@ func TestRevocationCountsInAFileThatKeepsChanging(t *testing.T) {
 		}
 	})
 }
+
+// cp -p and tar keep a file's time, which reproducible builds fix. A token's successor has a line of the same length.
+func TestRevocationCountsInAFileWithTheSameSizeAndTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, path, secrets := withTokens(t, "billing")
+		_, next, _ := withTokens(t, "billing")
+		file, err := os.ReadFile(next)
+		must(t, errors.Join(err, os.Chtimes(path, time.Time{}, time.Unix(1, 0))))
+		a.Refresh()
+		must(t, errors.Join(os.WriteFile(path, file, 0o600), os.Chtimes(path, time.Time{}, time.Unix(1, 0))))
+		time.Sleep(PollInterval)
+		if c, err := a.Refresh().Identify(time.Now(), secrets[0], nil); err == nil {
+			t.Errorf("the replaced token is still %v", c)
+		}
+	})
+}

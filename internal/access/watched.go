@@ -19,6 +19,7 @@ type watchedFile struct {
 	content []byte
 	err     error       // of the last poll
 	settled fs.FileInfo // of the content, if a change would show in it
+	readAt  time.Time
 	polled  bool
 
 	tracksInode bool     // inPlace is needed; close must be called
@@ -26,13 +27,17 @@ type watchedFile struct {
 	held        *os.File // of the last poll; while it is open, no replacement can get its inode's number
 }
 
-// poll updates content and err, and reports whether they have changed.
+// poll updates content and err, and reports whether they have changed. It trusts the file's size and time only for PollInterval, since
+// cp -p can keep both, and NFS caches them.
 func (f *watchedFile) poll() (changed bool) {
 	if f.path == "" {
 		return false
 	}
 	now := time.Now()
 	info, err := os.Stat(f.path)
+	if now.Sub(f.readAt) >= PollInterval {
+		f.settled = nil
+	}
 	if old := f.settled; err == nil && old != nil && os.SameFile(info, old) && info.Size() == old.Size() && info.ModTime().Equal(old.ModTime()) {
 		return false
 	}
@@ -48,7 +53,7 @@ func (f *watchedFile) poll() (changed bool) {
 	}
 	sameError := err == nil && f.err == nil || err != nil && f.err != nil && err.Error() == f.err.Error()
 	changed = !f.polled || !sameError || !bytes.Equal(content, f.content)
-	f.content, f.err, f.polled = content, err, true
+	f.content, f.err, f.readAt, f.polled = content, err, now, true
 	return changed
 }
 

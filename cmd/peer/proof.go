@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"regexp"
 	"strings"
 	"time"
 
@@ -151,14 +152,27 @@ If the proof is not valid, the exit code is 6.`,
 	return cmd
 }
 
+// proofStart matches the beginning of a transaction's proof, as a file or as the API's answer. The proof of an equivocation is never large.
+var proofStart = regexp.MustCompile(`-----BEGIN GRAPEVINE PROOF-----|"[Pp]roof"\s*:`)
+
 // readProof returns the text of a file with a proof, or of the standard input if the path is "-".
 func readProof(stdin io.Reader, path string) ([]byte, error) {
+	check := func(head []byte) error {
+		text, err := textfile.Decode(head)
+		if err == nil && !proofStart.Match(text) {
+			_, err = proof.ParseText(nil) // says what a proof looks like
+		}
+		if err != nil {
+			return cli.CheckFailed(fmt.Errorf("%s: %w", path, err))
+		}
+		return nil
+	}
 	var raw []byte
 	var err error
 	if path == "-" {
-		raw, err = textfile.ReadAll(stdin, textfile.MaxBulk)
+		raw, err = textfile.ReadAllBulk(stdin, check)
 	} else {
-		raw, err = textfile.Read(path, textfile.MaxBulk)
+		raw, err = textfile.ReadBulk(path, check)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.NotFound(err)

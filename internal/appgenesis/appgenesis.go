@@ -14,6 +14,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"reflect"
 	"strconv"
@@ -128,6 +129,19 @@ func Parse(raw []byte) (*File, error) {
 	return f, nil
 }
 
+// checkHead returns an error if Parse refuses every file with a beginning.
+func checkHead(head []byte) error {
+	err := json.NewDecoder(bytes.NewReader(head)).Decode(new(struct{}))
+	if err == io.EOF || err == io.ErrUnexpectedEOF && bytes.HasPrefix(bytes.TrimSpace(head), []byte("{")) {
+		return nil
+	}
+	if err == io.ErrUnexpectedEOF {
+		return errors.New("it does not begin with {: want a genesis file of CometBFT or of the Cosmos SDK")
+	}
+	_, err = Parse(head)
+	return err
+}
+
 // explain adds the line or the key to an error of package json.
 func explain(raw []byte, err error) error {
 	if len(bytes.TrimSpace(raw)) == 0 {
@@ -147,7 +161,12 @@ func explain(raw []byte, err error) error {
 
 // Read reads the file for a new network. Unlike Parse, it refuses text that is not UTF-8, which would reach the application's state garbled.
 func Read(path string) (*File, error) {
-	raw, err := textfile.Read(path, textfile.MaxBulk)
+	raw, err := textfile.ReadBulk(path, func(head []byte) error {
+		if err := cmp.Or(textfile.Check(head), checkHead(head)); err != nil {
+			return errkind.Usagef("%s: %w", path, err)
+		}
+		return nil
+	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errkind.NotFoundf("the application's genesis: %w", err)
 	}
@@ -181,7 +200,12 @@ func Load(path string, g *genesis.Genesis) (*File, error) {
 		return nil, nil
 	}
 	const remedy = "copy " + homefile.AppGenesis + " byte for byte from the home of another peer"
-	raw, err := textfile.Read(path, textfile.MaxBulk)
+	raw, err := textfile.ReadBulk(path, func(head []byte) error {
+		if checkHead(head) != nil {
+			return errkind.Invalidf("%s is not the file of the network %s: %s", path, g.ChainID, remedy)
+		}
+		return nil
+	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, errkind.NotFoundf("%s is missing, and the network %s needs this genesis of its application, with the SHA-256 %s: %s", path, g.ChainID, g.AppGenesis, remedy)

@@ -55,6 +55,15 @@ func TestWhatCannotBeOfferedIsRefusedByName(t *testing.T) {
 	}
 }
 
+func TestEveryBeginningOfAValidFileIsAccepted(t *testing.T) {
+	file := []byte(" " + ofSDK + "\n")
+	for end := range file {
+		if err := checkHead(file[:end+1]); err != nil {
+			t.Fatalf("%s: %v", file[:end+1], err)
+		}
+	}
+}
+
 func TestBadlySavedFileIsRefusedWithTheCause(t *testing.T) {
 	edited := func(old, new string) string { return strings.Replace(ofSDK, old, new, 1) }
 	for file, want := range map[string]string{

@@ -3,6 +3,7 @@ package recovery
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"grapevine/block"
 	"grapevine/internal/change"
 	"grapevine/internal/errkind"
+	"grapevine/internal/textfile"
 )
 
 // Without a key nothing changes. With one, the chain continues after the last signed block, and a repeated run reports the same height.
@@ -88,6 +90,16 @@ func TestSeveralAdministrators(t *testing.T) {
 				}
 			} else if c.fault == "" || !strings.Contains(err.Error(), c.fault) {
 				t.Errorf("%s: the error is %v, want %q", name, err, c.fault)
+			}
+		}
+		for start, isValid := range map[string]bool{text[:len(text)/2]: true, "name,id\n": false} {
+			large := filepath.Join(t.TempDir(), "large")
+			rest := map[bool]string{true: text[len(text)/2:], false: "\x00"}[isValid] // a wrong file is not read so far
+			if err := os.WriteFile(large, []byte(start+strings.Repeat(" ", textfile.MaxSmall)+rest), 0o644); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := readState(large); (err == nil) != isValid || err != nil && !strings.Contains(err.Error(), "get the file again") {
+				t.Errorf("a large file that begins with %.20q: %v", start, err)
 			}
 		}
 		n.recovers(Options{Keys: n.administrators[2:]})

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -125,7 +126,12 @@ func (b *recoveryBlockJSON) decode() (recoveredBlock, error) {
 
 // readState reads a file. The error is fs.ErrNotExist if there is none.
 func readState(path string) (*State, error) {
-	text, err := textfile.Read(path, textfile.MaxBulk)
+	text, err := textfile.ReadBulk(path, func(head []byte) error {
+		if _, err := decodeState(head); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+			return errkind.Usagef("%s: %w", path, err)
+		}
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}

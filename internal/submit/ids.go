@@ -1,6 +1,7 @@
 package submit
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"strings"
@@ -15,10 +16,20 @@ var summary = regexp.MustCompile(`^(\d+ accepted, |note: )`)
 // ReadIDs reads a text file whose lines begin with transaction IDs, as peer tx load --acknowledged and peer tx submit --wait write
 // them. It skips empty lines.
 func ReadIDs(path string) ([]block.ID, error) {
-	file, err := textfile.Read(path, textfile.MaxBulk)
+	file, err := textfile.ReadBulk(path, func(head []byte) error {
+		if end := bytes.LastIndexAny(head, "\r\n"); end > len(head)/2 { // the last line may be cut
+			head = head[:end]
+		}
+		_, err := parseIDs(path, head)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
+	return parseIDs(path, file)
+}
+
+func parseIDs(path string, file []byte) ([]block.ID, error) {
 	text, err := textfile.Decode(file)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

@@ -48,11 +48,18 @@ func ReadPayloads(path string, stdin io.Reader, format Format, maxBytes int) ([]
 	return lines, nil
 }
 
-func readRawLines(in io.Reader, maxBytes int) (lines []traffic.Line, err error) {
-	file, err := textfile.ReadAll(in, textfile.MaxBulk)
+func readRawLines(in io.Reader, maxBytes int) ([]traffic.Line, error) {
+	file, err := textfile.ReadAllBulk(in, func(head []byte) error {
+		_, err := rawLines(head, maxBytes)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
+	return rawLines(file, maxBytes)
+}
+
+func rawLines(file []byte, maxBytes int) (lines []traffic.Line, err error) {
 	for i, line := range bytes.Split(file, []byte("\n")) {
 		line = bytes.TrimSuffix(line, []byte("\r"))
 		if len(line) > maxBytes {

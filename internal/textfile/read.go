@@ -9,14 +9,15 @@ import (
 	"iter"
 	"os"
 	"strings"
+	"unicode/utf8"
 )
 
 // The size limits of files whose format has none. Each is several times the largest file that makes sense.
 const (
 	// MaxSmall is for settings, certificates, tokens and lists of keys. A list of 10,000 keys in PEM has 1.1 MB.
 	MaxSmall = 8 << 20
-	// MaxBulk is for files that grow with the chain or the load, such as payloads and proofs.
-	MaxBulk = 2<<30 - 1
+	// maxBulk is for files that grow with the chain or the load, such as payloads and proofs. See ReadBulk.
+	maxBulk = 2<<30 - 1
 )
 
 // ErrTooLarge is matched by the error for a file that exceeds its limit.
@@ -43,16 +44,57 @@ func ReadFile(f *os.File, limit int) ([]byte, error) {
 
 // ReadAll returns the bytes of a reader, unless there are more than limit. It reads nothing of a regular file that is too large.
 func ReadAll(r io.Reader, limit int) ([]byte, error) {
-	if f, ok := r.(*os.File); ok {
-		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > int64(limit) {
-			return nil, fmt.Errorf("%w: it has %d bytes, want at most %d; check that it is the right file", ErrTooLarge, info.Size(), limit)
-		}
+	if err := checkSize(r, limit); err != nil {
+		return nil, err
 	}
 	file, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	if len(file) > limit {
 		return nil, fmt.Errorf("%w: want at most %d bytes; check that it is the right file", ErrTooLarge, limit)
 	}
 	return file, err
+}
+
+func checkSize(r io.Reader, limit int) error {
+	if f, ok := r.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > int64(limit) {
+			return fmt.Errorf("%w: it has %d bytes, want at most %d; check that it is the right file", ErrTooLarge, info.Size(), limit)
+		}
+	}
+	return nil
+}
+
+// ReadBulk is Read for a file that may be larger than the memory, if it is the wrong one. It reads more than MaxSmall bytes only if check
+// accepts these, and otherwise returns the error of check. The head that check gets may end anywhere but inside a character.
+func ReadBulk(path string, check func(head []byte) error) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	file, err := ReadAllBulk(f, check)
+	if errors.Is(err, ErrTooLarge) {
+		err = fmt.Errorf("%s: %w", path, err)
+	}
+	return file, err
+}
+
+// ReadAllBulk is ReadBulk for a reader.
+func ReadAllBulk(r io.Reader, check func(head []byte) error) ([]byte, error) {
+	if err := checkSize(r, maxBulk); err != nil {
+		return nil, err
+	}
+	head, err := io.ReadAll(io.LimitReader(r, MaxSmall+1))
+	if err != nil || len(head) <= MaxSmall {
+		return head, err
+	}
+	end := MaxSmall
+	for end > MaxSmall-utf8.UTFMax && !utf8.RuneStart(head[end]) {
+		end--
+	}
+	if err := check(head[:end]); err != nil {
+		return nil, err
+	}
+	return ReadAll(io.MultiReader(bytes.NewReader(head), r), maxBulk)
 }
 
 // Lines yields the lines of a decoded text with their numbers, without comments and surrounding white space. It skips lines that have nothing

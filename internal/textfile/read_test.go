@@ -33,6 +33,17 @@ func TestFileBeyondItsLimitIsRefusedUnread(t *testing.T) {
 	}
 }
 
+func TestBulkIsCheckedWithoutACutCharacterAndReadWhole(t *testing.T) {
+	text, checked := strings.Repeat("x", MaxSmall-1)+"€ and more", 0
+	file, err := ReadAllBulk(strings.NewReader(text), func(head []byte) error {
+		checked = len(head)
+		return Check(head)
+	})
+	if string(file) != text || checked != MaxSmall-1 || err != nil {
+		t.Errorf("got %d of %d bytes, after a check of %d: %v", len(file), len(text), checked, err)
+	}
+}
+
 func TestLinesSkipCommentsAndKeepTheirNumbers(t *testing.T) {
 	got := maps.Collect(Lines([]byte("# one\r\n\r\n a b\t# two\r\nc#d\n  #\ne")))
 	if want := map[int]string{3: "a b", 4: "c#d", 6: "e"}; !maps.Equal(got, want) {

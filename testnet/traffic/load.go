@@ -332,10 +332,17 @@ type Line struct {
 // byte order mark. ReadLines skips empty lines and lines with only white space. It returns an error
 // that names the line if a line has more than longest bytes or is not UTF-8 text.
 func ReadLines(r io.Reader, longest int) ([]Line, error) {
-	file, err := textfile.ReadAll(r, textfile.MaxBulk)
+	file, err := textfile.ReadAllBulk(r, func(head []byte) error {
+		_, err := parseLines(head, longest)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("reading lines: %w", err)
 	}
+	return parseLines(file, longest)
+}
+
+func parseLines(file []byte, longest int) ([]Line, error) {
 	text, err := textfile.Decode(file)
 	if err != nil {
 		return nil, err

@@ -149,7 +149,7 @@ export class Client {
     const filter = `prefix=${toHex(bytesOf(prefix)).replace(/../g, "%$&")}${senders.map((s) => `&sender=${encodeURIComponent(s)}`).join("")}`;
     let parent = "";
     const path = (/** @type {number} */ height) => `/v1/txs?from=${height}&index=${height === first ? (from.index ?? 0) : 0}&parent=${parent}&${filter}`;
-    for await (const batch of this.#follow(first, path, (batch) => [batch.height, batch.block_id], batchShape, signal)) {
+    for await (const batch of this.#follow(first, path, (batch) => [batch.height, batch.block_id !== ""], batchShape, signal)) {
       parent = batch.block_id;
       yield { entries: batch.txs.map((/** @type {Json} */ t) => entryOf(batch, t.index, t.tx)), next: { height: batch.height + 1, index: 0 } };
     }
@@ -159,7 +159,7 @@ export class Client {
   async *blocks(from = 1, { signal } = {}) {
     let parent;
     const path = (/** @type {number} */ height) => `/v1/blocks?txs=full&from=${height}`;
-    for await (const { header, body } of this.#follow(Math.max(from, 1), path, (b) => [b.header.height, b.header.id], blockShape, signal)) {
+    for await (const { header, body } of this.#follow(Math.max(from, 1), path, (b, next) => [b.header.height, b.header.height === next], blockShape, signal)) {
       if (parent && header.parent !== parent) throw new Error(`block ${header.height} does not follow the block before it: the peers have different chains`);
       parent = header.id;
       yield { header, entries: /** @type {Json[]} */ (body.transactions).flatMap((tx, i) => (tx.kind === 0 ? [entryOf(header, i, tx)] : [])) };
@@ -168,19 +168,20 @@ export class Client {
 
   /**
    * Yields the messages of a stream from a height on, and continues it at other peers.
-   * @param {number} height @param {(height: number) => string} path @param {(message: Json) => [number, string]} blockOf Its height and ID.
+   * @param {number} height @param {(height: number) => string} path
+   * @param {(message: Json, next: number) => [number, boolean]} placeOf Its height, and whether it continues the stream at the next one.
    * @param {Json} shape @param {AbortSignal} [signal]
    */
-  async *#follow(height, path, blockOf, shape, signal) {
+  async *#follow(height, path, placeOf, shape, signal) {
     const peers = this.#peers, tour = new Tour(peers, signal);
     for (;;) {
       await tour.status();
       const opened = performance.now();
       try {
         for await (const message of tour.peer.lines(path(height), { signal, shape, timeout: peers.all.length > 1 ? turn : heartbeatTimeout })) {
-          const [reached, id] = blockOf(message);
+          const [reached, continues] = placeOf(message, height);
           if (reached < height) continue; // a heartbeat
-          if (!id) throw new PeerError(`${tour.peer.address} has not begun the stream at block ${height}: does a proxy drop the URL's parameters?`, { final: true });
+          if (!continues) throw new PeerError(`${tour.peer.address} has not begun the stream at block ${height}: does a proxy drop the URL's parameters?`, { final: true });
           height = reached + 1;
           tour.progress();
           yield message;
@@ -201,8 +202,8 @@ export class Client {
 
 /** The state of one call of Client.commit. */
 class Commit {
-  /** Some peer may have the transaction. */
-  inDoubt = false;
+  /** The number of attempts that are not proven to have had no effect. Only send changes it. */
+  doubts = 0;
   /** @type {Receipt | undefined} */
   receipt;
   /** @type {Refused | undefined} */
@@ -219,7 +220,7 @@ class Commit {
   outcome(error) {
     if (error instanceof Expired) return error;
     if (this.receipt) return new NoResult(this.receipt, error);
-    return this.inDoubt ? new Unknown(this.tx, error) : (this.refusal ?? error);
+    return this.doubts > 0 ? new Unknown(this.tx, error) : (this.refusal ?? error);
   }
 
   async run() {
@@ -231,7 +232,6 @@ class Commit {
         await this.refused(verdict);
         continue;
       }
-      this.inDoubt = true;
       if (this.receipt && !verdict.height) {
         await this.tour.fail(new PeerError(`${this.tour.peer.address} does not have the block yet`));
         continue;
@@ -253,13 +253,15 @@ class Commit {
   async send(peer, body) {
     const { peers, signal } = this.tour;
     let verdict;
+    this.doubts++;
     try {
       [verdict] = (await peer.ask("/v1/txs", { body, signal, timeout: turn + answerTimeout, shape: verdictsShape })).verdicts;
       if (!verdict?.status || (verdict.id && this.id && verdict.id !== this.id)) throw peer.unreadable();
     } catch (error) {
-      this.inDoubt ||= !(error instanceof PeerError) || error.arrived || error === signal?.reason;
+      if (error instanceof PeerError && error.noEffect && error !== signal?.reason) this.doubts--;
       throw error;
     }
+    if (verdict.status === "refused" && verdict.code !== "undetermined") this.doubts--;
     // A peer of release 0.4.0 names no network in its answers, and calls the transactions of other networks expired.
     if (verdict.code === "expired") await peers.status(peer, signal);
     return verdict;
@@ -269,8 +271,7 @@ class Commit {
   async refused(verdict) {
     if (verdict.code === "expired" && !this.receipt) throw new Expired(`the transaction has expired: ${verdict.reason}`);
     this.refusal = new Refused(verdict.code, verdict.reason, resultOf(verdict));
-    this.inDoubt ||= verdict.code === "undetermined";
-    if (!verdict.retry && !this.inDoubt && !peersOwn.includes(verdict.code)) throw this.refusal;
+    if (!verdict.retry && this.doubts === 0 && !peersOwn.includes(verdict.code)) throw this.refusal;
     await this.tour.fail(new PeerError(`${this.tour.peer.address}: ${verdict.reason}`, { final: !verdict.retry }));
   }
 }

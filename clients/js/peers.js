@@ -7,7 +7,10 @@ export const answerTimeout = 5000; // ms of silence, beyond what a request asks 
 export const heartbeatTimeout = 30000; // ms; a stream has a heartbeat every 20 s
 const uploadRate = 50; // bytes per ms at which a request gets time for its upload; the system's buffers hide its progress
 const maxRequests = 32; // at one peer at a time; each takes a connection, and a peer allows 64 from one address
-const refusals = [400, 401, 403, 404, 405, 413]; // HTTP statuses that are known to mean that a request was not carried out
+// The codes of errors that a peer sends only before it carries a submission out. An HTTP status proves nothing: a proxy also sends 403,
+// 404 or 405 in place of an answer that it has lost or withheld.
+const refusalCodes = ["invalid_argument", "not_found", "permission_denied", "resource_exhausted", "unauthenticated", "unimplemented"];
+const untrusted = /^(CERT_|UNABLE_TO_|(DEPTH_ZERO_)?SELF_SIGNED_|ERR_TLS_CERT_)/; // codes of a peer's certificate that has ended the handshake
 
 const statusShape = { genesis_id: "", height: 0, limits: { max_lifetime: 0 } };
 
@@ -178,11 +181,11 @@ export class Peers {
 /** The failure of one peer. */
 export class PeerError extends Error {
   /** @param {string} message */
-  constructor(message, { final = false, aborted = false, arrived = false, silent = false, pause = 0 } = {}) {
+  constructor(message, { final = false, aborted = false, noEffect = false, silent = false, pause = 0 } = {}) {
     super(message);
     this.final = final; // a retry will not cure it
     this.aborted = aborted; // a query has failed in its replica, and would harm the others too
-    this.arrived = arrived; // the peer may have carried the request out
+    this.noEffect = noEffect; // it is proven: the request had no connection, or a peer itself has refused it
     this.silent = silent; // it has sent nothing for too long
     this.pause = pause; // ms that it has asked for
   }
@@ -302,7 +305,7 @@ export class Peer {
       for await (const part of this.#read(path, request)) text += part;
       return this.#checked(this.#parse(text), request);
     } catch (error) {
-      if (error instanceof PeerError && error.silent) this.#queue.fail(new PeerError(error.message));
+      if (error instanceof PeerError && error.silent) this.#queue.fail(new PeerError(error.message, { noEffect: true }));
       throw error;
     } finally {
       this.#queue.leave();
@@ -335,12 +338,12 @@ export class Peer {
 
   /** Returns the error for an answer of another network, which commits nothing that is signed for this one. @param {string} name @param {string} genesis */
   inOtherNetwork(name, genesis) {
-    return new PeerError(`${this.address} is in ${name} with genesis ${genesis.slice(0, 8)}, not ${this.network.slice(0, 8)}: give only peers of one network`, { final: true });
+    return new PeerError(`${this.address} is in ${name} with genesis ${genesis.slice(0, 8)}, not ${this.network.slice(0, 8)}: give only peers of one network`, { final: true, noEffect: true });
   }
 
   /** Returns the error for a damaged answer, or that of another service. */
   unreadable() {
-    return new PeerError(`${this.address} has sent an answer that is damaged or no peer's: want the address of a peer's API`, { arrived: true });
+    return new PeerError(`${this.address} has sent an answer that is damaged or no peer's: want the address of a peer's API`);
   }
 
   /** @param {string} text @returns {Json} */
@@ -383,13 +386,14 @@ export class Peer {
     } catch (error) {
       signal?.throwIfAborted();
       if (error instanceof PeerError) throw error;
-      if (controller.signal.aborted) throw new PeerError(`${this.address} has not answered within ${timeout} ms`, { arrived: true, silent: true });
-      const { code = "", message } = Object(error).cause ?? error; // browsers give no code
+      if (controller.signal.aborted) throw new PeerError(`${this.address} has not answered within ${timeout} ms`, { silent: true });
+      const cause = Object(error).cause ?? error, { code = "", message, errors = [cause] } = cause; // browsers give no code
       if (!this.checked && /wrong version number|packet length too long/.test(message)) { // a damaged record has the same error
-        throw new PeerError(`${this.address} does not use TLS: use http://`, { final: true, arrived: true });
+        throw new PeerError(`${this.address} does not use TLS: use http://`, { final: true });
       }
       const final = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY/.test(code);
-      throw new PeerError(`${this.address}: ${message || code}`, { final, arrived: !final && !/ECONNREFUSED|ENOTFOUND|EAI_AGAIN/.test(code) });
+      const noEffect = untrusted.test(code) || errors.every((/** @type {Json} */ e) => ["connect", "getaddrinfo"].includes(e.syscall));
+      throw new PeerError(`${this.address}: ${message || code}`, { final, noEffect });
     } finally {
       signal?.removeEventListener("abort", abort);
       abort();
@@ -403,7 +407,7 @@ export class Peer {
     // A peer's status 429 means a request that is too large, or invalid credentials. For a stream it means that too many are open.
     const final = code === "resource_exhausted" ? !isStream : status < 500 && status !== 408 && status !== 429;
     const pause = 1000 * Number(headers.get("Retry-After")) || 0;
-    return new PeerError(`${this.address}: ${message}`, { final, aborted: code === "aborted", arrived: code !== "resource_exhausted" && !refusals.includes(status), pause });
+    return new PeerError(`${this.address}: ${message}`, { final, aborted: code === "aborted", noEffect: refusalCodes.includes(code), pause });
   }
 }
 

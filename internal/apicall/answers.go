@@ -53,7 +53,7 @@ func (c checkingClient) Do(r *http.Request) (*http.Response, error) {
 	return res, nil
 }
 
-// proxyRefusals has codes for the refusals of proxies that connect would report like the failure of a request that may have arrived.
+// proxyRefusals has codes for the refusals of proxies that connect would report like a failure that a retry may cure.
 var proxyRefusals = map[int]connect.Code{
 	http.StatusBadRequest: connect.CodeFailedPrecondition, http.StatusMethodNotAllowed: connect.CodeUnimplemented,
 	http.StatusRequestEntityTooLarge: connect.CodeOutOfRange,

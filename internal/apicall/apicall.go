@@ -135,6 +135,7 @@ func (n *Node) Blocks(ctx context.Context, req *apipb.WatchBlocksRequest) iter.S
 // Submit submits transactions, in as many requests as necessary, each of which waits so long for their commit. If a request fails, it
 // returns the error, and the verdicts from the requests before. It adds Code and Retry to temporary refusals by earlier releases.
 func (n *Node) Submit(ctx context.Context, wait time.Duration, txs []*block.Tx) ([]*apipb.TxVerdict, error) {
+	ctx, attempts := apiconn.Track(ctx)
 	verdicts := make([]*apipb.TxVerdict, 0, len(txs))
 	for len(txs) > 0 {
 		count := SubmitBatch(txs)
@@ -144,6 +145,9 @@ func (n *Node) Submit(ctx context.Context, wait time.Duration, txs []*block.Tx) 
 		}
 		res, err := Call(ctx, n, n.RPC.SubmitTxs, req)
 		if err != nil {
+			if !attempts.InDoubt() {
+				err = noEffect{err}
+			}
 			return verdicts, err
 		}
 		if len(res.Verdicts) != count {
@@ -158,9 +162,21 @@ func (n *Node) Submit(ctx context.Context, wait time.Duration, txs []*block.Tx) 
 				v.Code, v.Retry = string(code), code.Retry()
 			}
 		}
+		attempts.Answered()
 		verdicts, txs = append(verdicts, res.Verdicts...), txs[count:]
 	}
 	return verdicts, nil
+}
+
+// noEffect marks the error of a request that the node has certainly not carried out.
+type noEffect struct{ error }
+
+func (e noEffect) Unwrap() error { return e.error }
+
+// HadNoEffect reports whether an error of Submit proves that the node has not carried out the request that has failed.
+func HadNoEffect(err error) bool {
+	_, ok := errors.AsType[noEffect](err)
+	return ok
 }
 
 // maxRequestSize is the maximum size of the transactions in one request of a client, in bytes. It is less than

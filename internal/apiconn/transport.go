@@ -172,11 +172,16 @@ func (t *transport) sendInTurn(p *pool, r *http.Request) (*http.Response, error)
 	return res, err
 }
 
-func (t *transport) send(p *pool, r *http.Request) (*http.Response, error) {
+func (t *transport) send(p *pool, r *http.Request) (res *http.Response, err error) {
+	defer func() {
+		if err == nil {
+			noteRefusal(r.Context(), res)
+		}
+	}()
 	if r.URL.Scheme != "http" || t.http1Only.Load() {
 		return p.http1.RoundTrip(r)
 	}
-	res, err := p.http2.RoundTrip(r)
+	res, err = p.http2.RoundTrip(r)
 	if err == nil || NotConnected(err) || errors.Is(err, os.ErrDeadlineExceeded) || t.http2Seen.Load() {
 		return res, err
 	}
@@ -191,7 +196,7 @@ func (t *transport) send(p *pool, r *http.Request) (*http.Response, error) {
 	return res, err
 }
 
-// NotConnected reports whether a request has failed before it had a connection, so that the node has not got it.
+// NotConnected reports whether the last attempt of a request has failed before it had a connection. See Attempts for the earlier ones.
 func NotConnected(err error) bool {
 	netErr, ok := errors.AsType[*net.OpError](err)
 	return ok && (netErr.Op == "dial" || netErr.Op == "proxyconnect" || netErr.Op == "socks connect") || errors.Is(err, ErrTLS)

@@ -52,10 +52,12 @@ type fault struct {
 	//	no-result  the application's result is missing
 	//	no-place   it ends after the transaction's status, where Protocol Buffers do not notice it
 	//	empty      it has no body
+	//	close      it is complete, and the last on its connection
 	//	bad-gzip   it claims to be compressed, and is not
-	//	give-up    it has the status 499, with which some proxies end a request that they have passed on
+	//	replace    it has Status and Body instead, as a proxy's error page or a firewall's filter of answers has
 	//
-	// With no-parameters it passes only the URL's path on, as nginx does if proxy_pass has a variable.
+	// With no-parameters it passes only the URL's path on, as nginx does if proxy_pass has a variable. With no-height it drops
+	// the height of a stream of blocks, as a gateway does that has a list of allowed parameters.
 	Answer string
 }
 
@@ -137,23 +139,36 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Write(x.encode(&apipb.SubmitTxsResponse{Verdicts: []*apipb.TxVerdict{v}}))
 	case f.Code != 0:
 		connect.NewErrorWriter().Write(w, r, connect.NewError(f.Code, errors.New(f.Body)))
-	case f.Status != 0:
-		w.WriteHeader(f.Status)
-		io.WriteString(w, f.Body)
+	case f.Status != 0 && f.Answer == "":
+		x.answer(f)
 	case f.Answer == "hold":
 		<-r.Context().Done()
 	default:
 		out := must(http.NewRequestWithContext(r.Context(), r.Method, "http://"+target+r.URL.RequestURI(), bytes.NewReader(body)))
 		if out.Header = r.Header; f.Answer == "no-parameters" {
 			out.URL.RawQuery, f.Answer = "", ""
+		} else if f.Answer == "no-height" {
+			out.URL.RawQuery, f.Answer = regexp.MustCompile(`&from=\d+`).ReplaceAllString(r.URL.RawQuery, ""), ""
 		}
 		res, err := g.upstream.RoundTrip(out)
 		if err != nil {
 			panic(http.ErrAbortHandler)
 		}
 		defer res.Body.Close()
-		x.forward(res, f.Answer)
+		if f.Answer == "replace" {
+			x.answer(f)
+		} else {
+			x.forward(res, f.Answer)
+		}
 	}
+}
+
+func (x exchange) answer(f fault) {
+	if f.Status != http.StatusOK && json.Valid([]byte(f.Body)) {
+		x.Header().Set("Content-Type", "application/json")
+	}
+	x.WriteHeader(f.Status)
+	io.WriteString(x, f.Body)
 }
 
 // admit notes a request, and returns its fault.
@@ -178,18 +193,16 @@ func (x exchange) Write(b []byte) (int, error) {
 }
 
 func (x exchange) forward(res *http.Response, change string) {
-	switch change {
-	case "give-up":
-		x.WriteHeader(499)
-		return
-	case "bad-gzip":
+	if change == "bad-gzip" {
 		conn, _, _ := http.NewResponseController(x.ResponseWriter).Hijack()
 		defer conn.Close()
 		io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\n\r\nnot compressed")
 		return
 	}
 	maps.Copy(x.Header(), res.Header)
-	x.Header().Del("Content-Length")
+	if x.Header().Del("Content-Length"); change == "close" {
+		x.Header().Set("Connection", "close")
+	}
 	x.WriteHeader(res.StatusCode)
 	if change == "" {
 		x.Write(nil)

@@ -55,15 +55,16 @@ func (s *submission) send(ctx context.Context, open []int) (again []int, err err
 	for len(open) > 0 {
 		count := apicall.SubmitBatch(txs) // the time limit is for one request
 		err := s.tour.do(ctx, s.wait+uploadTime(txs[:count]), func(ctx context.Context, _ *apicall.Node) error {
+			ctx, attempts := apiconn.Track(ctx)
 			answers, err := s.tour.submit(ctx, s.wait, txs[:count])
+			if attempts.Abandoned() || err != nil && MayHaveArrived(err) {
+				for _, i := range open[:count] {
+					s.verdicts[i] = Verdict{InDoubt: true} // an earlier refusal no longer holds
+				}
+			}
 			for k, v := range answers {
 				if s.record(open[k], v) {
 					again = append(again, open[k])
-				}
-			}
-			if err != nil && MayHaveArrived(err) {
-				for _, i := range open[:count] {
-					s.verdicts[i] = Verdict{InDoubt: true} // an earlier refusal no longer holds
 				}
 			}
 			return err
@@ -94,9 +95,9 @@ func (s *submission) record(i int, v *apipb.TxVerdict) (again bool) {
 	return v.Retry
 }
 
-// MayHaveArrived reports whether a node may have carried out a request that has failed with an error.
+// MayHaveArrived reports whether a node may have carried out a submission that has failed with an error.
 func MayHaveArrived(err error) bool {
-	return !apiconn.NotConnected(err) && !wasRefused(err) && !errors.Is(err, errOtherNetwork)
+	return !apicall.HadNoEffect(err) && !errors.Is(err, errOtherNetwork)
 }
 
 // Insist sends items, and then repeatedly those that were refused temporarily. It gives up when no item was taken

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"sync"
 	"testing"
@@ -104,4 +105,34 @@ func TestAwaitResendsLargeTransactions(t *testing.T) {
 			t.Errorf("it took %v, want at most %v: no pause between the requests", took, limit)
 		}
 	})
+}
+
+// halted is a node that refuses every submission.
+type halted struct{ scripted }
+
+func (halted) SubmitTxs(context.Context, *connect.Request[apipb.SubmitTxsRequest]) (*connect.Response[apipb.SubmitTxsResponse], error) {
+	return connect.NewResponse(&apipb.SubmitTxsResponse{Verdicts: []*apipb.TxVerdict{{Status: api.StatusRefused, Code: "halted"}}}), nil
+}
+
+// The transport repeats a request in HTTP/1.1 if its first connection ends without a byte.
+func TestRefusalOfARepeatedRequestIsInDoubt(t *testing.T) {
+	_, handler := apipbconnect.NewNodeHandler(halted{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == "PRI" {
+			panic(http.ErrAbortHandler)
+		}
+		handler.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	conn, err := apiconn.New(server.URL, apiconn.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	txs := []*block.Tx{block.TxFields{Expiry: 20}.WithSignature(block.Signature{})}
+	for _, isRepeated := range []bool{true, false} {
+		if v, err := One(apicall.New(conn)).Submit(t.Context(), txs, 0, 0); err != nil || v[0].GetCode() != "halted" || v[0].InDoubt != isRepeated {
+			t.Errorf("repeated %v: got %v, in doubt %v, %v", isRepeated, v[0].TxVerdict, v[0].InDoubt, err)
+		}
+	}
 }

@@ -49,7 +49,7 @@ func isFinal(err error) bool {
 	return marked || errors.Is(err, apiconn.ErrTLS) || wasRefused(err) && !isBusy
 }
 
-// wasRefused reports whether a node or a proxy has refused a request as such.
+// wasRefused reports whether a node or a proxy has refused a request as such. It does not prove that the request had no effect.
 func wasRefused(err error) bool {
 	switch connect.CodeOf(err) {
 	case connect.CodeInvalidArgument, connect.CodeResourceExhausted: // connect also gives them to answers that it cannot read

@@ -153,6 +153,8 @@ def load_key(path: str | os.PathLike[str]) -> Ed25519PrivateKey:
 
 
 def _trusting(ca_file: str | os.PathLike[str]) -> ssl.SSLContext:
+    if not ca_file:
+        raise Error("ca_file is empty: want the name of a PEM file, or leave it out to trust the system's certificates")
     try:
         return ssl.create_default_context(cafile=ca_file)
     except ssl.SSLError as error:
@@ -195,7 +197,7 @@ class Client:
         if isinstance(ca_file, Mapping):
             tls = {address: _trusting(path) for address, path in ca_file.items()}
         else:
-            tls = dict.fromkeys(peers, _trusting(ca_file)) if ca_file else {}
+            tls = dict.fromkeys(peers, _trusting(ca_file)) if ca_file is not None else {}
             # A self-signed certificate or an operator's own CA can claim any name.
             if ca_file and isinstance(token, Mapping) and tls[peers[0]].cert_store_stats()["x509"] > 1:
                 raise Error(
@@ -268,7 +270,7 @@ class Client:
         def path(height: int) -> str:
             return f"/v1/txs?from={height}&index={index if height == first else 0}&parent={parent}&{filters}"
 
-        for batch in self._follow(first, path, _BATCH_SHAPE, lambda batch: (batch["height"], batch["block_id"])):
+        for batch in self._follow(first, path, _BATCH_SHAPE, lambda batch, _: (batch["height"], batch["block_id"] != "")):
             parent = batch["block_id"]
             yield Batch([_entry(batch, t["index"], t["tx"]) for t in batch["txs"]], Cursor(batch["height"] + 1))
 
@@ -276,25 +278,30 @@ class Client:
         """Yields every block from a height on, for ever, without gaps or repeats."""
         parent = None
         path = "/v1/blocks?txs=full&from={}".format
-        for block in self._follow(max(start, 1), path, _BLOCK_SHAPE, lambda b: (b["header"]["height"], b["header"]["id"])):
+        for block in self._follow(max(start, 1), path, _BLOCK_SHAPE, lambda b, h: (b["header"]["height"], b["header"]["height"] == h)):
             header = block["header"]
             if parent not in (None, header["parent"]):
                 raise Error(f"block {header['height']} does not follow the block before it: the peers have different chains")
             parent = header["id"]
             yield Block(header, [_entry(header, i, t) for i, t in enumerate(block["body"]["transactions"]) if t["kind"] == 0])
 
-    def _follow(self, height: int, path: Callable[[int], str], shape: Json, block_of: Callable[[Json], tuple[int, str]]) -> Iterator[Json]:
-        """Yields the messages of a stream from a height on, and continues it at other peers. block_of returns a height and an ID."""
+    def _follow(
+        self, height: int, path: Callable[[int], str], shape: Json, place_of: Callable[[Json, int], tuple[int, bool]]
+    ) -> Iterator[Json]:
+        """Yields the messages of a stream from a height on, and continues it at other peers.
+
+        place_of returns a message's height, and whether it continues the stream at the given one.
+        """
         tour, peers = Tour(self._peers), self._peers
         while True:
             tour.do(tour.status)
             opened = time.monotonic()
             try:
                 for message in tour.peer.lines(path(height), shape, TURN if len(peers.all) > 1 else HEARTBEAT_TIMEOUT):
-                    reached, block_id = block_of(message)
+                    reached, continues = place_of(message, height)
                     if reached < height:  # a heartbeat
                         continue
-                    if not block_id:
+                    if not continues:
                         text = f"has not begun the stream at block {height}: does a proxy drop the URL's parameters?"
                         raise PeerError(f"{tour.peer.address} {text}", final=True)
                     height = reached + 1
@@ -316,7 +323,7 @@ class _Commit:
 
     def __init__(self, tour: Tour, tx: bytes) -> None:
         self.tour, self.tx, self.id = tour, tx, hashlib.sha256(tx).hexdigest()
-        self.in_doubt = False  # some peer may have the transaction
+        self.doubts = 0  # attempts that are not proven to have had no effect; only _send changes it
         self.receipt: Receipt | None = None
         self.refusal: Refused | None = None  # the last one
 
@@ -326,7 +333,7 @@ class _Commit:
             return error
         if self.receipt:
             return NoResult(self.receipt, error)
-        return Unknown(self.tx, error) if self.in_doubt else self.refusal or error
+        return Unknown(self.tx, error) if self.doubts else self.refusal or error
 
     def run(self) -> Receipt:
         if len(self.tx) > _MAX_REQUEST:
@@ -338,7 +345,6 @@ class _Commit:
             elif self.receipt and not verdict["height"]:
                 self.tour.fail(PeerError(f"{self.tour.peer.address} does not have the block yet"))
             elif verdict["status"] != "committed":
-                self.in_doubt = True
                 self.tour.progress()
                 self.tour.rotate()  # the peer may be cut off from the orderers
                 time.sleep(0.05)
@@ -348,13 +354,17 @@ class _Commit:
     def _send(self, peer: Peer) -> Json:
         wait = min(TURN, self.tour.remaining())
         request = {"txs": [base64.b64encode(self.tx).decode()], "wait": max(1, int(wait * 1e9))}
+        self.doubts += 1
         try:
             verdicts: list[Json] = peer.ask("/v1/txs", _VERDICTS_SHAPE, self.tour.deadline, request, wait + ANSWER_TIMEOUT)["verdicts"]
             if not verdicts or not verdicts[0]["status"] or verdicts[0]["id"] not in ("", self.id):
                 raise peer.unreadable()
-        except Exception as error:
-            self.in_doubt |= not isinstance(error, PeerError) or error.arrived
+        except PeerError as error:
+            if error.no_effect:
+                self.doubts -= 1
             raise
+        if verdicts[0]["status"] == "refused" and verdicts[0]["code"] != "undetermined":
+            self.doubts -= 1
         if verdicts[0]["code"] == "expired":  # a peer of release 0.4.0 names no network, and says so of other networks' transactions
             self.tour.status(peer)
         return verdicts[0]
@@ -363,14 +373,12 @@ class _Commit:
         if verdict["code"] == "expired" and not self.receipt:
             raise Expired(f"the transaction has expired: {verdict['reason']}")
         self.refusal = Refused(verdict["code"], verdict["reason"], _result(verdict))
-        self.in_doubt |= verdict["code"] == "undetermined"
-        if not (verdict["retry"] or self.in_doubt or verdict["code"] in _PEERS_OWN):
+        if not (verdict["retry"] or self.doubts or verdict["code"] in _PEERS_OWN):
             raise self.refusal
         self.tour.fail(PeerError(f"{self.tour.peer.address}: {verdict['reason']}", final=not verdict["retry"]))
 
     def _committed(self, verdict: Json) -> Receipt | None:
         """Returns the receipt if it is complete."""
-        self.in_doubt = True
         if verdict["height"]:  # 0: the wait has ended just before the block was synced
             self.receipt = Receipt(self.id, verdict["height"], verdict["index"], _result(verdict))
             self.tour.peers.reached(verdict["height"])

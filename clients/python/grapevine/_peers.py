@@ -25,7 +25,9 @@ ANSWER_TIMEOUT = 5  # seconds of silence, beyond what a request asks the peer to
 HEARTBEAT_TIMEOUT = 30  # seconds; a stream has a heartbeat every 20
 UPLOAD_RATE = 50_000  # bytes per second at which a request gets time for its upload; the system's buffers hide its progress
 MAX_REQUESTS = 32  # at one peer at a time; each takes a connection, and a peer allows 64 from one address
-_REFUSALS = (400, 401, 403, 404, 405, 413)  # HTTP statuses that are known to mean that a request was not carried out
+# The codes of errors that a peer sends only before it carries a submission out. An HTTP status proves nothing: a proxy also sends 403,
+# 404 or 405 in place of an answer that it has lost or withheld.
+_REFUSAL_CODES = ("invalid_argument", "not_found", "permission_denied", "resource_exhausted", "unauthenticated", "unimplemented")
 
 _STATUS_SHAPE = {"genesis_id": "", "chain_id": "", "height": 0, "base": 0, "ready": False, "limits": {"max_lifetime": 0}}
 
@@ -49,11 +51,11 @@ class Pruned(Error):
 
 
 class PeerError(Error):
-    """The failure of one peer. `final`: a retry will not cure it. `arrived`: the peer may have carried the request out."""
+    """The failure of one peer. `final`: a retry will not cure it. `no_effect`: the request had no connection, or a peer has refused it."""
 
-    def __init__(self, message: str, *, final: bool = False, arrived: bool = False, pause: float = 0) -> None:
+    def __init__(self, message: str, *, final: bool = False, no_effect: bool = False, pause: float = 0) -> None:
         super().__init__(message)
-        self.final, self.arrived, self.pause = final, arrived, pause
+        self.final, self.no_effect, self.pause = final, no_effect, pause
 
 
 class Silence(PeerError):
@@ -111,9 +113,9 @@ class _Queue:
         with self.changed:
             seen, wait = self.silence, None if deadline == math.inf else deadline - time.monotonic()
             if not self.changed.wait_for(lambda: self.running < MAX_REQUESTS or self.silence is not seen, wait):
-                raise PeerError("the request has waited for those of other threads")
+                raise PeerError("the request has waited for those of other threads", no_effect=True)
             if self.silence is not seen:
-                raise PeerError(str(self.silence))
+                raise PeerError(str(self.silence), no_effect=True)
             self.running += 1
         try:
             yield
@@ -180,12 +182,12 @@ class Peer:
                     response.begin()
                     yield response
         except TimeoutError as error:
-            raise Silence(f"{self.address}{via} has not answered in time", arrived=connected) from error
+            raise Silence(f"{self.address}{via} has not answered in time", no_effect=not connected) from error
         except (OSError, http.client.HTTPException, ValueError) as error:
             if isinstance(error, ssl.SSLError) and not connected and error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
-                raise PeerError(f"{self.address} does not use TLS: use http://", final=True) from error
+                raise PeerError(f"{self.address} does not use TLS: use http://", final=True, no_effect=True) from error
             final = isinstance(error, ssl.SSLCertVerificationError)
-            raise PeerError(f"{self.address}{via}: {error}", final=final, arrived=connected) from error
+            raise PeerError(f"{self.address}{via}: {error}", final=final, no_effect=not connected) from error
 
     def _check_head(self, response: http.client.HTTPResponse, *, any_network: bool = False, is_stream: bool = False) -> None:
         """Raises an error for a refusal, and for the answer of another network."""
@@ -203,17 +205,17 @@ class Peer:
         # A peer's status 429 means a request that is too large, or invalid credentials. For a stream it means that too many are open.
         final = not is_stream if code == "resource_exhausted" else status < 500 and status not in (408, 429)
         pause = response.getheader("Retry-After", "")
-        arrived = code != "resource_exhausted" and status not in _REFUSALS
-        raise PeerError(f"{self.address}: {message}", final=final, arrived=arrived, pause=int(pause) if pause.isdecimal() else 0)
+        no_effect = code in _REFUSAL_CODES
+        raise PeerError(f"{self.address}: {message}", final=final, no_effect=no_effect, pause=int(pause) if pause.isdecimal() else 0)
 
     def in_other_network(self, name: str, genesis: str) -> PeerError:
         """Returns the error for an answer of another network, which commits nothing that is signed for this one."""
         text = f"{self.address} is in {name} with genesis {genesis:.8}, not {self.network:.8}: give only peers of one network"
-        return PeerError(text, final=True)
+        return PeerError(text, final=True, no_effect=True)
 
     def unreadable(self) -> PeerError:
         """Returns the error for a damaged answer, or that of another service."""
-        return PeerError(f"{self.address} has sent an answer that is damaged or no peer's: want the address of a peer's API", arrived=True)
+        return PeerError(f"{self.address} has sent an answer that is damaged or no peer's: want the address of a peer's API")
 
     def _parse(self, text: bytes) -> Json:
         with contextlib.suppress(ValueError):

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
-	"unicode"
 
 	"grapevine/block"
 	"grapevine/internal/keytext"
@@ -34,7 +32,7 @@ func ParsePeers(file []byte) ([]string, error) {
 	}
 	var peers []string
 	lines := map[block.PublicKey]int{}
-	for number, entry := range listEntries(string(text)) {
+	for number, entry := range keytext.Entries(string(text)) {
 		key, err := ParsePublicKey(entry)
 		if err != nil {
 			line := strings.Split(string(text), "\n")[number-1]
@@ -50,31 +48,4 @@ func ParsePeers(file []byte) ([]string, error) {
 		return nil, errors.New("there is no peer ID in it")
 	}
 	return slices.Clip(peers), nil
-}
-
-// listEntries yields the text of each key in a list, with the number of its first line.
-func listEntries(text string) iter.Seq2[int, string] {
-	return func(yield func(int, string) bool) {
-		lines := strings.Split(text, "\n")
-		for i := range lines {
-			lines[i], _, _ = strings.Cut(lines[i], "#")
-		}
-		for i := 0; i < len(lines); i++ {
-			number, line := i+1, lines[i]
-			entries := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(",;\"'\uFEFF", r) })
-			if keytext.IsSSH(line) {
-				entries = []string{line}
-			} else if strings.HasPrefix(strings.TrimSpace(line), "-----BEGIN") {
-				for i+1 < len(lines) && !strings.Contains(lines[i], "-----END") {
-					i++
-				}
-				entries = []string{strings.TrimSpace(strings.Join(lines[number-1:i+1], "\n"))}
-			}
-			for _, entry := range entries {
-				if !yield(number, entry) {
-					return
-				}
-			}
-		}
-	}
 }

@@ -1,9 +1,6 @@
 package genesis
 
 import (
-	"regexp"
-	"strings"
-
 	"grapevine/block"
 	"grapevine/internal/keytext"
 )
@@ -11,19 +8,8 @@ import (
 // ParsePublicKey parses a public key in any form that people have: a peer ID, 64 hexadecimal digits as blocks show a sender, a PEM
 // block, or a line of OpenSSH. A genesis file has only peer IDs, which PeerID returns.
 func ParsePublicKey(text string) (block.PublicKey, error) {
-	key, recognized, err := keytext.Public(text)
-	if !recognized {
-		return ParsePeerID(text)
+	if key, recognized, err := keytext.Public(text); recognized {
+		return key, err
 	}
-	if err == nil && keytext.IsSSH(text) {
-		for _, other := range otherKey.FindAllString(text, -1) {
-			if other != PeerID(key) && !strings.EqualFold(other, key.String()) {
-				return block.PublicKey{}, keytext.ErrNextKey
-			}
-		}
-	}
-	return key, err
+	return ParsePeerID(text)
 }
-
-// otherKey matches a whole peer ID or a hexadecimal key in the comment of an OpenSSH key.
-var otherKey = regexp.MustCompile(`12D3KooW[[:alnum:]]{44}|[[:xdigit:]]{64}`)

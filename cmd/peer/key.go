@@ -142,10 +142,7 @@ func shownKey(cmd *cobra.Command, home, file string, args []string) (keyResult, 
 		if err != nil {
 			return keyResult{}, cli.Usagef("%w; for a key file use --file", err)
 		}
-		if keytext.IsHex([]byte(args[0])) {
-			err = change.CheckHexKeys("the argument", keytext.FindHex(args[0]), cmd.ErrOrStderr())
-		}
-		return newKeyResult("", "", key), err
+		return newKeyResult("", "", key), change.CheckKeys("the argument", args[:1], cmd.ErrOrStderr())
 	case file != "":
 		home = ""
 	default:
@@ -169,19 +166,24 @@ func publicKeys(to *[]string) cli.Value { return &publicKeysValue{Value: cli.Lis
 
 type publicKeysValue struct {
 	cli.Value
-	to    *[]string
-	inHex []string // the items that were hexadecimal digits, in lower case
+	to      *[]string
+	written []string // the items that have become peer IDs, as they were given
 }
 
 func (v *publicKeysValue) Set(text string) error {
+	convert := func(item string) string {
+		id := asPeerID(item)
+		if id != item {
+			v.written = append(v.written, item)
+		}
+		return id
+	}
 	if keytext.IsSSH(text) { // its comment may have commas
-		text = asPeerID(text)
+		text = convert(text)
 	}
 	err := v.Value.Set(text)
 	for i, item := range *v.to {
-		if (*v.to)[i] = asPeerID(item); (*v.to)[i] != item && keytext.IsHex([]byte(item)) {
-			v.inHex = append(v.inHex, keytext.FindHex(item)...)
-		}
+		(*v.to)[i] = convert(item)
 	}
 	return err
 }
@@ -195,7 +197,7 @@ func publishingKeys(cmd *cobra.Command) *cobra.Command {
 		cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 			cmd.Flags().Visit(func(f *pflag.Flag) {
 				if v, ok := f.Value.(*publicKeysValue); ok && err == nil {
-					err = change.CheckHexKeys("--"+f.Name, v.inHex, cmd.ErrOrStderr())
+					err = change.CheckKeys("--"+f.Name, v.written, cmd.ErrOrStderr())
 				}
 			})
 			if err != nil {

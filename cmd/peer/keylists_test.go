@@ -17,7 +17,7 @@ import (
 	"grapevine/internal/change"
 )
 
-// The comment of an OpenSSH key may have commas. It must not swallow the next key of a list, which would then remain a writer.
+// The comment of an OpenSSH key may have commas. It must not swallow the key after a comma, which would then remain a writer.
 func TestListsWithOpenSSHKeys(t *testing.T) {
 	var lines, ids []string
 	second := sig.Generate().Public()
@@ -35,8 +35,9 @@ func TestListsWithOpenSSHKeys(t *testing.T) {
 		lines[0] + "," + second.String(): ids,
 		lines[0] + " " + ids[0]:          ids[:1],
 		lines[0] + " " + ids[0][:14]:     ids[:1],
-		lines[0] + " " + ids[1]:          nil,
-		lines[0] + second.String():       nil,
+		lines[0] + " " + ids[1]:          ids[:1],
+		lines[0] + second.String():       ids[:1],
+		lines[0] + "," + ids[1][:40]:     nil,
 		lines[0] + " " + lines[1]:        nil,
 	} {
 		for _, name := range []string{"admit", "writer"} {
@@ -78,6 +79,10 @@ func TestFlagNeverTakesASecretInSilence(t *testing.T) {
 	run("key", "show", secret.String()).Want(t, cli.ExitUsage, "the argument has the private key of shop.key")
 	if r := run("key", "show", sig.Generate().Public().String()).Want(t, cli.ExitOK); !strings.Contains(r.Err, "the argument has 64 hexadecimal digits") {
 		t.Errorf("the warnings of key show are %q", r.Err)
+	}
+	const commented = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINdamAGCsQq31Uv+08lkBzoO4XLz2qYjJa8CGmj3B1Ea replaces "
+	if r := run("init", "--home", "c", "--admit", commented+genesis.PeerID(sig.Generate().Public())).Want(t, cli.ExitOK); !strings.Contains(r.Err, "--admit has an OpenSSH key whose comment") {
+		t.Errorf("the warnings about a comment are %q", r.Err)
 	}
 	if r := run("init", "--home", "b", "--writer", sig.Generate().Public().String()).Want(t, cli.ExitOK); !strings.Contains(r.Err, "--writer has 64 hexadecimal digits") {
 		t.Errorf("the warnings are %q", r.Err)

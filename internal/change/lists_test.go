@@ -51,6 +51,25 @@ func TestListNeverTakesASecretInSilence(t *testing.T) {
 	}
 }
 
+func TestKeyInOpenSSHCommentIsIgnoredWithAWarning(t *testing.T) {
+	own, _ := genesis.ParsePublicKey(sshLine)
+	other := sig.Generate().Public()
+	for comment, warns := range map[string]bool{
+		"replaces " + genesis.PeerID(other): true, "root@" + other.String(): true, other.String(): true,
+		genesis.PeerID(own): false, own.String(): false, "# " + genesis.PeerID(other): false, "me@host": false,
+	} {
+		var warnings strings.Builder
+		ids, err := parseList("writer-file", "list", []byte("# ours\n"+sshLine+" "+comment+"\n"), &warnings)
+		if err != nil || len(ids) != 1 || ids[0] != genesis.PeerID(own) {
+			t.Errorf("%q: got %v, %v, want only the OpenSSH key", comment, ids, err)
+		}
+		got := warnings.String()
+		if isWarning := strings.Count(got, "\n") == 1 && strings.Contains(got, "in line 2 ") && strings.Contains(got, "comment is ignored"); warns && !isWarning || !warns && got != "" {
+			t.Errorf("%q: the warnings are %q", comment, got)
+		}
+	}
+}
+
 // A key file may have comments, and is then also a valid list.
 func TestEditedKeyFileIsNotPublished(t *testing.T) {
 	secret := sig.Generate().Public().String()

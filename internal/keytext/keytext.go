@@ -74,7 +74,7 @@ func Seed(file []byte) ([32]byte, error) {
 // CheckFormat returns an error if a text has a key in a format that has to be converted first.
 func CheckFormat(text string) error {
 	switch {
-	case strings.Contains(text, puttyHeader):
+	case puttyHeader.MatchString(text):
 		return errors.New("the key is in PuTTY's format: convert it with puttygen FILE -O private-openssh-new -o COPY")
 	case strings.Contains(text, "BEGIN SSH2 PUBLIC KEY"):
 		return errors.New("the public key is in the format of RFC 4716: convert it with ssh-keygen -i -f FILE")
@@ -82,7 +82,7 @@ func CheckFormat(text string) error {
 	return nil
 }
 
-const puttyHeader = "PuTTY-User-Key-File-"
+var puttyHeader = regexp.MustCompile(`(?m)^[\s\x{FEFF}>]*PuTTY-User-Key-File-`)
 
 var hexRun = regexp.MustCompile(`[[:xdigit:]]{32,}`)
 
@@ -115,7 +115,7 @@ func IsHex(text []byte) bool {
 
 // IsPrivate reports whether a text has the form of a file with a private key.
 func IsPrivate(text []byte) bool {
-	return IsHex(text) || bytes.Contains(text, []byte("PRIVATE KEY-----")) || bytes.Contains(text, []byte(puttyHeader))
+	return IsHex(text) || bytes.Contains(text, []byte("PRIVATE KEY-----")) || puttyHeader.Match(text)
 }
 
 func pemSeed(b pemfile.Block) ([32]byte, error) {
@@ -155,8 +155,9 @@ func Public(text string) (key block.PublicKey, recognized bool, err error) {
 	return block.PublicKey(raw), true, nil
 }
 
-// ErrNextKey is the error for a line of OpenSSH whose comment has another key.
-var ErrNextKey = errors.New("another key follows the OpenSSH public key, and would count as its comment: give each key its own line or flag")
+// nextKey matches the next item of a list in the comment of an OpenSSH key: another such key, or a comma and a peer ID or hexadecimal key.
+// It must match no more than this, since release 0.4.0 accepts all other comments.
+var nextKey = regexp.MustCompile(`AAAAC3NzaC1lZDI1NTE5|,\s*(12D3KooW|[[:xdigit:]]{64})`)
 
 // foreignPublic is Public for the forms of OpenSSL and OpenSSH.
 func foreignPublic(text string) (key block.PublicKey, recognized bool, err error) {
@@ -168,7 +169,7 @@ func foreignPublic(text string) (key block.PublicKey, recognized bool, err error
 		}
 		return key, true, fmt.Errorf("the PEM block has no Ed25519 public key: %s", remedy)
 	}
-	if strings.Contains(text, "-----BEGIN") {
+	if strings.Contains(text, "-----BEGIN") && !IsSSH(text) {
 		return key, true, errors.New("the PEM block is damaged, or has no public key: want what openssl pkey -pubout prints")
 	}
 	if !IsSSH(text) {
@@ -178,8 +179,8 @@ func foreignPublic(text string) (key block.PublicKey, recognized bool, err error
 	if err != nil {
 		return key, true, errors.New("the OpenSSH public key is incomplete: want the whole line of a file such as id_ed25519.pub")
 	}
-	if strings.Contains(comment, "AAAAC3NzaC1lZDI1NTE5") { // the beginning of every Ed25519 key
-		return key, true, ErrNextKey
+	if nextKey.MatchString(comment) {
+		return key, true, errors.New("another key follows the OpenSSH public key, and would count as its comment: give each key its own line or flag")
 	}
 	if key, err = FromSSH(parsed); err == nil {
 		err = onlyOne(rest)

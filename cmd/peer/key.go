@@ -164,10 +164,16 @@ func shownKey(cmd *cobra.Command, home, file string, args []string) (keyResult, 
 // publicKeys returns the value of a flag that lists public keys. It stores every valid key as its peer ID, and other items unchanged.
 func publicKeys(to *[]string) cli.Value { return &publicKeysValue{Value: cli.List(to), to: to} }
 
+// senderKeys is publicKeys for a flag that only selects senders, which blocks show in hexadecimal digits. It causes no warning.
+func senderKeys(to *[]string) cli.Value {
+	return &publicKeysValue{Value: cli.List(to), to: to, quiet: true}
+}
+
 type publicKeysValue struct {
 	cli.Value
 	to      *[]string
 	written []string // the items that have become peer IDs, as they were given
+	quiet   bool
 }
 
 func (v *publicKeysValue) Set(text string) error {
@@ -188,16 +194,21 @@ func (v *publicKeysValue) Set(text string) error {
 	return err
 }
 
-// publishingKeys makes a command and its subcommands check first that no flag with public keys has a private one.
-func publishingKeys(cmd *cobra.Command) *cobra.Command {
+// screeningKeys makes a command and its subcommands check first that no flag with public keys has a private one. It is applied to the
+// root, so that no command can have such a flag without the check.
+func screeningKeys(cmd *cobra.Command) *cobra.Command {
 	for _, sub := range cmd.Commands() {
-		publishingKeys(sub)
+		screeningKeys(sub)
 	}
 	if run := cmd.RunE; run != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 			cmd.Flags().Visit(func(f *pflag.Flag) {
 				if v, ok := f.Value.(*publicKeysValue); ok && err == nil {
-					err = change.CheckKeys("--"+f.Name, v.written, cmd.ErrOrStderr())
+					warnings := cmd.ErrOrStderr()
+					if v.quiet {
+						warnings = io.Discard
+					}
+					err = change.CheckKeys("--"+f.Name, v.written, warnings)
 				}
 			})
 			if err != nil {

@@ -75,6 +75,10 @@ func TestFlagNeverTakesASecretInSilence(t *testing.T) {
 	for _, flag := range []string{"--add-orderer", "--remove-orderer", "--destroyed", "--ignore"} {
 		run("chain", "recover", "--dir", dir, flag, secret.String()).Want(t, cli.ExitUsage, flag+" has the private key of shop.key")
 	}
+	for _, flag := range []string{"--writer", "--administrator"} {
+		run("provision", "network", "net", flag, secret.String()).Want(t, cli.ExitUsage, flag+" has the private key of shop.key")
+	}
+	run("tx", "watch", "--dir", dir, "--sender", secret.String()).Want(t, cli.ExitUsage, "--sender has the private key of shop.key")
 	// A peer ID contains its key, and no list could recognize the secret in it.
 	run("key", "show", secret.String()).Want(t, cli.ExitUsage, "the argument has the private key of shop.key")
 	if r := run("key", "show", sig.Generate().Public().String()).Want(t, cli.ExitOK); !strings.Contains(r.Err, "the argument has 64 hexadecimal digits") {

@@ -17,14 +17,14 @@ import (
 func main() { cli.Main(newRoot(), logFailedStart) }
 
 func newRoot() *cobra.Command {
-	return cli.Root(&cobra.Command{
+	return screeningKeys(cli.Root(&cobra.Command{
 		Use:   "peer",
 		Short: "Run and use a node of a Grapevine network",
 		Example: `  peer testnet up -n 7            seven peers on this machine
   peer init --home alice          a new network with one peer, its orderer
   peer start --home alice`,
 	},
-		publishingKeys(initCommand()),
+		initCommand(),
 		keyCommand(),
 		tokenCommand(),
 		certCommand(),
@@ -41,11 +41,11 @@ func newRoot() *cobra.Command {
 		proofCommand(),
 		blockCommand(),
 		ledgerCommand(),
-		publishingKeys(chainCommand()),
+		chainCommand(),
 		backupCommand(),
 		restoreCommand(),
 		testnetCommand(),
 		simCommand(),
 		&cobra.Command{Use: "settings", Short: "Show the settings of a peer", Long: settingsHelp()},
-	)
+	))
 }

@@ -42,7 +42,7 @@ without a match. If no node has the cursor's block any more, the exit code is 3.
 	}
 	w := &txWatch{at: peerListFlags(cmd), out: cli.OutputFlag(cmd)}
 	cmd.Flags().StringVar(&w.from, "from", "0", "cursor at which to begin: HEIGHT or HEIGHT.INDEX; 0: the next block")
-	cmd.Flags().Var(publicKeys(&w.senders), "sender", "show only the transactions of these senders: public keys or peer IDs")
+	cmd.Flags().Var(senderKeys(&w.senders), "sender", "show only the transactions of these senders: public keys or peer IDs")
 	cmd.Flags().StringVar(&w.prefix, "prefix", "", "show only payloads that begin with this text")
 	cmd.Flags().IntVar(&w.count, "count", 0, "number of transactions after which to exit; 0: unlimited")
 	cmd.Flags().BoolVar(&w.progress, "progress", false, "also show the cursor when it passes blocks without a match")

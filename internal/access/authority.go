@@ -200,7 +200,7 @@ func (a *Authority) logCAs(p *Policy) {
 	case p.casErr != nil:
 		a.log.Warn("cannot read the API's client CAs: every client certificate is refused", "err", p.casErr)
 	case p.casPartErr != nil:
-		a.log.Warn("cannot read a part of the API's client CAs: the clients in that part are refused", "err", p.casPartErr)
+		a.log.Warn("cannot read a part of the API's client CAs: that part is ignored", "err", p.casPartErr)
 	default:
 		a.log.Info("api client CAs loaded", "file", a.cas.path)
 	}

@@ -93,6 +93,9 @@ func ReadCertificate(path string) (*x509.Certificate, error) {
 		return nil, err
 	}
 	certs, err := pemfile.Certificates(file)
+	if errors.Is(err, pemfile.ErrRevocationList) {
+		err = nil
+	}
 	if err == nil && isReversed(certs) {
 		err = pemfile.ErrOrder
 	}

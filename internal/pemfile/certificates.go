@@ -17,6 +17,9 @@ import (
 // ErrNoCertificate is the error for a file that is intact, and has no certificate.
 var ErrNoCertificate = errors.New("it has no certificate in PEM, which begins with the line -----BEGIN CERTIFICATE-----")
 
+// ErrRevocationList is matched by the error for a file whose only unused part is a revocation list.
+var ErrRevocationList = errors.New("revocation lists are not supported")
+
 // Certificates returns the certificates in a file, which may also have keys. If a part cannot be read, it returns the other certificates
 // and an error. A file without any certificate is an error.
 func Certificates(file []byte) ([]*x509.Certificate, error) { return certificates(file, false) }
@@ -48,6 +51,9 @@ func certificates(file []byte, isChain bool) (certs []*x509.Certificate, err err
 	}
 	if len(certs) == 0 {
 		return nil, cmp.Or(err, ErrNoCertificate)
+	}
+	if i := slices.IndexFunc(blocks, func(b Block) bool { return b.Type == "X509 CRL" }); i >= 0 && !isChain {
+		err = cmp.Or(err, fmt.Errorf("the list in line %d revokes nothing, since %w: remove it, and trust the valid certificates in place of their issuer", blocks[i].Line, ErrRevocationList))
 	}
 	return certs, err
 }

@@ -58,6 +58,7 @@ func TestCertificatesAsPeopleSaveThem(t *testing.T) {
 		"not Base64":        {strings.Replace(a, "\n", "\n!", 1) + b, "b", "line 1 is damaged"},
 		"no certificate":    {text("CERTIFICATE", derA[:50]) + b, "b", "line 1 is damaged or not supported"},
 		"a request":         {text("CERTIFICATE REQUEST", derA) + b, "b", "CERTIFICATE REQUEST"},
+		"a revocation list": {text("X509 CRL", derA) + b, "b", "line 1 revokes nothing"},
 		"DER appended":      {b + string(derA), "b", "is binary, such as DER"},
 		"DER":               {string(derA), "", "DER, not PEM"},
 		"PKCS #12":          {"\x30\x03\x02\x01\x03", "", "PKCS #12"},

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"grapevine/internal/pemfile"
 )
@@ -89,12 +91,20 @@ func (c Config) clientCertificate() (func(*tls.CertificateRequestInfo) (*tls.Cer
 	if first == nil {
 		return nil, fmt.Errorf("client certificate %s with the key in %s: %w", c.CertFile, keyFile, err)
 	}
+	var last atomic.Pointer[tls.Certificate]
+	last.Store(first)
 	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if current, _ := pemfile.ReadKeyPair(c.CertFile, keyFile); current != nil {
-			return current, nil
+		// There is no pair while the files are being replaced.
+		if next, _ := pemfile.ReadKeyPair(c.CertFile, keyFile); next != nil && (isInDate(next.Leaf) || !isInDate(last.Load().Leaf)) {
+			last.Store(next)
 		}
-		return first, nil // the files are being replaced
+		return last.Load(), nil
 	}, nil
+}
+
+func isInDate(c *x509.Certificate) bool {
+	now := time.Now()
+	return !now.Before(c.NotBefore) && !now.After(c.NotAfter)
 }
 
 // explainTLS adds a remedy to an error of the handshake.

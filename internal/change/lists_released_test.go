@@ -3,6 +3,7 @@ package change
 import (
 	"crypto/ed25519"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/pem"
 	"io"
@@ -10,8 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"golang.org/x/crypto/ssh"
 
 	"grapevine/block"
 	"grapevine/block/sig"
@@ -99,10 +98,12 @@ func releasedKey(text string) (key block.PublicKey, ok bool) {
 		key, err := genesis.ParsePeerID(text)
 		return key, err == nil
 	}
-	parsed, comment, _, _, err := ssh.ParseAuthorizedKey([]byte(text))
-	if err != nil || releasedNextKey.MatchString(comment) {
+	fields := strings.FieldsFunc(strings.TrimSpace(text), func(r rune) bool { return r == ' ' || r == '\t' })
+	if len(fields) < 2 {
 		return key, false
 	}
-	key, err = keytext.FromSSH(parsed)
-	return key, err == nil
+	blob, err := base64.StdEncoding.DecodeString(fields[1])
+	raw, isEd25519 := strings.CutPrefix(string(blob), "\x00\x00\x00\x0bssh-ed25519\x00\x00\x00\x20")
+	copy(key[:], raw)
+	return key, err == nil && isEd25519 && len(raw) == len(key) && !releasedNextKey.MatchString(strings.Join(fields[2:], " "))
 }

@@ -175,7 +175,7 @@ func foreignPublic(text string) (key block.PublicKey, recognized bool, err error
 	if !IsSSH(text) {
 		return key, false, nil
 	}
-	parsed, comment, _, rest, err := ssh.ParseAuthorizedKey([]byte(text))
+	parsed, comment, _, rest, err := ssh.ParseAuthorizedKey([]byte(strings.TrimSpace(text)))
 	if err != nil {
 		return key, true, errors.New("the OpenSSH public key is incomplete: want the whole line of a file such as id_ed25519.pub")
 	}

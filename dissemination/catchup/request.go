@@ -101,7 +101,7 @@ func (e *Engine) OnBlock(now time.Time, from wire.PeerID, requestID uint32, heig
 // But the next block of the chain waits for nothing: it is requested from another neighbour.
 func (e *Engine) OnUnsettled(from wire.PeerID, requestID uint32, height uint64) {
 	n := e.peer(from)
-	if n == nil || n.request == nil || n.request.id != requestID {
+	if n == nil || n.request == nil || n.request.id != requestID || n.request.snapshot { // no rule changes the size of a page
 		return
 	}
 	n.request.unsettled = true

@@ -73,6 +73,7 @@ func TestNewcomerLeavesASnapshotThatLeadsNowhere(t *testing.T) {
 		m := find[*message.GetRange](d.settle(), "malicious")[0]
 		d.answer("malicious", m, source, (&Driver{cfg: Config{Ledger: source}}).readSnapshot(m))
 		d.driver.PeerDown("malicious")
+		time.Sleep(2 * time.Second) // virtual: no neighbour comes that could confirm it
 		if d.settle(); d.ledger.Tip().Height != 2 {
 			t.Fatalf("the ledger ends at height %d", d.ledger.Tip().Height)
 		}

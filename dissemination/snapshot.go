@@ -175,12 +175,8 @@ func (l *loop) handleSnapshotPage(now time.Time, from wire.PeerID, requestID uin
 		l.snapshotPages[from] = p
 		return
 	}
-	closing := p.state.ChangedAt()
-	needsSeal := func(height uint64) bool {
-		r, _ := p.state.RulesAt(height)
-		return r.NeedsSeal()
-	}
-	if l.core.CompleteSnapshot(now, from, requestID, lifetime, closing, p.state.Rules().NeedsSeal() || slices.ContainsFunc(closing, needsSeal)) {
+	offer := catchup.Offer{Last: p.state.Tip.ID, Rules: p.complete.Last.Params, Closing: len(p.state.ChangedAt()), Lifetime: lifetime}
+	if l.core.OfferSnapshot(now, from, requestID, offer) {
 		l.bestSnapshot, l.bestSnapshotFrom = p, from
 	}
 }

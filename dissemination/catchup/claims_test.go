@@ -3,6 +3,7 @@ package catchup
 import (
 	"testing"
 
+	"grapevine/block"
 	"grapevine/p2p/wire"
 )
 
@@ -113,31 +114,49 @@ func TestRecentSnapshotOfAnEarlierRelease(t *testing.T) {
 	}
 }
 
-// A snapshot replaces the best one only if it has more closing blocks at the heights that both cover.
 func TestSnapshotsAreCompared(t *testing.T) {
-	e := newcomer()
-	for i, c := range []struct {
-		id           wire.PeerID
-		base, height uint64
-		closing      []uint64
-		keep         bool
-	}{
-		{"a", 1, 900, []uint64{5}, true},
-		{"b", 950, 950, []uint64{5, 920}, false},
-		{"c", 1, 900, []uint64{5, 700}, true},
-	} {
-		up(e, at(i), c.id, 1000, c.base)
-		r := wantSnapshot(t, e, c.id, c.height, 1)
-		if keep := e.OnCompleteSnapshot(at(i), c.id, r.RequestID, 100, c.closing, true); keep != c.keep || e.Progress().Installing {
-			t.Fatalf("%s: keep is %v, the progress %+v", c.id, keep, e.Progress())
-		}
-		if c.id == "b" { // with two answers, the engine waits for no further neighbour
-			up(e, at(i), "c", 1000, 1)
-		}
-		ended(e, at(i), c.id, r.RequestID, 1000, c.base)
+	type answer struct {
+		base, tip, height uint64 // of the neighbour, and of the snapshot that it is asked for
+		offer             Offer
+		keep              bool
 	}
-	if p := e.Progress(); !p.Installing || p.Snapshot != 900 {
-		t.Errorf("the progress is %+v", p)
+	genuine, fork := Offer{Last: block.ID{1}, Closing: 1}, Offer{Last: block.ID{2}}
+	for name, answers := range map[string][]answer{
+		"an omitted renewal": {{1, 1000, 900, genuine, true}, {1, 1000, 900, genuine, false}, {1, 1000, 900, Offer{Last: genuine.Last, Closing: 2}, true}},
+		"a fork comes first": {{1, 1000, 900, fork, true}, {1, 1000, 900, genuine, false}, {1, 1000, 900, genuine, true}},
+		"a fork comes last":  {{1, 1000, 900, genuine, true}, {1, 1000, 900, genuine, false}, {5000, 5000, 5000, Offer{Last: fork.Last, Rules: 1}, false}},
+		"a fork with later rules": {
+			{5000, 5000, 5000, Offer{Last: fork.Last, Rules: 1}, true}, {1, 1000, 900, genuine, false}, {1, 1005, 900, genuine, true},
+		},
+		"two neighbours, of which one has former rules": {{5000, 5000, 5000, fork, true}, {1, 1000, 900, Offer{Last: genuine.Last, Rules: 1}, true}},
+		"two neighbours, of which one has old blocks":   {{150, 151, 150, genuine, true}, {950, 1000, 950, Offer{Last: block.ID{3}}, true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e, best := newcomer(), uint64(0)
+			for i, a := range answers {
+				id := wire.PeerID(rune('a' + i))
+				e.PeerUp(at(i), id, a.tip, a.base)
+				e.SupportsTxIDs(at(i), id)
+				e.SupportsSnapshots(at(i), id)
+				r := wantSnapshot(t, e, id, a.height, 1)
+				if keep := e.OnOffer(at(i), id, r.RequestID, a.offer); keep != a.keep || e.Progress().Installing {
+					t.Fatalf("%s: keep is %v, the progress %+v", id, keep, e.Progress())
+				} else if keep {
+					best = a.height
+				}
+				if i == 1 && len(answers) > 2 { // two that agree would end the search
+					e.PeerUp(at(i), "c", answers[2].tip, answers[2].base)
+					e.SupportsSnapshots(at(i), "c")
+				}
+				ended(e, at(i), id, r.RequestID, a.tip, a.base)
+			}
+			if len(answers) == 2 {
+				e.Tick(e.Deadline())
+			}
+			if p := e.Progress(); !p.Installing || p.Snapshot != best {
+				t.Errorf("the progress is %+v, want the snapshot at %d", p, best)
+			}
+		})
 	}
 }
 

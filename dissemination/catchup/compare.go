@@ -1,91 +1,112 @@
 package catchup
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
+	"grapevine/block"
 	"grapevine/p2p/wire"
 )
 
-// Headers count the administrators' changes, but not the orderers' renewals. So a snapshot that omits a renewal is valid by itself. Nobody can
-// invent a renewal, since its block has a seal. The engine therefore asks several neighbours, and takes the snapshot with the most closing
-// blocks. One honest neighbour among them suffices.
+// A valid snapshot can still strand a peer: a former orderer may have signed it, nobody may have the blocks above it, or it may omit a
+// renewal, which no header shows. So no single neighbour chooses the snapshot. The engine asks one after another until two have sent the same
+// last block, and takes the snapshot of that block with the most closing blocks.
 
 const (
-	// comparedSnapshots is the number of neighbours whose snapshots are compared, if the peer has so many.
+	// comparedSnapshots is the least number of snapshots that are compared, if the peer has so many neighbours.
 	comparedSnapshots = 3
 	// maxAskedToCompare is the maximum number of neighbours that are asked, so that silent ones cannot delay the peer for long.
 	maxAskedToCompare = 6
-	// compareWait is how long a peer that has one snapshot waits for a second neighbour (a guess: the time to learn of other members, and to
+	// compareWait is how long a peer whose snapshot is unconfirmed waits for more neighbours (a guess: the time to learn of other members, and to
 	// connect to one).
 	compareWait = 2 * time.Second
 )
 
-// comparison is the best complete snapshot so far.
-type comparison struct {
-	height  uint64
-	closing []uint64 // heights of its closing blocks, ascending
-
-	asked     []wire.PeerID
-	answers   int
-	waitUntil time.Time
+// Offer describes a complete and valid snapshot.
+type Offer struct {
+	Last     block.ID // of its last block
+	Rules    uint32   // the number of the rules that this block's header names
+	Closing  int      // the number of its closing blocks
+	Lifetime uint64   // the number of blocks above it that the network's rules require
 }
 
-// OnCompleteSnapshot handles the last page of a valid snapshot. Lifetime is the number of blocks above it that the network's rules require, and
-// closing has the heights of its closing blocks. Renewable means that the network has had several orderers. OnCompleteSnapshot reports whether
-// the driver has to keep the snapshot, in place of any earlier one. The driver installs it when Progress.Installing is set.
-func (e *Engine) OnCompleteSnapshot(now time.Time, from wire.PeerID, requestID uint32, lifetime uint64, closing []uint64, renewable bool) (keep bool) {
+// comparison has the best snapshot so far.
+type comparison struct {
+	Offer
+	height      uint64
+	isConfirmed bool        // two neighbours have sent its last block
+	seen        []block.Tip // the last block of each answer
+	asked       []wire.PeerID
+	waitUntil   time.Time
+}
+
+// OnOffer handles the last page of a valid snapshot. It reports whether the driver has to keep the snapshot, in place of any earlier one. The
+// driver installs it when Progress.Installing is set.
+func (e *Engine) OnOffer(now time.Time, from wire.PeerID, requestID uint32, o Offer) (keep bool) {
 	n := e.acceptPage(now, from, requestID)
 	if n == nil {
 		return false
 	}
-	s, height := e.snapshot, n.request.to
-	if c := s.best; c != nil {
-		if c.answers++; !slices.Contains(c.asked, from) { // it was asked before the comparison, and must not count twice
-			c.asked = append(c.asked, from)
+	s, last := e.snapshot, block.Tip{Height: n.request.to, ID: o.Last}
+	c := s.best
+	isRepeated := c != nil && slices.Contains(c.seen, last)
+	switch {
+	case c == nil:
+		isTooHigh := o.Lifetime > s.lifetime && last.Height > s.heightAt(n, o.Lifetime)
+		if s.lifetime = max(s.lifetime, o.Lifetime); isTooHigh { // the engine requests a lower one
+			return false
 		}
-		common := min(height, c.height)
-		if keep = countUpTo(closing, common) > countUpTo(c.closing, common); keep {
-			c.height, c.closing = height, closing
-		}
-		return keep
+		c, keep = &comparison{waitUntil: now.Add(compareWait)}, true
+	case last == block.Tip{Height: c.height, ID: c.Last}:
+		keep, c.isConfirmed = o.Closing > c.Closing, true
+	case !c.isConfirmed: // until two agree, later rules exclude more former orderers, and more peers have the blocks above a higher snapshot
+		keep = isRepeated || o.Rules > c.Rules || o.Rules == c.Rules && last.Height > c.height && s.suffices(n)
+		c.isConfirmed = isRepeated
 	}
-	isTooHigh := lifetime > s.lifetime && height > s.heightAt(n, lifetime)
-	if s.lifetime = max(s.lifetime, lifetime); isTooHigh { // the engine requests a lower one
-		return false
+	if s.best, c.seen = c, append(c.seen, last); keep {
+		c.Offer, c.height = o, last.Height
 	}
-	s.best = &comparison{height: height, closing: closing, asked: []wire.PeerID{from}, answers: 1, waitUntil: now.Add(compareWait)}
-	if !renewable {
-		s.chooseBest()
+	if !slices.Contains(c.asked, from) { // it was asked before the comparison, and must not count twice
+		c.asked = append(c.asked, from)
 	}
-	return true
+	return keep
 }
 
-// countUpTo returns how many of the ascending heights are at most last.
-func countUpTo(heights []uint64, last uint64) int {
-	n, _ := slices.BinarySearch(heights, last+1)
-	return n
+// OnCompleteSnapshot is OnOffer for a driver that knows only the heights of the closing blocks. Unless renewable is set, it ends the search.
+//
+// Deprecated: Use OnOffer, with which a former orderer cannot choose the snapshot.
+func (e *Engine) OnCompleteSnapshot(now time.Time, from wire.PeerID, requestID uint32, lifetime uint64, closing []uint64, renewable bool) (keep bool) {
+	if keep = e.OnOffer(now, from, requestID, Offer{Closing: len(closing), Lifetime: lifetime}); keep && !renewable {
+		e.snapshot.chooseBest()
+	}
+	return keep
 }
 
 // chooseBest ends the search.
 func (s *snapshotSearch) chooseBest() { s.complete, s.requested = true, s.best.height }
 
-// compare requests another neighbour's snapshot, or ends the search. A neighbour that has deleted the block of the best snapshot sends a
-// higher one, which has the same closing blocks and perhaps more.
+// compare requests another neighbour's snapshot, if possible at the greatest height of an earlier answer, or ends the search.
 func (e *Engine) compare(now time.Time, s *snapshotSearch) {
 	c := s.best
-	if c.answers >= comparedSnapshots || len(c.asked) >= maxAskedToCompare {
+	if c.isConfirmed && len(c.seen) >= comparedSnapshots || len(c.asked) >= maxAskedToCompare {
 		s.chooseBest()
 		return
 	}
 	for _, n := range e.askable() {
-		if height := max(c.height, n.base); n.snapshots && height <= min(n.tip, s.maxHeight) && !slices.Contains(c.asked, n.id) {
+		var height uint64
+		for _, last := range c.seen {
+			if n.base <= last.Height && last.Height <= n.tip {
+				height = max(height, last.Height)
+			}
+		}
+		if height = cmp.Or(height, s.heightAt(n, s.lifetime)); n.snapshots && height > e.tip && !slices.Contains(c.asked, n.id) {
 			c.asked = append(c.asked, n.id)
 			e.requestSnapshot(now, n, pages{height: height})
 			return
 		}
 	}
-	if c.answers > 1 || !now.Before(c.waitUntil) {
+	if c.isConfirmed || !now.Before(c.waitUntil) {
 		s.chooseBest()
 	}
 }

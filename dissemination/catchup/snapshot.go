@@ -88,7 +88,7 @@ func (e *Engine) IsDeadEnd(p wire.PeerID, height uint64) bool {
 
 // OnSnapshot handles a valid page of a snapshot, with the closing blocks up to height after. If the snapshot is complete, lifetime
 // is the number of blocks above it that the network's rules require. OnSnapshot reports whether the driver has to install the
-// snapshot. The driver then calls Accepted or SnapshotFailed. For the last page in a network of several orderers, use OnCompleteSnapshot.
+// snapshot. The driver then calls Accepted or SnapshotFailed. For the last page, OnOffer is safer.
 func (e *Engine) OnSnapshot(now time.Time, from wire.PeerID, requestID uint32, after uint64, complete bool, lifetime uint64) (install bool) {
 	if complete {
 		return e.OnCompleteSnapshot(now, from, requestID, lifetime, nil, false)

@@ -34,8 +34,16 @@ func (p *Peer) SnapshotPage(now time.Time, from wire.PeerID, requestID uint32, a
 	return p.catchup.OnSnapshot(now, from, requestID, after, complete, lifetime)
 }
 
-// CompleteSnapshot handles the last page of a valid snapshot: see catchup.Engine.OnCompleteSnapshot.
+// OfferSnapshot handles the last page of a valid snapshot: see catchup.Engine.OnOffer.
+func (p *Peer) OfferSnapshot(now time.Time, from wire.PeerID, requestID uint32, o catchup.Offer) (keep bool) {
+	return p.catchup.OnOffer(now, from, requestID, o)
+}
+
+// CompleteSnapshot calls catchup.Engine.OnCompleteSnapshot.
+//
+// Deprecated: Use OfferSnapshot.
 func (p *Peer) CompleteSnapshot(now time.Time, from wire.PeerID, requestID uint32, lifetime uint64, closing []uint64, renewable bool) (keep bool) {
+	//lint:ignore SA1019 both are deprecated
 	return p.catchup.OnCompleteSnapshot(now, from, requestID, lifetime, closing, renewable)
 }
 

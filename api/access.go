@@ -1,6 +1,6 @@
 package api
 
-import "grapevine/internal/access"
+import "grapevine/internal/api/access"
 
 // Access configures TLS, and who may use the API. docs/access.md explains it with the settings of peer start. Relative paths begin in the
 // node's directory, and the files are read again when they change.

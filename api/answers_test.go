@@ -16,8 +16,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"grapevine/internal/access"
-	"grapevine/internal/homefile"
+	"grapevine/internal/api/access"
+	"grapevine/internal/files/homefile"
 )
 
 // garbage encodes every request as bytes that are no message. So a call that reaches its method ends at once, with InvalidArgument.

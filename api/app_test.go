@@ -9,7 +9,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/app"
 	"grapevine/block"
-	"grapevine/internal/execution"
+	"grapevine/internal/app/execution"
 	"grapevine/mempool"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"grapevine/internal/access"
+	"grapevine/internal/api/access"
 )
 
 // caller is what a request shows of its client.

@@ -17,8 +17,8 @@ import (
 	"connectrpc.com/connect"
 
 	"grapevine/api/apipb"
-	"grapevine/internal/access"
-	"grapevine/internal/homefile"
+	"grapevine/internal/api/access"
+	"grapevine/internal/files/homefile"
 )
 
 const getStatus = "GET /v1/status"

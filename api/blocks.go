@@ -10,7 +10,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
-	"grapevine/internal/refusal"
+	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/access"
-	"grapevine/internal/homefile"
+	"grapevine/internal/api/access"
+	"grapevine/internal/files/homefile"
 )
 
 // A browser presents its certificate for every page, and sends a simple POST without asking the server first.

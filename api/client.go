@@ -12,8 +12,8 @@ import (
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/apicall"
-	"grapevine/internal/apiconn"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/client/apiconn"
 )
 
 // Client is a client of a node's API. It is safe for concurrent use. All calls of a Client share one

@@ -11,7 +11,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
-	"grapevine/internal/apicall"
+	"grapevine/internal/client/apicall"
 )
 
 func TestClient(t *testing.T) {

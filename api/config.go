@@ -16,7 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
 	"grapevine/genesis"
-	"grapevine/internal/refusal"
+	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )

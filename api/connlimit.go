@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/access"
-	"grapevine/internal/apiconn"
+	"grapevine/internal/api/access"
+	"grapevine/internal/client/apiconn"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/durable"
-	"grapevine/internal/apiconn"
-	"grapevine/internal/homefile"
+	"grapevine/internal/client/apiconn"
+	"grapevine/internal/files/homefile"
 )
 
 // A loopback address proves nothing, since proxies and all local users connect from there. The operator proves access to the node's

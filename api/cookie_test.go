@@ -10,7 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"grapevine/api/apipb/apipbconnect"
-	"grapevine/internal/apiconn"
+	"grapevine/internal/client/apiconn"
 	"grapevine/ledger"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/internal/access"
+	"grapevine/internal/api/access"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"grapevine/block"
-	"grapevine/internal/gateway"
+	"grapevine/internal/api/gateway"
 	"grapevine/ledger"
 )
 

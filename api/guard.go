@@ -15,9 +15,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"grapevine/internal/access"
-	"grapevine/internal/apicall"
-	"grapevine/internal/execution"
+	"grapevine/internal/api/access"
+	"grapevine/internal/app/execution"
+	"grapevine/internal/client/apicall"
 )
 
 // guard passes allowed requests to next, and limits their memory and time.

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
-func TestMain(m *testing.M) { os.Exit(testsize.Run(m)) }
+func TestMain(m *testing.M) { os.Exit(testkit.Run(m)) }

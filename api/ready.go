@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strings"
 
-	"grapevine/internal/apicall"
+	"grapevine/internal/client/apicall"
 )
 
 // maxReasonBytes is how much of an answer of /readyz is read.

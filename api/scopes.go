@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"grapevine/api/apipb/apipbconnect"
-	"grapevine/internal/access"
+	"grapevine/internal/api/access"
 )
 
 // scopes has the scope that each pattern of the mux requires. docs/access.md has the same table.

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/access"
-	"grapevine/internal/homefile"
-	"grapevine/internal/testkit"
+	"grapevine/internal/api/access"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"grapevine/api/apipb/apipbconnect"
 	"grapevine/api/codec"
-	"grapevine/internal/access"
+	"grapevine/internal/api/access"
 	"grapevine/web"
 )
 

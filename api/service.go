@@ -15,8 +15,8 @@ import (
 	"grapevine/app"
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/refusal"
-	"grapevine/internal/refusal/cause"
+	"grapevine/internal/api/cause"
+	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )

@@ -20,7 +20,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 	"grapevine/mempool"
 )
 

@@ -18,7 +18,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/refusal"
+	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )

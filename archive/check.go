@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"grapevine/chain"
-	"grapevine/internal/errkind"
+	"grapevine/internal/text/errkind"
 )
 
 // The limits of the blocks that checkBlocks reads before it uses the first of them.

@@ -13,8 +13,8 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
-	"grapevine/internal/errkind"
-	"grapevine/internal/outdir"
+	"grapevine/internal/home/outdir"
+	"grapevine/internal/text/errkind"
 )
 
 const (

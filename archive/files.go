@@ -15,8 +15,8 @@ import (
 	"strings"
 
 	"grapevine/block"
-	"grapevine/internal/errkind"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/errkind"
 )
 
 // Errors of the functions that work with files.

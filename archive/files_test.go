@@ -17,7 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/durable"
 	"grapevine/genesis"
-	"grapevine/internal/outdir"
+	"grapevine/internal/home/outdir"
 	"grapevine/ledger"
 )
 

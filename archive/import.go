@@ -10,7 +10,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/errkind"
+	"grapevine/internal/text/errkind"
 	"grapevine/ledger"
 )
 

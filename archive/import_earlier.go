@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"grapevine/chain"
-	"grapevine/internal/errkind"
+	"grapevine/internal/text/errkind"
 	"grapevine/ledger"
 )
 

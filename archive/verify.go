@@ -7,7 +7,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/errkind"
+	"grapevine/internal/text/errkind"
 )
 
 // Verified is the result of Verify. After an error it describes what was valid before the fault.

@@ -14,9 +14,9 @@ import (
 	"grapevine/app"
 	"grapevine/block"
 	"grapevine/block/sig"
-	"grapevine/internal/apicall"
-	"grapevine/internal/apiconn"
-	"grapevine/internal/failover"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/client/apiconn"
+	"grapevine/internal/client/failover"
 )
 
 const defaultPatience = time.Minute

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"grapevine/client"
-	"grapevine/internal/apiconn"
+	"grapevine/internal/client/apiconn"
 )
 
 // A server with Bob's certificate must not get the token for Alice's peer.

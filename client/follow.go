@@ -10,7 +10,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
-	"grapevine/internal/failover"
+	"grapevine/internal/client/failover"
 )
 
 // ErrPruned means that no peer has the next block of a stream any more. A stream never skips blocks.

@@ -17,7 +17,7 @@ import (
 	"grapevine/api"
 	"grapevine/block"
 	"grapevine/client"
-	"grapevine/internal/access"
+	"grapevine/internal/api/access"
 	"grapevine/mempool"
 )
 

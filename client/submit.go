@@ -10,9 +10,9 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/app"
 	"grapevine/block"
-	"grapevine/internal/apicall"
-	"grapevine/internal/failover"
-	"grapevine/internal/refusal"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/client/failover"
+	"grapevine/internal/text/refusal"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/client"
 	"grapevine/client/proofs"
-	"grapevine/internal/refusal"
+	"grapevine/internal/text/refusal"
 	"grapevine/mempool"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"grapevine/block"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 const chart = "helm/grapevine"

@@ -10,7 +10,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -87,7 +87,7 @@ func unsigned(l *ledger.Ledger, height uint64) []byte {
 
 // Catch-up continues after a member has answered the request for the blocks from 33 on with an unsigned block, while the peer writes block 32.
 func TestGuardUnsignedBlockDuringACommitEndsCatchup(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	runHarness(t, func(d *harness) {
 		for _, p := range []wire.PeerID{"a", "b", "c"} {
 			d.driver.PeerDown(p)

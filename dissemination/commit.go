@@ -12,7 +12,7 @@ import (
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
-	"grapevine/internal/txroute"
+	"grapevine/internal/dissemination/txroute"
 	"grapevine/ledger"
 	"grapevine/p2p"
 )

@@ -1,6 +1,6 @@
 // Package dissemination is the driver of the protocol cores. It runs the cores in one goroutine, keeps the bytes of
 // messages and blocks, verifies signatures and hashes before a core handles a message, commits blocks to the ledger,
-// and serves requests. The protocol's decisions are made in dissemination/protocol and internal/finality, which the simulator
+// and serves requests. The protocol's decisions are made in dissemination/protocol and internal/dissemination/finality, which the simulator
 // (testnet/events) drives, too.
 //
 //	        p2p: a goroutine per peer and lane                GossipSub

@@ -12,7 +12,7 @@ import (
 	"grapevine/coding"
 	"grapevine/dissemination/message"
 	"grapevine/genesis"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -154,7 +154,7 @@ func (f *faultyOrderer) round() {
 // One of four orderers proposes valid and invalid blocks, which displace each other and are announced again in another form while work on
 // them is in flight. The peer neither ends nor halts, and appends the sealed blocks.
 func TestRandomProposals(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	for seed := range *proposalSeeds {
 		runHarnessWith(t, harnessConfig{coding: genesis.ReedSolomon, seed: seed}, func(d *harness) {
 			f := &faultyOrderer{harness: d, set: d.severalOrderers(), rng: rand.New(rand.NewPCG(seed, 0))}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
-	"grapevine/internal/finality"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/p2p/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -145,7 +145,7 @@ func (c *randomPeers) run(upto uint64, stop bool) {
 // has an invalid block, at which the driver halts, and one in three stops the driver early. Half of the seeds use coded
 // blocks.
 func TestHostileNeighbours(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	for seed := range uint64(*hostileSeeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			var mu sync.Mutex

@@ -9,8 +9,8 @@ import (
 
 	"grapevine/chain"
 	"grapevine/dissemination/message"
-	"grapevine/internal/refusal"
-	"grapevine/internal/txroute"
+	"grapevine/internal/dissemination/txroute"
+	"grapevine/internal/text/refusal"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )

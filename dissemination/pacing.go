@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/cutting"
 )
 
 // pacing is the copy of the core's view of the network that this peer's orderer reads.

@@ -9,7 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
-	"grapevine/internal/txroute"
+	"grapevine/internal/dissemination/txroute"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )

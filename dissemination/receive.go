@@ -9,7 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/dissemination/message"
-	"grapevine/internal/txroute"
+	"grapevine/internal/dissemination/txroute"
 	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"

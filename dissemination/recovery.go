@@ -10,7 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
-	"grapevine/internal/finality"
+	"grapevine/internal/dissemination/finality"
 )
 
 // The administrators' closing block, which replaces lost orderers or ends a halt, is not announced. An administrator submits it to some

@@ -8,7 +8,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
-	"grapevine/internal/finality"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/p2p/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
-	"grapevine/internal/finality"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/ledger"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"

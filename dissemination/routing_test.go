@@ -10,7 +10,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
-	"grapevine/internal/txroute"
+	"grapevine/internal/dissemination/txroute"
 	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"

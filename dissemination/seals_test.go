@@ -11,7 +11,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
-	"grapevine/internal/finality"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )

@@ -10,7 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
-	"grapevine/internal/refusal"
+	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/p2p/wire"
 )

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -124,7 +124,7 @@ func TestTxIDsAreFetchedInSpiteOfAClaim(t *testing.T) {
 
 // The lists of an answer stay in memory until their lane has drained, so they are few.
 func TestAnswerWithTxIDsIsSmall(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	runHarness(t, func(d *harness) {
 		for nonce := range uint64(2) {
 			txs := make([]*block.Tx, 8500)

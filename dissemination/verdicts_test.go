@@ -9,8 +9,8 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/internal/refusal"
-	"grapevine/internal/refusal/cause"
+	"grapevine/internal/api/cause"
+	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )

@@ -22,7 +22,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"grapevine/internal/diskwatch"
+	"grapevine/internal/files/diskwatch"
 )
 
 // Unfinished is the suffix of the temporary files of Replace and Open. After a crash such a file may remain. The next

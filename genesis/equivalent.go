@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"grapevine/block"
-	"grapevine/internal/textfile"
+	"grapevine/internal/text/textfile"
 )
 
 // equivalents has the IDs of files with the same content as a genesis file, but with other bytes. Such files exist because

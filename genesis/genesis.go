@@ -17,7 +17,7 @@ import (
 	"slices"
 
 	"grapevine/block"
-	"grapevine/internal/textfile"
+	"grapevine/internal/text/textfile"
 )
 
 // Genesis is the definition of a network.

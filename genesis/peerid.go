@@ -7,7 +7,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"grapevine/block"
-	"grapevine/internal/keytext"
+	"grapevine/internal/text/keytext"
 )
 
 // idPrefix is the prefix of all peer IDs of Ed25519 keys, which the key follows. It consists of the

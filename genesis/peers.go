@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"grapevine/block"
-	"grapevine/internal/keytext"
-	"grapevine/internal/pemfile"
-	"grapevine/internal/textfile"
+	"grapevine/internal/text/keytext"
+	"grapevine/internal/text/pemfile"
+	"grapevine/internal/text/textfile"
 )
 
 // ParsePeers parses a file that lists public keys in the forms of ParsePublicKey, and returns their peer IDs. The keys are separated by

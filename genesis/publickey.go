@@ -2,7 +2,7 @@ package genesis
 
 import (
 	"grapevine/block"
-	"grapevine/internal/keytext"
+	"grapevine/internal/text/keytext"
 )
 
 // ParsePublicKey parses a public key in any form that people have: a peer ID, 64 hexadecimal digits as blocks show a sender, a PEM

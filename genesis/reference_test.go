@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestSpecificationShowsTheKeys compares the specification's table of the file's keys with the code. Package internal/spectest checks the limits.
+// TestSpecificationShowsTheKeys compares the specification's table of the file's keys with the code. Package internal/test/spectest checks the limits.
 func TestSpecificationShowsTheKeys(t *testing.T) {
 	page, err := os.ReadFile("../docs/spec/formats.md")
 	if err != nil {

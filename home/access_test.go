@@ -12,7 +12,7 @@ import (
 	"grapevine/api"
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 )
 
 // Tools that renew certificates keep them behind links, and so does Kubernetes.

@@ -20,10 +20,10 @@ import (
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/genesis"
-	"grapevine/internal/errkind"
-	"grapevine/internal/homefile"
-	"grapevine/internal/outdir"
-	"grapevine/internal/textfile"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/outdir"
+	"grapevine/internal/text/errkind"
+	"grapevine/internal/text/textfile"
 	"grapevine/node"
 )
 

@@ -17,15 +17,15 @@ import (
 	"grapevine/archive"
 	"grapevine/block"
 	"grapevine/block/sig"
-	"grapevine/internal/dirglob"
-	"grapevine/internal/homefile"
-	"grapevine/internal/testsize"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 )
 
 // These tests share one peer, since it takes most of their time.
 func TestBackups(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	h := newHistory(t)
 	for name, test := range map[string]func(*testing.T){
 		"of another peer": h.testOtherPeer, "into a home": h.testIntoAHome, "of a stopped peer": h.testStoppedPeer, "of a damaged home": h.testDamagedHome,
@@ -307,7 +307,7 @@ func TestNoFileIsSilentlyMissingFromBackups(t *testing.T) {
 	}
 
 	inDir := regexp.MustCompile(`(?:\bn\.path\(|filepath\.Join\([\w.]*(?:\bc|cfg)\.Dir, )([\w."-]+)\)`)
-	table := source(t, "internal/homefile")
+	table := source(t, "internal/files/homefile")
 	for _, pkg := range []string{"node", "p2p", "api"} {
 		text := source(t, pkg)
 		for _, m := range inDir.FindAllStringSubmatch(text, -1) {

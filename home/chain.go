@@ -11,9 +11,9 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/errkind"
-	"grapevine/internal/homefile"
-	"grapevine/internal/served"
+	"grapevine/internal/admin/served"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/errkind"
 	"grapevine/ledger"
 	"grapevine/node"
 )

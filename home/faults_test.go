@@ -15,8 +15,8 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
-	"grapevine/internal/homefile"
-	"grapevine/internal/outdir"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/outdir"
 	"grapevine/node"
 )
 

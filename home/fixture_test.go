@@ -17,7 +17,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"

@@ -17,10 +17,10 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/errkind"
-	"grapevine/internal/homefile"
-	"grapevine/internal/newhome"
-	"grapevine/internal/shellword"
+	"grapevine/internal/admin/newhome"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/errkind"
+	"grapevine/internal/text/suggest"
 	"grapevine/node"
 )
 
@@ -63,7 +63,7 @@ func Load(dir string) (node.Config, error) {
 	}
 	g, err := genesis.Load(filepath.Join(dir, homefile.Genesis))
 	if errors.Is(err, fs.ErrNotExist) {
-		err = errkind.NotFoundf("%s has an identity, but no %s: restore the file if it was deleted, or complete the home with peer init --home %s --genesis FILE", dir, homefile.Genesis, shellword.Quote(dir))
+		err = errkind.NotFoundf("%s has an identity, but no %s: restore the file if it was deleted, or complete the home with peer init --home %s --genesis FILE", dir, homefile.Genesis, suggest.Quote(dir))
 	}
 	if err != nil {
 		return node.Config{}, err

@@ -20,9 +20,9 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/errkind"
-	"grapevine/internal/homefile"
-	"grapevine/internal/keytext"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/errkind"
+	"grapevine/internal/text/keytext"
 )
 
 // tarWriter writes home.tar, and notes the checksums of its files.

@@ -11,7 +11,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/durable"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 )
 
 // peerUser is an ID that no account has.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 )
 
 // If the home has lost its journal, an update does not delete the only other copy of the pending transactions.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 )
 
 // An update warns of each part that it drops from the backup because the home no longer has it.

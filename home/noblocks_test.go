@@ -10,7 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/appgenesis"
-	"grapevine/internal/errkind"
-	"grapevine/internal/homefile"
-	"grapevine/internal/outdir"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/appgenesis"
+	"grapevine/internal/home/outdir"
+	"grapevine/internal/text/errkind"
 	"grapevine/mempool"
 	"grapevine/ordering"
 )

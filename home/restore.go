@@ -15,10 +15,10 @@ import (
 
 	"grapevine/archive"
 	"grapevine/durable"
-	"grapevine/internal/errkind"
-	"grapevine/internal/homefile"
-	"grapevine/internal/newhome"
-	"grapevine/internal/outdir"
+	"grapevine/internal/admin/newhome"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/outdir"
+	"grapevine/internal/text/errkind"
 	"grapevine/ledger"
 )
 

@@ -13,7 +13,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"

@@ -11,7 +11,7 @@ import (
 	"grapevine/archive"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/errkind"
+	"grapevine/internal/text/errkind"
 )
 
 // VerifyBackup checks that a backup can be restored: that it has all its parts, that they are undamaged, and that its blocks are valid. It

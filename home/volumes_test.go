@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"grapevine/internal/homefile"
-	"grapevine/internal/outdir"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/outdir"
 	"grapevine/node"
 )
 

@@ -9,7 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // joined returns a ledger that begins at a snapshot, and has all blocks of the chain above it.
@@ -78,7 +78,7 @@ func (c *blockMaker) checked(l *Ledger, from, to uint64) (all []*chain.Checked) 
 
 // A ledger that has begun at a snapshot gets its older blocks, in spans of any length, also if it is closed and opened in between.
 func TestBackfill(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	smallSpans(t)
 	onDiskAndInMemory(t, func(t *testing.T, dir string) {
 		for _, c := range []*blockMaker{newSpanChain(t, 45), newUpgradedChain(t, 45)} {

@@ -9,7 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // backfillSuffix is the end of the name of a span's directory while the span is being backfilled.

@@ -19,7 +19,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/durable"
-	"grapevine/internal/diskwatch"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/ledger/internal/badgerfiles"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 	"grapevine/ledger/internal/badgerfiles"
 )
 

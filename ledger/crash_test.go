@@ -20,7 +20,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 	"grapevine/ledger/internal/badgerfiles"
 )
 

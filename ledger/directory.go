@@ -17,8 +17,8 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/durable"
-	"grapevine/internal/dirglob"
-	"grapevine/internal/diskwatch"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/diskwatch"
 )
 
 const (

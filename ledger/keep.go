@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/amount"
+	"grapevine/internal/text/amount"
 )
 
 // Keep says how much of the chain a ledger keeps. At most one field is set. The zero value keeps the whole chain.

@@ -15,7 +15,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 func isNotFound(err error) bool { return errors.Is(err, ErrNotFound) }
@@ -255,7 +255,7 @@ func tamper(c *blockMaker, dir string, w ...write) {
 
 // Open checks the metadata, the tip and its block.
 func TestOpenRefusesContradictions(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	for _, tc := range []struct {
 		name  string
 		w     func(c *blockMaker) write

@@ -15,7 +15,7 @@ import (
 	"sync"
 
 	"grapevine/durable"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // listFile names a file with the transaction IDs of consecutive blocks, one TxList for each block.

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // A ledger finds an expired transaction as long as its index has it, also without the block. It calls a transaction uncommitted only

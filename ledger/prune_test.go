@@ -18,8 +18,8 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/dirglob"
-	"grapevine/internal/testsize"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 )
 
 // newLargeBlocks makes a chain whose blocks have 300 KiB each, so that a file has four of them. Two blocks change the rules.
@@ -185,7 +185,7 @@ func TestPruneSmallBlocks(t *testing.T) {
 
 // Reads that are under way while blocks and spans are deleted return the correct data, or ErrNotFound. None of them reports damage.
 func TestReadsWhilePruning(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	smallSpans(t)
 	c := newLargeBlocks(t, 90)
 	var log bytes.Buffer

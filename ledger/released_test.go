@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"grapevine/genesis"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // A ledger of each release opens, and its files are not given another format. Once it is limited, it continues with a second span.

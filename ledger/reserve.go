@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // reserveStep is the minimum number of bytes that are reserved at once (a guess). So most commits

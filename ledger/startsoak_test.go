@@ -19,7 +19,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/logline"
+	"grapevine/internal/text/logline"
 )
 
 // TestSoakStart measures how long peer start takes with 200,000 and with 20 million transactions in a ledger that keeps everything. The

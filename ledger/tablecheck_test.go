@@ -14,7 +14,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // verifyTablesLater makes every ledger leave its tables to the background, where the check waits for runTableCheck. Only tests that do not

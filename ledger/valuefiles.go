@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"grapevine/durable"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 	"grapevine/ledger/internal/badgerfiles"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"grapevine/genesis"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 	"grapevine/ledger/internal/badgerfiles"
 )
 

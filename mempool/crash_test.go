@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 var errDisk = errors.New("input/output error")

@@ -16,7 +16,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
-	"grapevine/internal/diskwatch"
+	"grapevine/internal/files/diskwatch"
 )
 
 // journal is a write-ahead log of transactions. It is a directory of segment files. Writes use group commit: callers join

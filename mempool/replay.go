@@ -16,7 +16,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 )
 
 // Open opens a pool. All transactions in the journal that are neither committed nor expired are available again.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // While its disk is full a journal refuses transactions, and then continues by itself. It logs both once.

@@ -10,7 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/internal/refusal"
+	"grapevine/internal/text/refusal"
 	"grapevine/mempool"
 	"grapevine/p2p/wire"
 )

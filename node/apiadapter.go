@@ -13,7 +13,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination"
 	"grapevine/dissemination/arrival"
-	"grapevine/internal/logline"
+	"grapevine/internal/text/logline"
 	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"

@@ -13,9 +13,9 @@ import (
 	"grapevine/app"
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/execution"
-	"grapevine/internal/refusal"
-	"grapevine/internal/results"
+	"grapevine/internal/app/execution"
+	"grapevine/internal/app/results"
+	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 )
 

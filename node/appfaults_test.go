@@ -9,7 +9,7 @@ import (
 
 	"grapevine/app"
 	"grapevine/genesis"
-	"grapevine/internal/testapp"
+	"grapevine/internal/test/testapp"
 	"grapevine/ledger"
 	"grapevine/node"
 )

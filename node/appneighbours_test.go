@@ -15,7 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/internal/testapp"
+	"grapevine/internal/test/testapp"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/testapp"
+	"grapevine/internal/test/testapp"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"

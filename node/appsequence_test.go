@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/refusal"
-	"grapevine/internal/refusal/cause"
-	"grapevine/internal/testapp"
+	"grapevine/internal/api/cause"
+	"grapevine/internal/test/testapp"
+	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"

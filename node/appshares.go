@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"grapevine/dissemination"
-	"grapevine/internal/execution"
+	"grapevine/internal/app/execution"
 )
 
 const (

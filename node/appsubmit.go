@@ -8,9 +8,9 @@ import (
 	"grapevine/app"
 	"grapevine/block"
 	"grapevine/dissemination"
-	"grapevine/internal/gateway"
-	"grapevine/internal/refusal"
-	"grapevine/internal/results"
+	"grapevine/internal/api/gateway"
+	"grapevine/internal/app/results"
+	"grapevine/internal/text/refusal"
 	"grapevine/mempool"
 )
 

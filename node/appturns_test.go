@@ -12,9 +12,9 @@ import (
 
 	"grapevine/app"
 	"grapevine/block"
-	"grapevine/internal/execution"
-	"grapevine/internal/testapp"
-	"grapevine/internal/testkit"
+	"grapevine/internal/app/execution"
+	"grapevine/internal/test/testapp"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 

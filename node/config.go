@@ -20,7 +20,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
 	"grapevine/genesis"
-	"grapevine/internal/access"
+	"grapevine/internal/api/access"
 	"grapevine/ledger"
 	"grapevine/ordering"
 	"grapevine/p2p"

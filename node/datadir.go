@@ -11,7 +11,7 @@ import (
 
 	"grapevine/durable"
 	"grapevine/genesis"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
 	"grapevine/p2p"
 )

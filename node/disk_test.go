@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 

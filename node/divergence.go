@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"grapevine/durable"
-	"grapevine/internal/divergence"
+	"grapevine/internal/app/divergence"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"

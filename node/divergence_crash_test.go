@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"grapevine/app"
-	"grapevine/internal/testapp"
+	"grapevine/internal/test/testapp"
 	"grapevine/node"
 )
 

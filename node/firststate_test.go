@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"grapevine/chain"
-	"grapevine/internal/founders"
-	"grapevine/internal/homefile"
-	"grapevine/internal/witness"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/founders"
+	"grapevine/internal/home/witness"
 	"grapevine/node"
 	"grapevine/ordering"
 )

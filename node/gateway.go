@@ -7,8 +7,8 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/gateway"
-	"grapevine/internal/homefile"
+	"grapevine/internal/api/gateway"
+	"grapevine/internal/files/homefile"
 )
 
 // openGateway opens the gateway's index, and its key, which the first start creates.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/durable"
-	"grapevine/internal/diskwatch"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/mempool"
 )
 

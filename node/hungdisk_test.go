@@ -12,8 +12,8 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/diskwatch"
-	"grapevine/internal/testkit"
+	"grapevine/internal/files/diskwatch"
+	"grapevine/internal/test/testkit"
 	"grapevine/mempool"
 	"grapevine/node"
 )

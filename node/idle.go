@@ -8,7 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/cutting"
 )
 
 // errNoFirstBlock is why an application with a genesis is not asked yet: the Cosmos SDK shows its state only after the first Commit.

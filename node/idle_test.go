@@ -12,9 +12,9 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/refusal"
-	"grapevine/internal/refusal/cause"
-	"grapevine/internal/testapp"
+	"grapevine/internal/api/cause"
+	"grapevine/internal/test/testapp"
+	"grapevine/internal/text/refusal"
 	"grapevine/node"
 )
 

@@ -16,7 +16,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"

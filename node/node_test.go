@@ -22,7 +22,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/dissemination/fresh"
 	"grapevine/genesis"
-	"grapevine/internal/intercept"
+	"grapevine/internal/hooks/intercept"
 	"grapevine/mempool"
 	"grapevine/node"
 )

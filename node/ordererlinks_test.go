@@ -11,7 +11,7 @@ import (
 
 	"github.com/marcopolo/simnet"
 
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 

@@ -10,7 +10,7 @@ import (
 	"grapevine/api"
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"

@@ -14,7 +14,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 

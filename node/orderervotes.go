@@ -8,7 +8,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/genesis"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 	"grapevine/ordering"
 	"grapevine/p2p/wire"
 )

@@ -14,7 +14,7 @@ import (
 
 	"grapevine/api"
 	"grapevine/block"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 	"grapevine/ordering"
 )

@@ -9,7 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/dissemination/message"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 	"grapevine/node"
 )
 

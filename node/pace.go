@@ -1,6 +1,6 @@
 package node
 
-import "grapevine/internal/cutting"
+import "grapevine/internal/ordering/cutting"
 
 // pace is the view by which this node's orderer paces its blocks: that of the other peers, and of its own application.
 type pace struct {

@@ -9,7 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/durable"
-	"grapevine/internal/ledgerhook"
+	"grapevine/internal/hooks/ledgerhook"
 	"grapevine/ledger"
 	"grapevine/ordering"
 )

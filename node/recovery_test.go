@@ -13,7 +13,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/recovery"
+	"grapevine/internal/admin/recovery"
 	"grapevine/node"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"grapevine/internal/testapp"
+	"grapevine/internal/test/testapp"
 	"grapevine/node"
 )
 

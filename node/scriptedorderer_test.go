@@ -9,7 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 	"grapevine/node"
 	"grapevine/ordering"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/founders"
+	"grapevine/internal/home/founders"
 	"grapevine/node"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/marcopolo/simnet"
 
 	"grapevine/block"
-	"grapevine/internal/diskwatch"
+	"grapevine/internal/files/diskwatch"
 	"grapevine/node"
 )
 

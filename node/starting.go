@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"grapevine/internal/access"
+	"grapevine/internal/api/access"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"grapevine/api"
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/access"
-	"grapevine/internal/ledgerhook"
+	"grapevine/internal/api/access"
+	"grapevine/internal/hooks/ledgerhook"
 	"grapevine/ledger"
 	"grapevine/node"
 )

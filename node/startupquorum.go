@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/durable"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"

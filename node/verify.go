@@ -10,7 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/results"
+	"grapevine/internal/app/results"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/ordering"

@@ -9,7 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 	"grapevine/mempool"
 )
 

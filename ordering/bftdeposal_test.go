@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 )
 
 // after returns the orderer that leads a round above 0 of the peer's term.

@@ -9,7 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 )
 
 // sendVote sends a message of a stopped orderer, whose key the test uses, to running ones.

@@ -6,7 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 )
 
 func (m *bftMember) freeze(time.Time) error {

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 )
 
 // markerRetry is the interval at which an orderer checks that its marker is still pending.

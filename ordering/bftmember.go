@@ -12,8 +12,8 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/deadline"
-	"grapevine/internal/bft"
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/bft"
+	"grapevine/internal/ordering/cutting"
 )
 
 // roundMargin is how much longer the default time-out of a round is than the time for which a leader collects transactions. It

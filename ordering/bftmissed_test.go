@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 )
 
 // A faulty leader sends its Propose to all followers but one, and its votes to all. The status must not blame that follower.

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 )
 
 // An orderer that loses its log while the first block is being decided does not vote a second time, although ReplicaConfig.New stays set.

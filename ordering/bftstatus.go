@@ -10,7 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 )
 
 // BFTStatus describes an orderer of BFT. It must not be modified.

@@ -18,7 +18,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 	"grapevine/mempool"
 )
 

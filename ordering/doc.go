@@ -1,4 +1,4 @@
-// Package ordering produces the blocks. Package internal/cutting decides when to cut a block, or the Cutter if a time-out is set. Solo is the
+// Package ordering produces the blocks. Package internal/ordering/cutting decides when to cut a block, or the Cutter if a time-out is set. Solo is the
 // orderer of a network with one orderer, and Replica is one of several. Lock is a file that
 // prevents a Solo from signing two blocks at one height. StartupQuorum decides when an
 // orderer may sign after a start.
@@ -20,7 +20,7 @@
 //	                               └─ wants a block ─▶ fetch, check
 //
 // The rules name the protocol. BFT tolerates orderers that do anything, as long as they are fewer than a third: see package
-// internal/bft. Raft tolerates only crashes, and remains for the networks that have it: see package raft. The goroutine of
+// internal/ordering/bft. Raft tolerates only crashes, and remains for the networks that have it: see package raft. The goroutine of
 // Replica.Run owns the protocol's core, and carries out its effects. Only writes to the log, checks of blocks and their dissemination run
 // in other goroutines. A program can replace the Replica by a Consensus of its own.
 //

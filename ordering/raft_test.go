@@ -10,7 +10,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/mempool"
 )
 
@@ -141,7 +141,7 @@ func TestRaftHandsOver(t *testing.T) {
 
 // Orderers stop and start at random, and links fail. No transaction is lost, and none is committed twice.
 func TestRaftSurvivesFaults(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	seeds := uint64(2)
 	if os.Getenv("GRAPEVINE_SOAK") != "" {
 		seeds = 300

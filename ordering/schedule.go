@@ -9,7 +9,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/deadline"
 	"grapevine/genesis"
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/mempool"
 )
 

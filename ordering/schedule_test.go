@@ -10,7 +10,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/cutting"
 )
 
 // testPeers is a cutting.Peers whose confirmed height the test sets.

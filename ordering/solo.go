@@ -11,7 +11,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/mempool"
 )
 

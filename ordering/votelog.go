@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"grapevine/block"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 	"grapevine/ordering/internal/logfile"
 )
 

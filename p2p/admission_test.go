@@ -11,7 +11,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
-	"grapevine/internal/libp2phost"
+	"grapevine/internal/p2p/libp2phost"
 )
 
 // amendable returns a network whose rules can change, and admit only the given test keys.

@@ -13,7 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/marcopolo/simnet"
 
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -255,7 +255,7 @@ func TestStreamIsOpenedWithTheFirstMessage(t *testing.T) {
 // connections through outages of up to 26 seconds, and stop. The bubble checks that no goroutine outlives
 // Run.
 func TestHostsInVirtualTime(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := newPackets(t)
 		w := newWorld(t, p, 5)

@@ -20,7 +20,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/sec"
 	libp2ptls "github.com/libp2p/go-libp2p/p2p/security/tls"
 
-	"grapevine/internal/libp2phost"
+	"grapevine/internal/p2p/libp2phost"
 	"grapevine/p2p/wire"
 )
 

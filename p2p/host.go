@@ -23,8 +23,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 
 	"grapevine/block"
-	"grapevine/internal/intercept"
-	"grapevine/internal/logline"
+	"grapevine/internal/hooks/intercept"
+	"grapevine/internal/text/logline"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )

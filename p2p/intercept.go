@@ -3,7 +3,7 @@ package p2p
 import (
 	"context"
 
-	"grapevine/internal/intercept"
+	"grapevine/internal/hooks/intercept"
 	"grapevine/p2p/wire"
 )
 

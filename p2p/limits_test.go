@@ -8,13 +8,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"grapevine/internal/libp2phost"
-	"grapevine/internal/testsize"
+	"grapevine/internal/p2p/libp2phost"
+	"grapevine/internal/test/testkit"
 )
 
 // Peers that close right after the handshake do not use up connection limits: go-libp2p 0.51 leaked one in a hundred.
 func TestEarlyCloseLeaksNoConnection(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	n := startNode(t, 0, func(c *Config) { c.Listen = []string{"/ip4/127.0.0.1/tcp/0"} })
 	info, err := peer.AddrInfoFromString(n.Addrs()[0])
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )

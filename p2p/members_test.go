@@ -16,8 +16,8 @@ import (
 
 	"grapevine/durable"
 	"grapevine/genesis"
-	"grapevine/internal/dirglob"
-	"grapevine/internal/testsize"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -35,7 +35,7 @@ func stateOf(n *node, p wire.PeerID) string {
 // Hosts with one bootstrap address discover all other hosts, receive their records, and detect which
 // hosts have left or are dead.
 func TestMembershipInVirtualTime(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := newPackets(t)
 		const size = 6

@@ -14,7 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"grapevine/durable"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"grapevine/block"
-	"grapevine/internal/libp2phost"
+	"grapevine/internal/p2p/libp2phost"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )

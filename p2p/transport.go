@@ -17,7 +17,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"grapevine/internal/libp2phost"
+	"grapevine/internal/p2p/libp2phost"
 )
 
 // ErrPortInUse is matched by Listen's error if another process listens on the same port.

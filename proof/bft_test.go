@@ -7,12 +7,12 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/chain"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // After the switch to BFT the threshold follows the number of orderers, without a step that sets it. Both implementations know that.
 func TestSealsOfBFTNeedTheQuorum(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	w := newWorld(t, amendable())
 	w.fourOrderers()
 	w.change(administrator, chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT})

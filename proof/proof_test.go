@@ -11,7 +11,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // world is a chain whose rules change, with everything that a ledger knows of it.
@@ -196,7 +196,7 @@ func TestProofsWithOldHeaders(t *testing.T) {
 
 // A proof with any other bit is not valid.
 func TestEachBitCounts(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	w := changing(t)
 	start := chain.AtGenesis(w.genesis)
 	for _, p := range []*Proof{w.prove(14, 2, 3), w.prove(14, 14, 1), w.prove(9, 9, 0), w.prove(3, 2, 0)} {

@@ -15,7 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 var update = flag.Bool("update", false, "write the vectors in testdata anew, after a new version of the format")
@@ -108,7 +108,7 @@ func TestVectors(t *testing.T) {
 
 // The second implementation, which knows only the text of docs/spec, gets the same result.
 func TestSecondImplementation(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	raw, err := os.ReadFile("testdata/vectors.json")
 	if err != nil {
 		t.Fatal(err)

@@ -196,7 +196,7 @@ vulnerabilities() {
 
 long() {
 	local code=0
-	go test -count=1 -run '^TestSoak' -timeout 60m ./dissemination ./internal/gateway ./node ./p2p/... ./testnet/... || code=$?
+	go test -count=1 -run '^TestSoak' -timeout 60m ./dissemination ./internal/api/gateway ./node ./p2p/... ./testnet/... || code=$?
 	if has_database; then vulnerabilities || code=$?; else echo "skipped govulncheck: $database cannot be reached"; fi
 	exit "$code"
 }
@@ -219,7 +219,7 @@ byzantine() {
 		flags+=("$1" "$2") && shift 2
 	done
 	go build -o bin/ ./cmd/peer
-	go test -c -o bin/leaderfaults.test ./internal/leaderfaults # run directly, so that it gets signals and thaws its disks
+	go test -c -o bin/leaderfaults.test ./internal/lab/leaderfaults # run directly, so that it gets signals and thaws its disks
 	exec bin/leaderfaults.test -test.v -test.run '^TestSoakFaultyLeaders$' -peer bin/peer -faults "$count" "${flags[@]}"
 }
 
@@ -227,13 +227,13 @@ abci() {
 	(($# < 3)) && [[ ${1-1} =~ ^[1-9][0-9]{0,5}$ && ${2-e2e} =~ ^(kvstore-v(0\.38|0\.40|1)|e2e)$ ]] ||
 		die "--abci wants how many kills, and then at most the name of an application"
 	go build -o bin/ ./cmd/peer
-	go test -c -o bin/abci.test ./internal/abci/soak # run directly, so that it gets signals and stops its networks
+	go test -c -o bin/abci.test ./internal/test/abcisoak # run directly, so that it gets signals and stops its networks
 	exec bin/abci.test -test.v -test.parallel 4 -test.run "^TestSoakABCI\$/${2-}" -peer bin/peer -kills "${1-200}"
 }
 
 cosmos() {
 	go build -o bin/ ./cmd/peer
-	go test -c -o bin/abci.test ./internal/abci/soak
+	go test -c -o bin/abci.test ./internal/test/abcisoak
 	local skip=Benchmark
 	[[ ${1-} != Benchmark* ]] || skip=''
 	exec bin/abci.test -test.v -test.run "^TestSoakCosmos${1-}" -test.skip "$skip" -peer bin/peer -programs "${GRAPEVINE_COSMOS:-bin/cosmos}" "${@:2}"
@@ -259,7 +259,7 @@ generated() {
 
 lives() {
 	generated --lives "$@"
-	exec go test -count=1 -v -run '^TestLargeLives$' -timeout 0 ./internal/generators/life -explore.all -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
+	exec go test -count=1 -v -run '^TestLargeLives$' -timeout 0 ./internal/test/generators/life -explore.all -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
 }
 
 worlds() {
@@ -294,12 +294,12 @@ adversary() {
 
 malicious() {
 	generated --malicious "$@"
-	exec go test -count=1 -v -run '^TestLarge' -parallel 2 -timeout 0 ./internal/generators/malicious -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
+	exec go test -count=1 -v -run '^TestLarge' -parallel 2 -timeout 0 ./internal/test/generators/malicious -explore.for "${1:-10m}" -explore.ordering "${2:-any}"
 }
 
 follower() {
 	(($# < 2)) && [[ ${1-30} =~ ^[1-9][0-9]{0,2}$ ]] && ((${1-30} >= 5 && ${1-30} <= 128)) || die "--follower wants from 5 to 128 peers, and nothing after that"
-	exec go test -count=1 -v -run '^TestSoakFaultyFollower$' -timeout 0 ./internal/generators/malicious -follower-peers "${1-30}"
+	exec go test -count=1 -v -run '^TestSoakFaultyFollower$' -timeout 0 ./internal/test/generators/malicious -follower-peers "${1-30}"
 }
 
 watch() {
@@ -345,9 +345,9 @@ while (($#)); do
 	--orderers) alone "$@" && orderers ;;
 	--schedules)
 		(($# <= 2)) && [[ ${2-1} =~ ^[1-9][0-9]*$ ]] || die "--schedules wants a number, and nothing after it"
-		GOGC=800 exec go test -count=1 -v -run '^TestRandomSchedules$' -timeout 0 ./internal/bft -schedules "${2-100000}" -first-seed "$(date +%s)000"
+		GOGC=800 exec go test -count=1 -v -run '^TestRandomSchedules$' -timeout 0 ./internal/ordering/bft -schedules "${2-100000}" -first-seed "$(date +%s)000"
 		;;
-	--model) alone "$@" && exec internal/bft/model/check.sh ;;
+	--model) alone "$@" && exec internal/ordering/bft/model/check.sh ;;
 	--flips) alone "$@" && GRAPEVINE_FLIPS=1 exec go test -count=1 -v -run '^TestLargeFlips$|^TestLargeFlippedBytesInSpans$' -timeout 60m ./cmd/peer ./ledger ;;
 	--backups) alone "$@" && exec go test -count=1 -run '^TestLargeBackupsUnderFaults$' -timeout 60m ./home -seeds 2000 -first-seed "$(date +%s)" ;;
 	--byzantine) byzantine "${@:2}" ;;

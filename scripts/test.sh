@@ -211,13 +211,13 @@ race() {
 
 # The packages, as paths, whose tests have a line that matches; but for those with a step of their own.
 packages_where() {
-	sources web/browser internal/clientsuite | xargs -0 grep -lE "$1" -- | grep '_test\.go$' | xargs -r -n1 dirname | sort -u | sed 's|^|./|'
+	sources web/browser internal/test/clientsuite | xargs -0 grep -lE "$1" -- | grep '_test\.go$' | xargs -r -n1 dirname | sort -u | sed 's|^|./|'
 }
 
 # The packages that start goroutines, in their code or their tests. The detector finds nothing in others, even if they have locks
-# for their callers. The test with goroutines of testnet/scenario is a large one, and that of internal/spectest only records vectors.
+# for their callers. The test with goroutines of testnet/scenario is a large one, and that of internal/test/spectest only records vectors.
 concurrent() {
-	sources web/browser internal/clientsuite | xargs -0 grep -lE '^\s*go |\.Go\(|^\s*"testing/synctest"$' -- | grep -vE '^(testnet/scenario|internal/spectest)/.*_test\.go$' |
+	sources web/browser internal/test/clientsuite | xargs -0 grep -lE '^\s*go |\.Go\(|^\s*"testing/synctest"$' -- | grep -vE '^(testnet/scenario|internal/test/spectest)/.*_test\.go$' |
 		xargs -r -n1 dirname | sort -u | sed 's|^|./|'
 }
 
@@ -290,7 +290,7 @@ browser() {
 }
 
 # The clients' time-outs pass in real time, so the steps beside this one yield to it.
-clients() { go test -vet=off -timeout "$hang" ./internal/clientsuite; }
+clients() { go test -vet=off -timeout "$hang" ./internal/test/clientsuite; }
 
 # Programs that the tests of several packages start are built once. If that fails, the tests say why.
 programs() {

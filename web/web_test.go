@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // ask asks the handler for a path, with a condition unless it is empty.
@@ -89,7 +89,7 @@ func TestFilesKeepToThePolicy(t *testing.T) {
 
 // TestModules runs the modules' own tests, which need no page.
 func TestModules(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	node, err := exec.LookPath("node")
 	if err != nil {
 		t.Skip("there is no node here, which runs JavaScript")

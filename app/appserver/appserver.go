@@ -15,7 +15,7 @@ import (
 	"syscall"
 
 	"grapevine/app"
-	"grapevine/internal/abci"
+	"grapevine/internal/app/abci"
 )
 
 // Serve serves an application to one peer at tcp://HOST:PORT or unix://PATH, until ctx is done. It then returns nil.

@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"grapevine/durable"
-	"grapevine/internal/keytext"
-	"grapevine/internal/textfile"
+	"grapevine/internal/text/keytext"
+	"grapevine/internal/text/textfile"
 )
 
 // LoadKey reads a key file. The file has the secret seed as 64 hexadecimal digits, as CreateKey writes it, or an Ed25519 key without a

@@ -13,8 +13,8 @@ import (
 	"grapevine/chain"
 	"grapevine/client"
 	"grapevine/genesis"
-	"grapevine/internal/failover"
-	"grapevine/internal/proven"
+	"grapevine/internal/client/failover"
+	"grapevine/internal/client/proven"
 	"grapevine/proof"
 )
 

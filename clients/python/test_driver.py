@@ -1,4 +1,4 @@
-"""Makes the calls that internal/clientsuite requests. Requests and replies are lines of JSON, whose fields its driver_test.go describes."""
+"""Makes the calls that internal/test/clientsuite requests. Requests and replies are lines of JSON, whose fields its driver_test.go describes."""
 
 import base64
 import json

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // A network of real peers lives through peers that break its rules, and lets go of them.
 // How long transactions may take is left open: this machine may be busy.
 func TestAdversary(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	built.Path(t) // beside the program
 	r := lab(t, "adversary", "garbage", "unasked", "-n", "3", "--duration", "1s", "--p95", "5m")
 	r.Want(t, cli.ExitOK)

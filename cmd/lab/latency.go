@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/latency"
+	"grapevine/cmd/lab/internal/latency"
 )
 
 func latencyCommand(p *processRunner) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
 	"grapevine/testnet/outcome"
 )
@@ -50,7 +50,7 @@ func onPeers(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestProcesses(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	file := scene(t, 4, "fault = [{kind = \"crash\", at = \"1200ms\", for = \"700ms\", peers = [2]}, {kind = \"join\", at = \"1500ms\", peers = [3]}]\n")
 	dir := filepath.Join(t.TempDir(), "runs")
 	r := onPeers(t, file, "--dir", dir, "-o", "json").Want(t, cli.ExitOK, "peers are on loopback")
@@ -105,7 +105,7 @@ func TestProcesses(t *testing.T) {
 
 // The leader of four orderers is killed, and another one makes the planned blocks.
 func TestProcessesOfOrderers(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	file := scene(t, 6, "fault = [{kind = \"crash\", at = \"1200ms\", for = \"2s\", leader = true}]\n")
 	r := onPeers(t, file, "--peers", "5", "--orderers", "4", "-o", "json").Want(t, cli.ExitOK)
 	var rows []outcome.Row
@@ -115,7 +115,7 @@ func TestProcessesOfOrderers(t *testing.T) {
 }
 
 func TestProcessesOfUsers(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	left := clitest.WatchTempDirs(t)
 	file := scene(t, 4, "world = \"processes\"\nload.tx_rate = 50\n")
 	r := onPeers(t, file, "--peers", "3", "--blocks", "1", "-o", "json").Want(t, cli.ExitOK)
@@ -133,7 +133,7 @@ func TestProcessesOfUsers(t *testing.T) {
 }
 
 func TestProcessesNamesBreaches(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	left := clitest.WatchTempDirs(t)
 	file := scene(t, 1, "world = \"processes\"\nchecks.p99 = \"1us\"\n")
 	r := onPeers(t, file, "--seed", "5").Want(t, cli.ExitCheckFailed, "grapevine, processes, seed 5: p99 of the latency is ",
@@ -153,7 +153,7 @@ func TestProcessesNamesBreaches(t *testing.T) {
 }
 
 func TestProcessesOfAPeerThatEnds(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	dir := filepath.Join(t.TempDir(), "runs")
 	net := filepath.Join(dir, "grapevine")
 	built.Path(t)
@@ -226,7 +226,7 @@ func TestProcessesUsage(t *testing.T) {
 
 // TestPeerIsLookedFor: the program is nowhere, then on PATH, then beside the laboratory's.
 func TestPeerIsLookedFor(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	clitest.WatchTempDirs(t)
 	dir := t.TempDir()
 	alone := filepath.Join(dir, "lab")

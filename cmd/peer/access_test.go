@@ -14,7 +14,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/access"
+	"grapevine/internal/api/access"
 	"grapevine/testnet/local"
 )
 

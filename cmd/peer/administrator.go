@@ -12,8 +12,8 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
-	"grapevine/internal/change"
-	"grapevine/internal/outdir"
+	"grapevine/internal/admin/change"
+	"grapevine/internal/home/outdir"
 )
 
 // administratorKey is the key that peer init uses for the administrator of a new network, if --administrator names none.

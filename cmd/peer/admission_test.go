@@ -11,7 +11,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // newKey makes an identity and returns its peer ID.
@@ -38,7 +38,7 @@ func joined(t *testing.T, home, genesis, bootstrap string) *runningNode {
 // Three operators make a permissioned network as docs/operations.md describes. A fourth peer, which is not
 // listed, gets an error that says so.
 func TestNetworkOfListedPeers(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	bobID, carolID := newKey(t, at("bob")), newKey(t, at("carol"))

@@ -16,8 +16,8 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
-	"grapevine/internal/homefile"
-	"grapevine/internal/testsize"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 )
 
@@ -64,7 +64,7 @@ func growWith(t *testing.T, home string, blocks int, payload []byte) {
 
 // A chain comes from a running node, or from its home, into files that are verified and imported without a network.
 func TestArchives(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	n := started(t)
 	dir := t.TempDir()
 	files, genesisPath, bob := filepath.Join(dir, "archive"), filepath.Join(n.home, genesisFile), filepath.Join(dir, "bob")
@@ -114,7 +114,7 @@ func TestArchives(t *testing.T) {
 
 // A peer that has deleted old blocks can be exported and backed up too. What it writes begins with a snapshot.
 func TestArchivesOfAPartOfTheChain(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	dir := t.TempDir()
 	alice, bob, carol, files := filepath.Join(dir, "alice"), filepath.Join(dir, "bob"), filepath.Join(dir, "carol"), filepath.Join(dir, "archive")
 	genesisPath, backup := filepath.Join(alice, genesisFile), filepath.Join(dir, "backup")
@@ -193,7 +193,7 @@ func TestImportByRoot(t *testing.T) {
 
 // An import that is killed at any moment goes on with the next block. GRAPEVINE_SOAK=1 kills 500 times.
 func TestImportKilledAtAnyMoment(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	const blocks = 300
 	minKills := 1
 	if os.Getenv("GRAPEVINE_SOAK") != "" {

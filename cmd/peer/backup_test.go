@@ -14,8 +14,8 @@ import (
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/homefile"
-	"grapevine/internal/testsize"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testkit"
 )
 
 // load submits transactions until stop is called, which returns the IDs of those that were acknowledged, in this order.
@@ -58,7 +58,7 @@ func (n *runningNode) load(t *testing.T) (acknowledged func() []string, stop fun
 // The orderer of a network of one is backed up while it works, and destroyed. The restored one goes on by itself, and has all
 // transactions that were acknowledged before the backup.
 func TestBackupOfARunningPeer(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	n := started(t, "--block-timeout", "1ms", "--block-max-txs", "3")
 	acknowledged, stop := n.load(t)
 	dir := t.TempDir()

@@ -16,8 +16,8 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/peer/internal/logwatch"
 	"grapevine/genesis"
-	"grapevine/internal/logwatch"
 	"grapevine/testnet/report"
 )
 

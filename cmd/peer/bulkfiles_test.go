@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/cmd/peer/internal/submit"
 	"grapevine/genesis"
-	"grapevine/internal/appgenesis"
-	"grapevine/internal/submit"
-	"grapevine/internal/textfile"
+	"grapevine/internal/home/appgenesis"
+	"grapevine/internal/text/textfile"
 )
 
 // The test is not parallel, since it counts the allocations of the process.

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/access"
-	"grapevine/internal/apiconn"
-	"grapevine/internal/homefile"
+	"grapevine/internal/api/access"
+	"grapevine/internal/client/apiconn"
+	"grapevine/internal/files/homefile"
 )
 
 func certCommand() *cobra.Command {

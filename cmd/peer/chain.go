@@ -11,7 +11,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/change"
+	"grapevine/internal/admin/change"
 )
 
 func chainCommand() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/ordering"
 )
 
@@ -34,7 +34,7 @@ func halt(t *testing.T, home string, orderer sig.Key) {
 // The orderer's key is stolen, and all peers halt. One command replaces the orderer, and the peers go on. A network without administrators
 // gets one by the same command.
 func TestRecoverAfterAHalt(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	for _, fixed := range []bool{false, true} {
 		name := "with administrators"
 		if fixed {

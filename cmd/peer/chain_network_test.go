@@ -10,7 +10,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
 )
 
@@ -140,7 +140,7 @@ func TestLargeSeveralOrderers(t *testing.T) {
 
 // Three operators make a network with three orderers, as docs/operations.md describes.
 func TestNewNetworkWithSeveralOrderers(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	others := newKey(t, at("bob")) + "," + newKey(t, at("carol"))

@@ -11,7 +11,7 @@ import (
 
 	"grapevine/api"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/change"
+	"grapevine/internal/admin/change"
 	"grapevine/testnet/local"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
-	"grapevine/internal/change"
-	"grapevine/internal/recovery"
+	"grapevine/internal/admin/change"
+	"grapevine/internal/admin/recovery"
 	"grapevine/testnet/local"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/change"
+	"grapevine/internal/admin/change"
 )
 
 // changeSigning has the flags of peer chain sign.

@@ -9,7 +9,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // changed returns the result that a command has printed as JSON.
@@ -35,7 +35,7 @@ func newAdministrator(t *testing.T, path string) string {
 
 // The administrator whose key peer init has created changes the rules by one command.
 func TestOneAdministrator(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	n := started(t)
 	key := n.home + "-administrator.key"
 	propose := func(args ...string) clitest.Result {
@@ -118,7 +118,7 @@ func (n *runningNode) id(t *testing.T) string {
 
 // Two of three administrators sign copies of a file, which reach each other by e-mail.
 func TestSeveralAdministrators(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	ids := []string{newAdministrator(t, at("1.key")), newAdministrator(t, at("2.key")), newAdministrator(t, at("3.key"))}

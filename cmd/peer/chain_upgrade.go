@@ -8,7 +8,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/change"
+	"grapevine/internal/admin/change"
 	"grapevine/node"
 )
 

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // A network without administrators gets one while its peers run, and then changes its rules.
 func TestUpgradeOfANetwork(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	api, settings := loopback(t)

@@ -12,7 +12,7 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
-	"grapevine/internal/change"
+	"grapevine/internal/admin/change"
 	"grapevine/node"
 )
 

@@ -10,8 +10,8 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
-	"grapevine/internal/change"
-	"grapevine/internal/spelling"
+	"grapevine/internal/admin/change"
+	"grapevine/internal/text/suggest"
 )
 
 // keyFlagTexts has the help texts of these flags.
@@ -123,7 +123,7 @@ func parseSetting(text string) (chain.Step, error) {
 			return chain.Step{Action: a, Value: n}, err
 		}
 	}
-	return chain.Step{}, fmt.Errorf("unknown setting %q: %s", name, spelling.DidYouMean(name, settingNames()))
+	return chain.Step{}, fmt.Errorf("unknown setting %q: %s", name, suggest.DidYouMean(name, settingNames()))
 }
 
 func parseSettingValue(a chain.Action, text string) (n uint64, err error) {

@@ -17,7 +17,7 @@ import (
 	"grapevine/cmd/internal/cli/clitest"
 )
 
-// TestClients runs the programs of docs/clients.md and the audit log against one network. internal/clientsuite tests the clients themselves.
+// TestClients runs the programs of docs/clients.md and the audit log against one network. internal/test/clientsuite tests the clients themselves.
 func TestClients(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short: it starts a network, and needs Node.js and Python")

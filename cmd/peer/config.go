@@ -11,8 +11,8 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/spelling"
-	"grapevine/internal/textfile"
+	"grapevine/internal/text/suggest"
+	"grapevine/internal/text/textfile"
 )
 
 // readConfig returns the keys and values of a config.toml. An unknown key is an error, since a misspelt
@@ -47,7 +47,7 @@ func readConfig(path string, table []setting) (map[string]any, error) {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		removed := slices.ContainsFunc(removedSettings, func(s removedSetting) bool { return s.key == key })
 		if !slices.Contains(known, key) && !removed {
-			return nil, cli.Usagef("%s: unknown key %q: %s", path, key, spelling.DidYouMean(key, known))
+			return nil, cli.Usagef("%s: unknown key %q: %s", path, key, suggest.DidYouMean(key, known))
 		}
 	}
 	return keys, nil

@@ -10,9 +10,9 @@ import (
 
 	"grapevine/api"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/access"
-	"grapevine/internal/apiconn"
-	"grapevine/internal/pemfile"
+	"grapevine/internal/api/access"
+	"grapevine/internal/client/apiconn"
+	"grapevine/internal/text/pemfile"
 )
 
 // tokenVariable has the token itself. No flag has it, since arguments appear in the list of processes.

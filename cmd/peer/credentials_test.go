@@ -17,8 +17,8 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/access"
-	"grapevine/internal/apiconn"
+	"grapevine/internal/api/access"
+	"grapevine/internal/client/apiconn"
 )
 
 // A server with Bob's certificate must not get the token for Alice's node, whichever command asks.

@@ -15,7 +15,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
-	"grapevine/internal/change"
+	"grapevine/internal/admin/change"
 )
 
 // networkDefinition defines the network of a home: an existing network by its genesis file, or a new one by its parameters.

@@ -10,8 +10,8 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
-	"grapevine/internal/appgenesis"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/appgenesis"
 )
 
 // appDefinition is what a network's definition says about its application.

@@ -24,7 +24,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/newhome"
+	"grapevine/internal/admin/newhome"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/node"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"grapevine/internal/systemd"
+	"grapevine/cmd/peer/internal/systemd"
 	"grapevine/ledger"
 	"grapevine/node"
 )

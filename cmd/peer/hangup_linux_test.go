@@ -14,7 +14,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 )
 
 // newTerminal opens a pseudoterminal. Closing master is like closing the terminal's window.

@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/homefile"
-	"grapevine/internal/newhome"
+	"grapevine/internal/admin/newhome"
+	"grapevine/internal/files/homefile"
 )
 
 // Aliases for the names of the home's files that the commands use.

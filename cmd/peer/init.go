@@ -14,8 +14,8 @@ import (
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
-	"grapevine/internal/homefile"
-	"grapevine/internal/newhome"
+	"grapevine/internal/admin/newhome"
+	"grapevine/internal/files/homefile"
 )
 
 // initResult is the output of peer init.

@@ -11,8 +11,8 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
-	"grapevine/internal/dirglob"
-	"grapevine/internal/witness"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/home/witness"
 )
 
 // inited makes a home and returns the output of peer init.

@@ -14,9 +14,9 @@ import (
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
-	"grapevine/internal/change"
-	"grapevine/internal/keytext"
-	"grapevine/internal/newhome"
+	"grapevine/internal/admin/change"
+	"grapevine/internal/admin/newhome"
+	"grapevine/internal/text/keytext"
 )
 
 func keyCommand() *cobra.Command {

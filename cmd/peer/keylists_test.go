@@ -14,7 +14,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
-	"grapevine/internal/change"
+	"grapevine/internal/admin/change"
 )
 
 // The comment of an OpenSSH key may have commas. It must not swallow the key after a comma, which would then remain a writer.

@@ -14,12 +14,12 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/peer/internal/verification"
 	"grapevine/genesis"
-	"grapevine/internal/apicall"
-	"grapevine/internal/change"
-	"grapevine/internal/homefile"
-	"grapevine/internal/served"
-	"grapevine/internal/verification"
+	"grapevine/internal/admin/change"
+	"grapevine/internal/admin/served"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/files/homefile"
 )
 
 func ledgerCommand() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 
 	"grapevine/archive"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/served"
+	"grapevine/internal/admin/served"
 	"grapevine/ledger"
 )
 

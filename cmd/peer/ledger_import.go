@@ -9,8 +9,8 @@ import (
 
 	"grapevine/archive"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/newhome"
-	"grapevine/internal/outdir"
+	"grapevine/internal/admin/newhome"
+	"grapevine/internal/home/outdir"
 	"grapevine/ledger"
 )
 

@@ -13,7 +13,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/traffic"
 )

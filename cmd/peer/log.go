@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/textfile"
+	"grapevine/internal/text/textfile"
 )
 
 // newLogger returns a logger. Format is a value of the setting log_format. The level can change while the logger is in use.

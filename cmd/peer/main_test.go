@@ -10,7 +10,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // program is the program under test.
@@ -45,7 +45,7 @@ func TestCommandsThatPrintDataDoSoAsJSON(t *testing.T) {
 }
 
 func TestWrongUsage(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	id := strings.Repeat("ab", 32)
 	for _, args := range [][]string{
 		{"nonsense"}, {"status", "--nonsense"}, {"status", "extra"}, {"status", "-o", "xml"},

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/submit"
-	"grapevine/internal/textfile"
+	"grapevine/cmd/peer/internal/submit"
+	"grapevine/internal/text/textfile"
 	"grapevine/testnet/traffic"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"grapevine/internal/apicall"
-	"grapevine/internal/failover"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/client/failover"
 )
 
 // peerList has the flags of a command that fails over between several nodes.

@@ -18,10 +18,10 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
-	"grapevine/internal/apicall"
-	"grapevine/internal/failover"
-	"grapevine/internal/proven"
-	"grapevine/internal/textfile"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/client/failover"
+	"grapevine/internal/client/proven"
+	"grapevine/internal/text/textfile"
 	"grapevine/proof"
 )
 

@@ -19,7 +19,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 )
 
 func provisionCommand() *cobra.Command {

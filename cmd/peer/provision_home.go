@@ -18,9 +18,9 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/durable"
 	"grapevine/genesis"
-	"grapevine/internal/founders"
-	"grapevine/internal/newhome"
-	"grapevine/internal/outdir"
+	"grapevine/internal/admin/newhome"
+	"grapevine/internal/home/founders"
+	"grapevine/internal/home/outdir"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/founders"
+	"grapevine/internal/home/founders"
 )
 
 // outputOf runs a command that must succeed, and decodes its output.

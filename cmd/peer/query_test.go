@@ -17,7 +17,7 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/genesis"
-	"grapevine/internal/testapp"
+	"grapevine/internal/test/testapp"
 	"grapevine/node"
 )
 

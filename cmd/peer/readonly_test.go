@@ -11,7 +11,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 )
 
 // onDisk starts a program with a separate file system, in a mount namespace that ends with it. It first prints the

@@ -8,8 +8,8 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/change"
-	"grapevine/internal/recovery"
+	"grapevine/internal/admin/change"
+	"grapevine/internal/admin/recovery"
 )
 
 // recoveryResult is the output of peer chain recover.

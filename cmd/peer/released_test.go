@@ -16,8 +16,8 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/dirglob"
-	"grapevine/internal/testsize"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 )
 
 // unpack writes an archive's files below a directory.
@@ -97,7 +97,7 @@ func TestReleasedSettings(t *testing.T) {
 // A home of each release opens, passes verification and continues in its format. That of the first release has no coding and
 // headers of version 1. Each has three blocks, with 1, 30 and 1 transactions, and one transaction in its pool.
 func TestReleasedHomes(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	headers := []int{1, 2, 3, 3}
 	for i, archive := range released(t, "home.tar.gz") {
 		home := t.TempDir()

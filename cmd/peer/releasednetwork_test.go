@@ -11,7 +11,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 )
 
 // wantHeight checks that peer ledger verify finds no fault, and a height.

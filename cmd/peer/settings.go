@@ -14,7 +14,7 @@ import (
 	"grapevine/api"
 	"grapevine/cmd/internal/cli"
 	"grapevine/dissemination/fresh"
-	"grapevine/internal/spelling"
+	"grapevine/internal/text/suggest"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/ordering"
@@ -205,7 +205,7 @@ func warnOfUnknownVariables(logger *slog.Logger, environ []string) {
 			continue
 		}
 		advice := "see peer help settings"
-		if near, ok := spelling.Nearest(key, known); ok {
+		if near, ok := suggest.Nearest(key, known); ok {
 			advice = "did you mean " + setting{key: near}.env() + "?"
 		}
 		logger.Warn("an environment variable is no setting", "name", name, "advice", advice)

@@ -2,7 +2,7 @@ package main
 
 import (
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/abci"
+	"grapevine/internal/app/abci"
 )
 
 // abciAddress is a text that is empty, or the address of an ABCI application.

@@ -18,8 +18,8 @@ import (
 	"grapevine/api/codec"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/dirglob"
-	"grapevine/internal/testkit"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
 )
 

@@ -15,7 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/submit"
+	"grapevine/cmd/peer/internal/submit"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"

@@ -17,8 +17,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/testkit"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"
@@ -117,7 +116,7 @@ func (n testnet) lines(t *testing.T, count int) string {
 }
 
 func TestTestnet(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	n := newTestnet(t, 4)
 	n.do(t, "up").Want(t, cli.ExitRefused, n.dir, "running already", "peer testnet down")
 
@@ -197,7 +196,7 @@ func TestTestnet(t *testing.T) {
 
 // TestTestnetLosesNothing kills peers under load, including the orderer.
 func TestTestnetLosesNothing(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	n := newTestnet(t, 4)
 	load := program.Command(t, n.args("load", "--rate", "100", "--duration", "6s", "--size", "200", "-o", "json")...)
 	loaded := make(chan clitest.Result, 1)
@@ -328,7 +327,7 @@ func TestLoadTable(t *testing.T) {
 
 // TestUpThatFails occupies a peer's port.
 func TestUpThatFails(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	n := newTestnet(t, 3)
 	n.do(t, "down", "--timeout", hang.String()).Want(t, cli.ExitOK)
 	net1, err := local.Open(n.dir)

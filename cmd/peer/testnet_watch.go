@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/logwatch"
+	"grapevine/cmd/peer/internal/logwatch"
 )
 
 func testnetWatch() *cobra.Command {

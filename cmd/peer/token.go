@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/access"
+	"grapevine/internal/api/access"
 )
 
 func tokenCommand() *cobra.Command {

@@ -16,9 +16,9 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/failover"
-	"grapevine/internal/refusal"
-	"grapevine/internal/submit"
+	"grapevine/cmd/peer/internal/submit"
+	"grapevine/internal/client/failover"
+	"grapevine/internal/text/refusal"
 	"grapevine/testnet/traffic"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/submit"
+	"grapevine/cmd/peer/internal/submit"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/traffic"
 )

@@ -6,8 +6,8 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/cmd/internal/cli"
-	"grapevine/internal/apicall"
-	"grapevine/internal/failover"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/client/failover"
 )
 
 // txResult is the application's result in the output of peer tx submit.

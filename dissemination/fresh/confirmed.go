@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/p2p/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 

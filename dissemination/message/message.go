@@ -12,7 +12,7 @@
 // and kind. Add its encoding, decoding and size (codec.go, decode.go, size.go), and a sample to the tests. The tests
 // fail for types without a sample. Verify the message in the driver's Receive, and handle it in protocol.Peer.Receive.
 // The command scripts/test.sh lint finds every switch that needs a case for the new type. Also add the type to the
-// random messages in hostile_test.go, both of the driver and of protocol. The test in internal/generators/malicious
+// random messages in hostile_test.go, both of the driver and of protocol. The test in internal/test/generators/malicious
 // takes the type from message.proto, and fails until its network causes such a message, or it has a sample. Peers of
 // older releases reject the new message as malformed, and lower the score of its sender.
 //

@@ -10,7 +10,7 @@ import (
 
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/message"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -53,7 +53,7 @@ func (n *net) blocks(from uint64, count int, every time.Duration) uint64 {
 // In a network that is not a full mesh, an observer gets every peer's arrivals once, from the peer itself or through
 // neighbours. When forwarding peers disconnect, the reports continue after the next renewal.
 func TestDistantPeersAreObserved(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	n := sparse(t, 150, 20)
 	watcher := n.ids[3]
 	c := n.cores[watcher]

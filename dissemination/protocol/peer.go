@@ -35,7 +35,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/observe"
 	"grapevine/dissemination/spread"
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/p2p/wire"
 )
 

@@ -15,7 +15,7 @@ import (
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
-	"grapevine/internal/transcript"
+	"grapevine/internal/test/transcript"
 	"grapevine/p2p/wire"
 )
 

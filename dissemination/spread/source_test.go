@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 
@@ -151,7 +151,7 @@ func TestOneReportPerPeerAndBlock(t *testing.T) {
 // Blocks of every size are sent, whatever share of them pools lack: as parity alone if that is smaller than the data,
 // and otherwise as data and some parity.
 func TestBlocksOfEverySizeAreSent(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	for size := 9 << 10; size < 300<<10; size += 1 << 10 {
 		for runs := range 40 {
 			s, d := open(producer, 51), described(t, 1, size)

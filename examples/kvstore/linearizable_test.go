@@ -15,7 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/history"
+	"grapevine/internal/lab/history"
 )
 
 var (

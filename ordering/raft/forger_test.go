@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"grapevine/block"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 var firstForgery = flag.Uint64("first-forgery", 0, "the seed of the first schedule with forged messages")
@@ -152,7 +152,7 @@ func (w *world) signedDifferentBlocks() bool {
 // A faulty orderer that forges messages cannot fork the chain, halt another orderer, make the library panic, or have an honest orderer
 // penalized. When it is switched off the others continue, unless it has had them sign different blocks at one height.
 func TestForgerHarmEndsWithIt(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	t.Parallel()
 	count, blocked, repaired := 2**schedules, uint64(0), 0
 	for seed := *firstForgery; seed < *firstForgery+count; seed++ {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // An orderer that starts without its home takes part again as soon as a block has named its new life.
@@ -77,7 +77,7 @@ func TestLostStateOfOnlyOrderer(t *testing.T) {
 // All orderers lose their logs, and the operators say that the ledgers have all sealed blocks. The chain goes on without a fork, and
 // survives more crashes.
 func TestAllLogsAreLost(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	for seed := range *schedules {
 		w := newWorld(seed, 2+int(seed%4))
 		w.crashInWrite, w.links.loss, w.links.slow = 0.01, 0.02, 0.02

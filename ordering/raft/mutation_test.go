@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // TestCheckerFindsViolations switches off one safety rule at a time. Some schedule must then violate what the checker
 // checks, and the same schedules must be fine with the rule.
 func TestCheckerFindsViolations(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	schedules := func(s schedule) func(uint64, rule) *world {
 		return func(seed uint64, off rule) *world {
 			s.seed, s.off = seed, off

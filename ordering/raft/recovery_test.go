@@ -8,7 +8,7 @@ import (
 
 	"grapevine/block"
 	rules "grapevine/chain"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // recoverSet plays how administrators replace two of four orderers that they cannot reach. The two are not lost, but cut off, and
@@ -83,7 +83,7 @@ func (w *world) replaceOrderers() {
 }
 
 func TestAdministratorsReplaceOrderers(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	for seed := range *schedules {
 		if w := recoverSet(seed, 0); w.check.failure != "" {
 			t.Errorf("seed %d: %s", seed, w.check.failure)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // leader returns the leader, or nil.
@@ -26,7 +26,7 @@ func quantiles(times []time.Duration) (median, p99 time.Duration) {
 
 // TestSpeed measures in virtual time, with four orderers, 5 ms from one to another (up to 15 ms), and syncs of 1 to 4 ms.
 func TestSpeed(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	w := newWorld(1, 4)
 	for _, p := range w.peers {
 		p.start()

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 )
 
 // world is a simulation of orderers in virtual time. The orderers are real cores; drivers, disks and links are simulated. A

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 )
 
 // few configures a network in which neighbours are selected at random.
@@ -430,7 +430,7 @@ func TestSuggestionsAreGivenUp(t *testing.T) {
 
 // Only some members dial a dead one that may have returned: it could not accept all of them.
 func TestFewDialTheDead(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	const size = 50
 	s := acquainted(t, 1, size, few)
 	s.kill(size - 1)

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/transcript"
+	"grapevine/internal/test/transcript"
 )
 
 // Transcripts show what one core does. See package transcript.

@@ -31,7 +31,7 @@ import (
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/message"
 	"grapevine/genesis"
-	"grapevine/internal/leaderfaults"
+	"grapevine/internal/lab/leaderfaults"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/leaderfaults"
+	"grapevine/internal/lab/leaderfaults"
 )
 
 // leaderFaultTakes is about the time from one faulty leader to the next.

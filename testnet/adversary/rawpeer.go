@@ -24,7 +24,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/libp2phost"
+	"grapevine/internal/p2p/libp2phost"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"

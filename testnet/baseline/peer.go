@@ -23,7 +23,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
-	"grapevine/internal/libp2phost"
+	"grapevine/internal/p2p/libp2phost"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/baseline/fabric"
 )

@@ -9,14 +9,14 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 	"grapevine/ordering"
 )
 
 // roundMargin is how much longer a round lasts than the leader may wait for transactions, as in package ordering.
 const roundMargin = 700 * time.Millisecond
 
-// bftMember drives the core of internal/bft.
+// bftMember drives the core of internal/ordering/bft.
 type bftMember struct {
 	*orderer
 	core *bft.Core

@@ -6,7 +6,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/deadline"
 	"grapevine/genesis"
-	"grapevine/internal/cutting"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/ordering"
 )
 

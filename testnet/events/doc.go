@@ -14,7 +14,7 @@
 // signatures are valid, and disk writes take no time. There is a driver for
 // dissemination/protocol, and one for Fabric's gossip. Messages have the sizes of the real
 // encoding (message.Size, which a test compares with it). If there are several orderers, they also
-// run the core of internal/bft or of ordering/raft (orderers.go).
+// run the core of internal/ordering/bft or of ordering/raft (orderers.go).
 //
 // Users' transactions (users.go, txs.go): with a tx_rate each peer also has a pool (txpool.go), and runs the cores
 // that admit (intake.go), send and reconcile (poolsync.go) transactions. The orderers cut blocks from their pools

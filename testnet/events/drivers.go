@@ -12,7 +12,7 @@ import (
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
-	"grapevine/internal/finality"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"

@@ -7,7 +7,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
-	"grapevine/internal/finality"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/scenario"
 )

@@ -6,7 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -83,12 +83,12 @@ func wantNoHarmByJunk(t *testing.T, peers, seconds int) {
 }
 
 func TestLargeFaultyOrdererFillsNoUplink(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	wantNoHarmByJunk(t, 30, 4)
 }
 
 func TestSoakFaultyOrdererFillsNoUplink(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	wantNoHarmByJunk(t, 30, 20)
 	wantNoHarmByJunk(t, 100, 20)
 }

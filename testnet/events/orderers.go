@@ -9,14 +9,14 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
-	"grapevine/internal/bft"
+	"grapevine/internal/ordering/bft"
 	"grapevine/ordering/raft"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/scenario"
 )
 
 // orderers is what the simulation knows about several orderers: they are the first peers, and run the cores of package
-// internal/bft or ordering/raft.
+// internal/ordering/bft or ordering/raft.
 //
 // Without users' transactions the block at height h is always the planned block with number h-1. If a proposed block is lost with its leader, the next leader
 // proposes the same planned block again. So each planned block is in the chain exactly once.

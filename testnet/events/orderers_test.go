@@ -6,7 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/outcome"
@@ -118,7 +118,7 @@ func playOrderers(t *testing.T, change func(*scenario.Scenario)) (*scenario.Plan
 
 // Each planned block is made once, whatever happens to the leaders, and one seed gives one trace.
 func TestLeadersGoAway(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	for _, ordering := range []string{scenario.BFT, scenario.Raft} {
 		t.Run(ordering, func(t *testing.T) { leadersGoAway(t, ordering) })
 	}

@@ -10,7 +10,7 @@ import (
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
-	"grapevine/internal/txroute"
+	"grapevine/internal/dissemination/txroute"
 	"grapevine/p2p/wire"
 )
 

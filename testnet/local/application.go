@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"grapevine/api"
-	"grapevine/internal/abci"
-	"grapevine/internal/homefile"
-	"grapevine/internal/shellword"
+	"grapevine/internal/app/abci"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/suggest"
 )
 
 // App is the ABCI application of a testnet's peer.
@@ -74,9 +74,9 @@ func (n *Network) startApp(i int) (s startedApp, err error) {
 	if err := errors.Join(os.MkdirAll(a.Dir, 0o755), n.Peers[i].giveAppGenesis()); err != nil {
 		return s, err
 	}
-	command := strings.NewReplacer(addressPlaceholder, a.Address, dirPlaceholder, shellword.Quote(a.Dir)).Replace(n.AppCommand)
+	command := strings.NewReplacer(addressPlaceholder, a.Address, dirPlaceholder, suggest.Quote(a.Dir)).Replace(n.AppCommand)
 	// With the trap, the shell outlives its child at SIGTERM, so its end is that of the application.
-	script := "trap exit TERM; cd " + shellword.Quote(n.AppWorkDir) + " || exit\n" + command
+	script := "trap exit TERM; cd " + suggest.Quote(n.AppWorkDir) + " || exit\n" + command
 	s.log = fileSize(a.Log())
 	a.Process, s.ended, err = launch("sh", []string{"-c", script}, peerEnvironment(len(n.Peers)), a.Log())
 	return s, err
@@ -117,7 +117,7 @@ func KillApp(dir string, i int) error {
 			return err
 		}
 		if !running {
-			return fmt.Errorf("the application of %s %w: start it with peer testnet start %d --dir %s", n.Peers[i].Name(), ErrNotRunning, i, shellword.Quote(n.dir))
+			return fmt.Errorf("the application of %s %w: start it with peer testnet start %d --dir %s", n.Peers[i].Name(), ErrNotRunning, i, suggest.Quote(n.dir))
 		}
 		return n.Peers[i].App.kill()
 	})

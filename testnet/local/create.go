@@ -18,11 +18,11 @@ import (
 	"grapevine/block/sig"
 	"grapevine/durable"
 	"grapevine/genesis"
-	"grapevine/internal/appgenesis"
-	"grapevine/internal/dirglob"
-	"grapevine/internal/homefile"
-	"grapevine/internal/shellword"
-	"grapevine/internal/witness"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/appgenesis"
+	"grapevine/internal/home/witness"
+	"grapevine/internal/text/suggest"
 )
 
 // create makes a new network with its home directories, and saves it.
@@ -155,7 +155,7 @@ func Vacant(dir string) error {
 	_, err := Open(dir)
 	switch {
 	case err == nil:
-		return fmt.Errorf("%s %w: name another directory, or remove it with peer testnet down --remove --dir %s", dir, ErrThere, shellword.Quote(dir))
+		return fmt.Errorf("%s %w: name another directory, or remove it with peer testnet down --remove --dir %s", dir, ErrThere, suggest.Quote(dir))
 	case !errors.Is(err, ErrNone):
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/homefile"
+	"grapevine/internal/files/homefile"
 )
 
 func TestGatewaysAreAmongTheWriters(t *testing.T) {

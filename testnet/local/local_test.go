@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // sleeper starts a process that sleeps, and which the test's end kills.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"grapevine/genesis"
-	"grapevine/internal/shellword"
+	"grapevine/internal/text/suggest"
 	"grapevine/testnet/report"
 )
 
@@ -151,10 +151,10 @@ func (n *Network) errRunning(running []int) error {
 	alternative := ""
 	for i := range n.Peers {
 		if alternative == "" && !slices.Contains(running, i) {
-			alternative = fmt.Sprintf(", or start a peer that is down with peer testnet start %d --dir %s", i, shellword.Quote(n.dir))
+			alternative = fmt.Sprintf(", or start a peer that is down with peer testnet start %d --dir %s", i, suggest.Quote(n.dir))
 		}
 	}
-	return fmt.Errorf("the testnet in %s is %w (%d of its %s): stop it with peer testnet down --dir %s%s", n.dir, ErrRunning, len(running), report.Count(len(n.Peers), "peer"), shellword.Quote(n.dir), alternative)
+	return fmt.Errorf("the testnet in %s is %w (%d of its %s): stop it with peer testnet down --dir %s%s", n.dir, ErrRunning, len(running), report.Count(len(n.Peers), "peer"), suggest.Quote(n.dir), alternative)
 }
 
 // running returns the indices of the peers whose processes or applications run.
@@ -231,7 +231,7 @@ func Start(ctx context.Context, dir string, i int, patience time.Duration, flags
 		s.minHeight = n.chainHeight(waiting, i) // a node calls itself ready when it is still a few blocks behind
 		err = s.await(waiting, 1)
 		if ctx.Err() != nil {
-			return fmt.Errorf("interrupted: %s is still starting; peer testnet status --dir %s shows its state", s.Peer.Name(), shellword.Quote(n.dir))
+			return fmt.Errorf("interrupted: %s is still starting; peer testnet status --dir %s shows its state", s.Peer.Name(), suggest.Quote(n.dir))
 		}
 		return err
 	})
@@ -250,7 +250,7 @@ func Kill(dir string, i int) error {
 			return err
 		}
 		if !running {
-			return fmt.Errorf("%s %w: start it with peer testnet start %d --dir %s", p.Name(), ErrNotRunning, i, shellword.Quote(n.dir))
+			return fmt.Errorf("%s %w: start it with peer testnet start %d --dir %s", p.Name(), ErrNotRunning, i, suggest.Quote(n.dir))
 		}
 		return n.kill(i)
 	})
@@ -400,5 +400,5 @@ func (n *Network) errCopyRunning() error {
 		return nil
 	}
 	return fmt.Errorf("the testnet in %s is a copy of that in %s, which is %w, with the same identities and ports: stop it first with peer testnet down --dir %s",
-		n.dir, n.original, ErrRunning, shellword.Quote(n.original))
+		n.dir, n.original, ErrRunning, suggest.Quote(n.original))
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/internal/shellword"
+	"grapevine/internal/text/suggest"
 )
 
 func TestPeersGetNoSettingsOfTheShell(t *testing.T) {
@@ -61,7 +61,7 @@ func TestWhatLiesInTheDirectoryCounts(t *testing.T) {
 				t.Fatal(err)
 			}
 			is("copy", Process{})
-			if _, err := openOrCreate(Config{Dir: in("copy")}); !errors.Is(err, ErrRunning) || !strings.Contains(err.Error(), "down --dir "+shellword.Quote(in("first"))) {
+			if _, err := openOrCreate(Config{Dir: in("copy")}); !errors.Is(err, ErrRunning) || !strings.Contains(err.Error(), "down --dir "+suggest.Quote(in("first"))) {
 				t.Errorf("starting a copy beside the original: %v, want ErrRunning and what to stop", err)
 			}
 			if err := Start(t.Context(), in("copy"), 0, time.Second); !errors.Is(err, ErrRunning) {

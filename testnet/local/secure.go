@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"grapevine/internal/access"
-	"grapevine/internal/homefile"
+	"grapevine/internal/api/access"
+	"grapevine/internal/files/homefile"
 )
 
 // CertPath returns the path of the certificate that all peers of a secure testnet have.

@@ -44,7 +44,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
-	"grapevine/internal/shellword"
+	"grapevine/internal/text/suggest"
 )
 
 // Network is the content of testnet.json.
@@ -107,7 +107,7 @@ func (n *Network) AcknowledgedPath() string { return filepath.Join(n.dir, "ackno
 func Open(dir string) (*Network, error) {
 	raw, err := os.ReadFile(statePath(dir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w in %s: make one with peer testnet up --dir %s", ErrNone, dir, shellword.Quote(dir))
+		return nil, fmt.Errorf("%w in %s: make one with peer testnet up --dir %s", ErrNone, dir, suggest.Quote(dir))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading testnet: %w", err)

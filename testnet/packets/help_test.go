@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"grapevine/internal/testsize"
+	"grapevine/internal/test/testkit"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 		panic("a deliberate crash")
 	}
 	Child()
-	os.Exit(testsize.Run(m))
+	os.Exit(testkit.Run(m))
 }
 
 // planned makes a plan of small blocks, each a second after the other.

@@ -9,8 +9,8 @@ import (
 	"grapevine/block"
 	"grapevine/coding"
 	"grapevine/dissemination/message"
-	"grapevine/internal/intercept"
-	"grapevine/internal/testsize"
+	"grapevine/internal/hooks/intercept"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/scenario"
 )
@@ -80,7 +80,7 @@ func (ns *junkNodes) attack(ctx context.Context) {
 // The same as the test of this name in the event world, with complete nodes and all limits of the driver. A fifth of the peers and of
 // the bandwidth give each connection the same share.
 func TestSoakFaultyOrdererFillsNoUplink(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	p := planned(t, func(s *scenario.Scenario) {
 		s.Peers, s.Orderers, s.Ordering, s.Link.Latency = junkPeers, 4, scenario.BFT, seconds(0.05)
 		s.Link.Up, s.Link.Down = 10e6, 10e6
@@ -99,7 +99,7 @@ func TestSoakFaultyOrdererFillsNoUplink(t *testing.T) {
 
 // Blocks that travel as shards do not wait behind junk in the leader's queues.
 func TestSoakFaultyOrdererStopsNoColdBlock(t *testing.T) {
-	testsize.Slow(t)
+	testkit.Slow(t)
 	p := planned(t, func(s *scenario.Scenario) {
 		s.Peers, s.Orderers, s.Ordering, s.Link.Latency = junkPeers, 4, scenario.BFT, seconds(0.05)
 		s.Link.Up, s.Link.Down = 10e6, 10e6

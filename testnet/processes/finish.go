@@ -16,7 +16,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
-	"grapevine/internal/logline"
+	"grapevine/internal/text/logline"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/report"

@@ -38,7 +38,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
-	"grapevine/internal/logline"
+	"grapevine/internal/text/logline"
 )
 
 // Report says how a network's blocks spread, and whether the ledgers agree. Height and Agree

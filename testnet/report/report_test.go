@@ -14,7 +14,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
-	"grapevine/internal/logline"
+	"grapevine/internal/text/logline"
 	"grapevine/p2p/wire"
 )
 

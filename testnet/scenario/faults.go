@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"grapevine/internal/spelling"
+	"grapevine/internal/text/suggest"
 )
 
 // forever is the end of a permanent fault.
@@ -28,17 +28,17 @@ func (f Fault) validate(v *validation, what string, s Scenario) {
 		}
 	}
 	v.require(selections <= 1, "%s selects its peers in %d ways: want one of peers, share, region, class and leader", what, selections)
-	v.require(f.Region == "" || s.region(f.Region) >= 0, "%s.region: there is no region %q: %s", what, f.Region, suggest("region", f.Region, s.regionNames()))
-	v.require(f.Class == "" || slices.Contains(s.classNames(), f.Class), "%s.class: there is no class %q: %s", what, f.Class, suggest("class", f.Class, s.classNames()))
+	v.require(f.Region == "" || s.region(f.Region) >= 0, "%s.region: there is no region %q: %s", what, f.Region, suggestName("region", f.Region, s.regionNames()))
+	v.require(f.Class == "" || slices.Contains(s.classNames(), f.Class), "%s.class: there is no class %q: %s", what, f.Class, suggestName("class", f.Class, s.classNames()))
 	f.validateKind(v, what, s)
 }
 
-// suggest completes the error for an unknown name of a region or class.
-func suggest(table, word string, names []string) string {
+// suggestName completes the error for an unknown name of a region or class.
+func suggestName(table, word string, names []string) string {
 	if len(names) == 0 {
 		return fmt.Sprintf("the scenario has none: want a table [[%s]], or peers or a share instead", table)
 	}
-	return spelling.DidYouMean(word, names)
+	return suggest.DidYouMean(word, names)
 }
 
 // validateKind requires the values that belong to the fault's kind, and refuses all others.

@@ -15,9 +15,9 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"grapevine/dissemination/fresh"
-	"grapevine/internal/amount"
-	"grapevine/internal/spelling"
-	"grapevine/internal/textfile"
+	"grapevine/internal/text/amount"
+	"grapevine/internal/text/suggest"
+	"grapevine/internal/text/textfile"
 	"grapevine/testnet/scenarios"
 )
 
@@ -209,7 +209,7 @@ func checkTable(path string, table map[string]any, into reflect.Type) error {
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		field, ok := fields[key]
 		if !ok {
-			return fmt.Errorf("unknown key %q: %s", path+key, spelling.DidYouMean(key, slices.Sorted(maps.Keys(fields))))
+			return fmt.Errorf("unknown key %q: %s", path+key, suggest.DidYouMean(key, slices.Sorted(maps.Keys(fields))))
 		}
 		if err := checkValue(path+key, table[key], field); err != nil {
 			return err
@@ -297,7 +297,7 @@ func Find(nameOrPath string, changes ...func(*Scenario)) (Scenario, error) {
 	}
 	text, err := scenarios.Files.ReadFile(nameOrPath + extension)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Scenario{}, fmt.Errorf("scenario %q is %w, and a file's name would end with %s: %s", nameOrPath, ErrUnknown, extension, spelling.DidYouMean(nameOrPath, Names()))
+		return Scenario{}, fmt.Errorf("scenario %q is %w, and a file's name would end with %s: %s", nameOrPath, ErrUnknown, extension, suggest.DidYouMean(nameOrPath, Names()))
 	}
 	if err != nil {
 		return Scenario{}, fmt.Errorf("reading scenario: %w", err)

@@ -21,7 +21,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/protocol"
-	"grapevine/internal/spelling"
+	"grapevine/internal/text/suggest"
 )
 
 // Scenario is the content of a TOML file. Missing keys have the values of Defaults. Go code should
@@ -251,7 +251,7 @@ func (v *validation) require(ok bool, format string, args ...any) {
 // oneOf requires that value is one of the words.
 func (v *validation) oneOf(value, what string, words []string) {
 	if !slices.Contains(words, value) {
-		v.require(false, "%s %q: %s", what, value, spelling.DidYouMean(value, words))
+		v.require(false, "%s %q: %s", what, value, suggest.DidYouMean(value, words))
 	}
 }
 
@@ -435,7 +435,7 @@ func (s Scenario) validateLatencies(v *validation, what string, r Region) {
 	for _, to := range slices.Sorted(maps.Keys(r.Latency)) {
 		latency := r.Latency[to]
 		index := s.region(to)
-		v.require(index >= 0, "%s.latency: there is no region %q: %s", what, to, spelling.DidYouMean(to, s.regionNames()))
+		v.require(index >= 0, "%s.latency: there is no region %q: %s", what, to, suggest.DidYouMean(to, s.regionNames()))
 		v.duration(latency, fmt.Sprintf("%s.latency to %q", what, to), maxDelay)
 		if index >= 0 {
 			back, ok := s.Regions[index].Latency[r.Name]

@@ -11,7 +11,7 @@ import (
 	"runtime"
 	"strings"
 
-	"grapevine/internal/cometbft"
+	"grapevine/internal/lab/cometbft"
 	"grapevine/testnet/local"
 	"grapevine/testnet/traffic"
 )

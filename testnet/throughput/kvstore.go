@@ -11,10 +11,10 @@ import (
 	"runtime"
 	"time"
 
-	"grapevine/internal/abci"
-	"grapevine/internal/cometbft"
-	"grapevine/internal/median"
-	"grapevine/internal/shellword"
+	"grapevine/internal/app/abci"
+	"grapevine/internal/lab/cometbft"
+	"grapevine/internal/lab/median"
+	"grapevine/internal/text/suggest"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
@@ -59,7 +59,7 @@ func compareExecution(ctx context.Context, o Options, peer, dir string, out, not
 }
 
 func (e executing) measurePeers(ctx context.Context, dir string) (Row, error) {
-	e.kvstoreCommand = "exec " + shellword.Quote(e.kvstore) + " kvstore --address {address} --persist {dir}"
+	e.kvstoreCommand = "exec " + suggest.Quote(e.kvstore) + " kvstore --address {address} --persist {dir}"
 	return measureGrapevine(ctx, e.Options, e.peer, dir, e.notes)
 }
 

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"grapevine/internal/median"
+	"grapevine/internal/lab/median"
 	"grapevine/testnet/report"
 )
 

@@ -26,7 +26,7 @@ import (
 	"syscall"
 	"time"
 
-	"grapevine/internal/cometbft"
+	"grapevine/internal/lab/cometbft"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 	"grapevine/testnet/traffic"

@@ -19,8 +19,8 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
-	"grapevine/internal/refusal"
-	"grapevine/internal/textfile"
+	"grapevine/internal/text/refusal"
+	"grapevine/internal/text/textfile"
 )
 
 // Load is a stream of transactions at a constant rate.

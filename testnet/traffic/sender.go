@@ -31,8 +31,8 @@ import (
 	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/block"
-	"grapevine/internal/apicall"
-	"grapevine/internal/failover"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/client/failover"
 )
 
 // Peer is a peer that accepts transactions.

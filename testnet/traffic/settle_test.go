@@ -9,7 +9,7 @@ import (
 
 	"grapevine/api"
 	"grapevine/block"
-	"grapevine/internal/failover"
+	"grapevine/internal/client/failover"
 	"grapevine/mempool"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"grapevine/internal/shellword"
+	"grapevine/internal/text/suggest"
 )
 
 // Root adds the subcommands, the version and a help page about exit codes to a program's root command.
@@ -167,4 +167,4 @@ func Group(use, short, example string, children ...*cobra.Command) *cobra.Comman
 }
 
 // ShellQuoted quotes a word for a shell, if necessary.
-func ShellQuoted(word string) string { return shellword.Quote(word) }
+func ShellQuoted(word string) string { return suggest.Quote(word) }

@@ -10,7 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"grapevine/api"
-	"grapevine/internal/errkind"
+	"grapevine/internal/text/errkind"
 )
 
 // The exit codes. Their meanings never change, since scripts depend on them.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"grapevine/internal/amount"
+	"grapevine/internal/text/amount"
 )
 
 // Value is the value of a flag or setting. It implements pflag.Value. A text has the same meaning in a flag and in

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 	"grapevine/testnet/local"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"grapevine/cmd/internal/cli/clitest"
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // root is the path of the module's root.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // NonEmpty returns the non-empty files that match a pattern, sorted by name. If a process is

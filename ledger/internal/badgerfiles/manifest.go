@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"

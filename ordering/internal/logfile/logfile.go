@@ -27,7 +27,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
-	"grapevine/internal/diskwatch"
+	"grapevine/internal/files/diskwatch"
 )
 
 // maxGrowth is how much a file grows before a new one replaces it. A new file has little more than the unsealed blocks, so

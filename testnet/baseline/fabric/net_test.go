@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/testkit"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"grapevine/internal/dirglob"
-	"grapevine/internal/testsize"
+	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 )
 
 // Built is the environment variable with the path of a directory that has the programs already, so that the tests of
@@ -49,7 +49,7 @@ func Main(m *testing.M) {
 	if scratch, err = os.MkdirTemp("", "cli-test-"); err != nil {
 		panic(err)
 	}
-	code := testsize.Run(m)
+	code := testkit.Run(m)
 	os.RemoveAll(scratch)
 	os.Exit(code)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"grapevine/internal/dirglob"
+	"grapevine/internal/files/dirglob"
 )
 
 // Releases is the path of a directory with a subdirectory for each release, whose files list the release's commands,

@@ -1,0 +1,67 @@
+package newhome
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"grapevine/chain"
+	"grapevine/genesis"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/errkind"
+	"grapevine/ledger"
+	"grapevine/node"
+	"grapevine/ordering"
+)
+
+// CreateLock creates the lock of an orderer whose key has signed no block yet.
+func CreateLock(cfg node.Config) error {
+	state, err := savedState(cfg)
+	if err == nil {
+		err = checkOrderer(cfg, state)
+	}
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(cfg.Dir, homefile.Lock)
+	if _, err := os.Stat(path); err == nil {
+		return errkind.Refusedf("%s exists, so this key may have signed blocks: start without --new-chain", path)
+	}
+	if height := state.Tip.Height; height > 0 {
+		return errkind.Refusedf("the ledger in %s has %d blocks, so the chain is not new: start with --reset-lock if the key has signed no block above height %d", cfg.Dir, height, height)
+	}
+	return ordering.CreateLock(path, cfg.Genesis.ID())
+}
+
+// savedState returns the state of the chain in the home's ledger, or the state at the genesis if the home has no ledger. It does
+// not create a ledger, which would remain even if the node is not started.
+func savedState(cfg node.Config) (*chain.State, error) {
+	if _, err := os.Stat(filepath.Join(cfg.Dir, homefile.Ledger)); errors.Is(err, fs.ErrNotExist) {
+		return chain.AtGenesis(cfg.Genesis), nil
+	}
+	l, err := ledger.Open(ledger.Config{Dir: filepath.Join(cfg.Dir, homefile.Ledger), Genesis: cfg.Genesis, Logger: cfg.Logger})
+	if err != nil {
+		return nil, err
+	}
+	return l.State(), l.Close()
+}
+
+// CheckResetLock returns an error if the peer has no lock to reset, since it is not an orderer.
+func CheckResetLock(cfg node.Config) error {
+	state, err := savedState(cfg)
+	if err != nil {
+		return err
+	}
+	return checkOrderer(cfg, state)
+}
+
+// checkOrderer returns an error unless the peer is an orderer in a state of the chain.
+func checkOrderer(cfg node.Config, state *chain.State) error {
+	rules := state.Rules()
+	if rules.IsOrderer(cfg.Key.Public()) {
+		return nil
+	}
+	return errkind.Refusedf("the peer in %s, %s, is not the orderer, which is %s at height %d of its ledger: only the orderer has a lock",
+		cfg.Dir, genesis.PeerID(cfg.Key.Public()), rules.OrdererIDs(), state.Tip.Height)
+}

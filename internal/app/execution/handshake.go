@@ -1,0 +1,176 @@
+package execution
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"grapevine/app"
+	"grapevine/block"
+	"grapevine/internal/app/results"
+	"grapevine/ledger"
+)
+
+// synchronize asks the application for its state, and accepts it if it belongs to this chain.
+func (r *Runner) synchronize(ctx context.Context) error {
+	var state app.State
+	err := r.call("Info", func() (err error) {
+		state, err = r.cfg.App.Info(ctx, r.cfg.Network)
+		return err
+	})
+	if err != nil && r.contradicted != nil { // an application that holds the refused block fails for that reason
+		return fmt.Errorf("%w; %w", r.contradicted, err)
+	}
+	if err != nil {
+		return err
+	}
+	r.health.begin("")
+	if a, ok := r.cfg.App.(Abandoner); ok {
+		r.health.setUnanswered(a.Unanswered())
+	}
+	r.infoHeight = state.Height
+	if state.Hash = bytes.Clone(state.Hash); state.Height == 0 {
+		state.Hash = nil
+	}
+	// The ledger fetches blocks below its first one only if the application needs them now.
+	retain := min(max(min(state.Durable, state.Height)+1, r.cfg.Ledger.Base()), state.Height+1)
+	if s, _ := r.health.now(); s.started && s.failure == nil && s.height == state.Height && bytes.Equal(s.hash, state.Hash) {
+		r.cfg.Ledger.Retain(retain)
+		if s.doubted {
+			r.health.dispel()
+		}
+		if keep := r.cfg.Ledger.Keep(); keep != (ledger.Keep{}) && state.Durable == 0 && s.txs > 0 && !r.warnedOfKeep {
+			r.warnedOfKeep = true
+			r.cfg.Logger.Warn("no blocks are deleted, since the application reports no durable height", "keep", keep)
+		}
+		return nil
+	}
+	err = r.verify(ctx, state)
+	_, isLack := errors.AsType[lackError](err)
+	switch isAhead := state.Height > r.cfg.Ledger.Tip().Height; {
+	case isAhead && state.Height == r.cfg.Trust: // a copy, for which the ledger may skip blocks that no neighbour has any more
+		r.cfg.Ledger.Retain(state.Height + 1)
+	case err == nil, isLack, isAhead && state.Block != block.ID{}:
+		r.cfg.Ledger.Retain(retain)
+	}
+	if err == nil {
+		r.health.connected(state.Height, state.Hash, r.cfg.Ledger.Tip().Height)
+	}
+	return err
+}
+
+// verify returns an error unless the application's state is known to follow from the ledger's blocks. The store then has a record of it,
+// or a later one, with which the replay is compared.
+func (r *Runner) verify(ctx context.Context, state app.State) error {
+	if len(state.Hash) > app.MaxHash {
+		return errLongHash(state.Hash)
+	}
+	id, err := r.blockID(state.Height)
+	if err != nil {
+		return err
+	}
+	if err := r.refused.load(); err != nil {
+		return err
+	}
+	if r.refused.height > 0 && state.Height >= r.refused.height {
+		return r.verifyAfterRefusal(ctx, state, id)
+	}
+	if state.Height == 0 {
+		if r.cfg.Store.Next() > 0 {
+			return nil
+		}
+		return r.store(ctx, results.AdoptedRecord(0, id, nil)) // so that followsLastRecord applies to block 1
+	}
+	stored, err := r.cfg.Store.Get(state.Height)
+	if err != nil {
+		return err
+	}
+	isStored := stored != nil && bytes.Equal(stored.Hash, state.Hash)
+	namesBlock := state.Block != block.ID{}
+	switch {
+	case namesBlock && state.Block != id && (stored == nil || stored.Block != state.Block):
+		return fmt.Errorf("its state belongs to another network or branch: it has executed block %s at height %d, and this chain has %s: reset the application", state.Block, state.Height, id)
+	case namesBlock && state.Block != id, !namesBlock && isStored && stored.Block != id && state.Height != r.cfg.Trust:
+		return fmt.Errorf("its state is on a branch that this peer has given up: it has executed block %s at height %d, and the chain now has %s: reset the application, or restore an earlier state", stored.Block, state.Height, id)
+	case isStored && stored.Block == id, stored == nil && r.precedesKeptRecords(state.Height):
+		return nil
+	case stored != nil && stored.Block == id && !r.mayReplace(state.Height):
+		return fmt.Errorf("its state contradicts this peer's results: it reports the hash %q at height %d, and this peer has got the hash %x for that block: reset the application; if the state is a correct copy, start once with --app-trust %[2]d", hexOf(state.Hash), state.Height, stored.Hash)
+	case namesBlock, state.Height == r.cfg.Trust, r.followsLastRecord(state.Height):
+		return r.adopt(ctx, state, id)
+	}
+	cause := "this peer has not executed that block"
+	if stored != nil {
+		cause = fmt.Sprintf("this peer has got the hash %x for that block", stored.Hash)
+	}
+	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: reset the application; if the state is a copy from this network, start once with --app-trust %[1]d", state.Height, state.Hash, cause)
+}
+
+// verifyAfterRefusal is verify for a state that may contain the refused block. Only the operator can vouch for it.
+func (r *Runner) verifyAfterRefusal(ctx context.Context, state app.State, id block.ID) error {
+	height := r.refused.height
+	if state.Height != r.cfg.Trust || state.Block != (block.ID{}) && state.Block != id {
+		err := fmt.Errorf("the replay of block %d has contradicted this peer's results, and the application is at height %d: reset it, and run the program that executed the block first; if its state is correct, start the peer once with --app-trust %[2]d", height, state.Height)
+		return errors.Join(err, r.refused.set(height))
+	}
+	var err error
+	if state.Height > height {
+		err = r.adopt(ctx, state, id)
+	} else if err = r.store(ctx, results.AdoptedRecord(height, id, state.Hash)); err == nil { // the earlier results are not in doubt
+		r.noteReplacement(height)
+	}
+	if err != nil {
+		return err
+	}
+	return r.refused.set(0)
+}
+
+// adopt stores the record of a state whose execution the node has not seen. If it replaces a state that had diverged, or if the
+// operator vouches for it, the earlier results are deleted. A state that a crash explains replaces nothing.
+func (r *Runner) adopt(ctx context.Context, state app.State, id block.ID) error {
+	r.cfg.Logger.Warn("the application's state is adopted, and the results that led to it are unknown", "height", state.Height, "hash", hexOf(state.Hash))
+	s, _ := r.health.now()
+	if isRepair := s.diverged != nil && state.Block == id && !r.followsLastRecord(state.Height); isRepair || state.Height == r.cfg.Trust {
+		if err := r.store(ctx, results.AdoptedRecord(0, r.cfg.Network.ID, nil)); err != nil {
+			return err
+		}
+		r.noteReplacement(0)
+	}
+	return r.store(ctx, results.AdoptedRecord(state.Height, id, state.Hash))
+}
+
+// followsLastRecord reports whether the node may have been killed after Execute at a height, and before it stored the results. An application
+// in another process that applies a block at once is then at that height.
+func (r *Runner) followsLastRecord(height uint64) bool {
+	last, _ := r.cfg.Store.Get(height - 1)
+	parent, err := r.blockID(height - 1)
+	return r.cfg.Store.Next() == height && last != nil && err == nil && last.Block == parent
+}
+
+// blockID returns the ID of the block at a height, if the ledger has all blocks after it.
+func (r *Runner) blockID(height uint64) (block.ID, error) {
+	tip := r.cfg.Ledger.Tip()
+	switch {
+	case height > tip.Height:
+		return block.ID{}, fmt.Errorf("it is ahead of the ledger: its state is at height %d, and the chain ends at %d: wait if this peer is catching up; if the state is a copy and no neighbour has the next block, start once with --app-trust %[1]d; otherwise the state belongs to another network or branch, so reset the application", height, tip.Height)
+	case height == tip.Height:
+		return tip.ID, nil
+	}
+	next, err := r.cfg.Ledger.Header(height + 1)
+	if errors.Is(err, ledger.ErrNotFound) || height+1 < r.cfg.Ledger.Base() {
+		return block.ID{}, r.lacksBlocks(height + 1)
+	}
+	return next.Parent, err
+}
+
+// lackError means that the ledger does not have the application's next block.
+type lackError struct{ error }
+
+func (r *Runner) lacksBlocks(height uint64) error {
+	remedy := "no neighbour is sending older blocks: if this peer has deleted them (keep), stop it and move its ledger away; connect a peer that keeps them (bootstrap), import an archive (peer ledger import), or give the application a copy of another peer's state"
+	if progress := r.cfg.Backfill(); progress != "" {
+		remedy = progress
+	}
+	return lackError{fmt.Errorf("it needs the blocks from height %d on, and the ledger begins at %d; %s", height, r.cfg.Ledger.Base(), remedy)}
+}

@@ -1,0 +1,120 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"grapevine/api/apipb"
+	"grapevine/block"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/client/apiconn"
+	"grapevine/internal/text/refusal"
+)
+
+// BusyPause is the pause before temporarily refused transactions are submitted again. It is about the time between blocks under load: a
+// new block makes room in a full pool.
+const BusyPause = 200 * time.Millisecond
+
+// Verdict is the last answer to a submitted transaction.
+type Verdict struct {
+	*apipb.TxVerdict // nil: there was none
+	// InDoubt means that no peer has confirmed the transaction, but one may have accepted it without an answer. Its payload must not be
+	// signed again.
+	InDoubt bool
+}
+
+// Submit submits transactions, and asks the peer to wait so long for their commit. It repeats those that are refused temporarily, until
+// none was taken for the duration of patience. It tries other peers for those that a peer refuses for a reason of its own. It returns a
+// verdict for each transaction, also with an error.
+func (p *Peers) Submit(ctx context.Context, txs []*block.Tx, wait, patience time.Duration) ([]Verdict, error) {
+	s := &submission{tour: p.newTour(), txs: txs, wait: wait, verdicts: make([]Verdict, len(txs)), refusals: make([]int, len(txs))}
+	all := make([]int, len(txs))
+	for i := range all {
+		all[i] = i
+	}
+	_, err := Insist(ctx, patience, all, func(open []int) ([]int, error) { return s.send(ctx, open) })
+	return s.verdicts, err
+}
+
+// submission is the state of one call of Submit. Its slices have an element for each transaction.
+type submission struct {
+	tour     *tour
+	txs      []*block.Tx
+	wait     time.Duration
+	verdicts []Verdict
+	refusals []int // how many peers in a row have refused it for a reason of their own
+}
+
+// send gets a verdict on the transactions with some indexes, and returns the indexes of those to submit again.
+func (s *submission) send(ctx context.Context, open []int) (again []int, err error) {
+	txs := make([]*block.Tx, len(open))
+	for k, i := range open {
+		txs[k] = s.txs[i]
+	}
+	for len(open) > 0 {
+		count := apicall.SubmitBatch(txs) // the time limit is for one request
+		err := s.tour.do(ctx, s.wait+uploadTime(txs[:count]), func(ctx context.Context, _ *apicall.Node) error {
+			ctx, attempts := apiconn.Track(ctx)
+			answers, err := s.tour.submit(ctx, s.wait, txs[:count])
+			if attempts.Abandoned() || err != nil && MayHaveArrived(err) {
+				for _, i := range open[:count] {
+					s.verdicts[i] = Verdict{InDoubt: true} // an earlier refusal no longer holds
+				}
+			}
+			for k, v := range answers {
+				if s.record(open[k], v) {
+					again = append(again, open[k])
+				}
+			}
+			return err
+		})
+		if err != nil {
+			return again, err
+		}
+		s.tour.progress()
+		open, txs = open[count:], txs[count:]
+	}
+	if len(again) > 0 {
+		s.tour.rotate()
+	}
+	return again, nil
+}
+
+// record notes the verdict on a transaction, and reports whether to submit it again.
+func (s *submission) record(i int, v *apipb.TxVerdict) (again bool) {
+	code := refusal.Code(v.Code)
+	wasUndetermined := s.verdicts[i].GetCode() == string(refusal.Undetermined) && code != refusal.Undetermined
+	s.verdicts[i] = Verdict{v, (s.verdicts[i].InDoubt || wasUndetermined) && v.Status == apicall.StatusRefused && code != refusal.Expired}
+	s.tour.peers.observe(v.Height)
+	if code == refusal.Halted || code == refusal.NotAdmitted || code == refusal.Undetermined {
+		s.refusals[i]++
+		return s.refusals[i] < len(s.tour.peers.nodes)
+	}
+	s.refusals[i] = 0
+	return v.Retry
+}
+
+// MayHaveArrived reports whether a node may have carried out a submission that has failed with an error.
+func MayHaveArrived(err error) bool {
+	return !apicall.HadNoEffect(err) && !errors.Is(err, errOtherNetwork)
+}
+
+// Insist sends items, and then repeatedly those that were refused temporarily. It gives up when no item was taken
+// for the duration of patience, and returns the refused items.
+func Insist[T any](ctx context.Context, patience time.Duration, all []T, send func([]T) (busy []T, err error)) ([]T, error) {
+	deadline := time.Now().Add(patience)
+	for {
+		busy, err := send(all)
+		if len(busy) < len(all) {
+			deadline = time.Now().Add(patience)
+		}
+		if err != nil || len(busy) == 0 || !time.Now().Before(deadline) {
+			return busy, err
+		}
+		if err := sleep(ctx, BusyPause); err != nil {
+			return nil, err
+		}
+		all = busy
+	}
+}

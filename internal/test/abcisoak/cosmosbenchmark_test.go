@@ -1,0 +1,185 @@
+package abcisoak
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"grapevine/testnet/local"
+)
+
+var (
+	transfers      = flag.Int("transfers", 3000, "the number of transfers by which the benchmark measures throughput")
+	samples        = flag.Int("samples", 21, "the number of transfers by which the benchmark measures latency")
+	timeoutsCommit = flag.String("timeout-commit", "0s,50ms,300ms,1s", "the values of CometBFT's timeout_commit that the benchmark tries")
+	blockTimeouts  = flag.String("block-timeout", "", "values of Grapevine's block_timeout that the benchmark also measures, and does not count")
+)
+
+// connections is the number of requests that the client has open at once, at all nodes together.
+const connections = 32
+
+// measures are the results of one network.
+type measures struct {
+	rate    float64       // transfers a second
+	latency time.Duration // the median from broadcast to result
+}
+
+// The same simd with the same genesis gets the same transfers from the same client, on four orderers and on four validators of CometBFT. For
+// each measure CometBFT counts with its best timeout_commit.
+func TestSoakCosmosBenchmark(t *testing.T) {
+	http.DefaultTransport.(*http.Transport).MaxIdleConnsPerHost = connections
+	c := newSDKChain(t, simd, 4, 1+*transfers+*samples)
+	onGrapevine := func(name string, settings map[string]string) measures {
+		must(t, local.Remove(filepath.Join(c.dir, "testnet")))
+		defer c.up(local.Config{Settings: settings})()
+		return c.measure(name, []string{c.url(0), c.url(1), c.url(2), c.url(3)})
+	}
+	ours := onGrapevine("Grapevine", withGateway())
+	for timeout := range strings.FieldsFuncSeq(*blockTimeouts, func(r rune) bool { return r == ',' }) {
+		settings := withGateway()
+		settings["block_timeout"] = timeout
+		onGrapevine("Grapevine, block_timeout "+timeout, settings)
+	}
+	theirs := measures{latency: patience}
+	for timeout := range strings.SplitSeq(*timeoutsCommit, ",") {
+		urls, stop := c.upOnCometBFT(timeout)
+		m := c.measure("CometBFT, timeout_commit "+timeout, urls)
+		stop()
+		theirs = measures{max(theirs.rate, m.rate), min(theirs.latency, m.latency)}
+	}
+	t.Logf("against CometBFT's best: %.2f times the transfers a second, and %.2f times the latency", ours.rate/theirs.rate, ours.latency.Seconds()/theirs.latency.Seconds())
+	if ours.rate < theirs.rate || ours.latency > theirs.latency {
+		t.Error("CometBFT is faster")
+	}
+}
+
+// measure measures a new chain. Each transfer comes from another account, and all go to the first.
+func (c *sdkChain) measure(name string, urls []string) (m measures) {
+	var txs [][]byte
+	for _, a := range c.accounts[1:] {
+		txs = append(txs, a.transfer(c.accounts[0].address, 1, 0))
+	}
+	c.awaitReceived(urls, 0)
+	var took []time.Duration
+	for i, tx := range txs[:*samples] {
+		time.Sleep(100*time.Millisecond + rand.N(400*time.Millisecond)) // out of step with the blocks
+		var result struct {
+			CheckTx  struct{ Code int } `json:"check_tx"`
+			TxResult struct{ Code int } `json:"tx_result"`
+		}
+		begun := time.Now()
+		must(c.t, call(c.ctx, urls[i%len(urls)], "broadcast_tx_commit", object{"tx": tx}, &result))
+		if took = append(took, time.Since(begun)); result.CheckTx.Code != 0 || result.TxResult.Code != 0 {
+			c.t.Fatalf("%s: a transfer has the result %+v", name, result)
+		}
+	}
+	slices.Sort(took)
+
+	var clients errgroup.Group
+	var next atomic.Int64
+	next.Store(int64(*samples))
+	begun := time.Now()
+	for i := range connections {
+		clients.Go(func() (err error) {
+			for n := int(next.Add(1)); n <= len(txs) && err == nil; n = int(next.Add(1)) {
+				err = c.offer(urls[i%len(urls)], txs[n-1])
+			}
+			return err
+		})
+	}
+	must(c.t, clients.Wait())
+	c.awaitReceived(urls, len(txs))
+	m = measures{float64(*transfers) / time.Since(begun).Seconds(), took[len(took)/2]}
+	c.t.Logf("%-32s %4.0f transfers a second; from broadcast to result %v (%v to %v)", name, m.rate,
+		m.latency.Round(time.Millisecond), took[0].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
+	return m
+}
+
+// offer broadcasts a transfer, again and again while the node is overloaded.
+func (c *sdkChain) offer(url string, tx []byte) error {
+	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		if err := broadcast(c.ctx, url, tx); err == nil || !overloaded.MatchString(err.Error()) || time.Since(begun) > patience {
+			return err
+		}
+	}
+}
+
+var overloaded = regexp.MustCompile(`mempool is full|slower than the chain|is busy|from Check in time`)
+
+// awaitReceived waits until each node's application has committed a number of transfers to the first account.
+func (c *sdkChain) awaitReceived(urls []string, count int) {
+	query := object{"path": "/cosmos.bank.v1beta1.Query/Balance", "data": fmt.Sprintf("%x", proto(c.accounts[0].address, denom))}
+	want := proto(proto(denom, fmt.Sprint(funds+count)))
+	for _, url := range urls {
+		eventually(c.ctx, c.t, func() error {
+			var result struct{ Response struct{ Value []byte } }
+			if err := call(c.ctx, url, "abci_query", query, &result); err != nil || !slices.Equal(result.Response.Value, want) {
+				return fmt.Errorf("%s has the balance %q, want %q: %v", url, result.Response.Value, want, err)
+			}
+			return nil
+		})
+	}
+}
+
+// upOnCometBFT starts a new chain on the validators, each with CometBFT in its process. Besides timeout_commit, the settings that delay
+// messages are lowered, since the defaults are meant for the Internet.
+func (c *sdkChain) upOnCometBFT(timeoutCommit string) (urls []string, stop func()) {
+	ports, err := local.FreePorts(2 * len(c.homes))
+	must(c.t, err)
+	var peers []string
+	for i, home := range c.homes {
+		c.runIn(home, "comet", "unsafe-reset-all")
+		peers = append(peers, fmt.Sprintf("%s@127.0.0.1:%d", strings.TrimSpace(string(c.runIn(home, "comet", "show-node-id"))), ports[2*i]))
+	}
+	var stops []func()
+	stop = func() {
+		for _, stop := range stops {
+			stop()
+		}
+		stops = nil
+	}
+	c.t.Cleanup(stop)
+	for i, home := range c.homes {
+		c.configure(home, object{
+			"timeout_commit": timeoutCommit, "flush_throttle_timeout": "10ms", "peer_gossip_sleep_duration": "10ms", "pprof_laddr": "",
+			"persistent_peers": strings.Join(slices.Delete(slices.Clone(peers), i, i+1), ","), "allow_duplicate_ip": true, "addr_book_strict": false, "pex": false,
+			"timeout_broadcast_tx_commit": "1m", "send_rate": 1 << 30, "recv_rate": 1 << 30, "size": max(5000, len(c.accounts)),
+		})
+		urls = append(urls, fmt.Sprint("http://127.0.0.1:", ports[2*i+1]))
+		cmd := c.command(home, strings.Fields(fmt.Sprintf("start %s --p2p.laddr tcp://127.0.0.1:%d --rpc.laddr tcp://127.0.0.1:%d", startFlags, ports[2*i], ports[2*i+1]))...)
+		log, err := os.Create(home + ".log")
+		must(c.t, err)
+		cmd.Stdout, cmd.Stderr = log, log
+		must(c.t, errors.Join(cmd.Start(), log.Close()))
+		stops = append(stops, func() { cmd.Process.Signal(syscall.SIGKILL); cmd.Wait() })
+	}
+	return urls, stop
+}
+
+// configure changes settings in a validator's config.toml.
+func (c *sdkChain) configure(home string, settings object) {
+	path := filepath.Join(home, "config", "config.toml")
+	text, err := os.ReadFile(path)
+	must(c.t, err)
+	for key, value := range settings {
+		line := regexp.MustCompile(`(?m)^` + key + ` = .*$`)
+		if !line.Match(text) {
+			c.t.Fatalf("%s has no setting %s", path, key)
+		}
+		text = line.ReplaceAllLiteral(text, fmt.Appendf(nil, "%s = %#v", key, value))
+	}
+	must(c.t, os.WriteFile(path, text, 0o644))
+}

@@ -1,0 +1,15 @@
+package archtest
+
+import (
+	"log"
+	"os"
+	"testing"
+)
+
+// TestMain runs the tests in the module's root, to which all their paths are relative.
+func TestMain(m *testing.M) {
+	if err := os.Chdir("../../.."); err != nil {
+		log.Fatal(err)
+	}
+	os.Exit(m.Run())
+}

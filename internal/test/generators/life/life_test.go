@@ -1,0 +1,178 @@
+// Package life generates lives of a network: random, overlapping sequences of what the manual lets an operator do, with honest peers and
+// clients that retry. The peers are whole nodes in virtual time.
+//
+// This package is for contributors.
+//
+// A life is a [setup] and a list of steps, each one of the [actions]. An action that the manual does not allow at that moment is
+// skipped. One peer, the anchor, stays reachable and keeps at least max_lifetime blocks, as the manual asks of some peer.
+//
+// These promises are checked:
+//
+//   - No transaction is in two blocks, no height has two blocks, and no peer's chain has a gap (history_test.go).
+//   - No peer fails, is refused at its start, penalizes another, or logs an error without a reason (peer_test.go, log_test.go).
+//   - While enough orderers are ready, a transaction is committed, and a ready peer follows the chain (progress_test.go).
+//   - When all peers run, they become ready, commit each acknowledged transaction that has not expired, and fetch the old blocks that
+//     they should keep (progress_test.go).
+//   - With BFT no operator has to act while a quorum of the orderers has its state, and markers are no payloads (bft_test.go).
+//   - No block has a payload of a key that may not write at its height (writers_test.go).
+//   - In the end all peers know the current tags of all others, whatever has become of their homes (tags_test.go).
+//   - Each application gets each block once, and has the state and the results that follow from the chain (app_test.go).
+package life
+
+import (
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"grapevine/internal/test/generators/explore"
+)
+
+// setup is what does not change during a life, and the network at its start.
+type setup struct {
+	Peers, Orderers int
+	FirstOrderer    int      // the orderers are the peers from this one on; the anchor is peer 0
+	BFT             bool     // of the genesis
+	Permissioned    bool     // of the genesis
+	Writers         bool     // the genesis lists the client and the guest
+	Guest           bool     // see guestKey
+	Apps            bool     // each peer has an application
+	Coded           bool     // blocks are erasure-coded
+	Neighbours      int      // how many each peer selects, if the network is no full mesh
+	Lifetime        uint64   // max_lifetime of the genesis
+	MaxLifetime     uint64   // the administrators never set more
+	AnchorKeep      uint64   // in blocks; zero: all
+	Keeps           []string // the values of keep among which the other peers' operators choose
+	LatencyMillis   []int    // one way, from a peer to the middle of the network; repeated for further peers
+	LateSeconds     int      // the last orderer of the genesis is disconnected for so long at first
+	LoadMillis      int      // time between two new transactions
+	TimeoutMillis   []int    // block_timeout of each peer, repeated for further peers; zero or none: it is not set
+}
+
+// forgets reports whether all peers delete old blocks. Only then does a long absence differ from a short one.
+func (s setup) forgets() bool { return s.AnchorKeep > 0 && !slices.Contains(s.Keeps, "all") }
+
+// step is an action of the operators.
+type step struct {
+	Action string
+	Peer   int // selects the peer, if the action needs one
+	Arg    int // selects among the action's variants
+	Millis int // time until the next step
+}
+
+func TestLargeLives(t *testing.T) {
+	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() && !strings.HasPrefix(os.TempDir(), "/dev/shm") {
+		t.Setenv("TMPDIR", "/dev/shm") // syncs to a disk would take most of the time
+	}
+	counts := explore.Generator[setup, step]{
+		Seeds:  []uint64{6, 8, 13, 31, 61},
+		Make:   generate,
+		MaxCPU: 30 * time.Second,
+		Run: func(t *testing.T, c explore.Case[setup, step]) {
+			synctest.Test(t, func(t *testing.T) { live(t, c) })
+		},
+	}.Explore(t)
+	t.Log(counts)
+	if explore.Fixed() && !t.Failed() && (counts["blocks"] == 0 || counts["retries"] == 0 || counts["snapshots"] == 0 || counts[tagAction] == 0) {
+		t.Error("the lives lack blocks, retries, snapshots or tags")
+	}
+	if explore.Fixed() && !t.Failed() && (counts[switchAction] == 0 || counts["markers"] == 0 || counts[rollBackAction] == 0) {
+		t.Error("the lives lack a switch to BFT, markers or an old copy of an orderer")
+	}
+	if explore.Fixed() && !t.Failed() && (counts[accessAction] == 0 || counts[guestAction] == 0 || counts["transactions of the guest"] == 0) {
+		t.Error("the lives lack changes of the writers")
+	}
+	if explore.Fixed() && !t.Failed() && (counts["results"] == 0 || counts[restartAppAction]+counts[crashAppAction] == 0) {
+		t.Error("the lives lack results, or restarts of an application")
+	}
+}
+
+// live runs a life.
+func live(t *testing.T, c explore.Case[setup, step]) {
+	w := newNetwork(t, c.Seed, c.Setup)
+	w.converge()
+	if w.history.markers() > 0 {
+		w.fail("an orderer with a new key needs a marker", "the last one was %d s late", c.Setup.LateSeconds)
+	}
+	w.isUp.Store(true)
+	for _, s := range c.Steps {
+		w.logf("step %+v", s)
+		if actionNamed(t, s.Action).run(w, s) {
+			explore.Count(s.Action, 1)
+		} else {
+			w.logf("the step does not apply")
+		}
+		w.pass(time.Duration(s.Millis) * time.Millisecond)
+	}
+	w.logf("the operators bring all peers back")
+	w.settle()
+	w.checkApps()
+	w.checkOldBlocks()
+	w.checkTags()
+	w.end()
+}
+
+// generate returns the life of a seed. Each life uses a random subset of the actions, and most steps concern one peer: some defects need
+// several steps of a few kinds, and other kinds would undo them (Groce et al., "Swarm Testing", 2012).
+func generate(seed uint64) (setup, []step) {
+	rng := rand.New(rand.NewPCG(seed, 0))
+	s := generateSetup(rng)
+	var names []string
+	for len(names) < 6 {
+		names = nil
+		for _, a := range actions {
+			if rng.IntN(5) < 2 || a.name == "long absence" && s.forgets() {
+				for range a.weight {
+					names = append(names, a.name)
+				}
+			}
+		}
+	}
+	steps := make([]step, 6+rng.IntN(12))
+	favourite := rng.IntN(60)
+	for i := range steps {
+		steps[i] = step{
+			Action: choose(rng, names...), Peer: choose(rng, favourite, rng.IntN(60)), Arg: rng.IntN(720),
+			Millis: rng.IntN(choose(rng, 50, 500, 2000, 6000)),
+		}
+	}
+	s.TimeoutMillis = variant(int(seed/2%4), nil, []int{300}, nil, []int{0, 300, 20})
+	if explore.UsesBFT(seed) {
+		steps = addBFT(rng, &s, steps)
+	}
+	if rng.IntN(4) == 0 { // transactions are routed, and blocks follow trees
+		s.Neighbours, s.Peers = 4, 9
+	}
+	steps = addWriters(seed, &s, steps)
+	steps = addTags(rng, steps)
+	if seed%3 == 0 {
+		steps = addApps(rng, &s, steps)
+	}
+	return s, steps
+}
+
+func generateSetup(rng *rand.Rand) setup {
+	s := setup{
+		Orderers: choose(rng, 1, 1, 1, 2, 3, 4, 4), FirstOrderer: rng.IntN(2), Coded: rng.IntN(4) > 0,
+		MaxLifetime: choose[uint64](rng, 10, 16, 16, 24, 1000), LoadMillis: choose(rng, 150, 300, 300, 700),
+		Keeps: choose(rng, []string{"all"}, []string{"5"}, []string{"5", "12"}, []string{"all", "5"}, []string{"all", "5", "12", "30", "20KiB"}),
+	}
+	s.Peers = max(3, s.FirstOrderer+s.Orderers) + rng.IntN(2)
+	s.Permissioned = s.Peers > s.Orderers && rng.IntN(3) == 0 // the list of members cannot be empty
+	s.Lifetime = choose(rng, 10, s.MaxLifetime, s.MaxLifetime)
+	if s.MaxLifetime < 100 && (rng.IntN(3) > 0 || !slices.Contains(s.Keeps, "all")) {
+		s.AnchorKeep = s.MaxLifetime + 4
+	}
+	for range maxPeers {
+		s.LatencyMillis = append(s.LatencyMillis, choose(rng, 1, 5, 40))
+	}
+	return s
+}
+
+func choose[T any](rng *rand.Rand, values ...T) T { return values[rng.IntN(len(values))] }
+
+// variant returns the value that a step's argument selects.
+func variant[T any](arg int, values ...T) T { return values[arg%len(values)] }

@@ -1,0 +1,410 @@
+package malicious
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/marcopolo/simnet"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/genesis"
+	"grapevine/internal/hooks/intercept"
+	"grapevine/internal/test/generators/explore"
+	"grapevine/ledger"
+	"grapevine/node"
+	"grapevine/ordering"
+	"grapevine/p2p"
+	"grapevine/p2p/wire"
+)
+
+// world is the network of a case.
+type world struct {
+	t       *testing.T
+	setup   setup
+	began   time.Time
+	genesis *genesis.Genesis
+	history []*chain.Checked
+	state   *chain.State // after the history
+	limits  block.Limits // upper bounds for all messages
+	net     *simnet.Simnet
+	ids     []wire.PeerID  // by peer, also of those that may join
+	numbers map[string]int // of the peers, by IP address
+	peers   []*peer
+	member  *member
+	nonce   uint64
+	healed  atomic.Bool // no packets are lost any more
+
+	orderers       []block.PublicKey // when the case begins
+	decodeOrdering func([]byte) error
+	chain          map[uint64]block.ID  // the blocks above the history
+	writerToggles  []uint64             // heights of the blocks that have removed the member from the writers, or added it
+	owed           map[block.ID]receipt // until the transaction is committed or expires, or a peer without a journal stops
+}
+
+// peer is a node and what outlives its restarts.
+type peer struct {
+	number   int
+	config   node.Config
+	node     *node.Node
+	offline  atomic.Int32   // the number of its present outages
+	pruned   bool           // by a step
+	read     uint64         // the height up to which its blocks have been checked
+	stop     func()         // nil while the node is stopped
+	sent     []atomic.Int64 // bytes of packets, by receiver
+	accepted sync.Map       // the time.Time at which it has first accepted a block, by height
+}
+
+func (p *peer) ledgerConfig() ledger.Config {
+	c := ledger.Config{Genesis: p.config.Genesis, Memory: p.config.Memory}
+	if p.config.Dir != "" {
+		c.Dir = filepath.Join(p.config.Dir, "ledger")
+	}
+	return c
+}
+
+func newWorld(t *testing.T, s setup) *world {
+	w := &world{t: t, setup: s, began: time.Now(), numbers: map[string]int{}}
+	w.net = &simnet.Simnet{LatencyFunc: w.latency}
+	w.chain, w.owed = map[uint64]block.ID{}, map[block.ID]receipt{}
+	for i := range len(s.Keep) + maxJoins {
+		w.ids = append(w.ids, p2p.PeerIDFromKey(keyOf(i).Public()))
+		w.numbers[string(ipOf(i).To4())] = i
+	}
+	w.makeGenesis()
+	w.member = &member{w: w, counts: map[string]int{}, forged: map[block.ID]string{}, mutator: mutator{
+		w: w, parser: parser{network: w.genesis.ID(), key: keyOf(0), forge: s.Role != soleOrderer || s.Equivocate}, corpus: corpus{},
+	}}
+	w.makeHistory()
+	if s.Lasting == nil {
+		w.member.recordSamples(w.history)
+	}
+	w.net.Start()
+	for i, keep := range s.Keep {
+		p := w.addPeer(s.History, keep)
+		for other := range i {
+			p.config.Bootstrap = append(p.config.Bootstrap, w.address(other))
+		}
+		if s.Neighbours > 0 && i > 2 {
+			p.config.Bootstrap = p.config.Bootstrap[:2]
+		}
+	}
+	for _, p := range w.peers {
+		w.start(p)
+	}
+	return w
+}
+
+func (w *world) must(err error) {
+	if w.t.Helper(); err != nil {
+		w.t.Log(err)
+		explore.Fail("the generator has failed", "%v", err)
+	}
+}
+
+func (w *world) logf(format string, args ...any) {
+	fmt.Printf("%7.3f %s\n", time.Since(w.began).Seconds(), fmt.Sprintf(format, args...))
+}
+
+func ipOf(peer int) net.IP { return simnet.IntToPublicIPv4(peer) }
+
+func (w *world) numberOf(a net.Addr) int { return w.numbers[string(a.(*net.UDPAddr).IP.To4())] }
+
+// latency returns the one-way delay of a packet.
+func (w *world) latency(p *simnet.Packet) time.Duration {
+	c := w.setup.Lasting
+	if c == nil || c.Near && (w.numberOf(p.From) == 0 || w.numberOf(p.To) == 0) {
+		return 5 * time.Millisecond
+	}
+	return millis(c.Delay)
+}
+
+func listenAddress(peer int) string { return fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", ipOf(peer)) }
+
+func (w *world) address(peer int) string { return listenAddress(peer) + "/p2p/" + string(w.ids[peer]) }
+
+// successor returns the peer that can replace the member as an orderer.
+func (w *world) successor() int { return w.setup.Orderers }
+
+// indexOf returns a peer's index among the orderers at the start of the case. Any other peer claims the first one.
+func (w *world) indexOf(peer int) int { return max(0, slices.Index(w.orderers, keyOf(peer).Public())) }
+
+// mayOrder reports whether a peer is an honest orderer, or can become one.
+func (w *world) mayOrder(peer int) bool {
+	_, present := w.setup.orderers()
+	return peer != 0 && slices.Contains(present, peer) || w.setup.Role == orderer && peer == w.successor()
+}
+
+// addPeer adds a stopped peer that has the history up to a height.
+func (w *world) addPeer(height, keep uint64) *peer {
+	i := len(w.peers)
+	p := &peer{number: i, sent: make([]atomic.Int64, len(w.ids)), config: node.Config{
+		Genesis: w.genesis, Key: keyOf(i), Seed: uint64(i + 1), Keep: ledger.Keep{Blocks: keep}, Neighbours: w.setup.Neighbours,
+		Listen: []string{listenAddress(i)}, SourceIP: ipOf(i), ListenPacket: w.listener(i), Logger: w.logger(i),
+		Cutter: ordering.CutterConfig{Timeout: 100 * time.Millisecond}, NewChain: true, ResetLock: true,
+		Tags: map[string]string{"name": fmt.Sprint("peer-", i), "role": "test"},
+	}}
+	if c := w.setup.Lasting; c != nil {
+		p.config.Cutter, p.config.RoundTimeout = ordering.CutterConfig{MaxTxs: c.BlockTxs}, roundTimeout
+		p.config.OnAccepted = func(a node.Accepted) { p.accepted.LoadOrStore(a.Height, time.Now()) }
+	}
+	if w.setup.Disk && (w.mayOrder(i) || i == 0 && w.setup.Lasting != nil) { // without a disk the member would begin to vote before the others
+		p.config.Dir = w.t.TempDir()
+	} else {
+		p.config.Memory = ledger.NewMemory()
+	}
+	w.fillLedger(p, height)
+	w.peers = append(w.peers, p)
+	return p
+}
+
+const sendsMalformed = "an honest peer sends a malformed message"
+
+// logger prints the errors of an honest node, which often explain a finding.
+func (w *world) logger(peer int) *slog.Logger {
+	level := slog.LevelError
+	if os.Getenv("GRAPEVINE_TEST_LOG") != "" {
+		level = slog.LevelDebug
+	} else if peer == 0 {
+		return nil
+	}
+	check := func(_ []string, a slog.Attr) slog.Attr {
+		if peer != 0 && a.Key == slog.MessageKey && a.Value.String() == "message of a size that peers refuse" { // no hook sees it
+			explore.Fail(sendsMalformed, "peer %d: %s", peer, a.Value)
+		}
+		return a
+	}
+	return slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: level, ReplaceAttr: check})).With("node", peer)
+}
+
+// link is a peer's socket. It drops the packets to peers that have no link to it, and all during an outage.
+type link struct {
+	*simnet.SimConn
+	w       *world
+	owner   *peer
+	blocked []net.IP
+}
+
+func (l *link) WriteTo(packet []byte, to net.Addr) (int, error) {
+	if !l.w.healed.Load() && (l.owner.offline.Load() > 0 || slices.ContainsFunc(l.blocked, to.(*net.UDPAddr).IP.Equal)) {
+		return len(packet), nil
+	}
+	l.owner.sent[l.w.numberOf(to)].Add(int64(len(packet)))
+	return l.SimConn.WriteTo(packet, to)
+}
+
+func (w *world) listener(peer int) func(*net.UDPAddr) (net.PacketConn, error) {
+	speed := simnet.LinkSettings{BitsPerSecond: 50 * simnet.Mibps}
+	if c := w.setup.Lasting; c != nil {
+		speed.BitsPerSecond = c.Mbits * simnet.Mibps
+	}
+	var blocked []net.IP
+	if w.setup.Remote && peer == len(w.setup.Keep)-1 {
+		speed.BitsPerSecond /= 25
+		for i := range peer {
+			if w.mayOrder(i) {
+				blocked = append(blocked, ipOf(i))
+			}
+		}
+	}
+	return func(a *net.UDPAddr) (net.PacketConn, error) {
+		return &link{w.net.NewEndpoint(a, simnet.NodeBiDiLinkSettings{Uplink: speed, Downlink: speed}), w, w.peers[peer], blocked}, nil
+	}
+}
+
+func (w *world) start(p *peer) {
+	if p.stop != nil {
+		return
+	}
+	p.config.Registry = prometheus.NewRegistry()
+	n, err := node.New(p.config)
+	if err != nil {
+		explore.Fail("an honest node cannot start", "peer %d: %v", p.number, err)
+	}
+	p.config.NewChain, p.config.ResetLock = false, false
+	synctest.Wait() // lets the host settle before the first dial
+	hooks := intercept.Hooks{Penalty: func(offender wire.PeerID, offence, detail string) bool {
+		if offender != w.ids[0] {
+			explore.Fail("an honest peer is penalized: "+offence, "peer %d penalizes peer %d: %s", p.number, slices.Index(w.ids, offender), detail)
+		}
+		return !w.setup.Strict
+	}, Outgoing: func(to wire.PeerID, lane wire.Lane, msg []byte) [][]byte {
+		if to != w.ids[0] && !(frame{lane, msg}).wellFormed(w) { // the member may get its own nonsense back
+			explore.Fail(sendsMalformed, "peer %d, lane %s, %d bytes: %.64x", p.number, lane, len(msg), msg)
+		}
+		return [][]byte{msg}
+	}}
+	if p.number == 0 {
+		hooks = w.member.hooks()
+	}
+	ctx, cancel := context.WithCancel(intercept.With(w.t.Context(), hooks))
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		if err := n.Run(ctx); p.number != 0 && (err != nil || ctx.Err() == nil) {
+			explore.Fail("an honest node has ended: "+withoutNumbers(err), "peer %d: %v", p.number, err)
+		}
+	}()
+	p.node, p.stop = n, func() {
+		cancel()
+		<-ended
+	}
+	synctest.Wait() // for Attach
+}
+
+func (w *world) stop(p *peer) {
+	if p.stop != nil {
+		w.checkNotHalted(p)
+		p.stop()
+		p.stop = nil
+		maps.DeleteFunc(w.owed, func(_ block.ID, r receipt) bool { return r.peer == p && p.config.Dir == "" })
+	}
+}
+
+// honest returns the honest peers that run.
+func (w *world) honest() []*peer {
+	return slices.DeleteFunc(slices.Clone(w.peers[1:]), func(p *peer) bool { return p.stop == nil })
+}
+
+// highest returns the running peer with the longest chain.
+func (w *world) highest() *peer {
+	best := w.peers[0]
+	for _, p := range w.honest() {
+		if best.number == 0 || p.node.Tip().Height > best.node.Tip().Height {
+			best = p
+		}
+	}
+	return best
+}
+
+// run runs a step. A step for a peer that has not joined, or does not run, applies to none or to another one.
+func (w *world) run(s step) {
+	p := w.peers[s.Peer%len(w.peers)]
+	switch s.Do {
+	case send:
+		w.await(3*time.Second, func() bool { return w.setup.Strict || len(w.peers[0].node.Neighbours()) > 0 })
+		w.member.sendVariants(s)
+		return
+	case sendSweeps:
+		w.member.sendSweeps(s)
+		return
+	case mark:
+		w.member.sendMarkers(s)
+		return
+	case write:
+		w.member.sendPayloads(s)
+		return
+	case vote, lead, echo, sweep, replace, precede, follow, redirect, delay, withhold:
+		w.member.adopt(s)
+		return
+	}
+	w.logf("%+v", s)
+	switch s.Do {
+	case submit, submitCold:
+		w.submit(p, s)
+	case stop, restart:
+		if p.number != 0 && (w.setup.Disk || !w.mayOrder(p.number)) { // an orderer without a disk would forget what it has signed
+			w.stop(p)
+		}
+		if s.Do == restart {
+			w.start(p)
+		}
+	case start:
+		for _, p := range w.peers {
+			w.start(p)
+		}
+	case crown:
+		w.crown(true)
+	case expectProgress:
+		w.expectProgress(p)
+	case join:
+		w.join(p, s)
+	case outage:
+		p.offline.Add(1)
+		time.AfterFunc(time.Duration(s.Count)*time.Millisecond, func() { p.offline.Add(-1) })
+	case prune:
+		if p.stop != nil && p.number != archive {
+			p.pruned = true
+			w.must(p.node.PruneNow(ledger.Keep{Blocks: uint64(s.Count)}))
+		}
+	case changeRules:
+		w.submitChange(chain.Step{Action: chain.SetMaxBlockTxs, Value: 1000 + w.nonce})
+	case toggleWriter:
+		w.toggleWriter()
+	case dismiss:
+		if w.setup.Role == orderer {
+			w.submitChange(chain.Step{Action: chain.RemoveOrderer, Key: keyOf(0).Public()}, chain.Step{Action: chain.AddOrderer, Key: keyOf(w.successor()).Public()})
+		}
+	}
+	time.Sleep(s.duration())
+}
+
+// submit submits transactions. A peer that is behind may refuse them.
+func (w *world) submit(p *peer, s step) {
+	txs := make([]*block.Tx, s.Count)
+	for i := range txs {
+		txs[i] = w.tx(w.highest().node.Tip().Height, s.Bytes)
+	}
+	if s.Do == submit {
+		if p.stop != nil {
+			verdicts, _ := p.node.Submit(w.t.Context(), txs)
+			w.noteVerdicts(p, txs, verdicts)
+		}
+		return
+	}
+	_, present := w.setup.orderers()
+	for _, i := range present {
+		if w.peers[i].stop != nil {
+			w.peers[i].node.Offer(time.Now().Add(-time.Second), txs) // so early that the orderer takes them for widely known
+		}
+	}
+}
+
+func (w *world) submitChange(steps ...chain.Step) {
+	n := w.highest().node
+	rules := n.Draft(time.Now(), block.PublicKey{}, []*block.Tx{w.tx(0, 0)}).Params
+	_, _ = n.Submit(w.t.Context(), []*block.Tx{w.member.learn(w.change(rules, steps...))})
+}
+
+func (w *world) join(first *peer, s step) {
+	if len(w.peers) == len(w.ids) {
+		return
+	}
+	if w.setup.Role == formerSoleOrderer { // to a peer below the handover it is the present one, and can show any chain
+		s.Height = max(s.Height, w.setup.handover())
+	}
+	if s.Height > 0 && !w.setup.hasArchive() { // a peer that keeps all blocks would rightly wait for the next one for ever
+		s.Count = smallKeep
+		if s.Height+3*smallKeep > w.setup.History { // and so would one that misses fewer blocks than it keeps
+			s.Height = w.setup.History
+		}
+	}
+	p := w.addPeer(s.Height, uint64(s.Count))
+	p.config.Bootstrap = []string{w.address(first.number)}
+	if s.Trust > 0 && w.setup.hasArchive() { // it cannot begin at a snapshot above the trusted block
+		p.config.Trust = w.history[s.Trust-1].Block.Tip()
+	}
+	w.start(p)
+}
+
+// await waits until a condition holds, and reports whether it has.
+func (w *world) await(most time.Duration, condition func() bool) bool {
+	for end := time.Now().Add(most); !condition(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			return false
+		}
+	}
+	return true
+}

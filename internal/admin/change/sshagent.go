@@ -18,7 +18,7 @@ import (
 // maxAgentMessage is the size of the largest message that Sign passes on. OpenSSH's agent exits on a request of more than 256 KiB.
 const maxAgentMessage = 255 << 10
 
-// agentSigner signs with one key of an agent.
+// agentSigner signs with an Ed25519 key that ssh-agent holds.
 type agentSigner struct {
 	socket string
 	public block.PublicKey

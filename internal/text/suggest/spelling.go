@@ -1,3 +1,6 @@
+// Package suggest writes what error messages suggest: corrections of misspelt keys, flags and names, and commands to paste into a shell.
+//
+// This package is for contributors.
 package suggest
 
 import (

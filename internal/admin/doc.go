@@ -1,0 +1,9 @@
+// Package admin groups the packages that do the work of operators and administrators, for the commands and the public package home.
+//
+//   - change: changes of a network's rules
+//   - newhome: the creation of a home
+//   - recovery: the replacement of lost orderers
+//   - served: the verification of the chain that a node serves
+//
+// This package is for contributors, and has no code of its own.
+package admin

@@ -1,0 +1,8 @@
+// Package api groups the packages that serve the public package api.
+//
+//   - access: tokens, certificates and scopes
+//   - cause: the refusal's code for each error of a node
+//   - gateway: CometBFT's RPC
+//
+// This package is for contributors, and has no code of its own.
+package api

@@ -1,0 +1,9 @@
+// Package lab groups the packages that experiments with real processes share. The program peer links none of them.
+//
+//   - cometbft: builds the programs to compare with
+//   - history: checks that what clients saw is linearizable
+//   - leaderfaults: faulty leaders under load
+//   - median: summarizes measurements
+//
+// This package is for contributors, and has no code of its own.
+package lab

@@ -1,0 +1,8 @@
+// Package ordering groups the packages that make the decisions of an orderer. They are cores, which the public package ordering and the
+// simulator drive.
+//
+//   - bft: agreement among Byzantine orderers, the default protocol
+//   - cutting: when to cut a block
+//
+// This package is for contributors, and has no code of its own.
+package ordering

@@ -1,0 +1,6 @@
+// Package p2p groups the packages that the public package p2p shares with the laboratory.
+//
+//   - libp2phost: hosts and their transports
+//
+// This package is for contributors, and has no code of its own.
+package p2p

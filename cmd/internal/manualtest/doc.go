@@ -1,4 +1,4 @@
-// Package manualtest has the tests of the manual as its readers use it: they search it, and they paste its commands into a shell.
+// Package manualtest has the tests of the manual as its readers use it: they paste its commands into a shell.
 // It is for contributors, and exports nothing. Package internal/test/archtest compares the manual's links and tables with the code.
 //
 // Each script in testdata sets up a small network, and runs blocks of commands from the manual's own text on it:

@@ -19,7 +19,6 @@ const root = "../../.."
 type section struct {
 	page   string   // from the module's root
 	anchor string   // the heading's name in links
-	text   string   // includes the heading and the blocks
 	blocks []string // the commands of each shell block, without prompts and output
 }
 
@@ -44,7 +43,6 @@ func parse(page, text string) []section {
 			sections = append(sections, section{page: page, anchor: strings.ReplaceAll(notInAnchor.ReplaceAllString(title, ""), " ", "-")})
 		}
 		s := &sections[len(sections)-1]
-		s.text += line
 		info, fence := strings.CutPrefix(strings.TrimSpace(line), "```")
 		switch {
 		case fence && !fenced:

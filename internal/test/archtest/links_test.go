@@ -16,7 +16,6 @@ var laboratory = []struct{ path, why string }{
 	{"github.com/cometbft", "ABCI and its RPC are spoken without CometBFT's code"},
 	{"github.com/cosmos", "an application is another process"},
 	{"gonum.org", "a node draws nothing"},
-	{"github.com/go-echarts", "a node draws nothing"},
 	{"github.com/anishathalye/porcupine", "a node checks no histories"},
 	{"grapevine/cmd/lab", "the laboratory has a program of its own"},
 	{"grapevine/testnet/baseline", "a node speaks one protocol"},

@@ -17,7 +17,6 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/deadline"
 	"grapevine/internal/ordering/bft"
-	"grapevine/internal/ordering/cutting"
 	"grapevine/mempool"
 	"grapevine/ordering/internal/logfile"
 	"grapevine/ordering/raft"
@@ -42,7 +41,7 @@ type ReplicaConfig struct {
 	Key    sig.Key
 	Pool   *mempool.Pool // for each block, the caller must call Pool.Committed after the ledger has appended the block
 	Cutter CutterConfig
-	Peers  cutting.Peers // as in SoloConfig; may be nil
+	Peers  Peers // as in SoloConfig; may be nil
 	// RoundTimeout is the least time for which the orderers of BFT wait for a block before they replace the leader. They wait longer
 	// while the network is slow. They also replace a leader that leaves a transaction out for twice the time-out.
 	// Zero means 1 s, or Cutter.Timeout plus 700 ms if that is set.

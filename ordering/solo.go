@@ -11,7 +11,6 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
-	"grapevine/internal/ordering/cutting"
 	"grapevine/mempool"
 )
 
@@ -22,7 +21,7 @@ type SoloConfig struct {
 	Pool   *mempool.Pool // required; for each block, the caller must call Pool.Committed after the ledger has appended the block
 	Cutter CutterConfig
 	// Peers is the result of dissemination.Driver.Peers. If it is nil, the orderer does not pace its blocks by the other peers.
-	Peers cutting.Peers
+	Peers Peers
 
 	// State returns the state of the chain: its tip, and the rules for the next block. If State is nil, Genesis and Tip
 	// are required, and the rules never change.

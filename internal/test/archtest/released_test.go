@@ -2,6 +2,7 @@ package archtest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -13,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -44,7 +46,7 @@ func TestReleasedAPI(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(text)) {
-			what, name, _ := strings.Cut(strings.TrimSpace(line), " ")
+			what, name, _ := strings.Cut(publicNames.Replace(strings.TrimSpace(line)), " ")
 			name, of, _ := strings.Cut(name, " ")
 			offered[what+" "+name] = of
 		}
@@ -55,6 +57,20 @@ func TestReleasedAPI(t *testing.T) {
 		}
 	}
 }
+
+// publicNames has the public names of the internal types that a release recorded by their paths.
+var publicNames = strings.NewReplacer("internal/cutting.Peers", "ordering.Peers", "internal/cutting.Network", "ordering.Network")
+
+// Programs cannot import an internal package, and a record of its path would keep it from moving.
+func TestExposedTypesHavePublicNames(t *testing.T) {
+	for _, line := range exportedAPI(t) {
+		if name := internalType.FindString(line); name != "" {
+			t.Errorf("%s has no public name: declare an alias in a public package. It is exposed by\n\t%s", name, line)
+		}
+	}
+}
+
+var internalType = regexp.MustCompile(`[\w/]*\binternal/[\w/]+\.\w+`)
 
 // superseded lists what the first release exported and the second had already replaced by other types, so that no deprecated
 // name can bring it back: how a block arrived is described by arrival.Accepted now.
@@ -70,7 +86,7 @@ func isPublic(dir, name string) bool {
 	return name != "main" && parts[0] != "cmd" && !slices.Contains(parts, "internal")
 }
 
-// exportedAPI returns a line for each thing that the public packages export, sorted.
+// exportedAPI returns a line for each thing that the public packages export, sorted. An internal type is written as its public alias.
 func exportedAPI(t *testing.T) []string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-json=ImportPath,Name,Export", "./...")
@@ -95,6 +111,7 @@ func exportedAPI(t *testing.T) []string {
 	}
 	from := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 	var lines []string
+	aliases := map[string]string{}
 	for _, dir := range public {
 		pkg, err := from.Import(modulePrefix + dir)
 		if err != nil {
@@ -103,8 +120,14 @@ func exportedAPI(t *testing.T) []string {
 		for _, name := range pkg.Scope().Names() {
 			if o := pkg.Scope().Lookup(name); o.Exported() {
 				lines = append(lines, described(dir, o)...)
+				if t, is := o.(*types.TypeName); is && t.IsAlias() {
+					aliases[written(types.Unalias(t.Type()))] = dir + "." + name
+				}
 			}
 		}
+	}
+	for i, line := range lines {
+		lines[i] = internalType.ReplaceAllStringFunc(line, func(name string) string { return cmp.Or(aliases[name], name) })
 	}
 	slices.Sort(lines)
 	return slices.Compact(lines)

@@ -1,4 +1,7 @@
-"""Makes the calls that internal/test/clientsuite requests. Requests and replies are lines of JSON, whose fields its driver_test.go describes."""
+"""Makes the calls that internal/test/clientsuite requests.
+
+Requests and replies are lines of JSON, whose fields its driver_test.go describes.
+"""
 
 import base64
 import json

@@ -69,7 +69,7 @@ var exact = map[string]struct{ imports, why string }{
 	"dissemination/txs":               {"block dissemination/deadline p2p/wire", "a core: hashes, no transactions, no network"},
 	"dissemination/fresh":             {"block dissemination/arrival dissemination/deadline dissemination/effect dissemination/message dissemination/txs internal/ordering/cutting p2p/wire", "a core: IDs, places and sizes, no payloads, no network"},
 	"dissemination/spread":            {"block coding dissemination/deadline dissemination/effect dissemination/message p2p/wire", "a core: numbers of leaves, no bytes, no network"},
-	"dissemination/catchup":           {"dissemination/deadline dissemination/effect dissemination/message p2p/wire", "a core: heights and peers, no blocks, no network"},
+	"dissemination/catchup":           {"block dissemination/deadline dissemination/effect dissemination/message p2p/wire", "a core: heights, IDs and peers, no bodies, no network"},
 	"dissemination/observe":           {"block dissemination/arrival dissemination/deadline dissemination/effect dissemination/message p2p/wire", "a core: what blocks' arrivals are told to whom, no clock, no network"},
 	"dissemination/protocol":          {"block dissemination/arrival dissemination/catchup dissemination/deadline dissemination/effect dissemination/fresh dissemination/message dissemination/observe dissemination/spread internal/ordering/cutting p2p/wire", "a peer's behaviour, once: no driver decides"},
 	"internal/dissemination/finality": {"block chain dissemination/deadline dissemination/message p2p/wire", "a core: verified seals and headers, no signatures to check, no ledger, no network"},

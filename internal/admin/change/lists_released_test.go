@@ -15,7 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/keytext"
+	"grapevine/internal/text/keytext"
 )
 
 // The keys of the first test of RFC 8032, and of RFC 8410, section 10.1.

@@ -74,10 +74,10 @@ func (r *Runner) checkInTurn(ctx context.Context, t *turn, unit []*block.Tx, lat
 			return nil, err
 		}
 		list, err := read(ctx, t, "Check", func() ([]app.Result, error) {
-			switch {
-			case r.checkState() == 0:
+			if r.checkState() == 0 {
 				return r.callCheck(r.cfg.App.Check, unit)
-			case r.recheckUnit():
+			}
+			if t.isRecheck = r.recheckUnit(); t.isRecheck {
 				return nil, nil
 			}
 			return r.checkUncounted(unit)
@@ -168,7 +168,7 @@ func (r *Runner) recheckWhileIdle(ctx context.Context) {
 			if _, err := r.enter(ctx, ctx, t, 0); err != nil || !r.wantsRecheck() {
 				break
 			}
-			r.recheckUnit()
+			t.isRecheck = r.recheckUnit()
 		}
 		t.leave()
 		select {

@@ -31,6 +31,7 @@ const (
 //     for each other queue in use. So busy queues get equal time, and a call waits for about one call of each other queue.
 //   - The loop has the application alone, and goes first: before a query at once, and before an earlier check after checkGrace.
 //   - Checks continue while the loop waits for queries. So a check does not wait for a query through a block.
+//   - A client whose overdue call has kept others out gets no turn for as long again: see rests.
 type gate struct {
 	conditions func() conditions
 
@@ -40,6 +41,7 @@ type gate struct {
 	tickets  uint64              // counts the entries into queues
 	claim    *claim              // nil: the loop does not wait
 	isLocked bool                // by the loop
+	rests    rests
 }
 
 // conditions say which readers the application can take now.
@@ -75,6 +77,8 @@ type turn struct {
 	gate    *gate
 	key     queueKey
 	granted chan struct{} // closed when the reader may call; nil: it neither waits nor runs
+	// isRecheck means that its last call had pending transactions, whose cost its client has not chosen.
+	isRecheck bool
 
 	// The gate's mutex guards these.
 	isRunning           bool
@@ -138,11 +142,13 @@ func (t *turn) remove(now time.Time) {
 	q := g.queues[t.key]
 	if t.granted = nil; !t.isRunning {
 		q.waiting = slices.DeleteFunc(q.waiting, func(other *turn) bool { return other == t })
+		g.rests.gaveUp(t.key.client)
 		return
 	}
 	t.isRunning = false
 	q.running--
 	g.running[t.key.kind]--
+	g.rests.ended(t.key.client, now.Sub(t.since), t.isRecheck)
 	others := 0
 	for _, other := range g.queues {
 		if other != q && other.isInUse() {
@@ -168,6 +174,7 @@ func (g *gate) change(do func(now time.Time)) {
 		q.waiting, t.isRunning, t.since = q.waiting[1:], true, now
 		q.running++
 		g.running[t.key.kind]++
+		g.rests.began(t.key.client)
 		close(t.granted)
 	}
 	if g.claim != nil && g.isIdle() {
@@ -186,7 +193,7 @@ func (g *gate) next(now time.Time) (best *queue) {
 		if !q.isInUse() && !q.due.After(now) {
 			delete(g.queues, key)
 		}
-		if len(q.waiting) == 0 || q.running == maxOfClient || !g.admits(now, c, q.waiting[0]) {
+		if len(q.waiting) == 0 || q.running == maxOfClient || g.rests.isResting(key.client, now) || !g.admits(now, c, q.waiting[0]) {
 			continue
 		}
 		t := q.waiting[0]
@@ -236,6 +243,11 @@ func (g *gate) tryLock() bool {
 }
 
 func (g *gate) unlock() { g.change(func(time.Time) { g.claim, g.isLocked = nil, false }) }
+
+// afterInfo tells the gate how long Info has taken. The loop holds the gate.
+func (g *gate) afterInfo(took time.Duration) {
+	g.change(func(now time.Time) { g.rests.settle(now, took) })
+}
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {

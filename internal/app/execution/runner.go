@@ -84,7 +84,7 @@ type Runner struct {
 func New(cfg Config) *Runner {
 	r := &Runner{cfg: cfg, health: newHealth(cfg.Logger), refused: refusedBlock{path: cfg.RefusedFile}}
 	r.calls, r.endCalls = context.WithCancel(context.Background())
-	r.gate = &gate{conditions: r.conditions, queues: map[queueKey]*queue{}}
+	r.gate = &gate{conditions: r.conditions, queues: map[queueKey]*queue{}, rests: newRests()}
 	cfg.Ledger.Retain(cfg.Ledger.Base())
 	return r
 }
@@ -155,7 +155,7 @@ func (r *Runner) synchronizeAfterReaders(ctx context.Context) error {
 	s, _ := r.health.now()
 	begun := time.Now()
 	err := r.synchronize(ctx)
-	if s.doubted {
+	if r.gate.afterInfo(time.Since(begun)); s.doubted {
 		r.turnEnd = r.turnEnd.Add(2 * time.Since(begun))
 	}
 	return err

@@ -117,12 +117,12 @@ func (c *Client) Info(ctx context.Context, network app.Network) (_ app.State, er
 // connect returns a session with all its connections. It begins a new one if the last has ended.
 func (c *Client) connect(ctx context.Context) (s *session, err error) {
 	s = c.session.Load()
+	isNew := s == nil || s.ctx.Err() != nil // first, so that no session is replaced before the cause of its end has been read
 	if s != nil && s.processEnded() {
 		if err := c.remember(c.memo.ofNewProcess()); err != nil {
 			return nil, err
 		}
 	}
-	isNew := s == nil || s.ctx.Err() != nil
 	if s == nil {
 		if c.noted, err = c.notes.read(); err != nil {
 			return nil, err

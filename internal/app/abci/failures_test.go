@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -148,4 +149,27 @@ func TestAbandonedForgeriesKeepNoTransactionOut(t *testing.T) {
 			t.Errorf("an hour later, the peer's problem is %v, and another client gets %v, %v", p.runner.Status().Problem, list, err)
 		}
 	})
+}
+
+// glimpsed is a context that calls after when it has first been looked at.
+type glimpsed struct {
+	context.Context
+	after func()
+}
+
+func (g glimpsed) Err() error        { defer g.after(); return g.Context.Err() }
+func (g glimpsed) Value(key any) any { defer g.after(); return g.Context.Value(key) }
+
+// Info follows a failed call at once, so the witness may end while the client decides whether it needs a new session.
+func TestRestartDuringInfoIsRecognized(t *testing.T) {
+	f := &fake{}
+	c, _ := connect(t, f.dial, t.TempDir())
+	execute(t, c, blockOf(1, "a"))
+	s := c.session.Load()
+	ended := s.ctx.Done()
+	s.ctx = glimpsed{s.ctx, sync.OnceFunc(func() { f.restart(); <-ended })}
+	c.Info(t.Context(), network) // it may fail
+	if _, err := c.Info(t.Context(), network); err != nil {
+		t.Error(err)
+	}
 }

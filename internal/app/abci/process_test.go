@@ -143,6 +143,52 @@ func (r resettable) Read(p []byte) (int, error) {
 	return n, err
 }
 
+func (r resettable) Write(p []byte) (int, error) {
+	n, err := r.Conn.Write(p)
+	if err == io.ErrClosedPipe {
+		err = &net.OpError{Op: "write", Net: "tcp", Err: syscall.ECONNRESET}
+	}
+	return n, err
+}
+
+// resetAtWrite is a connection that has been reset if isReset is set. Linux reports that to one system call, here the write, and gives
+// the read an ordinary end. The reader is the faster one.
+type resetAtWrite struct {
+	net.Conn
+	isReset *atomic.Bool
+	closed  context.Context
+	close   func()
+	peer    net.Conn
+}
+
+func (r resetAtWrite) Close() error { r.close(); return r.Conn.Close() }
+
+func (r resetAtWrite) Write(p []byte) (int, error) {
+	if !r.isReset.Load() {
+		return r.Conn.Write(p)
+	}
+	r.peer.Close()
+	<-r.closed.Done()
+	return 0, &net.OpError{Op: "write", Net: "tcp", Err: syscall.ECONNRESET}
+}
+
+func TestResetThatOnlyAWriteSeesIsNoRestart(t *testing.T) {
+	f, isReset := &fake{}, new(atomic.Bool)
+	c, _ := connect(t, func(ctx context.Context) (net.Conn, error) {
+		socket, err := f.dial(ctx)
+		if len(f.sockets) != 4 { // the first witness
+			return socket, err
+		}
+		closed, cancel := context.WithCancel(t.Context())
+		return resetAtWrite{socket, isReset, closed, cancel, f.sockets[3]}, err
+	}, t.TempDir())
+	execute(t, c, blockOf(1, "a"))
+	isReset.Store(true)
+	_, err := c.Info(t.Context(), network)
+	wantError(t, err, "closed the connection")
+	wantRestart(t, c, f)
+}
+
 // The application is on another machine. The network resets the connections during FinalizeBlock, and the process continues.
 func TestResetConnectionsAreNoRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

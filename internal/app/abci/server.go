@@ -17,7 +17,7 @@ import (
 	"grapevine/block"
 )
 
-// readTimeout ends the context of Check and Query, as the node does for an application in its own process.
+// readTimeout ends the context of a query or a unit of checks, as the node does for an application in its own process.
 const readTimeout = 5 * time.Second
 
 // server serves an application to Client.
@@ -57,6 +57,7 @@ func Serve(ctx context.Context, l net.Listener, a app.Application) error {
 // serve answers requests until the connection or the application fails. The node reports both.
 func (s *server) serve(ctx context.Context, socket net.Conn) {
 	r, w := bufio.NewReaderSize(socket, bufferSize), bufio.NewWriterSize(socket, bufferSize)
+	var deadline time.Time // of the checks and queries since the last Flush; zero: there are none
 	for {
 		kind, request, err := readFrame(r)
 		if err != nil {
@@ -65,8 +66,12 @@ func (s *server) serve(ctx context.Context, socket net.Conn) {
 		var response message
 		switch kind {
 		case flush.request:
+			deadline = time.Time{}
 		case checkTx.request, query.request:
-			response, err = s.read(ctx, kind, request)
+			if deadline.IsZero() {
+				deadline = time.Now().Add(readTimeout)
+			}
+			response, err = s.read(ctx, deadline, kind, request)
 		default:
 			response, err = s.advance(ctx, socket, kind, request)
 		}
@@ -91,15 +96,18 @@ func recoverAs(err *error) {
 }
 
 // read answers CheckTx and Query.
-func (s *server) read(ctx context.Context, kind protowire.Number, request message) (_ message, err error) {
+func (s *server) read(ctx context.Context, deadline time.Time, kind protowire.Number, request message) (_ message, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	defer recoverAs(&err)
 	if s.node == nil || s.executed { // the node has given this request up, and has continued
 		return encodeResult(app.Result{Code: 1, Log: "the application has no committed state now"}, txData), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+	if err := ctx.Err(); err != nil { // the node has given the unit up
+		return nil, err
+	}
 	if kind == query.request {
 		data, err := lastField(request, queryData)
 		if err != nil {

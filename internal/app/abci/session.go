@@ -45,11 +45,14 @@ func newSession() *session {
 	return s
 }
 
-// connect opens the connections that are missing or have ended, and replaces one on which a query hangs. They may lead to a later process,
-// until confirm has succeeded.
+// connect opens the connections that are missing or have ended, and replaces those whose last call was given up. They may lead to a later
+// process, until confirm has succeeded.
 func (s *session) connect(ctx context.Context, dial dialer) error {
 	if s.query != nil && s.query.awaitsAnswer() {
 		s.abandoned, s.query = append(s.abandoned, s.query), nil
+	}
+	if s.mempool != nil && s.mempool.awaitsAnswer() { // only with the extension, whose checks have no state
+		s.mempool.end(net.ErrClosed)
 	}
 	for _, to := range []**connection{&s.consensus, &s.mempool, &s.query, &s.witness} {
 		isWitness := to == &s.witness
@@ -72,6 +75,9 @@ func (s *session) open(socket net.Conn, isWitness bool) *connection {
 		s.running.Go(func() {
 			defer socket.Close()
 			err := run()
+			if isReset(err) {
+				c.wasReset.Store(true)
+			}
 			if isWitness || isSilent(err) {
 				s.end(err)
 			}
@@ -102,8 +108,11 @@ func (s *session) confirm(ctx context.Context) error {
 
 // processEnded reports whether the session has ended because its process has. Between two machines a firewall may send a reset too.
 func (s *session) processEnded() bool {
-	cause := context.Cause(s.ctx)
-	return s.answered && errors.Is(cause, errClosedByApp) && (!isReset(cause) || s.isLocal())
+	if !s.answered || !errors.Is(context.Cause(s.ctx), errClosedByApp) {
+		return false
+	}
+	s.running.Wait() // only one system call learns of a reset: if that is a write, the read sees an ordinary end
+	return !s.witness.wasReset.Load() || s.isLocal()
 }
 
 func (s *session) close() {
@@ -132,6 +141,7 @@ type connection struct {
 	pending chan *call // written or being written
 
 	written, answered atomic.Uint64 // numbers of calls
+	wasReset          atomic.Bool
 }
 
 func (c *connection) awaitsAnswer() bool {

@@ -13,7 +13,7 @@ import (
 
 	"grapevine/app"
 	"grapevine/block"
-	"grapevine/internal/execution"
+	"grapevine/internal/app/execution"
 )
 
 // wantShare submits a cheap transaction every 250 ms for two minutes, and fails unless a third of them are accepted. If isBusy is set, it

@@ -61,6 +61,9 @@ type SignedHeader struct {
 	Signature Signature
 }
 
+// HasHistory reports whether the header's version has the field History, by which it commits to all blocks below it.
+func (h *Header) HasHistory() bool { return h.Version >= HeaderVersion3 }
+
 // AppendTo appends the canonical encoding to b.
 func (h *Header) AppendTo(b []byte) []byte {
 	b = append(b, h.Version)
@@ -79,7 +82,7 @@ func (h *Header) AppendTo(b []byte) []byte {
 		b = binary.BigEndian.AppendUint32(b, h.Symbols)
 		b = binary.BigEndian.AppendUint32(b, h.ListSize)
 	}
-	if h.Version >= HeaderVersion3 {
+	if h.HasHistory() {
 		b = append(b, h.History[:]...)
 		b = append(b, h.flags())
 	}
@@ -148,7 +151,7 @@ func DecodeHeader(b []byte) (Header, error) {
 	if h.Version >= headerCoded {
 		h.Symbols, h.ListSize = binary.BigEndian.Uint32(b[190:]), binary.BigEndian.Uint32(b[194:])
 	}
-	if h.Version >= HeaderVersion3 {
+	if h.HasHistory() {
 		if b[230] > flagClosing {
 			return Header{}, fmt.Errorf("%w header: flags are %#x, want 0 or %d", ErrMalformed, b[230], flagClosing)
 		}

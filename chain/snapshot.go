@@ -142,7 +142,7 @@ func (s *State) begin(from *Snapshot) (*State, error) {
 		return nil, err
 	}
 	next := &State{Tip: h.Header.Tip(), sets: s.sets}
-	if h.Version != block.HeaderVersion3 {
+	if !h.HasHistory() {
 		if len(from.Roots) > 0 {
 			return nil, errors.New("it has a history, and the headers of this network have none")
 		}

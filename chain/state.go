@@ -185,7 +185,7 @@ func (s *State) Draft(nowNano int64, producer block.PublicKey, txs []*block.Tx) 
 func (s *State) DraftBlock(nowNano int64, producer block.PublicKey, txs []*block.Tx) *block.Block {
 	r := s.Rules()
 	b := block.DraftBlock(r.Network, r.Limits, s.Tip, nowNano, producer, txs)
-	if h := b.Header; h.Version == block.HeaderVersion3 {
+	if h := b.Header; h.HasHistory() {
 		h.Params, h.History = r.Number, s.history.Root()
 		return b.WithHeader(block.SignedHeader{Header: h})
 	}
@@ -218,7 +218,7 @@ func (s *State) Apply(c *Checked, committed func(block.ID) (uint64, error)) (*St
 	if err := b.CheckParent(s.Tip); err != nil {
 		return nil, refusal(b, ErrInvalid, "%w", err)
 	}
-	if b.Version == block.HeaderVersion3 && b.History != s.history.Root() {
+	if b.HasHistory() && b.History != s.history.Root() {
 		return nil, refusal(b, ErrInvalid, "its history has the root %s, the chain's is %s", b.History.Short(), s.history.Root().Short())
 	}
 	for _, t := range b.Txs {
@@ -236,7 +236,7 @@ func (s *State) Apply(c *Checked, committed func(block.ID) (uint64, error)) (*St
 // after returns the state after a valid block.
 func (s *State) after(b *block.Block) (*State, error) {
 	next := &State{Tip: b.Tip(), sets: s.sets}
-	if b.Version == block.HeaderVersion3 {
+	if b.HasHistory() {
 		next.history, next.nodes = s.history.Append(b.ID())
 	}
 	if b.Closing {

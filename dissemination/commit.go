@@ -65,7 +65,7 @@ func (d *Driver) startProposal(b *block.Block) (<-chan error, error) {
 
 // lacksHistory reports whether a header should commit to the chain's history, and does not. No history has the root zero.
 func lacksHistory(s *chain.State, h *block.Header) bool {
-	isRequired := h.Version == block.HeaderVersion3 || s.Amendable() && h.Height > s.Tip.Height
+	isRequired := h.HasHistory() || s.Amendable() && h.Height > s.Tip.Height
 	return isRequired && h.History == block.ID{}
 }
 

@@ -37,7 +37,7 @@ func (p *Proof) Block() *block.Header {
 // HeadHeight returns the height of the block that a proof should have as its head. The tip has the signatures of the current orderers,
 // which prove more than those of former ones. But only headers of version 3 prove the blocks below them.
 func HeadHeight(tip, h *block.Header) uint64 {
-	if h.Version < block.HeaderVersion3 {
+	if !h.HasHistory() {
 		return h.Height
 	}
 	return tip.Height

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +18,9 @@ import (
 	"grapevine/internal/api/access"
 	"grapevine/internal/client/apiconn"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/keytext"
+	"grapevine/internal/text/pemfile"
+	"grapevine/internal/text/textfile"
 )
 
 func certCommand() *cobra.Command {
@@ -130,6 +134,9 @@ func (c *certCreation) create() (certResult, error) {
 			next = "give clients the fingerprint, or the certificate"
 		}
 	}
+	if isSigningKey(certPath, keyPath) {
+		return certResult{}, cli.Refused(fmt.Errorf("%s may be the key of a peer, a writer or an administrator, which cannot be created again, and was not changed: choose another name with --out, or move the file away", keyPath))
+	}
 	for _, path := range []string{certPath, keyPath} {
 		if _, err := os.Lstat(path); err == nil && !c.replace {
 			return certResult{}, cli.Refused(fmt.Errorf("%s exists already, and was not changed: use --replace to replace it", path))
@@ -142,6 +149,15 @@ func (c *certCreation) create() (certResult, error) {
 	res := newCertResult(certPath, cert)
 	res.KeyFile, res.next = keyPath, next
 	return res, nil
+}
+
+// isSigningKey reports whether a file has a key that other commands accept, and that is not the certificate's. Both kinds are named *.key.
+func isSigningKey(certPath, keyPath string) bool {
+	file, _ := textfile.Read(keyPath, textfile.MaxSmall) // a missing file has no key
+	_, err := keytext.Seed(file)
+	_, hasPublic := errors.AsType[*keytext.NoSecret](err)
+	pair, _ := pemfile.ReadKeyPair(certPath, keyPath)
+	return (err == nil || hasPublic) && pair == nil
 }
 
 func certShowCommand() *cobra.Command {

@@ -24,14 +24,7 @@ func (c *Core) needed(ids []block.ID) []block.ID {
 // awaited appends the blocks for which the next vote or proposal waits. That is one block, that of the furthest phase. A new leader waits for
 // any of up to n − quorum + 1, since faulty orderers may name blocks that nobody has any more.
 func (c *Core) awaited(ids []block.ID) []block.ID {
-	prepared := c.now.quorums[Prepare]
-	if prepared != nil && c.off(commitInRound) {
-		ids = append(ids, prepared.Block)
-	}
-	p := c.offer()
-	if p != nil && c.off(onePrepare) {
-		ids = append(ids, p.Block)
-	}
+	prepared, p := c.now.quorums[Prepare], c.offer()
 	switch {
 	case c.now.decided != nil:
 		return append(ids, c.now.decided.Block)

@@ -16,8 +16,6 @@ type Config struct {
 	// Timeout is the least time for which a busy orderer waits for a decision. It should exceed the time for which a leader collects
 	// transactions, plus the transfer of a block, three delays and two syncs. Otherwise the orderers learn a longer one: see pace.go.
 	Timeout time.Duration
-
-	off rule
 }
 
 const (
@@ -78,8 +76,7 @@ type progress struct {
 
 // New returns an orderer whose ledger ends with parent. Stored is nil if it has no State.
 func New(now time.Time, cfg Config, set Set, parent Parent, stored *State) *Core {
-	c := &Core{cfg: cfg, heard: map[block.PublicKey]uint64{}}
-	c.outside = stored == nil && !c.off(waitForMarker)
+	c := &Core{cfg: cfg, outside: stored == nil, heard: map[block.PublicKey]uint64{}}
 	if stored != nil {
 		c.state, c.synced = *stored, *stored
 	}
@@ -89,8 +86,8 @@ func New(now time.Time, cfg Config, set Set, parent Parent, stored *State) *Core
 
 // Appended reports the ledger's last block after it has been synced, and the set for the next one. The ledger may have skipped blocks.
 func (c *Core) Appended(now time.Time, set Set, parent Parent) {
-	hasSameOrderers := slices.Equal(c.set.Orderers, set.Orderers) && (c.set.Start == set.Start || !c.off(termSpansRules))
-	isSameTerm := hasSameOrderers && c.parent.Producer == parent.Producer && !parent.IsInterrupted && (c.height == parent.Height || !c.off(termSpansBatches))
+	hasSameOrderers := slices.Equal(c.set.Orderers, set.Orderers)
+	isSameTerm := hasSameOrderers && c.parent.Producer == parent.Producer && !parent.IsInterrupted
 	termSince := now
 	if i := set.index(parent.Producer); hasSameOrderers && i >= 0 && c.height == parent.Height {
 		termSince = earlier(c.now.ledAt[i], now) // its first block has had its time
@@ -102,8 +99,6 @@ func (c *Core) Appended(now time.Time, set Set, parent Parent) {
 	c.parent, c.height, c.incumbent = parent, parent.Height+1, max(set.index(parent.Producer), 0)
 	if !isSameTerm {
 		c.term = term{since: termSince, height: c.height, wishes: make([]uint32, len(set.Orderers))}
-	} else if c.off(keepWishes) {
-		c.term = term{since: c.term.since, height: c.height, wishes: make([]uint32, len(set.Orderers))}
 	}
 	c.now = progress{bodies: map[block.ID]*block.Header{}, ledAt: make([]time.Time, len(set.Orderers))}
 	for k := range c.now.slots {
@@ -135,9 +130,6 @@ func (c *Core) join(set Set, height uint64) {
 		c.handed = make([]handOver, len(set.Orderers))
 	}
 	c.set, c.self, c.quorum = set, set.index(c.cfg.Self), block.Quorum(len(set.Orderers))
-	if c.off(quorumSize) {
-		c.quorum = 2*set.faults() + 1
-	}
 	c.others = slices.DeleteFunc(slices.Clone(set.Orderers), func(key block.PublicKey) bool { return key == c.cfg.Self })
 	c.pace.failed = 0 // the indexes may have changed
 	clear(c.heard)
@@ -153,7 +145,7 @@ func (c *Core) takesPart() bool { return c.self >= 0 && len(c.others) > 0 }
 // leader could hold back its own Prepare, and have the block decided long after its time.
 func (c *Core) isBusy() bool {
 	hasPrepared := c.isCurrent(&c.state) && !c.state.Voted.IsZero() && c.term.wishes[c.self] <= c.state.Round
-	return !c.state.Frozen && (c.hasPending() || hasPrepared || c.now.decided != nil || c.off(idleHasNoTimers))
+	return !c.state.Frozen && (c.hasPending() || hasPrepared || c.now.decided != nil)
 }
 
 // Step applies all rules.

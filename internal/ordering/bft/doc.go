@@ -4,7 +4,7 @@
 // one-way delays and three syncs.
 //
 // The package is for package ordering and the simulator. docs/spec/ordering.md specifies the messages and the rules. The file
-// rules.go names each rule, so that tests can leave it out, and the directory model has a model of the safety rules.
+// rules_test.go shows where each rule is in the code, and the directory model has a model of the safety rules.
 //
 // Every signed message is computed from the synced State. So a restart and a retransmission need no rules of their own. Votes
 // sign the parent's ID, since the administrators' recovery can use a height again.

@@ -102,7 +102,7 @@ func (n *node) parent() Parent {
 
 func (n *node) start() {
 	w := n.w
-	cfg := Config{Self: w.keys[n.key], Verify: verify, Timeout: time.Duration(w.timeout) * time.Millisecond, off: w.off}
+	cfg := Config{Self: w.keys[n.key], Verify: verify, Timeout: time.Duration(w.timeout) * time.Millisecond}
 	cfg.Sign = func(v *Vote) block.Signature { w.record(n, *v); return signature(n.key, v) }
 	if w.isStolen(n.key) {
 		cfg.Timeout = 24 * time.Hour

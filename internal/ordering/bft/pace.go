@@ -28,9 +28,6 @@ type pace struct {
 
 // Timeout returns the time-out of a round.
 func (c *Core) Timeout() time.Duration {
-	if c.off(timeoutGrows) {
-		return c.cfg.Timeout
-	}
 	return c.cfg.Timeout << c.pace.doublings
 }
 
@@ -38,7 +35,7 @@ func (c *Core) Timeout() time.Duration {
 func (c *Core) noteFailure(now time.Time, leader int) {
 	p := &c.pace
 	p.failed, p.quick, p.needed = p.failed|1<<leader, 0, 0
-	if bits.OnesCount64(p.failed) > c.set.faults() || c.off(growthNeedsMany) {
+	if bits.OnesCount64(p.failed) > c.set.faults() {
 		*p = pace{doublings: min(p.doublings+1, maxDoublings), changedAt: now}
 	}
 }

@@ -30,14 +30,14 @@ func (c *Core) Receive(key block.PublicKey, m *Message) {
 		c.heard[key] = m.Height
 	}
 	switch {
-	case m.Kind == Wish && m.Height > c.height+1 && c.self >= 0 && !c.off(farWishes):
+	case m.Kind == Wish && m.Height > c.height+1 && c.self >= 0:
 		// The leader may make blocks faster than this ledger appends them. If the wish is of a later term, this one is over anyway.
 		c.noteWish(from, m.Round)
 	case m.Height > c.height:
 		c.keepForNextHeight(key, m)
 	case c.self < 0:
 	case m.Kind == Wish:
-		if m.Height == c.height || m.Height >= c.term.height && !c.off(lateWishes) {
+		if m.Height == c.height || m.Height >= c.term.height {
 			c.noteWish(from, m.Round)
 			c.owesAnswer = c.owesAnswer || m.Repeated
 		}
@@ -49,7 +49,7 @@ func (c *Core) Receive(key block.PublicKey, m *Message) {
 
 // keepForNextHeight keeps a message of an orderer that is one block ahead. It cannot be verified yet, since that block may change the set.
 func (c *Core) keepForNextHeight(key block.PublicKey, m *Message) {
-	if m.Height > c.height+1 && !c.off(heightWindow) {
+	if m.Height > c.height+1 {
 		return
 	}
 	if c.next[key] == nil {
@@ -67,7 +67,7 @@ func (c *Core) accept(from int, m *Message) {
 	}
 	s := &c.now.slots[m.Kind][from]
 	switch {
-	case s.Message == nil || s.Round < m.Round || c.off(onePrepare) && s.Round == m.Round && s.Vote != m.Vote:
+	case s.Message == nil || s.Round < m.Round:
 		if !c.verifySender(from, m) {
 			return
 		}
@@ -116,7 +116,7 @@ func (c *Core) count(v Vote) {
 		x.Signatures = append(x.Signatures, c.now.slots[v.Kind][bits.TrailingZeros64(signers)].Signature)
 	}
 	c.now.quorums[v.Kind] = x
-	if c.now.decided == nil && (v.Kind == Commit || v.Kind == Prepare && c.off(commitPhase)) {
+	if c.now.decided == nil && v.Kind == Commit {
 		c.now.decided = x
 	}
 }
@@ -143,7 +143,7 @@ func (c *Core) isJustified(m *Message) bool {
 	if m.Round == 0 {
 		return true
 	}
-	if len(m.Changes) < c.quorum && !c.off(changeQuorum) {
+	if len(m.Changes) < c.quorum {
 		return false
 	}
 	var highest uint32
@@ -155,9 +155,9 @@ func (c *Core) isJustified(m *Message) bool {
 		highest = max(highest, x.Prepared)
 	}
 	if m.Certificate == nil {
-		return highest == 0 || c.off(repeatPrepared)
+		return highest == 0
 	}
-	return m.Certificate.Round+1 >= highest || c.off(highestPrepared)
+	return m.Certificate.Round+1 >= highest
 }
 
 // verifyCertificate reports whether a quorum has signed a Prepare or Commit at the next height. It compares the votes with those
@@ -181,5 +181,5 @@ func (c *Core) verifyCertificate(k Kind, x *Certificate) bool {
 }
 
 func (c *Core) verifyPassedOn(signer int, v *Vote, s block.Signature) bool {
-	return signer < len(c.set.Orderers) && (c.off(verifyQuorums) || c.cfg.Verify(c.set.Orderers[signer], v, s))
+	return signer < len(c.set.Orderers) && c.cfg.Verify(c.set.Orderers[signer], v, s)
 }

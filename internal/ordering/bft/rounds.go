@@ -44,11 +44,11 @@ type RoundChanged struct {
 
 // leader returns the index of a round's leader. The incumbent leads only round 0, so that a new block of a later round ends its term.
 func (c *Core) leader(round uint32) int {
-	n, incumbent := len(c.set.Orderers), c.incumbent
-	if round == 0 || c.off(skipIncumbent) {
-		return (incumbent + int(round)) % n
+	if round == 0 {
+		return c.incumbent
 	}
-	return (incumbent + 1 + int(round-1)%max(n-1, 1)) % n
+	n := len(c.set.Orderers)
+	return (c.incumbent + 1 + int(round-1)%max(n-1, 1)) % n
 }
 
 // complaint returns when this orderer wishes for the next round, or zero, and whether the cause is a waiting transaction.
@@ -56,7 +56,7 @@ func (c *Core) complaint() (at time.Time, isWatch bool) {
 	if c.now.since.IsZero() || !c.isAble() || c.term.wishes[c.self] > c.state.Round || c.state.Round == maxRound {
 		return at, false
 	}
-	if c.now.decided == nil && !c.off(roundTimer) {
+	if c.now.decided == nil {
 		if at = c.now.since; c.offer() != nil { // the leader may have had nothing to propose before
 			at = later(at, c.now.prompted)
 		}
@@ -112,7 +112,7 @@ func (c *Core) stepAside(now time.Time) {
 	round := max(c.Round(), c.term.agreed)
 	hasLostProposal := c.Leads() && !c.state.Voted.IsZero() && c.now.proposal == nil && c.now.decided == nil // in a restart
 	isInTheWay := (!c.isAble() || hasLostProposal) && !c.watched.Arrival.IsZero() && c.leader(round) == c.self && c.term.wishes[c.self] <= round
-	if isInTheWay && !now.Before(c.stepAsideAt) && !c.off(stepAside) {
+	if isInTheWay && !now.Before(c.stepAsideAt) {
 		c.stepAsideAt = now.Add(c.cfg.Timeout)
 		c.wish(round+1, HandedOver)
 	}
@@ -146,9 +146,6 @@ func (c *Core) noteWish(from int, round uint32) {
 	t.wishes[from] = round
 	sorted, n := slices.Sorted(slices.Values(t.wishes)), len(t.wishes)
 	t.adopted, t.agreed = sorted[n-1-c.set.faults()], sorted[n-c.quorum]
-	if c.off(adoptNeedsMany) {
-		t.adopted = min(sorted[n-1], c.state.Round+1)
-	}
 }
 
 // synchronize wishes for rounds, and enters them.
@@ -162,20 +159,14 @@ func (c *Core) synchronize(now time.Time) {
 		default:
 			c.giveUp(now, round+1, c.stall())
 		}
-		if c.term.wishes[c.leader(round)] > round && !c.off(adoptResignation) {
+		if c.term.wishes[c.leader(round)] > round {
 			c.giveUp(now, round+1, c.resignation())
 		}
-		if !c.off(adoptWishes) {
-			c.giveUp(now, c.term.adopted, Followed)
-		}
-		next := c.term.agreed
-		if c.off(enterByQuorum) {
-			next = c.term.wishes[c.self]
-		}
-		if next <= round {
+		c.giveUp(now, c.term.adopted, Followed)
+		if c.term.agreed <= round {
 			return
 		}
-		c.enter(now, next)
+		c.enter(now, c.term.agreed)
 	}
 }
 

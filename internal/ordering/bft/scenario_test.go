@@ -19,8 +19,7 @@ type scenario struct {
 	n          int
 	seed       uint64
 	strategies []strategy // by orderer
-	off        rule
-	only       string // the kind of violation that counts; "": all
+	only       string     // the kind of violation that counts; "": all
 
 	stable, load       ms
 	timeout, cut, sync ms

@@ -6,15 +6,9 @@ import (
 	"grapevine/block"
 )
 
-// syncRules has the rule that a kind of vote is sent only after the sync.
-var syncRules = [kinds]rule{Wish: rules, Propose: rules, RoundChange: syncChange, Prepare: syncPrepare, Commit: syncCommit, Sign: syncSign}
-
 // own returns this orderer's current message of a kind, without its signature. The result ok is false if there is none.
 func (c *Core) own(k Kind) (m Message, ok bool) {
-	s := &c.synced
-	if c.off(syncRules[k]) && !c.outside {
-		s = &c.state
-	}
+	s := &c.synced // a vote leaves only after the sync
 	m.Vote = Vote{Kind: k, Height: c.height, Parent: c.parent.ID}
 	switch {
 	case k == Wish:
@@ -75,18 +69,18 @@ func (c *Core) repeat(now time.Time) {
 	switch {
 	case isBusy && !now.Before(c.repeatAt):
 		c.repeatAt = now.Add(repeatInterval)
-	case !isBusy && isAsked && !now.Before(c.answerAt) && !c.off(answerRepeated):
+	case !isBusy && isAsked && !now.Before(c.answerAt):
 		c.answerAt = now.Add(repeatInterval / 2)
 	default:
 		return
 	}
 	for k := range kinds {
-		if _, ok := c.own(k); !ok || c.off(repeatMessages) {
+		if _, ok := c.own(k); !ok {
 			continue
 		}
 		m := *c.now.slots[k][c.self].Message
 		m.Repeated = isBusy
-		if k == Sign && !c.off(signWithCommits) {
+		if k == Sign {
 			m.Certificate = c.state.Decided
 		}
 		c.send(&m)

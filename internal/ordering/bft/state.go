@@ -70,7 +70,7 @@ func (c *Core) isCurrent(s *State) bool { return s.Height == c.height && s.Paren
 
 // mayVote reports whether this orderer may change its votes.
 func (c *Core) mayVote() bool {
-	return !c.outside && c.isCurrent(&c.state) && (!c.state.Frozen || c.off(frozenIsSilent))
+	return !c.outside && c.isCurrent(&c.state) && !c.state.Frozen
 }
 
 // resetState begins an empty state for the next height.

@@ -37,7 +37,7 @@ func (c *Core) justification() *Message {
 	slots := c.now.slots[RoundChange]
 	lower, candidates := c.changes()
 	for _, highest := range candidates {
-		if m.Certificate = slots[highest].Certificate; m.Certificate != nil && !c.Holds(m.Certificate.Block) && !c.off(changeNeedsBody) {
+		if m.Certificate = slots[highest].Certificate; m.Certificate != nil && !c.Holds(m.Certificate.Block) {
 			continue
 		}
 		for _, i := range slices.Sorted(slices.Values(append(lower, highest))) {
@@ -101,23 +101,16 @@ func (c *Core) vouched() block.ID {
 
 // isAcceptable reports whether this orderer may prepare a valid block that the leader has proposed.
 func (c *Core) isAcceptable(now time.Time, p *Message, h *block.Header) bool {
-	isRepeated := p.Certificate != nil
-	if isRepeated && !c.off(repeatIgnoresClock) { // otherwise an outage would stop the chain for good
+	if p.Certificate != nil { // a repeated block may be old: otherwise an outage would stop the chain for good
 		return true
 	}
-	if !isRepeated && h.Producer != c.set.Orderers[c.leader(p.Round)] && !c.off(ownBlock) {
-		return false
-	}
-	return c.isTimely(now, h)
+	return h.Producer == c.set.Orderers[c.leader(p.Round)] && c.isTimely(now, h)
 }
 
 // isTimely reports whether the time of a new block is near the clock.
 func (c *Core) isTimely(now time.Time, h *block.Header) bool {
 	earliest, latest := now.Add(-MaxClockSkew).UnixNano(), now.Add(MaxClockSkew).UnixNano()
-	if !c.off(timeAfterParent) {
-		latest = max(latest, c.parent.TimeNano+1)
-	}
-	return h.TimeNano >= earliest && h.TimeNano <= latest || c.off(timeBounds)
+	return h.TimeNano >= earliest && h.TimeNano <= max(latest, c.parent.TimeNano+1)
 }
 
 // An orderer concludes that its clock is wrong after skewedRun decided blocks in succession whose times it would refuse by more than
@@ -141,7 +134,7 @@ func (c *Core) vote(now time.Time) {
 		return
 	}
 	// A distant orderer prepares a block even if the others have decided it, since only its Prepares show that it could carry the quorum.
-	if p := c.offer(); p != nil && (s.Voted.IsZero() || c.off(onePrepare) && s.Voted != p.Block) {
+	if p := c.offer(); p != nil && s.Voted.IsZero() {
 		if h := c.now.bodies[p.Block]; h != nil && c.isAcceptable(now, p, h) {
 			s.Voted, c.dirty, c.skewed = p.Block, true, 0
 		}
@@ -162,8 +155,7 @@ func (c *Core) vote(now time.Time) {
 	if x == nil || s.Prepared != nil && s.Prepared.Round >= x.Round {
 		return
 	}
-	isInRound := x.Round == s.Round || x.Round < s.Round && c.off(commitInRound)
-	if isInRound && (c.now.bodies[x.Block] != nil || c.off(commitNeedsBody)) {
+	if x.Round == s.Round && c.now.bodies[x.Block] != nil {
 		s.Prepared, c.dirty = x, true
 	}
 }

@@ -39,7 +39,7 @@ func (c *Core) hasPending() bool { return !c.watched.Arrival.IsZero() && !c.stat
 func (c *Core) handOverAt(to int) time.Time {
 	leader, last := c.leader(c.Round()), c.handed[to]
 	switch {
-	case !c.hasPending() || c.self == to || c.self == leader || last.id == c.watched.ID || c.off(handOverTxs):
+	case !c.hasPending() || c.self == to || c.self == leader || last.id == c.watched.ID:
 		return time.Time{}
 	case to != leader:
 		return later(c.watched.Arrival, last.at).Add(c.Timeout())
@@ -62,7 +62,7 @@ func (c *Core) share(now time.Time) {
 		}
 	}
 	isWaiting := c.hasPending() && now.Sub(c.watched.Arrival) >= shareInterval
-	if isWaiting && !now.Before(c.shareAt) && !c.off(shareTxs) {
+	if isWaiting && !now.Before(c.shareAt) {
 		c.shareAt = now.Add(shareInterval)
 		c.emit(ShareTxs{})
 	}
@@ -72,21 +72,12 @@ func (c *Core) share(now time.Time) {
 // one and a half follow the hand-over. A correct leader needs two blocks, since it makes the first while the hand-over is under way. Full
 // blocks are no excuse, since a leader can fill them itself.
 func (c *Core) watchEnds() time.Time {
-	if c.state.Round > 0 || !c.hasPending() || c.off(watchTxs) {
+	last := c.handed[c.incumbent]
+	if c.state.Round > 0 || !c.hasPending() || last.id != c.watched.ID {
 		return time.Time{}
 	}
-	since := c.watched.Arrival
-	if !c.off(termGrace) {
-		since = later(since, c.term.since)
-	}
-	at := since.Add(2 * c.Timeout())
-	switch last := c.handed[c.incumbent]; {
-	case c.off(handOverTxs):
-		return at
-	case last.id == c.watched.ID:
-		return later(at, last.at.Add(3*c.Timeout()/2))
-	}
-	return time.Time{}
+	since := later(c.watched.Arrival, c.term.since)
+	return later(since.Add(2*c.Timeout()), last.at.Add(3*c.Timeout()/2))
 }
 
 func later(a, b time.Time) time.Time {

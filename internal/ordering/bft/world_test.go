@@ -105,7 +105,7 @@ func newWorld(s scenario) *world {
 		w.keys = append(w.keys, block.PublicKey{byte(i + 1)})
 	}
 	genesis := &simBlock{id: block.ID{1}, next: Set{Orderers: w.keys, Start: block.ID{1}}}
-	if s.off == quorumSize {
+	if omitted == "quorumSize" {
 		w.quorum = 2*genesis.next.faults() + 1
 	}
 	w.chain, w.crashRate = []*simBlock{genesis}, pick(w, []float64{0, 0.01, 0.08})

@@ -216,8 +216,9 @@ function countCertificates(pem) {
 export function checkTrust(addresses, options) {
   const { token, ca } = options;
   for (const [name, value] of Object.entries(options)) {
-    if (value && /^(ca_?file|fingerprints?|cert(_?file)?|key_?file|tokens|token_?file)$/i.test(name)) {
-      throw new Error(`the JavaScript client has no option ${name}: it authenticates with token, and verifies peers with ca, which is the text of a PEM file`);
+    const isSecurity = /^(ca(_?file)?|fingerprints?|cert(_?file)?|key_?file|tokens?|token_?file|network)$/i.test(name);
+    if (value && isSecurity && !["ca", "token", "network"].includes(name)) {
+      throw new Error(`the JavaScript client has no option ${name}: it authenticates with token, and verifies peers with network and with ca, which is the text of a PEM file`);
     }
   }
   for (const [name, option] of Object.entries({ token, ca })) {

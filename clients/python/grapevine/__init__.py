@@ -264,7 +264,7 @@ class Client:
     def txs(self, start: Cursor | None = None, *, senders: Sequence[str] = (), prefix: bytes = b"") -> Iterator[Batch]:
         """Yields the payloads that match, from a cursor on, for ever, without gaps or repeats. Senders are keys or peer IDs."""
         first, index = (max(start.height, 1), start.index) if start else (1, 0)
-        filters = urllib.parse.urlencode({"sender": senders, "prefix": prefix}, doseq=True)
+        filters = urllib.parse.urlencode({"sender": senders, "prefix": _bytes_of(prefix)}, doseq=True)
         parent = ""
 
         def path(height: int) -> str:
@@ -387,6 +387,15 @@ class _Commit:
         final = bool(verdict["height"]) and verdict["execution"] != "pending"
         self.tour.fail(PeerError(f"{self.tour.peer.address} does not have the result", final=final))
         return None
+
+
+def _bytes_of(value: object) -> bytes:
+    """Returns bytes, the only type that urlencode sends unchanged. It turns None into the text "None", and a bytearray into numbers."""
+    if isinstance(value, str):
+        return value.encode()
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    raise TypeError(f"the prefix is {value!r:.40}: want bytes, or leave it out to get all payloads")
 
 
 def _result(verdict: Json) -> Result | None:

@@ -128,7 +128,7 @@ func (w *waiter) ask(ctx context.Context, node *apicall.Node, txs []Signed) (*Ou
 	case got.KnownTo >= t.Tx.Expiry && (got.Status == apicall.StatusUndetermined || got.KnownFrom > t.At+1):
 		return w.pastIndex(ctx, node, t.Tx, got.KnownFrom)
 	case got.KnownTo >= t.Tx.Expiry:
-		return w.pastExpiry(ctx)
+		return w.pastExpiry(ctx, t.Tx)
 	case got.Code != "":
 		return nil, droppedBecause(got.Reason, t.Tx)
 	case time.Since(w.sent) >= turn || len(txs) <= w.leftOut:
@@ -162,8 +162,23 @@ func (w *waiter) resend(ctx context.Context, node *apicall.Node, txs []Signed) e
 
 const expiredReason = "in no block up to its expiry height: submit it again"
 
-// pastExpiry returns the outcome of a transaction that is in no block of a node up to its expiry height.
-func (w *waiter) pastExpiry(ctx context.Context) (*Outcome, error) {
+// pastExpiry returns the outcome of a transaction that is in no block of a node up to its expiry height. That node may have halted,
+// and behind a load balancer another one reports the status. So a verdict must confirm the expiry, since one node decides all of it.
+func (w *waiter) pastExpiry(ctx context.Context, t *block.Tx) (*Outcome, error) {
+	if !w.tour.peers.alone {
+		verdicts, err := w.tour.submit(ctx, turn, []*block.Tx{t})
+		if err != nil {
+			return nil, err
+		}
+		switch v := verdicts[0]; {
+		case v.Height > 0:
+			return &Outcome{Height: v.Height, Index: v.Index, Result: v.Result}, nil
+		case v.Status != apicall.StatusRefused || v.Retry:
+			return nil, nil
+		case v.Code != string(refusal.Expired) && v.Code != "": // releases before 0.4.0 send no codes
+			return nil, droppedBecause(v.Reason, t)
+		}
+	}
 	status, err := w.tour.peers.status(ctx, w.tour.at)
 	switch {
 	case err != nil:

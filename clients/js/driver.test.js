@@ -36,6 +36,7 @@ function reusing(buffer, call) {
 const text = (/** @type {Uint8Array | undefined} */ bytes) => new TextDecoder().decode(bytes);
 const base64 = (/** @type {Uint8Array} */ bytes) => Buffer.from(bytes).toString("base64");
 const read = (/** @type {string} */ path) => readFileSync(path, "utf8");
+const prefixOf = (/** @type {Json} */ r) => (r.prefix === "null" ? null : r.prefix ? Buffer.from(r.payload) : r.payload);
 const receiptOf = (/** @type {Receipt} */ r) => ({ id: r.id, height: r.height, value: r.result?.log });
 
 /** @type {Record<string, (request: Json, client: Client, options: {signal?: AbortSignal}) => Promise<Json | void>>} */
@@ -57,7 +58,7 @@ const calls = {
     const { data, height } = await client.query(path, payload, options);
     return { value: text(data), height };
   },
-  txs: async (r, client, options) => void streams.set(r.client, client.txs(r.from, { ...options, prefix: r.payload, senders: r.senders })),
+  txs: async (r, client, options) => void streams.set(r.client, client.txs(r.from, { ...options, prefix: prefixOf(r), senders: r.senders })),
   blocks: async (r, client, options) => void streams.set(r.client, client.blocks(r.from.height, options)),
   async next({ client }) {
     const { header, next, entries } = (await streams.get(client).next()).value;
@@ -73,7 +74,7 @@ async function reply(request) {
     return { outcome: "ok", ...(await calls[request.call](request, clients.get(request.client), { signal })) };
   } catch (error) {
     const isOwn = error.name in grapevine && error instanceof grapevine[error.name];
-    const outcome = isOwn ? error.name : ["Error", "TimeoutError"].includes(error.name) ? "Error" : error.stack;
+    const outcome = isOwn || error instanceof TypeError ? error.name : ["Error", "TimeoutError"].includes(error.name) ? "Error" : error.stack;
     const details = isOwn ? { id: error.id, code: error.code, check: error.check?.code, tx: error.tx && base64(error.tx), height: error.receipt?.height } : {};
     return { outcome, error: error.message, ...details };
   }

@@ -54,7 +54,8 @@ def call(r: Json) -> Json:
             answer = clients[name].query(r["path"], payload, timeout=timeout)
             return {"value": answer.data.decode(), "height": answer.height}
         case "txs":
-            streams[name] = clients[name].txs(grapevine.Cursor(**r["from"]), prefix=payload, senders=r["senders"])
+            prefix: Any = {"": payload, "buffer": bytearray(payload), "null": None}[r["prefix"]]
+            streams[name] = clients[name].txs(grapevine.Cursor(**r["from"]), prefix=prefix, senders=r["senders"])
         case "blocks":
             streams[name] = clients[name].blocks(r["from"]["height"])
         case "next":
@@ -81,6 +82,8 @@ def outcome(request: Json) -> Json:
 def reply(request: Json) -> None:
     try:
         answer = outcome(request)
+    except TypeError as error:
+        answer = {"outcome": "TypeError", "error": str(error)}
     except Exception:
         answer = {"outcome": traceback.format_exc()}
     with output:

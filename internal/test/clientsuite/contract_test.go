@@ -34,7 +34,7 @@ func patient(t *testing.T) context.Context {
 type testCase struct {
 	Name string
 	Only []string // the languages; none: all
-	// When is "throughout" for a case that mostly waits, and "last" for one whose load would disturb the others.
+	// When is "throughout" for a case that waits long in its last step, and "last" for one whose load would disturb the others.
 	When string
 	// Peers are the client's links, as KIND or KIND:FAULT. The kinds lead to a peer without TLS (plain), to the same through a gateway,
 	// to one with TLS and a token (tls), to the same through the proxy of HTTPS_PROXY (tunnel) or at a host in NO_PROXY (exempt), and to
@@ -61,6 +61,7 @@ type step struct {
 	// A stream begins after the first value of Write, or with Whole at the first block.
 	Call    string
 	Options map[string]any // of new, in addition to those of the case
+	Prefix  string         // of txs, in another type than bytes: null, or buffer for one that can be changed
 	Times   int
 	Stale   bool
 	Whole   bool
@@ -96,26 +97,36 @@ func TestLargeContract(t *testing.T) {
 		t.Setenv(name, value)
 	}
 	w, drivers := newWorld(t), startDrivers(t)
-	var all, short sync.WaitGroup
-	places := make(chan struct{}, 16) // if all cases began at once, a client could take a working peer for a silent one
-	slices.SortStableFunc(file.Cases, func(a, b testCase) int { return strings.Count(a.When, "last") - strings.Count(b.When, "last") })
-	for _, c := range file.Cases {
-		group := &all
-		if c.When == "" {
-			group = &short
-		} else if c.When == "last" {
-			short.Wait()
-		}
-		group.Go(func() {
-			if c.When == "" {
-				places <- struct{}{}
-				defer func() { <-places }()
+	// start plays the cases of a kind, so many at a time. Begun is done when all have reached their last steps.
+	start := func(when string, atOnce int) (begun, ended *sync.WaitGroup) {
+		begun, ended = new(sync.WaitGroup), new(sync.WaitGroup)
+		places := make(chan struct{}, atOnce)
+		for _, c := range file.Cases {
+			if c.When != when {
+				continue
 			}
-			t.Run(c.Name, func(t *testing.T) { newRun(t, w, file.Faults, c, drivers).play() })
-		})
+			begun.Add(1)
+			ended.Go(func() {
+				places <- struct{}{}
+				atLastStep := sync.OnceFunc(begun.Done)
+				defer func() { atLastStep(); <-places }()
+				t.Run(c.Name, func(t *testing.T) { newRun(t, w, file.Faults, c, drivers).play(atLastStep) })
+			})
+		}
+		return begun, ended
 	}
+	for _, c := range file.Cases {
+		if !slices.Contains([]string{"", "throughout", "last"}, c.When) {
+			t.Fatalf("%s: when is %q: want throughout or last, or leave it out", c.Name, c.When)
+		}
+	}
+	waiting, long := start("throughout", len(file.Cases))
+	waiting.Wait()            // the load of the others would delay the beginning of their time-outs
+	_, short := start("", 16) // if all cases began at once, a client could take a working peer for a silent one
 	short.Wait()
-	all.Wait()
+	_, last := start("last", len(file.Cases))
+	last.Wait()
+	long.Wait()
 }
 
 // run is a case that is being played.
@@ -190,14 +201,18 @@ func (r *run) setFault(at int, name string) {
 	}
 }
 
-func (r *run) play() {
+func (r *run) play(atLastStep func()) {
 	if r.Steps[0].Call != "new" {
 		r.Steps = slices.Insert(r.Steps, 0, step{Call: "new"})
 	}
-	r.playSteps(append(r.Steps, step{Call: "close"}))
+	last := len(r.Steps) - 1
+	r.playSteps(0, r.Steps[:last])
+	atLastStep()
+	r.playSteps(last, append(r.Steps[last:], step{Call: "close"}))
 }
 
-func (r *run) playSteps(steps []step) {
+// playSteps plays steps, of which the first has a number.
+func (r *run) playSteps(first int, steps []step) {
 	for i, s := range steps {
 		switch {
 		case r.t.Failed():
@@ -220,11 +235,11 @@ func (r *run) playSteps(steps []step) {
 			for _, p := range r.programs {
 				calls.Go(func() {
 					if err := p.take(s); err != nil {
-						r.t.Errorf("%s: step %d, %s: %.1500v", p.name, i, s.Call, err)
+						r.t.Errorf("%s: step %d, %s: %.1500v", p.name, first+i, s.Call, err)
 					}
 				})
 			}
-			r.playSteps(s.Meanwhile)
+			r.playSteps(0, s.Meanwhile)
 			calls.Wait()
 		}
 	}

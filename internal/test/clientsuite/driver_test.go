@@ -33,6 +33,7 @@ type request struct {
 	Timeout float64         `json:"timeout"` // in seconds; 0: none
 	Path    string          `json:"path"`
 	Payload string          `json:"payload"` // or a query's data, or a stream's prefix
+	Prefix  string          `json:"prefix"`  // its type: see step.Prefix
 	Tx      []byte          `json:"tx"`
 	Senders []string        `json:"senders"`
 	From    cursor          `json:"from"`
@@ -46,7 +47,7 @@ type cursor struct {
 // reply is what the program sees.
 type reply struct {
 	Number   int
-	Outcome  string // ok, or the class of the error: Refused, Expired, Unknown, NoResult, Pruned, or Error for one without effect
+	Outcome  string // ok, or the class of the error: Refused, Expired, Unknown, NoResult, Pruned, TypeError, or Error for one without effect
 	Error    string
 	Code     string // of a refusal, and Check that of the application
 	Check    uint32

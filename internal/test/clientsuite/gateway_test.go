@@ -37,6 +37,7 @@ type fault struct {
 
 	// The gateway answers itself:
 	Verdict json.RawMessage // with a TxVerdict
+	Lookup  json.RawMessage // with a GetTxResponse
 	Code    connect.Code    // with an error, which has Body as its message
 	Status  int             // with this status and Body
 
@@ -137,6 +138,10 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		must(v, protojson.Unmarshal(f.Verdict, v))
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		w.Write(x.encode(&apipb.SubmitTxsResponse{Verdicts: []*apipb.TxVerdict{v}}))
+	case f.Lookup != nil:
+		res := &apipb.GetTxResponse{}
+		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+		w.Write(x.encode(must(res, protojson.Unmarshal(f.Lookup, res))))
 	case f.Code != 0:
 		connect.NewErrorWriter().Write(w, r, connect.NewError(f.Code, errors.New(f.Body)))
 	case f.Status != 0 && f.Answer == "":

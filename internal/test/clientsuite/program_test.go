@@ -58,7 +58,7 @@ func (p *program) take(s step) error {
 }
 
 func (p *program) request(s step) request {
-	r := request{Client: p.name, Call: s.Call, Timeout: s.Timeout, Path: s.Path, Senders: []string{p.world.key.Public().String()}}
+	r := request{Client: p.name, Call: s.Call, Timeout: s.Timeout, Path: s.Path, Prefix: s.Prefix, Senders: []string{p.world.key.Public().String()}}
 	switch s.Call {
 	case "new":
 		for _, l := range p.links {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"grapevine/block"
@@ -38,7 +39,8 @@ var ErrBusy = mempool.ErrBusy
 // admission is the admission control for the transactions that clients submit to this node. Submissions are admitted in
 // order of arrival while they fit into the throttle's window.
 type admission struct {
-	pool *mempool.Pool
+	*env
+	draining atomic.Bool // see Driver.Drain
 
 	mu            sync.Mutex
 	throttle      *txs.Throttle // guarded by mu
@@ -57,12 +59,8 @@ type submission struct {
 	admitted chan struct{} // closed when the submission is admitted
 }
 
-func newAdmission(pool *mempool.Pool, now time.Time) *admission {
-	return &admission{pool: pool, throttle: txs.NewThrottle(now), lastStats: pool.Stats()}
-}
-
 // inFlight returns how many bytes of admitted transactions are not in a block yet. The caller holds mu.
-func (a *admission) inFlight() int { return a.pool.LocalBytes().Pending + a.admittedBytes }
+func (a *admission) inFlight() int { return a.cfg.Pool.LocalBytes().Pending + a.admittedBytes }
 
 // with calls fn while it holds mu, and then admits waiting submissions until the window is full.
 func (a *admission) with(fn func(now time.Time)) {
@@ -127,7 +125,7 @@ func (a *admission) onCommitted(now, createdAt time.Time, b *block.Block) {
 	defer a.mu.Unlock()
 	defer a.admit(now)
 	interval := b.Time().Sub(a.lastBlockTime)
-	stats := a.pool.Stats()
+	stats := a.cfg.Pool.Stats()
 	committed, waited := stats.Committed-a.lastStats.Committed, stats.Waited-a.lastStats.Waited
 	a.lastBlockTime, a.lastStats = b.Time(), stats
 	if interval > minOutage { // also true for the first block since the start
@@ -137,7 +135,7 @@ func (a *admission) onCommitted(now, createdAt time.Time, b *block.Block) {
 		return
 	}
 	latency := waited / time.Duration(committed) // mean commit latency
-	total := a.pool.LocalBytes().Committed
+	total := a.cfg.Pool.LocalBytes().Committed
 	a.throttle.ShareOf(now, total, int(b.BodySize))
 	a.throttle.Committed(now, total, latency)
 	// Even without load, a transaction waits for the next block, and the block takes time to arrive at this peer. The
@@ -155,8 +153,12 @@ func (l *loop) pollLag(now time.Time) {
 
 // AwaitAdmission waits until a submission of the given size is admitted. If that would take too long, it returns
 // ErrBusy, whose text says when to retry. After success the caller must call release.
-func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) (err error) {
-	a, start, isPollDue := d.admission, time.Now(), false
+func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) error {
+	return d.admission.await(ctx, bytes)
+}
+
+func (a *admission) await(ctx context.Context, bytes int) (err error) {
+	start, isPollDue := time.Now(), false
 	s := &submission{bytes: bytes, admitted: make(chan struct{})}
 	a.with(func(now time.Time) {
 		if isPollDue = now.Sub(a.lastPoll) >= lagPollInterval; isPollDue {
@@ -165,7 +167,7 @@ func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) (err error) {
 		err = a.enqueue(now, s)
 	})
 	if isPollDue {
-		d.post((*loop).pollLag)
+		a.post((*loop).pollLag)
 	}
 	for err == nil {
 		select {
@@ -174,7 +176,7 @@ func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) (err error) {
 		case <-time.After(admissionInterval):
 		case <-ctx.Done():
 			err = context.Cause(ctx)
-		case <-d.done:
+		case <-a.done:
 			err = ErrStopped
 		}
 		a.with(func(now time.Time) {
@@ -193,8 +195,37 @@ func (d *Driver) AwaitAdmission(ctx context.Context, bytes int) (err error) {
 }
 
 // IntakeRate estimates how many bytes of transactions per second can be admitted at present.
-func (d *Driver) IntakeRate() float64 {
-	d.admission.mu.Lock()
-	defer d.admission.mu.Unlock()
-	return d.admission.throttle.Rate()
+func (d *Driver) IntakeRate() float64 { return d.admission.rate() }
+
+func (a *admission) rate() float64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.throttle.Rate()
+}
+
+// drainPoll is how often Drain looks at the pool.
+const drainPoll = 10 * time.Millisecond
+
+// Drain prepares this peer's stop. From now on submissions fail with ErrStopped, so that clients turn to other peers. Drain
+// returns when all transactions that this peer has acknowledged are in blocks, when it has no neighbour, or when ctx is done.
+//
+// Without it the transactions of the last batch would be only in the journal, of a peer that may never start again.
+func (d *Driver) Drain(ctx context.Context) {
+	d.admission.draining.Store(true)
+	ticker := time.NewTicker(drainPoll)
+	defer ticker.Stop()
+	for d.peers.hasNeighbours.Load() && !d.admission.isEmpty() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+	}
+}
+
+// isEmpty reports whether all transactions that have been admitted have left the pool, or were refused.
+func (a *admission) isEmpty() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.inFlight() == 0
 }

@@ -7,6 +7,8 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/txroute"
+	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
@@ -22,8 +24,8 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 	if first && d.blocks.refusal(m.Block.ID) != nil { // the producer's fault, not the sender's
 		return nil
 	}
-	if first && !d.loadCommitted(h) {
-		switch err := d.checkHeader(h); {
+	if first && !d.view.loadCommitted(h) {
+		switch err := d.view.checkHeader(h); {
 		case errors.Is(err, errUnsettled): // catch-up fetches the block later
 			return nil
 		case err != nil:
@@ -32,7 +34,7 @@ func (d *Driver) onAnnounce(from wire.PeerID, m *message.Announce) error {
 		if h.Coding != 0 {
 			d.prepareCoding()
 		}
-		d.checkAgainstChain(h, m.Block.ID)
+		d.view.checkAgainstChain(h, m.Block.ID)
 	}
 	if h.Coding != 0 && !m.HasIDList { // ID list and body arrive as shards
 		if err := checkMerkleCap(m); err != nil {
@@ -94,11 +96,11 @@ func (d *Driver) checkPrefill(from wire.PeerID, m *message.Announce) error {
 
 // loadCommitted reports whether the ledger has a header. If so, it replaces h by the ledger's copy, whose signature
 // has been verified.
-func (d *Driver) loadCommitted(h *block.SignedHeader) bool {
-	if h.Height > d.cfg.Ledger.Tip().Height {
+func (v *chainView) loadCommitted(h *block.SignedHeader) bool {
+	if h.Height > v.cfg.Ledger.Tip().Height {
 		return false
 	}
-	stored, err := d.cfg.Ledger.Header(h.Height)
+	stored, err := v.cfg.Ledger.Header(h.Height)
 	if err != nil || stored.Header != h.Header {
 		return false
 	}
@@ -141,12 +143,12 @@ func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announ
 // noteSigned records a verified header that this peer does not have.
 func (l *loop) noteSigned(now time.Time, h *block.Header) {
 	if h.Height > l.cfg.Ledger.Tip().Height {
-		l.publisher.announced(h)
+		l.publisher.with(func(c *txroute.Core, now time.Time) { c.Announced(now, p2p.PeerIDFromKey(h.Producer), h.Height) })
 	}
-	if h.Height > l.highestSigned.Load() {
+	if h.Height > l.view.highestSigned.Load() {
 		l.highestSigner = h.Producer
-		l.highestSignedAt.Store(now.UnixNano())
-		l.highestSigned.Store(h.Height)
+		l.view.highestSignedAt.Store(now.UnixNano())
+		l.view.highestSigned.Store(h.Height)
 	}
 }
 

@@ -1,6 +1,7 @@
 package dissemination
 
 import (
+	"sync"
 	"time"
 
 	"grapevine/dissemination/effect"
@@ -18,17 +19,40 @@ const (
 	requestBytes       = 256       // the memory of a request, without its indexes
 )
 
+// server answers the neighbours' requests for blocks, transactions and snapshots.
+type server struct {
+	*env
+	view   *chainView
+	peers  *peerTable
+	blocks *blockTable
+
+	diskReadLimit *rateLimit // limits requests for old blocks, which are read from the disk or encoded again
+	rangeLimit    *rateLimit // limits GetRange
+	disk          sync.Mutex // held while a snapshot or transaction IDs are read, which takes several times their size
+	answers       perPeer[answerQueues]
+	isStopped     bool           // guarded by answers
+	running       sync.WaitGroup // the goroutines of the queues
+}
+
+// stop drops the waiting answers, and waits for those that are being sent. The loop must have ended.
+func (sv *server) stop() {
+	sv.answers.mu.Lock()
+	sv.isStopped, sv.answers.byPeer = true, nil
+	sv.answers.mu.Unlock()
+	sv.running.Wait()
+}
+
 // answerQueues has each neighbour's queues by lane. wire.Shards stands for all lanes of shards. A queue has a goroutine, and exists until
 // its last answer is sent, or the connection ends: the neighbour would take the rest for unrequested on its next one.
 type answerQueues = [wire.Shards + 1]*answerQueue
 
 // answerQueue sends the answers for a lane in the order of their requests.
 type answerQueue struct {
-	*Driver
+	*server
 	to      wire.PeerID
 	lane    wire.Lane
-	waiting []answer // guarded by Driver.answers
-	bytes   int      // guarded by Driver.answers; the sum for waiting
+	waiting []answer // guarded by server.answers
+	bytes   int      // guarded by server.answers; the sum for waiting
 }
 
 // answer is a function that sends an answer, and the memory that it holds.
@@ -38,11 +62,14 @@ type answer struct {
 }
 
 // queueAnswer calls send when the lane has room, and reports whether the request may wait for that.
-func (d *Driver) queueAnswer(to wire.PeerID, lane wire.Lane, bytes int, send func(*answerQueue)) (ok bool) {
-	d.answers.update(to, func(queues *answerQueues) {
+func (sv *server) queueAnswer(to wire.PeerID, lane wire.Lane, bytes int, send func(*answerQueue)) (ok bool) {
+	sv.answers.update(to, func(queues *answerQueues) {
+		if sv.isStopped {
+			return
+		}
 		if queues[lane] == nil {
-			queues[lane] = &answerQueue{Driver: d, to: to, lane: lane}
-			go queues[lane].run()
+			queues[lane] = &answerQueue{server: sv, to: to, lane: lane}
+			sv.running.Go(queues[lane].run)
 		}
 		q := queues[lane]
 		if ok = q.bytes < maxWaitingRequests; ok {
@@ -88,7 +115,7 @@ func (q *answerQueue) isCurrent() bool { return q.answers.get(q.to)[q.lane] == q
 // put sends a message when the lane has room, and reports whether it has.
 func (q *answerQueue) put(m message.Message) bool { return q.awaitRoom() && q.send(q.to, m) }
 
-func (d *Driver) laneHasRoom(to wire.PeerID, lane wire.Lane) bool {
+func (sv *server) laneHasRoom(to wire.PeerID, lane wire.Lane) bool {
 	first, end, room := lane, lane+1, maxQueuedAnswers
 	if lane == wire.Txs { // blocks go first, or a member's backlog would take their share of the connection
 		first, end, room = wire.Bodies, wire.NumLanes, maxQueuedWanted
@@ -96,21 +123,21 @@ func (d *Driver) laneHasRoom(to wire.PeerID, lane wire.Lane) bool {
 		end = wire.NumLanes
 	}
 	for l := first; l < end; l++ {
-		room -= d.cfg.Host.Queued(to, l)
+		room -= sv.cfg.Host.Queued(to, l)
 	}
 	return room >= 0
 }
 
 // hasAnswerRoom reports whether more requested shards may wait for a neighbour.
-func (d *Driver) hasAnswerRoom(to wire.PeerID) (ok bool) {
-	d.answers.update(to, func(q *answerQueues) { ok = q[wire.Shards] == nil || q[wire.Shards].bytes < maxWaitingRequests })
+func (sv *server) hasAnswerRoom(to wire.PeerID) (ok bool) {
+	sv.answers.update(to, func(q *answerQueues) { ok = q[wire.Shards] == nil || q[wire.Shards].bytes < maxWaitingRequests })
 	return ok
 }
 
 // sendOrQueueShards sends shards of the core. Requested ones get their data only when the neighbour's lanes have room.
 func (l *loop) sendOrQueueShards(now time.Time, x effect.Send, m *message.Shards) {
 	isAnswer := m.Bytes > 0 && m.Data == nil && !m.Relay && !m.Striped && len(x.To) == 1
-	if !isAnswer || l.answers.get(x.To[0])[wire.Shards] == nil && l.laneHasRoom(x.To[0], wire.Shards) {
+	if !isAnswer || l.server.answers.get(x.To[0])[wire.Shards] == nil && l.server.laneHasRoom(x.To[0], wire.Shards) {
 		l.sendShards(now, x, m)
 		return
 	}
@@ -125,7 +152,7 @@ func (l *loop) sendOrQueueShards(now time.Time, x effect.Send, m *message.Shards
 			}
 		})
 	}
-	if !l.queueAnswer(to, wire.Shards, requestBytes, send) {
+	if !l.server.queueAnswer(to, wire.Shards, requestBytes, send) {
 		l.core.Dropped(now, to, m)
 	}
 }

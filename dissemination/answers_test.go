@@ -13,6 +13,7 @@ import (
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/ledger"
 	"grapevine/p2p/wire"
 )
 
@@ -62,10 +63,13 @@ func TestSlowReadersGetBoundedAnswers(t *testing.T) {
 	})
 }
 
+// serverOf returns a server that only reads from a ledger.
+func serverOf(l *ledger.Ledger) *server { return &server{env: &env{cfg: Config{Ledger: l}}} }
+
 // readRange returns the items of this peer's answer to a request for the blocks between two heights.
-func (d *Driver) readRange(from, upto uint64, maxBytes int) (items [][]byte) {
+func (sv *server) readRange(from, upto uint64, maxBytes int) (items [][]byte) {
 	for height := from; height <= upto; height++ {
-		r, size, err := d.cfg.Ledger.OpenBlock(height)
+		r, size, err := sv.cfg.Ledger.OpenBlock(height)
 		if maxBytes -= size; err != nil || maxBytes < 0 && height > from {
 			break
 		}

@@ -1,6 +1,7 @@
 package dissemination
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,15 +26,19 @@ const (
 	catchupInterval = time.Second
 )
 
-// backfiller is the state of a driver for old blocks.
+// backfiller fetches old blocks and transaction IDs, in a goroutine of its own.
 type backfiller struct {
+	*env
+	view *chainView
+
 	joined    chan struct{}       // receives a value when the ledger has begun at a snapshot
 	stalled   chan struct{}       // receives a value when the core has given up
 	snapshots chan *snapshotPages // the verified snapshot
 	blocks    chan *oldBlock      // old blocks, in any order; it has room for all blocks that the core keeps
 
-	missing    atomic.Uint64 // see MissingBlock
-	lacksLists atomic.Bool   // no neighbour has sent the transaction IDs that the ledger needs
+	span       atomic.Pointer[Backfill] // nil: this peer fetches no old blocks
+	missing    atomic.Uint64            // see MissingBlock
+	lacksLists atomic.Bool              // no neighbour has sent the transaction IDs that the ledger needs
 }
 
 // oldBlock is a block below the ledger's first one, or only its list.
@@ -44,9 +49,9 @@ type oldBlock struct {
 	list    *ledger.TxList
 }
 
-func newBackfiller() *backfiller {
+func newBackfiller(e *env, view *chainView) *backfiller {
 	return &backfiller{
-		joined: make(chan struct{}, 1), stalled: make(chan struct{}, 1),
+		env: e, view: view, joined: make(chan struct{}, 1), stalled: make(chan struct{}, 1),
 		snapshots: make(chan *snapshotPages, 1), blocks: make(chan *oldBlock, catchup.MaxBackfillBlocks),
 	}
 }
@@ -60,15 +65,15 @@ func signal(c chan<- struct{}) {
 }
 
 // clear removes what belongs to earlier requests. Only the loop may call it, since it is the only sender.
-func (b *backfiller) clear() {
-	for len(b.stalled) > 0 {
-		<-b.stalled
+func (bf *backfiller) clear() {
+	for len(bf.stalled) > 0 {
+		<-bf.stalled
 	}
-	for len(b.snapshots) > 0 {
-		<-b.snapshots
+	for len(bf.snapshots) > 0 {
+		<-bf.snapshots
 	}
-	for len(b.blocks) > 0 {
-		<-b.blocks
+	for len(bf.blocks) > 0 {
+		<-bf.blocks
 	}
 }
 
@@ -93,19 +98,14 @@ func (b Backfill) String() string {
 }
 
 // Backfill returns how far this peer has fetched old blocks.
-func (d *Driver) Backfill() Backfill {
-	if b := d.backfillProgress.Load(); b != nil {
-		return *b
-	}
-	return Backfill{}
-}
+func (d *Driver) Backfill() Backfill { return *cmp.Or(d.backfiller.span.Load(), &Backfill{}) }
 
 // MissingBlock returns the height of an old block that this peer should have, and that no neighbour has. If there is none, it returns zero.
 func (d *Driver) MissingBlock() uint64 { return d.backfiller.missing.Load() }
 
-// backfillLoop fetches old blocks.
-func (d *Driver) backfillLoop(ctx context.Context) error {
-	l := d.cfg.Ledger
+// run fetches old blocks.
+func (bf *backfiller) run(ctx context.Context) error {
+	l := bf.cfg.Ledger
 	var due <-chan time.Time
 	if l.Base() > l.FirstHeight() {
 		due = time.After(0)
@@ -114,10 +114,10 @@ func (d *Driver) backfillLoop(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-d.backfiller.joined:
+		case <-bf.joined:
 		case <-due:
 		}
-		err := d.backfill(ctx)
+		err := bf.backfill(ctx)
 		due = time.After(backfillInterval)
 		switch {
 		case errors.Is(err, ledger.ErrClosed) || ctx.Err() != nil:
@@ -126,7 +126,7 @@ func (d *Driver) backfillLoop(ctx context.Context) error {
 			due = time.After(catchupInterval)
 			continue
 		case err != nil && !failed:
-			d.log.Error("cannot fetch old blocks", "err", err)
+			bf.log.Error("cannot fetch old blocks", "err", err)
 		}
 		failed = err != nil
 		if l.Base() == l.FirstHeight() {
@@ -141,25 +141,19 @@ var errNotYet = errors.New("not yet")
 // errStalled means that no neighbour sends the next old block.
 var errStalled = errors.New("no neighbour sends the next old block")
 
-// isCatchingUp reports whether this peer needs a snapshot or more new blocks than gap, which come before old ones.
-func (d *Driver) isCatchingUp(gap uint64) bool {
-	p := d.Progress()
-	return p.Joining || p.Confirmed > d.cfg.Ledger.Tip().Height+gap
-}
-
 // backfill fetches missing transaction IDs, and then spans, until there is nothing to fetch now.
-func (d *Driver) backfill(ctx context.Context) error {
+func (bf *backfiller) backfill(ctx context.Context) error {
 	for {
-		if err := d.fetchTxLists(ctx); err != nil {
+		if err := bf.fetchTxLists(ctx); err != nil {
 			return err
 		}
-		b, err := d.nextSpan(ctx)
+		b, err := bf.nextSpan(ctx)
 		if b == nil || err != nil {
 			return err
 		}
-		err = d.fillSpan(ctx, b)
+		err = bf.fillSpan(ctx, b)
 		if isOtherChain(err) {
-			d.inLoop(func(l *loop, _ time.Time) { l.core.BackfillRefused() })
+			bf.inLoop(func(l *loop, _ time.Time) { l.core.BackfillRefused() })
 		}
 		if err != nil {
 			return err
@@ -173,22 +167,22 @@ func isOtherChain(err error) bool {
 }
 
 // nextSpan returns the next span to fetch, or nil if there is none now.
-func (d *Driver) nextSpan(ctx context.Context) (*ledger.Backfill, error) {
-	l := d.cfg.Ledger
-	if d.isCatchingUp(CatchupGap) {
+func (bf *backfiller) nextSpan(ctx context.Context) (*ledger.Backfill, error) {
+	l := bf.cfg.Ledger
+	if bf.view.isCatchingUp(CatchupGap) {
 		return nil, errNotYet
 	}
 	if b, err := l.ResumeBackfill(); b != nil || err != nil {
 		return b, err
 	}
-	available := d.firstBackfill()
+	available := bf.firstBackfill()
 	if available == 0 {
 		return nil, errNotYet
 	}
 	now := time.Now()
 	first, err := l.BackfillFrom(available, now)
 	if err == nil && first == 0 {
-		_, err = d.noteMissing(now, l.Base()-1)
+		_, err = bf.noteMissing(now, l.Base()-1)
 	}
 	if first == 0 || err != nil {
 		return nil, err
@@ -196,7 +190,7 @@ func (d *Driver) nextSpan(ctx context.Context) (*ledger.Backfill, error) {
 	if first == l.FirstHeight() {
 		return l.StartBackfill(nil, nil)
 	}
-	s, err := d.fetchOldSnapshot(ctx, first-1)
+	s, err := bf.fetchOldSnapshot(ctx, first-1)
 	if err != nil {
 		return nil, err
 	}
@@ -204,56 +198,56 @@ func (d *Driver) nextSpan(ctx context.Context) (*ledger.Backfill, error) {
 }
 
 // firstBackfill returns the lowest height from which on neighbours can send old blocks, or zero.
-func (d *Driver) firstBackfill() (height uint64) {
-	d.inLoop(func(l *loop, _ time.Time) { height = l.core.FirstBackfill() })
+func (bf *backfiller) firstBackfill() (height uint64) {
+	bf.inLoop(func(l *loop, _ time.Time) { height = l.core.FirstBackfill() })
 	return height
 }
 
 // noteMissing records and reports whether this peer should have older blocks, although none of its neighbours has the one at a height.
-func (d *Driver) noteMissing(now time.Time, height uint64) (isMissing bool, err error) {
-	l := d.cfg.Ledger
+func (bf *backfiller) noteMissing(now time.Time, height uint64) (isMissing bool, err error) {
+	l := bf.cfg.Ledger
 	wanted, err := l.BackfillFrom(l.FirstHeight(), now)
 	if isMissing = wanted > 0; !isMissing {
 		height = 0
-	} else if !d.Backfill().Missing {
-		d.log.Warn("no neighbour has the older blocks that this peer should keep", "below_height", l.Base(), "keep", l.Keep())
+	} else if s := bf.span.Load(); s == nil || !s.Missing {
+		bf.log.Warn("no neighbour has the older blocks that this peer should keep", "below_height", l.Base(), "keep", l.Keep())
 	}
-	d.backfiller.missing.Store(height)
-	d.backfillProgress.Store(&Backfill{Missing: isMissing})
+	bf.missing.Store(height)
+	bf.span.Store(&Backfill{Missing: isMissing})
 	return isMissing, err
 }
 
 // leaveStalled closes a span whose next block no neighbour sends. It deletes the span if neighbours can send a shorter one, or if the ledger
 // needs none any more.
-func (d *Driver) leaveStalled(b *ledger.Backfill) error {
+func (bf *backfiller) leaveStalled(b *ledger.Backfill) error {
 	now := time.Now()
-	if available := d.firstBackfill(); available > 0 {
-		if first, err := d.cfg.Ledger.BackfillFrom(available, now); first > 0 && err == nil {
+	if available := bf.firstBackfill(); available > 0 {
+		if first, err := bf.cfg.Ledger.BackfillFrom(available, now); first > 0 && err == nil {
 			return b.Discard()
 		}
 	}
-	if isMissing, err := d.noteMissing(now, b.Tip()+1); isMissing || err != nil {
+	if isMissing, err := bf.noteMissing(now, b.Tip()+1); isMissing || err != nil {
 		return errors.Join(err, b.Close())
 	}
 	return b.Discard()
 }
 
 // fetchOldSnapshot returns the snapshot at a height below the ledger's first block. The error is errNotYet if no neighbour sends it.
-func (d *Driver) fetchOldSnapshot(ctx context.Context, height uint64) (*snapshotPages, error) {
-	rules, err := d.cfg.Ledger.RulesBelow(height)
+func (bf *backfiller) fetchOldSnapshot(ctx context.Context, height uint64) (*snapshotPages, error) {
+	rules, err := bf.cfg.Ledger.RulesBelow(height)
 	if err != nil {
 		return nil, fmt.Errorf("reading the rules at height %d: %w", height, err)
 	}
-	d.inLoop(func(l *loop, now time.Time) {
+	bf.inLoop(func(l *loop, now time.Time) {
 		l.backfiller.clear()
 		l.oldSnapshotPages = &snapshotPages{state: rules}
 		l.core.BackfillSnapshot(now, height)
 	})
-	defer d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
+	defer bf.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
 	select {
-	case s := <-d.backfiller.snapshots:
+	case s := <-bf.snapshots:
 		return s, nil
-	case <-d.backfiller.stalled:
+	case <-bf.stalled:
 		return nil, errNotYet
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
@@ -261,26 +255,26 @@ func (d *Driver) fetchOldSnapshot(ctx context.Context, height uint64) (*snapshot
 }
 
 // fillSpan fetches the blocks of a span, and adds the span to the ledger. If ctx ends before, the span can be resumed.
-func (d *Driver) fillSpan(ctx context.Context, b *ledger.Backfill) error {
-	l := d.cfg.Ledger
+func (bf *backfiller) fillSpan(ctx context.Context, b *ledger.Backfill) error {
+	l := bf.cfg.Ledger
 	showProgress := func() {
-		d.backfiller.missing.Store(0)
-		d.backfillProgress.Store(&Backfill{First: b.First(), Last: b.Last(), Height: b.Tip()})
+		bf.missing.Store(0)
+		bf.span.Store(&Backfill{First: b.First(), Last: b.Last(), Height: b.Tip()})
 	}
-	if isRetry := d.MissingBlock() == b.Tip()+1; !isRetry {
-		d.log.Info("fetching old blocks", "from_height", b.First(), "to_height", b.Last(), "has", b.Tip()+1-b.First())
+	if isRetry := bf.missing.Load() == b.Tip()+1; !isRetry {
+		bf.log.Info("fetching old blocks", "from_height", b.First(), "to_height", b.Last(), "has", b.Tip()+1-b.First())
 		showProgress()
 	}
 	begun, received := time.Now(), map[uint64]*oldBlock{}
-	d.inLoop(func(l *loop, now time.Time) {
+	bf.inLoop(func(l *loop, now time.Time) {
 		l.backfiller.clear()
 		l.core.Backfill(now, b.Tip(), b.Last())
 	})
-	defer d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
+	defer bf.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
 	for b.Tip() < b.Last() {
-		err := d.awaitOldBlock(ctx, b.Tip()+1, received)
+		err := bf.awaitOldBlock(ctx, b.Tip()+1, received)
 		if errors.Is(err, errStalled) {
-			return d.leaveStalled(b)
+			return bf.leaveStalled(b)
 		}
 		if err != nil {
 			return errors.Join(err, b.Close())
@@ -293,7 +287,7 @@ func (d *Driver) fillSpan(ctx context.Context, b *ledger.Backfill) error {
 		err = b.Commit(next)
 		wasPruned := l.Base() != b.Last()+1 // the span would leave a gap
 		if wasPruned || isOtherChain(err) {
-			d.backfillProgress.Store(nil)
+			bf.span.Store(nil)
 			return errors.Join(err, b.Discard())
 		}
 		if err != nil {
@@ -301,26 +295,26 @@ func (d *Driver) fillSpan(ctx context.Context, b *ledger.Backfill) error {
 		}
 		showProgress()
 		tip := b.Tip()
-		d.inLoop(func(l *loop, now time.Time) { l.core.BackfillCommitted(now, tip) })
+		bf.inLoop(func(l *loop, now time.Time) { l.core.BackfillCommitted(now, tip) })
 	}
-	d.backfillProgress.Store(nil)
+	bf.span.Store(nil)
 	if err := b.Finish(); err != nil {
 		return err
 	}
-	d.log.Info("fetched old blocks", "from_height", b.First(), "to_height", b.Last(), "took", time.Since(begun).Round(time.Millisecond))
+	bf.log.Info("fetched old blocks", "from_height", b.First(), "to_height", b.Last(), "took", time.Since(begun).Round(time.Millisecond))
 	return nil
 }
 
 // awaitOldBlock waits until received has the old block at a height, and all others that have arrived. The error is errStalled if the core has
 // given up, and errNotYet if the ledger has begun at another snapshot.
-func (d *Driver) awaitOldBlock(ctx context.Context, height uint64, received map[uint64]*oldBlock) error {
-	for received[height] == nil || len(d.backfiller.blocks) > 0 {
+func (bf *backfiller) awaitOldBlock(ctx context.Context, height uint64, received map[uint64]*oldBlock) error {
+	for received[height] == nil || len(bf.blocks) > 0 {
 		select {
-		case b := <-d.backfiller.blocks:
+		case b := <-bf.blocks:
 			received[b.height] = b
-		case <-d.backfiller.stalled:
+		case <-bf.stalled:
 			return errStalled
-		case <-d.backfiller.joined:
+		case <-bf.joined:
 			return errNotYet
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -330,8 +324,8 @@ func (d *Driver) awaitOldBlock(ctx context.Context, height uint64, received map[
 }
 
 // isOld reports whether a request is for old blocks, or for the snapshot below them.
-func (d *Driver) isOld(m *message.GetRange) bool {
-	l := d.cfg.Ledger
+func (v *chainView) isOld(m *message.GetRange) bool {
+	l := v.cfg.Ledger
 	return l.Tip().Height >= l.FirstHeight() && m.Upto < l.Base()
 }
 
@@ -340,31 +334,31 @@ func (d *Driver) isOld(m *message.GetRange) bool {
 var errOtherRules = errors.New("an old header names other rules")
 
 // checkOldRules returns errOtherRules unless an old header names the rules that this peer has for its height.
-func (d *Driver) checkOldRules(h *block.Header) error {
-	if rules, _ := d.cfg.Ledger.State().RulesAt(h.Height); h.Params != rules.Number {
+func (v *chainView) checkOldRules(h *block.Header) error {
+	if rules, _ := v.cfg.Ledger.State().RulesAt(h.Height); h.Params != rules.Number {
 		return errOtherRules
 	}
 	return nil
 }
 
 // addOldPage verifies the snapshot below old blocks.
-func (d *Driver) addOldPage(p *snapshotPages, raw []byte, height uint64) (*snapshotPages, error) {
-	if page, err := chain.DecodeSnapshot(raw); err == nil && d.checkOldRules(&page.Last.Header) != nil {
+func (v *chainView) addOldPage(p *snapshotPages, raw []byte, height uint64) (*snapshotPages, error) {
+	if page, err := chain.DecodeSnapshot(raw); err == nil && v.checkOldRules(&page.Last.Header) != nil {
 		return nil, errOtherRules
 	}
 	return p.add(raw, height)
 }
 
 // checkOldBlock decodes and checks an old block. Since the ledger has all closing blocks, any error but errOtherRules is the sender's fault.
-func (d *Driver) checkOldBlock(raw []byte, height uint64) (*chain.Checked, error) {
+func (v *chainView) checkOldBlock(raw []byte, height uint64) (*chain.Checked, error) {
 	b, seal, err := block.DecodeSealed(raw)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 	}
-	if err := d.checkOldRules(&b.Header); err != nil {
+	if err := v.checkOldRules(&b.Header); err != nil {
 		return nil, err
 	}
-	rules, _ := d.cfg.Ledger.State().RulesAt(height)
+	rules, _ := v.cfg.Ledger.State().RulesAt(height)
 	if b.Height != height || rules.NeedsSealFor(&b.Header) && seal == nil {
 		return nil, fmt.Errorf("%w: block at height %d sent as height %d, with a seal: %v", wire.ErrMalformed, b.Height, height, seal != nil)
 	}
@@ -373,14 +367,14 @@ func (d *Driver) checkOldBlock(raw []byte, height uint64) (*chain.Checked, error
 	return rules.CheckSealed(b, seal, chain.Verified{Tx: alwaysVerified})
 }
 
-// handleOldBlock passes a valid old block to backfillLoop if the core keeps it.
-func (l *loop) handleOldBlock(now time.Time, from wire.PeerID, requestID uint32, c *chain.Checked) {
-	if b := c.Block; l.core.OldBlock(now, from, requestID, b.Height, int(b.BodySize)) {
-		l.backfiller.blocks <- &oldBlock{from: from, height: b.Height, checked: c} // never blocks: see backfiller.blocks
+// handleOldBlock passes a valid old block, or its list, to the backfiller if the core keeps it.
+func (l *loop) handleOldBlock(now time.Time, requestID uint32, b *oldBlock, bytes int) {
+	if l.core.OldBlock(now, b.from, requestID, b.height, bytes) {
+		l.backfiller.blocks <- b // never blocks: see backfiller.blocks
 	}
 }
 
-// handleOldSnapshot passes a valid snapshot to backfillLoop if the core has requested it.
+// handleOldSnapshot passes a valid snapshot to the backfiller if the core has requested it.
 func (l *loop) handleOldSnapshot(from wire.PeerID, requestID uint32, p *snapshotPages) {
 	if p.complete != nil && l.core.OldSnapshot(from, requestID, p.state.Tip.Height) {
 		l.backfiller.snapshots <- p // never blocks: the core wants only one

@@ -57,7 +57,7 @@ func TestInvalidOldBlocks(t *testing.T) {
 				if got := d.driver.Backfill(); got != (Backfill{First: 1, Last: 30}) {
 					t.Errorf("the progress is %+v", got)
 				}
-				parts := (&Driver{cfg: Config{Ledger: source}}).readRange(1, 30, m.MaxBytes)
+				parts := serverOf(source).readRange(1, 30, m.MaxBytes)
 				b, err := source.Block(c.height)
 				if err != nil {
 					t.Fatal(err)
@@ -125,7 +125,7 @@ func TestAFormerOrdererDoesNotEndBackfill(t *testing.T) {
 					if s.to == "former" && m.From <= 70 {
 						l = forged
 					}
-					next = append(next, d.answer(s.to, m, source, (&Driver{cfg: Config{Ledger: l}}).readRange(m.From, min(m.Upto, l.Tip().Height), m.MaxBytes))...)
+					next = append(next, d.answer(s.to, m, source, serverOf(l).readRange(m.From, min(m.Upto, l.Tip().Height), m.MaxBytes))...)
 				}
 			}
 			sent = next

@@ -54,10 +54,19 @@ type blockTable struct {
 	cached    []*codedBlock              // guarded by mu; stored blocks whose codes are still in memory, in the order in which they were added
 }
 
-func newBlockTable() blockTable {
-	return blockTable{
+func newBlockTable() *blockTable {
+	return &blockTable{
 		byID: map[block.ID]*pendingBlock{}, byHeight: map[uint64][]*pendingBlock{}, byShortID: map[uint64]*codedBlock{},
 		refused: map[block.ID]refusedBlock{}, changed: make(chan struct{}),
+	}
+}
+
+// with calls fn while it holds mu, if the table has the block.
+func (t *blockTable) with(id block.ID, fn func(*pendingBlock)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if b := t.byID[id]; b != nil {
+		fn(b)
 	}
 }
 
@@ -79,10 +88,7 @@ func (t *blockTable) isAnnounced(id block.ID) bool { return t.get(id) != nil }
 func (t *blockTable) announce(h *block.SignedHeader, id block.ID, idList []byte, coded *codedBlock) *pendingBlock {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	b := t.byID[id]
-	if b == nil {
-		b = t.addLocked(h, id)
-	}
+	b := t.addLocked(h, id)
 	b.announced, b.key, b.idList, b.coded, b.txs = true, h.ShortKey(), idList, coded, make([]*block.Tx, h.TxCount)
 	b.txBytes, b.fullIDs = 0, nil // like the core, which begins with the short IDs even if it has known the block before
 	if coded != nil {
@@ -95,17 +101,16 @@ func (t *blockTable) announce(h *block.SignedHeader, id block.ID, idList []byte,
 func (t *blockTable) addChecked(c *chain.Checked) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	id := c.Block.ID()
-	b := t.byID[id]
-	if b == nil {
-		b = t.addLocked(&c.Block.SignedHeader, id)
-	}
+	b := t.addLocked(&c.Block.SignedHeader, c.Block.ID())
 	b.checked, b.seal = c, cmp.Or(c.Seal, b.seal)
 	t.notify()
 }
 
-// addLocked adds a block. The caller must hold mu.
+// addLocked returns a block, which it adds if the table lacks it. The caller must hold mu.
 func (t *blockTable) addLocked(h *block.SignedHeader, id block.ID) *pendingBlock {
+	if b := t.byID[id]; b != nil {
+		return b
+	}
 	b := &pendingBlock{header: *h, id: id}
 	t.byID[id] = b
 	t.byHeight[h.Height] = append(t.byHeight[h.Height], b)
@@ -155,53 +160,37 @@ func (t *blockTable) rejectOthers(appended *block.Block) {
 }
 
 // checked returns a block that is valid and not stored yet, or nil.
-func (t *blockTable) checked(id block.ID) *chain.Checked {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if b := t.byID[id]; b != nil {
-		return b.checked
-	}
-	return nil
+func (t *blockTable) checked(id block.ID) (c *chain.Checked) {
+	t.with(id, func(b *pendingBlock) { c = b.checked })
+	return c
 }
 
 // store marks a block as stored, and frees the memory for the data that the ledger now has. It returns the channel on
 // which Propose waits, or nil.
 func (t *blockTable) store(id block.ID) (proposed chan<- error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	b := t.byID[id]
-	if b == nil {
-		return nil
-	}
-	proposed = b.proposed
-	b.stored, b.checked, b.proposed, b.txs, b.fullIDs, b.requests = true, nil, nil, nil, nil, nil
-	if !b.announced { // the core does not know the block, and will never forget it
-		t.removeLocked(b)
-	}
-	if b.coded != nil {
-		b.coded.drop(true) // the block may have arrived in another way
-		t.cacheLocked(b.coded)
-	}
+	t.with(id, func(b *pendingBlock) {
+		proposed = b.proposed
+		b.stored, b.checked, b.proposed, b.txs, b.fullIDs, b.requests = true, nil, nil, nil, nil, nil
+		if !b.announced { // the core does not know the block, and will never forget it
+			t.removeLocked(b)
+		}
+		if b.coded != nil {
+			b.coded.drop(true) // the block may have arrived in another way
+			t.cacheLocked(b.coded)
+		}
+	})
 	return proposed
 }
 
 // setSeal sets the seal with which a block is appended. Nil changes nothing.
 func (t *blockTable) setSeal(id block.ID, s *block.Seal) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if b := t.byID[id]; b != nil {
-		b.seal = cmp.Or(s, b.seal)
-	}
+	t.with(id, func(b *pendingBlock) { b.seal = cmp.Or(s, b.seal) })
 }
 
 // seal returns the seal with which a block is appended, or nil.
-func (t *blockTable) seal(id block.ID) *block.Seal {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if b := t.byID[id]; b != nil {
-		return b.seal
-	}
-	return nil
+func (t *blockTable) seal(id block.ID) (s *block.Seal) {
+	t.with(id, func(b *pendingBlock) { s = b.seal })
+	return s
 }
 
 // rejectAbove marks all blocks above a height as not checked. Announced ones stay in the table until the core forgets them.
@@ -220,20 +209,16 @@ func (t *blockTable) rejectAbove(height uint64) {
 
 // forget undoes announce. A block that is checked and not stored yet stays in the table.
 func (t *blockTable) forget(id block.ID) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	b := t.byID[id]
-	if b == nil {
-		return
-	}
-	if b.coded != nil && t.byShortID[message.ShortID(id)] == b.coded { // a later block may have the same short ID
-		delete(t.byShortID, message.ShortID(id))
-		t.cached = slices.DeleteFunc(t.cached, func(c *codedBlock) bool { return c == b.coded })
-	}
-	b.announced, b.requests, b.coded = false, nil, nil
-	if b.checked == nil {
-		t.removeLocked(b)
-	}
+	t.with(id, func(b *pendingBlock) {
+		if b.coded != nil && t.byShortID[message.ShortID(id)] == b.coded { // a later block may have the same short ID
+			delete(t.byShortID, message.ShortID(id))
+			t.cached = slices.DeleteFunc(t.cached, func(c *codedBlock) bool { return c == b.coded })
+		}
+		b.announced, b.requests, b.coded = false, nil, nil
+		if b.checked == nil {
+			t.removeLocked(b)
+		}
+	})
 }
 
 // conflicting returns the header of another block at the same height, or nil.
@@ -251,26 +236,21 @@ func (t *blockTable) conflicting(height uint64, id block.ID) *block.SignedHeader
 // recordFetch records a Fetch to a peer. The core sends the peer another Fetch for the same block only after this Fetch
 // has been answered or has timed out.
 func (t *blockTable) recordFetch(id block.ID, from wire.PeerID, requestID uint32) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if b := t.byID[id]; b != nil {
+	t.with(id, func(b *pendingBlock) {
 		if b.requests == nil {
 			b.requests = map[wire.PeerID]uint32{}
 		}
 		b.requests[from] = requestID
-	}
+	})
 }
 
 // expectsReply reports whether a reply answers the last Fetch to that peer, and the block is not stored yet.
-func (t *blockTable) expectsReply(id block.ID, from wire.PeerID, requestID uint32) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	b := t.byID[id]
-	if b == nil {
-		return false
-	}
-	last, ok := b.requests[from]
-	return ok && last == requestID
+func (t *blockTable) expectsReply(id block.ID, from wire.PeerID, requestID uint32) (ok bool) {
+	t.with(id, func(b *pendingBlock) {
+		last, isRequested := b.requests[from]
+		ok = isRequested && last == requestID
+	})
+	return ok
 }
 
 // coded returns a coded block by its short ID, or nil.

@@ -41,7 +41,7 @@ func (d *harness) soloChain(upto, large uint64) *ledger.Ledger {
 
 // serveFor answers requests for ranges for some minutes. A neighbour that is more than 256 blocks ahead answers pulls with its height.
 func (d *harness) serveFor(minutes int, sent []sentMessage, l *ledger.Ledger) (requests int) {
-	server := &Driver{cfg: Config{Ledger: l}}
+	server := serverOf(l)
 	done := make(chan struct{})
 	defer close(done)
 	go func() {
@@ -105,7 +105,7 @@ func TestGuardUnsignedBlockDuringACommitEndsCatchup(t *testing.T) {
 			}
 			d.driver.Receive("liar", wire.Catchup, chunk)
 		}()
-		d.answer("first", first, source, (&Driver{cfg: Config{Ledger: source}}).readRange(1, 32, 1<<30))
+		d.answer("first", first, source, serverOf(source).readRange(1, 32, 1<<30))
 		if len(d.charges) > 0 {
 			d.wantCharge("signature") // the commit was faster than the member; TestUncheckedNextBlock of package catchup forces the order
 		}
@@ -136,7 +136,7 @@ func TestGuardOtherBlockAtTheTrustedHeightEndsCatchup(t *testing.T) {
 			t.Fatal("another chain")
 		}
 		first := find[*message.GetRange](d.meet("member", source), "member")[0]
-		second := find[*message.GetRange](d.answer("member", first, source, (&Driver{cfg: Config{Ledger: source}}).readRange(1, 32, 1<<30)), "member")[0]
+		second := find[*message.GetRange](d.answer("member", first, source, serverOf(source).readRange(1, 32, 1<<30)), "member")[0]
 		d.answer("member", second, source, [][]byte{unsigned(source, 33)})
 		d.wantNoCharge()
 		d.driver.PeerDown("member")
@@ -232,7 +232,7 @@ func TestBackfillWithoutNeighbours(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		to, m := d.wantOldBlocks(source)
 		d.driver.PeerDown(map[wire.PeerID]wire.PeerID{"a": "b", "b": "a"}[to])
-		d.answer(to, m, source, (&Driver{cfg: Config{Ledger: source}}).readRange(1, 10, m.MaxBytes))
+		d.answer(to, m, source, serverOf(source).readRange(1, 10, m.MaxBytes))
 		d.driver.PeerDown(to)
 		time.Sleep(5 * time.Minute)
 		if d.settle(); !d.driver.Backfill().Missing || d.driver.MissingBlock() != 11 {

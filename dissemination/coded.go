@@ -253,18 +253,18 @@ func (c *codedBlock) dropped() bool {
 
 // prepareCoding builds the tables of package coding in the background. They take 8 MiB or more, and so the driver builds them only
 // when this peer is about to need them. Without them, the first coded block would have to wait. The program peer builds them earlier.
-func (d *Driver) prepareCoding() {
-	if !d.preparesCoding.Swap(true) {
+func (e *env) prepareCoding() {
+	if !e.preparesCoding.Swap(true) {
 		go coding.Prepare()
 	}
 }
 
 // prepareCodingIfNeeded calls prepareCoding as soon as the next block may be so large that it has coding.
-func (d *Driver) prepareCodingIfNeeded() {
-	if d.preparesCoding.Load() || d.limits().Coding == 0 {
+func (e *env) prepareCodingIfNeeded() {
+	if e.preparesCoding.Load() || e.limits().Coding == 0 {
 		return
 	}
-	if _, bytes, _ := d.cfg.Pool.Pending(); bytes > block.CodedAbove/2 {
-		d.prepareCoding()
+	if _, bytes, _ := e.cfg.Pool.Pending(); bytes > block.CodedAbove/2 {
+		e.prepareCoding()
 	}
 }

@@ -53,7 +53,7 @@ func (d *Driver) startProposal(b *block.Block) (<-chan error, error) {
 		coded = encodedBlock(b)
 		b = block.NewFrom(b.SignedHeader, b.Txs, coded.parts[message.PartBody].code) // so that check need not encode the block again
 	}
-	checked, err := d.check(b, chain.Verified{Tx: d.inPool})
+	checked, err := d.view.check(b, chain.Verified{Tx: d.inPool})
 	if err != nil {
 		return nil, fmt.Errorf("proposing the block at height %d: %w", b.Height, err)
 	}
@@ -143,37 +143,44 @@ func (l *loop) nextCommit() []*chain.Checked {
 	return l.commitQueue
 }
 
-// commitLoop runs in the only goroutine that writes to the ledger. After a block that is invalid in this chain, the driver's loop sends no more
-// blocks until the administrators end the halt.
-func (d *Driver) commitLoop(ctx context.Context, in <-chan []*chain.Checked) error {
-	for {
-		var next []*chain.Checked
+// committer is the only part that appends blocks to the ledger. It has a goroutine of its own, so that the loop never waits for the disk.
+type committer struct {
+	*env
+	view      *chainView
+	blocks    *blockTable
+	admission *admission
+	publisher *publisher
+	joined    chan<- struct{} // see backfiller.joined
+
+	batches   chan []*chain.Checked // consecutive blocks, from the loop
+	snapshots chan *snapshotPages   // complete snapshots to install
+	calls     chan func()           // see betweenCommits
+}
+
+// run commits blocks until ctx ends or the ledger fails. After a block that is invalid in this chain, the loop sends no more blocks until the
+// administrators end the halt.
+func (cm *committer) run(ctx context.Context) (err error) {
+	for err == nil {
 		select {
 		case <-ctx.Done():
 			return nil
-		case next = <-in:
-		case s := <-d.snapshots:
-			if err := d.install(s); err != nil {
-				return err
-			}
-			continue
-		case r := <-d.recoveries:
-			d.endHalt(r.call)
-			close(r.done)
-			continue
-		}
-		if err := d.commitBatch(next); err != nil {
-			return err
+		case next := <-cm.batches:
+			err = cm.commitBatch(next)
+		case s := <-cm.snapshots:
+			err = cm.install(s)
+		case call := <-cm.calls:
+			call()
 		}
 	}
+	return err
 }
 
 // commitBatch commits consecutive blocks.
-func (d *Driver) commitBatch(blocks []*chain.Checked) error {
-	l := d.cfg.Ledger
-	blocks, err := d.withSeals(blocks)
+func (cm *committer) commitBatch(blocks []*chain.Checked) error {
+	l := cm.cfg.Ledger
+	blocks, err := cm.withSeals(blocks)
 	if err != nil {
-		d.discardStale(err)
+		cm.discardStale(err)
 		return nil
 	}
 	if len(blocks) > 1 {
@@ -183,91 +190,98 @@ func (d *Driver) commitBatch(blocks []*chain.Checked) error {
 		}
 		acceptedAt, committed := time.Now(), max(int(l.Tip().Height+1)-int(blocks[0].Block.Height), 0)
 		for _, c := range blocks[:committed] {
-			d.post(func(l *loop, now time.Time) { l.handleAccepted(now, c.Block, acceptedAt) })
-			d.finishCommit(rules, c.Block)
+			cm.post(func(l *loop, now time.Time) { l.handleAccepted(now, c.Block, acceptedAt) })
+			cm.finishCommit(rules, c.Block)
 		}
 		blocks = blocks[committed:]
 	}
 	for i, c := range blocks { // the only block, or the invalid one and those above it
-		isValid, err := d.commit(c)
+		isValid, err := cm.commit(c)
 		if errors.Is(err, chain.ErrHeader) {
-			d.discardStale(err)
+			cm.discardStale(err)
 			return nil
 		}
 		if err != nil {
 			return err
 		}
 		if rest := blocks[i+1:]; !isValid && len(rest) > 0 {
-			d.inLoop(func(l *loop, _ time.Time) { l.commitQueue = slices.Concat(rest, l.commitQueue) })
+			cm.inLoop(func(l *loop, _ time.Time) { l.commitQueue = slices.Concat(rest, l.commitQueue) })
 			return nil
 		}
 	}
 	return nil
 }
 
-// withSeals returns the blocks with their seals.
-func (d *Driver) withSeals(blocks []*chain.Checked) (sealed []*chain.Checked, err error) {
-	sealed = make([]*chain.Checked, len(blocks))
-	for i, c := range blocks {
-		if sealed[i], err = d.withSeal(c); err != nil {
-			return nil, err
+// withSeals returns the blocks with the seals that they need. An error means that the rules have changed since a block was queued.
+func (cm *committer) withSeals(blocks []*chain.Checked) (sealed []*chain.Checked, err error) {
+	for _, c := range blocks {
+		r, _ := cm.cfg.Ledger.State().RulesAt(c.Block.Height)
+		switch s := cm.blocks.seal(c.Block.ID()); {
+		case c.Seal != nil:
+		case s != nil:
+			if c, err = c.WithSeal(s); err != nil {
+				return nil, err
+			}
+		case r.NeedsSeal():
+			return nil, fmt.Errorf("the seal of the block at height %d is missing", c.Block.Height)
 		}
+		sealed = append(sealed, c)
 	}
 	return sealed, nil
 }
 
 // discardStale forgets all blocks above the ledger's tip, because one of them was checked by rules that no longer apply.
-func (d *Driver) discardStale(reason error) {
-	tip := d.cfg.Ledger.Tip()
-	d.log.Info("the blocks above the tip are fetched again", "height", tip.Height, "reason", reason)
-	d.inLoop(func(l *loop, now time.Time) { l.rejectAbove(now, tip) })
+func (cm *committer) discardStale(reason error) {
+	tip := cm.cfg.Ledger.Tip()
+	cm.log.Info("the blocks above the tip are fetched again", "height", tip.Height, "reason", reason)
+	cm.inLoop(func(l *loop, now time.Time) { l.rejectAbove(now, tip) })
 }
 
 // commit checks a block against the chain below it, reports the block as accepted, and writes it to the ledger. The block counts as accepted as
 // soon as the ledger has checked it, before the synced write.
-func (d *Driver) commit(c *chain.Checked) (isValid bool, err error) {
-	l, b := d.cfg.Ledger, c.Block
+func (cm *committer) commit(c *chain.Checked) (isValid bool, err error) {
+	l, b := cm.cfg.Ledger, c.Block
 	prepared, err := l.Prepare(c)
 	if err != nil {
 		if !errors.Is(err, ledger.ErrInvalid) && !errors.Is(err, ledger.ErrFork) {
 			return false, fmt.Errorf("checking the block at height %d: %w", b.Height, err)
 		}
-		d.inLoop(func(l *loop, now time.Time) { l.handleRejected(now, b, err) })
+		cm.inLoop(func(l *loop, now time.Time) { l.handleRejected(now, b, err) })
 		if errors.Is(err, ledger.ErrFork) {
-			d.showTip()
+			cm.view.showTip()
 		}
 		return false, nil
 	}
 	acceptedAt := time.Now()
-	d.post(func(l *loop, now time.Time) { l.handleAccepted(now, b, acceptedAt) })
+	cm.post(func(l *loop, now time.Time) { l.handleAccepted(now, b, acceptedAt) })
 	rules := l.State().Rules()
 	if err := l.Commit(prepared); err != nil {
 		return false, fmt.Errorf("appending the block at height %d: %w", b.Height, err)
 	}
-	d.finishCommit(rules, b)
+	cm.finishCommit(rules, b)
 	return true, nil
 }
 
 // finishCommit tells all others that the ledger has a block. Before are the rules before the block.
-func (d *Driver) finishCommit(before *chain.Rules, b *block.Block) {
+func (cm *committer) finishCommit(before *chain.Rules, b *block.Block) {
 	// An orderer produces the next block as soon as the pool has removed this block's transactions. The orderer must
 	// know the new rules before that.
-	if r := d.cfg.Ledger.State().Rules(); b.Closing && r != before {
-		d.rulesChanged(before, r, b.Tip())
+	if r := cm.cfg.Ledger.State().Rules(); b.Closing && r != before {
+		cm.rulesChanged(before, r, b.Tip())
 	}
-	d.cfg.Pool.Committed(time.Now(), b.Height, b.Txs)
-	d.publisher.committed(b)
-	d.admission.onCommitted(time.Now(), d.createdAt(b), b)
-	d.post(func(l *loop, now time.Time) { l.handleDurable(now, b) })
+	cm.cfg.Pool.Committed(time.Now(), b.Height, b.Txs)
+	cm.publisher.with(func(c *txroute.Core, now time.Time) { c.Committed(now, p2p.PeerIDFromKey(b.Producer), b.Height, b.Txs) })
+	cm.admission.onCommitted(time.Now(), cm.createdAt(b), b)
+	cm.post(func(l *loop, now time.Time) { l.handleDurable(now, b) })
 }
 
 // rulesChanged passes the rules after a closing block to the cores and to the node. It returns when the loop has rejected all
-// blocks above the closing block, so that commitLoop receives none of them.
-func (d *Driver) rulesChanged(before, r *chain.Rules, closing block.Tip) {
-	d.log.Info("the network's rules have changed", "number", r.Number, "from_height", closing.Height+1)
-	header := d.sealedHeader(closing.Height)
+// blocks above the closing block, so that the committer receives none of them.
+func (cm *committer) rulesChanged(before, r *chain.Rules, closing block.Tip) {
+	cm.log.Info("the network's rules have changed", "number", r.Number, "from_height", closing.Height+1)
+	header := cm.view.sealedHeader(closing.Height)
 	isRenewal := r.Number == before.Number // a new life of an orderer: what was checked above the closing block remains valid
-	d.inLoop(func(l *loop, now time.Time) {
+	cm.inLoop(func(l *loop, now time.Time) {
 		if header != nil {
 			l.finality.Closed(header)
 			l.publishFinality()
@@ -279,22 +293,22 @@ func (d *Driver) rulesChanged(before, r *chain.Rules, closing block.Tip) {
 		}
 		l.updateAdmitted(now)
 	})
-	if d.cfg.OnRules != nil {
-		d.cfg.OnRules(r)
+	if cm.cfg.OnRules != nil {
+		cm.cfg.OnRules(r)
 	}
 }
 
-// rejectAbove forgets all blocks above the tip. Catch-up requests them again. No block may be on the way to commitLoop.
+// rejectAbove forgets all blocks above the tip. Catch-up requests them again. No block may be on the way to the committer.
 func (l *loop) rejectAbove(now time.Time, tip block.Tip) {
 	l.commitQueue = nil
 	l.blocks.rejectAbove(tip.Height)
-	l.finality.Restart(tip.Height, l.producerAt(tip.Height))
+	l.finality.Restart(tip.Height, l.view.producerAt(tip.Height))
 	l.core.RulesChanged(now, tip)
 }
 
 // createdAt returns the time at which a block was created, converted to this machine's clock.
-func (d *Driver) createdAt(b *block.Block) time.Time {
-	return b.Time().Add(-d.cfg.Host.ClockOffset(p2p.PeerIDFromKey(b.Producer)))
+func (e *env) createdAt(b *block.Block) time.Time {
+	return b.Time().Add(-e.cfg.Host.ClockOffset(p2p.PeerIDFromKey(b.Producer)))
 }
 
 // handleAccepted records and reports a block that the ledger has checked, and has not stored yet.

@@ -11,12 +11,12 @@ import (
 // inquiry: when they connect, and when a block has another parent than the tip. See finality.Decisions.ComparedHeight.
 
 // headerToShow returns the inquiry for a neighbour whose chain ends at a height, or nil. It reads the ledger, so the loop must not call it.
-func (d *Driver) headerToShow(tip uint64) []byte {
-	height := d.decisions.Load().ComparedHeight(d.cfg.Ledger.State(), tip)
+func (v *chainView) headerToShow(tip uint64) []byte {
+	height := v.decisions.Load().ComparedHeight(v.cfg.Ledger.State(), tip)
 	if height == 0 {
 		return nil
 	}
-	h, err := d.cfg.Ledger.Header(height)
+	h, err := v.cfg.Ledger.Header(height)
 	if err != nil {
 		return nil // the block is pruned, or the ledger has logged the error
 	}
@@ -24,9 +24,9 @@ func (d *Driver) headerToShow(tip uint64) []byte {
 }
 
 // showTip shows the last header to all neighbours.
-func (d *Driver) showTip() {
-	inquiry := d.headerToShow(d.cfg.Ledger.Tip().Height)
-	d.post(func(l *loop, _ time.Time) {
+func (v *chainView) showTip() {
+	inquiry := v.headerToShow(v.cfg.Ledger.Tip().Height)
+	v.post(func(l *loop, _ time.Time) {
 		for _, to := range l.neighbours {
 			l.sendIfCurrent(to, inquiry)
 		}
@@ -35,8 +35,8 @@ func (d *Driver) showTip() {
 
 // compare compares a neighbour's header with the ledger. One that does not verify is ignored, since an inquiry need not have a signature,
 // and the sender's chain may have other rules.
-func (d *Driver) compare(h *block.SignedHeader) {
-	if d.decisions.Load().ComparedHeight(d.cfg.Ledger.State(), h.Height) > 0 && !d.loadCommitted(h) && d.checkHeader(h) == nil {
-		d.checkAgainstChain(h, h.Header.ID())
+func (v *chainView) compare(h *block.SignedHeader) {
+	if v.decisions.Load().ComparedHeight(v.cfg.Ledger.State(), h.Height) > 0 && !v.loadCommitted(h) && v.checkHeader(h) == nil {
+		v.checkAgainstChain(h, h.Header.ID())
 	}
 }

@@ -16,9 +16,9 @@
 //
 // Each lane of a peer has a goroutine that reads its messages and verifies their signatures. So verification uses all
 // processor cores, and a flood from one peer delays only its own lane. The transactions that neighbours push are an exception:
-// pushed.go verifies those of all neighbours together, which takes half of the time. Driver methods whose names begin with "on", and
+// pushed.go verifies those of all neighbours together, which takes half of the time. Methods whose names begin with "on", and
 // the functions that they call, run in these goroutines. The methods of type loop run in the loop, which owns the protocol cores.
-// The loop also verifies data that can only be checked against a block in progress.
+// The loop also verifies data that can only be checked against a block in progress. Every other job has a type: see parts.
 //
 // The documentation of dissemination/message lists the steps for adding a message type.
 //

@@ -42,7 +42,7 @@ func TestOldSnapshotsDoNotHoldANewcomer(t *testing.T) {
 						snapshots++
 						end.Base++ // it has no block to send, so that its empty answers are no failure
 						end.Tip++
-						raw := (&Driver{cfg: Config{Ledger: source}}).readSnapshot(m)[0]
+						raw := serverOf(source).readSnapshot(m)[0]
 						sent = d.receive("odd", &message.Chunk{RequestID: m.RequestID, Height: m.Upto, Size: len(raw), Data: raw})
 					} else {
 						tip := d.ledger.Tip().Height
@@ -108,7 +108,7 @@ func TestValidBlocksInDropsDoNotExcuseTheirSender(t *testing.T) {
 					if wait--; isSilent || held == nil || wait > 0 || height > held.Upto {
 						return nil
 					}
-					raw := (&Driver{cfg: Config{Ledger: source}}).readRange(height, height, held.MaxBytes)[0]
+					raw := serverOf(source).readRange(height, height, held.MaxBytes)[0]
 					chunk := &message.Chunk{RequestID: held.RequestID, Height: height, Size: len(raw), Data: raw}
 					height++
 					wait = min(1+int(height)/2, 14)
@@ -142,7 +142,7 @@ func TestShortPagesDoNotHoldTheSnapshot(t *testing.T) {
 			}
 			page := *held
 			page.MaxBytes, held = 1, nil
-			return d.answer("odd", &page, source, (&Driver{cfg: Config{Ledger: source}}).readSnapshot(&page))
+			return d.answer("odd", &page, source, serverOf(source).readSnapshot(&page))
 		})
 		d.wantTipWithin(source, took, 20*time.Second)
 	})
@@ -183,7 +183,7 @@ func TestPeerOnASlowLinkKeepsItsBlocks(t *testing.T) {
 					continue
 				}
 				l, height := ledgers[s.to], m.From
-				server, a := &Driver{cfg: Config{Ledger: l}}, answer{from: s.to}
+				server, a := serverOf(l), answer{from: s.to}
 				var items [][]byte
 				if m.Snapshot {
 					items, height = server.readItems(m, 1100), m.Upto

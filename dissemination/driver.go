@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +20,6 @@ import (
 	"grapevine/dissemination/protocol"
 	"grapevine/dissemination/txs"
 	"grapevine/genesis"
-	"grapevine/internal/dissemination/finality"
 	"grapevine/internal/dissemination/txroute"
 	"grapevine/internal/hooks/intercept"
 	"grapevine/ledger"
@@ -106,59 +104,32 @@ type Config struct {
 	Hear func(from wire.PeerID, msg []byte) error
 }
 
-// Driver disseminates blocks and transactions for one node. It is safe for concurrent use: the state that only one goroutine may use is
-// in loop.
+// Driver disseminates blocks and transactions for one node. It is safe for concurrent use.
 type Driver struct {
-	cfg     Config
-	log     *slog.Logger
-	metrics metrics
+	*parts
+	loop       interface{ run(context.Context) error } // hides the loop's state, which only its own goroutine may use
+	laneLimits [wire.NumLanes]*rateLimit
+}
 
-	events           chan event
-	started          atomic.Bool                          // the loop has started; it may have ended since
-	done             chan struct{}                        // closed when the loop ends
-	finalStats       atomic.Pointer[stats]                // the cores' counters when the loop ended
-	halt             atomic.Pointer[haltState]            // see publishFinality
-	decisions        atomic.Pointer[finality.Decisions]   // see publishFinality
-	unproven         atomic.Uint64                        // number of Shards messages that were dropped because their proofs rely on missing hashes
-	neighbourCopy    atomic.Pointer[[]wire.PeerID]        // see neighbourList
-	firstAvailable   atomic.Uint64                        // height of the neighbours' oldest block if no member has the next block any more; otherwise 0
-	progress         atomic.Pointer[catchup.Progress]     // how far this peer has caught up; nil: the loop has not started
-	draining         atomic.Bool                          // see Drain
-	censor           atomic.Pointer[func(*block.Tx) bool] // nil outside tests: see intercept.Hooks
-	preparesCoding   atomic.Bool                          // see prepareCoding
-	backfillProgress atomic.Pointer[Backfill]             // nil: this peer fetches no old blocks
-	highestSigned    atomic.Uint64                        // greatest height of an announced header
-	highestSignedAt  atomic.Int64                         // when it was announced, in Unix nanoseconds
-	watchedTxs       atomic.Pointer[map[block.ID]bool]    // transactions to report when they enter the pool; nil: none
+// parts has the parts of a driver, to which the Driver and its loop pass work. Each is safe for concurrent use, and holds only those
+// others that it needs.
+type parts struct {
+	*env
+	view       *chainView  // the chain and its rules
+	peers      *peerTable  // the neighbours
+	blocks     *blockTable // the blocks in progress
+	admission  *admission  // lets clients' transactions in
+	publisher  *publisher  // sends and relays new transactions
+	inflow     *inflow     // adds other peers' transactions to the pool
+	poolSync   *poolSync   // compares pools
+	server     *server     // answers requests
+	backfiller *backfiller // fetches old blocks
+	committer  *committer  // appends blocks to the ledger
+	pacing     *pacing     // tells this peer's orderer about the network
 
-	loop       runner
-	recoveries chan recovery       // closing blocks of the administrators that may end a halt, for commitLoop
-	snapshots  chan *snapshotPages // complete snapshots, for commitLoop to install
-	backfiller *backfiller
-
-	unadmitted         perPeer[*wire.Hello]          // the Hellos of the neighbours that are not admitted
-	outdatedSoftware   atomic.Pointer[unknownChange] // see reportOutdated; nil: this software can apply all changes so far
-	connected          perPeer[*wire.Hello]          // set between PeerUp and PeerDown, of which the loop learns later
-	blocks             blockTable
-	rebuilding         sync.WaitGroup // goroutines started by rebuild
-	rangeReplies       rangeReplies
-	laneLimits         [wire.NumLanes]*rateLimit
-	diskReadLimit      *rateLimit // limits requests for old blocks, which are read from the disk or encoded again
-	rangeLimit         *rateLimit // limits GetRange
-	staleGossipLimit   *rateLimit // limits gossip without new transactions; a peer that exceeds it is ignored for a while
-	stalePushLimit     *rateLimit // the same for pushed transactions that are not second-hand
-	ignoredGossipLimit *rateLimit // limits gossip from ignored peers; a peer that exceeds it is charged
-	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
-	disk               sync.Mutex // held while a snapshot or transaction IDs are read, which takes several times their size
-	answers            perPeer[answerQueues]
-	credits            credits
-	poolLimit          *rateLimit // limits Inventory and Want
-	poolSync           poolSync
-	pushed             *pushedTxs
-	publisher          *publisher
-	admission          *admission
-	isOrderer          atomic.Bool // the rules name this peer
-	pacing             *pacing
+	started    atomic.Bool           // the loop has started; it may have ended since
+	finalStats atomic.Pointer[stats] // the cores' counters when the loop ended
+	unproven   atomic.Uint64         // number of Shards messages that were dropped because their proofs rely on missing hashes
 }
 
 // New returns a driver whose cores begin at the ledger's tip.
@@ -170,65 +141,45 @@ func New(cfg Config) *Driver {
 	now := time.Now()
 	cfg.Txs.Self = cfg.Self
 	cfg.Protocol.Self = cfg.Self
-	d := &Driver{
-		cfg:        cfg,
-		log:        cfg.Logger,
-		events:     make(chan event, maxQueuedEvents),
-		blocks:     newBlockTable(),
-		recoveries: make(chan recovery),
-		snapshots:  make(chan *snapshotPages, 1),
-		backfiller: newBackfiller(),
-		done:       make(chan struct{}),
+	e := &env{cfg: cfg, log: cfg.Logger, events: make(chan event, maxQueuedEvents), done: make(chan struct{})}
+	p := &parts{env: e, view: &chainView{env: e}, peers: &peerTable{env: e}, blocks: newBlockTable(), pacing: &pacing{env: e}}
+	p.view.progress.Store(&catchup.Progress{})
+	p.admission = &admission{env: e, throttle: txs.NewThrottle(now), lastStats: cfg.Pool.Stats()}
+	p.publisher = newPublisher(e, p.admission)
+	p.inflow = newInflow(e, p.view, p.publisher)
+	p.server = &server{env: e, view: p.view, peers: p.peers, blocks: p.blocks, diskReadLimit: newRateLimit(noBurst, e.done), rangeLimit: newRateLimit(noBurst, e.done)}
+	p.poolSync = &poolSync{env: e, view: p.view, peers: p.peers, publisher: p.publisher, inflow: p.inflow, server: p.server, limit: newRateLimit(noBurst, e.done)}
+	p.backfiller = newBackfiller(e, p.view)
+	p.committer = &committer{
+		env: e, view: p.view, blocks: p.blocks, admission: p.admission, publisher: p.publisher, joined: p.backfiller.joined,
+		batches: make(chan []*chain.Checked), snapshots: make(chan *snapshotPages, 1), calls: make(chan func()),
 	}
-	d.metrics = newMetrics(cfg.Registerer, d)
+	d := &Driver{parts: p}
+	e.metrics = newMetrics(cfg.Registerer, collector{d})
 	for lane := range d.laneLimits {
-		d.laneLimits[lane] = newRateLimit(laneBurst, d.done)
+		d.laneLimits[lane] = newRateLimit(laneBurst, e.done)
 	}
-	d.diskReadLimit, d.rangeLimit = newRateLimit(noBurst, d.done), newRateLimit(noBurst, d.done)
-	d.staleGossipLimit, d.ignoredGossipLimit = newRateLimit(laneBurst, d.done), newRateLimit(ignoredGossipBurst, d.done)
-	d.stalePushLimit, d.relayLimit = newRateLimit(laneBurst, d.done), newRateLimit(laneBurst, d.done)
-	d.neighbourCopy.Store(new([]wire.PeerID))
-	d.pushed = newPushedTxs(d.done)
-	d.admission = newAdmission(cfg.Pool, now)
-	d.publisher = newPublisher(d)
-	d.poolLimit = newRateLimit(noBurst, d.done)
-	d.pacing = &pacing{driver: d}
-	d.loop = newLoop(d, now)
+	d.loop = newLoop(p, now)
 	return d
 }
 
 // Run disseminates blocks and transactions until ctx ends or the ledger fails.
 func (d *Driver) Run(ctx context.Context) error {
 	if censor := intercept.From(ctx).Censor; censor != nil {
-		d.censor.Store(&censor)
+		d.inflow.censor.Store(&censor)
 	}
-	commit := make(chan []*chain.Checked)
+	defer d.server.stop()
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return d.commitLoop(ctx, commit) })
+	g.Go(func() error { return d.committer.run(ctx) })
 	g.Go(func() error { return d.publisher.run(ctx) })
-	g.Go(func() error { return d.pushedLoop(ctx) })
-	g.Go(func() error { return d.backfillLoop(ctx) })
-	g.Go(func() error { return d.loop.run(ctx, commit) })
-	err := g.Wait()
-	d.rebuilding.Wait()
-	return err
+	g.Go(func() error { return d.inflow.run(ctx) })
+	g.Go(func() error { return d.backfiller.run(ctx) })
+	g.Go(func() error { return d.loop.run(ctx) })
+	return g.Wait()
 }
 
-// send encodes and queues a message.
-func (d *Driver) send(to wire.PeerID, m message.Message) bool {
-	return d.sendBytes(to, m, message.Encode(m))
-}
-
-// sendBytes queues an encoded message.
-func (d *Driver) sendBytes(to wire.PeerID, m message.Message, b []byte) bool {
-	sent := d.cfg.Host.Send(to, m.Lane(), b)
-	if sent {
-		d.metrics.message(m.Kind(), "out", len(b))
-	} else {
-		d.metrics.message(m.Kind(), "dropped", len(b))
-	}
-	return sent
-}
+// Live is a liveness check: it returns nil as soon as the loop has handled an event. If the loop is not running yet, Live waits.
+func (d *Driver) Live(ctx context.Context) error { return d.call(ctx, func(*loop, time.Time) {}) }
 
 // SendOrdering sends a message of at most message.MaxOrdering bytes to a neighbour's orderer, and reports whether the
 // message was queued. SendOrdering never blocks.
@@ -238,19 +189,14 @@ func (d *Driver) SendOrdering(to wire.PeerID, msg []byte) bool {
 
 // HighestSigned returns the greatest height of the chain that the orderers' signatures in announced headers prove. If a block needs a
 // seal, its header is only a proposal, and proves the height of its parent. The header of an orderer that has been removed proves nothing.
-func (d *Driver) HighestSigned() uint64 {
-	announced := d.highestSigned.Load()
-	if r, _ := d.cfg.Ledger.State().RulesAt(announced); announced > 0 && r.NeedsSeal() {
+func (d *Driver) HighestSigned() uint64 { return d.view.provenHeight() }
+
+func (v *chainView) provenHeight() uint64 {
+	announced := v.highestSigned.Load()
+	if r, _ := v.cfg.Ledger.State().RulesAt(announced); announced > 0 && r.NeedsSeal() {
 		return announced - 1
 	}
 	return announced
-}
-
-// preferFromReader does the same as prefer, for the goroutines that read from peers.
-func (d *Driver) preferFromReader(p wire.PeerID) {
-	if d.cfg.Host.Prefer(p) {
-		d.post(func(l *loop, _ time.Time) { l.core.Prefer(p) })
-	}
 }
 
 // WatchArrivals starts or stops the reports of block arrivals at other peers, which are passed to OnReported.

@@ -11,16 +11,12 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// handleInvalidBlock handles a signed block that is invalid in every chain.
-func (l *loop) handleInvalidBlock(b *block.Block, reason error) {
-	l.handleInvalid(chain.InvalidBlock(b), reason)
-}
-
 // handleMalformedPart handles an ID list or a body that matches the signed root, but is malformed.
 func (l *loop) handleMalformedPart(h *block.SignedHeader, part message.Part, data []byte, reason error) {
 	l.handleInvalid(chain.MalformedPart(h, data, part == message.PartBody), reason)
 }
 
+// handleInvalid handles a signed block that is invalid in every chain.
 func (l *loop) handleInvalid(e *chain.Evidence, reason error) {
 	switch state := l.cfg.Ledger.State(); {
 	case !errors.Is(reason, errUnsettled): // an unsettled block may be valid
@@ -46,8 +42,8 @@ func (d *Driver) onEvidence(from wire.PeerID, m *message.Evidence) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 	}
-	d.refute(from, &e.First)
-	rules := d.decisions.Load().WantsEvidence(d.cfg.Ledger.State(), e)
+	d.server.refute(from, &e.First)
+	rules := d.view.decisions.Load().WantsEvidence(d.cfg.Ledger.State(), e)
 	if rules == nil {
 		return nil
 	}
@@ -72,7 +68,7 @@ func (d *Driver) onSealedHeader(raw []byte) error {
 	}
 	if s.Height > state.Tip.Height {
 		if s.Seal.Kind == block.SealByAdministrators {
-			d.recovered(&s.Header)
+			d.committer.recovered(&s.Header)
 		}
 	} else if own, err := d.cfg.Ledger.Header(s.Height); err == nil && own.Header != s.Header {
 		d.post(func(l *loop, _ time.Time) { l.finality.OnSealedHeader(s, own.Header.ID()) })
@@ -81,12 +77,12 @@ func (d *Driver) onSealedHeader(raw []byte) error {
 }
 
 // checkAgainstChain passes a verified header to the core if the ledger has another block at its height.
-func (d *Driver) checkAgainstChain(h *block.SignedHeader, id block.ID) {
-	if h.Height > d.cfg.Ledger.Tip().Height {
+func (v *chainView) checkAgainstChain(h *block.SignedHeader, id block.ID) {
+	if h.Height > v.cfg.Ledger.Tip().Height {
 		return
 	}
-	if stored, err := d.cfg.Ledger.Header(h.Height); err == nil && stored.Header.ID() != id {
-		d.post(func(l *loop, _ time.Time) {
+	if stored, err := v.cfg.Ledger.Header(h.Height); err == nil && stored.Header.ID() != id {
+		v.post(func(l *loop, _ time.Time) {
 			l.finality.Announced(id, &h.Header)
 			l.finality.Contradicts(&stored, h)
 		})

@@ -125,7 +125,7 @@ func TestShortAnswersDoNotKeepTheTurn(t *testing.T) {
 				return nil
 			}
 			m, held = held, nil
-			return d.answer("odd", m, source, (&Driver{cfg: Config{Ledger: source}}).readRange(m.From, m.From, m.MaxBytes))
+			return d.answer("odd", m, source, serverOf(source).readRange(m.From, m.From, m.MaxBytes))
 		})
 		d.wantTipWithin(source, took, 20*time.Second)
 	})

@@ -31,7 +31,7 @@ func TestProposedHeightsStopNoReconciliation(t *testing.T) {
 		for _, p := range []wire.PeerID{"a", "b", "c"} {
 			d.receive(p, &message.Tip{Height: 1000})
 		}
-		if !d.driver.isBehind() {
+		if !d.driver.view.isBehind() {
 			t.Error("the peer compares pools although all neighbours are far ahead")
 		}
 	})
@@ -82,7 +82,7 @@ func TestSmallLagConfirmsNoClaim(t *testing.T) {
 		if !d.asksFor("b") {
 			t.Error("the peer requests nothing")
 		}
-		if d.driver.isCatchingUp(CatchupGap) {
+		if d.driver.view.isCatchingUp(CatchupGap) {
 			t.Error("the peer postpones old blocks and transaction IDs")
 		}
 	})

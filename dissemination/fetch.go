@@ -16,7 +16,7 @@ import (
 // onFetchReply verifies the signatures of received transactions. Later the loop checks the transactions against the
 // block's short IDs.
 func (d *Driver) onFetchReply(from wire.PeerID, m *message.FetchReply) error {
-	if !d.credits.spend(from, sizeOf(m.Txs)+len(m.IDs)*len(block.ID{})) {
+	if !d.peers.credits.spend(from, sizeOf(m.Txs)+len(m.IDs)*len(block.ID{})) {
 		return errUnrequested
 	}
 	if !d.blocks.expectsReply(m.Block, from, m.RequestID) {
@@ -111,7 +111,7 @@ func (l *loop) verifyFullIDs(now time.Time, x effect.VerifyFullIDs) {
 func (l *loop) assemble(now time.Time, id block.ID) {
 	b := l.blocks.get(id)
 	complete := block.New(b.header, slices.Clone(b.txs))
-	checked, err := l.check(complete, chain.Verified{Header: true, Tx: alwaysVerified})
+	checked, err := l.view.check(complete, chain.Verified{Header: true, Tx: alwaysVerified})
 	switch {
 	case errors.Is(err, block.ErrRoot):
 		b.fullIDs = nil
@@ -119,7 +119,7 @@ func (l *loop) assemble(now time.Time, id block.ID) {
 		return
 	case err != nil:
 		l.core.Rejected(now, id)
-		l.handleInvalidBlock(complete, err)
+		l.handleInvalid(chain.InvalidBlock(complete), err)
 		return
 	}
 	l.blocks.addChecked(checked)

@@ -13,25 +13,25 @@ import (
 )
 
 // onFetch answers a Fetch, or passes it to the core if the ledger does not have the block.
-func (d *Driver) onFetch(from wire.PeerID, m *message.Fetch) {
-	if _, err := d.cfg.Ledger.HeightOf(m.Block); errors.Is(err, ledger.ErrNotFound) {
-		d.toCore(from, m)
+func (sv *server) onFetch(from wire.PeerID, m *message.Fetch) {
+	if _, err := sv.cfg.Ledger.HeightOf(m.Block); errors.Is(err, ledger.ErrNotFound) {
+		sv.toCore(from, m)
 		return
 	}
-	d.serveFetch(from, m, true)
-	d.post(func(l *loop, _ time.Time) { l.core.ServedFromLedger() })
+	sv.serveFetch(from, m, true)
+	sv.post(func(l *loop, _ time.Time) { l.core.ServedFromLedger() })
 }
 
 // serveFetch queues the answer to a Fetch. An incomplete answer ends with a refusal, so that the requester need not wait for a time-out.
-func (d *Driver) serveFetch(to wire.PeerID, m *message.Fetch, isStored bool) {
+func (sv *server) serveFetch(to wire.PeerID, m *message.Fetch, isStored bool) {
 	refusal := message.Refusal(m.RequestID, m.Block)
 	send := func(q *answerQueue) {
 		if !q.sendFetched(m, isStored) {
 			q.put(refusal)
 		}
 	}
-	if !d.queueAnswer(to, wire.Bodies, requestBytes+4*len(m.Indexes), send) {
-		d.send(to, refusal)
+	if !sv.queueAnswer(to, wire.Bodies, requestBytes+4*len(m.Indexes), send) {
+		sv.send(to, refusal)
 	}
 }
 

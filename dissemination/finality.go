@@ -13,10 +13,12 @@ import (
 type haltState struct{ reason, storeErr error }
 
 // Halted returns the reason why this peer appends no more blocks, or nil.
-func (d *Driver) Halted() error { return d.halt.Load().reason }
+func (d *Driver) Halted() error { return d.view.halted() }
+
+func (v *chainView) halted() error { return v.halt.Load().reason }
 
 // EvidenceErr returns the error of the last attempt to store the evidence, or nil.
-func (d *Driver) EvidenceErr() error { return d.halt.Load().storeErr }
+func (d *Driver) EvidenceErr() error { return d.view.halt.Load().storeErr }
 
 // drainFinality carries out the finality core's effects until there are none.
 func (l *loop) drainFinality(now time.Time) {
@@ -31,8 +33,8 @@ func (l *loop) drainFinality(now time.Time) {
 // publishFinality copies the finality core's state for other goroutines.
 func (l *loop) publishFinality() {
 	decisions := l.finality.Decisions()
-	l.decisions.Store(&decisions)
-	l.halt.Store(&haltState{l.finality.Halted(), l.finality.StoreErr()})
+	l.view.decisions.Store(&decisions)
+	l.view.halt.Store(&haltState{l.finality.Halted(), l.finality.StoreErr()})
 }
 
 // applyFinality carries out an effect of the finality core.
@@ -57,7 +59,7 @@ func (l *loop) applyFinality(now time.Time, x finality.Effect) {
 		for _, to := range l.neighbours {
 			l.sendIfCurrent(to, x.Proof)
 		}
-		for _, to := range l.unadmitted.list() {
+		for _, to := range l.peers.unadmitted.list() {
 			l.sendIfCurrent(to, x.Inquiry)
 		}
 	case finality.Refuse:
@@ -70,19 +72,19 @@ func (l *loop) applyFinality(now time.Time, x finality.Effect) {
 		if x.First {
 			l.log.Error("the proof is not on the disk, and a restart would forget it: make the disk take it before the node is stopped", "again", finality.StoreInterval, "err", x.Err)
 		}
-		l.reportHalted(fmt.Errorf("%w; the proof is not on the disk, and a restart would forget it: make the disk take it before the node is stopped: %w", l.Halted(), x.Err))
+		l.reportHalted(fmt.Errorf("%w; the proof is not on the disk, and a restart would forget it: make the disk take it before the node is stopped: %w", l.view.halted(), x.Err))
 	case finality.StoreSucceeded:
 		l.log.Info("the proof is on the disk now")
-		l.reportHalted(l.Halted())
+		l.reportHalted(l.view.halted())
 	case finality.Halted:
 		l.log.Error("the orderer broke the rules, no more of its blocks are appended", "height", x.Height, "err", x.Reason)
-		l.reportHalted(l.Halted())
+		l.reportHalted(l.view.halted())
 	case finality.LeftOut:
 		l.log.Error("this peer's last blocks are not in the chain of the administrators", "from", x.Right.Height, "height", x.Tip.Height, "id", x.Tip.ID, "trust", fmt.Sprintf("%d:%s", x.Right.Height, x.Right.ID))
-		l.reportHalted(l.Halted())
+		l.reportHalted(l.view.halted())
 	case finality.OffTrustedBranch:
 		l.log.Error("this peer's last block does not lead to the trusted block", "height", x.Tip.Height, "id", x.Tip.ID, "trusted_height", x.Trust.Height, "trusted_id", x.Trust.ID)
-		l.reportHalted(l.Halted())
+		l.reportHalted(l.view.halted())
 	case finality.Resumed:
 		tip := l.cfg.Ledger.Tip()
 		l.log.Warn("the administrators have ended the halt: this peer goes on", "from", tip.Height+1, "closing", x.Closing.Height, "id", x.Closing.ID(), "halt", x.Halt)

@@ -34,7 +34,7 @@ func TestForgedListsDoNotHoldANewcomer(t *testing.T) {
 				pruned := d.from(source, 395)
 				defer pruned.Close()
 				d.ledger.SetKeep(ledger.Keep{Blocks: 2})
-				server := &Driver{cfg: Config{Ledger: source}}
+				server := serverOf(source)
 				sent, start := d.meetCurrent("a", 400, pruned.Base()), time.Now()
 				askedAt, connections := start, 0
 				for !(d.ledger.Tip() == source.Tip() && d.driver.MissingTxIDs() == nil) && time.Since(start) < 5*time.Minute {

@@ -21,20 +21,20 @@ func (d *Driver) HandOverTxs(to block.PublicKey, txs []*block.Tx) {
 }
 
 // isHandOver reports whether an orderer has sent a message with HandOverTxs.
-func (d *Driver) isHandOver(from wire.PeerID, m *message.Txs) bool {
+func (ps *poolSync) isHandOver(from wire.PeerID, m *message.Txs) bool {
 	if !slices.Equal(m.Orderers, toNobody) {
 		return false
 	}
 	key, err := p2p.KeyFromPeerID(from)
-	return err == nil && d.cfg.Ledger.State().Rules().IsOrderer(key)
+	return err == nil && ps.cfg.Ledger.State().Rules().IsOrderer(key)
 }
 
 // onHandOver takes the transactions of an orderer, even if the pool is full, and the orderer's other pushes are therefore ignored.
-func (d *Driver) onHandOver(from wire.PeerID, m *message.Txs) error {
-	d.poolLimit.wait(from, time.Duration(len(m.Txs))*signatureCost+time.Duration(sizeOf(m.Txs))*time.Second/bytesPerSec)
+func (ps *poolSync) onHandOver(from wire.PeerID, m *message.Txs) error {
+	ps.limit.wait(from, time.Duration(len(m.Txs))*signatureCost+time.Duration(sizeOf(m.Txs))*time.Second/bytesPerSec)
 	r := &receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers}
-	d.addTxs(r)
-	d.cfg.Pool.Owe(time.Now(), string(from), r.valid...)
+	ps.inflow.addTxs(r)
+	ps.cfg.Pool.Owe(time.Now(), string(from), r.valid...)
 	return r.err
 }
 

@@ -14,7 +14,7 @@ import (
 // serveBeside answers all requests at once from a ledger, except those to the neighbour "odd", until the peer has the ledger's tip or the
 // limit has passed. It calls odd once a second, with the new request to that neighbour or nil. It returns how long it has taken.
 func (d *harness) serveBeside(sent []sentMessage, l *ledger.Ledger, limit time.Duration, odd func(*message.GetRange) []sentMessage) time.Duration {
-	start, server := time.Now(), &Driver{cfg: Config{Ledger: l}}
+	start, server := time.Now(), serverOf(l)
 	for time.Since(start) < limit {
 		var request *message.GetRange
 		for ; len(sent) > 0; sent = sent[1:] {
@@ -76,7 +76,7 @@ func TestSourceOfAFirstPageDoesNotHoldTheSnapshot(t *testing.T) {
 					case m != nil && m.Snapshot && m.From == 1:
 						page := *m
 						page.MaxBytes = 1
-						return d.answer("odd", m, source, (&Driver{cfg: Config{Ledger: source}}).readSnapshot(&page))
+						return d.answer("odd", m, source, serverOf(source).readSnapshot(&page))
 					case m == nil || c.isSilent:
 						return nil
 					}
@@ -105,9 +105,9 @@ func TestSourceThatPrunesBetweenTwoPagesIsReplaced(t *testing.T) {
 			}
 			l := own
 			if own = pruned; !m.Snapshot && !m.TxIDs {
-				return d.answer("odd", m, l, (&Driver{cfg: Config{Ledger: l}}).readRange(m.From, m.Upto, m.MaxBytes))
+				return d.answer("odd", m, l, serverOf(l).readRange(m.From, m.Upto, m.MaxBytes))
 			}
-			return d.answer("odd", m, l, (&Driver{cfg: Config{Ledger: l}}).readItems(m, 200))
+			return d.answer("odd", m, l, serverOf(l).readItems(m, 200))
 		})
 		d.wantTipWithin(source, took, 20*time.Second)
 	})

@@ -79,7 +79,7 @@ func (c *randomPeers) wantNoLeftovers() {
 	}
 	for what, n := range map[string]int{
 		"checked blocks": checked, "blocks for the committer": len(d.commitQueue), "proposals": proposals,
-		"answers for ranges": len(d.rangeReplies.byPeer), "requests": requests, "wanted transactions": len(d.poolSync.outstanding.byPeer),
+		"answers for ranges": len(d.peers.rangeReplies.byPeer), "requests": requests, "wanted transactions": len(d.poolSync.outstanding.byPeer),
 		"pending blocks": d.core.Stats().Pending,
 	} {
 		if n > 0 {

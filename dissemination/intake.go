@@ -101,7 +101,7 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 		return s.verdicts, nil
 	}
 	defer in.Driver.admission.release(bytes)
-	if in.Driver.draining.Load() { // after the admission, so that Drain waits for every submission that gets further
+	if in.Driver.admission.draining.Load() { // after the admission, so that Drain waits for every submission that gets further
 		return nil, ErrStopped
 	}
 	in.verifySignatures(s)
@@ -110,7 +110,7 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 	}
 	// A node without neighbours syncs its journal before it sends: if its disk has failed, it then refuses the transactions and keeps
 	// running, whereas the write of their block would end it.
-	verdicts, err := in.Pool.SubmitAndSend(time.Now(), s.txs, len(in.Driver.neighbourList()) > 0, in.send)
+	verdicts, err := in.Pool.SubmitAndSend(time.Now(), s.txs, in.Driver.peers.hasNeighbours.Load(), in.send)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (in *Intake) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdic
 // send sends new transactions of this node's clients to other peers.
 func (in *Intake) send(txs []*block.Tx) {
 	in.Driver.prepareCodingIfNeeded()
-	in.Driver.reportPooled(txs...)
+	in.Driver.inflow.reportPooled(txs...)
 	in.Driver.Publish(txs)
 }
 
@@ -135,7 +135,7 @@ func (in *Intake) Offer(at time.Time, txs []*block.Tx) []mempool.Verdict {
 	for i, v := range in.Pool.Offer(at, s.txs) {
 		s.verdicts[s.indexes[i]] = v
 		if v.Status == mempool.Accepted {
-			in.Driver.reportPooled(s.txs[i])
+			in.Driver.inflow.reportPooled(s.txs[i])
 		}
 	}
 	in.reviewRefusals(txs, s.verdicts)
@@ -175,12 +175,12 @@ func (in *Intake) checkStateless(txs []*block.Tx) *candidates {
 		switch {
 		case errors.Is(err, block.ErrExpired):
 			return nil
-		case errors.Is(err, block.ErrNotWriter) && in.Driver.isCatchingUp(CatchupGap):
+		case errors.Is(err, block.ErrNotWriter) && in.Driver.view.isCatchingUp(CatchupGap):
 			return refusal.With(refusal.CatchingUp, fmt.Errorf("transaction %s: its sender is not a writer at height %d, and this peer lacks later blocks, which may add it: submit the same bytes again later, or to another peer", txs[i].ID().Short(), state.Tip.Height+1))
 		case err != nil && !errors.Is(err, block.ErrNotWriter):
 			return err
 		}
-		return cmp.Or(in.Driver.checkUncommitted(txs[i]), err) // a block may have included it before its writer was removed
+		return cmp.Or(in.Driver.view.checkUncommitted(txs[i]), err) // a block may have included it before its writer was removed
 	})
 	return s
 }

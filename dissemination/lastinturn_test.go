@@ -77,7 +77,7 @@ func TestLargeInterruptedRequestsDoNotLeaveTheSnapshotsToOneNeighbour(t *testing
 
 // itemsFor returns the items of a true answer.
 func itemsFor(l *ledger.Ledger, m *message.GetRange) [][]byte {
-	server := &Driver{cfg: Config{Ledger: l}}
+	server := serverOf(l)
 	if m.Snapshot || m.TxIDs {
 		return server.readItems(m, min(m.Upto, l.Tip().Height))
 	}

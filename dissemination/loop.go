@@ -12,6 +12,7 @@ import (
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
+	"grapevine/dissemination/txs"
 	"grapevine/internal/dissemination/finality"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -24,21 +25,18 @@ const maxQueuedEvents = 256
 // event is a function that the loop calls with its state and the current time.
 type event func(l *loop, now time.Time)
 
-// runner is all that the Driver sees of its loop.
-type runner interface {
-	run(ctx context.Context, commit chan<- []*chain.Checked) error
-}
-
 // loop is the state that the driver's loop owns. Other goroutines reach it only by an event.
 type loop struct {
-	*Driver
+	*parts
 
 	core        *protocol.Peer
 	finality    *finality.Core
-	reconciler  reconciler
-	commitQueue []*chain.Checked // blocks that wait for commitLoop, in height order
+	reconciler  *txs.Reconciler
+	rebuilder   *rebuilder
+	commitQueue []*chain.Checked // blocks that wait for the committer, in height order
 	neighbours  []wire.PeerID
 	memberCount int  // number of members, including this peer; 0: unknown
+	isOrderer   bool // the rules name this peer
 	dropsTxs    bool // see updateRelaying
 	nextDeleted bool // no member has the next block any more: see SetNextBlockFound
 
@@ -59,15 +57,17 @@ type loop struct {
 }
 
 // newLoop returns a loop whose cores begin at the ledger's tip.
-func newLoop(d *Driver, now time.Time) *loop {
-	cfg := &d.cfg
-	l := &loop{Driver: d, core: protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip()), knowsRefutations: map[wire.PeerID]bool{}}
+func newLoop(p *parts, now time.Time) *loop {
+	cfg := p.cfg
+	l := &loop{parts: p, core: protocol.New(cfg.Protocol, cfg.Seed, now, cfg.Ledger.Tip()), knowsRefutations: map[wire.PeerID]bool{}}
 	l.snapshotPages = map[wire.PeerID]*snapshotPages{}
-	l.reconciler = newReconciler(l, now)
+	cfg.Txs.Preferred, cfg.Txs.Unknown = l.core.Preferred, cfg.Pool.Unknown
+	l.reconciler = txs.NewReconciler(cfg.Txs, cfg.Seed, now)
+	l.rebuilder = &rebuilder{env: p.env, view: p.view, pushed: p.inflow.pushed}
 	l.setRules(cfg.Ledger.State().Rules())
 	l.allowSnapshot()
-	l.finality = finality.New(finality.Config{State: cfg.Ledger.State, Trust: cfg.Trust}, cfg.Ledger.Tip().Height, d.producerAt(cfg.Ledger.Tip().Height))
-	if s := d.lastRecovery(); s != nil {
+	l.finality = finality.New(finality.Config{State: cfg.Ledger.State, Trust: cfg.Trust}, cfg.Ledger.Tip().Height, l.view.producerAt(cfg.Ledger.Tip().Height))
+	if s := l.view.lastRecovery(); s != nil {
 		l.finality.Closed(s)
 	}
 	if cfg.Evidence != nil {
@@ -78,30 +78,8 @@ func newLoop(d *Driver, now time.Time) *loop {
 	return l
 }
 
-// post queues an event for the loop, and waits while the queue is full. After the loop has ended, events are dropped.
-// The loop itself must not call post.
-func (d *Driver) post(ev event) {
-	select {
-	case d.events <- ev:
-	case <-d.done:
-	}
-}
-
-// inLoop calls fn in the driver's loop, and returns when fn has returned or the loop has ended. The loop itself must not call it.
-func (d *Driver) inLoop(fn event) {
-	done := make(chan struct{})
-	d.post(func(l *loop, now time.Time) {
-		fn(l, now)
-		close(done)
-	})
-	select {
-	case <-done:
-	case <-d.done:
-	}
-}
-
-// run calls the queued events, passes blocks to commitLoop, and carries out the cores' effects.
-func (l *loop) run(ctx context.Context, commit chan<- []*chain.Checked) error {
+// run calls the queued events, passes blocks to the committer, and carries out the cores' effects.
+func (l *loop) run(ctx context.Context) error {
 	l.started.Store(true)
 	defer l.end()
 	timer := time.NewTimer(0)
@@ -111,7 +89,7 @@ func (l *loop) run(ctx context.Context, commit chan<- []*chain.Checked) error {
 		var to chan<- []*chain.Checked // nil while there is no block to commit, so that the select below never chooses it
 		next := l.nextCommit()
 		if len(next) > 0 {
-			to = commit
+			to = l.committer.batches
 		}
 		l.metrics.busy.Add(time.Since(wokenAt).Seconds())
 		var ev event
@@ -131,26 +109,21 @@ func (l *loop) run(ctx context.Context, commit chan<- []*chain.Checked) error {
 			l.core.Tick(wokenAt)
 		}
 		l.finality.Tick(wokenAt)
-		if !l.reconciler.core.Deadline().After(wokenAt) {
-			l.reconciler.core.Tick(wokenAt)
+		if !l.reconciler.Deadline().After(wokenAt) {
+			l.reconciler.Tick(wokenAt)
 		}
 		l.drain(time.Now())
 		l.updateProgress()
 		l.updateRelaying()
-		timer.Reset(l.untilDeadline())
+		timer.Reset(time.Until(deadline.Earliest(l.reconciler.Deadline(), l.core.Deadline(), l.finality.Deadline())))
 	}
 }
 
-// end stores the final counters, and unblocks goroutines that wait for room in the loop's queue.
+// end stores the final counters, unblocks goroutines that wait for room in the loop's queue, and waits for those that the loop has started.
 func (l *loop) end() {
-	l.finalStats.Store(&stats{l.core.Stats(), l.reconciler.core.Stats()})
+	l.finalStats.Store(&stats{l.core.Stats(), l.reconciler.Stats()})
 	close(l.done)
-}
-
-// untilDeadline returns the time until the next deadline of a core.
-func (l *loop) untilDeadline() time.Duration {
-	at := deadline.Earliest(l.reconciler.core.Deadline(), l.core.Deadline(), l.finality.Deadline())
-	return max(time.Until(at), 0)
+	l.rebuilder.running.Wait()
 }
 
 // drain carries out the cores' effects until there are none.
@@ -161,7 +134,7 @@ func (l *loop) drain(now time.Time) {
 		for _, x := range list {
 			l.apply(now, x)
 		}
-		if !l.reconciler.drain(now) && len(list) == 0 {
+		if !l.poolSync.drain(now, l.reconciler) && len(list) == 0 {
 			return
 		}
 	}
@@ -173,11 +146,13 @@ func (l *loop) apply(now time.Time, x effect.Effect) {
 	case effect.Send:
 		l.dispatch(now, x)
 	case effect.Serve:
-		l.serveFetch(x.To, &message.Fetch{RequestID: x.RequestID, Block: x.Block, Indexes: x.Indexes}, x.Stored)
+		l.server.serveFetch(x.To, &message.Fetch{RequestID: x.RequestID, Block: x.Block, Indexes: x.Indexes}, x.Stored)
 	case effect.Assemble:
 		l.assemble(now, x.Block)
 	case effect.Rebuild:
-		l.rebuild(x)
+		if c := l.blocks.coded(message.ShortID(x.Block)); c != nil && c.id == x.Block {
+			l.rebuilder.running.Go(func() { l.rebuilder.rebuild(c, x.Part) })
+		}
 	case effect.Recheck:
 		l.recheckShards(now, x)
 	case effect.VerifyFullIDs:
@@ -189,7 +164,7 @@ func (l *loop) apply(now time.Time, x effect.Effect) {
 		l.blocks.forget(x.Block)
 		l.finality.Forget(x.Block)
 	case effect.Discard:
-		l.rangeReplies.discard(x.Peer, x.RequestID)
+		l.peers.rangeReplies.discard(x.Peer, x.RequestID)
 	case effect.Observed:
 		if l.cfg.OnReported != nil {
 			l.cfg.OnReported(x.Arrivals, x.Pooled)
@@ -207,12 +182,12 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 	case *message.Announce:
 		l.blocks.get(m.Block.ID).completeAnnounce(m)
 		if isUpgrade := m.Header.Closing && !l.cfg.Ledger.State().Amendable(); isUpgrade {
-			x.To = slices.DeleteFunc(slices.Clone(x.To), l.isOutdated)
+			x.To = slices.DeleteFunc(slices.Clone(x.To), l.peers.isOutdated)
 		}
 	case *message.Fetch:
 		l.blocks.recordFetch(m.Block, x.To[0], m.RequestID)
 		bytes, messages := maxFetchReply(m, &l.blocks.get(m.Block).header.Header, l.limits())
-		l.credits.grant(x.To[0], bytes, messages)
+		l.peers.credits.grant(x.To[0], bytes, messages)
 	case *message.GetRange:
 		x.Msg = l.prepareRange(x.To[0], *m)
 	case *message.Shards:

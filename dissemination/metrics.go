@@ -1,6 +1,7 @@
 package dissemination
 
 import (
+	"context"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,7 +26,7 @@ type metrics struct {
 // finds.
 var latencyBuckets = []float64{.002, .005, .01, .02, .05, .1, .15, .2, .25, .5, 1, 2, 5, 10, 30}
 
-func newMetrics(r prometheus.Registerer, d *Driver) metrics {
+func newMetrics(r prometheus.Registerer, cores collector) metrics {
 	m := metrics{
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "grapevine_block_latency_seconds", Help: "Time from a block's header until this peer accepted it, by how the block arrived.", Buckets: latencyBuckets,
@@ -51,7 +52,7 @@ func newMetrics(r prometheus.Registerer, d *Driver) metrics {
 		m.bytes.WithLabelValues("gossip", direction)
 	}
 	if r != nil {
-		r.MustRegister(m.latency, m.missing, m.duplicates, m.busy, m.messages, m.bytes, collector{d})
+		r.MustRegister(m.latency, m.missing, m.duplicates, m.busy, m.messages, m.bytes, cores)
 	}
 	return m
 }
@@ -81,14 +82,7 @@ func (d *Driver) stats() (s stats, ok bool) {
 	if !d.started.Load() {
 		return s, false
 	}
-	reply := make(chan stats, 1)
-	select {
-	case d.events <- func(l *loop, _ time.Time) { reply <- stats{l.core.Stats(), l.reconciler.core.Stats()} }:
-	case <-d.done:
-	}
-	select {
-	case s = <-reply:
-	case <-d.done:
+	if d.call(context.Background(), func(l *loop, _ time.Time) { s = stats{l.core.Stats(), l.reconciler.Stats()} }) != nil {
 		s = *d.finalStats.Load()
 	}
 	return s, true

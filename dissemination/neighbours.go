@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"grapevine/chain"
@@ -27,11 +28,21 @@ import (
 // The same holds for a neighbour whose software cannot read headers of version 3, after the upgrade of the network. It continues as soon as
 // its software has been updated.
 
+// peerTable is what the loop and the goroutines that read from peers know of each neighbour.
+type peerTable struct {
+	*env
+	connected     perPeer[*wire.Hello] // set between PeerUp and PeerDown, of which the loop learns later
+	unadmitted    perPeer[*wire.Hello] // the Hellos of the neighbours that are not admitted
+	hasNeighbours atomic.Bool          // the loop has an admitted neighbour
+	credits       credits
+	rangeReplies  rangeReplies
+}
+
 // admittedUntil returns the greatest height whose block a peer may have: see chain.State.AdmittedUntil. For outdated software it is
 // the height below the network's upgrade.
-func (d *Driver) admittedUntil(p wire.PeerID) uint64 {
-	state := d.cfg.Ledger.State()
-	if upgradedAt := state.UpgradedAt(); upgradedAt > 0 && d.isOutdated(p) {
+func (t *peerTable) admittedUntil(p wire.PeerID) uint64 {
+	state := t.cfg.Ledger.State()
+	if upgradedAt := state.UpgradedAt(); upgradedAt > 0 && t.isOutdated(p) {
 		return upgradedAt - 1
 	}
 	if r := state.Rules(); !r.Permissioned && len(r.Excluded) == 0 { // the common case need not decode the peer ID
@@ -44,16 +55,16 @@ func (d *Driver) admittedUntil(p wire.PeerID) uint64 {
 	return state.AdmittedUntil(key)
 }
 
-func (d *Driver) isOutdated(p wire.PeerID) bool {
-	hello := d.connected.get(p)
+func (t *peerTable) isOutdated(p wire.PeerID) bool {
+	hello := t.connected.get(p)
 	return hello != nil && hello.VersionHigh < p2p.VersionUpgrade
 }
 
-func (d *Driver) admits(p wire.PeerID) bool { return d.admittedUntil(p) == math.MaxUint64 }
+func (t *peerTable) admits(p wire.PeerID) bool { return t.admittedUntil(p) == math.MaxUint64 }
 
 // cannotPublish returns the reason why this peer's transactions would reach no other peer, or no block. It returns nil if there is none.
 func (d *Driver) cannotPublish() error {
-	if !d.admits(d.cfg.Self) {
+	if !d.peers.admits(d.cfg.Self) {
 		return refusal.With(refusal.NotAdmitted, fmt.Errorf("the network's rules after block %d do not admit this peer, so nobody would get the transaction: submit it to another peer", d.cfg.Ledger.Tip().Height))
 	}
 	return refusal.With(refusal.Halted, d.Halted())
@@ -61,18 +72,18 @@ func (d *Driver) cannotPublish() error {
 
 // PeerUp implements p2p.Handler.
 func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
-	d.connected.set(p, &hello)
-	if !d.admits(p) { // before the goroutines that read from the peer start
-		d.unadmitted.set(p, &hello)
+	d.peers.connected.set(p, &hello)
+	if !d.peers.admits(p) { // before the goroutines that read from the peer start
+		d.peers.unadmitted.set(p, &hello)
 	}
-	inquiry := d.headerToShow(hello.Tip)
+	inquiry := d.view.headerToShow(hello.Tip)
 	d.post(func(l *loop, now time.Time) {
-		if l.admits(p) { // a block may have changed the rules meanwhile
+		if l.peers.admits(p) { // a block may have changed the rules meanwhile
 			l.addNeighbour(now, p, hello)
 			l.sendIfCurrent(p, inquiry)
 			return
 		}
-		l.unadmitted.set(p, &hello)
+		l.peers.unadmitted.set(p, &hello)
 		l.core.SourceUp(now, p, hello.Tip, hello.Base)
 		l.noteCatchupVersion(now, p, hello)
 	})
@@ -80,7 +91,7 @@ func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
 
 // addNeighbour adds an admitted neighbour to all cores.
 func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
-	l.unadmitted.forget(p)
+	l.peers.unadmitted.forget(p)
 	l.neighbours = append(l.neighbours, p)
 	l.updateReach()
 	delay := l.cfg.Host.Path(p).Delay
@@ -95,7 +106,7 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	l.noteCatchupVersion(now, p, hello)
 	l.core.SetPath(p, l.cfg.Host.Path(p))
 	l.poolSync.connectedAt.set(p, now)
-	l.reconciler.core.PeerUp(now, p)
+	l.reconciler.PeerUp(now, p)
 	if l.cfg.Host.Selected(p) {
 		l.prefer(p)
 	}
@@ -110,9 +121,9 @@ func (l *loop) removeNeighbour(now time.Time, p wire.PeerID) {
 	l.core.PeerDown(now, p)
 	l.finality.PeerDown(p)
 	delete(l.knowsRefutations, p)
-	l.reconciler.core.PeerDown(p)
+	l.reconciler.PeerDown(p)
 	l.poolSync.connectedAt.forget(p)
-	l.rangeReplies.forget(p)
+	l.peers.rangeReplies.forget(p)
 }
 
 // PeerLeaving implements p2p.LeavingHandler.
@@ -130,16 +141,16 @@ func (l *loop) avoidRoute(p wire.PeerID) {
 
 // PeerDown implements p2p.Handler.
 func (d *Driver) PeerDown(p wire.PeerID) {
-	d.answers.forget(p)
-	d.connected.forget(p)
+	d.server.answers.forget(p)
+	d.peers.connected.forget(p)
 	d.post(func(l *loop, now time.Time) {
 		l.removeNeighbour(now, p)
-		for _, t := range append(l.laneLimits[:], l.diskReadLimit, l.rangeLimit, l.staleGossipLimit, l.stalePushLimit, l.ignoredGossipLimit, l.relayLimit, l.poolLimit) {
+		for _, t := range append(d.laneLimits[:], l.server.diskReadLimit, l.server.rangeLimit, l.inflow.staleGossipLimit, l.inflow.stalePushLimit, l.inflow.ignoredGossipLimit, l.inflow.relayLimit, l.poolSync.limit) {
 			t.forgetPaid()
 		}
-		if l.connected.get(p) == nil { // otherwise the loop's last requests may have left on the next connection
-			l.unadmitted.forget(p)
-			l.credits.forget(p)
+		if l.peers.connected.get(p) == nil { // otherwise the loop's last requests may have left on the next connection
+			l.peers.unadmitted.forget(p)
+			l.peers.credits.forget(p)
 			l.poolSync.outstanding.forget(p)
 		}
 	})
@@ -148,14 +159,14 @@ func (d *Driver) PeerDown(p wire.PeerID) {
 // updateAdmitted applies changed rules to the neighbours. A neighbour that is no longer admitted learns the height of the
 // closing block that removed it, so that it can fetch the block.
 func (l *loop) updateAdmitted(now time.Time) {
-	for _, p := range l.unadmitted.list() {
-		if l.admits(p) {
-			l.addNeighbour(now, p, *l.unadmitted.get(p))
+	for _, p := range l.peers.unadmitted.list() {
+		if l.peers.admits(p) {
+			l.addNeighbour(now, p, *l.peers.unadmitted.get(p))
 		}
 	}
 	for _, p := range slices.Clone(l.neighbours) {
-		if until := l.admittedUntil(p); until != math.MaxUint64 {
-			l.unadmitted.set(p, cmp.Or(l.connected.get(p), &wire.Hello{}))
+		if until := l.peers.admittedUntil(p); until != math.MaxUint64 {
+			l.peers.unadmitted.set(p, cmp.Or(l.peers.connected.get(p), &wire.Hello{}))
 			l.removeNeighbour(now, p)
 			l.send(p, &message.Tip{Height: until})
 		}
@@ -169,7 +180,7 @@ func (d *Driver) handleUnadmitted(from wire.PeerID, m message.Message) error {
 	case *message.Chunk:
 		return d.onChunk(from, m)
 	case *message.GetRange:
-		d.onGetRange(from, m)
+		d.server.onGetRange(from, m)
 	case *message.Announce:
 		d.setSourceTip(from, max(m.Block.Height, 1)-1) // the neighbour has at least the blocks below the announced one
 	case *message.Tip:

@@ -65,7 +65,7 @@ func TestOldSnapshotDoesNotStrandANewcomerThatPrunes(t *testing.T) {
 					sent = append(sent, d.meetCurrent(p, 200, pruned.Base())...)
 				}
 				d.driver.SetNextBlockFound(false)
-				server := &Driver{cfg: Config{Ledger: source}}
+				server := serverOf(source)
 				took := d.serveBeside(sent, pruned, time.Hour, func(m *message.GetRange) []sentMessage {
 					if m == nil {
 						return nil

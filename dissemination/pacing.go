@@ -9,7 +9,7 @@ import (
 
 // pacing is the copy of the core's view of the network that this peer's orderer reads.
 type pacing struct {
-	driver *Driver
+	*env
 
 	mu      sync.Mutex
 	view    cutting.Network // guarded by mu
@@ -38,15 +38,12 @@ func (p *pacing) Changed() <-chan struct{} {
 
 // Poll implements cutting.Peers. It does nothing if the loop's queue is full, since the orderer polls again.
 func (p *pacing) Poll() {
-	select {
-	case p.driver.events <- func(l *loop, now time.Time) { l.core.PollAll(now); l.updatePacing(now) }:
-	default:
-	}
+	p.tryPost(func(l *loop, now time.Time) { l.core.PollAll(now); l.updatePacing(now) })
 }
 
 // updatePacing copies the core's view of the network, if this peer is an orderer.
 func (l *loop) updatePacing(now time.Time) {
-	if !l.isOrderer.Load() {
+	if !l.isOrderer {
 		return
 	}
 	view, p := l.core.Network(now), l.pacing

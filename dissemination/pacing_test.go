@@ -11,7 +11,7 @@ import (
 
 func TestOrdererLearnsWhatItsNeighboursHave(t *testing.T) {
 	runHarness(t, func(d *harness) {
-		d.driver.isOrderer.Store(true)
+		d.driver.inLoop(func(l *loop, _ time.Time) { l.isOrderer = true })
 		if err := d.driver.Propose(d.t.Context(), d.block(d.txs(1))); err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestBlocksInFlightStopNoReconciliation(t *testing.T) {
 		}
 		isBehindBy := func(blocks uint64) bool {
 			d.driver.inLoop(func(l *loop, now time.Time) { l.noteSigned(now, &block.Header{Height: 1 + blocks}) })
-			return d.driver.isBehind()
+			return d.driver.view.isBehind()
 		}
 		if isBehindBy(CatchupGap) {
 			t.Error("the peer counts as behind although its last block is new")
@@ -61,7 +61,7 @@ func TestBlocksInFlightStopNoReconciliation(t *testing.T) {
 // has offered may be in no other pool.
 func TestBlockBringsTransactionsThatWereNotBroadcast(t *testing.T) {
 	runHarness(t, func(d *harness) {
-		d.driver.isOrderer.Store(true)
+		d.driver.inLoop(func(l *loop, _ time.Time) { l.isOrderer = true })
 		list := d.txs(3)
 		d.pool.Offer(time.Now(), list[2:])
 		d.receive("a", &message.Txs{Txs: list[:1], Pushed: true})

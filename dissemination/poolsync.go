@@ -14,8 +14,16 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// poolSync is what the goroutines that read from peers share with the reconciler.
+// poolSync exchanges transactions with single neighbours: it compares pools as the reconciler directs, and takes what orderers hand over.
 type poolSync struct {
+	*env
+	view      *chainView
+	peers     *peerTable
+	publisher *publisher
+	inflow    *inflow
+	server    *server
+
+	limit       *rateLimit // limits Inventory, Want, and transactions that are handed over
 	outstanding perPeer[outstanding]
 	connectedAt perPeer[time.Time]
 }
@@ -23,28 +31,16 @@ type poolSync struct {
 // outstanding counts the transactions and the answers that were requested from a peer and have not arrived yet.
 type outstanding struct{ txs, answers int }
 
-// reconciler drives the core that reconciles this node's pool with the pools of its neighbours. The loop owns it.
-type reconciler struct {
-	*Driver
-	core *txs.Reconciler
-}
-
-func newReconciler(l *loop, now time.Time) reconciler {
-	cfg := l.cfg.Txs
-	cfg.Preferred, cfg.Unknown = l.core.Preferred, l.cfg.Pool.Unknown
-	return reconciler{l.Driver, txs.NewReconciler(cfg, l.cfg.Seed, now)}
-}
-
-// drain carries out the core's effects, and reports whether there were any.
-func (p reconciler) drain(now time.Time) bool {
-	list := p.core.Effects()
+// drain carries out the reconciler's effects, and reports whether there were any.
+func (ps *poolSync) drain(now time.Time, core *txs.Reconciler) bool {
+	list := core.Effects()
 	for _, x := range list {
 		switch x := x.(type) {
 		case txs.SendInventory:
-			p.sendInventory(now, x)
+			ps.sendInventory(now, core, x)
 		case txs.RequestTxs:
-			p.poolSync.outstanding.update(x.From, func(o *outstanding) { *o = outstanding{o.txs + len(x.Hashes), o.answers + 1} })
-			p.send(x.From, &message.Want{Salt: x.Salt, Hashes: x.Hashes})
+			ps.outstanding.update(x.From, func(o *outstanding) { *o = outstanding{o.txs + len(x.Hashes), o.answers + 1} })
+			ps.send(x.From, &message.Want{Salt: x.Salt, Hashes: x.Hashes})
 		}
 	}
 	return len(list) > 0
@@ -62,7 +58,7 @@ func (d *Driver) CompareWithOrderers() {
 	orderers := d.cfg.Ledger.State().Rules().Orderers
 	d.post(func(l *loop, now time.Time) {
 		for _, i := range rand.Perm(len(orderers))[:min(len(orderers), ordererComparisons)] {
-			l.reconciler.core.CompareWith(now, p2p.PeerIDFromKey(orderers[i]))
+			l.reconciler.CompareWith(now, p2p.PeerIDFromKey(orderers[i]))
 		}
 	})
 }
@@ -80,87 +76,87 @@ const behindTTL = 10 * time.Second
 // isBehind reports whether the orderer has signed several blocks that this peer does not have. The pool of such a peer has many
 // transactions that others have committed. So to compare pools would cost it much, and find little. With BFT most neighbours have
 // to be that far ahead instead, since a faulty orderer can sign one higher header after another.
-func (d *Driver) isBehind() bool {
-	state := d.cfg.Ledger.State()
+func (v *chainView) isBehind() bool {
+	state := v.cfg.Ledger.State()
 	limit := state.Tip.Height + maxBehind
 	if time.Since(time.Unix(0, state.Tip.TimeNano)).Abs() < recentBlock {
 		limit = state.Tip.Height + CatchupGap
 	}
 	if state.Rules().BFT {
-		return d.Progress().Confirmed > limit
+		return v.progress.Load().Confirmed > limit
 	}
-	return d.HighestSigned() > limit && time.Since(time.Unix(0, d.highestSignedAt.Load())) < behindTTL
+	return v.provenHeight() > limit && time.Since(time.Unix(0, v.highestSignedAt.Load())) < behindTTL
 }
 
 // settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Later ones may
 // still be on their way, by gossip or towards the orderers. A new neighbour has missed that gossip: the result is then zero, so that the comparison considers
 // all transactions.
-func (d *Driver) settledBy(now time.Time, with wire.PeerID, isNew bool) time.Time {
+func (ps *poolSync) settledBy(now time.Time, with wire.PeerID, isNew bool) time.Time {
 	if isNew {
 		return time.Time{}
 	}
-	d.publisher.with(func(c *txroute.Core, _ time.Time) { now = now.Add(-c.SettleAge(with)) })
+	ps.publisher.with(func(c *txroute.Core, _ time.Time) { now = now.Add(-c.SettleAge(with)) })
 	return now
 }
 
 // sendInventory sends the hashes of a range of the pool.
-func (p reconciler) sendInventory(now time.Time, x txs.SendInventory) {
-	if !x.First && p.isBehind() {
-		p.core.Skip(x.To)
+func (ps *poolSync) sendInventory(now time.Time, core *txs.Reconciler, x txs.SendInventory) {
+	if !x.First && ps.view.isBehind() {
+		core.Skip(x.To)
 		return
 	}
-	hashes, covered := p.cfg.Pool.InventoryBefore(x.Salt, p.settledBy(now, x.To, x.First), x.Low, math.MaxUint64, message.MaxHashes)
-	p.core.InventorySent(x.To, covered)
-	p.sendInventoryIfRoom(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
+	hashes, covered := ps.cfg.Pool.InventoryBefore(x.Salt, ps.settledBy(now, x.To, x.First), x.Low, math.MaxUint64, message.MaxHashes)
+	core.InventorySent(x.To, covered)
+	ps.sendInventoryIfRoom(x.To, &message.Inventory{Salt: x.Salt, Low: x.Low, High: covered, Hashes: hashes})
 }
 
 // onInventory compares a neighbour's inventory with the pool. The core then requests the transactions that the pool
 // lacks, and the reply lists the transactions that the neighbour lacks.
-func (d *Driver) onInventory(from wire.PeerID, m *message.Inventory) {
-	d.poolLimit.wait(from, poolInterval)
+func (ps *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
+	ps.limit.wait(from, poolInterval)
 	var own, missing []uint64
 	covered := m.High
-	if now := time.Now(); !d.isBehind() { // otherwise neither peer learns of missing transactions
-		connected := d.poolSync.connectedAt.get(from)
+	if now := time.Now(); !ps.view.isBehind() { // otherwise neither peer learns of missing transactions
+		connected := ps.connectedAt.get(from)
 		isNew := connected.IsZero() || now.Sub(connected) < txs.SettleAge
-		own, covered = d.cfg.Pool.InventoryBefore(m.Salt, d.settledBy(now, from, isNew), m.Low, m.High, message.MaxHashes)
-		if d.cfg.Pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
-			missing = d.cfg.Pool.Unknown(m.Salt, slices.DeleteFunc(difference(m.Hashes, own), func(h uint64) bool { return h > covered }))
+		own, covered = ps.cfg.Pool.InventoryBefore(m.Salt, ps.settledBy(now, from, isNew), m.Low, m.High, message.MaxHashes)
+		if ps.cfg.Pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
+			missing = ps.cfg.Pool.Unknown(m.Salt, slices.DeleteFunc(difference(m.Hashes, own), func(h uint64) bool { return h > covered }))
 		}
 	}
-	d.post(func(l *loop, now time.Time) { l.reconciler.core.OnInventory(now, from, m.Salt, m.Reply, missing) })
+	ps.post(func(l *loop, now time.Time) { l.reconciler.OnInventory(now, from, m.Salt, m.Reply, missing) })
 	if !m.Reply {
 		lacking := difference(own, m.Hashes) // transactions that the neighbour lacks
-		d.sendInventoryIfRoom(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
+		ps.sendInventoryIfRoom(from, &message.Inventory{Salt: m.Salt, Low: m.Low, High: covered, Hashes: lacking, Reply: true})
 	}
 }
 
 // onWant sends the requested transactions as the lane drains. An empty message ends the answer.
-func (d *Driver) onWant(from wire.PeerID, m *message.Want) {
-	d.poolLimit.wait(from, poolInterval)
+func (ps *poolSync) onWant(from wire.PeerID, m *message.Want) {
+	ps.limit.wait(from, poolInterval)
 	send := func(q *answerQueue) {
-		for _, batch := range append(txs.Split(d.cfg.Pool.BySaltedHashInTurns(m.Salt, m.Hashes, txs.WantBytes), maxQueuedWanted), nil) {
+		for _, batch := range append(txs.Split(ps.cfg.Pool.BySaltedHashInTurns(m.Salt, m.Hashes, txs.WantBytes), maxQueuedWanted), nil) {
 			if !q.put(&message.Txs{Txs: batch}) {
 				return
 			}
 		}
 	}
-	if !d.queueAnswer(from, wire.Txs, maxWaitingRequests, send) {
-		d.send(from, &message.Txs{})
+	if !ps.server.queueAnswer(from, wire.Txs, maxWaitingRequests, send) {
+		ps.send(from, &message.Txs{})
 	}
 }
 
 // sendInventoryIfRoom sends an inventory, unless the neighbour does not read its lane.
-func (d *Driver) sendInventoryIfRoom(to wire.PeerID, m *message.Inventory) {
-	if d.cfg.Host.Queued(to, wire.Txs) < txs.WantBytes {
-		d.send(to, m)
+func (ps *poolSync) sendInventoryIfRoom(to wire.PeerID, m *message.Inventory) {
+	if ps.cfg.Host.Queued(to, wire.Txs) < txs.WantBytes {
+		ps.send(to, m)
 	}
 }
 
 // onWantedTxs adds the transactions of an answer to a Want, and ignores those that were not requested.
-func (d *Driver) onWantedTxs(from wire.PeerID, list []*block.Tx) error {
+func (ps *poolSync) onWantedTxs(from wire.PeerID, list []*block.Tx) error {
 	allowed, isRequested := 0, false
-	d.poolSync.outstanding.update(from, func(open *outstanding) {
+	ps.outstanding.update(from, func(open *outstanding) {
 		allowed, isRequested = min(open.txs, len(list)), open.answers > 0 && len(list) <= open.txs
 		if open.txs -= allowed; len(list) == 0 { // the end of an answer
 			open.answers--
@@ -170,18 +166,18 @@ func (d *Driver) onWantedTxs(from wire.PeerID, list []*block.Tx) error {
 		}
 	})
 	r := &receivedTxs{from: from, txs: list[:allowed], isSecondHand: true}
-	if d.addTxs(r); r.added > 0 {
-		d.preferFromReader(from)
+	if ps.inflow.addTxs(r); r.added > 0 {
+		ps.preferFromReader(from)
 	}
 	if r.wasted > r.added { // the pool's share is full, so the rest is not worth another request at once
 		r.added = 0
 	}
 	if allowed > 0 || isRequested {
-		d.post(func(l *loop, now time.Time) {
-			l.reconciler.core.OnTxs(now, from, sizeOf(r.txs), r.added, l.limits().MaxTxBytes)
+		ps.post(func(l *loop, now time.Time) {
+			l.reconciler.OnTxs(now, from, sizeOf(r.txs), r.added, l.limits().MaxTxBytes)
 		})
 	}
-	if r.err == nil && !isRequested && !d.credits.spend(from, sizeOf(list[allowed:])) {
+	if r.err == nil && !isRequested && !ps.peers.credits.spend(from, sizeOf(list[allowed:])) {
 		return errUnrequested
 	}
 	return r.err

@@ -15,7 +15,7 @@ func (l *loop) watchPool(now time.Time, txs []block.ID) {
 	}
 	// The pool is searched only after watchedTxs is set. So a transaction that arrives meanwhile may be reported twice,
 	// but is never missed.
-	l.watchedTxs.Store(&watched)
+	l.inflow.watchedTxs.Store(&watched)
 	for id := range watched {
 		if at, _, ok := l.cfg.Pool.Arrived(id); ok {
 			l.core.Pooled(now, id, at)
@@ -25,17 +25,14 @@ func (l *loop) watchPool(now time.Time, txs []block.ID) {
 
 // reportPooled reports watched transactions to the core after they have entered the pool. It is safe for concurrent
 // use, and never blocks. If the loop's queue is full, the next watchPool finds the transactions.
-func (d *Driver) reportPooled(txs ...*block.Tx) {
-	watched := d.watchedTxs.Load()
+func (f *inflow) reportPooled(txs ...*block.Tx) {
+	watched := f.watchedTxs.Load()
 	if watched == nil || len(*watched) == 0 {
 		return
 	}
 	for _, t := range txs {
 		if id, at := t.ID(), time.Now(); (*watched)[id] {
-			select {
-			case d.events <- func(l *loop, now time.Time) { l.core.Pooled(now, id, at) }:
-			default:
-			}
+			f.tryPost(func(l *loop, now time.Time) { l.core.Pooled(now, id, at) })
 		}
 	}
 }

@@ -11,11 +11,12 @@ import (
 const CatchupGap = catchup.Gap
 
 // Progress returns how far this peer has caught up.
-func (d *Driver) Progress() catchup.Progress {
-	if p := d.progress.Load(); p != nil {
-		return *p
-	}
-	return catchup.Progress{}
+func (d *Driver) Progress() catchup.Progress { return *d.view.progress.Load() }
+
+// isCatchingUp reports whether this peer needs a snapshot or more new blocks than gap, which come before old ones.
+func (v *chainView) isCatchingUp(gap uint64) bool {
+	p := v.progress.Load()
+	return p.Joining || p.Confirmed > v.cfg.Ledger.Tip().Height+gap
 }
 
 // NextBlock returns the height of the next block if this peer is behind, and otherwise zero. A peer that can begin at a snapshot does
@@ -34,21 +35,23 @@ func (d *Driver) SetNextBlockFound(found bool) {
 
 // CatchupError returns an error if this peer cannot catch up: no member has the next block any more, or this software cannot apply the
 // next change of the rules.
-func (d *Driver) CatchupError() error {
-	if c := d.outdatedSoftware.Load(); c != nil && c.height > d.cfg.Ledger.Tip().Height {
+func (d *Driver) CatchupError() error { return d.view.catchupError() }
+
+func (v *chainView) catchupError() error {
+	if c := v.outdatedSoftware.Load(); c != nil && c.height > v.cfg.Ledger.Tip().Height {
 		return c.err
 	}
-	if first := d.firstAvailable.Load(); first > 0 {
+	if first := v.firstAvailable.Load(); first > 0 {
 		return fmt.Errorf("no peer has the block at height %d any more, the oldest that the neighbours have is at height %d: connect a peer that keeps older blocks (bootstrap), or move this peer's ledger away and start again, so that it begins at a snapshot",
-			d.cfg.Ledger.Tip().Height+1, first)
+			v.cfg.Ledger.Tip().Height+1, first)
 	}
 	return nil
 }
 
 // updateProgress copies the core's progress for other goroutines, and acts on its changes. It logs an error as soon as this peer cannot catch up any more.
 func (l *loop) updateProgress() {
-	if p, before := l.core.Progress(), l.Progress(); p != before {
-		l.progress.Store(&p)
+	if p, before := l.core.Progress(), *l.view.progress.Load(); p != before {
+		l.view.progress.Store(&p)
 		if p.Installing && !before.Installing {
 			l.beginInstall()
 		}
@@ -57,13 +60,13 @@ func (l *loop) updateProgress() {
 		}
 	}
 	first := l.core.FirstAvailable()
-	if !l.nextDeleted && !l.Progress().NextBlockLost {
+	if !l.nextDeleted && !l.view.progress.Load().NextBlockLost {
 		first = 0
 	}
-	if first > 0 && (l.beginAnew(first) || l.Progress().Uncorroborated) {
+	if first > 0 && (l.beginAnew(first) || l.view.progress.Load().Uncorroborated) {
 		first = 0
 	}
-	if before := l.firstAvailable.Swap(first); first > 0 && before == 0 {
-		l.log.Error("this peer cannot catch up", "err", l.CatchupError())
+	if before := l.view.firstAvailable.Swap(first); first > 0 && before == 0 {
+		l.log.Error("this peer cannot catch up", "err", l.view.catchupError())
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 // invalidOn returns a block whose only transaction has expired.
 func (d *harness) invalidOn(parent block.Tip, nonce uint64) *block.Block {
-	return d.blockOn(parent, []*block.Tx{d.orderer.SignTx(d.driver.network(), block.TxFields{Nonce: nonce, Expiry: parent.Height})})
+	return d.blockOn(parent, []*block.Tx{d.orderer.SignTx(d.genesis.ID(), block.TxFields{Nonce: nonce, Expiry: parent.Height})})
 }
 
 // countRelays passes the announcements of blocks to the peer, and returns how many of them it relays to at least one neighbour.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -74,6 +75,24 @@ func (d *Driver) ProposedByID(ctx context.Context, height uint64, id block.ID) (
 			timer.Reset(proposalTimeout)
 		}
 	}
+}
+
+// CheckNext returns an error unless a block is valid as the next block of the ledger, but for its seal. It checks everything, by the
+// rules of the block's height, wherever the block comes from. Only a draft of this peer may lack the signature of its header. A block
+// that the ledger has is no error.
+func (d *Driver) CheckNext(b *block.Block) (err error) {
+	// Signatures and shards are expensive, and do not depend on the rules. So an earlier check of this very block is used. It names its
+	// rules, and Prepare checks the block again if they have changed.
+	c := d.blocks.checked(b.ID())
+	if c == nil || c.Block != b || c.Seal != nil {
+		isDraft := b.Signature == block.Signature{} && p2p.PeerIDFromKey(b.Producer) == d.cfg.Self
+		rules, _ := d.cfg.Ledger.State().RulesAt(b.Height)
+		if c, err = rules.Check(b, chain.Verified{Header: isDraft, Tx: d.inPool}); err != nil {
+			return err
+		}
+	}
+	_, err = d.cfg.Ledger.Prepare(c)
+	return err
 }
 
 // pullFromOrderers requests all proposed blocks from the orderers, unless this peer has just done so for another block.
@@ -162,15 +181,11 @@ func (t *blockTable) refusal(id block.ID) error {
 
 // uncheck marks a block as not checked, so that forget removes it. The core must have given it up: see displace.
 func (t *blockTable) uncheck(id block.ID) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if b := t.byID[id]; b != nil {
-		b.checked = nil
-	}
+	t.with(id, func(b *pendingBlock) { b.checked = nil })
 }
 
 // producerAt returns the key that has signed the ledger's block at a height, or zero if the ledger lacks the block.
-func (d *Driver) producerAt(height uint64) block.PublicKey {
-	h, _ := d.cfg.Ledger.Header(height)
+func (v *chainView) producerAt(height uint64) block.PublicKey {
+	h, _ := v.cfg.Ledger.Header(height)
 	return h.Producer
 }

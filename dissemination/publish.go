@@ -3,7 +3,6 @@ package dissemination
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -11,13 +10,13 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/internal/dissemination/txroute"
 	"grapevine/p2p"
-	"grapevine/p2p/wire"
 )
 
 // publisher drives the core that sends and relays new transactions. It has a goroutine of its own, since GossipSub's Publish may
 // block for a while, and since the driver's loop should not do work for each transaction.
 type publisher struct {
-	*Driver
+	*env
+	admission *admission
 	wake      chan struct{} // the core has something to do before wakeAt
 	overflows uint64        // owned by run; GossipSub's count after the last batch
 
@@ -26,12 +25,12 @@ type publisher struct {
 	wakeAt time.Time     // guarded by mu; the deadline that run waits for; zero: none
 }
 
-func newPublisher(d *Driver) *publisher {
+func newPublisher(e *env, a *admission) *publisher {
 	cfg := txroute.Config{
-		Self: d.cfg.Self, FullMeshMax: cmp.Or(d.cfg.Protocol.FullMeshMax, d.cfg.Protocol.Full), MeshDegree: p2p.MeshDegree, Gossip: d.cfg.GossipTxs,
-		Preferred: d.cfg.Host.Selected, InPool: d.cfg.Pool.Has, Pending: d.cfg.Pool.Local,
+		Self: e.cfg.Self, FullMeshMax: cmp.Or(e.cfg.Protocol.FullMeshMax, e.cfg.Protocol.Full), MeshDegree: p2p.MeshDegree, Gossip: e.cfg.GossipTxs,
+		Preferred: e.cfg.Host.Selected, InPool: e.cfg.Pool.Has, Pending: e.cfg.Pool.Local,
 	}
-	return &publisher{Driver: d, core: txroute.New(cfg, d.cfg.Seed), wake: make(chan struct{}, 1)}
+	return &publisher{env: e, admission: a, core: txroute.New(cfg, e.cfg.Seed), wake: make(chan struct{}, 1)}
 }
 
 // with calls fn with the core, and leaves the effects to run. Any goroutine may call it.
@@ -107,30 +106,16 @@ func (p *publisher) stats() (s txroute.Stats) {
 	return s
 }
 
-// committed passes a durable block to the core.
-func (p *publisher) committed(b *block.Block) {
-	p.with(func(c *txroute.Core, now time.Time) { c.Committed(now, p2p.PeerIDFromKey(b.Producer), b.Height, b.Txs) })
-}
-
-// announced passes the header of a block above the ledger to the core.
-func (p *publisher) announced(h *block.Header) {
-	p.with(func(c *txroute.Core, now time.Time) { c.Announced(now, p2p.PeerIDFromKey(h.Producer), h.Height) })
-}
-
 // updateReach is called when the neighbours or the number of members have changed.
 func (l *loop) updateReach() {
-	neighbours := slices.Clone(l.neighbours)
-	l.neighbourCopy.Store(&neighbours)
+	l.peers.hasNeighbours.Store(len(l.neighbours) > 0)
 	l.admission.with(func(time.Time) { l.admission.throttle.Share(l.memberCount) })
 	l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetMembers(now, l.memberCount) })
 }
 
-// neighbourList returns a copy of the loop's neighbours, which the caller must not modify.
-func (d *Driver) neighbourList() []wire.PeerID { return *d.neighbourCopy.Load() }
-
 // updateRelaying tells the publisher when this peer begins or ceases to drop transactions that are valid at the tip of the chain.
 func (l *loop) updateRelaying() {
-	if drops := l.isCatchingUp(CatchupGap) || l.Halted() != nil || !l.cfg.Ledger.KnowsUnexpired(); drops != l.dropsTxs {
+	if drops := l.view.isCatchingUp(CatchupGap) || l.view.halted() != nil || !l.cfg.Ledger.KnowsUnexpired(); drops != l.dropsTxs {
 		l.dropsTxs = drops
 		l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetBehind(now, drops) })
 	}

@@ -164,18 +164,18 @@ func TestFlushEndsTheBulkPause(t *testing.T) {
 	runHarnessWith(t, harnessConfig{poolMax: 2 * fullGroup}, func(d *harness) {
 		all := d.txs(1 + int(bulkPause/pausePerTx))
 		many, later := all[1:], all[:1]
-		d.driver.pushed.add(&receivedTxs{from: "a", txs: many})
+		d.driver.inflow.pushed.add(&receivedTxs{from: "a", txs: many})
 		d.settle()
-		d.driver.pushed.add(&receivedTxs{from: "a", txs: later})
+		d.driver.inflow.pushed.add(&receivedTxs{from: "a", txs: later})
 		time.Sleep(bulkPause / 2) // virtual
 		if d.settle(); !d.pool.Has(many[0].ID()) || d.pool.Has(later[0].ID()) {
 			t.Fatal("the pool does not have just the first group")
 		}
 		begun := time.Now()
-		if d.driver.pushed.flush(); !d.pool.Has(later[0].ID()) || time.Since(begun) > 0 {
+		if d.driver.inflow.pushed.flush(); !d.pool.Has(later[0].ID()) || time.Since(begun) > 0 {
 			t.Errorf("after a flush of %v the pool has the transaction: %v", time.Since(begun), d.pool.Has(later[0].ID()))
 		}
-		d.driver.pushed.flush() // returns also without a group
+		d.driver.inflow.pushed.flush() // returns also without a group
 	})
 }
 

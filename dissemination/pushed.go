@@ -91,15 +91,15 @@ func pauseAfter(group []*receivedTxs) time.Duration {
 	return max(txs.GroupPause(all), min(time.Duration(bulk)*pausePerTx, bulkPause))
 }
 
-// pushedLoop adds pushed transactions to the pool until ctx ends.
-func (d *Driver) pushedLoop(ctx context.Context) error {
+// run adds pushed transactions to the pool until ctx ends.
+func (f *inflow) run(ctx context.Context) error {
 	var due time.Time
 	var pause time.Duration
 	for ctx.Err() == nil {
-		group, flushed := d.pushed.next(ctx, due)
+		group, flushed := f.pushed.next(ctx, due)
 		if len(group) > 0 {
 			begun := time.Now()
-			d.addPushedTxs(group...)
+			f.addPushedTxs(group...)
 			if flushed == nil {
 				pause = 0
 			}
@@ -111,7 +111,7 @@ func (d *Driver) pushedLoop(ctx context.Context) error {
 		}
 		for _, r := range group {
 			if r.err != nil {
-				d.charge(r.from, r.err)
+				f.charge(r.from, r.err)
 			}
 		}
 	}

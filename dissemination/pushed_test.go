@@ -33,7 +33,7 @@ func TestQueueOfPushedTxsIsBoundedInBytes(t *testing.T) {
 func TestStaleLimitOutlastsAConnection(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		list := d.txs(1)
-		d.driver.stalePushLimit.spend("a", 2*laneBurst)
+		d.driver.inflow.stalePushLimit.spend("a", 2*laneBurst)
 		d.driver.PeerDown("a")
 		d.settle()
 		d.receive("a", &message.Txs{Txs: list, Pushed: true})
@@ -42,7 +42,7 @@ func TestStaleLimitOutlastsAConnection(t *testing.T) {
 			t.Error("the new connection has a new limit")
 		}
 		d.driver.PeerDown("b")
-		if d.settle(); len(d.driver.stalePushLimit.list()) > 0 {
+		if d.settle(); len(d.driver.inflow.stalePushLimit.list()) > 0 {
 			t.Error("a paid debt takes memory")
 		}
 	})

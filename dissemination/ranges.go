@@ -53,19 +53,19 @@ func (r *rangeReplies) discard(from wire.PeerID, requestID uint32) {
 // onChunk joins the chunks of a range's blocks, and checks each complete block. Chunks that do not belong to the last
 // request are dropped, since an earlier request may have timed out.
 func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
-	if !d.credits.spend(from, len(m.Data)) {
+	if !d.peers.credits.spend(from, len(m.Data)) {
 		return errUnrequested
 	}
-	reply := d.rangeReplies.get(from)
+	reply := d.peers.rangeReplies.get(from)
 	if reply == nil || reply.requestID != m.RequestID {
 		return nil
 	}
 	if m.Last {
-		d.rangeReplies.forget(from)
+		d.peers.rangeReplies.forget(from)
 	}
-	isOversized := !reply.dropped && m.Size > 0 && m.Height == reply.next && m.Size > reply.room(d.maxSealedBytes(m.Height))
+	isOversized := !reply.dropped && m.Size > 0 && m.Height == reply.next && m.Size > reply.room(d.view.maxSealedBytes(m.Height))
 	if isOversized { // it costs no memory, and is requested again: missing blocks may raise the limit
-		d.rangeReplies.discard(from, m.RequestID)
+		d.peers.rangeReplies.discard(from, m.RequestID)
 		d.post(func(l *loop, _ time.Time) { l.core.RangeUnsettled(from, m.RequestID, m.Height) })
 	}
 	if m.Size == 0 || reply.dropped || isOversized { // the chunk has no data, or its data is ignored
@@ -74,7 +74,7 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 	}
 	handle, err := d.addChunk(from, reply, m)
 	if err != nil {
-		d.rangeReplies.discard(from, m.RequestID)
+		d.peers.rangeReplies.discard(from, m.RequestID)
 		d.post(func(l *loop, now time.Time) { l.core.RangeFailed(now, from, m.RequestID) })
 		if errors.Is(err, errOtherRules) {
 			return nil
@@ -95,8 +95,8 @@ func (d *Driver) onChunk(from wire.PeerID, m *message.Chunk) error {
 }
 
 // maxSealedBytes returns the size of the largest block with its seal that the known rules allow at a height.
-func (d *Driver) maxSealedBytes(height uint64) int {
-	r, _ := d.cfg.Ledger.State().RulesAt(height)
+func (v *chainView) maxSealedBytes(height uint64) int {
+	r, _ := v.cfg.Ledger.State().RulesAt(height)
 	return block.SignedHeaderSize + max(r.Limits.MaxBodyBytes, block.MaxConfigTxBytes) + block.MaxSealSize
 }
 
@@ -107,7 +107,7 @@ func (d *Driver) addChunk(from wire.PeerID, r *rangeReply, m *message.Chunk) (ev
 		return nil, err
 	}
 	if r.pages != nil && r.isOld {
-		pages, err := d.addOldPage(r.pages, raw, m.Height)
+		pages, err := d.view.addOldPage(r.pages, raw, m.Height)
 		return func(l *loop, _ time.Time) { l.handleOldSnapshot(from, m.RequestID, pages) }, err
 	}
 	if r.pages != nil {
@@ -115,12 +115,16 @@ func (d *Driver) addChunk(from wire.PeerID, r *rangeReply, m *message.Chunk) (ev
 		return func(l *loop, now time.Time) { l.handleSnapshotPage(now, from, m.RequestID, pages) }, err
 	}
 	if r.txIDs {
-		list, err := d.checkTxList(raw, m.Height)
-		return func(l *loop, now time.Time) { l.handleTxList(now, from, m.RequestID, list) }, err
+		list, err := d.view.checkTxList(raw, m.Height)
+		return func(l *loop, now time.Time) {
+			l.handleOldBlock(now, m.RequestID, &oldBlock{from: from, height: m.Height, list: list}, len(list.IDs)*len(block.ID{}))
+		}, err
 	}
 	if r.isOld {
-		c, err := d.checkOldBlock(raw, m.Height)
-		return func(l *loop, now time.Time) { l.handleOldBlock(now, from, m.RequestID, c) }, err
+		c, err := d.view.checkOldBlock(raw, m.Height)
+		return func(l *loop, now time.Time) {
+			l.handleOldBlock(now, m.RequestID, &oldBlock{from: from, height: m.Height, checked: c}, int(c.Block.BodySize))
+		}, err
 	}
 	b, err := d.checkRangeBlock(raw, m.Height)
 	if errors.Is(err, errUnsettled) {
@@ -177,7 +181,7 @@ func (d *Driver) checkRangeBlock(raw []byte, height uint64) (*chain.Checked, err
 	if seal != nil && seal.Kind == block.SealByAdministrators {
 		return d.checkRecovered(b, seal)
 	}
-	checked, err := d.check(b, chain.Verified{Tx: d.inPool})
+	checked, err := d.view.check(b, chain.Verified{Tx: d.inPool})
 	if r, _ := d.cfg.Ledger.State().RulesAt(b.Height); err == nil && r.NeedsSeal() {
 		if seal == nil {
 			return nil, fmt.Errorf("%w: the block at height %d without its seal", wire.ErrMalformed, b.Height)
@@ -185,17 +189,17 @@ func (d *Driver) checkRangeBlock(raw []byte, height uint64) (*chain.Checked, err
 		return checked.WithSeal(seal)
 	}
 	if errors.Is(err, block.ErrUnsupported) && seal != nil {
-		d.reportOutdated(&b.Header, seal, err)
+		d.view.reportOutdated(&b.Header, seal, err)
 	}
 	if errors.Is(err, errUnsettled) || errors.Is(err, chain.ErrHeader) {
 		return nil, err
 	}
-	d.checkAgainstChain(&b.SignedHeader, b.ID())
+	d.view.checkAgainstChain(&b.SignedHeader, b.ID())
 	if errors.Is(err, block.ErrRoot) {
 		return nil, err
 	}
 	if err != nil { // the producer's fault, not the sender's
-		d.post(func(l *loop, _ time.Time) { l.handleInvalidBlock(b, err) })
+		d.post(func(l *loop, _ time.Time) { l.handleInvalid(chain.InvalidBlock(b), err) })
 		return nil, nil
 	}
 	return checked, nil

@@ -14,34 +14,34 @@ import (
 
 // onGetRange begins to answer a request. An honest peer requests the next range only after it has read the last one. Any other gets an
 // empty answer, which needs no disk read.
-func (d *Driver) onGetRange(from wire.PeerID, m *message.GetRange) {
+func (sv *server) onGetRange(from wire.PeerID, m *message.GetRange) {
 	interval := rangeInterval
 	if m.Snapshot {
 		interval = snapshotInterval
 	}
-	d.rangeLimit.wait(from, interval)
+	sv.rangeLimit.wait(from, interval)
 	end := func() *message.Chunk {
-		return &message.Chunk{RequestID: m.RequestID, Last: true, Tip: d.tipFor(from), Base: d.cfg.Ledger.Base()}
+		return &message.Chunk{RequestID: m.RequestID, Last: true, Tip: sv.peers.tipFor(from), Base: sv.cfg.Ledger.Base()}
 	}
 	send := func(q *answerQueue) {
 		if err := q.sendRange(m); err != nil && !errors.Is(err, ledger.ErrNotFound) && !errors.Is(err, ledger.ErrClosed) {
-			d.log.Error("reading blocks to serve them", "from", m.From, "upto", m.Upto, "err", err)
+			sv.log.Error("reading blocks to serve them", "from", m.From, "upto", m.Upto, "err", err)
 		}
 		q.put(end())
 	}
-	if !d.laneHasRoom(from, wire.Catchup) || !d.queueAnswer(from, wire.Catchup, maxWaitingRequests, send) {
-		d.send(from, end())
+	if !sv.laneHasRoom(from, wire.Catchup) || !sv.queueAnswer(from, wire.Catchup, maxWaitingRequests, send) {
+		sv.send(from, end())
 	}
 }
 
 // tipFor returns the height of the last block that a peer may have.
-func (d *Driver) tipFor(p wire.PeerID) uint64 {
-	return min(d.cfg.Ledger.Tip().Height, d.admittedUntil(p))
+func (t *peerTable) tipFor(p wire.PeerID) uint64 {
+	return min(t.cfg.Ledger.Tip().Height, t.admittedUntil(p))
 }
 
 // sendRange sends the chunks of an answer, and returns an error of the ledger.
 func (q *answerQueue) sendRange(m *message.GetRange) error {
-	first, last, open := m.From, min(m.Upto, q.tipFor(q.to)), q.cfg.Ledger.OpenBlock
+	first, last, open := m.From, min(m.Upto, q.peers.tipFor(q.to)), q.cfg.Ledger.OpenBlock
 	if m.Snapshot || m.TxIDs {
 		items := q.readItems(m, last)
 		if m.Snapshot { // the answer is like a range with one block
@@ -69,16 +69,16 @@ func (q *answerQueue) sendRange(m *message.GetRange) error {
 }
 
 // readItems returns the page of a snapshot or the lists of transaction IDs that a peer has requested, up to a height.
-func (d *Driver) readItems(m *message.GetRange, last uint64) [][]byte {
-	d.disk.Lock()
-	defer d.disk.Unlock()
+func (sv *server) readItems(m *message.GetRange, last uint64) [][]byte {
+	sv.disk.Lock()
+	defer sv.disk.Unlock()
 	switch {
-	case m.Snapshot && m.Upto >= d.cfg.Ledger.Base() && m.Upto <= last:
-		return d.readSnapshot(m)
+	case m.Snapshot && m.Upto >= sv.cfg.Ledger.Base() && m.Upto <= last:
+		return sv.readSnapshot(m)
 	case m.Snapshot || m.From > last:
 		return nil
 	}
-	lists, size := d.readTxLists(m, last), 0
+	lists, size := sv.readTxLists(m, last), 0
 	for i, list := range lists {
 		if size += len(list); size > 2*maxQueuedAnswers && i > 0 {
 			return slices.Clone(lists[:i])

@@ -17,10 +17,10 @@ import (
 // peers, and the others fetch it by catch-up. Package finality decides what follows from it.
 
 // lastRecovery returns the administrators' last closing block in the ledger, or nil.
-func (d *Driver) lastRecovery() *chain.SealedHeader {
-	state := d.cfg.Ledger.State()
+func (v *chainView) lastRecovery() *chain.SealedHeader {
+	state := v.cfg.Ledger.State()
 	for _, height := range slices.Backward(state.ChangedAt()) {
-		if s := d.sealedHeader(height); s != nil && finality.IsRecovery(state, s) {
+		if s := v.sealedHeader(height); s != nil && finality.IsRecovery(state, s) {
 			return s
 		}
 	}
@@ -32,55 +32,48 @@ var errDecided = fmt.Errorf("%w: another block is right at this height", errUnse
 
 // checkTrust returns errDecided if the operator or the administrators have decided for another block at the same height. The error also
 // matches errUnsettled, since the block is no evidence against anybody.
-func (d *Driver) checkTrust(b *block.Block) error {
-	if err := d.decisions.Load().Check(b.Height, b.ID()); err != nil {
+func (v *chainView) checkTrust(b *block.Block) error {
+	if err := v.decisions.Load().Check(b.Height, b.ID()); err != nil {
 		return fmt.Errorf("%w: %w", errDecided, err)
 	}
 	return nil
 }
 
-// recovery is a call of the finality core that may end a halt. Done is closed when endHalt has returned.
-type recovery struct {
-	call func(*finality.Core)
-	done chan struct{}
-}
-
 // recovered ends a halt, given the header of a closing block that the administrators have sealed. It returns when the halt has ended. The
 // driver's loop must not call it.
-func (d *Driver) recovered(closing *block.Header) {
-	if d.Halted() != nil || d.decisions.Load().IsProvisional() {
-		d.betweenCommits(func(c *finality.Core) { c.EndHalt(closing) })
+func (cm *committer) recovered(closing *block.Header) {
+	if cm.view.halted() != nil || cm.view.decisions.Load().IsProvisional() {
+		cm.betweenCommits(func(c *finality.Core) { c.EndHalt(closing) })
 	}
 }
 
 // betweenCommits calls the finality core while no block is being appended, and waits for that. The driver's loop must not call it.
-func (d *Driver) betweenCommits(call func(*finality.Core)) {
-	r := recovery{call, make(chan struct{})}
-	select {
-	case d.recoveries <- r:
-		<-r.done
-	case <-d.done:
+func (cm *committer) betweenCommits(call func(*finality.Core)) {
+	ended := make(chan struct{})
+	inCommitter := func() {
+		defer close(ended)
+		cm.inLoop(func(l *loop, now time.Time) {
+			call(l.finality)
+			l.drainFinality(now)
+		})
 	}
-}
-
-// endHalt calls the finality core. It runs in commitLoop, so that no block is on the way there.
-func (d *Driver) endHalt(call func(*finality.Core)) {
-	d.inLoop(func(l *loop, now time.Time) {
-		call(l.finality)
-		l.drainFinality(now)
-	})
+	select {
+	case cm.calls <- inCommitter:
+		<-ended
+	case <-cm.done:
+	}
 }
 
 // checkRecovered checks a block with a seal of the administrators. The error matches errUnsettled if missing blocks may still change
 // the rules.
 func (d *Driver) checkRecovered(b *block.Block, s *block.Seal) (*chain.Checked, error) {
-	if err := d.checkTrust(b); err != nil && !d.decisions.Load().IsProvisional() {
+	if err := d.view.checkTrust(b); err != nil && !d.view.decisions.Load().IsProvisional() {
 		return nil, err
 	}
 	r, settled := d.cfg.Ledger.State().RulesAt(b.Height)
 	c, err := r.CheckSealed(b, s, chain.Verified{Tx: d.inPool})
 	if errors.Is(err, block.ErrUnsupported) {
-		d.reportOutdated(&b.Header, s, err)
+		d.view.reportOutdated(&b.Header, s, err)
 	}
 	if err != nil && (!settled || errors.Is(err, block.ErrUnsupported)) {
 		return nil, fmt.Errorf("%w: %w", errUnsettled, err)
@@ -88,8 +81,8 @@ func (d *Driver) checkRecovered(b *block.Block, s *block.Seal) (*chain.Checked, 
 	if err != nil {
 		return nil, err
 	}
-	d.recovered(&b.Header)
-	if err := d.checkTrust(b); err != nil {
+	d.committer.recovered(&b.Header)
+	if err := d.view.checkTrust(b); err != nil {
 		return nil, err
 	}
 	return c, nil

@@ -20,33 +20,33 @@ func (d *Driver) onInquiry(from wire.PeerID, raw []byte) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 	}
-	d.refute(from, &h)
-	d.compare(&h)
+	d.server.refute(from, &h)
+	d.view.compare(&h)
 	return nil
 }
 
 // refute answers a neighbour's evidence, if this peer's chain has gone on after it.
-func (d *Driver) refute(to wire.PeerID, faulty *block.SignedHeader) {
-	height, known := d.decisions.Load().Refutation(d.cfg.Ledger.State(), faulty)
-	height, isRefuted := max(height, d.cfg.Ledger.Base()), height > 0
-	if !isRefuted || height > d.admittedUntil(to) {
+func (sv *server) refute(to wire.PeerID, faulty *block.SignedHeader) {
+	height, known := sv.view.decisions.Load().Refutation(sv.cfg.Ledger.State(), faulty)
+	height, isRefuted := max(height, sv.cfg.Ledger.Base()), height > 0
+	if !isRefuted || height > sv.peers.admittedUntil(to) {
 		return
 	}
-	d.diskReadLimit.wait(to, snapshotInterval)
-	d.disk.Lock()
-	proof := d.readRefutation(height, known)
-	d.disk.Unlock()
-	d.post(func(l *loop, _ time.Time) { l.sendIfCurrent(to, proof) })
+	sv.diskReadLimit.wait(to, snapshotInterval)
+	sv.disk.Lock()
+	proof := sv.readRefutation(height, known)
+	sv.disk.Unlock()
+	sv.post(func(l *loop, _ time.Time) { l.sendIfCurrent(to, proof) })
 }
 
 // readRefutation returns the encoded snapshot at a height, with the changes from certain rules on. It returns nil if that cannot be read,
 // or is too large for a message.
-func (d *Driver) readRefutation(height uint64, known uint32) []byte {
-	s, err := d.cfg.Ledger.Snapshot(height)
+func (sv *server) readRefutation(height uint64, known uint32) []byte {
+	s, err := sv.cfg.Ledger.Snapshot(height)
 	if err != nil {
 		return nil // the block is pruned, or the ledger has logged the error
 	}
-	state := d.cfg.Ledger.State()
+	state := sv.cfg.Ledger.State()
 	s.Closing = slices.DeleteFunc(s.Closing, func(c chain.Sealed) bool {
 		after, _ := state.RulesAt(c.Height + 1)
 		isRenewal := after.Number == c.Params
@@ -74,11 +74,11 @@ func (d *Driver) onRefutation(from wire.PeerID, raw []byte) error {
 	if d.Halted() == nil {
 		return nil
 	}
-	d.diskReadLimit.wait(from, snapshotInterval)
+	d.server.diskReadLimit.wait(from, snapshotInterval)
 	state := d.cfg.Ledger.State()
 	s.Closing = slices.DeleteFunc(s.Closing, func(c chain.Sealed) bool { return c.Height <= state.Tip.Height })
 	if ahead, err := state.Join(s); err == nil {
-		d.betweenCommits(func(c *finality.Core) { c.OnRefutation(s, ahead) })
+		d.committer.betweenCommits(func(c *finality.Core) { c.OnRefutation(s, ahead) })
 	}
 	return nil
 }

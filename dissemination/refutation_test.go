@@ -105,7 +105,7 @@ func (c haltCase) run(t *testing.T, trust block.Tip) (own, network block.Tip, ha
 		sent := d.settle()
 		if len(find[*message.Evidence](sent, "a")) > 0 {
 			if height, known := (finality.Decisions{}).Refutation(source.State(), &e.First); height > 0 {
-				if proof := (&Driver{cfg: Config{Ledger: source}}).readRefutation(height, known); proof != nil {
+				if proof := serverOf(source).readRefutation(height, known); proof != nil {
 					sent = append(sent, d.receive("a", &message.Evidence{Proof: proof})...)
 				}
 			}
@@ -170,7 +170,7 @@ func TestRefutationByANeighbourThatIsNotAdmittedYet(t *testing.T) {
 		if asked := find[*message.Evidence](d.settle(), "d"); len(asked) != 1 || !bytes.Equal(asked[0].Proof, chain.EncodeInquiry(&e.First)) {
 			t.Errorf("the neighbour gets %d messages, want one inquiry", len(asked))
 		}
-		d.receive("d", &message.Evidence{Proof: (&Driver{cfg: Config{Ledger: source}}).readRefutation(4, 1)})
+		d.receive("d", &message.Evidence{Proof: serverOf(source).readRefutation(4, 1)})
 		if err := d.driver.Halted(); err != nil {
 			t.Error(err)
 		}

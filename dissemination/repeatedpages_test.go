@@ -18,7 +18,7 @@ func TestCompetitorsFirstPageDoesNotRestartASlowSource(t *testing.T) {
 					d.commitTo(source, d.largeChange(source, 750<<10))
 				}
 				d.extend(source, 60)
-				server, start := &Driver{cfg: Config{Ledger: source}}, time.Now()
+				server, start := serverOf(source), time.Now()
 				var link []*message.Chunk // from the honest neighbour
 				var held *message.GetRange
 				var heldAt time.Time

@@ -71,7 +71,7 @@ func TestNewcomerLeavesASnapshotThatLeadsNowhere(t *testing.T) {
 		d.ledger.SetKeep(ledger.Keep{})
 		d.driver.PeerUp("malicious", wire.Hello{Tip: 12, Base: 2, VersionHigh: p2p.VersionSnapshot})
 		m := find[*message.GetRange](d.settle(), "malicious")[0]
-		d.answer("malicious", m, source, (&Driver{cfg: Config{Ledger: source}}).readSnapshot(m))
+		d.answer("malicious", m, source, serverOf(source).readSnapshot(m))
 		d.driver.PeerDown("malicious")
 		time.Sleep(2 * time.Second) // virtual: no neighbour comes that could confirm it
 		if d.settle(); d.ledger.Tip().Height != 2 {

@@ -18,7 +18,7 @@ func (d *Driver) onSeal(from wire.PeerID, m *message.Seal) error {
 	if !finality.Wants(state.Tip.Height, m.Height) || d.blocks.seal(m.Block) != nil {
 		return nil
 	}
-	own, hasBlock := d.otherBlock(m)
+	own, hasBlock := d.view.otherBlock(m)
 	if hasBlock {
 		return nil
 	}
@@ -39,8 +39,8 @@ func (d *Driver) onSeal(from wire.PeerID, m *message.Seal) error {
 }
 
 // otherBlock returns the ledger's block at the height of a seal, if that is not the sealed block. HasBlock means that it is.
-func (d *Driver) otherBlock(m *message.Seal) (own *chain.SealedHeader, hasBlock bool) {
-	own = d.sealedHeader(m.Height)
+func (v *chainView) otherBlock(m *message.Seal) (own *chain.SealedHeader, hasBlock bool) {
+	own = v.sealedHeader(m.Height)
 	if own != nil && own.Header.ID() == m.Block {
 		return nil, true
 	}
@@ -48,15 +48,12 @@ func (d *Driver) otherBlock(m *message.Seal) (own *chain.SealedHeader, hasBlock 
 }
 
 // sealedHeader returns the header at a height with its seal, which may be nil. If the ledger does not have them, it returns nil.
-func (d *Driver) sealedHeader(height uint64) *chain.SealedHeader {
-	if height > d.cfg.Ledger.Tip().Height {
-		return nil
-	}
-	h, err := d.cfg.Ledger.Header(height)
+func (v *chainView) sealedHeader(height uint64) *chain.SealedHeader {
+	s, err := v.cfg.Ledger.Seal(height)
 	if err != nil {
-		return nil // the block is pruned, or the ledger has logged the error
+		return nil // the block is above the tip or pruned, or the ledger has logged the error
 	}
-	s, err := d.cfg.Ledger.Seal(height)
+	h, err := v.cfg.Ledger.Header(height)
 	if err != nil {
 		return nil
 	}
@@ -67,20 +64,6 @@ func (d *Driver) sealedHeader(height uint64) *chain.SealedHeader {
 // have made the seal.
 func (d *Driver) Seal(height uint64, id block.ID, s *block.Seal) {
 	m := &message.Seal{Block: id, Height: height, Signatures: len(s.Signatures), Seal: s}
-	own, _ := d.otherBlock(m)
+	own, _ := d.view.otherBlock(m)
 	d.post(func(l *loop, _ time.Time) { l.finality.OwnSeal(m, own) })
-}
-
-// withSeal adds the seal to a block if the block needs one. An error means that the rules have changed since the block was queued.
-func (d *Driver) withSeal(c *chain.Checked) (*chain.Checked, error) {
-	if c.Seal != nil {
-		return c, nil
-	}
-	if s := d.blocks.seal(c.Block.ID()); s != nil {
-		return c.WithSeal(s)
-	}
-	if r, _ := d.cfg.Ledger.State().RulesAt(c.Block.Height); r.NeedsSeal() {
-		return nil, fmt.Errorf("the seal of the block at height %d is missing", c.Block.Height)
-	}
-	return c, nil
 }

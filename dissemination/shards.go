@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"grapevine/block"
@@ -50,14 +51,8 @@ func (d *Driver) verifyShards(from wire.PeerID, c *codedBlock, m *message.Shards
 	if !isVerified {
 		d.delayUselessShards(from, m)
 	}
-	switch {
-	case errors.Is(err, errTwin):
-		return nil
-	case errors.Is(err, coding.ErrShort): // the proof relies on shards that have not arrived, which is not the sender's fault
-		d.unproven.Add(1)
-		return nil
-	case err != nil:
-		return fmt.Errorf("shards of the block at height %d: %w", c.header.Height, err)
+	if err != nil {
+		return d.blameShards(c, err)
 	}
 	d.post(func(l *loop, now time.Time) {
 		if l.blocks.coded(m.ShortBlockID) == c && c.isCurrent(m.Part, partial) {
@@ -66,6 +61,16 @@ func (d *Driver) verifyShards(from wire.PeerID, c *codedBlock, m *message.Shards
 		}
 		l.recheckShards(now, effect.Recheck{From: from, Msg: m}) // the block was forgotten or rebuilt meanwhile
 	})
+	return nil
+}
+
+// blameShards returns the sender's fault for an error of addShards, or nil if the sender is not to blame.
+func (p *parts) blameShards(c *codedBlock, err error) error {
+	if errors.Is(err, coding.ErrShort) { // the proof relies on shards that have not arrived
+		p.unproven.Add(1)
+	} else if !errors.Is(err, errTwin) {
+		return fmt.Errorf("shards of the block at height %d: %w", c.header.Height, err)
+	}
 	return nil
 }
 
@@ -93,8 +98,8 @@ func (l *loop) mayRepeat(bytes int) bool {
 
 // postIfCurrent posts an event about a coded block. The event is dropped if the block has been forgotten or replaced
 // meanwhile.
-func (d *Driver) postIfCurrent(c *codedBlock, f event) {
-	d.post(func(l *loop, now time.Time) {
+func (e *env) postIfCurrent(c *codedBlock, f event) {
+	e.post(func(l *loop, now time.Time) {
 		if l.blocks.coded(message.ShortID(c.id)) == c {
 			f(l, now)
 		}
@@ -104,13 +109,13 @@ func (d *Driver) postIfCurrent(c *codedBlock, f event) {
 // onGetShards passes a request to the core. If the block's code is no longer in memory, the block is encoded again
 // first, provided that the ledger still has the block in memory.
 func (d *Driver) onGetShards(from wire.PeerID, m *message.GetShards) {
-	if !d.hasAnswerRoom(from) { // the refusal is sent here, without work for the loop
+	if !d.server.hasAnswerRoom(from) { // the refusal is sent here, without work for the loop
 		d.send(from, &message.Shards{ShortBlockID: m.ShortBlockID, Part: m.Part, Span: coding.Span{Leaves: 1}})
 		return
 	}
 	if c := d.blocks.coded(m.ShortBlockID); c != nil {
 		if c.dropped() {
-			d.encodeAgain(from, c)
+			d.server.encodeAgain(from, c)
 		}
 		d.laneLimits[m.Lane()].wait(from, time.Duration(c.countHeld(m.Part, m.Leaves))*leafCost)
 	}
@@ -118,10 +123,10 @@ func (d *Driver) onGetShards(from wire.PeerID, m *message.GetShards) {
 }
 
 // encodeAgain restores the code of a stored block, within the rate limit of the peer that needs it.
-func (d *Driver) encodeAgain(by wire.PeerID, c *codedBlock) {
-	d.diskReadLimit.wait(by, diskReadInterval)
-	c.restore(d.cfg.Ledger)
-	d.blocks.cacheCode(c)
+func (sv *server) encodeAgain(by wire.PeerID, c *codedBlock) {
+	sv.diskReadLimit.wait(by, diskReadInterval)
+	c.restore(sv.cfg.Ledger)
+	sv.blocks.cacheCode(c)
 }
 
 // recheckShards verifies shards that arrived before their block was known.
@@ -130,14 +135,10 @@ func (l *loop) recheckShards(now time.Time, x effect.Recheck) {
 	if c == nil || x.Msg.Data == nil { // receiveShards has removed the bytes
 		return
 	}
-	switch _, isVerified, err := c.addShards(x.Msg); {
-	case errors.Is(err, errTwin):
-	case errors.Is(err, coding.ErrShort):
-		l.unproven.Add(1)
-	case err != nil:
-		l.charge(x.From, fmt.Errorf("shards of the block at height %d: %w", c.header.Height, err))
-	default:
+	if _, isVerified, err := c.addShards(x.Msg); err == nil {
 		l.receiveShards(now, x.From, c, x.Msg, isVerified)
+	} else if err := l.blameShards(c, err); err != nil {
+		l.charge(x.From, err)
 	}
 }
 
@@ -152,8 +153,8 @@ func (l *loop) sendShards(now time.Time, x effect.Send, m *message.Shards) {
 	if c.waiting = append(c.waiting, x); len(c.waiting) > 1 {
 		return
 	}
-	l.rebuilding.Go(func() {
-		l.encodeAgain(l.cfg.Self, c)
+	l.rebuilder.running.Go(func() {
+		l.server.encodeAgain(l.cfg.Self, c)
 		l.postIfCurrent(c, func(l *loop, now time.Time) {
 			for _, x := range c.waiting {
 				l.attachAndSend(now, x.To, x.Msg.(*message.Shards))
@@ -167,7 +168,7 @@ func (l *loop) sendShards(now time.Time, x effect.Send, m *message.Shards) {
 func (l *loop) attachAndSend(now time.Time, to []wire.PeerID, m *message.Shards) {
 	out := *m // a copy, since the core may send m again with another proof
 	c := l.blocks.coded(m.ShortBlockID)
-	out.IDExtension = l.idExtension(c)
+	out.IDExtension = l.view.idExtension(c)
 	if m.Bytes > 0 && m.Data == nil { // neither a refusal, nor relayed unchanged
 		if c == nil || !c.attach(&out) {
 			out = message.Shards{ShortBlockID: m.ShortBlockID, Part: m.Part, Span: m.Span}
@@ -177,60 +178,63 @@ func (l *loop) attachAndSend(now time.Time, to []wire.PeerID, m *message.Shards)
 }
 
 // idExtension returns message.Shards.IDExtension for a block, which may be nil. Whatever the sender of relayed shards has put there is replaced.
-func (d *Driver) idExtension(c *codedBlock) uint64 {
+func (v *chainView) idExtension(c *codedBlock) uint64 {
 	if c == nil {
 		return 0
 	}
-	if r, _ := d.cfg.Ledger.State().RulesAt(c.header.Height); !r.BFT {
+	if r, _ := v.cfg.Ledger.State().RulesAt(c.header.Height); !r.BFT {
 		return 0
 	}
 	return message.IDExtension(c.id)
 }
 
-// rebuild rebuilds an ID list or a body in its own goroutine. Rebuilding takes some milliseconds per MiB, and the
+// rebuilder rebuilds ID lists and bodies, each in its own goroutine. Rebuilding takes some milliseconds per MiB, and the
 // verification of the signatures takes ten times as long.
-func (l *loop) rebuild(x effect.Rebuild) {
-	c := l.blocks.coded(message.ShortID(x.Block))
-	if c == nil || c.id != x.Block {
-		return
-	}
-	l.rebuilding.Go(func() {
-		if x.Part == message.PartBody {
-			l.rebuildBody(c)
-		} else {
-			l.rebuildList(c)
-		}
-	})
+type rebuilder struct {
+	*env
+	view    *chainView
+	pushed  *pushedTxs
+	running sync.WaitGroup // its goroutines, and those that encode a block again
 }
 
-// rebuildList rebuilds an ID list, fills the body with transactions from the pool, and passes the result to the core.
-func (d *Driver) rebuildList(c *codedBlock) {
-	code, matches, _, err := c.rebuild(message.PartIDList)
+// rebuild rebuilds a part of a block, and passes the result to the core.
+func (rb *rebuilder) rebuild(c *codedBlock, part message.Part) {
+	code, matches, usedPool, err := c.rebuild(part)
 	switch {
 	case errors.Is(err, errDropped):
-		return
 	case err != nil:
-		panic(fmt.Sprintf("dissemination: the core has miscounted the shards of the ID list at height %d: %v", c.header.Height, err))
+		panic(fmt.Sprintf("dissemination: the core has miscounted the shards of part %d at height %d: %v", part, c.header.Height, err))
+	case !matches && usedPool: // a transaction from the pool has the same short ID as the block's transaction
+		rb.postIfCurrent(c, func(l *loop, now time.Time) { l.core.BodyMismatched(now, c.id) })
+	case !matches: // the shards match the signed root
+		rb.post(func(l *loop, now time.Time) {
+			l.core.Rejected(now, c.id)
+			l.finality.Faulty(&c.header, nil, fmt.Errorf("the orderer signed block %s, whose shards are not a valid code", c.id))
+		})
+	case part == message.PartBody:
+		rb.checkRebuilt(c, code)
+	default:
+		rb.fillFromPool(c, code)
 	}
-	if !matches {
-		d.post(func(l *loop, now time.Time) { l.handleInvalidCode(now, c) })
-		return
-	}
+}
+
+// fillFromPool decodes a rebuilt ID list, fills the body with transactions from the pool, and passes the result to the core.
+func (rb *rebuilder) fillFromPool(c *codedBlock, code *coding.Code) {
 	list, err := c.header.DecodeList(code.Bytes())
 	if err != nil {
-		d.post(func(l *loop, now time.Time) {
+		rb.post(func(l *loop, now time.Time) {
 			l.core.Rejected(now, c.id)
 			l.handleMalformedPart(&c.header, message.PartIDList, code.Bytes(), err)
 		})
 		return
 	}
-	matched := d.cfg.Pool.Match(c.header.ShortKey(), list.Shorts)
+	matched := rb.cfg.Pool.Match(c.header.ShortKey(), list.Shorts)
 	if slices.Contains(matched, nil) { // the missing transactions may be waiting for their group
-		d.pushed.flush()
-		matched = d.cfg.Pool.Match(c.header.ShortKey(), list.Shorts)
+		rb.pushed.flush()
+		matched = rb.cfg.Pool.Match(c.header.ShortKey(), list.Shorts)
 	}
 	partial, missing, pooled := c.addPoolTxs(list, matched)
-	d.postIfCurrent(c, func(l *loop, now time.Time) {
+	rb.postIfCurrent(c, func(l *loop, now time.Time) {
 		if partial != nil && !c.isCurrent(message.PartBody, partial) { // a failed rebuild has discarded the whole body meanwhile
 			missing, pooled = len(list.Sizes), func(int) bool { return false }
 		}
@@ -238,42 +242,24 @@ func (d *Driver) rebuildList(c *codedBlock) {
 	})
 }
 
-// rebuildBody rebuilds and checks a body, and passes the result to the core.
-func (d *Driver) rebuildBody(c *codedBlock) {
-	code, matches, usedPool, err := c.rebuild(message.PartBody)
-	switch {
-	case errors.Is(err, errDropped):
-		return
-	case err != nil:
-		panic(fmt.Sprintf("dissemination: the core has miscounted the shards of the body at height %d: %v", c.header.Height, err))
-	case !matches && usedPool: // a transaction from the pool has the same short ID as the block's transaction
-		d.postIfCurrent(c, func(l *loop, now time.Time) { l.core.BodyMismatched(now, c.id) })
-		return
-	case !matches:
-		d.post(func(l *loop, now time.Time) { l.handleInvalidCode(now, c) })
-		return
-	}
-	d.checkRebuilt(c, code)
-}
-
 // checkRebuilt checks a block whose body has been rebuilt, and passes the result to the core.
-func (d *Driver) checkRebuilt(c *codedBlock, code *coding.Code) {
+func (rb *rebuilder) checkRebuilt(c *codedBlock, code *coding.Code) {
 	var checked *chain.Checked
 	var err error
 	txs := c.takeMatched()
 	if txs != nil { // this saves decoding and hashing them again; only the body can show that the block is invalid
-		checked, err = d.check(block.NewFrom(c.header, txs, code), chain.Verified{Header: true, Tx: alwaysVerified})
+		checked, err = rb.view.check(block.NewFrom(c.header, txs, code), chain.Verified{Header: true, Tx: alwaysVerified})
 	}
 	if txs == nil || err != nil {
 		if txs, err = c.header.DecodePaddedBody(code.Bytes()); err == nil {
-			checked, err = d.check(block.NewFrom(c.header, txs, code), chain.Verified{Header: true, Tx: d.inPool})
+			checked, err = rb.view.check(block.NewFrom(c.header, txs, code), chain.Verified{Header: true, Tx: rb.inPool})
 		}
 	}
 	if err != nil {
-		d.post(func(l *loop, now time.Time) {
+		rb.post(func(l *loop, now time.Time) {
 			l.core.Rejected(now, c.id)
 			if errors.Is(err, chain.ErrSignature) {
-				l.handleInvalidBlock(block.New(c.header, txs), err)
+				l.handleInvalid(chain.InvalidBlock(block.New(c.header, txs)), err)
 			} else { // the evidence is the encoded body, since it may be impossible to decode any transactions from it
 				l.handleMalformedPart(&c.header, message.PartBody, code.Bytes(), err)
 			}
@@ -281,7 +267,7 @@ func (d *Driver) checkRebuilt(c *codedBlock, code *coding.Code) {
 		return
 	}
 	checked = checked.Compact() // frees the code, which is larger than the body
-	d.postIfCurrent(c, func(l *loop, now time.Time) {
+	rb.postIfCurrent(c, func(l *loop, now time.Time) {
 		b := l.blocks.get(c.id)
 		if b == nil || b.stored {
 			return
@@ -290,10 +276,4 @@ func (d *Driver) checkRebuilt(c *codedBlock, code *coding.Code) {
 		l.blocks.addChecked(checked)
 		l.core.BodyVerified(now, c.id)
 	})
-}
-
-// handleInvalidCode handles shards that match the signed root, but do not form a valid code.
-func (l *loop) handleInvalidCode(now time.Time, c *codedBlock) {
-	l.core.Rejected(now, c.id)
-	l.finality.Faulty(&c.header, nil, fmt.Errorf("the orderer signed block %s, whose shards are not a valid code", c.id))
 }

@@ -89,7 +89,7 @@ func TestSoakForgedListsDoNotHoldANewcomerOnASlowLink(t *testing.T) {
 				for _, p := range []wire.PeerID{"a", "b", "c"} {
 					sent = append(sent, d.meetCurrent(p, top, 1)...)
 				}
-				link, server, start := &downlink{}, &Driver{cfg: Config{Ledger: source}}, time.Now()
+				link, server, start := &downlink{}, serverOf(source), time.Now()
 				for ; (d.ledger.Tip() != source.Tip() || d.driver.MissingTxIDs() != nil) && time.Since(start) < 30*time.Minute; sent = link.step(d) {
 					for _, s := range sent {
 						switch m, ok := s.msg.(*message.GetRange); {

@@ -25,17 +25,17 @@ import (
 // allowSnapshot allows the core to request a snapshot if the ledger is empty. The snapshot must be below the block that the operator
 // trusts, since this peer checks that block when it appends it.
 func (l *loop) allowSnapshot() {
-	if maxHeight := l.maxSnapshot(); maxHeight > 0 {
+	if maxHeight := l.view.maxSnapshot(); maxHeight > 0 {
 		l.core.AllowSnapshot(l.cfg.Ledger.State().Rules().Limits.MaxLifetime, maxHeight)
 	}
 }
 
 // maxSnapshot returns the maximum height of a snapshot at which this peer may begin. Zero means that it may not.
-func (d *Driver) maxSnapshot() uint64 {
-	if trusted := d.cfg.Trust.Height; trusted > 0 {
-		return min(d.cfg.MaxSnapshot, trusted-1)
+func (v *chainView) maxSnapshot() uint64 {
+	if trusted := v.cfg.Trust.Height; trusted > 0 {
+		return min(v.cfg.MaxSnapshot, trusted-1)
 	}
-	return d.cfg.MaxSnapshot
+	return v.cfg.MaxSnapshot
 }
 
 // beginAnew makes this peer look for a snapshot at which it can continue, if the ledger need not keep the blocks that it has. First is the height of the
@@ -43,14 +43,14 @@ func (d *Driver) maxSnapshot() uint64 {
 // It returns false if the peer may not do that, or if it is looking already and no neighbour can send a snapshot.
 func (l *loop) beginAnew(first uint64) bool {
 	ledger, now := l.cfg.Ledger, time.Now()
-	highest := min(max(l.Progress().Claimed, first), l.maxSnapshot(), ledger.MaxSkip())
-	if highest < first || l.Halted() != nil || !ledger.MaySkipTo(highest, now) {
+	highest := min(max(l.view.progress.Load().Claimed, first), l.view.maxSnapshot(), ledger.MaxSkip())
+	if highest < first || l.view.halted() != nil || !ledger.MaySkipTo(highest, now) {
 		return false
 	}
 	// The minimum height stays for the whole search, and so it must follow from the ledger alone: first is a claim.
 	tip := min(ledger.Tip().Height, highest)
 	lowest := tip + uint64(sort.Search(int(min(highest-tip, math.MaxInt32)), func(i int) bool { return ledger.MaySkipTo(tip+uint64(i), now) }))
-	if !l.core.NewBaseBetween(now, ledger.State().Rules().Limits.MaxLifetime, lowest, min(l.maxSnapshot(), ledger.MaxSkip())) {
+	if !l.core.NewBaseBetween(now, ledger.State().Rules().Limits.MaxLifetime, lowest, min(l.view.maxSnapshot(), ledger.MaxSkip())) {
 		return false
 	}
 	l.log.Warn("no peer has the next block any more: the chain continues at a snapshot", "height", ledger.Tip().Height, "oldest_of_neighbours", first, "keep", ledger.Keep())
@@ -62,11 +62,11 @@ func (l *loop) beginAnew(first uint64) bool {
 const snapshotInterval = 4 * rangeInterval
 
 // readSnapshot returns the page of a snapshot that a peer has requested, or nothing if the snapshot cannot be read.
-func (d *Driver) readSnapshot(m *message.GetRange) [][]byte {
-	s, err := d.cfg.Ledger.Snapshot(m.Upto)
+func (sv *server) readSnapshot(m *message.GetRange) [][]byte {
+	s, err := sv.cfg.Ledger.Snapshot(m.Upto)
 	if err != nil {
 		if !errors.Is(err, ledger.ErrNotFound) { // otherwise the block has just been pruned
-			d.log.Error("reading blocks to serve them", "snapshot", m.Upto, "err", err)
+			sv.log.Error("reading blocks to serve them", "snapshot", m.Upto, "err", err)
 		}
 		return nil
 	}
@@ -144,7 +144,7 @@ func (l *loop) noteCatchupVersion(now time.Time, p wire.PeerID, hello wire.Hello
 // prepareRange prepares for the answer to a request of the core, and returns the request to send. A snapshot is verified from the ledger's
 // last closing block on, so that former orderers cannot undo rules that this peer has verified.
 func (l *loop) prepareRange(to wire.PeerID, m message.GetRange) *message.GetRange {
-	isOld := l.isOld(&m)
+	isOld := l.view.isOld(&m)
 	if m.Snapshot && m.From == 1 && !isOld {
 		state := l.cfg.Ledger.StartState()
 		if own := l.cfg.Ledger.State(); own.Rules() != state.Rules() {
@@ -161,9 +161,9 @@ func (l *loop) prepareRange(to wire.PeerID, m message.GetRange) *message.GetRang
 	} else if m.Snapshot {
 		delete(l.snapshotPages, to) // a valid page returns them
 	}
-	l.rangeReplies.add(to, &m, pages, isOld)
+	l.peers.rangeReplies.add(to, &m, pages, isOld)
 	bytes, messages := maxRangeReply(&m, l.limits())
-	l.credits.grant(to, bytes, messages)
+	l.peers.credits.grant(to, bytes, messages)
 	return &m
 }
 
@@ -181,37 +181,37 @@ func (l *loop) handleSnapshotPage(now time.Time, from wire.PeerID, requestID uin
 	}
 }
 
-// beginInstall passes the snapshot that the core has chosen to commitLoop.
+// beginInstall passes the snapshot that the core has chosen to the committer.
 func (l *loop) beginInstall() {
 	p, from := l.bestSnapshot, l.bestSnapshotFrom
 	l.bestSnapshot = nil
 	clear(l.snapshotPages)
 	l.log.Info("beginning the chain at a snapshot", "height", p.state.Tip.Height, "id", p.state.Tip.ID, "closing_blocks", len(p.closing), "from", from)
 	l.prefer(from)
-	l.snapshots <- p // never blocks: the core wants only one snapshot until it has been installed
+	l.committer.snapshots <- p // never blocks: the core wants only one snapshot until it has been installed
 }
 
 // install makes the ledger begin at a snapshot. It runs in the goroutine that writes to the ledger, and returns when the cores begin
 // at the new tip, too.
-func (d *Driver) install(p *snapshotPages) error {
-	l := d.cfg.Ledger
+func (cm *committer) install(p *snapshotPages) error {
+	l := cm.cfg.Ledger
 	err := ledger.ErrKeepsBlocks
 	if p.state.Extends(l.State()) {
 		err = l.Install(p.complete, p.state)
 	}
 	if errors.Is(err, ledger.ErrKeepsBlocks) { // it has got a block before the snapshot was complete, or has to keep more than before
-		d.log.Info("the snapshot is not needed", "reason", err)
-		d.post(func(l *loop, now time.Time) { l.core.SnapshotFailed(now) })
+		cm.log.Info("the snapshot is not needed", "reason", err)
+		cm.post(func(l *loop, now time.Time) { l.core.SnapshotFailed(now) })
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("installing the snapshot at height %d: %w", p.state.Tip.Height, err)
 	}
 	tip := l.Tip()
-	d.cfg.Pool.Committed(time.Now(), tip.Height, nil)
-	recovery := d.lastRecovery()
+	cm.cfg.Pool.Committed(time.Now(), tip.Height, nil)
+	recovery := cm.view.lastRecovery()
 	rules := l.State().Rules()
-	d.inLoop(func(l *loop, now time.Time) {
+	cm.inLoop(func(l *loop, now time.Time) {
 		l.setRules(rules)
 		l.commitQueue = nil
 		l.blocks.rejectAbove(0)
@@ -224,9 +224,9 @@ func (d *Driver) install(p *snapshotPages) error {
 		l.core.SnapshotInstalled(now, tip)
 		l.updateAdmitted(now)
 	})
-	if d.cfg.OnRules != nil {
-		d.cfg.OnRules(rules)
+	if cm.cfg.OnRules != nil {
+		cm.cfg.OnRules(rules)
 	}
-	signal(d.backfiller.joined)
+	signal(cm.joined)
 	return nil
 }

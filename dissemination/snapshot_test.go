@@ -121,7 +121,7 @@ func (d *harness) answer(from wire.PeerID, m *message.GetRange, l *ledger.Ledger
 // serve answers all requests for ranges and snapshots honestly, until there are none. Each page of a snapshot has one closing block.
 func (d *harness) serve(sent []sentMessage, l *ledger.Ledger) (snapshots int) {
 	d.t.Helper()
-	server := &Driver{cfg: Config{Ledger: l}}
+	server := serverOf(l)
 	for end := time.Now().Add(10 * time.Second); len(sent) > 0 || time.Now().Before(end); {
 		if len(sent) == 0 { // a small gap is left to pulls at first
 			time.Sleep(time.Second)
@@ -287,7 +287,7 @@ func TestSnapshotIsServed(t *testing.T) {
 func TestTransactionsThatMayBeCommitted(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		m := find[*message.GetRange](d.meet("a", source), "a")[0] // only the snapshot
-		d.answer("a", m, source, (&Driver{cfg: Config{Ledger: source}}).readSnapshot(m))
+		d.answer("a", m, source, serverOf(source).readSnapshot(m))
 		time.Sleep(2 * time.Second) // no second neighbour comes
 		d.settle()
 		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}

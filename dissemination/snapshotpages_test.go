@@ -64,7 +64,7 @@ func TestAbandonedPageLeavesOtherPagesAlone(t *testing.T) {
 		chunk := func(m *message.GetRange, raw []byte) *message.Chunk {
 			return &message.Chunk{RequestID: m.RequestID, Height: m.Upto, Length: len(raw), Size: len(raw), Data: raw}
 		}
-		verified, err := d.driver.addChunk("b", d.driver.rangeReplies.get("b"), chunk(late, page(1)))
+		verified, err := d.driver.addChunk("b", d.driver.peers.rangeReplies.get("b"), chunk(late, page(1)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -83,7 +83,7 @@ func TestAbandonedPageLeavesOtherPagesAlone(t *testing.T) {
 func (d *harness) servePages(sent []sentMessage, l *ledger.Ledger) {
 	d.t.Helper()
 	for requests := find[*message.GetRange](sent, "a"); len(requests) > 0 && requests[0].Snapshot; requests = find[*message.GetRange](sent, "a") {
-		sent = d.answer("a", requests[0], l, (&Driver{cfg: Config{Ledger: l}}).readSnapshot(requests[0]))
+		sent = d.answer("a", requests[0], l, serverOf(l).readSnapshot(requests[0]))
 	}
 	d.wantNoCharge()
 	d.serve(sent, l)

@@ -165,7 +165,7 @@ func TestLedgerRefusesASnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.ledger.SetKeep(ledger.Keep{})
-		if err := d.driver.install(&snapshotPages{state: source.State(), complete: s}); err != nil || d.ledger.Tip().Height != 40 {
+		if err := d.driver.committer.install(&snapshotPages{state: source.State(), complete: s}); err != nil || d.ledger.Tip().Height != 40 {
 			t.Errorf("the ledger ends at height %d, want 40; error: %v", d.ledger.Tip().Height, err)
 		}
 	})

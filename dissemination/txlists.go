@@ -27,48 +27,50 @@ const (
 )
 
 // MissingTxIDs returns an error while this peer cannot tell whether a transaction is in the chain already.
-func (d *Driver) MissingTxIDs() error {
-	first, last := d.cfg.Ledger.MissingTxLists()
+func (d *Driver) MissingTxIDs() error { return d.backfiller.missingTxIDs() }
+
+func (bf *backfiller) missingTxIDs() error {
+	first, last := bf.cfg.Ledger.MissingTxLists()
 	switch {
 	case last == 0:
 		return nil
-	case d.backfiller.lacksLists.Load():
+	case bf.lacksLists.Load():
 		return fmt.Errorf("this peer lacks the transaction IDs of the blocks %d to %d, and no neighbour has them: connect a peer that has them (bootstrap), or import these blocks from an archive", first, last)
 	}
 	return fmt.Errorf("this peer catches up: it lacks the transaction IDs of the blocks %d to %d", first, last)
 }
 
 // checkUncommitted returns an error if a transaction may be in a block whose transactions this peer does not know.
-func (d *Driver) checkUncommitted(t *block.Tx) error {
-	_, last := d.cfg.Ledger.MissingTxLists()
+func (v *chainView) checkUncommitted(t *block.Tx) error {
+	_, last := v.cfg.Ledger.MissingTxLists()
 	if last == 0 || t.Kind == block.KindConfig { // the rules tell whether a change is committed
 		return nil
 	}
-	if t.Expiry > d.cfg.Ledger.State().LatestExpiry(last) {
+	if t.Expiry > v.cfg.Ledger.State().LatestExpiry(last) {
 		return nil
 	}
 	return refusal.With(refusal.CatchingUp, fmt.Errorf("transaction %s may be in the chain already, and this peer does not yet have the transaction IDs that would tell: submit the same bytes again later, or to another peer", t.ID().Short()))
 }
 
 // fetchTxLists fetches transaction IDs until the ledger has those of all unexpired transactions.
-func (d *Driver) fetchTxLists(ctx context.Context) error {
-	l, received := d.cfg.Ledger, map[uint64]*oldBlock{}
+func (bf *backfiller) fetchTxLists(ctx context.Context) error {
+	l, received := bf.cfg.Ledger, map[uint64]*oldBlock{}
 	for {
 		first, last := l.MissingTxLists()
 		if last == 0 {
-			if d.backfiller.lacksLists.Swap(false) {
-				d.backfiller.missing.Store(0)
+			if bf.lacksLists.Swap(false) {
+				bf.missing.Store(0)
 			}
 			return nil
 		}
-		if d.isCatchingUp(min(CatchupGap, last-first)) { // with the next blocks, these transactions expire
+		if bf.view.isCatchingUp(min(CatchupGap, last-first)) { // with the next blocks, these transactions expire
 			return errNotYet
 		}
 		rules, _ := l.State().RulesAt(last)
 		blocks := min(max(maxListIDs/rules.Limits.MaxBlockTxs, 1), maxListBlocks)
-		err := d.addTxLists(ctx, last+1-min(uint64(blocks), last+1-first), last, received)
+		err := bf.addTxLists(ctx, last+1-min(uint64(blocks), last+1-first), last, received)
 		if errors.Is(err, errStalled) {
-			d.noteMissingLists()
+			bf.noteMissingLists()
 			return errNotYet
 		}
 		if err != nil {
@@ -78,27 +80,27 @@ func (d *Driver) fetchTxLists(ctx context.Context) error {
 }
 
 // noteMissingLists records that no neighbour has sent the next transaction IDs.
-func (d *Driver) noteMissingLists() {
-	_, last := d.cfg.Ledger.MissingTxLists()
-	d.backfiller.missing.Store(last)
-	if last > 0 && !d.backfiller.lacksLists.Swap(true) {
-		d.log.Warn("no neighbour has the IDs of recent transactions", "err", d.MissingTxIDs())
+func (bf *backfiller) noteMissingLists() {
+	_, last := bf.cfg.Ledger.MissingTxLists()
+	bf.missing.Store(last)
+	if last > 0 && !bf.lacksLists.Swap(true) {
+		bf.log.Warn("no neighbour has the IDs of recent transactions", "err", bf.missingTxIDs())
 	}
 }
 
 // addTxLists fetches the highest lists between two heights that received lacks, and adds as many to the ledger as are valid. The others stay
 // in received, unless their sender has sent a false one. So a forgery costs only its own answers.
-func (d *Driver) addTxLists(ctx context.Context, first, last uint64, received map[uint64]*oldBlock) error {
+func (bf *backfiller) addTxLists(ctx context.Context, first, last uint64, received map[uint64]*oldBlock) error {
 	maps.DeleteFunc(received, func(height uint64, _ *oldBlock) bool { return height < first || height >= last })
 	for height := range received {
 		first = max(first, height+1)
 	}
-	d.inLoop(func(l *loop, now time.Time) {
+	bf.inLoop(func(l *loop, now time.Time) {
 		l.backfiller.clear()
 		l.core.BackfillIDs(now, first-1, last)
 	})
-	fetchErr := d.collectTxLists(ctx, first, last, received)
-	d.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
+	fetchErr := bf.collectTxLists(ctx, first, last, received)
+	bf.inLoop(func(l *loop, _ time.Time) { l.core.StopBackfill() })
 	lowest := last + 1
 	for received[lowest-1] != nil {
 		lowest--
@@ -107,32 +109,32 @@ func (d *Driver) addTxLists(ctx context.Context, first, last uint64, received ma
 	for height := lowest; height <= last; height++ {
 		lists = append(lists, received[height].txList())
 	}
-	added, err := d.cfg.Ledger.AddTxLists(lists, d.removeFromPool)
+	added, err := bf.cfg.Ledger.AddTxLists(lists, bf.removeFromPool)
 	if err != nil {
 		return err
 	}
 	if added < len(lists) { // not penalized: the neighbour may be on a branch that the administrators have left out
 		from := received[last-uint64(added)].from
-		d.inLoop(func(l *loop, now time.Time) { l.core.OldBlockRefused(now, from) })
+		bf.inLoop(func(l *loop, now time.Time) { l.core.OldBlockRefused(now, from) })
 		maps.DeleteFunc(received, func(_ uint64, b *oldBlock) bool { return b.from == from })
 	}
-	if added > 0 && d.cfg.Ledger.KnowsUnexpired() {
-		d.log.Info("fetched the IDs of all unexpired transactions", "from_height", last+1-uint64(added))
+	if added > 0 && bf.cfg.Ledger.KnowsUnexpired() {
+		bf.log.Info("fetched the IDs of all unexpired transactions", "from_height", last+1-uint64(added))
 	}
 	return fetchErr
 }
 
 // collectTxLists waits for the lists between two heights, and adds them to received.
-func (d *Driver) collectTxLists(ctx context.Context, first, last uint64, received map[uint64]*oldBlock) error {
+func (bf *backfiller) collectTxLists(ctx context.Context, first, last uint64, received map[uint64]*oldBlock) error {
 	for next := first; next <= last; {
-		if err := d.awaitOldBlock(ctx, next, received); err != nil {
+		if err := bf.awaitOldBlock(ctx, next, received); err != nil {
 			return err
 		}
 		for ; next <= last && received[next] != nil; next++ {
 			received[next].txList()
 		}
 		committed := next - 1
-		d.inLoop(func(l *loop, now time.Time) { l.core.BackfillCommitted(now, committed) })
+		bf.inLoop(func(l *loop, now time.Time) { l.core.BackfillCommitted(now, committed) })
 	}
 	return nil
 }
@@ -146,46 +148,39 @@ func (b *oldBlock) txList() *ledger.TxList {
 }
 
 // removeFromPool removes the transactions of an old block from the pool, which may have them from its journal or from before the snapshot.
-func (d *Driver) removeFromPool(list *ledger.TxList) {
+func (bf *backfiller) removeFromPool(list *ledger.TxList) {
 	var committed []*block.Tx
 	for _, id := range list.IDs {
-		if t, ok := d.cfg.Pool.Get(id); ok {
+		if t, ok := bf.cfg.Pool.Get(id); ok {
 			committed = append(committed, t)
 		}
 	}
 	if len(committed) > 0 {
-		d.cfg.Pool.Committed(time.Now(), list.Header.Height, committed)
+		bf.cfg.Pool.Committed(time.Now(), list.Header.Height, committed)
 	}
 }
 
 // readTxLists returns the encoded lists that a peer has requested, as far as this peer has them.
-func (d *Driver) readTxLists(m *message.GetRange, tip uint64) [][]byte {
-	lists, err := d.cfg.Ledger.TxLists(m.From, min(m.Upto, tip), min(m.MaxBytes, catchup.MaxBytes))
+func (sv *server) readTxLists(m *message.GetRange, tip uint64) [][]byte {
+	lists, err := sv.cfg.Ledger.TxLists(m.From, min(m.Upto, tip), min(m.MaxBytes, catchup.MaxBytes))
 	if err != nil && !errors.Is(err, ledger.ErrClosed) {
-		d.log.Error("reading blocks to serve them", "from", m.From, "upto", m.Upto, "err", err)
+		sv.log.Error("reading blocks to serve them", "from", m.From, "upto", m.Upto, "err", err)
 	}
 	return lists
 }
 
 // checkTxList decodes a list that was sent for a height. The ledger verifies its header.
-func (d *Driver) checkTxList(raw []byte, height uint64) (*ledger.TxList, error) {
+func (v *chainView) checkTxList(raw []byte, height uint64) (*ledger.TxList, error) {
 	list, err := ledger.DecodeTxList(raw)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 	}
-	rules, _ := d.cfg.Ledger.State().RulesAt(height)
+	rules, _ := v.cfg.Ledger.State().RulesAt(height)
 	if list.Header.Height != height || len(list.IDs) > rules.Limits.MaxBlockTxs {
-		if err := d.checkOldRules(&list.Header.Header); err != nil {
+		if err := v.checkOldRules(&list.Header.Header); err != nil {
 			return nil, err
 		}
 		return nil, fmt.Errorf("%w: %d transaction IDs at height %d, sent as height %d", wire.ErrMalformed, len(list.IDs), list.Header.Height, height)
 	}
 	return list, nil
-}
-
-// handleTxList passes a list to backfillLoop if the core keeps it.
-func (l *loop) handleTxList(now time.Time, from wire.PeerID, requestID uint32, list *ledger.TxList) {
-	if l.core.OldBlock(now, from, requestID, list.Header.Height, len(list.IDs)*len(block.ID{})) {
-		l.backfiller.blocks <- &oldBlock{from: from, height: list.Header.Height, list: list} // never blocks: see backfiller.blocks
-	}
 }

@@ -78,7 +78,7 @@ func TestForgedTxIDs(t *testing.T) {
 			runRecentSnapshot(t, func(d *harness, source *ledger.Ledger) {
 				m := find[*message.GetRange](d.meetPruned("malicious", source), "malicious")[0]
 				d.meetPruned("honest", source)
-				lists := (&Driver{cfg: Config{Ledger: source}}).readTxLists(m, 40)
+				lists := serverOf(source).readTxLists(m, 40)
 				h, _ := source.Header(36)
 				forged := block.ID{7}
 				if isWhole {
@@ -110,7 +110,7 @@ func TestTxIDsAreFetchedInSpiteOfAClaim(t *testing.T) {
 		for range 60 {
 			var next []sentMessage
 			for _, m := range find[*message.GetRange](sent, "honest") {
-				next = append(next, d.answer("honest", m, source, (&Driver{cfg: Config{Ledger: source}}).readTxLists(m, 40))...)
+				next = append(next, d.answer("honest", m, source, serverOf(source).readTxLists(m, 40))...)
 			}
 			for _, m := range find[*message.GetRange](sent, "malicious") {
 				empty := &message.Chunk{RequestID: m.RequestID, Last: true, Tip: 1e6, Base: m.From + 1} // which is no failure

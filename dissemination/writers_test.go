@@ -119,7 +119,7 @@ func TestOldBlockOfNonWriterIsInvalid(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		parts := (&Driver{cfg: Config{Ledger: source}}).readRange(1, 30, m.MaxBytes)
+		parts := serverOf(source).readRange(1, 30, m.MaxBytes)
 		parts[4] = d.blockOn(closing.Tip(), []*block.Tx{sig.NewKey([32]byte{60}).SignTx(d.genesis.ID(), block.TxFields{Expiry: 10})}).Bytes()
 		sent := d.answer(liar, m, source, parts)
 		d.wantCharge("not a writer")

@@ -1,0 +1,102 @@
+package dissemination
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/p2p"
+	"grapevine/p2p/wire"
+)
+
+// env is what every part of the driver needs: the configuration, and the ways to the loop and to the neighbours.
+type env struct {
+	cfg     Config
+	log     *slog.Logger
+	metrics metrics
+	events  chan event
+	done    chan struct{} // closed when the loop ends
+
+	preparesCoding atomic.Bool // see prepareCoding
+}
+
+// post queues an event for the loop, and waits while the queue is full. After the loop has ended, events are dropped.
+// The loop itself must not call post.
+func (e *env) post(ev event) {
+	select {
+	case e.events <- ev:
+	case <-e.done:
+	}
+}
+
+// tryPost is like post, but drops the event if the queue is full.
+func (e *env) tryPost(ev event) {
+	select {
+	case e.events <- ev:
+	default:
+	}
+}
+
+// call calls fn in the loop, and waits until fn has returned, the loop has ended, or ctx is done. The loop itself must not call it.
+func (e *env) call(ctx context.Context, fn event) error {
+	handled := make(chan struct{})
+	for queue := e.events; ; queue = nil {
+		select {
+		case queue <- func(l *loop, now time.Time) { fn(l, now); close(handled) }:
+		case <-handled:
+			return nil
+		case <-e.done:
+			return ErrStopped
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// inLoop is call for work that does not matter after the loop has ended.
+func (e *env) inLoop(fn event) { _ = e.call(context.Background(), fn) }
+
+// preferFromReader does the same as prefer, for the goroutines that read from peers.
+func (e *env) preferFromReader(p wire.PeerID) {
+	if e.cfg.Host.Prefer(p) {
+		e.post(func(l *loop, _ time.Time) { l.core.Prefer(p) })
+	}
+}
+
+// send encodes and queues a message.
+func (e *env) send(to wire.PeerID, m message.Message) bool {
+	return e.sendBytes(to, m, message.Encode(m))
+}
+
+// sendBytes queues an encoded message.
+func (e *env) sendBytes(to wire.PeerID, m message.Message, b []byte) bool {
+	sent := e.cfg.Host.Send(to, m.Lane(), b)
+	if sent {
+		e.metrics.message(m.Kind(), "out", len(b))
+	} else {
+		e.metrics.message(m.Kind(), "dropped", len(b))
+	}
+	return sent
+}
+
+// charge lowers a peer's score for an invalid message.
+func (e *env) charge(from wire.PeerID, err error) {
+	o := p2p.Invalid
+	switch {
+	case errors.Is(err, wire.ErrMalformed):
+		o = p2p.Malformed
+	case errors.Is(err, errUnrequested):
+		o = p2p.Unasked
+	}
+	e.cfg.Host.Charge(from, o, err.Error())
+}
+
+// limits returns upper bounds for all messages from peers.
+func (e *env) limits() block.Limits { return e.cfg.Ledger.State().MaxLimits() }
+
+// inPool reports whether the pool has a transaction. The signatures of all transactions in the pool have been verified.
+func (e *env) inPool(t *block.Tx) bool { return e.cfg.Pool.Has(t.ID()) }

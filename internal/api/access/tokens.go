@@ -74,7 +74,8 @@ func parseTokens(path string, content []byte) ([]Token, error) {
 	for number, line := range textfile.Lines(text) {
 		if !hasHeader {
 			if hasHeader = strings.Join(strings.Fields(line), " ") == tokenFileHeader; !hasHeader {
-				return nil, damaged(number, `"`+tokenFileHeader+`"`)
+				// The file may be a key, so nobody is advised to delete it.
+				return nil, errkind.Invalidf("token file %s is damaged in line %d, which should be %q, or is another kind of file: correct the line, or the path", path, number, tokenFileHeader)
 			}
 			continue
 		}

@@ -55,3 +55,13 @@ func TestClientTokenAsPeopleSaveIt(t *testing.T) {
 		}
 	}
 }
+
+func TestNobodyIsAdvisedToDeleteWhatMayBeNoTokenFile(t *testing.T) {
+	for file, mayDelete := range map[string]bool{strings.Repeat("ab", 32) + "\n": false, tokenFileHeader + "\nbilling\n": true} {
+		path := filepath.Join(t.TempDir(), "file")
+		must(t, os.WriteFile(path, []byte(file), 0o600))
+		if _, _, err := CreateToken(path, "", Read); err == nil || strings.Contains(err.Error(), "delete the file") != mayDelete {
+			t.Errorf("%q: got %v", file, err)
+		}
+	}
+}

@@ -86,7 +86,7 @@ operator appends NAME.crt to the file of api_client_ca, and adds NAME to api_cli
 	cmd.Flags().Var(cli.Text(&c.client), "client", "create the certificate of a client with this name")
 	cmd.Flags().Var(cli.Path(&c.prefix), "out", "write PATH.crt and PATH.key, instead of the files in a home")
 	cmd.Flags().Var(cli.Count(&c.subject.Days, 1, 36500), "days", "days for which the certificate is valid")
-	cmd.Flags().BoolVar(&c.replace, "replace", false, "replace existing files")
+	cmd.Flags().BoolVar(&c.replace, "replace", false, "replace existing files; without --host, keep the certificate's hosts")
 	out := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := refuseEmpty(cmd, "client", "out"); err != nil {
@@ -115,13 +115,6 @@ func (c *certCreation) create() (certResult, error) {
 			return certResult{}, err
 		}
 		c.subject.Name, next = c.client, fmt.Sprintf("append the certificate to the node's api_client_ca, and add %s=SCOPE to its api_client_scopes", c.client)
-	} else {
-		for _, host := range []string{"localhost", "127.0.0.1", "::1"} {
-			if !slices.Contains(c.subject.Hosts, host) {
-				c.subject.Hosts = append(c.subject.Hosts, host)
-			}
-		}
-		c.subject.Name = fmt.Sprintf("%.64s", c.subject.Hosts[0])
 	}
 	if prefix == "" {
 		s, err := accessSettings(c.home)
@@ -142,6 +135,10 @@ func (c *certCreation) create() (certResult, error) {
 			return certResult{}, cli.Refused(fmt.Errorf("%s exists already, and was not changed: use --replace to replace it", path))
 		}
 	}
+	if c.client == "" {
+		c.subject.Hosts = nodeHosts(c.subject.Hosts, certPath)
+		c.subject.Name = fmt.Sprintf("%.64s", c.subject.Hosts[0])
+	}
 	cert, err := access.CreateCertificate(certPath, keyPath, c.subject)
 	if err != nil {
 		return certResult{}, err
@@ -149,6 +146,20 @@ func (c *certCreation) create() (certResult, error) {
 	res := newCertResult(certPath, cert)
 	res.KeyFile, res.next = keyPath, next
 	return res, nil
+}
+
+// nodeHosts returns the hosts of a node's certificate: loopback, and the given ones or else those of the certificate that it replaces, since
+// the node refuses requests for other names.
+func nodeHosts(hosts []string, certPath string) []string {
+	if old, err := access.ReadCertificate(certPath); err == nil && len(hosts) == 0 {
+		hosts = newCertResult(certPath, old).Hosts
+	}
+	for _, host := range []string{"localhost", "127.0.0.1", "::1"} {
+		if !slices.Contains(hosts, host) {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
 }
 
 // isSigningKey reports whether a file has a key that other commands accept, and that is not the certificate's. Both kinds are named *.key.

@@ -14,6 +14,7 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/api/access"
 )
 
 func TestCertCreateKeepsASigningKeyOfTheSameName(t *testing.T) {
@@ -44,4 +45,19 @@ func TestCertCreateKeepsASigningKeyOfTheSameName(t *testing.T) {
 	write(prefix+".key", pkcs8)
 	write(prefix+".crt", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, public, private))}))
 	peer(t, append(create, "--replace")...).Want(t, cli.ExitOK)
+}
+
+// The log advises peer cert create --replace, without --host.
+func TestCertCreateKeepsTheHostsOfTheCertificateThatItReplaces(t *testing.T) {
+	prefix := filepath.Join(t.TempDir(), "api")
+	for _, step := range []struct{ flags, want string }{
+		{"--host a.example.com,192.0.2.7", "a.example.com localhost 192.0.2.7 127.0.0.1 ::1"},
+		{"--replace", "a.example.com localhost 192.0.2.7 127.0.0.1 ::1"},
+		{"--replace --host b.example.com", "b.example.com localhost 127.0.0.1 ::1"},
+	} {
+		peer(t, append([]string{"cert", "create", "--out", prefix}, strings.Fields(step.flags)...)...).Want(t, cli.ExitOK)
+		if got := strings.Join(newCertResult("", must(access.ReadCertificate(prefix+".crt"))).Hosts, " "); got != step.want {
+			t.Errorf("%s: got the hosts %s, want %s", step.flags, got, step.want)
+		}
+	}
 }

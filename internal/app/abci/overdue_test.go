@@ -16,9 +16,9 @@ import (
 	"grapevine/internal/app/execution"
 )
 
-// wantShare submits a cheap transaction every 250 ms for two minutes, and fails unless a third of them are accepted. If isBusy is set, it
+// wantShare submits a cheap transaction every 250 ms for two minutes, and fails unless one in oneIn is accepted. If isBusy is set, it
 // appends a block each time.
-func (p *peer) wantShare(isBusy bool) {
+func (p *peer) wantShare(isBusy bool, oneIn int64) {
 	const rounds = 480
 	var all sync.WaitGroup
 	var accepted atomic.Int64
@@ -34,7 +34,7 @@ func (p *peer) wantShare(isBusy bool) {
 			}
 		})
 	}
-	if all.Wait(); accepted.Load() < rounds/3 {
+	if all.Wait(); accepted.Load() < rounds/oneIn {
 		p.t.Errorf("%d of %d submissions are accepted", accepted.Load(), rounds)
 	}
 }
@@ -61,10 +61,101 @@ func TestRepeatedOverdueCallLeavesOthersTime(t *testing.T) {
 						p.runner.Query(ctx, ctx, app.Query{Data: []byte(c.cost)}, 0)
 					}
 				})()
-				p.wantShare(c.isBusy)
+				p.wantShare(c.isBusy, 3)
 			})
 		})
 	}
+}
+
+// One client lets a check follow each of its queries, while blocks wait. No call is overdue, but the two make the peer turn everybody away.
+func TestCallsThatAreOverdueTogetherLeaveOthersTime(t *testing.T) {
+	for _, cost := range [][2]string{{"3s", "3s"}, {"4900ms", "1500ms"}, {"4900ms", "4900ms"}} {
+		t.Run(fmt.Sprint(cost), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPeer(t, costlyServer(t, false).dial)
+				p.cfg.Late = func(context.Context, []*block.Tx) {}
+				p.start()
+				time.Sleep(time.Second)
+				txs := p.lasting(0, cost[1], 1)
+				defer keepCalling(t, 1, func(ctx context.Context) {
+					check := time.AfterFunc(1950*time.Millisecond, func() { p.runner.Check(ctx, txs) })
+					defer check.Stop()
+					p.runner.Query(ctx, ctx, app.Query{Data: []byte(cost[0])}, 0)
+				})()
+				var answered atomic.Int64
+				var all sync.WaitGroup
+				const queries = 120
+				all.Go(func() {
+					for range queries {
+						time.Sleep(time.Second + 13*time.Microsecond)
+						all.Go(func() {
+							if p.ask() == nil {
+								answered.Add(1)
+							}
+						})
+					}
+				})
+				p.wantShare(true, 3)
+				if all.Wait(); answered.Load() < queries/3 {
+					t.Errorf("%d of %d queries are answered", answered.Load(), queries)
+				}
+			})
+		})
+	}
+}
+
+// One client repeats a transaction that is accepted, and whose recheck is as costly as its check. A block has it after two others.
+func TestCostlyRechecksLeaveOthersTime(t *testing.T) {
+	for _, cost := range []string{"4500ms", "7s"} {
+		t.Run(cost, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := costlyServer(t, false)
+				spend := s.methods[checkTx]
+				s.methods[checkTx] = func(request message) message { spend(request); return nil }
+				p := newPeer(t, s.dial)
+				var heights sync.Map // of each transaction's block
+				p.cfg.Late = func(_ context.Context, txs []*block.Tx) { heights.Store(txs[0].ID(), p.cfg.Ledger.Tip().Height+3) }
+				p.cfg.Dropped = func(id block.ID) bool {
+					height, ok := heights.Load(id)
+					return ok && height.(uint64) <= p.runner.Status().Height+1
+				}
+				p.start()
+				time.Sleep(time.Second)
+				txs := p.lasting(0, cost, 100)
+				defer keepCalling(t, 1, func(ctx context.Context) {
+					if _, isSent := heights.Load(txs[0].ID()); isSent {
+						txs = txs[1:]
+					}
+					p.runner.Check(ctx, txs[:1])
+				})()
+				p.wantShare(true, 4) // its checks and their rechecks each take a third of the time
+			})
+		})
+	}
+}
+
+// One client repeats a query of 40 s. The other submits every 20 s, always when the peer is not ready, so it never waits at the gate.
+func TestRepeatedOverdueCallLeavesARareClientTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPeer(t, costlyServer(t, false).dial)
+		p.cfg.Late = func(context.Context, []*block.Tx) {}
+		p.start()
+		time.Sleep(time.Second)
+		defer keepCalling(t, 1, func(ctx context.Context) { p.runner.Query(ctx, ctx, app.Query{Data: []byte("40s")}, 0) })()
+		const rounds = 12
+		accepted := 0
+		time.Sleep(15 * time.Second)
+		for i := range rounds {
+			next := time.After(20 * time.Second)
+			if _, err := p.runner.Check(t.Context(), p.lasting(i, "valid", 1)); err == nil {
+				accepted++
+			}
+			<-next
+		}
+		if accepted < rounds/3 {
+			t.Errorf("%d of %d submissions are accepted", accepted, rounds)
+		}
+	})
 }
 
 // The application stands still for an hour, which need not be the fault of the query that it has.

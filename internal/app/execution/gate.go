@@ -28,10 +28,11 @@ const (
 //
 //   - A turn is one call, whose size no client chooses: a query, or checkUnit transactions.
 //   - Each client has a queue for each kind. The call that has come first is next, but each call sets its queue back by its duration, once
-//     for each other queue in use. So busy queues get equal time, and a call waits for about one call of each other queue.
+//     for each other queue in use. So busy queues get equal time, and a call waits for about one call of each other queue. A recheck
+//     is nobody's time: it neither sets a queue back, nor lets one catch up.
 //   - The loop has the application alone, and goes first: before a query at once, and before an earlier check after checkGrace.
 //   - Checks continue while the loop waits for queries. So a check does not wait for a query through a block.
-//   - A client whose overdue call has kept others out gets no turn for as long again: see rests.
+//   - A client whose calls have made the peer turn everybody away gets no turn for as long again: see rests.
 type gate struct {
 	conditions func() conditions
 
@@ -67,6 +68,7 @@ func (q *queue) isInUse() bool { return q.running > 0 || len(q.waiting) > 0 }
 // claim is the loop's wait for the gate.
 type claim struct {
 	granted chan struct{}
+	since   time.Time
 	// graceEnd and lastTicket limit the checks that go first. They are set when no query runs any more.
 	graceEnd   time.Time
 	lastTicket uint64
@@ -88,7 +90,13 @@ type turn struct {
 
 // newTurn returns a turn of the context's client. It does not wait yet.
 func (g *gate) newTurn(ctx context.Context, k kind) *turn {
-	return &turn{gate: g, key: queueKey{ClientOf(ctx), k}}
+	client := ClientOf(ctx)
+	if client != idleClient {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.rests.meet(client)
+	}
+	return &turn{gate: g, key: queueKey{client, k}}
 }
 
 // join enters the queue, unless the reader waits or runs already.
@@ -142,13 +150,22 @@ func (t *turn) remove(now time.Time) {
 	q := g.queues[t.key]
 	if t.granted = nil; !t.isRunning {
 		q.waiting = slices.DeleteFunc(q.waiting, func(other *turn) bool { return other == t })
-		g.rests.gaveUp(t.key.client)
 		return
 	}
 	t.isRunning = false
 	q.running--
 	g.running[t.key.kind]--
-	g.rests.ended(t.key.client, now.Sub(t.since), t.isRecheck)
+	if g.claim != nil || now.Sub(t.since) >= readTimeout && g.conditions().isDoubted {
+		g.rests.heldUp(t, now)
+	}
+	if t.isRecheck {
+		for _, other := range g.queues {
+			if other.due.After(t.since) {
+				other.due = other.due.Add(now.Sub(t.since))
+			}
+		}
+		return
+	}
 	others := 0
 	for _, other := range g.queues {
 		if other != q && other.isInUse() {
@@ -174,10 +191,12 @@ func (g *gate) change(do func(now time.Time)) {
 		q.waiting, t.isRunning, t.since = q.waiting[1:], true, now
 		q.running++
 		g.running[t.key.kind]++
-		g.rests.began(t.key.client)
 		close(t.granted)
 	}
 	if g.claim != nil && g.isIdle() {
+		if g.rests.waited = now.Sub(g.claim.since); !g.conditions().isDoubted { // otherwise Info comes first
+			g.rests.settle(now, 0)
+		}
 		close(g.claim.granted)
 		g.claim, g.isLocked = nil, true
 	}
@@ -223,7 +242,7 @@ func (g *gate) admits(now time.Time, c conditions, t *turn) bool {
 
 // lock waits until the loop has the application alone, which lasts until unlock.
 func (g *gate) lock(ctx context.Context) error {
-	c := &claim{granted: make(chan struct{})}
+	c := &claim{granted: make(chan struct{}), since: time.Now()}
 	g.change(func(time.Time) { g.claim = c })
 	select {
 	case <-c.granted:

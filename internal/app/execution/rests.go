@@ -5,68 +5,70 @@ import "time"
 // maxRest limits a client's rest, since an application that has stood still for hours may have done so through no fault of that client.
 const maxRest = time.Minute
 
-// rests keeps one client from locking the others out with calls that exceed their time. The others give up during such a call, so none
-// of them waits when it ends, and the order of the queues cannot help them. The client therefore rests for as long as it has held the
-// application, even if that leaves the application idle. No timer ends a rest: the loop passes the gate about once a second.
+// rests keeps one client from locking the others out by stalls. In a stall, readers keep the loop from the application for so long that the
+// peer turns all clients away. Nobody waits when it ends, so the order of the queues cannot help. Each client therefore rests for as long
+// as its calls have contributed, even if that leaves the application idle, and no stall counts towards a rest. So neither the number and
+// kind of the calls matters, nor when the others come. No timer ends a rest: the loop passes the gate about once a second.
 //
 // The gate's mutex guards it.
 type rests struct {
-	holds map[string]hold      // by client, since the last Info
-	ends  map[string]time.Time // by client
+	holds  map[string]hold      // by client
+	since  time.Time            // the beginning of the first call that has held the loop up; zero: none has
+	waited time.Duration        // by the loop, for the gate
+	ends   map[string]time.Time // by client
+
+	first    *string // the first client
+	isShared bool    // there has been another
 }
 
-// hold describes a client's calls that run, or have reached their time limit.
-type hold struct {
-	running    int
-	overdue    time.Duration // of the longest call that has reached the limit; 0: none
-	hasKeptOut bool          // another client has stopped waiting
-}
+// hold has, by kind, a client's longest call that has held the loop up. Calls of one kind that do so overlap, or are within checkGrace.
+type hold [2]time.Duration
 
 func newRests() rests { return rests{holds: map[string]hold{}, ends: map[string]time.Time{}} }
 
 func (r *rests) isResting(client string, now time.Time) bool { return now.Before(r.ends[client]) }
 
-func (r *rests) began(client string) {
-	h := r.holds[client]
-	h.running++
-	r.set(client, h)
-}
-
-func (r *rests) ended(client string, took time.Duration, isRecheck bool) {
-	h := r.holds[client]
-	if h.running--; took >= readTimeout && !isRecheck {
-		h.overdue = max(h.overdue, took)
+// meet records that a client wants a turn.
+func (r *rests) meet(client string) {
+	if r.first == nil {
+		r.first = &client
 	}
-	r.set(client, h)
+	r.isShared = r.isShared || client != *r.first
 }
 
-func (r *rests) set(client string, h hold) {
-	if r.holds[client] = h; h.running == 0 && h.overdue == 0 {
-		delete(r.holds, client)
+// heldUp records the end of a call that the loop has waited for, or will wait for in Info.
+func (r *rests) heldUp(t *turn, now time.Time) {
+	if r.since.IsZero() || t.since.Before(r.since) {
+		r.since = t.since
 	}
-}
-
-// gaveUp records that a client has stopped waiting.
-func (r *rests) gaveUp(client string) {
-	for other, h := range r.holds {
-		if other != client && client != idleClient {
-			h.hasKeptOut = true
-			r.holds[other] = h
-		}
+	if !t.isRecheck {
+		h := r.holds[t.key.client]
+		h[t.key.kind] = max(h[t.key.kind], now.Sub(t.since))
+		r.holds[t.key.client] = h
 	}
 }
 
-// settle begins the rests after an Info, during which no call runs. Its duration counts, since it has waited for the calls that were given up.
+// settle begins the rests, when the loop has the application to itself. The duration of Info counts, since that has waited for the
+// calls that were given up.
 func (r *rests) settle(now time.Time, info time.Duration) {
-	for client := range r.ends {
-		if !r.isResting(client, now) {
+	stall := now.Sub(r.since)
+	isStall := r.isShared && !r.since.IsZero() && (r.waited > maxDelay || stall > readTimeout+returnTime)
+	for client, end := range r.ends {
+		if isStall && end.After(r.since) {
+			r.ends[client] = end.Add(stall)
+		} else if !end.After(now) {
 			delete(r.ends, client)
 		}
 	}
 	for client, h := range r.holds {
-		if held := h.overdue + info; h.hasKeptOut && held > readTimeout+returnTime {
-			r.ends[client] = now.Add(min(held, maxRest))
+		held := h[checks] + h[queries]
+		if max(h[checks], h[queries]) >= readTimeout {
+			held += info
+		}
+		if isStall {
+			r.ends[client] = later(r.ends[client], now.Add(min(held, stall, maxRest)))
 		}
 	}
 	clear(r.holds)
+	r.since, r.waited = time.Time{}, 0
 }

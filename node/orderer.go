@@ -65,7 +65,7 @@ func (n *Node) openOrderer() (err error) {
 
 // newSolo returns the solo orderer, or an inactive one if its lock is missing.
 func (n *Node) newSolo() (Orderer, error) {
-	lock, err := n.openLock()
+	lock, err := n.openLock(n.ledger.State())
 	switch {
 	case errors.Is(err, ordering.ErrNoLock): // the node runs as a peer without ordering, and Ready returns the reason
 		n.cfg.Logger.Error("orderer signs nothing", "err", err)
@@ -111,11 +111,7 @@ type chainOrderer struct {
 }
 
 func (n *Node) newChainOrderer() (Orderer, error) {
-	hasSignedNothing := false
-	if path := n.path(lockFile); path != "" { // peer init has created the lock of an orderer's new home
-		height, err := ordering.VerifyLock(path, n.cfg.Genesis.ID(), n.ledger.Tip())
-		hasSignedNothing = err == nil && height == 0
-	}
+	isNew := n.isDeclaredNew(n.ledger.Tip())
 	solo, err := n.newSolo()
 	if err != nil {
 		return nil, err
@@ -131,7 +127,7 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 	}
 	consensus, err := newConsensus(ordering.ReplicaConfig{
 		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n}, Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
-		New: n.cfg.NewChain || n.cfg.Dir == "" || hasSignedNothing, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
+		New: isNew, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
 		HandOverTxs: n.driver.HandOverTxs,
@@ -147,6 +143,15 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 		n.closers = append(n.closers, c.Close)
 	}
 	return &chainOrderer{solo, consensus, proposals{n.driver}, n.rules}, nil
+}
+
+// isDeclaredNew returns ordering.ReplicaConfig.New. Peer init declares a key new by creating a lock at height 0.
+func (n *Node) isDeclaredNew(tip block.Tip) bool {
+	if n.cfg.NewChain || n.cfg.Dir == "" {
+		return true
+	}
+	height, err := ordering.VerifyLock(n.path(lockFile), n.cfg.Genesis.ID(), tip)
+	return err == nil && height == 0
 }
 
 // findWitness returns ordering.ReplicaConfig.DropWitness.
@@ -210,19 +215,18 @@ func (p proposals) byID(ctx context.Context, height uint64, id block.ID) (*block
 
 // openLock opens the orderer's lock. If the lock is missing, openLock creates a new one if NewChain or ResetLock
 // permits it, and otherwise returns ordering.ErrNoLock.
-func (n *Node) openLock() (*ordering.Lock, error) {
+func (n *Node) openLock(state *chain.State) (*ordering.Lock, error) {
 	path, network := n.path(lockFile), n.cfg.Genesis.ID()
 	if path == "" {
 		return ordering.MemoryLock(network), nil
 	}
 	lock, err := ordering.OpenLock(path)
-	isNewChain := n.cfg.NewChain && n.ledger.Tip().Height == 0
+	isNewChain := n.cfg.NewChain && state.Tip.Height == 0
 	if errors.Is(err, ordering.ErrNoLock) && isNewChain {
 		if err = ordering.CreateLock(path, network); err == nil {
 			lock, err = ordering.OpenLock(path)
 		}
 	}
-	state := n.ledger.State()
 	since := state.SoloSince(n.cfg.Key.Public())
 	hasSignedNothing := since == 0 || since > 1 && since > state.Tip.Height
 	if errors.Is(err, ordering.ErrNoLock) && (n.cfg.ResetLock || hasSignedNothing) {

@@ -13,6 +13,7 @@ import (
 	"grapevine/dissemination"
 	"grapevine/internal/home/founders"
 	"grapevine/internal/home/witness"
+	"grapevine/internal/ordering/clearance"
 	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -213,26 +214,27 @@ func (p proposals) byID(ctx context.Context, height uint64, id block.ID) (*block
 	return b, err
 }
 
-// openLock opens the orderer's lock. If the lock is missing, openLock creates a new one if NewChain or ResetLock
-// permits it, and otherwise returns ordering.ErrNoLock.
+// openLock opens the solo orderer's lock, or begins a new one. The error matches ordering.ErrNoLock if the orderer must not sign.
 func (n *Node) openLock(state *chain.State) (*ordering.Lock, error) {
 	path, network := n.path(lockFile), n.cfg.Genesis.ID()
 	if path == "" {
 		return ordering.MemoryLock(network), nil
 	}
 	lock, err := ordering.OpenLock(path)
-	isNewChain := n.cfg.NewChain && state.Tip.Height == 0
-	if errors.Is(err, ordering.ErrNoLock) && isNewChain {
-		if err = ordering.CreateLock(path, network); err == nil {
-			lock, err = ordering.OpenLock(path)
-		}
-	}
-	since := state.SoloSince(n.cfg.Key.Public())
-	hasSignedNothing := since == 0 || since > 1 && since > state.Tip.Height
-	if errors.Is(err, ordering.ErrNoLock) && (n.cfg.ResetLock || hasSignedNothing) {
+	height, since := state.Tip.Height, state.SoloSince(n.cfg.Key.Public())
+	switch action := clearance.Decide(clearance.Facts{
+		Protocol: clearance.Solo, HasRecord: !errors.Is(err, ordering.ErrNoLock), DeclaredNew: n.cfg.NewChain, Height: height, Reset: n.cfg.ResetLock,
+		HadNoTurn: since == 0 || since > 1 && since > height, CaughtUp: true, // a Solo waits by itself, whatever its lock
+	}); {
+	case action != clearance.Begin && action != clearance.Forget:
+		return lock, err
+	case !n.cfg.NewChain || height > 0: // no file, since isDeclaredNew would take it for the operator's word
 		return ordering.LostLock(path, network), nil
 	}
-	return lock, err
+	if err := ordering.CreateLock(path, network); err != nil {
+		return nil, err
+	}
+	return ordering.OpenLock(path)
 }
 
 // inactiveOrderer is the orderer of a node that must not sign.

@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/ordering/bft"
+	"grapevine/internal/ordering/clearance"
 )
 
 // markerRetry is the interval at which an orderer checks that its marker is still pending.
@@ -27,18 +28,18 @@ type marker struct {
 
 // admit lets the core vote as soon as no earlier process can have voted at the next height, or the operator says so.
 func (m *bftMember) admit(now time.Time, state *chain.State) {
-	standing, isReset := m.core.Standing(), m.cfg.Reset && m.caughtUp
-	if isReset { // the operator's word holds only for what the orderer did before its start
-		m.cfg.Reset = false
-	}
-	switch {
-	case standing == bft.Voting || standing == bft.Frozen || !m.caughtUp || standing == bft.Ahead && !m.isMember():
-	case standing == bft.Outside && (!m.isMember() || m.cfg.DropWitness != nil || m.hasDoneNothing(state, m.start.Height)):
+	standing, facts := m.core.Standing(), m.facts(clearance.BFT, state, m.start.Height)
+	facts.HasRecord, facts.IsAhead = standing == bft.Voting || standing == bft.Frozen, standing == bft.Ahead
+	facts.HadNoTurn = facts.HadNoTurn || !m.isMember()
+	m.cfg.Reset = m.cfg.Reset && !m.caughtUp // the operator's word holds only for what the orderer did before its start
+	switch action := clearance.Decide(facts); {
+	case action == clearance.Continue || action == clearance.Wait || facts.IsAhead && !m.isMember():
+	case action == clearance.Begin:
 		m.core.Admit()
-	case isReset:
+	case action == clearance.Forget:
 		m.cfg.Logger.Warn("the orderer forgets what it has signed and voted, at the operator's word", "log", m.cfg.Log)
 		m.core.Admit()
-	case m.awaitMarker(now, state):
+	case action == clearance.SubmitMarker && m.awaitMarker(now, state):
 		m.cfg.Logger.Info("the orderer takes part again: a block has included its marker", "height", state.Tip.Height)
 		m.core.Admit()
 	default:

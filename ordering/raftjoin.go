@@ -8,6 +8,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
+	"grapevine/internal/ordering/clearance"
 	"grapevine/ordering/raft"
 	"grapevine/ordering/wal"
 )
@@ -56,7 +57,7 @@ func newSet(rules *chain.Rules, start block.Tip) raft.Set {
 	return set
 }
 
-// logAhead is the same for an orderer that has caught up with the other peers.
+// logAhead is why an orderer takes no part if its log is still ahead of the ledger after catching up.
 const logAhead = "orderer.wal is ahead of the chain that the other peers have: start a peer that has the later blocks; if they are of a branch that the administrators have left out, start this orderer once with --reset-lock"
 
 // joinsLater is the remedy for an orderer that takes no part in its set.
@@ -81,11 +82,8 @@ func (r *raftMember) reset(now time.Time, rules *chain.Rules) {
 	}
 }
 
-// join creates the core if the rules name this orderer as one of several.
-//
-// If the orderer's state is lost, it may have voted and signed in the current set, and does not know what. If the set began after
-// the other peers had answered this process, no earlier process can have taken part in it. Otherwise the core begins a new
-// life, and asks the other orderers for a block that names it.
+// join creates the core if the rules name this orderer as one of several. If the orderer's state is lost, the core begins a new life, and
+// asks the other orderers for a block that names it.
 func (r *raftMember) join(now time.Time, state *chain.State) error {
 	if r.core != nil || r.saving != nil {
 		return nil
@@ -111,22 +109,20 @@ func (r *raftMember) join(now time.Time, state *chain.State) error {
 		}
 		r.stateInvalid = true
 	}
-	isLost := false
-	hasDoneNothing := r.hasDoneNothing(state, start.Height)
-	// An orderer that waited for a new life when it was removed takes part in a later set without one.
-	waitsInVain := r.log != nil && r.log.State().Outside && hasDoneNothing
-	if r.log == nil || r.stateInvalid || waitsInVain {
-		switch {
-		case hasDoneNothing:
-		case !r.caughtUp:
-			r.absent = notCaughtUp
-			return nil
-		case r.caughtUp && r.cfg.Reset:
-			r.cfg.Reset = false
-			r.cfg.Logger.Warn("the orderer forgets what it has signed and voted, at the operator's word", "log", r.cfg.Log)
-		default:
-			isLost = true
-		}
+	facts := r.facts(clearance.Raft, state, start.Height)
+	// A log that waits for a renewal is kept, unless the orderer was removed meanwhile: it takes part in a later set without one.
+	facts.HasRecord = r.log != nil && !r.stateInvalid && !(r.log.State().Outside && clearance.Decide(facts) == clearance.Begin)
+	action := clearance.Decide(facts)
+	switch action {
+	case clearance.Wait:
+		r.absent = notCaughtUp
+		return nil
+	case clearance.Forget:
+		r.cfg.Reset = false
+		r.cfg.Logger.Warn("the orderer forgets what it has signed and voted, at the operator's word", "log", r.cfg.Log)
+	}
+	isLost := action == clearance.Renew
+	if action != clearance.Continue {
 		if err := r.resetLog(state, start, isLost); err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/deadline"
 	"grapevine/internal/ordering/bft"
+	"grapevine/internal/ordering/clearance"
 	"grapevine/mempool"
 	"grapevine/ordering/internal/logfile"
 	"grapevine/ordering/raft"
@@ -361,10 +362,12 @@ func (r *Replica) switchToBFT(old *raftMember, state *chain.State) error {
 	return old.close()
 }
 
-// hasDoneNothing reports whether no earlier process with this key can have taken part in the set that begins after a height.
-func (r *Replica) hasDoneNothing(state *chain.State, start uint64) bool {
-	isNewChain := r.cfg.New && state.Tip.Height == 0
-	return r.caughtUp && (isNewChain || start > r.caughtUpAt)
+// facts returns what this process knows, apart from its log, about its part in the set that begins after a height.
+func (r *Replica) facts(p clearance.Protocol, state *chain.State, start uint64) clearance.Facts {
+	return clearance.Facts{
+		Protocol: p, DeclaredNew: r.cfg.New, Height: state.Tip.Height, HasWitness: r.cfg.DropWitness != nil,
+		HadNoTurn: r.caughtUp && start > r.caughtUpAt, CaughtUp: r.caughtUp, Reset: r.cfg.Reset,
+	}
 }
 
 // takesPart reports whether rules name this orderer as one of several.

@@ -2,6 +2,7 @@
 // simulator drive.
 //
 //   - bft: agreement among Byzantine orderers, the default protocol
+//   - clearance: whether an orderer may sign after its start
 //   - cutting: when to cut a block
 //
 // This package is for contributors, and has no code of its own.

@@ -76,6 +76,7 @@ var exact = map[string]struct{ imports, why string }{
 	"internal/dissemination/txroute":  {"block dissemination/deadline dissemination/message dissemination/txs p2p/wire", "a core: which way transactions take, no signatures, no pool, no network"},
 	"ordering/raft":                   {"block", "a core: headers, signatures and times; no bodies, no network, no disk"},
 	"internal/ordering/bft":           {"block", "a core: votes, IDs and times; no bodies, no network, no disk"},
+	"internal/ordering/clearance":     {"", "a core: facts about a home; no disk"},
 	"internal/ordering/cutting":       {"block", "a core: counts, heights and times; no pool, no network"},
 	"internal/app/divergence":         {"", "a core: heights and hashes; no application, no network"},
 	"testnet/baseline/fabric":         {"block dissemination/arrival p2p/wire", "a core: Fabric's gossip with IDs and sizes, no bodies, no network, and nothing of our own cores but the names of the ways"},

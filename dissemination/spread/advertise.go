@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"grapevine/dissemination/deadline"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -51,33 +50,33 @@ func (f *forest) scheduleAdvertise(now time.Time) {
 }
 
 // announceStripes sends a new neighbour the latencies of all stripes.
-func (s *Spreader) announceStripes(now time.Time, f *forest, n *neighbour) {
+func (f *forest) announceStripes(now time.Time, n *neighbour) {
 	switch {
-	case s.isRootOrderer(f):
+	case f.isRootOrderer():
 		f.scheduleAdvertise(now)
 	case f.advertised.Latencies != noRoutes():
 		m := f.advertised
 		f.link(n).untold = news{}
-		s.effects.Send(n.id, &m)
+		f.effects.Send(n.id, &m)
 	}
 }
 
 // advertiseStripes sends the latencies of all stripes to the neighbours that need them.
-func (s *Spreader) advertiseStripes(now time.Time, f *forest) {
+func (f *forest) advertiseStripes(now time.Time) {
 	isRefresh := deadline.Due(f.refreshAt, now)
 	if f.advertiseAt = (time.Time{}); isRefresh {
 		f.refreshAt = time.Time{}
 	}
-	if s.fullMesh() || s.cfg.PullOnly {
+	if f.fullMesh() || f.cfg.PullOnly {
 		return
 	}
-	if s.isRootOrderer(f) {
-		s.assignStripes(now, f)
+	if f.isRootOrderer() {
+		f.assignStripes(now)
 		return
 	}
-	f.refusesChildren = s.producesOften(f)
+	f.refusesChildren = f.producesOften()
 	if f.refusesChildren {
-		defer s.assignStripes(now, f) // sends each neighbour a separate message
+		defer f.assignStripes(now) // sends each neighbour a separate message
 	}
 	had := routesOf(&f.advertised.Latencies)
 	change := f.updateAdvertised(now)
@@ -85,7 +84,7 @@ func (s *Spreader) advertiseStripes(now time.Time, f *forest) {
 	routes := routesOf(&m.Latencies)
 	toAll := isRefresh || had&^routes != 0 || f.isImproving(now)
 	var to []wire.PeerID
-	for _, n := range s.peers {
+	for _, n := range f.peers {
 		link := f.link(n)
 		link.untold = news{link.untold.routes | change.routes, link.untold.room != change.room, link.untold.any || change.any}
 		switch {
@@ -96,9 +95,7 @@ func (s *Spreader) advertiseStripes(now time.Time, f *forest) {
 			f.refreshAt = now.Add(refreshDelay)
 		}
 	}
-	if len(to) > 0 {
-		s.effects.Add(effect.Send{To: to, Msg: &m})
-	}
+	f.sendAll(to, &m)
 }
 
 // updateAdvertised brings the advertisement up to date, and returns what has changed. Small changes are not advertised.

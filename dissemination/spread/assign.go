@@ -14,16 +14,16 @@ const maxNearLeaves = 48
 
 // assignStripes assigns each stripe of which this peer is the root to one neighbour, evenly, and sends each neighbour
 // the stripes that it is assigned.
-func (s *Spreader) assignStripes(now time.Time, f *forest) {
+func (f *forest) assignStripes(now time.Time) {
 	latency := uint8(0)
-	if !s.isRootOrderer(f) {
+	if !f.isRootOrderer() {
 		latency = standInLatency
 	}
-	inUse := s.canUse(f)
-	isRoot := func(t *tree) bool { return inUse && s.isRootOrderer(f) || t.isStandInRoot() }
+	inUse := f.canUse()
+	isRoot := func(t *tree) bool { return inUse && f.isRootOrderer() || t.isStandInRoot() }
 	isWorking := func(n *neighbour) bool {
-		isFellow := !f.isShared() && s.orderers.Has(n.id) // the failure of an orderer is the usual reason for another one to lead
-		return !n.relay.silent && n.slowUntil <= s.height() && !isFellow
+		isFellow := !f.isShared() && f.orderers.Has(n.id) // the failure of an orderer is the usual reason for another one to lead
+		return !n.relay.silent && n.slowUntil <= f.height() && !isFellow
 	}
 	isReliable := func(n *neighbour) bool { return isWorking(n) && !n.isLeaving() }
 	load := func(n *neighbour) int { return (f.link(n).childIn &^ f.link(n).lingering).count() }
@@ -34,8 +34,8 @@ func (s *Spreader) assignStripes(now time.Time, f *forest) {
 		return load(a) < load(b)
 	}
 	bestChild := func(stripe int) (best *neighbour) {
-		for _, i := range s.rng.Perm(len(s.peers)) {
-			if n := s.peers[i]; f.includes(n) && !f.link(n).lingering.has(stripe) && (best == nil || isBetter(n, best)) {
+		for _, i := range f.rng.Perm(len(f.peers)) {
+			if n := f.peers[i]; f.includes(n) && !f.link(n).lingering.has(stripe) && (best == nil || isBetter(n, best)) {
 				best = n
 			}
 		}
@@ -43,10 +43,10 @@ func (s *Spreader) assignStripes(now time.Time, f *forest) {
 	}
 	for i := range f.byStripe {
 		t := &f.byStripe[i]
-		if !inUse && s.isRootOrderer(f) {
+		if !inUse && f.isRootOrderer() {
 			t.latency = message.NoRoute
 			if len(t.children) > 0 {
-				s.removeChild(f, i, t.children[0])
+				f.removeChild(i, t.children[0])
 			}
 		}
 		if !isRoot(t) {
@@ -59,61 +59,58 @@ func (s *Spreader) assignStripes(now time.Time, f *forest) {
 		if len(t.children) > 0 && !f.link(t.children[0]).lingering.has(i) {
 			n := t.children[0]
 			mayStay := n == best || isReliable(n) && load(n) <= load(best)+1 || isWorking(n) && !isReliable(best)
-			if mayStay || !s.releaseRelay(now, f, i, n) {
+			if mayStay || !f.releaseRelay(now, i, n) {
 				continue
 			}
 		}
-		s.removeChild(f, i, best) // a stand-in may have accepted it as a child
+		f.removeChild(i, best) // a stand-in may have accepted it as a child
 		t.latency = latency
 		t.children = slices.Insert(t.children, 0, best) // the others linger
 		f.link(best).childIn |= 1 << i
 		f.children++
 	}
-	s.sendAssignments(f, latency)
+	f.sendAssignments(latency)
 }
 
 // releaseRelay takes a stripe from its first relay, and reports whether it has done so. If the relay delivers, however slowly, the
 // stripe is handed over. If too many handovers are under way for that, a relay that is not overloaded keeps the stripe until one ends.
-func (s *Spreader) releaseRelay(now time.Time, f *forest, stripe int, n *neighbour) bool {
-	delivers := !n.relay.silent && n.relay.withholdsUntil <= s.height()
-	if delivers && s.isRootOrderer(f) && s.mayLinger(n) {
-		if len(f.byStripe[stripe].children) == 1 && s.lingeringStripes(f).count() < maxLingering {
-			s.linger(now, f, stripe, n)
+func (f *forest) releaseRelay(now time.Time, stripe int, n *neighbour) bool {
+	delivers := !n.relay.silent && n.relay.withholdsUntil <= f.height()
+	if delivers && f.isRootOrderer() && f.mayLinger(n) {
+		if len(f.byStripe[stripe].children) == 1 && f.lingeringStripes().count() < maxLingering {
+			f.linger(now, stripe, n)
 			return true
 		}
 		link := f.link(n)
-		if n.slowUntil <= s.height() && (link.childIn&^link.lingering).count() <= 1+2*stripes/len(s.peers) {
+		if n.slowUntil <= f.height() && (link.childIn&^link.lingering).count() <= 1+2*stripes/len(f.peers) {
 			return false
 		}
 	}
-	s.removeChild(f, stripe, n)
+	f.removeChild(stripe, n)
 	return true
 }
 
 // sendAssignments sends each neighbour the stripes that this peer has assigned to it as their root, if they have changed.
-func (s *Spreader) sendAssignments(f *forest, latency uint8) {
-	for _, n := range s.peers {
-		m := &message.Stripes{Forest: f.id, Latencies: noRoutes()}
+func (f *forest) sendAssignments(latency uint8) {
+	none := noRoutes()
+	for _, n := range f.peers {
+		m := &message.Stripes{Forest: f.id, Latencies: none}
 		for i := range m.Latencies {
-			if f.link(n).childIn.has(i) && (s.isRootOrderer(f) || f.byStripe[i].isStandInRoot()) {
+			if f.link(n).childIn.has(i) && (f.isRootOrderer() || f.byStripe[i].isStandInRoot()) {
 				m.Latencies[i] = latency
 			}
 		}
-		last := noRoutes()
-		if f.link(n).assigned != nil {
-			last = *f.link(n).assigned
-		}
-		if m.Latencies != last {
+		if last := cmp.Or(f.link(n).assigned, &none); m.Latencies != *last {
 			f.link(n).assigned = &m.Latencies
-			s.effects.Send(n.id, m)
+			f.effects.Send(n.id, m)
 		}
 	}
 }
 
 // nearStripes returns the half of the stripes whose first relays are nearest to this peer. It returns nil if this peer is
 // not the root of the stripes.
-func (s *Spreader) nearStripes(f *forest) (list []int) {
-	if !s.isRootOrderer(f) {
+func (f *forest) nearStripes() (list []int) {
+	if !f.isRootOrderer() {
 		return nil
 	}
 	distance := func(stripe int) time.Duration { return f.byStripe[stripe].children[0].distance() }

@@ -20,6 +20,10 @@
 //	handover.go   links whose end is planned
 //	stream.go     blocks that closely follow each other
 //
+// A Spreader receives, relays and serves shards. It leaves the other jobs to parts with their own state, which share a view of the
+// neighbours and blocks: a sender with its meshRelays and a pacer for this peer's own blocks, a requester for missing leaves, and a
+// forest for each root of stripes.
+//
 // Invariants:
 //
 //   - A peer relays a leaf once. In a full mesh, it relays the leaves that the producer has sent to it as a relay. In stripes,

@@ -5,9 +5,7 @@ import (
 	"time"
 
 	"grapevine/coding"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
-	"grapevine/p2p/wire"
 )
 
 const (
@@ -22,7 +20,7 @@ const (
 
 // earlyShards is a message with shards of an unknown block.
 type earlyShards struct {
-	from wire.PeerID
+	from *neighbour
 	msg  *message.Shards
 	at   time.Time // when the message arrived
 }
@@ -31,38 +29,31 @@ type earlyShards struct {
 // have very few shards.
 func (x earlyShards) size() int { return x.msg.Bytes + x.msg.Hashes*len(coding.Hash{}) + 256 }
 
-// keepEarly stores shards of an unknown block, unless a limit is reached.
-func (s *Spreader) keepEarly(now time.Time, n *neighbour, m *message.Shards) {
-	s.stats.Early++
-	if len(s.early) > 0 && now.Sub(s.early[0].at) > earlyTTL {
-		s.forgetEarly(func(x earlyShards) bool { return now.Sub(x.at) > earlyTTL })
+// earlyBuffer holds the early shards.
+type earlyBuffer struct {
+	list  []earlyShards // in order of arrival
+	bytes int           // size of list
+}
+
+// keep stores shards of an unknown block, unless a limit is reached.
+func (e *earlyBuffer) keep(now time.Time, n *neighbour, m *message.Shards) {
+	if len(e.list) > 0 && now.Sub(e.list[0].at) > earlyTTL {
+		e.forget(func(x earlyShards) bool { return now.Sub(x.at) > earlyTTL })
 	}
-	x := earlyShards{n.id, m, now}
-	if size := x.size(); s.earlyBytes+size <= maxEarlyBytes && n.earlyBytes+size <= maxEarlyPerPeer {
-		s.early, s.earlyBytes, n.earlyBytes = append(s.early, x), s.earlyBytes+size, n.earlyBytes+size
+	x := earlyShards{n, m, now}
+	if size := x.size(); e.bytes+size <= maxEarlyBytes && n.earlyBytes+size <= maxEarlyPerPeer {
+		e.list, e.bytes, n.earlyBytes = append(e.list, x), e.bytes+size, n.earlyBytes+size
 	}
 }
 
-// recheck makes the driver verify the early shards of a block that is now known.
-func (s *Spreader) recheck(shortID uint64) {
-	s.forgetEarly(func(x earlyShards) bool {
-		if x.msg.ShortBlockID == shortID {
-			s.effects.Add(effect.Recheck{From: x.from, Msg: x.msg})
-		}
-		return x.msg.ShortBlockID == shortID
-	})
-}
-
-// forgetEarly removes the early shards that match.
-func (s *Spreader) forgetEarly(match func(earlyShards) bool) {
-	s.early = slices.DeleteFunc(s.early, func(x earlyShards) bool {
+// forget removes the early shards that match.
+func (e *earlyBuffer) forget(match func(earlyShards) bool) {
+	e.list = slices.DeleteFunc(e.list, func(x earlyShards) bool {
 		if !match(x) {
 			return false
 		}
-		s.earlyBytes -= x.size()
-		if n := s.byID[x.from]; n != nil {
-			n.earlyBytes -= x.size()
-		}
+		e.bytes -= x.size()
+		x.from.earlyBytes -= x.size()
 		return true
 	})
 }

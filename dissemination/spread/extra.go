@@ -18,12 +18,12 @@ import (
 // Reliable Multicast Transmission", 1998, §IV).
 
 // onSourceReport handles a peer's report of missing leaves. This peer is the producer of the block.
-func (s *Spreader) onSourceReport(now time.Time, b *entry, from wire.PeerID, m *message.MissingShards) {
+func (s *sender) onSourceReport(now time.Time, b *entry, from wire.PeerID, m *message.MissingShards) {
 	g := b.part(m.Part).geometry
 	b.source.part(m.Part).reports[from] = &missingReport{at: now, missing: bitsetOf(m.Leaves, g.Leaves()), symbols: min(m.MissingSymbols, g.Data)}
 	if _, completed := b.source.completedAfter[from]; !completed && !b.source.reporters[from] && m.Part == message.PartBody {
 		b.source.reporters[from] = true
-		s.witnessProbes(b.source, s.byID[from], m.Leaves)
+		s.mesh.witnessProbes(b.source, s.byID[from], m.Leaves)
 		if 4*len(b.source.reporters) >= b.source.neighbours {
 			s.cautiousUntil = now.Add(cautionTime)
 		}
@@ -39,9 +39,9 @@ func (s *Spreader) onSourceReport(now time.Time, b *entry, from wire.PeerID, m *
 
 // sendMore evaluates the reports of missing leaves. It excludes relays that withhold shards, and sends more leaves if
 // many peers lack some.
-func (s *Spreader) sendMore(now time.Time, b *entry) {
+func (s *sender) sendMore(now time.Time, b *entry) {
 	b.source.reviewAt = time.Time{}
-	s.doubtRelays(now, b)
+	s.mesh.doubtRelays(now, b)
 	for _, part := range parts {
 		s.suspectRelays(now, b, b.source.part(part))
 	}
@@ -50,14 +50,14 @@ func (s *Spreader) sendMore(now time.Time, b *entry) {
 			s.queueMore(b, part, n)
 		}
 	}
-	s.sendQueued(now)
+	s.pacer.sendQueued(now)
 }
 
 // suspectRelays finds relays that withhold shards, and excludes them for some blocks. A relay is suspected if hardly
 // any peer has the leaves that this relay has acknowledged, though leaves that other relays acknowledged at the same
 // time reached most peers some time ago. If half of the relays are suspected, the network is probably slow, and only
 // relays that are overdue by much more are excluded.
-func (s *Spreader) suspectRelays(now time.Time, b *entry, progress *partProgress) {
+func (s *sender) suspectRelays(now time.Time, b *entry, progress *partProgress) {
 	source := b.source
 	minority := 2*len(progress.reports) < source.neighbours // most neighbours do not report missing leaves
 	awaitsReports := 2*len(progress.reports) < s.countReporters(now, b, progress)
@@ -73,7 +73,7 @@ func (s *Spreader) suspectRelays(now time.Time, b *entry, progress *partProgress
 		suspects = certain
 	}
 	if 2*(len(suspects)+len(source.suspects)) > source.neighbours { // the network is probably slow
-		if suspects = certain; len(suspects) == 0 || s.stillQueued(now, b) {
+		if suspects = certain; len(suspects) == 0 || s.pacer.stillQueued(now, b) {
 			return
 		}
 		if rest := slices.DeleteFunc(slices.Clone(source.relays), func(p wire.PeerID) bool { return !relaying[p] }); len(rest) > 0 {
@@ -88,17 +88,17 @@ func (s *Spreader) suspectRelays(now time.Time, b *entry, progress *partProgress
 		if rest := slices.DeleteFunc(slices.Clone(source.relays), func(p wire.PeerID) bool { return p == n.id }); len(rest) > 0 {
 			source.relays = rest
 		}
-		s.excludeRelay(n, b.block.Height)
+		n.excludeRelay(b.block.Height)
 		n.relay.withholdsUntil, n.relay.probation = n.slowUntil, &probation{hasWithheld: true}
 	}
 	if len(suspects) > 0 && !s.fullMesh() {
-		s.assignStripes(now, b.forest)
+		b.forest.assignStripes(now)
 	}
 }
 
 // silentRelays returns the relays that seem to withhold shards of a part, the relays that certainly withhold shards,
 // and the relays whose leaves have reached other peers.
-func (s *Spreader) silentRelays(now time.Time, source *sourceBlock, progress *partProgress) (suspects, certain, relaying map[wire.PeerID]bool) {
+func (s *sender) silentRelays(now time.Time, source *sourceBlock, progress *partProgress) (suspects, certain, relaying map[wire.PeerID]bool) {
 	missing := progress.missingCounts()
 	var acked []int // leaves that a single relay has acknowledged, in the order of the acknowledgements
 	for leaf := range progress.leaves {
@@ -129,33 +129,31 @@ func (s *Spreader) silentRelays(now time.Time, source *sourceBlock, progress *pa
 		delays := progress.spreadDelays(compared)
 		since := now.Sub(state.ackedAt)
 		mostHaveSpread, someHaveSpread := 2*len(delays) > len(compared), 8*len(delays) > len(compared)
-		if mostHaveSpread && since > delays[len(delays)/2]+minAckSlack { // the leaf takes longer than the median
+		if mostHaveSpread && since > median(delays)+minAckSlack { // the leaf takes longer than the median
 			suspects[state.relay] = true
 		}
-		if someHaveSpread && since > 2*delays[len(delays)-1]+minAckSlack { // the leaf takes twice as long as the slowest
+		if someHaveSpread && since > 2*slices.Max(delays)+minAckSlack { // the leaf takes twice as long as the slowest
 			suspects[state.relay], certain[state.relay] = true, true
 		}
 	}
 	return suspects, certain, relaying
 }
 
-// spreadDelays returns, in ascending order, how long some leaves took to reach most peers. It leaves out those that have
-// not reached most peers yet.
+// spreadDelays returns how long some leaves took to reach most peers. It leaves out those that have not reached them yet.
 func (progress *partProgress) spreadDelays(leaves []int) (delays []time.Duration) {
 	for _, leaf := range leaves {
 		if delay := progress.leaves[leaf].spreadAfter; delay > 0 {
 			delays = append(delays, delay)
 		}
 	}
-	slices.Sort(delays)
 	return delays
 }
 
 // countReporters returns the number of neighbours from which reports on a block can be expected. It counts neighbours
 // that have reported missing leaves or the completion of the block. While first reports may still arrive, it also
 // counts neighbours that reported on the last block.
-func (s *Spreader) countReporters(now time.Time, b *entry, progress *partProgress) (n int) {
-	awaitsFirst := now.Sub(b.firstSeen) < firstReportAfter+s.relayDelay()
+func (s *sender) countReporters(now time.Time, b *entry, progress *partProgress) (n int) {
+	awaitsFirst := now.Sub(b.firstSeen) < firstReportAfter+s.pacer.relayDelay()
 	for _, p := range s.peers {
 		if progress.reports[p.id] != nil || b.completePeers[p.id] || awaitsFirst && !p.relay.silentLastBlock {
 			n++
@@ -180,13 +178,13 @@ func (progress *partProgress) missingCounts() []int {
 // extraLeaves returns how many more leaves to send so that most peers can rebuild the part. A peer's deficit is the
 // number of leaves that the peer needs in addition to the leaves in flight. The result is the 87.5th percentile of the
 // deficits, so that one in eight peers may still lack leaves.
-func (s *Spreader) extraLeaves(now time.Time, b *entry, part message.Part) int {
+func (s *sender) extraLeaves(now time.Time, b *entry, part message.Part) int {
 	source, progress, g := b.source, b.source.part(part), b.part(part).geometry
 	// Reports list the missing planned leaves. So the deficit of a peer excludes exactly those planned leaves in flight
 	// that the peer lacks. Of the other leaves in flight, it excludes those that the peer's report cannot reflect yet.
-	inFlightPlanned, relayDelay := newBitset(g.Leaves()), s.relayDelay()
+	inFlightPlanned, relayDelay := newBitset(g.Leaves()), s.pacer.relayDelay()
 	patience := progress.patience(2 * relayDelay)
-	overdue := s.overdueAtRelays(now, b, part)
+	overdue := s.pacer.overdueAtRelays(now, b, part)
 	var others []time.Time // for each other leaf in flight, the time up to which reports do not reflect the leaf
 	for leaf := range progress.leaves {
 		state := &progress.leaves[leaf]
@@ -226,7 +224,7 @@ func (s *Spreader) extraLeaves(now time.Time, b *entry, part message.Part) int {
 	}
 	slices.SortFunc(deficits, func(a, b int) int { return cmp.Compare(b, a) }) // descending
 	n := deficits[min((len(deficits)+7)/8, len(deficits)-1)]
-	if s.stillQueued(now, b) { // only replace withheld leaves, since the other missing leaves are in the links' queues
+	if s.pacer.stillQueued(now, b) { // only replace withheld leaves, since the other missing leaves are in the links' queues
 		n = min(n, source.withheld(progress)-progress.replaced)
 	}
 	return n
@@ -255,13 +253,12 @@ func (progress *partProgress) patience(limit time.Duration) time.Duration {
 	if len(delays) < cohort {
 		return limit
 	}
-	slices.Sort(delays)
-	return min(delays[len(delays)/2]+minAckSlack, limit)
+	return min(median(delays)+minAckSlack, limit)
 }
 
 // queueMore queues more leaves of a part. It prefers leaves that no relay has received yet, and then the leaves that
 // most peers lack. All calls together queue at most as many leaves as the part has.
-func (s *Spreader) queueMore(b *entry, part message.Part, leaves int) {
+func (s *sender) queueMore(b *entry, part message.Part, leaves int) {
 	progress := b.source.part(part)
 	priority, data := progress.missingCounts(), b.part(part).geometry.DataLeaves()
 	var list []int
@@ -305,9 +302,9 @@ func (s *Spreader) queueMore(b *entry, part message.Part, leaves int) {
 
 // relayDelay returns the maximum time from a relay's acknowledgement of a leaf until the relay's neighbours have the
 // leaf. In stripes the leaf has one more hop.
-func (s *Spreader) relayDelay() time.Duration {
-	delay := s.pacer.medianRTT + s.pacer.ackTimeout()
-	if !s.fullMesh() {
+func (p *pacer) relayDelay() time.Duration {
+	delay := p.medianRTT + p.ackTimeout()
+	if !p.fullMesh() {
 		delay *= 2
 	}
 	return delay

@@ -262,10 +262,10 @@ func TestFarProposalEndsNoExclusion(t *testing.T) {
 		c.PeerUp(start, p)
 		c.SupportsForests(start, p)
 	}
-	c.excludeRelay(c.byID["q"], 1)
+	c.byID["q"].excludeRelay(1)
 	withheld(t, c, start, 'f', 29, 0)
 	f := c.forest(forestID(block.PublicKey{'c'}))
-	c.assignStripes(start, f)
+	f.assignStripes(start)
 	if n := f.link(c.byID["q"]).childIn.count(); n > 0 {
 		t.Errorf("the excluded relay gets %d stripes", n)
 	}
@@ -279,7 +279,7 @@ func TestProposalNeedsNoSingleRelay(t *testing.T) {
 			for _, p := range names(others) {
 				s.PeerUp(start, p)
 			}
-			s.model.lossShare = minLossShare
+			s.sender.model.lossShare = minLossShare
 			s.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
 			by, leaves, _ := sentAll(s, 0, 100*time.Millisecond)
 			for relay, share := range by {

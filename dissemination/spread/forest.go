@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -24,6 +23,8 @@ import (
 
 // forest is this peer's state in the trees of all stripes of one root.
 type forest struct {
+	*view
+	shared   *forest     // nil in the shared forest
 	id       uint64      // as in message.Stripes; zero: the shared forest
 	index    int         // of an own forest in neighbour.ownLinks
 	root     wire.PeerID // an orderer
@@ -45,12 +46,13 @@ type forest struct {
 	growAt          time.Time // when to choose parents; zero: not scheduled
 }
 
-// begin sets the initial latencies.
-func (f *forest) begin() {
-	f.advertised = message.Stripes{Forest: f.id, Latencies: noRoutes()}
+// newForest returns a forest without routes. Shared is nil if it is the shared forest itself.
+func newForest(v *view, shared *forest, id uint64) *forest {
+	f := &forest{view: v, shared: shared, id: id, advertised: message.Stripes{Forest: id, Latencies: noRoutes()}}
 	for i := range f.byStripe {
 		f.byStripe[i].latency, f.byStripe[i].feasible = message.NoRoute, message.NoRoute
 	}
+	return f
 }
 
 func (f *forest) isShared() bool { return f.id == 0 }
@@ -89,15 +91,6 @@ func (s *Spreader) forest(id uint64) *forest {
 	return nil
 }
 
-// sender returns the neighbour that has sent a message about a forest, and the forest. It returns nil if the message is to be
-// ignored. An honest neighbour at another height may know other orderers.
-func (s *Spreader) sender(from wire.PeerID, id uint64) (*neighbour, *forest) {
-	if n, f := s.byID[from], s.forest(id); n != nil && f != nil && f.includes(n) {
-		return n, f
-	}
-	return nil, nil
-}
-
 // forestFor returns the forest for a block that an orderer has signed. If the orderer's forest has no root, all peers choose
 // the first forest that has one: the orderer may run an older release, or have failed before another one proposed its block again.
 func (s *Spreader) forestFor(signer block.PublicKey) *forest {
@@ -107,16 +100,16 @@ func (s *Spreader) forestFor(signer block.PublicKey) *forest {
 	if i := slices.IndexFunc(s.forests, (*forest).hasRoutes); i >= 0 {
 		return s.forests[i]
 	}
-	return &s.shared
+	return s.shared
 }
 
 // canUse reports whether enough neighbours take part in a forest that its root can spread blocks through it: three quarters.
 // With fewer, the shared forest is as fast, and causes fewer duplicates.
-func (s *Spreader) canUse(f *forest) bool { return 4*len(s.neighboursIn(f)) >= 3*len(s.peers) }
+func (f *forest) canUse() bool { return 4*len(f.idsOf(f.includes)) >= 3*len(f.peers) }
 
 // receivers yields the neighbours to which this peer sends a stripe of a forest: its children, and those of its children in
 // the shared forest that know no other.
-func (s *Spreader) receivers(f *forest, stripe int) iter.Seq[*neighbour] {
+func (f *forest) receivers(stripe int) iter.Seq[*neighbour] {
 	return func(yield func(*neighbour) bool) {
 		for _, n := range f.byStripe[stripe].children {
 			if !yield(n) {
@@ -126,7 +119,7 @@ func (s *Spreader) receivers(f *forest, stripe int) iter.Seq[*neighbour] {
 		if f.isShared() {
 			return
 		}
-		for _, n := range s.shared.byStripe[stripe].children {
+		for _, n := range f.shared.byStripe[stripe].children {
 			if !f.includes(n) && !yield(n) {
 				return
 			}
@@ -139,7 +132,7 @@ func (s *Spreader) SupportsForests(now time.Time, p wire.PeerID) {
 	if n := s.byID[p]; n != nil && !n.supportsForests {
 		n.supportsForests = true
 		for _, f := range s.forests[1:] {
-			s.announceStripes(now, f, n)
+			f.announceStripes(now, n)
 		}
 	}
 }
@@ -167,14 +160,14 @@ func (s *Spreader) SetOrderers(o message.Orderers) {
 
 // addForest adds an orderer's own forest.
 func (s *Spreader) addForest(id uint64, root wire.PeerID) {
-	f := &forest{id: id, index: len(s.forests) - 1, root: root}
-	f.begin()
+	f := newForest(s.view, s.shared, id)
+	f.index, f.root = len(s.forests)-1, root
 	s.forests = append(s.forests, f)
 	slices.SortFunc(s.forests, func(a, b *forest) int { return cmp.Compare(a.id, b.id) })
 	for _, n := range s.peers {
 		n.ownLinks = append(n.ownLinks, treeLink{})
 	}
-	s.joinForest(f)
+	f.join()
 }
 
 // removeForest removes the forest of a former orderer.
@@ -190,22 +183,22 @@ func (s *Spreader) removeForest(f *forest) {
 	}
 	for _, b := range s.byHeight {
 		if b.forest == f {
-			b.forest = &s.shared
+			b.forest = s.shared
 		}
 	}
 }
 
-// joinForest begins this peer's part in an orderer's own forest, unless the network is a full mesh. Neighbours may have
+// join begins this peer's part in an orderer's own forest, unless the network is a full mesh. Neighbours may have
 // advertised their latencies before this peer knew the orderer or the size of the network, so it asks them again.
-func (s *Spreader) joinForest(f *forest) {
-	if s.fullMesh() || s.cfg.PullOnly {
+func (f *forest) join() {
+	if f.fullMesh() || f.cfg.PullOnly {
 		return
 	}
-	if s.isRootOrderer(f) {
-		s.assignStripes(time.Time{}, f) // there are no children yet that could linger
-	} else if to := s.neighboursIn(f); len(to) > 0 {
+	if f.isRootOrderer() {
+		f.assignStripes(time.Time{}) // there are no children yet that could linger
+	} else {
 		m := f.advertised
 		m.Resend = true
-		s.effects.Add(effect.Send{To: to, Msg: &m})
+		f.sendAll(f.idsOf(f.includes), &m)
 	}
 }

@@ -170,7 +170,7 @@ func TestOnlyTheRootWithdrawsStripes(t *testing.T) {
 	s.OnStripes(start, "p00", routesIn('a'))
 	sentInForest(s, 'a', 1000)
 	f := s.forest('a')
-	if s.assignStripes(start, f); !f.hasRoutes() {
+	if f.assignStripes(start); !f.hasRoutes() {
 		t.Error("the orderer has lost its routes")
 	}
 }

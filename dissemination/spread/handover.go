@@ -49,35 +49,36 @@ func (s *Spreader) PeerLeaving(now time.Time, p wire.PeerID) {
 	if n.supportsForests {
 		s.effects.Send(p, &message.Graft{Expiring: message.AllStripes})
 	}
-	s.onExpiring(now, &s.shared, n, message.AllStripes)
+	s.expireConnection(now, n)
 }
 
-// onExpiring begins to move stripes away from a neighbour. All stripes mean the whole connection, and so all forests.
-func (s *Spreader) onExpiring(now time.Time, in *forest, n *neighbour, set stripeSet) {
-	forests := s.forests
-	if set != message.AllStripes {
-		forests, set = []*forest{in}, set&in.link(n).parentIn
+// expireConnection begins to move the stripes of all forests away from a neighbour.
+func (s *Spreader) expireConnection(now time.Time, n *neighbour) {
+	for _, f := range s.forests {
+		f.onExpiring(now, n, message.AllStripes)
 	}
-	for _, f := range forests {
-		link := f.link(n)
-		added := set &^ link.expiring
-		if added == 0 {
-			continue
+}
+
+// onExpiring begins to move stripes away from a neighbour.
+func (f *forest) onExpiring(now time.Time, n *neighbour, set stripeSet) {
+	link := f.link(n)
+	added := set &^ link.expiring
+	if added == 0 {
+		return
+	}
+	link.expiring, link.expiringUntil = link.expiring|added, now.Add(expiringFor)
+	f.handoverAt = deadline.Earliest(f.handoverAt, link.expiringUntil)
+	if f.isRootOrderer() {
+		f.scheduleAdvertise(now)
+	}
+	if added &= link.parentIn; added != 0 {
+		if f.quiet == 0 {
+			f.quietUntil = now.Add(quietFor)
 		}
-		link.expiring, link.expiringUntil = link.expiring|added, now.Add(expiringFor)
-		f.handoverAt = deadline.Earliest(f.handoverAt, link.expiringUntil)
-		if s.isRootOrderer(f) {
-			f.scheduleAdvertise(now)
-		}
-		if added &= link.parentIn; added != 0 {
-			if f.quiet == 0 {
-				f.quietUntil = now.Add(quietFor)
-			}
-			f.quiet |= added
-			f.handoverAt = deadline.Earliest(f.handoverAt, f.quietUntil)
-			s.followNeighbour(now, f, n)
-			f.improveAt = now
-		}
+		f.quiet |= added
+		f.handoverAt = deadline.Earliest(f.handoverAt, f.quietUntil)
+		f.followNeighbour(now, n)
+		f.improveAt = now
 	}
 }
 
@@ -88,22 +89,22 @@ func (f *forest) isExpiring(stripe int) bool {
 }
 
 // mayLinger reports whether a child can be told that its link expires. Before the first block there is no need.
-func (s *Spreader) mayLinger(child *neighbour) bool {
-	return child.supportsForests && len(s.byHeight) > 0
+func (f *forest) mayLinger(child *neighbour) bool {
+	return child.supportsForests && len(f.byHeight) > 0
 }
 
 // linger tells a child that its link in a stripe expires.
-func (s *Spreader) linger(now time.Time, f *forest, stripe int, child *neighbour) {
+func (f *forest) linger(now time.Time, stripe int, child *neighbour) {
 	link := f.link(child)
 	link.lingering, link.lingerUntil = link.lingering|1<<stripe, now.Add(lingerFor)
 	f.handoverAt = deadline.Earliest(f.handoverAt, link.lingerUntil)
 	f.children--
-	s.effects.Send(child.id, &message.Graft{Forest: f.id, Expiring: 1 << stripe})
+	f.effects.Send(child.id, &message.Graft{Forest: f.id, Expiring: 1 << stripe})
 }
 
 // lingeringStripes returns the stripes in which a child lingers.
-func (s *Spreader) lingeringStripes(f *forest) (set stripeSet) {
-	for _, n := range s.peers {
+func (f *forest) lingeringStripes() (set stripeSet) {
+	for _, n := range f.peers {
 		set |= f.link(n).lingering
 	}
 	return set
@@ -120,7 +121,7 @@ func (f *forest) lastingChild(stripe int) (child *neighbour) {
 }
 
 // endHandovers handles the deadlines of handovers that have passed.
-func (s *Spreader) endHandovers(now time.Time, f *forest) {
+func (f *forest) endHandovers(now time.Time) {
 	f.handoverAt = time.Time{}
 	isOver := func(set stripeSet, until time.Time) bool {
 		if set != 0 && until.After(now) {
@@ -131,19 +132,19 @@ func (s *Spreader) endHandovers(now time.Time, f *forest) {
 	if isOver(f.quiet, f.quietUntil) {
 		f.quiet = 0
 	}
-	for _, n := range s.peers {
+	for _, n := range f.peers {
 		link := f.link(n)
 		if isOver(link.lingering, link.lingerUntil) {
-			s.effects.Send(n.id, &message.Graft{Forest: f.id, Prune: uint64(link.lingering)})
+			f.effects.Send(n.id, &message.Graft{Forest: f.id, Prune: uint64(link.lingering)})
 			for i := range stripes {
 				if link.lingering.has(i) {
-					s.removeChild(f, i, n)
+					f.removeChild(i, n)
 				}
 			}
 		}
 		if isOver(link.expiring, link.expiringUntil) {
 			link.expiring = 0
-			s.followNeighbour(now, f, n)
+			f.followNeighbour(now, n)
 			f.scheduleGrow(now)
 		}
 	}

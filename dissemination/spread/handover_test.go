@@ -123,7 +123,7 @@ func TestOrdererHandsOverFewStripesAtATime(t *testing.T) {
 		s.SupportsForests(at(200+10*i), p)
 		run(s, 200+10*i, 210+10*i)
 	}
-	if got := s.lingeringStripes(&s.shared).count(); got != maxLingering {
+	if got := s.shared.lingeringStripes().count(); got != maxLingering {
 		t.Errorf("%d stripes linger, want %d", got, maxLingering)
 	}
 }
@@ -133,9 +133,9 @@ func TestOnlyRelaysThatDeliverLinger(t *testing.T) {
 	s := rootOf(t)
 	slow, silent := s.byID["p00"], s.byID["p01"]
 	had := slow.link.childIn
-	s.excludeRelay(slow, 1)
+	slow.excludeRelay(1)
 	silent.relay.silent = true
-	if s.assignStripes(at(200), &s.shared); slow.link.lingering != had || silent.link.childIn != 0 {
+	if s.shared.assignStripes(at(200)); slow.link.lingering != had || silent.link.childIn != 0 {
 		t.Errorf("the slow relay keeps %x of %x, and the silent one %x", slow.link.lingering, had, silent.link.childIn)
 	}
 }
@@ -144,9 +144,9 @@ func TestOnlyRelaysThatDeliverLinger(t *testing.T) {
 func TestStripeIsNotHandedOverToItsOwnRelay(t *testing.T) {
 	s := rootOf(t)
 	for _, n := range s.peers {
-		s.excludeRelay(n, 1)
+		n.excludeRelay(1)
 	}
-	s.assignStripes(at(200), &s.shared)
+	s.shared.assignStripes(at(200))
 	for i := range stripes {
 		if list := s.shared.byStripe[i].children; len(list) == 2 && list[0] == list[1] {
 			t.Errorf("%s is a child in stripe %d twice", list[0].id, i)
@@ -167,12 +167,12 @@ func TestStripeIsNotHandedOverToItsOwnRelay(t *testing.T) {
 // A stand-in accepts children, and so its next relay may be a child already.
 func TestChildThatBecomesTheRelayIsListedOnce(t *testing.T) {
 	s := wide(2)
-	f := &s.shared
+	f := s.shared
 	f.byStripe[5].latency = standInLatency
 	s.OnGraft(start, "p00", &message.Graft{Stripes: 1 << 5})
 	s.OnGraft(start, "p01", &message.Graft{Stripes: 1 << 5})
 	s.byID["p00"].relay.silent = true
-	s.assignStripes(at(100), f)
+	f.assignStripes(at(100))
 	if list := f.byStripe[5].children; len(list) != 1 || list[0].id != "p01" || f.children != 1 {
 		t.Errorf("the stripe has %d children, and %d are counted; want only p01", len(list), f.children)
 	}

@@ -16,14 +16,12 @@ func (s *Spreader) IdleNeighbours(id block.ID) (idle []wire.PeerID, wait time.Du
 	if b == nil || b.source == nil || b.planned == 0 || !s.fullMesh() {
 		return nil, 0
 	}
-	relays, bytes := s.expectedRelays(b)
+	relays, bytes := s.pacer.expectedRelays(b)
 	wait = time.Duration(float64(bytes) / s.pacer.sendRate() * float64(time.Second))
 	for _, n := range s.peers {
 		wait = min(wait, n.latency/2) // a guess: less than the hop from a relay
-		if !relays[n.id] {
-			idle = append(idle, n.id)
-		}
 	}
+	idle = s.idsOf(func(n *neighbour) bool { return !relays[n.id] })
 	if len(idle) == 0 || wait < sendInterval {
 		return nil, 0
 	}
@@ -32,10 +30,10 @@ func (s *Spreader) IdleNeighbours(id block.ID) (idle []wire.PeerID, wait time.Du
 
 // expectedRelays returns the relays to which the batches of a block have been sent or will probably be sent, and the size of
 // these batches.
-func (s *Spreader) expectedRelays(b *entry) (relays map[wire.PeerID]bool, bytes int) {
+func (p *pacer) expectedRelays(b *entry) (relays map[wire.PeerID]bool, bytes int) {
 	relays = map[wire.PeerID]bool{}
 	next := b.source.nextRelay
-	for _, batch := range slices.Concat(s.pacer.inFlight, s.pacer.queue) {
+	for _, batch := range slices.Concat(p.inFlight, p.queue) {
 		if batch.block != b {
 			continue
 		}

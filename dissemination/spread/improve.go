@@ -56,48 +56,47 @@ type move struct {
 }
 
 // improveTrees moves the stripes that gain most to better parents.
-func (s *Spreader) improveTrees(now time.Time, f *forest) {
+func (f *forest) improveTrees(now time.Time) {
 	f.improveAt = time.Time{}
-	if !f.isImproving(now) || s.isRootOrderer(f) || s.fullMesh() {
+	if !f.isImproving(now) || f.isRootOrderer() || f.fullMesh() {
 		return
 	}
 	f.improveAt = now.Add(improveEvery)
 	var best [stripes]move
-	for _, n := range s.peers {
-		if link := f.link(n); link.advertised && (n.hasDelivered || len(s.byHeight) == 0) {
-			s.findMoves(now, f, n, &best)
+	for _, n := range f.peers {
+		if link := f.link(n); link.advertised && (n.hasDelivered || len(f.byHeight) == 0) {
+			f.findMoves(now, n, &best)
 		}
 	}
 	slices.SortStableFunc(best[:], func(a, b move) int { return int(b.gain - a.gain) })
-	var grafts graftList
+	grafts := map[*neighbour]*message.Graft{}
 	for _, m := range best[:maxMoves] {
 		if m.to == nil {
 			continue
 		}
-		if has := f.link(m.to).parentIn.count(); has >= s.maxParentIn(m.to) || has >= maxPerNeighbour && !f.isExpiring(m.stripe) {
+		if has := f.link(m.to).parentIn.count(); has >= f.maxParentIn(m.to) || has >= maxPerNeighbour && !f.isExpiring(m.stripe) {
 			continue
 		}
-		graft := grafts.add(f, m.to)
+		graft := f.graftTo(m.to, grafts)
 		graft.Stripes |= 1 << m.stripe
 		graft.Urgent = graft.Urgent || f.isExpiring(m.stripe)
-		s.moveTo(now, f, m.stripe, m.to)
+		f.moveTo(now, m.stripe, m.to)
 		f.link(m.to).tried |= 1 << m.stripe
 		f.link(m.to).children++
 	}
-	grafts.send(s)
 }
 
 // moveTo changes the parent of a stripe. The previous one keeps sending until the move is confirmed.
-func (s *Spreader) moveTo(now time.Time, f *forest, stripe int, n *neighbour) {
+func (f *forest) moveTo(now time.Time, stripe int, n *neighbour) {
 	t := &f.byStripe[stripe]
 	t.previous = t.parent
 	f.link(t.parent).parentIn &^= 1 << stripe
-	s.setParent(f, stripe, n)
+	f.setParent(stripe, n)
 	f.awaitRefusal(now, stripe)
 }
 
 // findMoves replaces the best move of each stripe if a move to a neighbour gains more.
-func (s *Spreader) findMoves(now time.Time, f *forest, n *neighbour, best *[stripes]move) {
+func (f *forest) findMoves(now time.Time, n *neighbour, best *[stripes]move) {
 	link, limit := f.link(n), uint8(message.NoRoute)
 	if !hasRoom(link.children) {
 		limit = earlyLimit(link.latencies)
@@ -116,7 +115,7 @@ func (s *Spreader) findMoves(now time.Time, f *forest, n *neighbour, best *[stri
 		if isCrowded {
 			gain -= n.distance() // neighbours with room come first, unless they are a hop later
 		}
-		if gain < minGain || link.latencies[i] >= f.moveLimit(now, i) || !s.mayBeParent(now, f, n, i) {
+		if gain < minGain || link.latencies[i] >= f.moveLimit(now, i) || !f.mayBeParent(now, n, i) {
 			continue
 		}
 		if gain *= time.Duration(1 + len(t.children)); gain > best[i].gain {
@@ -134,7 +133,7 @@ func (f *forest) awaitRefusal(now time.Time, stripe int) {
 }
 
 // confirmParents confirms the parents that have not refused their stripes in time.
-func (s *Spreader) confirmParents(now time.Time, f *forest) {
+func (f *forest) confirmParents(now time.Time) {
 	f.confirmAt = time.Time{}
 	for i := range f.byStripe {
 		switch t := &f.byStripe[i]; {
@@ -143,28 +142,28 @@ func (s *Spreader) confirmParents(now time.Time, f *forest) {
 			f.confirmAt = deadline.Earliest(f.confirmAt, t.confirmAt)
 		default:
 			f.unconfirmed &^= 1 << i
-			s.prunePrevious(f, i)
+			f.prunePrevious(i)
 			f.scheduleAdvertise(now.Add(-confirmMargin))
 		}
 	}
 }
 
 // prunePrevious ends the link to a stripe's previous parent, if there is one.
-func (s *Spreader) prunePrevious(f *forest, stripe int) {
+func (f *forest) prunePrevious(stripe int) {
 	if t := &f.byStripe[stripe]; t.previous != nil {
-		s.effects.Send(t.previous.id, &message.Graft{Forest: f.id, Prune: 1 << stripe})
+		f.effects.Send(t.previous.id, &message.Graft{Forest: f.id, Prune: 1 << stripe})
 		t.previous = nil
 	}
 }
 
 // revertMove returns a stripe to its previous parent. It reports false if there is none that has a route.
-func (s *Spreader) revertMove(now time.Time, f *forest, stripe int) bool {
+func (f *forest) revertMove(now time.Time, stripe int) bool {
 	t := &f.byStripe[stripe]
 	if t.previous == nil || f.latencyVia(t.previous, stripe) == message.NoRoute {
 		return false
 	}
 	f.link(t.parent).parentIn &^= 1 << stripe
-	s.setParent(f, stripe, t.previous)
+	f.setParent(stripe, t.previous)
 	t.previous = nil
 	f.unconfirmed &^= 1 << stripe
 	f.scheduleAdvertise(now)
@@ -173,7 +172,7 @@ func (s *Spreader) revertMove(now time.Time, f *forest, stripe int) bool {
 
 // displaceChild makes room for a neighbour in an early stripe, by pruning a child in the latest stripe that has one. It reports
 // whether it has done so. Each neighbour displaces few children, or it could keep all others looking for parents.
-func (s *Spreader) displaceChild(now time.Time, f *forest, stripe int, by *neighbour) bool {
+func (f *forest) displaceChild(now time.Time, stripe int, by *neighbour) bool {
 	link := f.link(by)
 	if !now.Before(link.displacedUntil) {
 		link.displaced, link.displacedUntil = 0, now.Add(displaceWindow)
@@ -191,11 +190,11 @@ func (s *Spreader) displaceChild(now time.Time, f *forest, stripe int, by *neigh
 	if t.latency-f.byStripe[stripe].latency < displaceMargin {
 		return false
 	}
-	if child := f.lastingChild(latest); s.mayLinger(child) {
-		s.linger(now, f, latest, child)
+	if child := f.lastingChild(latest); f.mayLinger(child) {
+		f.linger(now, latest, child)
 	} else {
-		s.removeChild(f, latest, child)
-		s.effects.Send(child.id, &message.Graft{Forest: f.id, Prune: 1 << latest})
+		f.removeChild(latest, child)
+		f.effects.Send(child.id, &message.Graft{Forest: f.id, Prune: 1 << latest})
 	}
 	link.displaced++
 	return true

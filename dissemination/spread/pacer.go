@@ -84,6 +84,7 @@ type relayGroup struct {
 
 // pacer sends batches to relays.
 type pacer struct {
+	*view
 	queue         []*shardBatch
 	inFlight      []*shardBatch // batches without an acknowledgement, in the order in which they were sent
 	inFlightBytes int           // size of inFlight, without lost and overdue batches
@@ -106,6 +107,7 @@ type pacer struct {
 	medianRTT  time.Duration    // median of the relays' minimums
 	lastAckAt  time.Time        // when any relay last acknowledged a batch
 	sendAt     time.Time        // when to send more; zero: after the next acknowledgement
+	scratch    []time.Duration  // buffer of medianOfRelays
 }
 
 // ackTimeout returns how much longer than the minimum round-trip time an acknowledgement may take. The relay's
@@ -162,8 +164,7 @@ func (p *pacer) release(batch *shardBatch) {
 }
 
 // sendQueued sends as many queued batches as the window and the rate allow.
-func (s *Spreader) sendQueued(now time.Time) {
-	p := &s.pacer
+func (p *pacer) sendQueued(now time.Time) {
 	p.releaseOverdue(now)
 	p.sendAt = time.Time{}
 	for len(p.queue) > 0 {
@@ -171,10 +172,10 @@ func (s *Spreader) sendQueued(now time.Time) {
 		if p.inFlightBytes > 0 && p.inFlightBytes+batch.size > p.window {
 			return
 		}
-		n := s.byID[batch.group.to] // the relay to which the group is assigned
+		n := p.byID[batch.group.to] // the relay to which the group is assigned
 		reassign := n == nil || batch.countedAt != n || n.relay.silent || batch.block.source.suspects[n.id] || !n.relay.hasRoom(batch)
 		if reassign {
-			n = s.relayFor(now, batch)
+			n = p.relayFor(now, batch)
 		}
 		if n == nil { // there is no neighbour
 			p.drop(func(*shardBatch) bool { return true })
@@ -206,8 +207,8 @@ func (s *Spreader) sendQueued(now time.Time) {
 			state.relay, state.ackedAt = n.id, time.Time{}
 			state.relays++
 		})
-		s.effects.Send(n.id, batch.msg)
-		copies := 1 + s.sendToChildren(batch, n)
+		p.effects.Send(n.id, batch.msg)
+		copies := 1 + p.sendToChildren(batch, n)
 		if batch.burst {
 			p.burstBytes += (copies - 1) * batch.size
 		}
@@ -246,13 +247,15 @@ func (p *pacer) begin(now time.Time) {
 
 // OnShardsAck handles a relay's acknowledgement.
 func (s *Spreader) OnShardsAck(now time.Time, from wire.PeerID, m *message.ShardsAck) {
-	n := s.byID[from]
-	if n == nil {
-		return
+	if n := s.byID[from]; n != nil {
+		s.pacer.onAck(now, n, m)
 	}
-	p := &s.pacer
+}
+
+// onAck removes an acknowledged batch from the window, and sends more.
+func (p *pacer) onAck(now time.Time, n *neighbour, m *message.ShardsAck) {
 	i := slices.IndexFunc(p.inFlight, func(batch *shardBatch) bool {
-		return batch.to == from && batch.msg.Part == m.Part && batch.msg.Span.First == m.First && batch.msg.ShortBlockID == m.ShortBlockID
+		return batch.to == n.id && batch.msg.Part == m.Part && batch.msg.Span.First == m.First && batch.msg.ShortBlockID == m.ShortBlockID
 	})
 	n.relay.silent = false
 	if i < 0 {
@@ -265,19 +268,19 @@ func (s *Spreader) OnShardsAck(now time.Time, from wire.PeerID, m *message.Shard
 	batch.countAt(nil)
 	took := now.Sub(batch.sent)
 	p.sample(took - batch.rtt)
-	s.measure(now, n, batch, took)
+	p.measure(now, n, batch, took)
 	batch.each(func(state *shardState) {
 		state.pending--
-		if state.relay == from {
+		if state.relay == n.id {
 			state.ackedAt = now
 		}
 	})
-	s.sendQueued(now)
+	p.sendQueued(now)
 }
 
 // measure updates the rate and the window after an acknowledgement.
-func (s *Spreader) measure(now time.Time, n *neighbour, batch *shardBatch, took time.Duration) {
-	p, r := &s.pacer, &n.relay
+func (p *pacer) measure(now time.Time, n *neighbour, batch *shardBatch, took time.Duration) {
+	r := &n.relay
 	connectionMeasures := n.latency > 0
 	if !connectionMeasures { // otherwise SetPath sets minRTT
 		if r.rttWindow == nil {
@@ -300,7 +303,7 @@ func (s *Spreader) measure(now time.Time, n *neighbour, batch *shardBatch, took 
 	if connectionMeasures { // more precise, since a shard may also be late because of other shards or packet loss
 		queueing = r.path.QueueDelay
 	}
-	s.adjustWindow(batch.size, queueing)
+	p.adjustWindow(batch.size, queueing)
 }
 
 // burstSample is the measurement of one batch of a burst.
@@ -340,19 +343,17 @@ func (p *pacer) estimateRate(ahead int, wait time.Duration) float64 {
 // adjustWindow adapts the window to the queueing delay, similar to LEDBAT (RFC 6817 §2.4). While the delay is short,
 // the window grows by the acknowledged bytes, up to the bandwidth-delay product plus a margin. If the delay is long,
 // the window shrinks by the acknowledged bytes.
-func (s *Spreader) adjustWindow(bytes int, queueing time.Duration) {
-	p := &s.pacer
+func (p *pacer) adjustWindow(bytes int, queueing time.Duration) {
 	p.queueing[p.acks%len(p.queueing)] = queueing
 	p.acks++
 	p.blockAcks++
-	sorted := p.queueing // a copy, since p.queueing is an array
-	slices.Sort(sorted[:])
-	switch median := sorted[len(sorted)/2]; {
-	case median <= targetQueueing:
-		p.medianRTT = s.medianRTT()
+	delays := p.queueing // a copy, since p.queueing is an array
+	switch usual := median(delays[:]); {
+	case usual <= targetQueueing:
+		p.medianRTT = p.medianOfRelays()
 		limit := int(p.rate * (p.medianRTT + 2*targetQueueing).Seconds())
 		p.window = max(p.window, min(p.window+bytes, limit))
-	case median > maxQueueing:
+	case usual > maxQueueing:
 		p.queuedAcks++
 		p.window = max(p.window-bytes, minWindow)
 	}
@@ -367,23 +368,20 @@ func (p *pacer) congested() bool { return p.queuedAcks > p.blockAcks/16 }
 // stillQueued reports whether shards of a block are probably still in the links' queues. A relay sends about as many
 // bytes as the producer. So after the last acknowledgement, the relays need about as much time as the producer has
 // needed until then.
-func (s *Spreader) stillQueued(now time.Time, b *entry) bool {
-	p := &s.pacer
+func (p *pacer) stillQueued(now time.Time, b *entry) bool {
 	producerTook := max(p.lastAckAt.Sub(b.firstSeen), 0)
-	return p.congested() && now.Before(p.lastAckAt.Add(producerTook+s.relayDelay()))
+	return p.congested() && now.Before(p.lastAckAt.Add(producerTook+p.relayDelay()))
 }
 
-// medianRTT returns the median of the relays' minimum round-trip times.
-func (s *Spreader) medianRTT() time.Duration {
-	rtts := s.scratch[:0]
-	for _, n := range s.peers {
+// medianOfRelays returns the median of the relays' minimum round-trip times.
+func (p *pacer) medianOfRelays() time.Duration {
+	p.scratch = p.scratch[:0]
+	for _, n := range p.peers {
 		if n.relay.rttKnown {
-			rtts = append(rtts, n.relay.minRTT)
+			p.scratch = append(p.scratch, n.relay.minRTT)
 		}
 	}
-	slices.Sort(rtts)
-	s.scratch = rtts
-	return rtts[len(rtts)/2]
+	return median(p.scratch)
 }
 
 // sendRate returns the rate at which batches are sent, in bytes per second. It is one and a quarter windows per median
@@ -402,13 +400,13 @@ func (p *pacer) sendRate() float64 {
 // silentAt returns the time from which on the relay of a batch counts as silent. A relay that has acknowledged other
 // batches in the meantime gets more time, up to maxSlowdown time-outs, because its connection may be retransmitting
 // lost packets.
-func (s *Spreader) silentAt(batch *shardBatch) time.Time {
-	base, wait := cmp.Or(batch.rtt, s.pacer.medianRTT), s.pacer.ackTimeout()
-	if s.pacer.congested() { // the batch is probably queued
+func (p *pacer) silentAt(batch *shardBatch) time.Time {
+	base, wait := cmp.Or(batch.rtt, p.medianRTT), p.ackTimeout()
+	if p.congested() { // the batch is probably queued
 		wait *= 2
 	}
 	at := batch.sent.Add(base + wait)
-	if n := s.byID[batch.to]; n != nil && n.relay.lastAckAt.After(batch.sent) {
+	if n := p.byID[batch.to]; n != nil && n.relay.lastAckAt.After(batch.sent) {
 		sinceLastAck := n.relay.lastAckAt.Add(cmp.Or(n.relay.minRTT, base) + wait)
 		at = deadline.Earliest(sinceLastAck, batch.sent.Add(base+maxSlowdown*wait))
 	}
@@ -416,16 +414,15 @@ func (s *Spreader) silentAt(batch *shardBatch) time.Time {
 }
 
 // retrySilentRelays queues the batches of silent relays again, for other relays.
-func (s *Spreader) retrySilentRelays(now time.Time) {
-	p := &s.pacer
+func (p *pacer) retrySilentRelays(now time.Time) {
 	var retries []*shardBatch
 	p.inFlight = slices.DeleteFunc(p.inFlight, func(batch *shardBatch) bool {
-		if s.silentAt(batch).After(now) {
+		if p.silentAt(batch).After(now) {
 			return false
 		}
 		p.release(batch)
 		batch.countAt(nil)
-		if n := s.byID[batch.to]; n != nil {
+		if n := p.byID[batch.to]; n != nil {
 			n.relay.silent = true
 		}
 		isExtra := batch.msg.Relay && batch.msg.Striped && !batch.group.striped    // see queueForRelays
@@ -442,12 +439,11 @@ func (s *Spreader) retrySilentRelays(now time.Time) {
 	p.queue = slices.Insert(p.queue, 0, retries...)
 }
 
-// pacerDeadline returns when the pacer has to send or resend batches; the zero time means never.
-func (s *Spreader) pacerDeadline() time.Time {
-	p := &s.pacer
+// deadline returns when the pacer has to send or resend batches; the zero time means never.
+func (p *pacer) deadline() time.Time {
 	at := p.sendAt
 	for _, batch := range p.inFlight {
-		at = deadline.Earliest(at, s.silentAt(batch))
+		at = deadline.Earliest(at, p.silentAt(batch))
 		if len(p.queue) > 0 {
 			at = deadline.Earliest(at, p.overdueAt(batch))
 		}

@@ -13,24 +13,24 @@ func hasRoom(children int) bool { return children < maxAllChildren }
 
 // maxParentIn returns in how many stripes a neighbour may be the parent if there is no other. With few neighbours, maxPerNeighbour
 // would leave stripes without a parent, and each block with little parity would need a repair. Older peers refuse more.
-func (s *Spreader) maxParentIn(n *neighbour) int {
+func (f *forest) maxParentIn(n *neighbour) int {
 	if !n.supportsForests {
 		return maxPerNeighbour
 	}
-	return s.shareOf(stripes * 3 / 2)
+	return f.shareOf(stripes * 3 / 2)
 }
 
 // maxChildIn returns in how many stripes a neighbour may be a child. It may have half as many neighbours as this peer.
-func (s *Spreader) maxChildIn(urgent bool) int {
+func (f *forest) maxChildIn(urgent bool) int {
 	if !urgent {
 		return maxPerNeighbour
 	}
-	return s.shareOf(stripes * 3)
+	return f.shareOf(stripes * 3)
 }
 
 // shareOf divides a number of stripes among the neighbours. The result is between one and three times maxPerNeighbour.
-func (s *Spreader) shareOf(total int) int {
-	return min(max(total/len(s.peers), maxPerNeighbour), 3*maxPerNeighbour)
+func (f *forest) shareOf(total int) int {
+	return min(max(total/len(f.peers), maxPerNeighbour), 3*maxPerNeighbour)
 }
 
 // isFull reports whether the neighbour is the parent in another stripe only on an urgent request.
@@ -39,54 +39,40 @@ func (l *treeLink) isFull() bool {
 }
 
 // growTrees chooses parents for the stripes that have none.
-func (s *Spreader) growTrees(now time.Time, f *forest) {
+func (f *forest) growTrees(now time.Time) {
 	f.growAt = time.Time{}
-	if s.isRootOrderer(f) || s.fullMesh() || s.cfg.PullOnly {
+	if f.isRootOrderer() || f.fullMesh() || f.cfg.PullOnly {
 		return
 	}
-	var grafts graftList
+	grafts := map[*neighbour]*message.Graft{}
 	for i := range f.byStripe {
 		if f.byStripe[i].parent != nil {
 			continue
 		}
-		parent := s.chooseParent(now, f, i)
+		parent := f.chooseParent(now, i)
 		if parent == nil {
 			continue
 		}
-		m := grafts.add(f, parent)
+		m := f.graftTo(parent, grafts)
 		m.Stripes |= 1 << i
 		m.Urgent = m.Urgent || !hasRoom(f.link(parent).children) || f.link(parent).parentIn.count() > maxPerNeighbour
 		f.link(parent).children++
 		f.awaitRefusal(now, i)
 	}
-	grafts.send(s)
 }
 
-// graftList gathers one Graft for each of some neighbours.
-type graftList struct {
-	to     []*neighbour
-	grafts []*message.Graft
-}
-
-// add returns the Graft for a neighbour.
-func (l *graftList) add(f *forest, n *neighbour) *message.Graft {
-	if i := slices.Index(l.to, n); i >= 0 {
-		return l.grafts[i]
+// graftTo returns the Graft for a neighbour, to which the caller adds stripes. It sends a new one unless sent has one.
+func (f *forest) graftTo(n *neighbour, sent map[*neighbour]*message.Graft) *message.Graft {
+	if sent[n] == nil {
+		sent[n] = &message.Graft{Forest: f.id}
+		f.effects.Send(n.id, sent[n])
 	}
-	m := &message.Graft{Forest: f.id}
-	l.to, l.grafts = append(l.to, n), append(l.grafts, m)
-	return m
-}
-
-func (l *graftList) send(s *Spreader) {
-	for i, n := range l.to {
-		s.effects.Send(n.id, l.grafts[i])
-	}
+	return sent[n]
 }
 
 // chooseParent sets the parent of a stripe that has none, and returns it. If no neighbour can be the parent yet, it
 // schedules the next attempt, and returns nil.
-func (s *Spreader) chooseParent(now time.Time, f *forest, stripe int) *neighbour {
+func (f *forest) chooseParent(now time.Time, stripe int) *neighbour {
 	t := &f.byStripe[stripe]
 	if t.feasible != message.NoRoute && now.Sub(t.feasibleSince) >= feasibleFor {
 		t.feasible = message.NoRoute
@@ -95,13 +81,13 @@ func (s *Spreader) chooseParent(now time.Time, f *forest, stripe int) *neighbour
 	if t.isStandInRoot() {
 		limit = standInLatency
 	}
-	best := s.parentFor(now, f, stripe, limit)
+	best := f.parentFor(now, stripe, limit)
 	switch {
-	case best == nil && !f.isShared() && !s.isOffered(f, stripe): // the next advertisement schedules an attempt
+	case best == nil && !f.isShared() && !f.isOffered(stripe): // the next advertisement schedules an attempt
 		return nil
 	case best == nil:
 		f.growAt = deadline.Earliest(f.growAt, now.Add(refusedFor/2))
-		if s.standIn(f, stripe) {
+		if f.standIn(stripe) {
 			f.scheduleAdvertise(now)
 		}
 		return nil
@@ -117,26 +103,26 @@ func (s *Spreader) chooseParent(now time.Time, f *forest, stripe int) *neighbour
 	if t.isStandInRoot() { // the orderer is available again, and this peer is no longer the root of any stripe
 		for i := range f.byStripe {
 			if f.byStripe[i].isStandInRoot() {
-				s.loseParent(now, f, i)
+				f.loseParent(now, i)
 			}
 		}
 	}
-	s.setParent(f, stripe, best)
+	f.setParent(stripe, best)
 	return best
 }
 
 // parentFor returns the best parent for a stripe: of the neighbours whose latency is below a limit, the neighbour from
 // which shards would arrive first. Neighbours with room for a child come before all others. It returns nil if no
 // neighbour can be the parent.
-func (s *Spreader) parentFor(now time.Time, f *forest, stripe int, limit uint8) (best *neighbour) {
+func (f *forest) parentFor(now time.Time, stripe int, limit uint8) (best *neighbour) {
 	var lowest time.Duration
-	for _, n := range s.peers {
+	for _, n := range f.peers {
 		link := f.link(n)
 		latency := link.latencies[stripe]
-		if !link.routes.has(stripe) || latency >= limit || !s.mayBeParent(now, f, n, stripe) {
+		if !link.routes.has(stripe) || latency >= limit || !f.mayBeParent(now, n, stripe) {
 			continue
 		}
-		load, random := time.Duration(link.children)*loadCost, time.Duration(s.rng.Int64N(int64(dither)))
+		load, random := time.Duration(link.children)*loadCost, time.Duration(f.rng.Int64N(int64(dither)))
 		cost := time.Duration(latency)*message.LatencyUnit + n.distance() + load + random + crowding(link.parentIn.count(), n)
 		if link.isFull() {
 			cost += time.Hour // more than any latency
@@ -155,17 +141,17 @@ func crowding(others int, parent *neighbour) time.Duration {
 }
 
 // mayBeParent reports whether this peer may ask a neighbour that advertises a stripe to be its parent.
-func (s *Spreader) mayBeParent(now time.Time, f *forest, n *neighbour, stripe int) bool {
+func (f *forest) mayBeParent(now time.Time, n *neighbour, stripe int) bool {
 	link := f.link(n)
 	if link.latencies[stripe] < minRootLatency || f.latencyVia(n, stripe) == message.NoRoute {
 		return false
 	}
 	hasRefused := link.refused.has(stripe) && link.refusedUntil.After(now)
-	isExcluded := link.excludedUntil > s.height() || link.expiring.has(stripe) || link.parentIn.count() >= s.maxParentIn(n)
+	isExcluded := link.excludedUntil > f.height() || link.expiring.has(stripe) || link.parentIn.count() >= f.maxParentIn(n)
 	return !hasRefused && !isExcluded && !link.childIn.has(stripe) && n.id != f.root // the orderer itself chooses its children
 }
 
 // isOffered reports whether any neighbour advertises a route in a stripe.
-func (s *Spreader) isOffered(f *forest, stripe int) bool {
-	return slices.ContainsFunc(s.peers, func(n *neighbour) bool { return f.link(n).routes.has(stripe) })
+func (f *forest) isOffered(stripe int) bool {
+	return slices.ContainsFunc(f.peers, func(n *neighbour) bool { return f.link(n).routes.has(stripe) })
 }

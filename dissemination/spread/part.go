@@ -157,7 +157,7 @@ type entry struct {
 	relayedBytes  int  // see spendShare
 	isPrivate     bool // see KeepPrivate
 
-	bundleVotes int // number of new shards that were bundles, minus the number of others (stream.go)
+	bundleVotes int // positive if most new shards arrived in bundles (stream.go)
 
 	completePeers map[wire.PeerID]bool // neighbours that have the whole block
 	announcers    []wire.PeerID        // neighbours that announced the block before they had completed it, in order of arrival
@@ -258,7 +258,7 @@ func (b *entry) dropPeer(p wire.PeerID) {
 	delete(b.completePeers, p)
 	b.announcers = slices.DeleteFunc(b.announcers, func(q wire.PeerID) bool { return q == p })
 	b.retry.open = slices.DeleteFunc(b.retry.open, func(req *request) bool { return req.to == p })
-	b.pending = slices.DeleteFunc(b.pending, func(waiting *pendingRequest) bool { return waiting.peer == p })
+	b.pending = slices.DeleteFunc(b.pending, func(waiting *pendingRequest) bool { return waiting.from.id == p })
 }
 
 func (b *entry) deadline() time.Time {

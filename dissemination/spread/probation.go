@@ -23,6 +23,14 @@ const (
 	maxProbeInterval = 64
 )
 
+// meshRelays decides on which relays the blocks of this peer depend in a full mesh: see also reach.go.
+type meshRelays struct {
+	*view
+	pacer            *pacer
+	hasProduced      bool   // this peer has sent a block of its own to relays
+	ignoreReachUntil uint64 // see rateLeavingOut
+}
+
 // probation is the state of a relay on probation.
 type probation struct {
 	hasWithheld bool   // suspectRelays has excluded the relay
@@ -38,17 +46,17 @@ type probe struct {
 }
 
 // withoutProbation returns the relays for a cold block: those that are not on probation, if they can carry it.
-func (s *Spreader) withoutProbation(relays []wire.PeerID, bodyBytes int) []wire.PeerID {
+func (r *meshRelays) withoutProbation(relays []wire.PeerID, bodyBytes int) []wire.PeerID {
 	without := func(leftOut func(*probation) bool) []wire.PeerID {
 		return slices.DeleteFunc(slices.Clone(relays), func(p wire.PeerID) bool {
-			n := s.byID[p]
+			n := r.byID[p]
 			return n == nil || n.relay.probation != nil && leftOut(n.relay.probation)
 		})
 	}
 	takes := func(relays int) time.Duration { // each relay sends its share to all peers
-		return time.Duration(float64(bodyBytes) * float64(len(s.peers)) / float64(relays) / s.pacer.rate * float64(time.Second))
+		return time.Duration(float64(bodyBytes) * float64(len(r.peers)) / float64(relays) / r.pacer.rate * float64(time.Second))
 	}
-	isResponsive := func(p wire.PeerID) bool { return !s.byID[p].relay.silent }
+	isResponsive := func(p wire.PeerID) bool { return !r.byID[p].relay.silent }
 	if rest := without(func(*probation) bool { return true }); slices.ContainsFunc(rest, isResponsive) && takes(len(rest))-takes(len(relays)) <= maxProbationCost {
 		return rest
 	}
@@ -59,9 +67,9 @@ func (s *Spreader) withoutProbation(relays []wire.PeerID, bodyBytes int) []wire.
 }
 
 // queueProbes queues the probes that are due, as parity leaves from first on. It returns their number.
-func (s *Spreader) queueProbes(b *entry, first int) int {
+func (r *meshRelays) queueProbes(b *entry, first int) int {
 	source := b.source
-	for _, n := range s.peers {
+	for _, n := range r.peers {
 		state, leaf := n.relay.probation, first+len(source.probes)
 		if len(source.probes) == maxProbes || leaf >= b.body.geometry.Leaves() {
 			break
@@ -75,22 +83,22 @@ func (s *Spreader) queueProbes(b *entry, first int) int {
 		m := b.shardsOf(message.PartBody, coding.Span{First: leaf, Leaves: 1})
 		m.Relay = true
 		group := &relayGroup{probed: n.id}
-		group.batches = []*shardBatch{{block: b, msg: m, group: group, size: message.Size(m)}}
-		s.enqueue(group.batches...)
+		group.add(b, m)
+		r.pacer.enqueue(group)
 	}
 	return len(source.probes)
 }
 
 // witnessProbes handles a peer's first report on a block, which lists the leaves that it lacks. Later reports follow repairs. A
 // probation ends on the word of a relay that is not on probation, or of most neighbours.
-func (s *Spreader) witnessProbes(source *sourceBlock, from *neighbour, lacks []message.Run) {
+func (r *meshRelays) witnessProbes(source *sourceBlock, from *neighbour, lacks []message.Run) {
 	for i := range source.probes {
 		p := &source.probes[i]
-		isLacked := slices.ContainsFunc(lacks, func(r message.Run) bool { return r.First <= p.leaf && p.leaf-r.First < r.Count })
+		isLacked := slices.ContainsFunc(lacks, func(run message.Run) bool { return run.First <= p.leaf && p.leaf-run.First < run.Count })
 		if state := &source.body.leaves[p.leaf]; isLacked || from == p.relay || state.relays != 1 || source.suspects[p.relay.id] {
 			continue
 		}
-		if p.witnesses++; from.relay.probation == nil || 2*p.witnesses >= len(s.peers) {
+		if p.witnesses++; from.relay.probation == nil || 2*p.witnesses >= len(r.peers) {
 			p.relay.relay.probation = nil
 		}
 	}
@@ -99,9 +107,9 @@ func (s *Spreader) witnessProbes(source *sourceBlock, from *neighbour, lacks []m
 // doubtRelays puts the relays of a cold block on probation whose leaves all reporting peers lack. It needs less evidence than
 // suspectRelays, since an honest relay loses nothing but a turn. But one peer that has a leaf, or has completed the block,
 // speaks for the relay. So false reports do not suffice.
-func (s *Spreader) doubtRelays(now time.Time, b *entry) {
+func (r *meshRelays) doubtRelays(now time.Time, b *entry) {
 	source, progress := b.source, b.source.body
-	if !s.fullMesh() || !b.isCold() || len(source.completedAfter) > 0 || now.Sub(b.firstSeen) < firstReportAfter+s.pacer.medianRTT {
+	if !r.fullMesh() || !b.isCold() || len(source.completedAfter) > 0 || now.Sub(b.firstSeen) < firstReportAfter+r.pacer.medianRTT {
 		return
 	}
 	missing := progress.missingCounts()
@@ -115,17 +123,17 @@ func (s *Spreader) doubtRelays(now time.Time, b *entry) {
 		if own := progress.reports[state.relay]; own != nil && !own.missing.has(leaf) {
 			others--
 		}
-		isOverdue := !state.ackedAt.IsZero() && now.Sub(state.ackedAt) > s.pacer.medianRTT+minAckSlack
+		isOverdue := !state.ackedAt.IsZero() && now.Sub(state.ackedAt) > r.pacer.medianRTT+minAckSlack
 		if missing[leaf] < others {
 			doubted[state.relay] = false
 		} else if _, judged := doubted[state.relay]; !judged && isOverdue && others > 0 {
 			doubted[state.relay] = true
 		}
 	}
-	for _, n := range s.peers {
+	for _, n := range r.peers {
 		if doubted[n.id] && n.relay.probation == nil {
 			n.relay.probation = &probation{}
 		}
 	}
-	source.relays = s.withoutProbation(source.relays, b.block.BodyBytes) // for the additional leaves of this block
+	source.relays = r.withoutProbation(source.relays, b.block.BodyBytes) // for the additional leaves of this block
 }

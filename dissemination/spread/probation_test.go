@@ -83,7 +83,7 @@ func TestProbationYieldsToLargeBlocks(t *testing.T) {
 	for _, p := range names(10) {
 		s.PeerUp(at(1500), p)
 	}
-	if small, large := s.withoutProbation(names(10), 20_000), s.withoutProbation(names(10), 1<<20); len(small) != 1 || len(large) != 10 {
+	if small, large := s.sender.mesh.withoutProbation(names(10), 20_000), s.sender.mesh.withoutProbation(names(10), 1<<20); len(small) != 1 || len(large) != 10 {
 		t.Errorf("a small block has the relays %v, and a large one %v", small, large)
 	}
 }

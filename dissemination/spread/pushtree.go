@@ -1,7 +1,6 @@
 package spread
 
 import (
-	"slices"
 	"time"
 
 	"grapevine/dissemination/message"
@@ -22,24 +21,23 @@ func (s *Spreader) PushTree(d message.Block, isOwn bool) (PushTree, bool) {
 	f := s.forestFor(d.Signer)
 	stripe := d.ShortID() % stripes
 	t := &f.byStripe[stripe]
-	if s.fullMesh() || len(s.peers) == 0 || isOwn && (!s.isRootOrderer(f) || len(t.children) == 0) {
+	if s.fullMesh() || len(s.peers) == 0 || isOwn && (!f.isRootOrderer() || len(t.children) == 0) {
 		return PushTree{}, false
 	}
 	var tree PushTree
 	if t.parent != nil {
 		tree.Parent = t.parent.id
 	}
-	for n := range s.receivers(f, int(stripe)) {
+	for n := range f.receivers(int(stripe)) {
 		tree.Children = append(tree.Children, n.id)
 	}
-	for n := range s.receivers(f, int(stripe+stripes/2+1)%stripes) { // adjacent stripes often have the same parents
+	for n := range f.receivers(int(stripe+stripes/2+1) % stripes) { // adjacent stripes often have the same parents
 		tree.Backups = append(tree.Backups, n.id)
 	}
 	delays := make([]time.Duration, len(s.peers))
 	for i, n := range s.peers {
 		delays[i] = n.distance()
 	}
-	slices.Sort(delays)
-	tree.Delay = delays[len(delays)/2]
+	tree.Delay = median(delays)
 	return tree, true
 }

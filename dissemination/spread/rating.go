@@ -1,6 +1,8 @@
 package spread
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"grapevine/p2p/wire"
@@ -29,19 +31,21 @@ const (
 // settleTime is how long reports on a block are expected, unless all neighbours have completed it (a guess).
 const settleTime = 750 * time.Millisecond
 
-// rateSettled evaluates this peer's blocks on which no more reports are expected. The last ones may still be under way.
-func (s *Spreader) rateSettled(now time.Time) {
+// rateSettled evaluates this peer's blocks on which no more reports are expected. The last ones may still be under way. It then releases
+// the state that is no longer needed.
+func (s *sender) rateSettled(now time.Time) {
 	for _, b := range s.byHeight {
 		if b.source != nil && !b.source.isRated && (len(b.source.completedAfter) >= len(s.peers) || now.Sub(b.firstSeen) >= settleTime) {
 			b.source.isRated = true
 			s.rateRelays(b)
-			s.rateLeavingOut(b)
+			s.mesh.rateLeavingOut(b)
 		}
 	}
+	s.dropOldSources()
 }
 
 // rateRelays estimates from a block of this peer how many shards are lost, and which relays are slow.
-func (s *Spreader) rateRelays(b *entry) {
+func (s *sender) rateRelays(b *entry) {
 	source := b.source
 	for _, n := range s.peers {
 		reported := b.completePeers[n.id] || source.list.reports[n.id] != nil || source.body.reports[n.id] != nil
@@ -59,13 +63,14 @@ func (s *Spreader) rateRelays(b *entry) {
 		lossShare = max(lossShare, lossCover*(s.linkLoss()-queueLoss))
 	}
 	s.model.lossShare = min(max(lossShare, minLossShare), maxLossShare)
-	if float64(len(source.completedAfter)) < minReports*float64(len(s.peers)) {
+	if len(s.peers) == 0 || float64(len(source.completedAfter)) < minReports*float64(len(s.peers)) {
 		return
 	}
+	usual := median(slices.Collect(maps.Values(source.completedAfter)))
 	for _, n := range s.peers { // a peer that completes blocks much later than others also relays shards late
-		if !source.suspects[n.id] && source.completedAfter[n.id] > slowFactor*source.medianCompletion()+slowMargin {
+		if !source.suspects[n.id] && source.completedAfter[n.id] > slowFactor*usual+slowMargin {
 			source.suspects[n.id] = true
-			s.excludeRelay(n, b.block.Height)
+			n.excludeRelay(b.block.Height)
 		}
 	}
 	sentTo, lateFrom := map[wire.PeerID]int{}, map[wire.PeerID]int{} // leaves sent to each relay; how often they were late at a peer
@@ -78,23 +83,18 @@ func (s *Spreader) rateRelays(b *entry) {
 			late += state.latePeers
 		}
 	}
-	isSlow := func(p wire.PeerID) bool {
-		return sentTo[p] > 0 && float64(lateFrom[p]) > slowShare*float64(sentTo[p]*len(source.completedAfter))
+	isSlow := func(n *neighbour) bool {
+		return sentTo[n.id] > 0 && float64(lateFrom[n.id]) > slowShare*float64(sentTo[n.id]*len(source.completedAfter))
 	}
-	slow := 0 // number of slow relays
-	for _, n := range s.peers {
-		if isSlow(n.id) {
-			slow++
-		}
-	}
+	slow := len(s.idsOf(isSlow))
 	if float64(late) > maxLateShare*float64(sent*len(source.completedAfter)) || slow > len(s.peers)/4 {
 		return // most peers did not need all shards, so that late shards do not show which relays are slow
 	}
 	for _, n := range s.peers {
 		switch {
 		case sentTo[n.id] == 0 || source.suspects[n.id]:
-		case isSlow(n.id):
-			s.excludeRelay(n, b.block.Height)
+		case isSlow(n):
+			n.excludeRelay(b.block.Height)
 		default:
 			n.slowBlocks = 0
 		}

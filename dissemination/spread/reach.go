@@ -27,35 +27,27 @@ func (s *Spreader) SetKnownMembers(known int) {
 	}
 }
 
-// noteReach records a neighbour's report, and reports whether the message is one.
-func (s *Spreader) noteReach(from wire.PeerID, m *message.Stripes) bool {
-	if n := s.byID[from]; n != nil && m.Forest == math.MaxUint64 {
-		n.reach = m.Children
-	}
-	return m.Forest == math.MaxUint64
-}
-
 // leaveOutPartial removes the relays of a block that reach less than seven eighths of this peer's neighbours. Several relays must remain,
 // and enough to carry the block within their shares, so that a member gains little by concealing its firewall.
-func (s *Spreader) leaveOutPartial(b *entry) {
+func (r *meshRelays) leaveOutPartial(b *entry) {
 	var rest, partial []wire.PeerID
 	for _, p := range b.source.relays {
-		if reach := s.byID[p].reach; reach > 0 && 8*reach < 7*len(s.peers) {
+		if reach := r.byID[p].reach; reach > 0 && 8*reach < 7*len(r.peers) {
 			partial = append(partial, p)
 		} else {
 			rest = append(rest, p)
 		}
 	}
-	if s.fullMesh() && b.block.Height >= s.ignoreReachUntil && len(rest) > 1 && relayShares*len(rest) > len(s.peers) {
+	if r.fullMesh() && b.block.Height >= r.ignoreReachUntil && len(rest) > 1 && relayShares*len(rest) > len(r.peers) {
 		b.source.relays, b.source.leftOut = rest, partial
 	}
 }
 
 // rateLeavingOut makes all neighbours relays again if most of those that were left out have not completed a block in time. Faulty
 // members can make honest ones report a firewall, by refusing their connections, and then withhold all shards.
-func (s *Spreader) rateLeavingOut(b *entry) {
+func (r *meshRelays) rateLeavingOut(b *entry) {
 	late := slices.DeleteFunc(slices.Clone(b.source.leftOut), func(p wire.PeerID) bool { return b.completePeers[p] })
 	if 2*len(late) > len(b.source.leftOut) {
-		s.ignoreReachUntil = b.block.Height + maxSlowBlocks
+		r.ignoreReachUntil = b.block.Height + maxSlowBlocks
 	}
 }

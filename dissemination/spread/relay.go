@@ -1,7 +1,6 @@
 package spread
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -84,7 +83,7 @@ func (r *relayState) hasRoom(batch *shardBatch) bool {
 
 // relays returns the neighbours that relay a block, in random order. If most neighbours are slow, slow neighbours are relays, too,
 // except those that withhold shards. If all neighbours withhold shards, all neighbours are relays.
-func (s *Spreader) relays(height uint64) []wire.PeerID {
+func (s *sender) relays(height uint64) []wire.PeerID {
 	if fast := s.shuffled(func(n *neighbour) bool { return n.slowUntil <= height }); 2*len(fast) >= len(s.peers) {
 		return fast
 	}
@@ -94,31 +93,21 @@ func (s *Spreader) relays(height uint64) []wire.PeerID {
 	return s.shuffled(func(*neighbour) bool { return true })
 }
 
-// shuffled returns the neighbours that pass a filter, in random order.
-func (s *Spreader) shuffled(pass func(*neighbour) bool) (out []wire.PeerID) {
-	for _, i := range s.rng.Perm(len(s.peers)) {
-		if n := s.peers[i]; pass(n) {
-			out = append(out, n.id)
-		}
-	}
-	return out
-}
-
 // relayFor returns the relay for a batch. In stripes, this is the peer at which the batch enters the tree of its
 // stripe. The result is nil if there is no neighbour.
-func (s *Spreader) relayFor(now time.Time, batch *shardBatch) *neighbour {
+func (p *pacer) relayFor(now time.Time, batch *shardBatch) *neighbour {
 	f := batch.block.forest
-	switch probed := s.byID[batch.group.probed]; {
+	switch probed := p.byID[batch.group.probed]; {
 	case probed != nil:
 		return probed
 	case !batch.group.striped:
-		return s.nextRelay(batch)
-	case !s.isRootOrderer(f) && !f.byStripe[batch.group.stripe].isStandInRoot(): // another peer is the root of the stripe
-		return s.entryPoint(batch)
+		return p.nextRelay(batch)
+	case !f.isRootOrderer() && !f.byStripe[batch.group.stripe].isStandInRoot(): // another peer is the root of the stripe
+		return p.entryPoint(batch)
 	}
 	t := &f.byStripe[batch.group.stripe]
 	if len(t.children) == 0 || t.children[0].relay.silent || batch.block.source.suspects[t.children[0].id] {
-		s.assignStripes(now, f)
+		f.assignStripes(now)
 	}
 	if len(t.children) == 0 {
 		return nil
@@ -128,42 +117,36 @@ func (s *Spreader) relayFor(now time.Time, batch *shardBatch) *neighbour {
 
 // nextRelay returns the relay for a batch in a full mesh. It prefers relays that acknowledge shards, then relays that
 // have not had their share, then those that have room, then the relay with the fewest bytes in flight, then the next relay in the block's order.
-func (s *Spreader) nextRelay(batch *shardBatch) (best *neighbour) {
+func (p *pacer) nextRelay(batch *shardBatch) (best *neighbour) {
 	source := batch.block.source
 	for i := range source.relays {
-		n := s.byID[source.relays[(source.nextRelay+i)%len(source.relays)]]
-		if n != nil && (best == nil || s.cmpRelay(n, best, batch) < 0) {
+		n := p.byID[source.relays[(source.nextRelay+i)%len(source.relays)]]
+		if n != nil && (best == nil || p.isBetterRelay(n, best, batch)) {
 			best = n
 		}
 	}
 	return best
 }
 
-// cmpRelay is negative if a is a better relay for a batch than b.
-func (s *Spreader) cmpRelay(a, b *neighbour, batch *shardBatch) int {
-	better := func(a, b bool) int { // true is better than false
-		switch {
-		case a == b:
-			return 0
-		case a:
-			return -1
-		}
-		return 1
+// isBetterRelay reports whether a is a better relay for a batch than b.
+func (p *pacer) isBetterRelay(a, b *neighbour, batch *shardBatch) bool {
+	switch {
+	case a.relay.silent != b.relay.silent:
+		return b.relay.silent
+	case p.hasShare(a, batch) != p.hasShare(b, batch):
+		return p.hasShare(a, batch)
+	case a.relay.hasRoom(batch) != b.relay.hasRoom(batch):
+		return a.relay.hasRoom(batch)
 	}
-	return cmp.Or(
-		better(!a.relay.silent, !b.relay.silent),
-		better(s.hasShare(a, batch), s.hasShare(b, batch)),
-		better(a.relay.hasRoom(batch), b.relay.hasRoom(batch)),
-		a.relay.inFlightBytes-b.relay.inFlightBytes,
-	)
+	return a.relay.inFlightBytes < b.relay.inFlightBytes
 }
 
 // overdueAtRelays returns, for each leaf, the number of relays whose acknowledgement of the leaf is overdue. If many
 // relays are overdue, the network is slow, and the result is nil.
-func (s *Spreader) overdueAtRelays(now time.Time, b *entry, part message.Part) map[int]int {
-	s.pacer.releaseOverdue(now)
+func (p *pacer) overdueAtRelays(now time.Time, b *entry, part message.Part) map[int]int {
+	p.releaseOverdue(now)
 	late, relays := map[int]int{}, map[wire.PeerID]bool{}
-	for _, batch := range s.pacer.inFlight {
+	for _, batch := range p.inFlight {
 		if batch.outsideWindow && batch.block == b && batch.msg.Part == part {
 			relays[batch.to] = true
 			for i := range batch.msg.Span.Leaves {
@@ -178,14 +161,14 @@ func (s *Spreader) overdueAtRelays(now time.Time, b *entry, part message.Part) m
 }
 
 // excludeRelay excludes a relay for some blocks. The number of blocks doubles each time.
-func (s *Spreader) excludeRelay(n *neighbour, height uint64) {
+func (n *neighbour) excludeRelay(height uint64) {
 	n.slowBlocks = min(max(2*n.slowBlocks, minSlowBlocks), maxSlowBlocks)
 	n.slowUntil = height + uint64(n.slowBlocks)
 }
 
 // linkLoss returns the share of bytes that a connection has lost since the last call, as the median of all
 // connections. Connections to dead peers lose all bytes, but do not distort a median.
-func (s *Spreader) linkLoss() float64 {
+func (s *sender) linkLoss() float64 {
 	var shares []float64
 	for _, n := range s.peers {
 		r := &n.relay
@@ -197,8 +180,7 @@ func (s *Spreader) linkLoss() float64 {
 	if len(shares) == 0 {
 		return 0
 	}
-	slices.Sort(shares)
-	return shares[len(shares)/2]
+	return median(shares)
 }
 
 // minSentForLoss is the minimum number of sent bytes for an estimate of a connection's loss (a guess: several

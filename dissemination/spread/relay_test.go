@@ -132,9 +132,9 @@ func TestRelaysWithFullLinksGetMoreTime(t *testing.T) {
 	run(s, 0, 50)
 	x := s.pacer.inFlight[0]
 	s.pacer.blockAcks = 100
-	free := s.silentAt(x)
+	free := s.pacer.silentAt(x)
 	s.pacer.queuedAcks = 50
-	if full := s.silentAt(x); full.Sub(x.sent) != 2*free.Sub(x.sent) { // the relay's round-trip time is still unknown
+	if full := s.pacer.silentAt(x); full.Sub(x.sent) != 2*free.Sub(x.sent) { // the relay's round-trip time is still unknown
 		t.Errorf("a relay counts as silent after %v, and if links are full after %v, want twice that", free.Sub(x.sent), full.Sub(x.sent))
 	}
 }

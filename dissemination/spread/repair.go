@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"grapevine/dissemination/deadline"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -71,12 +70,12 @@ type neighbourLeaves struct {
 }
 
 // noteStripe updates the state of a stripe when a shard of it arrives.
-func (s *Spreader) noteStripe(now time.Time, b *entry, from *neighbour, m *message.Shards) {
+func (q *requester) noteStripe(now time.Time, b *entry, from *neighbour, m *message.Shards) {
 	r, stripe := &b.repair, b.stripeOfMessage(m, m.Span.First)
 	if len(r.needs) > 0 && r.announceAt.IsZero() {
 		r.announceAt = now.Add(availableDelay)
 	}
-	if s.fullMesh() {
+	if q.fullMesh() {
 		return
 	}
 	if r.firstShardAt.IsZero() {
@@ -87,14 +86,14 @@ func (s *Spreader) noteStripe(now time.Time, b *entry, from *neighbour, m *messa
 	}
 	fromParent := b.forest.byStripe[stripe].parent == from && m.Striped
 	if fromParent && r.fromParent[stripe] { // the time between two shards from the parent is typical, while repaired shards are late
-		interval := min(now.Sub(r.lastShardAt[stripe]), 3*s.stripeInterval)
-		s.stripeInterval += (interval - s.stripeInterval) / 16
+		interval := min(now.Sub(r.lastShardAt[stripe]), 3*q.stripeInterval)
+		q.stripeInterval += (interval - q.stripeInterval) / 16
 	}
 	r.lastShardAt[stripe], r.fromParent[stripe] = now, fromParent
 }
 
 // overdueAt returns when a stripe's next shard is overdue.
-func (s *Spreader) overdueAt(b *entry, stripe int) time.Time {
+func (q *requester) overdueAt(b *entry, stripe int) time.Time {
 	r, t := &b.repair, &b.forest.byStripe[stripe]
 	last := r.lastShardAt[stripe]
 	switch {
@@ -106,23 +105,23 @@ func (s *Spreader) overdueAt(b *entry, stripe int) time.Time {
 	default: // expect it as much later than the first shard of the block as the latencies differ
 		last = r.firstShardAt.Add(time.Duration(max(int(t.latency)-int(r.firstLatency), 0)) * message.LatencyUnit)
 	}
-	return last.Add(minOverdue + 2*s.stripeInterval)
+	return last.Add(minOverdue + 2*q.stripeInterval)
 }
 
 // overdue returns when the next shard of each stripe is overdue.
-func (s *Spreader) overdue(b *entry) (at [stripes]time.Time) {
-	allOverdue := b.pace.lastAt.Add(minOverdue + s.stripeInterval) // after a pause in all stripes, all of them are overdue
-	if s.fullMesh() {
+func (q *requester) overdue(b *entry) (at [stripes]time.Time) {
+	allOverdue := b.pace.lastAt.Add(minOverdue + q.stripeInterval) // after a pause in all stripes, all of them are overdue
+	if q.fullMesh() {
 		allOverdue = b.pace.lastAt.Add(b.silence())
 	}
 	for i := range at {
 		switch {
-		case s.fullMesh():
+		case q.fullMesh():
 			at[i] = allOverdue
 		case b.repair.firstShardAt.IsZero() || b.isBundled(): // a stripe has about one bundle, so a pause of a hop is usual
-			at[i] = s.overdueAt(b, i)
+			at[i] = q.overdueAt(b, i)
 		default:
-			at[i] = deadline.Earliest(s.overdueAt(b, i), allOverdue)
+			at[i] = deadline.Earliest(q.overdueAt(b, i), allOverdue)
 		}
 	}
 	return at
@@ -130,12 +129,12 @@ func (s *Spreader) overdue(b *entry) (at [stripes]time.Time) {
 
 // repairBlock looks for overdue leaves of a part, and reports or requests them. If it returns false, requestMissing
 // has to request the missing leaves itself.
-func (s *Spreader) repairBlock(now time.Time, b *entry, c *codedPart) (done bool) {
+func (q *requester) repairBlock(now time.Time, b *entry, c *codedPart) (done bool) {
 	if b.planned == 0 || b.repair.rounds > maxRepairRounds {
 		return false
 	}
 	requested, missing := b.requested(c)
-	due := s.overdue(b)
+	due := q.overdue(b)
 	var notDue, expected stripeSet // expected: those of notDue of which leaves are missing
 	for stripe, at := range due {
 		if at.After(now) {
@@ -161,8 +160,8 @@ func (s *Spreader) repairBlock(now time.Time, b *entry, c *codedPart) (done bool
 			b.retry.checkAt = deadline.Earliest(b.retry.checkAt, at)
 		}
 	}
-	if s.fullMesh() || b.repair.rounds > 0 { // the producer gets more reports than the neighbours, since only the producer can find relays that withhold shards
-		s.reportMissing(now, b, c)
+	if q.fullMesh() || b.repair.rounds > 0 { // the producer gets more reports than the neighbours, since only the producer can find relays that withhold shards
+		q.reportMissing(now, b, c)
 	}
 	if missing <= 0 {
 		return true
@@ -170,7 +169,7 @@ func (s *Spreader) repairBlock(now time.Time, b *entry, c *codedPart) (done bool
 	missingSymbols := missing
 	if len(overdue) == 0 { // the planned leaves are not enough
 		overdue = c.chooseLeaves(requested, missing)
-		if s.fullMesh() && s.requestEarly(now, b, c, overdue) {
+		if q.fullMesh() && q.requestEarly(now, b, c, overdue) {
 			return true
 		}
 	}
@@ -183,7 +182,7 @@ func (s *Spreader) repairBlock(now time.Time, b *entry, c *codedPart) (done bool
 		if b.retry.timeouts > 0 { // some neighbours do not send the leaves that they offer, so that more leaves are requested than are missing
 			missing += missing / 2
 		}
-		if overdue, missing = s.requestOffered(now, b, c, overdue, missing); missing <= 0 {
+		if overdue, missing = q.requestOffered(now, b, c, overdue, missing); missing <= 0 {
 			return true
 		}
 		slices.Sort(overdue)
@@ -191,20 +190,20 @@ func (s *Spreader) repairBlock(now time.Time, b *entry, c *codedPart) (done bool
 	if len(overdue) == 0 { // everything has been requested
 		return len(b.retry.open) > 0
 	}
-	if b.repair.rounds == 0 || !now.Before(s.nextMissingAt(b)) {
-		s.sendMissing(now, b, c.part, missingSymbols, overdue)
+	if b.repair.rounds == 0 || !now.Before(q.nextMissingAt(b)) {
+		q.sendMissing(now, b, c.part, missingSymbols, overdue)
 	}
-	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, s.nextMissingAt(b), now.Add(recheckInterval))
+	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, q.nextMissingAt(b), now.Add(recheckInterval))
 	return true
 }
 
 // requestOffered requests leaves that neighbours have offered. It begins with the leaves that the fewest neighbours
 // offer, and distributes the requests evenly among the neighbours. It returns the leaves that it has not requested,
 // and the number of symbols that are still missing.
-func (s *Spreader) requestOffered(now time.Time, b *entry, c *codedPart, leaves []int, missing int) ([]int, int) {
+func (q *requester) requestOffered(now time.Time, b *entry, c *codedPart, leaves []int, missing int) ([]int, int) {
 	r := &b.repair
 	holders := map[int][]*neighbourLeaves{}
-	for _, i := range s.rng.Perm(len(r.offers)) { // in random order, so that not all peers ask the same neighbours
+	for _, i := range q.rng.Perm(len(r.offers)) { // in random order, so that not all peers ask the same neighbours
 		if o := &r.offers[i]; o.part == c.part {
 			for _, leaf := range leaves {
 				if o.leaves.has(leaf) {
@@ -242,11 +241,11 @@ func (s *Spreader) requestOffered(now time.Time, b *entry, c *codedPart, leaves 
 			requested.add(leaf)
 			o.leaves.remove(leaf)
 		}
-		s.cautiousUntil = now.Add(cautionTime)
-		req := s.sendRequest(now, b, c, o.from.id, share)
-		req.timeout = 2*o.from.distance() + max(offerTimeout, s.answerRTT.upperBound())
+		q.cautiousUntil = now.Add(cautionTime)
+		req := q.sendRequest(now, b, c, o.from.id, share)
+		req.timeout = 2*o.from.distance() + max(offerTimeout, q.answerRTT.upperBound())
 		req.deadline = now.Add(req.timeout)
-		s.regraft(now, b, o.from, c.part, share)
+		q.regraft(now, b, o.from, c.part, share)
 	}
 	return slices.DeleteFunc(leaves, requested.has), missing
 }
@@ -263,49 +262,46 @@ func (b *entry) better(x, y *neighbourLeaves, difference int) bool {
 
 // regraft makes a neighbour the parent in the stripes of some leaves. The leaves are overdue, and the neighbour has
 // offered them.
-func (s *Spreader) regraft(now time.Time, b *entry, n *neighbour, part message.Part, leaves []int) {
+func (q *requester) regraft(now time.Time, b *entry, n *neighbour, part message.Part, leaves []int) {
 	m := &message.Graft{Forest: b.forest.id}
 	for _, leaf := range leaves {
 		i := b.stripeOf(part, leaf)
 		canBeParent := !b.forest.link(n).expiring.has(i) && !b.forest.link(n).childIn.has(i) && b.forest.link(n).advertised && hasRoom(b.forest.link(n).children) && b.forest.latencyVia(n, i) != message.NoRoute
-		if s.fullMesh() || b.forest.byStripe[i].parent == n || !canBeParent || s.overdueAt(b, i).After(now) {
+		if q.fullMesh() || b.forest.byStripe[i].parent == n || !canBeParent || q.overdueAt(b, i).After(now) {
 			continue
 		}
 		if p := b.forest.byStripe[i].parent; p != nil && p.id != b.forest.root {
 			b.repair.noteOverdue(p)
 		}
-		s.pruneParent(now, b.forest, i)
-		s.setParent(b.forest, i, n)
+		b.forest.pruneParent(now, i)
+		b.forest.setParent(i, n)
 		b.repair.lastShardAt[i], b.repair.fromParent[i] = now, false
 		m.Stripes |= 1 << i
 		b.forest.awaitRefusal(now, i)
 	}
 	if m.Stripes != 0 {
-		s.effects.Send(n.id, m)
+		q.effects.Send(n.id, m)
 	}
 }
 
 // nextMissingAt returns when the next MissingShards may be sent.
-func (s *Spreader) nextMissingAt(b *entry) time.Time {
-	return s.nextReport(b, b.repair.sentAt, missingInterval<<min(b.repair.rounds-1, 2))
+func (q *requester) nextMissingAt(b *entry) time.Time {
+	return q.nextReport(b, b.repair.sentAt, missingInterval<<min(b.repair.rounds-1, 2))
 }
 
 // sendMissing sends MissingShards to the neighbours that have sent shards of the block. If they are few, or have not helped,
 // it sends MissingShards to all neighbours.
-func (s *Spreader) sendMissing(now time.Time, b *entry, part message.Part, missingSymbols int, leaves []int) {
+func (q *requester) sendMissing(now time.Time, b *entry, part message.Part, missingSymbols int, leaves []int) {
 	r := &b.repair
 	r.sentAt = now
 	r.rounds++
 	m := b.missingShards(part, missingSymbols, slices.Values(leaves))
-	s.stats.RepairRequests++
-	to := s.neighboursIn(&s.shared)
-	proven := slices.DeleteFunc(slices.Clone(to), func(p wire.PeerID) bool { return b.stats.senders[p] == 0 })
-	if len(proven) >= minProven && r.rounds <= provenRounds {
-		to = proven
+	q.stats.RepairRequests++
+	to := q.idsOf(func(n *neighbour) bool { return b.stats.senders[n.id] > 0 })
+	if len(to) < minProven || r.rounds > provenRounds {
+		to = q.idsOf(func(*neighbour) bool { return true })
 	}
-	if len(to) > 0 {
-		s.effects.Add(effect.Send{To: to, Msg: m})
-	}
+	q.sendAll(to, m)
 }
 
 // missingShards returns a MissingShards message for some leaves. MissingSymbols is the number of symbols that this
@@ -321,7 +317,7 @@ func (s *Spreader) OnMissingShards(now time.Time, from wire.PeerID, m *message.M
 		return
 	}
 	if b.source != nil && b.planned > 0 { // the producer makes no offers: it sends leaves that many peers lack to relays
-		s.onSourceReport(now, b, from, m)
+		s.sender.onSourceReport(now, b, from, m)
 		return
 	}
 	need := neighbourLeaves{n, m.Part, bitsetOf(m.Leaves, b.part(m.Part).geometry.Leaves())}
@@ -336,20 +332,17 @@ func (s *Spreader) OnMissingShards(now time.Time, from wire.PeerID, m *message.M
 // reports whether no needed leaf is left.
 func (s *Spreader) sendAvailable(b *entry, need neighbourLeaves) (all bool) {
 	c := b.part(need.part)
-	all = true
 	m := &message.AvailableShards{ShortBlockID: b.block.ShortID(), Part: need.part}
 	need.leaves.each(func(leaf int) {
 		if c.has(leaf) && len(m.Leaves) < message.MaxRuns {
 			m.Leaves = appendRun(m.Leaves, leaf)
 			need.leaves.remove(leaf)
-		} else {
-			all = false
 		}
 	})
 	if len(m.Leaves) > 0 {
 		s.effects.Send(need.from.id, m)
 	}
-	return all
+	return need.leaves.count() == 0
 }
 
 // sendAllAvailable calls sendAvailable for all neighbours that need leaves.

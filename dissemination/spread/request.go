@@ -1,14 +1,26 @@
 package spread
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"time"
 
 	"grapevine/dissemination/deadline"
+	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
+
+// requester obtains the leaves that do not arrive unrequested: it reports them (repair.go), and requests them.
+type requester struct {
+	*view
+	timeout        time.Duration // time-out of the next request
+	answerTime     deadline.AnswerTime
+	answerRTT      rttEstimate   // estimates how much longer an answer takes than the round-trip time to the neighbour
+	maxTimeout     time.Duration // three times the round-trip time to the most distant neighbour
+	stripeInterval time.Duration // average time between two shards of a stripe
+}
 
 // request is a GetShards message whose answer is not complete yet.
 type request struct {
@@ -71,14 +83,42 @@ func (b *entry) estimatedRest() time.Duration {
 	return min(elapsed*time.Duration(missing)/time.Duration(received), maxEstimatedRest)
 }
 
-// requestMissing requests the missing leaves of a block that will probably not arrive unrequested.
-func (s *Spreader) requestMissing(now time.Time, b *entry) {
-	b.retry.checkAt = time.Time{}
-	c := b.neededPart()
-	if c.complete || c.rebuilding {
+// noteLatency adapts the time-out to the latency of a neighbour, as long as no answer has been measured.
+func (q *requester) noteLatency(latency time.Duration) {
+	if q.answerTime == 0 {
+		q.maxTimeout = max(q.maxTimeout, 3*2*latency)
+		q.timeout = min(cmp.Or(q.cfg.Timeout, DefaultTimeout), max(minTimeout, q.maxTimeout))
+	}
+}
+
+// proceed makes the driver rebuild a block if this peer has enough symbols. Otherwise proceed requests missing leaves
+// that will probably not arrive unrequested.
+func (q *requester) proceed(now time.Time, b *entry) {
+	if b.body.complete {
 		return
 	}
-	if s.repairBlock(now, b, c) {
+	q.rebuild(b)
+	if !b.body.rebuilding {
+		q.requestMissing(now, b)
+	}
+}
+
+// rebuild makes the driver rebuild the parts of a block for which this peer has enough symbols.
+func (q *requester) rebuild(b *entry) {
+	for _, c := range []*codedPart{b.list, b.body} {
+		if c.complete || c.rebuilding || c.symbols < c.geometry.Data {
+			continue
+		}
+		c.rebuilding = true
+		q.effects.Add(effect.Rebuild{Block: b.block.ID, Part: c.part})
+	}
+}
+
+// requestMissing requests the missing leaves of a block that will probably not arrive unrequested.
+func (q *requester) requestMissing(now time.Time, b *entry) {
+	b.retry.checkAt = time.Time{}
+	c := b.neededPart()
+	if c.complete || c.rebuilding || q.repairBlock(now, b, c) {
 		return
 	}
 	requested, missing := b.requested(c)
@@ -86,15 +126,15 @@ func (s *Spreader) requestMissing(now time.Time, b *entry) {
 		return
 	}
 	leaves := c.chooseLeaves(requested, missing)
-	targets := s.chooseTargets(now, b, c)
+	targets := q.chooseTargets(now, b, c)
 	if len(targets) == 0 {
 		b.retry.timeouts = 0
-		b.retry.checkAt = now.Add(s.timeout)
+		b.retry.checkAt = now.Add(q.timeout)
 		return
 	}
 	each := max(requestBytes/c.geometry.LeafBytes(), (len(leaves)+len(targets)-1)/len(targets), 1)
 	for share := range slices.Chunk(leaves, each) {
-		s.sendRequest(now, b, c, targets[0], share)
+		q.sendRequest(now, b, c, targets[0], share)
 		targets = targets[1:]
 	}
 }
@@ -126,27 +166,27 @@ func (b *entry) requested(c *codedPart) (leaves bitset, missing int) {
 // planned leaves turn out not to be enough, and sends at most one request per block. Most neighbours have these
 // leaves, since their pools have the transactions. If many leaves are missing, requestEarly does nothing and returns
 // false: the producer will send more parity, and can do so sooner if it need not serve requests.
-func (s *Spreader) requestEarly(now time.Time, b *entry, c *codedPart, leaves []int) bool {
+func (q *requester) requestEarly(now time.Time, b *entry, c *codedPart, leaves []int) bool {
 	calledBefore := b.retry.askedOnce
 	b.retry.askedOnce = true
 	if calledBefore || len(leaves)*c.geometry.LeafBytes() > requestBytes {
 		return false
 	}
-	to := s.shuffled(func(n *neighbour) bool { return n.id != s.producerOf(b) && !now.Before(b.retry.after[n.id]) })
+	to := q.shuffled(func(n *neighbour) bool { return n.id != q.producerOf(b) && !now.Before(b.retry.after[n.id]) })
 	if len(to) > 0 {
-		s.sendRequest(now, b, c, to[0], leaves)
+		q.sendRequest(now, b, c, to[0], leaves)
 	}
 	return len(to) > 0
 }
 
 // reportMissing reports the missing leaves of a block to its producer, if a report is due.
-func (s *Spreader) reportMissing(now time.Time, b *entry, c *codedPart) {
-	s.scheduleReport(now, b, c)
+func (q *requester) reportMissing(now time.Time, b *entry, c *codedPart) {
+	q.scheduleReport(now, b, c)
 	if !b.reports.dueAt.After(now) {
-		b.reports.sentAt, b.reports.dueAt = now, s.nextReport(b, now, reportInterval)
-		for _, producer := range s.reportsGoTo(b) {
-			s.stats.RepairRequests++
-			s.effects.Send(producer, b.missingShards(c.part, c.geometry.Data-c.symbols, b.awaited(c)))
+		b.reports.sentAt, b.reports.dueAt = now, q.nextReport(b, now, reportInterval)
+		for _, producer := range q.reportsGoTo(b) {
+			q.stats.RepairRequests++
+			q.effects.Send(producer, b.missingShards(c.part, c.geometry.Data-c.symbols, b.awaited(c)))
 		}
 	}
 	b.retry.checkAt = deadline.Earliest(b.retry.checkAt, b.reports.dueAt, now.Add(recheckInterval))
@@ -154,10 +194,10 @@ func (s *Spreader) reportMissing(now time.Time, b *entry, c *codedPart) {
 
 // scheduleReport sets when the next report to the producer is due. Reports are due at regular intervals. One
 // additional report is due as soon as the planned leaves turn out not to be enough.
-func (s *Spreader) scheduleReport(now time.Time, b *entry, c *codedPart) {
+func (q *requester) scheduleReport(now time.Time, b *entry, c *codedPart) {
 	switch {
 	case !b.reports.sentAt.IsZero():
-		b.reports.dueAt = s.nextReport(b, b.reports.sentAt, reportInterval)
+		b.reports.dueAt = q.nextReport(b, b.reports.sentAt, reportInterval)
 	case b.reports.dueAt.IsZero():
 		b.reports.dueAt = now.Add(firstReportAfter)
 	}
@@ -187,13 +227,13 @@ func (b *entry) awaited(c *codedPart) iter.Seq[int] {
 // nextReport returns when the next report on a block is due. Last is the time of the last report. The interval doubles
 // with each incomplete block at a lower height. So all blocks together cause at most twice as many reports as one
 // block. One of several orderers delays only the reports on its own blocks.
-func (s *Spreader) nextReport(b *entry, last time.Time, interval time.Duration) time.Time {
+func (q *requester) nextReport(b *entry, last time.Time, interval time.Duration) time.Time {
 	incomplete := 0
-	for _, lower := range s.byHeight {
+	for _, lower := range q.byHeight {
 		if lower == b {
 			break
 		}
-		if !lower.body.complete && (!s.orderers.NeedSeal || lower.block.Signer == b.block.Signer) {
+		if !lower.body.complete && (!q.orderers.NeedSeal || lower.block.Signer == b.block.Signer) {
 			incomplete++
 		}
 	}
@@ -227,15 +267,15 @@ func (c *codedPart) chooseLeaves(requested bitset, need int) (leaves []int) {
 
 // chooseTargets returns the neighbours from which leaves of a part can be requested now. Neighbours that have the whole
 // block come first, then the producer, then neighbours that have announced the block.
-func (s *Spreader) chooseTargets(now time.Time, b *entry, c *codedPart) (to []wire.PeerID) {
+func (q *requester) chooseTargets(now time.Time, b *entry, c *codedPart) (to []wire.PeerID) {
 	free := func(p wire.PeerID) bool { // the neighbour can be asked now
 		isAsked := func(req *request) bool { return req.to == p && req.part == c.part }
-		return s.byID[p] != nil && !now.Before(b.retry.after[p]) && !slices.ContainsFunc(b.retry.open, isAsked)
+		return q.byID[p] != nil && !now.Before(b.retry.after[p]) && !slices.ContainsFunc(b.retry.open, isAsked)
 	}
-	producer := s.producerOf(b)
+	producer := q.producerOf(b)
 	refused := now.Before(b.retry.after[producer]) // the producer refuses some requests to save its uplink (OnGetShards)
 	var complete, others []wire.PeerID
-	for _, p := range s.shuffled(func(n *neighbour) bool { return free(n.id) }) {
+	for _, p := range q.shuffled(func(n *neighbour) bool { return free(n.id) }) {
 		switch {
 		case b.completePeers[p] && p != producer:
 			complete = append(complete, p)
@@ -259,87 +299,82 @@ func (s *Spreader) chooseTargets(now time.Time, b *entry, c *codedPart) (to []wi
 }
 
 // sendRequest requests leaves of a part from a neighbour. Leaves that do not fit into one message are left out.
-func (s *Spreader) sendRequest(now time.Time, b *entry, c *codedPart, to wire.PeerID, leaves []int) *request {
-	m := &message.GetShards{ShortBlockID: b.block.ShortID(), Part: c.part, Wait: s.timeout, Leaves: runsOf(slices.Values(leaves))}
-	req := &request{to: to, part: c.part, leaves: bitsetOf(m.Leaves, c.geometry.Leaves()), sent: now, timeout: s.timeout, deadline: now.Add(s.timeout)}
-	s.stats.Requests++
+func (q *requester) sendRequest(now time.Time, b *entry, c *codedPart, to wire.PeerID, leaves []int) *request {
+	m := &message.GetShards{ShortBlockID: b.block.ShortID(), Part: c.part, Wait: q.timeout, Leaves: runsOf(slices.Values(leaves))}
+	req := &request{to: to, part: c.part, leaves: bitsetOf(m.Leaves, c.geometry.Leaves()), sent: now, timeout: q.timeout, deadline: now.Add(q.timeout)}
+	q.stats.Requests++
 	b.retry.open = append(b.retry.open, req)
-	s.effects.Send(to, m)
+	q.effects.Send(to, m)
 	return req
 }
 
 // closeRequests removes received leaves from all requests, whichever neighbour has sent the leaves. It ends requests
-// without remaining leaves.
-func (s *Spreader) closeRequests(now time.Time, b *entry, m *message.Shards) {
+// without remaining leaves. A neighbour that answers after the time-out can be asked again, since it is slow but not silent.
+func (q *requester) closeRequests(now time.Time, b *entry, from *neighbour, m *message.Shards) {
+	b.retry.late = slices.DeleteFunc(b.retry.late, func(req *request) bool {
+		if req.to != from.id || req.part != m.Part || !req.leaves.has(m.Span.First) {
+			return false
+		}
+		q.answerRTT.sample(now.Sub(req.sent) - 2*from.distance())
+		delete(b.retry.after, from.id)
+		b.retry.timeouts = max(b.retry.timeouts-1, 0)
+		return true
+	})
 	b.retry.open = slices.DeleteFunc(b.retry.open, func(req *request) bool {
 		if req.part != m.Part || req.leaves.take(m.Span) == 0 {
 			return false
 		}
 		if !req.answered {
 			req.answered = true
-			if n := s.byID[req.to]; n != nil {
-				s.answerRTT.sample(now.Sub(req.sent) - 2*n.distance())
+			if n := q.byID[req.to]; n != nil {
+				q.answerRTT.sample(now.Sub(req.sent) - 2*n.distance())
 			}
-			s.timeout = s.answerTime.Timeout(now.Sub(req.sent), minTimeout, message.MaxWait)
+			q.timeout = q.answerTime.Timeout(now.Sub(req.sent), minTimeout, message.MaxWait)
 		}
 		req.deadline = now.Add(req.timeout)
 		return req.leaves.count() == 0
 	})
 }
 
-// lateAnswer handles the answer to a request that has timed out. After that, the sender can be asked again, since it
-// is slow but not silent.
-func (s *Spreader) lateAnswer(now time.Time, b *entry, from *neighbour, m *message.Shards) {
-	b.retry.late = slices.DeleteFunc(b.retry.late, func(req *request) bool {
-		if req.to != from.id || req.part != m.Part || !req.leaves.has(m.Span.First) {
-			return false
-		}
-		s.answerRTT.sample(now.Sub(req.sent) - 2*from.distance())
-		delete(b.retry.after, from.id)
-		b.retry.timeouts = max(b.retry.timeouts-1, 0)
-		return true
-	})
-}
-
 // requestRefused ends the requests to a peer that does not have the requested leaves, also those that have timed out.
-func (s *Spreader) requestRefused(now time.Time, b *entry, from wire.PeerID, m *message.Shards) {
+func (q *requester) requestRefused(now time.Time, b *entry, from wire.PeerID, part message.Part) {
 	n := len(b.retry.open) + len(b.retry.late)
-	isRefused := func(req *request) bool { return req.to == from && req.part == m.Part }
+	isRefused := func(req *request) bool { return req.to == from && req.part == part }
 	b.retry.open, b.retry.late = slices.DeleteFunc(b.retry.open, isRefused), slices.DeleteFunc(b.retry.late, isRefused)
 	if len(b.retry.open)+len(b.retry.late) < n {
-		s.stats.Refusals++
-		b.retry.after[from] = now.Add(s.timeout)
-		s.proceed(now, b)
+		q.stats.Refusals++
+		b.retry.after[from] = now.Add(q.timeout)
+		q.proceed(now, b)
 	}
 }
 
 // RequestDropped ends a request that was not sent because the neighbour's queue was full.
 func (s *Spreader) RequestDropped(now time.Time, to wire.PeerID, m *message.GetShards) {
 	if b := s.blocks[m.ShortBlockID]; b != nil {
-		s.requestRefused(now, b, to, &message.Shards{Part: m.Part})
+		s.requester.requestRefused(now, b, to, m.Part)
 	}
 }
 
 // expireRequests ends the requests that have timed out, and forgets those whose late answer is no longer expected.
-func (s *Spreader) expireRequests(now time.Time, b *entry) {
+func (q *requester) expireRequests(now time.Time, b *entry) {
 	b.retry.late = slices.DeleteFunc(b.retry.late, func(req *request) bool { return now.Sub(req.deadline) > lateAnswerTTL })
 	n := len(b.retry.open)
 	b.retry.open = slices.DeleteFunc(b.retry.open, func(req *request) bool {
 		if !deadline.Due(req.deadline, now) {
 			return false
 		}
-		s.stats.Timeouts++
+		q.stats.Timeouts++
 		b.retry.late = append(b.retry.late, req)
 		// Offers of a neighbour that does not send leaves are worthless.
 		b.repair.offers = slices.DeleteFunc(b.repair.offers, func(o neighbourLeaves) bool { return o.from.id == req.to })
 		b.retry.timeouts++
 		b.retry.after[req.to] = now.Add(lateAnswerTTL)
-		if !req.answered && req.to != s.producerOf(b) {
-			s.timeout = min(2*s.timeout, 16*DefaultTimeout)
+		if !req.answered && req.to != q.producerOf(b) {
+			q.timeout = min(2*q.timeout, 16*DefaultTimeout)
 		}
 		return true
 	})
 	if len(b.retry.open) < n {
-		s.proceed(now, b)
+		q.proceed(now, b)
 	}
 }

@@ -304,10 +304,10 @@ func TestManyGetMoreParity(t *testing.T) {
 		if short := s.entry(d.ID).source.sentTooLittle; short != (tc.want > 0) {
 			t.Errorf("sentTooLittle is %v", short)
 		}
-		before := s.model.lossShare
+		before := s.sender.model.lossShare
 		s.Proposed(at(9500), described(t, 2, 200_000), Unpooled{Symbols: d.BodyCode.Data})
-		if more := s.model.lossShare > before; more != (tc.want > 0) {
-			t.Errorf("%d peers lack leaves, and lossShare changes from %v to %v", tc.lacking, before, s.model.lossShare)
+		if more := s.sender.model.lossShare > before; more != (tc.want > 0) {
+			t.Errorf("%d peers lack leaves, and lossShare changes from %v to %v", tc.lacking, before, s.sender.model.lossShare)
 		}
 	}
 }

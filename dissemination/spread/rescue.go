@@ -1,7 +1,6 @@
 package spread
 
 import (
-	"slices"
 	"time"
 
 	"grapevine/dissemination/deadline"
@@ -24,22 +23,19 @@ type rescue struct {
 	asked int       // number of requests so far
 }
 
-// isOneOfSeveral reports whether this peer is one of several orderers.
-func (s *Spreader) isOneOfSeveral() bool { return s.orderers.NeedSeal && s.orderers.Has(s.cfg.Self) }
-
 // rescueIfSlow checks the progress of a block, if that is due.
-func (s *Spreader) rescueIfSlow(now time.Time, b *entry) {
+func (q *requester) rescueIfSlow(now time.Time, b *entry) {
 	if !deadline.Due(b.rescue.at, now) {
 		return
 	}
-	others := slices.DeleteFunc(slices.Clone(s.peers), func(n *neighbour) bool { return !s.orderers.Has(n.id) })
+	others := q.idsOf(func(n *neighbour) bool { return q.orderers.Has(n.id) })
 	c := b.neededPart()
 	isSlow := (c.symbols-c.checked)*rescueIntervals < c.geometry.Data
 	c.checked = c.symbols
 	if missing := c.geometry.Data - c.symbols; isSlow && missing > 0 && !c.complete && len(others) > 0 {
-		to := others[b.rescue.asked%len(others)].id
+		to := others[b.rescue.asked%len(others)]
 		b.rescue.asked++
-		s.sendRequest(now, b, c, to, c.chooseLeaves(newBitset(c.geometry.Leaves()), missing))
+		q.sendRequest(now, b, c, to, c.chooseLeaves(newBitset(c.geometry.Leaves()), missing))
 	}
 	b.rescue.at = now.Add(rescueInterval << min(b.rescue.asked/max(len(others), 1), maxRescueDoublings))
 }

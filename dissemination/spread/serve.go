@@ -6,17 +6,14 @@ import (
 
 	"grapevine/coding"
 	"grapevine/dissemination/deadline"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
 
 // pendingRequest is the part of a neighbour's GetShards that this peer cannot answer yet.
 type pendingRequest struct {
-	peer     wire.PeerID
-	part     message.Part
-	leaves   bitset    // requested leaves that this peer has not sent
-	deadline time.Time // when to refuse the request
+	neighbourLeaves           // requested leaves that this peer has not sent
+	deadline        time.Time // when to refuse the request
 }
 
 // saveUplinkFor is how long one of several orderers refuses requests to save its uplink (a guess: a few rounds). Afterwards it serves its
@@ -30,28 +27,25 @@ func (s *Spreader) savesUplink(now time.Time, b *entry) bool {
 
 // OnGetShards handles a request for leaves of a block.
 func (s *Spreader) OnGetShards(now time.Time, from wire.PeerID, m *message.GetShards) {
-	b := s.blocks[m.ShortBlockID]
-	if s.byID[from] == nil {
+	b, n := s.blocks[m.ShortBlockID], s.byID[from]
+	if n == nil {
 		return
 	}
-	if b == nil {
+	isOutside := func(r message.Run) bool { return r.First+r.Count > b.part(m.Part).geometry.Leaves() }
+	if b == nil || slices.ContainsFunc(m.Leaves, isOutside) {
 		s.refuse(from, m.ShortBlockID, m.Part)
 		return
 	}
 	c := b.part(m.Part)
-	if last := m.Leaves[len(m.Leaves)-1]; last.First+last.Count > c.geometry.Leaves() { // some leaves do not exist
-		s.refuse(from, m.ShortBlockID, m.Part)
-		return
-	}
-	waiting := &pendingRequest{peer: from, part: m.Part, leaves: bitsetOf(m.Leaves, c.geometry.Leaves()), deadline: now.Add(m.Wait / 2)}
+	waiting := &pendingRequest{neighbourLeaves{n, m.Part, bitsetOf(m.Leaves, c.geometry.Leaves())}, now.Add(m.Wait / 2)}
 	if s.savesUplink(now, b) { // the producer serves no leaf twice, and few leaves that other peers have
 		served := b.source.part(m.Part).servedTo(from)
 		for i := range served {
 			waiting.leaves[i] &^= served[i]
 		}
-		n := waiting.leaves.count()
-		tooLarge := n*c.geometry.LeafBytes() > maxDirectBytes && b.othersHave(from)
-		if n == 0 || tooLarge {
+		count := waiting.leaves.count()
+		tooLarge := count*c.geometry.LeafBytes() > maxDirectBytes && b.othersHave(from)
+		if count == 0 || tooLarge {
 			s.refuse(from, m.ShortBlockID, m.Part)
 			return
 		}
@@ -59,7 +53,7 @@ func (s *Spreader) OnGetShards(now time.Time, from wire.PeerID, m *message.GetSh
 			served[i] |= waiting.leaves[i]
 		}
 	}
-	b.pending = slices.DeleteFunc(b.pending, func(x *pendingRequest) bool { return x.peer == from && x.part == m.Part })
+	b.pending = slices.DeleteFunc(b.pending, func(x *pendingRequest) bool { return x.from == n && x.part == m.Part })
 	if !s.serve(b, waiting) {
 		b.pending = append(b.pending, waiting)
 		s.watchDeadline(b)
@@ -86,21 +80,15 @@ func (s *Spreader) refuse(to wire.PeerID, shortID uint64, part message.Part) {
 // serve sends the requested leaves that this peer has, and removes them from the request. It reports whether no
 // requested leaf is left.
 func (s *Spreader) serve(b *entry, waiting *pendingRequest) (all bool) {
-	c := b.part(waiting.part)
-	all = true
 	var available []int
-	for leaf := range c.geometry.Leaves() {
-		switch {
-		case !waiting.leaves.has(leaf):
-		case c.has(leaf):
+	waiting.leaves.each(func(leaf int) {
+		if b.part(waiting.part).has(leaf) {
 			available = append(available, leaf)
 			waiting.leaves.remove(leaf)
-		default:
-			all = false
 		}
-	}
-	s.sendShards(b, waiting.peer, waiting.part, available)
-	return all
+	})
+	s.sendShards(b, waiting.from, waiting.part, available)
+	return waiting.leaves.count() == 0
 }
 
 // servePending calls serve for the pending requests that match.
@@ -112,25 +100,20 @@ func (s *Spreader) servePending(b *entry, match func(*pendingRequest) bool) {
 func (s *Spreader) expirePending(now time.Time, b *entry) {
 	b.pending = slices.DeleteFunc(b.pending, func(waiting *pendingRequest) bool {
 		if deadline.Due(waiting.deadline, now) {
-			s.refuse(waiting.peer, b.block.ShortID(), waiting.part)
-			return true
+			s.refuse(waiting.from.id, b.block.ShortID(), waiting.part)
 		}
-		return false
+		return deadline.Due(waiting.deadline, now)
 	})
 }
 
 // sendShards sends leaves in spans that are as large as a message allows. Leaves must be ascending.
-func (s *Spreader) sendShards(b *entry, to wire.PeerID, part message.Part, leaves []int) {
-	n := s.byID[to]
-	if n == nil {
-		return
-	}
+func (s *Spreader) sendShards(b *entry, n *neighbour, part message.Part, leaves []int) {
 	b.spans(part, leaves, func(span coding.Span) {
 		s.stats.Served++
 		m := b.shardsOf(part, span)
 		m.ShardLane = n.relay.lane
 		n.relay.nextLane()
-		s.effects.Add(effect.Send{To: []wire.PeerID{to}, Msg: m})
+		s.effects.Send(n.id, m)
 	})
 }
 

@@ -19,13 +19,13 @@ func (s *Spreader) KeepPrivate(id block.ID) {
 }
 
 // relaysTo reports whether a neighbour has a use for relayed shards of a block.
-func (s *Spreader) relaysTo(b *entry, n *neighbour) bool {
-	return !b.completePeers[n.id] && (!b.isPrivate || s.orderers.Has(n.id))
+func (v *view) relaysTo(b *entry, n *neighbour) bool {
+	return !b.completePeers[n.id] && (!b.isPrivate || v.orderers.Has(n.id))
 }
 
 // uploadLimit returns how many bytes of a block a peer relays at a sender's choice. Of a small block it relays one message of the largest size.
-func (s *Spreader) uploadLimit(b *entry) int {
-	return max(relayShares*b.block.BodyBytes, message.ShardBytes*len(s.peers))
+func (v *view) uploadLimit(b *entry) int {
+	return max(relayShares*b.block.BodyBytes, message.ShardBytes*len(v.peers))
 }
 
 // spendShare counts shards for a number of receivers, and reports whether this peer relays them.
@@ -38,6 +38,6 @@ func (s *Spreader) spendShare(b *entry, m *message.Shards, receivers int) bool {
 }
 
 // hasShare reports whether a relay in a full mesh would forward the group of a batch of this peer's block.
-func (s *Spreader) hasShare(n *neighbour, batch *shardBatch) bool {
-	return (batch.block.source.assigned[n.id]+len(batch.group.batches)*batch.msg.Bytes)*len(s.peers) <= s.uploadLimit(batch.block)
+func (p *pacer) hasShare(n *neighbour, batch *shardBatch) bool {
+	return (batch.block.source.assigned[n.id]+len(batch.group.batches)*batch.msg.Bytes)*len(p.peers) <= p.uploadLimit(batch.block)
 }

@@ -16,6 +16,14 @@ type Unpooled struct {
 	OtherTxs int // number of all other transactions
 }
 
+// sender decides which leaves of this peer's own blocks are sent, and learns from the reports on these blocks.
+type sender struct {
+	*view
+	pacer *pacer
+	mesh  meshRelays
+	model sendModel
+}
+
 // sendModel estimates from the producer's last blocks how many leaves to send.
 type sendModel struct {
 	missingShare float64 // mean share of the symbols that a peer's pool could have but lacks
@@ -87,21 +95,21 @@ func (m *sendModel) plan(g coding.Geometry, unpooled Unpooled, viaStripes bool) 
 // Proposed adds a block that this peer has produced, and queues its shards. It returns the number of the body's
 // leaves that are sent unrequested, for the announcement.
 func (s *Spreader) Proposed(now time.Time, d message.Block, unpooled Unpooled) (planned int) {
-	s.rateSettled(now)
-	return s.queueBlock(now, d, unpooled, s.relays(d.Height))
+	s.sender.rateSettled(now)
+	return s.sender.queueBlock(now, s.addBlock(now, d), unpooled, s.sender.relays(d.Height))
 }
 
 // Published is like Proposed for a block that the other orderers have fetched without shards, so that they cannot relay any.
 func (s *Spreader) Published(now time.Time, d message.Block, unpooled Unpooled) (planned int) {
-	s.rateSettled(now)
-	return s.queueBlock(now, d, unpooled, slices.DeleteFunc(s.relays(d.Height), s.orderers.Has))
+	s.sender.rateSettled(now)
+	return s.sender.queueBlock(now, s.addBlock(now, d), unpooled, slices.DeleteFunc(s.sender.relays(d.Height), s.orderers.Has))
 }
 
-func (s *Spreader) queueBlock(now time.Time, d message.Block, unpooled Unpooled, relays []wire.PeerID) (planned int) {
+// queueBlock makes this peer the producer of a new block, and queues the planned leaves.
+func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays []wire.PeerID) (planned int) {
 	s.pacer.blockAcks, s.pacer.queuedAcks = 0, 0
-	s.dropOldSources()
-	d.Producer = s.cfg.Self
-	b := s.addBlock(now, d)
+	b.block.Producer = s.cfg.Self
+	d := b.block
 	b.list.setComplete()
 	b.body.setComplete()
 	b.idListDecoded = true
@@ -109,13 +117,13 @@ func (s *Spreader) queueBlock(now time.Time, d message.Block, unpooled Unpooled,
 	if s.cfg.PullOnly || len(relays) == 0 {
 		return 0
 	}
-	s.leaveOutPartial(b)
+	s.mesh.leaveOutPartial(b)
 	s.pacer.inStripes = !s.fullMesh()
 	s.pacer.begin(now)
-	if !s.fullMesh() && !s.isRootOrderer(b.forest) {
+	if !s.fullMesh() && !b.forest.isRootOrderer() {
 		b.forest.scheduleAdvertise(now.Add(refuseChildrenAfter))
 	}
-	s.hasProduced = true
+	s.mesh.hasProduced = true
 	planned = s.model.plan(d.BodyCode, unpooled, !s.fullMesh())
 	if data := d.BodyCode.DataLeaves(); planned < data { // the block is warm
 		planned = s.withSpareShare(planned, min(data-1, d.BodyCode.Leaves()-data), b)
@@ -130,13 +138,13 @@ func (s *Spreader) queueBlock(now time.Time, d message.Block, unpooled Unpooled,
 			b.source.part(part).planned.add(leaf)
 		}
 	}
-	s.sendQueued(now)
+	s.pacer.sendQueued(now)
 	return planned
 }
 
 // withSpareShare adds one relay's share to a number of leaves, up to a limit, so that the votes of a full mesh wait for no single relay.
 // A large share is not added, since it takes as long as a repair.
-func (s *Spreader) withSpareShare(leaves, limit int, b *entry) int {
+func (s *sender) withSpareShare(leaves, limit int, b *entry) int {
 	share := leaves/max(len(b.source.relays)-1, 1) + 1
 	if !s.orderers.NeedSeal || !s.fullMesh() || share*b.body.geometry.LeafBytes() > maxDirectBytes {
 		return leaves
@@ -146,12 +154,12 @@ func (s *Spreader) withSpareShare(leaves, limit int, b *entry) int {
 
 // queueCold queues the data and the parity of a cold block, and returns the number of these leaves. Planned is the number
 // that a single block needs.
-func (s *Spreader) queueCold(now time.Time, b *entry, planned int) int {
+func (s *sender) queueCold(now time.Time, b *entry, planned int) int {
 	data, probes := b.body.geometry.DataLeaves(), 0
 	switch {
 	case s.fullMesh():
-		b.source.relays = s.withoutProbation(b.source.relays, b.block.BodyBytes)
-		probes = s.queueProbes(b, planned) // first, so that they arrive before the block is complete
+		b.source.relays = s.mesh.withoutProbation(b.source.relays, b.block.BodyBytes)
+		probes = s.mesh.queueProbes(b, planned) // first, so that they arrive before the block is complete
 	case data <= maxBundledLeaves && s.continuesStream(now, b.block.Height):
 		b.bundleVotes, planned = math.MaxInt32, s.model.streamLeaves(b)
 	}
@@ -169,12 +177,10 @@ func listLeaves(g coding.Geometry) int {
 
 // dropOldSources releases the producer's state of older blocks. It keeps the state of the last block, of blocks
 // whose shards are still being sent, and of blocks on which reports are still expected.
-func (s *Spreader) dropOldSources() {
+func (s *sender) dropOldSources() {
 	busy := map[*entry]bool{}
-	for _, list := range [][]*shardBatch{s.pacer.queue, s.pacer.inFlight} {
-		for _, batch := range list {
-			busy[batch.block] = true
-		}
+	for _, batch := range slices.Concat(s.pacer.queue, s.pacer.inFlight) {
+		busy[batch.block] = true
 	}
 	var last *entry
 	for _, b := range s.byHeight {
@@ -189,18 +195,17 @@ func (s *Spreader) dropOldSources() {
 
 // queueForStripes queues leaves for their stripes, one span of each stripe in turn. If the leaves of a stripe reach
 // few peers, queueForStripes uses another stripe for them.
-func (s *Spreader) queueForStripes(b *entry, part message.Part, first, leaves int) {
+func (s *sender) queueForStripes(b *entry, part message.Part, first, leaves int) {
 	level, isBundled := 0, part == message.PartBody && b.isBundled() // level is the maximum for the spans
 	if isBundled {
 		level = b.bundleLevel()
 	} else if leaves >= 4*stripes {
 		level = 1
 	}
-	var batches [stripes][]*shardBatch
-	mostBatches := 0 // of any stripe
+	var groups [stripes]*relayGroup
 	g, working := b.part(part).geometry, s.workingStripes(b, part)
 	if working == nil && !isBundled && b.body.geometry.DataLeaves() <= maxNearLeaves {
-		working = s.nearStripes(b.forest)
+		working = b.forest.nearStripes()
 	}
 	for leaf := first; leaf < first+leaves; {
 		stripe := b.stripeOf(part, leaf)
@@ -209,37 +214,26 @@ func (s *Spreader) queueForStripes(b *entry, part message.Part, first, leaves in
 			span.Leaves = 1
 		}
 		m := b.shardsOf(part, span)
-		m.Relay, m.Striped = !s.isRootOrderer(b.forest), true // if another peer is the stripe's root, the receiver has to relay the shards towards the root
+		m.Relay, m.Striped = !b.forest.isRootOrderer(), true // if another peer is the stripe's root, the receiver has to relay the shards towards the root
 		if len(working) > 0 && !slices.Contains(working, stripe) {
 			stripe = working[leaf%len(working)]
 			m.ViaStripe = stripe + 1
 		} else if isBundled {
 			m.ViaStripe = stripe + 1
 		}
-		group := &relayGroup{stripe: stripe, striped: true}
-		if n := len(batches[stripe]); n > 0 {
-			if last := batches[stripe][n-1].msg.Span; last.First+last.Leaves == leaf { // the receiver has verified the span before this one
-				m.Hashes = g.FollowLen(span)
-			}
-			group = batches[stripe][0].group
+		if group := groups[stripe]; group == nil {
+			groups[stripe] = &relayGroup{stripe: stripe, striped: true}
+		} else if last := group.batches[len(group.batches)-1].msg.Span; last.First+last.Leaves == leaf { // the receiver has verified the span before this one
+			m.Hashes = g.FollowLen(span)
 		}
-		batch := &shardBatch{block: b, msg: m, group: group, size: message.Size(m)}
-		group.batches = append(group.batches, batch)
-		batches[stripe] = append(batches[stripe], batch)
-		mostBatches = max(mostBatches, len(batches[stripe]))
+		groups[stripe].add(b, m)
 		leaf += span.Leaves
 	}
-	for i := range mostBatches {
-		for _, list := range batches {
-			if i < len(list) {
-				s.enqueue(list[i])
-			}
-		}
-	}
+	s.pacer.enqueue(groups[:]...)
 }
 
 // queueLeaves queues leaves: for relays in a full mesh, and otherwise for stripes.
-func (s *Spreader) queueLeaves(b *entry, part message.Part, first, leaves int) {
+func (s *sender) queueLeaves(b *entry, part message.Part, first, leaves int) {
 	if s.fullMesh() {
 		s.queueForRelays(b, part, first, leaves)
 	} else {
@@ -250,7 +244,7 @@ func (s *Spreader) queueLeaves(b *entry, part message.Part, first, leaves int) {
 // queueForRelays queues spans of leaves for relays. Each relay sends its spans to all its neighbours. A group of
 // consecutive spans goes to one relay, so that only the first span needs a complete proof. The queue alternates
 // between as many groups as there are relays.
-func (s *Spreader) queueForRelays(b *entry, part message.Part, first, leaves int) {
+func (s *sender) queueForRelays(b *entry, part message.Part, first, leaves int) {
 	g := b.part(part).geometry
 	level, spans := relayGrouping(g, first, leaves, len(b.source.relays))
 	if s.model.lossShare > firstLossShare {
@@ -259,32 +253,20 @@ func (s *Spreader) queueForRelays(b *entry, part message.Part, first, leaves int
 	var groups []*relayGroup
 	for leaf := first; leaf < first+leaves; {
 		group := &relayGroup{}
-		for range spans {
-			span := largestSpan(g, leaf, first+leaves, level)
-			hashes := g.ProofLen(span)
-			if len(group.batches) > 0 && span.Leaves == 1<<level {
-				hashes = g.FollowLen(span)
+		for len(group.batches) < spans && leaf < first+leaves {
+			m := b.shardsOf(part, largestSpan(g, leaf, first+leaves, level))
+			if len(group.batches) > 0 && m.Span.Leaves == 1<<level {
+				m.Hashes = g.FollowLen(m.Span)
 			}
 			isExtra := b.source.part(part).extra > 0
-			m := b.shardsOf(part, span)
-			m.Relay, m.Striped, m.Hashes = true, isExtra, hashes // with Relay, Striped makes the receiver relay even leaves that it already has
-			group.batches = append(group.batches, &shardBatch{block: b, msg: m, group: group, size: message.Size(m)})
-			if leaf += span.Leaves; leaf >= first+leaves {
-				break
-			}
+			m.Relay, m.Striped = true, isExtra // with Relay, Striped makes the receiver relay even leaves that it already has
+			group.add(b, m)
+			leaf += m.Span.Leaves
 		}
 		groups = append(groups, group)
 	}
-	for len(groups) > 0 {
-		n := min(len(groups), len(b.source.relays))
-		for i := range spans {
-			for _, group := range groups[:n] {
-				if i < len(group.batches) {
-					s.enqueue(group.batches[i])
-				}
-			}
-		}
-		groups = groups[n:]
+	for round := range slices.Chunk(groups, len(b.source.relays)) {
+		s.pacer.enqueue(round...)
 	}
 }
 
@@ -329,7 +311,7 @@ func relayGrouping(g coding.Geometry, first, leaves, relays int) (level, spans i
 }
 
 // onSourceComplete handles a peer's report that it has completed a block. This peer is the producer of the block.
-func (s *Spreader) onSourceComplete(now time.Time, b *entry, from wire.PeerID, m *message.BlockComplete) {
+func (s *sender) onSourceComplete(now time.Time, b *entry, from wire.PeerID, m *message.BlockComplete) {
 	source := b.source
 	delete(source.list.reports, from)
 	delete(source.body.reports, from)
@@ -338,7 +320,7 @@ func (s *Spreader) onSourceComplete(now time.Time, b *entry, from wire.PeerID, m
 	}
 	source.completedAfter[from] = now.Sub(b.firstSeen)
 	if !source.reporters[from] {
-		s.witnessProbes(source, s.byID[from], m.Outstanding)
+		s.mesh.witnessProbes(source, s.byID[from], m.Outstanding)
 	}
 	if len(source.completedAfter) >= len(s.peers) { // the queued shards are no longer needed
 		s.pacer.drop(func(batch *shardBatch) bool { return batch.block == b })

@@ -138,13 +138,13 @@ func TestOneReportPerPeerAndBlock(t *testing.T) {
 	for range 60 {
 		complete(400, "p01", theirs...)
 	}
-	lost := s.model.lossShare
+	lost := s.sender.model.lossShare
 	s.Proposed(at(6000), described(t, 2, 200_000), Unpooled{Symbols: d.BodyCode.Data})
 	if s.byID["p10"].slowUntil != 0 {
 		t.Error("a neighbour that has connected after the block counts as slow")
 	}
-	if got := len(s.entry(described(t, 2, 200_000).ID).source.relays); got != 10 || s.model.lossShare > lost {
-		t.Errorf("%d of the 10 relays that are not on probation are left, and lossShare changes from %v to %v", got, lost, s.model.lossShare)
+	if got := len(s.entry(described(t, 2, 200_000).ID).source.relays); got != 10 || s.sender.model.lossShare > lost {
+		t.Errorf("%d of the 10 relays that are not on probation are left, and lossShare changes from %v to %v", got, lost, s.sender.model.lossShare)
 	}
 }
 
@@ -155,7 +155,7 @@ func TestBlocksOfEverySizeAreSent(t *testing.T) {
 	for size := 9 << 10; size < 300<<10; size += 1 << 10 {
 		for runs := range 40 {
 			s, d := open(producer, 51), described(t, 1, size)
-			s.model.missingShare = float64(runs) / 40
+			s.sender.model.missingShare = float64(runs) / 40
 			data := d.BodyCode.DataLeaves()
 			if planned := s.Proposed(start, d, Unpooled{OtherTxs: 1 + runs/4}); planned == data || planned == 0 {
 				t.Fatalf("%d leaves are planned for a body of %d bytes with %d data leaves", planned, size, data)

@@ -2,7 +2,6 @@ package spread
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -70,37 +69,6 @@ func newSourceBlock(relays []wire.PeerID, d message.Block, neighbours int) *sour
 	}
 }
 
-// setProducer records that a peer claims to have produced a block. The first claim counts, but an orderer's claim
-// replaces an earlier one.
-func (s *Spreader) setProducer(b *entry, p wire.PeerID) {
-	if p != "" && (b.block.Producer == "" || s.orderers.Has(p)) {
-		b.block.Producer = p
-	}
-}
-
-// isProducerOf reports whether this peer accepts a neighbour as the block's producer, and relays shards at its
-// request. In a full mesh that is the signer. Another peer's claim counts only while the signer is no neighbour, or if it is the only
-// orderer, whose key other peers may use. In stripes, only the root of the block's trees may request this.
-func (s *Spreader) isProducerOf(b *entry, p wire.PeerID) bool {
-	if signer := s.orderers.Peers[b.block.Signer]; s.fullMesh() {
-		return p == signer || p == s.producerOf(b) && (!s.orderers.NeedSeal || s.byID[signer] == nil)
-	}
-	return p == b.forest.root
-}
-
-// producerOf returns the peer that has produced a block, according to the announcements. If no peer claims the block,
-// producerOf returns the orderer whose key has signed it.
-func (s *Spreader) producerOf(b *entry) wire.PeerID {
-	return cmp.Or(b.block.Producer, s.orderers.Peers[b.block.Signer])
-}
-
-// reportsGoTo returns the neighbours that get this peer's reports on a block: its producer, and the orderer that has signed it. The two
-// can differ, and an orderer that sends a block which it has not signed may be faulty.
-func (s *Spreader) reportsGoTo(b *entry) []wire.PeerID {
-	to := slices.Compact([]wire.PeerID{s.producerOf(b), s.orderers.Peers[b.block.Signer]})
-	return slices.DeleteFunc(to, func(p wire.PeerID) bool { return s.byID[p] == nil })
-}
-
 // servedTo returns the leaves that this peer has sent to another peer on request.
 func (progress *partProgress) servedTo(p wire.PeerID) bitset {
 	if progress.served[p] == nil {
@@ -109,10 +77,10 @@ func (progress *partProgress) servedTo(p wire.PeerID) bitset {
 	return progress.served[p]
 }
 
-// medianCompletion returns the median time that peers took to complete the block.
-func (source *sourceBlock) medianCompletion() time.Duration {
-	took := slices.Sorted(maps.Values(source.completedAfter))
-	return took[len(took)/2]
+// median returns the middle one of some values, or the greater of the two in the middle. It sorts the values.
+func median[T cmp.Ordered](values []T) T {
+	slices.Sort(values)
+	return values[len(values)/2]
 }
 
 func (source *sourceBlock) part(part message.Part) *partProgress {
@@ -130,10 +98,18 @@ func (batch *shardBatch) each(f func(*shardState)) {
 	}
 }
 
-// enqueue appends batches to the pacer's queue.
-func (s *Spreader) enqueue(list ...*shardBatch) {
-	for _, batch := range list {
-		batch.each(func(state *shardState) { state.pending++ })
+// add appends a batch with shards of a block to the group.
+func (group *relayGroup) add(b *entry, m *message.Shards) {
+	group.batches = append(group.batches, &shardBatch{block: b, msg: m, group: group, size: message.Size(m)})
+}
+
+// enqueue appends the batches of some groups to the queue, one batch of each group in turn. It skips nil, and overwrites the list.
+func (p *pacer) enqueue(groups ...*relayGroup) {
+	for i := 0; len(groups) > 0; i++ {
+		groups = slices.DeleteFunc(groups, func(group *relayGroup) bool { return group == nil || i == len(group.batches) })
+		for _, group := range groups {
+			group.batches[i].each(func(state *shardState) { state.pending++ })
+			p.queue = append(p.queue, group.batches[i])
+		}
 	}
-	s.pacer.queue = append(s.pacer.queue, list...)
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
@@ -46,54 +45,16 @@ const (
 	keptBlocks = 64
 )
 
-// neighbour is the state of an active neighbour.
-type neighbour struct {
-	id              wire.PeerID
-	connectedAt     time.Time
-	earlyBytes      int    // size of the neighbour's early shards
-	slowUntil       uint64 // the neighbour relayed slowly, and does not relay blocks below this height
-	slowBlocks      int    // number of blocks for which the neighbour was last excluded as a relay
-	hasDelivered    bool   // the neighbour has sent new shards
-	missedBlocks    int    // number of blocks in which it was overdue as a parent, since it last sent shards
-	reach           int    // number of neighbours that the neighbour has reported (reach.go); zero: it reaches all members
-	toldReach       int    // the number that this peer has reported to it
-	relay           relayState
-	latency         time.Duration // one-way latency; zero: unknown
-	link            treeLink      // in the shared forest
-	supportsForests bool          // the neighbour takes part in the orderers' own forests
-	ownLinks        []treeLink    // in these forests, by forest.index
-}
-
 // Spreader is one peer's protocol state for coded blocks. It is not safe for concurrent use, starts no goroutine, and
 // gets the current time as an argument.
 type Spreader struct {
-	cfg              Config
-	rng              *rand.Rand
-	peers            []*neighbour // ascending by id
-	byID             map[wire.PeerID]*neighbour
-	orderers         message.Orderers
-	members          int               // number of the network's members
-	tip              uint64            // height of the last accepted block
-	blocks           map[uint64]*entry // by ShortID
-	byHeight         []*entry          // ascending by height
-	timed            []*entry          // those of byHeight that may have a deadline
-	early            []earlyShards     // in order of arrival
-	earlyBytes       int               // size of early
-	timeout          time.Duration     // time-out of the next request
-	answerTime       deadline.AnswerTime
-	answerRTT        rttEstimate   // estimates how much longer an answer takes than the round-trip time to the neighbour
-	maxTimeout       time.Duration // three times the round-trip time to the most distant neighbour
-	hasProduced      bool          // this peer has sent a block of its own to relays
-	cautiousUntil    time.Time     // until when this peer does not rely on the trees for a stream (stream.go)
-	ignoreReachUntil uint64        // see rateLeavingOut
-	model            sendModel
-	pacer            pacer
-	shared           forest
-	forests          []*forest       // the shared forest, and then the own forests of several orderers, ascending by id
-	stripeInterval   time.Duration   // average time between two shards of a stripe
-	scratch          []time.Duration // buffer of medianRTT
-	effects          effect.List
-	stats            Stats
+	*view
+	shared    *forest
+	forests   []*forest // the shared forest, and then the own forests of several orderers, ascending by id
+	early     earlyBuffer
+	sender    sender
+	pacer     *pacer
+	requester requester
 }
 
 // Stats counts the spreader's events since New.
@@ -112,15 +73,16 @@ type Stats struct {
 
 // New returns the spreader of a peer.
 func New(cfg Config, seed uint64) *Spreader {
-	s := &Spreader{
+	v := &view{
 		cfg: cfg, rng: rand.New(rand.NewPCG(seed, 0x737072656164)), // "spread" in ASCII
 		peers: make([]*neighbour, 0, wire.UsualNeighbours), byID: make(map[wire.PeerID]*neighbour, wire.UsualNeighbours), blocks: map[uint64]*entry{},
-		timeout: cmp.Or(cfg.Timeout, DefaultTimeout), stripeInterval: firstGap, model: sendModel{missingShare: firstMissingShare, lossShare: firstLossShare},
 	}
-	s.shared.begin()
-	s.forests = []*forest{&s.shared}
-	s.pacer.window, s.pacer.rate = firstWindow, firstRate
-	return s
+	shared, p := newForest(v, nil, 0), &pacer{view: v, window: firstWindow, rate: firstRate}
+	return &Spreader{
+		view: v, shared: shared, forests: []*forest{shared}, pacer: p,
+		sender:    sender{view: v, pacer: p, mesh: meshRelays{view: v, pacer: p}, model: sendModel{missingShare: firstMissingShare, lossShare: firstLossShare}},
+		requester: requester{view: v, timeout: cmp.Or(cfg.Timeout, DefaultTimeout), stripeInterval: firstGap},
+	}
 }
 
 // Effects returns the effects since the last call, in order.
@@ -135,7 +97,7 @@ func (s *Spreader) SetMembers(n int) {
 	s.members = n
 	if wasFullMesh {
 		for _, f := range s.forests[1:] {
-			s.joinForest(f)
+			f.join()
 		}
 	}
 }
@@ -144,12 +106,12 @@ func (s *Spreader) SetMembers(n int) {
 func (s *Spreader) PeerUp(now time.Time, p wire.PeerID) {
 	if i, found := s.find(p); !found {
 		n := &neighbour{id: p, connectedAt: now, ownLinks: make([]treeLink, len(s.forests)-1)}
-		if s.hasProduced {
+		if s.sender.mesh.hasProduced {
 			n.relay.probation = &probation{}
 		}
 		s.peers = slices.Insert(s.peers, i, n)
 		s.byID[p] = n
-		s.announceStripes(now, &s.shared, n)
+		s.shared.announceStripes(now, n)
 	}
 }
 
@@ -163,17 +125,13 @@ func (s *Spreader) PeerDown(now time.Time, p wire.PeerID) {
 	s.peers = slices.Delete(s.peers, i, i+1)
 	delete(s.byID, p)
 	for _, f := range s.forests {
-		s.leaveTrees(now, f, n)
+		f.leaveTrees(now, n)
 	}
-	s.forgetEarly(func(x earlyShards) bool { return x.from == p })
+	s.early.forget(func(x earlyShards) bool { return x.from == n })
 	for _, b := range s.byHeight {
 		b.dropPeer(p)
-		s.proceed(now, b)
+		s.requester.proceed(now, b)
 	}
-}
-
-func (s *Spreader) find(p wire.PeerID) (int, bool) {
-	return slices.BinarySearchFunc(s.peers, p, func(n *neighbour, p wire.PeerID) int { return cmp.Compare(n.id, p) })
 }
 
 // addBlock adds a block.
@@ -193,27 +151,26 @@ func (s *Spreader) addBlock(now time.Time, d message.Block) *entry {
 	return b
 }
 
-// entry returns a known block, or nil.
-func (s *Spreader) entry(id block.ID) *entry {
-	if b := s.blocks[message.ShortID(id)]; b != nil && b.block.ID == id {
-		return b
-	}
-	return nil
-}
-
 // Announced adds a block that a neighbour has announced. Planned is the number of the body's leaves that the producer
 // sends unrequested. Complete means that the neighbour has the whole block.
 func (s *Spreader) Announced(now time.Time, from wire.PeerID, d message.Block, planned int, complete bool) {
 	b, producer := s.entry(d.ID), d.Producer
-	d.Producer = "" // setProducer decides whether the claim counts
+	d.Producer = ""
 	if b == nil {
 		b = s.addBlock(now, d)
-		s.recheck(d.ShortID())
+		s.early.forget(func(x earlyShards) bool { // the driver can verify them now
+			if x.msg.ShortBlockID == d.ShortID() {
+				s.effects.Add(effect.Recheck{From: x.from.id, Msg: x.msg})
+			}
+			return x.msg.ShortBlockID == d.ShortID()
+		})
 		if s.isOneOfSeveral() {
 			b.rescue.at = now.Add(rescueInterval)
 		}
 	}
-	s.setProducer(b, producer)
+	if producer != "" && (b.block.Producer == "" || s.orderers.Has(producer)) { // the first claim counts, unless an orderer's follows
+		b.block.Producer = producer
+	}
 	if planned > 0 && (b.planned == 0 || s.isProducerOf(b, from)) { // the producer's number replaces a number that another peer has relayed
 		b.planned = planned
 		if b.pace.lastAt.IsZero() {
@@ -225,7 +182,7 @@ func (s *Spreader) Announced(now time.Time, from wire.PeerID, d message.Block, p
 	} else if !slices.Contains(b.announcers, from) && len(b.announcers) < maxRequests {
 		b.announcers = append(b.announcers, from)
 	}
-	s.proceed(now, b)
+	s.requester.proceed(now, b)
 }
 
 // Forget removes a block.
@@ -251,13 +208,14 @@ func (s *Spreader) OnShards(now time.Time, from wire.PeerID, m *message.Shards) 
 	}
 	if m.Bytes == 0 {
 		if b != nil {
-			s.requestRefused(now, b, from, m)
+			s.requester.requestRefused(now, b, from, m.Part)
 		}
 		return false
 	}
 	s.stats.Shards++
 	if b == nil {
-		s.keepEarly(now, n, m)
+		s.stats.Early++
+		s.early.keep(now, n, m)
 		return false
 	}
 	fromProducer := (m.Relay || m.Striped) && (from == s.producerOf(b) || from == s.orderers.Peers[b.block.Signer]) // another orderer may claim the block
@@ -290,8 +248,7 @@ func (s *Spreader) OnShards(now time.Time, from wire.PeerID, m *message.Shards) 
 
 // onKnownShards handles shards without any new leaf. It relays the shards if other peers may lack them.
 func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *message.Shards) {
-	s.lateAnswer(now, b, from, m)
-	s.closeRequests(now, b, m)
+	s.requester.closeRequests(now, b, from, m)
 	isExtra := m.Relay && m.Striped && s.isProducerOf(b, from.id) // the producer sends these leaves since many peers lack them
 	// Children in the stripe may lack the shards. Only the parent is believed, or any member could repeat a block along a whole tree.
 	isAwaited := b.isDetour(m) && b.forest.byStripe[m.ViaStripe-1].parent == from || !b.isDetour(m) && m.Striped && b.part(m.Part).owed.take(m.Span) > 0
@@ -313,14 +270,13 @@ func (s *Spreader) onNewShards(now time.Time, b *entry, from *neighbour, m *mess
 	b.part(m.Part).addSpan(m.Span)
 	b.progress(now)
 	b.noteBundles(m)
-	s.noteStripe(now, b, from, m)
-	s.lateAnswer(now, b, from, m)
-	s.closeRequests(now, b, m)
+	s.requester.noteStripe(now, b, from, m)
+	s.requester.closeRequests(now, b, from, m)
 	s.relayShards(b, from.id, m)
 	s.servePending(b, func(waiting *pendingRequest) bool { return waiting.part == m.Part && waiting.leaves.any(m.Span) })
-	s.rebuild(b)
+	s.requester.rebuild(b)
 	if b.planned == 0 || !now.Before(b.retry.checkAt) { // otherwise Tick calls proceed at checkAt, which is early enough
-		s.proceed(now, b)
+		s.requester.proceed(now, b)
 	}
 }
 
@@ -368,7 +324,7 @@ func (s *Spreader) IDListDecoded(now time.Time, id block.ID, pooled func(symbol 
 	b.body.setPooled(pooled)
 	b.poolMisses = b.body.geometry.Data - b.body.pooled.count()
 	s.servePending(b, func(*pendingRequest) bool { return true })
-	s.proceed(now, b)
+	s.requester.proceed(now, b)
 }
 
 // BodyMismatched discards the received shards of a body. The driver calls it if the rebuilt body is wrong, because a
@@ -380,7 +336,7 @@ func (s *Spreader) BodyMismatched(now time.Time, id block.ID) {
 	}
 	b.body = newCodedPart(message.PartBody, b.block.BodyCode) // the failed rebuild has discarded the shards
 	b.poolMisses = b.body.geometry.Data
-	s.proceed(now, b)
+	s.requester.proceed(now, b)
 }
 
 // Completed records that this peer has the whole block, and has verified it.
@@ -396,8 +352,8 @@ func (s *Spreader) Completed(now time.Time, id block.ID) {
 	s.sendAllAvailable(b)
 	b.repair.offers = nil
 	s.completeStripes(now, b)
-	if to := s.reportsGoTo(b); len(to) > 0 && b.planned > 0 {
-		s.effects.Add(effect.Send{To: to, Msg: &message.BlockComplete{ShortBlockID: b.block.ShortID(), PoolMisses: b.poolMisses, Outstanding: runsOf(b.awaited(b.body))}})
+	if b.planned > 0 {
+		s.sendAll(s.reportsGoTo(b), &message.BlockComplete{ShortBlockID: b.block.ShortID(), PoolMisses: b.poolMisses, Outstanding: runsOf(b.awaited(b.body))})
 	}
 	s.unwatchIdle()
 	for len(s.byHeight) > keptBlocks && s.byHeight[0].body.complete {
@@ -441,29 +397,6 @@ func (s *Spreader) OnBlockComplete(now time.Time, from wire.PeerID, m *message.B
 	n.relay.silent = false
 	b.completePeers[from] = true
 	if b.source != nil {
-		s.onSourceComplete(now, b, from, m)
-	}
-}
-
-// proceed makes the driver rebuild a block if this peer has enough symbols. Otherwise proceed requests missing leaves
-// that will probably not arrive unrequested.
-func (s *Spreader) proceed(now time.Time, b *entry) {
-	if b.body.complete {
-		return
-	}
-	s.rebuild(b)
-	if !b.body.rebuilding {
-		s.requestMissing(now, b)
-	}
-}
-
-// rebuild makes the driver rebuild the parts of a block for which this peer has enough symbols.
-func (s *Spreader) rebuild(b *entry) {
-	for _, c := range []*codedPart{b.list, b.body} {
-		if c.complete || c.rebuilding || c.symbols < c.geometry.Data {
-			continue
-		}
-		c.rebuilding = true
-		s.effects.Add(effect.Rebuild{Block: b.block.ID, Part: c.part})
+		s.sender.onSourceComplete(now, b, from, m)
 	}
 }

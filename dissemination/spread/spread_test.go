@@ -309,16 +309,16 @@ func TestEarlyShards(t *testing.T) {
 	}
 	s.Announced(at(10), producer, d, 220, true)
 	_, others := drained(s)
-	if len(others) != maxEarlyPerPeer/(earlyShards{msg: shardsOf(d, 0, 2, false)}).size() || others[0].(effect.Recheck).From != "p01" || s.earlyBytes != 0 || s.byID["p01"].earlyBytes != 0 {
-		t.Errorf("%d messages are checked, %d bytes are still kept", len(others), s.earlyBytes)
+	if len(others) != maxEarlyPerPeer/(earlyShards{msg: shardsOf(d, 0, 2, false)}).size() || others[0].(effect.Recheck).From != "p01" || s.early.bytes != 0 || s.byID["p01"].earlyBytes != 0 {
+		t.Errorf("%d messages are checked, %d bytes are still kept", len(others), s.early.bytes)
 	}
 	other := described(t, 2, 200_000)
 	s.OnShards(at(20), "p01", shardsOf(other, 0, 2, false))
 	s.PeerDown(at(21), "p01")
 	s.OnShards(at(22), "p02", shardsOf(other, 2, 2, false))
 	s.OnShards(at(22).Add(2*earlyTTL), "p03", shardsOf(other, 4, 2, false))
-	if s.Announced(at(30_000), producer, other, 220, true); len(s.early) != 0 {
-		t.Errorf("%d early messages are left, want none", len(s.early))
+	if s.Announced(at(30_000), producer, other, 220, true); len(s.early.list) != 0 {
+		t.Errorf("%d early messages are left, want none", len(s.early.list))
 	}
 	if _, others = drained(s); len(others) != 1 || others[0].(effect.Recheck).From != "p03" {
 		t.Errorf("the effects are %v, want only the check of p03's shards", others)
@@ -408,7 +408,7 @@ func TestEarlyShardsAreBoundedByMemory(t *testing.T) {
 	for i := range 100_000 {
 		s.OnShards(start, "p00", &message.Shards{ShortBlockID: uint64(i) + 1<<40, Span: coding.Span{Leaves: 1}, Bytes: 1, Hashes: 17})
 	}
-	if limit := maxEarlyPerPeer / 500; len(s.early) > limit {
-		t.Errorf("%d messages are kept of one neighbour, want at most %d", len(s.early), limit)
+	if limit := maxEarlyPerPeer / 500; len(s.early.list) > limit {
+		t.Errorf("%d messages are kept of one neighbour, want at most %d", len(s.early.list), limit)
 	}
 }

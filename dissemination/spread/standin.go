@@ -1,7 +1,6 @@
 package spread
 
 import (
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -25,14 +24,14 @@ func (t *tree) isStandInRoot() bool { return t.parent == nil && t.latency != mes
 
 // standIn makes this peer the root of a stripe if the stripe has no root and this peer produces many blocks. It
 // reports whether this peer has become the root.
-func (s *Spreader) standIn(f *forest, stripe int) bool {
+func (f *forest) standIn(stripe int) bool {
 	t := &f.byStripe[stripe]
-	if t.isStandInRoot() || t.feasible != message.NoRoute || !s.producesOften(f) || s.rng.IntN(standInOdds) > 0 {
+	if t.isStandInRoot() || t.feasible != message.NoRoute || !f.producesOften() || f.rng.IntN(standInOdds) > 0 {
 		return false
 	}
-	for _, n := range s.peers {
+	for _, n := range f.peers {
 		receivesStripe := f.link(n).advertised && f.link(n).latencies[stripe] != message.NoRoute
-		if receivesStripe && f.link(n).excludedUntil <= s.height() {
+		if receivesStripe && f.link(n).excludedUntil <= f.height() {
 			return false // the stripe has a root, but no neighbour accepts this peer as a child
 		}
 	}
@@ -42,23 +41,23 @@ func (s *Spreader) standIn(f *forest, stripe int) bool {
 
 // producesOften reports whether this peer has produced more than one in producerShare of the last blocks, and
 // has sent them through the shared forest. In other forests it is always false.
-func (s *Spreader) producesOften(f *forest) bool {
+func (f *forest) producesOften() bool {
 	if !f.isShared() {
 		return false
 	}
 	own := 0
-	for _, b := range s.byHeight {
-		if b.block.Producer == s.cfg.Self && b.forest == f {
+	for _, b := range f.byHeight {
+		if b.block.Producer == f.cfg.Self && b.forest == f {
 			own++
 		}
 	}
-	return producerShare*own > len(s.byHeight)
+	return producerShare*own > len(f.byHeight)
 }
 
 // entryPoint returns the neighbour to which this peer sends a batch of its own block if another peer is the root of
 // the stripe. The result is the parent in the stripe. If the parent does not acknowledge shards, the result is another
 // neighbour near the root.
-func (s *Spreader) entryPoint(batch *shardBatch) (best *neighbour) {
+func (p *pacer) entryPoint(batch *shardBatch) (best *neighbour) {
 	f, i := batch.block.forest, batch.group.stripe
 	t := &f.byStripe[i]
 	cost := func(n *neighbour) (cost int) { // latencies are at most NoRoute
@@ -73,8 +72,8 @@ func (s *Spreader) entryPoint(batch *shardBatch) (best *neighbour) {
 		}
 		return cost
 	}
-	for k := range s.peers { // the first neighbour depends on the stripe, in case no latency is known
-		n := s.peers[(i+k)%len(s.peers)]
+	for k := range p.peers { // the first neighbour depends on the stripe, in case no latency is known
+		n := p.peers[(i+k)%len(p.peers)]
 		if best == nil || cost(n) < cost(best) {
 			best = n
 		}
@@ -90,22 +89,20 @@ func (f *forest) fromBelow(from *neighbour, m *message.Shards, stripe int) bool 
 // sendToChildren sends a batch of this peer's own block to its children in the stripe, except for one neighbour. It
 // returns the number of these children. The only child of a root is the relay, but a former one may linger, and older
 // peers may depend on the root in the shared forest.
-func (s *Spreader) sendToChildren(batch *shardBatch, except *neighbour) int {
+func (p *pacer) sendToChildren(batch *shardBatch, except *neighbour) int {
 	f := batch.block.forest
 	if !batch.group.striped || batch.tries > 0 {
 		return 0
 	}
 	var to []wire.PeerID
-	for n := range s.receivers(f, batch.group.stripe) {
-		isRelay := n == except || s.isRootOrderer(f) && f.includes(n) && !f.link(n).lingering.has(batch.group.stripe)
+	for n := range f.receivers(batch.group.stripe) {
+		isRelay := n == except || f.isRootOrderer() && f.includes(n) && !f.link(n).lingering.has(batch.group.stripe)
 		if !isRelay && !batch.block.completePeers[n.id] {
 			to = append(to, n.id)
 		}
 	}
-	if len(to) > 0 {
-		out := *batch.msg
-		out.Relay = false
-		s.effects.Add(effect.Send{To: to, Msg: &out})
-	}
+	out := *batch.msg
+	out.Relay = false
+	p.sendAll(to, &out)
 	return len(to)
 }

@@ -33,7 +33,7 @@ func TestProducingPeersStandInForTheRoot(t *testing.T) {
 		run(s, 1000, 30_000)
 		roots := 0
 		for i := range s.shared.byStripe {
-			if t := &s.shared.byStripe[i]; t.isStandInRoot() && len(t.children) == 1 {
+			if t := s.shared.byStripe[i]; t.isStandInRoot() && len(t.children) == 1 {
 				roots++
 			}
 		}

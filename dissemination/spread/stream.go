@@ -33,10 +33,10 @@ const (
 )
 
 // continuesStream reports whether a block closely follows a lower one, and the trees have been reliable.
-func (s *Spreader) continuesStream(now time.Time, height uint64) bool {
-	for _, b := range slices.Backward(s.byHeight) {
+func (v *view) continuesStream(now time.Time, height uint64) bool {
+	for _, b := range slices.Backward(v.byHeight) {
 		if b.block.Height < height {
-			return !s.fullMesh() && now.Sub(b.firstSeen) < streamGap && !now.Before(s.cautiousUntil)
+			return !v.fullMesh() && now.Sub(b.firstSeen) < streamGap && !now.Before(v.cautiousUntil)
 		}
 	}
 	return false
@@ -99,21 +99,18 @@ func (m *sendModel) streamLeaves(b *entry) int {
 // announcement has to go to random neighbours.
 func (s *Spreader) AnnouncementTargets(now time.Time, d message.Block) (to []wire.PeerID, ok bool) {
 	f := s.forestFor(d.Signer)
-	hasEarlyShards := slices.ContainsFunc(s.early, func(x earlyShards) bool {
+	hasEarlyShards := slices.ContainsFunc(s.early.list, func(x earlyShards) bool {
 		return x.msg.ShortBlockID == d.ShortID() && now.Sub(x.at) > minOverdue
 	})
 	if hasEarlyShards {
 		s.cautiousUntil = now.Add(cautionTime)
 	}
-	if !s.continuesStream(now, d.Height) || !f.hasRoutes() || !s.canUse(f) {
+	if !s.continuesStream(now, d.Height) || !f.hasRoutes() || !f.canUse() {
 		return nil, false
 	}
 	trees := stripeSet(1)<<(d.ShortID()%stripes) | stripeSet(1)<<((d.ShortID()+stripes/2+1)%stripes)
-	for _, n := range s.peers {
+	return s.idsOf(func(n *neighbour) bool {
 		link := f.link(n)
-		if n.id != f.root && (link.childIn&(trees|1<<link.earliest) != 0 || trees&^link.routes != 0) {
-			to = append(to, n.id)
-		}
-	}
-	return to, true
+		return n.id != f.root && (link.childIn&(trees|1<<link.earliest) != 0 || trees&^link.routes != 0)
+	}), true
 }

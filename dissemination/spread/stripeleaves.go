@@ -63,7 +63,7 @@ func (s *Spreader) relayAlongStripe(b *entry, from wire.PeerID, m *message.Shard
 			continue
 		}
 		t := &b.forest.byStripe[stripe]
-		for n := range s.receivers(b.forest, stripe) {
+		for n := range b.forest.receivers(stripe) {
 			add(n)
 		}
 		if t.parent != nil && (m.Relay || b.forest.fromBelow(s.byID[from], m, stripe)) {
@@ -80,7 +80,7 @@ func (s *Spreader) relayAlongStripe(b *entry, from wire.PeerID, m *message.Shard
 
 // workingStripes returns the stripes of which the reporting peers have most leaves. It returns nil if there are no
 // such stripes or no reports. All leaves then use their own stripes.
-func (s *Spreader) workingStripes(b *entry, part message.Part) (list []int) {
+func (s *sender) workingStripes(b *entry, part message.Part) (list []int) {
 	progress := b.source.part(part)
 	missing := progress.missingCounts()
 	var received, sent [stripes]int // number of leaves, summed over the reporting peers
@@ -103,10 +103,10 @@ func (s *Spreader) workingStripes(b *entry, part message.Part) (list []int) {
 // so that they do not send these leaves any more. It sends to the children the leaves that had not arrived, which this
 // peer has now rebuilt.
 func (s *Spreader) completeStripes(now time.Time, b *entry) {
-	if s.isRootOrderer(b.forest) || s.fullMesh() {
+	if b.forest.isRootOrderer() || s.fullMesh() {
 		return
 	}
-	if s.shared.refusesChildren && !s.producesOften(&s.shared) {
+	if s.shared.refusesChildren && !s.shared.producesOften() {
 		s.shared.scheduleAdvertise(now)
 	}
 	var awaited stripeSet
@@ -123,20 +123,20 @@ func (s *Spreader) completeStripes(now time.Time, b *entry) {
 			if len(leaves) == 0 {
 				continue
 			}
-			if b.isSmooth() && s.overdueAt(b, i).After(now) {
+			if b.isSmooth() && s.requester.overdueAt(b, i).After(now) {
 				for _, leaf := range leaves {
 					b.part(part).owed.add(leaf)
 				}
 				continue
 			}
-			for n := range s.receivers(b.forest, i) {
+			for n := range b.forest.receivers(i) {
 				if s.relaysTo(b, n) {
 					s.sendRebuilt(b, n, part, leaves)
 				}
 			}
 		}
 	}
-	s.reviewParents(now, b, awaited)
+	s.requester.reviewParents(now, b, awaited)
 }
 
 // isSmooth reports whether a large cold block has arrived without repair. What has not arrived is then mostly the parity that was
@@ -147,7 +147,7 @@ func (b *entry) isSmooth() bool {
 
 // reviewParents reports the completion of a block to the parents of the awaited stripes, and excludes parents that had
 // leaves to send and have sent none.
-func (s *Spreader) reviewParents(now time.Time, b *entry, awaited stripeSet) {
+func (q *requester) reviewParents(now time.Time, b *entry, awaited stripeSet) {
 	var parents []wire.PeerID
 	for i := range stripes {
 		p := b.forest.byStripe[i].parent
@@ -155,7 +155,7 @@ func (s *Spreader) reviewParents(now time.Time, b *entry, awaited stripeSet) {
 		if p == nil || p.id == b.forest.root || !awaited.has(i) && !cameFromOthers {
 			continue
 		}
-		isOverdue := !s.overdueAt(b, i).After(now)
+		isOverdue := !q.overdueAt(b, i).After(now)
 		isUnderWay := b.isBundled() && !isOverdue // the parent has nothing else to send in this stripe
 		if awaited.has(i) && !isUnderWay && !slices.Contains(parents, p.id) {
 			parents = append(parents, p.id)
@@ -170,18 +170,16 @@ func (s *Spreader) reviewParents(now time.Time, b *entry, awaited stripeSet) {
 			continue
 		}
 		if p.missedBlocks++; !b.isBundled() || p.missedBlocks >= maxMissedBlocks {
-			s.excludeParent(now, b, p)
+			b.forest.excludeParent(now, p, b.block.Height)
 		}
 	}
-	if len(parents) > 0 {
-		s.effects.Add(effect.Send{To: parents, Msg: &message.BlockComplete{ShortBlockID: b.block.ShortID()}})
-	}
+	q.sendAll(parents, &message.BlockComplete{ShortBlockID: b.block.ShortID()})
 }
 
 // sendRebuilt sends a child the rebuilt leaves of one stripe.
 func (s *Spreader) sendRebuilt(b *entry, child *neighbour, part message.Part, leaves []int) {
 	if part != message.PartBody || !b.isBundled() {
-		s.sendShards(b, child.id, part, leaves)
+		s.sendShards(b, child, part, leaves)
 		return
 	}
 	b.spans(part, leaves, func(span coding.Span) {
@@ -193,11 +191,11 @@ func (s *Spreader) sendRebuilt(b *entry, child *neighbour, part message.Part, le
 
 // excludeParent excludes a neighbour as a parent for some blocks, because the neighbour advertises stripes but sends
 // nothing.
-func (s *Spreader) excludeParent(now time.Time, b *entry, n *neighbour) {
-	b.forest.link(n).excludedUntil = b.block.Height + excludedBlocks
-	for i := range b.forest.byStripe {
-		if b.forest.byStripe[i].parent == n {
-			s.pruneParent(now, b.forest, i)
+func (f *forest) excludeParent(now time.Time, n *neighbour, height uint64) {
+	f.link(n).excludedUntil = height + excludedBlocks
+	for i := range f.byStripe {
+		if f.byStripe[i].parent == n {
+			f.pruneParent(now, i)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package spread
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -117,40 +118,34 @@ func (n *neighbour) distance() time.Duration { return cmp.Or(n.latency, defaultL
 func (s *Spreader) SetPath(p wire.PeerID, path wire.Path) {
 	if n, latency := s.byID[p], path.Delay; n != nil && latency > 0 {
 		n.latency, n.relay.path = latency, path
-		if s.answerTime == 0 { // no answer has been measured yet
-			s.maxTimeout = max(s.maxTimeout, 3*2*latency)
-			s.timeout = min(cmp.Or(s.cfg.Timeout, DefaultTimeout), max(minTimeout, s.maxTimeout))
-		}
+		s.requester.noteLatency(latency)
 		n.relay.minRTT, n.relay.rttKnown = 2*latency, true
 	}
 }
 
-// fullMesh reports whether all members are neighbours of each other.
-func (s *Spreader) fullMesh() bool { return wire.FullMesh(s.members, len(s.peers), s.cfg.FullMeshMax) }
-
 // isRootOrderer reports whether this peer is the orderer at the root of a forest. Other peers can produce blocks, too.
-func (s *Spreader) isRootOrderer(f *forest) bool { return s.cfg.Self == f.root }
+func (f *forest) isRootOrderer() bool { return f.cfg.Self == f.root }
 
 // leaveTrees removes a neighbour from all trees.
-func (s *Spreader) leaveTrees(now time.Time, f *forest, n *neighbour) {
+func (f *forest) leaveTrees(now time.Time, n *neighbour) {
 	for i := range f.byStripe {
 		t := &f.byStripe[i]
 		if t.previous == n {
 			t.previous = nil
 		}
-		if t.parent == n && !s.revertMove(now, f, i) {
-			s.loseParent(now, f, i)
+		if t.parent == n && !f.revertMove(now, i) {
+			f.loseParent(now, i)
 			f.beginImproving(now)
 		}
-		s.removeChild(f, i, n)
+		f.removeChild(i, n)
 	}
-	if s.isRootOrderer(f) {
+	if f.isRootOrderer() {
 		f.scheduleAdvertise(now)
 	}
 }
 
 // removeChild removes a child from a stripe's tree.
-func (s *Spreader) removeChild(f *forest, stripe int, n *neighbour) {
+func (f *forest) removeChild(stripe int, n *neighbour) {
 	t := &f.byStripe[stripe]
 	if i := slices.Index(t.children, n); i >= 0 {
 		t.children = slices.Delete(t.children, i, i+1)
@@ -164,7 +159,7 @@ func (s *Spreader) removeChild(f *forest, stripe int, n *neighbour) {
 }
 
 // loseParent removes the parent of a stripe, and schedules the choice of another one.
-func (s *Spreader) loseParent(now time.Time, f *forest, stripe int) {
+func (f *forest) loseParent(now time.Time, stripe int) {
 	t := &f.byStripe[stripe]
 	if t.latency == message.NoRoute && t.parent == nil {
 		return
@@ -172,7 +167,7 @@ func (s *Spreader) loseParent(now time.Time, f *forest, stripe int) {
 	if f.advertised.Latencies[stripe] != message.NoRoute || t.isStandInRoot() { // there may be peers below this peer
 		t.feasible, t.feasibleSince = min(t.latency, f.advertised.Latencies[stripe]), now
 	}
-	s.prunePrevious(f, stripe)
+	f.prunePrevious(stripe)
 	f.unconfirmed &^= 1 << stripe
 	if t.parent != nil {
 		f.link(t.parent).parentIn &^= 1 << stripe
@@ -202,15 +197,21 @@ func (f *forest) latencyVia(n *neighbour, stripe int) uint8 {
 
 // OnStripes handles the latencies that a neighbour advertises.
 func (s *Spreader) OnStripes(now time.Time, from wire.PeerID, m *message.Stripes) {
-	n, f := s.sender(from, m.Forest)
-	if s.noteReach(from, m) || n == nil {
-		return
+	n, f := s.byID[from], s.forest(m.Forest)
+	if n != nil && m.Forest == math.MaxUint64 { // a report of its reach: see reach.go
+		n.reach = m.Children
+	} else if n != nil && f != nil && f.includes(n) { // an honest neighbour at another height may know other orderers
+		f.onStripes(now, n, m)
 	}
+}
+
+// onStripes applies a neighbour's advertisement.
+func (f *forest) onStripes(now time.Time, n *neighbour, m *message.Stripes) {
 	if m.Resend {
 		f.link(n).assigned = nil
-		s.announceStripes(now, f, n)
+		f.announceStripes(now, n)
 	}
-	if s.isRootOrderer(f) {
+	if f.isRootOrderer() {
 		return
 	}
 	link := f.link(n)
@@ -218,26 +219,26 @@ func (s *Spreader) OnStripes(now time.Time, from wire.PeerID, m *message.Stripes
 	if link.mustBeTold(routesOf(&f.advertised.Latencies)) {
 		f.scheduleAdvertise(now)
 	}
-	s.followNeighbour(now, f, n)
+	f.followNeighbour(now, n)
 	f.scheduleGrow(now)
 }
 
 // followNeighbour applies a neighbour's latencies to the stripes in which it is the parent, or which it assigns as the root.
-func (s *Spreader) followNeighbour(now time.Time, f *forest, n *neighbour) {
+func (f *forest) followNeighbour(now time.Time, n *neighbour) {
 	link, isRoot := f.link(n), n.id == f.root
 	if isRoot && !n.isLeaving() {
 		link.expiring &= link.routes // these handovers are over, and the orderer may assign the stripes again
 	}
 	for i := range stripes {
 		if isRoot && (link.routes &^ link.parentIn &^ link.expiring).has(i) {
-			s.acceptAssignment(now, f, i, n)
+			f.acceptAssignment(now, i, n)
 		}
 		if !link.parentIn.has(i) { // does not look at the tree: most neighbours are no parents, and the trees have several KiB
 			continue
 		}
 		t := &f.byStripe[i]
 		if latency := f.latencyVia(n, i); latency == message.NoRoute {
-			s.pruneParent(now, f, i)
+			f.pruneParent(now, i)
 			f.beginImproving(now)
 		} else if t.latency != latency {
 			if isSteepRise(t.latency, latency) {
@@ -250,14 +251,14 @@ func (s *Spreader) followNeighbour(now time.Time, f *forest, n *neighbour) {
 }
 
 // acceptAssignment makes the orderer the parent of a stripe. The previous parent still delivers the blocks that are under way.
-func (s *Spreader) acceptAssignment(now time.Time, f *forest, stripe int, root *neighbour) {
-	if f.byStripe[stripe].parent != nil && len(s.byHeight) > 0 {
-		s.prunePrevious(f, stripe)
-		s.moveTo(now, f, stripe, root)
+func (f *forest) acceptAssignment(now time.Time, stripe int, root *neighbour) {
+	if f.byStripe[stripe].parent != nil && len(f.byHeight) > 0 {
+		f.prunePrevious(stripe)
+		f.moveTo(now, stripe, root)
 		return
 	}
-	s.pruneParent(now, f, stripe)
-	s.setParent(f, stripe, root)
+	f.pruneParent(now, stripe)
+	f.setParent(stripe, root)
 	f.scheduleAdvertise(now)
 }
 
@@ -273,47 +274,41 @@ func (l *treeLink) update(m *message.Stripes) {
 }
 
 // pruneParent removes the parent of a stripe, and sends a Prune to it.
-func (s *Spreader) pruneParent(now time.Time, f *forest, stripe int) {
+func (f *forest) pruneParent(now time.Time, stripe int) {
 	if p := f.byStripe[stripe].parent; p != nil {
 		if p.id != f.root {
-			s.effects.Send(p.id, &message.Graft{Forest: f.id, Prune: 1 << stripe})
+			f.effects.Send(p.id, &message.Graft{Forest: f.id, Prune: 1 << stripe})
 		}
-		s.loseParent(now, f, stripe)
+		f.loseParent(now, stripe)
 	}
 }
 
 // setParent sets the parent of a stripe that has none.
-func (s *Spreader) setParent(f *forest, stripe int, n *neighbour) {
+func (f *forest) setParent(stripe int, n *neighbour) {
 	t := &f.byStripe[stripe]
 	t.parent, t.latency = n, f.latencyVia(n, stripe)
 	t.feasible = message.NoRoute
 	f.link(n).parentIn |= 1 << stripe
 }
 
-// height returns the height of the last known block. A proposed block counts only up to the next height, or a faulty orderer could end the
-// exclusions of relays and parents.
-func (s *Spreader) height() uint64 {
-	if len(s.byHeight) == 0 {
-		return 0
-	}
-	highest := s.byHeight[len(s.byHeight)-1].block.Height
-	if s.orderers.NeedSeal {
-		return min(highest, s.tip+1)
-	}
-	return highest
-}
-
 // OnGraft handles a neighbour's request to become a child in some stripes, and to prune the link in others. Both the
 // parent and the child can prune a link.
 func (s *Spreader) OnGraft(now time.Time, from wire.PeerID, m *message.Graft) {
-	n, f := s.sender(from, m.Forest)
-	if n == nil {
+	n, f := s.byID[from], s.forest(m.Forest)
+	if n == nil || f == nil || !f.includes(n) {
 		return
 	}
-	if m.Expiring != 0 {
-		s.onExpiring(now, f, n, stripeSet(m.Expiring))
+	if set := stripeSet(m.Expiring); set == message.AllStripes {
+		s.expireConnection(now, n)
+	} else {
+		f.onExpiring(now, n, set&f.link(n).parentIn)
 	}
-	if m.Prune != 0 && s.isRootOrderer(f) {
+	f.onGraft(now, n, m)
+}
+
+// onGraft adds and removes the links to a neighbour that a Graft names.
+func (f *forest) onGraft(now time.Time, n *neighbour, m *message.Graft) {
+	if m.Prune != 0 && f.isRootOrderer() {
 		f.scheduleAdvertise(now)
 	}
 	refused := uint64(0)
@@ -321,19 +316,19 @@ func (s *Spreader) OnGraft(now time.Time, from wire.PeerID, m *message.Graft) {
 		t := &f.byStripe[i]
 		switch {
 		case stripeSet(m.Prune).has(i):
-			s.removeChild(f, i, n)
+			f.removeChild(i, n)
 			if t.previous == n {
 				t.previous = nil
 			}
-			if t.parent == n && !s.revertMove(now, f, i) {
+			if t.parent == n && !f.revertMove(now, i) {
 				if !f.link(n).refusedUntil.After(now) {
 					f.link(n).refused, f.link(n).refusedUntil = 0, now.Add(refusedFor)
 				}
 				f.link(n).refused |= 1 << i
-				s.loseParent(now, f, i)
+				f.loseParent(now, i)
 			}
 		case !stripeSet(m.Stripes).has(i) || slices.Contains(t.children, n): // nothing to do
-		case !s.acceptsChild(now, f, i, n, m.Urgent):
+		case !f.acceptsChild(now, i, n, m.Urgent):
 			refused |= 1 << i
 		default:
 			t.children = append(t.children, n)
@@ -343,14 +338,14 @@ func (s *Spreader) OnGraft(now time.Time, from wire.PeerID, m *message.Graft) {
 		}
 	}
 	if refused != 0 {
-		s.effects.Send(from, &message.Graft{Forest: f.id, Prune: refused})
+		f.effects.Send(n.id, &message.Graft{Forest: f.id, Prune: refused})
 	}
 }
 
 // acceptsChild reports whether this peer accepts a neighbour as a child in a stripe. Urgent means that the neighbour
 // finds no parent with room.
-func (s *Spreader) acceptsChild(now time.Time, f *forest, stripe int, n *neighbour, urgent bool) bool {
-	if s.isRootOrderer(f) || s.cfg.PullOnly || f.refusesChildren {
+func (f *forest) acceptsChild(now time.Time, stripe int, n *neighbour, urgent bool) bool {
+	if f.isRootOrderer() || f.cfg.PullOnly || f.refusesChildren {
 		return false
 	}
 	t, limit := &f.byStripe[stripe], maxAllChildren
@@ -358,17 +353,6 @@ func (s *Spreader) acceptsChild(now time.Time, f *forest, stripe int, n *neighbo
 		limit = maxUrgentChildren
 	}
 	receivesStripe := t.latency != message.NoRoute && t.parent != n && t.previous != n
-	isWithinLimits := len(t.children) < maxChildren && f.link(n).childIn.count() < s.maxChildIn(urgent)
-	return receivesStripe && isWithinLimits && (f.children < limit || s.displaceChild(now, f, stripe, n))
-}
-
-// neighboursIn returns the IDs of the neighbours that take part in a forest.
-func (s *Spreader) neighboursIn(f *forest) []wire.PeerID {
-	to := make([]wire.PeerID, 0, len(s.peers))
-	for _, n := range s.peers {
-		if f.includes(n) {
-			to = append(to, n.id)
-		}
-	}
-	return to
+	isWithinLimits := len(t.children) < maxChildren && f.link(n).childIn.count() < f.maxChildIn(urgent)
+	return receivesStripe && isWithinLimits && (f.children < limit || f.displaceChild(now, stripe, n))
 }

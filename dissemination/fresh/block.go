@@ -14,12 +14,12 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// entry is a known block. The entry is in Engine.above until the block is accepted, and then in Engine.accepted.
+// entry is a known block. The entry is in view.above until the block is accepted, and then in Engine.accepted.
 type entry struct {
 	block         message.Block
 	stage         Stage
 	asShards      bool // package spread obtains the ID list and the body
-	isOverdue     bool // with asShards: a pull has asked for the block again, see Engine.isOverdue
+	isOverdue     bool // with asShards: a pull has asked for the block again, see view.isOverdue
 	plannedShards int  // with asShards: number of the body's leaves that the producer sends unrequested
 	facts         arrival.Facts
 	sources       []source      // neighbours that announced the block, in order of arrival, at most maxSources
@@ -75,32 +75,6 @@ func (b *entry) deadline() time.Time {
 	return at
 }
 
-func (b *entry) dropPeer(p wire.PeerID) {
-	b.sources = slices.DeleteFunc(b.sources, func(s source) bool { return s.peer == p })
-	b.pending = slices.DeleteFunc(b.pending, func(waiting pendingRequest) bool { return waiting.peer == p })
-}
-
-// addSource records that a neighbour has announced the block.
-func (e *Engine) addSource(now time.Time, b *entry, p wire.PeerID, complete bool) {
-	if i := slices.IndexFunc(b.sources, func(s source) bool { return s.peer == p }); i >= 0 {
-		if s := &b.sources[i]; complete && !s.complete { // the neighbour has completed the block, and can be asked again
-			s.complete, s.failed = true, false
-		}
-		return
-	}
-	if len(b.sources) == maxSources { // replace a source that would not be asked soon
-		i := slices.IndexFunc(b.sources, func(s source) bool {
-			n := e.peer(s.peer)
-			return s.failed || n == nil || n.avoidUntil.After(now)
-		})
-		if i < 0 {
-			return
-		}
-		b.sources = slices.Delete(b.sources, i, i+1)
-	}
-	b.sources = append(b.sources, source{peer: p, complete: complete})
-}
-
 // retrySources begins a new round, in which every source can be asked again.
 func (b *entry) retrySources() {
 	for i := range b.sources {
@@ -119,13 +93,15 @@ func (e *Engine) Proposed(now time.Time, d message.Block, txs []ProposedTx, send
 	b.asShards, b.plannedShards = asShards, sending.PlannedShards
 	e.listing.last, e.listing.txs = b, txs
 	if !b.asShards {
-		if e.pushOwn(now, b, txs) {
+		if e.announcer.pushOwn(now, b, txs) {
 			return
 		}
-		e.sendWholeToOrderers(b, txs)
-		b.prefill = e.likelyUnknown(now, b, txs)
+		if b.isSmall() && e.doubtsPools(d) {
+			e.announcer.sendWholeToOrderers(b, txs)
+		}
+		b.prefill = e.announcer.likelyUnknown(now, b, txs)
 	}
-	e.announceOwn(now, b, sending)
+	e.announcer.announceOwn(now, b, sending)
 }
 
 // addOwn adds a complete block of this peer, in place of an announced copy. The neighbours that have requested it are served.
@@ -144,13 +120,13 @@ func (e *Engine) addOwn(now time.Time, d message.Block) *entry {
 // poolSize to find the block's transactions in the pool. It returns the total size of the prefilled transactions that
 // were missing.
 func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce, poolSize PoolSize) (newBytes int) {
-	n := e.peer(from)
+	n := e.byID[from]
 	if n == nil {
 		return 0
 	}
 	e.stats.Announced++
 	if m.Pulled {
-		e.pullAnswered(n)
+		e.puller.pullAnswered(n)
 	}
 	if !e.orderers.NeedSeal { // one of several orderers can sign a header at any height
 		e.heights.note(now, m.Block.Height)
@@ -158,14 +134,16 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 			n.tip = max(n.tip, m.Block.Height)
 		}
 	}
-	defer e.watchGap(now)
+	defer e.puller.watchGap(now)
 	if b := e.blocks[m.Block.ID]; b != nil {
 		return e.duplicateAnnouncement(now, b, from, m)
 	}
 	if m.Admission == message.Declined || !e.HasRoom(&m.Block) {
 		e.stats.Ignored++
-		e.isFull = e.isFull || m.Admission != message.Declined && e.mayHold(&m.Block)
-		e.countDuplicate(nil, sum(m.PrefillSizes))
+		e.puller.isFull = e.puller.isFull || m.Admission != message.Declined && e.mayHold(&m.Block)
+		for _, size := range m.PrefillSizes {
+			e.duplicateBytes += size
+		}
 		return 0
 	}
 	b := e.add(now, m.Block)
@@ -180,22 +158,22 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 	isNews := !m.Pulled || b.seal != nil && n.tip <= b.block.Height // the producer of the newest block may have announced it to no peer
 	if b.asShards {
 		if isNews {
-			e.relay(b, from)
+			e.announcer.relay(b, from)
 		}
 		return 0
 	}
 	isFromLeader := e.orderers.NeedSeal && b.seal == nil && !b.isPrivate && !m.Pulled && (e.isVoter() || e.fullMesh())
-	if leader := e.orderers.Peers[b.block.Signer]; isFromLeader && e.peer(leader) != nil {
-		e.addSource(now, b, leader, true) // its own announcement is on the way, and whoever relays it first must not delay the block
+	if leader := e.orderers.Peers[b.block.Signer]; isFromLeader && e.byID[leader] != nil {
+		e.fetcher.addSource(now, b, leader, true) // its own announcement is on the way, and whoever relays it first must not delay the block
 	}
-	e.addSource(now, b, from, m.Complete)
+	e.fetcher.addSource(now, b, from, m.Complete)
 	newBytes = e.addTxs(b, m.PrefillIndexes, m.PrefillSizes, nil, &b.prefill)
 	b.facts.Missing = b.missingCount
-	e.pushReceived(now, b, from, m)
+	e.announcer.pushReceived(now, b, from, m)
 	if isNews {
-		e.relay(b, from)
+		e.announcer.relay(b, from)
 	}
-	e.proceed(now, b)
+	e.fetcher.proceed(now, b)
 	return newBytes
 }
 
@@ -207,20 +185,20 @@ func (e *Engine) duplicateAnnouncement(now time.Time, b *entry, from wire.PeerID
 	if b.asShards {
 		b.plannedShards = max(b.plannedShards, m.PlannedShards)
 		if !m.Pulled {
-			e.relay(b, from)
+			e.announcer.relay(b, from)
 		}
 		return 0
 	}
-	e.addSource(now, b, from, m.Complete)
-	e.pushReceived(now, b, from, m)
+	e.fetcher.addSource(now, b, from, m.Complete)
+	e.announcer.pushReceived(now, b, from, m)
 	if !m.Pulled { // the block has not been relayed yet if all earlier announcements answered pulls
-		e.relay(b, from)
+		e.announcer.relay(b, from)
 	}
 	if b.block.Coded() && !m.HasIDList { // the announcement has only the header, which is known
 		return 0
 	}
 	newBytes = e.onTxs(now, b, 0, m.PrefillIndexes, m.PrefillSizes, nil)
-	e.proceed(now, b)
+	e.fetcher.proceed(now, b)
 	return newBytes
 }
 
@@ -234,14 +212,6 @@ func (e *Engine) add(now time.Time, d message.Block) *entry {
 }
 
 func byHeight(b *entry, height uint64) int { return cmp.Compare(b.block.Height, height) }
-
-// atHeight returns the known block at a height above the tip, or nil if there is none.
-func (e *Engine) atHeight(height uint64) *entry {
-	if i, found := slices.BinarySearchFunc(e.above, height, byHeight); found {
-		return e.above[i]
-	}
-	return nil
-}
 
 // SendsShards reports whether this peer sends a block that it has produced as shards, unless Plan finds a faster way.
 func (e *Engine) SendsShards(d message.Block) bool { return d.Coded() }
@@ -347,11 +317,9 @@ func (e *Engine) Rejected(now time.Time, id block.ID) {
 	if b == nil || b.stage > Complete {
 		return
 	}
-	e.refusePending(b)
-	b.setStage(Refused)
-	e.forget(b)
+	e.reject(b)
 	e.above = slices.DeleteFunc(e.above, func(x *entry) bool { return x == b })
-	e.watchGap(now)
+	e.puller.watchGap(now)
 }
 
 // RejectAboveTip rejects all blocks above the tip that are not in the chain yet.
@@ -367,7 +335,7 @@ func (e *Engine) Accepted(now time.Time, tip block.Tip) {
 	if tip.Height <= e.tip.Height {
 		return
 	}
-	e.tip, e.isFull = tip, false
+	e.tip, e.puller.isFull = tip, false
 	maps.DeleteFunc(e.seals, func(_ block.ID, m *message.Seal) bool { return m.Height <= tip.Height })
 	e.heights.note(now, tip.Height)
 	e.wasInSync = e.wasInSync || e.heights.lagOf(now, tip.Height) <= maxLagInSync
@@ -375,14 +343,12 @@ func (e *Engine) Accepted(now time.Time, tip block.Tip) {
 		b := e.above[0]
 		e.above = e.above[1:]
 		if b.block.ID != tip.ID {
-			e.refusePending(b)
-			b.setStage(Refused)
-			e.forget(b)
+			e.reject(b)
 			continue
 		}
 		if b.stage < Complete { // catch-up has fetched the block before this engine completed it
-			if b.request != nil && now.Sub(b.request.sent) > e.timeout {
-				e.avoid(now, b.request.to)
+			if b.request != nil && now.Sub(b.request.sent) > e.fetcher.timeout {
+				e.fetcher.avoid(now, b.request.to)
 			}
 			e.setComplete(b)
 		}
@@ -394,7 +360,7 @@ func (e *Engine) Accepted(now time.Time, tip block.Tip) {
 		e.forget(e.accepted[0])
 		e.accepted = e.accepted[1:]
 	}
-	e.watchGap(now)
+	e.puller.watchGap(now)
 }
 
 // Durable records that the ledger has stored an accepted block.
@@ -404,15 +370,14 @@ func (e *Engine) Durable(id block.ID) {
 	}
 }
 
+// reject forgets a block that will not be in the chain. The caller removes it from above.
+func (e *Engine) reject(b *entry) {
+	e.refusePending(b, func(pendingRequest) bool { return true })
+	b.setStage(Refused)
+	e.forget(b)
+}
+
 func (e *Engine) forget(b *entry) {
 	delete(e.blocks, b.block.ID)
 	e.effects.Add(effect.Forget{Block: b.block.ID})
-}
-
-func sum(sizes []int) int {
-	n := 0
-	for _, s := range sizes {
-		n += s
-	}
-	return n
 }

@@ -21,7 +21,7 @@ type unconfirmed struct {
 
 // SetPath sets the statistics of the connection to a neighbour.
 func (e *Engine) SetPath(p wire.PeerID, path wire.Path) {
-	if n := e.peer(p); n != nil {
+	if n := e.byID[p]; n != nil {
 		n.delay = path.Delay
 	}
 }

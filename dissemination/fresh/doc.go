@@ -22,7 +22,8 @@
 // The announcement of a coded block consists of its header and the Merkle cap of its body. Package spread obtains the
 // ID list and the body.
 //
-// Stage documents the life cycle of a block.
+// An Engine keeps the blocks, whose life cycle Stage documents, and answers neighbours. It leaves the other jobs to an announcer, a
+// fetcher and a puller, which have their own state and share a view of the neighbours and blocks.
 //
 // The engine is sans-IO: one goroutine owns the engine, passes events and the current time to its methods, and
 // carries out its effects. The engine knows IDs, indexes, counts and sizes, while the driver keeps the bytes.

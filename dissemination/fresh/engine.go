@@ -149,81 +149,44 @@ const (
 	minRate = 16 << 10
 )
 
-func (c Config) withDefaults() Config {
-	c.FullMeshMax = cmp.Or(c.FullMeshMax, c.Full)
-	c.PullEvery = cmp.Or(c.PullEvery, DefaultPullEvery)
-	c.FetchTimeout = min(cmp.Or(c.FetchTimeout, DefaultFetchTimeout), MaxFetchTimeout)
-	return c
-}
-
-// neighbour is the state of an active neighbour.
-type neighbour struct {
-	id          wire.PeerID
-	tip         uint64        // greatest known height of the neighbour's chain
-	pullUntil   time.Time     // deadline of the pull that the neighbour has not answered yet; zero: none
-	pullWait    time.Duration // time-out of the next pull, which doubles with each unanswered pull
-	pullReplies int           // number of announcements that may still answer the last pull
-	servedAt    time.Time     // when this peer last answered a pull of the neighbour
-	avoidUntil  time.Time     // the neighbour did not answer a request, and is avoided until this time
-	preferred   bool          // see Prefer
-	lag         time.Duration // the neighbour's lag behind the orderer at lagAt
-	lagAt       time.Time     // when the neighbour last sent its height
-	asked       unconfirmed   // see PollAll
-	delay       time.Duration // one-way delay of the connection
-	wasInSync   bool          // the neighbour has been in sync at least once since it connected
+// maxTimeout returns the maximum time-out.
+func (c Config) maxTimeout() time.Duration {
+	return min(maxTimeoutGrowth*c.FetchTimeout, MaxFetchTimeout)
 }
 
 // Engine is one peer's protocol state for fresh blocks. It is not safe for concurrent use, starts no goroutine, and
 // gets the current time as an argument.
 type Engine struct {
-	cfg            Config
-	rng            *rand.Rand
-	orderers       message.Orderers
-	pullHeaders    bool      // see SetPullHeaders
-	members        int       // number of the network's members
-	tip            block.Tip // the last accepted block
+	*view
+	announcer      announcer
+	fetcher        fetcher
+	puller         *puller
 	heights        heightTimes
-	wasInSync      bool         // this peer has been in sync at least once since it started
-	peers          []*neighbour // ascending by id
-	byID           map[wire.PeerID]*neighbour
-	preferred      int // number of preferred neighbours
-	blocks         map[block.ID]*entry
-	above          []*entry                   // known blocks above the tip, ascending by height
-	room           int                        // see room.go
-	isFull         bool                       // a block has found no room since the last one was accepted
-	seals          map[block.ID]*message.Seal // of blocks above the tip, known or not
-	missedSeal     uint64                     // the greatest height that a neighbour has claimed for the seal of an unknown block
-	accepted       []*entry                   // accepted blocks, ascending by height, at most keptBlocks
-	lastRequestID  uint32
-	answerTime     deadline.AnswerTime
-	timeout        time.Duration // time-out of the next request
-	timeouts       int           // number of time-outs since the last answer
-	pullAt         time.Time     // when the next periodic pull is due
-	gapAt          time.Time     // when to pull the gap; zero: there is no gap
-	postponed      postponed
+	wasInSync      bool     // this peer has been in sync at least once since it started
+	room           int      // see room.go
+	accepted       []*entry // accepted blocks, ascending by height, at most keptBlocks
 	listing        listing
-	treeTargets    func(time.Time, message.Block) ([]wire.PeerID, bool) // see SetTrees
-	pushes         pushes
-	effects        effect.List
 	duplicateBytes int // bytes of received transactions that this peer already had
-	stats          Stats
 }
 
 // New returns the engine of a peer whose chain ends at tip.
 func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Engine {
-	e := &Engine{
-		cfg:    cfg.withDefaults(),
-		rng:    rand.New(rand.NewPCG(seed, 0x6672657368)), // "fresh" in ASCII
-		tip:    tip,
-		blocks: map[block.ID]*entry{},
-		seals:  map[block.ID]*message.Seal{},
-		room:   minRoom,
-		peers:  make([]*neighbour, 0, wire.UsualNeighbours),
-		byID:   make(map[wire.PeerID]*neighbour, wire.UsualNeighbours),
+	cfg.FullMeshMax = cmp.Or(cfg.FullMeshMax, cfg.Full)
+	cfg.PullEvery = cmp.Or(cfg.PullEvery, DefaultPullEvery)
+	cfg.FetchTimeout = min(cmp.Or(cfg.FetchTimeout, DefaultFetchTimeout), MaxFetchTimeout)
+	v := &view{
+		cfg:         cfg,
+		rng:         rand.New(rand.NewPCG(seed, 0x6672657368)), // "fresh" in ASCII
+		pullHeaders: cfg.PullHeaders,
+		tip:         tip,
+		blocks:      map[block.ID]*entry{},
+		seals:       map[block.ID]*message.Seal{},
+		peers:       make([]*neighbour, 0, wire.UsualNeighbours),
+		byID:        make(map[wire.PeerID]*neighbour, wire.UsualNeighbours),
 	}
-	e.timeout, e.pullHeaders = e.cfg.FetchTimeout, cfg.PullHeaders
-	e.schedulePull(now)
-	return e
+	p := &puller{view: v}
+	p.schedulePull(now)
+	return &Engine{view: v, announcer: announcer{view: v}, fetcher: fetcher{view: v, puller: p, timeout: cfg.FetchTimeout}, puller: p, room: minRoom}
 }
 
 // Effects returns the effects since the last call, in order.
@@ -259,9 +222,9 @@ func (e *Engine) PeerUp(now time.Time, p wire.PeerID, tip uint64) {
 	e.peers = slices.Insert(e.peers, i, n)
 	e.byID[p] = n
 	if e.pullHeaders {
-		e.pullFrom(now, n)
+		e.puller.pullFrom(now, n)
 	}
-	e.watchGap(now)
+	e.puller.watchGap(now)
 }
 
 // PeerDown removes a neighbour.
@@ -276,100 +239,41 @@ func (e *Engine) PeerDown(now time.Time, p wire.PeerID) {
 	e.peers = slices.Delete(e.peers, i, i+1)
 	delete(e.byID, p)
 	for _, b := range e.above {
-		b.dropPeer(p)
-		ended := b.endLateRequests(func(req *request) bool { return req.to == p })
-		if b.request != nil && b.request.to == p {
-			b.request, ended = nil, true
-		}
-		if ended {
-			e.proceed(now, b)
-		}
+		b.pending = slices.DeleteFunc(b.pending, func(waiting pendingRequest) bool { return waiting.peer == p })
+		e.fetcher.dropSource(now, b, p)
 	}
-	e.watchGap(now)
+	e.puller.watchGap(now)
 }
 
 // PeerTip records the height of a neighbour's chain. Any message may contain the height.
 func (e *Engine) PeerTip(now time.Time, p wire.PeerID, height uint64) {
-	if n := e.peer(p); n != nil && height > n.tip {
+	if n := e.byID[p]; n != nil && height > n.tip {
 		n.tip = height
-		e.watchGap(now)
+		e.puller.watchGap(now)
 	}
 }
 
 // SetMembers sets the number of the network's members, on which the fan-out depends.
 func (e *Engine) SetMembers(n int) { e.members = n }
 
-func (e *Engine) find(p wire.PeerID) (int, bool) {
-	return slices.BinarySearchFunc(e.peers, p, func(n *neighbour, p wire.PeerID) int { return cmp.Compare(n.id, p) })
-}
-
-func (e *Engine) peer(p wire.PeerID) *neighbour { return e.byID[p] }
-
-// sampleAnswer adjusts the time-out of later requests to a measured response time, which is the time from a request to
-// the first part of its answer. Late answers count, too.
-func (e *Engine) sampleAnswer(took time.Duration) {
-	limit := e.maxTimeout()
-	e.timeout, e.timeouts = e.answerTime.Timeout(min(took, limit), e.cfg.FetchTimeout, limit), 0
-}
-
-// maxTimeout returns the maximum time-out.
-func (e *Engine) maxTimeout() time.Duration {
-	return min(maxTimeoutGrowth*e.cfg.FetchTimeout, MaxFetchTimeout)
-}
-
 // Preferred reports whether a neighbour is preferred. The other protocol cores of the peer use this method, too.
 func (e *Engine) Preferred(p wire.PeerID) bool {
-	n := e.peer(p)
+	n := e.byID[p]
 	return n != nil && n.preferred
 }
 
 // Prefer marks a neighbour as preferred. The caller prefers neighbours that this peer has selected itself, and
 // neighbours that have delivered a valid block or transaction.
 func (e *Engine) Prefer(p wire.PeerID) {
-	if n := e.peer(p); n != nil && !n.preferred {
+	if n := e.byID[p]; n != nil && !n.preferred {
 		n.preferred = true
 		e.preferred++
 	}
 }
 
-// sample returns up to n random neighbours that pass the filter. If only some neighbours are preferred, preferred
-// neighbours and others alternate in the sample. So unknown peers that have connected to this peer get at most half of
-// the places, however many they are.
-func (e *Engine) sample(n int, pass func(*neighbour) bool) []*neighbour {
-	var others, preferred []*neighbour
-	mixed := e.preferred > 0 && e.preferred < len(e.peers)
-	for _, i := range e.rng.Perm(len(e.peers)) {
-		switch p := e.peers[i]; {
-		case !pass(p):
-		case mixed && p.preferred:
-			preferred = append(preferred, p)
-		case mixed || len(others) < n:
-			others = append(others, p)
-		}
-	}
-	if !mixed {
-		return others
-	}
-	return e.interleave(n, preferred, others)
-}
-
-// interleave returns up to n neighbours, alternately from the lists a and b. The first list is chosen at random.
-func (e *Engine) interleave(n int, a, b []*neighbour) (out []*neighbour) {
-	if e.rng.IntN(2) == 0 {
-		a, b = b, a
-	}
-	for len(out) < n && len(a)+len(b) > 0 {
-		if len(a) > 0 {
-			out, a = append(out, a[0]), a[1:]
-		}
-		a, b = b, a
-	}
-	return out
-}
-
 // Deadline returns when Tick is due next; the zero time means never.
 func (e *Engine) Deadline() time.Time {
-	at := deadline.Earliest(e.pullAt, e.gapAt, e.postponed.at, e.pushes.deadline())
+	at := deadline.Earliest(e.puller.pullAt, e.puller.gapAt, e.announcer.deadline())
 	for _, b := range e.above {
 		at = deadline.Earliest(at, b.deadline())
 	}
@@ -378,19 +282,12 @@ func (e *Engine) Deadline() time.Time {
 
 // Tick handles the deadlines that have passed: time-outs, retries and pulls.
 func (e *Engine) Tick(now time.Time) {
-	if deadline.Due(e.postponed.at, now) {
-		e.announcePostponed()
-	}
-	e.announceLazily(now)
+	e.announcer.announceDue(now)
 	for _, b := range slices.Clone(e.above) {
-		e.tickBlock(now, b)
+		e.refusePending(b, func(waiting pendingRequest) bool { return deadline.Due(waiting.deadline, now) })
+		e.fetcher.tickBlock(now, b)
 	}
-	if deadline.Due(e.gapAt, now) {
-		e.pullGap(now)
-	}
-	if deadline.Due(e.pullAt, now) {
-		e.pullPeriodic(now)
-	}
+	e.puller.tick(now)
 }
 
 // Stats counts the engine's events since New.

@@ -1,11 +1,12 @@
 package fresh
 
 import (
-	"math"
+	"slices"
 	"time"
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
+	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -18,6 +19,16 @@ const (
 	// announcement goes to a dozen neighbours, and each neighbour relays the transactions that it lacked.
 	maxPrefillBytes = 16 << 10
 )
+
+// announcer decides to whom the announcement of a block goes, when, and with which transactions.
+type announcer struct {
+	*view
+	treeTargets func(time.Time, message.Block) ([]wire.PeerID, bool) // see SetTrees
+	treeOf      func(message.Block, bool) (PushTree, bool)           // see SetPushTrees
+	postponed   postponed
+	pushedAt    time.Time   // when the last block was pushed along a tree
+	lazy        []postponed // the lazy pushes, in order of their blocks' arrival
+}
 
 // prefill describes the transactions that an announcement includes. Their total size is at most message.PrefillBytes.
 type prefill struct {
@@ -52,9 +63,9 @@ func (t ProposedTx) LikelyUnknown(now time.Time) bool {
 // mesh has all transactions that other peers probably lack: each peer gets them from this peer, in one trip. Otherwise
 // neighbours relay the transactions, each to a dozen others, so that only recent transactions are included.
 // A larger block has too many routed ones.
-func (e *Engine) likelyUnknown(now time.Time, b *entry, txs []ProposedTx) prefill {
+func (a *announcer) likelyUnknown(now time.Time, b *entry, txs []ProposedTx) prefill {
 	var out prefill
-	onlyRecent := !b.goesToAll() || !e.fullMesh()
+	onlyRecent := !b.goesToAll() || !a.fullMesh()
 	for i, t := range txs {
 		if t.LikelyUnknown(now) && !(onlyRecent && t.Arrived.IsZero()) && (b.isSmall() || !t.Routed) {
 			out.add(uint32(i), t.Size, maxPrefillBytes)
@@ -63,36 +74,52 @@ func (e *Engine) likelyUnknown(now time.Time, b *entry, txs []ProposedTx) prefil
 	return out
 }
 
+// SetTrees sets the function that chooses the receivers of a coded block's announcement by the trees of its shards. If the function
+// reports false, or Config.Fanout is set, the receivers are random.
+func (e *Engine) SetTrees(targets func(now time.Time, b message.Block) ([]wire.PeerID, bool)) {
+	e.announcer.treeTargets = targets
+}
+
 // relay sends a block's announcement to random neighbours, but at most once for each block (infect and die). From is
 // the neighbour that has sent the announcement to this peer, and is left out.
-func (e *Engine) relay(b *entry, from wire.PeerID) { e.announce(b, from, e.takeReceivers(b, from)) }
+func (a *announcer) relay(b *entry, from wire.PeerID) { a.announce(b, from, a.takeReceivers(b, from)) }
 
 // takeReceivers returns the neighbours to which a block's announcement is relayed, and marks the block as relayed.
 // For a block that is marked already it returns none.
-func (e *Engine) takeReceivers(b *entry, from wire.PeerID) (to []wire.PeerID) {
-	if e.cfg.Mode == PullOnly || b.relayed || b.isPrivate || b.block.Height <= e.tip.Height || from != "" && !e.mayAnnounce(b.block.Height) {
+func (a *announcer) takeReceivers(b *entry, from wire.PeerID) []wire.PeerID {
+	if a.cfg.Mode == PullOnly || b.relayed || b.isPrivate || b.block.Height <= a.tip.Height || from != "" && !a.mayAnnounce(b.block.Height) {
 		return nil
 	}
 	b.relayed = true
-	if to, ok := e.alongTrees(b, from); ok {
-		return to
+	if a.treeTargets != nil && a.cfg.Fanout <= 0 && b.asShards && from != "" {
+		if to, ok := a.treeTargets(b.facts.FirstSeen, b.block); ok {
+			return slices.DeleteFunc(to, func(p wire.PeerID) bool { return p == from })
+		}
 	}
-	for _, n := range e.sample(e.relayCount(b, from), func(n *neighbour) bool { return n.id != from && n.tip < b.block.Height }) {
-		to = append(to, n.id)
-	}
-	return to
+	return a.sample(a.relayCount(b, from), func(n *neighbour) bool { return n.id != from && n.tip < b.block.Height })
 }
 
 // announce sends a block's announcement to neighbours. From is the neighbour that sent it, or empty for this peer's own block.
-func (e *Engine) announce(b *entry, from wire.PeerID, to []wire.PeerID) {
+func (a *announcer) announce(b *entry, from wire.PeerID, to []wire.PeerID) {
+	p := b.prefill
+	if a.fromProducerToAll(b, from) { // the producer has sent the same transactions to the receivers
+		p = prefill{}
+	}
+	a.send(b, to, p)
+}
+
+// send sends an announcement with some transactions. If the receivers would decline the block without its seal, the seal goes first.
+func (a *announcer) send(b *entry, to []wire.PeerID, p prefill) {
 	if len(to) == 0 {
 		return
 	}
-	m := b.announcement()
-	if !e.fromProducerToAll(b, from) { // otherwise the producer has sent the same transactions to the receivers
-		m.PrefillIndexes, m.PrefillSizes = b.prefill.indexes, b.prefill.sizes
+	a.stats.Relayed += uint64(len(to))
+	if b.seal != nil {
+		a.effects.Add(effect.Send{To: to, Msg: b.seal})
 	}
-	e.sendAnnouncement(b, to, m)
+	m := b.announcement()
+	m.PrefillIndexes, m.PrefillSizes = p.indexes, p.sizes
+	a.effects.Add(effect.Send{To: to, Msg: m})
 }
 
 // announcement returns this peer's announcement of the block.
@@ -111,23 +138,23 @@ func (b *entry) announcement() *message.Announce {
 const extraAnnouncements = 3
 
 // relayCount returns the number of neighbours to which a block's announcement is sent.
-func (e *Engine) relayCount(b *entry, from wire.PeerID) int {
+func (a *announcer) relayCount(b *entry, from wire.PeerID) int {
 	switch {
-	case e.cfg.Fanout > 0:
-		return e.fanout()
-	case b.facts.Via == arrival.Own && (b.asShards || b.goesToAll() && e.fullMesh()):
-		return len(e.peers)
-	case e.fromProducerToAll(b, from), from != "" && b.block.Coded() && !b.asShards: // each receiver of an ID list may fetch the whole body
+	case a.cfg.Fanout > 0:
+		return a.fanout()
+	case b.facts.Via == arrival.Own && (b.asShards || b.goesToAll() && a.fullMesh()):
+		return len(a.peers)
+	case a.fromProducerToAll(b, from), from != "" && b.block.Coded() && !b.asShards: // each receiver of an ID list may fetch the whole body
 		return extraAnnouncements
 	}
-	return e.fanout()
+	return a.fanout()
 }
 
 // fromProducerToAll reports whether an announcement came from the block's producer, which has sent it to all other
 // peers, too.
-func (e *Engine) fromProducerToAll(b *entry, from wire.PeerID) bool {
-	isToAll := e.cfg.Fanout == 0 && b.goesToAll() && e.fullMesh()
-	return isToAll && from != "" && from == e.orderers.Peers[b.block.Signer]
+func (a *announcer) fromProducerToAll(b *entry, from wire.PeerID) bool {
+	isToAll := a.cfg.Fanout == 0 && b.goesToAll() && a.fullMesh()
+	return isToAll && from != "" && from == a.orderers.Peers[b.block.Signer]
 }
 
 // isSmall reports whether the announcement of a block is so small that its producer can send it to all peers of a full
@@ -136,15 +163,3 @@ func (b *entry) isSmall() bool { return b.block.BodyBytes <= block.CodedAbove }
 
 // goesToAll reports whether the producer announces a block to all peers of a full mesh.
 func (b *entry) goesToAll() bool { return b.isSmall() || b.block.Coded() }
-
-// fullMesh reports whether all members are neighbours of each other.
-func (e *Engine) fullMesh() bool { return wire.FullMesh(e.members, len(e.peers), e.cfg.FullMeshMax) }
-
-// fanout returns the number of neighbours to which an announcement is usually sent.
-func (e *Engine) fanout() int {
-	if e.cfg.Fanout > 0 {
-		return e.cfg.Fanout
-	}
-	members := max(e.members, len(e.peers)+1)
-	return int(math.Ceil(math.Log(float64(members)))) + 7 // Config.Fanout explains the formula
-}

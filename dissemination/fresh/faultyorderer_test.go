@@ -84,7 +84,7 @@ func TestOrdererAsksAnAvoidedProducer(t *testing.T) {
 	e := engine("leader", "b")
 	e.SetOrderers(message.Orderers{NeedSeal: true, Peers: map[block.PublicKey]wire.PeerID{{1}: "leader"}})
 	e.SetPullHeaders(true)
-	e.avoid(start, "leader")
+	e.fetcher.avoid(start, "leader")
 	d := message.Block{ID: blockID(1), Height: 1, Txs: 1, BodyBytes: txBytes, Signer: block.PublicKey{1}}
 	e.OnAnnounce(start, "leader", &message.Announce{Block: d, Complete: true}, func(uint32) int { return 0 })
 	e.OnAnnounce(start, "b", &message.Announce{Block: d}, nil)

@@ -11,6 +11,16 @@ import (
 	"grapevine/p2p/wire"
 )
 
+// fetcher requests the transactions and full IDs that a block lacks from its sources.
+type fetcher struct {
+	*view
+	puller        *puller // looks for other sources
+	lastRequestID uint32
+	answerTime    deadline.AnswerTime
+	timeout       time.Duration // time-out of the next request
+	timeouts      int           // number of time-outs since the last answer
+}
+
 // request is a Fetch that waits for its answer.
 type request struct {
 	to           wire.PeerID
@@ -34,11 +44,11 @@ func (req *request) tooSlow(now time.Time, rate float64) bool {
 const maxBodyTime = 4 * time.Second
 
 // isUrgent reports whether the chain may be waiting for this peer's vote on a block. For a sealed block, catch-up replaces a slow source.
-func (e *Engine) isUrgent(b *entry) bool { return e.isVoter() && !e.IsSealed(b.block.ID) }
+func (f *fetcher) isUrgent(b *entry) bool { return f.isVoter() && !f.isSealed(b) }
 
 // leastRate returns the minimum rate of an answer with transactions of a block, in bytes per second.
-func (e *Engine) leastRate(b *entry) float64 {
-	if e.isUrgent(b) {
+func (f *fetcher) leastRate(b *entry) float64 {
+	if f.isUrgent(b) {
 		return max(minRate, float64(b.block.BodyBytes)/maxBodyTime.Seconds())
 	}
 	return minRate
@@ -46,41 +56,81 @@ func (e *Engine) leastRate(b *entry) float64 {
 
 // timeoutOf returns the time-out of a Fetch. For an urgent block it is at most twice the initial one: a faulty orderer can stretch the
 // time-out with slow answers, and then withhold the block.
-func (e *Engine) timeoutOf(b *entry) time.Duration {
-	if e.isUrgent(b) {
-		return min(e.timeout, 2*e.cfg.FetchTimeout)
+func (f *fetcher) timeoutOf(b *entry) time.Duration {
+	if f.isUrgent(b) {
+		return min(f.timeout, 2*f.cfg.FetchTimeout)
 	}
-	return e.timeout
+	return f.timeout
 }
 
 // mayBeAnswered reports whether an answer may still arrive.
 func (req *request) mayBeAnswered(now time.Time) bool { return now.Before(req.sent.Add(lateAnswerTTL)) }
 
+// sampleAnswer adjusts the time-out of later requests to a measured response time, which is the time from a request to
+// the first part of its answer. Late answers count, too.
+func (f *fetcher) sampleAnswer(took time.Duration) {
+	limit := f.cfg.maxTimeout()
+	f.timeout, f.timeouts = f.answerTime.Timeout(min(took, limit), f.cfg.FetchTimeout, limit), 0
+}
+
+// addSource records that a neighbour has announced the block.
+func (f *fetcher) addSource(now time.Time, b *entry, p wire.PeerID, complete bool) {
+	if i := slices.IndexFunc(b.sources, func(s source) bool { return s.peer == p }); i >= 0 {
+		if s := &b.sources[i]; complete && !s.complete { // the neighbour has completed the block, and can be asked again
+			s.complete, s.failed = true, false
+		}
+		return
+	}
+	if len(b.sources) == maxSources { // replace a source that would not be asked soon
+		i := slices.IndexFunc(b.sources, func(s source) bool {
+			n := f.byID[s.peer]
+			return s.failed || n == nil || n.avoidUntil.After(now)
+		})
+		if i < 0 {
+			return
+		}
+		b.sources = slices.Delete(b.sources, i, i+1)
+	}
+	b.sources = append(b.sources, source{peer: p, complete: complete})
+}
+
+// dropSource forgets a former neighbour as a source, and asks another one if the block was waiting for it.
+func (f *fetcher) dropSource(now time.Time, b *entry, p wire.PeerID) {
+	b.sources = slices.DeleteFunc(b.sources, func(s source) bool { return s.peer == p })
+	ended := b.endLateRequests(func(req *request) bool { return req.to == p })
+	if b.request != nil && b.request.to == p {
+		b.request, ended = nil, true
+	}
+	if ended {
+		f.proceed(now, b)
+	}
+}
+
 // proceed makes the driver assemble a block if no transaction is missing. Otherwise proceed requests the missing
 // transactions, unless a request is under way.
-func (e *Engine) proceed(now time.Time, b *entry) {
+func (f *fetcher) proceed(now time.Time, b *entry) {
 	switch {
 	case b.stage != Gathering && b.stage != FetchingIDs, b.request != nil, b.asShards:
 	case b.stage == Gathering && b.missingCount == 0:
 		b.setStage(Verifying)
-		e.effects.Add(effect.Assemble{Block: b.block.ID})
+		f.effects.Add(effect.Assemble{Block: b.block.ID})
 	default:
-		e.sendRequest(now, b)
+		f.sendRequest(now, b)
 	}
 }
 
 // sendRequest sends a request to the best source that has not failed in this round. If all sources have failed, a new
 // round begins after a time-out, and pulls look for other sources. While other neighbours may still announce the
 // block, sendRequest does not ask an avoided source.
-func (e *Engine) sendRequest(now time.Time, b *entry) {
-	best, avoided := e.bestSource(now, b)
+func (f *fetcher) sendRequest(now time.Time, b *entry) {
+	best, avoided := f.bestSource(now, b)
 	announcedUntil := b.facts.FirstSeen.Add(gapDelay) // until then other neighbours may announce the block
 	switch {
 	case best < 0:
 		if b.retryAt.IsZero() { // more announcements must not postpone the next round
-			b.retryAt = now.Add(e.cfg.FetchTimeout)
+			b.retryAt = now.Add(f.cfg.FetchTimeout)
 		}
-		e.watchGap(now)
+		f.puller.watchGap(now)
 		return
 	case avoided && now.Before(announcedUntil):
 		b.retryAt = announcedUntil
@@ -89,27 +139,27 @@ func (e *Engine) sendRequest(now time.Time, b *entry) {
 		b.retryAt = b.lateAnswerUntil
 		return
 	}
-	e.lastRequestID++
-	e.stats.Fetches++
+	f.lastRequestID++
+	f.stats.Fetches++
 	b.retryAt = time.Time{}
-	b.request = &request{to: b.sources[best].peer, id: e.lastRequestID, sent: now, timeout: e.timeoutOf(b), deadline: now.Add(e.timeoutOf(b))}
-	m := &message.Fetch{RequestID: e.lastRequestID, Block: b.block.ID, Wait: e.timeoutOf(b)}
+	b.request = &request{to: b.sources[best].peer, id: f.lastRequestID, sent: now, timeout: f.timeoutOf(b), deadline: now.Add(f.timeoutOf(b))}
+	m := &message.Fetch{RequestID: f.lastRequestID, Block: b.block.ID, Wait: f.timeoutOf(b)}
 	if b.stage == Gathering {
 		m.Indexes = b.missing()
 	}
-	e.effects.Send(b.request.to, m)
+	f.effects.Send(b.request.to, m)
 }
 
 // bestSource returns the index of the source to ask, or -1 if there is none. It prefers sources that are not avoided,
 // then sources that have the whole block, then the source that announced the block first. Avoided means that the
 // returned source is avoided.
-func (e *Engine) bestSource(now time.Time, b *entry) (best int, avoided bool) {
+func (f *fetcher) bestSource(now time.Time, b *entry) (best int, avoided bool) {
 	const incompleteCost, avoidedCost = 1, 2
 	best, lowest := -1, incompleteCost+avoidedCost+1
 	for i, s := range b.sources {
 		cost := 0
-		isNeeded := e.isUrgent(b) && s.peer == e.orderers.Peers[b.block.Signer] // the producer may be the only one that has the block
-		if n := e.peer(s.peer); n != nil && n.avoidUntil.After(now) && !isNeeded {
+		isNeeded := f.isUrgent(b) && s.peer == f.orderers.Peers[b.block.Signer] // the producer may be the only one that has the block
+		if n := f.byID[s.peer]; n != nil && n.avoidUntil.After(now) && !isNeeded {
 			cost += avoidedCost
 		}
 		if !s.complete {
@@ -122,21 +172,21 @@ func (e *Engine) bestSource(now time.Time, b *entry) (best int, avoided bool) {
 	return best, lowest >= avoidedCost
 }
 
-func (e *Engine) avoid(now time.Time, p wire.PeerID) {
-	if n := e.peer(p); n != nil {
+func (f *fetcher) avoid(now time.Time, p wire.PeerID) {
+	if n := f.byID[p]; n != nil {
 		n.avoidUntil = now.Add(avoidFor)
 	}
 }
 
 // endRequest ends the request under way. The source of this request is not asked again in this round.
-func (e *Engine) endRequest(now time.Time, b *entry) {
+func (f *fetcher) endRequest(now time.Time, b *entry) {
 	for i := range b.sources {
 		if b.sources[i].peer == b.request.to {
 			b.sources[i].failed = true
 		}
 	}
 	b.request = nil
-	e.proceed(now, b)
+	f.proceed(now, b)
 }
 
 // OnFetchReply handles a part of an answer, which contains either full transaction IDs or transactions. The driver has
@@ -148,14 +198,14 @@ func (e *Engine) OnFetchReply(now time.Time, from wire.PeerID, m *message.FetchR
 	case b == nil:
 		return 0
 	case m.Refused:
-		e.requestRefused(now, b, from, m.RequestID)
+		e.fetcher.requestRefused(now, b, from, m.RequestID)
 		return 0
 	case len(m.IDs) > 0:
-		e.onFullIDs(now, b, from, m)
+		e.fetcher.onFullIDs(now, b, from, m)
 		return 0
 	}
 	if !b.complete() {
-		e.timeReply(now, b, from, m.RequestID)
+		e.fetcher.timeReply(now, b, from, m.RequestID)
 	}
 	return e.onTxs(now, b, m.RequestID, m.Indexes, m.Sizes, poolSize)
 }
@@ -169,11 +219,11 @@ func (e *Engine) onTxs(now time.Time, b *entry, requestID uint32, indexes []uint
 	if newBytes = e.addTxs(b, indexes, sizes, poolSize, nil); newBytes == 0 {
 		return 0
 	}
-	e.extendRequest(now, b, requestID, newBytes)
+	e.fetcher.extendRequest(now, b, requestID, newBytes)
 	e.servePending(b)
 	if b.missingCount == 0 {
 		b.request = nil
-		e.proceed(now, b)
+		e.fetcher.proceed(now, b)
 	}
 	return newBytes
 }
@@ -200,7 +250,7 @@ func (e *Engine) addTxs(b *entry, indexes []uint32, sizes []int, poolSize PoolSi
 // extendRequest extends the deadline of a request after a part of its answer has arrived, unless the answer is too
 // slow. If the request has timed out, extendRequest instead postpones the next request to another source, since a
 // second answer would only delay the first.
-func (e *Engine) extendRequest(now time.Time, b *entry, requestID uint32, bytes int) {
+func (f *fetcher) extendRequest(now time.Time, b *entry, requestID uint32, bytes int) {
 	for _, req := range slices.Concat(b.lateRequests, []*request{b.request}) {
 		if req == nil || req.id != requestID {
 			continue
@@ -210,21 +260,21 @@ func (e *Engine) extendRequest(now time.Time, b *entry, requestID uint32, bytes 
 		}
 		req.bytes += bytes
 		switch {
-		case req.tooSlow(now, e.leastRate(b)): // the deadline stays
+		case req.tooSlow(now, f.leastRate(b)): // the deadline stays
 		case req == b.request:
-			req.deadline = now.Add(e.timeoutOf(b))
+			req.deadline = now.Add(f.timeoutOf(b))
 		default:
-			b.lateAnswerUntil = now.Add(e.timeoutOf(b))
+			b.lateAnswerUntil = now.Add(f.timeoutOf(b))
 		}
 	}
 }
 
 // timeReply measures the response time when the first part of an answer arrives.
-func (e *Engine) timeReply(now time.Time, b *entry, from wire.PeerID, requestID uint32) {
+func (f *fetcher) timeReply(now time.Time, b *entry, from wire.PeerID, requestID uint32) {
 	for _, req := range slices.Concat(b.lateRequests, []*request{b.request}) {
 		if req != nil && req.to == from && req.id == requestID && !req.answered {
 			req.answered = true
-			e.sampleAnswer(now.Sub(req.sent))
+			f.sampleAnswer(now.Sub(req.sent))
 		}
 	}
 }
@@ -232,20 +282,20 @@ func (e *Engine) timeReply(now time.Time, b *entry, from wire.PeerID, requestID 
 // RequestFailed ends a request that could not be sent, or whose answer was invalid.
 func (e *Engine) RequestFailed(now time.Time, from wire.PeerID, requestID uint32, id block.ID) {
 	if b := e.blocks[id]; b != nil {
-		e.requestRefused(now, b, from, requestID)
+		e.fetcher.requestRefused(now, b, from, requestID)
 	}
 }
 
 // requestRefused ends a request that the neighbour cannot answer.
-func (e *Engine) requestRefused(now time.Time, b *entry, from wire.PeerID, requestID uint32) {
+func (f *fetcher) requestRefused(now time.Time, b *entry, from wire.PeerID, requestID uint32) {
 	if b.endLateRequests(func(req *request) bool { return req.to == from && req.id == requestID }) {
-		e.proceed(now, b)
+		f.proceed(now, b)
 	}
 	if b.request == nil || b.request.to != from || b.request.id != requestID {
 		return
 	}
-	e.stats.FetchRefusals++
-	e.endRequest(now, b)
+	f.stats.FetchRefusals++
+	f.endRequest(now, b)
 }
 
 // endLateRequests removes the late requests that match. It returns true if one was removed and sendRequest was waiting
@@ -262,34 +312,27 @@ func (b *entry) endLateRequests(match func(*request) bool) bool {
 
 // requestTimedOut ends the request under way. From the second consecutive time-out on, it doubles the time-out (RFC
 // 6298 §5.5): a single time-out may be the fault of one peer, while two in a row suggest a slow network.
-func (e *Engine) requestTimedOut(now time.Time, b *entry) {
+func (f *fetcher) requestTimedOut(now time.Time, b *entry) {
 	req := b.request
-	e.stats.FetchTimeouts++
-	e.avoid(now, req.to)
+	f.stats.FetchTimeouts++
+	f.avoid(now, req.to)
 	b.lateRequests = append(slices.DeleteFunc(b.lateRequests, func(late *request) bool { return late.to == req.to }), req)
 	if !req.answered {
-		if e.timeouts++; e.timeouts > 1 {
-			e.timeout = min(max(e.timeout, 2*req.timeout), e.maxTimeout())
+		if f.timeouts++; f.timeouts > 1 {
+			f.timeout = min(max(f.timeout, 2*req.timeout), f.cfg.maxTimeout())
 		}
 	}
-	e.endRequest(now, b)
+	f.endRequest(now, b)
 }
 
-// tickBlock handles the deadlines of one block that have passed.
-func (e *Engine) tickBlock(now time.Time, b *entry) {
-	b.pending = slices.DeleteFunc(b.pending, func(waiting pendingRequest) bool {
-		if deadline.Due(waiting.deadline, now) {
-			e.refuse(waiting.peer, waiting.requestID, b.block.ID)
-			return true
-		}
-		return false
-	})
+// tickBlock handles the time-out and the retry of a block's request, if they are due.
+func (f *fetcher) tickBlock(now time.Time, b *entry) {
 	if b.request != nil && deadline.Due(b.request.deadline, now) {
-		e.requestTimedOut(now, b)
+		f.requestTimedOut(now, b)
 	}
 	if deadline.Due(b.retryAt, now) {
 		b.retryAt = time.Time{}
 		b.retrySources()
-		e.proceed(now, b)
+		f.proceed(now, b)
 	}
 }

@@ -22,12 +22,12 @@ func (e *Engine) BodyMismatched(now time.Time, id block.ID) {
 	e.stats.Mismatches++
 	b.setStage(FetchingIDs)
 	b.request, b.lateRequests, b.fullIDs = nil, nil, nil
-	e.proceed(now, b)
+	e.fetcher.proceed(now, b)
 }
 
 // onFullIDs handles a part of a block's full transaction IDs, even if this peer has not requested them. The answer to
 // a later request replaces an incomplete answer.
-func (e *Engine) onFullIDs(now time.Time, b *entry, from wire.PeerID, m *message.FetchReply) {
+func (f *fetcher) onFullIDs(now time.Time, b *entry, from wire.PeerID, m *message.FetchReply) {
 	if b.complete() || len(b.fullIDs) == b.block.Txs {
 		return
 	}
@@ -39,9 +39,9 @@ func (e *Engine) onFullIDs(now time.Time, b *entry, from wire.PeerID, m *message
 		return
 	}
 	b.fullIDs = append(b.fullIDs, m.IDs...)
-	e.extendRequest(now, b, m.RequestID, len(m.IDs)*len(block.ID{}))
+	f.extendRequest(now, b, m.RequestID, len(m.IDs)*len(block.ID{}))
 	if len(b.fullIDs) == b.block.Txs {
-		e.effects.Add(effect.VerifyFullIDs{Block: m.Block, RequestID: m.RequestID, From: from, IDs: b.fullIDs})
+		f.effects.Add(effect.VerifyFullIDs{Block: m.Block, RequestID: m.RequestID, From: from, IDs: b.fullIDs})
 	}
 }
 
@@ -49,7 +49,7 @@ func (e *Engine) onFullIDs(now time.Time, b *entry, from wire.PeerID, m *message
 func (e *Engine) FullIDsForged(now time.Time, from wire.PeerID, requestID uint32, id block.ID) {
 	if b := e.blocks[id]; b != nil {
 		b.fullIDs = nil
-		e.requestRefused(now, b, from, requestID)
+		e.fetcher.requestRefused(now, b, from, requestID)
 	}
 }
 
@@ -66,5 +66,5 @@ func (e *Engine) FullIDsVerified(now time.Time, id block.ID, poolSize PoolSize) 
 	b.facts.Missing += b.missingCount
 	b.prefill = prefill{} // another transaction may belong at some of these indexes
 	b.retrySources()
-	e.proceed(now, b)
+	e.fetcher.proceed(now, b)
 }

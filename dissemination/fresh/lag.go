@@ -65,8 +65,8 @@ func (e *Engine) noteLag(now time.Time, n *neighbour, tip uint64) {
 // Poll asks some neighbours for the heights of their chains. Lag uses the answers. Poll sends a Pull for an empty
 // range, which a neighbour answers with a Tip.
 func (e *Engine) Poll(now time.Time) {
-	for _, n := range e.sample(maxPolled, func(n *neighbour) bool { return !n.pullUntil.After(now) }) {
-		e.effects.Send(n.id, &message.Pull{Tip: e.tip.Height, Upto: e.tip.Height})
+	for _, p := range e.sample(maxPolled, func(n *neighbour) bool { return !n.pullUntil.After(now) }) {
+		e.effects.Send(p, &message.Pull{Tip: e.tip.Height, Upto: e.tip.Height})
 	}
 }
 

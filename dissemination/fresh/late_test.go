@@ -158,12 +158,12 @@ func TestPrefillGivesASilentPeerNoTime(t *testing.T) {
 // One answer after ten minutes hardly changes the time-out.
 func TestOneVeryLateAnswer(t *testing.T) {
 	e := engine("a")
-	e.sampleAnswer(10 * time.Minute)
+	e.fetcher.sampleAnswer(10 * time.Minute)
 	for range 15 {
-		e.sampleAnswer(10 * time.Millisecond)
+		e.fetcher.sampleAnswer(10 * time.Millisecond)
 	}
-	if e.timeout > DefaultFetchTimeout {
-		t.Errorf("after 15 answers within 10 ms the time-out is %v", e.timeout)
+	if e.fetcher.timeout > DefaultFetchTimeout {
+		t.Errorf("after 15 answers within 10 ms the time-out is %v", e.fetcher.timeout)
 	}
 }
 

@@ -23,24 +23,24 @@ type postponed struct {
 }
 
 // announceOwn announces a block that this peer has produced: to idle neighbours later, and to the others at once.
-func (e *Engine) announceOwn(now time.Time, b *entry, sending Sending) {
-	e.announcePostponed() // neighbours get announcements in the order of their heights
+func (a *announcer) announceOwn(now time.Time, b *entry, sending Sending) {
+	a.announcePostponed() // neighbours get announcements in the order of their heights
 	var first []wire.PeerID
-	for _, p := range e.takeReceivers(b, "") {
+	for _, p := range a.takeReceivers(b, "") {
 		if slices.Contains(sending.Idle, p) {
-			e.postponed = postponed{b, append(e.postponed.to, p), now.Add(sending.IdleWait)}
+			a.postponed = postponed{b, append(a.postponed.to, p), now.Add(sending.IdleWait)}
 		} else {
 			first = append(first, p)
 		}
 	}
-	e.announce(b, "", first)
+	a.announce(b, "", first)
 }
 
 // announcePostponed sends the postponed announcements to the neighbours that are still there, unless the block is forgotten.
-func (e *Engine) announcePostponed() {
-	x := e.postponed
-	e.postponed = postponed{}
-	if x.block != nil && e.blocks[x.block.block.ID] == x.block {
-		e.announce(x.block, "", slices.DeleteFunc(x.to, func(p wire.PeerID) bool { return e.peer(p) == nil }))
+func (a *announcer) announcePostponed() {
+	x := a.postponed
+	a.postponed = postponed{}
+	if x.block != nil && a.blocks[x.block.block.ID] == x.block {
+		a.announce(x.block, "", slices.DeleteFunc(x.to, func(p wire.PeerID) bool { return a.byID[p] == nil }))
 	}
 }

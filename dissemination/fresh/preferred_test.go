@@ -33,9 +33,9 @@ func TestHalfOfASampleIsPreferred(t *testing.T) {
 		sampled := map[wire.PeerID]int{}
 		for range 200 {
 			preferred, all := 0, e.sample(12, func(*neighbour) bool { return true })
-			for _, n := range all {
-				sampled[n.id]++
-				if n.preferred {
+			for _, p := range all {
+				sampled[p]++
+				if e.Preferred(p) {
 					preferred++
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -37,108 +38,92 @@ type PushTree struct {
 // SetPushTrees sets the function that returns the tree of a block, and reports whether there is one. IsOwn means that this peer has produced
 // the block.
 func (e *Engine) SetPushTrees(treeOf func(b message.Block, isOwn bool) (PushTree, bool)) {
-	e.pushes.treeOf = treeOf
+	e.announcer.treeOf = treeOf
 }
 
-// pushes is the state of the pushes along trees.
-type pushes struct {
-	treeOf func(message.Block, bool) (PushTree, bool) // nil: there are no trees
-	lastAt time.Time                                  // when the last block was pushed
-	lazy   []postponed                                // in order of their blocks' arrival
-}
-
-func (p *pushes) deadline() time.Time {
-	if len(p.lazy) == 0 {
-		return time.Time{}
+// deadline returns when announceDue has something to send; zero means never.
+func (a *announcer) deadline() time.Time {
+	if len(a.lazy) == 0 {
+		return a.postponed.at
 	}
-	return p.lazy[0].at
+	return deadline.Earliest(a.postponed.at, a.lazy[0].at)
 }
 
 // pushTree returns the tree of a block whose announcement has a prefill, and reports whether the block travels along it.
-func (e *Engine) pushTree(b *entry, p prefill) (PushTree, bool) {
-	if e.pushes.treeOf == nil || e.cfg.Mode == PullOnly || e.cfg.Fanout > 0 || !b.isSmall() || p.bytes <= maxFloodedBytes {
+func (a *announcer) pushTree(b *entry, p prefill) (PushTree, bool) {
+	if a.treeOf == nil || a.cfg.Mode == PullOnly || a.cfg.Fanout > 0 || !b.isSmall() || p.bytes <= maxFloodedBytes {
 		return PushTree{}, false
 	}
-	return e.pushes.treeOf(b.block, b.facts.Via == arrival.Own)
+	return a.treeOf(b.block, b.facts.Via == arrival.Own)
 }
 
 // pushOwn pushes a block that this peer has produced, and reports whether it has. The other orderers get it at once, since they have to
 // vote on it.
-func (e *Engine) pushOwn(now time.Time, b *entry, txs []ProposedTx) bool {
+func (a *announcer) pushOwn(now time.Time, b *entry, txs []ProposedTx) bool {
 	var p prefill
 	for i, t := range txs {
 		if t.LikelyUnknown(now) {
 			p.add(uint32(i), t.Size, maxPrefillBytes)
 		}
 	}
-	tree, ok := e.pushTree(b, p)
+	tree, ok := a.pushTree(b, p)
 	if !ok {
 		return false
 	}
-	for _, n := range e.peers {
-		if e.orderers.Has(n.id) && !slices.Contains(tree.Children, n.id) {
-			tree.Children = append(tree.Children, n.id)
-		}
-	}
-	e.pushEagerly(b, p, tree.Children)
-	e.pushLazily(now, b, tree)
+	tree.Children = append(tree.Children, slices.DeleteFunc(a.ordererNeighbours(), func(id wire.PeerID) bool { return slices.Contains(tree.Children, id) })...)
+	b.pushed = true
+	a.send(b, tree.Children, p)
+	a.pushLazily(now, b, tree)
 	return true
 }
 
 // pushReceived relays an announcement with transactions along the block's tree. Unless the
 // announcement has come the expected way, the caller's relay sends it to random neighbours too.
-func (e *Engine) pushReceived(now time.Time, b *entry, from wire.PeerID, m *message.Announce) {
-	if b.pushed || b.isPrivate || m.Pulled || b.block.Height <= e.tip.Height || b.stage == FetchingIDs || !e.mayAnnounce(b.block.Height) {
+func (a *announcer) pushReceived(now time.Time, b *entry, from wire.PeerID, m *message.Announce) {
+	if b.pushed || b.isPrivate || m.Pulled || b.block.Height <= a.tip.Height || b.stage == FetchingIDs || !a.mayAnnounce(b.block.Height) {
 		return
 	}
 	var p prefill
 	for i, index := range m.PrefillIndexes {
 		p.add(index, m.PrefillSizes[i], maxPrefillBytes)
 	}
-	if p.bytes <= maxFloodedBytes && b.isSmall() && !e.fullMesh() && !b.relayed {
+	if p.bytes <= maxFloodedBytes && b.isSmall() && !a.fullMesh() && !b.relayed {
 		b.prefill = p // also what this peer has in its pool, since it may have routed that
 	}
-	tree, ok := e.pushTree(b, p)
+	tree, ok := a.pushTree(b, p)
 	if !ok {
 		return
 	}
-	e.pushEagerly(b, p, slices.DeleteFunc(tree.Children, func(id wire.PeerID) bool { return id == from }))
-	isFromLeader := e.pullHeaders && from == e.orderers.Peers[b.block.Signer]
+	b.pushed = true
+	a.send(b, slices.DeleteFunc(tree.Children, func(id wire.PeerID) bool { return id == from }), p)
+	isFromLeader := a.pullHeaders && from == a.orderers.Peers[b.block.Signer]
 	if !b.relayed && (from == tree.Parent || isFromLeader) {
-		e.pushLazily(now, b, tree)
+		a.pushLazily(now, b, tree)
 	}
-}
-
-func (e *Engine) pushEagerly(b *entry, p prefill, to []wire.PeerID) {
-	if b.pushed = true; len(to) == 0 {
-		return
-	}
-	m := b.announcement()
-	m.PrefillIndexes, m.PrefillSizes = p.indexes, p.sizes
-	e.sendAnnouncement(b, to, m)
 }
 
 // pushLazily schedules the announcements without transactions, in place of the usual relay.
-func (e *Engine) pushLazily(now time.Time, b *entry, tree PushTree) {
-	count := e.fanout()
-	if now.Sub(e.pushes.lastAt) < streamGap {
+func (a *announcer) pushLazily(now time.Time, b *entry, tree PushTree) {
+	count := a.fanout()
+	if now.Sub(a.pushedAt) < streamGap {
 		count = lazyFanout
 	}
 	isOutside := func(id wire.PeerID) bool { return id != tree.Parent && !slices.Contains(tree.Children, id) }
 	to := slices.DeleteFunc(tree.Backups, func(id wire.PeerID) bool { return !isOutside(id) })
-	for _, n := range e.sample(count, func(n *neighbour) bool { return isOutside(n.id) && !slices.Contains(to, n.id) }) {
-		to = append(to, n.id)
-	}
-	b.relayed, b.prefill, e.pushes.lastAt = true, prefill{}, now
-	e.pushes.lazy = append(e.pushes.lazy, postponed{b, to, now.Add(lazyHops*tree.Delay + lazyMargin)})
+	to = append(to, a.sample(count, func(n *neighbour) bool { return isOutside(n.id) && !slices.Contains(to, n.id) })...)
+	b.relayed, b.prefill, a.pushedAt = true, prefill{}, now
+	a.lazy = append(a.lazy, postponed{b, to, now.Add(lazyHops*tree.Delay + lazyMargin)})
 }
 
-// announceLazily sends the announcements that are due, to the neighbours that may still lack their blocks.
-func (e *Engine) announceLazily(now time.Time) {
-	for ; len(e.pushes.lazy) > 0 && !e.pushes.lazy[0].at.After(now); e.pushes.lazy = e.pushes.lazy[1:] {
-		x := e.pushes.lazy[0]
-		if b := x.block; e.blocks[b.block.ID] == b {
-			e.announce(b, "", slices.DeleteFunc(x.to, func(p wire.PeerID) bool { return e.peer(p) == nil || e.peer(p).tip >= b.block.Height }))
+// announceDue sends the announcements that are due. Lazy ones go only to the neighbours that may still lack their blocks.
+func (a *announcer) announceDue(now time.Time) {
+	if deadline.Due(a.postponed.at, now) {
+		a.announcePostponed()
+	}
+	for ; len(a.lazy) > 0 && !a.lazy[0].at.After(now); a.lazy = a.lazy[1:] {
+		x := a.lazy[0]
+		if b := x.block; a.blocks[b.block.ID] == b {
+			a.announce(b, "", slices.DeleteFunc(x.to, func(p wire.PeerID) bool { return a.byID[p] == nil || a.byID[p].tip >= b.block.Height }))
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package fresh
 
 import (
+	"slices"
+
 	"grapevine/block"
 	"grapevine/dissemination/message"
 )
@@ -23,15 +25,16 @@ func (e *Engine) HasRoom(d *message.Block) bool {
 
 // mayHold reports whether the engine would add a new block if it had the memory.
 func (e *Engine) mayHold(d *message.Block) bool {
-	return d.Height > e.tip.Height && d.Height <= e.tip.Height+Window && (e.orderers.NeedSeal || e.atHeight(d.Height) == nil)
+	_, isTaken := slices.BinarySearchFunc(e.above, d.Height, byHeight)
+	return d.Height > e.tip.Height && d.Height <= e.tip.Height+Window && (e.orderers.NeedSeal || !isTaken)
 }
 
 // lastWanted returns the greatest height that is worth a pull.
-func (e *Engine) lastWanted() uint64 {
-	if e.isFull {
-		return e.tip.Height + 1
+func (p *puller) lastWanted() uint64 {
+	if p.isFull {
+		return p.tip.Height + 1
 	}
-	return e.tip.Height + Window
+	return p.tip.Height + Window
 }
 
 // Fits reports whether the memory for the blocks above the tip suffices for another one.

@@ -6,7 +6,6 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
-	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -22,14 +21,6 @@ const (
 	extraSeals = 1
 )
 
-// isVoter reports whether this peer is one of several orderers.
-func (e *Engine) isVoter() bool { return e.pullHeaders && e.orderers.NeedSeal }
-
-// mayAnnounce reports whether this peer may announce a block at a height.
-func (e *Engine) mayAnnounce(height uint64) bool {
-	return !e.orderers.NeedSeal || height <= e.tip.Height+MaxUnsealedHeights
-}
-
 // Offered adds an unsealed block of this peer's orderer that other peers would decline, and announces it to the other orderers. They
 // fetch its transactions, whatever its coding.
 func (e *Engine) Offered(now time.Time, d message.Block, txs []ProposedTx) {
@@ -37,14 +28,8 @@ func (e *Engine) Offered(now time.Time, d message.Block, txs []ProposedTx) {
 		return
 	}
 	b := e.addOwn(now, d)
-	b.isPrivate, b.prefill = true, e.likelyUnknown(now, b, txs)
-	var to []wire.PeerID
-	for _, n := range e.peers {
-		if e.orderers.Has(n.id) {
-			to = append(to, n.id)
-		}
-	}
-	e.announce(b, "", to)
+	b.isPrivate, b.prefill = true, e.announcer.likelyUnknown(now, b, txs)
+	e.announcer.announce(b, "", e.ordererNeighbours())
 }
 
 // IsSealed reports whether this peer has the seal of a block above its tip.
@@ -53,34 +38,25 @@ func (e *Engine) IsSealed(id block.ID) bool { return e.seals[id] != nil }
 // IsNext reports whether the known block with a short ID is at the next height, and sealed if it has to be.
 func (e *Engine) IsNext(shortID uint64) bool {
 	return slices.ContainsFunc(e.above, func(b *entry) bool {
-		return b.block.Height == e.tip.Height+1 && b.block.ShortID() == shortID && (!e.orderers.NeedSeal || e.IsSealed(b.block.ID))
+		return b.block.Height == e.tip.Height+1 && b.block.ShortID() == shortID && (!e.orderers.NeedSeal || e.isSealed(b))
 	})
 }
 
 // SealMissed handles the seal of an unknown block, whose height is a claim. The block that this peer has at that height may have lost.
 func (e *Engine) SealMissed(now time.Time, from wire.PeerID, height uint64) {
-	e.missedSeal = max(e.missedSeal, height)
+	e.puller.missedSeal = max(e.puller.missedSeal, height)
 	e.PeerTip(now, from, height)
-	e.watchGap(now)
-}
-
-// sendAnnouncement sends an announcement. If the receivers would decline the block without its seal, the seal goes first.
-func (e *Engine) sendAnnouncement(b *entry, to []wire.PeerID, m *message.Announce) {
-	e.stats.Relayed += uint64(len(to))
-	if b.seal != nil {
-		e.effects.Add(effect.Send{To: to, Msg: b.seal})
-	}
-	e.effects.Add(effect.Send{To: to, Msg: m})
+	e.puller.watchGap(now)
 }
 
 // Sealed sends the seal of a block to neighbours. From is the neighbour that has sent the seal to this peer, or empty if this peer is
 // an orderer and has made it.
 func (e *Engine) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
-	if n := e.peer(from); n != nil {
+	if n := e.byID[from]; n != nil {
 		n.tip = max(n.tip, m.Height)
 	}
-	if b := e.blocks[m.Block]; b != nil && b.request != nil && e.isUrgent(b) { // it is urgent no longer
-		b.request.deadline = b.request.deadline.Add(e.timeout - e.timeoutOf(b))
+	if b := e.blocks[m.Block]; b != nil && b.request != nil && e.fetcher.isUrgent(b) { // it is urgent no longer
+		b.request.deadline = b.request.deadline.Add(e.fetcher.timeout - e.fetcher.timeoutOf(b))
 	}
 	e.seals[m.Block] = m
 	e.heights.note(now, m.Height)
@@ -92,10 +68,10 @@ func (e *Engine) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	default:
 		count = e.fanout()
 	}
-	for _, n := range e.sample(count, func(n *neighbour) bool { return n.id != from }) {
-		e.effects.Send(n.id, m)
+	for _, p := range e.sample(count, func(n *neighbour) bool { return n.id != from }) {
+		e.effects.Send(p, m)
 	}
-	e.watchGap(now)
+	e.puller.watchGap(now)
 }
 
 // sendSeals sends the seals of known blocks to a neighbour whose chain ends at a lower height.
@@ -114,7 +90,7 @@ func (e *Engine) sendSeals(to wire.PeerID, tip, upto uint64) {
 
 // PullFrom sends a pull to a neighbour.
 func (e *Engine) PullFrom(now time.Time, id wire.PeerID) {
-	if n := e.peer(id); n != nil {
-		e.pullFrom(now, n)
+	if n := e.byID[id]; n != nil {
+		e.puller.pullFrom(now, n)
 	}
 }

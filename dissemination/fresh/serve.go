@@ -22,17 +22,12 @@ type pendingRequest struct {
 func (e *Engine) OnFetch(now time.Time, from wire.PeerID, m *message.Fetch) {
 	b := e.blocks[m.Block]
 	switch {
-	case b == nil || e.peer(from) == nil:
+	case b == nil || e.byID[from] == nil:
 		e.refuse(from, m.RequestID, m.Block)
 	case b.canServe(m.Indexes):
 		e.serve(b, from, m.RequestID, m.Indexes)
 	default:
-		b.pending = slices.DeleteFunc(b.pending, func(waiting pendingRequest) bool {
-			if waiting.peer == from { // a new request means that the neighbour's last request has timed out
-				e.refuse(from, waiting.requestID, m.Block)
-			}
-			return waiting.peer == from
-		})
+		e.refusePending(b, func(waiting pendingRequest) bool { return waiting.peer == from }) // the neighbour's last request has timed out
 		// The request waits for half of the requester's time-out, so that a refusal arrives before the time-out.
 		wait := min(m.Wait, maxTimeoutGrowth*e.cfg.FetchTimeout) / 2
 		b.pending = append(b.pending, pendingRequest{peer: from, requestID: m.RequestID, indexes: m.Indexes, deadline: now.Add(wait)})
@@ -86,9 +81,12 @@ func (e *Engine) servePending(b *entry) {
 	})
 }
 
-func (e *Engine) refusePending(b *entry) {
-	for _, waiting := range b.pending {
-		e.refuse(waiting.peer, waiting.requestID, b.block.ID)
-	}
-	b.pending = nil
+// refusePending refuses the pending requests that match.
+func (e *Engine) refusePending(b *entry, match func(pendingRequest) bool) {
+	b.pending = slices.DeleteFunc(b.pending, func(waiting pendingRequest) bool {
+		if match(waiting) {
+			e.refuse(waiting.peer, waiting.requestID, b.block.ID)
+		}
+		return match(waiting)
+	})
 }

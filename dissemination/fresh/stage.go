@@ -1,6 +1,9 @@
 package fresh
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Stage is the stage of a block's life cycle at this peer. The table lists the transitions. Any other transition is a
 // bug in this package, and panics.
@@ -50,13 +53,10 @@ var successors = [...][]Stage{
 
 // setStage changes the stage. It panics if the table has no such transition.
 func (b *entry) setStage(s Stage) {
-	for _, next := range successors[b.stage] {
-		if next == s {
-			b.stage = s
-			return
-		}
+	if !slices.Contains(successors[b.stage], s) {
+		panic(fmt.Sprintf("fresh: the block at height %d cannot change to %v from %v", b.block.Height, s, b.stage))
 	}
-	panic(fmt.Sprintf("fresh: the block at height %d cannot change to %v from %v", b.block.Height, s, b.stage))
+	b.stage = s
 }
 
 // complete reports whether this peer has the whole block, and has verified it.

@@ -1,6 +1,7 @@
 package fresh
 
 import (
+	"math"
 	"time"
 
 	"grapevine/dissemination/message"
@@ -44,20 +45,15 @@ func (e *Engine) doubtsPools(d message.Block) bool {
 	return d.Height < e.listing.cold && d.BodyBytes <= maxListedBytes && e.fullMesh()
 }
 
-// sendWholeToOrderers announces a small block of this peer to the other orderers with all its transactions, if their pools may lack them.
+// sendWholeToOrderers announces a small block of this peer to the other orderers with all its transactions, which their pools may lack.
 // Other peers have time to fetch them before the seal, and copies for all would fill a slow uplink.
-func (e *Engine) sendWholeToOrderers(b *entry, proposed []ProposedTx) {
-	if !b.isSmall() || !e.doubtsPools(b.block) {
-		return
-	}
-	m := b.announcement()
+func (a *announcer) sendWholeToOrderers(b *entry, proposed []ProposedTx) {
+	var all prefill
 	for i, t := range proposed {
-		m.PrefillIndexes, m.PrefillSizes = append(m.PrefillIndexes, uint32(i)), append(m.PrefillSizes, t.Size)
+		all.add(uint32(i), t.Size, math.MaxInt)
 	}
-	for _, n := range e.peers {
-		if e.orderers.Has(n.id) {
-			e.sendAnnouncement(b, []wire.PeerID{n.id}, new(*m))
-		}
+	for _, p := range a.ordererNeighbours() {
+		a.send(b, []wire.PeerID{p}, all)
 	}
 }
 
@@ -117,9 +113,9 @@ const maxShardsWait = time.Second
 
 // isOverdue reports whether one of several orderers has to pull a block whose shards it waits for. The producer may have given the ID list to
 // the other orderers, so that nobody has shards, and the chain may need this peer's vote. Other peers get such a block by catch-up.
-func (e *Engine) isOverdue(now time.Time, b *entry) bool {
+func (v *view) isOverdue(now time.Time, b *entry) bool {
 	wait := maxShardsWait + maxShardsWait*time.Duration(b.block.BodyBytes>>20)
-	return e.isVoter() && b.asShards && b.stage == Gathering && now.Sub(b.facts.FirstSeen) >= wait
+	return v.isVoter() && b.asShards && b.stage == Gathering && now.Sub(b.facts.FirstSeen) >= wait
 }
 
 // ReplacesShards reports whether an announcement shows that this peer waits for a block's shards in vain, so that it has to begin the block

@@ -8,19 +8,19 @@ import (
 )
 
 // mayDial reports whether a bootstrap or suggested peer may be dialled.
-func (c *Core) mayDial(k block.PublicKey) bool { return c.cfg.MayDial == nil || c.cfg.MayDial(k) }
+func (c *Config) mayDial(k block.PublicKey) bool { return c.MayDial == nil || c.MayDial(k) }
 
 // AdmissionChanged removes the members that are no longer admitted. In contrast to dead members, they are neither reported
 // nor dialled again. AdmissionChanged must also be called when the results of Config.MayDial change.
 func (c *Core) AdmissionChanged(now time.Time, admits func(block.PublicKey) bool) {
 	for _, m := range slices.Clone(c.view.order) {
-		if m == c.self || admits(m.Owner) {
+		if m == c.view.self || admits(m.Owner) {
 			continue
 		}
 		c.removeMember(m)
-		c.revertFlow(now, m.Owner)
+		c.aggregate.revertFlow(now, m.Owner)
 		c.detector.newSuspects = slices.DeleteFunc(c.detector.newSuspects, func(s *member) bool { return s == m })
 		c.detector.replies = slices.DeleteFunc(c.detector.replies, func(r reply) bool { return r.owner == m.Owner })
 	}
-	c.selectSoon(now)
+	c.selection.selectSoon(now)
 }

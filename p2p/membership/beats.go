@@ -10,8 +10,8 @@ import (
 )
 
 // beatInterval returns the time between two own heartbeats.
-func (c *Core) beatInterval() time.Duration {
-	return max(minBeat, time.Duration(c.view.live)*time.Second/beatsPerSec)
+func (v *view) beatInterval() time.Duration {
+	return max(minBeat, time.Duration(v.live)*time.Second/beatsPerSec)
 }
 
 // nextBeatDelay returns the time until the next own heartbeat. Normally this is beatInterval, which other members expect. If
@@ -19,7 +19,7 @@ func (c *Core) beatInterval() time.Duration {
 // too, and the next heartbeat is delayed randomly. Without the random delay, members that have started together and just
 // discovered each other would send all of their heartbeats at the same times, and exceed the size limits of messages.
 func (c *Core) nextBeatDelay() time.Duration {
-	previous, current := c.own.beatInterval, c.beatInterval()
+	previous, current := c.own.beatInterval, c.view.beatInterval()
 	c.own.beatInterval = current
 	increase := current - previous
 	if increase <= previous/2 {
@@ -38,14 +38,14 @@ func (c *Core) nextBeatDelay() time.Duration {
 // with a new chain instead.
 func (c *Core) advanceBeat(now time.Time) {
 	c.due.beat = now.Add(c.nextBeatDelay())
-	i := c.self.beat.index + 1
+	i := c.view.self.beat.index + 1
 	if int(i) >= len(c.own.chain) {
 		c.own.chain = nil
-		c.writeOwn(now, c.self.Incarnation, c.self.Version+1)
+		c.writeOwn(now, c.view.self.Incarnation, c.view.self.Version+1)
 		return
 	}
-	c.self.beat, c.self.relayBeat = beat{i, c.own.chain[i]}, true
-	c.self.lastHeard = c.sinceStart(now)
+	c.view.self.beat, c.view.self.relayBeat = beat{i, c.own.chain[i]}, true
+	c.view.self.lastHeard = c.view.sinceStart(now)
 }
 
 // relayBeatsFor is how long a heartbeat is forwarded after it was received. In 9 seconds about ten neighbours
@@ -61,19 +61,16 @@ const minBeatRelays = 1
 // beatsFor returns the heartbeats to forward to a neighbour. These are the recent heartbeats that were not received from
 // that neighbour. If not all of them fit into a message, beatsFor returns the latest ones.
 func (c *Core) beatsFor(now time.Time, to block.PublicKey) Beats {
-	var relay []*member
-	at, toPrefix := c.sinceStart(now), prefix(to)
-	for _, m := range c.view.order {
-		if m.relayBeat && m.beatFrom != toPrefix && at-m.lastHeard < relayBeatsFor && !m.departed() {
-			relay = append(relay, m)
-		}
-	}
+	at, toPrefix := c.view.sinceStart(now), prefix(to)
+	relay := c.view.filter(func(m *member) bool {
+		return m.relayBeat && m.beatFrom != toPrefix && at-m.lastHeard < relayBeatsFor && !m.departed()
+	})
 	if len(relay) == 0 {
 		return Beats{}
 	}
 	const room = (maxBeats - saltBytes) / beatSize
 	if len(relay) > room {
-		c.rng.Shuffle(len(relay), func(i, k int) { relay[i], relay[k] = relay[k], relay[i] }) // heartbeats of equal age have equal chances
+		shuffle(c.rng, relay) // heartbeats of equal age have equal chances
 		slices.SortStableFunc(relay, func(a, b *member) int { return cmp.Compare(b.lastHeard, a.lastHeard) })
 		relay = relay[:room]
 	}
@@ -87,7 +84,7 @@ func (c *Core) beatsFor(now time.Time, to block.PublicKey) Beats {
 func (c *Core) encodeBeats(now time.Time, list []*member) Beats {
 	out := Beats{Salt: Salt(c.rng.Uint64()), List: make([]Beat, 0, len(list))}
 	byName := make([]uint64, len(list)) // upper 32 bits: name of the chain; lower 32 bits: index in list
-	at := c.sinceStart(now)
+	at := c.view.sinceStart(now)
 	for i, m := range list {
 		byName[i] = uint64(out.Salt.chain(m.chainID))<<32 | uint64(i)
 	}
@@ -103,8 +100,8 @@ func (c *Core) encodeBeats(now time.Time, list []*member) Beats {
 }
 
 // sentAt returns the time at which a heartbeat was sent, given its current age.
-func (c *Core) sentAt(now time.Time, age Age) time.Duration {
-	return c.sinceStart(now) - age.duration()
+func (v *view) sentAt(now time.Time, age Age) time.Duration {
+	return v.sinceStart(now) - age.duration()
 }
 
 // maxInvalidBeats is the maximum burst of invalid heartbeats from one neighbour, and invalidBeatsPerSec the maximum rate.
@@ -167,7 +164,7 @@ func (c *Core) receiveBeats(now time.Time, from block.PublicKey, x *neighbour, b
 
 // receiveBeat handles a heartbeat of a member.
 func (c *Core) receiveBeat(now time.Time, from block.PublicKey, x *neighbour, m *member, b beat, age Age) {
-	if m == c.self || !m.verified && !c.cfg.Permissioned || m.forked || x.invalidBeats >= maxInvalidBeats {
+	if m == c.view.self || !m.verified && !c.cfg.Permissioned || m.forked || x.invalidBeats >= maxInvalidBeats {
 		return
 	}
 	switch {
@@ -189,7 +186,7 @@ func (c *Core) receiveBeat(now time.Time, from block.PublicKey, x *neighbour, m 
 		if !m.verified { // only in a permissioned network, where nobody can invent members
 			c.markVerified(now, m)
 		}
-		c.heardFrom(now, m, c.sentAt(now, age))
+		c.heardFrom(now, m, c.view.sentAt(now, age))
 	}
 }
 
@@ -198,9 +195,9 @@ func (c *Core) receiveBeatCopy(now time.Time, m *member, age Age) {
 	before := m.lastHeard
 	c.adjustBeatAge(now, m, age)
 	switch {
-	case m.lastHeard-before > c.beatInterval():
+	case m.lastHeard-before > c.view.beatInterval():
 		m.relayBeat = true // this peer may have forwarded the heartbeat with the old, greater age
-	case m.beatRelays >= minBeatRelays && m.lastHeard-c.sentAt(now, age) < c.beatInterval():
+	case m.beatRelays >= minBeatRelays && m.lastHeard-c.view.sentAt(now, age) < c.view.beatInterval():
 		m.relayBeat = false // other peers already forward the heartbeat, with about the same age
 	}
 }

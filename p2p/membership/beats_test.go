@@ -18,9 +18,9 @@ func TestHeartbeatsAreSpreadOverTime(t *testing.T) {
 		c := New(start, Config{Self: simKey(-1 - i), Sign: noSign}, [32]byte{byte(i)})
 		c.Restore(start, records)
 		for now := start; ; now = c.Deadline() {
-			before := c.self.beat.index
+			before := c.view.self.beat.index
 			c.Tick(now)
-			if past := int(now.Sub(start) / time.Second); c.self.beat.index > before && past >= every {
+			if past := int(now.Sub(start) / time.Second); c.view.self.beat.index > before && past >= every {
 				in[past%every]++
 				break
 			}

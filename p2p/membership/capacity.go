@@ -21,14 +21,14 @@ func (c *Core) isAcceptable(now time.Time, from block.PublicKey, r *Record) bool
 
 // addMember adds the owner of a record to the view, or returns nil if there is no room.
 func (c *Core) addMember(now time.Time, from block.PublicKey, r *Record) *member {
-	_, linked := c.links[r.Owner]
+	_, linked := c.net.links[r.Owner]
 	reporter := c.reporterOf(from)
-	isNeeded := linked || c.isFellow(r.Owner)
+	isNeeded := linked || c.cfg.isFellow(r.Owner)
 	if !isNeeded && !c.cfg.Permissioned && !c.makeTentativeRoom(reporter) || !c.makeRoom(isNeeded) {
 		c.stats.TableFull++
 		return nil
 	}
-	m := &member{state: Alive, stateSince: c.sinceStart(now), reporter: reporter}
+	m := &member{state: Alive, stateSince: c.view.sinceStart(now), reporter: reporter}
 	c.view.put(m, r)
 	delete(c.remembered.tombstones, r.Owner)
 	if reached, found := c.remembered.reached[r.Owner]; linked {
@@ -69,7 +69,7 @@ func (c *Core) evictTentative(threshold int) bool {
 		return false
 	}
 	i := slices.IndexFunc(c.view.order, func(m *member) bool {
-		return !m.verified && !c.selection.wanted[m.Owner] && c.view.tentativeBy[m.reporter] == most && !c.isFellow(m.Owner)
+		return !m.verified && !c.selection.wanted[m.Owner] && c.view.tentativeBy[m.reporter] == most && !c.cfg.isFellow(m.Owner)
 	})
 	if i < 0 {
 		return false
@@ -88,7 +88,7 @@ func (c *Core) evictFromLargestGroup() bool {
 			continue
 		}
 		sizes[m.addrGroup]++
-		if (fromLargest == nil || sizes[m.addrGroup] > sizes[fromLargest.addrGroup]) && !c.isFellow(m.Owner) {
+		if (fromLargest == nil || sizes[m.addrGroup] > sizes[fromLargest.addrGroup]) && !c.cfg.isFellow(m.Owner) {
 			fromLargest = m
 		}
 	}
@@ -106,7 +106,7 @@ func (c *Core) evictDeparted() bool {
 	}
 	var oldest *member
 	for _, m := range c.view.order {
-		if m.departed() && !m.linked && (oldest == nil || m.stateSince < oldest.stateSince) && !c.isFellow(m.Owner) {
+		if m.departed() && !m.linked && (oldest == nil || m.stateSince < oldest.stateSince) && !c.cfg.isFellow(m.Owner) {
 			oldest = m
 		}
 	}
@@ -120,7 +120,7 @@ func (c *Core) evictDeparted() bool {
 // evict removes a member from the view and adds a tombstone. For a while the tombstone refuses old records of the member,
 // which other peers may still send. A fellow stays.
 func (c *Core) evict(now time.Time, m *member) {
-	if c.isFellow(m.Owner) {
+	if c.cfg.isFellow(m.Owner) {
 		return
 	}
 	c.removeMember(m)
@@ -129,5 +129,13 @@ func (c *Core) evict(now time.Time, m *member) {
 	}
 	if len(c.remembered.tombstones) < maxTombstones {
 		c.remembered.tombstones[m.Owner] = tombstone{m.Incarnation, m.facts().hash, now.Add(tombstoneFor), !m.verified}
+	}
+}
+
+// removeMember removes a member from the table.
+func (c *Core) removeMember(m *member) {
+	c.view.remove(m.Owner)
+	if len(m.tagList()) > 0 {
+		c.net.emit(TagsChanged{Key: m.Owner})
 	}
 }

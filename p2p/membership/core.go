@@ -138,33 +138,34 @@ type Stats struct {
 
 // Core maintains one peer's view of the membership. It is not safe for concurrent use, starts no goroutine, and gets the
 // time only from the arguments of its methods.
+//
+// Core itself reconciles records and detects failures. Each other job has a type, which shares the view and the network with Core.
 type Core struct {
-	cfg     Config
-	rng     *rand.Rand
-	stats   Stats
-	effects []Effect
-	started time.Time
-	due     timers // when the next regular actions are due
-	left    bool   // Leave was called
+	cfg   Config
+	rng   *rand.Rand
+	stats Stats
+	due   timers // when the next regular actions are due
+	left  bool   // Leave was called
 
-	view       view
-	self       *member // in the view
-	links      map[block.PublicKey]*neighbour
-	linkedKeys []block.PublicKey // sorted keys of links
+	view view
+	net  network
 
 	own        ownRecord
-	events     eventState
-	tags       tagState
-	selection  selectionState
 	detector   detectorState
 	remembered rememberedPeers
-	aggregate  aggregateState
-	history    []memberJudgement // the latest judgements, oldest first
+	isolatedAt time.Time // the last time at which this peer had no neighbour
+
+	selection selector
+	voters    voters
+	history   history
+	events    broadcaster
+	tags      tagExchange
+	aggregate aggregator
 }
 
 // timers has the times of the next regular actions.
 type timers struct {
-	round, beat, detection, update, selection, rotation, retry, suspicions, refutation, replies, reaping time.Time
+	round, beat, detection, update, suspicions, refutation, replies, reaping time.Time
 }
 
 // ownRecord is the state from which the core makes its own record and heartbeats.
@@ -175,56 +176,42 @@ type ownRecord struct {
 	secret       [32]byte      // the secrets of the hash chains are derived from it
 	anchor       anchor        // anchor of chain
 	chain        []chainLink   // hash chain of the heartbeats; nil: it is used up
-	beatInterval time.Duration // value of Core.beatInterval at the last heartbeat
-}
-
-// neighbour is the state of the protocol with one neighbour. The counters of the rate limits decay with time.
-type neighbour struct {
-	*ballot                   // the neighbour's vote
-	addr            string    // remote address of the connection
-	addrGroup       uint32    // hash of the address group of addr
-	digestsExpected uint8     // number of messages to the neighbour that it may still answer with a Digest
-	digestOffered   bool      // the neighbour may still answer the latest Digest with a request for records
-	digestsSent     float64   // counter of Digests sent to the neighbour
-	urgentSent      float64   // counter of messages that sendUrgent has sent to the neighbour
-	hashesSpent     float64   // counter of hashes computed to verify the neighbour's heartbeats
-	invalidBeats    float64   // counter of invalid heartbeats received from the neighbour
-	decayedAt       time.Time // when the counters were last decayed
-	merit
-	tagLink
+	beatInterval time.Duration // value of view.beatInterval at the last heartbeat
 }
 
 // New returns a core that knows only this peer and the bootstrap peers. All random choices and the secrets of the
 // heartbeats are derived from the seed. So outside of tests the seed must be unpredictable.
 func New(now time.Time, cfg Config, seed [32]byte) *Core {
 	c := &Core{
-		cfg:     cfg.withDefaults(),
-		rng:     rand.New(rand.NewChaCha8(seed)),
-		started: now,
-		links:   make(map[block.PublicKey]*neighbour),
-		own:     ownRecord{info: cfg.Info, secret: sha256.Sum256(append([]byte("secret"), seed[:]...))},
-		events: eventState{
-			last:   uint64(max(0, now.UnixMilli())), // greater than the numbers of any earlier start
-			quotas: make(map[block.PublicKey]eventQuota),
+		cfg: cfg.withDefaults(),
+		rng: rand.New(rand.NewChaCha8(seed)),
+		net: network{links: make(map[block.PublicKey]*neighbour)},
+		own: ownRecord{info: cfg.Info, secret: sha256.Sum256(append([]byte("secret"), seed[:]...))},
+		view: view{
+			self: &member{state: Alive, verified: true, linked: true}, started: now, permissioned: cfg.Permissioned,
+			tentativeBy: make(map[uint32]int), equivocators: make(map[block.PublicKey]time.Time),
 		},
-		selection: selectionState{wanted: make(map[block.PublicKey]bool), bootstrap: make(map[block.PublicKey]bool), holders: make(map[block.PublicKey]bool)},
-		remembered: rememberedPeers{
-			tombstones:   make(map[block.PublicKey]tombstone),
-			reached:      make(map[block.PublicKey]reachedPeer),
-			equivocators: make(map[block.PublicKey]time.Time),
-		},
+		remembered: rememberedPeers{tombstones: make(map[block.PublicKey]tombstone), reached: make(map[block.PublicKey]reachedPeer)},
 	}
-	c.view = view{permissioned: cfg.Permissioned, tentativeBy: make(map[uint32]int)}
-	c.self = &member{state: Alive, verified: true, linked: true}
+	c.selection = selector{
+		cfg: &c.cfg, view: &c.view, net: &c.net, rng: c.rng, rotationDue: now.Add(rotateEvery), retryDue: now.Add(retryEvery),
+		wanted: make(map[block.PublicKey]bool), bootstrap: make(map[block.PublicKey]bool), holders: make(map[block.PublicKey]bool),
+	}
+	c.voters = voters{view: &c.view, net: &c.net}
+	c.history = history{view: &c.view}
+	c.events = broadcaster{
+		view: &c.view, net: &c.net, rng: c.rng, quotas: make(map[block.PublicKey]eventQuota),
+		last: uint64(max(0, now.UnixMilli())), // greater than the numbers of any earlier start
+	}
+	c.tags = tagExchange{view: &c.view, net: &c.net, rng: c.rng, sign: cfg.SignTags, raiseIncarnation: c.raiseIncarnation}
+	c.aggregate = aggregator{cfg: &c.cfg, view: &c.view, net: &c.net, rng: c.rng}
 	for _, b := range cfg.Bootstrap {
 		c.selection.bootstrap[b.Key] = true
 	}
 	c.writeOwn(now, cfg.Incarnation, 1)
-	c.due.beat, c.own.beatInterval = now.Add(c.beatInterval()), c.beatInterval()
+	c.due.beat, c.own.beatInterval = now.Add(c.view.beatInterval()), c.view.beatInterval()
 	c.due.round = now.Add(c.jitter(roundEvery))
-	c.due.detection = now.Add(c.beatInterval() / detectionsPerBeat)
-	c.due.rotation = now.Add(rotateEvery)
-	c.due.retry = now.Add(retryEvery)
+	c.due.detection = now.Add(c.view.beatInterval() / detectionsPerBeat)
 	c.selectNeighbours(now)
 	return c
 }
@@ -237,7 +224,7 @@ func (c *Core) SetRules(orderers []block.PublicKey, permissioned bool) {
 	}
 	c.cfg.Permissioned = permissioned
 	c.view.setPermissioned(permissioned)
-	c.regroupVotes()
+	c.voters.regroup()
 }
 
 // writeOwn writes and signs a new version of the own record. If the current hash chain of heartbeats is not used up,
@@ -258,25 +245,25 @@ func (c *Core) writeOwn(now time.Time, incarnation, version uint64) {
 		r.Events = append(r.Events, e.event)
 	}
 	r.Signature = c.cfg.Sign(r.Content())
-	c.view.put(c.self, r)
+	c.view.put(c.view.self, r)
 	c.own.dirty, c.own.urgent = false, false
-	c.due.update = now.Add(c.updateInterval())
+	c.due.update = now.Add(c.view.updateInterval())
 }
 
 // updateInterval returns the minimum time between two versions of the own record.
-func (c *Core) updateInterval() time.Duration {
-	return max(minUpdate, time.Duration(c.view.live)*time.Second/updatesPerSec)
+func (v *view) updateInterval() time.Duration {
+	return max(minUpdate, time.Duration(v.live)*time.Second/updatesPerSec)
 }
 
 // progressDelay returns how much longer a new version waits if only the heights and the pool have changed. In networks
 // of 50 to 750 members these changes are most of the traffic between blocks.
-func (c *Core) progressDelay() time.Duration {
-	interval := min(time.Duration(c.view.live)*time.Second/progressPerSec, maxProgressInterval)
-	return max(interval-c.updateInterval(), 0)
+func (v *view) progressDelay() time.Duration {
+	interval := min(time.Duration(v.live)*time.Second/progressPerSec, maxProgressInterval)
+	return max(interval-v.updateInterval(), 0)
 }
 
 // Own returns the own record.
-func (c *Core) Own() *Record { return c.self.Record }
+func (c *Core) Own() *Record { return c.view.self.Record }
 
 // Restore adds members from stored records, so that the core need not discover them again. The members count as
 // verified. Restore ignores members that are in the table already, and stops when the table is full. The next Tick,
@@ -287,14 +274,14 @@ func (c *Core) Restore(now time.Time, records []*Record) {
 	members := make([]member, 0, len(records)) // a single allocation in the order of the table makes traversals faster
 	for _, r := range records {
 		if c.view.get(r.Owner) == nil && len(c.view.order) < c.cfg.MaxMembers {
-			_, linked := c.links[r.Owner]
-			members = append(members, member{state: Alive, verified: true, linked: linked, stateSince: c.sinceStart(now)})
+			_, linked := c.net.links[r.Owner]
+			members = append(members, member{state: Alive, verified: true, linked: linked, stateSince: c.view.sinceStart(now)})
 			m := &members[len(members)-1]
-			c.updateLastHeard(now, m, c.sinceStart(now))
+			c.updateLastHeard(now, m, c.view.sinceStart(now))
 			c.view.put(m, r)
 		}
 	}
-	c.due.selection = now
+	c.selection.due = now
 }
 
 // Update changes the content of the own record. The core writes the new version with some delay, since a version for
@@ -319,10 +306,10 @@ func (c *Core) updateOwn(now time.Time) {
 	c.dropOldEvents(now)
 	due := c.due.update
 	if !c.own.urgent {
-		due = due.Add(c.progressDelay())
+		due = due.Add(c.view.progressDelay())
 	}
 	if c.own.dirty && !c.left && !now.Before(due) {
-		c.writeOwn(now, c.self.Incarnation, c.self.Version+1)
+		c.writeOwn(now, c.view.self.Incarnation, c.view.self.Version+1)
 	}
 }
 
@@ -332,9 +319,14 @@ func (c *Core) Leave(now time.Time) {
 		return
 	}
 	c.left = true
-	c.writeOwn(now, c.self.Incarnation, c.self.Version+1)
-	for _, k := range c.linkedPeers() {
-		c.send(k, &Delta{Records: []*Record{c.self.Record}})
+	c.publishOwn(now)
+}
+
+// publishOwn writes a new version of the own record, and sends it to all neighbours.
+func (c *Core) publishOwn(now time.Time) {
+	c.writeOwn(now, c.view.self.Incarnation, c.view.self.Version+1)
+	for _, k := range c.net.linkedKeys {
+		c.net.send(k, &Delta{Records: []*Record{c.view.self.Record}})
 	}
 }
 
@@ -344,7 +336,7 @@ func (c *Core) Tick(now time.Time) {
 		return
 	}
 	c.updateOwn(now)
-	c.updateOwnTags(now)
+	c.tags.updateOwn(now)
 	if !now.Before(c.due.beat) {
 		c.advanceBeat(now)
 	}
@@ -354,19 +346,25 @@ func (c *Core) Tick(now time.Time) {
 	if !now.Before(c.due.round) {
 		c.due.round = now.Add(c.jitter(roundEvery))
 		c.beginRound(now)
-		c.beginTagExchange(now)
+		c.tags.begin(now)
 	}
-	if !now.Before(c.due.selection) {
+	if !now.Before(c.selection.due) {
 		c.selectNeighbours(now)
 	}
 	c.sendReplies(now)
 }
 
-// selectSoon schedules a new selection of neighbours.
-func (c *Core) selectSoon(now time.Time) {
-	if soon := now.Add(settleTime); soon.Before(c.due.selection) {
-		c.due.selection = soon
+// selectNeighbours removes what has expired, and then selects the peers to connect to.
+func (c *Core) selectNeighbours(now time.Time) {
+	if len(c.net.links) == 0 {
+		c.isolatedAt = now
 	}
+	if !now.Before(c.due.reaping) {
+		c.due.reaping = now.Add(reapEvery)
+		c.expire(now)
+		c.reap(now)
+	}
+	c.selection.run(now)
 }
 
 // Deadline returns when Tick is next due; zero means never.
@@ -374,25 +372,22 @@ func (c *Core) Deadline() time.Time {
 	if c.left {
 		return time.Time{}
 	}
-	next := c.due.round
-	for _, t := range []time.Time{c.due.beat, c.due.detection, c.due.selection} {
-		if t.Before(next) {
-			next = t
-		}
+	next := earliest(c.due.round, c.due.beat, c.due.detection, c.selection.due)
+	if len(c.detector.replies) > 0 {
+		next = earliest(next, c.due.replies)
 	}
-	if len(c.detector.replies) > 0 && c.due.replies.Before(next) {
-		next = c.due.replies
-	}
-	if c.tags.dirty && c.tags.due.Before(next) {
-		next = c.tags.due
+	if c.tags.dirty {
+		next = earliest(next, c.tags.due)
 	}
 	return next
 }
 
+func earliest(times ...time.Time) time.Time { return slices.MinFunc(times, time.Time.Compare) }
+
 // Effects returns the effects since the last call.
 func (c *Core) Effects() []Effect {
-	out := c.effects
-	c.effects = nil
+	out := c.net.effects
+	c.net.effects = nil
 	return out
 }
 
@@ -414,32 +409,7 @@ func (c *Core) Known() int {
 	return known
 }
 
-// sinceStart converts a time to the duration since the core was created, which is how member stores times.
-func (c *Core) sinceStart(now time.Time) time.Duration { return now.Sub(c.started) }
-
-func (c *Core) emit(e Effect) { c.effects = append(c.effects, e) }
-
-func (c *Core) send(to block.PublicKey, m Message) { c.emit(Send{to, m}) }
-
 // jitter returns d after a random change by up to a tenth.
 func (c *Core) jitter(d time.Duration) time.Duration {
 	return d - d/10 + time.Duration(c.rng.Int64N(int64(d/5)))
-}
-
-// linkedPeers returns the keys of the connected peers, sorted.
-func (c *Core) linkedPeers() []block.PublicKey { return slices.Clone(c.linkedKeys) }
-
-// addLink adds the connection to a peer. removeLink removes it.
-func (c *Core) addLink(k block.PublicKey, x *neighbour) {
-	c.links[k] = x
-	if i, found := slices.BinarySearchFunc(c.linkedKeys, k, compareKeys); !found {
-		c.linkedKeys = slices.Insert(c.linkedKeys, i, k)
-	}
-}
-
-func (c *Core) removeLink(k block.PublicKey) {
-	delete(c.links, k)
-	if i, found := slices.BinarySearchFunc(c.linkedKeys, k, compareKeys); found {
-		c.linkedKeys = slices.Delete(c.linkedKeys, i, i+1)
-	}
 }

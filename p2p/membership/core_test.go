@@ -38,8 +38,8 @@ func pairOf(t *testing.T) (a, b *Core) {
 	a, b = newCore(1), newCore(2)
 	a.PeerUp(start, b.cfg.Self, addrOf(0))
 	b.PeerUp(start, a.cfg.Self, addrOf(0))
-	a.mergeRecord(start, b.cfg.Self, b.self.Record)
-	b.mergeRecord(start, a.cfg.Self, a.self.Record)
+	a.mergeRecord(start, b.cfg.Self, b.view.self.Record)
+	b.mergeRecord(start, a.cfg.Self, a.view.self.Record)
 	converse(t, start, a, b)
 	return a, b
 }
@@ -176,7 +176,7 @@ func TestThoseFurthestBehindComeFirst(t *testing.T) {
 	list := []missing{{owner: 0, gap: 1}, {owner: 1, gap: 7}, {owner: 2, gap: 3}, {owner: 3, gap: 7}}
 	firsts := make(map[uint32]bool)
 	for range 50 {
-		c.deepestFirst(list)
+		deepestFirst(c.rng, list)
 		if list[0].gap != 7 || list[1].gap != 7 || list[2].gap != 3 || list[3].gap != 1 {
 			t.Fatalf("order %v", list)
 		}
@@ -191,12 +191,12 @@ func TestForgedHeartbeatsAreRejected(t *testing.T) {
 	c, peer := newCore(1), newCore(2)
 	from := peer.cfg.Self
 	c.PeerUp(start, from, addrOf(0))
-	c.Receive(start, from, &Delta{Records: []*Record{peer.self.Record}})
+	c.Receive(start, from, &Delta{Records: []*Record{peer.view.self.Record}})
 	for _, say := range []struct {
 		index, link int
 		want        uint32
 	}{{3, 3, 3}, {5, 4, 3}, {2, 2, 3}, {4, 5, 3}, {5, 5, 5}, {chainLength, chainLength, chainLength}} {
-		c.Receive(start, from, &Check{Beats: beatOf(peer.self.Record, uint32(say.index), peer.own.chain[say.link])})
+		c.Receive(start, from, &Check{Beats: beatOf(peer.view.self.Record, uint32(say.index), peer.own.chain[say.link])})
 		if got := c.view.get(from).beat.index; got != say.want {
 			t.Errorf("after heartbeat %d with link %d the last one is %d, want %d", say.index, say.link, got, say.want)
 		}
@@ -209,10 +209,10 @@ func TestInvalidHeartbeatsAreLimited(t *testing.T) {
 	c, owner, relay := newCore(1), newCore(2), block.PublicKey{3}
 	c.PeerUp(start, relay, addrOf(0))
 	c.PeerUp(start, owner.cfg.Self, addrOf(0))
-	c.Receive(start, relay, &Delta{Records: []*Record{owner.self.Record}})
+	c.Receive(start, relay, &Delta{Records: []*Record{owner.view.self.Record}})
 	now := start
 	say := func(index int, l chainLink) uint32 {
-		c.Receive(now, relay, &Check{Reply: true, Beats: beatOf(owner.self.Record, uint32(index), l)})
+		c.Receive(now, relay, &Check{Reply: true, Beats: beatOf(owner.view.self.Record, uint32(index), l)})
 		return c.view.get(owner.cfg.Self).beat.index
 	}
 	if got := say(1, owner.own.chain[1]); got != 1 {
@@ -236,13 +236,13 @@ func TestTwoChainsHarmTheirOwnerOnly(t *testing.T) {
 	c, owner, relay := newCore(1), newCore(2), block.PublicKey{3}
 	c.PeerUp(start, relay, addrOf(0))
 	c.PeerUp(start, owner.cfg.Self, addrOf(0))
-	c.mergeRecord(start, owner.cfg.Self, owner.self.Record)
+	c.mergeRecord(start, owner.cfg.Self, owner.view.self.Record)
 	m := c.view.get(owner.cfg.Self)
 	m.beat = beat{1, chainLink{7}} // another first link, as if that hashed to the anchor too
 	for i := range 2 * maxInvalidBeats {
-		c.Receive(start, relay, &Check{Reply: true, Beats: beatOf(owner.self.Record, uint32(2+i), owner.own.chain[2+i])})
+		c.Receive(start, relay, &Check{Reply: true, Beats: beatOf(owner.view.self.Record, uint32(2+i), owner.own.chain[2+i])})
 	}
-	if x := c.links[relay]; x.invalidBeats > 0 || m.beat.index != 1 || !m.forked {
+	if x := c.net.links[relay]; x.invalidBeats > 0 || m.beat.index != 1 || !m.forked {
 		t.Errorf("%v invalid heartbeats are charged to the relay; the last valid one is %d", x.invalidBeats, m.beat.index)
 	}
 	if got := len(c.beatsFor(start, relay).List); got > 1 { // this peer's own
@@ -273,9 +273,9 @@ func TestHeartbeatsAreForwarded(t *testing.T) {
 	c, owner, third := newCore(1), newCore(2), newCore(3)
 	for _, p := range []*Core{owner, third} {
 		c.PeerUp(start, p.cfg.Self, addrOf(0))
-		c.mergeRecord(start, p.cfg.Self, p.self.Record)
+		c.mergeRecord(start, p.cfg.Self, p.view.self.Record)
 	}
-	said := beatOf(owner.self.Record, 1, owner.own.chain[1])
+	said := beatOf(owner.view.self.Record, 1, owner.own.chain[1])
 	c.Receive(start, third.cfg.Self, &Check{Reply: true, Beats: said})
 	for _, test := range []struct {
 		to    *Core
@@ -355,7 +355,7 @@ func TestTentativeMembersAreBounded(t *testing.T) {
 	}
 	peer := newCore(3) // a member with a connection is not limited
 	c.PeerUp(start, peer.cfg.Self, addrOf(0))
-	c.mergeRecord(start, block.PublicKey{2}, peer.self.Record)
+	c.mergeRecord(start, block.PublicKey{2}, peer.view.self.Record)
 	if m := c.view.get(peer.cfg.Self); m == nil || !m.verified {
 		t.Error("a neighbour is not in the view")
 	}
@@ -385,7 +385,7 @@ func TestTableIsBounded(t *testing.T) {
 	if len(c.view.order) != 10 || c.Stats().TableFull != 1 {
 		t.Error("a full table has taken a tentative member")
 	}
-	c.mergeRecord(start, from.cfg.Self, from.self.Record)
+	c.mergeRecord(start, from.cfg.Self, from.view.self.Record)
 	if len(c.view.order) != 10 || c.view.get(from.cfg.Self) == nil || known(many) != 2 {
 		t.Errorf("%d members, want 10, and %d of the largest group, want 2", len(c.view.order), known(many))
 	}
@@ -436,7 +436,7 @@ func TestOwnRecordIsUpdatedWithDelay(t *testing.T) {
 		c.Update(now, Info{Height: uint64(i)})
 		c.Tick(now)
 	}
-	if v := c.self.Version; v < 10 || v > 14 {
+	if v := c.view.self.Version; v < 10 || v > 14 {
 		t.Errorf("version %d after a minute", v)
 	}
 	for range 20 { // the content does not change, so that a new version is written only when the hash chain is used up
@@ -445,7 +445,7 @@ func TestOwnRecordIsUpdatedWithDelay(t *testing.T) {
 			c.Tick(c.Deadline())
 		}
 	}
-	if v := c.self.Version; v < 11 || v > 16 {
+	if v := c.view.self.Version; v < 11 || v > 16 {
 		t.Errorf("version %d after twenty more", v)
 	}
 }

@@ -102,7 +102,7 @@ func (s *sim) nobodyDead(t *testing.T, gone []int) {
 		} else if got < uint64(len(gone)) || len(gone) == 0 {
 			t.Errorf("%d has declared %d members dead, want %d", i, got, len(gone))
 		}
-		for _, j := range n.core.history { // a crashed member can die twice: its last heartbeat may arrive late
+		for _, j := range n.core.history.list { // a crashed member can die twice: its last heartbeat may arrive late
 			if who := s.byKey[j.owner]; j.State == Dead && !slices.Contains(gone, who) {
 				t.Errorf("%d has declared %d dead, which is alive", i, who)
 			}
@@ -174,7 +174,7 @@ func (s *sim) timeouts(overdue []bool) (count int) {
 		for _, m := range n.core.view.order {
 			if j := s.byKey[m.Owner]; j != i {
 				was := &overdue[i*len(s.nodes)+j]
-				late := n.core.sinceStart(s.now)-m.lastHeard >= aloneAfter
+				late := n.core.view.sinceStart(s.now)-m.lastHeard >= aloneAfter
 				if late && !*was {
 					count++
 				}
@@ -255,14 +255,14 @@ func TestVotesAreCountedByGroup(t *testing.T) {
 			}
 			m := &member{state: Alive, verified: true, linked: true}
 			c.view.put(m, &Record{Owner: simKey(i), Info: Info{Addrs: []string{addr}}})
-			c.addLink(m.Owner, &neighbour{ballot: c.ballotFor(m.Owner, addr)})
+			c.net.addLink(m.Owner, &neighbour{ballot: c.voters.ballotFor(m.Owner, addr)})
 			accused = m
 		}
 		accused.state = Suspect // in this peer's view
 		for i := range test.against {
 			accused.askers = append(accused.askers, asker{prefix: prefix(simKey(i)), suspects: true})
 		}
-		if got := c.suspectedByMost(accused); got != test.want {
+		if got := c.voters.suspectedByMost(accused); got != test.want {
 			t.Errorf("%d accusers of %s, permissioned %v: agreed %v, want %v", test.against, test.addr, test.permissioned, got, test.want)
 		}
 	}
@@ -352,14 +352,14 @@ func TestCrashesAreDetectedAfterAPause(t *testing.T) {
 func TestAgesAreCorrected(t *testing.T) {
 	c, owner := newCore(1), newCore(2)
 	c.PeerUp(start, owner.cfg.Self, addrOf(0))
-	c.mergeRecord(start, owner.cfg.Self, owner.self.Record)
+	c.mergeRecord(start, owner.cfg.Self, owner.view.self.Record)
 	came := start.Add(5 * time.Second)
 	for _, test := range []struct {
 		after time.Duration
 		age   Age
 		want  time.Duration // from the heartbeat's release until it was received
 	}{{0, 40, 4 * time.Second}, {time.Second, 30, 2 * time.Second}, {time.Second, 20, time.Second}, {2 * time.Second, 90, time.Second}, {3 * time.Second, 0, 0}} {
-		beats := beatOf(owner.self.Record, 1, owner.own.chain[1])
+		beats := beatOf(owner.view.self.Record, 1, owner.own.chain[1])
 		beats.List[0].Age = test.age
 		c.Receive(came.Add(test.after), owner.cfg.Self, &Check{Reply: true, Beats: beats})
 		if m, _ := c.Member(owner.cfg.Self); !m.LastHeard.Equal(came.Add(-test.want)) {
@@ -373,14 +373,14 @@ func TestProbesDoNotForceHeartbeats(t *testing.T) {
 	c, asker := newCore(1), newCore(2).cfg.Self
 	c.fill(5000, 1)
 	c.PeerUp(start, asker, addrOf(0))
-	now, most := start, uint32(2*100*time.Second/c.beatInterval())+1
+	now, most := start, uint32(2*100*time.Second/c.view.beatInterval())+1
 	for range 1000 {
 		c.due.detection = now.Add(time.Hour) // never: otherwise all would soon be dead, and the network small
 		now = now.Add(100 * time.Millisecond)
-		c.Receive(now, asker, &Liveness{Silent: []Mark{c.self.mark()}})
+		c.Receive(now, asker, &Liveness{Silent: []Mark{c.view.self.mark()}})
 		c.Tick(now)
 	}
-	if got := c.self.beat.index; got == 0 || got > most {
+	if got := c.view.self.beat.index; got == 0 || got > most {
 		t.Errorf("%d heartbeats in 100 s, want at most %d", got, most)
 	}
 }
@@ -391,8 +391,8 @@ func TestReplayedHeartbeatsReviveNobody(t *testing.T) {
 	const dead, liar, newcomer = 7, 3, 20
 	s := newSim(t, 3, newcomer, func(c *Config) { c.Permissioned = true })
 	s.run(time.Minute)
-	chain, record := s.nodes[dead].core.own.chain, s.nodes[dead].core.self.Record
-	last := int(s.nodes[dead].core.self.beat.index)
+	chain, record := s.nodes[dead].core.own.chain, s.nodes[dead].core.view.self.Record
+	last := int(s.nodes[dead].core.view.self.beat.index)
 	s.kill(dead)
 	s.run(90 * time.Second)
 	s.join()

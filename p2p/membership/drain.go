@@ -23,30 +23,28 @@ type drainingPeer struct {
 }
 
 // drain begins to release a member that is no longer selected.
-func (c *Core) drain(now time.Time, m *member) {
-	if !c.cfg.Drain || !m.linked {
-		c.emit(Release{m.Owner})
+func (sel *selector) drain(now time.Time, m *member) {
+	if !sel.cfg.Drain || !m.linked {
+		sel.net.emit(Release{m.Owner})
 		return
 	}
-	c.selection.draining = append(c.selection.draining, drainingPeer{m.Owner, now.Add(drainFor)})
-	c.emit(Drain{m.Owner})
+	sel.draining = append(sel.draining, drainingPeer{m.Owner, now.Add(drainFor)})
+	sel.net.emit(Drain{m.Owner})
 }
 
-func (c *Core) isDraining(k block.PublicKey) bool {
-	return slices.ContainsFunc(c.selection.draining, func(d drainingPeer) bool { return d.key == k })
+func (sel *selector) isDraining(k block.PublicKey) bool {
+	return slices.ContainsFunc(sel.draining, func(d drainingPeer) bool { return d.key == k })
 }
 
 // releaseDrained releases the draining peers whose time is over or whose connection has ended, and schedules a selection for the others.
-func (c *Core) releaseDrained(now time.Time) {
-	c.selection.draining = slices.DeleteFunc(c.selection.draining, func(d drainingPeer) bool {
+func (sel *selector) releaseDrained(now time.Time) {
+	sel.draining = slices.DeleteFunc(sel.draining, func(d drainingPeer) bool {
 		switch {
-		case c.selection.wanted[d.key]:
-		case c.links[d.key] == nil || !now.Before(d.until):
-			c.emit(Release{d.key})
+		case sel.wanted[d.key]:
+		case sel.net.links[d.key] == nil || !now.Before(d.until):
+			sel.net.emit(Release{d.key})
 		default:
-			if d.until.Before(c.due.selection) {
-				c.due.selection = d.until
-			}
+			sel.due = earliest(sel.due, d.until)
 			return false
 		}
 		return true

@@ -19,13 +19,13 @@ func TestReplacedNeighbourIsDrained(t *testing.T) {
 		t.Fatalf("effects %v, want a Drain and a Connect", list)
 	}
 	old, next := list[0].(Drain).Key, list[1].(Connect).Key
-	if !before[old] || before[next] || !c.due.selection.Equal(now.Add(drainFor)) {
-		t.Fatalf("%x is replaced by %x, and the next selection is at %v", old[:4], next[:4], c.due.selection)
+	if !before[old] || before[next] || !c.selection.due.Equal(now.Add(drainFor)) {
+		t.Fatalf("%x is replaced by %x, and the next selection is at %v", old[:4], next[:4], c.selection.due)
 	}
-	if c.selectNeighbours(now.Add(drainFor - 1)); len(c.effects) > 0 {
-		t.Fatalf("effects %v before the time", c.effects)
+	if c.selectNeighbours(now.Add(drainFor - 1)); len(c.net.effects) > 0 {
+		t.Fatalf("effects %v before the time", c.net.effects)
 	}
-	if c.selectNeighbours(now.Add(drainFor)); len(c.effects) != 1 || c.effects[0] != (Release{old}) {
-		t.Errorf("effects %v, want the Release", c.effects)
+	if c.selectNeighbours(now.Add(drainFor)); len(c.net.effects) != 1 || c.net.effects[0] != (Release{old}) {
+		t.Errorf("effects %v, want the Release", c.net.effects)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -77,12 +79,16 @@ type EventReceived struct {
 
 func (EventReceived) effect() {}
 
-// eventState is the state of the broadcasts of this peer and of others.
-type eventState struct {
+// broadcaster keeps the events of the own record, and delivers and forwards the events of other members.
+type broadcaster struct {
+	view *view
+	net  *network
+	rng  *rand.Rand
+
 	own         []ownEvent                     // the events in the own record
 	last        uint64                         // number of the last own event
 	quotas      map[block.PublicKey]eventQuota // by sender
-	toForward   []*Record                      // records with new events, which have to be forwarded
+	toForward   []missing                      // records with new events, which have to be forwarded
 	forwarded   float64                        // decaying number of calls that have forwarded events; value at forwardedAt
 	forwardedAt time.Time
 }
@@ -105,22 +111,27 @@ func (c *Core) Broadcast(now time.Time, e Event) error {
 		return err
 	}
 	c.dropOldEvents(now)
+	if err := c.events.add(now, e); err != nil {
+		return err
+	}
+	c.publishOwn(now)
+	return nil
+}
+
+// add adds an own event, and delivers it to this peer.
+func (b *broadcaster) add(now time.Time, e Event) error {
 	size := e.size()
-	for _, s := range c.events.own {
+	for _, s := range b.own {
 		size += s.event.size()
 	}
-	if len(c.events.own) >= MaxEvents || size > MaxEventBytes {
+	if len(b.own) >= MaxEvents || size > MaxEventBytes {
 		return fmt.Errorf("%w: %d in the last %v, the limit is %d, or %d bytes; try again in %v",
-			ErrTooManyEvents, len(c.events.own), eventLifetime, MaxEvents, MaxEventBytes, c.events.own[0].sentAt.Add(eventLifetime).Sub(now).Round(time.Second))
+			ErrTooManyEvents, len(b.own), eventLifetime, MaxEvents, MaxEventBytes, b.own[0].sentAt.Add(eventLifetime).Sub(now).Round(time.Second))
 	}
 	e.Payload = bytes.Clone(e.Payload) // the caller may modify its slice later
-	c.events.own = append(c.events.own, ownEvent{e, now})
-	c.events.last++
-	c.emit(EventReceived{c.cfg.Self, c.events.last, e})
-	c.writeOwn(now, c.self.Incarnation, c.self.Version+1)
-	for _, k := range c.linkedPeers() {
-		c.send(k, &Delta{Records: []*Record{c.self.Record}})
-	}
+	b.own = append(b.own, ownEvent{e, now})
+	b.last++
+	b.net.emit(EventReceived{b.view.self.Owner, b.last, e})
 	return nil
 }
 
@@ -131,27 +142,27 @@ func (c *Core) dropOldEvents(now time.Time) {
 	}
 }
 
-// deliverEvents delivers the new events of a member, which are in the member's new record but not in its old record. The old
+// deliver delivers the new events of a member, which are in the member's new record but not in its old record. The old
 // record is nil if the member was not known. In this case no event counts as new if this peer has just started, or if the
 // member has been running for longer than newMemberFor. Events of a tentative member are delivered when the member is
 // verified.
-func (c *Core) deliverEvents(now time.Time, m *member, old *Record) {
+func (b *broadcaster) deliver(now time.Time, m *member, old *Record) {
 	r := m.Record
 	if len(r.Events) == 0 || !m.verified {
 		return
 	}
 	if old == nil {
 		memberStart := time.UnixMilli(int64(r.LastEvent)) // event numbers begin at the start time in milliseconds
-		hasJustStarted := now.Sub(c.started) < eventLifetime+c.updateInterval()
+		hasJustStarted := now.Sub(b.view.started) < eventLifetime+b.view.updateInterval()
 		if hasJustStarted || now.Sub(memberStart) > newMemberFor {
 			return
 		}
 	}
 	for i, e := range r.Events {
-		if number := r.eventNumber(i); !old.isOldEvent(r, number) && c.withinEventQuota(now, r.Owner) {
-			c.emit(EventReceived{r.Owner, number, e})
-			if queued := c.events.toForward; len(queued) == 0 || queued[len(queued)-1] != r { // queue the record only once
-				c.events.toForward = append(c.events.toForward, r)
+		if number := r.eventNumber(i); !old.isOldEvent(r, number) && b.withinQuota(now, r.Owner) {
+			b.net.emit(EventReceived{r.Owner, number, e})
+			if queued := b.toForward; len(queued) == 0 || queued[len(queued)-1].record != r { // queue the record only once
+				b.toForward = append(b.toForward, missing{record: r})
 			}
 		}
 	}
@@ -172,56 +183,47 @@ func (r *Record) isOldEvent(newer *Record, number uint64) bool {
 	return len(r.Events) > 0 && number >= r.eventNumber(0) && number <= r.LastEvent
 }
 
-// forwardEvents forwards records with new events to some neighbours, unless the network is a full mesh. If there are
+// forward forwards records with new events to some neighbours, unless the network is a full mesh. If there are
 // many broadcasts, it forwards only some of them, because of the neighbours' rate limits. Regular exchanges spread the
 // others.
-func (c *Core) forwardEvents(now time.Time, from block.PublicKey) {
-	var records []missing
-	for _, r := range c.events.toForward {
-		records = append(records, missing{record: r})
-	}
-	c.events.toForward = nil
-	isFullMesh := len(c.links) >= c.view.live-1
+func (b *broadcaster) forward(now time.Time, from block.PublicKey) {
+	records := b.toForward
+	b.toForward = nil
+	isFullMesh := len(b.net.links) >= b.view.live-1
 	if len(records) == 0 || isFullMesh {
 		return
 	}
-	limit := float64(len(c.links)) / eventFanout // calls per second, at which each neighbour receives one message per second
-	c.events.forwarded = max(0, c.events.forwarded-limit*now.Sub(c.events.forwardedAt).Seconds())
-	c.events.forwardedAt = now
-	if c.events.forwarded >= limit {
+	limit := float64(len(b.net.links)) / eventFanout // calls per second, at which each neighbour receives one message per second
+	b.forwarded = max(0, b.forwarded-limit*now.Sub(b.forwardedAt).Seconds())
+	b.forwardedAt = now
+	if b.forwarded >= limit {
 		return
 	}
-	c.events.forwarded++
-	fitting := c.takeFitting(records, maxRecords)
-	linked := c.linkedPeers()
-	c.rng.Shuffle(len(linked), func(i, k int) { linked[i], linked[k] = linked[k], linked[i] })
+	b.forwarded++
+	fitting := takeFitting(b.rng, records)
 	remaining := eventFanout
-	for _, k := range linked {
+	for _, k := range shuffle(b.rng, b.net.linkedPeers()) {
 		if remaining > 0 && k != from && k != fitting[0].Owner {
-			c.send(k, &Delta{Records: fitting})
+			b.net.send(k, &Delta{Records: fitting})
 			remaining--
 		}
 	}
 }
 
-// withinEventQuota counts an event of a member, and reports whether the member's quota allows the event. The quota per
+// withinQuota counts an event of a member, and reports whether the member's quota allows the event. The quota per
 // eventLifetime is twice the maximum number of events in a record: one interval of this peer overlaps with two intervals of the
 // member.
-func (c *Core) withinEventQuota(now time.Time, k block.PublicKey) bool {
-	q := c.events.quotas[k]
+func (b *broadcaster) withinQuota(now time.Time, k block.PublicKey) bool {
+	q := b.quotas[k]
 	if now.Sub(q.since) >= eventLifetime {
 		q = eventQuota{since: now}
 	}
 	q.events++
-	c.events.quotas[k] = q
+	b.quotas[k] = q
 	return q.events <= 2*MaxEvents
 }
 
-// expireEventQuotas removes the quotas of members without recent events.
-func (c *Core) expireEventQuotas(now time.Time) {
-	for k, q := range c.events.quotas { // the result does not depend on the map's order
-		if now.Sub(q.since) >= eventLifetime {
-			delete(c.events.quotas, k)
-		}
-	}
+// expireQuotas removes the quotas of members without recent events.
+func (b *broadcaster) expireQuotas(now time.Time) {
+	maps.DeleteFunc(b.quotas, func(_ block.PublicKey, q eventQuota) bool { return now.Sub(q.since) >= eventLifetime })
 }

@@ -83,7 +83,7 @@ func TestEventsAreBounded(t *testing.T) {
 	if err := c.Broadcast(start.Add(eventLifetime), Event{Name: "x"}); !errors.Is(err, ErrTooManyEvents) {
 		t.Errorf("more bytes than a record keeps: %v", err)
 	}
-	if err := c.self.Check(); err != nil {
+	if err := c.view.self.Check(); err != nil {
 		t.Error(err)
 	}
 }
@@ -181,7 +181,7 @@ func TestForwardingEventsIsBounded(t *testing.T) {
 	now, sent := start.Add(eventLifetime), 0
 	for i := range 1000 {
 		far := &Record{Owner: simKey(links + i), Version: 1, Anchor: anchor{1}}
-		m := &member{state: Alive, verified: true, stateSince: c.sinceStart(now)}
+		m := &member{state: Alive, verified: true, stateSince: c.view.sinceStart(now)}
 		c.view.put(m, far)
 		telling := *far
 		telling.derived, telling.Version, telling.LastEvent, telling.Events = nil, 2, 1, []Event{{Name: "x"}}
@@ -207,7 +207,7 @@ func TestPayloadsAreCopied(t *testing.T) {
 		t.Fatal(err)
 	}
 	payload[1] = '2'
-	if got := string(c.self.Events[0].Payload); got != "v1" {
+	if got := string(c.view.self.Events[0].Payload); got != "v1" {
 		t.Errorf("the record's payload is %s", got)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -17,7 +18,7 @@ func (c *Core) PeerUp(now time.Time, k block.PublicKey, addr string) {
 	if c.left || k == c.cfg.Self {
 		return
 	}
-	c.addLink(k, &neighbour{ballot: c.ballotFor(k, addr), addr: addr, addrGroup: groupHash(Group(addr))})
+	c.net.addLink(k, &neighbour{ballot: c.voters.ballotFor(k, addr), addr: addr, addrGroup: groupHash(Group(addr))})
 	delete(c.remembered.tombstones, k)
 	if m := c.view.get(k); m != nil {
 		c.onConnected(now, m)
@@ -26,50 +27,42 @@ func (c *Core) PeerUp(now time.Time, k block.PublicKey, addr string) {
 		c.sendCheck(now, k)
 	}
 	c.sendReplies(now)
-	c.selectSoon(now)
+	c.selection.selectSoon(now)
 }
 
 // PeerDown reports that the last connection to a peer has ended.
 func (c *Core) PeerDown(now time.Time, k block.PublicKey) {
-	if x := c.links[k]; x != nil && c.view.get(k) == nil {
+	if x := c.net.links[k]; x != nil && c.view.get(k) == nil {
 		c.rememberReached(now, k, x.addrGroup)
 	}
-	c.removeLink(k)
+	c.net.removeLink(k)
 	if m := c.view.get(k); m != nil {
 		m.linked = false
 	}
 	if !c.left {
-		c.selectSoon(now)
+		c.selection.selectSoon(now)
 	}
 }
 
 // beginRound begins an exchange with a random neighbour. It also sends the list of suspects, since the neighbour may
 // have connected after the suspects were announced.
 func (c *Core) beginRound(now time.Time) {
-	c.exchangeFlows(now)
-	linked := c.linkedPeers()
-	if len(linked) == 0 {
+	c.aggregate.exchangeFlows(now)
+	if len(c.net.linkedKeys) == 0 {
 		return
 	}
-	k := linked[c.rng.IntN(len(linked))]
+	k := c.net.linkedKeys[c.rng.IntN(len(c.net.linkedKeys))]
 	c.sendCheck(now, k)
-	if c.view.suspects == 0 {
-		return
+	if c.view.suspects > 0 {
+		c.net.sendSilent(now, k, c.view.filter(func(m *member) bool { return m.state == Suspect }), true)
 	}
-	var suspects []*member
-	for _, m := range c.view.order {
-		if m.state == Suspect {
-			suspects = append(suspects, m)
-		}
-	}
-	c.sendSuspects(now, k, suspects)
 }
 
 // sendCheck begins an exchange with a neighbour.
 func (c *Core) sendCheck(now time.Time, k block.PublicKey) {
 	c.stats.Rounds++
-	c.links[k].expectDigest()
-	c.send(k, &Check{Sum: c.view.sum, Count: c.view.gossiped, Beats: c.beatsFor(now, k)})
+	c.net.links[k].expectDigest()
+	c.net.send(k, &Check{Sum: c.view.sum, Count: c.view.gossiped, Beats: c.beatsFor(now, k)})
 }
 
 // expectDigest notes that the neighbour may answer with a digest. At most two digests are expected, since both peers may
@@ -87,7 +80,7 @@ func (x *neighbour) takeExpectedDigest() bool {
 
 // Receive handles a message from a neighbour. The caller has verified the signatures of the message's records.
 func (c *Core) Receive(now time.Time, from block.PublicKey, m Message) {
-	x := c.links[from]
+	x := c.net.links[from]
 	if x == nil || c.left {
 		return // the message was received before PeerUp or after PeerDown
 	}
@@ -108,9 +101,9 @@ func (c *Core) Receive(now time.Time, from block.PublicKey, m Message) {
 	case *Delta:
 		c.receiveDelta(now, from, m)
 	case *Tags:
-		c.receiveTags(now, from, x, m)
+		c.stats.TagSetsNew += c.tags.receive(now, from, x, m)
 	case *Flow:
-		c.receiveFlow(from, m)
+		c.aggregate.receiveFlow(from, m)
 	case *Liveness:
 		c.receiveBeatReplies(now, from, x, m.Beats)
 		c.receiveLiveness(now, from, m)
@@ -135,20 +128,20 @@ func (c *Core) answerCheck(now time.Time, from block.PublicKey, x *neighbour, m 
 	sumsAgree := c.view.sum == m.Sum && c.view.gossiped == m.Count
 	if x.digestsSent >= maxDigests || sumsAgree && c.rng.IntN(forcedDigest) > 0 {
 		c.stats.Agreed++
-		c.send(from, &Check{Sum: m.Sum, Count: m.Count, Beats: c.beatsFor(now, from), Reply: true})
+		c.net.send(from, &Check{Sum: m.Sum, Count: m.Count, Beats: c.beatsFor(now, from), Reply: true})
 		return
 	}
 	x.digestsSent++
 	if len(c.view.order) > maxUnsplitDigest {
 		x.expectDigest()
-		c.send(from, c.rangeSums(now, from))
+		c.net.send(from, c.rangeSums(now, from))
 		return
 	}
 	x.digestOffered = true
 	c.stats.Digests++
 	d := c.digest(Salt(c.rng.Uint64()), nil)
 	d.Beats = c.beatsFor(now, from)
-	c.send(from, d)
+	c.net.send(from, d)
 }
 
 // missing describes a record that either the neighbour or this peer lacks.
@@ -195,13 +188,13 @@ func (c *Core) answerDigest(now time.Time, from block.PublicKey, d *Digest) {
 			want = append(want, missing{owner: theirs.Owner, gap: unknown})
 		}
 	}
-	delta := &Delta{Records: c.takeFitting(send, maxRecords)}
+	delta := &Delta{Records: takeFitting(c.rng, send)}
 	if len(want) > 0 {
-		delta.Salt, delta.Want = d.Salt, c.namesToRequest(want)
+		delta.Salt, delta.Want = d.Salt, namesToRequest(c.rng, want)
 	}
 	if len(delta.Records)+len(delta.Want) > 0 {
 		c.stats.Deltas++
-		c.send(from, delta)
+		c.net.send(from, delta)
 	}
 }
 
@@ -211,7 +204,7 @@ func (c *Core) reporterOf(from block.PublicKey) uint32 {
 	if c.selection.bootstrap[from] {
 		return votingGroup{key: from}.hash()
 	}
-	return c.links[from].votingGroup.hash()
+	return c.net.links[from].votingGroup.hash()
 }
 
 // vouch notes that a neighbour has verified a member that is tentative in this view. If the neighbour has reported fewer
@@ -226,9 +219,9 @@ func (c *Core) vouch(from block.PublicKey, m *member) {
 
 // namesToRequest returns the sorted names of the owners whose records are to be requested. If not all names fit into a
 // request, it returns the owners whose records are most versions behind.
-func (c *Core) namesToRequest(want []missing) (names []uint32) {
+func namesToRequest(rng *rand.Rand, want []missing) (names []uint32) {
 	const maxNames = (maxWant - saltBytes) / nameSize
-	c.deepestFirst(want)
+	deepestFirst(rng, want)
 	for _, w := range want[:min(len(want), maxNames)] {
 		names = append(names, w.owner)
 	}
@@ -251,15 +244,14 @@ func (c *Core) matchTombstones(now time.Time, from block.PublicKey, d *Digest) [
 
 // deepestFirst sorts a list in scuttle-depth order: the records that are most versions behind come first, since the last
 // records may not fit into the message. Records with equal gaps are shuffled, so that each of them is sent eventually.
-func (c *Core) deepestFirst(list []missing) {
-	c.rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
-	slices.SortStableFunc(list, func(a, b missing) int { return cmp.Compare(b.gap, a.gap) })
+func deepestFirst(rng *rand.Rand, list []missing) {
+	slices.SortStableFunc(shuffle(rng, list), func(a, b missing) int { return cmp.Compare(b.gap, a.gap) })
 }
 
-// takeFitting returns the records that fit into budget bytes, in scuttle-depth order.
-func (c *Core) takeFitting(list []missing, budget int) []*Record {
-	c.deepestFirst(list)
-	var out []*Record
+// takeFitting returns the records that fit into a message, in scuttle-depth order.
+func takeFitting(rng *rand.Rand, list []missing) (out []*Record) {
+	deepestFirst(rng, list)
+	budget := maxRecords
 	for _, m := range list {
 		if budget -= m.record.packedSize(); budget < 0 {
 			break
@@ -276,7 +268,7 @@ func (c *Core) receiveDelta(now time.Time, from block.PublicKey, d *Delta) {
 	for i, r := range d.Records {
 		c.stats.RecordsIn++
 		m := c.view.get(r.Owner)
-		isCurrent := m != nil && m != c.self && m.Incarnation == r.Incarnation
+		isCurrent := m != nil && m != c.view.self && m.Incarnation == r.Incarnation
 		if isCurrent && i > 0 && d.Records[i-1].equivocates(r) {
 			// The neighbour has exposed an equivocator, and has sent the two records one after the other.
 			c.exposeEquivocator(now, m, d.Records[i-1], r)
@@ -285,8 +277,8 @@ func (c *Core) receiveDelta(now time.Time, from block.PublicKey, d *Delta) {
 			send = append(send, missing{record: newer.Record})
 		}
 	}
-	c.forwardEvents(now, from)
-	if x := c.links[from]; len(d.Want) > 0 && x.digestOffered {
+	c.events.forward(now, from)
+	if x := c.net.links[from]; len(d.Want) > 0 && x.digestOffered {
 		x.digestOffered = false
 		for _, m := range c.view.order {
 			if _, requested := slices.BinarySearch(d.Want, d.Salt.owner(m)); requested && c.view.gossipsRecordOf(m) {
@@ -296,10 +288,10 @@ func (c *Core) receiveDelta(now time.Time, from block.PublicKey, d *Delta) {
 	}
 	if len(send) > 0 {
 		c.stats.Deltas++
-		c.send(from, &Delta{Records: c.takeFitting(send, maxRecords)})
+		c.net.send(from, &Delta{Records: takeFitting(c.rng, send)})
 	}
 	if len(d.Records) > 0 {
-		c.selectSoon(now)
+		c.selection.selectSoon(now)
 	}
 }
 
@@ -319,7 +311,7 @@ func (c *Core) mergeRecord(now time.Time, from block.PublicKey, r *Record) (newe
 		return nil
 	case m != nil && m.supersedes(r):
 		if m.hidden && r.Owner == from { // the owner has lost its incarnation; the caller sends no records of hidden members
-			c.send(from, &Delta{Records: []*Record{m.Record}})
+			c.net.send(from, &Delta{Records: []*Record{m.Record}})
 		}
 		return m
 	case m != nil:
@@ -327,13 +319,13 @@ func (c *Core) mergeRecord(now time.Time, from block.PublicKey, r *Record) (newe
 		addrsChanged = !slices.Equal(m.Addrs, r.Addrs)
 		chainChanged = c.view.put(m, r)
 		if chainChanged && m.verified {
-			c.updateLastHeard(now, m, c.sinceStart(now))
+			c.updateLastHeard(now, m, c.view.sinceStart(now))
 		}
 		if r.Incarnation != old.Incarnation {
-			c.revertFlow(now, r.Owner)
-			c.dropOutdatedTags(m)
+			c.aggregate.revertFlow(now, r.Owner)
+			c.tags.dropOutdated(m)
 		}
-		c.deliverEvents(now, m, old)
+		c.events.deliver(now, m, old)
 	default:
 		addrsChanged = true // the peer may be dialled already, for example at the addresses in Config.Bootstrap
 		if !c.isAcceptable(now, from, r) {
@@ -357,7 +349,7 @@ func (c *Core) mergeRecord(now time.Time, from block.PublicKey, r *Record) (newe
 		m.failedDials = 0
 	}
 	if addrsChanged && c.selection.wanted[r.Owner] {
-		c.emit(Connect{c.contactOf(m)})
+		c.net.emit(Connect{c.selection.withKnownAddrs(Contact{Key: m.Owner})})
 	}
 	return nil
 }
@@ -369,23 +361,18 @@ const equivocatorFor = time.Hour
 // exposeEquivocator notes that a member has signed two records with the same version. In a permissioned network it sends both
 // records to all neighbours. In a permissionless network this would be useless: the member could create a new identity.
 func (c *Core) exposeEquivocator(now time.Time, m *member, a, b *Record) {
-	isFull := len(c.remembered.equivocators) >= maxTombstones
-	if c.isEquivocator(m) || !m.verified || isFull { // invented members are not verified; they could fill the table at no cost
+	isFull := len(c.view.equivocators) >= maxTombstones
+	if c.view.isEquivocator(m) || !m.verified || isFull { // invented members are not verified; they could fill the table at no cost
 		return
 	}
-	c.remembered.equivocators[m.Owner] = now.Add(equivocatorFor)
-	c.emit(Equivocation{m.Owner})
+	c.view.equivocators[m.Owner] = now.Add(equivocatorFor)
+	c.net.emit(Equivocation{m.Owner})
 	if !c.cfg.Permissioned {
 		return
 	}
-	for _, k := range c.linkedPeers() {
-		c.sendUrgent(now, k, &Delta{Records: []*Record{a, b}})
+	for _, k := range c.net.linkedPeers() {
+		c.net.sendUrgent(now, k, &Delta{Records: []*Record{a, b}})
 	}
-}
-
-func (c *Core) isEquivocator(m *member) bool {
-	_, found := c.remembered.equivocators[m.Owner]
-	return found
 }
 
 // supersedeOwn handles a received record of this peer itself. If the record is newer than the current one, it is from an
@@ -393,23 +380,32 @@ func (c *Core) isEquivocator(m *member) bool {
 // incarnation above the record's incarnation.
 func (c *Core) supersedeOwn(now time.Time, r *Record) (newer *member) {
 	switch {
-	case c.self.facts().hash == r.facts().hash:
+	case c.view.self.facts().hash == r.facts().hash:
 		return nil
-	case c.self.isLater(r):
-		return c.self
+	case c.view.self.isLater(r):
+		return c.view.self
 	case r.Incarnation == math.MaxUint64:
 		return nil // no record can supersede this one; only another node with this identity can have written it
 	}
 	c.raiseIncarnation(now, r.Incarnation+1)
-	return c.self
+	return c.view.self
 }
 
 // raiseIncarnation writes the own record and the own tags again, with a greater incarnation.
 func (c *Core) raiseIncarnation(now time.Time, incarnation uint64) {
-	c.emit(Persist{incarnation})
+	c.net.emit(Persist{incarnation})
 	c.own.chain = nil
 	c.writeOwn(now, incarnation, 1)
-	c.dropOutdatedTags(c.self)
-	c.tags.dirty = len(c.tags.own) > 0
-	c.updateOwnTags(now)
+	c.tags.republish(now)
+}
+
+// shuffle shuffles a list in place, and returns it.
+func shuffle[T any](rng *rand.Rand, list []T) []T {
+	rng.Shuffle(len(list), func(i, k int) { list[i], list[k] = list[k], list[i] })
+	return list
+}
+
+// sample shuffles a list, and returns at most n of its elements.
+func sample[T any](rng *rand.Rand, list []T, n int) []T {
+	return shuffle(rng, list)[:min(len(list), n)]
 }

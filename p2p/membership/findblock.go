@@ -17,35 +17,34 @@ const maxHolders = 2
 // FindBlock sets the height of the block that this peer needs next; zero means that it needs none. The core connects to members with
 // this block, unless a neighbour has it. Found reports whether any member has the block.
 func (c *Core) FindBlock(now time.Time, height uint64) (found bool) {
-	if c.left {
-		return false
-	}
-	c.selection.neededBlock = height
-	if height > 0 {
-		found = slices.ContainsFunc(c.view.order, c.hasNeededBlock)
-	}
-	isConnected := slices.ContainsFunc(c.view.order, func(m *member) bool { return m.linked && c.hasNeededBlock(m) })
-	if found && !isConnected || height == 0 && len(c.selection.holders) > 0 {
-		c.selectSoon(now)
+	return !c.left && c.selection.findBlock(now, height)
+}
+
+func (sel *selector) findBlock(now time.Time, height uint64) bool {
+	sel.neededBlock = height
+	found := slices.ContainsFunc(sel.view.order, sel.hasNeededBlock)
+	isConnected := slices.ContainsFunc(sel.view.order, func(m *member) bool { return m.linked && sel.hasNeededBlock(m) })
+	if found && !isConnected || height == 0 && len(sel.holders) > 0 {
+		sel.selectSoon(now)
 	}
 	return found
 }
 
 // hasNeededBlock reports whether another member has the block that this peer needs.
-func (c *Core) hasNeededBlock(m *member) bool {
-	height := c.selection.neededBlock
-	return c.eligible(m) && m.Base <= height && height <= m.Height
+func (sel *selector) hasNeededBlock(m *member) bool {
+	height := sel.neededBlock
+	return height > 0 && sel.eligible(m) && m.Base <= height && height <= m.Height
 }
 
 // selectHolders selects members that have the block that this peer needs. They stay selected as long as they have the next needed block.
-func (c *Core) selectHolders(want map[block.PublicKey]Contact) {
-	maps.DeleteFunc(c.selection.holders, func(k block.PublicKey, _ bool) bool {
-		m := c.view.get(k)
-		return c.selection.neededBlock == 0 || m == nil || !c.hasNeededBlock(m) || m.unreachable()
+func (sel *selector) selectHolders(want map[block.PublicKey]Contact) {
+	maps.DeleteFunc(sel.holders, func(k block.PublicKey, _ bool) bool {
+		m := sel.view.get(k)
+		return m == nil || !sel.hasNeededBlock(m) || m.unreachable()
 	})
 	var others []*member
-	for _, m := range c.view.order {
-		if c.selection.neededBlock == 0 || !c.hasNeededBlock(m) || c.selection.holders[m.Owner] {
+	for _, m := range sel.view.order {
+		if !sel.hasNeededBlock(m) || sel.holders[m.Owner] {
 			continue
 		}
 		if m.linked {
@@ -56,12 +55,12 @@ func (c *Core) selectHolders(want map[block.PublicKey]Contact) {
 			others = append(others, m)
 		}
 	}
-	for len(others) > 0 && len(c.selection.holders) < maxHolders {
-		i := c.rng.IntN(len(others))
-		c.selection.holders[others[i].Owner] = true
+	for len(others) > 0 && len(sel.holders) < maxHolders {
+		i := sel.rng.IntN(len(others))
+		sel.holders[others[i].Owner] = true
 		others = slices.Delete(others, i, i+1)
 	}
-	for k := range c.selection.holders {
+	for k := range sel.holders {
 		want[k] = Contact{Key: k}
 	}
 }

@@ -21,7 +21,7 @@ func TestLargeNetworksFindOldBlocks(t *testing.T) {
 	s.run(time.Minute)
 	tested := 0
 	for i, n := range s.nodes {
-		if i == archive || n.core.links[simKey(archive)] != nil {
+		if i == archive || n.core.net.links[simKey(archive)] != nil {
 			continue
 		}
 		tested++
@@ -36,17 +36,17 @@ func TestLargeNetworksFindOldBlocks(t *testing.T) {
 		}
 		s.settle(i)
 		s.run(2 * time.Second)
-		if n.core.links[simKey(archive)] == nil {
+		if n.core.net.links[simKey(archive)] == nil {
 			t.Fatalf("node %d is not connected to the member that has block 5", i)
 		}
 		n.core.FindBlock(s.now, 950) // the archive has this block, too, and stays connected
 		s.run(time.Minute)
-		if n.core.links[simKey(archive)] == nil {
+		if n.core.net.links[simKey(archive)] == nil {
 			t.Errorf("node %d has dropped the connection before it caught up", i)
 		}
 		n.core.FindBlock(s.now, 0)
 		s.run(2 * time.Second)
-		if n.core.links[simKey(archive)] != nil && !n.core.view.get(simKey(archive)).selected && s.links[pair(i, archive)] == i {
+		if n.core.net.links[simKey(archive)] != nil && !n.core.view.get(simKey(archive)).selected && s.links[pair(i, archive)] == i {
 			t.Errorf("node %d is still connected after it has caught up", i)
 		}
 		if tested == 5 {

@@ -28,6 +28,12 @@ type Judgement struct {
 	Accusers []block.PublicKey // up to maxAccusers of the neighbours that suspected the member
 }
 
+// history keeps the latest judgements about the members of a view.
+type history struct {
+	view *view
+	list []memberJudgement // oldest first
+}
+
 // memberJudgement is a judgement with its member.
 type memberJudgement struct {
 	owner block.PublicKey
@@ -51,10 +57,10 @@ func (c *Core) Diagnose(now time.Time, k block.PublicKey) (Diagnosis, bool) {
 	if m == nil {
 		return Diagnosis{}, false
 	}
-	a := Diagnosis{Member: c.member(m), Interval: m.intervals.mean, Now: c.judgement(now, m), Equivocated: c.isEquivocator(m)}
-	c.countVoters()
-	a.Accusers, a.Voters = c.tally(m)
-	for _, j := range c.history {
+	a := Diagnosis{Member: c.view.member(m), Interval: m.intervals.mean, Now: c.view.judgement(now, m), Equivocated: c.view.isEquivocator(m)}
+	c.voters.countVoters()
+	a.Accusers, a.Voters = c.voters.tally(m)
+	for _, j := range c.history.list {
 		if j.owner == k {
 			a.History = append(a.History, j.Judgement)
 		}
@@ -63,16 +69,16 @@ func (c *Core) Diagnose(now time.Time, k block.PublicKey) (Diagnosis, bool) {
 }
 
 // judgement returns the current judgement about a member.
-func (c *Core) judgement(now time.Time, m *member) Judgement {
+func (v *view) judgement(now time.Time, m *member) Judgement {
 	j := Judgement{At: now, State: m.publicState()}
-	if m == c.self || m.intervals.mean > 0 {
-		j.Silent = c.sinceStart(now) - m.lastHeard
+	if m == v.self || m.intervals.mean > 0 {
+		j.Silent = v.sinceStart(now) - m.lastHeard
 	}
-	if m != c.self && m.intervals.mean > 0 {
+	if m != v.self && m.intervals.mean > 0 {
 		j.Phi = min(m.intervals.phi(j.Silent), maxPhi)
 	}
 	for _, a := range m.askers {
-		if accuser := c.view.byPrefix(a.prefix); a.suspects && accuser != nil {
+		if accuser := v.byPrefix(a.prefix); a.suspects && accuser != nil {
 			j.Suspects++
 			if len(j.Accusers) < maxAccusers {
 				j.Accusers = append(j.Accusers, accuser.Owner)
@@ -83,7 +89,7 @@ func (c *Core) judgement(now time.Time, m *member) Judgement {
 }
 
 // recordJudgement adds a change of state to the history, if the old or the new state is suspect, dead or left.
-func (c *Core) recordJudgement(now time.Time, m *member, before State) {
+func (h *history) recordJudgement(now time.Time, m *member, before State) {
 	if !m.verified {
 		return // invented members could fill the history by leaving
 	}
@@ -91,38 +97,39 @@ func (c *Core) recordJudgement(now time.Time, m *member, before State) {
 	if !isNotable(before) && !isNotable(m.state) {
 		return
 	}
-	c.appendHistory(m, c.judgement(now, m))
+	h.add(m, h.view.judgement(now, m))
 }
 
-// appendHistory adds a judgement. If the member already has the maximum number, it replaces the member's oldest
+// add adds a judgement. If the member already has the maximum number, it replaces the member's oldest
 // judgement. If the whole history is full, it replaces the oldest judgement of all members.
-func (c *Core) appendHistory(m *member, j Judgement) {
+func (h *history) add(m *member, j Judgement) {
 	count, oldest := 0, 0 // the number of the member's judgements, and the index of the oldest one
-	for i := len(c.history) - 1; i >= 0; i-- {
-		if c.history[i].owner == m.Owner {
+	for i := len(h.list) - 1; i >= 0; i-- {
+		if h.list[i].owner == m.Owner {
 			count, oldest = count+1, i
 		}
 	}
 	switch {
 	case count >= maxHistoryPerMember:
-		c.history = slices.Delete(c.history, oldest, oldest+1)
-	case len(c.history) >= maxHistory:
-		c.history = slices.Delete(c.history, 0, 1)
+		h.list = slices.Delete(h.list, oldest, oldest+1)
+	case len(h.list) >= maxHistory:
+		h.list = slices.Delete(h.list, 0, 1)
 	}
-	c.history = append(c.history, memberJudgement{m.Owner, j})
+	h.list = append(h.list, memberJudgement{m.Owner, j})
 }
 
 // recordOwnSuspicion notes that a neighbour suspects this peer. Suspicions that arrive at about the same time are
 // combined in one judgement.
-func (c *Core) recordOwnSuspicion(now time.Time, from block.PublicKey) {
-	for i, j := range slices.Backward(c.history) {
-		if j.owner == c.cfg.Self && now.Sub(j.At) < c.beatInterval()+maxStall {
+func (h *history) recordOwnSuspicion(now time.Time, from block.PublicKey) {
+	for i, j := range slices.Backward(h.list) {
+		if j.owner == h.view.self.Owner && now.Sub(j.At) < h.view.beatInterval()+maxStall {
 			if !slices.Contains(j.Accusers, from) && len(j.Accusers) < maxAccusers {
-				c.history[i].Accusers = append(j.Accusers, from)
-				c.history[i].Suspects++
+				h.list[i].Accusers = append(j.Accusers, from)
+				h.list[i].Suspects++
 			}
 			return
 		}
 	}
-	c.appendHistory(c.self, Judgement{At: now, State: Suspect, Silent: c.sinceStart(now) - c.self.lastHeard, Suspects: 1, Accusers: []block.PublicKey{from}})
+	silent := h.view.sinceStart(now) - h.view.self.lastHeard
+	h.add(h.view.self, Judgement{At: now, State: Suspect, Silent: silent, Suspects: 1, Accusers: []block.PublicKey{from}})
 }

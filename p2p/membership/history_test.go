@@ -43,7 +43,7 @@ func TestOwnDiagnosis(t *testing.T) {
 		c.PeerUp(start, simKey(i), addrOf(i))
 	}
 	for i := range 3 {
-		c.Receive(start.Add(time.Duration(i)*time.Second), simKey(i), &Liveness{Silent: marks([]*member{c.self}), Suspect: true})
+		c.Receive(start.Add(time.Duration(i)*time.Second), simKey(i), &Liveness{Silent: marks([]*member{c.view.self}), Suspect: true})
 	}
 	now := start.Add(time.Minute)
 	for range maxHistory {

@@ -86,7 +86,7 @@ func TestRepliesAreCollected(t *testing.T) {
 	c.PeerUp(now, teller, addrOf(1))
 	var silent []*member
 	for _, m := range c.view.order {
-		if m != c.self && m.Owner != asker && m.Owner != teller {
+		if m != c.view.self && m.Owner != asker && m.Owner != teller {
 			silent = append(silent, m)
 		}
 	}
@@ -133,7 +133,7 @@ func TestRefutationIsBounded(t *testing.T) {
 	now, sent := start, 0
 	for range 35 {
 		now = now.Add(100 * time.Millisecond)
-		c.Receive(now, simKey(1), &Liveness{Silent: []Mark{c.self.mark()}, Suspect: true})
+		c.Receive(now, simKey(1), &Liveness{Silent: []Mark{c.view.self.mark()}, Suspect: true})
 		sent += len(sentTo(c, simKey(2)))
 	}
 	if sent != 1 {
@@ -278,9 +278,9 @@ func TestUrgentMessagesAreLimited(t *testing.T) {
 	for i := range seconds * 20 {
 		now := start.Add(time.Duration(i) * time.Second / 20)
 		m := c.view.order[i%100]
-		if m != c.self {
+		if m != c.view.self {
 			c.setState(now, m, Alive) // a heartbeat every 200 ms, then none for as long as is just tolerated
-			m.intervals, m.lastHeard = intervalStats{200 * time.Millisecond, 10 * time.Millisecond}, c.sinceStart(now)-c.beatInterval()-maxStall
+			m.intervals, m.lastHeard = intervalStats{200 * time.Millisecond, 10 * time.Millisecond}, c.view.sinceStart(now)-c.view.beatInterval()-maxStall
 			c.Receive(now, foe, &Liveness{Silent: []Mark{m.mark()}, Suspect: true})
 		}
 		c.Tick(now)
@@ -297,7 +297,7 @@ func TestRecordRepliesAreCollected(t *testing.T) {
 	friend, from := simKey(300), simKey(401)
 	c.PeerUp(start, friend, addrOf(1))
 	c.PeerUp(start, from, addrOf(2))
-	c.Receive(start, friend, &Liveness{Silent: marks(slices.DeleteFunc(slices.Clone(c.view.order), func(m *member) bool { return m == c.self }))})
+	c.Receive(start, friend, &Liveness{Silent: marks(slices.DeleteFunc(slices.Clone(c.view.order), func(m *member) bool { return m == c.view.self }))})
 	c.Effects()
 	said, heard, now := 0, 0, start
 	for i := range 350 {
@@ -416,8 +416,8 @@ func TestEarlierEquivocationIsDetected(t *testing.T) {
 	if a, _ := c.Diagnose(start, simKey(3)); !a.Equivocated {
 		t.Error("the diagnosis does not show it")
 	}
-	if c.Receive(start, from, &Delta{Records: []*Record{record(9, 1), c.Own(), c.Own()}}); len(c.remembered.equivocators) != 1 {
-		t.Errorf("%d equivocators, want 1", len(c.remembered.equivocators))
+	if c.Receive(start, from, &Delta{Records: []*Record{record(9, 1), c.Own(), c.Own()}}); len(c.view.equivocators) != 1 {
+		t.Errorf("%d equivocators, want 1", len(c.view.equivocators))
 	}
 }
 

@@ -39,7 +39,7 @@ func (c *conspiracy) steal() {
 func (c *conspiracy) act() {
 	c.second++
 	for i := c.size - c.liars; i < c.size; i++ {
-		own := c.s.nodes[i].core.self.Record
+		own := c.s.nodes[i].core.view.self.Record
 		accuse := &Liveness{Suspect: true}
 		for _, m := range c.s.nodes[i].core.view.order {
 			if j, ok := c.s.byKey[m.Owner]; ok && !c.isLiar(j) {
@@ -48,7 +48,7 @@ func (c *conspiracy) act() {
 				accuse.Silent = append(accuse.Silent, mark)
 			}
 		}
-		for _, k := range c.s.nodes[i].core.linkedPeers() {
+		for _, k := range c.s.nodes[i].core.net.linkedPeers() {
 			j := c.s.byKey[k]
 			if c.isLiar(j) {
 				continue

@@ -10,9 +10,8 @@ import (
 
 // rememberedPeers has information about peers, which need not be in the view. All entries expire.
 type rememberedPeers struct {
-	tombstones   map[block.PublicKey]tombstone   // evicted members
-	reached      map[block.PublicKey]reachedPeer // peers that were reached before their records were received
-	equivocators map[block.PublicKey]time.Time   // members that have signed two records with the same version, with the expiry times
+	tombstones map[block.PublicKey]tombstone   // evicted members
+	reached    map[block.PublicKey]reachedPeer // peers that were reached before their records were received
 }
 
 // reachedPeer is a peer that was reached before its record was received.
@@ -32,8 +31,8 @@ type tombstone struct {
 // onConnected handles a connection to a member, which verifies it.
 func (c *Core) onConnected(now time.Time, m *member) {
 	m.linked, m.reached, m.failedDials = true, true, 0
-	m.addrGroup = c.links[m.Owner].addrGroup
-	c.heardFrom(now, m, c.sinceStart(now))
+	m.addrGroup = c.net.links[m.Owner].addrGroup
+	c.heardFrom(now, m, c.view.sinceStart(now))
 	if !m.verified {
 		c.markVerified(now, m)
 	}
@@ -42,8 +41,8 @@ func (c *Core) onConnected(now time.Time, m *member) {
 // markVerified notes that a tentative member is verified.
 func (c *Core) markVerified(now time.Time, m *member) {
 	c.view.change(m, func() { m.verified = true })
-	c.deliverEvents(now, m, nil)
-	c.selectSoon(now)
+	c.events.deliver(now, m, nil)
+	c.selection.selectSoon(now)
 }
 
 // Reached reports that a peer has answered at an address, but has then closed the connection.
@@ -62,7 +61,7 @@ func (c *Core) markReached(now time.Time, m *member, group uint32) {
 		m.addrGroup = group
 	}
 	if !m.verified {
-		c.heardFrom(now, m, c.sinceStart(now))
+		c.heardFrom(now, m, c.view.sinceStart(now))
 		c.markVerified(now, m)
 	}
 }
@@ -84,14 +83,14 @@ func (c *Core) setState(now time.Time, m *member, s State) {
 	if !m.verified {
 		return // the state comes from a record, which must not reset stateSince and failedDials: they limit how long a member stays tentative
 	}
-	m.stateSince = c.sinceStart(now)
+	m.stateSince = c.view.sinceStart(now)
 	if wasDeparted {
 		m.failedDials = 0 // the member has returned, and may be reachable again
 	}
-	c.recordJudgement(now, m, before)
+	c.history.recordJudgement(now, m, before)
 	if m.departed() != wasDeparted {
-		c.selectSoon(now)
-		c.revertFlow(now, m.Owner)
+		c.selection.selectSoon(now)
+		c.aggregate.revertFlow(now, m.Owner)
 	}
 }
 
@@ -99,7 +98,7 @@ func (c *Core) setState(now time.Time, m *member, s State) {
 func (c *Core) DialFailed(now time.Time, k block.PublicKey) {
 	if i := slices.IndexFunc(c.selection.suggested, func(s suggestion) bool { return s.Key == k }); i >= 0 {
 		c.selection.suggested[i].failedDials++
-		c.selectSoon(now)
+		c.selection.selectSoon(now)
 	}
 	m := c.view.get(k)
 	if m == nil || m.linked || c.left || m.unreachable() || !c.selection.wanted[k] {
@@ -110,7 +109,7 @@ func (c *Core) DialFailed(now time.Time, k block.PublicKey) {
 		if !m.verified {
 			c.evict(now, m)
 		}
-		c.selectSoon(now)
+		c.selection.selectSoon(now)
 	}
 }
 
@@ -121,7 +120,7 @@ func (m *member) unreachable() bool { return m.failedDials >= maxFailedDials }
 func (c *Core) expire(now time.Time) {
 	maps.DeleteFunc(c.remembered.tombstones, func(_ block.PublicKey, t tombstone) bool { return !now.Before(t.until) })
 	maps.DeleteFunc(c.remembered.reached, func(_ block.PublicKey, p reachedPeer) bool { return !now.Before(p.until) })
-	maps.DeleteFunc(c.remembered.equivocators, func(_ block.PublicKey, until time.Time) bool { return !now.Before(until) })
+	maps.DeleteFunc(c.view.equivocators, func(_ block.PublicKey, until time.Time) bool { return !now.Before(until) })
 }
 
 // heardFrom notes a sign of life that a member sent at a given time. A recent sign of life makes the member alive again.
@@ -132,7 +131,7 @@ func (c *Core) heardFrom(now time.Time, m *member, sent time.Duration) {
 
 // reviveIfRecent makes a member alive again if its latest sign of life is recent.
 func (c *Core) reviveIfRecent(now time.Time, m *member) {
-	if m.state == Alive || m.state == Left || m.intervals.phi(c.sinceStart(now)-m.lastHeard) >= probePhi {
+	if m.state == Alive || m.state == Left || m.intervals.phi(c.view.sinceStart(now)-m.lastHeard) >= probePhi {
 		return
 	}
 	if m.state == Suspect || m.state == Dead {
@@ -150,14 +149,14 @@ const maxIntervals = 10
 func (c *Core) updateLastHeard(now time.Time, m *member, sent time.Duration) {
 	first := m.intervals.mean == 0
 	if first || m.state == Dead {
-		m.intervals = defaultIntervals(c.beatInterval())
+		m.intervals = defaultIntervals(c.view.beatInterval())
 	} else {
-		m.intervals.add(min(c.sinceStart(now)-m.lastHeard, maxIntervals*c.beatInterval()))
+		m.intervals.add(min(c.view.sinceStart(now)-m.lastHeard, maxIntervals*c.view.beatInterval()))
 	}
 	if first || sent > m.lastHeard {
 		m.lastHeard = sent
 	}
-	m.beatAge = ageOf(c.sinceStart(now) - m.lastHeard)
+	m.beatAge = ageOf(c.view.sinceStart(now) - m.lastHeard)
 	chainIsNew := m.beat.index == 0 // a new record has started a new hash chain
 	var remaining []asker
 	for _, a := range m.askers {
@@ -179,7 +178,7 @@ func (c *Core) updateLastHeard(now time.Time, m *member, sent time.Duration) {
 // The latest time according to any copy counts, but not a time after the first copy was received.
 func (c *Core) adjustBeatAge(now time.Time, m *member, age Age) {
 	firstReceived := m.lastHeard + m.beatAge.duration()
-	sent := min(c.sentAt(now, age), firstReceived)
+	sent := min(c.view.sentAt(now, age), firstReceived)
 	if sent > m.lastHeard {
 		m.lastHeard, m.beatAge = sent, ageOf(firstReceived-sent)
 		c.reviveIfRecent(now, m)

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -14,14 +15,20 @@ type Contact struct {
 	Addrs []string
 }
 
-// selectionState is the state of the selection of neighbours.
-type selectionState struct {
-	wanted     map[block.PublicKey]bool // peers for which a Connect is in effect
-	bootstrap  map[block.PublicKey]bool // keys of Config.Bootstrap
-	suggested  []suggestion             // peers that Suggest has added and that have not been reached yet
-	retried    block.PublicKey          // the dead member that is dialled at present; zero: none
-	joined     float64                  // fraction of new members, summed up since rotate last released members for them
-	isolatedAt time.Time                // the last time at which this peer had no neighbour
+// selector decides which peers the driver connects to.
+type selector struct {
+	cfg  *Config
+	view *view
+	net  *network
+	rng  *rand.Rand
+
+	due, rotationDue, retryDue time.Time // times of the next selection, rotation, and dial of a dead member
+
+	wanted    map[block.PublicKey]bool // peers for which a Connect is in effect
+	bootstrap map[block.PublicKey]bool // keys of Config.Bootstrap
+	suggested []suggestion             // peers that Suggest has added and that have not been reached yet
+	retried   block.PublicKey          // the dead member that is dialled at present; zero: none
+	joined    float64                  // fraction of new members, summed up since rotate last released members for them
 
 	draining []drainingPeer // replaced neighbours that have not been released yet, oldest first
 
@@ -29,7 +36,10 @@ type selectionState struct {
 	holders     map[block.PublicKey]bool // members that are selected because they have that block
 }
 
-// selectNeighbours selects the peers to connect to, and emits a Connect or Release for each change. It selects:
+// selectSoon schedules a new selection of neighbours.
+func (sel *selector) selectSoon(now time.Time) { sel.due = earliest(sel.due, now.Add(settleTime)) }
+
+// run selects the peers to connect to, and emits a Connect or Release for each change. It selects:
 //
 //   - in a small network all live members; in a large network a random selection from many address groups,
 //     which changes regularly;
@@ -40,32 +50,25 @@ type selectionState struct {
 //   - some tentative members, to verify them;
 //   - from time to time a dead member, since this peer may be the one that was partitioned;
 //   - members that have a block which this peer needs, and which its neighbours have deleted.
-func (c *Core) selectNeighbours(now time.Time) {
-	if len(c.links) == 0 {
-		c.selection.isolatedAt = now
+func (sel *selector) run(now time.Time) {
+	want := make(map[block.PublicKey]Contact, len(sel.wanted)) // most addresses are still missing: see withKnownAddrs
+	sel.selectFellows(want)
+	others := sel.selectMembers(now, want)
+	sel.selectBootstrap(want, others)
+	sel.selectTentative(now, want)
+	sel.selectSuggested(want)
+	sel.selectDeadToRetry(now, want)
+	sel.selectHolders(want)
+	for _, k := range without(sel.wanted, want) {
+		delete(sel.wanted, k)
+		sel.net.emit(Release{k})
 	}
-	if !now.Before(c.due.reaping) {
-		c.due.reaping = now.Add(reapEvery)
-		c.expire(now)
-		c.reap(now)
+	for _, k := range without(want, sel.wanted) {
+		sel.wanted[k] = true
+		sel.net.emit(Connect{sel.withKnownAddrs(want[k])})
 	}
-	want := make(map[block.PublicKey]Contact, len(c.selection.wanted)) // most addresses are still missing: see withKnownAddrs
-	others := c.selectMembers(now, want)
-	c.selectBootstrap(want, others)
-	c.selectTentative(now, want)
-	c.selectSuggested(want)
-	c.selectDeadToRetry(now, want)
-	c.selectHolders(want)
-	for _, k := range without(c.selection.wanted, want) {
-		delete(c.selection.wanted, k)
-		c.emit(Release{k})
-	}
-	for _, k := range without(want, c.selection.wanted) {
-		c.selection.wanted[k] = true
-		c.emit(Connect{c.withKnownAddrs(want[k])})
-	}
-	c.due.selection = c.due.retry // selectSoon may make the next selection due earlier
-	c.releaseDrained(now)
+	sel.due = sel.retryDue // selectSoon may make the next selection due earlier
+	sel.releaseDrained(now)
 }
 
 // without returns the sorted keys that are in all, but not in except.
@@ -81,60 +84,48 @@ func without[A, B any](all map[block.PublicKey]A, except map[block.PublicKey]B) 
 
 // eligible reports whether a member may be selected. A dead member with a connection is eligible, since it may return
 // before the connection ends.
-func (c *Core) eligible(m *member) bool {
-	return m != c.self && m.verified && !c.isEquivocator(m) && (!m.departed() || m.state == Dead && m.linked) && len(m.Addrs) > 0
-}
-
-// countReplacements returns the number of members that could replace a selected one: members that are eligible, not
-// connected, and not known to be unreachable.
-func (c *Core) countReplacements() (count int) {
-	for _, m := range c.view.order {
-		if c.eligible(m) && !m.selected && !m.linked && !m.unreachable() {
-			count++
-		}
-	}
-	return count
+func (sel *selector) eligible(m *member) bool {
+	return m != sel.view.self && m.verified && !sel.view.isEquivocator(m) && (!m.departed() || m.state == Dead && m.linked) && len(m.Addrs) > 0
 }
 
 // isFellow reports whether this peer and another one are both orderers. A fellow is never evicted, and always dialled: the chain depends
 // on the connections between orderers, and must not depend on what other members report.
-func (c *Core) isFellow(k block.PublicKey) bool {
-	return k != c.cfg.Self && slices.Contains(c.cfg.Orderers, k) && slices.Contains(c.cfg.Orderers, c.cfg.Self)
+func (c *Config) isFellow(k block.PublicKey) bool {
+	return k != c.Self && slices.Contains(c.Orderers, k) && slices.Contains(c.Orderers, c.Self)
 }
 
-// selectFellows selects the other orderers in any state, and returns them.
-func (c *Core) selectFellows(want map[block.PublicKey]Contact) map[block.PublicKey]bool {
-	fellows := make(map[block.PublicKey]bool)
-	for _, k := range c.cfg.Orderers {
-		if m := c.view.get(k); m != nil && c.isFellow(k) && !c.isEquivocator(m) && len(m.Addrs) > 0 {
-			fellows[k], want[k] = true, Contact{Key: k}
+// selectFellows selects the other orderers in any state.
+func (sel *selector) selectFellows(want map[block.PublicKey]Contact) {
+	for _, k := range sel.cfg.Orderers {
+		if m := sel.view.get(k); m != nil && sel.cfg.isFellow(k) && !sel.view.isEquivocator(m) && len(m.Addrs) > 0 {
+			want[k] = Contact{Key: k}
 		}
 	}
-	return fellows
 }
 
-// selectMembers selects live members. It returns the number of connected and selected members that are not bootstrap
-// peers.
-func (c *Core) selectMembers(now time.Time, want map[block.PublicKey]Contact) int {
+// selectMembers adds live members to want, which holds only the fellows so far. It returns the number of connected and
+// selected members that are not bootstrap peers.
+func (sel *selector) selectMembers(now time.Time, want map[block.PublicKey]Contact) int {
 	var candidates, selected []*member
 	neighbours, others, joined := 0, 0, 0
-	replacements, fellows := c.countReplacements(), c.selectFellows(want)
-	for _, m := range c.view.order {
-		eligible := c.eligible(m)
+	canReplace := func(m *member) bool { return sel.eligible(m) && !m.selected && !m.linked && !m.unreachable() }
+	replacements := len(sel.view.filter(canReplace))
+	for _, m := range sel.view.order {
+		eligible := sel.eligible(m)
 		m.selected = m.selected && eligible
 		if m.selected && m.unreachable() && !m.linked && replacements > 0 {
 			m.selected = false
 			replacements--
 		}
-		if eligible && fellows[m.Owner] {
+		if _, isFellow := want[m.Owner]; eligible && isFellow {
 			m.selected = true
 		} else if m.selected {
 			selected = append(selected, m) // and may be released
 		}
-		isNeighbour := m.linked && m != c.self && !c.isDraining(m.Owner) || m.selected
+		isNeighbour := m.linked && m != sel.view.self && !sel.isDraining(m.Owner) || m.selected
 		if isNeighbour && m.state != Suspect && m.state != Dead { // suspects are replaced at once
 			neighbours++
-			if !c.selection.bootstrap[m.Owner] {
+			if !sel.bootstrap[m.Owner] {
 				others++
 			}
 		}
@@ -146,25 +137,25 @@ func (c *Core) selectMembers(now time.Time, want map[block.PublicKey]Contact) in
 		}
 		m.wasEligible = eligible
 	}
-	if c.sinceStart(now) < rotateEvery { // after the start all members are new
+	if sel.view.sinceStart(now) < rotateEvery { // after the start all members are new
 		joined = 0
 	}
-	isFullMesh := len(candidates)+1 <= c.cfg.FullMeshMax
+	isFullMesh := len(candidates)+1 <= sel.cfg.FullMeshMax
 	if isFullMesh {
-		selected, c.selection.joined = candidates, 0
+		selected, sel.joined = candidates, 0
 	} else {
-		rest, atLeast := c.rotate(now, selected, float64(joined)/float64(len(candidates)))
+		rest, atLeast := sel.rotate(now, selected, float64(joined)/float64(len(candidates)))
 		released := len(selected) - len(rest)
-		n := c.cfg.Active - (neighbours - released)
+		n := sel.cfg.Active - (neighbours - released)
 		// However many peers have dialled this peer, it selects at least half of Active neighbours itself.
-		minimum := max(atLeast, c.cfg.Active/2-len(rest))
+		minimum := max(atLeast, sel.cfg.Active/2-len(rest))
 		if minimum > 0 {
 			n = max(n, minimum)
 		}
-		selected = append(rest, c.drawMembers(candidates, n)...)
+		selected = append(rest, sel.drawMembers(candidates, n)...)
 	}
 	for _, m := range selected {
-		isBootstrap := c.selection.bootstrap[m.Owner]
+		isBootstrap := sel.bootstrap[m.Owner]
 		m.selected = m.selected || !isFullMesh || !isBootstrap // otherwise all members would keep the bootstrap peers when a full mesh grows
 		want[m.Owner] = Contact{Key: m.Owner}
 	}
@@ -175,25 +166,25 @@ func (c *Core) selectMembers(now time.Time, want map[block.PublicKey]Contact) in
 // their place. Each minute it releases one member. When members join or return, it also releases selected members: if a
 // tenth of all members is new, it releases a tenth of the selected ones. So new members are as likely to be selected as the
 // others. Otherwise only a few connections would join the two halves of a healed partition.
-func (c *Core) rotate(now time.Time, selected []*member, joined float64) (rest []*member, atLeast int) {
-	c.selection.joined = min(1, c.selection.joined+joined)
-	surplus := max(0, len(selected)-c.cfg.Active/2) // greater than 0 if the network was a full mesh until now
-	toRelease := int(c.selection.joined * float64(len(selected)+surplus))
+func (sel *selector) rotate(now time.Time, selected []*member, joined float64) (rest []*member, atLeast int) {
+	sel.joined = min(1, sel.joined+joined)
+	surplus := max(0, len(selected)-sel.cfg.Active/2) // greater than 0 if the network was a full mesh until now
+	toRelease := int(sel.joined * float64(len(selected)+surplus))
 	if toRelease > 0 {
-		atLeast, c.selection.joined = min(toRelease, int(c.selection.joined*float64(c.cfg.Active))), 0
+		atLeast, sel.joined = min(toRelease, int(sel.joined*float64(sel.cfg.Active))), 0
 	}
-	if !now.Before(c.due.rotation) {
-		c.due.rotation = now.Add(rotateEvery)
+	if !now.Before(sel.rotationDue) {
+		sel.rotationDue = now.Add(rotateEvery)
 		toRelease++
 	}
 	for ; toRelease > 0 && len(selected) > 0; toRelease-- {
-		i := c.indexToReplace(selected)
+		i := sel.indexToReplace(selected)
 		if i < 0 {
 			break
 		}
 		selected[i].selected = false
-		delete(c.selection.wanted, selected[i].Owner)
-		c.drain(now, selected[i])
+		delete(sel.wanted, selected[i].Owner)
+		sel.drain(now, selected[i])
 		selected = slices.Delete(selected, i, i+1)
 	}
 	return selected, atLeast
@@ -205,10 +196,10 @@ func (c *Core) rotate(now time.Time, selected []*member, joined float64) (rest [
 // Some candidates have a temporary connection, for example for their verification. They are drawn like the other candidates,
 // and are disconnected if they are not drawn. Since selectMembers has counted them as neighbours, n increases by one for each
 // of them.
-func (c *Core) drawMembers(candidates []*member, n int) []*member {
+func (sel *selector) drawMembers(candidates []*member, n int) []*member {
 	preferred, lastResort := make(map[uint32][]*member), make(map[uint32][]*member) // by address group
 	for _, m := range candidates {
-		isTemporary := m.linked && c.selection.wanted[m.Owner] && !c.selection.bootstrap[m.Owner]
+		isTemporary := m.linked && sel.wanted[m.Owner] && !sel.bootstrap[m.Owner]
 		switch {
 		case m.selected || m.linked && !isTemporary: // the member is a neighbour already
 		case !isTemporary && (m.unreachable() || m.state == Suspect):
@@ -220,18 +211,18 @@ func (c *Core) drawMembers(candidates []*member, n int) []*member {
 			}
 		}
 	}
-	drawn := c.drawByGroup(preferred, n)
-	return append(drawn, c.drawByGroup(lastResort, n-len(drawn))...)
+	drawn := sel.drawByGroup(preferred, n)
+	return append(drawn, sel.drawByGroup(lastResort, n-len(drawn))...)
 }
 
 // drawByGroup draws up to n members from address groups.
-func (c *Core) drawByGroup(groups map[uint32][]*member, n int) []*member {
+func (sel *selector) drawByGroup(groups map[uint32][]*member, n int) []*member {
 	hashes := slices.Sorted(maps.Keys(groups))
 	var out []*member
 	for len(out) < n && len(hashes) > 0 {
-		g := c.rng.IntN(len(hashes))
+		g := sel.rng.IntN(len(hashes))
 		list := groups[hashes[g]]
-		i := c.rng.IntN(len(list))
+		i := sel.rng.IntN(len(list))
 		out = append(out, list[i])
 		groups[hashes[g]] = slices.Delete(list, i, i+1)
 		if len(groups[hashes[g]]) == 0 {
@@ -253,39 +244,41 @@ type suggestion struct {
 // Suggest suggests a peer that may exist, for example one that was discovered on the local network. The core dials the
 // peer until the peer answers, but only maxFailedDials times while there are neighbours. If there are maxSuggested
 // suggestions, the new one replaces an unreachable one, or is ignored.
-func (c *Core) Suggest(now time.Time, peer Contact) {
-	if m := c.view.get(peer.Key); m != nil && m.reached || c.selection.bootstrap[peer.Key] {
+func (c *Core) Suggest(now time.Time, peer Contact) { c.selection.suggest(now, peer) }
+
+func (sel *selector) suggest(now time.Time, peer Contact) {
+	if m := sel.view.get(peer.Key); m != nil && m.reached || sel.bootstrap[peer.Key] {
 		return
 	}
 	peer.Addrs = peer.Addrs[:min(len(peer.Addrs), MaxAddrs)]
-	i := slices.IndexFunc(c.selection.suggested, func(s suggestion) bool { return s.Key == peer.Key })
-	if i < 0 && len(c.selection.suggested) >= maxSuggested {
-		i = slices.IndexFunc(c.selection.suggested, func(s suggestion) bool { return s.failedDials >= maxFailedDials || !c.mayDial(s.Key) })
+	i := slices.IndexFunc(sel.suggested, func(s suggestion) bool { return s.Key == peer.Key })
+	if i < 0 && len(sel.suggested) >= maxSuggested {
+		i = slices.IndexFunc(sel.suggested, func(s suggestion) bool { return s.failedDials >= maxFailedDials || !sel.cfg.mayDial(s.Key) })
 		if i < 0 {
 			return
 		}
 	}
 	if i < 0 {
-		c.selection.suggested = append(c.selection.suggested, suggestion{Contact: peer})
+		sel.suggested = append(sel.suggested, suggestion{Contact: peer})
 	} else {
-		c.selection.suggested[i] = suggestion{Contact: peer}
+		sel.suggested[i] = suggestion{Contact: peer}
 	}
-	if c.selection.wanted[peer.Key] {
-		c.emit(Connect{c.withKnownAddrs(peer)})
+	if sel.wanted[peer.Key] {
+		sel.net.emit(Connect{sel.withKnownAddrs(peer)})
 	}
-	c.selectSoon(now)
+	sel.selectSoon(now)
 }
 
 // selectSuggested selects the suggested peers, after removing those that were reached or are unreachable.
-func (c *Core) selectSuggested(want map[block.PublicKey]Contact) {
-	c.selection.suggested = slices.DeleteFunc(c.selection.suggested, func(s suggestion) bool {
-		m := c.view.get(s.Key)
+func (sel *selector) selectSuggested(want map[block.PublicKey]Contact) {
+	sel.suggested = slices.DeleteFunc(sel.suggested, func(s suggestion) bool {
+		m := sel.view.get(s.Key)
 		wasReached := m != nil && m.reached
-		isUnreachable := s.failedDials >= maxFailedDials && len(c.links) > 0
+		isUnreachable := s.failedDials >= maxFailedDials && len(sel.net.links) > 0
 		return wasReached || isUnreachable
 	})
-	for _, s := range c.selection.suggested {
-		if c.mayDial(s.Key) {
+	for _, s := range sel.suggested {
+		if sel.cfg.mayDial(s.Key) {
 			want[s.Key] = s.Contact
 		}
 	}
@@ -293,11 +286,11 @@ func (c *Core) selectSuggested(want map[block.PublicKey]Contact) {
 
 // selectBootstrap selects the bootstrap peers that are not live, or all bootstrap peers if there are too few other
 // neighbours.
-func (c *Core) selectBootstrap(want map[block.PublicKey]Contact, others int) {
-	for _, b := range c.cfg.Bootstrap {
-		m := c.view.get(b.Key)
-		live := m != nil && m.verified && !m.departed()
-		if b.Key != c.cfg.Self && c.mayDial(b.Key) && (!live || others < c.cfg.Active/2) {
+func (sel *selector) selectBootstrap(want map[block.PublicKey]Contact, others int) {
+	for _, b := range sel.cfg.Bootstrap {
+		m := sel.view.get(b.Key)
+		live := m != nil && m.isLive()
+		if b.Key != sel.cfg.Self && sel.cfg.mayDial(b.Key) && (!live || others < sel.cfg.Active/2) {
 			want[b.Key] = Contact{Key: b.Key}
 		}
 	}
@@ -305,25 +298,25 @@ func (c *Core) selectBootstrap(want map[block.PublicKey]Contact, others int) {
 
 // hasToBeDialled reports whether a member is tentative and can only be verified by a connection. In a permissioned network
 // a heartbeat verifies the member too. So the core first waits for a heartbeat. Fellows are dialled anyway.
-func (c *Core) hasToBeDialled(now time.Time, m *member) bool {
-	if m == nil || m.verified || m.departed() || m.linked || len(m.Addrs) == 0 || c.isFellow(m.Owner) {
+func (sel *selector) hasToBeDialled(now time.Time, m *member) bool {
+	if m == nil || m.verified || m.departed() || m.linked || len(m.Addrs) == 0 || sel.cfg.isFellow(m.Owner) {
 		return false
 	}
 	const awaitBeatFor = 3 * relayBeatsFor
-	return !c.cfg.Permissioned || c.sinceStart(now)-m.stateSince >= awaitBeatFor
+	return !sel.cfg.Permissioned || sel.view.sinceStart(now)-m.stateSince >= awaitBeatFor
 }
 
 // selectTentative selects some tentative members, to verify them by a connection.
-func (c *Core) selectTentative(now time.Time, want map[block.PublicKey]Contact) {
-	for k := range c.selection.wanted { // the members that are being dialled already
-		if c.hasToBeDialled(now, c.view.get(k)) {
+func (sel *selector) selectTentative(now time.Time, want map[block.PublicKey]Contact) {
+	for k := range sel.wanted { // the members that are being dialled already
+		if sel.hasToBeDialled(now, sel.view.get(k)) {
 			want[k] = Contact{Key: k}
 		}
 	}
 	dialled := make(map[uint32]int) // number of dialled members, by reporter
 	count := 0
 	for k := range want {
-		if m := c.view.get(k); c.hasToBeDialled(now, m) {
+		if m := sel.view.get(k); sel.hasToBeDialled(now, m) {
 			dialled[m.reporter]++
 			count++
 		}
@@ -332,8 +325,8 @@ func (c *Core) selectTentative(now time.Time, want map[block.PublicKey]Contact) 
 		return
 	}
 	waiting := make(map[uint32][]*member) // members that are not dialled yet, by reporter
-	for _, m := range c.view.order {
-		if !c.hasToBeDialled(now, m) {
+	for _, m := range sel.view.order {
+		if !sel.hasToBeDialled(now, m) {
 			continue
 		}
 		if _, selected := want[m.Owner]; !selected {
@@ -343,12 +336,11 @@ func (c *Core) selectTentative(now time.Time, want map[block.PublicKey]Contact) 
 	// The next member is one of the reporter with the fewest dialled members. So the unreachable members of a reporter delay
 	// only other members of that reporter.
 	for ; count < tentativeDials && len(waiting) > 0; count++ {
-		reporters := slices.Sorted(maps.Keys(waiting))
-		c.rng.Shuffle(len(reporters), func(i, k int) { reporters[i], reporters[k] = reporters[k], reporters[i] })
+		reporters := shuffle(sel.rng, slices.Sorted(maps.Keys(waiting)))
 		reporter := slices.MinFunc(reporters, func(a, b uint32) int { return dialled[a] - dialled[b] })
 		dialled[reporter]++
 		members := waiting[reporter]
-		i := c.rng.IntN(len(members))
+		i := sel.rng.IntN(len(members))
 		want[members[i].Owner] = Contact{Key: members[i].Owner}
 		waiting[reporter] = slices.Delete(members, i, i+1)
 		if len(waiting[reporter]) == 0 {
@@ -364,41 +356,33 @@ const retriers = 8
 // selectDeadToRetry selects at most one dead member, which is dialled during the next retryEvery. Only some peers dial the
 // same dead member: if the member has returned, it could not accept the connections of all peers. If the member answers, the
 // connection lasts until the next retry. In that time the two sides of a healed partition can exchange their views.
-func (c *Core) selectDeadToRetry(now time.Time, want map[block.PublicKey]Contact) {
-	if !now.Before(c.due.retry) {
-		c.due.retry = now.Add(retryEvery)
-		var dead []*member
-		for _, m := range c.view.order {
-			if m.state == Dead && !m.linked && len(m.Addrs) > 0 {
-				dead = append(dead, m)
-			}
-		}
-		c.selection.retried = block.PublicKey{}
+func (sel *selector) selectDeadToRetry(now time.Time, want map[block.PublicKey]Contact) {
+	if !now.Before(sel.retryDue) {
+		sel.retryDue = now.Add(retryEvery)
+		dead := sel.view.filter(func(m *member) bool { return m.state == Dead && !m.linked && len(m.Addrs) > 0 })
+		sel.retried = block.PublicKey{}
 		// Each live member dials one of the dead members with this probability.
-		probability := float64(retriers*len(dead)) / float64(c.view.live)
-		if c.rng.Float64() < probability {
-			c.selection.retried = dead[c.rng.IntN(len(dead))].Owner
+		probability := float64(retriers*len(dead)) / float64(sel.view.live)
+		if sel.rng.Float64() < probability {
+			sel.retried = dead[sel.rng.IntN(len(dead))].Owner
 		}
 	}
-	if m := c.view.get(c.selection.retried); m != nil && m.state != Left {
-		want[c.selection.retried] = Contact{Key: c.selection.retried}
+	if m := sel.view.get(sel.retried); m != nil && m.state != Left {
+		want[sel.retried] = Contact{Key: sel.retried}
 	}
 }
 
-// contactOf returns a member's key and all of its known addresses.
-func (c *Core) contactOf(m *member) Contact { return c.withKnownAddrs(Contact{Key: m.Owner}) }
-
 // withKnownAddrs adds the peer's addresses from its record, Config.Bootstrap and Suggest.
-func (c *Core) withKnownAddrs(peer Contact) Contact {
-	if m := c.view.get(peer.Key); m != nil {
+func (sel *selector) withKnownAddrs(peer Contact) Contact {
+	if m := sel.view.get(peer.Key); m != nil {
 		peer = withAddrs(peer, m.Addrs)
 	}
-	for _, b := range c.cfg.Bootstrap {
+	for _, b := range sel.cfg.Bootstrap {
 		if b.Key == peer.Key {
 			peer = withAddrs(peer, b.Addrs)
 		}
 	}
-	for _, s := range c.selection.suggested {
+	for _, s := range sel.suggested {
 		if s.Key == peer.Key {
 			peer = withAddrs(peer, s.Addrs)
 		}

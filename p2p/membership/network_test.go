@@ -78,7 +78,7 @@ func connectOrderers(t *testing.T, size int) {
 		s.run(time.Second)
 		for _, i := range numbers {
 			for _, key := range orderers {
-				if key != simKey(i) && s.nodes[i].core.links[key] == nil {
+				if key != simKey(i) && s.nodes[i].core.net.links[key] == nil {
 					t.Fatalf("after %v, orderer %d is not connected to another one", s.now.Sub(start), i)
 				}
 			}
@@ -195,8 +195,8 @@ func TestRulesMayChange(t *testing.T) {
 		if permissioned {
 			want = 3
 		}
-		if c.countVoters(); c.detector.voters.votes != want {
-			t.Errorf("permissioned %v: %d votes, want %d", permissioned, c.detector.voters.votes, want)
+		if c.voters.countVoters(); c.voters.votes != want {
+			t.Errorf("permissioned %v: %d votes, want %d", permissioned, c.voters.votes, want)
 		}
 	}
 }
@@ -246,7 +246,7 @@ func TestLostIncarnationIsRaised(t *testing.T) {
 		t.Errorf("incarnation %d was persisted, want one above 3", got)
 	}
 	for i, n := range s.nodes {
-		if got, own := n.core.view.get(simKey(4)).Incarnation, s.nodes[4].core.self.Incarnation; got != own {
+		if got, own := n.core.view.get(simKey(4)).Incarnation, s.nodes[4].core.view.self.Incarnation; got != own {
 			t.Errorf("node %d has incarnation %d, want %d", i, got, own)
 		}
 	}
@@ -365,7 +365,7 @@ func TestEquivocationSplitsNobody(t *testing.T) {
 	}
 	s.nodes = s.nodes[:liar]
 	for i, n := range s.nodes {
-		for k, x := range n.core.links {
+		for k, x := range n.core.net.links {
 			if x.invalidBeats > 0 {
 				t.Errorf("node %d charges %d with invalid heartbeats", i, s.byKey[k])
 			}

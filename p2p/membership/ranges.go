@@ -53,21 +53,34 @@ func rangeOf(name uint32, count int) int {
 	return int(uint64(name) * uint64(count) >> (8 * nameSize)) // name / 2^(8·nameSize) · count, rounded down
 }
 
+// rangeCount returns the number of ranges for n entries, which is a power of two.
+func rangeCount(n int) int { return min(maxRanges, 1<<bits.Len(uint(n/membersPerRange))) }
+
+// differingRanges returns the ranges whose checksums differ.
+func differingRanges(ours, theirs []uint32) rangeSet {
+	differ := make(rangeSet, len(ours)/8)
+	for i := range ours {
+		if ours[i] != theirs[i] {
+			differ[i/8] |= 1 << (i % 8)
+		}
+	}
+	return differ
+}
+
 func isPowerOfTwo(n int) bool { return bits.OnesCount(uint(n)) == 1 }
 
 // rangeSums returns the message with the checksums of all ranges of the view.
 func (c *Core) rangeSums(now time.Time, to block.PublicKey) *RangeSums {
-	count := min(maxRanges, 1<<bits.Len(uint(len(c.view.order)/membersPerRange))) // a power of two
 	r := &RangeSums{Salt: Salt(c.rng.Uint64()), Beats: c.beatsFor(now, to)}
-	r.Sums = c.sumsOf(r.Salt, count)
+	r.Sums = c.view.sumsOf(r.Salt, rangeCount(len(c.view.order)))
 	return r
 }
 
 // sumsOf returns the checksums of count ranges of the view.
-func (c *Core) sumsOf(salt Salt, count int) []uint32 {
+func (v *view) sumsOf(salt Salt, count int) []uint32 {
 	sums := make([]uint32, count)
-	for _, m := range c.view.order {
-		if c.view.gossipsRecordOf(m) {
+	for _, m := range v.order {
+		if v.gossipsRecordOf(m) {
 			sums[rangeOf(salt.owner(m), count)] += uint32(salt.hash(m.facts().hash))
 		}
 	}
@@ -76,19 +89,14 @@ func (c *Core) sumsOf(salt Salt, count int) []uint32 {
 
 // receiveRangeSums answers with a digest of the ranges whose checksums differ from the neighbour's.
 func (c *Core) receiveRangeSums(now time.Time, from block.PublicKey, x *neighbour, r *RangeSums) {
-	differ := make(rangeSet, len(r.Sums)/8)
-	for i, sum := range c.sumsOf(r.Salt, len(r.Sums)) {
-		if sum != r.Sums[i] {
-			differ[i/8] |= 1 << (i % 8)
-		}
-	}
+	differ := differingRanges(c.view.sumsOf(r.Salt, len(r.Sums)), r.Sums)
 	if !slices.ContainsFunc(differ, func(b byte) bool { return b > 0 }) {
 		c.stats.Agreed++
 		return
 	}
 	x.digestOffered = true
 	c.stats.Digests++
-	c.send(from, c.digest(r.Salt, differ))
+	c.net.send(from, c.digest(r.Salt, differ))
 }
 
 // digest returns a digest of the members in some ranges. If the digest would be too large, it covers only the first of the

@@ -33,14 +33,14 @@ const deliveryDecay = 1.0 / 16
 
 // DeliveredFirst reports that a neighbour was the first to deliver a block.
 func (c *Core) DeliveredFirst(k block.PublicKey) {
-	if x := c.links[k]; x != nil {
+	if x := c.net.links[k]; x != nil {
 		x.firstDeliveries++
 	}
 }
 
 // SetRoundTrip reports the round-trip time to a neighbour.
 func (c *Core) SetRoundTrip(k block.PublicKey, rtt time.Duration) {
-	if x := c.links[k]; x != nil {
+	if x := c.net.links[k]; x != nil {
 		x.rtt = rtt
 	}
 }
@@ -57,17 +57,17 @@ func (m merit) rttClass() int {
 const rttClasses = 16 // number of classes; one class contains all round-trip times above 8 s
 
 // indexToReplace returns the index of the selected neighbour to replace, or −1 if all are exempt.
-func (c *Core) indexToReplace(selected []*member) int {
+func (sel *selector) indexToReplace(selected []*member) int {
 	merits := make([]merit, len(selected))
 	for i, m := range selected {
-		if x := c.links[m.Owner]; x != nil {
+		if x := sel.net.links[m.Owner]; x != nil {
 			merits[i] = x.merit
 			x.firstDeliveries -= deliveryDecay * x.firstDeliveries
 		}
 	}
 	exempt := make([]bool, len(merits))
-	exemptBest(exempt, merits, c.cfg.KeepFirst, func(m merit) float64 { return m.firstDeliveries })
-	exemptBest(exempt, merits, c.cfg.KeepNear, func(m merit) float64 {
+	exemptBest(exempt, merits, sel.cfg.KeepFirst, func(m merit) float64 { return m.firstDeliveries })
+	exemptBest(exempt, merits, sel.cfg.KeepNear, func(m merit) float64 {
 		if m.rtt == 0 {
 			return 0
 		}
@@ -88,13 +88,13 @@ func (c *Core) indexToReplace(selected []*member) int {
 	candidates := slices.Concat(byClass[:]...)
 	// In half of the cases, replace a neighbour of the largest class. So neighbours with uncommonly short round trips stay
 	// longer. An attacker cannot use this: it can delay replies, but not shorten the path.
-	if c.rng.IntN(2) == 0 {
+	if sel.rng.IntN(2) == 0 {
 		candidates = slices.Concat(byClass[largest:]...)
 	}
 	if len(candidates) == 0 {
 		return -1
 	}
-	return candidates[c.rng.IntN(len(candidates))]
+	return candidates[sel.rng.IntN(len(candidates))]
 }
 
 // exemptBest sets exempt for the given fraction of the neighbours with the highest scores. A score of 0 gives no exemption.

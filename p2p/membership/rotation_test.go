@@ -17,7 +17,7 @@ func chosen(c *Core, now time.Time, rtt func(k block.PublicKey) time.Duration) m
 		for _, e := range c.Effects() {
 			switch e := e.(type) {
 			case Connect:
-				if c.links[e.Key] == nil {
+				if c.net.links[e.Key] == nil {
 					c.PeerUp(now, e.Key, e.Addrs[0])
 					c.SetRoundTrip(e.Key, rtt(e.Key))
 					again = true
@@ -52,7 +52,7 @@ func TestLargeRotationSparesTheBest(t *testing.T) {
 		for range 4 * DefaultActive {
 			now = now.Add(rotateEvery)
 			for _, m := range c.view.order { // all live
-				c.heardFrom(now, m, c.sinceStart(now))
+				c.heardFrom(now, m, c.view.sinceStart(now))
 			}
 			for k := range first {
 				if quick(k) {
@@ -99,7 +99,7 @@ func TestLargeNearAndFarStayMixed(t *testing.T) {
 		})
 		now = now.Add(rotateEvery)
 		for _, m := range c.view.order { // all live
-			c.heardFrom(now, m, c.sinceStart(now))
+			c.heardFrom(now, m, c.view.sinceStart(now))
 		}
 		if i < 2*DefaultActive {
 			continue // until each has been replaced once
@@ -141,8 +141,8 @@ func TestUnreachableNeighboursAreReplaced(t *testing.T) {
 			t.Errorf("%x is selected, and unreachable", m.Owner[:4])
 		}
 	}
-	if len(c.links) < DefaultActive {
-		t.Errorf("%d neighbours, want %d", len(c.links), DefaultActive)
+	if len(c.net.links) < DefaultActive {
+		t.Errorf("%d neighbours, want %d", len(c.net.links), DefaultActive)
 	}
 }
 
@@ -192,7 +192,7 @@ func TestSilentNeighboursAreReplaced(t *testing.T) {
 	c.selectNeighbours(now)
 	before := len(c.selection.wanted)
 	for i, m := range c.view.order {
-		if m == c.self {
+		if m == c.view.self {
 			continue
 		}
 		if m.linked && i%2 == 0 || !m.linked && i%3 > 0 {

@@ -47,15 +47,13 @@ const (
 type detectorState struct {
 	newSuspects []*member // suspects that were not announced to the neighbours yet
 	replies     []reply   // queued replies
-	voters      voters    // the voters of the current run of the detector
-	ownBallot   ballot    // this peer's vote
 }
 
 // probeTimeout returns how long replies to a probe may take. One second suffices for three successive messages over
 // satellite links. In large networks the time-out is longer: hardly any of the neighbours that are asked is connected to
 // the silent member, but its heartbeat may still arrive by gossip. Among 800 members with a heartbeat every 20 s, there
 // were 1,097 false suspicions with a time-out of one second, and 13 with a time-out of five seconds.
-func (c *Core) probeTimeout() time.Duration { return max(time.Second, c.beatInterval()/4) }
+func (v *view) probeTimeout() time.Duration { return max(time.Second, v.beatInterval()/4) }
 
 // asker is a neighbour that has probed for a silent member, or that suspects the member. The struct is small, since there can
 // be many askers: when many members fail together, each of them has an asker for each neighbour.
@@ -69,8 +67,8 @@ type asker struct {
 
 // isOverdue reports whether a member has to be probed.
 func (c *Core) isOverdue(now time.Time, m *member) bool {
-	silence := c.sinceStart(now) - m.lastHeard
-	if silence < c.beatInterval()+maxStall {
+	silence := c.view.sinceStart(now) - m.lastHeard
+	if silence < c.view.beatInterval()+maxStall {
 		return false
 	}
 	phi := m.intervals.phi(silence)
@@ -78,16 +76,16 @@ func (c *Core) isOverdue(now time.Time, m *member) bool {
 		return true
 	}
 	isSuspected := slices.ContainsFunc(m.askers, func(a asker) bool { return a.suspects })
-	return isSuspected && (phi >= sharedProbePhi || c.suspectedByMost(m))
+	return isSuspected && (phi >= sharedProbePhi || c.voters.suspectedByMost(m))
 }
 
 // detectFailures runs the failure detector for all members, and schedules the next run.
 func (c *Core) detectFailures(now time.Time) {
-	c.due.detection = now.Add(c.beatInterval() / detectionsPerBeat)
+	c.due.detection = now.Add(c.view.beatInterval() / detectionsPerBeat)
 	var silent, suspects []*member
-	c.detector.voters.list = c.detector.voters.list[:0]
+	c.voters.reset()
 	for _, m := range c.view.order {
-		if m == c.self || !m.verified {
+		if m == c.view.self || !m.verified {
 			continue
 		}
 		if m.state == Alive && c.isOverdue(now, m) {
@@ -95,17 +93,17 @@ func (c *Core) detectFailures(now time.Time) {
 			silent = append(silent, m)
 		}
 		if m.state == probing {
-			if c.sinceStart(now)-m.stateSince >= c.probeTimeout() {
+			if c.view.sinceStart(now)-m.stateSince >= c.view.probeTimeout() {
 				c.setState(now, m, Suspect)
 				suspects = append(suspects, m)
 			} else {
-				c.detectBy(c.started.Add(m.stateSince + c.probeTimeout()))
+				c.detectBy(c.view.started.Add(m.stateSince + c.view.probeTimeout()))
 			}
 		}
 		if m.state != Suspect {
 			continue
 		}
-		if c.suspectedByMost(m) || c.sinceStart(now)-m.stateSince >= suspicionTimeout+c.beatInterval() {
+		if c.voters.suspectedByMost(m) || c.view.sinceStart(now)-m.stateSince >= suspicionTimeout+c.view.beatInterval() {
 			c.stats.Deaths++
 			c.setState(now, m, Dead)
 		}
@@ -113,7 +111,7 @@ func (c *Core) detectFailures(now time.Time) {
 	c.probe(now, silent)
 	c.announceSuspects(now, suspects)
 	if slices.ContainsFunc(suspects, func(m *member) bool { return m.linked || m.selected }) {
-		c.selectSoon(now)
+		c.selection.selectSoon(now)
 	}
 }
 
@@ -133,8 +131,8 @@ func (c *Core) announceSuspects(now time.Time, suspects []*member) {
 			return
 		}
 		slices.SortFunc(stillSuspect, func(a, b *member) int { return compareKeys(a.Owner, b.Owner) })
-		for _, k := range c.linkedPeers() {
-			c.sendSuspects(now, k, stillSuspect)
+		for _, k := range c.net.linkedPeers() {
+			c.net.sendSilent(now, k, stillSuspect, true)
 		}
 	}
 }
@@ -147,11 +145,11 @@ func (c *Core) announceSuspects(now time.Time, suspects []*member) {
 // recently had no neighbours evicts no departed members: the peer may have been partitioned itself, and other members need
 // some time to send it their views.
 func (c *Core) reap(now time.Time) {
-	c.expireEventQuotas(now)
-	mayEvict := !c.cfg.Permissioned && now.Sub(c.selection.isolatedAt) >= gossipDepartedFor
+	c.events.expireQuotas(now)
+	mayEvict := !c.cfg.Permissioned && now.Sub(c.isolatedAt) >= gossipDepartedFor
 	for i := len(c.view.order) - 1; i >= 0; i-- { // backwards, since evict removes the i-th member
 		m := c.view.order[i]
-		switch age := c.sinceStart(now) - m.stateSince; {
+		switch age := c.view.sinceStart(now) - m.stateSince; {
 		case m.linked: // keep the member
 		case m.departed() && (age >= departedFor && mayEvict || !m.verified && age >= gossipDepartedFor):
 			c.evict(now, m) // other peers no longer gossip the member
@@ -164,33 +162,7 @@ func (c *Core) reap(now time.Time) {
 }
 
 // detectBy schedules the next run of the failure detector for t, unless it is due earlier.
-func (c *Core) detectBy(t time.Time) {
-	if t.Before(c.due.detection) {
-		c.due.detection = t
-	}
-}
-
-// maxUrgent is the maximum burst of messages that sendUrgent sends to one neighbour, and urgentPerSec the maximum rate. The
-// rate is limited because a neighbour accepts only eight messages a second, and because messages of many other neighbours may
-// each cause a message to the same neighbour.
-const (
-	maxUrgent    = 16
-	urgentPerSec = 4
-)
-
-// sendUrgent sends a message outside of an exchange. If the rate limit for the neighbour is reached, it drops the
-// message.
-func (c *Core) sendUrgent(now time.Time, to block.PublicKey, m Message) {
-	x := c.links[to]
-	if x == nil {
-		return
-	}
-	x.decay(now)
-	if x.urgentSent < maxUrgent {
-		x.urgentSent++
-		c.send(to, m)
-	}
-}
+func (c *Core) detectBy(t time.Time) { c.due.detection = earliest(c.due.detection, t) }
 
 // probe asks the connected ones among the silent members for a new heartbeat. It asks some other neighbours for the latest
 // heartbeats of all silent members.
@@ -198,10 +170,8 @@ func (c *Core) probe(now time.Time, silent []*member) {
 	if len(silent) == 0 {
 		return
 	}
-	linked := c.linkedPeers()
-	c.rng.Shuffle(len(linked), func(i, j int) { linked[i], linked[j] = linked[j], linked[i] })
 	indirect := 0
-	for _, k := range linked {
+	for _, k := range shuffle(c.rng, c.net.linkedPeers()) {
 		isSilent := slices.ContainsFunc(silent, func(m *member) bool { return m.Owner == k })
 		if !isSilent {
 			if indirect == indirectProbes {
@@ -209,22 +179,15 @@ func (c *Core) probe(now time.Time, silent []*member) {
 			}
 			indirect++
 		}
-		c.sendProbes(now, k, silent)
+		c.net.sendSilent(now, k, silent, false)
 	}
 }
 
-// sendProbes asks a neighbour for the latest heartbeats of silent members. If many members fail together, for example in a
-// partition, this takes several messages.
-func (c *Core) sendProbes(now time.Time, to block.PublicKey, silent []*member) {
+// sendSilent probes for silent members at a neighbour, or announces them as suspects. If many members fail together, for
+// example in a partition, this takes several messages.
+func (n *network) sendSilent(now time.Time, to block.PublicKey, silent []*member, suspect bool) {
 	for chunk := range slices.Chunk(silent, maxMarks/markSize) {
-		c.sendUrgent(now, to, &Liveness{Silent: marks(chunk)})
-	}
-}
-
-// sendSuspects announces suspects to a neighbour.
-func (c *Core) sendSuspects(now time.Time, to block.PublicKey, suspects []*member) {
-	for chunk := range slices.Chunk(suspects, maxMarks/markSize) {
-		c.sendUrgent(now, to, &Liveness{Silent: marks(chunk), Suspect: true})
+		n.sendUrgent(now, to, &Liveness{Silent: marks(chunk), Suspect: suspect})
 	}
 }
 
@@ -237,9 +200,9 @@ func marks(members []*member) (out []Mark) {
 }
 
 // beatReplies returns the latest heartbeats of members, which must be sorted by key.
-func (c *Core) beatReplies(now time.Time, members []*member) (out []RequestedBeat) {
+func (v *view) beatReplies(now time.Time, members []*member) (out []RequestedBeat) {
 	for _, m := range members {
-		out = append(out, RequestedBeat{prefix(m.Owner), m.beat.index, m.beat.link, ageOf(c.sinceStart(now) - m.lastHeard)})
+		out = append(out, RequestedBeat{prefix(m.Owner), m.beat.index, m.beat.link, ageOf(v.sinceStart(now) - m.lastHeard)})
 	}
 	return slices.CompactFunc(out, func(a, b RequestedBeat) bool { return a.Owner == b.Owner })
 }
@@ -265,18 +228,18 @@ func (c *Core) receiveLiveness(now time.Time, from block.PublicKey, p *Liveness)
 		if m == nil || !m.verified {
 			continue
 		}
-		if m == c.self && p.Suspect {
-			c.recordOwnSuspicion(now, from)
+		if m == c.view.self && p.Suspect {
+			c.history.recordOwnSuspicion(now, from)
 		}
-		if m == c.self && theirs == m.mark() {
+		if m == c.view.self && theirs == m.mark() {
 			c.refute(now, p.Suspect)
 		}
 		switch ours := m.mark(); {
 		case ours.Chain != theirs.Chain:
 			records = append(records, missing{record: m.Record})
-		case theirs.Index < ours.Index && m.state == Alive, m == c.self && ours.Index > 0:
+		case theirs.Index < ours.Index && m.state == Alive, m == c.view.self && ours.Index > 0:
 			beats = append(beats, m) // a newer heartbeat, or this peer's own heartbeat with its exact age
-		case m != c.self:
+		case m != c.view.self:
 			c.addAsker(now, m, asker{
 				prefix:      prefix(from),
 				waiting:     true,
@@ -290,15 +253,15 @@ func (c *Core) receiveLiveness(now time.Time, from block.PublicKey, p *Liveness)
 		}
 	}
 	if len(suspects) > 0 {
-		c.sendUrgent(now, from, &Liveness{Silent: marks(suspects), Suspect: true})
+		c.net.sendUrgent(now, from, &Liveness{Silent: marks(suspects), Suspect: true})
 	}
 	if len(beats) > 0 {
-		c.sendUrgent(now, from, &Liveness{Beats: c.beatReplies(now, beats)})
+		c.net.sendUrgent(now, from, &Liveness{Beats: c.view.beatReplies(now, beats)})
 	}
 	// The rate of this answer is limited, since a small message may cause an answer with many records.
-	if x := c.links[from]; len(records) > 0 && x.digestsSent < maxDigests {
+	if x := c.net.links[from]; len(records) > 0 && x.digestsSent < maxDigests {
 		x.digestsSent++
-		c.send(from, &Delta{Records: c.takeFitting(records, maxRecords)})
+		c.net.send(from, &Delta{Records: takeFitting(c.rng, records)})
 	}
 }
 
@@ -306,7 +269,7 @@ func (c *Core) receiveLiveness(now time.Time, from block.PublicKey, p *Liveness)
 func (c *Core) addAsker(now time.Time, m *member, a asker) {
 	isProbed := slices.ContainsFunc(m.askers, func(a asker) bool { return a.waiting })
 	if m.linked && !isProbed { // one probe of the member suffices for all askers
-		c.sendUrgent(now, m.Owner, &Liveness{Silent: marks([]*member{m})})
+		c.net.sendUrgent(now, m.Owner, &Liveness{Silent: marks([]*member{m})})
 	}
 	if a.suspects {
 		c.detectBy(now.Add(voteDelay))
@@ -340,7 +303,7 @@ func (c *Core) queueReply(now time.Time, to block.PublicKey, m *member) {
 	}
 	r := reply{to: to, owner: m.Owner, record: m.Record}
 	if m.beat.index > 0 {
-		r.beat, r.record = c.beatReplies(now, []*member{m}), nil
+		r.beat, r.record = c.view.beatReplies(now, []*member{m}), nil
 	}
 	c.detector.replies = append(c.detector.replies, r)
 }
@@ -374,10 +337,10 @@ func (c *Core) sendReplies(now time.Time) {
 			}
 		}
 		if len(beats.Beats) > 0 {
-			c.sendUrgent(now, to, beats)
+			c.net.sendUrgent(now, to, beats)
 		}
 		if len(records) > 0 {
-			c.sendUrgent(now, to, &Delta{Records: c.takeFitting(records, maxRecords)})
+			c.net.sendUrgent(now, to, &Delta{Records: takeFitting(c.rng, records)})
 		}
 	}
 }
@@ -386,14 +349,14 @@ func (c *Core) sendReplies(now time.Time) {
 // nothing if the latest heartbeat is so recent that no honest neighbour would send a probe. If the neighbour suspects this
 // peer, all neighbours receive the new heartbeat, since other neighbours probably suspect this peer too.
 func (c *Core) refute(now time.Time, suspected bool) {
-	if c.sinceStart(now)-c.self.lastHeard < c.beatInterval()/2 {
+	if c.view.sinceStart(now)-c.view.self.lastHeard < c.view.beatInterval()/2 {
 		return
 	}
 	c.advanceBeat(now)
 	if suspected && !now.Before(c.due.refutation) { // before due.refutation, no honest peer can suspect this peer again
-		c.due.refutation = now.Add(c.beatInterval() + maxStall)
-		for _, k := range c.linkedPeers() {
-			c.queueReply(now, k, c.self)
+		c.due.refutation = now.Add(c.view.beatInterval() + maxStall)
+		for _, k := range c.net.linkedPeers() {
+			c.queueReply(now, k, c.view.self)
 		}
 	}
 }

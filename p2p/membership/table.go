@@ -18,7 +18,7 @@ type Member struct {
 func (c *Core) Members() []Member {
 	out := make([]Member, 0, len(c.view.order))
 	for _, m := range c.view.order {
-		out = append(out, c.member(m))
+		out = append(out, c.view.member(m))
 	}
 	return out
 }
@@ -26,9 +26,9 @@ func (c *Core) Members() []Member {
 // Neighbours returns the connected members, sorted by key.
 func (c *Core) Neighbours() []Member {
 	var out []Member
-	for _, k := range c.linkedPeers() {
+	for _, k := range c.net.linkedPeers() {
 		if m := c.view.get(k); m != nil {
-			out = append(out, c.member(m))
+			out = append(out, c.view.member(m))
 		}
 	}
 	return out
@@ -40,14 +40,14 @@ func (c *Core) Member(k block.PublicKey) (Member, bool) {
 	if m == nil {
 		return Member{}, false
 	}
-	return c.member(m), true
+	return c.view.member(m), true
 }
 
 // member returns the row of the table that the API shows.
-func (c *Core) member(m *member) Member {
+func (v *view) member(m *member) Member {
 	out := Member{Record: *m.Record, State: m.publicState(), Linked: m.linked}
-	if m == c.self || m.intervals.mean > 0 {
-		out.LastHeard = c.started.Add(m.lastHeard)
+	if m == v.self || m.intervals.mean > 0 {
+		out.LastHeard = v.started.Add(m.lastHeard)
 	}
 	return out
 }

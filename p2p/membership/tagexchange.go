@@ -3,7 +3,6 @@ package membership
 import (
 	"cmp"
 	"encoding/binary"
-	"math/bits"
 	"slices"
 	"time"
 
@@ -33,23 +32,23 @@ type tagLink struct {
 }
 
 // sendTags sends a message, unless the neighbour does not understand it or the rate limit is reached.
-func (c *Core) sendTags(now time.Time, to block.PublicKey, m *Tags) {
-	x := c.links[to]
+func (t *tagExchange) sendTags(now time.Time, to block.PublicKey, m *Tags) {
+	x := t.net.links[to]
 	if x.decay(now); x.knowsTags && x.tagUnits < maxTagUnits {
 		x.tagUnits += 1 + float64(m.size())/tagUnitBytes
 		x.fruitlessWants += float64(len(m.Want))
-		c.send(to, m)
+		t.net.send(to, m)
 	}
 }
 
-// beginTagExchange sends the checksum of all tag sets to a random neighbour. A peer that knows of no tags sends nothing.
-func (c *Core) beginTagExchange(now time.Time) {
-	if c.view.tagSets == 0 {
+// begin sends the checksum of all tag sets to a random neighbour. A peer that knows of no tags sends nothing.
+func (t *tagExchange) begin(now time.Time) {
+	if t.view.tagSets == 0 {
 		return
 	}
-	if able := c.tagNeighbours(); len(able) > 0 {
-		salt := Salt(c.rng.Uint64())
-		c.sendTags(now, able[c.rng.IntN(len(able))], &Tags{Salt: salt, Sums: c.tagSums(salt, 1)})
+	if able := t.tagNeighbours(); len(able) > 0 {
+		salt := Salt(t.rng.Uint64())
+		t.sendTags(now, able[t.rng.IntN(len(able))], &Tags{Salt: salt, Sums: t.tagSums(salt, 1)})
 	}
 }
 
@@ -62,15 +61,11 @@ func (v *view) gossipedTags(m *member) *TagSet {
 }
 
 // tagSums returns the checksums of the tag sets in count ranges.
-func (c *Core) tagSums(salt Salt, count int) []uint32 {
+func (t *tagExchange) tagSums(salt Salt, count int) []uint32 {
 	sums := make([]uint32, count)
-	for _, m := range c.view.order {
-		if s := c.view.gossipedTags(m); s != nil {
-			i := 0
-			if count > 1 {
-				i = rangeOf(salt.name(block.ID(s.Owner)), count)
-			}
-			sums[i] += uint32(salt.hash(s.id()))
+	for _, m := range t.view.order {
+		if s := t.view.gossipedTags(m); s != nil {
+			sums[rangeOf(salt.name(block.ID(s.Owner)), count)] += uint32(salt.hash(s.id()))
 		}
 	}
 	return sums
@@ -88,34 +83,35 @@ func (k DigestEntry) maySupersede(o DigestEntry) bool {
 	return k != o && (k.Version >= o.Version || k.Fingerprint>>8 != o.Fingerprint>>8)
 }
 
-// receiveTags merges the sets of a message, and continues the exchange. Each answer is of a later step than the message. So an
-// exchange ends.
-func (c *Core) receiveTags(now time.Time, from block.PublicKey, x *neighbour, m *Tags) {
+// receive merges the sets of a message, and continues the exchange. It returns the number of new sets.
+// Each answer belongs to a later step than the message, so every exchange ends.
+func (t *tagExchange) receive(now time.Time, from block.PublicKey, x *neighbour, m *Tags) (stored uint64) {
 	x.decay(now)
 	var news *TagSet
-	hadNone := c.view.tagSets == 0
+	hadNone := t.view.tagSets == 0
 	for _, s := range m.Sets {
-		if c.mergeTags(now, s) {
-			news, x.fruitlessWants = s, max(0, x.fruitlessWants-1)
+		if t.merge(now, s) {
+			news, stored, x.fruitlessWants = s, stored+1, max(0, x.fruitlessWants-1)
 		}
 	}
 	switch {
 	case !x.knowsTags || x.tagUnits >= maxTagUnits: // an answer would not be sent
 	case len(m.Sums) > 0:
-		c.answerTagSums(now, from, m)
+		t.answerTagSums(now, from, m)
 	case len(m.Entries)+len(m.Ranges)+len(m.Want) > 0:
-		c.answerTagLists(now, from, x, m)
+		t.answerTagLists(now, from, x, m)
 	}
-	isFullMesh := len(c.links) >= c.view.live-1 // then the owner has sent its set to all members
-	if news == nil || isFullMesh || now.Sub(c.tags.spreadAt) < roundEvery {
-		return
+	isFullMesh := len(t.net.links) >= t.view.live-1 // then the owner has sent its set to all members
+	if news == nil || isFullMesh || now.Sub(t.spreadAt) < roundEvery {
+		return stored
 	}
-	c.tags.spreadAt = now
+	t.spreadAt = now
 	if hadNone {
-		c.offerFirstSet(now, news)
+		t.offerFirstSet(now, news)
 	} else {
-		c.beginTagExchange(now)
+		t.begin(now)
 	}
+	return stored
 }
 
 // firstSetFanout is the number of neighbours to which a peer offers the first set that it receives. Peers without any set begin
@@ -123,46 +119,39 @@ func (c *Core) receiveTags(now time.Time, from block.PublicKey, x *neighbour, m 
 const firstSetFanout = 12
 
 // offerFirstSet offers a set to some random neighbours.
-func (c *Core) offerFirstSet(now time.Time, s *TagSet) {
-	salt := Salt(c.rng.Uint64())
+func (t *tagExchange) offerFirstSet(now time.Time, s *TagSet) {
+	salt := Salt(t.rng.Uint64())
 	offer := &Tags{Salt: salt, Entries: []DigestEntry{salt.tagEntry(salt.name(block.ID(s.Owner)), s)}}
-	for _, k := range sample(c, c.tagNeighbours(), firstSetFanout) {
-		c.sendTags(now, k, offer)
+	for _, k := range sample(t.rng, t.tagNeighbours(), firstSetFanout) {
+		t.sendTags(now, k, offer)
 	}
 }
 
 // tagNeighbours returns the neighbours that understand the message Tags.
-func (c *Core) tagNeighbours() []block.PublicKey {
-	return slices.DeleteFunc(c.linkedPeers(), func(k block.PublicKey) bool { return !c.links[k].knowsTags })
+func (t *tagExchange) tagNeighbours() []block.PublicKey {
+	return slices.DeleteFunc(t.net.linkedPeers(), func(k block.PublicKey) bool { return !t.net.links[k].knowsTags })
 }
 
 // answerTagSums answers checksums that differ with a digest. If there are many sets, it answers a single checksum with
 // checksums of ranges.
-func (c *Core) answerTagSums(now time.Time, from block.PublicKey, m *Tags) {
-	sums := c.tagSums(m.Salt, len(m.Sums))
+func (t *tagExchange) answerTagSums(now time.Time, from block.PublicKey, m *Tags) {
+	sums := t.tagSums(m.Salt, len(m.Sums))
 	switch {
 	case slices.Equal(sums, m.Sums):
 	case len(sums) > 1:
-		differ := make(rangeSet, len(sums)/8)
-		for i := range sums {
-			if sums[i] != m.Sums[i] {
-				differ[i/8] |= 1 << (i % 8)
-			}
-		}
-		c.sendTags(now, from, c.tagDigest(m.Salt, differ))
-	case c.view.tagSets > maxUnsplitDigest:
-		count := min(maxRanges, 1<<bits.Len(uint(c.view.tagSets/membersPerRange)))
-		c.sendTags(now, from, &Tags{Salt: m.Salt, Sums: c.tagSums(m.Salt, count)})
+		t.sendTags(now, from, t.tagDigest(m.Salt, differingRanges(sums, m.Sums)))
+	case t.view.tagSets > maxUnsplitDigest:
+		t.sendTags(now, from, &Tags{Salt: m.Salt, Sums: t.tagSums(m.Salt, rangeCount(t.view.tagSets))})
 	default:
-		c.sendTags(now, from, c.tagDigest(m.Salt, rangeSet{0xff}))
+		t.sendTags(now, from, t.tagDigest(m.Salt, rangeSet{0xff}))
 	}
 }
 
 // tagDigest returns the entries of all sets in some ranges. If they do not fit, it covers only the first of the ranges.
-func (c *Core) tagDigest(salt Salt, ranges rangeSet) *Tags {
+func (t *tagExchange) tagDigest(salt Salt, ranges rangeSet) *Tags {
 	d := Digest{Ranges: ranges}
-	for _, m := range c.view.order {
-		if s := c.view.gossipedTags(m); s != nil {
+	for _, m := range t.view.order {
+		if s := t.view.gossipedTags(m); s != nil {
 			if name := salt.name(block.ID(s.Owner)); ranges.has(name) {
 				d.Entries = append(d.Entries, salt.tagEntry(name, s))
 			}
@@ -181,17 +170,17 @@ func sortedEntries(list []DigestEntry) []DigestEntry {
 
 // answerTagLists answers a digest, an offer or a request. A relay sends a set only on request, and a peer requests only sets
 // that it would accept. So a member that writes too many versions causes no more traffic than the receivers allow.
-func (c *Core) answerTagLists(now time.Time, from block.PublicKey, x *neighbour, in *Tags) {
+func (t *tagExchange) answerTagLists(now time.Time, from block.PublicKey, x *neighbour, in *Tags) {
 	out, listed := &Tags{Salt: in.Salt}, Digest{Entries: in.Entries}
-	for _, m := range c.view.order {
-		name, s := in.Salt.owner(m), c.view.gossipedTags(m)
+	for _, m := range t.view.order {
+		name, s := in.Salt.owner(m), t.view.gossipedTags(m)
 		i, isListed := listed.find(name)
 		isCovered := len(in.Ranges) > 0 && in.Ranges.has(name)
 		var ours DigestEntry
 		if s != nil && (isListed || isCovered) {
 			ours = in.Salt.tagEntry(name, s)
 		}
-		if isListed && (s == nil || in.Entries[i].maySupersede(ours)) && c.acceptsTagsOf(now, m) {
+		if isListed && (s == nil || in.Entries[i].maySupersede(ours)) && t.acceptsTagsOf(now, m) {
 			out.Want = append(out.Want, name)
 		}
 		if s != nil && isCovered && (!isListed || ours.maySupersede(in.Entries[i])) {
@@ -201,20 +190,14 @@ func (c *Core) answerTagLists(now time.Time, from block.PublicKey, x *neighbour,
 			out.Sets = append(out.Sets, s)
 		}
 	}
-	out.Want = sample(c, out.Want, max(0, MaxTagsWanted-int(x.fruitlessWants)))
+	out.Want = sample(t.rng, out.Want, max(0, MaxTagsWanted-int(x.fruitlessWants)))
 	slices.Sort(out.Want)
 	out.Want = slices.Compact(out.Want)
-	out.Entries = sortedEntries(sample(c, out.Entries, maxOffered))
-	out.Sets = sample(c, out.Sets, MaxTagsWanted)
+	out.Entries = sortedEntries(sample(t.rng, out.Entries, maxOffered))
+	out.Sets = sample(t.rng, out.Sets, MaxTagsWanted)
 	room := maxRecords
 	out.Sets = slices.DeleteFunc(out.Sets, func(s *TagSet) bool { room -= s.packedSize(); return room < 0 })
 	if len(out.Want)+len(out.Entries)+len(out.Sets) > 0 {
-		c.sendTags(now, from, out)
+		t.sendTags(now, from, out)
 	}
-}
-
-// sample shuffles a list, and returns at most n of its elements.
-func sample[T any](c *Core, list []T, n int) []T {
-	c.rng.Shuffle(len(list), func(i, k int) { list[i], list[k] = list[k], list[i] })
-	return list[:min(len(list), n)]
 }

@@ -3,6 +3,7 @@ package membership
 import (
 	"errors"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -28,8 +29,14 @@ type TagsChanged struct {
 
 func (TagsChanged) effect() {}
 
-// tagState is the state from which the core makes its own tag set.
-type tagState struct {
+// tagExchange publishes this peer's tag set, and reconciles the sets of all members with the neighbours.
+type tagExchange struct {
+	view             *view
+	net              *network
+	rng              *rand.Rand
+	sign             func(content []byte) block.Signature
+	raiseIncarnation func(now time.Time, incarnation uint64) // called for an own set that this start has not written
+
 	own      []Tag     // content of the next version
 	dirty    bool      // a new version is needed
 	due      time.Time // when the next version may be written
@@ -60,55 +67,64 @@ func (m *member) tagList() []Tag {
 
 // SetTags replaces the tags of this peer. If the previous version is recent, the new version is written with some delay,
 // and only with the latest tags.
-func (c *Core) SetTags(now time.Time, tags map[string]string) error {
-	if c.cfg.SignTags == nil {
+func (c *Core) SetTags(now time.Time, tags map[string]string) error { return c.tags.set(now, tags) }
+
+func (t *tagExchange) set(now time.Time, tags map[string]string) error {
+	if t.sign == nil {
 		return errors.New("membership: tags need Config.SignTags")
 	}
 	list := sortedTags(tags)
 	if err := checkTags(list); err != nil {
 		return err
 	}
-	if c.left || slices.Equal(list, c.tags.own) {
+	if t.view.self.Left || slices.Equal(list, t.own) {
 		return nil
 	}
-	c.tags.own, c.tags.dirty = list, !slices.Equal(list, c.self.tagList())
-	c.emit(TagsChanged{c.cfg.Self, list})
-	c.updateOwnTags(now)
+	t.own, t.dirty = list, !slices.Equal(list, t.view.self.tagList())
+	t.net.emit(TagsChanged{t.view.self.Owner, list})
+	t.updateOwn(now)
 	return nil
 }
 
 // EnableTags reports that a neighbour understands the message Tags. It follows PeerUp. No other neighbour is sent that message.
 func (c *Core) EnableTags(now time.Time, k block.PublicKey) {
-	x := c.links[k]
+	x := c.net.links[k]
 	if x == nil || c.left {
 		return
 	}
 	x.knowsTags = true
-	if s := c.self.tagSet(); s != nil {
-		c.sendTags(now, k, &Tags{Sets: []*TagSet{s}})
+	if s := c.view.self.tagSet(); s != nil {
+		c.tags.sendTags(now, k, &Tags{Sets: []*TagSet{s}})
 	}
 }
 
 // tagInterval returns the minimum time between a set and its next version.
-func (c *Core) tagInterval(s *TagSet) time.Duration {
-	return max(minTagUpdate, time.Duration(c.view.live*s.size())*time.Second/tagBytesPerSec)
+func (t *tagExchange) tagInterval(s *TagSet) time.Duration {
+	return max(minTagUpdate, time.Duration(t.view.live*s.size())*time.Second/tagBytesPerSec)
 }
 
-// updateOwnTags writes a new version of the own tag set if one is needed and allowed, and sends it to all neighbours.
-func (c *Core) updateOwnTags(now time.Time) {
-	if !c.tags.dirty || now.Before(c.tags.due) {
+// updateOwn writes a new version of the own tag set if one is needed and allowed, and sends it to all neighbours.
+func (t *tagExchange) updateOwn(now time.Time) {
+	if !t.dirty || now.Before(t.due) {
 		return
 	}
-	s := &TagSet{Owner: c.cfg.Self, Incarnation: c.self.Incarnation, Version: 1, Tags: c.tags.own}
-	if old := c.self.tagSet(); old != nil {
+	s := &TagSet{Owner: t.view.self.Owner, Incarnation: t.view.self.Incarnation, Version: 1, Tags: t.own}
+	if old := t.view.self.tagSet(); old != nil {
 		s.Version = old.Version + 1
 	}
-	s.Signature = c.cfg.SignTags(s.Content())
-	c.view.putTags(c.self, s)
-	c.tags.dirty, c.tags.due = false, now.Add(c.tagInterval(s))
-	for _, k := range c.linkedKeys {
-		c.sendTags(now, k, &Tags{Sets: []*TagSet{s}})
+	s.Signature = t.sign(s.Content())
+	t.view.putTags(t.view.self, s)
+	t.dirty, t.due = false, now.Add(t.tagInterval(s))
+	for _, k := range t.net.linkedKeys {
+		t.sendTags(now, k, &Tags{Sets: []*TagSet{s}})
 	}
+}
+
+// republish writes the own tag set again, after the incarnation has changed.
+func (t *tagExchange) republish(now time.Time) {
+	t.dropOutdated(t.view.self)
+	t.dirty = len(t.own) > 0
+	t.updateOwn(now)
 }
 
 // putTags replaces a member's tag set. Nil removes the set.
@@ -122,54 +138,45 @@ func (v *view) putTags(m *member, s *TagSet) {
 }
 
 // acceptsTagsOf reports whether a new tag set of a member would be accepted now.
-func (c *Core) acceptsTagsOf(now time.Time, m *member) bool {
-	return c.view.gossipsRecordOf(m) && (m.tags == nil || m.tags.readyAt <= c.sinceStart(now))
+func (t *tagExchange) acceptsTagsOf(now time.Time, m *member) bool {
+	return t.view.gossipsRecordOf(m) && (m.tags == nil || m.tags.readyAt <= t.view.sinceStart(now))
 }
 
-// mergeTags stores a set if it supersedes the owner's current one, and reports whether it did. The set of a new incarnation
+// merge stores a set if it supersedes the owner's current one, and reports whether it did. The set of a new incarnation
 // is accepted even before the record, so that the member's tags do not vanish for a moment when it restarts.
-func (c *Core) mergeTags(now time.Time, s *TagSet) bool {
-	m := c.view.get(s.Owner)
+func (t *tagExchange) merge(now time.Time, s *TagSet) bool {
+	m := t.view.get(s.Owner)
 	if m == nil || s.Incarnation < m.Incarnation {
 		return false
 	}
 	old := m.tagSet()
-	if m == c.self {
+	if m == t.view.self {
 		isForeign := old == nil || s.compareVersions(old) >= 0 && s.id() != old.id() // this start has not written the set
 		if isForeign && s.Incarnation < math.MaxUint64 {
-			c.raiseIncarnation(now, s.Incarnation+1)
+			t.raiseIncarnation(now, s.Incarnation+1)
 		}
 		return false
 	}
-	if !c.acceptsTagsOf(now, m) || old != nil && !s.supersedes(old) {
+	if !t.acceptsTagsOf(now, m) || old != nil && !s.supersedes(old) {
 		return false
 	}
 	if !slices.Equal(s.Tags, m.tagList()) {
-		c.emit(TagsChanged{s.Owner, s.Tags})
+		t.net.emit(TagsChanged{s.Owner, s.Tags})
 	}
-	c.view.putTags(m, s)
-	cost := c.tagInterval(s) / 2
-	m.tags.readyAt = max(m.tags.readyAt, c.sinceStart(now)-(tagBurst-1)*cost) + cost
-	c.stats.TagSetsNew++
+	t.view.putTags(m, s)
+	cost := t.tagInterval(s) / 2
+	m.tags.readyAt = max(m.tags.readyAt, t.view.sinceStart(now)-(tagBurst-1)*cost) + cost
 	return true
 }
 
-// dropOutdatedTags removes a member's tag set if it is from an earlier incarnation than the member's record.
-func (c *Core) dropOutdatedTags(m *member) {
+// dropOutdated removes a member's tag set if it is from an earlier incarnation than the member's record.
+func (t *tagExchange) dropOutdated(m *member) {
 	s := m.tagSet()
 	if s == nil || s.Incarnation >= m.Incarnation {
 		return
 	}
-	c.view.putTags(m, nil)
-	if m != c.self && len(s.Tags) > 0 {
-		c.emit(TagsChanged{Key: m.Owner})
-	}
-}
-
-// removeMember removes a member from the table.
-func (c *Core) removeMember(m *member) {
-	c.view.remove(m.Owner)
-	if len(m.tagList()) > 0 {
-		c.emit(TagsChanged{Key: m.Owner})
+	t.view.putTags(m, nil)
+	if m != t.view.self && len(s.Tags) > 0 {
+		t.net.emit(TagsChanged{Key: m.Owner})
 	}
 }

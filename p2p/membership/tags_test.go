@@ -143,7 +143,7 @@ func TestConstantChangesAreCoalesced(t *testing.T) {
 		s.run(10 * time.Millisecond)
 	}
 	s.spreads(1, 2*minTagUpdate)
-	if got := s.nodes[1].core.self.tagSet().Version; got > 11 {
+	if got := s.nodes[1].core.view.self.tagSet().Version; got > 11 {
 		t.Errorf("%d versions in 10 s, want one a second", got)
 	}
 }
@@ -156,7 +156,7 @@ func TestAFloodOfVersionsIsBounded(t *testing.T) {
 	s.run(2 * time.Second)
 	s.nodes[owner].isOld, s.tagBytes = true, 0 // the test sends its tags, and it reads none
 	for i := range owner {
-		s.nodes[i].core.links[simKey(owner)].knowsTags = false
+		s.nodes[i].core.net.links[simKey(owner)].knowsTags = false
 	}
 	send := func(i int, version uint64) {
 		set := &TagSet{Owner: simKey(owner), Incarnation: 1, Version: version, Tags: []Tag{{"for", fmt.Sprint(i, strings.Repeat("x", 200))}}}
@@ -195,7 +195,7 @@ func TestAMaliciousNeighbourIsLimited(t *testing.T) {
 	c.EnableTags(start, simKey(0))
 	greedy := &Tags{Salt: 1}
 	for _, m := range c.view.order {
-		c.mergeTags(start, &TagSet{Owner: m.Owner, Incarnation: m.Incarnation, Version: 1, Tags: []Tag{{"a", strings.Repeat("x", 200)}}})
+		c.tags.merge(start, &TagSet{Owner: m.Owner, Incarnation: m.Incarnation, Version: 1, Tags: []Tag{{"a", strings.Repeat("x", 200)}}})
 		greedy.Entries = append(greedy.Entries, DigestEntry{Owner: greedy.Salt.owner(m), Version: 9})
 	}
 	greedy.Entries = sortedEntries(greedy.Entries)
@@ -227,12 +227,12 @@ func TestOneOfManySetsIsFoundCheaply(t *testing.T) {
 		cores[i].PeerUp(start, simKey(members+1-i), addrOf(0))
 		cores[i].EnableTags(start, simKey(members+1-i))
 		for k := range members {
-			cores[i].mergeTags(start, &TagSet{Owner: simKey(k), Incarnation: 1, Version: 1})
+			cores[i].tags.merge(start, &TagSet{Owner: simKey(k), Incarnation: 1, Version: 1})
 		}
-		cores[i].mergeTags(start, &TagSet{Owner: simKey(i), Incarnation: 1, Version: 2})
+		cores[i].tags.merge(start, &TagSet{Owner: simKey(i), Incarnation: 1, Version: 2})
 		cores[i].Effects()
 	}
-	cores[0].beginTagExchange(start)
+	cores[0].tags.begin(start)
 	bytes := 0
 	for step := range 10 {
 		for _, e := range cores[step%2].Effects() {
@@ -247,7 +247,7 @@ func TestOneOfManySetsIsFoundCheaply(t *testing.T) {
 			}
 		}
 	}
-	if !slices.Equal(cores[0].tagSums(1, 1), cores[1].tagSums(1, 1)) || bytes > 2000 {
-		t.Errorf("checksums %v and %v after an exchange of %d bytes, want equal ones and at most 2000", cores[0].tagSums(1, 1), cores[1].tagSums(1, 1), bytes)
+	if !slices.Equal(cores[0].tags.tagSums(1, 1), cores[1].tags.tagSums(1, 1)) || bytes > 2000 {
+		t.Errorf("checksums %v and %v after an exchange of %d bytes, want equal ones and at most 2000", cores[0].tags.tagSums(1, 1), cores[1].tags.tagSums(1, 1), bytes)
 	}
 }

@@ -1,7 +1,9 @@
 package membership
 
 import (
+	"cmp"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -89,8 +91,13 @@ type epochState struct {
 	nextPartner int                      // counter for the round-robin over partners
 }
 
-// aggregateState is the state of push-sum.
-type aggregateState struct {
+// aggregator runs push-sum.
+type aggregator struct {
+	cfg  *Config
+	view *view
+	net  *network
+	rng  *rand.Rand
+
 	epoch       epochState    // the current epoch
 	clockOffset time.Duration // median offset of the neighbours' clocks; the median clock determines the epoch
 	estimate    Totals        // result of the last complete epoch
@@ -169,11 +176,8 @@ func (c *Core) Estimate() (Totals, bool) { return c.aggregate.estimate, c.aggreg
 // Totals returns the sums over this peer's view.
 func (c *Core) Totals() Totals {
 	var t Totals
-	highest := c.maxHeight()
-	for _, m := range c.view.order {
-		if !m.verified || m.departed() {
-			continue
-		}
+	highest := c.aggregate.maxHeight()
+	for _, m := range c.view.filter((*member).isLive) {
 		t.Members++
 		blocks := lag(m.Height, highest)
 		t.Lag += float64(blocks)
@@ -188,25 +192,20 @@ func (c *Core) Totals() Totals {
 // maxHeight returns the height of the chain. If an orderer is live, this is the greatest height of this peer and the
 // orderers. Otherwise it is the height that more than a third of the members have reached, so that a few malicious members
 // cannot raise the result.
-func (c *Core) maxHeight() uint64 {
+func (a *aggregator) maxHeight() uint64 {
 	highest, known := uint64(0), false
-	for _, key := range c.cfg.Orderers {
-		if m := c.view.get(key); m != nil && m.verified && !m.departed() {
-			highest, known = max(highest, c.self.Height, m.Height), true
+	for _, key := range a.cfg.Orderers {
+		if m := a.view.get(key); m != nil && m.isLive() {
+			highest, known = max(highest, a.view.self.Height, m.Height), true
 		}
 	}
 	if known {
 		return highest
 	}
-	var heights []uint64
-	for _, m := range c.view.order {
-		if m.verified && !m.departed() {
-			heights = append(heights, m.Height)
-		}
-	}
-	slices.Sort(heights) // not empty, since this peer is a member
-	withoutHighestThird := heights[:len(heights)-len(heights)/3]
-	return max(c.self.Height, withoutHighestThird[len(withoutHighestThird)-1])
+	live := a.view.filter((*member).isLive) // not empty, since this peer is a member
+	slices.SortFunc(live, func(a, b *member) int { return cmp.Compare(a.Height, b.Height) })
+	withoutHighestThird := live[:len(live)-len(live)/3]
+	return max(a.view.self.Height, withoutHighestThird[len(withoutHighestThird)-1].Height)
 }
 
 // lag returns the number of blocks by which a height is behind the highest height, or 0 if it is not behind.
@@ -215,14 +214,14 @@ func lag(height, highest uint64) uint64 { return highest - min(height, highest) 
 // beginEpoch completes the current epoch and begins a new one. A peer that has started during an epoch takes part in the
 // epoch without a weight. Otherwise its label might be the lowest, and there might be too little time for the label to reach
 // all members.
-func (c *Core) beginEpoch(epoch uint64) {
-	s := &c.aggregate.epoch
+func (a *aggregator) beginEpoch(epoch uint64) {
+	s := &a.epoch
 	first := !s.started
 	b := s.balance()
 	wasComplete := epoch == s.epoch+1 && !s.joinedLate
-	c.aggregate.estimated = wasComplete && b[weightShare] > 0 && b[membersShare] > 0
-	if c.aggregate.estimated {
-		c.aggregate.estimate = Totals{
+	a.estimated = wasComplete && b[weightShare] > 0 && b[membersShare] > 0
+	if a.estimated {
+		a.estimate = Totals{
 			Members:   b[membersShare] / b[weightShare],
 			Lag:       max(0, b[lagShare]/b[membersShare]),
 			MaxLag:    s.maxLag,
@@ -230,14 +229,14 @@ func (c *Core) beginEpoch(epoch uint64) {
 			PoolBytes: max(0, b[poolBytesShare]/b[weightShare]),
 		}
 	}
-	highest := c.maxHeight()
-	ownLag := lag(c.self.Height, highest)
+	highest := a.maxHeight()
+	ownLag := lag(a.view.self.Height, highest)
 	*s = epochState{
-		epoch: epoch, label: c.rng.Uint64(), maxLag: ownLag, maxHeight: highest, joinedLate: first,
+		epoch: epoch, label: a.rng.Uint64(), maxLag: ownLag, maxHeight: highest, joinedLate: first,
 		started: true, lost: map[block.PublicKey]bool{},
 		own: shares{
 			weightShare: 1, membersShare: 1, lagShare: float64(ownLag),
-			poolShare: float64(c.self.Pool), poolBytesShare: float64(c.self.PoolSize),
+			poolShare: float64(a.view.self.Pool), poolBytesShare: float64(a.view.self.PoolSize),
 		},
 	}
 	if first {
@@ -246,40 +245,40 @@ func (c *Core) beginEpoch(epoch uint64) {
 }
 
 // exchangeFlows performs a round of push-sum.
-func (c *Core) exchangeFlows(now time.Time) {
-	s := &c.aggregate.epoch
+func (a *aggregator) exchangeFlows(now time.Time) {
+	s := &a.epoch
 	const epochSeconds = uint64(epochLength / time.Second)
-	epoch := uint64(now.Add(c.aggregate.clockOffset).Unix()) / epochSeconds
+	epoch := uint64(now.Add(a.clockOffset).Unix()) / epochSeconds
 	if !s.started || epoch != s.epoch {
-		c.beginEpoch(epoch)
+		a.beginEpoch(epoch)
 	}
 	if s.joinedLate { // only answer flows, since other peers may still have flows with an earlier start of this peer
 		return
 	}
-	live := slices.DeleteFunc(c.linkedPeers(), func(k block.PublicKey) bool {
-		m := c.view.get(k)
+	live := slices.DeleteFunc(a.net.linkedPeers(), func(k block.PublicKey) bool {
+		m := a.view.get(k)
 		return m == nil || m.departed() || s.lost[k]
 	})
 	s.partners = slices.DeleteFunc(s.partners, func(k block.PublicKey) bool { return !slices.Contains(live, k) })
 	for len(s.partners) < min(partners, len(live)) {
-		if k := live[c.rng.IntN(len(live))]; !slices.Contains(s.partners, k) {
+		if k := live[a.rng.IntN(len(live))]; !slices.Contains(s.partners, k) {
 			s.partners = append(s.partners, k)
 		}
 	}
 	rounds := 1
-	if len(live) < c.view.live-1 { // the network is no full mesh, so that the balances converge more slowly
+	if len(live) < a.view.live-1 { // the network is no full mesh, so that the balances converge more slowly
 		rounds = 2
 	}
 	for range min(rounds, len(s.partners)) {
 		s.nextPartner++
 		k := s.partners[s.nextPartner%len(s.partners)]
-		c.send(k, s.makeFlow(k))
+		a.net.send(k, s.makeFlow(k))
 	}
 }
 
 // receiveFlow handles a partner's flow. It answers with a flow, unless the received one is itself an answer.
-func (c *Core) receiveFlow(from block.PublicKey, f *Flow) {
-	s := &c.aggregate.epoch
+func (a *aggregator) receiveFlow(from block.PublicKey, f *Flow) {
+	s := &a.epoch
 	if !s.started || f.Epoch != s.epoch || s.lost[from] {
 		return
 	}
@@ -303,7 +302,7 @@ func (c *Core) receiveFlow(from block.PublicKey, f *Flow) {
 	if !f.Reply {
 		answer := s.makeFlow(from)
 		answer.Reply = true
-		c.send(from, answer)
+		a.net.send(from, answer)
 	}
 }
 
@@ -314,15 +313,15 @@ func (c *Core) receiveFlow(from block.PublicKey, f *Flow) {
 // If the neighbour has created the label, taking back the flow would remove the whole weight. So in the first half of the
 // epoch this peer begins again with a new, lower label. All other peers adopt the new label, unless another neighbour of the
 // departed one has chosen a still lower label. In the second half, all peers keep their weights.
-func (c *Core) revertFlow(now time.Time, from block.PublicKey) {
-	s := &c.aggregate.epoch
+func (a *aggregator) revertFlow(now time.Time, from block.PublicKey) {
+	s := &a.epoch
 	epochStart := time.Unix(0, int64(s.epoch)*int64(epochLength))
-	elapsed := now.Add(c.aggregate.clockOffset).Sub(epochStart) // may exceed epochLength, until the next round begins the next epoch
+	elapsed := now.Add(a.clockOffset).Sub(epochStart) // may exceed epochLength, until the next round begins the next epoch
 	i, found := s.find(from)
 	switch {
 	case !found: // this peer has exchanged no flows with the neighbour
 	case from == s.labelOwner && elapsed < epochLength/2 && s.label > 0:
-		s.adoptLabel(c.rng.Uint64N(s.label), 1)
+		s.adoptLabel(a.rng.Uint64N(s.label), 1)
 	case from != s.labelOwner && elapsed < epochLength*2/3:
 		s.flows = slices.Delete(s.flows, i, i+1)
 	default:

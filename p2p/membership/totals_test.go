@@ -155,8 +155,8 @@ func TestEpochsFollowTheMedianClock(t *testing.T) {
 	const late = 45 * time.Second
 	right, wrong := known(10, nil), known(10, nil)
 	wrong.SetClockOffset(late)
-	right.exchangeFlows(start.Add(time.Hour))
-	wrong.exchangeFlows(start.Add(time.Hour - late))
+	right.aggregate.exchangeFlows(start.Add(time.Hour))
+	wrong.aggregate.exchangeFlows(start.Add(time.Hour - late))
 	if right.aggregate.epoch.epoch != wrong.aggregate.epoch.epoch {
 		t.Errorf("epochs %d and %d", right.aggregate.epoch.epoch, wrong.aggregate.epoch.epoch)
 	}
@@ -200,14 +200,14 @@ func TestFlowsStayValid(t *testing.T) {
 		c.PeerUp(start, simKey(i), addrOf(i))
 		c.mergeRecord(start, simKey(i), &Record{Owner: simKey(i), Version: 1, Anchor: anchor{1}})
 	}
-	c.exchangeFlows(start) // in its first epoch a peer only answers
+	c.aggregate.exchangeFlows(start) // in its first epoch a peer only answers
 	now := start.Add(epochLength)
-	c.exchangeFlows(now)
+	c.aggregate.exchangeFlows(now)
 	for i := range peers {
 		c.Receive(now, simKey(i), &Flow{Epoch: c.aggregate.epoch.epoch, Reply: true, Sums: shares{maxSum, maxSum, maxSum, maxSum, maxSum}})
 	}
 	for range 2 * partners {
-		c.exchangeFlows(now)
+		c.aggregate.exchangeFlows(now)
 	}
 	flows := 0
 	for _, e := range c.Effects() {

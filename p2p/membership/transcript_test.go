@@ -104,7 +104,7 @@ func (s *session) do(words []string) string {
 	default:
 		s.t.Fatalf("no command %q", words[0])
 	}
-	if choice := s.core.due.selection; choice.Sub(s.now) <= settleTime { // run the selection of neighbours that the command has scheduled
+	if choice := s.core.selection.due; choice.Sub(s.now) <= settleTime { // run the selection of neighbours that the command has scheduled
 		s.now = choice
 		s.core.Tick(s.now)
 	}

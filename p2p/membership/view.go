@@ -57,6 +57,8 @@ type member struct {
 
 func (m *member) departed() bool { return m.state == Dead || m.state == Left }
 
+func (m *member) isLive() bool { return m.verified && !m.departed() }
+
 // Sum is a checksum of a set of records: the sum of the hashes, which does not depend on the order of the records.
 type Sum struct{ a, b uint64 }
 
@@ -77,6 +79,8 @@ func sumOf(b []byte) Sum {
 
 // view is the table of members. Members are always traversed in the order of their keys.
 type view struct {
+	self     *member   // this peer
+	started  time.Time // when the core was created
 	order    []*member // sorted by key
 	prefixes []uint64  // prefixes of the members' keys, in the same order; a binary search in prefixes is faster than in order
 	chains   []uint64  // the members' chainIDs, in the same order
@@ -92,7 +96,8 @@ type view struct {
 	gossiped    uint32         // number of gossiped records
 	tagSets     int            // number of gossiped tag sets
 
-	permissioned bool // see Config.Permissioned
+	permissioned bool                          // see Config.Permissioned
+	equivocators map[block.PublicKey]time.Time // members that have signed two records with the same version, with the expiry times
 }
 
 // gossipsRecordOf reports whether a member is gossiped. In a permissionless network tentative members are not gossiped. So
@@ -119,7 +124,7 @@ func (v *view) change(m *member, apply func()) {
 
 // count adds a member to the sums if sign is 1, and subtracts it if sign is −1.
 func (v *view) count(m *member, sign int) {
-	if m.verified && !m.departed() {
+	if m.isLive() {
 		v.live += sign
 	}
 	if m.state == Suspect {
@@ -168,6 +173,16 @@ func (v *view) get(k block.PublicKey) *member {
 		return v.order[i]
 	}
 	return nil
+}
+
+// filter returns the members that match, in the order of their keys.
+func (v *view) filter(matches func(*member) bool) (out []*member) {
+	for _, m := range v.order {
+		if matches(m) {
+			out = append(out, m)
+		}
+	}
+	return out
 }
 
 // byPrefix returns the first member whose key has a given prefix, or nil.
@@ -222,4 +237,12 @@ func (m *member) replace(r *Record) (chainChanged bool) {
 		m.addrGroup = r.facts().group
 	}
 	return chainChanged
+}
+
+// sinceStart converts a time to the duration since the core was created, which is how member stores times.
+func (v *view) sinceStart(now time.Time) time.Duration { return now.Sub(v.started) }
+
+func (v *view) isEquivocator(m *member) bool {
+	_, found := v.equivocators[m.Owner]
+	return found
 }

@@ -11,10 +11,14 @@ import (
 // separate vote, and so has each neighbour with a local address. The address of a neighbour is the remote address of the
 // connection, and not an address in the neighbour's record.
 type voters struct {
-	list     []voter   // in the view's order; empty: countVoters has to be called
-	prefixes []uint64  // prefixes of the voters' keys, in the order of list
-	votes    int       // number of votes; a shared vote counts once
-	accusing []*ballot // ballots with at least one suspicion; reused by calls of tally
+	view *view
+	net  *network
+
+	ownBallot ballot    // this peer's vote
+	list      []voter   // in the view's order; empty: countVoters has to be called
+	prefixes  []uint64  // prefixes of the voters' keys, in the order of list
+	votes     int       // number of votes; a shared vote counts once
+	accusing  []*ballot // ballots with at least one suspicion; reused by calls of tally
 }
 
 type voter struct {
@@ -38,8 +42,8 @@ type votingGroup struct {
 func (v votingGroup) hash() uint32 { return groupHash(v.group + string(v.key[:])) }
 
 // votingGroupOf returns the voting group of a neighbour, given the remote address of its connection.
-func (c *Core) votingGroupOf(k block.PublicKey, addr string) votingGroup {
-	if c.cfg.Permissioned || isLocalAddr(addr) {
+func (v *voters) votingGroupOf(k block.PublicKey, addr string) votingGroup {
+	if v.view.permissioned || isLocalAddr(addr) {
 		return votingGroup{key: k}
 	}
 	return votingGroup{group: Group(addr)}
@@ -47,51 +51,53 @@ func (c *Core) votingGroupOf(k block.PublicKey, addr string) votingGroup {
 
 // ballotFor returns the ballot of a new neighbour. If another neighbour is in the same voting group, the two share a
 // ballot.
-func (c *Core) ballotFor(k block.PublicKey, addr string) *ballot {
-	v := c.votingGroupOf(k, addr)
-	for _, x := range c.links { // the result does not depend on the map's order: all neighbours of a group have the same ballot
-		if x.votingGroup == v {
+func (v *voters) ballotFor(k block.PublicKey, addr string) *ballot {
+	group := v.votingGroupOf(k, addr)
+	for _, x := range v.net.links { // the result does not depend on the map's order: all neighbours of a group have the same ballot
+		if x.votingGroup == group {
 			return x.ballot
 		}
 	}
-	return &ballot{votingGroup: v}
+	return &ballot{votingGroup: group}
 }
 
-// regroupVotes assigns new ballots to all neighbours, after Config.Permissioned has changed.
-func (c *Core) regroupVotes() {
+// regroup assigns new ballots to all neighbours, after Config.Permissioned has changed.
+func (v *voters) regroup() {
 	ballots := make(map[votingGroup]*ballot)
-	for k, x := range c.links { // the result does not depend on the map's order
-		v := c.votingGroupOf(k, x.addr)
-		if ballots[v] == nil {
-			ballots[v] = &ballot{votingGroup: v}
+	for k, x := range v.net.links { // the result does not depend on the map's order
+		group := v.votingGroupOf(k, x.addr)
+		if ballots[group] == nil {
+			ballots[group] = &ballot{votingGroup: group}
 		}
-		x.ballot = ballots[v]
+		x.ballot = ballots[group]
 	}
-	c.detector.voters.list = c.detector.voters.list[:0]
+	v.reset()
 }
+
+// reset makes the next vote count the voters again.
+func (v *voters) reset() { v.list = v.list[:0] }
 
 // ballot returns the ballot of a voter.
-func (c *Core) ballot(m *member) *ballot {
-	if m == c.self {
-		return &c.detector.ownBallot
+func (v *voters) ballot(m *member) *ballot {
+	if m == v.view.self {
+		return &v.ownBallot
 	}
-	return c.links[m.Owner].ballot
+	return v.net.links[m.Owner].ballot
 }
 
 // isVoter reports whether a member takes part in votes.
-func (c *Core) isVoter(m *member) bool {
-	return m.linked && m.verified && !m.departed() && !c.isEquivocator(m)
+func (v *voters) isVoter(m *member) bool {
+	return m.linked && m.isLive() && !v.view.isEquivocator(m)
 }
 
 // countVoters lists the current voters, and counts their votes.
-func (c *Core) countVoters() {
-	v := &c.detector.voters
+func (v *voters) countVoters() {
 	v.list, v.prefixes, v.votes = v.list[:0], v.prefixes[:0], 0
-	for i, m := range c.view.order {
-		if c.isVoter(m) {
-			b := c.ballot(m)
+	for i, m := range v.view.order {
+		if v.isVoter(m) {
+			b := v.ballot(m)
 			b.sharers = 0
-			v.list, v.prefixes = append(v.list, voter{m, b}), append(v.prefixes, c.view.prefixes[i])
+			v.list, v.prefixes = append(v.list, voter{m, b}), append(v.prefixes, v.view.prefixes[i])
 		}
 	}
 	for _, x := range v.list {
@@ -104,9 +110,9 @@ func (c *Core) countVoters() {
 
 // suspectedByMost reports whether the majority of the votes suspect a member. The member's own vote does not count. A
 // shared vote suspects the member if the majority of the voters that share it suspect the member.
-func (c *Core) suspectedByMost(m *member) bool {
-	if len(c.detector.voters.list) == 0 {
-		c.countVoters()
+func (v *voters) suspectedByMost(m *member) bool {
+	if len(v.list) == 0 {
+		v.countVoters()
 	}
 	maxAgainst := 1 // upper bound of the votes against the member: this peer's vote and a separate vote for each accuser
 	for _, a := range m.askers {
@@ -114,16 +120,15 @@ func (c *Core) suspectedByMost(m *member) bool {
 			maxAgainst++
 		}
 	}
-	if 2*maxAgainst <= c.detector.voters.votes-1 { // a majority is impossible; in a large partition, this often saves the tally
+	if 2*maxAgainst <= v.votes-1 { // a majority is impossible; in a large partition, this often saves the tally
 		return false
 	}
-	against, total := c.tally(m)
+	against, total := v.tally(m)
 	return 2*against > total
 }
 
 // tally returns the number of votes that suspect a member, and the total number of votes without the member's own.
-func (c *Core) tally(m *member) (against, total int) {
-	v := &c.detector.voters
+func (v *voters) tally(m *member) (against, total int) {
 	v.accusing = v.accusing[:0]
 	addSuspicion := func(b *ballot) {
 		if b.suspecting == 0 {
@@ -132,21 +137,21 @@ func (c *Core) tally(m *member) (against, total int) {
 		b.suspecting++
 	}
 	if m.state == Suspect || m.state == Dead {
-		addSuspicion(&c.detector.ownBallot)
+		addSuspicion(&v.ownBallot)
 	}
 	for _, a := range m.askers {
 		if !a.suspects {
 			continue
 		}
 		i, found := slices.BinarySearch(v.prefixes, a.prefix)
-		if found && v.list[i].member != m && c.isVoter(v.list[i].member) {
+		if found && v.list[i].member != m && v.isVoter(v.list[i].member) {
 			addSuspicion(v.list[i].ballot)
 		}
 	}
 	total = v.votes
 	var accused *ballot // the member's own ballot; nil: the member is no voter
-	if c.isVoter(m) {
-		accused = c.ballot(m)
+	if v.isVoter(m) {
+		accused = v.ballot(m)
 		if accused.sharers == 1 {
 			total--
 		}

@@ -2,9 +2,9 @@ package p2p
 
 import (
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -46,15 +46,22 @@ const (
 	claimTimeout = 30 * time.Second
 )
 
-// admissionState belongs to the loop, except for refusal.
-type admissionState struct {
+// admission applies the network's rules to links and members. It belongs to the loop, but any goroutine may call mayDial and
+// reportNotAdmitted.
+type admission struct {
+	cfg     *Config
+	log     *slog.Logger
+	started time.Time // of the host
+	gate    *gate
+	table   *linkTable
+	links   map[uint64]*link // see pairings.links
+	members *membership.Core // set when the loop begins
+
 	aloneAt   time.Time     // the last time at which the host had no admitted neighbour; zero: since the start
 	nextCheck time.Time     // when checkBehind is next due
 	removed   []removedPeer // connected peers whose admission has ended
 	tip       uint64        // height of the ledger at the last check
 	grewAt    time.Time     // when tip last changed
-
-	refusal atomic.Pointer[string] // why the network does not admit this host; nil: no refusal since the last neighbour connected
 }
 
 // removedPeer is a link to a removed member, which is closed at a time.
@@ -64,82 +71,81 @@ type removedPeer struct {
 }
 
 // mayDial reports whether the host may dial a peer.
-func (h *Host) mayDial(k block.PublicKey) bool {
-	return h.gate.behind.Load() || h.cfg.Network.rules().Admits(k)
+func (a *admission) mayDial(k block.PublicKey) bool {
+	return a.gate.behind.Load() || a.cfg.Network.rules().Admits(k)
 }
 
-// updateAdmitted updates link.admitted, and returns the previous value.
-func (h *Host) updateAdmitted(l *link) (before bool) {
-	return l.admitted.Swap(h.cfg.Network.admits(l.remote()))
+// updateAdmitted updates admitted, and returns the previous value.
+func (l *link) updateAdmitted() (before bool) {
+	return l.admitted.Swap(l.host.cfg.Network.admits(l.remote()))
 }
 
 // joinMembership adds a neighbour to the membership core, unless the network's rules do not admit the neighbour.
-func (h *Host) joinMembership(now time.Time, l *link) {
+func (a *admission) joinMembership(now time.Time, l *link) {
 	if l.inMembership || !l.admitted.Load() {
 		return
 	}
 	l.inMembership = true
-	h.members.PeerUp(now, l.key(), l.conn.RemoteMultiaddr().String())
+	a.members.PeerUp(now, l.key(), l.conn.RemoteMultiaddr().String())
 	if l.knowsTags() {
-		h.members.EnableTags(now, l.key())
+		a.members.EnableTags(now, l.key())
 	}
-	h.members.SetRoundTrip(l.key(), 2*h.Path(l.peer).Delay) // Delay is the one-way delay
+	a.members.SetRoundTrip(l.key(), 2*a.table.path(l.peer).Delay) // Delay is the one-way delay
 }
 
-func (h *Host) leaveMembership(now time.Time, l *link) {
+func (a *admission) leaveMembership(now time.Time, l *link) {
 	if l.inMembership {
 		l.inMembership = false
-		h.members.PeerDown(now, l.key())
+		a.members.PeerDown(now, l.key())
 	}
 }
 
 // onRulesChanged applies changed rules to all connections and members.
-func (h *Host) onRulesChanged(now time.Time) error {
-	state := h.cfg.Network.State()
+func (a *admission) onRulesChanged(now time.Time) {
+	state := a.cfg.Network.State()
 	r := state.Rules()
-	h.members.SetRules(r.Orderers, r.Permissioned)
-	for _, l := range h.links {
-		switch before := h.updateAdmitted(l); {
-		case l.admitted.Load() && h.isInUse(l):
-			h.joinMembership(now, l)
+	a.members.SetRules(r.Orderers, r.Permissioned)
+	for _, l := range a.links {
+		switch before := l.updateAdmitted(); {
+		case l.admitted.Load() && a.table.isInUse(l):
+			a.joinMembership(now, l)
 		case before && !l.admitted.Load():
-			h.log.Info("a block has removed a neighbour from the network", "peer", l.peer, "height", state.AdmittedUntil(l.key()))
-			h.leaveMembership(now, l)
-			h.removed = append(h.removed, removedPeer{l, now.Add(removalGrace)})
+			a.log.Info("a block has removed a neighbour from the network", "peer", l.peer, "height", state.AdmittedUntil(l.key()))
+			a.leaveMembership(now, l)
+			a.removed = append(a.removed, removedPeer{l, now.Add(removalGrace)})
 		}
 	}
-	h.members.AdmissionChanged(now, r.Admits)
-	h.gate.told.Range(func(p, _ any) bool {
-		if h.gate.admits(p.(peer.ID)) {
-			h.gate.told.Delete(p)
+	a.members.AdmissionChanged(now, r.Admits)
+	a.gate.told.Range(func(p, _ any) bool {
+		if a.gate.admits(p.(peer.ID)) {
+			a.gate.told.Delete(p)
 		}
 		return true
 	})
-	if until := state.AdmittedUntil(h.cfg.Key.Public()); until != math.MaxUint64 && !h.gate.behind.Load() {
-		h.reportNotAdmitted(fmt.Sprintf("the block at height %d has removed this peer from the network", until))
+	if until := state.AdmittedUntil(a.cfg.Key.Public()); until != math.MaxUint64 && !a.gate.behind.Load() {
+		a.reportNotAdmitted(fmt.Sprintf("the block at height %d has removed this peer from the network", until))
 	}
-	return h.reserved.update(h.cfg.Network.named(), h.allowlist())
 }
 
 // linkUnadmitted handles a new link to a peer that the network's rules do not admit.
-func (h *Host) linkUnadmitted(now time.Time, l *link) {
-	closeAt, isConnected := h.graceEnd(now, l.peer)
+func (a *admission) linkUnadmitted(now time.Time, l *link) {
+	closeAt, isConnected := a.graceEnd(now, l.peer)
 	switch {
-	case !h.gate.isException(l.conn.Stat().Direction, l.remote()):
-		l.closeWith(h.notAdmitted(l))
+	case !a.gate.isException(l.conn.Stat().Direction, l.remote()):
+		l.closeWith(a.notAdmitted(l))
 	case l.outbound() && !isConnected: // this host fetches blocks from the peer
-	case len(h.removed) >= maxReturned:
-		l.closeWith(h.notAdmitted(l))
+	case len(a.removed) >= maxReturned:
+		l.closeWith(a.notAdmitted(l))
 	default:
-		h.gate.told.Store(l.remote(), true)
-		h.removed = append(h.removed, removedPeer{l, closeAt})
+		a.gate.told.Store(l.remote(), true)
+		a.removed = append(a.removed, removedPeer{l, closeAt})
 	}
 }
 
 // graceEnd returns when a new link to a removed member is closed, and whether the member has a link already. Such a member gains
 // no time by a second link, which arises if a dial is in progress at its removal.
-func (s *admissionState) graceEnd(now time.Time, p wire.PeerID) (closeAt time.Time, isConnected bool) {
-	for _, r := range slices.Backward(s.removed) {
+func (a *admission) graceEnd(now time.Time, p wire.PeerID) (closeAt time.Time, isConnected bool) {
+	for _, r := range slices.Backward(a.removed) {
 		if r.link.peer == p {
 			return r.closeAt, true
 		}
@@ -148,27 +154,27 @@ func (s *admissionState) graceEnd(now time.Time, p wire.PeerID) (closeAt time.Ti
 }
 
 // hasClosingBlock reports whether a peer is a removed member that has the block that removed it.
-func (h *Host) hasClosingBlock(l *link, hello wire.Hello) bool {
-	return !l.admitted.Load() && !l.outbound() && hello.Tip >= h.cfg.Network.State().AdmittedUntil(l.key())
+func (a *admission) hasClosingBlock(l *link, hello wire.Hello) bool {
+	return !l.admitted.Load() && !l.outbound() && hello.Tip >= a.cfg.Network.State().AdmittedUntil(l.key())
 }
 
 // closeRemoved disconnects the removed members whose time has ended.
-func (h *Host) closeRemoved(now time.Time) {
-	h.removed = slices.DeleteFunc(h.removed, func(r removedPeer) bool {
+func (a *admission) closeRemoved(now time.Time) {
+	a.removed = slices.DeleteFunc(a.removed, func(r removedPeer) bool {
 		if now.Before(r.closeAt) {
 			return false
 		}
 		if !r.link.admitted.Load() { // otherwise the peer has been added again
-			r.link.closeWith(h.notAdmitted(r.link))
+			r.link.closeWith(a.notAdmitted(r.link))
 		}
 		return true
 	})
 }
 
 // notAdmitted returns the Goodbye for a peer that the network's rules do not admit.
-func (h *Host) notAdmitted(l *link) wire.Goodbye {
+func (a *admission) notAdmitted(l *link) wire.Goodbye {
 	text := "the network's rules do not admit this peer"
-	if until := h.cfg.Network.State().AdmittedUntil(l.key()); until > 0 {
+	if until := a.cfg.Network.State().AdmittedUntil(l.key()); until > 0 {
 		text = fmt.Sprintf("the block at height %d has removed this peer from the network", until)
 	}
 	return wire.Goodbye{Code: wire.NotAdmitted, Text: text}
@@ -176,34 +182,34 @@ func (h *Host) notAdmitted(l *link) wire.Goodbye {
 
 // checkBehind determines whether the host is behind. When the host has caught up, it disconnects the peers that its rules do
 // not admit.
-func (h *Host) checkBehind(now time.Time) {
-	if now.Before(h.nextCheck) {
+func (a *admission) checkBehind(now time.Time) {
+	if now.Before(a.nextCheck) {
 		return
 	}
-	h.nextCheck = now.Add(behindCheckEvery)
-	if tip, _ := h.cfg.Status(); tip != h.tip || h.grewAt.IsZero() {
-		h.tip, h.grewAt = tip, now
+	a.nextCheck = now.Add(behindCheckEvery)
+	if tip, _ := a.cfg.Status(); tip != a.tip || a.grewAt.IsZero() {
+		a.tip, a.grewAt = tip, now
 	}
-	links := h.neighbourLinks()
-	isBehind := h.gate.behind.Load()
+	links := a.table.neighbourLinks()
+	isBehind := a.gate.behind.Load()
 	switch {
 	case !slices.ContainsFunc(links, func(l *link) bool { return l.admitted.Load() }):
-		h.aloneAt = now
+		a.aloneAt = now
 		if isBehind {
 			return
 		}
-		h.log.Info("no neighbours: this peer also dials peers that its rules do not admit, since the rules may be outdated")
-	case !isBehind || now.Sub(h.aloneAt) < minBehind || now.Sub(h.started) < minBehind || !h.tipConfirmed(now, links):
+		a.log.Info("no neighbours: this peer also dials peers that its rules do not admit, since the rules may be outdated")
+	case !isBehind || now.Sub(a.aloneAt) < minBehind || now.Sub(a.started) < minBehind || !a.tipConfirmed(now, links):
 		return
 	}
-	h.gate.behind.Store(!isBehind)
-	for _, l := range h.links {
-		isRemoved := slices.ContainsFunc(h.removed, func(r removedPeer) bool { return r.link == l })
+	a.gate.behind.Store(!isBehind)
+	for _, l := range a.links {
+		isRemoved := slices.ContainsFunc(a.removed, func(r removedPeer) bool { return r.link == l })
 		if isBehind && !l.admitted.Load() && !isRemoved {
-			l.closeWith(h.notAdmitted(l))
+			l.closeWith(a.notAdmitted(l))
 		}
 	}
-	h.members.AdmissionChanged(now, h.cfg.Network.rules().Admits)
+	a.members.AdmissionChanged(now, a.cfg.Network.rules().Admits)
 }
 
 // tipConfirmed reports whether the host has all blocks that the orderers had when they connected. As many orderers as have
@@ -212,23 +218,23 @@ func (h *Host) checkBehind(now time.Time) {
 //
 // The tip is not confirmed while the host fetches blocks from an unadmitted neighbour that claims to be ahead, since the
 // orderers that the host knows may be former ones. The claim counts only as long as blocks arrive.
-func (h *Host) tipConfirmed(now time.Time, neighbours []*link) bool {
-	r := h.cfg.Network.rules()
+func (a *admission) tipConfirmed(now time.Time, neighbours []*link) bool {
+	r := a.cfg.Network.rules()
 	confirmed := map[block.PublicKey]bool{}
 	for _, l := range neighbours {
-		isBelow := l.peerHello().Tip <= h.tip
-		if !l.admitted.Load() && !isBelow && now.Sub(h.grewAt) < claimTimeout {
+		isBelow := l.peerHello().Tip <= a.tip
+		if !l.admitted.Load() && !isBelow && now.Sub(a.grewAt) < claimTimeout {
 			return false
 		}
 		confirmed[l.key()] = isBelow
 	}
 	confirmers := func(keys []block.PublicKey) (count, others int) {
 		for _, k := range keys {
-			if k == h.cfg.Key.Public() {
+			if k == a.cfg.Key.Public() {
 				continue
 			}
 			others++
-			if confirmed[k] || h.confirmedByRecord(k, h.tip) {
+			if confirmed[k] || a.confirmedByRecord(k, a.tip) {
 				count++
 			}
 		}
@@ -243,34 +249,31 @@ func (h *Host) tipConfirmed(now time.Time, neighbours []*link) bool {
 
 // confirmedByRecord reports whether a live member's record confirms the tip. This is used only in networks that are no full
 // mesh, in which the orderers may be no neighbours.
-func (h *Host) confirmedByRecord(k block.PublicKey, tip uint64) bool {
-	if h.members.Size() <= 2*h.cfg.Neighbours {
+func (a *admission) confirmedByRecord(k block.PublicKey, tip uint64) bool {
+	if a.members.Size() <= 2*a.cfg.Neighbours {
 		return false
 	}
-	m, found := h.members.Member(k)
+	m, found := a.members.Member(k)
 	return found && m.State == membership.Alive && m.Height <= tip
 }
 
 // reportNotAdmitted records and logs that the network does not admit this host. It logs only the first of several reports,
 // since all neighbours report the same.
-func (h *Host) reportNotAdmitted(why string) {
-	if h.refusal.Swap(&why) == nil {
-		h.log.Warn("the network does not admit this peer", "why", why, "own", h.ID())
+func (a *admission) reportNotAdmitted(why string) {
+	if a.table.refusal.Swap(&why) == nil {
+		a.log.Warn("the network does not admit this peer", "why", why, "own", PeerIDFromKey(a.cfg.Key.Public()))
 	}
 }
 
 // NotAdmitted returns an error if this host has no neighbour because the network does not admit the host.
 func (h *Host) NotAdmitted() error {
-	h.mu.RLock()
-	hasNeighbour := len(h.neighbours) > 0
-	h.mu.RUnlock()
-	if hasNeighbour {
+	if h.table.count() > 0 {
 		return nil
 	}
 	if until := h.cfg.Network.State().AdmittedUntil(h.cfg.Key.Public()); until > 0 && until < math.MaxUint64 {
 		return fmt.Errorf("the block at height %d has removed this peer from the network; it connects again once an administrator has added %s", until, h.ID())
 	}
-	if why := h.refusal.Load(); why != nil {
+	if why := h.table.refusal.Load(); why != nil {
 		return fmt.Errorf("no connection: %s; our identity is %s", *why, h.ID())
 	}
 	return nil

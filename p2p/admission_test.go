@@ -115,7 +115,7 @@ func TestExcludedNeighbourIsNotExpected(t *testing.T) {
 // A dial that is in progress when a connected member is removed must not give the member the longer time of one that returns.
 func TestSecondLinkOfARemovedMemberEndsWithTheFirst(t *testing.T) {
 	removal := time.Unix(1000, 0)
-	s := admissionState{removed: []removedPeer{{&link{peer: "connected"}, removal.Add(removalGrace)}}}
+	s := admission{removed: []removedPeer{{&link{peer: "connected"}, removal.Add(removalGrace)}}}
 	now := removal.Add(50 * time.Millisecond)
 	if closeAt, isConnected := s.graceEnd(now, "connected"); !isConnected || closeAt.Sub(removal) != removalGrace {
 		t.Errorf("the second link of a connected member ends %v after the removal, want %v", closeAt.Sub(removal), removalGrace)

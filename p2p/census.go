@@ -1,6 +1,8 @@
 package p2p
 
 import (
+	"time"
+
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -20,16 +22,12 @@ type Chain struct {
 }
 
 // Census returns the current totals. It returns the zero value unless the host runs.
-func (h *Host) Census() Census {
-	return query(h, func(answer chan<- Census) any { return getCensus{answer} })
-}
+func (h *Host) Census() Census { return query(h, h.census) }
 
-func (h *Host) census() Census {
+func (h *Host) census(time.Time) Census {
 	c := Census{Alive: h.members.Size(), Chains: map[wire.PeerID]Chain{}, Heights: map[wire.PeerID]uint64{}}
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	for p, l := range h.neighbours {
-		hello := l.peerHello()
+	for _, l := range h.table.neighbourLinks() {
+		p, hello := l.peer, l.peerHello()
 		c.Chains[p] = Chain{hello.Tip, hello.Base}
 		if m, ok := h.members.Member(l.key()); ok && m.Height >= hello.Tip { // otherwise the record is older than the connection
 			c.Chains[p] = Chain{m.Height, m.Base}
@@ -41,7 +39,7 @@ func (h *Host) census() Census {
 
 // KnownMembers returns the number of live members and of unverified ones: see membership.Core.Known. It returns zero unless the host runs.
 func (h *Host) KnownMembers() int {
-	return query(h, func(answer chan<- int) any { return getKnown{answer} })
+	return query(h, func(time.Time) int { return h.members.Known() })
 }
 
 // Totals are sums over all live members, this host included.
@@ -56,5 +54,10 @@ type Totals struct {
 
 // Totals returns the sums. It returns the zero value unless the host runs.
 func (h *Host) Totals() Totals {
-	return query(h, func(answer chan<- Totals) any { return getTotals{answer} })
+	return query(h, func(time.Time) Totals {
+		t := Totals{FromView: h.members.Totals()}
+		t.Estimated, t.Known = h.members.Estimate()
+		t.Seen = t.FromView
+		return t
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"grapevine/p2p/wire"
@@ -15,9 +14,8 @@ import (
 // peer whose clock is more than an hour behind refuses new TLS certificates, blocks contain the time of the orderer's
 // clock, and latencies are measured as differences between two clocks.
 type clocks struct {
-	started          time.Time             // when the host was created, with a monotonic clock reading
-	clockError       atomic.Pointer[error] // the error that ClockError returns; nil: none
-	differenceLogged bool                  // the latest log line says that the clocks differ; owned by the loop
+	started          time.Time // when the host was created, with a monotonic clock reading
+	differenceLogged bool      // the latest log line says that the clocks differ; owned by the loop
 }
 
 const (
@@ -126,11 +124,11 @@ func (l *link) clockOffsetAt(now time.Time) offsetRange {
 // medianClockOffset returns the median offset of the neighbours' clocks, and the number of clocks in the median. If this host has
 // selected at least minClocks neighbours, only their clocks count, since the other neighbours may be identities of one
 // attacker.
-func (h *Host) medianClockOffset(now time.Time) (ahead offsetRange, clocks int) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
+func (t *linkTable) medianClockOffset(now time.Time) (ahead offsetRange, clocks int) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
 	var all, selected []offsetRange
-	for _, l := range h.neighbours {
+	for _, l := range t.neighbours {
 		all = append(all, l.clockOffsetAt(now))
 		if l.selected {
 			selected = append(selected, all[len(all)-1])
@@ -162,21 +160,21 @@ func median(all []offsetRange) offsetRange {
 // clocks.
 func (h *Host) ClockOffset(p wire.PeerID) time.Duration {
 	now := time.Now()
-	l := h.neighbourLink(p)
+	l := h.table.neighbourLink(p)
 	switch {
 	case p == h.ID():
 		return 0
 	case l != nil:
 		return l.clockOffsetAt(now).estimate()
 	}
-	ahead, _ := h.medianClockOffset(now)
+	ahead, _ := h.table.medianClockOffset(now)
 	return ahead.estimate()
 }
 
 // checkClocks passes the median offset to the membership core. It logs when the offset becomes large, and when it becomes
 // small again.
 func (h *Host) checkClocks(now time.Time) {
-	offset, clocks := h.medianClockOffset(now)
+	offset, clocks := h.table.medianClockOffset(now)
 	h.members.SetClockOffset(offset.estimate())
 	switch difference := offset.minimum().Abs(); {
 	case !h.clocks.differenceLogged && difference > clockLogAbove:
@@ -192,7 +190,7 @@ func (h *Host) checkClocks(now time.Time) {
 // ClockError returns an error if the host has no neighbour because this machine's clock is behind. The host then rejects the
 // other peers' certificates as not valid yet.
 func (h *Host) ClockError() error {
-	if err := h.clocks.clockError.Load(); err != nil {
+	if err := h.table.clockError.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -205,12 +203,9 @@ func (h *Host) explainCertificate(now time.Time, err error) error {
 		return err
 	}
 	err = fmt.Errorf("this machine's clock shows %s, and the peer's certificate begins later: set the clock (NTP): %w", now.UTC().Format(time.RFC3339), err)
-	h.mu.RLock()
-	hasNeighbour := len(h.neighbours) > 0
-	h.mu.RUnlock()
-	if !hasNeighbour {
+	if h.table.count() == 0 {
 		clockError := errors.New("no connection: " + err.Error())
-		h.clocks.clockError.Store(&clockError)
+		h.table.clockError.Store(&clockError)
 	}
 	return err
 }

@@ -95,7 +95,7 @@ func TestClocksAreCompared(t *testing.T) {
 		}
 		a.awaitSeen(t, seen{"up", s.id(), ""})
 		a.logs.awaitLine(t, "clock differs", "ahead=1h59m")
-		if ahead, of := a.medianClockOffset(time.Now()); of != 1 || ahead.low > -2*time.Hour || ahead.high < -2*time.Hour {
+		if ahead, of := a.table.medianClockOffset(time.Now()); of != 1 || ahead.low > -2*time.Hour || ahead.high < -2*time.Hour {
 			t.Errorf("%d neighbours' clocks are between %v and %v ahead", of, ahead.low, ahead.high)
 		}
 
@@ -169,18 +169,18 @@ func TestMedianClockExcludesAWrongOne(t *testing.T) {
 // Neighbours that this side has not selected do not influence the median clock, however many there are.
 func TestUnselectedNeighboursDoNotSetTheMedianClock(t *testing.T) {
 	now := time.Now()
-	h := &Host{clocks: clocks{started: now}, neighbours: map[wire.PeerID]*link{}}
+	h := &Host{clocks: clocks{started: now}, table: linkTable{neighbours: map[wire.PeerID]*link{}}}
 	add := func(n int, named bool, ahead time.Duration) {
 		for range n {
-			h.neighbours[wire.PeerID(strconv.Itoa(len(h.neighbours)))] = &link{host: h, selected: named, clockOffset: offsetRange{low: ahead, high: ahead, at: now}}
+			h.table.neighbours[wire.PeerID(strconv.Itoa(len(h.table.neighbours)))] = &link{host: h, selected: named, clockOffset: offsetRange{low: ahead, high: ahead, at: now}}
 		}
 	}
 	add(5, false, time.Hour)
-	if ahead, of := h.medianClockOffset(now); of != 5 || ahead.estimate() != time.Hour {
+	if ahead, of := h.table.medianClockOffset(now); of != 5 || ahead.estimate() != time.Hour {
 		t.Errorf("the median of %d inbound neighbours' clocks is %v ahead, want 1h of 5", of, ahead.estimate())
 	}
 	add(minClocks, true, time.Second)
-	if ahead, of := h.medianClockOffset(now); of != minClocks || ahead.estimate() != time.Second {
+	if ahead, of := h.table.medianClockOffset(now); of != minClocks || ahead.estimate() != time.Second {
 		t.Errorf("the median of %d selected neighbours' clocks is %v ahead, want 1s of these alone", of, ahead.estimate())
 	}
 }

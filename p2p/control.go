@@ -271,7 +271,7 @@ func (h *Host) onGoodbye(l *link, g wire.Goodbye) {
 		h.logIncompatible(l, "the peer is of another version: "+g.Text+"; update the older of the two")
 	case wire.NotAdmitted:
 		l.fail(errNotAdmitted)
-		h.reportNotAdmitted(fmt.Sprintf("%s, says peer %s", g.Text, l.peer))
+		h.admission.reportNotAdmitted(fmt.Sprintf("%s, says peer %s", g.Text, l.peer))
 	case wire.SameIdentity:
 		if h.provesOlderRival(g.Rival) {
 			h.post(rivalProven{*g.Rival, l.peer})

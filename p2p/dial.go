@@ -193,19 +193,19 @@ func (d *dials) search(p peer.ID) (int, bool) {
 
 // dial makes one attempt to connect to a peer.
 func (h *Host) dial(ctx context.Context, info peer.AddrInfo) {
-	h.post(dialDone{info.ID, h.reach(ctx, info)})
+	h.post(dialDone{info.ID, h.dialer.reach(ctx, info)})
 }
 
 // dialAddrs dials addresses without DNS names. It first clears libp2p's back-off for the peer.
 // network.WithForceDirectDial would bypass the back-off too, but libp2p v0.51.0 panics if the host is
 // closed during such a dial.
-func (h *Host) dialAddrs(ctx context.Context, p peer.ID, addrs []ma.Multiaddr) error {
+func (d *dialer) dialAddrs(ctx context.Context, p peer.ID, addrs []ma.Multiaddr) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	h.libp2p.Peerstore().ClearAddrs(p) // the stored addresses may be outdated
-	h.libp2p.Peerstore().AddAddrs(p, addrs, peerstore.PermanentAddrTTL)
-	h.swarm.Backoff().Clear(p)
-	_, err := h.swarm.DialPeer(ctx, p)
+	d.swarm.Peerstore().ClearAddrs(p) // the stored addresses may be outdated
+	d.swarm.Peerstore().AddAddrs(p, addrs, peerstore.PermanentAddrTTL)
+	d.swarm.Backoff().Clear(p)
+	_, err := d.swarm.DialPeer(ctx, p)
 	return err
 }
 
@@ -220,7 +220,7 @@ func (h *Host) dialEnded(now time.Time, p peer.ID, err error) {
 	h.metrics.dials.WithLabelValues("failed").Inc()
 	h.reportDialFailure(now, p)
 	h.noteDialFailure(p, err)
-	if h.isBootstrap(p) && h.dials.shouldLog(p) {
+	if h.addrs.isBootstrap(p) && h.dials.shouldLog(p) {
 		h.log.Warn("cannot connect", "peer", p.String(), "err", err, "again", "goes on trying; is the peer running, its address right, and our identity admitted?")
 	}
 }

@@ -9,11 +9,9 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/host"
@@ -31,21 +29,21 @@ import (
 
 // Host is a peer's endpoint in its network.
 type Host struct {
-	cfg           Config
-	log           *slog.Logger
-	timing        timing
-	metrics       *metrics
-	addrs         addresses
-	self          peer.ID
-	instance      uint64               // random number that identifies this start: see wire.Hello
-	started       time.Time            // time of this start
-	budget        budget               // shared by all outgoing queues except those of the control lane
-	disconnecting atomic.Pointer[link] // the link that disconnectLargestQueue has closed and that has not ended yet; nil: none
-	clocks        clocks
-	lookup        func(ctx context.Context, family, name string) ([]netip.Addr, error) // resolves DNS names; tests replace it
-	topic         *topic
-	gate          *gate
-	tags          tagTable
+	cfg      Config
+	log      *slog.Logger
+	timing   timing
+	metrics  *metrics
+	addrs    addresses
+	self     peer.ID
+	instance uint64    // random number that identifies this start: see wire.Hello
+	started  time.Time // time of this start
+	budget   budget    // shared by all outgoing queues except those of the control lane
+	clocks   clocks
+	dialer   dialer
+	table    linkTable
+	topic    *topic
+	gate     *gate
+	tags     tagTable
 
 	versionLow, versionHigh uint32
 
@@ -55,21 +53,11 @@ type Host struct {
 	events chan any      // events for the loop; a sender may block, but the loop never waits for a sender
 	done   chan struct{} // closed when the loop has ended
 
-	mu             sync.RWMutex
-	handler        Handler                // set once, before any link runs
-	hooks          intercept.Hooks        // likewise; zero outside tests
-	byConn         map[network.Conn]*link // guarded by mu; all links
-	neighbours     map[wire.PeerID]*link  // guarded by mu; the links in use
-	neighbourAdded chan struct{}          // guarded by mu; closed and replaced when a neighbour is added
-	runLink        func(*link)            // guarded by mu; starts a link's goroutine; nil unless Run is active
-	closed         bool                   // guarded by mu
-	hadNeighbour   bool                   // guarded by mu; this host has had a neighbour since it started
-	lastLinkID     uint64                 // guarded by mu
-	running        sync.WaitGroup         // the goroutines that Run waits for
-	lastNeighbours []peer.AddrInfo        // the neighbours that the previous run has stored
-	closing        sync.Once              // guards Close
-
-	lastDialFailure atomic.Pointer[dialFailure] // see Isolated; nil: none
+	handler        Handler         // set once, under table.mu and before any link runs
+	hooks          intercept.Hooks // likewise; zero outside tests
+	running        sync.WaitGroup  // the goroutines that Run waits for
+	lastNeighbours []peer.AddrInfo // the neighbours that the previous run has stored
+	closing        sync.Once       // guards Close
 
 	reserved reservation // owned by Listen, then by the loop
 
@@ -99,18 +87,16 @@ func Listen(cfg Config) (*Host, error) {
 	rand.Read(random[:]) // crypto/rand guarantees that Read never fails
 	h := &Host{
 		cfg: cfg, log: cfg.Logger, timing: defaultTiming, metrics: newMetrics(), addrs: addrs, self: self,
-		instance:       binary.LittleEndian.Uint64(random[:]),
-		started:        time.Now(),
-		budget:         budget{limit: int64(cfg.TotalQueueBytes)},
-		events:         make(chan any, 64),
-		done:           make(chan struct{}),
-		byConn:         make(map[network.Conn]*link),
-		neighbours:     make(map[wire.PeerID]*link),
-		neighbourAdded: make(chan struct{}),
-		scores:         newScores(),
-		reserved:       reservation{},
-		lookup:         net.DefaultResolver.LookupNetIP,
-		versionLow:     versionLow, versionHigh: versionHigh,
+		instance:   binary.LittleEndian.Uint64(random[:]),
+		started:    time.Now(),
+		budget:     budget{limit: int64(cfg.TotalQueueBytes)},
+		events:     make(chan any, 64),
+		done:       make(chan struct{}),
+		table:      linkTable{byConn: make(map[network.Conn]*link), neighbours: make(map[wire.PeerID]*link), neighbourAdded: make(chan struct{})},
+		scores:     newScores(),
+		reserved:   reservation{},
+		dialer:     dialer{lookup: net.DefaultResolver.LookupNetIP},
+		versionLow: versionLow, versionHigh: versionHigh,
 	}
 	h.clocks.started = h.started
 	h.tags.user, h.tags.others = maps.Clone(cfg.Tags), make(map[wire.PeerID][]membership.Tag)
@@ -118,15 +104,20 @@ func Listen(cfg Config) (*Host, error) {
 	if h.lastNeighbours, err = readNeighbours(cfg.Dir, cfg.Network, self); err != nil {
 		h.log.Warn("cannot read the saved neighbours", "err", err)
 	}
-	h.budget.onFull = h.disconnectLargestQueue
-	h.loopState = newLoopState(h.instance)
-	h.dials.isUrgent = h.isFellow
+	h.budget.onFull = h.table.disconnectLargestQueue
 	h.addGauges()
-	h.gate = newGate(self, cfg, h.metrics, h.isRefused)
+	h.gate = newGate(self, cfg, h.metrics, func(now time.Time, p wire.PeerID) bool { return h.refusalOf(now, p) != nil })
+	h.dials = newDials(h.instance)
+	h.dials.isUrgent = h.cfg.isFellow
+	h.pairings = pairings{
+		self: h.ID(), timing: &h.timing, log: h.log,
+		byPeer: make(map[wire.PeerID]*pairing), links: make(map[uint64]*link), lastPromoted: make(map[wire.PeerID]*link),
+	}
+	h.admission = admission{cfg: &h.cfg, log: h.log, started: h.started, gate: h.gate, table: &h.table, links: h.pairings.links}
 	if h.libp2p, err = newLibp2p(cfg, key, addrs, h.gate); err != nil {
 		return nil, err
 	}
-	err = h.reserved.update(cfg.Network.named(), h.allowlist())
+	err = h.reserve()
 	if err == nil {
 		err = h.open()
 	}
@@ -143,9 +134,10 @@ func Listen(cfg Config) (*Host, error) {
 // open sets up everything that connections need, and then listens on the configured addresses.
 func (h *Host) open() error {
 	h.swarm = h.libp2p.Network().(*swarm.Swarm)
+	h.dialer.swarm = h.swarm
 	h.swarm.Notify(&network.NotifyBundle{
-		ConnectedF:    func(_ network.Network, c network.Conn) { h.onConnected(c) },
-		DisconnectedF: func(_ network.Network, c network.Conn) { h.onDisconnected(c) },
+		ConnectedF:    func(_ network.Network, c network.Conn) { h.table.add(c, h.newLink) },
+		DisconnectedF: func(_ network.Network, c network.Conn) { h.table.remove(c) },
 	})
 	// Peers of other networks may open the control lane too: this host sends them a Goodbye with the reason.
 	h.libp2p.SetStreamHandlerMatch(h.protocol(wire.Control), isControl, h.acceptor(wire.Control))
@@ -190,84 +182,11 @@ func isControl(id protocol.ID) bool {
 // acceptor returns the handler for the streams that peers open for a lane.
 func (h *Host) acceptor(lane wire.Lane) network.StreamHandler {
 	return func(s network.Stream) {
-		if l := h.linkOf(s.Conn()); l != nil {
+		if l := h.table.linkOf(s.Conn()); l != nil {
 			l.accept(lane, s)
 			return
 		}
 		s.Reset()
-	}
-}
-
-// linkOf returns a connection's link, or nil if it has ended.
-func (h *Host) linkOf(c network.Conn) *link {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return h.byConn[c]
-}
-
-// onConnected adds a link for a new connection. libp2p calls onConnected and onDisconnected synchronously.
-func (h *Host) onConnected(c network.Conn) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.closed {
-		go c.Close()
-		return
-	}
-	h.lastLinkID++
-	l := h.newLink(h.lastLinkID, c)
-	h.byConn[c] = l
-	if h.runLink != nil {
-		h.runLink(l)
-	}
-}
-
-// onDisconnected removes the link of a closed connection.
-func (h *Host) onDisconnected(c network.Conn) {
-	h.mu.Lock()
-	l := h.byConn[c]
-	delete(h.byConn, c)
-	h.mu.Unlock()
-	if l != nil {
-		l.onClosed()
-	}
-}
-
-// addNeighbour makes a link the one that Send uses for the link's peer. It returns false if the link has ended.
-func (h *Host) addNeighbour(l *link) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	select {
-	case <-l.closing:
-		return false
-	default:
-		l.upSince = time.Now()
-		h.hadNeighbour = true
-		h.neighbours[l.peer] = l
-		h.clocks.clockError.Store(nil) // ClockError and NotAdmitted apply only while there is no neighbour
-		h.refusal.Store(nil)
-		h.lastDialFailure.Store(nil)
-		close(h.neighbourAdded)
-		h.neighbourAdded = make(chan struct{})
-		return true
-	}
-}
-
-// isInUse reports whether a link is the one that Send uses for the link's peer.
-func (h *Host) isInUse(l *link) bool { return h.neighbourLink(l.peer) == l }
-
-// neighbourLink returns the link that Send uses for a peer, or nil.
-func (h *Host) neighbourLink(p wire.PeerID) *link {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return h.neighbours[p]
-}
-
-// removeNeighbour ends the use of a link, unless another link to the peer is in use.
-func (h *Host) removeNeighbour(l *link) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.neighbours[l.peer] == l {
-		delete(h.neighbours, l.peer)
 	}
 }
 
@@ -277,18 +196,18 @@ func (h *Host) removeNeighbour(l *link) {
 func (h *Host) Run(ctx context.Context, handler Handler) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	h.mu.Lock()
-	if h.closed || h.handler != nil {
-		h.mu.Unlock()
+	h.table.mu.Lock()
+	if h.table.closed || h.handler != nil {
+		h.table.mu.Unlock()
 		return errors.New("p2p: Run was called twice, or after Close")
 	}
 	h.handler = handler
 	h.attachHooks(ctx)
-	h.runLink = func(l *link) { h.running.Go(func() { l.run(ctx) }) }
-	for _, l := range h.byConn { // connections that were opened between Listen and Run
-		h.runLink(l)
+	h.table.runLink = func(l *link) { h.running.Go(func() { l.run(ctx) }) }
+	for _, l := range h.table.byConn { // connections that were opened between Listen and Run
+		h.table.runLink(l)
 	}
-	h.mu.Unlock()
+	h.table.mu.Unlock()
 	h.log.Info("host runs", "peer", h.ID(), "network", h.cfg.Network.ID.String(), "chain", h.cfg.Network.Name, "addrs", h.Addrs())
 	h.topic.opened.Store(true)
 	h.running.Go(func() { h.topic.followSubscriptions(ctx) })
@@ -306,12 +225,12 @@ func (h *Host) Run(ctx context.Context, handler Handler) error {
 
 // closeLinks closes all connections, and waits for all of the host's goroutines.
 func (h *Host) closeLinks() {
-	h.mu.Lock()
-	h.closed, h.runLink = true, nil
-	for _, l := range h.byConn {
+	h.table.mu.Lock()
+	h.table.closed, h.table.runLink = true, nil
+	for _, l := range h.table.byConn {
 		l.closeWith(wire.Goodbye{Code: wire.Leaving, Text: "stopping"})
 	}
-	h.mu.Unlock()
+	h.table.mu.Unlock()
 	close(h.done)
 	h.running.Wait()
 }
@@ -320,9 +239,9 @@ func (h *Host) closeLinks() {
 func (h *Host) Close() error {
 	var err error
 	h.closing.Do(func() {
-		h.mu.Lock()
-		h.closed = true
-		h.mu.Unlock()
+		h.table.mu.Lock()
+		h.table.closed = true
+		h.table.mu.Unlock()
 		if h.topic != nil {
 			h.topic.close()
 		}
@@ -356,12 +275,9 @@ func (h *Host) Addrs() []string {
 
 // Neighbours returns the sorted IDs of the neighbours, which are the peers that Send can reach.
 func (h *Host) Neighbours() []wire.PeerID {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	out := make([]wire.PeerID, 0, len(h.neighbours))
-	for p := range h.neighbours {
-		out = append(out, p)
-	}
+	h.table.mu.RLock()
+	defer h.table.mu.RUnlock()
+	out := slices.AppendSeq(make([]wire.PeerID, 0, len(h.table.neighbours)), maps.Keys(h.table.neighbours))
 	slices.Sort(out)
 	return out
 }
@@ -375,7 +291,7 @@ func (h *Host) Send(to wire.PeerID, lane wire.Lane, msg []byte) bool {
 		h.metrics.drop(lane, "size")
 		return false
 	}
-	l := h.neighbourLink(to)
+	l := h.table.neighbourLink(to)
 	if l == nil {
 		h.metrics.drop(lane, "no neighbour")
 		return false
@@ -385,38 +301,18 @@ func (h *Host) Send(to wire.PeerID, lane wire.Lane, msg []byte) bool {
 
 // Queued returns the number of bytes in a neighbour's queue for a lane. It returns 0 if the peer is no neighbour.
 func (h *Host) Queued(to wire.PeerID, lane wire.Lane) int {
-	l := h.neighbourLink(to)
+	l := h.table.neighbourLink(to)
 	if l == nil {
 		return 0
 	}
 	return l.queues[lane].size()
 }
 
-// disconnectLargestQueue disconnects the neighbour with the most bytes in its queues. A peer that sends many requests and
-// does not read the answers must not use up the shared budget. The method does nothing while the link of an earlier call has
-// not ended yet.
-func (h *Host) disconnectLargestQueue() {
-	h.mu.RLock()
-	defer h.mu.RUnlock() // the lock keeps the selected link from ending before disconnecting is set, since its end clears disconnecting
-	var largest *link
-	bytes := 0
-	for _, l := range h.neighbours {
-		n := l.queuedBytes()
-		isTie := largest != nil && n == bytes
-		if n > bytes || isTie && l.peer < largest.peer { // on a tie, select the lower ID
-			largest, bytes = l, n
-		}
-	}
-	if largest != nil && h.disconnecting.CompareAndSwap(nil, largest) {
-		largest.fail(fmt.Errorf("the shared limit of all queues is reached, and this peer's queues hold the most, %d bytes", bytes))
-	}
-}
-
 // Selected reports whether this host has selected a neighbour: this host has dialled the neighbour, or
 // bootstrap or the genesis names it. Other neighbours have dialled this host, and may be identities of one
 // attacker.
 func (h *Host) Selected(p wire.PeerID) bool {
-	l := h.neighbourLink(p)
+	l := h.table.neighbourLink(p)
 	return l != nil && l.selected
 }
 
@@ -424,7 +320,7 @@ func (h *Host) Selected(p wire.PeerID) bool {
 // host does not replace a preferred neighbour by another peer. GossipSub's mesh prefers such neighbours too.
 // Prefer returns true if the neighbour was neither selected nor preferred before.
 func (h *Host) Prefer(p wire.PeerID) (first bool) {
-	l := h.neighbourLink(p)
+	l := h.table.neighbourLink(p)
 	return l != nil && l.delivered.Swap(int64(time.Since(h.started))) == 0 && !l.selected
 }
 
@@ -470,10 +366,4 @@ func (h *Host) refusalOf(now time.Time, p wire.PeerID) *wire.Goodbye {
 		return nil
 	}
 	return &wire.Goodbye{Code: wire.Misbehaved, Text: h.scores.text(now, p)}
-}
-
-func (h *Host) isRefused(now time.Time, p wire.PeerID) bool {
-	h.scoreMu.Lock()
-	defer h.scoreMu.Unlock()
-	return h.scores.refused(now, p)
 }

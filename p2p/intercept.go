@@ -13,7 +13,7 @@ func (h *Host) attachHooks(ctx context.Context) {
 		return
 	}
 	h.hooks.Attach(func(to wire.PeerID, lane wire.Lane, msg []byte) bool {
-		l := h.neighbourLink(to)
+		l := h.table.neighbourLink(to)
 		return l != nil && l.enqueue(lane, msg)
 	}, h.Publish)
 }

@@ -16,18 +16,16 @@ type dialFailure struct {
 
 // noteDialFailure keeps a failure for Isolated. That of a bootstrap peer has priority, since the operator has given its address.
 func (h *Host) noteDialFailure(p peer.ID, err error) {
-	if last := h.lastDialFailure.Load(); last == nil || h.isBootstrap(p) || !h.isBootstrap(last.peer) {
-		h.lastDialFailure.Store(&dialFailure{p, err})
+	if last := h.table.lastDialFailure.Load(); last == nil || h.addrs.isBootstrap(p) || !h.addrs.isBootstrap(last.peer) {
+		h.table.lastDialFailure.Store(&dialFailure{p, err})
 	}
 }
 
 // Isolated returns an error if this host has no neighbours. It has the reason why the last dial has failed, if one has since the host last
 // got a neighbour.
 func (h *Host) Isolated() error {
-	h.mu.RLock()
-	count := len(h.neighbours)
-	h.mu.RUnlock()
-	switch last := h.lastDialFailure.Load(); {
+	count := h.table.count()
+	switch last := h.table.lastDialFailure.Load(); {
 	case count > 0:
 		return nil
 	case last == nil:

@@ -80,8 +80,8 @@ func (h *Host) newLink(id uint64, c network.Conn) *link {
 		disconnected: make(chan struct{}),
 		done:         make(chan struct{}),
 	}
-	l.selected = l.outbound() || h.isBootstrap(l.remote()) || h.cfg.Network.names(l.remote())
-	h.updateAdmitted(l)
+	l.selected = l.outbound() || h.addrs.isBootstrap(l.remote()) || h.cfg.Network.names(l.remote())
+	l.updateAdmitted()
 	if l.selected {
 		l.records.tokens = recordBurst
 	}
@@ -102,7 +102,7 @@ func (l *link) run(ctx context.Context) {
 	close(l.registered)
 	l.wg.Go(func() { l.writeLane(ctx, wire.Control) })
 	l.supervise(ctx)
-	l.host.removeNeighbour(l)
+	l.host.table.removeNeighbour(l)
 	l.host.post(linkDown{l}) // from now on the loop may promote another link to the peer; that link then waits for l.done
 	l.sayGoodbye()
 	cancel()
@@ -111,7 +111,7 @@ func (l *link) run(ctx context.Context) {
 		o.discard()
 	}
 	l.wg.Wait()
-	l.host.disconnecting.CompareAndSwap(l, nil)
+	l.host.table.disconnecting.CompareAndSwap(l, nil)
 	if !l.upSince.IsZero() {
 		l.host.handler.PeerDown(l.peer)
 	}
@@ -200,7 +200,7 @@ func (l *link) start(ctx context.Context, p promotion) {
 	if p.previousDone != nil {
 		<-p.previousDone
 	}
-	if !l.host.addNeighbour(l) {
+	if !l.host.table.addNeighbour(l) {
 		return
 	}
 	l.host.post(neighbourUp{l})

@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
+	"log/slog"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -35,28 +34,7 @@ type (
 		msg  membership.Message
 	}
 	peerDiscovered struct{ membership.Contact } // by MDNS
-
-	// Queries, to which the loop sends the answer.
-	getMembers struct{ answer chan<- []Member }
-	getKnown   struct{ answer chan<- int }
-	getCensus  struct{ answer chan<- Census }
-	getTotals  struct{ answer chan<- Totals }
-	findBlock  struct {
-		height uint64
-		answer chan<- bool
-	}
-	broadcastEvent struct {
-		event  membership.Event
-		answer chan<- *error // the result of Broadcast; a pointer, so that query can return nil if the host does not run
-	}
-	getMember struct {
-		peer   wire.PeerID
-		answer chan<- Member
-	}
-	getDiagnosis struct {
-		peer   wire.PeerID
-		answer chan<- Diagnosis
-	}
+	call           func(now time.Time)          // the loop calls the function: see query
 
 	peerRefused struct { // the peer's score is too low
 		peer    wire.PeerID
@@ -76,24 +54,23 @@ type (
 
 // loopState is owned by the loop.
 type loopState struct {
-	pairs          map[wire.PeerID]*pairing // by peer
-	links          map[uint64]*link         // by link ID
-	lastPromoted   map[wire.PeerID]*link    // the last promoted link to each peer; PeerUp for the next link waits until that link is done
+	pairings       pairings
+	admission      admission
 	dials          *dials
 	members        *membership.Core
 	nextTopicCheck time.Time // when checkTopic is next due
-	admissionState
-
-	nextDescribe time.Time // when the content of the own member record is next determined
+	nextDescribe   time.Time // when the content of the own member record is next determined
 }
 
-func newLoopState(seed uint64) loopState {
-	return loopState{
-		pairs:        make(map[wire.PeerID]*pairing),
-		links:        make(map[uint64]*link),
-		lastPromoted: make(map[wire.PeerID]*link),
-		dials:        newDials(seed),
-	}
+// pairings has the links that the loop knows, and the pairing of each peer, which decides which of its links is used.
+type pairings struct {
+	self   wire.PeerID
+	timing *timing
+	log    *slog.Logger
+
+	byPeer       map[wire.PeerID]*pairing
+	links        map[uint64]*link      // by link ID
+	lastPromoted map[wire.PeerID]*link // the last promoted link to each peer; PeerUp for the next link waits until that link is done
 }
 
 // loop handles events and timers. Its goroutine is the only one that accesses loopState. It
@@ -117,15 +94,17 @@ func (h *Host) loop(ctx context.Context) error {
 		case <-timer.C:
 		}
 		now := time.Now()
-		for _, p := range h.pairs {
+		for _, p := range h.pairings.byPeer {
 			if deadline.Due(p.deadline(), now) {
 				p.tick(now)
 			}
 		}
 		h.checkTopic(now)
-		h.closeRemoved(now)
-		h.checkBehind(now)
-		h.applyAll()
+		h.admission.closeRemoved(now)
+		h.admission.checkBehind(now)
+		for _, p := range h.pairings.byPeer {
+			h.pairings.apply(p)
+		}
 		if err := h.tickMembership(now); err != nil {
 			return err
 		}
@@ -140,10 +119,10 @@ func (h *Host) loop(ctx context.Context) error {
 // deadline returns when the next timer of any core is due.
 func (h *Host) deadline() time.Time {
 	next := deadline.Earliest(h.nextTopicCheck, h.dials.deadline(), h.members.Deadline())
-	for _, p := range h.pairs {
+	for _, p := range h.pairings.byPeer {
 		next = deadline.Earliest(next, p.deadline())
 	}
-	for _, r := range h.removed {
+	for _, r := range h.admission.removed {
 		next = deadline.Earliest(next, r.closeAt)
 	}
 	return next
@@ -157,57 +136,40 @@ func (h *Host) handle(now time.Time, ev any) error {
 	case linkDown:
 		h.linkEnded(now, ev.link)
 	case linkDone:
-		if h.lastPromoted[ev.link.peer] == ev.link {
-			delete(h.lastPromoted, ev.link.peer)
+		if h.pairings.lastPromoted[ev.link.peer] == ev.link {
+			delete(h.pairings.lastPromoted, ev.link.peer)
 		}
 	case helloReceived:
-		if p := h.pairingOf(ev.link); p != nil {
+		if p := h.pairings.pairingOf(ev.link); p != nil {
 			h.onHello(now, p, ev.link, ev.hello)
 		}
 	case beginReceived:
-		if p := h.pairingOf(ev.link); p != nil {
+		if p := h.pairings.pairingOf(ev.link); p != nil {
 			p.onBegin(now, ev.link.id)
 		}
 	case probeReplyReceived:
-		if p := h.pairingOf(ev.link); p != nil {
+		if p := h.pairings.pairingOf(ev.link); p != nil {
 			p.onProbeReply(now, ev.link.id, ev.reply)
 		}
 	case neighbourUp:
-		if h.links[ev.link.id] != nil { // the link may have ended meanwhile
-			h.joinMembership(now, ev.link)
+		if h.pairings.links[ev.link.id] != nil { // the link may have ended meanwhile
+			h.admission.joinMembership(now, ev.link)
 		}
 	case membershipReceived:
 		if d, ok := ev.msg.(*membership.Delta); ok { // the rules may have changed since checkRecords
-			d.Records = h.admittedRecords(d.Records)
+			d.Records = h.cfg.Network.admittedRecords(d.Records)
 		}
 		h.members.Receive(now, ev.link.key(), ev.msg)
 	case peerDiscovered:
 		h.members.Suggest(now, ev.Contact)
-	case getMembers:
-		ev.answer <- h.listMembers(now)
-	case getKnown:
-		ev.answer <- h.members.Known()
-	case getCensus:
-		ev.answer <- h.census()
-	case findBlock:
-		ev.answer <- h.members.FindBlock(now, ev.height)
-	case getTotals:
-		t := Totals{FromView: h.members.Totals()}
-		t.Estimated, t.Known = h.members.Estimate()
-		t.Seen = t.FromView
-		ev.answer <- t
-	case broadcastEvent:
-		err := h.broadcast(now, ev.event)
-		ev.answer <- &err
-	case getDiagnosis:
-		ev.answer <- h.diagnose(now, ev.peer)
-	case getMember:
-		ev.answer <- h.findMember(now, ev.peer)
+	case call:
+		ev(now)
 	case peerRefused:
-		h.closeLinksTo(ev.peer, ev.goodbye)
+		h.pairings.closeLinksTo(ev.peer, ev.goodbye)
 	case ownTagsChanged: // tickMembership follows
 	case rulesChanged:
-		return h.onRulesChanged(now)
+		h.admission.onRulesChanged(now)
+		return h.reserve()
 	case dialDone:
 		h.dialEnded(now, ev.peer, ev.err)
 	case rivalProven:
@@ -222,21 +184,21 @@ func (h *Host) handle(now time.Time, ev any) error {
 // linkBegun adds a link. It closes the link if the peer is refused or not admitted, since this may have changed after the
 // gater's check.
 func (h *Host) linkBegun(now time.Time, l *link) {
-	h.links[l.id] = l
-	h.ensurePairing(l.peer).onConnected(now, l.id)
+	h.pairings.links[l.id] = l
+	h.pairings.ensurePairing(l.peer).onConnected(now, l.id)
 	h.dials.connected(l.remote())
 	if g := h.refusalOf(now, l.peer); g != nil {
 		l.closeWith(*g)
 	}
-	h.updateAdmitted(l)
+	l.updateAdmitted()
 	if !l.admitted.Load() {
-		h.linkUnadmitted(now, l)
+		h.admission.linkUnadmitted(now, l)
 	}
 }
 
 // closeLinksTo closes all connections to a peer with a Goodbye.
-func (h *Host) closeLinksTo(p wire.PeerID, g wire.Goodbye) {
-	for _, l := range h.links {
+func (ps *pairings) closeLinksTo(p wire.PeerID, g wire.Goodbye) {
+	for _, l := range ps.links {
 		if l.peer == p {
 			l.closeWith(g)
 		}
@@ -245,19 +207,19 @@ func (h *Host) closeLinksTo(p wire.PeerID, g wire.Goodbye) {
 
 // pairingOf returns the pairing of a link's peer. It returns nil if the link has ended, since the loop
 // ignores further events of such a link.
-func (h *Host) pairingOf(l *link) *pairing {
-	if h.links[l.id] == nil {
+func (ps *pairings) pairingOf(l *link) *pairing {
+	if ps.links[l.id] == nil {
 		return nil
 	}
-	return h.pairs[l.peer]
+	return ps.byPeer[l.peer]
 }
 
 // ensurePairing returns the pairing of a peer, and creates it if there is none.
-func (h *Host) ensurePairing(p wire.PeerID) *pairing {
-	pair := h.pairs[p]
+func (ps *pairings) ensurePairing(p wire.PeerID) *pairing {
+	pair := ps.byPeer[p]
 	if pair == nil {
-		pair = &pairing{chooser: h.ID() < p, timing: h.timing}
-		h.pairs[p] = pair
+		pair = &pairing{chooser: ps.self < p, timing: *ps.timing}
+		ps.byPeer[p] = pair
 	}
 	return pair
 }
@@ -276,10 +238,10 @@ const deliveredFor = 10 * time.Minute
 // does not protect the others. replaceNeighbour returns false if there is no neighbour to replace.
 func (h *Host) replaceNeighbour(now time.Time, l *link) bool {
 	var victim *link
-	for _, m := range h.neighbourLinks() {
+	for _, m := range h.table.neighbourLinks() {
 		hasDelivered := m.preferred() && now.Sub(h.started)-time.Duration(m.delivered.Load()) < deliveredFor
 		inGracePeriod := !l.selected && now.Sub(m.upSince) < idleGrace
-		if m.selected || hasDelivered || inGracePeriod || h.isFellow(m.remote()) { // it may have become an orderer since it connected
+		if m.selected || hasDelivered || inGracePeriod || h.cfg.isFellow(m.remote()) { // it may have become an orderer since it connected
 			continue
 		}
 		// Select the newest neighbour, or among equally new ones the one with the lowest ID.
@@ -296,13 +258,13 @@ func (h *Host) replaceNeighbour(now time.Time, l *link) bool {
 
 // onHello handles a Hello that has passed all checks. If there is no place for another neighbour, it closes the link.
 func (h *Host) onHello(now time.Time, pair *pairing, l *link, hello wire.Hello) {
-	if h.hasClosingBlock(l, hello) {
-		l.closeWith(h.notAdmitted(l))
+	if h.admission.hasClosingBlock(l, hello) {
+		l.closeWith(h.admission.notAdmitted(l))
 		return
 	}
 	if pair.used == nil {
 		used := 0
-		for _, p := range h.pairs {
+		for _, p := range h.pairings.byPeer {
 			if p.used != nil {
 				used++
 			}
@@ -311,7 +273,7 @@ func (h *Host) onHello(now time.Time, pair *pairing, l *link, hello wire.Hello) 
 		if !l.outbound() && !l.selected { // a quarter of the places is reserved for peers that this host has selected
 			limit -= limit / 4
 		}
-		if used >= limit && !h.replaceNeighbour(now, l) && !h.isFellow(l.remote()) {
+		if used >= limit && !h.replaceNeighbour(now, l) && !h.cfg.isFellow(l.remote()) {
 			l.closeWith(wire.Goodbye{Code: wire.Full, Text: fmt.Sprintf("there is no free place: %d neighbours", used)})
 			return
 		}
@@ -321,9 +283,9 @@ func (h *Host) onHello(now time.Time, pair *pairing, l *link, hello wire.Hello) 
 
 // linkEnded removes a link that is about to end, and logs the cause.
 func (h *Host) linkEnded(now time.Time, l *link) {
-	delete(h.links, l.id)
-	h.leaveMembership(now, l)
-	pair := h.ensurePairing(l.peer)
+	delete(h.pairings.links, l.id)
+	h.admission.leaveMembership(now, l)
+	pair := h.pairings.ensurePairing(l.peer)
 	pair.onDisconnected(now, l.id)
 	cause, helloReceived := l.end()
 	switch {
@@ -334,8 +296,8 @@ func (h *Host) linkEnded(now time.Time, l *link) {
 		h.noteGateRefusal(l, cause)
 	}
 	if pair.empty() {
-		h.apply(pair)
-		delete(h.pairs, l.peer)
+		h.pairings.apply(pair)
+		delete(h.pairings.byPeer, l.peer)
 		lifetime := time.Duration(0)
 		if !l.upSince.IsZero() {
 			lifetime = now.Sub(l.upSince)
@@ -374,19 +336,13 @@ func (h *Host) checkTopic(now time.Time) {
 	}
 	h.nextTopicCheck = now.Add(topicCheckEvery)
 	h.checkClocks(now)
-	for _, l := range h.neighbourLinks() {
+	for _, l := range h.table.neighbourLinks() {
 		if l.admitted.Load() && now.Sub(l.upSince) > topicGrace && !h.topic.tracer.reaches(l.remote()) {
 			h.metrics.pubsub.WithLabelValues("neighbour not reached").Inc()
 			h.log.Warn("GossipSub does not reach a neighbour: connecting anew", "peer", l.peer)
 			l.fail(errors.New("GossipSub does not reach the peer"))
 		}
 	}
-}
-
-func (h *Host) neighbourLinks() []*link {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return slices.Collect(maps.Values(h.neighbours))
 }
 
 // causeText describes why a link has ended. A nil error means that this host has closed the link.
@@ -397,29 +353,22 @@ func causeText(err error) string {
 	return err.Error()
 }
 
-// applyAll carries out the effects of all pairings.
-func (h *Host) applyAll() {
-	for _, pair := range h.pairs {
-		h.apply(pair)
-	}
-}
-
 // apply carries out a pairing's effects.
-func (h *Host) apply(pair *pairing) {
+func (ps *pairings) apply(pair *pairing) {
 	for _, e := range pair.effects() {
 		switch e := e.(type) {
 		case promote:
-			if l := h.links[e.link]; l != nil {
-				h.promote(l, e.sendBegin)
+			if l := ps.links[e.link]; l != nil {
+				ps.promote(l, e.sendBegin)
 			}
 		case probe:
-			if l := h.links[e.link]; l != nil {
+			if l := ps.links[e.link]; l != nil {
 				l.sendControl(wire.Probe{Rival: e.rival})
 			}
 		case closeLink:
-			if l := h.links[e.link]; l != nil {
+			if l := ps.links[e.link]; l != nil {
 				if e.goodbye.Code == wire.SameIdentity {
-					h.log.Warn("two nodes run with one identity: the younger is told to stop", "peer", l.peer, "addr", l.conn.RemoteMultiaddr().String())
+					ps.log.Warn("two nodes run with one identity: the younger is told to stop", "peer", l.peer, "addr", l.conn.RemoteMultiaddr().String())
 				}
 				l.closeWith(e.goodbye)
 			}
@@ -428,11 +377,11 @@ func (h *Host) apply(pair *pairing) {
 }
 
 // promote puts a link into use, once the previous link to the same peer is done.
-func (h *Host) promote(l *link, sendBegin bool) {
+func (ps *pairings) promote(l *link, sendBegin bool) {
 	p := promotion{sendBegin: sendBegin}
-	if previous := h.lastPromoted[l.peer]; previous != nil {
+	if previous := ps.lastPromoted[l.peer]; previous != nil {
 		p.previousDone = previous.done
 	}
-	h.lastPromoted[l.peer] = l
+	ps.lastPromoted[l.peer] = l
 	l.promoted <- p // does not block: the channel has a buffer, and a link is promoted only once
 }

@@ -37,7 +37,7 @@ type finder struct{ *Host }
 // HandlePeerFound implements mdns.Notifee. It passes the peer to the loop.
 func (f finder) HandlePeerFound(info peer.AddrInfo) {
 	key, err := keyOf(info.ID)
-	if err == nil && info.ID != f.libp2p.ID() && f.mayDial(key) {
+	if err == nil && info.ID != f.libp2p.ID() && f.admission.mayDial(key) {
 		f.log.Debug("mdns found a peer", "peer", info.ID.String())
 		f.post(peerDiscovered{membership.Contact{Key: key, Addrs: addrTexts(info.Addrs)}})
 	}

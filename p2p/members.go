@@ -63,21 +63,42 @@ func (m Member) Silent(now time.Time) time.Duration {
 // Members returns the membership table, this host included, sorted by key. It is empty
 // unless the host runs.
 func (h *Host) Members() []Member {
-	return query(h, func(answer chan<- []Member) any { return getMembers{answer} })
+	return query(h, func(now time.Time) (out []Member) {
+		for _, m := range h.members.Members() {
+			out = append(out, h.describeMember(now, m))
+		}
+		return out
+	})
 }
 
 // maxPeerID is the maximum length of a peer ID that is decoded, since decoding takes quadratic time. Peer IDs of
 // Ed25519 keys have 52 characters.
 const maxPeerID = 64
 
+// queryMember is like query, for a question about a peer. It returns the zero value if the peer is not in the membership table.
+func queryMember[T any](h *Host, p wire.PeerID, ask func(now time.Time, m membership.Member) T) (none T) {
+	if len(p) > maxPeerID {
+		return none
+	}
+	id, err := peer.Decode(string(p))
+	if err != nil {
+		return none
+	}
+	key, err := keyOf(id)
+	if err != nil {
+		return none
+	}
+	return query(h, func(now time.Time) T {
+		if m, found := h.members.Member(key); found {
+			return ask(now, m)
+		}
+		return none
+	})
+}
+
 // Member returns a peer's row of the membership table. It returns the zero value if the peer is not in the table, or
 // if the host does not run.
-func (h *Host) Member(p wire.PeerID) Member {
-	if len(p) > maxPeerID {
-		return Member{}
-	}
-	return query(h, func(answer chan<- Member) any { return getMember{p, answer} })
-}
+func (h *Host) Member(p wire.PeerID) Member { return queryMember(h, p, h.describeMember) }
 
 // Diagnosis explains a member's state.
 type Diagnosis struct {
@@ -103,17 +124,24 @@ type Judgement struct {
 // Diagnose explains a peer's state. In the result, Known is false if the peer is not in the membership table, or if
 // the host does not run.
 func (h *Host) Diagnose(p wire.PeerID) Diagnosis {
-	if len(p) > maxPeerID {
-		return Diagnosis{}
-	}
-	return query(h, func(answer chan<- Diagnosis) any { return getDiagnosis{p, answer} })
+	return queryMember(h, p, func(now time.Time, m membership.Member) Diagnosis {
+		d, _ := h.members.Diagnose(now, m.Owner)
+		out := Diagnosis{
+			Member: h.describeMember(now, m), Known: true, Interval: d.Interval, Now: judgementView(d.Now),
+			Accusers: d.Accusers, Voters: d.Voters, Equivocated: d.Equivocated,
+		}
+		for _, j := range d.History {
+			out.History = append(out.History, judgementView(j))
+		}
+		return out
+	})
 }
 
 // FindBlock connects this host to members that have the block at a height, if no neighbour has it. The connections last until FindBlock
 // is called for a block that these members do not have. Height zero means that no block is needed. FindBlock returns false if no live
 // member has the block.
 func (h *Host) FindBlock(height uint64) (found bool) {
-	return query(h, func(answer chan<- bool) any { return findBlock{height, answer} })
+	return query(h, func(now time.Time) bool { return h.members.FindBlock(now, height) })
 }
 
 // Event is a message that a member has broadcast to all others.
@@ -129,8 +157,17 @@ var ErrNotRunning = errors.New("the node is not running")
 // Broadcast sends an event to all members. See membership.Event.Check for the limits of an event. Errors may match
 // membership.ErrTooManyEvents, ErrNoNeighbours or ErrNotRunning.
 func (h *Host) Broadcast(name string, payload []byte) error {
-	answer := query(h, func(answer chan<- *error) any {
-		return broadcastEvent{membership.Event{Name: name, Payload: payload}, answer}
+	e := membership.Event{Name: name, Payload: payload}
+	answer := query(h, func(now time.Time) *error { // a pointer, so that nil means that the host does not run
+		err := e.Check()
+		switch {
+		case err != nil:
+		case len(h.members.Neighbours()) == 0:
+			err = fmt.Errorf("event %q was not sent: %w, and events are not stored; see peer members", e.Name, ErrNoNeighbours)
+		default:
+			err = h.members.Broadcast(now, e)
+		}
+		return &err
 	})
 	if answer == nil {
 		return ErrNotRunning
@@ -141,80 +178,22 @@ func (h *Host) Broadcast(name string, payload []byte) error {
 // ErrNoNeighbours is matched by Broadcast's error if the host has no neighbour to which it could send the event.
 var ErrNoNeighbours = errors.New("this peer has no neighbours")
 
-func (h *Host) broadcast(now time.Time, e membership.Event) error {
-	if err := e.Check(); err != nil {
-		return err
-	}
-	if len(h.members.Neighbours()) == 0 {
-		return fmt.Errorf("event %q was not sent: %w, and events are not stored; see peer members", e.Name, ErrNoNeighbours)
-	}
-	return h.members.Broadcast(now, e)
-}
-
-// query sends an event to the loop and waits for the answer. newEvent returns the event, which contains the
-// channel for the answer. query returns the zero value unless the host runs.
-func query[T any](h *Host, newEvent func(answer chan<- T) any) (none T) {
-	h.mu.RLock()
+// query calls a function in the loop, and waits for its result. It returns the zero value unless the host runs.
+func query[T any](h *Host, ask func(now time.Time) T) (none T) {
+	h.table.mu.RLock()
 	running := h.handler != nil
-	h.mu.RUnlock()
+	h.table.mu.RUnlock()
 	if !running {
 		return none
 	}
 	answer := make(chan T, 1)
-	h.post(newEvent(answer))
+	h.post(call(func(now time.Time) { answer <- ask(now) }))
 	select {
 	case a := <-answer:
 		return a
 	case <-h.done:
 		return none
 	}
-}
-
-// findMember returns a peer's row of the membership table, or the zero value if the peer is not in the table.
-func (h *Host) findMember(now time.Time, p wire.PeerID) Member {
-	id, err := peer.Decode(string(p))
-	if err != nil {
-		return Member{}
-	}
-	key, err := keyOf(id)
-	if err != nil {
-		return Member{}
-	}
-	m, ok := h.members.Member(key)
-	if !ok {
-		return Member{}
-	}
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return h.describeMember(now, m)
-}
-
-func (h *Host) listMembers(now time.Time) []Member {
-	var out []Member
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	for _, m := range h.members.Members() {
-		out = append(out, h.describeMember(now, m))
-	}
-	return out
-}
-
-func (h *Host) diagnose(now time.Time, p wire.PeerID) Diagnosis {
-	member := h.findMember(now, p)
-	if member.Peer == "" {
-		return Diagnosis{}
-	}
-	id, _ := peer.Decode(string(p)) // findMember has checked both errors
-	key, _ := keyOf(id)
-	d, _ := h.members.Diagnose(now, key)
-	out := Diagnosis{
-		Member: member, Known: true, Interval: d.Interval, Now: judgementView(d.Now),
-		Accusers: d.Accusers, Voters: d.Voters, Equivocated: d.Equivocated,
-	}
-	for _, j := range d.History {
-		out.History = append(out.History, judgementView(j))
-	}
-	return out
 }
 
 // judgementView converts the public keys in a judgement to peer IDs.
@@ -226,8 +205,7 @@ func judgementView(j membership.Judgement) Judgement {
 	return out
 }
 
-// describeMember converts a row of the membership table, and adds information from the link if the member is a
-// neighbour. The caller must hold mu.
+// describeMember converts a row of the membership table, and adds information from the link if the member is a neighbour.
 func (h *Host) describeMember(now time.Time, m membership.Member) Member {
 	out := Member{
 		Peer: PeerIDFromKey(m.Owner), State: m.State.String(), Neighbour: m.Linked && m.Owner != h.cfg.Key.Public(),
@@ -244,7 +222,7 @@ func (h *Host) describeMember(now time.Time, m membership.Member) Member {
 		out.Height, out.Base = h.cfg.Status()
 		out.Protocol = h.versionHigh
 	}
-	if l := h.neighbours[out.Peer]; l != nil {
+	if l := h.table.neighbourLink(out.Peer); l != nil {
 		out.Height = max(out.Height, l.peerHello().Tip) // the record may be some seconds old
 		out.ClockOffset, out.Selected, out.Protocol = l.clockOffsetAt(now).estimate(), l.selected, l.peerHello().VersionHigh
 	}
@@ -270,7 +248,7 @@ func (h *Host) startMembership(now time.Time) error {
 		MaxMembers:   h.cfg.MaxMembers,
 		Active:       h.cfg.Neighbours,
 		FullMeshMax:  2 * h.cfg.Neighbours,
-		MayDial:      h.mayDial,
+		MayDial:      h.admission.mayDial,
 		Drain:        true,
 	}
 	for _, info := range h.addrs.bootstrap {
@@ -283,6 +261,7 @@ func (h *Host) startMembership(now time.Time) error {
 	var seed [32]byte
 	rand.Read(seed[:]) // crypto/rand guarantees that Read never fails
 	h.members = membership.New(now, cfg, seed)
+	h.admission.members = h.members
 	return nil
 }
 
@@ -323,7 +302,7 @@ func (h *Host) tickMembership(now time.Time) error {
 		h.nextDescribe = now.Add(describeEvery)
 		h.members.Update(now, h.info())
 	}
-	if err := h.publishTags(now); err != nil {
+	if err := h.tags.publish(now, h.members); err != nil {
 		return err
 	}
 	if d := h.members.Deadline(); !d.IsZero() && !now.Before(d) {
@@ -337,14 +316,14 @@ func (h *Host) applyMembership(now time.Time) error {
 	for _, e := range h.members.Effects() {
 		switch e := e.(type) {
 		case membership.Send:
-			l := h.neighbourLink(PeerIDFromKey(e.To))
+			l := h.table.neighbourLink(PeerIDFromKey(e.To))
 			if l != nil {
 				l.sendMembership(e.Message)
 			}
 		case membership.Connect:
 			h.connect(e.Contact)
 		case membership.Drain:
-			h.drain(e.Key)
+			h.table.drain(PeerIDFromKey(e.Key), h.handler)
 		case membership.Release:
 			h.release(e.Key)
 		case membership.Equivocation:
@@ -379,18 +358,8 @@ func (h *Host) connect(c membership.Contact) {
 			info.Addrs = append(info.Addrs, m)
 		}
 	}
-	linked := h.pairs[wire.PeerID(id.String())] != nil
+	linked := h.pairings.byPeer[wire.PeerID(id.String())] != nil
 	h.dials.add(info, linked)
-}
-
-// drain tells the handler that release will close the connection to a neighbour.
-func (h *Host) drain(k block.PublicKey) {
-	h.mu.RLock()
-	defer h.mu.RUnlock() // a link waits for its goroutines only after it has been removed
-	l := h.neighbours[PeerIDFromKey(k)]
-	if handler, ok := h.handler.(LeavingHandler); ok && l != nil && l.outbound() {
-		l.wg.Go(func() { handler.PeerLeaving(l.peer) })
-	}
 }
 
 // release stops dialling a peer, and closes the connections to the peer that this host has dialled. It does
@@ -401,7 +370,7 @@ func (h *Host) release(k block.PublicKey) {
 	if err == nil {
 		h.dials.remove(id)
 	}
-	for _, l := range h.links {
+	for _, l := range h.pairings.links {
 		if l.peer == p && l.outbound() {
 			l.closeWith(wire.Goodbye{Code: wire.Surplus, Text: "no longer selected as a neighbour"})
 		}
@@ -414,7 +383,7 @@ func (h *Host) release(k block.PublicKey) {
 // forgetAddrs removes a peer from libp2p's peerstore, which would otherwise store the peer permanently. It
 // does nothing while the peer is connected or has to be dialled.
 func (h *Host) forgetAddrs(id peer.ID) {
-	if h.pairs[wire.PeerID(id.String())] == nil && h.dials.find(id) == nil {
+	if h.pairings.byPeer[wire.PeerID(id.String())] == nil && h.dials.find(id) == nil {
 		h.libp2p.Peerstore().ClearAddrs(id)
 		h.libp2p.Peerstore().RemovePeer(id)
 	}
@@ -427,8 +396,8 @@ func (h *Host) reportDialFailure(now time.Time, id peer.ID) {
 	}
 }
 
-func (h *Host) isBootstrap(id peer.ID) bool {
-	return slices.ContainsFunc(h.addrs.bootstrap, func(i peer.AddrInfo) bool { return i.ID == id })
+func (a addresses) isBootstrap(id peer.ID) bool {
+	return slices.ContainsFunc(a.bootstrap, func(i peer.AddrInfo) bool { return i.ID == id })
 }
 
 // IncarnationFile is the name of the file in Config.Dir that contains the incarnation.

@@ -208,7 +208,7 @@ func TestForgedRecordsAreRefused(t *testing.T) {
 		{"another's", sign(2, func(r *membership.Record) { r.Owner = testKey(1).Public() }), "wrong signature"},
 	} {
 		for _, list := range [][]*membership.Record{{test.record}, {sign(2, nil), test.record, sign(1, nil)}} {
-			_, err := h.checkRecords(list)
+			_, err := h.cfg.Network.checkRecords(list)
 			if (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
 				t.Errorf("%s, in a list of %d: error %v, want %q", test.name, len(list), err, test.want)
 			}
@@ -232,7 +232,7 @@ func TestRecordsOfMembersThatBlocksCanChange(t *testing.T) {
 		r.Signature = testKey(i).Sign("grapevine member record 1\x00", amendable.ID(), r.Content())
 		list = append(list, r)
 	}
-	if got, err := h.checkRecords(list); err != nil || len(got) != 3 {
+	if got, err := h.cfg.Network.checkRecords(list); err != nil || len(got) != 3 {
 		t.Errorf("%d of 4 records are accepted, %v: want those of the 3 that are admitted", len(got), err)
 	}
 }
@@ -280,13 +280,13 @@ func TestRecordsOfOthersAreNotVerified(t *testing.T) {
 	withStranger(t, func(t *testing.T, a *node, s *stranger) {
 		s.greet()
 		forged := membership.Encode(&membership.Delta{Records: []*membership.Record{{Owner: testKey(3).Public(), Version: 1}}})
-		l := a.neighbourLinks()[0]
-		a.removeNeighbour(l)
+		l := a.table.neighbourLinks()[0]
+		a.table.removeNeighbour(l)
 		a.onMembership(l, forged)
 		if strings.Contains(a.logs.String(), "forged") {
 			t.Error("a record was verified that the view would not have taken")
 		}
-		a.addNeighbour(l)
+		a.table.addNeighbour(l)
 		a.onMembership(l, forged)
 		a.logs.awaitLine(t, "peer penalized", "forged")
 	})
@@ -298,7 +298,7 @@ func TestRequestsAtTheEndDoNotBlock(t *testing.T) {
 		a := listen(t, 1, p.at(1)).start()
 		time.Sleep(time.Second)
 		a.running.Go(func() {
-			eventually(t, "the end", func() bool { a.mu.RLock(); defer a.mu.RUnlock(); return a.closed })
+			eventually(t, "the end", func() bool { a.table.mu.RLock(); defer a.table.mu.RUnlock(); return a.table.closed })
 			if a.Members() != nil {
 				t.Error("it knows members")
 			}

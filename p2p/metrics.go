@@ -94,19 +94,15 @@ func (m *metrics) denied(reason string) { m.gated.WithLabelValues(reason).Inc() 
 
 func (h *Host) addGauges() {
 	h.metrics.gauge("neighbours", "Number of neighbours.", nil, func() float64 {
-		h.mu.RLock()
-		defer h.mu.RUnlock()
-		return float64(len(h.neighbours))
+		return float64(h.table.count())
 	})
 	h.metrics.gauge("mesh_peers", "Peers in GossipSub's mesh for transactions.", nil, func() float64 {
 		return float64(h.topic.tracer.meshSize())
 	})
 	for lane := range wire.NumLanes {
 		h.metrics.gauge("queue_bytes", "Bytes in the outgoing queues.", prometheus.Labels{"lane": lane.String()}, func() float64 {
-			h.mu.RLock()
-			defer h.mu.RUnlock()
 			sum := 0
-			for _, l := range h.neighbours {
+			for _, l := range h.table.neighbourLinks() {
 				sum += l.queues[lane].size()
 			}
 			return float64(sum)

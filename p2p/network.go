@@ -62,9 +62,9 @@ func (n Network) names(p peer.ID) bool {
 }
 
 // isFellow reports whether this host and a peer are both orderers. Orderers vote over direct connections.
-func (h *Host) isFellow(p peer.ID) bool {
-	r := h.cfg.Network.rules()
-	if !r.IsOrderer(h.cfg.Key.Public()) {
+func (c *Config) isFellow(p peer.ID) bool {
+	r := c.Network.rules()
+	if !r.IsOrderer(c.Key.Public()) {
 		return false
 	}
 	key, err := keyOf(p)
@@ -82,8 +82,9 @@ func (n Network) validate() error {
 // members that are no longer admitted, and disconnects them a few seconds later.
 func (h *Host) RulesChanged() { h.post(rulesChanged{}) }
 
-func (h *Host) allowlist() *rcmgr.Allowlist {
-	return rcmgr.GetAllowlist(h.libp2p.Network().ResourceManager())
+// reserve reserves connections for the peers that the network's rules name.
+func (h *Host) reserve() error {
+	return h.reserved.update(h.cfg.Network.named(), rcmgr.GetAllowlist(h.libp2p.Network().ResourceManager()))
 }
 
 // reservation has the peers that the network's rules name. The resource manager's allow list contains them at any

@@ -54,8 +54,10 @@ func (l *link) path(now time.Time) wire.Path {
 }
 
 // Path returns the transport statistics of the connection to a neighbour, or the zero value for any other peer.
-func (h *Host) Path(p wire.PeerID) wire.Path {
-	l := h.neighbourLink(p)
+func (h *Host) Path(p wire.PeerID) wire.Path { return h.table.path(p) }
+
+func (t *linkTable) path(p wire.PeerID) wire.Path {
+	l := t.neighbourLink(p)
 	if l == nil {
 		return wire.Path{}
 	}

@@ -61,9 +61,9 @@ func TestPathFollowsItsDelay(t *testing.T) {
 		}
 		way.Store(int64(100 * time.Millisecond))
 		time.Sleep(wire.KeepaliveEvery + wire.MinRTTWindow + wire.SilentKeepaliveEvery)
-		a.mu.RLock()
-		trips := &a.neighbours[b].roundTrips
-		a.mu.RUnlock()
+		a.table.mu.RLock()
+		trips := &a.table.neighbours[b].roundTrips
+		a.table.mu.RUnlock()
 		trips.mu.Lock()
 		least := trips.min.Min()
 		trips.mu.Unlock()

@@ -93,7 +93,7 @@ func joinTopic(h *Host) (*topic, error) {
 		pubsub.WithRawTracer(t.tracer),
 		pubsub.WithPeerScore(&pubsub.PeerScoreParams{
 			SkipAtomicValidation: true, // allows omitted parameters, which disable parts of the score
-			AppSpecificScore:     h.gossipScore, AppSpecificWeight: 1,
+			AppSpecificScore:     h.table.gossipScore, AppSpecificWeight: 1,
 			DecayInterval: time.Second, DecayToZero: 0.01,
 		}, &pubsub.PeerScoreThresholds{SkipAtomicValidation: true, GossipThreshold: -10, PublishThreshold: -10, GraylistThreshold: -10}),
 	)
@@ -151,10 +151,10 @@ const unadmittedScore = -100
 // of the mesh. Peers that are not preferred have a negative score if there are enough preferred neighbours.
 // Otherwise an attacker could fill the mesh with identities that forward nothing (with 40 of them, half of
 // the transactions took 23 s).
-func (h *Host) gossipScore(p peer.ID) float64 {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	l := h.neighbours[wire.PeerID(p.String())]
+func (t *linkTable) gossipScore(p peer.ID) float64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	l := t.neighbours[wire.PeerID(p.String())]
 	switch {
 	case l != nil && !l.admitted.Load():
 		return unadmittedScore
@@ -162,7 +162,7 @@ func (h *Host) gossipScore(p peer.ID) float64 {
 		return 0
 	}
 	preferred := 0
-	for _, m := range h.neighbours {
+	for _, m := range t.neighbours {
 		if m.preferred() {
 			preferred++
 		}

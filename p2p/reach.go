@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	ma "github.com/multiformats/go-multiaddr"
 )
 
@@ -64,11 +65,17 @@ const (
 	lookupPatience = time.Second
 )
 
+// dialer opens connections. Any goroutine may use it.
+type dialer struct {
+	swarm  *swarm.Swarm
+	lookup func(ctx context.Context, family, name string) ([]netip.Addr, error) // resolves DNS names; tests replace it
+}
+
 // reach connects to a peer by any of its addresses. If the look-ups of its names are slow, it dials its IP addresses meanwhile.
-func (h *Host) reach(ctx context.Context, info peer.AddrInfo) error {
+func (d *dialer) reach(ctx context.Context, info peer.AddrInfo) error {
 	literal := slices.DeleteFunc(slices.Clone(info.Addrs), func(a ma.Multiaddr) bool { return nameOf(a) != dnsName{} })
 	if len(literal) == len(info.Addrs) {
-		return h.dialAddrs(ctx, info.ID, literal)
+		return d.dialAddrs(ctx, info.ID, literal)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -77,12 +84,12 @@ func (h *Host) reach(ctx context.Context, info peer.AddrInfo) error {
 	resolved := make(chan struct{})
 	go func() {
 		defer close(resolved)
-		addrs, resolveErr = h.resolve(ctx, info.Addrs)
+		addrs, resolveErr = d.resolve(ctx, info.Addrs)
 	}()
 	select {
 	case <-resolved:
 	case <-time.After(lookupPatience):
-		if len(literal) > 0 && h.dialAddrs(ctx, info.ID, literal) == nil {
+		if len(literal) > 0 && d.dialAddrs(ctx, info.ID, literal) == nil {
 			cancel()
 			<-resolved
 			return nil
@@ -92,7 +99,7 @@ func (h *Host) reach(ctx context.Context, info peer.AddrInfo) error {
 	if len(addrs) == 0 && resolveErr != nil {
 		return resolveErr
 	}
-	err := h.dialAddrs(ctx, info.ID, addrs)
+	err := d.dialAddrs(ctx, info.ID, addrs)
 	if err != nil && resolveErr != nil {
 		err = fmt.Errorf("%w; %w", resolveErr, err)
 	}
@@ -114,7 +121,7 @@ func nameOf(a ma.Multiaddr) dnsName {
 
 // resolve resolves the DNS names in addresses, all at the same time. It omits names that cannot be resolved, and returns an error that lists
 // these names with the causes. libp2p could resolve the names too, but its errors do not contain the causes.
-func (h *Host) resolve(ctx context.Context, addrs []ma.Multiaddr) (out []ma.Multiaddr, err error) {
+func (d *dialer) resolve(ctx context.Context, addrs []ma.Multiaddr) (out []ma.Multiaddr, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	names := make([]dnsName, len(addrs))
@@ -126,7 +133,7 @@ func (h *Host) resolve(ctx context.Context, addrs []ma.Multiaddr) (out []ma.Mult
 			continue
 		}
 		lookups.Go(func() {
-			if ips[i], errs[i] = h.lookup(ctx, n.family, n.name); errs[i] != nil {
+			if ips[i], errs[i] = d.lookup(ctx, n.family, n.name); errs[i] != nil {
 				errs[i] = fmt.Errorf("the name %s cannot be resolved: %w", n.name, errs[i])
 			}
 		})

@@ -77,7 +77,7 @@ func TestUnresolvedNameIsReported(t *testing.T) {
 		c.Bootstrap = []string{strings.Replace(at, "/ip4/127.0.0.1", "/dns4/peer-0.example", 1) + "/p2p/" + string(b.ID())}
 	})
 	asked := 0
-	a.lookup = func(_ context.Context, family, name string) ([]netip.Addr, error) {
+	a.dialer.lookup = func(_ context.Context, family, name string) ([]netip.Addr, error) {
 		if asked++; asked == 1 || family != "ip4" || name != "peer-0.example" {
 			return nil, errors.New("no such host")
 		}
@@ -114,7 +114,7 @@ func TestSilentNameServers(t *testing.T) {
 						c.Bootstrap = append(c.Bootstrap, at)
 					}
 				}))
-				a.lookup = func(ctx context.Context, _, name string) ([]netip.Addr, error) {
+				a.dialer.lookup = func(ctx context.Context, _, name string) ([]netip.Addr, error) {
 					select {
 					case <-ctx.Done():
 						return nil, ctx.Err()

@@ -13,7 +13,7 @@ import (
 // onMembership decodes and checks a membership message, and passes it to the loop. It runs in the goroutine that reads the
 // link's control lane.
 func (h *Host) onMembership(l *link, raw []byte) {
-	if !h.isInUse(l) {
+	if !h.table.isInUse(l) {
 		return
 	}
 	m, err := membership.Decode(raw)
@@ -25,13 +25,13 @@ func (h *Host) onMembership(l *link, raw []byte) {
 		if len(d.Records) > 0 && !l.records.take(time.Now(), len(d.Records)) {
 			return
 		}
-		if d.Records, err = h.checkRecords(d.Records); err != nil {
+		if d.Records, err = h.cfg.Network.checkRecords(d.Records); err != nil {
 			h.Charge(l.peer, Forged, err.Error())
 			return
 		}
 	}
 	if t, ok := m.(*membership.Tags); ok && len(t.Sets) > 0 {
-		if t.Sets, err = h.checkTagSets(l, t.Sets); err != nil {
+		if t.Sets, err = l.checkTagSets(t.Sets); err != nil {
 			h.Charge(l.peer, Forged, err.Error())
 			return
 		}
@@ -69,19 +69,19 @@ func (c *recordBudget) take(now time.Time, records int) bool {
 // checkRecords verifies the signatures of records, and returns the records of admitted peers. It returns an error if no honest
 // peer would send the records. An honest peer may send the record of a peer that is not admitted: the sender's ledger may have
 // another height than this host's ledger.
-func (h *Host) checkRecords(list []*membership.Record) ([]*membership.Record, error) {
-	invalid := sig.VerifyAll(block.DomainRecord, h.cfg.Network.ID, len(list), func(i int) (block.PublicKey, []byte, block.Signature) {
+func (n Network) checkRecords(list []*membership.Record) ([]*membership.Record, error) {
+	invalid := sig.VerifyAll(block.DomainRecord, n.ID, len(list), func(i int) (block.PublicKey, []byte, block.Signature) {
 		return list[i].Owner, list[i].Content(), list[i].Signature
 	})
 	if len(invalid) > 0 {
 		return nil, fmt.Errorf("member record of %s: wrong signature", PeerIDFromKey(list[invalid[0]].Owner))
 	}
-	return h.admittedRecords(list), nil
+	return n.admittedRecords(list), nil
 }
 
 // admittedRecords returns the records of the peers that the network's rules admit.
-func (h *Host) admittedRecords(list []*membership.Record) []*membership.Record {
-	rules := h.cfg.Network.rules()
+func (n Network) admittedRecords(list []*membership.Record) []*membership.Record {
+	rules := n.rules()
 	isRefused := func(r *membership.Record) bool { return !rules.Admits(r.Owner) }
 	if !slices.ContainsFunc(list, isRefused) {
 		return list

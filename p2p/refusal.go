@@ -36,13 +36,13 @@ func (h *Host) noteGateRefusal(l *link, cause error) {
 	isGated := errors.As(cause, &connErr) && connErr.Remote && connErr.ErrorCode == network.ConnGated
 	if isGated || !h.cfg.Network.rules().Admits(h.cfg.Key.Public()) {
 		why := fmt.Sprintf("peer %s: %s", l.peer, gateReason)
-		h.refusal.Store(&why)
+		h.table.refusal.Store(&why)
 	}
 }
 
 // logNoHello logs that a bootstrap peer has closed the connection before its Hello.
 func (h *Host) logNoHello(l *link, cause error) {
-	if h.isBootstrap(l.remote()) && h.dials.shouldLog(l.remote()) {
+	if h.addrs.isBootstrap(l.remote()) && h.dials.shouldLog(l.remote()) {
 		h.log.Warn("cannot connect", "peer", l.peer, "addr", l.conn.RemoteMultiaddr().String(), "err", noHelloReason(cause), "cause", causeText(cause), "own", h.ID())
 	}
 }

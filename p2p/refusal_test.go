@@ -258,9 +258,9 @@ func TestRefusedPeersConnectionIsClosedWhenItComesUp(t *testing.T) {
 // dials.
 func TestLateEventsCreateNoPairing(t *testing.T) {
 	a, b := pairOf(t, nil, nil)
-	a.mu.RLock()
-	l := a.neighbours[b.ID()]
-	a.mu.RUnlock()
+	a.table.mu.RLock()
+	l := a.table.neighbours[b.ID()]
+	a.table.mu.RUnlock()
 	b.stop(t)
 	a.awaitSeen(t, seen{"down", b.ID(), ""})
 	eventually(t, "no neighbour", func() bool { return len(a.Neighbours()) == 0 })
@@ -269,7 +269,7 @@ func TestLateEventsCreateNoPairing(t *testing.T) {
 	a.post(helloReceived{l, l.peerHello()})
 	a.Members() // returns when the loop has handled the events above
 	a.stop(t)
-	if len(a.pairs) != 0 {
-		t.Errorf("%d pairings are left without a connection", len(a.pairs))
+	if len(a.pairings.byPeer) != 0 {
+		t.Errorf("%d pairings are left without a connection", len(a.pairings.byPeer))
 	}
 }

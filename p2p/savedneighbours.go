@@ -79,9 +79,9 @@ func (h *Host) HasPeersToDial() bool {
 // NeverConnected returns an error if the host has bootstrap peers, but has never had a neighbour, not even in an earlier run
 // with the same directory. A host whose ledger has blocks has had a neighbour.
 func (h *Host) NeverConnected() error {
-	h.mu.RLock()
-	hadNeighbour := h.hadNeighbour || len(h.lastNeighbours) > 0
-	h.mu.RUnlock()
+	h.table.mu.RLock()
+	hadNeighbour := h.table.hadNeighbour || len(h.lastNeighbours) > 0
+	h.table.mu.RUnlock()
 	if tip, _ := h.cfg.Status(); hadNeighbour || tip > 0 || len(h.addrs.bootstrap) == 0 {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (h *Host) saveNeighbours(ctx context.Context) {
 // So an attacker cannot make other peers store its address by dialling them. If there are too few neighbours, peers from the
 // last selection are added.
 func (h *Host) neighboursToSave(lastSelected []peer.AddrInfo) []peer.AddrInfo {
-	links := h.neighbourLinks()
+	links := h.table.neighbourLinks()
 	slices.SortFunc(links, func(a, b *link) int {
 		switch {
 		case a.outbound() == b.outbound():

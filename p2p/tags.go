@@ -135,20 +135,20 @@ func (h *Host) changeTags(tags *map[string]string, set map[string]string, remove
 	if !h.tags.changed.Swap(true) {
 		select {
 		case h.events <- ownTagsChanged{}:
-		default: // the loop has other events, and calls publishTags after each
+		default: // the loop has other events, and publishes the tags after each
 		}
 	}
 	return nil
 }
 
-// publishTags passes changed own tags to the membership core.
-func (h *Host) publishTags(now time.Time) error {
-	if !h.tags.changed.Swap(false) {
+// publish passes changed own tags to the membership core.
+func (t *tagTable) publish(now time.Time, to *membership.Core) error {
+	if !t.changed.Swap(false) {
 		return nil
 	}
-	h.tags.mu.RLock()
-	defer h.tags.mu.RUnlock()
-	return h.members.SetTags(now, h.tags.own())
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return to.SetTags(now, t.own())
 }
 
 // Tags returns the tags of a member, which may be this host, or nil if none are known. A member's tags are its own claim. They
@@ -229,12 +229,12 @@ func (l *link) sendMembership(m membership.Message) {
 
 // checkTagSets verifies the signatures of the sets that a neighbour has sent, and returns the sets. It omits sets beyond the number
 // that this host has requested, except for the neighbour's own set. It returns an error if no honest peer would send the sets.
-func (h *Host) checkTagSets(l *link, list []*membership.TagSet) ([]*membership.TagSet, error) {
+func (l *link) checkTagSets(list []*membership.TagSet) ([]*membership.TagSet, error) {
 	if isOwn := len(list) == 1 && list[0].Owner == l.key(); !isOwn {
 		list = list[:min(int64(len(list)), l.requestedTags.Load())]
 		l.requestedTags.Add(-int64(len(list)))
 	}
-	invalid := sig.VerifyAll(block.DomainTags, h.cfg.Network.ID, len(list), func(i int) (block.PublicKey, []byte, block.Signature) {
+	invalid := sig.VerifyAll(block.DomainTags, l.host.cfg.Network.ID, len(list), func(i int) (block.PublicKey, []byte, block.Signature) {
 		return list[i].Owner, list[i].Content(), list[i].Signature
 	})
 	if len(invalid) > 0 {

@@ -128,7 +128,7 @@ func signedTags(a *node, owner int, tags ...membership.Tag) *membership.TagSet {
 func TestOnlyRequestedTagsAreVerified(t *testing.T) {
 	withStranger(t, func(t *testing.T, a *node, s *stranger) {
 		s.greet()
-		l, forged := a.neighbourLinks()[0], signedTags(a, 3)
+		l, forged := a.table.neighbourLinks()[0], signedTags(a, 3)
 		forged.Version++
 		raw := membership.Encode(&membership.Tags{Sets: []*membership.TagSet{signedTags(a, 4), forged}})
 		l.requestedTags.Store(1)

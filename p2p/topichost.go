@@ -50,9 +50,9 @@ func (t *topicHost) NewStream(ctx context.Context, p peer.ID, ids ...protocol.ID
 	defer cancel()
 	id := wire.PeerID(p.String())
 	for {
-		t.h.mu.RLock()
-		l, added := t.h.neighbours[id], t.h.neighbourAdded
-		t.h.mu.RUnlock()
+		t.h.table.mu.RLock()
+		l, added := t.h.table.neighbours[id], t.h.table.neighbourAdded
+		t.h.table.mu.RUnlock()
 		if l != nil {
 			return l.openStream(ctx, ids...)
 		}
@@ -84,7 +84,7 @@ func (t *topicHost) SetStreamHandlerMatch(id protocol.ID, match func(protocol.ID
 // forNeighbours returns a handler that resets streams of peers that are no neighbours.
 func (t *topicHost) forNeighbours(handler network.StreamHandler) network.StreamHandler {
 	return func(s network.Stream) {
-		l := t.h.linkOf(s.Conn())
+		l := t.h.table.linkOf(s.Conn())
 		if l == nil || !l.awaitUp() {
 			s.Reset()
 			return

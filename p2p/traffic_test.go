@@ -42,9 +42,9 @@ func TestQUICIsPreferred(t *testing.T) {
 		c.Listen = []string{"/ip4/127.0.0.1/tcp/0", "/ip4/127.0.0.1/udp/0/quic-v1"}
 	}, nil)
 	took := time.Since(begun)
-	b.mu.RLock()
-	defer b.mu.RUnlock()
-	if got := b.neighbours[a.ID()].conn.ConnState().Transport; got != "quic-v1" && took < tcpDelay {
+	b.table.mu.RLock()
+	defer b.table.mu.RUnlock()
+	if got := b.table.neighbours[a.ID()].conn.ConnState().Transport; got != "quic-v1" && took < tcpDelay {
 		t.Errorf("connected over %s after %v", got, took)
 	}
 	quic, tcp := mustAddrs(t, "/ip4/127.0.0.1/udp/1/quic-v1")[0], mustAddrs(t, "/ip4/127.0.0.1/tcp/1")[0]
@@ -148,9 +148,9 @@ func TestLargestQueueIsDisconnectedWhenTheBudgetIsSpent(t *testing.T) {
 	a, slow := pairOf(t, func(c *Config) { c.TotalQueueBytes = 2 << 20 }, nil)
 	fast := startNode(t, 3, bootstrap(a))
 	a.awaitSeen(t, seen{"up", fast.ID(), ""})
-	a.mu.RLock()
-	l := a.neighbours[fast.ID()]
-	a.mu.RUnlock()
+	a.table.mu.RLock()
+	l := a.table.neighbours[fast.ID()]
+	a.table.mu.RUnlock()
 	release := slow.holdUp()
 	defer release()
 	msg := make([]byte, 64<<10)
@@ -268,9 +268,9 @@ func TestOversizeMessageClosesTheConnection(t *testing.T) {
 	if b.Send(a.ID(), wire.Bodies, make([]byte, limit+1)) {
 		t.Error("Send of an oversize message returned true")
 	}
-	b.mu.RLock()
-	l := b.neighbours[a.ID()]
-	b.mu.RUnlock()
+	b.table.mu.RLock()
+	l := b.table.neighbours[a.ID()]
+	b.table.mu.RUnlock()
 	l.send(wire.Bodies, make([]byte, limit+1))
 	a.awaitSeen(t, seen{"down", b.ID(), ""})
 	if got := valueOf(t, a.metrics.offences.WithLabelValues("malformed")); got != 1 {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -104,16 +105,11 @@ func (c *Core) evictDeparted() bool {
 	if c.view.departed == 0 { // the common case must not traverse the view
 		return false
 	}
-	var oldest *member
-	for _, m := range c.view.order {
-		if m.departed() && !m.linked && (oldest == nil || m.stateSince < oldest.stateSince) && !c.cfg.isFellow(m.Owner) {
-			oldest = m
-		}
-	}
-	if oldest == nil {
+	departed := c.view.filter(func(m *member) bool { return m.departed() && !m.linked && !c.cfg.isFellow(m.Owner) })
+	if len(departed) == 0 {
 		return false
 	}
-	c.removeMember(oldest)
+	c.removeMember(slices.MinFunc(departed, func(a, b *member) int { return cmp.Compare(a.stateSince, b.stateSince) }))
 	return true
 }
 

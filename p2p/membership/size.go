@@ -2,7 +2,6 @@ package membership
 
 import (
 	"fmt"
-	"math/bits"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
@@ -88,5 +87,4 @@ func boolSize(t bool) int {
 	return 0
 }
 
-// uvarintSize returns the size of a varint, which has 7 bits per byte, and at least one byte.
-func uvarintSize(n uint64) int { return (bits.Len64(n|1) + 6) / 7 }
+func uvarintSize(n uint64) int { return protowire.SizeVarint(n) }

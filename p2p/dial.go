@@ -193,7 +193,8 @@ func (d *dials) search(p peer.ID) (int, bool) {
 
 // dial makes one attempt to connect to a peer.
 func (h *Host) dial(ctx context.Context, info peer.AddrInfo) {
-	h.post(dialDone{info.ID, h.dialer.reach(ctx, info)})
+	err := h.dialer.reach(ctx, info)
+	h.post(call(func(now time.Time) { h.dialEnded(now, info.ID, err) }))
 }
 
 // dialAddrs dials addresses without DNS names. It first clears libp2p's back-off for the peer.

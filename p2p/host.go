@@ -243,7 +243,7 @@ func (h *Host) Close() error {
 		h.table.closed = true
 		h.table.mu.Unlock()
 		if h.topic != nil {
-			h.topic.close()
+			h.topic.cancel()
 		}
 		h.metrics.unregister()
 		if cerr := h.libp2p.Close(); cerr != nil {
@@ -328,7 +328,7 @@ func (h *Host) Prefer(p wire.PeerID) (first bool) {
 // Goodbye, and is disconnected and refused for a while.
 func (h *Host) Charge(p wire.PeerID, o Offence, detail string) {
 	if g := h.addOffence(p, o, detail); g != nil {
-		h.post(peerRefused{p, *g})
+		h.post(call(func(time.Time) { h.pairings.closeLinksTo(p, *g) }))
 	}
 }
 

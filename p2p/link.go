@@ -57,7 +57,7 @@ type link struct {
 	records       recordBudget // rate limit of member records; owned by the reader of the control lane
 	requestedTags atomic.Int64 // number of tag sets that the peer was asked for and has not sent
 	inMembership  bool         // PeerUp of the membership core was called for the link; owned by the loop
-	upSince       time.Time    // when the peer became a neighbour over this link; zero: never. Set under the host's mu
+	upSince       time.Time    // when the peer became a neighbour over this link; zero: never. Set under linkTable.mu
 }
 
 // promotion tells a link's goroutine to put the link into use.
@@ -412,21 +412,17 @@ func (l *link) sendControl(m wire.ControlMessage) {
 }
 
 // closeWith closes the link with a Goodbye.
-func (l *link) closeWith(g wire.Goodbye) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.ended {
-		l.ended, l.goodbye = true, &g
-		close(l.closing)
-	}
-}
+func (l *link) closeWith(g wire.Goodbye) { l.close(&g, nil) }
 
 // fail closes the link without a Goodbye, since the connection or the peer has failed.
-func (l *link) fail(cause error) {
+func (l *link) fail(cause error) { l.close(nil, cause) }
+
+// close closes the link. Only the first call has an effect.
+func (l *link) close(g *wire.Goodbye, cause error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.ended {
-		l.ended, l.cause = true, cause
+		l.ended, l.goodbye, l.cause = true, g, cause
 		close(l.closing)
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"grapevine/dissemination/deadline"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -33,20 +31,9 @@ type (
 		link *link
 		msg  membership.Message
 	}
-	peerDiscovered struct{ membership.Contact } // by MDNS
-	call           func(now time.Time)          // the loop calls the function: see query
-
-	peerRefused struct { // the peer's score is too low
-		peer    wire.PeerID
-		goodbye wire.Goodbye
-	}
-	dialDone struct {
-		peer peer.ID
-		err  error
-	}
-	rulesChanged   struct{}
-	ownTagsChanged struct{}
-	rivalProven    struct { // an older node runs with this host's identity
+	call         func(now time.Time) // the loop calls the function, which may use loopState and must not block
+	rulesChanged struct{}
+	rivalProven  struct { // an older node runs with this host's identity
 		rival wire.ProbeReply // the signed reply of the older node
 		by    wire.PeerID     // the peer that has sent the proof
 	}
@@ -160,18 +147,11 @@ func (h *Host) handle(now time.Time, ev any) error {
 			d.Records = h.cfg.Network.admittedRecords(d.Records)
 		}
 		h.members.Receive(now, ev.link.key(), ev.msg)
-	case peerDiscovered:
-		h.members.Suggest(now, ev.Contact)
 	case call:
 		ev(now)
-	case peerRefused:
-		h.pairings.closeLinksTo(ev.peer, ev.goodbye)
-	case ownTagsChanged: // tickMembership follows
 	case rulesChanged:
 		h.admission.onRulesChanged(now)
 		return h.reserve()
-	case dialDone:
-		h.dialEnded(now, ev.peer, ev.err)
 	case rivalProven:
 		return fmt.Errorf("%w: another node with the ID %s has been running since %s, as a signed reply from %s proves; stop one of the two nodes, or give this node a key of its own",
 			ErrSameIdentity, h.ID(), ev.rival.Started.UTC().Format(time.RFC3339), ev.by)

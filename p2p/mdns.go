@@ -3,6 +3,7 @@ package p2p
 import (
 	"context"
 	"encoding/hex"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/discovery/mdns"
@@ -39,6 +40,7 @@ func (f finder) HandlePeerFound(info peer.AddrInfo) {
 	key, err := keyOf(info.ID)
 	if err == nil && info.ID != f.libp2p.ID() && f.admission.mayDial(key) {
 		f.log.Debug("mdns found a peer", "peer", info.ID.String())
-		f.post(peerDiscovered{membership.Contact{Key: key, Addrs: addrTexts(info.Addrs)}})
+		found := membership.Contact{Key: key, Addrs: addrTexts(info.Addrs)}
+		f.post(call(func(now time.Time) { f.members.Suggest(now, found) }))
 	}
 }

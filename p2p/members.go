@@ -367,17 +367,16 @@ func (h *Host) connect(c membership.Contact) {
 func (h *Host) release(k block.PublicKey) {
 	p := PeerIDFromKey(k)
 	id, err := peer.Decode(string(p))
-	if err == nil {
-		h.dials.remove(id)
+	if err != nil {
+		return // no peer can have this key
 	}
+	h.dials.remove(id)
 	for _, l := range h.pairings.links {
 		if l.peer == p && l.outbound() {
 			l.closeWith(wire.Goodbye{Code: wire.Surplus, Text: "no longer selected as a neighbour"})
 		}
 	}
-	if err == nil {
-		h.forgetAddrs(id)
-	}
+	h.forgetAddrs(id)
 }
 
 // forgetAddrs removes a peer from libp2p's peerstore, which would otherwise store the peer permanently. It

@@ -228,8 +228,6 @@ func (t *topic) validate(ctx context.Context, from peer.ID, m *pubsub.Message) p
 	}
 }
 
-func (t *topic) close() { t.cancel() }
-
 // Overflows returns the number of transaction messages that GossipSub has dropped because a neighbour's queue was full.
 func (h *Host) Overflows() uint64 { return h.topic.tracer.overflows.Load() }
 

@@ -134,7 +134,7 @@ func (h *Host) changeTags(tags *map[string]string, set map[string]string, remove
 	*tags = next
 	if !h.tags.changed.Swap(true) {
 		select {
-		case h.events <- ownTagsChanged{}:
+		case h.events <- call(func(time.Time) {}):
 		default: // the loop has other events, and publishes the tags after each
 		}
 	}

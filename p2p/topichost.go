@@ -22,13 +22,13 @@ import (
 // peer. If this connection were then closed as a duplicate, GossipSub might permanently lose the peer's subscription.
 type topicHost struct {
 	host.Host
-	h       *Host
+	table   *linkTable
 	bus     event.Bus     // the event bus of GossipSub, which receives only the events of emitter
 	emitter event.Emitter // announces new neighbours
 }
 
 func newTopicHost(h *Host) (*topicHost, error) {
-	t := &topicHost{Host: h.libp2p, h: h, bus: eventbus.NewBus()}
+	t := &topicHost{Host: h.libp2p, table: &h.table, bus: eventbus.NewBus()}
 	var err error
 	if t.emitter, err = t.bus.Emitter(new(event.EvtPeerIdentificationCompleted)); err != nil {
 		return nil, fmt.Errorf("announcing neighbours to GossipSub: %w", err)
@@ -50,9 +50,9 @@ func (t *topicHost) NewStream(ctx context.Context, p peer.ID, ids ...protocol.ID
 	defer cancel()
 	id := wire.PeerID(p.String())
 	for {
-		t.h.table.mu.RLock()
-		l, added := t.h.table.neighbours[id], t.h.table.neighbourAdded
-		t.h.table.mu.RUnlock()
+		t.table.mu.RLock()
+		l, added := t.table.neighbours[id], t.table.neighbourAdded
+		t.table.mu.RUnlock()
 		if l != nil {
 			return l.openStream(ctx, ids...)
 		}
@@ -84,7 +84,7 @@ func (t *topicHost) SetStreamHandlerMatch(id protocol.ID, match func(protocol.ID
 // forNeighbours returns a handler that resets streams of peers that are no neighbours.
 func (t *topicHost) forNeighbours(handler network.StreamHandler) network.StreamHandler {
 	return func(s network.Stream) {
-		l := t.h.table.linkOf(s.Conn())
+		l := t.table.linkOf(s.Conn())
 		if l == nil || !l.awaitUp() {
 			s.Reset()
 			return

@@ -21,7 +21,7 @@ type Prepared struct {
 func (l *Ledger) Prepare(c *chain.Checked) (p *Prepared, err error) {
 	p = &Prepared{checked: c, before: l.State()}
 	b := c.Block
-	hasHeader := b.Height >= l.db.list()[0].first && b.Height <= p.before.Tip.Height
+	hasHeader := b.Height >= l.db.spans.list()[0].first && b.Height <= p.before.Tip.Height
 	if hasHeader {
 		return p, l.checkSameBlock(b)
 	}
@@ -36,7 +36,7 @@ func (l *Ledger) apply(before *chain.State, c *chain.Checked, uncommitted map[bl
 	for _, t := range c.Block.Txs {
 		earliest = min(earliest, earliestHeight(t, lifetime))
 	}
-	err = l.viewFrom(before.UnexpiredFrom(), func(r reader) (err error) {
+	err = l.db.viewFrom(before.UnexpiredFrom(), func(r reader) (err error) {
 		key := make([]byte, idKeySize) // used for all transactions, to save allocations
 		key[0] = prefixTx
 		committedAt := func(id block.ID) (height uint64, err error) {
@@ -47,7 +47,7 @@ func (l *Ledger) apply(before *chain.State, c *chain.Checked, uncommitted map[bl
 				return 0, nil
 			}
 			copy(key[1:], id[:])
-			entry, err := l.readTxEntry(r, key)
+			entry, err := l.db.readTxEntry(r, key)
 			if errors.Is(err, ErrNotFound) {
 				return 0, nil
 			}
@@ -101,14 +101,10 @@ func (l *Ledger) commit(p *Prepared) (err error) {
 	if err := l.beginSpanIfFull(); err != nil {
 		return l.fail(b, err)
 	}
-	if err := l.db.commit(blockWrites(b, p.checked.Seal, p.after)); err != nil {
+	if err := l.db.spans.commit(blockWrites(b, p.checked.Seal, p.after)); err != nil {
 		return l.fail(b, err)
 	}
-	l.cache.add(b)
-	l.recentTxs.add(b)
-	err = l.committed(p.before, p.after)
-	l.releaseBodies(b)
-	return err
+	return l.committed(p.before, p.after, b)
 }
 
 // releaseEvery is the size of the bodies after which releaseBodies releases their memory. It is small beside the rest of a node's
@@ -125,7 +121,7 @@ func (l *Ledger) releaseBodies(b *block.Block) {
 	if l.unreleased.bytes < releaseEvery {
 		return
 	}
-	l.view(func(r reader) error { // an error would only mean that memory is not released
+	l.db.view(func(r reader) error { // an error would only mean that memory is not released
 		for height := l.unreleased.from; height <= b.Height; height++ {
 			for part := 0; r(bodyKey(height, part), func([]byte) error { return nil }) == nil; part++ {
 			}
@@ -147,23 +143,28 @@ func (l *Ledger) fail(b *block.Block, err error) error {
 	return fmt.Errorf("%w: %w", ErrFailed, l.failed)
 }
 
-// committed sets the state after a commit, and reopens the database if the limits have changed, or if compaction may begin. The caller
-// must hold commitLock.
-func (l *Ledger) committed(before, after *chain.State) error {
+// committed follows the commit of some blocks. It sets the state, and reopens the database if the limits have changed, or if compaction
+// may begin. The caller must hold commitLock.
+func (l *Ledger) committed(before, after *chain.State, blocks ...*block.Block) (err error) {
+	for _, b := range blocks {
+		l.cache.add(b)
+		l.recentTxs.add(b)
+	}
 	l.setState(after)
-	if after.Rules() == before.Rules() && !l.awaitsCompaction() {
-		return nil
+	if after.Rules() != before.Rules() || l.db.awaitsCompaction() {
+		if err = l.db.resize(); err != nil { // the blocks are durable nevertheless: the last one is the tip after the next start
+			l.failed, err = err, fmt.Errorf("%w: %w", ErrFailed, err)
+		}
 	}
-	if err := l.resize(); err != nil { // the block is durable nevertheless: it is the tip after the next start
-		l.failed = err
-		return fmt.Errorf("%w: %w", ErrFailed, err)
+	for _, b := range blocks {
+		l.releaseBodies(b)
 	}
-	return nil
+	return err
 }
 
 // checkWritable returns an error if the ledger is closed, or if a commit has failed.
 func (l *Ledger) checkWritable(b *block.Block) error {
-	if l.isClosed() {
+	if l.db.isClosed() {
 		return ErrClosed
 	}
 	if l.failed != nil {

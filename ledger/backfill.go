@@ -33,11 +33,11 @@ func (l *Ledger) FirstHeight() uint64 { return l.start.Tip.Height + 1 }
 func (l *Ledger) BackfillFrom(available uint64, now time.Time) (first uint64, err error) {
 	base, start, tip := l.Base(), l.FirstHeight(), l.Tip()
 	lowest := max(available, start)
-	isPartlyPruned := base != l.db.list()[0].first // the other blocks of this span cannot come back
+	isPartlyPruned := base != l.db.spans.list()[0].first // the other blocks of this span cannot come back
 	if isPartlyPruned || lowest >= base || tip.Height < base {
 		return 0, nil
 	}
-	size, err := l.storage.bytes()
+	size, err := l.db.storage.bytes()
 	if err != nil {
 		return 0, err
 	}
@@ -118,7 +118,7 @@ func (l *Ledger) StartBackfill(s *chain.Snapshot, after *chain.State) (*Backfill
 		}
 		first, content = after.Tip.Height+1, spanWrites(whole, after)
 	}
-	if err := l.storage.startBackfill(first, l.State().Rules().Limits, content); err != nil {
+	if err := l.db.storage.startBackfill(first, l.State().Rules().Limits, content); err != nil {
 		return nil, err
 	}
 	return l.ResumeBackfill()
@@ -127,27 +127,27 @@ func (l *Ledger) StartBackfill(s *chain.Snapshot, after *chain.State) (*Backfill
 // ResumeBackfill returns the span that is being backfilled, or nil if there is none. If the span does not fit to the ledger any more, or is
 // damaged, ResumeBackfill deletes it.
 func (l *Ledger) ResumeBackfill() (*Backfill, error) {
-	s, first, err := l.storage.backfilled()
+	s, first, err := l.db.storage.backfilled()
 	if s == nil || err != nil {
 		return nil, err
 	}
 	b := &Backfill{ledger: l, first: first}
-	if b.last, err = l.parentOfBase(); err != nil {
+	if b.last, err = l.db.parentOfBase(); err != nil {
 		return nil, err
 	}
 	if first > b.last.Height {
-		return nil, l.storage.removeBackfilled()
+		return nil, l.db.storage.removeBackfilled()
 	}
-	b.part = newLedger(l.start, l.equivalentFile, fmt.Sprintf("%s, the span from height %d on", l.name, first), s)
-	if err = b.part.openSpans(); err == nil {
+	b.part = newLedger(l.start, l.equivalentFile, fmt.Sprintf("%s, the span from height %d on", l.db.name, first), s)
+	if err = b.part.db.openSpans(); err == nil {
 		err = b.part.load()
 	}
 	if err != nil {
-		if b.part.db != nil {
+		if b.part.db.spans != nil {
 			err = errors.Join(err, b.part.Close())
 		}
 		if errors.Is(err, ErrCorrupt) {
-			return nil, l.storage.removeBackfilled()
+			return nil, l.db.storage.removeBackfilled()
 		}
 		return nil, err
 	}
@@ -165,15 +165,15 @@ func (b *Backfill) lacksClosingBlocks() bool {
 }
 
 // parentOfBase returns the parent of the ledger's first block.
-func (l *Ledger) parentOfBase() (block.Tip, error) {
-	oldest := l.db.list()[0]
+func (d *database) parentOfBase() (block.Tip, error) {
+	oldest := d.spans.list()[0]
 	raw, err := oldest.get(headerKey(oldest.first - 1))
 	if err != nil {
-		return block.Tip{}, l.corruptError("the header at height %d: %w", oldest.first-1, err)
+		return block.Tip{}, d.corruptError("the header at height %d: %w", oldest.first-1, err)
 	}
 	h, err := block.DecodeSignedHeader(raw)
 	if err != nil {
-		return block.Tip{}, l.corruptError("the header at height %d: %w", oldest.first-1, err)
+		return block.Tip{}, d.corruptError("the header at height %d: %w", oldest.first-1, err)
 	}
 	return h.Tip(), nil
 }
@@ -192,7 +192,7 @@ const minFreeForOld = 1 << 30
 
 // Commit commits the next blocks of the span. They have passed the stateless validation.
 func (b *Backfill) Commit(blocks []*chain.Checked) error {
-	if s, onDisk := b.part.db.newest().store.(*badgerStore); onDisk {
+	if s, onDisk := b.part.db.spans.newest().store.(*badgerStore); onDisk {
 		if err := s.checkFree(minFreeForOld); err != nil {
 			return fmt.Errorf("old blocks: %w", err)
 		}
@@ -208,7 +208,7 @@ func (b *Backfill) Finish() error {
 	l := b.ledger
 	l.pruneLock <- struct{}{}
 	defer func() { <-l.pruneLock }()
-	if l.isClosed() {
+	if l.db.isClosed() {
 		return ErrClosed
 	}
 	tip := b.part.Tip()
@@ -217,24 +217,24 @@ func (b *Backfill) Finish() error {
 	}
 	if tip.ID != b.last.ID {
 		err := fmt.Errorf("the block at height %d is %s, and the parent of the next one is %s: %w", tip.Height, tip.ID, b.last.ID, ErrOtherChain)
-		return errors.Join(err, l.storage.removeBackfilled())
+		return errors.Join(err, l.db.storage.removeBackfilled())
 	}
 	if isPruned := l.Base() != b.last.Height+1; isPruned { // the span would leave a gap
-		return l.storage.removeBackfilled()
+		return l.db.storage.removeBackfilled()
 	}
-	if err := l.storage.adoptBackfilled(b.first); err != nil {
-		return fmt.Errorf("adding the span from height %d on to ledger %s: %w", b.first, l.name, err)
+	if err := l.db.storage.adoptBackfilled(b.first); err != nil {
+		return fmt.Errorf("adding the span from height %d on to ledger %s: %w", b.first, l.db.name, err)
 	}
 	first := b.first
-	added := &span{first: first, open: func() (store, error) { return l.storage.open(first, false) }}
-	l.db.replace(func(all []*span) []*span { return append([]*span{added}, all...) })
-	l.base.Store(first)
+	added := &span{first: first, open: func() (store, error) { return l.db.storage.open(first, false) }}
+	l.db.spans.replace(func(all []*span) []*span { return append([]*span{added}, all...) })
+	l.db.base.Store(first)
 	return l.removeLists()
 }
 
 // Discard deletes the span.
 func (b *Backfill) Discard() error {
-	return errors.Join(b.part.Close(), b.ledger.storage.removeBackfilled())
+	return errors.Join(b.part.Close(), b.ledger.db.storage.removeBackfilled())
 }
 
 // Close closes the span's files. ResumeBackfill continues.

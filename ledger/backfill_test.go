@@ -216,13 +216,13 @@ func TestSpanWithoutClosingBlocksIsDeleted(t *testing.T) {
 	defer l.Close()
 	s, after := c.checkSnapshot(full, 10)
 	s.Closing = nil
-	if err := l.storage.startBackfill(11, after.Rules().Limits, spanWrites(s, after)); err != nil {
+	if err := l.db.storage.startBackfill(11, after.Rules().Limits, spanWrites(s, after)); err != nil {
 		t.Fatal(err)
 	}
 	if b, err := l.ResumeBackfill(); b != nil || err != nil {
 		t.Errorf("the span is resumed: %v", err)
 	}
-	if part, _, err := l.storage.backfilled(); part != nil || err != nil {
+	if part, _, err := l.db.storage.backfilled(); part != nil || err != nil {
 		t.Errorf("the span is still stored: %v", err)
 	}
 }

@@ -395,7 +395,7 @@ func heldError(dir, lastOwner string) error {
 }
 
 // corruptError returns the error for a ledger that cannot be read. If the cause is an error of the operating system, the result
-// does not match ErrCorrupt. The argument name is Ledger.name.
+// does not match ErrCorrupt. The argument name is database.name.
 func corruptError(name string, err error) error {
 	if dir, file := filepath.Split(name); isSpanName(file) { // the remedy concerns the whole ledger
 		name, err = filepath.Clean(dir), fmt.Errorf("%s: %w", file, err)

@@ -26,6 +26,7 @@ func (l *Ledger) CommitAll(blocks []*chain.Checked) error {
 
 // batch is a sequence of blocks that a store commits at once.
 type batch struct {
+	blocks      []*block.Block
 	writes      []write
 	count, size int64
 	txs         map[block.ID]uint64 // heights of the transactions, which are not in the index yet
@@ -49,7 +50,7 @@ func (b *batch) add(writes []write, l block.Limits) bool {
 
 // commitBatch commits as many of the given blocks as fit into one batch, and returns their number. A batch ends after a closing block, which
 // may change the limits. The caller must hold commitLock.
-func (l *Ledger) commitBatch(blocks []*chain.Checked) (n int, err error) {
+func (l *Ledger) commitBatch(blocks []*chain.Checked) (int, error) {
 	if err := l.beginSpanIfFull(); err != nil {
 		return 0, l.fail(blocks[0].Block, err)
 	}
@@ -60,7 +61,7 @@ func (l *Ledger) commitBatch(blocks []*chain.Checked) (n int, err error) {
 		if err == nil {
 			err = state.CheckFinal(c)
 		}
-		if err != nil && n > 0 { // the valid blocks before this one come first
+		if err != nil && len(b.blocks) > 0 { // the valid blocks before this one come first
 			break
 		}
 		if err != nil {
@@ -72,22 +73,13 @@ func (l *Ledger) commitBatch(blocks []*chain.Checked) (n int, err error) {
 		for _, t := range c.Block.Txs {
 			b.txs[t.ID()] = c.Block.Height
 		}
-		state = next
-		n++
+		state, b.blocks = next, append(b.blocks, c.Block)
 		if state.Rules() != before.Rules() {
 			break
 		}
 	}
-	if err := l.db.commit(b.writes); err != nil {
-		return 0, l.fail(blocks[n-1].Block, err)
+	if err := l.db.spans.commit(b.writes); err != nil {
+		return 0, l.fail(b.blocks[len(b.blocks)-1], err)
 	}
-	for _, c := range blocks[:n] {
-		l.cache.add(c.Block)
-		l.recentTxs.add(c.Block)
-	}
-	err = l.committed(before, state)
-	for _, c := range blocks[:n] {
-		l.releaseBodies(c.Block)
-	}
-	return n, err
+	return len(b.blocks), l.committed(before, state, b.blocks...)
 }

@@ -192,4 +192,4 @@ func (c *blockMaker) checkAbsent(l *Ledger, b *block.Block) error {
 }
 
 // badgerOf returns the store of a ledger's newest span.
-func badgerOf(l *Ledger) *badgerStore { return l.db.newest().store.(*badgerStore) }
+func badgerOf(l *Ledger) *badgerStore { return l.db.spans.newest().store.(*badgerStore) }

@@ -114,7 +114,7 @@ func (c *blockMaker) failAppend(l *Ledger, inject func(*badgerStore), height int
 // be killed, that is a copy of the files from before the close.
 func (c *blockMaker) closeOrKill(l *Ledger, killed bool) string {
 	c.tb.Helper()
-	dir := l.name
+	dir := l.db.name
 	if killed {
 		dir = c.snapshot(l)
 	}
@@ -203,7 +203,7 @@ func TestLargeCrashAtCreation(t *testing.T) {
 					t.Fatal(err)
 				}
 				failure.inject(badgerOf(l))
-				if err := l.load(); err == nil || !strings.Contains(err.Error(), errDisk.Error()) || !strings.Contains(err.Error(), l.name) {
+				if err := l.load(); err == nil || !strings.Contains(err.Error(), errDisk.Error()) || !strings.Contains(err.Error(), l.db.name) {
 					t.Errorf("error is %v, want the reason and the directory", err)
 				}
 				dir := c.closeOrKill(l, killed)
@@ -279,7 +279,7 @@ func TestPayloadsThatLookLikeLogEntries(t *testing.T) {
 func (c *blockMaker) snapshot(l *Ledger) string {
 	c.tb.Helper()
 	dir := c.tb.TempDir()
-	copyDir(c.tb, l.name, dir)
+	copyDir(c.tb, l.db.name, dir)
 	return dir
 }
 
@@ -288,12 +288,12 @@ func (c *blockMaker) snapshot(l *Ledger) string {
 func TestFullDisk(t *testing.T) {
 	c := newChain(t, genesis.Limits{})
 	l := c.open(t.TempDir())
-	if free, err := freeSpace(l.name); err != nil || free < commitSpace(c.genesis.BlockLimits()) {
+	if free, err := freeSpace(l.db.name); err != nil || free < commitSpace(c.genesis.BlockLimits()) {
 		t.Errorf("the disk of the tests has %d bytes free, %v", free, err)
 	}
 	badgerOf(l).freeSpace = func(string) (uint64, error) { return minFree - 1, nil }
 	err := l.Append(c.next(1, 10))
-	if !errors.Is(err, ErrFailed) || !strings.Contains(err.Error(), "63 MiB are free below "+l.name) {
+	if !errors.Is(err, ErrFailed) || !strings.Contains(err.Error(), "63 MiB are free below "+l.db.name) {
 		t.Errorf("error is %v", err)
 	}
 }
@@ -383,28 +383,28 @@ func TestLargeKilledWhileOpeningOrClosing(t *testing.T) {
 				l := c.open(t.TempDir())
 				c.append(l, c.next(2, 2000), c.next(2, 2000))
 				l.Close()
-				path := onlyFile(t, l.name, "*.vlog")
+				path := onlyFile(t, l.db.name, "*.vlog")
 				if err := os.Truncate(path, 2*valueLogFileSize); err != nil {
 					t.Fatal(err)
 				}
 				if log != "no" {
-					if err := os.WriteFile(filepath.Join(l.name, "00009.mem"), nil, 0o600); err != nil {
+					if err := os.WriteFile(filepath.Join(l.db.name, "00009.mem"), nil, 0o600); err != nil {
 						t.Fatal(err)
 					}
 				}
 				test.damage(t, path)
 				if test.want != "" {
-					if _, err := Open(Config{Dir: l.name, Genesis: c.genesis}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), test.want) {
+					if _, err := Open(Config{Dir: l.db.name, Genesis: c.genesis}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), test.want) {
 						t.Errorf("error is %v", err)
 					}
 					return
 				}
-				c.verify(l.name, 2)
-				l = c.open(l.name)
+				c.verify(l.db.name, 2)
+				l = c.open(l.db.name)
 				c.check(l, 2)
 				c.append(l, c.next(2, 2000))
 				l.Close()
-				c.verify(l.name, 3)
+				c.verify(l.db.name, 3)
 			})
 		}
 	}

@@ -29,7 +29,7 @@ func (c *blockMaker) prunedLedger(t *testing.T) string {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return l.name
+	return l.db.name
 }
 
 // One process at a time has a ledger open, also if the store in the ledger's own directory was deleted, and if the file system keeps no locks
@@ -88,9 +88,9 @@ func TestOldSpansAreOpenedLate(t *testing.T) {
 	c := newLargeBlocks(t, 60)
 	l := c.open(c.prunedLedger(t))
 	stores := func() (open string) {
-		for _, s := range l.db.list() {
+		for _, s := range l.db.spans.list() {
 			db, isOpen := s.store.(*badgerStore)
-			open += fmt.Sprintf(" %v", isOpen && db.db.Opts().ReadOnly || isOpen && s == l.db.newest())
+			open += fmt.Sprintf(" %v", isOpen && db.db.Opts().ReadOnly || isOpen && s == l.db.spans.newest())
 		}
 		return open
 	}
@@ -137,16 +137,16 @@ func TestDiskFailsWhileASpanBegins(t *testing.T) {
 		l := c.open(t.TempDir())
 		l.SetKeep(Keep{Blocks: 1000})
 		c.append(l, c.blocks[:10]...)
-		working := l.storage
-		l.storage = faultyStorage{working, written}
+		working := l.db.storage
+		l.db.storage = faultyStorage{working, written}
 		for range 2 {
 			if err := l.Append(c.blocks[10]); !errors.Is(err, ErrFailed) || !strings.Contains(err.Error(), errDisk.Error()) {
 				t.Errorf("written %v: error is %v, want ErrFailed and the reason", written, err)
 			}
-			l.storage = working
+			l.db.storage = working
 		}
 		c.check(l, 10)
-		l = reopen(c, l, l.name)
+		l = reopen(c, l, l.db.name)
 		l.SetKeep(Keep{Blocks: 1000})
 		c.check(l, 10)
 		c.append(l, c.blocks[10:]...)
@@ -154,7 +154,7 @@ func TestDiskFailsWhileASpanBegins(t *testing.T) {
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
-		c.verify(l.name, 25)
+		c.verify(l.db.name, 25)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestLargePruneWithoutHoles(t *testing.T) {
 		}
 		l := c.open(t.TempDir())
 		c.append(l, c.blocks...)
-		l = reopen(c, l, l.name)
+		l = reopen(c, l, l.db.name)
 		keep := Keep{Bytes: 16 << 20}
 		for range 5 {
 			c.prune(l, keep, noLimit)
@@ -186,7 +186,7 @@ func TestLargePruneWithoutHoles(t *testing.T) {
 		if freed := l.DiskBytes() <= keep.Bytes; freed != hasHoles {
 			t.Errorf("with holes %v, the ledger takes %d KiB, want at most %d: %v", hasHoles, l.DiskBytes()>>10, keep.Bytes>>10, hasHoles)
 		}
-		l = reopen(c, l, l.name)
+		l = reopen(c, l, l.db.name)
 		if l.DiskBytes() > keep.Bytes {
 			t.Errorf("with holes %v, after a restart the ledger takes %d KiB, want at most %d", hasHoles, l.DiskBytes()>>10, keep.Bytes>>10)
 		}

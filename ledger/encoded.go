@@ -12,7 +12,7 @@ import (
 // prunes it during the read, the error matches ErrNotFound.
 func (l *Ledger) OpenBlock(height uint64) (r io.Reader, size int, err error) {
 	if height < l.Base() {
-		return nil, 0, l.notFound(height)
+		return nil, 0, l.db.notFound(height)
 	}
 	h, err := l.Header(height)
 	if err != nil {
@@ -23,13 +23,13 @@ func (l *Ledger) OpenBlock(height uint64) (r io.Reader, size int, err error) {
 		return nil, 0, err
 	}
 	head, tail := append(h.AppendTo(nil), h.Signature[:]...), block.AppendSeal(nil, seal)
-	body := &bodyReader{ledger: l, height: height, left: int(h.BodySize)}
+	body := &bodyReader{db: &l.db, height: height, left: int(h.BodySize)}
 	return io.MultiReader(bytes.NewReader(head), body, bytes.NewReader(tail)), len(head) + body.left + len(tail), nil
 }
 
 // bodyReader reads a stored body.
 type bodyReader struct {
-	ledger *Ledger
+	db     *database
 	height uint64
 	next   int          // number of the next part
 	left   int          // size of the parts from next on
@@ -48,23 +48,22 @@ func (b *bodyReader) Read(p []byte) (int, error) {
 }
 
 func (b *bodyReader) readPart() error {
-	l := b.ledger
-	err := l.view(func(r reader) error {
-		if b.height < l.Base() {
-			return l.notFound(b.height)
+	err := b.db.view(func(r reader) error {
+		if b.height < b.db.base.Load() {
+			return b.db.notFound(b.height)
 		}
-		return l.readPart(r, b.height, b.next, func(v []byte) error {
+		return b.db.readPart(r, b.height, b.next, func(v []byte) error {
 			b.part.Write(v)
 			return nil
 		})
 	})
 	switch want := min(b.left, partSize); {
-	case b.height < l.Base(): // a hole may have been punched after Badger verified the checksum, and before the copy was complete
-		return l.notFound(b.height)
+	case b.height < b.db.base.Load(): // a hole may have been punched after Badger verified the checksum, and before the copy was complete
+		return b.db.notFound(b.height)
 	case err != nil:
 		return err
 	case b.part.Len() != want:
-		return l.corruptError("part %d of the body at height %d has %d bytes, want %d", b.next, b.height, b.part.Len(), want)
+		return b.db.corruptError("part %d of the body at height %d has %d bytes, want %d", b.next, b.height, b.part.Len(), want)
 	}
 	b.next, b.left = b.next+1, b.left-b.part.Len()
 	return nil

@@ -29,7 +29,7 @@ func TestOpenBlock(t *testing.T) {
 		if _, err := io.CopyN(io.Discard, r, partSize); err != nil {
 			t.Fatal(err)
 		}
-		l.base.Store(3) // as pruning does first
+		l.db.base.Store(3) // as pruning does first
 		if rest, err := io.ReadAll(r); !isNotFound(err) || len(rest) >= partSize {
 			t.Errorf("read %d more bytes of a pruned block: %v", len(rest), err)
 		}

@@ -11,7 +11,7 @@ import (
 // checkExtraKeys returns an error if there is a key that belongs to no block. It runs after the
 // verifier has found all keys of all blocks.
 func (v *verifier) checkExtraKeys() error {
-	all := v.ledger.db.list()
+	all := v.ledger.db.spans.list()
 	for i, s := range all {
 		last := v.report.Tip.Height
 		if i+1 < len(all) {
@@ -159,10 +159,10 @@ func (k *spanKeys) checkStateKey(key []byte, fault func(expected string) error) 
 		if !isClosing {
 			return fault("carried closing blocks only")
 		}
-		if k.span != k.ledger.db.newest() || part > 0 { // the others are not read any more
+		if k.span != k.ledger.db.spans.newest() || part > 0 { // the others are not read any more
 			return nil
 		}
-		if c, err := k.ledger.carriedBlock(height); err != nil || c.ID() != id {
+		if c, err := k.ledger.db.carriedBlock(height); err != nil || c.ID() != id {
 			return &Fault{height, "carried closing block", id.String(), orError(err, "another one")}
 		}
 	case key[0] == prefixHistory && len(key) == nodeKeySize && historySize > 0:
@@ -208,7 +208,7 @@ func (k *spanKeys) checkExtraTx(key []byte) error {
 		}
 		return nil // only the body could tell which entry is the extra one
 	}
-	b, err := k.ledger.readBlock(k.read, h)
+	b, err := k.ledger.db.readBlock(k.read, h)
 	if err != nil {
 		return err
 	}

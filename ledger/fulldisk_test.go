@@ -98,7 +98,7 @@ func TestLargeDiskFilledByAnother(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "another's")); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(d.db.Close(), l.storage.unlock()); err != nil { // its process would have ended
+	if err := errors.Join(d.db.Close(), l.db.storage.unlock()); err != nil { // its process would have ended
 		t.Fatal(err)
 	}
 	fillDisk(t, dir, 1<<20)

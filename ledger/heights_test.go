@@ -22,12 +22,12 @@ func TestLargeDamageWithCommitsThatAreNoBlocks(t *testing.T) {
 			l := c.open(t.TempDir())
 			c.append(l, c.next(1, 10), c.next(1, 10))
 			for i := range 10 {
-				if err := l.db.commit([]write{{fmt.Appendf(nil, "other %d", i), []byte("no block")}}); err != nil {
+				if err := l.db.spans.commit([]write{{fmt.Appendf(nil, "other %d", i), []byte("no block")}}); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if closed { // then a table has the blocks
-				l = reopen(c, l, l.name)
+				l = reopen(c, l, l.db.name)
 			}
 			at := scanOnlyLog(t, c.snapshot(l), "*.mem").ValidEnd
 			c.append(l, c.next(1, 10), c.next(1, 10), c.next(1, 10), c.next(1, 10))

@@ -72,32 +72,19 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-func (c Config) validate() error {
-	if c.Genesis == nil {
-		return errors.New("opening ledger: no genesis given")
-	}
-	return nil
-}
-
 // Ledger is an open ledger. It is safe for concurrent use. The blocks that it returns are
 // shared, and must not be modified.
 type Ledger struct {
 	start          *chain.State                  // the state before the first block
 	equivalentFile func(block.ID) (string, bool) // method EquivalentFile of the network's genesis.Genesis
-	name           string                        // the directory or "in memory", for messages
-	storage        storage
-	db             *spans
+	db             database
 	cache          blockCache
 	recentTxs      txFilter // the transactions of all blocks since the ledger was opened; blocks are added before setState
 	log            *slog.Logger
-	readErrors     readErrorLog
 
-	state     atomic.Pointer[chain.State] // the state at the last durable block; written only with commitLock
-	unexpired atomic.Uint64               // transactions in blocks below this height have expired
-	lifetime  atomic.Uint64               // the longest lifetime that the rules have ever allowed
-	base      atomic.Uint64               // see Base
-	unindexed atomic.Pointer[block.Tip]   // the block below the lists that AddTxLists has added; nil: it has added none
-	retained  atomic.Uint64               // see Retain
+	unexpired atomic.Uint64 // transactions in blocks below this height have expired
+	lifetime  atomic.Uint64 // the longest lifetime that the rules have ever allowed
+	retained  atomic.Uint64 // see Retain
 	keep      atomic.Pointer[Keep]
 	diskSize  atomic.Pointer[diskSize] // the last result of DiskBytes; nil: there is none, or it is outdated
 
@@ -110,9 +97,6 @@ type Ledger struct {
 	failed     error            // guarded by commitLock; error of a failed commit, after which no block is accepted
 	unreleased unreleasedBodies // guarded by commitLock
 	measureAt  uint64           // guarded by commitLock; height at which beginSpanIfFull measures the newest span again
-
-	closeLock sync.RWMutex // each read holds it shared, so that Close waits for all reads
-	closed    bool         // guarded by closeLock
 
 	advancedLock sync.Mutex
 	advanced     chan struct{} // guarded by advancedLock; closed and replaced when the tip changes
@@ -133,14 +117,14 @@ func Open(cfg Config) (*Ledger, error) {
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	l.readErrors.log, l.readErrors.logged = l.log, map[string]bool{}
+	l.db.readErrors.log, l.db.readErrors.logged = l.log, map[string]bool{}
 	return l, nil
 }
 
 // makeRoom sets what Prune keeps. If there is too little disk space for a commit, it prunes the ledger.
 func (l *Ledger) makeRoom(keep Keep) error {
 	l.SetKeep(keep)
-	newest, onDisk := l.db.newest().store.(*badgerStore)
+	newest, onDisk := l.db.spans.newest().store.(*badgerStore)
 	if !onDisk || newest.checkSpace() == nil {
 		return nil
 	}
@@ -162,14 +146,14 @@ func (l *Ledger) load() error {
 	if err := l.checkNetwork(); err != nil {
 		return err
 	}
-	if err := errors.Join(l.checkPrevious(), l.continuePrevious()); err != nil {
+	if err := errors.Join(l.db.checkPrevious(), l.continuePrevious()); err != nil {
 		return err
 	}
 	if err := l.loadTip(); err != nil {
 		return err
 	}
 	if tip := l.Tip().Height; l.Base() > tip+1 {
-		return l.corruptError("the blocks below height %d were pruned, and the tip has height %d", l.Base(), tip)
+		return l.db.corruptError("the blocks below height %d were pruned, and the tip has height %d", l.Base(), tip)
 	}
 	l.unexpired.Store(l.State().UnexpiredFrom())
 	l.lifetime.Store(l.State().LongestLifetime())
@@ -177,50 +161,32 @@ func (l *Ledger) load() error {
 	if err := l.loadUnindexed(); err != nil {
 		return err
 	}
-	return l.resize()
-}
-
-// resize prepares the database for blocks within the current limits.
-func (l *Ledger) resize() error {
-	l.closeLock.Lock()
-	defer l.closeLock.Unlock()
-	err := l.db.resize(l.State().Rules().Limits)
-	if err != nil { // the newest store is closed, so that reads are no longer possible
-		l.closed = true
-		err = errors.Join(err, l.db.close(), l.storage.unlock())
-	}
-	return err
-}
-
-func (l *Ledger) isClosed() bool {
-	l.closeLock.RLock()
-	defer l.closeLock.RUnlock()
-	return l.closed
+	return l.db.resize()
 }
 
 // open opens the store of the newest span, and does not read from it. If the ledger is in a directory, open calls useDirectory, which is
 // openDirectory or openDirectoryReadOnly.
 func open(cfg Config, useDirectory func(Config) (storage, error)) (*Ledger, error) {
 	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
-		return nil, err
+	if cfg.Genesis == nil {
+		return nil, errors.New("opening ledger: no genesis given")
 	}
 	l := newLedger(cfg.Start, cfg.Genesis.EquivalentFile, cfg.Dir, nil)
 	l.log = cfg.Logger
 	if cfg.Dir == "" {
-		l.name = "in memory"
+		l.db.name = "in memory"
 		if cfg.Memory == nil {
 			cfg.Memory = NewMemory()
 		}
-		l.storage = memoryStorage{cfg.Memory, l.start.Tip.Height + 1}
+		l.db.storage = memoryStorage{cfg.Memory, l.start.Tip.Height + 1}
 	} else {
 		var err error
-		if l.storage, err = useDirectory(cfg); err != nil {
+		if l.db.storage, err = useDirectory(cfg); err != nil {
 			return nil, err
 		}
 	}
-	if err := l.openSpans(); err != nil {
-		return nil, errors.Join(err, l.storage.unlock())
+	if err := l.db.openSpans(); err != nil {
+		return nil, errors.Join(err, l.db.storage.unlock())
 	}
 	return l, nil
 }
@@ -228,43 +194,24 @@ func open(cfg Config, useDirectory func(Config) (storage, error)) (*Ledger, erro
 // newLedger returns a ledger whose stores are not open yet.
 func newLedger(start *chain.State, equivalentFile func(block.ID) (string, bool), name string, s storage) *Ledger {
 	l := &Ledger{
-		start: start, equivalentFile: equivalentFile, name: name, storage: s,
+		start: start, equivalentFile: equivalentFile, db: database{name: name, storage: s},
 		commitLock: make(chan struct{}, 1), pruneLock: make(chan struct{}, 1), advanced: make(chan struct{}),
 	}
-	l.state.Store(l.start)
+	l.db.state.Store(l.start)
 	l.recentTxs.reset(block.MaxHeight) // the filter answers nothing until load
 	l.keep.Store(&Keep{})
 	return l
 }
 
-// openSpans lists all spans, and opens the newest one.
-func (l *Ledger) openSpans() error {
-	firsts, base, err := l.storage.list()
-	if err != nil {
-		return err
-	}
-	l.base.Store(max(base, firsts[0]))
-	all := make([]*span, len(firsts))
-	for i, first := range firsts {
-		isNewest := i == len(firsts)-1
-		all[i] = &span{first: first, open: func() (store, error) { return l.storage.open(first, isNewest) }}
-		if i < len(firsts)-2 { // checkPrevious checks the span before the newest one
-			all[i].uncheckedLast.Store(firsts[i+1] - 1)
-		}
-	}
-	l.db = newSpans(all)
-	return l.db.newest().openStore()
-}
-
 // checkNetwork checks that the database belongs to this network. If the database is new, it
 // writes the metadata.
 func (l *Ledger) checkNetwork() error {
-	meta, err := l.get([]byte(keyMeta))
+	meta, err := l.db.get([]byte(keyMeta))
 	if errors.Is(err, ErrNotFound) {
 		return l.initMetadata()
 	}
 	if err != nil {
-		return l.corruptError("%w", err)
+		return l.db.corruptError("%w", err)
 	}
 	return l.checkMeta(meta)
 }
@@ -274,15 +221,15 @@ func (l *Ledger) checkMeta(meta []byte) error {
 	version, id, err := decodeMeta(meta)
 	switch {
 	case err != nil:
-		return l.corruptError("%w", err)
+		return l.db.corruptError("%w", err)
 	case version < formatVersion || version > spansVersion:
-		return fmt.Errorf("ledger %s has format %d: this software reads formats %d to %d", l.name, version, formatVersion, spansVersion)
+		return fmt.Errorf("ledger %s has format %d: this software reads formats %d to %d", l.db.name, version, formatVersion, spansVersion)
 	case id != l.network():
 		remedy := "give the node the other genesis file, or another directory"
 		if _, sameContent := l.equivalentFile(id); sameContent {
 			remedy = "the two genesis files have the same content but different bytes, since an editor or a copy has changed one of them: put back the genesis.json with which this ledger was created, or if that is the changed file, create a new home with the original file"
 		}
-		return fmt.Errorf("ledger %s: %w: it belongs to genesis %s, this node's is %s: %s", l.name, ErrWrongNetwork, id, l.network(), remedy)
+		return fmt.Errorf("ledger %s: %w: it belongs to genesis %s, this node's is %s: %s", l.db.name, ErrWrongNetwork, id, l.network(), remedy)
 	}
 	return nil
 }
@@ -290,14 +237,14 @@ func (l *Ledger) checkMeta(meta []byte) error {
 // initMetadata writes the metadata of a new ledger.
 func (l *Ledger) initMetadata() error {
 	empty := true
-	if err := l.eachKey(nil, func([]byte) bool { empty = false; return false }); err != nil {
-		return l.corruptError("%w", err)
+	if err := l.db.eachKey(nil, func([]byte) bool { empty = false; return false }); err != nil {
+		return l.db.corruptError("%w", err)
 	}
 	if !empty {
-		return l.corruptError("it holds a Badger database without a ledger's metadata")
+		return l.db.corruptError("it holds a Badger database without a ledger's metadata")
 	}
-	if err := l.db.commit([]write{{[]byte(keyMeta), metaValue(l.network(), formatVersion)}}); err != nil {
-		return fmt.Errorf("creating ledger %s: %w", l.name, err)
+	if err := l.db.spans.commit([]write{{[]byte(keyMeta), metaValue(l.network(), formatVersion)}}); err != nil {
+		return fmt.Errorf("creating ledger %s: %w", l.db.name, err)
 	}
 	return nil
 }
@@ -310,16 +257,7 @@ func (l *Ledger) Close() error {
 	defer func() { <-l.pruneLock }()
 	l.commitLock <- struct{}{}
 	defer func() { <-l.commitLock }()
-	l.closeLock.Lock()
-	defer l.closeLock.Unlock()
-	if l.closed {
-		return nil
-	}
-	l.closed = true
-	if err := l.db.close(); err != nil { // a store may still be in use: leave the directory locked
-		return fmt.Errorf("closing ledger %s: %w", l.name, err)
-	}
-	return l.storage.unlock()
+	return l.db.close()
 }
 
 // Tip returns the tip of the chain, which is the last durable block. Before the first block, it has height 0 and the genesis
@@ -327,14 +265,14 @@ func (l *Ledger) Close() error {
 func (l *Ledger) Tip() block.Tip { return l.State().Tip }
 
 // State returns the state of the chain at the last durable block: the tip, and the rules for the next block.
-func (l *Ledger) State() *chain.State { return l.state.Load() }
+func (l *Ledger) State() *chain.State { return l.db.state.Load() }
 
 // StartState returns the state of the chain before its first block.
 func (l *Ledger) StartState() *chain.State { return l.start }
 
 // Base returns the lowest height whose block the ledger has, with all blocks from there to the tip. In an empty ledger it is the height of
 // the first block that the ledger will get.
-func (l *Ledger) Base() uint64 { return l.base.Load() }
+func (l *Ledger) Base() uint64 { return l.db.base.Load() }
 
 func (l *Ledger) network() block.ID { return l.start.Rules().Network }
 
@@ -373,7 +311,7 @@ func (l *Ledger) setState(s *chain.State) {
 	if s.Rules() != l.State().Rules() {
 		l.lifetime.Store(s.LongestLifetime())
 	}
-	l.state.Store(s)
+	l.db.state.Store(s)
 	l.unexpired.Store(s.UnexpiredFrom())
 	l.advancedLock.Lock()
 	defer l.advancedLock.Unlock()

@@ -248,7 +248,7 @@ func tamper(c *blockMaker, dir string, w ...write) {
 	if err != nil {
 		c.tb.Fatal(err)
 	}
-	if err := errors.Join(l.db.commit(w), l.Close()); err != nil {
+	if err := errors.Join(l.db.spans.commit(w), l.Close()); err != nil {
 		c.tb.Fatal(err)
 	}
 }
@@ -433,13 +433,13 @@ func TestLargeLockIsCheckedBeforeDamage(t *testing.T) {
 	c := newChain(t, genesis.Limits{})
 	l := c.open(t.TempDir())
 	c.append(l, c.next(2, 2000))
-	flipBit(t, onlyFile(t, l.name, "*.vlog"), 1000)
-	if _, err := Open(Config{Dir: l.name, Genesis: c.genesis}); !errors.Is(err, ErrHeld) {
+	flipBit(t, onlyFile(t, l.db.name, "*.vlog"), 1000)
+	if _, err := Open(Config{Dir: l.db.name, Genesis: c.genesis}); !errors.Is(err, ErrHeld) {
 		t.Errorf("error is %v", err)
 	}
 	// If another process opens the directory after the check, Badger refuses it, and its error is recognised by its text.
-	_, err := badger.Open(badgerOptions(l.name, l.start.Rules().Limits, nil))
-	if err == nil || !errors.Is(openError(l.name, err), ErrHeld) {
+	_, err := badger.Open(badgerOptions(l.db.name, l.start.Rules().Limits, nil))
+	if err == nil || !errors.Is(openError(l.db.name, err), ErrHeld) {
 		t.Errorf("badger's error is %v", err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 // IndexedFrom returns the lowest height from which on FindTx finds every transaction. It is 1 if the index covers the whole chain, and
 // never above Base, since the index outlives pruned blocks.
 func (l *Ledger) IndexedFrom() uint64 {
-	from := l.db.list()[0].first
-	if unindexed := l.unindexed.Load(); unindexed != nil && unindexed.Height < from && l.needsOldTxs() {
+	from := l.db.spans.list()[0].first
+	if unindexed := l.db.unindexed.Load(); unindexed != nil && unindexed.Height < from && l.needsOldTxs() {
 		from = unindexed.Height + 1
 	}
 	if from <= l.FirstHeight() {
@@ -31,7 +31,7 @@ func (l *Ledger) EverCommitted(t *block.Tx) (committed bool, unknownBelow uint64
 	if l.needsOldTxs() { // their entries are in a span above their blocks
 		latest = block.MaxHeight
 	}
-	if err := l.findBetween(t.ID(), earliest, latest); !errors.Is(err, ErrNotFound) {
+	if err := l.db.findBetween(t.ID(), earliest, latest); !errors.Is(err, ErrNotFound) {
 		return err == nil, 0, err
 	}
 	if indexedFrom = max(indexedFrom, l.IndexedFrom()); indexedFrom > max(earliest, 1) { // a span may have been pruned meanwhile
@@ -41,11 +41,11 @@ func (l *Ledger) EverCommitted(t *block.Tx) (committed bool, unknownBelow uint64
 }
 
 // findBetween looks for a transaction in the spans with the blocks between two heights. So the cost does not grow with the chain.
-func (l *Ledger) findBetween(id block.ID, from, to uint64) error {
-	return l.whileOpen(func() error {
-		all := l.db.list()
+func (d *database) findBetween(id block.ID, from, to uint64) error {
+	return d.whileOpen(func() error {
+		all := d.spans.list()
 		return newSpans(all[:spanOf(all, to)+1]).view(from, func(r reader) error {
-			_, err := l.readTxEntry(r, idKey(prefixTx, id))
+			_, err := d.readTxEntry(r, idKey(prefixTx, id))
 			return err
 		})
 	})

@@ -77,7 +77,7 @@ func TestLookupWhileABackfillFinishes(t *testing.T) {
 		if err := b.Commit(c.checked(l, 1, 28)); err != nil {
 			t.Fatal(err)
 		}
-		newest := l.db.newest()
+		newest := l.db.spans.newest()
 		newest.store = interruptedStore{newest.store, sync.OnceFunc(func() {
 			if err := b.Finish(); err != nil {
 				t.Error(err)
@@ -104,7 +104,7 @@ func TestLookupsInADamagedSpan(t *testing.T) {
 	}
 	flipBit(t, tables[0], 10)
 	l := c.open(dir)
-	damaged, opens := l.db.list()[0], 0
+	damaged, opens := l.db.spans.list()[0], 0
 	open := damaged.open
 	damaged.open = func() (store, error) {
 		opens++

@@ -116,7 +116,7 @@ func TestLargeFlippedWriteAheadLog(t *testing.T) {
 	var lastBegins int64
 	for i := range 6 {
 		if i == 5 {
-			s, err := badgerfiles.ScanLog(onlyFile(t, l.name, "*.mem"))
+			s, err := badgerfiles.ScanLog(onlyFile(t, l.db.name, "*.mem"))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -20,8 +20,8 @@ func (l *Ledger) KnowsUnexpired() bool {
 // MissingTxLists returns the heights of the first and the last block whose unexpired transactions the ledger does not know. If there
 // is no such block, it returns zeros.
 func (l *Ledger) MissingTxLists() (first, last uint64) {
-	first, last = max(l.unexpired.Load(), l.FirstHeight()), l.db.list()[0].first-1
-	if unindexed := l.unindexed.Load(); unindexed != nil {
+	first, last = max(l.unexpired.Load(), l.FirstHeight()), l.db.spans.list()[0].first-1
+	if unindexed := l.db.unindexed.Load(); unindexed != nil {
 		last = min(last, unindexed.Height)
 	}
 	if first > last {
@@ -32,7 +32,7 @@ func (l *Ledger) MissingTxLists() (first, last uint64) {
 
 // needsOldTxs reports whether blocks below the oldest span have unexpired transactions.
 func (l *Ledger) needsOldTxs() bool {
-	return l.db.list()[0].first > max(l.unexpired.Load(), l.FirstHeight())
+	return l.db.spans.list()[0].first > max(l.unexpired.Load(), l.FirstHeight())
 }
 
 // loadUnindexed reads how far AddTxLists has got.
@@ -40,7 +40,7 @@ func (l *Ledger) loadUnindexed() error {
 	if !l.needsOldTxs() {
 		return nil
 	}
-	raw, err := l.get([]byte{prefixOldTx})
+	raw, err := l.db.get([]byte{prefixOldTx})
 	if errors.Is(err, ErrNotFound) {
 		return nil
 	}
@@ -49,9 +49,9 @@ func (l *Ledger) loadUnindexed() error {
 	}
 	height, id, err := decodeTip(raw)
 	if err != nil {
-		return l.corruptError("the end of the index of old transactions: %w", err)
+		return l.db.corruptError("the end of the index of old transactions: %w", err)
 	}
-	l.unindexed.Store(&block.Tip{Height: height, ID: id})
+	l.db.unindexed.Store(&block.Tip{Height: height, ID: id})
 	return nil
 }
 
@@ -64,14 +64,14 @@ func (l *Ledger) loadUnindexed() error {
 func (l *Ledger) AddTxLists(lists []*TxList, indexed func(*TxList)) (added int, err error) {
 	l.pruneLock <- struct{}{}
 	defer func() { <-l.pruneLock }()
-	if l.isClosed() {
+	if l.db.isClosed() {
 		return 0, ErrClosed
 	}
-	next, err := l.parentOfBase()
+	next, err := l.db.parentOfBase()
 	if err != nil {
 		return 0, err
 	}
-	if unindexed := l.unindexed.Load(); unindexed != nil && unindexed.Height < next.Height {
+	if unindexed := l.db.unindexed.Load(); unindexed != nil && unindexed.Height < next.Height {
 		next = *unindexed
 	}
 	for ; added < len(lists); added++ {
@@ -87,18 +87,18 @@ func (l *Ledger) AddTxLists(lists []*TxList, indexed func(*TxList)) (added int, 
 	if err := l.storeOldTxs(lists, next); err != nil {
 		return 0, fmt.Errorf("storing the transaction IDs from height %d on: %w", next.Height+1, err)
 	}
-	l.unindexed.CompareAndSwap(nil, &block.Tip{Height: block.MaxHeight}) // reads now use the index
+	l.db.unindexed.CompareAndSwap(nil, &block.Tip{Height: block.MaxHeight}) // reads now use the index
 	for _, t := range lists {
 		indexed(t)
 	}
-	l.unindexed.Store(&next)
+	l.db.unindexed.Store(&next)
 	return added, nil
 }
 
 // storeOldTxs stores verified lists for other peers, their entries in the index, and last the block below them. The caller must hold
 // pruneLock.
 func (l *Ledger) storeOldTxs(lists []*TxList, below block.Tip) error {
-	w := listWriter{ledger: l}
+	w := listWriter{db: &l.db}
 	var writes []write
 	for _, t := range lists {
 		if err := w.add(t); err != nil {
@@ -123,7 +123,7 @@ func (l *Ledger) commitEntries(writes []write) (rest []write, err error) {
 		return nil, fmt.Errorf("%w: %w", ErrFailed, l.failed)
 	}
 	n := min(len(writes), max(l.State().Rules().Limits.MaxBlockTxs, maxSmallWrites))
-	if err := l.db.commit(writes[:n]); err != nil {
+	if err := l.db.spans.commit(writes[:n]); err != nil {
 		l.failed = fmt.Errorf("indexing old transactions: %w", err)
 		return nil, err
 	}

@@ -35,7 +35,7 @@ func (l *Ledger) DiskBytes() int64 {
 	if last := l.diskSize.Load(); last != nil && now.Sub(last.at) < sizeMaxAge {
 		return last.bytes
 	}
-	total, err := l.storage.bytes()
+	total, err := l.db.storage.bytes()
 	if err != nil {
 		return 0
 	}
@@ -61,7 +61,7 @@ func (l *Ledger) Prune(now time.Time, before uint64) error {
 func (l *Ledger) PruneTo(keep Keep, now time.Time, before uint64) error {
 	l.pruneLock <- struct{}{}
 	defer func() { <-l.pruneLock }()
-	if l.isClosed() {
+	if l.db.isClosed() {
 		return ErrClosed
 	}
 	if keep == (Keep{}) {
@@ -86,27 +86,28 @@ func (l *Ledger) PruneTo(keep Keep, now time.Time, before uint64) error {
 			l.log.Warn("the transaction IDs of deleted blocks are not kept for other peers", "below_height", base, "err", err)
 		}
 		l.log.Info("deleting old blocks", "from_height", l.Base(), "to_height", base-1, "keep", keep)
-		l.base.Store(base) // reads that are under way look at it before they report damage
-		if err := l.storage.deleteBodies(base); err != nil {
+		l.db.base.Store(base) // reads that are under way look at it before they report damage
+		if err := l.db.storage.deleteBodies(base); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(l.removeSpans(), l.removeLists()); err != nil {
+	isUnneeded := func(all []*span) bool { return l.isRemovable(all, l.Base()) }
+	if err := errors.Join(l.db.removeSpans(isUnneeded), l.removeLists()); err != nil {
 		return err
 	}
 	l.diskSize.Store(nil)
-	return l.closeOldSpans() // last, since closing a store takes disk space
+	return l.db.closeOldSpans() // last, since closing a store takes disk space
 }
 
 // cuts returns all cuts above Base up to a height, in ascending order. It also returns the space that the ledger takes without the bodies below
 // Base, whose space is not free yet if the file system punches no holes.
 func (l *Ledger) cuts(highest uint64) (cuts []cut, size int64, err error) {
-	if size, err = l.storage.bytes(); err != nil {
+	if size, err = l.db.storage.bytes(); err != nil {
 		return nil, 0, err
 	}
-	all := l.db.list()
+	all := l.db.spans.list()
 	for i, s := range all {
-		ofSpan, spanSize, err := l.storage.cuts(s.first)
+		ofSpan, spanSize, err := l.db.storage.cuts(s.first)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -136,20 +137,10 @@ func (l *Ledger) isRemovable(spans []*span, base uint64) bool {
 	return len(spans) > 2 && spans[1].first <= min(base, l.unexpired.Load())
 }
 
-// removeSpans removes the spans that are not needed any more.
-func (l *Ledger) removeSpans() error {
-	for all := l.db.list(); l.isRemovable(all, l.Base()); all = l.db.list() {
-		if err := l.removeSpan(all[0]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // closeOldSpans closes the stores from which only old blocks are read, to save memory. The next read opens such a store again, in read-only
 // mode.
-func (l *Ledger) closeOldSpans() error {
-	all := l.db.list()
+func (d *database) closeOldSpans() error {
+	all := d.spans.list()
 	for _, s := range all[:max(len(all)-2, 0)] {
 		if s.idle {
 			continue
@@ -195,18 +186,18 @@ func (l *Ledger) chooseBase(cuts []cut, keep Keep, excess int64, now time.Time) 
 // carryClosing makes the newest span carry its closing blocks below a height, whose bodies are about to be deleted. It also makes earlier
 // software refuse the ledger.
 func (l *Ledger) carryClosing(base uint64) error {
-	meta, err := l.get([]byte(keyMeta))
+	meta, err := l.db.get([]byte(keyMeta))
 	if err != nil {
 		return err
 	}
-	isCarried := func(height uint64) bool { return height < max(l.Base(), l.db.newest().first) || height >= base }
+	isCarried := func(height uint64) bool { return height < max(l.Base(), l.db.spans.newest().first) || height >= base }
 	heights := slices.DeleteFunc(l.State().ChangedAt(), isCarried)
 	if version, _, _ := decodeMeta(meta); version == spansVersion && len(heights) == 0 {
 		return nil
 	}
 	l.commitLock <- struct{}{}
 	defer func() { <-l.commitLock }()
-	if l.isClosed() {
+	if l.db.isClosed() {
 		return ErrClosed
 	}
 	if l.failed != nil {
@@ -219,7 +210,7 @@ func (l *Ledger) carryClosing(base uint64) error {
 		}
 		var c chain.Sealed
 		if c, err = l.closingBlock(height); err == nil {
-			err = commitParts(l.db, carriedWrites(c))
+			err = commitParts(l.db.spans, carriedWrites(c))
 		}
 	}
 	if err != nil {

@@ -114,12 +114,12 @@ func TestLargePruneOneLargeSpan(t *testing.T) {
 	c := newLargeBlocks(t, 60)
 	l := c.open(t.TempDir())
 	c.append(l, c.blocks[:30]...)
-	l = reopen(c, l, l.name)
+	l = reopen(c, l, l.db.name)
 	c.prune(l, Keep{Blocks: 5}, noLimit)
 	if got := firstsOf(l); got != "[1]" || l.Base() < 20 {
 		t.Errorf("the spans begin at %s, the base is %d", got, l.Base())
 	}
-	l = reopen(c, l, l.name)
+	l = reopen(c, l, l.db.name)
 	for _, b := range c.blocks[30:] {
 		c.append(l, b)
 		c.prune(l, Keep{Blocks: 5}, noLimit)
@@ -128,29 +128,29 @@ func TestLargePruneOneLargeSpan(t *testing.T) {
 		t.Errorf("the spans begin at %s", got)
 	}
 	c.checkFrom(l, l.Base())
-	if tables, _ := dirglob.Match(l.name, "*.vlog"); len(tables) > 2 {
+	if tables, _ := dirglob.Match(l.db.name, "*.vlog"); len(tables) > 2 {
 		t.Errorf("the first span has left %v", tables)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Verify(l.name, c.genesis, nil); err != nil {
+	if _, err := Verify(l.db.name, c.genesis, nil); err != nil {
 		t.Error(err)
 	}
 	for first := range map[string]bool{spanName(42): true, spanName(52): true} { // what is left in the ledger's own directory
-		if err := os.RemoveAll(filepath.Join(l.name, first)); err != nil {
+		if err := os.RemoveAll(filepath.Join(l.db.name, first)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := Open(Config{Dir: l.name, Genesis: c.genesis}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "were pruned") {
+	if _, err := Open(Config{Dir: l.db.name, Genesis: c.genesis}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "were pruned") {
 		t.Errorf("without its spans, the ledger opens: %v", err)
 	}
-	l, err := open(Config{Dir: l.name, Genesis: c.genesis}, openDirectory)
+	l, err := open(Config{Dir: l.db.name, Genesis: c.genesis}, openDirectory)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if meta, err := l.get([]byte(keyMeta)); err != nil || string(meta) != string(metaValue(c.genesis.ID(), spansVersion)) {
+	if meta, err := l.db.get([]byte(keyMeta)); err != nil || string(meta) != string(metaValue(c.genesis.ID(), spansVersion)) {
 		t.Errorf("earlier software finds the metadata %x: %v", meta, err)
 	}
 }
@@ -178,7 +178,7 @@ func TestPruneSmallBlocks(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := Verify(l.name, c.genesis, nil); err != nil || r.Blocks != 10 {
+	if r, err := Verify(l.db.name, c.genesis, nil); err != nil || r.Blocks != 10 {
 		t.Errorf("verified %d blocks: %v", r.Blocks, err)
 	}
 }
@@ -248,13 +248,13 @@ func TestPruneBetweenHeaderAndBody(t *testing.T) {
 	}
 	l := c.open(t.TempDir())
 	c.append(l, c.blocks...)
-	err := l.view(func(r reader) error {
-		h, err := l.readHeader(r, 2)
+	err := l.db.view(func(r reader) error {
+		h, err := l.db.readHeader(r, 2)
 		if err != nil {
 			return err
 		}
 		c.prune(l, Keep{Blocks: 5}, noLimit)
-		_, err = l.readBlock(r, h)
+		_, err = l.db.readBlock(r, h)
 		return err
 	})
 	if l.Base() < 10 || !isNotFound(err) || errors.Is(err, ErrCorrupt) {
@@ -287,7 +287,7 @@ func TestVerifyPrunedBlocks(t *testing.T) {
 		if err := errors.Join(err, l.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Verify(l.name, c.genesis, nil); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), test.words) {
+		if _, err := Verify(l.db.name, c.genesis, nil); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), test.words) {
 			t.Errorf("error is %v, want %q in it", err, test.words)
 		}
 	}

@@ -19,13 +19,9 @@ func (l *Ledger) Header(height uint64) (block.SignedHeader, error) {
 	if b := l.cache.get(height); b != nil {
 		return b.SignedHeader, nil
 	}
-	var h block.SignedHeader
-	err := l.view(func(r reader) (err error) {
-		h, err = l.readHeader(r, height)
-		return err
-	})
+	h, err := viewOne(&l.db, height, l.db.readHeader)
 	if height < l.Base() && errors.Is(err, ErrNotFound) {
-		c, err := l.carriedBlock(height)
+		c, err := l.db.carriedBlock(height)
 		if err != nil {
 			return h, err
 		}
@@ -40,34 +36,34 @@ func (l *Ledger) Block(height uint64) (*block.Block, error) {
 		return b, nil
 	}
 	var b *block.Block
-	err := l.view(func(r reader) error {
+	err := l.db.view(func(r reader) error {
 		if height < l.Base() {
-			return l.notFound(height)
+			return l.db.notFound(height)
 		}
-		h, err := l.readHeader(r, height)
+		h, err := l.db.readHeader(r, height)
 		if err != nil {
 			return err
 		}
-		b, err = l.readBlock(r, h)
+		b, err = l.db.readBlock(r, h)
 		return err
 	})
 	if height < l.Base() && errors.Is(err, ErrNotFound) {
-		c, err := l.carriedBlock(height)
+		c, err := l.db.carriedBlock(height)
 		return c.Block, err
 	}
 	return b, err
 }
 
 // notFound returns the error for a height whose block the ledger does not have.
-func (l *Ledger) notFound(height uint64) error {
-	return fmt.Errorf("height %d: %w, which holds %d to %d", height, ErrNotFound, l.Base(), l.Tip().Height)
+func (d *database) notFound(height uint64) error {
+	return fmt.Errorf("height %d: %w, which holds %d to %d", height, ErrNotFound, d.base.Load(), d.state.Load().Tip.Height)
 }
 
 // unlessPruned returns the error of reading the block at a height. If the block was pruned during the read, the data that was read has no
 // meaning, and the error matches ErrNotFound.
-func (l *Ledger) unlessPruned(height uint64, err error) error {
-	if err != nil && height < l.Base() {
-		return l.notFound(height)
+func (d *database) unlessPruned(height uint64, err error) error {
+	if err != nil && height < d.base.Load() {
+		return d.notFound(height)
 	}
 	return err
 }
@@ -78,13 +74,9 @@ func (l *Ledger) Seal(height uint64) (*block.Seal, error) {
 	if height == 0 || height > l.Tip().Height {
 		return nil, fmt.Errorf("the seal at height %d: %w", height, ErrNotFound)
 	}
-	var s *block.Seal
-	err := l.view(func(r reader) (err error) {
-		s, err = l.readSeal(r, height)
-		return err
-	})
+	s, err := viewOne(&l.db, height, l.db.readSeal)
 	if height < l.Base() && s == nil {
-		if c, err := l.carriedBlock(height); !errors.Is(err, ErrNotFound) {
+		if c, err := l.db.carriedBlock(height); !errors.Is(err, ErrNotFound) {
 			return c.Seal, err
 		}
 	}
@@ -92,21 +84,21 @@ func (l *Ledger) Seal(height uint64) (*block.Seal, error) {
 }
 
 // readSeal reads the seal at a height. If it was pruned, also during the read, the error matches ErrNotFound.
-func (l *Ledger) readSeal(r reader, height uint64) (*block.Seal, error) {
-	raw, err := l.appendValue(r, nil, sealKey(height))
-	base := l.Base()
-	hasHoles := base > l.db.list()[0].first
-	switch rules, _ := l.State().RulesAt(height); {
+func (d *database) readSeal(r reader, height uint64) (*block.Seal, error) {
+	raw, err := d.appendValue(r, nil, sealKey(height))
+	base := d.base.Load()
+	hasHoles := base > d.spans.list()[0].first
+	switch rules, _ := d.state.Load().RulesAt(height); {
 	case errors.Is(err, ErrNotFound) && (height >= base || !rules.NeedsSeal()):
 		return nil, nil
 	case err != nil:
-		return nil, l.unlessPruned(height, err)
+		return nil, d.unlessPruned(height, err)
 	case height < base && hasHoles && len(raw) >= valueThreshold: // a large seal is deleted with the bodies
-		return nil, l.notFound(height)
+		return nil, d.notFound(height)
 	}
 	s, err := block.DecodeSeal(raw)
 	if err != nil {
-		return nil, l.unlessPruned(height, l.corruptError("%s: %w", describeKey(sealKey(height)), err))
+		return nil, d.unlessPruned(height, d.corruptError("%s: %w", describeKey(sealKey(height)), err))
 	}
 	return s, nil
 }
@@ -117,7 +109,7 @@ func (l *Ledger) Recent(height uint64) *block.Block { return l.cache.get(height)
 
 // HeightOf returns the height of the block with the given ID.
 func (l *Ledger) HeightOf(id block.ID) (uint64, error) {
-	v, err := l.get(idKey(prefixBlockID, id))
+	v, err := l.db.get(idKey(prefixBlockID, id))
 	if errors.Is(err, ErrNotFound) {
 		return 0, fmt.Errorf("block %s: %w", id, ErrNotFound)
 	}
@@ -126,8 +118,8 @@ func (l *Ledger) HeightOf(id block.ID) (uint64, error) {
 	}
 	height, err := decodeHeight(v)
 	if err != nil {
-		err = l.corruptError("the index entry of block %s: %w", id, err)
-		l.readErrors.report(err)
+		err = l.db.corruptError("the index entry of block %s: %w", id, err)
+		l.db.readErrors.report(err)
 		return 0, err
 	}
 	if height > l.Tip().Height {
@@ -138,15 +130,17 @@ func (l *Ledger) HeightOf(id block.ID) (uint64, error) {
 
 // BlockID returns the block ID that begins with prefix. The error matches ErrNotFound if there
 // is none, and ErrAmbiguous if there are several.
-func (l *Ledger) BlockID(prefix []byte) (block.ID, error) { return l.completeID(prefixBlockID, prefix) }
+func (l *Ledger) BlockID(prefix []byte) (block.ID, error) {
+	return l.db.completeID(prefixBlockID, prefix)
+}
 
 // TxID returns the transaction ID that begins with prefix. It returns the same errors as BlockID.
-func (l *Ledger) TxID(prefix []byte) (block.ID, error) { return l.completeID(prefixTx, prefix) }
+func (l *Ledger) TxID(prefix []byte) (block.ID, error) { return l.db.completeID(prefixTx, prefix) }
 
 // completeID returns the ID that begins with prefix in the index of the given kind.
-func (l *Ledger) completeID(kind byte, prefix []byte) (id block.ID, err error) {
+func (d *database) completeID(kind byte, prefix []byte) (id block.ID, err error) {
 	matches := 0
-	err = l.eachKey(append([]byte{kind}, prefix...), func(key []byte) bool {
+	err = d.eachKey(append([]byte{kind}, prefix...), func(key []byte) bool {
 		copy(id[:], key[1:])
 		matches++
 		return matches < 2
@@ -190,11 +184,7 @@ func (l *Ledger) Range(from, to uint64, maxBytes int) ([]*block.Block, error) {
 
 // FindTx returns the place of a transaction.
 func (l *Ledger) FindTx(id block.ID) (Place, error) {
-	var entry txEntry
-	err := l.view(func(r reader) (err error) {
-		entry, err = l.readTxEntry(r, idKey(prefixTx, id))
-		return err
-	})
+	entry, err := viewOne(&l.db, idKey(prefixTx, id), l.db.readTxEntry)
 	if errors.Is(err, ErrNotFound) {
 		err = fmt.Errorf("transaction %s: %w", id, ErrNotFound)
 	}
@@ -204,8 +194,8 @@ func (l *Ledger) FindTx(id block.ID) (Place, error) {
 // HasTx reports whether the chain has a transaction. It is for callers who decide whether a transaction can still be committed: if the
 // transaction expired long ago, it may return false. FindTx finds such transactions too, but takes longer.
 func (l *Ledger) HasTx(id block.ID) (bool, error) {
-	err := l.viewFrom(l.unexpired.Load(), func(r reader) error {
-		_, err := l.readTxEntry(r, idKey(prefixTx, id))
+	err := l.db.viewFrom(l.unexpired.Load(), func(r reader) error {
+		_, err := l.db.readTxEntry(r, idKey(prefixTx, id))
 		return err
 	})
 	if errors.Is(err, ErrNotFound) {
@@ -217,7 +207,7 @@ func (l *Ledger) HasTx(id block.ID) (bool, error) {
 // Committed reports whether the chain has a transaction, as HasTx does. If the transaction is recent and the chain does not have it, it
 // usually answers without a read of the database.
 func (l *Ledger) Committed(t *block.Tx) (bool, error) {
-	if l.isClosed() {
+	if l.db.isClosed() {
 		return false, ErrClosed
 	}
 	if !l.recentTxs.mayHave(t.ID(), earliestHeight(t, l.lifetime.Load())) {
@@ -231,14 +221,14 @@ func (l *Ledger) Committed(t *block.Tx) (bool, error) {
 func (l *Ledger) Tx(id block.ID) (*block.Tx, Place, error) {
 	var t *block.Tx
 	var entry txEntry
-	err := l.view(func(r reader) (err error) {
-		if entry, err = l.readTxEntry(r, idKey(prefixTx, id)); err != nil {
+	err := l.db.view(func(r reader) (err error) {
+		if entry, err = l.db.readTxEntry(r, idKey(prefixTx, id)); err != nil {
 			return fmt.Errorf("transaction %s: %w", id, err)
 		}
 		if entry.Height >= l.Base() && entry.size > 0 { // entries of AddTxLists have no size
 			t, err = l.readTx(r, id, entry)
 		}
-		return l.unlessPruned(entry.Height, err)
+		return l.db.unlessPruned(entry.Height, err)
 	})
 	if err == nil && t == nil || entry.Height > 0 && errors.Is(err, ErrNotFound) { // only a closing block can still be there
 		var b *block.Block
@@ -263,7 +253,7 @@ func (l *Ledger) readTx(r reader, id block.ID, entry txEntry) (*block.Tx, error)
 	raw := make([]byte, 0, entry.size)
 	for part := entry.offset / partSize; len(raw) < entry.size; part++ {
 		from := max(entry.offset-part*partSize, 0) // where the transaction begins or continues in this part
-		err := l.readPart(r, entry.Height, part, func(v []byte) error {
+		err := l.db.readPart(r, entry.Height, part, func(v []byte) error {
 			if from >= len(v) {
 				return fmt.Errorf("transaction %s ends after the end of this part", id)
 			}
@@ -280,78 +270,26 @@ func (l *Ledger) readTx(r reader, id block.ID, entry txEntry) (*block.Tx, error)
 		err = fmt.Errorf("this place has transaction %s", t.ID())
 	}
 	if err != nil {
-		return nil, l.corruptError("transaction %s at offset %d of the body at height %d: %w", id, entry.offset, entry.Height, err)
+		return nil, l.db.corruptError("transaction %s at offset %d of the body at height %d: %w", id, entry.offset, entry.Height, err)
 	}
 	return t, nil
 }
 
-// view runs fn on a snapshot of the database, unless the ledger is closed.
-func (l *Ledger) view(fn func(reader) error) error { return l.viewFrom(0, fn) }
-
-// viewFrom is like view, but reads only spans with blocks at or above a height.
-func (l *Ledger) viewFrom(height uint64, fn func(reader) error) error {
-	return l.whileOpen(func() error { return l.db.view(height, fn) })
-}
-
-// whileOpen runs a read, for which Close waits, and logs its error.
-func (l *Ledger) whileOpen(read func() error) error {
-	l.closeLock.RLock()
-	defer l.closeLock.RUnlock()
-	if l.closed {
-		return ErrClosed
-	}
-	err := read()
-	l.readErrors.report(err)
-	return err
-}
-
-// get returns a copy of one value.
-func (l *Ledger) get(key []byte) ([]byte, error) {
-	var v []byte
-	err := l.view(func(r reader) (err error) {
-		v, err = l.appendValue(r, nil, key)
-		return err
-	})
-	return v, err
-}
-
-// value calls use with the value of a key. The value is valid only until use returns. If the key
-// does not exist, the error is ErrNotFound without a description, which the caller has to add.
-func (l *Ledger) value(r reader, key []byte, use func([]byte) error) error {
-	err := r(key, use)
-	if errors.Is(err, errNoKey) {
-		return ErrNotFound
-	}
-	if err != nil {
-		return l.corruptError("reading %s: %w", describeKey(key), err)
-	}
-	return nil
-}
-
-// appendValue appends the value of a key to buf.
-func (l *Ledger) appendValue(r reader, buf, key []byte) ([]byte, error) {
-	err := l.value(r, key, func(v []byte) error {
-		buf = append(buf, v...)
-		return nil
-	})
-	return buf, err
-}
-
 // readHeader reads the header at a height. For heights above the tip the error matches ErrNotFound,
 // even if the next block is already being written.
-func (l *Ledger) readHeader(r reader, height uint64) (block.SignedHeader, error) {
-	if height == 0 || height > l.Tip().Height {
-		return block.SignedHeader{}, l.notFound(height)
+func (d *database) readHeader(r reader, height uint64) (block.SignedHeader, error) {
+	if height == 0 || height > d.state.Load().Tip.Height {
+		return block.SignedHeader{}, d.notFound(height)
 	}
-	h, err := l.readStoredHeader(r, height)
-	return h, l.unlessPruned(height, err)
+	h, err := d.readStoredHeader(r, height)
+	return h, d.unlessPruned(height, err)
 }
 
 // readStoredHeader reads the header at a height that the ledger must have.
-func (l *Ledger) readStoredHeader(r reader, height uint64) (block.SignedHeader, error) {
-	v, err := l.appendValue(r, nil, headerKey(height))
+func (d *database) readStoredHeader(r reader, height uint64) (block.SignedHeader, error) {
+	v, err := d.appendValue(r, nil, headerKey(height))
 	if errors.Is(err, ErrNotFound) {
-		return block.SignedHeader{}, l.corruptError("the header at height %d is missing", height)
+		return block.SignedHeader{}, d.corruptError("the header at height %d is missing", height)
 	}
 	if err != nil {
 		return block.SignedHeader{}, err
@@ -361,69 +299,60 @@ func (l *Ledger) readStoredHeader(r reader, height uint64) (block.SignedHeader, 
 		err = fmt.Errorf("the header has height %d", h.Height)
 	}
 	if err != nil {
-		return block.SignedHeader{}, l.corruptError("the header at height %d: %w", height, err)
+		return block.SignedHeader{}, d.corruptError("the header at height %d: %w", height, err)
 	}
 	return h, nil
 }
 
 // readBlock reads the body that belongs to a header, and returns the block.
-func (l *Ledger) readBlock(r reader, h block.SignedHeader) (*block.Block, error) {
+func (d *database) readBlock(r reader, h block.SignedHeader) (*block.Block, error) {
 	body := make([]byte, 0, h.BodySize)
 	for i := range partCount(int(h.BodySize)) {
-		err := l.readPart(r, h.Height, i, func(v []byte) error {
+		err := d.readPart(r, h.Height, i, func(v []byte) error {
 			body = append(body, v...)
 			return nil
 		})
 		if err != nil {
-			return nil, l.unlessPruned(h.Height, err)
+			return nil, d.unlessPruned(h.Height, err)
 		}
 	}
-	if h.Height < l.Base() { // a hole may have been punched after Badger verified the checksum, and before the copy was complete
-		return nil, l.notFound(h.Height)
+	if h.Height < d.base.Load() { // a hole may have been punched after Badger verified the checksum, and before the copy was complete
+		return nil, d.notFound(h.Height)
 	}
 	txs, err := block.DecodeBody(&h.Header, body)
 	if err != nil {
-		return nil, l.corruptError("the body at height %d: %w", h.Height, err)
+		return nil, d.corruptError("the body at height %d: %w", h.Height, err)
 	}
 	return block.New(h, txs), nil
 }
 
 // readPart calls use with a part of the body at a height. The part is valid only until use returns.
-func (l *Ledger) readPart(r reader, height uint64, part int, use func([]byte) error) error {
-	err := l.value(r, bodyKey(height, part), use)
+func (d *database) readPart(r reader, height uint64, part int, use func([]byte) error) error {
+	err := d.value(r, bodyKey(height, part), use)
 	if errors.Is(err, ErrNotFound) {
-		return l.corruptError("part %d of the body at height %d is missing", part, height)
+		return d.corruptError("part %d of the body at height %d is missing", part, height)
 	}
 	return err
 }
 
 // readTxEntry reads a transaction's entry in the index. The argument key is the key of the entry. If the transaction is in a
 // block above the tip, the error is ErrNotFound.
-func (l *Ledger) readTxEntry(r reader, key []byte) (txEntry, error) {
+func (d *database) readTxEntry(r reader, key []byte) (txEntry, error) {
 	var buf [entrySize]byte
-	v, err := l.appendValue(r, buf[:0], key)
+	v, err := d.appendValue(r, buf[:0], key)
 	// Also if needsOldTxs is false by now: r may have begun before Backfill.Finish added the span with the block.
-	if errors.Is(err, ErrNotFound) && l.unindexed.Load() != nil {
-		v, err = l.appendValue(r, buf[:0], idKey(prefixOldTx, block.ID(key[1:])))
+	if errors.Is(err, ErrNotFound) && d.unindexed.Load() != nil {
+		v, err = d.appendValue(r, buf[:0], idKey(prefixOldTx, block.ID(key[1:])))
 	}
 	if err != nil {
 		return txEntry{}, err
 	}
 	entry, err := decodeEntry(v)
 	if err != nil {
-		return txEntry{}, l.corruptError("the index entry of transaction %x: %w", key[1:], err)
+		return txEntry{}, d.corruptError("the index entry of transaction %x: %w", key[1:], err)
 	}
-	if entry.Height > l.Tip().Height {
+	if entry.Height > d.state.Load().Tip.Height {
 		return txEntry{}, ErrNotFound
 	}
 	return entry, nil
-}
-
-// eachKey calls fn for each key with the given prefix, in ascending order, until fn returns false.
-func (l *Ledger) eachKey(prefix []byte, fn func(key []byte) bool) error {
-	return l.whileOpen(func() error { return l.db.eachKey(prefix, fn) })
-}
-
-func (l *Ledger) corruptError(format string, args ...any) error {
-	return corruptError(l.name, fmt.Errorf(format, args...))
 }

@@ -38,7 +38,7 @@ func OpenReader(cfg Config) (Reader, error) {
 		return nil, err
 	}
 	if err = l.checkNetwork(); err == nil { // a crash may have left no metadata; it is then written to the temporary copy
-		err = l.checkPrevious()
+		err = l.db.checkPrevious()
 	}
 	if err == nil {
 		err = l.loadTip()

@@ -19,7 +19,7 @@ func TestReadsDoNotWaitForACommit(t *testing.T) {
 	store.commitTxn = func(txn *badger.Txn) error {
 		err := txn.Commit()
 		// A transaction of its own would have the second block now. Before, it would have waited for it.
-		if _, err := l.get(headerKey(2)); !errors.Is(err, ErrNotFound) {
+		if _, err := l.db.get(headerKey(2)); !errors.Is(err, ErrNotFound) {
 			t.Errorf("a read during the commit of a header has waited for it: %v", err)
 		}
 		if _, err := l.FindTx(first.Txs[0].ID()); err != nil {

@@ -46,7 +46,7 @@ func TestLargeReleasedLedgers(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if meta, err := l.get([]byte(keyMeta)); err != nil || string(meta) != string(want) {
+			if meta, err := l.db.get([]byte(keyMeta)); err != nil || string(meta) != string(want) {
 				t.Errorf("%s, limited %v: the metadata is %x: %v", archive, limited, meta, err)
 			}
 			if err := l.Close(); err != nil {

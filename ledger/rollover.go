@@ -24,19 +24,19 @@ const spansKept = 16
 // before it have expired. So only this span and the next one are searched for duplicate transactions. A ledger that keeps the whole chain
 // needs no other span. The caller must hold commitLock.
 func (l *Ledger) beginSpanIfFull() error {
-	keep, state, newest := *l.keep.Load(), l.State(), l.db.newest()
+	keep, state, newest := *l.keep.Load(), l.State(), l.db.spans.newest()
 	next := state.Tip.Height + 1
 	if keep == (Keep{}) || next < newest.first+state.Rules().Limits.MaxLifetime || next < l.measureAt {
 		return nil
 	}
 	l.measureAt = next + sizeInterval
-	_, size, err := l.storage.cuts(newest.first)
+	_, size, err := l.db.storage.cuts(newest.first)
 	if err != nil {
 		return err
 	}
 	kept := keep.Bytes
 	if kept == 0 {
-		if kept, err = l.storage.bytes(); err != nil {
+		if kept, err = l.db.storage.bytes(); err != nil {
 			return err
 		}
 	}
@@ -63,18 +63,18 @@ func (l *Ledger) addSpan(after *chain.State, content []write) error {
 		return err
 	}
 	first := after.Tip.Height + 1
-	created, err := l.storage.create(first, after.Rules().Limits, content)
+	created, err := l.db.storage.create(first, after.Rules().Limits, content)
 	if err != nil {
 		return err
 	}
-	next := &span{first: first, store: created, open: func() (store, error) { return l.storage.open(first, false) }}
-	l.db.replace(func(all []*span) []*span { return append(all[:len(all):len(all)], next) })
+	next := &span{first: first, store: created, open: func() (store, error) { return l.db.storage.open(first, false) }}
+	l.db.spans.replace(func(all []*span) []*span { return append(all[:len(all):len(all)], next) })
 	return nil
 }
 
 // raiseFormat makes earlier software refuse the ledger. The caller must hold commitLock.
 func (l *Ledger) raiseFormat() error {
-	meta, err := l.get([]byte(keyMeta))
+	meta, err := l.db.get([]byte(keyMeta))
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (l *Ledger) raiseFormat() error {
 	if string(meta) == string(raised) {
 		return nil
 	}
-	return l.db.commit([]write{{[]byte(keyMeta), raised}})
+	return l.db.spans.commit([]write{{[]byte(keyMeta), raised}})
 }
 
 // spanWrites returns the initial content of a span that begins after a snapshot's last block. After is the state after this block. With this
@@ -176,28 +176,28 @@ func (l *Ledger) Install(s *chain.Snapshot, after *chain.State) error {
 	l.commitLock <- struct{}{}
 	defer func() { <-l.commitLock }()
 	switch tip := l.Tip(); {
-	case l.isClosed():
+	case l.db.isClosed():
 		return ErrClosed
 	case l.failed != nil:
 		return fmt.Errorf("installing a snapshot: %w: %w", ErrFailed, l.failed)
 	case !l.MaySkipTo(after.Tip.Height, time.Now()):
-		return fmt.Errorf("ledger %s has blocks up to height %d, and keeps them: %w", l.name, tip.Height, ErrKeepsBlocks)
+		return fmt.Errorf("ledger %s has blocks up to height %d, and keeps them: %w", l.db.name, tip.Height, ErrKeepsBlocks)
 	case after.Tip.ID != s.Last.Header.ID() || after.Tip.Height <= tip.Height:
 		return fmt.Errorf("installing a snapshot: its last block is %s, the state's is %s at height %d", s.Last.Header.ID(), after.Tip.ID, after.Tip.Height)
 	case !after.Extends(l.State()):
-		return fmt.Errorf("installing a snapshot: it lacks closing blocks that ledger %s has", l.name)
+		return fmt.Errorf("installing a snapshot: it lacks closing blocks that ledger %s has", l.db.name)
 	}
 	s, err := l.withClosingBlocks(s, after)
 	if err != nil {
 		return fmt.Errorf("installing a snapshot: %w", err)
 	}
-	l.unindexed.Store(nil)
+	l.db.unindexed.Store(nil)
 	err = l.beginSpanAnew(s, after)
 	if err == nil {
-		l.base.Store(after.Tip.Height + 1)
+		l.db.base.Store(after.Tip.Height + 1)
 		l.cache.clear()
 		l.recentTxs.reset(after.Tip.Height + 1)
-		err = l.removeAllButNewest()
+		err = l.db.removeAllButNewest()
 	}
 	if err == nil {
 		err = l.continuePrevious()
@@ -219,65 +219,65 @@ func (l *Ledger) beginSpanAnew(s *chain.Snapshot, after *chain.State) error {
 }
 
 // hasBegunAnew reports whether the newest span was created by beginSpanAnew, and the spans before it may not be removed yet.
-func (l *Ledger) hasBegunAnew() bool {
-	meta, err := l.db.newest().get([]byte(keyMeta))
+func (d *database) hasBegunAnew() bool {
+	meta, err := d.spans.newest().get([]byte(keyMeta))
 	return err == nil && len(meta) > metaSize && meta[metaSize] == beginsAnew
 }
 
 // continuePrevious records that the spans before one of beginSpanAnew are removed. From now on, others can be added before it.
 func (l *Ledger) continuePrevious() error {
-	if !l.hasBegunAnew() {
+	if !l.db.hasBegunAnew() {
 		return nil
 	}
-	return l.db.commit([]write{{[]byte(keyMeta), metaValue(l.network(), spansVersion)}})
+	return l.db.spans.commit([]write{{[]byte(keyMeta), metaValue(l.network(), spansVersion)}})
 }
 
-// removeAllButNewest deletes all spans but the newest one.
-func (l *Ledger) removeAllButNewest() error {
-	for all := l.db.list(); len(all) > 1; all = l.db.list() {
-		if err := l.removeSpan(all[0]); err != nil {
+// removeSpans deletes the oldest span as long as a condition holds for the list of spans.
+func (d *database) removeSpans(while func(all []*span) bool) error {
+	for all := d.spans.list(); while(all); all = d.spans.list() {
+		d.spans.replace(func(all []*span) []*span { return all[1:] })
+		if err := all[0].close(errPruned); err != nil {
+			return err
+		}
+		if err := d.storage.remove(all[0].first); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// removeSpan deletes the oldest span.
-func (l *Ledger) removeSpan(oldest *span) error {
-	l.db.replace(func(all []*span) []*span { return all[1:] })
-	if err := oldest.close(errPruned); err != nil {
-		return err
-	}
-	return l.storage.remove(oldest.first)
+// removeAllButNewest deletes all spans but the newest one.
+func (d *database) removeAllButNewest() error {
+	return d.removeSpans(func(all []*span) bool { return len(all) > 1 })
 }
 
 // checkPrevious checks that the newest span continues the span before it.
-func (l *Ledger) checkPrevious() error {
-	all := l.db.list()
+func (d *database) checkPrevious() error {
+	all := d.spans.list()
 	if len(all) == 1 {
 		return nil
 	}
 	previous, newest := all[len(all)-2], all[len(all)-1]
-	if l.hasBegunAnew() { // a crash has interrupted Install
-		l.base.Store(max(l.Base(), newest.first))
-		return l.removeAllButNewest()
+	if d.hasBegunAnew() { // a crash has interrupted Install
+		d.base.Store(max(d.base.Load(), newest.first))
+		return d.removeAllButNewest()
 	}
 	parent := headerKey(newest.first - 1)
 	want, err := newest.get(parent)
 	if err != nil {
-		return l.corruptError("%s: %w", describeKey(parent), err)
+		return d.corruptError("%s: %w", describeKey(parent), err)
 	}
 	got, err := previous.get(parent)
 	if errors.Is(err, errNoKey) {
 		_, err := previous.get([]byte(keyTip))
 		isEmpty := errors.Is(err, errNoKey)
 		if isEmpty && len(all) == 2 { // a crash has interrupted Install
-			l.base.Store(max(l.Base(), newest.first))
-			return l.removeSpan(previous)
+			d.base.Store(max(d.base.Load(), newest.first))
+			return d.removeAllButNewest()
 		}
 	}
 	if err != nil || !isSameHeader(got, want) {
-		return l.corruptError("the span from height %d on does not end where the span from height %d on begins: %w", previous.first, newest.first, orMismatch(err))
+		return d.corruptError("the span from height %d on does not end where the span from height %d on begins: %w", previous.first, newest.first, orMismatch(err))
 	}
 	return nil
 }

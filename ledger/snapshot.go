@@ -31,13 +31,13 @@ func (l *Ledger) Snapshot(height uint64) (*chain.Snapshot, error) {
 // have the node.
 func (l *Ledger) HistoryNode(level uint8, index uint64) (hash block.ID, err error) {
 	key := nodeKey(level, index)
-	value, err := l.get(key)
+	value, err := l.db.get(key)
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return hash, fmt.Errorf("%s: %w", describeKey(key), ErrNotFound)
 	case err == nil && len(value) != len(hash):
-		err = l.corruptError("%s has %d bytes, want %d", describeKey(key), len(value), len(hash))
-		l.readErrors.report(err)
+		err = l.db.corruptError("%s has %d bytes, want %d", describeKey(key), len(value), len(hash))
+		l.db.readErrors.report(err)
 	}
 	if err != nil {
 		return hash, err
@@ -48,7 +48,7 @@ func (l *Ledger) HistoryNode(level uint8, index uint64) (hash block.ID, err erro
 // closingBlocks returns all closing blocks up to a height, in ascending order.
 func (l *Ledger) closingBlocks(tip uint64) ([]chain.Sealed, error) {
 	var heights []uint64
-	err := l.eachKey([]byte{prefixClosing}, func(key []byte) bool {
+	err := l.db.eachKey([]byte{prefixClosing}, func(key []byte) bool {
 		if len(key) == headerKeySize {
 			heights = append(heights, binary.BigEndian.Uint64(key[1:]))
 		}
@@ -68,8 +68,8 @@ func (l *Ledger) closingBlocks(tip uint64) ([]chain.Sealed, error) {
 
 // closingBlock returns the closing block at a height, from the newest span.
 func (l *Ledger) closingBlock(height uint64) (c chain.Sealed, err error) {
-	if height < l.db.newest().first {
-		return l.carriedBlock(height)
+	if height < l.db.spans.newest().first {
+		return l.db.carriedBlock(height)
 	}
 	if c.Block, err = l.Block(height); err == nil {
 		c.Seal, err = l.Seal(height)
@@ -79,11 +79,11 @@ func (l *Ledger) closingBlock(height uint64) (c chain.Sealed, err error) {
 
 // carriedBlock returns a closing block that the newest span carries: see carriedWrites. If it does not carry a block of this height, the
 // error matches ErrNotFound.
-func (l *Ledger) carriedBlock(height uint64) (c chain.Sealed, err error) {
+func (d *database) carriedBlock(height uint64) (c chain.Sealed, err error) {
 	var raw []byte
-	err = l.view(func(r reader) (err error) {
+	err = d.view(func(r reader) (err error) {
 		for part := 0; err == nil; part++ {
-			raw, err = l.appendValue(r, raw, carriedKey(height, part))
+			raw, err = d.appendValue(r, raw, carriedKey(height, part))
 		}
 		if len(raw) > 0 && errors.Is(err, ErrNotFound) { // after the last part
 			return nil
@@ -91,14 +91,14 @@ func (l *Ledger) carriedBlock(height uint64) (c chain.Sealed, err error) {
 		return err
 	})
 	if errors.Is(err, ErrNotFound) {
-		return c, l.notFound(height)
+		return c, d.notFound(height)
 	}
 	if err != nil {
 		return c, err
 	}
 	if c.Block, c.Seal, err = block.DecodeSealed(raw); err != nil {
-		err = l.corruptError("the carried closing block at height %d: %w", height, err)
-		l.readErrors.report(err)
+		err = d.corruptError("the carried closing block at height %d: %w", height, err)
+		d.readErrors.report(err)
 	}
 	return c, err
 }

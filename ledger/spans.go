@@ -16,7 +16,7 @@ import (
 type span struct {
 	first uint64 // height of its first block
 	open  func() (store, error)
-	idle  bool // guarded by Ledger.pruneLock; see Ledger.closeOldSpans
+	idle  bool // guarded by Ledger.pruneLock; see database.closeOldSpans
 	// uncheckedLast is the height at which the span should end, until checkEnd has found that it does. Zero needs no check.
 	uncheckedLast atomic.Uint64
 

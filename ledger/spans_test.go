@@ -66,7 +66,7 @@ func newUpgradedChain(t testing.TB, blocks int) *blockMaker {
 
 func firstsOf(l *Ledger) string {
 	var firsts []uint64
-	for _, s := range l.db.list() {
+	for _, s := range l.db.spans.list() {
 		firsts = append(firsts, s.first)
 	}
 	return fmt.Sprint(firsts)
@@ -124,7 +124,7 @@ func TestOneSpanUnlessPruned(t *testing.T) {
 	if got := firstsOf(l); got != "[1]" {
 		t.Errorf("the spans begin at %s", got)
 	}
-	if meta, err := l.get([]byte(keyMeta)); err != nil || string(meta) != string(metaValue(c.genesis.ID(), formatVersion)) {
+	if meta, err := l.db.get([]byte(keyMeta)); err != nil || string(meta) != string(metaValue(c.genesis.ID(), formatVersion)) {
 		t.Errorf("the metadata is %x: %v", meta, err)
 	}
 }
@@ -280,8 +280,8 @@ func TestInstallAboveTheTip(t *testing.T) {
 			crashed := c.open(c.snapshot(l))
 			c.append(crashed, c.blocks[50:]...)
 			c.checkFrom(crashed, 51)
-			l.db.replace(func(all []*span) []*span { return all[:len(all)-1] })
-			if err := l.storage.remove(51); err != nil {
+			l.db.spans.replace(func(all []*span) []*span { return all[:len(all)-1] })
+			if err := l.db.storage.remove(51); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -144,7 +144,7 @@ func removeMarks(dir string) error {
 // Damaged returns an error if the ledger has found a damaged table since Open returned, and Open would have refused the ledger for it. Open
 // leaves most of a large index to a check in the background. After damage, commits fail, and the next Open refuses the ledger.
 func (l *Ledger) Damaged() (err error) {
-	all := l.db.list()
+	all := l.db.spans.list()
 	for _, s := range all[max(len(all)-2, 0):] {
 		if !s.mu.TryRLock() { // the store is being opened or closed, for which an orderer's loop must not wait
 			continue
@@ -158,7 +158,7 @@ func (l *Ledger) Damaged() (err error) {
 }
 
 // awaitsCompaction reports whether the newest store has to be reopened, so that Badger compacts its tables. The caller must hold commitLock.
-func (l *Ledger) awaitsCompaction() bool {
-	db, ok := l.db.newest().store.(*badgerStore)
+func (d *database) awaitsCompaction() bool {
+	db, ok := d.spans.newest().store.(*badgerStore)
 	return ok && db.unverified.hasPassed()
 }

@@ -18,44 +18,33 @@ func (l *Ledger) loadTip() error {
 	if tip == l.start.Tip {
 		return nil
 	}
-	l.state.Store(l.start.WithTip(tip)) // allows to read the last block
-	if tip.Height < l.db.newest().first {
-		return l.loadParent(tip)
+	l.db.state.Store(l.start.WithTip(tip)) // allows to read the last block
+	var h block.SignedHeader
+	var b *block.Block // nil: the newest span has no blocks yet, and the tip is the parent of its first block
+	if tip.Height < l.db.spans.newest().first {
+		h, err = l.Header(tip.Height)
+	} else if b, err = l.Block(tip.Height); err == nil {
+		h = b.SignedHeader
 	}
-	b, err := l.Block(tip.Height)
-	if err != nil {
-		return err
-	}
-	if b.ID() != tip.ID {
-		return l.corruptError("the tip is block %s at height %d, but the header at this height belongs to block %s", tip.ID, tip.Height, b.ID())
-	}
-	state, err := l.stateAt(b.Tip())
-	if err != nil {
-		return err
-	}
-	rules, _ := state.RulesAt(tip.Height)
-	if err := b.Check(rules.Network, rules.Limits); err != nil {
-		return l.corruptError("the tip: %w", err)
-	}
-	l.state.Store(state)
-	return l.checkIndexes(b)
-}
-
-// loadParent restores the state if the newest span has no blocks yet. The tip is then the parent of its first block.
-func (l *Ledger) loadParent(tip block.Tip) error {
-	h, err := l.Header(tip.Height)
 	if err != nil {
 		return err
 	}
 	if id := h.ID(); id != tip.ID {
-		return l.corruptError("the tip is block %s at height %d, but the header at this height belongs to block %s", tip.ID, tip.Height, id)
+		return l.db.corruptError("the tip is block %s at height %d, but the header at this height belongs to block %s", tip.ID, tip.Height, id)
 	}
 	state, err := l.stateAt(h.Tip())
 	if err != nil {
 		return err
 	}
-	l.state.Store(state)
-	return nil
+	l.db.state.Store(state)
+	if b == nil {
+		return nil
+	}
+	rules, _ := state.RulesAt(tip.Height)
+	if err := b.Check(rules.Network, rules.Limits); err != nil {
+		return l.db.corruptError("the tip: %w", err)
+	}
+	return l.checkIndexes(b)
 }
 
 // stateAt returns the state of the chain at its tip.
@@ -71,7 +60,7 @@ func (l *Ledger) stateAt(tip block.Tip) (*chain.State, error) {
 	return l.start.Restore(tip, blocks, func(level uint8, index uint64) (block.ID, error) {
 		hash, err := l.HistoryNode(level, index)
 		if errors.Is(err, ErrNotFound) {
-			err = l.corruptError("%w", err)
+			err = l.db.corruptError("%w", err)
 		}
 		return hash, err
 	})
@@ -80,14 +69,14 @@ func (l *Ledger) stateAt(tip block.Tip) (*chain.State, error) {
 // readTip returns the tip without its time, which the database does not contain. If there is no tip
 // record, it checks that there are no blocks, and returns the tip before the first block.
 func (l *Ledger) readTip() (block.Tip, error) {
-	v, err := l.get([]byte(keyTip))
+	v, err := l.db.get([]byte(keyTip))
 	if errors.Is(err, ErrNotFound) {
 		hasBlocks := false
-		if err := l.eachKey([]byte{prefixHeader}, func([]byte) bool { hasBlocks = true; return false }); err != nil {
-			return block.Tip{}, l.corruptError("looking for blocks: %w", err)
+		if err := l.db.eachKey([]byte{prefixHeader}, func([]byte) bool { hasBlocks = true; return false }); err != nil {
+			return block.Tip{}, l.db.corruptError("looking for blocks: %w", err)
 		}
 		if hasBlocks {
-			return block.Tip{}, l.corruptError("it has blocks but no tip")
+			return block.Tip{}, l.db.corruptError("it has blocks but no tip")
 		}
 		return l.start.Tip, nil
 	}
@@ -96,14 +85,14 @@ func (l *Ledger) readTip() (block.Tip, error) {
 	}
 	height, id, err := decodeTip(v)
 	if err != nil {
-		return block.Tip{}, l.corruptError("%w", err)
+		return block.Tip{}, l.db.corruptError("%w", err)
 	}
-	lowest := l.db.newest().first
+	lowest := l.db.spans.newest().first
 	if lowest > l.start.Tip.Height+1 { // the span has the parent of its first block
 		lowest--
 	}
 	if height < lowest || height > block.MaxHeight {
-		return block.Tip{}, l.corruptError("the tip record says height %d", height)
+		return block.Tip{}, l.db.corruptError("the tip record says height %d", height)
 	}
 	return block.Tip{Height: height, ID: id}, nil
 }
@@ -112,15 +101,15 @@ func (l *Ledger) readTip() (block.Tip, error) {
 func (l *Ledger) checkIndexes(b *block.Block) error {
 	height, err := l.HeightOf(b.ID())
 	if err != nil || height != b.Height {
-		return l.corruptError("the index has block %s at height %d, the block is at %d: %w", b.ID(), height, b.Height, orMismatch(err))
+		return l.db.corruptError("the index has block %s at height %d, the block is at %d: %w", b.ID(), height, b.Height, orMismatch(err))
 	}
-	return l.view(func(r reader) error {
+	return l.db.view(func(r reader) error {
 		offset := 0
 		for i, t := range b.Txs {
 			want := txEntry{Place: Place{Height: b.Height, Index: i}, offset: offset, size: t.Size()}
-			got, err := l.readTxEntry(r, idKey(prefixTx, t.ID()))
+			got, err := l.db.readTxEntry(r, idKey(prefixTx, t.ID()))
 			if err != nil || got != want {
-				return l.corruptError("the index has transaction %s at %v, the transaction is at %v: %w", t.ID(), got, want, orMismatch(err))
+				return l.db.corruptError("the index has transaction %s at %v, the transaction is at %v: %w", t.ID(), got, want, orMismatch(err))
 			}
 			offset += t.Size()
 		}

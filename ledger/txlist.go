@@ -59,7 +59,7 @@ const (
 // at the first list that the ledger does not have.
 func (l *Ledger) TxLists(from, to uint64, maxBytes int) (encoded [][]byte, err error) {
 	if from < l.Base() {
-		return l.storedLists(from, to, maxBytes)
+		return l.db.storedLists(from, to, maxBytes)
 	}
 	blocks, err := l.Range(from, to, maxBytes)
 	for _, b := range blocks {
@@ -72,21 +72,21 @@ func (l *Ledger) TxLists(from, to uint64, maxBytes int) (encoded [][]byte, err e
 }
 
 // storedLists is TxLists for heights below Base.
-func (l *Ledger) storedLists(from, to uint64, maxBytes int) (encoded [][]byte, err error) {
-	files, err := l.storage.lists().all()
+func (d *database) storedLists(from, to uint64, maxBytes int) (encoded [][]byte, err error) {
+	files, err := d.storage.lists().all()
 	size := 0
 	for _, f := range files {
 		if from < f.first || from > f.last || from > to {
 			continue
 		}
-		rest, err := l.storage.lists().read(f)
+		rest, err := d.storage.lists().read(f)
 		if err != nil {
 			return encoded, err
 		}
 		for height := f.first; len(rest) > 0 && from <= to; height++ {
 			h, ids, err := block.DecodeSignedHeaderPrefix(rest)
 			if err != nil || h.Height != height || len(ids) < int(h.TxCount)*idSize {
-				return encoded, l.corruptError("the transaction IDs at height %d: %w", height, orMismatch(err))
+				return encoded, d.corruptError("the transaction IDs at height %d: %w", height, orMismatch(err))
 			}
 			raw := rest[:h.Size()+int(h.TxCount)*idSize]
 			if rest = rest[len(raw):]; height < from {
@@ -104,7 +104,7 @@ func (l *Ledger) storedLists(from, to uint64, maxBytes int) (encoded [][]byte, e
 
 // listWriter stores lists of consecutive blocks, in files of about listFileBytes.
 type listWriter struct {
-	ledger  *Ledger
+	db      *database
 	file    listFile
 	content []byte
 }
@@ -124,19 +124,19 @@ func (w *listWriter) flush() error {
 	if w.content = nil; len(content) == 0 {
 		return nil
 	}
-	if err := w.ledger.checkSpare(len(content)); err != nil {
+	if err := w.db.checkSpare(len(content)); err != nil {
 		return err
 	}
-	return w.ledger.storage.lists().write(w.file, content)
+	return w.db.storage.lists().write(w.file, content)
 }
 
 // checkSpare returns an error if a file of a size would take disk space that the next commit needs.
-func (l *Ledger) checkSpare(size int) error {
-	newest := l.db.newest()
+func (d *database) checkSpare(size int) error {
+	newest := d.spans.newest()
 	newest.mu.RLock()
 	defer newest.mu.RUnlock()
 	if s, onDisk := newest.store.(*badgerStore); onDisk {
-		return s.checkFree(commitSpace(l.State().Rules().Limits) + uint64(size))
+		return s.checkFree(commitSpace(d.state.Load().Rules().Limits) + uint64(size))
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (l *Ledger) firstListed() uint64 { return max(l.unexpired.Load(), listSlack
 
 // keepLists stores the lists of the blocks below a height, whose bodies are about to be deleted. The caller must hold pruneLock.
 func (l *Ledger) keepLists(base uint64) error {
-	w := listWriter{ledger: l}
+	w := listWriter{db: &l.db}
 	for height := max(l.Base(), l.firstListed()); height < base; height++ {
 		b, err := l.Block(height)
 		if err == nil {
@@ -161,10 +161,10 @@ func (l *Ledger) keepLists(base uint64) error {
 
 // removeLists deletes the lists that have expired, and those whose blocks the ledger has. The caller must hold pruneLock.
 func (l *Ledger) removeLists() error {
-	files, err := l.storage.lists().all()
+	files, err := l.db.storage.lists().all()
 	for _, f := range files {
 		if f.last < l.firstListed() || f.first >= l.Base() {
-			err = errors.Join(err, l.storage.lists().remove(f))
+			err = errors.Join(err, l.db.storage.lists().remove(f))
 		}
 	}
 	return err

@@ -45,13 +45,13 @@ func TestLargeBadgerWritesEachBlockToOneFile(t *testing.T) {
 	for range 30 {
 		c.append(l, c.next(1+rng.IntN(60), 60<<10))
 		if rng.IntN(10) == 0 {
-			l = reopen(c, l, l.name)
+			l = reopen(c, l, l.db.name)
 		}
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	paths, err := dirglob.Match(l.name, "*.vlog")
+	paths, err := dirglob.Match(l.db.name, "*.vlog")
 	if err != nil || len(paths) < 10 {
 		t.Fatalf("there are %d files, want 10 or more: %v", len(paths), err)
 	}
@@ -94,11 +94,11 @@ func TestBadgerToleratesMissingValues(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, name := range []string{"000001.vlog", "000002.vlog"} {
-				if err := damage(filepath.Join(l.name, name)); err != nil {
+				if err := damage(filepath.Join(l.db.name, name)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			o := badgerOptions(l.name, c.genesis.BlockLimits(), nil)
+			o := badgerOptions(l.db.name, c.genesis.BlockLimits(), nil)
 			o.ReadOnly = readOnly
 			db, err := badger.Open(o)
 			if err != nil {
@@ -141,7 +141,7 @@ func TestLargePruneOfABackfilledSpan(t *testing.T) {
 	c.append(full, c.blocks...)
 	l.SetKeep(Keep{Blocks: 1000})
 	c.append(l, c.blocks...)
-	first, end := l.db.list()[1].first, l.db.list()[3].first
+	first, end := l.db.spans.list()[1].first, l.db.spans.list()[3].first
 	c.prune(l, Keep{Blocks: 1}, end)
 	b := c.startBackfill(l, full, first)
 	for b.Tip() < b.Last() {
@@ -153,6 +153,6 @@ func TestLargePruneOfABackfilledSpan(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.prune(l, Keep{Blocks: 1}, first+11)
-	l = reopen(c, l, l.name)
+	l = reopen(c, l, l.db.name)
 	c.checkFrom(l, l.Base())
 }

@@ -83,13 +83,13 @@ func VerifyFrom(cfg Config, progress func(height, tip uint64)) (Report, error) {
 		return Report{}, err
 	}
 	v := verifier{ledger: l, progress: progress}
-	if err = l.checkPrevious(); err == nil {
-		err = l.view(v.run)
+	if err = l.db.checkPrevious(); err == nil {
+		err = l.db.view(v.run)
 	}
 	if fault := (*Fault)(nil); errors.As(err, &fault) {
 		err = corruptError(dir, errors.Join(err, damagedValueLogs(dir)))
 	}
-	v.report.Recovery = l.db.recovery()
+	v.report.Recovery = l.db.spans.recovery()
 	return v.report, errors.Join(err, l.Close())
 }
 
@@ -179,12 +179,12 @@ func (v *verifier) join(target block.Tip) error {
 	fault := func(err error) error {
 		return &Fault{first, "the chain up to this block", "a valid snapshot", err.Error()}
 	}
-	l.state.Store(l.start.WithTip(target)) // allows to read all blocks
+	l.db.state.Store(l.start.WithTip(target)) // allows to read all blocks
 	state, err := l.stateAt(target)
 	if err != nil {
 		return fault(err)
 	}
-	l.state.Store(state)
+	l.db.state.Store(state)
 	s, err := l.Snapshot(first)
 	if err != nil {
 		return fault(err)

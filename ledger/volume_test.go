@@ -53,7 +53,7 @@ func TestForeignDirectoriesCostNoBlocks(t *testing.T) {
 	c.prune(l, Keep{Blocks: 1000}, noLimit)
 	c.append(l, c.blocks...)
 	c.prune(l, Keep{Blocks: 1000}, noLimit)
-	size, snapshots := l.DiskBytes(), filepath.Join(l.name, ".snapshot")
+	size, snapshots := l.DiskBytes(), filepath.Join(l.db.name, ".snapshot")
 	if err := errors.Join(os.Mkdir(snapshots, 0o700), os.WriteFile(filepath.Join(snapshots, "000001.vlog"), make([]byte, 2<<20), 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -67,7 +67,7 @@ func (c *Core) apply(rd *etcd.Ready) {
 			c.chain = chain{term: e.Term, start: block.Tip{Height: e.Header.Height - 1, ID: e.Header.Parent}}
 		}
 		if err := e.Header.CheckParent(c.chain.tip()); err != nil || c.chain.closed() {
-			c.repair(dropLog, "Raft has committed block %s, which does not follow block %s", e.Header.ID().Short(), c.chain.tip().ID.Short())
+			c.repairs.schedule(dropLog, "Raft has committed block %s, which does not follow block %s", e.Header.ID().Short(), c.chain.tip().ID.Short())
 			return
 		}
 		c.chain.blocks = append(c.chain.blocks, committed{e.Header.Tip(), e.Index, e.Term, e.Header.Closing})
@@ -80,10 +80,10 @@ func (c *Core) apply(rd *etcd.Ready) {
 
 // parent returns the parent of the next block that a leader may propose, if its whole log is committed. This is the last block in the
 // log. But if all orderers have lost their logs, the log ends below the ledger, and the next block follows the ledger's tip.
-func (c *Core) parent() block.Tip {
-	tip := c.chain.tip()
-	if tip.Height < c.sealed.Height && !c.chain.closed() {
-		return c.sealed
+func (c *chain) parent(sealed block.Tip) block.Tip {
+	tip := c.tip()
+	if tip.Height < sealed.Height && !c.closed() {
+		return sealed
 	}
 	return tip
 }
@@ -91,7 +91,7 @@ func (c *Core) parent() block.Tip {
 // compareWithLedger repairs the log if Raft has committed another block at the height of a sealed block.
 func (c *Core) compareWithLedger(sealed block.Tip) {
 	if b, ok := c.chain.at(sealed.Height); ok && b.ID != sealed.ID {
-		c.repair(dropLog, "Raft has committed block %s at height %d, where block %s is sealed", b.ID.Short(), sealed.Height, sealed.ID.Short())
+		c.repairs.schedule(dropLog, "Raft has committed block %s at height %d, where block %s is sealed", b.ID.Short(), sealed.Height, sealed.ID.Short())
 	}
 }
 
@@ -107,7 +107,7 @@ func (c *Core) Appended(now time.Time, h *block.Header, seal *block.Seal) {
 	c.votes.forget(h.Height)
 	c.gate.forget(h.Height)
 	c.repairs.forget(h.Height)
-	c.noteBlock(now)
+	c.idle.noteBlock(now, c.cfg.MaxIdle)
 	if c.node == nil {
 		return
 	}

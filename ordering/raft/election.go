@@ -45,7 +45,7 @@ func (c *Core) observeRole(now time.Time) {
 		c.lead.begin(now, r.term, len(c.set.Orderers))
 	}
 	if r.term != c.timer.role.term {
-		c.noteElection(now)
+		c.idle.noteElection(now, c.cfg.MaxIdle)
 	}
 	c.timer.role = r
 	if r.leader != 0 {

@@ -53,7 +53,7 @@ func (c *Core) reportFrozen() {
 		}
 	}
 	if len(f.Blocks) == 0 {
-		f.Blocks = c.signedBlocks()
+		f.Blocks = c.repairs.signedBlocks(c.sealed, c.lock)
 	}
 	c.add(f)
 }

@@ -63,10 +63,10 @@ func (c *Core) checkStored() {
 	}
 }
 
-// isChainChecked reports whether no committed block waits for the check of checkStored.
-func (c *Core) isChainChecked() bool {
-	for id, height := range c.gate.stored {
-		if b, _ := c.chain.at(height); b.ID == id {
+// hasChecked reports whether no committed block waits for the check of checkStored.
+func (g *gate) hasChecked(c *chain) bool {
+	for id, height := range g.stored {
+		if b, _ := c.at(height); b.ID == id {
 			return false
 		}
 	}
@@ -92,7 +92,7 @@ func (c *Core) admitNext(now time.Time) bool {
 	switch {
 	case m.GetTerm() < c.timer.role.term:
 		c.step(now, m) // the answer tells the sender of the later term
-	case c.isRival(m):
+	case c.timer.role.isRival(m):
 	case m.GetType() == raftpb.MsgSnap:
 		c.admitSnapshot(now, m)
 	default:
@@ -105,7 +105,7 @@ func (c *Core) admitNext(now time.Time) bool {
 func (c *Core) admitSnapshot(now time.Time, m *raftpb.Message) {
 	base := baseOf(m.GetSnapshot())
 	switch {
-	case base.Tip.Height > c.sealed.Height || base.Tip.TimeNano > c.sealed.TimeNano || c.sealedOther(base.Tip.Height, base.Tip.ID):
+	case base.Tip.Height > c.sealed.Height || base.Tip.TimeNano > c.sealed.TimeNano || sealedOther(c.sealed, base.Tip.Height, base.Tip.ID):
 	case c.log.contradicts(base.Index, base.Term):
 		c.doubt(now, dropLog, "the leader's snapshot contradicts committed entry %d", base.Index)
 	default:
@@ -188,7 +188,7 @@ func (c *Core) BodyChecked(now time.Time, h *block.Header, valid bool) {
 	}
 	if g.stored[id] != 0 {
 		if delete(g.stored, id); !valid {
-			c.repair(dropLog, "the log has block %s at height %d, which is invalid", id.Short(), h.Height)
+			c.repairs.schedule(dropLog, "the log has block %s at height %d, which is invalid", id.Short(), h.Height)
 		}
 		c.flush(now)
 	}

@@ -47,19 +47,19 @@ func (c *Core) leaderIsIdle(now time.Time) bool {
 func (i *idleness) restart() { i.since, i.askAt, i.agreed = time.Time{}, time.Time{}, 0 }
 
 // noteElection restarts the wait in a new term. If transactions had waited too long, the next leader is given more time.
-func (c *Core) noteElection(now time.Time) {
-	if i := &c.idle; !i.since.IsZero() && now.Sub(i.since) >= c.cfg.MaxIdle<<i.doublings {
+func (i *idleness) noteElection(now time.Time, maxIdle time.Duration) {
+	if !i.since.IsZero() && now.Sub(i.since) >= maxIdle<<i.doublings {
 		i.doublings = min(i.doublings+1, maxDoublings)
 	}
-	c.idle.restart()
+	i.restart()
 }
 
 // noteBlock restarts the wait after a sealed block.
-func (c *Core) noteBlock(now time.Time) {
-	if i := &c.idle; i.since.IsZero() || now.Sub(i.since) < c.cfg.MaxIdle {
+func (i *idleness) noteBlock(now time.Time, maxIdle time.Duration) {
+	if i.since.IsZero() || now.Sub(i.since) < maxIdle {
 		i.doublings = 0
 	}
-	c.idle.restart()
+	i.restart()
 }
 
 // watchLeader looks at the pool, and asks the others if the leader is idle.

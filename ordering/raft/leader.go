@@ -47,7 +47,7 @@ func (c *Core) mayPropose() bool {
 	if !committed && !c.cfg.off.has(proposeWhenCommitted) || c.chain.closed() && !c.cfg.off.has(endAtClosingBlock) {
 		return false
 	}
-	parent := c.parent()
+	parent := c.chain.parent(c.sealed)
 	return parent.Height >= c.sealed.Height && parent.Height-c.sealed.Height < c.cfg.MaxUnsealed
 }
 
@@ -56,7 +56,7 @@ func (c *Core) askForDraft() {
 	if !c.mayPropose() {
 		return
 	}
-	if parent := c.parent(); c.lead.asked != parent.ID {
+	if parent := c.chain.parent(c.sealed); c.lead.asked != parent.ID {
 		c.lead.asked = parent.ID
 		c.add(Draft{Parent: parent})
 	}
@@ -66,7 +66,7 @@ func (c *Core) askForDraft() {
 // is false if this orderer may not propose the block any more. Otherwise the driver sends the block to all peers.
 func (c *Core) Propose(now time.Time, h block.SignedHeader) bool {
 	defer c.finish(now)
-	if !c.mayPropose() || h.CheckParent(c.parent()) != nil || c.node.Propose(h.Bytes()) != nil {
+	if !c.mayPropose() || h.CheckParent(c.chain.parent(c.sealed)) != nil || c.node.Propose(h.Bytes()) != nil {
 		c.lead.asked = block.ID{} // the leader asks again if it may propose later
 		return false
 	}

@@ -76,7 +76,7 @@ func (c *Core) survive(now time.Time, cause any) {
 	}()
 	if c.node != nil {
 		c.repairs.due = 0
-		c.repair(dropLog, "%v", cause)
+		c.repairs.schedule(dropLog, "%v", cause)
 		c.flush(now)
 	}
 }

@@ -65,15 +65,14 @@ func fromLeader(m *raftpb.Message) bool {
 }
 
 // isRival reports whether a message claims the leadership of a term in which this orderer follows another leader, or leads.
-func (c *Core) isRival(m *raftpb.Message) bool {
-	r := c.timer.role
+func (r role) isRival(m *raftpb.Message) bool {
 	return m.GetTerm() == r.term && r.leader != 0 && r.leader != m.GetFrom()
 }
 
 // plausible reports whether an honest orderer can have sent a message. The library trusts its peers, and panics if messages
 // contradict its log.
 func (c *Core) plausible(now time.Time, m *raftpb.Message) bool {
-	if m.GetTerm() == 0 || m.GetTerm() > c.maxTerm(now) || fromLeader(m) && (claimOf(m) == c.gate.refused || c.isRival(m)) {
+	if m.GetTerm() == 0 || m.GetTerm() > c.maxTerm(now) || fromLeader(m) && (claimOf(m) == c.gate.refused || c.timer.role.isRival(m)) {
 		return false
 	}
 	switch m.GetType() {

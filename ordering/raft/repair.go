@@ -56,14 +56,14 @@ func (c *Core) doubt(now time.Time, how remedy, format string, args ...any) {
 	}
 	r.doubt, r.until = fmt.Sprintf(format, args...), now.Add(2*c.cfg.ElectionTimeout)
 	if now.Sub(r.since) >= c.cfg.ElectionTimeout && (how != proposeLock || c.canSealLock(now)) {
-		c.repair(how, "%s", r.doubt)
+		c.repairs.schedule(how, "%s", r.doubt)
 	}
 }
 
-// repair has the next flush replace the log.
-func (c *Core) repair(how remedy, format string, args ...any) {
-	if c.repairs.due == 0 {
-		c.repairs.due, c.repairs.last = how, fmt.Sprintf(format, args...)
+// schedule has the next flush replace the log.
+func (r *repairs) schedule(how remedy, format string, args ...any) {
+	if r.due == 0 {
+		r.due, r.last = how, fmt.Sprintf(format, args...)
 	}
 }
 
@@ -72,11 +72,11 @@ func (c *Core) replaceLog(now time.Time) {
 	s := State{Term: max(c.log.hard.GetTerm(), c.timer.role.term) + 1, Base: Base{Tip: c.set.Start}}
 	switch c.repairs.due {
 	case proposeLock:
-		for i, h := range c.signedBlocks() {
+		for i, h := range c.repairs.signedBlocks(c.sealed, c.lock) {
 			s.Entries = append(s.Entries, Entry{Index: uint64(i) + 1, Term: s.Term, Header: &h})
 		}
 	case cutLog:
-		s.Base, s.Commit, s.Entries = c.log.base, c.log.hard.GetCommit(), c.log.decoded(c.lastCompatible())
+		s.Base, s.Commit, s.Entries = c.log.base, c.log.hard.GetCommit(), c.log.decoded(c.log.lastCompatible(c.sealed))
 	}
 	c.repairs.due, c.repairs.unsaved, c.repairs.until = 0, true, time.Time{}
 	if c.write != nil {
@@ -97,20 +97,20 @@ func (c *Core) persistLog() {
 
 // canSealLock reports whether proposeLock may lead to a seal.
 func (c *Core) canSealLock(now time.Time) bool {
-	return c.signedBlocks() != nil && !c.lockIsBlocked(now)
+	return c.repairs.signedBlocks(c.sealed, c.lock) != nil && !c.lockIsBlocked(now)
 }
 
 // signedBlocks returns the blocks from the ledger up to the lock. It returns nil if there are none, or if one is unknown.
-func (c *Core) signedBlocks() (blocks []block.SignedHeader) {
-	id := c.lock.ID
-	for height := c.lock.Height; height > c.sealed.Height; height-- {
-		h, ok := c.repairs.signed[id]
+func (r *repairs) signedBlocks(sealed block.Tip, lock Lock) (blocks []block.SignedHeader) {
+	id := lock.ID
+	for height := lock.Height; height > sealed.Height; height-- {
+		h, ok := r.signed[id]
 		if !ok {
 			return nil
 		}
 		blocks, id = append(blocks, h), h.Parent
 	}
-	if id != c.sealed.ID {
+	if id != sealed.ID {
 		return nil
 	}
 	slices.Reverse(blocks)
@@ -123,12 +123,12 @@ func (r *repairs) forget(height uint64) {
 }
 
 // lastCompatible returns the index of the last entry before the blocks that contradict the ledger.
-func (c *Core) lastCompatible() uint64 {
-	last := c.log.last()
-	for index := last; index > c.log.base.Index; index-- {
-		switch h := fromRaft(c.log.entry(index)).Header; {
-		case h == nil || h.Height > c.sealed.Height+1:
-		case c.contradictsLedger(&h.Header):
+func (l *raftLog) lastCompatible(sealed block.Tip) uint64 {
+	last := l.last()
+	for index := last; index > l.base.Index; index-- {
+		switch h := fromRaft(l.entry(index)).Header; {
+		case h == nil || h.Height > sealed.Height+1:
+		case contradictsLedger(sealed, &h.Header):
 			last = index - 1
 		default:
 			return last
@@ -141,13 +141,13 @@ func (c *Core) lastCompatible() uint64 {
 func (c *Core) reviewLog(now time.Time) {
 	switch {
 	case !c.lead.leads():
-	case c.lastCompatible() < c.log.last():
+	case c.log.lastCompatible(c.sealed) < c.log.last():
 		c.repairs.due = cutLog // this also happens to a leader that is cut off, and needs no report
 	case c.isClogged(now):
 		c.repairs.unclogAt = now.Add(unclogInterval)
-		c.repair(dropLog, "the log has more than %d entries without a block, and the others cannot catch up with it", maxBacklog)
+		c.repairs.schedule(dropLog, "the log has more than %d entries without a block, and the others cannot catch up with it", maxBacklog)
 	case c.lead.ready && c.lead.proposed.IsZero() && c.lockIsAhead() && c.canSealLock(now):
-		c.repair(proposeLock, "the log lacks block %s, which this orderer has signed", c.lock.ID.Short())
+		c.repairs.schedule(proposeLock, "the log lacks block %s, which this orderer has signed", c.lock.ID.Short())
 	default:
 		c.repeatUnsealed()
 	}
@@ -197,10 +197,10 @@ func (c *Core) lockIsAhead() bool {
 }
 
 // firstUnsealed returns the index of the first entry with an unsealed block, or zero.
-func (c *Core) firstUnsealed() (first uint64) {
-	for index := c.log.last(); index > c.log.base.Index; index-- {
-		if h := fromRaft(c.log.entry(index)).Header; h != nil {
-			if h.Height <= c.sealed.Height {
+func (l *raftLog) firstUnsealed(sealed block.Tip) (first uint64) {
+	for index := l.last(); index > l.base.Index; index-- {
+		if h := fromRaft(l.entry(index)).Header; h != nil {
+			if h.Height <= sealed.Height {
 				break
 			}
 			first = index
@@ -224,14 +224,14 @@ func (c *Core) repeatInherited(m *raftpb.Message) {
 	if m.GetType() != raftpb.MsgApp || m.GetTerm() != c.lead.term || c.lead.ready {
 		return
 	}
-	if index := c.firstUnsealed(); index != 0 && index <= m.GetIndex() {
+	if index := c.log.firstUnsealed(c.sealed); index != 0 && index <= m.GetIndex() {
 		c.repeat(m.GetTo(), index)
 	}
 }
 
 // repeatUnsealed repeats a block that does not get its seal, to the orderers that have confirmed it.
 func (c *Core) repeatUnsealed() {
-	index, before := c.firstUnsealed(), c.repairs.waiting
+	index, before := c.log.firstUnsealed(c.sealed), c.repairs.waiting
 	if c.repairs.waiting = index; index == 0 || index != before {
 		return
 	}

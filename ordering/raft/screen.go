@@ -61,7 +61,7 @@ func (c *Core) screen(now time.Time, m *raftpb.Message) (unsealed []*block.Signe
 			lastSealed = h
 		}
 	}
-	return unsealed, len(m.Entries) > known && (lastSealed == nil || !c.contradictsLedger(&lastSealed.Header))
+	return unsealed, len(m.Entries) > known && (lastSealed == nil || !contradictsLedger(c.sealed, &lastSealed.Header))
 }
 
 // hasRoomFor reports whether the log can take an entry now. H is the entry's block or nil, and tip is the last block before it.
@@ -87,25 +87,25 @@ func (c *Core) mayFollow(now time.Time, h *block.SignedHeader, tip block.Tip, cl
 		c.doubt(now, proposeLock, "the leader has block %s at height %d, where this orderer has signed block %s", h.ID().Short(), h.Height, c.lock.ID.Short())
 		return false
 	}
-	return !c.contradictsLedger(&h.Header)
+	return !contradictsLedger(c.sealed, &h.Header)
 }
 
-// skips reports whether blocks are missing between the last one of a log and the next: see Core.parent.
+// skips reports whether blocks are missing between the last one of a log and the next: see chain.parent.
 func skips(h *block.Header, tip block.Tip) bool { return h.Height > tip.Height+1 }
 
 // contradictsLedger reports whether the ledger has another block in place of h, or of its parent. No block of this set below the
 // ledger's tip is a closing block.
-func (c *Core) contradictsLedger(h *block.Header) bool {
-	if h.Height == c.sealed.Height+1 {
-		return h.Parent != c.sealed.ID
+func contradictsLedger(sealed block.Tip, h *block.Header) bool {
+	if h.Height == sealed.Height+1 {
+		return h.Parent != sealed.ID
 	}
-	return c.sealedOther(h.Height, h.ID()) || h.Closing && h.Height < c.sealed.Height
+	return sealedOther(sealed, h.Height, h.ID()) || h.Closing && h.Height < sealed.Height
 }
 
 // sealedOther reports whether the ledger ends with another block at a height. Blocks below the ledger's tip are not compared, and never
 // signed. An orderer that has pruned them cannot compare them, and the others have to follow it if it leads.
-func (c *Core) sealedOther(height uint64, id block.ID) bool {
-	return height == c.sealed.Height && id != c.sealed.ID
+func sealedOther(sealed block.Tip, height uint64, id block.ID) bool {
+	return height == sealed.Height && id != sealed.ID
 }
 
 // contradicts reports whether a leader's entry of a term cannot be at an index, since another one is committed there.

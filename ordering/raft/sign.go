@@ -66,12 +66,12 @@ func (v *signatures) seal(b Lock, threshold int, all bool) *block.Seal {
 // descend from the last signed block. A signature also covers the blocks below, so that only the last one is signed.
 func (c *Core) chooseLock(w *write) {
 	tip := c.signable(w)
-	if c.repairs.due != 0 || tip.Height <= c.lock.Height || tip.Height <= c.sealed.Height || !c.isChainChecked() {
+	if c.repairs.due != 0 || tip.Height <= c.lock.Height || tip.Height <= c.sealed.Height || !c.gate.hasChecked(&c.chain) {
 		return
 	}
 	if signed, known := c.chain.at(c.lock.Height); signed != c.lock && !c.cfg.off.has(signOneBranch|signCommitted) {
 		if known {
-			c.repair(proposeLock, "Raft has committed block %s at height %d, where this orderer has signed block %s", signed.ID.Short(), signed.Height, c.lock.ID.Short())
+			c.repairs.schedule(proposeLock, "Raft has committed block %s at height %d, where this orderer has signed block %s", signed.ID.Short(), signed.Height, c.lock.ID.Short())
 		}
 		return
 	}

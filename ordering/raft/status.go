@@ -67,20 +67,16 @@ func (c *Core) Status(now time.Time) Status {
 		}
 	}
 	if s.Leads {
-		c.addProgress(&s)
+		others := s.Orderers
+		c.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) { // in the order of the set
+			if i := fromRaftID(id); i != c.self && i < len(c.set.Orderers) {
+				others[0].Behind = c.lastSent() - min(p.Match, c.lastSent())
+				others = others[1:]
+			}
+		})
 	}
 	s.Waiting = c.waiting(now)
 	return s
-}
-
-func (c *Core) addProgress(s *Status) {
-	others := s.Orderers
-	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) { // in the order of the set
-		if i := fromRaftID(id); i != c.self && i < len(c.set.Orderers) {
-			others[0].Behind = c.lastSent() - min(p.Match, c.lastSent())
-			others = others[1:]
-		}
-	})
 }
 
 // hears reports whether another orderer has sent something lately.

@@ -139,12 +139,12 @@ func (n *Node) readyWithoutApp() error {
 	}
 	check := n.host.NeverConnected
 	if n.isOrderer() {
-		check = n.ordererReady
+		check = n.monitor.ready
 	}
 	if err := check(); err != nil {
 		return err
 	}
-	if err := n.notCaughtUp(); err != nil {
+	if err := n.catchup.notCaughtUp(); err != nil {
 		return err
 	}
 	return n.driver.MissingTxIDs()

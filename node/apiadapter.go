@@ -33,7 +33,7 @@ func (n *Node) onHalted(err error) {
 func (n *Node) onAccepted(a arrival.Accepted) {
 	n.accepted.add(a)
 	n.arrivals.Add(api.LocalArrival(string(n.ID()), a))
-	n.noteLiveBlock(a)
+	n.monitor.noteLiveBlock(a)
 	n.cfg.Logger.Info(logline.BlockAccepted, a.Attrs()...)
 	if n.cfg.OnAccepted != nil {
 		n.cfg.OnAccepted(a)
@@ -77,12 +77,12 @@ func (n *Node) onReported(list []arrival.Reported, pooled []arrival.Pooled) {
 
 func (n *Node) status() api.Status {
 	now := time.Now()
-	o := n.ordererStatus(now)
+	o := n.monitor.status(now)
 	return api.Status{
 		PeerID: string(n.ID()), Name: n.nameOf(n.ID()), Software: n.cfg.Software, Mode: n.cfg.Protocol.Fresh.Mode.String(), Addrs: n.Addrs(),
 		Neighbours: len(n.Neighbours()), Started: n.started,
 		Orderers: o.apiOrderers(now), Leader: string(o.leader), Term: o.term, Halted: n.driver.Halted(), Backfill: n.driver.Backfill().String(),
-		BFT: o.apiBFT(), Warning: n.quorumWarning(o, now),
+		BFT: o.apiBFT(), Warning: n.monitor.quorumWarning(o, now),
 	}
 }
 
@@ -188,16 +188,12 @@ const maxAcceptedBlocks = 1024
 
 // acceptedBlocks has the arrivals of the latest blocks at this node.
 type acceptedBlocks struct {
-	mu       *sync.Mutex
+	mu       sync.Mutex
 	byHeight map[uint64]arrival.Accepted // guarded by mu
 }
 
-func newAcceptedBlocks() acceptedBlocks {
-	return acceptedBlocks{new(sync.Mutex), map[uint64]arrival.Accepted{}}
-}
-
 // add adds the next block, and removes the oldest one if there are too many.
-func (b acceptedBlocks) add(a arrival.Accepted) {
+func (b *acceptedBlocks) add(a arrival.Accepted) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.byHeight[a.Height] = a
@@ -205,7 +201,7 @@ func (b acceptedBlocks) add(a arrival.Accepted) {
 }
 
 // at returns the arrival of the block at a height. The second result is false if the arrival is not stored.
-func (b acceptedBlocks) at(height uint64) (arrival.Accepted, bool) {
+func (b *acceptedBlocks) at(height uint64) (arrival.Accepted, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a, ok := b.byHeight[height]

@@ -54,7 +54,8 @@ func (n *Node) openApp() error {
 			return ""
 		},
 	})
-	return n.restoreVerdict()
+	n.comparison = &stateComparison{view: &n.view, app: n.app, results: store, dir: n.path(resultsDir), seed: n.cfg.Seed}
+	return n.comparison.restoreVerdict()
 }
 
 var errNoApp = errors.New("this node has no application: set Config.App")
@@ -125,7 +126,7 @@ func (n *Node) appForAPI() api.Application {
 const maxDiffering = 16
 
 func (a apiApp) Status() *apipb.AppStatus {
-	s, v := a.n.app.Status(), a.n.verdict()
+	s, v := a.n.app.Status(), a.n.comparison.verdict()
 	status := &apipb.AppStatus{
 		Height: s.Height, Hash: fmt.Sprintf("%x", s.Hash), ComparedAt: v.Compared, Agreeing: uint32(v.Agreeing),
 		Differing: v.Differing[:min(len(v.Differing), maxDiffering)],

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"grapevine/dissemination"
@@ -23,6 +24,16 @@ const (
 	maxTipAge = 10 * time.Second
 )
 
+// catchupWatch finds out whether a node has caught up with the network.
+type catchupWatch struct {
+	*view
+	driver *dissemination.Driver
+
+	caughtUp    atomic.Bool                  // see notCaughtUp
+	connectedAt atomic.Pointer[time.Time]    // when this node first had a neighbour; nil: it has had none
+	start       atomic.Pointer[catchupStart] // nil: not known yet
+}
+
 // catchupStart is where a node began to fetch consecutive blocks.
 type catchupStart struct {
 	at     time.Time
@@ -39,33 +50,33 @@ func (s *catchupStart) rate(now time.Time, height uint64) float64 {
 
 // notCaughtUp returns an error until the node has caught up for the first time since its start. Afterwards it returns nil: a node that
 // falls behind still works, and a partition of the network must not make all nodes unready at once.
-func (n *Node) notCaughtUp() error {
-	if n.caughtUp.Load() {
+func (w *catchupWatch) notCaughtUp() error {
+	if w.caughtUp.Load() {
 		return nil
 	}
-	if err := n.host.NotAdmitted(); err != nil {
+	if err := w.host.NotAdmitted(); err != nil {
 		return err
 	}
-	now, lastBlock := time.Now(), n.Tip()
+	now, lastBlock := time.Now(), w.ledger.Tip()
 	tip := lastBlock.Height
-	if n.connectedAt.Load() == nil && len(n.host.Neighbours()) > 0 {
-		n.connectedAt.CompareAndSwap(nil, &now)
+	if w.connectedAt.Load() == nil && len(w.host.Neighbours()) > 0 {
+		w.connectedAt.CompareAndSwap(nil, &now)
 	}
-	target, known := n.chainHeight(now, tip)
+	target, known := w.chainHeight(now, tip)
 	switch {
 	case now.Sub(time.Unix(0, lastBlock.TimeNano)).Abs() <= maxTipAge: // the orderers have just signed it
-		n.caughtUp.Store(true)
+		w.caughtUp.Store(true)
 		return nil
 	case !known:
 		return errors.New("this node does not know yet how long the chain is: it waits for the orderers' heights")
 	case target <= tip+dissemination.CatchupGap:
-		n.caughtUp.Store(true)
+		w.caughtUp.Store(true)
 		return nil
 	}
-	if err := n.driver.CatchupError(); err != nil {
+	if err := w.driver.CatchupError(); err != nil {
 		return err
 	}
-	p := n.driver.Progress()
+	p := w.driver.Progress()
 	switch {
 	case p.Joining && p.Snapshot == 0:
 		return fmt.Errorf("this node catches up: it looks for a peer that sends a snapshot of the chain, whose height is %d", target)
@@ -73,7 +84,7 @@ func (n *Node) notCaughtUp() error {
 		return fmt.Errorf("this node catches up: it fetches the snapshot at height %d, and then the blocks up to height %d", p.Snapshot, target)
 	}
 	text := fmt.Sprintf("this node catches up: it is at height %d of %d", tip, target)
-	if rate := n.catchupStart.Load().rate(now, tip); rate > 0 {
+	if rate := w.start.Load().rate(now, tip); rate > 0 {
 		left := time.Duration(float64(target-tip) / rate * float64(time.Second))
 		text += fmt.Sprintf(", at %.0f blocks a second, and needs about %v", rate, left.Round(time.Second))
 	}
@@ -85,27 +96,27 @@ const firstAnswers = 2 * time.Second
 
 // mayHaveOldRules reports whether this node may not know the present orderers, since it is not admitted, or behind. Such a node would take the
 // network's first orderers for lost.
-func (n *Node) mayHaveOldRules(now time.Time) bool {
-	p, connectedAt := n.driver.Progress(), n.connectedAt.Load()
-	isBehind := p.Joining || p.Target > n.Tip().Height+dissemination.CatchupGap
-	isRemoved := n.ledger.State().AdmittedUntil(n.cfg.Key.Public()) < math.MaxUint64
-	return isBehind || isRemoved || connectedAt != nil && now.Sub(*connectedAt) < firstAnswers || n.host.NotAdmitted() != nil
+func (w *catchupWatch) mayHaveOldRules(now time.Time) bool {
+	p, connectedAt := w.driver.Progress(), w.connectedAt.Load()
+	isBehind := p.Joining || p.Target > w.ledger.Tip().Height+dissemination.CatchupGap
+	isRemoved := w.ledger.State().AdmittedUntil(w.key) < math.MaxUint64
+	return isBehind || isRemoved || connectedAt != nil && now.Sub(*connectedAt) < firstAnswers || w.host.NotAdmitted() != nil
 }
 
 // chainHeight returns a lower bound for the height of the network's chain. As many orderers as have to sign a block, this node
 // included, have confirmed that the chain is not much longer. If too few orderers are alive, the neighbours' heights count, except for
 // neighbours that have not sent the blocks that they claim to have. Shortly after the start, known is false if neither the orderers nor
 // the neighbours tell that this node is behind.
-func (n *Node) chainHeight(now time.Time, tip uint64) (height uint64, known bool) {
-	rules := n.rules()
+func (w *catchupWatch) chainHeight(now time.Time, tip uint64) (height uint64, known bool) {
+	rules := w.rules()
 	var heights []uint64
 	needed := rules.Threshold
 	for _, key := range rules.Orderers {
-		if key == n.cfg.Key.Public() {
+		if key == w.key {
 			needed--
 			continue
 		}
-		m := n.host.Member(p2p.PeerIDFromKey(key))
+		m := w.host.Member(p2p.PeerIDFromKey(key))
 		if isAlive := m.State == membership.Alive.String(); isAlive && (m.Neighbour || !m.LastHeard.IsZero()) {
 			heights = append(heights, m.Height)
 		}
@@ -114,46 +125,41 @@ func (n *Node) chainHeight(now time.Time, tip uint64) (height uint64, known bool
 		slices.Sort(heights)
 		return heights[needed-1], true
 	}
-	claimed := max(n.driver.Progress().Target, tip)
+	claimed := max(w.driver.Progress().Target, tip)
 	isBehind := claimed > tip+dissemination.CatchupGap
-	begun := n.started
-	if at := n.connectedAt.Load(); at != nil { // a newcomer may have waited until it was admitted
+	begun := w.started
+	if at := w.connectedAt.Load(); at != nil { // a newcomer may have waited until it was admitted
 		begun = *at
 	}
-	mayHearMore := needed > 0 && n.host.HasPeersToDial() && (now.Sub(begun) < startupGrace || n.host.NeverConnected() != nil)
+	mayHearMore := needed > 0 && w.host.HasPeersToDial() && (now.Sub(begun) < startupGrace || w.host.NeverConnected() != nil)
 	return claimed, isBehind || !mayHearMore
 }
 
-// reportProgress logs how far the node is, until it has caught up.
-func (n *Node) reportProgress(ctx context.Context) error {
-	ticker := time.NewTicker(progressInterval)
-	defer ticker.Stop()
+// run logs how far the node is until it has caught up, and then calls onCaughtUp.
+func (w *catchupWatch) run(ctx context.Context, onCaughtUp func()) error {
+	ticks := time.Tick(progressInterval)
 	wasBehind, wasJoining := false, true
-	for count := 1; ; count++ {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
-		now, tip := time.Now(), n.Tip().Height
+	for count := 1; await(ctx, ticks); count++ {
+		now, tip := time.Now(), w.ledger.Tip().Height
 		if wasJoining { // the height jumps when the ledger begins at a snapshot
-			n.catchupStart.Store(&catchupStart{now, tip})
+			w.start.Store(&catchupStart{now, tip})
 		}
-		wasJoining = n.driver.Progress().Joining
-		reason := n.notCaughtUp()
+		wasJoining = w.driver.Progress().Joining
+		reason := w.notCaughtUp()
 		if reason == nil {
 			if wasBehind {
-				n.cfg.Logger.Info("caught up", "height", tip, "took", now.Sub(n.started).Round(time.Millisecond))
+				w.log.Info("caught up", "height", tip, "took", now.Sub(w.started).Round(time.Millisecond))
 			}
-			n.pool.DropNonWriters() // on an idle network no block would cause that
+			onCaughtUp()
 			<-ctx.Done()
 			return nil
 		}
-		if _, known := n.chainHeight(now, tip); known && (!wasBehind || count%progressLogEvery == 0) {
+		if _, known := w.chainHeight(now, tip); known && (!wasBehind || count%progressLogEvery == 0) {
 			wasBehind = true
-			n.cfg.Logger.Info("catching up", "height", tip, "progress", reason)
+			w.log.Info("catching up", "height", tip, "progress", reason)
 		}
 	}
+	return nil
 }
 
 // findNextBlock looks for members that have the next block, if this node is behind. Otherwise it looks for members that have older blocks,

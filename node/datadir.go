@@ -18,13 +18,10 @@ import (
 
 // Files in the data directory. Declare a new one in package homefile, which says whether backups have it.
 const (
-	ownerFile    = homefile.Owner
-	ledgerDir    = homefile.Ledger
-	journalDir   = homefile.Journal
-	resultsDir   = homefile.Results
-	lockFile     = homefile.Lock
-	raftLogFile  = homefile.RaftLog
-	evidenceFile = homefile.Evidence
+	ledgerDir  = homefile.Ledger
+	journalDir = homefile.Journal
+	resultsDir = homefile.Results
+	lockFile   = homefile.Lock
 )
 
 // path returns the path of a file in the data directory, or "" if the node has no data directory.
@@ -73,7 +70,7 @@ func (n *Node) writeOwner() error {
 	if recorded || err != nil {
 		return err
 	}
-	if err := durable.Create(n.path(ownerFile), []byte(genesis.PeerID(n.cfg.Key.Public())+"\n"), 0o644); err != nil {
+	if err := durable.Create(n.path(homefile.Owner), []byte(genesis.PeerID(n.cfg.Key.Public())+"\n"), 0o644); err != nil {
 		return fmt.Errorf("recording the owner of the data directory: %w", err)
 	}
 	return nil
@@ -108,7 +105,7 @@ func (n *Node) removeCreated() error {
 // checkOwner returns an error if the data directory belongs to another key. The result recorded is true if the owner is
 // recorded in the directory.
 func (c Config) checkOwner() (recorded bool, err error) {
-	self, path := genesis.PeerID(c.Key.Public()), filepath.Join(c.Dir, ownerFile)
+	self, path := genesis.PeerID(c.Key.Public()), filepath.Join(c.Dir, homefile.Owner)
 	text, err := os.ReadFile(path)
 	switch owner := strings.TrimSpace(string(text)); {
 	case errors.Is(err, fs.ErrNotExist):

@@ -22,5 +22,5 @@ func (n *Node) SealAt(height uint64) (*block.Seal, error) { return n.ledger.Seal
 func (n *Node) HaltedBy() error { return n.driver.Halted() }
 
 func (n *Node) ReplicaStatus() ordering.ReplicaStatus {
-	return n.consensus().(*ordering.Replica).Status()
+	return n.consensus.(*ordering.Replica).Status()
 }

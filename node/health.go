@@ -40,17 +40,11 @@ func (diskError) Is(target error) bool { return target == mempool.ErrJournal }
 const damageInterval = time.Second
 
 // awaitDamage returns an error if the ledger finds damage for which it would have refused the start, had it read its whole index then.
-func (n *Node) awaitDamage(ctx context.Context) error {
-	ticker := time.NewTicker(damageInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-			if err := n.ledger.Damaged(); err != nil {
-				return err
-			}
+func (v *view) awaitDamage(ctx context.Context) error {
+	for ticks := time.Tick(damageInterval); await(ctx, ticks); {
+		if err := v.ledger.Damaged(); err != nil {
+			return err
 		}
 	}
+	return nil
 }

@@ -51,16 +51,16 @@ func (n *Node) submitMarkers(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) idleChain(state *chain.State) cutting.IdleChain {
+func (v *view) idleChain(state *chain.State) cutting.IdleChain {
 	r := state.Rules()
 	leader := r.Orderers[0]
 	if r.IdleInterval > 0 {
-		if h, err := n.ledger.Header(state.Tip.Height); err == nil {
+		if h, err := v.ledger.Header(state.Tip.Height); err == nil {
 			leader = h.Producer
 		}
 	}
 	return cutting.IdleChain{
 		Height: state.Tip.Height, TipTime: time.Unix(0, state.Tip.TimeNano),
-		Interval: r.IdleInterval, WantsFirst: r.HasAppGenesis, Leads: leader == n.cfg.Key.Public(),
+		Interval: r.IdleInterval, WantsFirst: r.HasAppGenesis, Leads: leader == v.key,
 	}
 }

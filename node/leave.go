@@ -29,7 +29,7 @@ const maxHandOver = 2 * time.Second
 
 // handOver lets another orderer lead before this node stops.
 func (n *Node) handOver(ctx context.Context) {
-	if c, ok := n.consensus().(interface{ HandOver(context.Context) }); ok && n.reachesMostOrderers() {
+	if c, ok := n.consensus.(interface{ HandOver(context.Context) }); ok && n.reachesMostOrderers() {
 		ctx, cancel := context.WithTimeout(ctx, maxHandOver)
 		defer cancel()
 		c.HandOver(ctx)
@@ -38,10 +38,10 @@ func (n *Node) handOver(ctx context.Context) {
 
 // reachesMostOrderers reports whether this node and its neighbours are enough orderers to elect a leader. They are not when a whole
 // network is being stopped.
-func (n *Node) reachesMostOrderers() bool {
-	orderers, neighbours, reached := n.ledger.State().Rules().Orderers, n.Neighbours(), 0
+func (v *view) reachesMostOrderers() bool {
+	orderers, neighbours, reached := v.rules().Orderers, v.host.Neighbours(), 0
 	for _, key := range orderers {
-		if key == n.cfg.Key.Public() || slices.Contains(neighbours, p2p.PeerIDFromKey(key)) {
+		if key == v.key || slices.Contains(neighbours, p2p.PeerIDFromKey(key)) {
 			reached++
 		}
 	}

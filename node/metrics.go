@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -39,7 +40,7 @@ func (n *Node) addMetrics() error {
 	for _, code := range []string{"unauthenticated", "permission_denied", "resource_exhausted", "unavailable"} {
 		n.apiRefusals.WithLabelValues(code)
 	}
-	n.metrics.MustRegister(newOrdererMetrics(n), n.apiRefusals, n.certificateMetric())
+	n.metrics.MustRegister(newOrdererMetrics(n.monitor), n.apiRefusals, n.certificateMetric())
 	n.metrics.MustRegister(n.healthMetrics()...)
 	if n.app != nil {
 		n.metrics.MustRegister(n.appMetrics()...)
@@ -56,16 +57,10 @@ func (n *Node) addMetrics() error {
 
 // healthMetrics returns the metrics that are meant for alerts.
 func (n *Node) healthMetrics() []prometheus.Collector {
-	toFloat := func(b bool) float64 {
-		if b {
-			return 1
-		}
-		return 0
-	}
 	return []prometheus.Collector{
-		gauge("grapevine_ready", "1 if the node is ready according to /readyz, else 0.", func() float64 { return toFloat(n.Ready() == nil) }),
+		gauge("grapevine_ready", "1 if the node is ready according to /readyz, else 0.", func() float64 { return oneIf(n.Ready() == nil) }),
 		gauge("grapevine_halted", "1 if this node appends no more blocks because the orderer broke the rules, else 0.",
-			func() float64 { return toFloat(n.halted.Load() != nil) }),
+			func() float64 { return oneIf(n.halted.Load() != nil) }),
 		gauge("grapevine_last_block_timestamp_seconds", "Time of the chain's last block, by the orderer's clock; 0 in an empty chain.",
 			func() float64 { return float64(n.ledger.Tip().TimeNano) / 1e9 }),
 		gauge("grapevine_ledger_base_height", "Height of the oldest block that this node has.", func() float64 { return float64(n.ledger.Base()) }),
@@ -75,11 +70,7 @@ func (n *Node) healthMetrics() []prometheus.Collector {
 				if n.isOrderer() {
 					return 0
 				}
-				lastHeard := n.ordererLastHeard()
-				if lastHeard.IsZero() {
-					lastHeard = n.started
-				}
-				return time.Since(lastHeard).Seconds()
+				return time.Since(cmp.Or(n.monitor.ordererLastHeard(), n.started)).Seconds()
 			}),
 		gauge("grapevine_live_members", "Live members of the network, as this node sees them, including itself.",
 			func() float64 { return float64(n.host.Census().Alive) }),
@@ -95,10 +86,17 @@ func (n *Node) appMetrics() []prometheus.Collector {
 		gauge("grapevine_app_height", "Height of the last block that the application has committed.", func() uint64 { return n.app.Status().Height }),
 		counter("grapevine_app_txs_total", "Transactions in the blocks that the application has executed, replays included.", func() uint64 { return n.app.Status().Txs }),
 		counter("grapevine_app_failures_total", "Failed attempts to use the application.", func() uint64 { return n.app.Status().Failures }),
-		gauge("grapevine_app_differing_members", "Members that report another state of the application.", func() uint64 { return uint64(len(n.verdict().Differing)) }),
+		gauge("grapevine_app_differing_members", "Members that report another state of the application.", func() uint64 { return uint64(len(n.comparison.verdict().Differing)) }),
 		gauge("grapevine_app_diverged_height", "First height at which the application is known to differ from most members, else 0.",
 			func() uint64 { return apiApp{n}.Status().DivergedAt }),
 	}
+}
+
+func oneIf(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
 }
 
 func gauge[T int | uint64 | float64](name, help string, f func() T) prometheus.Collector {

@@ -17,12 +17,12 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination"
+	"grapevine/dissemination/arrival"
 	"grapevine/internal/api/gateway"
-	"grapevine/internal/app/divergence"
 	"grapevine/internal/app/execution"
 	"grapevine/internal/app/results"
 	"grapevine/internal/files/diskwatch"
-	"grapevine/internal/home/founders"
+	"grapevine/internal/files/homefile"
 	"grapevine/internal/text/logline"
 	"grapevine/ledger"
 	"grapevine/mempool"
@@ -33,18 +33,20 @@ import (
 
 // Node is one peer of a network.
 type Node struct {
+	view
 	cfg        Config
-	started    time.Time        // when New was called
 	disk       *diskwatch.Watch // nil: this node has no data directory
-	ledger     *ledger.Ledger
 	pool       *mempool.Pool
-	host       *p2p.Host
 	driver     *dissemination.Driver
 	intake     *dissemination.Intake
-	orderer    Orderer           // nil: this node can never produce blocks; see isOrderer
+	orderer    Orderer            // signs nothing unless isOrderer is true
+	consensus  ordering.Consensus // the orderer's part in a consensus of several; nil if Config.Orderer is set
+	monitor    *ordererMonitor
+	catchup    catchupWatch      // a value, since the pool asks it before the driver is open
 	api        *api.Server       // nil: this node has no API
 	app        *execution.Runner // nil: this node has no application
 	results    *results.Store    // nil if app is
+	comparison *stateComparison  // nil if app is
 	gateway    *gateway.Gateway  // nil: this node has none
 	shares     shares
 	accepted   acceptedBlocks
@@ -53,31 +55,21 @@ type Node struct {
 	// arrivals has the arrivals of blocks at this node. While clients stream arrivals, it also has the arrivals at other
 	// peers.
 	arrivals          *api.Arrivals
-	keep              chan ledger.Keep                   // passes changes of Config.Keep to pruneLedger
-	delivered         atomic.Uint64                      // height of the last block that OnBlock has had
-	halted            atomic.Pointer[error]              // the reason why this node appends no more blocks; nil: it appends blocks
-	names             atomic.Pointer[p2p.Host]           // host, for the log, which other goroutines may use before the host is open
-	running           atomic.Bool                        // all parts are running
-	caughtUp          atomic.Bool                        // see notCaughtUp
-	connectedAt       atomic.Pointer[time.Time]          // when this node first had a neighbour; nil: it has had none
-	catchupStart      atomic.Pointer[catchupStart]       // nil: not known yet
-	waitingSince      atomic.Pointer[time.Time]          // when transactions began to wait for the next block: see monitorOrderers
-	arrivalsWatched   atomic.Bool                        // at least one client streams arrivals
-	founders          *founders.Gate                     // nil: the orderer waits for no founders
-	ordererSeen       atomic.Pointer[ordererStatus]      // the status of the orderers at the last check; nil: there was none
-	lastLiveBlock     atomic.Pointer[time.Time]          // when the last block arrived other than by catch-up
-	lastFetched       atomic.Uint64                      // height of the last block that arrived by catch-up, or is older than the start
-	lastVerdict       atomic.Pointer[divergence.Verdict] // nil: the application's state has not been compared yet
-	suspectedAt       time.Time                          // owned by compareStates: its last warning
-	closers           []func() error                     // close the opened parts; called in reverse order
-	metrics           *prometheus.Registry               // this node's metrics only
-	apiRefusals       *prometheus.CounterVec             // by Connect's code
-	certificateExpiry atomic.Pointer[func() time.Time]   // for the metrics, which exist before the API; nil: it has none
-	startedOrClosed   atomic.Bool                        // Run or Close was called
-	cancelRun         context.CancelFunc                 // ends Run
-	runContext        context.Context                    // cancelled by cancelRun
-	closed            chan struct{}                      // closed when all parts are closed
-	missingAtStart    []string                           // files that the data directory did not have before this start
+	keep              chan ledger.Keep                 // passes changes of Config.Keep to pruneLedger
+	delivered         atomic.Uint64                    // height of the last block that OnBlock has had
+	halted            atomic.Pointer[error]            // the reason why this node appends no more blocks; nil: it appends blocks
+	names             atomic.Pointer[p2p.Host]         // host, for the log, which other goroutines may use before the host is open
+	running           atomic.Bool                      // all parts are running
+	arrivalsWatched   atomic.Bool                      // at least one client streams arrivals
+	closers           []func() error                   // close the opened parts; called in reverse order
+	metrics           *prometheus.Registry             // this node's metrics only
+	apiRefusals       *prometheus.CounterVec           // by Connect's code
+	certificateExpiry atomic.Pointer[func() time.Time] // for the metrics, which exist before the API; nil: it has none
+	startedOrClosed   atomic.Bool                      // Run or Close was called
+	cancelRun         context.CancelFunc               // ends Run
+	runContext        context.Context                  // cancelled by cancelRun
+	closed            chan struct{}                    // closed when all parts are closed
+	missingAtStart    []string                         // files that the data directory did not have before this start
 }
 
 // New creates a node, and opens its data directory and its sockets. The caller must call Run or Close afterwards.
@@ -87,10 +79,11 @@ func New(cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg, started: time.Now(), accepted: newAcceptedBlocks(), events: api.NewEvents(), arrivals: api.NewArrivals(),
-		metrics: prometheus.NewRegistry(), closed: make(chan struct{}), keep: make(chan ledger.Keep), tagChanges: newTagChanges(),
+		cfg: cfg, accepted: acceptedBlocks{byHeight: map[uint64]arrival.Accepted{}}, events: api.NewEvents(), arrivals: api.NewArrivals(),
+		metrics: prometheus.NewRegistry(), closed: make(chan struct{}), keep: make(chan ledger.Keep), tagChanges: newTagChanges(cfg.OnTags),
 	}
 	n.cfg.Logger = slog.New(namingHandler{cfg.Logger.Handler(), n.nameOf})
+	n.view = view{key: cfg.Key.Public(), customOrderer: cfg.Orderer != nil, started: time.Now(), log: n.cfg.Logger}
 	n.runContext, n.cancelRun = context.WithCancel(context.Background())
 	if cfg.Seed == 0 {
 		n.cfg.Seed = rand.Uint64()
@@ -148,8 +141,8 @@ func (n *Node) openPool() error {
 		CurrentWriters: func() mempool.Writers { return n.rules() },
 		TipTime:        func() time.Time { return time.Unix(0, n.ledger.Tip().TimeNano) },
 		TipHeight:      func() uint64 { return n.ledger.Tip().Height },
-		CaughtUp:       func() bool { return n.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height },
-		CheckConfig:    n.checkConfig,
+		CaughtUp:       func() bool { return n.catchup.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height },
+		CheckConfig:    func(t *block.Tx) error { return n.ledger.State().CheckConfig(t, time.Now()) },
 		Unsent:         func() int { return n.driver.UnsentToOrderers() },
 		Height:         n.ledger.Tip().Height,
 		Journal:        n.path(journalDir),
@@ -178,7 +171,7 @@ func (n *Node) openHost() error {
 		Validate: func(ctx context.Context, from wire.PeerID, data []byte) p2p.Verdict {
 			return n.driver.Validate(ctx, from, data)
 		},
-		Tags: n.cfg.Tags, OnTags: n.onTags,
+		Tags: n.cfg.Tags, OnTags: n.tagChanges.add,
 		OnEvent: n.onEvent, OnDropped: n.cfg.OnDropped, Logger: n.cfg.Logger, Registerer: n.metrics,
 	})
 	if err != nil {
@@ -194,7 +187,7 @@ func (n *Node) openHost() error {
 func (n *Node) openDriver() error {
 	var evidence *chain.Evidence
 	var storeEvidence func([]byte) error
-	if path := n.path(evidenceFile); path != "" { // with the stored evidence, the node stays halted after a restart
+	if path := n.path(homefile.Evidence); path != "" { // with the stored evidence, the node stays halted after a restart
 		stored, isSettled, err := readEvidence(path, n.ledger.State())
 		switch {
 		case err != nil && isSettled:
@@ -213,19 +206,12 @@ func (n *Node) openDriver() error {
 		OnHalted: n.onHalted, KeepEvidence: storeEvidence, Evidence: evidence, OnOrdering: n.onOrdering, Trust: n.cfg.Trust, MaxSnapshot: n.cfg.maxSnapshot(),
 		Logger: n.cfg.Logger, Registerer: n.metrics,
 	})
+	n.catchup = catchupWatch{view: &n.view, driver: n.driver}
 	n.intake = &dissemination.Intake{Ledger: n.ledger, Pool: n.pool, Driver: n.driver, Check: n.cfg.CheckTx}
 	if n.app != nil {
 		n.app.Pooled(n.pool.Local())
 	}
 	return nil
-}
-
-// rules returns the rules for the next block.
-func (n *Node) rules() *chain.Rules { return n.ledger.State().Rules() }
-
-// checkConfig returns an error if the next block must not include a configuration transaction.
-func (n *Node) checkConfig(t *block.Tx) error {
-	return n.ledger.State().CheckConfig(t, time.Now())
 }
 
 func (n *Node) openAPI() error {
@@ -332,18 +318,16 @@ func (n *Node) startParts(part func(name string, run func(context.Context) error
 	part("network", func(ctx context.Context) error { return n.host.Run(ctx, n.driver) })
 	part("dissemination", n.driver.Run)
 	part("census", n.updateMembers)
-	part("catch-up", n.reportProgress)
+	part("catch-up", func(ctx context.Context) error { return n.catchup.run(ctx, n.pool.DropNonWriters) }) // no block does that on an idle network
 	part("journal", n.pool.RetryJournal)
 	part("pruning", n.pruneLedger)
 	if n.cfg.Dir != "" {
 		part("ledger", n.awaitDamage)
 	}
 	if n.cfg.Orderer == nil {
-		part("watch", n.monitorOrderers)
+		part("watch", func(ctx context.Context) error { return n.monitor.run(ctx, n.DegradedReason) })
 	}
-	if n.orderer != nil {
-		part("ordering", func(ctx context.Context) error { return n.orderer.Run(ctx, n.driver.Propose) })
-	}
+	part("ordering", func(ctx context.Context) error { return n.orderer.Run(ctx, n.driver.Propose) })
 	part("idle blocks", n.submitMarkers)
 	if n.api != nil {
 		part("api", n.api.Run)
@@ -352,14 +336,14 @@ func (n *Node) startParts(part func(name string, run func(context.Context) error
 		part("events", n.deliverEvents)
 	}
 	if n.cfg.OnTags != nil {
-		part("tags", n.deliverTags)
+		part("tags", n.tagChanges.deliver)
 	}
 	if n.cfg.OnBlock != nil {
 		part("application", n.deliverBlocks)
 	}
 	if n.app != nil {
 		part("execution", n.app.Run)
-		part("comparison", n.compareStates)
+		part("comparison", n.comparison.run)
 	}
 	if n.gateway != nil {
 		part("gateway", n.gateway.Run)
@@ -379,20 +363,26 @@ const (
 func (n *Node) updateMembers(ctx context.Context) error {
 	timer := time.NewTimer(firstMemberUpdate)
 	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-timer.C:
-			timer.Reset(memberUpdateInterval)
-			c := n.host.Census()
-			n.driver.SetMembers(c.Alive, c.Chains)
-			n.driver.SetKnownMembers(n.host.KnownMembers())
-			n.findNextBlock()
-			if n.arrivalsWatched.Load() {
-				n.updateMemberNames()
-			}
+	for await(ctx, timer.C) {
+		timer.Reset(memberUpdateInterval)
+		c := n.host.Census()
+		n.driver.SetMembers(c.Alive, c.Chains)
+		n.driver.SetKnownMembers(n.host.KnownMembers())
+		n.findNextBlock()
+		if n.arrivalsWatched.Load() {
+			n.updateMemberNames()
 		}
+	}
+	return nil
+}
+
+// await waits for a value from a channel. It returns false if ctx is done first.
+func await[T any](ctx context.Context, c <-chan T) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-c:
+		return true
 	}
 }
 

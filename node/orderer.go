@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -11,9 +13,11 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination"
+	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/founders"
 	"grapevine/internal/home/witness"
 	"grapevine/internal/ordering/clearance"
+	"grapevine/mempool"
 	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -21,36 +25,24 @@ import (
 
 // onOrdering passes a message from another peer's orderer to this node's orderer, if this orderer exchanges messages.
 func (n *Node) onOrdering(from wire.PeerID, msg []byte) error {
-	switch o := n.orderer.(type) {
-	case Consenter:
-		return o.Hear(from, msg)
-	case *chainOrderer:
-		key, err := p2p.KeyFromPeerID(from)
-		if err != nil || !n.rules().IsOrderer(key) { // one of the two peers may be behind
-			return err
-		}
-		return o.consensus.Receive(key, msg)
+	if c, ok := n.orderer.(Consenter); ok {
+		return c.Hear(from, msg)
 	}
-	return nil
-}
-
-// consensus returns this node's part in a consensus of several orderers, or nil if Config.Orderer is set.
-func (n *Node) consensus() ordering.Consensus {
-	if o, ok := n.orderer.(*chainOrderer); ok {
-		return o.consensus
+	if n.consensus == nil {
+		return nil
 	}
-	return nil
-}
-
-// isOrderer reports whether this node is an orderer now.
-func (n *Node) isOrderer() bool {
-	return n.cfg.Orderer != nil || n.rules().IsOrderer(n.cfg.Key.Public())
+	key, err := p2p.KeyFromPeerID(from)
+	if err != nil || !n.rules().IsOrderer(key) { // one of the two peers may be behind
+		return err
+	}
+	return n.consensus.Receive(key, msg)
 }
 
 // openOrderer creates the orderer, which signs nothing until the chain's rules name this node's key.
 func (n *Node) openOrderer() (err error) {
+	var gate *founders.Gate
 	if n.cfg.Dir != "" && !n.cfg.Alone {
-		if n.founders, err = founders.Load(n.cfg.Dir, string(n.ID())); err != nil {
+		if gate, err = founders.Load(n.cfg.Dir, string(n.ID())); err != nil {
 			return err
 		}
 	}
@@ -59,13 +51,14 @@ func (n *Node) openOrderer() (err error) {
 		c.Join(n.driver.SendOrdering)
 	}
 	if n.orderer == nil {
-		n.orderer, err = n.newChainOrderer()
+		n.orderer, err = n.newChainOrderer(gate)
 	}
+	n.monitor = &ordererMonitor{view: &n.view, catchup: &n.catchup, pool: n.pool, disk: n.disk, orderer: n.orderer, consensus: n.consensus, founders: gate}
 	return err
 }
 
 // newSolo returns the solo orderer, or an inactive one if its lock is missing.
-func (n *Node) newSolo() (Orderer, error) {
+func (n *Node) newSolo(gate *founders.Gate) (Orderer, error) {
 	lock, err := n.openLock(n.ledger.State())
 	switch {
 	case errors.Is(err, ordering.ErrNoLock): // the node runs as a peer without ordering, and Ready returns the reason
@@ -74,7 +67,7 @@ func (n *Node) newSolo() (Orderer, error) {
 	case err != nil:
 		return nil, err
 	}
-	wait, _ := n.startupQuorum(false)
+	wait, _ := n.startupQuorum(gate, false)
 	mayStart := func(now time.Time, height uint64) error {
 		if err := n.driver.Halted(); err != nil { // nobody would append the block
 			return err
@@ -85,7 +78,7 @@ func (n *Node) newSolo() (Orderer, error) {
 		return n.canCheck()
 	}
 	return ordering.NewSolo(ordering.SoloConfig{
-		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n},
+		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app},
 		Advanced: n.ledger.Advanced, Await: n.ledger.Await, Check: n.driver.CheckNext, Logger: n.cfg.Logger,
 		Reset: n.cfg.ResetLock, Wait: mayStart,
 	})
@@ -111,9 +104,9 @@ type chainOrderer struct {
 	rules     func() *chain.Rules
 }
 
-func (n *Node) newChainOrderer() (Orderer, error) {
+func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	isNew := n.isDeclaredNew(n.ledger.Tip())
-	solo, err := n.newSolo()
+	solo, err := n.newSolo(gate)
 	if err != nil {
 		return nil, err
 	}
@@ -121,20 +114,23 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 	if err != nil {
 		return nil, err
 	}
-	wait, knownHeight := n.startupQuorum(true)
+	wait, knownHeight := n.startupQuorum(gate, true)
 	newConsensus := n.cfg.NewConsensus
 	if newConsensus == nil {
 		newConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) { return ordering.NewReplica(cfg) }
 	}
+	own := &ownSubmissions{submit: n.Submit, log: n.log}
+	own.ctx, own.cancel = context.WithCancel(n.runContext)
+	n.closers = append(n.closers, own.close)
 	consensus, err := newConsensus(ordering.ReplicaConfig{
-		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n}, Log: n.path(raftLogFile), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
+		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app}, Log: n.path(homefile.RaftLog), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
 		New: isNew, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
 		HandOverTxs: n.driver.HandOverTxs,
 		MayLead:     func() bool { return n.disk.Err() == nil },
 		Send:        func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },
-		Submit:      func(t *block.Tx) { go n.submitOwn(t) },
+		Submit:      own.begin,
 		Charge:      func(peer block.PublicKey, why string) { n.host.Charge(p2p.PeerIDFromKey(peer), p2p.Invalid, why) },
 	})
 	if err != nil {
@@ -143,6 +139,7 @@ func (n *Node) newChainOrderer() (Orderer, error) {
 	if c, ok := consensus.(io.Closer); ok {
 		n.closers = append(n.closers, c.Close)
 	}
+	n.consensus = consensus
 	return &chainOrderer{solo, consensus, proposals{n.driver}, n.rules}, nil
 }
 
@@ -166,15 +163,41 @@ func (n *Node) findWitness() (drop func() error, err error) {
 	return func() error { return witness.Drop(n.cfg.Dir) }, nil
 }
 
-// submitOwn submits a transaction of this node's orderer. The orderer submits it again if it is lost.
-func (n *Node) submitOwn(t *block.Tx) {
-	verdicts, err := n.Submit(n.runContext, []*block.Tx{t})
-	if err == nil {
-		err = verdicts[0].Err
+// ownSubmissions runs the submissions of the orderer's own transactions. The orderer repeats one that is lost.
+type ownSubmissions struct {
+	submit  func(context.Context, []*block.Tx) ([]mempool.Verdict, error)
+	log     *slog.Logger
+	ctx     context.Context
+	cancel  context.CancelFunc
+	mu      sync.Mutex // orders begin and close, since a consensus of Config.NewConsensus may submit at any time
+	running sync.WaitGroup
+}
+
+// begin is ordering.ReplicaConfig.Submit.
+func (s *ownSubmissions) begin(t *block.Tx) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return
 	}
-	if err != nil && n.runContext.Err() == nil {
-		n.cfg.Logger.Info("the orderer's transaction is refused, and will be repeated", "err", err)
-	}
+	s.running.Go(func() {
+		verdicts, err := s.submit(s.ctx, []*block.Tx{t})
+		if err == nil {
+			err = verdicts[0].Err
+		}
+		if err != nil && s.ctx.Err() == nil {
+			s.log.Info("the orderer's transaction is refused, and will be repeated", "err", err)
+		}
+	})
+}
+
+// close ends the submissions, and waits for them.
+func (s *ownSubmissions) close() error {
+	s.mu.Lock()
+	s.cancel()
+	s.mu.Unlock()
+	s.running.Wait()
+	return nil
 }
 
 // Run implements Orderer.
@@ -221,20 +244,25 @@ func (n *Node) openLock(state *chain.State) (*ordering.Lock, error) {
 		return ordering.MemoryLock(network), nil
 	}
 	lock, err := ordering.OpenLock(path)
-	height, since := state.Tip.Height, state.SoloSince(n.cfg.Key.Public())
 	switch action := clearance.Decide(clearance.Facts{
-		Protocol: clearance.Solo, HasRecord: !errors.Is(err, ordering.ErrNoLock), DeclaredNew: n.cfg.NewChain, Height: height, Reset: n.cfg.ResetLock,
-		HadNoTurn: since == 0 || since > 1 && since > height, CaughtUp: true, // a Solo waits by itself, whatever its lock
+		Protocol: clearance.Solo, HasRecord: !errors.Is(err, ordering.ErrNoLock), DeclaredNew: n.cfg.NewChain, Height: state.Tip.Height, Reset: n.cfg.ResetLock,
+		HadNoTurn: !hasHadSoloTurn(state, n.cfg.Key.Public()), CaughtUp: true, // a Solo waits by itself, whatever its lock
 	}); {
 	case action != clearance.Begin && action != clearance.Forget:
 		return lock, err
-	case !n.cfg.NewChain || height > 0: // no file, since isDeclaredNew would take it for the operator's word
+	case !n.cfg.NewChain || state.Tip.Height > 0: // no file, since isDeclaredNew would take it for the operator's word
 		return ordering.LostLock(path, network), nil
 	}
 	if err := ordering.CreateLock(path, network); err != nil {
 		return nil, err
 	}
 	return ordering.OpenLock(path)
+}
+
+// hasHadSoloTurn reports whether a key is the only orderer's, and may have signed: it is that of the genesis, or has signed the tip.
+func hasHadSoloTurn(state *chain.State, key block.PublicKey) bool {
+	since := state.SoloSince(key)
+	return since == 1 || since > 0 && since <= state.Tip.Height
 }
 
 // inactiveOrderer is the orderer of a node that must not sign.

@@ -9,16 +9,17 @@ import (
 // ordererLog logs when transactions start or stop waiting for the orderers. If there are several orderers, it also logs when one of
 // them goes away, returns, fails to vote or to connect, or becomes the leader.
 type ordererLog struct {
-	node      *Node
-	waiting   string               // the last logged reason why transactions wait; "": they do not
-	leader    wire.PeerID          // the last logged leader
-	reachable map[wire.PeerID]bool // by orderer, as last logged; empty if there is one orderer
-	impaired  map[wire.PeerID]bool // the other orderers that are reachable and do not count as running, as last logged
+	monitor    *ordererMonitor
+	whyTxsWait func() string
+	waiting    string               // the last logged reason why transactions wait; "": they do not
+	leader     wire.PeerID          // the last logged leader
+	reachable  map[wire.PeerID]bool // by orderer, as last logged; empty if there is one orderer
+	impaired   map[wire.PeerID]bool // the other orderers that are reachable and do not count as running, as last logged
 }
 
 // update logs what has changed since the last call.
 func (l *ordererLog) update(s *ordererStatus) {
-	if !l.node.isOrderer() && l.node.mayHaveOldRules(time.Now()) {
+	if !l.monitor.isOrderer() && l.monitor.catchup.mayHaveOldRules(time.Now()) {
 		return
 	}
 	if len(s.orderers) == 1 {
@@ -32,7 +33,7 @@ func (l *ordererLog) update(s *ordererStatus) {
 
 func (l *ordererLog) logOrderers(s *ordererStatus) {
 	now := map[wire.PeerID]bool{}
-	log := l.node.cfg.Logger.With("reachable", s.reachable(), "orderers", len(s.orderers), "threshold", s.threshold)
+	log := l.monitor.log.With("reachable", s.reachable(), "orderers", len(s.orderers), "threshold", s.threshold)
 	for _, o := range s.orderers {
 		now[o.Peer] = o.reachable
 		wasReachable, known := l.reachable[o.Peer]
@@ -51,14 +52,14 @@ func (l *ordererLog) logOrderers(s *ordererStatus) {
 	}
 	l.leader = s.leader
 	if !s.logsLeader {
-		l.node.cfg.Logger.Info("the orderers have a leader", "height", l.node.Tip().Height, "leader", s.leader, "orderers", len(s.orderers))
+		l.monitor.log.Info("the orderers have a leader", "height", l.monitor.ledger.Tip().Height, "leader", s.leader, "orderers", len(s.orderers))
 	}
 }
 
 func (l *ordererLog) logImpaired(s *ordererStatus) {
-	impaired, log := map[wire.PeerID]bool{}, l.node.cfg.Logger
+	impaired, log := map[wire.PeerID]bool{}, l.monitor.log
 	for _, o := range s.orderers {
-		impaired[o.Peer] = o.reachable && !o.isRunning() && o.Peer != l.node.ID()
+		impaired[o.Peer] = o.reachable && !o.isRunning() && o.Peer != s.self
 		switch {
 		case impaired[o.Peer] == l.impaired[o.Peer] || !o.reachable:
 		case o.notConnected:
@@ -73,13 +74,13 @@ func (l *ordererLog) logImpaired(s *ordererStatus) {
 }
 
 func (l *ordererLog) logWaiting(s *ordererStatus) {
-	isSolo, log := len(s.orderers) == 1, l.node.cfg.Logger
-	reason := l.node.DegradedReason()
-	if l.node.isOrderer() {
+	isSolo, log := len(s.orderers) == 1, l.monitor.log
+	reason := l.whyTxsWait()
+	if l.monitor.isOrderer() {
 		reason = ""
-		missesFounders := l.node.founders.Err() != nil && time.Since(l.node.started) >= startupGrace
-		logsItself := isSolo || l.node.takesNoPart() && !missesFounders
-		if err := l.node.ordererReady(); err != nil && !logsItself {
+		missesFounders := l.monitor.founders.Err() != nil && time.Since(l.monitor.started) >= startupGrace
+		logsItself := isSolo || l.monitor.takesNoPart() && !missesFounders
+		if err := l.monitor.ready(); err != nil && !logsItself {
 			reason = err.Error()
 		}
 	}
@@ -88,7 +89,7 @@ func (l *ordererLog) logWaiting(s *ordererStatus) {
 		log.Warn("transactions wait", "why", reason)
 	case l.waiting == "" || reason != "":
 		return
-	case l.node.isOrderer() && !isSolo && l.node.takesNoPart(): // it cannot tell
+	case l.monitor.isOrderer() && !isSolo && l.monitor.takesNoPart(): // it cannot tell
 	case isSolo:
 		log.Info("the orderer is heard again", "orderer", s.orderers[0].Peer)
 	default:

@@ -12,15 +12,15 @@ import (
 
 // ordererMetrics collects the metrics about the orderers. The rules can change the orderers, and therefore the labels.
 type ordererMetrics struct {
-	node *Node
-	all  []*prometheus.Desc
+	monitor *ordererMonitor
+	all     []*prometheus.Desc
 
 	orderers, reachable, running, threshold, term, round, roundChanges *prometheus.Desc
 	isLeader, missed, notVoting, notConnected, equivocated             *prometheus.Desc // by orderer
 }
 
-func newOrdererMetrics(n *Node) *ordererMetrics {
-	m := &ordererMetrics{node: n}
+func newOrdererMetrics(monitor *ordererMonitor) *ordererMetrics {
+	m := &ordererMetrics{monitor: monitor}
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		d := prometheus.NewDesc(name, help, labels, nil)
 		m.all = append(m.all, d)
@@ -53,7 +53,7 @@ func (m *ordererMetrics) Collect(out chan<- prometheus.Metric) {
 	add := func(d *prometheus.Desc, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
-	s := m.node.ordererStatus(time.Now())
+	s := m.monitor.status(time.Now())
 	bft := cmp.Or(s.bft, &ordering.BFTStatus{})
 	add(m.orderers, float64(len(s.orderers)))
 	add(m.reachable, float64(s.reachable()))
@@ -68,12 +68,11 @@ func (m *ordererMetrics) Collect(out chan<- prometheus.Metric) {
 	for _, v := range bft.Equivocations {
 		equivocatedAt[v.Orderer] = v.Noticed.Unix()
 	}
-	number := map[bool]float64{true: 1}
 	for i, o := range s.orderers {
-		add(m.isLeader, number[o.Peer == s.leader], string(o.Peer))
+		add(m.isLeader, oneIf(o.Peer == s.leader), string(o.Peer))
 		add(m.missed, float64(o.missed), string(o.Peer))
-		add(m.notVoting, number[o.notVoting], string(o.Peer))
-		add(m.notConnected, number[o.notConnected], string(o.Peer))
+		add(m.notVoting, oneIf(o.notVoting), string(o.Peer))
+		add(m.notConnected, oneIf(o.notConnected), string(o.Peer))
 		add(m.equivocated, float64(equivocatedAt[s.rules.Orderers[i]]), string(o.Peer))
 	}
 }

@@ -3,9 +3,14 @@ package node
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/files/diskwatch"
+	"grapevine/internal/home/founders"
+	"grapevine/mempool"
+	"grapevine/ordering"
 	"grapevine/p2p"
 )
 
@@ -23,40 +28,41 @@ const (
 	maxBlockWait = 30 * time.Second
 )
 
-// monitorOrderers checks the orderers at intervals. It logs when transactions start or stop waiting for them, and, if there are
-// several orderers, when one of them goes away or returns.
-func (n *Node) monitorOrderers(ctx context.Context) error {
-	ticker := time.NewTicker(ordererCheckInterval)
-	defer ticker.Stop()
-	log, lastHeight := ordererLog{node: n}, uint64(0)
-	// waitingSince is when the chain last grew or the pool was last empty. If the oldest transaction arrived later, it is the
-	// time of that arrival.
-	waitingSince := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-			height, now := n.Tip().Height, time.Now()
-			s := n.ordererStatus(now)
-			n.ordererSeen.Store(s)
-			_, _, oldest := n.pool.Pending()
-			poolEmpty := oldest.IsZero()
-			switch {
-			case height != lastHeight:
-				lastHeight, waitingSince = height, now
-			case poolEmpty, n.disk.Err() != nil: // the orderers may make blocks that this node cannot store
-				waitingSince = now
-			case oldest.After(waitingSince):
-				waitingSince = oldest
-			}
-			since := waitingSince // a copy, since other goroutines read it by the pointer
-			n.waitingSince.Store(&since)
-			if !n.disk.IsSlow() { // otherwise the disk may be the cause, which has its own line
-				log.update(s)
-			}
+// ordererMonitor keeps track of which orderers run, and of why transactions wait for them.
+type ordererMonitor struct {
+	*view
+	catchup   *catchupWatch
+	pool      *mempool.Pool
+	disk      *diskwatch.Watch
+	orderer   Orderer
+	consensus ordering.Consensus // nil: none
+	founders  *founders.Gate     // nil: the orderer waits for no founders
+
+	seen          atomic.Pointer[ordererStatus] // at the last check; nil: there was none
+	waitingSince  atomic.Pointer[time.Time]     // when the chain last grew, the pool was last empty or its oldest transaction arrived, whichever is last
+	lastLiveBlock atomic.Pointer[time.Time]     // when the last block arrived other than by catch-up
+	lastFetched   atomic.Uint64                 // height of the last block that arrived by catch-up, or is older than the start
+}
+
+// run checks the orderers at intervals, and logs changes. The function whyTxsWait is Node.DegradedReason.
+func (m *ordererMonitor) run(ctx context.Context, whyTxsWait func() string) error {
+	log, lastHeight, since := ordererLog{monitor: m, whyTxsWait: whyTxsWait}, uint64(0), time.Now()
+	for ticks := time.Tick(ordererCheckInterval); await(ctx, ticks); {
+		height, now := m.ledger.Tip().Height, time.Now()
+		s := m.status(now)
+		m.seen.Store(s)
+		switch _, _, oldest := m.pool.Pending(); {
+		case height != lastHeight, oldest.IsZero(), m.disk.Err() != nil: // without a disk, this node cannot store the orderers' blocks
+			lastHeight, since = height, now
+		case oldest.After(since):
+			since = oldest
+		}
+		m.waitingSince.Store(new(since))
+		if !m.disk.IsSlow() { // otherwise the disk may be the cause, which has its own line
+			log.update(s)
 		}
 	}
+	return nil
 }
 
 // DegradedReason returns the reason why transactions are currently not ordered although this node works, for example
@@ -81,23 +87,27 @@ func (n *Node) DegradedReason() string {
 	if err := n.driver.CatchupError(); err != nil { // Ready ignores this error, since neighbours could cause it by false claims
 		return err.Error()
 	}
-	now := time.Now()
-	s := n.ordererSeen.Load()
-	if s == nil || s.rules != n.rules() || n.mayHaveOldRules(now) {
+	return n.monitor.stall(time.Now())
+}
+
+// stall returns why the orderers order nothing, as a node sees it that is not one of them, or "".
+func (m *ordererMonitor) stall(now time.Time) string {
+	s := m.seen.Load()
+	if s == nil || s.rules != m.rules() || m.catchup.mayHaveOldRules(now) {
 		return ""
 	}
 	isSolo, reason := len(s.orderers) == 1, ""
 	if isSolo {
-		if reason = n.soloAbsence(now, s.orderers[0].Member); reason != "" && s.isolated != nil {
+		if reason = m.soloAbsence(now, s.orderers[0].Member); reason != "" && s.isolated != nil {
 			reason += ", and " + s.isolated.Error()
 		}
-	} else if !n.hasLiveBlock(now) {
+	} else if !m.hasLiveBlock(now) {
 		reason = s.tooFew(now)
 	}
 	if reason != "" {
 		return reason + "; transactions wait"
 	}
-	waitingSince := n.waitingSince.Load()
+	waitingSince := m.waitingSince.Load()
 	if waitingSince == nil || now.Sub(*waitingSince) < maxBlockWait {
 		return ""
 	}
@@ -109,18 +119,18 @@ func (n *Node) DegradedReason() string {
 }
 
 // soloAbsence says why the only orderer of the network counts as unreachable. It returns "" if the orderer is reachable.
-func (n *Node) soloAbsence(now time.Time, m p2p.Member) string {
-	lastHeard := n.ordererLastHeard()
+func (m *ordererMonitor) soloAbsence(now time.Time, o p2p.Member) string {
+	lastHeard := m.ordererLastHeard()
 	switch {
-	case lastHeard.IsZero() && now.Sub(n.started) < startupGrace:
+	case lastHeard.IsZero() && now.Sub(m.started) < startupGrace:
 		return ""
 	case lastHeard.IsZero():
-		return fmt.Sprintf("the orderer has not been heard since this node started %v ago", now.Sub(n.started).Truncate(time.Second))
-	case m.State == "left" && m.LastHeard.IsZero(): // the orderer stopped before this node connected to the network
+		return fmt.Sprintf("the orderer has not been heard since this node started %v ago", now.Sub(m.started).Truncate(time.Second))
+	case o.State == "left" && o.LastHeard.IsZero(): // the orderer stopped before this node connected to the network
 		return "the orderer has stopped"
-	case m.State == "left":
-		return fmt.Sprintf("the orderer has stopped, as it announced %v ago", now.Sub(m.LastHeard).Truncate(time.Second))
-	case m.Silent(now) > 0 && now.Sub(lastHeard) > maxHeartbeatGap:
+	case o.State == "left":
+		return fmt.Sprintf("the orderer has stopped, as it announced %v ago", now.Sub(o.LastHeard).Truncate(time.Second))
+	case o.Silent(now) > 0 && now.Sub(lastHeard) > maxHeartbeatGap:
 		return fmt.Sprintf("the orderer has not been heard for %v", now.Sub(lastHeard).Truncate(time.Second))
 	}
 	return ""
@@ -128,8 +138,8 @@ func (n *Node) soloAbsence(now time.Time, m p2p.Member) string {
 
 // ordererLastHeard returns when the last heartbeat of an orderer or the last live block arrived. It returns the zero time if
 // none has arrived.
-func (n *Node) ordererLastHeard() (last time.Time) {
-	if s := n.ordererSeen.Load(); s != nil {
+func (m *ordererMonitor) ordererLastHeard() (last time.Time) {
+	if s := m.seen.Load(); s != nil {
 		for _, o := range s.orderers {
 			if o.LastHeard.After(last) {
 				last = o.LastHeard
@@ -137,26 +147,26 @@ func (n *Node) ordererLastHeard() (last time.Time) {
 		}
 	}
 	// A live block also shows that an orderer is active, and arrives earlier than a heartbeat.
-	if block := n.lastLiveBlock.Load(); block != nil && block.After(last) {
+	if block := m.lastLiveBlock.Load(); block != nil && block.After(last) {
 		last = *block
 	}
 	return last
 }
 
 // hasLiveBlock reports whether a block arrived recently, other than by catch-up.
-func (n *Node) hasLiveBlock(now time.Time) bool {
-	block := n.lastLiveBlock.Load()
+func (m *ordererMonitor) hasLiveBlock(now time.Time) bool {
+	block := m.lastLiveBlock.Load()
 	return block != nil && now.Sub(*block) <= maxHeartbeatGap
 }
 
 // noteLiveBlock records the time at which a block arrived, unless catch-up has fetched the block. It also records the height of a block
 // whose votes this node cannot have seen.
-func (n *Node) noteLiveBlock(a arrival.Accepted) {
-	if a.Via == arrival.CatchUp || a.At.Add(-a.Latency).Before(n.started) {
-		n.lastFetched.Store(a.Height)
+func (m *ordererMonitor) noteLiveBlock(a arrival.Accepted) {
+	if a.Via == arrival.CatchUp || a.At.Add(-a.Latency).Before(m.started) {
+		m.lastFetched.Store(a.Height)
 	}
 	if a.Via != arrival.CatchUp {
 		now := time.Now()
-		n.lastLiveBlock.Store(&now)
+		m.lastLiveBlock.Store(&now)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"grapevine/api"
-	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/ordering/bft"
 	"grapevine/ordering"
@@ -52,67 +51,58 @@ type ordererRecord struct {
 // isRunning reports whether the orderer helps this node to reach a quorum, as far as this node knows.
 func (o *ordererRecord) isRunning() bool { return o.reachable && !o.notVoting && !o.notConnected }
 
-// ordererStatus returns the present status of the orderers.
-func (n *Node) ordererStatus(now time.Time) *ordererStatus {
-	rules, tip := n.rules(), n.ledger.Tip()
-	s := &ordererStatus{rules: rules, threshold: rules.Threshold, self: n.ID(), isolated: n.host.Isolated()}
-	producer := n.producerAt(tip.Height)
+// status returns the present status of the orderers.
+func (m *ordererMonitor) status(now time.Time) *ordererStatus {
+	rules, tip := m.rules(), m.ledger.Tip()
+	s := &ordererStatus{rules: rules, threshold: rules.Threshold, self: m.host.ID(), isolated: m.host.Isolated()}
+	last, _ := m.ledger.Header(tip.Height) // zero if the ledger does not have the block
 	for _, key := range rules.Orderers {
 		id := p2p.PeerIDFromKey(key)
-		o := ordererRecord{Member: n.host.Member(id), excused: tip.Height}
+		o := ordererRecord{Member: m.host.Member(id), excused: tip.Height}
 		o.Peer = id // the zero Member has no ID
-		isOnly, isProducer := len(rules.Orderers) == 1, key == producer
-		o.reachable = id == n.ID() || isProducer && n.hasLiveBlock(now) || n.isReachable(o.Member, now)
+		isOnly, isProducer := len(rules.Orderers) == 1, key == last.Producer
+		o.reachable = id == m.host.ID() || isProducer && m.hasLiveBlock(now) || m.isReachable(o.Member, now)
 		if o.State != "" { // this node knows the orderer's height
-			o.behind = n.blocksBehind(o.Height, tip.Height, now)
+			o.behind = m.blocksBehind(o.Height, tip.Height, now)
 		}
 		if isOnly || isProducer && o.reachable {
 			s.leader = id
 		}
 		s.orderers = append(s.orderers, o)
 	}
-	if own, ok := n.replicaStatus(); ok && len(rules.Orderers) > 1 && rules.IsOrderer(n.cfg.Key.Public()) {
-		n.addOwnView(s, own, tip.Height, now)
+	if own, ok := m.replicaStatus(); ok && len(rules.Orderers) > 1 && rules.IsOrderer(m.key) {
+		m.addOwnView(s, own, tip.Height, now)
 	}
 	return s
 }
 
 // replicaStatus returns the status of this node's part in a consensus of several orderers, if it reports one.
-func (n *Node) replicaStatus() (ordering.ReplicaStatus, bool) {
-	if c, ok := n.consensus().(interface{ Status() ordering.ReplicaStatus }); ok {
+func (m *ordererMonitor) replicaStatus() (ordering.ReplicaStatus, bool) {
+	if c, ok := m.consensus.(interface{ Status() ordering.ReplicaStatus }); ok {
 		return c.Status(), true
 	}
 	return ordering.ReplicaStatus{}, false
 }
 
-// producerAt returns the producer of the block at a height, or zero if the ledger does not have the block.
-func (n *Node) producerAt(height uint64) block.PublicKey {
-	h, err := n.ledger.Header(height)
-	if err != nil {
-		return block.PublicKey{}
-	}
-	return h.Producer
-}
-
 // isReachable reports whether this node has received something from an orderer recently. Shortly after the start, every orderer
 // that has not stopped counts as reachable.
-func (n *Node) isReachable(m p2p.Member, now time.Time) bool {
+func (m *ordererMonitor) isReachable(o p2p.Member, now time.Time) bool {
 	switch {
-	case m.State == "left":
+	case o.State == "left":
 		return false
-	case m.LastHeard.IsZero():
-		return now.Sub(n.started) < startupGrace
+	case o.LastHeard.IsZero():
+		return now.Sub(m.started) < startupGrace
 	}
-	return m.Silent(now) <= maxHeartbeatGap
+	return o.Silent(now) <= maxHeartbeatGap
 }
 
 // blocksBehind returns how many blocks a member lacks. It returns zero if the member may have appended them after it published
 // its height.
-func (n *Node) blocksBehind(height, tip uint64, now time.Time) uint64 {
+func (m *ordererMonitor) blocksBehind(height, tip uint64, now time.Time) uint64 {
 	if height >= tip {
 		return 0
 	}
-	next, err := n.ledger.Header(height + 1)
+	next, err := m.ledger.Header(height + 1)
 	if err == nil && now.Sub(next.Time()) < maxRecordDelay {
 		return 0
 	}
@@ -141,8 +131,8 @@ func (s *ordererStatus) running() (count int) {
 
 // quorumWarning returns a message if one more failure of an orderer would stop the chain, and otherwise "". If too few orderers are
 // reachable, tooFew has the message.
-func (n *Node) quorumWarning(s *ordererStatus, now time.Time) string {
-	if len(s.orderers) == 1 || s.running() > s.threshold || s.reachable() < s.threshold || !n.isOrderer() && n.mayHaveOldRules(now) {
+func (m *ordererMonitor) quorumWarning(s *ordererStatus, now time.Time) string {
+	if len(s.orderers) == 1 || s.running() > s.threshold || s.reachable() < s.threshold || !m.isOrderer() && m.catchup.mayHaveOldRules(now) {
 		return ""
 	}
 	if slices.ContainsFunc(s.orderers, func(o ordererRecord) bool { return o.reachable && o.LastHeard.IsZero() && o.Peer != s.self }) {
@@ -222,30 +212,30 @@ func (s *ordererStatus) apiOrderers(now time.Time) []api.Orderer {
 	return out
 }
 
-// ordererReady returns the reason why this node's orderer cannot order transactions, or nil.
-func (n *Node) ordererReady() error {
-	o, ok := n.orderer.(interface{ Ready() error })
+// ready returns the reason why this node's orderer cannot order transactions, or nil.
+func (m *ordererMonitor) ready() error {
+	o, ok := m.orderer.(interface{ Ready() error })
 	if !ok {
 		return nil
 	}
-	if err := n.founders.Err(); err != nil {
+	if err := m.founders.Err(); err != nil {
 		return fmt.Errorf("the orderer signs nothing: %w", err)
 	}
-	err, s, now := o.Ready(), n.ordererSeen.Load(), time.Now()
+	err, s, now := o.Ready(), m.seen.Load(), time.Now()
 	if s == nil {
 		return err
 	}
-	if n.takesNoPart() {
+	if m.takesNoPart() {
 		if err != nil && s.isolated != nil { // it may be waiting for other peers
 			return fmt.Errorf("%w; %s", err, s.isolation())
 		}
 		return err
 	}
-	if slices.ContainsFunc(s.orderers, func(o ordererRecord) bool { return o.badClock && o.Peer == n.ID() }) {
+	if slices.ContainsFunc(s.orderers, func(o ordererRecord) bool { return o.badClock && o.Peer == m.host.ID() }) {
 		return fmt.Errorf("the orderer prepares no block: this machine's clock differs from those of most orderers by more than %v; set it", bft.MaxClockSkew)
 	}
 	// Raft notices that too few orderers run. Other protocols may send nothing while they are idle.
-	if err != nil || !s.usesRaft && s.rules == n.rules() && !n.hasLiveBlock(now) {
+	if err != nil || !s.usesRaft && s.rules == m.rules() && !m.hasLiveBlock(now) {
 		if reason := s.tooFew(now); reason != "" { // names the orderers that are missing
 			return errors.New(reason)
 		}
@@ -254,7 +244,7 @@ func (n *Node) ordererReady() error {
 }
 
 // takesNoPart reports whether this node is one of several orderers, and signs nothing for a reason of its own.
-func (n *Node) takesNoPart() bool {
-	own, _ := n.replicaStatus()
+func (m *ordererMonitor) takesNoPart() bool {
+	own, _ := m.replicaStatus()
 	return own.Absent != ""
 }

@@ -24,12 +24,12 @@ const (
 const connectGrace = 10 * time.Second
 
 // addOwnView completes the status with what this node knows as one of several orderers.
-func (n *Node) addOwnView(s *ordererStatus, own ordering.ReplicaStatus, tip uint64, now time.Time) {
+func (m *ordererMonitor) addOwnView(s *ordererStatus, own ordering.ReplicaStatus, tip uint64, now time.Time) {
 	s.bft, s.logsLeader = own.BFT, own.BFT != nil || own.Absent == ""
 	if own.Absent == "" {
 		s.leader, s.term, s.usesRaft = "", own.Term, own.BFT == nil
 	}
-	last := n.ordererSeen.Load()
+	last := m.seen.Load()
 	for i, key := range s.rules.Orderers {
 		o := &s.orderers[i]
 		// In an idle network BFT keeps a leader that is down.
@@ -37,17 +37,17 @@ func (n *Node) addOwnView(s *ordererStatus, own ordering.ReplicaStatus, tip uint
 			s.leader = o.Peer
 		}
 		switch {
-		case o.Peer == n.ID():
+		case o.Peer == m.host.ID():
 			o.notVoting = own.Absent != ""
 		case own.BFT != nil:
 			// This node has not seen the votes for blocks that it has fetched.
-			o.missed = min(own.BFT.Missed[key], tip-min(n.lastFetched.Load(), tip))
+			o.missed = min(own.BFT.Missed[key], tip-min(m.lastFetched.Load(), tip))
 			if o.reachable && own.Absent == "" && last != nil && last.rules == s.rules {
 				o.excused = min(last.orderers[i].excused, tip)
 			}
-			o.notVoting = n.areManyBlocks(min(o.missed, tip-o.excused), tip)
+			o.notVoting = m.areManyBlocks(min(o.missed, tip-o.excused), tip)
 		}
-		if o.reachable && !o.Neighbour && o.Peer != n.ID() {
+		if o.reachable && !o.Neighbour && o.Peer != m.host.ID() {
 			o.apartSince = cmp.Or(last.apartSince(o.Peer), now)
 			o.notConnected = now.Sub(o.apartSince) >= connectGrace
 		}
@@ -85,15 +85,15 @@ func (s *ordererStatus) compareClocks() {
 }
 
 // areManyBlocks reports whether an orderer that has missed the last blocks up to a tip counts as not voting.
-func (n *Node) areManyBlocks(count, tip uint64) bool {
+func (m *ordererMonitor) areManyBlocks(count, tip uint64) bool {
 	if count < minMissedVotes {
 		return false
 	}
-	last, err := n.ledger.Header(tip)
+	last, err := m.ledger.Header(tip)
 	if err != nil {
 		return false
 	}
-	first, err := n.ledger.Header(tip - count + 1)
+	first, err := m.ledger.Header(tip - count + 1)
 	return err != nil || last.Time().Sub(first.Time()) >= minMissedTime // an error: the block is pruned already
 }
 

@@ -23,11 +23,11 @@ func (n *Node) FreezeOrderer(ctx context.Context, request *chain.FreezeRequest) 
 
 // FreezeWithCertificate is like FreezeOrderer, and also returns ordering.FrozenOrderer.Certificate.
 func (n *Node) FreezeWithCertificate(ctx context.Context, request *chain.FreezeRequest) (*chain.Frozen, []*block.Block, []byte, error) {
-	c, canFreeze := n.consensus().(interface {
+	c, canFreeze := n.consensus.(interface {
 		Freeze(context.Context, *chain.FreezeRequest) (*ordering.FrozenOrderer, error)
 	})
 	switch {
-	case n.consensus() == nil || !n.isOrderer():
+	case n.consensus == nil || !n.isOrderer():
 		return nil, nil, nil, errors.New("this peer is no orderer")
 	case len(n.rules().Orderers) == 1:
 		return nil, nil, nil, errors.New("this peer is the only orderer, and it is not lost: change the rules with peer chain propose")
@@ -61,8 +61,8 @@ func (n *Node) DraftRecovery(now time.Time, unsealed []*block.Block, change *blo
 }
 
 // committedAt returns the height at which a transaction is committed, or 0.
-func (n *Node) committedAt(id block.ID) (uint64, error) {
-	place, err := n.ledger.FindTx(id)
+func (v *view) committedAt(id block.ID) (uint64, error) {
+	place, err := v.ledger.FindTx(id)
 	if errors.Is(err, ledger.ErrNotFound) {
 		return 0, nil
 	}

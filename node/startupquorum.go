@@ -11,15 +11,12 @@ import (
 
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/founders"
 	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
-
-// aloneFile is an empty file in the data directory. It exists if the orderer has waited for other peers, and none has
-// connected.
-const aloneFile = homefile.Alone
 
 // errNotOrderer means that a peer without other peers does not wait for the startup quorum, since it is not an orderer.
 var errNotOrderer = errors.New("this peer is not an orderer")
@@ -27,17 +24,17 @@ var errNotOrderer = errors.New("this peer is not an orderer")
 // startupQuorum returns the functions ReplicaConfig.Wait and ReplicaConfig.KnownHeight of this node's orderer. The first one returns an error until
 // the startup quorum is reached: see ordering.StartupQuorum. IsReplica is false for the solo orderer. A replica always has to reach the height
 // that most peers report: blocks that the ledger lacks may name several orderers, even if the ledger's rules name one.
-func (n *Node) startupQuorum(isReplica bool) (wait func(now time.Time, height uint64) error, knownHeight func() uint64) {
+func (n *Node) startupQuorum(gate *founders.Gate, isReplica bool) (wait func(now time.Time, height uint64) error, knownHeight func() uint64) {
 	quorum := &ordering.StartupQuorum{
 		Alone: n.cfg.Alone || n.cfg.Dir == "", Degree: cmp.Or(n.cfg.Neighbours, membership.DefaultActive),
 	}
-	initialized := false
+	initialized, aloneFile := false, n.path(homefile.Alone) // the file shows that the orderer has waited for other peers, and none has connected
 	wait = func(now time.Time, height uint64) error {
 		if !initialized {
 			tip := n.ledger.Tip().Height
 			ledgerComplete := tip > 0 && height <= tip+1 // a crash during a write may leave the ledger one block behind the lock
 			quorum.NoKnownPeers = ledgerComplete && !n.host.HasPeersToDial() && len(n.host.Expected()) == 0
-			_, err := os.Stat(n.path(aloneFile))
+			_, err := os.Stat(aloneFile)
 			wasAlone := err == nil
 			if wasAlone && quorum.NoKnownPeers {
 				quorum.Alone = true
@@ -47,7 +44,7 @@ func (n *Node) startupQuorum(isReplica bool) (wait func(now time.Time, height ui
 		if quorum.Reached() {
 			return nil
 		}
-		if err := n.founders.Wait(height, n.reportedHeights); err != nil {
+		if err := gate.Wait(height, n.reportedHeights); err != nil {
 			return err
 		}
 		rules := n.rules()
@@ -57,7 +54,7 @@ func (n *Node) startupQuorum(isReplica bool) (wait func(now time.Time, height ui
 		}
 		err := quorum.Wait(now, height, n.driver.HighestSigned(), n.quorumMembers())
 		if err == nil && quorum.Alone {
-			err := durable.Create(n.path(aloneFile), nil, 0o644)
+			err := durable.Create(aloneFile, nil, 0o644)
 			if errors.Is(err, fs.ErrExist) { // there are two such functions, and the other one has been here
 				return nil
 			}
@@ -72,9 +69,9 @@ func (n *Node) startupQuorum(isReplica bool) (wait func(now time.Time, height ui
 }
 
 // reportedHeights returns the heights of the live members that have reported one since the start, by peer ID.
-func (n *Node) reportedHeights() map[string]uint64 {
+func (v *view) reportedHeights() map[string]uint64 {
 	heights := map[string]uint64{}
-	for _, m := range n.host.Members() {
+	for _, m := range v.host.Members() {
 		if m.State == "alive" && !m.LastHeard.IsZero() {
 			heights[string(m.Peer)] = m.Height
 		}
@@ -84,14 +81,14 @@ func (n *Node) reportedHeights() map[string]uint64 {
 
 // quorumMembers returns the members that are known or expected to exist, for the startup quorum. Those that the ledger's rules name count as
 // named even if they connected before it had these rules. Otherwise a single named member, which may be faulty, could decide.
-func (n *Node) quorumMembers() (list []ordering.Member) {
-	expected, rules := map[wire.PeerID]bool{}, n.rules()
-	for _, p := range n.host.Expected() {
+func (v *view) quorumMembers() (list []ordering.Member) {
+	expected, rules := map[wire.PeerID]bool{}, v.rules()
+	for _, p := range v.host.Expected() {
 		expected[p] = true
 	}
-	for _, m := range n.host.Members() {
+	for _, m := range v.host.Members() {
 		mayBeReachable := m.Neighbour || m.State == "alive" || m.State == "suspect"
-		if m.Peer == n.host.ID() || !mayBeReachable {
+		if m.Peer == v.host.ID() || !mayBeReachable {
 			continue
 		}
 		key, err := p2p.KeyFromPeerID(m.Peer)

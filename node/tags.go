@@ -37,27 +37,25 @@ func (n *Node) setTagsForClient(set map[string]string, remove []string) (map[str
 	return n.Tags(n.ID()), nil
 }
 
-// onTags is told of each change of a member's tags, this node's included. It runs in the host's loop, and must not block.
-func (n *Node) onTags(p wire.PeerID, tags map[string]string) {
-	if n.cfg.OnTags != nil {
-		n.tagChanges.add(p, tags)
-	}
-}
-
 // tagChanges has the changes that Config.OnTags has not had yet. It keeps only the latest tags of each member. So it has at most
 // one entry for each member in the table, and one for each member whose tags OnTags knows.
 type tagChanges struct {
+	onTags  func(wire.PeerID, map[string]string) // Config.OnTags
 	mu      sync.Mutex
 	pending map[wire.PeerID]map[string]string // guarded by mu
 	known   map[wire.PeerID]bool              // guarded by mu; the members whose latest delivered tags are not empty
 	added   chan struct{}                     // has an element after add
 }
 
-func newTagChanges() *tagChanges {
-	return &tagChanges{pending: map[wire.PeerID]map[string]string{}, known: map[wire.PeerID]bool{}, added: make(chan struct{}, 1)}
+func newTagChanges(onTags func(wire.PeerID, map[string]string)) *tagChanges {
+	return &tagChanges{onTags: onTags, pending: map[wire.PeerID]map[string]string{}, known: map[wire.PeerID]bool{}, added: make(chan struct{}, 1)}
 }
 
+// add is told of each change of a member's tags, this node's included. It runs in the host's loop, and must not block.
 func (c *tagChanges) add(p wire.PeerID, tags map[string]string) {
+	if c.onTags == nil {
+		return
+	}
 	c.mu.Lock()
 	if len(tags) > 0 || c.known[p] {
 		c.pending[p] = maps.Clone(tags)
@@ -85,18 +83,14 @@ func (c *tagChanges) take() map[wire.PeerID]map[string]string {
 	return out
 }
 
-// deliverTags calls Config.OnTags for each change.
-func (n *Node) deliverTags(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-n.tagChanges.added:
-		}
-		for p, tags := range n.tagChanges.take() {
+// deliver calls onTags for each change.
+func (c *tagChanges) deliver(ctx context.Context) error {
+	for await(ctx, c.added) {
+		for p, tags := range c.take() {
 			if ctx.Err() == nil {
-				n.cfg.OnTags(p, tags)
+				c.onTags(p, tags)
 			}
 		}
 	}
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/app/results"
+	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/ordering"
@@ -59,7 +60,7 @@ func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 		state = cfg.initialState()
 	}
 	v.add("lock", func() (string, error) { return cfg.verifyLock(path(lockFile), ledgerValid, state) })
-	if signed, err := ordering.VerifyLog(path(raftLogFile), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
+	if signed, err := ordering.VerifyLog(path(homefile.RaftLog), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
 		name, text := cfg.describeLog(signed, state.Rules())
 		v.add(name, func() (string, error) { return text, err })
 	}
@@ -75,7 +76,7 @@ func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 		v.add("results", func() (string, error) { return text, err })
 	}
 	v.add("evidence", func() (string, error) {
-		e, _, err := readEvidence(path(evidenceFile), state)
+		e, _, err := readEvidence(path(homefile.Evidence), state)
 		if e == nil {
 			return "none", err
 		}
@@ -127,9 +128,8 @@ func (c Config) describeLog(signed uint64, rules *chain.Rules) (name, text strin
 // verifyLock checks the lock against the ledger's tip, or only the lock itself if the ledger is damaged. State is the state of the
 // chain as far as the ledger is valid. Only the orderer of a network with one orderer needs the lock.
 func (c Config) verifyLock(path string, ledgerValid bool, state *chain.State) (string, error) {
-	tip, since := state.Tip, state.SoloSince(c.Key.Public())
-	needsLock := since == 1 || since > 0 && since <= tip.Height // it has signed the block at the tip
-	if !ledgerValid || !needsLock {                             // a former orderer has a lock that is behind the ledger
+	tip, needsLock := state.Tip, hasHadSoloTurn(state, c.Key.Public())
+	if !ledgerValid || !needsLock { // a former orderer has a lock that is behind the ledger
 		tip = block.Tip{ID: c.Genesis.ID()} // every lock is at or above the genesis, so that VerifyLock checks only the lock itself
 	}
 	height, err := ordering.VerifyLock(path, c.Genesis.ID(), tip)

@@ -103,3 +103,15 @@ func TestLeaderIsAskedBeforeAFasterRelay(t *testing.T) {
 		t.Errorf("the requests are %+v", requests)
 	}
 }
+
+// A faulty orderer on short links is first with each seal, and leaves out a peer.
+func TestOrdererSendsAReceivedSealToAll(t *testing.T) {
+	e := engine("faulty", "a", "b", "c")
+	e.SetOrderers(message.Orderers{NeedSeal: true})
+	e.SetPullHeaders(true)
+	e.SetMembers(5)
+	e.Sealed(start, "faulty", &message.Seal{Block: blockID(1), Height: 1})
+	if seals := messages[*message.Seal](e.Effects()); len(seals) != 3 {
+		t.Errorf("the seal is sent as %+v, want it sent to the three other neighbours", seals)
+	}
+}

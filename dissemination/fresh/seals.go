@@ -62,7 +62,7 @@ func (e *Engine) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	e.heights.note(now, m.Height)
 	count := len(e.peers)
 	switch {
-	case from == "":
+	case from == "" || e.isVoter(): // a faulty orderer that is first with the seal must not decide who gets it
 	case e.fullMesh():
 		count = extraSeals
 	default:

@@ -158,7 +158,7 @@ func (c *Core) PeerUp(now time.Time, id wire.PeerID, routes bool, delay time.Dur
 	if c.table.byID[id] != nil {
 		return
 	}
-	n := &neighbour{id: id, routes: routes, delay: cmp.Or(delay, defaultDelay) + time.Duration(c.rng.Int64N(int64(dither)))}
+	n := &neighbour{id: id, routes: routes, turn: c.retries, delay: cmp.Or(delay, defaultDelay) + time.Duration(c.rng.Int64N(int64(dither)))}
 	c.table.byID[id], c.table.neighbours = n, append(c.table.neighbours, n)
 	if routes && len(c.table.advertised) > 0 {
 		c.effects = append(c.effects, Send{To: []wire.PeerID{id}, Msg: &message.Routes{List: c.table.advertised}})

@@ -69,6 +69,9 @@ func (c *Core) retry(now time.Time) {
 	}
 	if len(c.overdue) == 0 {
 		c.retries, c.backOff = 0, 0
+		for _, n := range c.table.neighbours {
+			n.turn = 0
+		}
 	} else if c.height > c.watchedAt || !c.fullMesh() && c.table.reachesLeader() {
 		c.retries, c.backOff = c.retries+1, c.backOff+1
 		c.sendRetry()
@@ -101,8 +104,7 @@ func (c *Core) sendRetry() {
 	if len(c.overdue) == 0 || len(c.table.neighbours) == 0 || len(c.table.orderers) == 0 || c.table.isLeader(c.cfg.Self) {
 		return
 	}
-	hops := c.table.ways(c.fullMesh())
-	switch hop := hops[(c.retries-1)%len(hops)]; {
+	switch hop := c.retryHop(); {
 	case !c.fullMesh():
 		c.sendLeg(leg{hop: hop, to: c.table.all() &^ c.table.self}, c.retryBatch(), false, retryMark)
 	case c.table.isLeader(hop.id): // the other orderers have their own turns
@@ -110,6 +112,17 @@ func (c *Core) sendRetry() {
 	default:
 		c.sendLeg(leg{hop: hop, to: 1 << c.table.leader}, c.retryBatch(), false, retryMark)
 	}
+}
+
+// retryHop returns the neighbour whose turn it is, or else that which has waited longest. No claim and no new connection advances a turn.
+func (c *Core) retryHop() *neighbour {
+	hops := c.table.ways(c.fullMesh())
+	hop := slices.MinFunc(hops, func(a, b *neighbour) int { return a.turn - b.turn })
+	if i := slices.IndexFunc(hops, func(n *neighbour) bool { return n.turn == c.retries }); i >= 0 {
+		hop = hops[i]
+	}
+	hop.turn = c.retries
+	return hop
 }
 
 // detour sends a second copy of a retry to a random neighbour, which does the same, until one is next to the leader. Distances and strikes

@@ -35,6 +35,7 @@ type neighbour struct {
 	delay        time.Duration   // of the link, with dither
 	advertised   []message.Route // it may know other orderers than this peer
 	isIntroduced bool            // see Core.introduce
+	turn         int             // Core.retries at its last turn, or when it connected
 	strikes      int
 	struckAt     time.Time
 	leavingSince time.Time // zero unless the connection is about to end, which counts as a strike

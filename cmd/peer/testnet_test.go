@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/test/testkit"
@@ -374,4 +375,20 @@ func TestUpInterrupted(t *testing.T) {
 		t.Errorf("it said\n%s", &said)
 	}
 	clitest.CheckExited(t, pids)
+}
+
+func TestRemoveLeavesAKeyThatTheTestnetHasAdopted(t *testing.T) {
+	testkit.Slow(t)
+	n := testnet{dir: t.TempDir()}
+	t.Cleanup(func() { local.Down(n.dir, 0) })
+	path := filepath.Join(n.dir, local.AdministratorKey)
+	key, err := sig.LoadOrCreateKey(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.do(t, "up", "-n", "1", "--timeout", hang.String()).Want(t, cli.ExitOK)
+	n.do(t, "down", "--remove", "--timeout", hang.String()).Want(t, cli.ExitOK)
+	if again, err := sig.LoadOrCreateKey(path); err != nil || again.Public() != key.Public() {
+		t.Errorf("the key is gone: %v", err)
+	}
 }

@@ -63,13 +63,18 @@ func create(cfg Config) (_ *Network, err error) {
 			return nil, err
 		}
 	}
+	for _, name := range []string{"client.key", AdministratorKey} {
+		if _, err := os.Lstat(filepath.Join(cfg.Dir, name)); err == nil {
+			n.Adopted = append(n.Adopted, name)
+		}
+	}
 	keyPath := filepath.Join(cfg.Dir, AdministratorKey)
 	administrator, err := sig.LoadOrCreateKey(keyPath)
 	if err != nil {
 		return nil, fmt.Errorf("making the testnet: %w", err)
 	}
 	defer func() {
-		if err != nil {
+		if err != nil && !slices.Contains(n.Adopted, AdministratorKey) {
 			err = errors.Join(err, os.Remove(keyPath))
 		}
 	}()
@@ -230,6 +235,7 @@ func Remove(dir string) error {
 		return errors.Join(err, n.errRunning(running))
 	}
 	names := []string{"client.key", AdministratorKey, "acknowledged", "testnet.lock"}
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(n.Adopted, name) })
 	names = append(names, n.secureFiles()...)
 	for i := range n.Peers {
 		names = append(names, homeName(i))

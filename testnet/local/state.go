@@ -61,6 +61,8 @@ type Network struct {
 	AppWorkDir string `json:"app_work_dir,omitempty"`
 
 	Secure bool `json:"secure,omitempty"` // the peers have TLS and tokens
+	// Adopted names the key files that were in the directory before the testnet. Remove leaves them.
+	Adopted []string `json:"adopted,omitempty"`
 
 	dir      string
 	original string // if this is a copy of a running network: the directory of that network

@@ -59,6 +59,9 @@ func (l *loop) updateProgress() {
 			signal(l.backfiller.stalled)
 		}
 	}
+	if p := l.view.progress.Load(); p.Confirmed == 0 && !p.Joining {
+		l.cfg.Ledger.SetJoining(false)
+	}
 	first := l.core.FirstAvailable()
 	if !l.nextDeleted && !l.view.progress.Load().NextBlockLost {
 		first = 0

@@ -222,6 +222,7 @@ func (cm *committer) install(p *snapshotPages) error {
 		l.finality.Advanced(&p.complete.Last.Header)
 		l.publishFinality()
 		l.core.SnapshotInstalled(now, tip)
+		l.cfg.Ledger.SetJoining(true)
 		l.updateAdmitted(now)
 	})
 	if cm.cfg.OnRules != nil {

@@ -85,6 +85,7 @@ type Ledger struct {
 	unexpired atomic.Uint64 // transactions in blocks below this height have expired
 	lifetime  atomic.Uint64 // the longest lifetime that the rules have ever allowed
 	retained  atomic.Uint64 // see Retain
+	isJoining atomic.Bool   // see SetJoining
 	keep      atomic.Pointer[Keep]
 	diskSize  atomic.Pointer[diskSize] // the last result of DiskBytes; nil: there is none, or it is outdated
 

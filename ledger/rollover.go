@@ -151,6 +151,8 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 		return false
 	case l.Base() > tip.Height: // it has only a snapshot
 		return true
+	case l.isJoining.Load():
+		return height <= l.MaxSkip()
 	case keep == (Keep{}), height > l.MaxSkip():
 		return false
 	case keep.Blocks > 0:
@@ -161,6 +163,10 @@ func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 	perBlock := l.DiskBytes() / int64(max(tip.Height+1-min(l.Base(), tip.Height), 1))
 	return float64(perBlock)*float64(height-tip.Height) >= float64(keep.Bytes) // the missing blocks would have taken all the space
 }
+
+// SetJoining sets whether the ledger has begun at a snapshot and not caught up since. Its blocks are then of no use unless the next ones
+// arrive, so MaySkipTo ignores Keep.
+func (l *Ledger) SetJoining(is bool) { l.isJoining.Store(is) }
 
 // MaxSkip returns the greatest height at which the ledger may continue without losing a block of Retain.
 func (l *Ledger) MaxSkip() uint64 { return l.retained.Load() - 1 } // without Retain, the greatest number

@@ -94,13 +94,13 @@ func (e *Engine) compare(now time.Time, s *snapshotSearch) {
 		return
 	}
 	for _, n := range e.askable() {
-		var height uint64
-		for _, last := range c.seen {
-			if n.base <= last.Height && last.Height <= n.tip {
+		own, height := s.heightAt(n, s.lifetime), uint64(0)
+		for _, last := range c.seen { // a much lower one would let its sender choose how many blocks this peer fetches
+			if n.base <= last.Height && last.Height <= n.tip && own <= last.Height+s.lifetime {
 				height = max(height, last.Height)
 			}
 		}
-		if height = cmp.Or(height, s.heightAt(n, s.lifetime)); n.snapshots && height > e.tip && !slices.Contains(c.asked, n.id) {
+		if height = cmp.Or(height, own); n.snapshots && height > e.tip && !slices.Contains(c.asked, n.id) {
 			c.asked = append(c.asked, n.id)
 			e.requestSnapshot(now, n, pages{height: height})
 			return

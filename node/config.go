@@ -228,9 +228,7 @@ func (c Config) withDefaults() Config {
 	if c.Registry == nil {
 		c.Registry = prometheus.NewRegistry()
 	}
-	if c.Software == "" {
-		c.Software = "grapevine"
-	}
+	c.Software = cmp.Or(c.Software, "grapevine")
 	if p, err := c.protocol(); err == nil { // validate returns the error
 		c.Protocol = p
 	}
@@ -239,7 +237,7 @@ func (c Config) withDefaults() Config {
 			"why", "a node has connections for at most twice this number")
 		c.Neighbours = p2p.MaxConfigNeighbours
 	}
-	if minimum := c.minMembers(); c.MaxMembers != 0 && c.MaxMembers < minimum {
+	if minimum := 2 * cmp.Or(c.Neighbours, membership.DefaultActive); c.MaxMembers != 0 && c.MaxMembers < minimum {
 		c.Logger.Warn("a setting is too small, and taken for the least", "setting", "max_members", "value", c.MaxMembers, "least", minimum,
 			"why", "this is the maximum number of neighbours")
 		c.MaxMembers = minimum
@@ -247,17 +245,12 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// minMembers returns the minimum of MaxMembers, which is the maximum number of neighbours.
-func (c Config) minMembers() int {
-	return 2 * cmp.Or(c.Neighbours, membership.DefaultActive)
-}
-
 // Check returns an error if New would refuse the configuration before it opens anything.
 func (c Config) Check() error {
 	if err := c.validate(); err != nil {
 		return err
 	}
-	return p2p.Config{Key: c.Key, Network: c.initialNetwork(), Listen: c.Listen, Advertise: c.Advertise, Bootstrap: c.Bootstrap, Software: c.Software}.Check()
+	return p2p.Config{Key: c.Key, Network: c.network(c.initialState), Listen: c.Listen, Advertise: c.Advertise, Bootstrap: c.Bootstrap, Software: c.Software}.Check()
 }
 
 // network returns the description of the network for package p2p. The function state returns the chain's state.
@@ -272,12 +265,6 @@ func (c Config) initialState() *chain.State {
 		s = s.WithTip(*c.base)
 	}
 	return s
-}
-
-// initialNetwork is like network, with the state of the chain before the ledger's first block.
-func (c Config) initialNetwork() p2p.Network {
-	start := c.initialState()
-	return c.network(func() *chain.State { return start })
 }
 
 func (c Config) validate() error {
@@ -299,13 +286,7 @@ func (c Config) validate() error {
 	if blockTimeout := cmp.Or(c.Cutter.Timeout, ordering.DefaultTimeout); c.RoundTimeout != 0 && c.RoundTimeout <= blockTimeout {
 		return fmt.Errorf("round_timeout %v: want more than block_timeout, %v, so that a leader can finish a block, or 0 for the default", c.RoundTimeout, blockTimeout)
 	}
-	if err := CheckTags(c.Tags); err != nil {
-		return err
-	}
-	if err := api.CheckHosts(c.APIHosts); err != nil {
-		return err
-	}
-	if err := access.Settings(c.APIAccess).Check(); err != nil {
+	if err := cmp.Or(CheckTags(c.Tags), api.CheckHosts(c.APIHosts), access.Settings(c.APIAccess).Check()); err != nil {
 		return err
 	}
 	if c.API != "" {

@@ -17,18 +17,15 @@ func (n *Node) watchDisk() error {
 	}
 	var probe func()
 	if n.cfg.API != "" {
-		probe = n.probeDisk
+		probe = func() {
+			for _, dir := range []string{n.cfg.Dir, n.path(ledgerDir), n.path(journalDir)} { // each may be on a volume of its own
+				durable.SyncDir(dir) // an error is an answer too: the next write reports it
+			}
+		}
 	}
 	n.disk = diskwatch.Start(n.cfg.Dir, probe, n.cfg.Logger)
 	n.closers = append(n.closers, n.disk.Close)
 	return nil
-}
-
-// probeDisk syncs the directories that may be on volumes of their own.
-func (n *Node) probeDisk() {
-	for _, dir := range []string{n.cfg.Dir, n.path(ledgerDir), n.path(journalDir)} {
-		durable.SyncDir(dir) // an error is an answer too: the next write reports it
-	}
 }
 
 // diskError is the error of a submission while the disk does not answer. It matches mempool.ErrJournal, after which clients retry.

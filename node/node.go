@@ -85,9 +85,7 @@ func New(cfg Config) (_ *Node, err error) {
 	n.cfg.Logger = slog.New(namingHandler{cfg.Logger.Handler(), n.nameOf})
 	n.view = view{key: cfg.Key.Public(), customOrderer: cfg.Orderer != nil, started: time.Now(), log: n.cfg.Logger}
 	n.runContext, n.cancelRun = context.WithCancel(context.Background())
-	if cfg.Seed == 0 {
-		n.cfg.Seed = rand.Uint64()
-	}
+	n.cfg.Seed = cmp.Or(cfg.Seed, rand.Uint64())
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.Close(), n.removeCreated())

@@ -110,9 +110,13 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	if err != nil {
 		return nil, err
 	}
-	dropWitness, err := n.findWitness()
-	if err != nil {
-		return nil, err
+	var dropWitness func() error
+	if dir := n.cfg.Dir; dir != "" {
+		if exists, err := witness.Exists(dir, n.key); err != nil {
+			return nil, err
+		} else if exists {
+			dropWitness = func() error { return witness.Drop(dir) }
+		}
 	}
 	wait, knownHeight := n.startupQuorum(gate, true)
 	newConsensus := n.cfg.NewConsensus
@@ -150,17 +154,6 @@ func (n *Node) isDeclaredNew(tip block.Tip) bool {
 	}
 	height, err := ordering.VerifyLock(n.path(lockFile), n.cfg.Genesis.ID(), tip)
 	return err == nil && height == 0
-}
-
-// findWitness returns ordering.ReplicaConfig.DropWitness.
-func (n *Node) findWitness() (drop func() error, err error) {
-	if n.cfg.Dir == "" {
-		return nil, nil
-	}
-	if exists, err := witness.Exists(n.cfg.Dir, n.cfg.Key.Public()); !exists || err != nil {
-		return nil, err
-	}
-	return func() error { return witness.Drop(n.cfg.Dir) }, nil
 }
 
 // ownSubmissions runs the submissions of the orderer's own transactions. The orderer repeats one that is lost.

@@ -33,7 +33,7 @@ func (l *ordererLog) update(s *ordererStatus) {
 
 func (l *ordererLog) logOrderers(s *ordererStatus) {
 	now := map[wire.PeerID]bool{}
-	log := l.monitor.log.With("reachable", s.reachable(), "orderers", len(s.orderers), "threshold", s.threshold)
+	log := l.monitor.log.With("reachable", s.reachable(), "orderers", len(s.orderers), "threshold", s.rules.Threshold)
 	for _, o := range s.orderers {
 		now[o.Peer] = o.reachable
 		wasReachable, known := l.reachable[o.Peer]

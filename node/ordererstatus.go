@@ -21,31 +21,29 @@ const maxRecordDelay = 10 * time.Second
 
 // ordererStatus is what this node knows about the orderers.
 type ordererStatus struct {
-	rules     *chain.Rules    // the rules that name the orderers
-	orderers  []ordererRecord // in the order of the rules
-	threshold int             // number of orderers that must sign a block
-	leader    wire.PeerID     // the orderer that makes the blocks; "": there is none, or it is unknown
-	term      uint64          // Raft's term; zero: unknown, since this node is not an orderer of Raft
-	self      wire.PeerID
-	isolated  error // see p2p.Host.Isolated
+	rules    *chain.Rules    // the rules that name the orderers
+	orderers []ordererRecord // in the order of the rules
+	leader   wire.PeerID     // the orderer that makes the blocks; "": there is none, or it is unknown
+	term     uint64          // Raft's term; zero: unknown, since this node is not an orderer of Raft
+	self     wire.PeerID
+	isolated error // see p2p.Host.Isolated
 
-	bft        *ordering.BFTStatus // nil unless this node is an orderer of BFT
-	usesRaft   bool                // this node takes part in Raft
-	logsLeader bool                // this node's orderer logs changes of the leader
+	bft        *ordering.BFTStatus       // nil unless this node is an orderer of BFT
+	apartSince map[wire.PeerID]time.Time // since when each orderer has been reachable, and no neighbour of this one
+	usesRaft   bool                      // this node takes part in Raft
+	logsLeader bool                      // this node's orderer logs changes of the leader
 }
 
 // ordererRecord is the member record of an orderer.
 type ordererRecord struct {
 	p2p.Member
-	reachable bool   // this node is the orderer, or has received something from it recently
-	behind    uint64 // number of blocks that the orderer certainly lacks
-	missed    uint64 // number of blocks since its last vote; zero: none, or unknown
-	excused   uint64 // the height at which it was last unreachable, or at which this node could not see its votes
-	notVoting bool   // it is reachable, and this node knows that it does not vote
-	badClock  bool   // it prepares no block, since its clock differs from those of most orderers
-
-	apartSince   time.Time // since when it is reachable, and no neighbour of this orderer; zero: it is not
-	notConnected bool      // that has lasted for connectGrace
+	reachable    bool   // this node is the orderer, or has received something from it recently
+	behind       uint64 // number of blocks that the orderer certainly lacks
+	missed       uint64 // number of blocks since its last vote; zero: none, or unknown
+	excused      uint64 // the height at which it was last unreachable, or at which this node could not see its votes
+	notVoting    bool   // it is reachable, and this node knows that it does not vote
+	badClock     bool   // it prepares no block, since its clock differs from those of most orderers
+	notConnected bool   // it has been in ordererStatus.apartSince for connectGrace
 }
 
 // isRunning reports whether the orderer helps this node to reach a quorum, as far as this node knows.
@@ -54,7 +52,7 @@ func (o *ordererRecord) isRunning() bool { return o.reachable && !o.notVoting &&
 // status returns the present status of the orderers.
 func (m *ordererMonitor) status(now time.Time) *ordererStatus {
 	rules, tip := m.rules(), m.ledger.Tip()
-	s := &ordererStatus{rules: rules, threshold: rules.Threshold, self: m.host.ID(), isolated: m.host.Isolated()}
+	s := &ordererStatus{rules: rules, self: m.host.ID(), isolated: m.host.Isolated(), apartSince: map[wire.PeerID]time.Time{}}
 	last, _ := m.ledger.Header(tip.Height) // zero if the ledger does not have the block
 	for _, key := range rules.Orderers {
 		id := p2p.PeerIDFromKey(key)
@@ -109,36 +107,31 @@ func (m *ordererMonitor) blocksBehind(height, tip uint64, now time.Time) uint64 
 	return tip - height
 }
 
-// reachable returns the number of reachable orderers.
-func (s *ordererStatus) reachable() (count int) {
-	for _, o := range s.orderers {
-		if o.reachable {
-			count++
+// count returns the number of orderers for which a condition holds.
+func (s *ordererStatus) count(holds func(*ordererRecord) bool) (n int) {
+	for i := range s.orderers {
+		if holds(&s.orderers[i]) {
+			n++
 		}
 	}
-	return count
+	return n
 }
 
-// running returns the number of reachable orderers, without those that are known not to vote, or are not connected to this one.
-func (s *ordererStatus) running() (count int) {
-	for _, o := range s.orderers {
-		if o.isRunning() {
-			count++
-		}
-	}
-	return count
+func (s *ordererStatus) reachable() int {
+	return s.count(func(o *ordererRecord) bool { return o.reachable })
 }
+func (s *ordererStatus) running() int { return s.count((*ordererRecord).isRunning) }
 
 // quorumWarning returns a message if one more failure of an orderer would stop the chain, and otherwise "". If too few orderers are
 // reachable, tooFew has the message.
 func (m *ordererMonitor) quorumWarning(s *ordererStatus, now time.Time) string {
-	if len(s.orderers) == 1 || s.running() > s.threshold || s.reachable() < s.threshold || !m.isOrderer() && m.catchup.mayHaveOldRules(now) {
+	if len(s.orderers) == 1 || s.running() > s.rules.Threshold || s.reachable() < s.rules.Threshold || !m.isOrderer() && m.catchup.mayHaveOldRules(now) {
 		return ""
 	}
 	if slices.ContainsFunc(s.orderers, func(o ordererRecord) bool { return o.reachable && o.LastHeard.IsZero() && o.Peer != s.self }) {
 		return "" // shortly after the start, that orderer is only assumed to run
 	}
-	text := fmt.Sprintf("no further orderer may fail: %d of %d are running, and the quorum is %d", s.running(), len(s.orderers), s.threshold)
+	text := fmt.Sprintf("no further orderer may fail: %d of %d are running, and the quorum is %d", s.running(), len(s.orderers), s.rules.Threshold)
 	for _, o := range s.orderers {
 		if !o.isRunning() {
 			text += "; " + o.absence(now)
@@ -150,7 +143,7 @@ func (m *ordererMonitor) quorumWarning(s *ordererStatus, now time.Time) string {
 // tooFew returns a message if no quorum of the orderers is reachable, and otherwise "".
 func (s *ordererStatus) tooFew(now time.Time) string {
 	reachable := s.reachable()
-	if reachable >= s.threshold {
+	if reachable >= s.rules.Threshold {
 		return ""
 	}
 	if s.isolated != nil { // the orderers may be running
@@ -168,7 +161,7 @@ func (s *ordererStatus) tooFew(now time.Time) string {
 			remedy = "start them, or if they are permanently lost, replace them with peer chain recover"
 		}
 	}
-	return fmt.Sprintf("%d of %d orderers are reachable, and the quorum is %d: %s; %s", reachable, len(s.orderers), s.threshold, strings.Join(away, ", "), remedy)
+	return fmt.Sprintf("%d of %d orderers are reachable, and the quorum is %d: %s; %s", reachable, len(s.orderers), s.rules.Threshold, strings.Join(away, ", "), remedy)
 }
 
 // isolation returns the message for a node without neighbours.

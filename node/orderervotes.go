@@ -3,14 +3,12 @@ package node
 import (
 	"cmp"
 	"encoding/hex"
-	"slices"
 	"time"
 
 	"grapevine/api/apipb"
 	"grapevine/genesis"
 	"grapevine/internal/ordering/bft"
 	"grapevine/ordering"
-	"grapevine/p2p/wire"
 )
 
 // A reachable orderer counts as not voting when it has missed at least minMissedVotes blocks, which span at least minMissedTime. A quorum
@@ -29,7 +27,7 @@ func (m *ordererMonitor) addOwnView(s *ordererStatus, own ordering.ReplicaStatus
 	if own.Absent == "" {
 		s.leader, s.term, s.usesRaft = "", own.Term, own.BFT == nil
 	}
-	last := m.seen.Load()
+	last := cmp.Or(m.seen.Load(), &ordererStatus{})
 	for i, key := range s.rules.Orderers {
 		o := &s.orderers[i]
 		// In an idle network BFT keeps a leader that is down.
@@ -42,14 +40,14 @@ func (m *ordererMonitor) addOwnView(s *ordererStatus, own ordering.ReplicaStatus
 		case own.BFT != nil:
 			// This node has not seen the votes for blocks that it has fetched.
 			o.missed = min(own.BFT.Missed[key], tip-min(m.lastFetched.Load(), tip))
-			if o.reachable && own.Absent == "" && last != nil && last.rules == s.rules {
+			if o.reachable && own.Absent == "" && last.rules == s.rules {
 				o.excused = min(last.orderers[i].excused, tip)
 			}
 			o.notVoting = m.areManyBlocks(min(o.missed, tip-o.excused), tip)
 		}
 		if o.reachable && !o.Neighbour && o.Peer != m.host.ID() {
-			o.apartSince = cmp.Or(last.apartSince(o.Peer), now)
-			o.notConnected = now.Sub(o.apartSince) >= connectGrace
+			s.apartSince[o.Peer] = cmp.Or(last.apartSince[o.Peer], now)
+			o.notConnected = now.Sub(s.apartSince[o.Peer]) >= connectGrace
 		}
 	}
 	if own.BFT != nil {
@@ -57,28 +55,16 @@ func (m *ordererMonitor) addOwnView(s *ordererStatus, own ordering.ReplicaStatus
 	}
 }
 
-// apartSince returns the field of that name of an orderer. It returns zero for another peer, or if s is nil.
-func (s *ordererStatus) apartSince(p wire.PeerID) time.Time {
-	if s != nil {
-		if i := slices.IndexFunc(s.orderers, func(o ordererRecord) bool { return o.Peer == p }); i >= 0 {
-			return s.orderers[i].apartSince
-		}
-	}
-	return time.Time{}
-}
-
 // compareClocks marks the orderers of BFT that refuse proposals for their time. That needs no block, and so also works on an idle chain. A
 // clock is wrong if those of more than half of all orderers differ from it. Only this node's clock and those of its neighbours are known.
 func (s *ordererStatus) compareClocks() {
 	isKnown := func(o *ordererRecord) bool { return o.Peer == s.self || o.Neighbour && o.reachable }
 	for i := range s.orderers {
-		o, differing := &s.orderers[i], 0
-		for _, other := range s.orderers {
-			if isKnown(&other) && (other.ClockOffset-o.ClockOffset).Abs() > bft.MaxClockSkew {
-				differing++
-			}
+		o := &s.orderers[i]
+		differs := func(other *ordererRecord) bool {
+			return isKnown(other) && (other.ClockOffset-o.ClockOffset).Abs() > bft.MaxClockSkew
 		}
-		if isKnown(o) && 2*differing > len(s.orderers) {
+		if isKnown(o) && 2*s.count(differs) > len(s.orderers) {
 			o.badClock, o.notVoting = true, true
 		}
 	}

@@ -34,9 +34,7 @@ func (n *Node) startupQuorum(gate *founders.Gate, isReplica bool) (wait func(now
 			tip := n.ledger.Tip().Height
 			ledgerComplete := tip > 0 && height <= tip+1 // a crash during a write may leave the ledger one block behind the lock
 			quorum.NoKnownPeers = ledgerComplete && !n.host.HasPeersToDial() && len(n.host.Expected()) == 0
-			_, err := os.Stat(aloneFile)
-			wasAlone := err == nil
-			if wasAlone && quorum.NoKnownPeers {
+			if _, err := os.Stat(aloneFile); err == nil && quorum.NoKnownPeers {
 				quorum.Alone = true
 			}
 			initialized = true

@@ -46,53 +46,42 @@ func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 		return Verified{}, err
 	}
 	var v Verified
-	v.add("identity", func() (string, error) {
-		_, err := cfg.checkOwner()
-		return genesis.PeerID(cfg.Key.Public()), err
-	})
-	v.add("ledger", func() (_ string, err error) {
-		v.Ledger, err = ledger.VerifyFrom(ledger.Config{Dir: path(ledgerDir), Genesis: cfg.Genesis, Start: cfg.initialState()}, progress)
-		return fmt.Sprintf("%d blocks; %s", v.Ledger.Blocks, v.Ledger.Recovery), err
-	})
+	_, err = cfg.checkOwner()
+	v.add("identity", genesis.PeerID(cfg.Key.Public()), err)
+	v.Ledger, err = ledger.VerifyFrom(ledger.Config{Dir: path(ledgerDir), Genesis: cfg.Genesis, Start: cfg.initialState()}, progress)
+	v.add("ledger", fmt.Sprintf("%d blocks; %s", v.Ledger.Blocks, v.Ledger.Recovery), err)
 	ledgerValid := v.err() == nil
 	state := v.Ledger.State
 	if state == nil {
 		state = cfg.initialState()
 	}
-	v.add("lock", func() (string, error) { return cfg.verifyLock(path(lockFile), ledgerValid, state) })
+	text, err := cfg.verifyLock(path(lockFile), ledgerValid, state)
+	v.add("lock", text, err)
 	if signed, err := ordering.VerifyLog(path(homefile.RaftLog), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
 		name, text := cfg.describeLog(signed, state.Rules())
-		v.add(name, func() (string, error) { return text, err })
+		v.add(name, text, err)
 	}
-	v.add("journal", func() (string, error) {
-		c, err := mempool.Verify(path(journalDir), cfg.Genesis.ID())
-		text := fmt.Sprintf("%d transactions in %d files", c.Transactions, c.Segments)
-		if c.Dropped > 0 {
-			text += fmt.Sprintf("; the last write, %d bytes in %s, is torn, and the next start drops it", c.Dropped, c.Torn)
-		}
-		return text, err
-	})
+	c, err := mempool.Verify(path(journalDir), cfg.Genesis.ID())
+	text = fmt.Sprintf("%d transactions in %d files", c.Transactions, c.Segments)
+	if c.Dropped > 0 {
+		text += fmt.Sprintf("; the last write, %d bytes in %s, is torn, and the next start drops it", c.Dropped, c.Torn)
+	}
+	v.add("journal", text, err)
 	if text, err := verifyResults(path(resultsDir), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
-		v.add("results", func() (string, error) { return text, err })
+		v.add("results", text, err)
 	}
-	v.add("evidence", func() (string, error) {
-		e, _, err := readEvidence(path(homefile.Evidence), state)
-		if e == nil {
-			return "none", err
-		}
-		return describeEvidence(e, state), err
-	})
-	v.add("incarnation", func() (string, error) {
-		n, err := p2p.SavedIncarnation(cfg.Dir)
-		if n == 0 {
-			return "none", err
-		}
-		return "of " + time.Unix(0, int64(n)).UTC().Format(time.RFC3339), err
-	})
-	v.add("neighbours", func() (string, error) {
-		n, err := p2p.SavedNeighbours(cfg.Dir, cfg.network(func() *chain.State { return state }))
-		return fmt.Sprintf("%d of the last run", n), err
-	})
+	if e, _, err := readEvidence(path(homefile.Evidence), state); e == nil {
+		v.add("evidence", "none", err)
+	} else {
+		v.add("evidence", describeEvidence(e, state), err)
+	}
+	if n, err := p2p.SavedIncarnation(cfg.Dir); n == 0 {
+		v.add("incarnation", "none", err)
+	} else {
+		v.add("incarnation", "of "+time.Unix(0, int64(n)).UTC().Format(time.RFC3339), err)
+	}
+	n, err := p2p.SavedNeighbours(cfg.Dir, cfg.network(func() *chain.State { return state }))
+	v.add("neighbours", fmt.Sprintf("%d of the last run", n), err)
 	return v, errors.Join(v.err(), release())
 }
 
@@ -144,9 +133,8 @@ func (c Config) verifyLock(path string, ledgerValid bool, state *chain.State) (s
 	return fmt.Sprintf("height %d", height), err
 }
 
-// add calls the check of a part, and appends the result.
-func (v *Verified) add(name string, check func() (string, error)) {
-	found, err := check()
+// add appends the result for a part.
+func (v *Verified) add(name, found string, err error) {
 	if err != nil {
 		found = ""
 	}

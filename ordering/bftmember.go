@@ -52,7 +52,7 @@ type bftMember struct {
 }
 
 func newBFTMember(r *Replica, log *voteLog, first *bft.State) *bftMember {
-	return &bftMember{Replica: r, log: log, first: first, stored: log.body, invalid: map[block.ID]bool{}}
+	return &bftMember{Replica: r, log: log, first: first, stored: log.body, invalid: map[block.ID]bool{}, history: roundHistory{loggedAt: map[block.PublicKey]time.Time{}}}
 }
 
 func (m *bftMember) close() error { return m.log.file.Close() }
@@ -242,12 +242,7 @@ func (m *bftMember) updateBodies(ctx context.Context) {
 	wanted, height := m.core.Wanted(), m.tip.Height+1
 	maps.DeleteFunc(m.proposed, func(id block.ID, b *block.Block) bool { return !m.core.Holds(id) && b != m.stored })
 	maps.DeleteFunc(m.invalid, func(id block.ID, _ bool) bool { return !slices.Contains(wanted, id) })
-	for id, c := range m.checks {
-		if !slices.Contains(wanted, id) {
-			c.cancel()
-			delete(m.checks, id)
-		}
-	}
+	m.cancelChecks(func(id block.ID, _ check) bool { return !slices.Contains(wanted, id) })
 	for _, id := range wanted {
 		if _, running := m.checks[id]; running || m.invalid[id] {
 			continue

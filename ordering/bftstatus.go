@@ -107,9 +107,6 @@ func (m *bftMember) noteEquivocation(now time.Time, e *bft.Equivocation) {
 	if now.Sub(h.loggedAt[v.Orderer]) < equivocationLogInterval {
 		return
 	}
-	if h.loggedAt == nil {
-		h.loggedAt = map[block.PublicKey]time.Time{}
-	}
 	h.loggedAt[v.Orderer] = now
 	m.cfg.Logger.Warn("an orderer has voted for two blocks in one round", "orderer", genesis.PeerID(v.Orderer), "height", v.Height, "round", v.Round, "proof", fmt.Sprintf("%x", v.Proof))
 }

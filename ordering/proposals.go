@@ -91,14 +91,19 @@ func (r *Replica) checkOnParent(ctx context.Context, b *block.Block, validate va
 	}
 }
 
-// forget ends the checks of blocks up to a height, and deletes the proposed ones.
-func (r *Replica) forget(height uint64) {
+// cancelChecks ends the running checks that match.
+func (r *Replica) cancelChecks(matches func(block.ID, check) bool) {
 	for id, c := range r.checks {
-		if c.height <= height {
+		if matches(id, c) {
 			c.cancel()
 			delete(r.checks, id)
 		}
 	}
+}
+
+// forget ends the checks of blocks up to a height, and deletes the proposed ones.
+func (r *Replica) forget(height uint64) {
+	r.cancelChecks(func(_ block.ID, c check) bool { return c.height <= height })
 	maps.DeleteFunc(r.proposed, func(_ block.ID, b *block.Block) bool { return b.Height <= height })
 }
 

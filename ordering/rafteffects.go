@@ -25,17 +25,14 @@ const (
 
 // carryOutAll carries out the core's effects until there are none.
 func (r *raftMember) carryOutAll(ctx context.Context) error {
-	for {
-		effects := r.core.Effects()
-		if len(effects) == 0 {
-			return nil
-		}
+	for effects := r.core.Effects(); len(effects) > 0; effects = r.core.Effects() {
 		for _, e := range effects {
 			if err := r.carryOut(ctx, e); err != nil {
 				return err
 			}
 		}
 	}
+	return nil
 }
 
 func (r *raftMember) carryOut(ctx context.Context, e raft.Effect) error {
@@ -125,12 +122,9 @@ func (r *raftMember) checkBody(ctx context.Context, e raft.CheckBody) {
 
 // endStaleChecks ends the checks that the core no longer needs. Each requests its block from the other orderers at intervals.
 func (r *raftMember) endStaleChecks(now time.Time) {
-	for id, c := range r.checks {
-		if !r.core.Awaits(id) && (len(r.checks) > maxChecks || now.Sub(c.began) >= checkGrace) {
-			c.cancel()
-			delete(r.checks, id)
-		}
-	}
+	r.cancelChecks(func(id block.ID, c check) bool {
+		return !r.core.Awaits(id) && (len(r.checks) > maxChecks || now.Sub(c.began) >= checkGrace)
+	})
 }
 
 // checkNext checks a block whose parent the ledger has.

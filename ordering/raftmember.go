@@ -64,25 +64,20 @@ func (r *raftMember) step(ctx context.Context, now time.Time, state *chain.State
 	}
 	r.follow(now, state)
 	r.reset(now, state.Rules())
-	if err := r.join(now, state); err != nil {
+	if err := r.join(now, state); err != nil || r.core == nil {
 		return err
 	}
-	if r.core != nil {
-		if at := r.core.Deadline(); !at.IsZero() && !now.Before(at) {
-			r.core.Tick(now)
-		}
-		if err := r.carryOutAll(ctx); err != nil {
-			return err
-		}
-		r.endStaleChecks(now)
-		r.dropUnused()
-		r.spreadStored(ctx)
-		r.spreadUnsealed(ctx, now)
-		if err := r.draft(ctx, now, state); err != nil {
-			return err
-		}
+	if at := r.core.Deadline(); !at.IsZero() && !now.Before(at) {
+		r.core.Tick(now)
 	}
-	return nil
+	if err := r.carryOutAll(ctx); err != nil {
+		return err
+	}
+	r.endStaleChecks(now)
+	r.dropUnused()
+	r.spreadStored(ctx)
+	r.spreadUnsealed(ctx, now)
+	return r.draft(ctx, now, state)
 }
 
 func (r *raftMember) deadline() time.Time {
@@ -119,11 +114,11 @@ func (r *raftMember) draft(ctx context.Context, now time.Time, state *chain.Stat
 	b := draft.Block()
 	r.draftOn = nil
 	r.proposed[b.ID()] = b
-	if !r.core.Propose(now, b.SignedHeader) {
+	if r.core.Propose(now, b.SignedHeader) {
+		r.spread(ctx, b)
+	} else {
 		delete(r.proposed, b.ID())
-		return r.carryOutAll(ctx)
 	}
-	r.spread(ctx, b)
 	return r.carryOutAll(ctx)
 }
 

@@ -158,9 +158,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	if cfg.Seed == 0 {
-		cfg.Seed = rand.Uint64()
-	}
+	cfg.Seed = cmp.Or(cfg.Seed, rand.Uint64())
 	if cfg.CanCheck == nil {
 		cfg.CanCheck = func() error { return nil }
 	}

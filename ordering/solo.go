@@ -172,18 +172,16 @@ func (s *Solo) nextBlock(now time.Time) (*block.Block, error) {
 	if s.cfg.Lock.isAbandoned(state) {
 		status = lockAbandoned
 	}
-	if status == lockBehind && tip.Height+1 == since { // all blocks above the lock are by other orderers
+	beginsNow := tip.Height+1 == since // all blocks above the lock are by other orderers
+	if status == lockBehind && (beginsNow || s.cfg.Reset) {
 		if err := s.cfg.Lock.reset(tip); err != nil {
 			return nil, err
 		}
-		s.cfg.Logger.Info("this peer is the orderer now", "from_height", since)
-		status = canSign
-	}
-	if status == lockBehind && s.cfg.Reset {
-		if err := s.cfg.Lock.reset(tip); err != nil {
-			return nil, err
+		if beginsNow {
+			s.cfg.Logger.Info("this peer is the orderer now", "from_height", since)
+		} else {
+			s.cfg.Logger.Warn("the orderer's lock is set to the ledger's tip", "lock", s.cfg.Lock.path, "height", tip.Height, "id", tip.ID)
 		}
-		s.cfg.Logger.Warn("the orderer's lock is set to the ledger's tip", "lock", s.cfg.Lock.path, "height", tip.Height, "id", tip.ID)
 		status = canSign
 	}
 	s.setStatus(status, tip)

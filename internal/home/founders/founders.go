@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"grapevine/durable"
 	"grapevine/genesis"
@@ -53,8 +54,8 @@ type Gate struct {
 	others []string // peer IDs; none: the chain exists
 
 	mu     sync.Mutex
-	open   bool
-	reason error // why it is closed
+	open   atomic.Bool // written under mu
+	reason error       // why it is closed
 }
 
 // Load returns the gate of a peer's home. It is nil if the home lists no other founders, or if the peer has passed the gate before, which
@@ -86,7 +87,7 @@ func Load(home, self string) (*Gate, error) {
 // Wait returns the reason why an orderer whose chain has a height must not sign yet, or nil. Reports returns the heights of the peers that
 // have reported one, by peer ID. After Wait has returned nil once, it always does.
 func (g *Gate) Wait(height uint64, reports func() map[string]uint64) error {
-	if g == nil || g.isOpen() {
+	if g == nil || g.open.Load() {
 		return nil
 	}
 	var reason error
@@ -95,16 +96,11 @@ func (g *Gate) Wait(height uint64, reports func() map[string]uint64) error {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.open {
-		g.open, g.reason = reason == nil, reason
+	if !g.open.Load() {
+		g.open.Store(reason == nil)
+		g.reason = reason
 	}
 	return g.reason
-}
-
-func (g *Gate) isOpen() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.open
 }
 
 // Err returns the last error of Wait.

@@ -7,19 +7,8 @@ import (
 	"grapevine/block"
 )
 
-// usualBodies is the length of a result of needed, except at a new leader.
+// usualBodies is the number of blocks that an orderer uses at a height, unless it is a new leader.
 const usualBodies = 4
-
-// needed appends the blocks that this orderer uses at the next height. The list may have duplicates and zeros.
-func (c *Core) needed(ids []block.ID) []block.ID {
-	if !c.takesPart() || !c.isCurrent(&c.state) {
-		return ids
-	}
-	if p := c.now.proposal; p != nil {
-		ids = append(ids, p.Block)
-	}
-	return c.awaited(append(ids, c.state.Body(), c.state.Voted))
-}
 
 // awaited appends the blocks for which the next vote or proposal waits. That is one block, that of the furthest phase. A new leader waits for
 // any of up to n − quorum + 1, since faulty orderers may name blocks that nobody has any more.
@@ -76,8 +65,15 @@ func (c *Core) Holds(id block.ID) bool { return c.now.bodies[id] != nil }
 
 // dropBodies forgets the blocks that this orderer no longer uses.
 func (c *Core) dropBodies() {
-	if len(c.now.bodies) > 0 {
-		ids := c.needed(make([]block.ID, 0, usualBodies))
-		maps.DeleteFunc(c.now.bodies, func(id block.ID, _ *block.Header) bool { return !slices.Contains(ids, id) })
+	if len(c.now.bodies) == 0 {
+		return
 	}
+	used := make([]block.ID, 0, usualBodies)
+	if c.isCurrent(&c.state) {
+		if p := c.now.proposal; p != nil {
+			used = append(used, p.Block)
+		}
+		used = c.awaited(append(used, c.state.Body(), c.state.Voted))
+	}
+	maps.DeleteFunc(c.now.bodies, func(id block.ID, _ *block.Header) bool { return !slices.Contains(used, id) })
 }

@@ -201,7 +201,7 @@ func (b *Backfill) Commit(blocks []*chain.Checked) error {
 }
 
 // ErrOtherChain is matched if the blocks of a span are valid, but the last one is not the parent of the ledger's first block.
-var ErrOtherChain = errors.New("the orderers of that time have signed another chain, too")
+var ErrOtherChain = errors.New("these blocks are validly signed, but belong to a fork of this chain")
 
 // Finish adds the complete span to the ledger. The error matches ErrOtherChain if the span belongs to another chain. Then the span is deleted.
 func (b *Backfill) Finish() error {

@@ -226,7 +226,7 @@ func (d *directory) write(path string, l block.Limits, content []write) error {
 	return durable.Rename(unfinished, path)
 }
 
-// maxSmallWrites is the number of writes with values below valueThreshold that fit into a commit of every network.
+// maxSmallWrites is the number of small writes (below valueThreshold) that fit into one Badger transaction, whatever the network's limits.
 const maxSmallWrites = 50
 
 // commitParts makes writes in several commits, since there may be more of them than fit into one.

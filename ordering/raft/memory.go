@@ -39,8 +39,8 @@ func (c *Core) ask(now time.Time) {
 	c.sendSignature(signature{Lock: Lock{Height: c.memory.height}, resend: true}, c.others()...)
 }
 
-// MemoryChecked reports whether this orderer has asked the others for signatures that it does not remember, as often as it does
-// after a start.
+// MemoryChecked reports whether the check for a rollback of this orderer's state is done. After a start, the orderer asks the others
+// several times for signatures of its own that it does not remember.
 func (c *Core) MemoryChecked() bool { return c.memory.checked }
 
 // answer answers an orderer that misses signatures, with the last one of this orderer, and with a later one of its own.

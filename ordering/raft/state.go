@@ -5,8 +5,8 @@ import "grapevine/block"
 // State is what an orderer has to remember. The driver stores it by Persist effects. The zero value is the state of an
 // orderer that has never sent a message.
 type State struct {
-	// Life is the number of this orderer's life, and Outside is set until a set has named it. Outside without a Life means that an
-	// earlier state is lost: see Lost.
+	// Life identifies this orderer's incarnation after a loss of state. Outside is true until a closing block readmits it. Outside
+	// without a Life means that an earlier state is lost: see Lost.
 	Life    uint64
 	Outside bool
 	// Group identifies the Raft group: Set.Start.ID. The fields below belong to the group.

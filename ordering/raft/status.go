@@ -12,7 +12,7 @@ import (
 
 // Status describes an orderer's view of its set, for the operator.
 type Status struct {
-	// Life is the number of this orderer's life. A change that adds the orderer to a set has to name it.
+	// Life identifies this orderer's incarnation after a loss of state. A change that adds the orderer to a set has to name it.
 	Life      uint64
 	Leads     bool
 	Leader    block.PublicKey // zero: unknown

@@ -275,8 +275,7 @@ func TestLargeSameSeedSameTrace(t *testing.T) {
 var quietSize = flag.Int("quiet-size", 100, "members of the network whose cost at rest is measured")
 
 // The limits of membership's traffic in an idle network, sent and received: 4 kB/s in a full mesh of a hundred
-// with a heartbeat a second, and 50 kB/s among 5,000 with one every 20 s. Measured were 3.9 kB/s among a hundred,
-// most of it heartbeats.
+// with a heartbeat a second, and 50 kB/s among 5,000 with one every 20 s. Heartbeats are most of that traffic.
 func TestLargeIdleNetworksAreCheap(t *testing.T) {
 	most := 4000
 	if *quietSize > 100 {

@@ -30,7 +30,7 @@ type agreed struct {
 // The event world is worth what it predicts. With 40 peers (and with fewer, in one run) on links of 50 Mbit/s and
 // 50 ms the medians of the runs in the two worlds differ by at most so much, for blocks
 // that nobody has, that nearly everybody has, and of which a part has just come to the
-// orderer, so that it is sent along. Seen were 9 % in p50 and p99, and 6 % in bytes.
+// orderer, so that it is sent along.
 //
 // One run alone says whether they are far apart; scripts/soak.sh --worlds plays more, and is strict.
 //

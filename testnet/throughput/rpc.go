@@ -150,7 +150,7 @@ func (b *blockchain) last() (int, error) { return strconv.Atoi(b.Result.LastHeig
 // count returns the number of transactions in the blocks, which must be those from height first to height last.
 func (b *blockchain) count(first, last int) (int, error) {
 	if got, want := len(b.Result.Metas), last-first+1; got != want {
-		return 0, fmt.Errorf("%d headers from height %d to %d", got, first, last)
+		return 0, fmt.Errorf("CometBFT returned %d headers for heights %d to %d, want %d", got, first, last, want)
 	}
 	total := 0
 	for i, m := range b.Result.Metas { // the highest is the first

@@ -8,13 +8,14 @@
 //
 // The package is for the cores, their drivers, and traffic decoders. A test requires each message in docs/spec/transport.md.
 //
-// To add a message type, declare it in message.proto as the last type of its lane, and in this package, with its lane
-// and kind. Add its encoding, decoding and size (codec.go, decode.go, size.go), and a sample to the tests. The tests
-// fail for types without a sample. Verify the message in the driver's Receive, and handle it in protocol.Peer.Receive.
-// The command scripts/test.sh lint finds every switch that needs a case for the new type. Also add the type to the
-// random messages in hostile_test.go, both of the driver and of protocol. The test in internal/test/generators/malicious
-// takes the type from message.proto, and fails until its network causes such a message, or it has a sample. Peers of
-// older releases reject the new message as malformed, and lower the score of its sender.
+// To add a message type, declare it in message.proto as the last type of its lane, and in this package, with its lane,
+// kind, encoding, decoding and size, as routes.go does. Add its caps to decode.go, and a sample to the tests, which
+// fail for types without one. Verify the message in the driver's Receive, and handle it in protocol.Peer.Receive.
+// The command scripts/test.sh lint finds every switch that needs a case for the new type. The test in
+// internal/test/generators/malicious takes the type from message.proto, and fails until its network causes such a
+// message, or it has a sample. Peers of older releases reject the new message as malformed, and lower the score of its
+// sender. So add a protocol version to p2p/control.go, and send the message only to neighbours that have it.
+// CONTRIBUTING.md lists all files.
 //
 // Decoding checks only the format and the network's limits, but no signatures, hashes or Merkle roots.
 //

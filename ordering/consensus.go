@@ -19,7 +19,7 @@ import (
 //   - It makes a block with c.Pool.Select, c.State().Draft and c.Key.SignHeader.
 //   - It sends the block with Blocks.Spread, and does so again if the block is decided after several later proposals.
 //   - It gets another orderer's block with c.Fetch, and checks the block with c.Check when the ledger has its parent. That check is
-//     complete, wherever the block comes from. No block may be signed without it.
+//     complete, by the rules of the block's height. A block that c.Fetch returns may still be invalid, so none may be signed without it.
 //   - It signs the decided block by calling c.Key.Sign with block.DomainSeal, the network's ID and the block's ID.
 //   - It makes the block final at all peers by passing enough signatures to Blocks.Seal. c.Advanced signals when the ledger has the block.
 //

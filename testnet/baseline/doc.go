@@ -16,6 +16,10 @@
 // The chunked variant was chosen among 16, 64 and 128 chunks for a MiB, at degrees 3, 4 and 6. It
 // is the fastest that loses no block; at degree 3 one block in twenty was incomplete.
 //
+// In the simulator each GossipSub peer connects to 10 other peers. In scenarios with transactions,
+// GossipSub publishes each client request immediately. It publishes blocks at most every 50 ms, and
+// the blocks contain the complete transactions.
+//
 // The comparison is about GossipSub's speed, not about overflows in a burst. So everything that
 // makes GossipSub drop messages silently is disabled:
 //
@@ -36,6 +40,11 @@
 // remembers messages for five heartbeats, and a peer that misses a block for longer never gets it.
 // A peer that restarts soon after a crash may receive nothing for 30 s, until its old connections
 // have timed out: the others' GossipSub ignores a second connection while the first one is open.
+//
+// Tests check these protocols against known results. By pushing alone, Fabric reaches 94.4 ± 2.5 of
+// 100 peers. Including pulls, it sends 2.86 copies of the block per peer. The enhanced Fabric protocol
+// reaches all peers, and sends 1.005 copies per peer. When peers take turns publishing, GossipSub's
+// latencies are within 20 % of those from another test harness.
 //
 // A FabricPeer is the driver of a fabric.Peer:
 //

@@ -20,5 +20,15 @@
 // that admit (intake.go), send and reconcile (poolsync.go) transactions. The orderers cut blocks from their pools
 // (cutter.go). GossipSub is a model (gossip.go). Without a tx_rate the scenario says how warm the pools are (Plan.Warm).
 //
+// The traffic is that of the encoded messages and keepalives, plus 72 bytes for each datagram.
+//
+// The model makes these simplifications:
+//
+//   - Data is lost in units of 4 or 8 KiB instead of single packets. A congested link delays data, whereas a real CoDel queue would
+//     drop it. Acknowledgements and idle control traffic never wait in queues.
+//   - Transaction pools are unlimited, and transactions never expire or get refused.
+//   - To model gossip, each peer floods transactions to 3 or 4 neighbours in a random connected mesh. This produces more copies and a
+//     lower p99 latency than real GossipSub.
+//
 // The simulation omits processor time, the bytes of handshakes, name resolution, and the routing of packets.
 package events

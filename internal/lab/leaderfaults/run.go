@@ -10,6 +10,14 @@
 //	clients.go  the load, and a reader of the stream at each peer
 //	result.go   the figures, and their bounds
 //
+// The leader is killed with SIGKILL, paused with SIGSTOP, or restarted from an old copy of its home. Or its file system is frozen with
+// fsfreeze, a second process starts with a copy of its home, or it censors one of four senders. Each fault ends as soon as the chain
+// continues, except that every tenth pause or freeze lasts 12 s.
+//
+// Clients try another peer after a refusal, or after one second without an answer. They never resubmit an acknowledged transaction. If
+// only the leader holds a transaction, restoring an old copy could lose it, and a 12 s fault could delay it. Clients therefore avoid
+// the leader just before these faults.
+//
 // No operator acts: a process that has ended is started again without flags, as a service manager would. A fault lasts at least until
 // the chain has continued, so its end cannot be the remedy.
 package leaderfaults

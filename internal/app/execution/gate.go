@@ -29,7 +29,8 @@ const (
 //   - A turn is one call, whose size no client chooses: a query, or checkUnit transactions.
 //   - Each client has a queue for each kind. The call that has come first is next, but each call sets its queue back by its duration, once
 //     for each other queue in use. So busy queues get equal time, and a call waits for about one call of each other queue. A recheck
-//     is nobody's time: it neither sets a queue back, nor lets one catch up.
+//     is nobody's time: it neither sets a queue back, nor lets one catch up. A call that fails lasts until the end of the next Info,
+//     for which all others wait.
 //   - The loop has the application alone, and goes first: before a query at once, and before an earlier check after checkGrace.
 //   - Checks continue while the loop waits for queries. So a check does not wait for a query through a block.
 //   - A client whose calls have made the peer turn everybody away gets no turn for as long again: see rests.
@@ -50,6 +51,7 @@ type conditions struct {
 	isRemote  bool // it has one connection for each kind
 	isSerial  bool // it holds one lock during all calls
 	isDoubted bool // a reader has failed, so the loop is to call Info
+	isSlow    bool // it is so far behind the ledger that it takes no transactions
 }
 
 type queueKey struct {
@@ -61,6 +63,7 @@ type queue struct {
 	waiting []*turn
 	running int
 	due     time.Time // its calls count as if they had not come before
+	failed  time.Time // the beginning of its call that has failed since the last Info; zero: none has
 }
 
 func (q *queue) isInUse() bool { return q.running > 0 || len(q.waiting) > 0 }
@@ -81,6 +84,7 @@ type turn struct {
 	granted chan struct{} // closed when the reader may call; nil: it neither waits nor runs
 	// isRecheck means that its last call had pending transactions, whose cost its client has not chosen.
 	isRecheck bool
+	hasFailed bool // its last call
 
 	// The gate's mutex guards these.
 	isRunning           bool
@@ -166,13 +170,21 @@ func (t *turn) remove(now time.Time) {
 		}
 		return
 	}
+	if t.hasFailed {
+		q.failed = t.since
+	}
+	g.setBack(q, t.since, now)
+}
+
+// setBack charges a queue for a call that ends now.
+func (g *gate) setBack(q *queue, begun, now time.Time) {
 	others := 0
 	for _, other := range g.queues {
 		if other != q && other.isInUse() {
 			others++
 		}
 	}
-	q.due = later(q.due, now.Add(now.Sub(t.since)*time.Duration(max(others, 1))))
+	q.due = later(q.due, now.Add(now.Sub(begun)*time.Duration(max(others, 1))))
 }
 
 // change calls do with the mutex, and then admits whoever may go.
@@ -195,7 +207,7 @@ func (g *gate) change(do func(now time.Time)) {
 	}
 	if g.claim != nil && g.isIdle() {
 		if g.rests.waited = now.Sub(g.claim.since); !g.conditions().isDoubted { // otherwise Info comes first
-			g.rests.settle(now, 0)
+			g.rests.settle(now, 0, g.conditions().isSlow)
 		}
 		close(g.claim.granted)
 		g.claim, g.isLocked = nil, true
@@ -209,7 +221,7 @@ func (g *gate) next(now time.Time) (best *queue) {
 	c := g.conditions()
 	var bestAt time.Time
 	for key, q := range g.queues {
-		if !q.isInUse() && !q.due.After(now) {
+		if !q.isInUse() && !q.due.After(now) && q.failed.IsZero() {
 			delete(g.queues, key)
 		}
 		if len(q.waiting) == 0 || q.running == maxOfClient || g.rests.isResting(key.client, now) || !g.admits(now, c, q.waiting[0]) {
@@ -265,8 +277,19 @@ func (g *gate) unlock() { g.change(func(time.Time) { g.claim, g.isLocked = nil, 
 
 // afterInfo tells the gate how long Info has taken. The loop holds the gate.
 func (g *gate) afterInfo(took time.Duration) {
-	g.change(func(now time.Time) { g.rests.settle(now, took) })
+	g.change(func(now time.Time) {
+		g.rests.settle(now, took, g.conditions().isSlow)
+		for _, q := range g.queues {
+			if !q.failed.IsZero() {
+				g.setBack(q, q.failed, now)
+				q.failed = time.Time{}
+			}
+		}
+	})
 }
+
+// caughtUp tells the gate that no block waits.
+func (g *gate) caughtUp() { g.change(func(time.Time) { clear(g.rests.owed) }) }
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {

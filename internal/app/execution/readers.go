@@ -38,7 +38,7 @@ type Abandoner interface {
 func (r *Runner) conditions() conditions {
 	s, _ := r.health.now()
 	_, isRemote := r.cfg.App.(Foreign)
-	return conditions{isRemote: isRemote, isSerial: r.checkState() != 0, isDoubted: s.doubted}
+	return conditions{isRemote: isRemote, isSerial: r.checkState() != 0, isDoubted: s.doubted, isSlow: s.slow() != nil}
 }
 
 // Query queries the application, and returns the height of the state that has answered. It waits for minHeight until waiting is done, and
@@ -142,6 +142,7 @@ func read[T any](ctx context.Context, t *turn, method string, do func() (T, erro
 	go func() {
 		var err error
 		answer, err = do()
+		t.hasFailed = err != nil
 		select {
 		case done <- err:
 		case <-left:

@@ -10,12 +10,17 @@ const maxRest = time.Minute
 // as its calls have contributed, even if that leaves the application idle, and no stall counts towards a rest. So neither the number and
 // kind of the calls matters, nor when the others come. No timer ends a rest: the loop passes the gate about once a second.
 //
+// A slow application turns all submissions away too, and stays slow if its blocks need more than their half of the time. Meanwhile a
+// client rests after each call for as long as all such calls of its own have taken, until the application has caught up. So the share of
+// costly calls falls until the blocks have enough, whatever they need, and cheap calls continue.
+//
 // The gate's mutex guards it.
 type rests struct {
-	holds  map[string]hold      // by client
-	since  time.Time            // the beginning of the first call that has held the loop up; zero: none has
-	waited time.Duration        // by the loop, for the gate
-	ends   map[string]time.Time // by client
+	holds  map[string]hold          // by client
+	since  time.Time                // the beginning of the first call that has held the loop up; zero: none has
+	waited time.Duration            // by the loop, for the gate
+	ends   map[string]time.Time     // by client
+	owed   map[string]time.Duration // by client: for how long it has held up a slow application, since that was last at the tip
 
 	first    *string // the first client
 	isShared bool    // there has been another
@@ -24,7 +29,9 @@ type rests struct {
 // hold has, by kind, a client's longest call that has held the loop up. Calls of one kind that do so overlap, or are within checkGrace.
 type hold [2]time.Duration
 
-func newRests() rests { return rests{holds: map[string]hold{}, ends: map[string]time.Time{}} }
+func newRests() rests {
+	return rests{holds: map[string]hold{}, ends: map[string]time.Time{}, owed: map[string]time.Duration{}}
+}
 
 func (r *rests) isResting(client string, now time.Time) bool { return now.Before(r.ends[client]) }
 
@@ -50,7 +57,7 @@ func (r *rests) heldUp(t *turn, now time.Time) {
 
 // settle begins the rests, when the loop has the application to itself. The duration of Info counts, since that has waited for the
 // calls that were given up.
-func (r *rests) settle(now time.Time, info time.Duration) {
+func (r *rests) settle(now time.Time, info time.Duration, isSlow bool) {
 	stall := now.Sub(r.since)
 	isStall := r.isShared && !r.since.IsZero() && (r.waited > maxDelay || stall > readTimeout+returnTime)
 	for client, end := range r.ends {
@@ -67,6 +74,10 @@ func (r *rests) settle(now time.Time, info time.Duration) {
 		}
 		if isStall {
 			r.ends[client] = later(r.ends[client], now.Add(min(held, stall, maxRest)))
+		}
+		if isSlow && r.isShared {
+			r.owed[client] += min(held, stall)
+			r.ends[client] = later(r.ends[client], now.Add(min(r.owed[client], maxRest)))
 		}
 	}
 	clear(r.holds)

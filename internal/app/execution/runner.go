@@ -192,7 +192,12 @@ func (r *Runner) exclusively(ctx context.Context, do func() error) error {
 	if err != nil && ctx.Err() == nil {
 		r.health.fail(err)
 	}
-	if s, _ := r.health.now(); err != nil || s.height >= r.cfg.Ledger.Tip().Height || s.height != before.height && !time.Now().Before(r.turnEnd) {
+	s, _ := r.health.now()
+	isAtTip := s.height >= r.cfg.Ledger.Tip().Height
+	if isAtTip {
+		r.gate.caughtUp()
+	}
+	if err != nil || isAtTip || s.height != before.height && !time.Now().Before(r.turnEnd) {
 		r.endTurn()
 	}
 	return err

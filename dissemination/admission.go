@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/dissemination/txs"
+	"grapevine/internal/dissemination/txpace"
 	"grapevine/mempool"
 )
 
@@ -22,15 +22,6 @@ const (
 	// either (Maurer, "Fail at Scale", 2015). A single one is no overload: a client may submit one after the other.
 	overloadAfter = 500 * time.Millisecond
 	overloadWait  = 100 * time.Millisecond
-	// lagPollInterval is the interval at which neighbours are asked for their heights while clients submit
-	// transactions to this node. It is half of the lag above which the throttle shrinks its window.
-	lagPollInterval = 500 * time.Millisecond
-	// admissionInterval is the interval at which waiting submissions are checked again, since the throttle's window
-	// also grows with time.
-	admissionInterval = 25 * time.Millisecond
-	// minOutage is the minimum interval between two blocks that counts as an outage of the orderer. The time that
-	// transactions wait because of an outage does not count as queueing delay.
-	minOutage = 10 * time.Second
 )
 
 // ErrBusy means that the network cannot order transactions as fast as clients submit them to this node.
@@ -43,14 +34,11 @@ type admission struct {
 	draining atomic.Bool // see Driver.Drain
 
 	mu            sync.Mutex
-	throttle      *txs.Throttle // guarded by mu
-	admittedBytes int           // guarded by mu; bytes of admitted transactions that are not in the pool yet
-	queue         []*submission // guarded by mu; in order of arrival
-	queuedSince   time.Time     // guarded by mu; when the queue last had less than two submissions
-	lastPoll      time.Time     // guarded by mu; when neighbours were last asked for their heights
-	lastBlockTime time.Time     // guarded by mu; time of the last block, by its producer's clock
-	resumedAt     time.Time     // guarded by mu; time of the first block after the last outage
-	lastStats     mempool.Stats // guarded by mu; the pool's counters after the last block
+	throttle      *txpace.Throttle // guarded by mu
+	admittedBytes int              // guarded by mu; bytes of admitted transactions that are not in the pool yet
+	queue         []*submission    // guarded by mu; in order of arrival
+	queuedSince   time.Time        // guarded by mu; when the queue last had less than two submissions
+	lastStats     mempool.Stats    // guarded by mu; the pool's counters after the last block
 }
 
 // submission is a client's submission that waits for admission.
@@ -117,32 +105,17 @@ func (a *admission) release(bytes int) { a.with(func(time.Time) { a.admittedByte
 // overflowed records that a queue had no room for accepted transactions.
 func (a *admission) overflowed() { a.with(a.throttle.Overflowed) }
 
-// onCommitted adjusts the throttle to the commit latency of a block's transactions, which the pool has measured.
-// CreatedAt is the block's time, converted to this machine's clock. All peers measure about the same latency, so that
-// their windows shrink and grow together.
+// onCommitted passes a block to the throttle, with what the pool has measured. CreatedAt is the block's time, converted to this machine's clock.
 func (a *admission) onCommitted(now, createdAt time.Time, b *block.Block) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	defer a.admit(now)
-	interval := b.Time().Sub(a.lastBlockTime)
 	stats := a.cfg.Pool.Stats()
-	committed, waited := stats.Committed-a.lastStats.Committed, stats.Waited-a.lastStats.Waited
-	a.lastBlockTime, a.lastStats = b.Time(), stats
-	if interval > minOutage { // also true for the first block since the start
-		a.resumedAt, interval = b.Time(), 0
-	}
-	if committed == 0 {
-		return
-	}
-	latency := waited / time.Duration(committed) // mean commit latency
-	total := a.cfg.Pool.LocalBytes().Committed
-	a.throttle.ShareOf(now, total, int(b.BodySize))
-	a.throttle.Committed(now, total, latency)
-	// Even without load, a transaction waits for the next block, and the block takes time to arrive at this peer. The
-	// rest of the latency is queueing delay, unless it was caused by an outage.
-	blockLatency := max(now.Sub(createdAt), 0) // the difference is negative if the producer's clock is ahead
-	base := interval + blockLatency
-	a.throttle.Queued(now, min(latency-base, b.Time().Sub(a.resumedAt)), base)
+	a.throttle.OnBlock(now, txpace.Block{
+		Time: b.Time(), CreatedAt: createdAt, Bytes: int(b.BodySize), OwnTotal: a.cfg.Pool.LocalBytes().Committed,
+		Pooled: stats.Committed - a.lastStats.Committed, Waited: stats.Waited - a.lastStats.Waited,
+	})
+	a.lastStats = stats
+	a.admit(now)
 }
 
 // pollLag updates the network's lag from the heights that neighbours have sent, and asks for new ones.
@@ -161,9 +134,7 @@ func (a *admission) await(ctx context.Context, bytes int) (err error) {
 	start, isPollDue := time.Now(), false
 	s := &submission{bytes: bytes, admitted: make(chan struct{})}
 	a.with(func(now time.Time) {
-		if isPollDue = now.Sub(a.lastPoll) >= lagPollInterval; isPollDue {
-			a.lastPoll = now
-		}
+		isPollDue = a.throttle.OnSubmission(now)
 		err = a.enqueue(now, s)
 	})
 	if isPollDue {
@@ -173,7 +144,7 @@ func (a *admission) await(ctx context.Context, bytes int) (err error) {
 		select {
 		case <-s.admitted:
 			return nil
-		case <-time.After(admissionInterval):
+		case <-time.After(txpace.CheckInterval):
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		case <-a.done:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/dissemination/txpace"
 )
 
 // Submissions are admitted in order of arrival: small ones do not overtake a large one that has no room yet. One that
@@ -83,7 +84,7 @@ func TestSubmissionsWaitLessDuringOverload(t *testing.T) {
 		if d.settle(); len(refused) > 0 {
 			t.Fatalf("a submission was refused after %v, want it to wait longer", <-refused)
 		}
-		time.Sleep(2 * admissionInterval) // virtual
+		time.Sleep(2 * txpace.CheckInterval) // virtual
 		if d.settle(); len(refused) == 0 {
 			t.Errorf("no submission was refused, though two have waited for more than %v", overloadAfter)
 		}

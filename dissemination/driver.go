@@ -20,6 +20,7 @@ import (
 	"grapevine/dissemination/protocol"
 	"grapevine/dissemination/txs"
 	"grapevine/genesis"
+	"grapevine/internal/dissemination/txpace"
 	"grapevine/internal/dissemination/txroute"
 	"grapevine/internal/hooks/intercept"
 	"grapevine/ledger"
@@ -144,7 +145,7 @@ func New(cfg Config) *Driver {
 	e := &env{cfg: cfg, log: cfg.Logger, events: make(chan event, maxQueuedEvents), done: make(chan struct{})}
 	p := &parts{env: e, view: &chainView{env: e}, peers: &peerTable{env: e}, blocks: newBlockTable(), pacing: &pacing{env: e}}
 	p.view.progress.Store(&catchup.Progress{})
-	p.admission = &admission{env: e, throttle: txs.NewThrottle(now), lastStats: cfg.Pool.Stats()}
+	p.admission = &admission{env: e, throttle: txpace.NewThrottle(now), lastStats: cfg.Pool.Stats()}
 	p.publisher = newPublisher(e, p.admission)
 	p.inflow = newInflow(e, p.view, p.publisher)
 	p.server = &server{env: e, view: p.view, peers: p.peers, blocks: p.blocks, diskReadLimit: newRateLimit(noBurst, e.done), rangeLimit: newRateLimit(noBurst, e.done)}
@@ -189,14 +190,12 @@ func (d *Driver) SendOrdering(to wire.PeerID, msg []byte) bool {
 
 // HighestSigned returns the greatest height of the chain that the orderers' signatures in announced headers prove. If a block needs a
 // seal, its header is only a proposal, and proves the height of its parent. The header of an orderer that has been removed proves nothing.
-func (d *Driver) HighestSigned() uint64 { return d.view.provenHeight() }
+func (d *Driver) HighestSigned() uint64 { return d.view.highestHeader().Proven() }
 
-func (v *chainView) provenHeight() uint64 {
-	announced := v.highestSigned.Load()
-	if r, _ := v.cfg.Ledger.State().RulesAt(announced); announced > 0 && r.NeedsSeal() {
-		return announced - 1
-	}
-	return announced
+func (v *chainView) highestHeader() txpace.Header {
+	height := v.highestSigned.Load()
+	r, _ := v.cfg.Ledger.State().RulesAt(height)
+	return txpace.Header{Height: height, At: time.Unix(0, v.highestSignedAt.Load()), NeedsSeal: r.NeedsSeal()}
 }
 
 // WatchArrivals starts or stops the reports of block arrivals at other peers, which are passed to OnReported.

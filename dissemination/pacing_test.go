@@ -51,7 +51,7 @@ func TestBlocksInFlightStopNoReconciliation(t *testing.T) {
 		if isBehindBy(CatchupGap) {
 			t.Error("the peer counts as behind although its last block is new")
 		}
-		if time.Sleep(recentBlock); !isBehindBy(CatchupGap) { // virtual
+		if time.Sleep(time.Second); !isBehindBy(CatchupGap) { // virtual
 			t.Error("the peer does not count as behind although its last block is old")
 		}
 	})

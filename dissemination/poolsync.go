@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/dissemination/txpace"
 	"grapevine/internal/dissemination/txroute"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -46,46 +47,20 @@ func (ps *poolSync) drain(now time.Time, core *txs.Reconciler) bool {
 	return len(list) > 0
 }
 
-// ordererComparisons is the number of orderers with which CompareWithOrderers compares the pool.
-const ordererComparisons = 4
-
 // CompareWithOrderers begins to reconcile the pool with those of a few random orderers, if it has transactions that gossip should have
 // delivered by now.
 func (d *Driver) CompareWithOrderers() {
-	if _, _, oldest := d.cfg.Pool.Pending(); oldest.IsZero() || time.Since(oldest) < txs.SettleAge {
-		return
-	}
+	_, _, oldest := d.cfg.Pool.Pending()
 	orderers := d.cfg.Ledger.State().Rules().Orderers
-	d.post(func(l *loop, now time.Time) {
-		for _, i := range rand.Perm(len(orderers))[:min(len(orderers), ordererComparisons)] {
-			l.reconciler.CompareWith(now, p2p.PeerIDFromKey(orderers[i]))
-		}
-	})
+	for _, i := range txpace.OrderersToCompare(time.Now(), oldest, len(orderers), rand.Perm) {
+		d.post(func(l *loop, now time.Time) { l.reconciler.CompareWith(now, p2p.PeerIDFromKey(orderers[i])) })
+	}
 }
 
-// maxBehind is the number of blocks by which a peer may be behind the orderer and still compare pools. While its last block is younger than
-// recentBlock it may be CatchupGap behind, since many blocks are on their way in a fast network (guesses).
-const (
-	maxBehind   = 4
-	recentBlock = time.Second
-)
-
-// behindTTL is how long the highest header shows that a peer is behind (a guess). A faulty orderer can sign one that the chain never reaches.
-const behindTTL = 10 * time.Second
-
-// isBehind reports whether the orderer has signed several blocks that this peer does not have. The pool of such a peer has many
-// transactions that others have committed. So to compare pools would cost it much, and find little. With BFT most neighbours have
-// to be that far ahead instead, since a faulty orderer can sign one higher header after another.
+// isBehind reports whether this peer is too far behind to compare pools.
 func (v *chainView) isBehind() bool {
 	state := v.cfg.Ledger.State()
-	limit := state.Tip.Height + maxBehind
-	if time.Since(time.Unix(0, state.Tip.TimeNano)).Abs() < recentBlock {
-		limit = state.Tip.Height + CatchupGap
-	}
-	if state.Rules().BFT {
-		return v.progress.Load().Confirmed > limit
-	}
-	return v.provenHeight() > limit && time.Since(time.Unix(0, v.highestSignedAt.Load())) < behindTTL
+	return txpace.Standing{Tip: state.Tip, Highest: v.highestHeader(), BFT: state.Rules().BFT, Confirmed: v.progress.Load().Confirmed, Gap: CatchupGap}.IsBehind(time.Now())
 }
 
 // settledBy returns the latest time of arrival of the transactions that a comparison with a neighbour considers. Later ones may
@@ -117,8 +92,7 @@ func (ps *poolSync) onInventory(from wire.PeerID, m *message.Inventory) {
 	var own, missing []uint64
 	covered := m.High
 	if now := time.Now(); !ps.view.isBehind() { // otherwise neither peer learns of missing transactions
-		connected := ps.connectedAt.get(from)
-		isNew := connected.IsZero() || now.Sub(connected) < txs.SettleAge
+		isNew := txpace.IsNew(now, ps.connectedAt.get(from))
 		own, covered = ps.cfg.Pool.InventoryBefore(m.Salt, ps.settledBy(now, from, isNew), m.Low, m.High, message.MaxHashes)
 		if ps.cfg.Pool.Room(string(from)) { // a full pool would refuse the transactions; a later comparison finds them again
 			missing = ps.cfg.Pool.Unknown(m.Salt, slices.DeleteFunc(difference(m.Hashes, own), func(h uint64) bool { return h > covered }))

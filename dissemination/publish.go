@@ -82,7 +82,7 @@ func (p *publisher) sendToEach(x txroute.Send) {
 			full++
 		}
 	}
-	if x.Own && 2*full > len(x.To) { // a few dead or slow neighbours must not throttle this node's clients
+	if x.Overflowed(full) {
 		p.admission.overflowed()
 	}
 }

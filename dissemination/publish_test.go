@@ -181,7 +181,7 @@ func TestFlushEndsTheBulkPause(t *testing.T) {
 
 // A peer that is several blocks behind the orderer does not compare its pool with others.
 func TestPeerThatIsBehindDoesNotComparePools(t *testing.T) {
-	for behind, wantRequests := range map[uint64]int{maxBehind: 1, maxBehind + 1: 0} {
+	for behind, wantRequests := range map[uint64]int{4: 1, 5: 0} {
 		runHarness(t, func(d *harness) {
 			d.pool.Offer(time.Now(), d.txs(2))
 			time.Sleep(2 * txs.SettleAge) // virtual

@@ -1,6 +1,7 @@
 // Package dissemination groups the packages that the public package dissemination and the simulator drive beside the public cores.
 //
 //   - finality: which blocks are final, and when a peer halts
+//   - txpace: what adjusts the throttle for clients, and when pools are compared
 //   - txroute: which way new transactions take
 //
 // This package is for contributors, and has no code of its own.

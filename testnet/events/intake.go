@@ -4,34 +4,23 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/dissemination/txs"
-)
-
-// The intervals of a node's admission control.
-const (
-	admissionInterval = 25 * time.Millisecond  // at which a waiting request is checked again
-	lagPollInterval   = 500 * time.Millisecond // at which a peer with clients asks its neighbours for their heights
-	minOutage         = 10 * time.Second       // between two blocks, which does not count as queueing
+	"grapevine/internal/dissemination/txpace"
 )
 
 // intake is the admission control for a peer's clients, with a node's throttle. Where a node would refuse a request as busy, the request waits
 // here, as if the client repeated it.
 type intake struct {
-	g         *grapevine
-	throttle  *txs.Throttle
-	waiting   [][]*block.Tx // requests, in order of arrival
-	checkAt   time.Time     // when the first one is checked next; zero: none waits
-	polledAt  time.Time
-	accepted  int       // transactions since the peer's start
-	lastBlock time.Time // time of the last block
-	resumedAt time.Time // time of the first block after the last outage
+	g        *grapevine
+	throttle *txpace.Throttle
+	waiting  [][]*block.Tx // requests, in order of arrival
+	checkAt  time.Time     // when the first one is checked next; zero: none waits
+	accepted int           // transactions since the peer's start
 }
 
 // add queues a request.
 func (in *intake) add(now time.Time, list []*block.Tx) {
 	in.waiting, in.checkAt = append(in.waiting, list), now
-	if now.Sub(in.polledAt) >= lagPollInterval {
-		in.polledAt = now
+	if in.throttle.OnSubmission(now) {
 		in.g.core.Poll(now)
 		in.throttle.Behind(now, in.g.core.Lag(now))
 	}
@@ -48,28 +37,17 @@ func (in *intake) admit(w *world) (admitted []*block.Tx) {
 		admitted, in.waiting = append(admitted, in.waiting[0]...), in.waiting[1:]
 	}
 	if in.checkAt = (time.Time{}); len(in.waiting) > 0 {
-		in.checkAt = w.time().Add(admissionInterval)
+		in.checkAt = w.time().Add(txpace.CheckInterval)
 	}
 	w.users.acknowledge(admitted)
 	return admitted
 }
 
-// committed adjusts the throttle after a block has removed a number of transactions from the pool, which were there for a mean time.
+// committed adjusts the throttle after a block has removed a number of transactions from the pool, which have waited there for a total time.
 func (in *intake) committed(w *world, b *simBlock, count int, waited time.Duration) {
-	now, made := w.time(), w.timeAt(b.at)
-	interval := made.Sub(in.lastBlock)
-	if in.lastBlock = made; interval > minOutage {
-		in.resumedAt, interval = made, 0
-	}
 	if len(in.waiting) > 0 {
-		in.checkAt = now
+		in.checkAt = w.time()
 	}
-	if count == 0 {
-		return
-	}
-	total := uint64(max(in.accepted-in.g.peer.pool.own, 0) * b.txSize)
-	in.throttle.ShareOf(now, total, b.txs*b.txSize)
-	in.throttle.Committed(now, total, waited)
-	base := interval + now.Sub(made)
-	in.throttle.Queued(now, min(waited-base, made.Sub(in.resumedAt)), base)
+	made, total := w.timeAt(b.at), uint64(max(in.accepted-in.g.peer.pool.own, 0)*b.txSize)
+	in.throttle.OnBlock(w.time(), txpace.Block{Time: made, CreatedAt: made, Bytes: b.bytes, Pooled: uint64(count), Waited: waited, OwnTotal: total})
 }

@@ -5,17 +5,20 @@ import (
 	"slices"
 
 	"grapevine/block"
+	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/dissemination/txpace"
+	"grapevine/testnet/scenario"
 )
 
-// This file reconciles pools as package dissemination does. A transaction's number stands for its salted hash.
+// This file reconciles pools, by the rules of package txpace. A transaction's number stands for its salted hash.
 
-// maxBehind is the number of blocks by which a peer may be behind its neighbours and still compare pools.
-const maxBehind = 4
-
-// isBehind says whether the peer skips a comparison with another one.
-func (t *txDriver) isBehind(other *peer) bool { return other.tip.Height > t.peer.tip.Height+maxBehind }
+// isBehind says whether the peer is too far behind to compare pools.
+func (t *txDriver) isBehind(w *world) bool {
+	isBFT := w.orderers != nil && w.plan.OrderingType() == scenario.BFT
+	return txpace.Standing{Tip: t.peer.tip, Highest: t.highest, BFT: isBFT, Confirmed: t.core.Progress().Confirmed, Gap: catchup.Gap}.IsBehind(w.time())
+}
 
 // inventory returns the hashes of the pool in a range, and the end of the range that they cover. It omits the transactions that may still be on
 // their way to a neighbour, unless that is new.
@@ -42,7 +45,7 @@ func (t *txDriver) reconcile(w *world) bool {
 		switch x := x.(type) {
 		case txs.SendInventory:
 			to := w.peer(x.To)
-			if !x.First && t.isBehind(to) {
+			if !x.First && t.isBehind(w) {
 				t.reconciler.Skip(x.To)
 				continue
 			}
@@ -60,8 +63,8 @@ func (t *txDriver) reconcile(w *world) bool {
 func (t *txDriver) onInventory(w *world, from *peer, m *message.Inventory) {
 	var own, missing []uint64
 	covered := m.High
-	if !t.isBehind(from) {
-		own, covered = t.inventory(w, from, w.time().Sub(t.connectedAt[from]) < txs.SettleAge, m.Low, m.High)
+	if !t.isBehind(w) {
+		own, covered = t.inventory(w, from, txpace.IsNew(w.time(), t.connectedAt[from]), m.Low, m.High)
 		missing = slices.DeleteFunc(slices.Clone(m.Hashes), func(n uint64) bool { return n > covered || !w.lacks(t.peer, n) })
 	}
 	t.reconciler.OnInventory(w.time(), from.id, m.Salt, m.Reply, missing)
@@ -94,11 +97,9 @@ func (t *txDriver) onAnswer(w *world, from *peer, m *message.Txs) {
 	t.reconciler.OnTxs(w.time(), from.id, len(m.Txs)*size, w.addTxs(t.peer, m.Txs, false), size)
 }
 
-// compareWithOrderers compares the pool with those of the other orderers, if it has transactions that they should have by now.
+// compareWithOrderers compares the pool with those of a few orderers, if it has transactions that they should have by now.
 func (t *txDriver) compareWithOrderers(w *world) {
-	if len(t.peer.pool.arrivedBy(w.now-int64(txs.SettleAge))) > 0 {
-		for _, other := range w.peers[:w.plan.Orderers] {
-			t.reconciler.CompareWith(w.time(), other.id)
-		}
+	for _, i := range txpace.OrderersToCompare(w.time(), t.peer.pool.oldest(w), w.plan.Orderers, t.rng.Perm) {
+		t.reconciler.CompareWith(w.time(), w.peers[i].id)
 	}
 }

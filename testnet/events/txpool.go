@@ -67,7 +67,7 @@ func (w *world) ownTxs(p *peer) (txs []*block.Tx) {
 	return txs
 }
 
-// removeCommitted removes from a peer's pool the transactions of its ledger. It returns their number, and their mean time in the pool.
+// removeCommitted removes from a peer's pool the transactions of its ledger. It returns their number, and the sum of their times in the pool.
 func (w *world) removeCommitted(p *peer) (count int, waited time.Duration) {
 	p.pool.entries = slices.DeleteFunc(p.pool.entries, func(e poolTx) bool {
 		if !w.users.isCommitted(p, uint64(e.number)) {
@@ -78,7 +78,7 @@ func (w *world) removeCommitted(p *peer) (count int, waited time.Duration) {
 		}
 		return true
 	})
-	return count, waited / time.Duration(max(count, 1))
+	return count, waited
 }
 
 // restart leaves only the transactions of the journal.

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/dissemination/txpace"
 	"grapevine/internal/dissemination/txroute"
 	"grapevine/p2p/wire"
 )
@@ -25,6 +27,8 @@ type txDriver struct {
 	mesh        []*peer             // the neighbours in GossipSub's mesh
 	connectedAt map[*peer]time.Time // by neighbour
 	dropsTxs    bool                // see txroute.Core.SetBehind
+	highest     txpace.Header
+	rng         *rand.Rand // chooses the orderers with which the pool is compared
 
 	pushed  []pushedTxs // that wait for their group
 	groupAt time.Time   // when the next group may enter the pool
@@ -45,7 +49,8 @@ func newTxDriver(w *world, g *grapevine, seed uint64) *txDriver {
 	}
 	p.pool.restart()
 	t := &txDriver{
-		grapevine: g, world: w, intake: intake{g: g, throttle: txs.NewThrottle(w.time()), accepted: p.pool.own}, connectedAt: map[*peer]time.Time{},
+		grapevine: g, world: w, intake: intake{g: g, throttle: txpace.NewThrottle(w.time()), accepted: p.pool.own}, connectedAt: map[*peer]time.Time{},
+		rng: rand.New(rand.NewPCG(seed, 0x706f6f6c)),
 	}
 	unknown := func(_ block.SipKey, hashes []uint64) []uint64 {
 		return slices.DeleteFunc(hashes, func(n uint64) bool { return !w.lacks(p, n) })
@@ -154,7 +159,7 @@ func (t *txDriver) sendToEach(w *world, x txroute.Send) {
 			full++
 		}
 	}
-	if x.Own && 2*full > len(x.To) {
+	if x.Overflowed(full) {
 		t.intake.throttle.Overflowed(w.time())
 	}
 }
@@ -211,6 +216,9 @@ func (t *txDriver) addPushed(w *world, batch []*block.Tx) int {
 func (t *txDriver) noteAnnounced(w *world, b *simBlock) {
 	if b.height > t.peer.tip.Height {
 		t.router.Announced(w.time(), b.producer.id, b.height)
+	}
+	if b.height > t.highest.Height {
+		t.highest = txpace.Header{Height: b.height, At: w.time(), NeedsSeal: w.orderers != nil}
 	}
 }
 

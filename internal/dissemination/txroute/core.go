@@ -65,6 +65,10 @@ type Send struct {
 	Own bool // full queues throttle this peer's clients, whose transactions the message has
 }
 
+// Overflowed reports whether the throttle has to shrink if the queues of a number of recipients are full. A few dead or slow neighbours
+// must not throttle this peer's clients.
+func (s Send) Overflowed(full int) bool { return s.Own && 2*full > len(s.To) }
+
 // Gossip publishes a batch by GossipSub.
 type Gossip struct{ Txs []*block.Tx }
 

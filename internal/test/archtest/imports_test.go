@@ -44,7 +44,7 @@ var guards = []struct {
 var cores = []string{
 	"block", "chain", "proof", "coding/code.go", "coding/cap.go", "coding/geometry.go", "coding/tree.go", "p2p/wire", "p2p/membership", "dissemination/message", "dissemination/arrival", "dissemination/effect",
 	"dissemination/deadline", "dissemination/fresh", "dissemination/spread", "dissemination/catchup", "dissemination/observe", "dissemination/protocol", "dissemination/txs", "p2p/pairing.go", "p2p/score.go", "ordering/cutter.go", "ordering/quorum.go", "ordering/raft",
-	"internal/ordering/bft", "internal/ordering/clearance", "internal/ordering/cutting/cutting.go", "internal/ordering/cutting/idle.go", "internal/ordering/cutting/interval.go", "internal/ordering/cutting/load.go", "internal/ordering/cutting/budget.go", "internal/ordering/cutting/backlog.go", "internal/dissemination/finality", "internal/dissemination/txroute", "internal/app/divergence", "testnet/baseline/fabric",
+	"internal/ordering/bft", "internal/ordering/clearance", "internal/ordering/cutting/cutting.go", "internal/ordering/cutting/idle.go", "internal/ordering/cutting/interval.go", "internal/ordering/cutting/load.go", "internal/ordering/cutting/budget.go", "internal/ordering/cutting/backlog.go", "internal/dissemination/finality", "internal/dissemination/txpace", "internal/dissemination/txroute", "internal/app/divergence", "testnet/baseline/fabric",
 }
 
 const coreWhy = "a core gets time, randomness and bytes as arguments, so that a seed replays it exactly"

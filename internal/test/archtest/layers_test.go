@@ -73,6 +73,7 @@ var exact = map[string]struct{ imports, why string }{
 	"dissemination/observe":           {"block dissemination/arrival dissemination/deadline dissemination/effect dissemination/message p2p/wire", "a core: what blocks' arrivals are told to whom, no clock, no network"},
 	"dissemination/protocol":          {"block dissemination/arrival dissemination/catchup dissemination/deadline dissemination/effect dissemination/fresh dissemination/message dissemination/observe dissemination/spread internal/ordering/cutting p2p/wire", "a peer's behaviour, once: no driver decides"},
 	"internal/dissemination/finality": {"block chain dissemination/deadline dissemination/message p2p/wire", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
+	"internal/dissemination/txpace":   {"block dissemination/txs", "a core: heights, sizes and times, no pool, no network"},
 	"internal/dissemination/txroute":  {"block dissemination/deadline dissemination/message dissemination/txs p2p/wire", "a core: which way transactions take, no signatures, no pool, no network"},
 	"ordering/raft":                   {"block", "a core: headers, signatures and times; no bodies, no network, no disk"},
 	"internal/ordering/bft":           {"block", "a core: votes, IDs and times; no bodies, no network, no disk"},

@@ -252,9 +252,13 @@ func (g *goal) check(height uint64) error {
 	return nil
 }
 
-// checkClock returns an error if this machine's clock is ahead of the clocks of most witnesses.
+// checkClock returns an error if this machine's clock is ahead of the clocks of most witnesses. A single witness can only confirm what most
+// members show, or it could stop the chain.
 func checkClock(others []Member) error {
 	answered := witnesses(others)
+	if len(answered) == 1 && answered[0].Ahead < -maxClockAhead {
+		answered = slices.DeleteFunc(slices.Clone(others), func(m Member) bool { return !m.Answer })
+	}
 	var leads []time.Duration // how far this machine's clock is ahead of those members' clocks that are too far behind
 	for _, m := range answered {
 		if lead := -m.Ahead; lead > maxClockAhead {

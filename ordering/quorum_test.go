@@ -239,3 +239,16 @@ func TestStartupQuorumOutvotesAFalseHeader(t *testing.T) {
 		}
 	}
 }
+
+// The orderer can dial only one member, whose clock is wrong or agrees with those of all others.
+func TestOneMembersClockDoesNotStopTheOrderer(t *testing.T) {
+	for _, c := range []struct {
+		named, others time.Duration
+		wantError     bool
+	}{{-time.Hour, 0, false}, {0, -time.Hour, false}, {-time.Hour, -time.Hour, true}} {
+		other := Member{Answer: true, Ahead: c.others}
+		if err := checkClock([]Member{{Answer: true, Named: true, Ahead: c.named}, other, other}); (err != nil) != c.wantError {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

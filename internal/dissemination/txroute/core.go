@@ -99,6 +99,7 @@ type Core struct {
 	watchedAt         uint64            // the height at the last call of retry
 	overdue           []*block.Tx       // those that the last call of retry has found, in order of arrival
 	retries, backOff  int               // the calls of retry since none was overdue, and since a retried one was committed
+	inTurn            *neighbour        // it gets the retries until the next time-out; nil: none
 	isIdle            bool              // nothing was pending at the last resend or retry, and nothing has been submitted since
 
 	batcher txs.Batcher // the transactions of this peer's clients that have not left yet

@@ -73,7 +73,7 @@ func (c *Core) retry(now time.Time) {
 			n.turn = 0
 		}
 	} else if c.height > c.watchedAt || !c.fullMesh() && c.table.reachesLeader() {
-		c.retries, c.backOff = c.retries+1, c.backOff+1
+		c.retries, c.backOff, c.inTurn = c.retries+1, c.backOff+1, nil
 		c.sendRetry()
 	} else {
 		c.overdue, c.backOff = nil, 0
@@ -116,13 +116,11 @@ func (c *Core) sendRetry() {
 
 // retryHop returns the neighbour whose turn it is, or else that which has waited longest. No claim and no new connection advances a turn.
 func (c *Core) retryHop() *neighbour {
-	hops := c.table.ways(c.fullMesh())
-	hop := slices.MinFunc(hops, func(a, b *neighbour) int { return a.turn - b.turn })
-	if i := slices.IndexFunc(hops, func(n *neighbour) bool { return n.turn == c.retries }); i >= 0 {
-		hop = hops[i]
+	if hops := c.table.ways(c.fullMesh()); !slices.Contains(hops, c.inTurn) {
+		c.inTurn = slices.MinFunc(hops, func(a, b *neighbour) int { return a.turn - b.turn })
+		c.inTurn.turn = c.retries
 	}
-	hop.turn = c.retries
-	return hop
+	return c.inTurn
 }
 
 // detour sends a second copy of a retry to a random neighbour, which does the same, until one is next to the leader. Distances and strikes

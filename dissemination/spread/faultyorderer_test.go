@@ -290,3 +290,33 @@ func TestProposalNeedsNoSingleRelay(t *testing.T) {
 		}
 	}
 }
+
+// A faulty leader gives nearly all of its block to orderer c alone. Ten other peers report that they lack all of it.
+func TestOrdererOffersABlockToOtherPeersOnce(t *testing.T) {
+	c := ordererOfFour()
+	d := withheld(t, c, start, 'f', 1, 0)
+	held := d.BodyCode.DataLeaves() - 1
+	for leaf := range held {
+		c.OnShards(start, "f", c.entry(d.ID).shardsOf(message.PartBody, coding.Span{First: leaf, Leaves: 1}))
+	}
+	offered := func(to wire.PeerID) (leaves int) {
+		c.PeerUp(start, to)
+		drained(c)
+		c.OnMissingShards(start, to, &message.MissingShards{ShortBlockID: d.ShortID(), Part: message.PartBody, Leaves: []message.Run{{Count: held}}})
+		list, _ := drained(c)
+		offers, _ := only[*message.AvailableShards](list)
+		for _, m := range offers {
+			for _, r := range m.Leaves {
+				leaves += r.Count
+			}
+		}
+		return leaves
+	}
+	total := 0
+	for i := range 10 {
+		total += offered(wire.PeerID(rune('0' + i)))
+	}
+	if toOrderer := offered("a"); total < held || total > d.BodyCode.Leaves() || toOrderer != held {
+		t.Errorf("of %d leaves, %d are offered to other peers, and %d to an orderer", held, total, toOrderer)
+	}
+}

@@ -156,6 +156,7 @@ type entry struct {
 	poolMisses    int  // number of the body's symbols that the pool lacked; all symbols until the ID list is decoded
 	relayedBytes  int  // see spendShare
 	isPrivate     bool // see KeepPrivate
+	offeredLeaves int  // see sendAvailable
 
 	bundleVotes int // positive if most new shards arrived in bundles (stream.go)
 

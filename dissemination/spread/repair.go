@@ -331,10 +331,15 @@ func (s *Spreader) OnMissingShards(now time.Time, from wire.PeerID, m *message.M
 // sendAvailable offers a neighbour the needed leaves that this peer has, and removes these leaves from need. It
 // reports whether no needed leaf is left.
 func (s *Spreader) sendAvailable(b *entry, need neighbourLeaves) (all bool) {
-	c := b.part(need.part)
+	c, o := b.part(need.part), s.orderers
+	// A faulty leader could give its block to one orderer alone, and so have all peers fill the uplink of its successor.
+	isCounted := o.NeedSeal && o.Has(s.cfg.Self) && !o.Has(need.from.id) && need.part == message.PartBody
 	m := &message.AvailableShards{ShortBlockID: b.block.ShortID(), Part: need.part}
 	need.leaves.each(func(leaf int) {
-		if c.has(leaf) && len(m.Leaves) < message.MaxRuns {
+		if c.has(leaf) && len(m.Leaves) < message.MaxRuns && (!isCounted || b.offeredLeaves < c.geometry.Leaves()) {
+			if isCounted {
+				b.offeredLeaves++
+			}
 			m.Leaves = appendRun(m.Leaves, leaf)
 			need.leaves.remove(leaf)
 		}

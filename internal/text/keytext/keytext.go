@@ -91,10 +91,13 @@ func FindHex(text string) []string {
 	return slices.DeleteFunc(hexRun.FindAllString(strings.ToLower(text), -1), func(run string) bool { return len(run) != 64 })
 }
 
-// Excerpt returns a text that was meant as a public key, for an error. It is short, and lacks digits that may be a private key.
+// pemLine matches a line of a PEM block's body. A peer ID is shorter.
+var pemLine = regexp.MustCompile(`\b[[:alnum:]+/]{63,70}\b`)
+
+// Excerpt returns a text that was meant as a public key, for an error. It is short, and lacks digits and Base64 that may be a private key.
 func Excerpt(text string) string {
 	const maxLength = 200 // enough for an address with a peer ID
-	if text = hexRun.ReplaceAllString(text, "…"); len(text) > maxLength {
+	if text = pemLine.ReplaceAllString(hexRun.ReplaceAllString(text, "…"), "…"); len(text) > maxLength {
 		return strings.ToValidUTF8(text[:maxLength], "") + "…"
 	}
 	return text

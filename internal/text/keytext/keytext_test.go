@@ -96,3 +96,9 @@ func TestOtherKeysAreRefusedWithoutBeingQuoted(t *testing.T) {
 		}
 	}
 }
+
+func TestExcerptHidesTheBodyOfAPEMKey(t *testing.T) {
+	if got := Excerpt("MC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC"); got != "…" {
+		t.Errorf("the excerpt is %q", got)
+	}
+}

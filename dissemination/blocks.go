@@ -225,10 +225,8 @@ func (t *blockTable) forget(id block.ID) {
 func (t *blockTable) conflicting(height uint64, id block.ID) *block.SignedHeader {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, b := range t.byHeight[height] {
-		if b.id != id {
-			return &b.header
-		}
+	if i := slices.IndexFunc(t.byHeight[height], func(b *pendingBlock) bool { return b.id != id }); i >= 0 {
+		return &t.byHeight[height][i].header
 	}
 	return nil
 }

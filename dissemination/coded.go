@@ -186,10 +186,7 @@ func (c *codedBlock) addPoolTxs(list block.List, matched []*block.Tx) (partial *
 		return nil, 0, func(int) bool { return true }
 	}
 	offsets, g := list.Offsets(&c.header.Header), partial.Geometry()
-	filled := make([]bool, g.Data) // by symbol
-	for symbol := range filled {
-		filled[symbol] = true
-	}
+	filled := slices.Repeat([]bool{true}, g.Data) // by symbol
 	for i, t := range matched {
 		if t != nil && t.Size() == list.Sizes[i] {
 			partial.Fill(offsets[i], t.Bytes())

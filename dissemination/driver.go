@@ -1,6 +1,7 @@
 package dissemination
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -136,9 +137,7 @@ type parts struct {
 // New returns a driver whose cores begin at the ledger's tip.
 func New(cfg Config) *Driver {
 	cfg = cfg.withDeprecated()
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	now := time.Now()
 	cfg.Txs.Self = cfg.Self
 	cfg.Protocol.Self = cfg.Self

@@ -32,8 +32,7 @@ func (l *loop) drainFinality(now time.Time) {
 
 // publishFinality copies the finality core's state for other goroutines.
 func (l *loop) publishFinality() {
-	decisions := l.finality.Decisions()
-	l.view.decisions.Store(&decisions)
+	l.view.decisions.Store(new(l.finality.Decisions()))
 	l.view.halt.Store(&haltState{l.finality.Halted(), l.finality.StoreErr()})
 }
 

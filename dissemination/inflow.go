@@ -56,7 +56,11 @@ func (d *Driver) Validate(_ context.Context, from wire.PeerID, data []byte) p2p.
 
 func (f *inflow) onGossip(from wire.PeerID, data []byte) p2p.Verdict {
 	if f.staleGossipLimit.exceeded(from) {
-		f.ignoreGossip(from)
+		// A neighbour that keeps sending is charged, since GossipSub keeps the ID of each message in memory for minutes.
+		f.ignoredGossipLimit.spend(from, ignoredGossipInterval)
+		if f.ignoredGossipLimit.exceeded(from) {
+			f.cfg.Host.Charge(from, p2p.Flooding, "gossip that contains nothing new")
+		}
 		return p2p.VerdictIgnore
 	}
 	m, err := message.Decoder{Limits: f.limits()}.Decode(wire.Txs, data)
@@ -89,15 +93,6 @@ func (f *inflow) onGossip(from wire.PeerID, data []byte) p2p.Verdict {
 // a message unchanged, and an older peer would penalize the relay.
 func isPlain(batch *message.Txs, encoded []byte) bool {
 	return wire.FramedSize(len(encoded)) == message.Size(&message.Txs{Txs: batch.Txs, Pushed: batch.Pushed})
-}
-
-// ignoreGossip charges a neighbour that keeps sending while its gossip is ignored, since GossipSub keeps the ID of
-// each message in memory for minutes.
-func (f *inflow) ignoreGossip(from wire.PeerID) {
-	f.ignoredGossipLimit.spend(from, ignoredGossipInterval)
-	if f.ignoredGossipLimit.exceeded(from) {
-		f.cfg.Host.Charge(from, p2p.Flooding, "gossip that contains nothing new")
-	}
 }
 
 // addPushedTxs adds transactions that neighbours have pushed or gossiped.

@@ -65,7 +65,9 @@ func newLoop(p *parts, now time.Time) *loop {
 	l.reconciler = txs.NewReconciler(cfg.Txs, cfg.Seed, now)
 	l.rebuilder = &rebuilder{env: p.env, view: p.view, pushed: p.inflow.pushed}
 	l.setRules(cfg.Ledger.State().Rules())
-	l.allowSnapshot()
+	if maxHeight := l.view.maxSnapshot(); maxHeight > 0 { // the core requests a snapshot only if the ledger is empty
+		l.core.AllowSnapshot(cfg.Ledger.State().Rules().Limits.MaxLifetime, maxHeight)
+	}
 	l.finality = finality.New(finality.Config{State: cfg.Ledger.State, Trust: cfg.Trust}, cfg.Ledger.Tip().Height, l.view.producerAt(cfg.Ledger.Tip().Height))
 	if s := l.view.lastRecovery(); s != nil {
 		l.finality.Closed(s)

@@ -15,7 +15,7 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// onShards verifies shards of a known block, and passes shards of an unknown block to the core.
+// onShards passes shards to the core. Those of a known block are verified and stored first.
 func (d *Driver) onShards(from wire.PeerID, m *message.Shards) error {
 	if m.Bytes == 0 { // a refusal
 		d.toCore(from, m)
@@ -27,26 +27,6 @@ func (d *Driver) onShards(from wire.PeerID, m *message.Shards) error {
 		d.post(func(l *loop, now time.Time) { l.handleEarlyShards(now, from, m) })
 		return nil
 	}
-	return d.verifyShards(from, c, m)
-}
-
-// delayUselessShards applies the rate limit to shards that add nothing to a block. They are no offence: an honest neighbour cannot know
-// which blocks this peer has declined, has no room for, or has completed.
-func (d *Driver) delayUselessShards(from wire.PeerID, m *message.Shards) {
-	d.laneLimits[wire.Shards].wait(from, uselessShardsCost+time.Duration(m.Bytes)*time.Second/bytesPerSec)
-}
-
-// handleEarlyShards passes shards of an unknown block to the core, unless the block has been announced meanwhile.
-func (l *loop) handleEarlyShards(now time.Time, from wire.PeerID, m *message.Shards) {
-	if l.blocks.coded(m.ShortBlockID) != nil {
-		l.recheckShards(now, effect.Recheck{From: from, Msg: m})
-		return
-	}
-	l.core.Receive(now, from, m, nil)
-}
-
-// verifyShards verifies shards of a known block, stores them, and passes the message to the core.
-func (d *Driver) verifyShards(from wire.PeerID, c *codedBlock, m *message.Shards) error {
 	partial, isVerified, err := c.addShards(m)
 	if !isVerified {
 		d.delayUselessShards(from, m)
@@ -62,6 +42,21 @@ func (d *Driver) verifyShards(from wire.PeerID, c *codedBlock, m *message.Shards
 		l.recheckShards(now, effect.Recheck{From: from, Msg: m}) // the block was forgotten or rebuilt meanwhile
 	})
 	return nil
+}
+
+// delayUselessShards applies the rate limit to shards that add nothing to a block. They are no offence: an honest neighbour cannot know
+// which blocks this peer has declined, has no room for, or has completed.
+func (d *Driver) delayUselessShards(from wire.PeerID, m *message.Shards) {
+	d.laneLimits[wire.Shards].wait(from, uselessShardsCost+time.Duration(m.Bytes)*time.Second/bytesPerSec)
+}
+
+// handleEarlyShards passes shards of an unknown block to the core, unless the block has been announced meanwhile.
+func (l *loop) handleEarlyShards(now time.Time, from wire.PeerID, m *message.Shards) {
+	if l.blocks.coded(m.ShortBlockID) != nil {
+		l.recheckShards(now, effect.Recheck{From: from, Msg: m})
+		return
+	}
+	l.core.Receive(now, from, m, nil)
 }
 
 // blameShards returns the sender's fault for an error of addShards, or nil if the sender is not to blame.

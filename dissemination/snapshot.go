@@ -22,15 +22,8 @@ import (
 // one or more pages. Each page is a snapshot with some of the closing blocks. Package catchup decides when a snapshot is needed, and
 // whom to ask. The driver verifies each page as soon as it has arrived, and installs the complete snapshot in the ledger.
 
-// allowSnapshot allows the core to request a snapshot if the ledger is empty. The snapshot must be below the block that the operator
-// trusts, since this peer checks that block when it appends it.
-func (l *loop) allowSnapshot() {
-	if maxHeight := l.view.maxSnapshot(); maxHeight > 0 {
-		l.core.AllowSnapshot(l.cfg.Ledger.State().Rules().Limits.MaxLifetime, maxHeight)
-	}
-}
-
-// maxSnapshot returns the maximum height of a snapshot at which this peer may begin. Zero means that it may not.
+// maxSnapshot returns the maximum height of a snapshot at which this peer may begin. Zero means that it may not. The snapshot must be
+// below the block that the operator trusts, since this peer checks that block when it appends it.
 func (v *chainView) maxSnapshot() uint64 {
 	if trusted := v.cfg.Trust.Height; trusted > 0 {
 		return min(v.cfg.MaxSnapshot, trusted-1)

@@ -69,22 +69,17 @@ func (bf *backfiller) fetchTxLists(ctx context.Context) error {
 		rules, _ := l.State().RulesAt(last)
 		blocks := min(max(maxListIDs/rules.Limits.MaxBlockTxs, 1), maxListBlocks)
 		err := bf.addTxLists(ctx, last+1-min(uint64(blocks), last+1-first), last, received)
-		if errors.Is(err, errStalled) {
-			bf.noteMissingLists()
+		if errors.Is(err, errStalled) { // no neighbour has sent the next transaction IDs
+			_, last = l.MissingTxLists()
+			bf.missing.Store(last)
+			if last > 0 && !bf.lacksLists.Swap(true) {
+				bf.log.Warn("no neighbour has the IDs of recent transactions", "err", bf.missingTxIDs())
+			}
 			return errNotYet
 		}
 		if err != nil {
 			return err
 		}
-	}
-}
-
-// noteMissingLists records that no neighbour has sent the next transaction IDs.
-func (bf *backfiller) noteMissingLists() {
-	_, last := bf.cfg.Ledger.MissingTxLists()
-	bf.missing.Store(last)
-	if last > 0 && !bf.lacksLists.Swap(true) {
-		bf.log.Warn("no neighbour has the IDs of recent transactions", "err", bf.missingTxIDs())
 	}
 }
 

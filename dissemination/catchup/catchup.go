@@ -226,7 +226,8 @@ func (e *Engine) Accepted(now time.Time, height uint64) {
 		return
 	}
 	for h := e.tip + 1; h <= height && len(e.pending) > 0; h++ {
-		e.drop(h)
+		e.pendingBytes -= e.pending[h]
+		delete(e.pending, h)
 	}
 	e.tip, e.behindSince = height, time.Time{}
 	if _, lacking, preferred := e.lackingNextBlock(); 2*lacking <= preferred { // only a majority's word outweighs a block
@@ -248,12 +249,6 @@ func (e *Engine) BlockPending(height uint64) {
 	if _, known := e.pending[height]; !known && height > e.tip {
 		e.pending[height] = 0
 	}
-}
-
-// drop removes a block from pending.
-func (e *Engine) drop(height uint64) {
-	e.pendingBytes -= e.pending[height]
-	delete(e.pending, height)
 }
 
 // RejectAboveTip removes all blocks above the tip from pending, so that they are requested again.
@@ -396,9 +391,7 @@ func (e *Engine) window() uint64 { return windowRanges * e.rangeBlocks() }
 // noteSize updates the average size of blocks.
 func (e *Engine) noteSize(bytes int) {
 	const weight = 16 // of the earlier blocks
-	if e.meanBytes == 0 {
-		e.meanBytes = bytes
-	}
+	e.meanBytes = cmp.Or(e.meanBytes, bytes)
 	e.meanBytes = max((weight*e.meanBytes+bytes)/(weight+1), 1)
 }
 

@@ -2,6 +2,7 @@ package catchup
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"grapevine/dissemination/deadline"
@@ -18,10 +19,8 @@ func (e *Engine) FirstAvailable() uint64 {
 	if e.snapshot != nil && e.snapshot.waiting { // the peer need not have the next block
 		return 0
 	}
-	for _, n := range e.peers {
-		if n.tip > e.tip && n.base <= e.tip+1 && !e.nextLost {
-			return 0
-		}
+	if !e.nextLost && slices.ContainsFunc(e.peers, func(n *neighbour) bool { return e.isAhead(n) && n.base <= e.tip+1 }) {
+		return 0
 	}
 	lowest, lacking, preferred := e.lackingNextBlock()
 	if 2*lacking <= preferred && !e.nextLost {

@@ -184,17 +184,14 @@ func (e *Engine) duplicateAnnouncement(now time.Time, b *entry, from wire.PeerID
 	b.facts.DuplicateAnnouncements++
 	if b.asShards {
 		b.plannedShards = max(b.plannedShards, m.PlannedShards)
-		if !m.Pulled {
-			e.announcer.relay(b, from)
-		}
-		return 0
+	} else {
+		e.fetcher.addSource(now, b, from, m.Complete)
+		e.announcer.pushReceived(now, b, from, m)
 	}
-	e.fetcher.addSource(now, b, from, m.Complete)
-	e.announcer.pushReceived(now, b, from, m)
 	if !m.Pulled { // the block has not been relayed yet if all earlier announcements answered pulls
 		e.announcer.relay(b, from)
 	}
-	if b.block.Coded() && !m.HasIDList { // the announcement has only the header, which is known
+	if b.asShards || b.block.Coded() && !m.HasIDList { // the body comes as shards, or the announcement has only the known header
 		return 0
 	}
 	newBytes = e.onTxs(now, b, 0, m.PrefillIndexes, m.PrefillSizes, nil)
@@ -306,7 +303,7 @@ func (e *Engine) BodyVerified(id block.ID) {
 // neighbours.
 func (e *Engine) setComplete(b *entry) {
 	b.setStage(Complete)
-	b.fill(b.block.BodyBytes)
+	b.txSet = txSet{count: b.count, bytes: b.block.BodyBytes} // none is missing
 	b.request, b.lateRequests, b.fullIDs, b.retryAt = nil, nil, nil, time.Time{}
 	e.servePending(b)
 }

@@ -47,13 +47,10 @@ func (h *heightTimes) note(now time.Time, height uint64) {
 // announced.
 func (h *heightTimes) lagOf(now time.Time, tip uint64) time.Duration {
 	next := tip + 1
-	switch {
-	case next >= h.base+uint64(len(h.at)):
+	if next >= h.base+uint64(len(h.at)) {
 		return 0
-	case next < h.base:
-		next = h.base
 	}
-	return now.Sub(h.at[next-h.base])
+	return now.Sub(h.at[max(next, h.base)-h.base])
 }
 
 // noteLag updates the lag of a neighbour that has just sent the height of its chain.

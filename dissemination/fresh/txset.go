@@ -44,11 +44,6 @@ func (s *txSet) add(i uint32, size int) bool {
 	return true
 }
 
-// fill adds all transactions of the block. Bytes is their total size.
-func (s *txSet) fill(bytes int) {
-	*s = txSet{count: s.count, bytes: bytes}
-}
-
 // missing returns the indexes of the missing transactions, ascending. The slice is shared by all requests and must
 // not be changed.
 func (s *txSet) missing() []uint32 {

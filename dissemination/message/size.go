@@ -15,7 +15,7 @@ func Size(m Message) int { return wire.FramedSize(sizeInOneof(m.size())) }
 
 func (m *Announce) size() int {
 	return sizeOfBytes(m.Block.HeaderBytes) + sizeOfBytes(m.idListBytes()) + sizeOfNumber(uint64(m.Hop)) +
-		sizeOfBool(m.Complete) + sizeOfBool(m.Pulled) + sizeOfBytes(sizeOfIndexes(m.PrefillIndexes)) + sizeOfBytes(sum(m.PrefillSizes)) + sizeOfNumber(uint64(m.PlannedShards)) + sizeOfBytes(hashSize*m.capLen())
+		sizeOfBool(m.Complete) + sizeOfBool(m.Pulled) + sizeOfBytes(len(packIndexes(m.PrefillIndexes))) + sizeOfBytes(sum(m.PrefillSizes)) + sizeOfNumber(uint64(m.PlannedShards)) + sizeOfBytes(hashSize*m.capLen())
 }
 
 // idListBytes returns the size of the included list of short IDs.
@@ -57,11 +57,11 @@ func (m *Arrivals) size() int {
 }
 
 func (m *Fetch) size() int {
-	return sizeOfFixed32(m.RequestID) + sizeOfBytes(hashSize) + sizeOfBytes(sizeOfIndexes(m.Indexes)) + sizeOfNumber(uint64(m.Wait/time.Millisecond))
+	return sizeOfFixed32(m.RequestID) + sizeOfBytes(hashSize) + sizeOfBytes(len(packIndexes(m.Indexes))) + sizeOfNumber(uint64(m.Wait/time.Millisecond))
 }
 
 func (m *FetchReply) size() int {
-	return sizeOfFixed32(m.RequestID) + sizeOfBytes(hashSize) + sizeOfBytes(sizeOfIndexes(m.Indexes)) + sizeOfBytes(sum(m.Sizes)) +
+	return sizeOfFixed32(m.RequestID) + sizeOfBytes(hashSize) + sizeOfBytes(len(packIndexes(m.Indexes))) + sizeOfBytes(sum(m.Sizes)) +
 		sizeOfBytes(hashSize*len(m.IDs)) + sizeOfNumber(uint64(m.FirstID)) + sizeOfBool(m.Refused)
 }
 
@@ -144,16 +144,6 @@ func unlessZero[T comparable](value T, size int) int {
 // sizeInOneof returns the size of a message of n bytes as a field of a oneof. Such a field is written even if the
 // message is empty.
 func sizeInOneof(n int) int { return 1 + protowire.SizeBytes(n) }
-
-// sizeOfIndexes returns the size of ascending indexes, which are encoded as differences.
-func sizeOfIndexes(indexes []uint32) int {
-	n, last := 0, uint32(0)
-	for _, index := range indexes {
-		n += protowire.SizeVarint(uint64(index - last))
-		last = index
-	}
-	return n
-}
 
 func sum(sizes []int) int {
 	n := 0

@@ -152,10 +152,8 @@ func (c *Core) SetLatency(id wire.PeerID, latency time.Duration) {
 }
 
 func (c *Core) neighbour(id wire.PeerID) *neighbour {
-	for _, n := range c.neighbours {
-		if n.id == id {
-			return n
-		}
+	if i := slices.IndexFunc(c.neighbours, func(n *neighbour) bool { return n.id == id }); i >= 0 {
+		return c.neighbours[i]
 	}
 	return nil
 }
@@ -171,13 +169,6 @@ func (c *Core) Watch(now time.Time, on bool) {
 	}
 }
 
-// newSubscription draws a new observer ID. The ID also depends on the time, since after a restart with the same seed
-// other peers may still know the last ID.
-func (c *Core) newSubscription(now time.Time) {
-	c.secret, c.round = c.rng.Uint64()^uint64(now.UnixNano()), 0
-	c.id = message.Follow(c.secret, message.MaxRounds)
-}
-
 // renewAll sends the subscription or its renewal to all neighbours. If there is no viewer any more, it ends the
 // subscription.
 func (c *Core) renewAll(now time.Time) {
@@ -186,7 +177,9 @@ func (c *Core) renewAll(now time.Time) {
 		c.id = 0
 	}
 	if c.id == 0 {
-		c.newSubscription(now)
+		// The new ID also depends on the time, since after a restart with the same seed other peers may still know the last ID.
+		c.secret, c.round = c.rng.Uint64()^uint64(now.UnixNano()), 0
+		c.id = message.Follow(c.secret, message.MaxRounds)
 	}
 	c.round++
 	if c.watching {
@@ -228,7 +221,7 @@ func (c *Core) SetMembers(n int) { c.members = n }
 func (c *Core) SetMemberNames(names map[uint64]wire.PeerID) { c.view.setNames(names, c.neighbours) }
 
 // Announced records the height of an announced block, whose header the orderer has signed.
-func (c *Core) Announced(height uint64) { c.view.setHeight(height) }
+func (c *Core) Announced(height uint64) { c.view.top = max(c.view.top, height) }
 
 // OnArrivals handles a neighbour's report.
 func (c *Core) OnArrivals(now time.Time, from wire.PeerID, m *message.Arrivals) {
@@ -279,11 +272,9 @@ const (
 func (m *rateLimit) allow(now time.Time) bool {
 	m.used = max(m.used-reportsPerSecond*now.Sub(m.at).Seconds(), 0) + 1
 	m.at = now
-	if m.used <= maxBurst {
-		return true
-	}
-	m.used = maxBurst
-	return false
+	isAllowed := m.used <= maxBurst
+	m.used = min(m.used, maxBurst)
+	return isAllowed
 }
 
 // Deadline returns when Tick is due next; zero means never.

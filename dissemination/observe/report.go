@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -40,7 +41,7 @@ func (o *observer) isActive(now time.Time) bool {
 
 // Accepted records the arrival of a block that this peer has accepted.
 func (c *Core) Accepted(now time.Time, a arrival.Accepted) {
-	c.view.setHeight(a.Height)
+	c.view.top = max(c.view.top, a.Height)
 	if a.Latency > message.MaxLatency {
 		return
 	}
@@ -49,9 +50,7 @@ func (c *Core) Accepted(now time.Time, a arrival.Accepted) {
 		x.From = message.ShortPeerID(a.From)
 	}
 	c.own = append(c.own, ownArrival{x, now.Add(-a.Latency)})
-	if len(c.own) > maxOwnArrivals {
-		c.own = slices.Delete(c.own, 0, len(c.own)-maxOwnArrivals)
-	}
+	c.own = slices.Delete(c.own, 0, max(len(c.own)-maxOwnArrivals, 0))
 	c.ownCount++
 	c.scheduleReport(now)
 }
@@ -212,9 +211,7 @@ const maxForwarded = 4 * message.MaxArrivals
 // forwardArrivals queues other peers' arrivals for an observer, and drops the oldest ones if there are too many.
 func (c *Core) forwardArrivals(now time.Time, from *neighbour, o *observer, list []message.Arrived) {
 	for _, a := range list {
-		if a.Peer == 0 {
-			a.Peer = from.shortID
-		}
+		a.Peer = cmp.Or(a.Peer, from.shortID)
 		o.forwarded = append(o.forwarded, a)
 	}
 	o.forwarded = o.forwarded[max(len(o.forwarded)-maxForwarded, 0):]

@@ -64,9 +64,6 @@ func (v *view) peerDown(id wire.PeerID) {
 	}
 }
 
-// setHeight records the height of a block that was announced or accepted.
-func (v *view) setHeight(height uint64) { v.top = max(v.top, height) }
-
 // accept returns the new and plausible arrivals of a neighbour's report. Own holds the arrivals at this peer, for
 // comparison.
 func (v *view) accept(now time.Time, from *neighbour, list []message.Arrived, own []ownArrival) (out []arrival.Reported) {

@@ -65,12 +65,6 @@ func (l *commitQueue) pop() candidate {
 	return c
 }
 
-// rejectFrom removes all candidates from a height on.
-func (l *commitQueue) rejectFrom(height uint64) {
-	l.next, l.committing = height, nil
-	clear(l.waiting)
-}
-
 // Displace forgets a block to make room for another one, and reports whether it has. A block in the commit queue stays, even if its
 // announced copy is incomplete: catch-up may have brought it.
 func (p *Peer) Displace(now time.Time, id block.ID) bool {
@@ -99,7 +93,7 @@ func (p *Peer) SetMaxBodyBytes(n int) { p.fresh.SetMaxBodyBytes(n) }
 
 // dropCandidates removes everything that could lead to an Append above a tip.
 func (p *Peer) dropCandidates(tip block.Tip) {
-	p.commits.rejectFrom(tip.Height + 1)
+	p.commits = commitQueue{next: tip.Height + 1, waiting: map[uint64]candidate{}}
 	clear(p.seals.unsealed)
 	p.appends.Drain()
 }

@@ -87,7 +87,9 @@ func (p *Peer) SetPullHeaders(on bool) { p.fresh.SetPullHeaders(on) }
 
 // SetOrderers sets the network's orderers.
 func (p *Peer) SetOrderers(o message.Orderers) {
-	p.seals.setNeeded(o.NeedSeal)
+	if o.NeedSeal != p.seals.needed { // the blocks that wait for a seal are forgotten
+		p.seals = seals{needed: o.NeedSeal, unsealed: map[block.ID]candidate{}}
+	}
 	p.fresh.SetOrderers(o)
 	p.spread.SetOrderers(o)
 	if o.Has(p.self) { // the chain may be waiting for this peer

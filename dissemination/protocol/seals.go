@@ -17,13 +17,6 @@ type seals struct {
 	unsealed map[block.ID]candidate // complete blocks without a seal
 }
 
-// setNeeded sets whether the next blocks need seals. If that changes, all blocks are forgotten.
-func (s *seals) setNeeded(on bool) {
-	if on != s.needed {
-		*s = seals{needed: on, unsealed: map[block.ID]candidate{}}
-	}
-}
-
 // progressed passes the size of newly received data of a block to catch-up. Of several orderers' blocks only the sealed next one counts: a
 // faulty leader could withhold it, and postpone catch-up with others.
 func (p *Peer) progressed(from wire.PeerID, shortID uint64, bytes int) {

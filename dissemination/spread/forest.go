@@ -70,12 +70,7 @@ func (f *forest) link(n *neighbour) *treeLink {
 
 // hasRoutes reports whether any stripe reaches this peer.
 func (f *forest) hasRoutes() bool {
-	for i := range f.byStripe {
-		if f.byStripe[i].latency != message.NoRoute {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.byStripe[:], func(t tree) bool { return t.latency != message.NoRoute })
 }
 
 // forestID returns the ID of an orderer's own forest.
@@ -83,10 +78,8 @@ func forestID(key block.PublicKey) uint64 { return message.ShortID(block.ID(key)
 
 // forest returns a forest, or nil.
 func (s *Spreader) forest(id uint64) *forest {
-	for _, f := range s.forests {
-		if f.id == id {
-			return f
-		}
+	if i := slices.IndexFunc(s.forests, func(f *forest) bool { return f.id == id }); i >= 0 {
+		return s.forests[i]
 	}
 	return nil
 }

@@ -94,10 +94,10 @@ func (c *codedPart) setComplete() { c.complete, c.rebuilding = true, false }
 // has reports whether this peer can send a leaf: it has received the leaf, or the part is complete.
 func (c *codedPart) has(leaf int) bool { return c.complete || c.received.has(leaf) }
 
-// missing returns how many leaves of a span have not been received.
+// missing returns how many leaves of a span this peer lacks.
 func (c *codedPart) missing(s coding.Span) (n int) {
 	for i := range s.Leaves {
-		if !c.received.has(s.First + i) {
+		if !c.has(s.First + i) {
 			n++
 		}
 	}
@@ -107,11 +107,10 @@ func (c *codedPart) missing(s coding.Span) (n int) {
 // addSpan adds received leaves.
 func (c *codedPart) addSpan(s coding.Span) {
 	for leaf := s.First; leaf < s.First+s.Leaves; leaf++ {
-		if c.received.has(leaf) {
-			continue
+		if !c.received.has(leaf) {
+			c.received.add(leaf)
+			c.symbols += c.missingSymbols(leaf)
 		}
-		c.received.add(leaf)
-		c.symbols += c.missingSymbols(leaf)
 	}
 }
 
@@ -138,11 +137,7 @@ func (c *codedPart) setPooled(pooled func(symbol int) bool) {
 		}
 	}
 	c.symbols = c.pooled.count()
-	for leaf := range c.geometry.Leaves() {
-		if c.received.has(leaf) {
-			c.symbols += c.missingSymbols(leaf)
-		}
-	}
+	c.received.each(func(leaf int) { c.symbols += c.missingSymbols(leaf) })
 }
 
 // entry is a known block.

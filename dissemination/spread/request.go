@@ -274,16 +274,15 @@ func (q *requester) chooseTargets(now time.Time, b *entry, c *codedPart) (to []w
 	}
 	producer := q.producerOf(b)
 	refused := now.Before(b.retry.after[producer]) // the producer refuses some requests to save its uplink (OnGetShards)
-	var complete, others []wire.PeerID
+	var others []wire.PeerID
 	for _, p := range q.shuffled(func(n *neighbour) bool { return free(n.id) }) {
 		switch {
 		case b.completePeers[p] && p != producer:
-			complete = append(complete, p)
+			to = append(to, p)
 		case p != producer && !slices.Contains(b.announcers, p):
 			others = append(others, p)
 		}
 	}
-	to = complete
 	if free(producer) {
 		to = append(to, producer)
 	}

@@ -227,9 +227,6 @@ func (s *Spreader) OnShards(now time.Time, from wire.PeerID, m *message.Shards) 
 		return false
 	}
 	newLeaves := c.missing(m.Span)
-	if c.complete {
-		newLeaves = 0
-	}
 	n.missedBlocks = 0
 	redundant := m.Bytes - newLeaves*c.geometry.LeafBytes()
 	s.stats.DuplicateBytes += redundant

@@ -23,7 +23,7 @@ const (
 
 // Foreign is implemented by an application that follows ABCI, whose rules differ from those of package app in two ways. It cannot
 // discard an executed block. And Check has a state, which counts the accepted transactions, and which Commit resets.
-// Its calls of Check and Recheck do not overlap.
+// Its calls of Check and Recheck do not overlap. Recheck may also come between Execute and Commit.
 type Foreign interface {
 	// CheckState returns a number that changes whenever the state of Check may have been reset. Zero means that the application follows
 	// the rules of package app after all. It may be called at any time.

@@ -21,9 +21,9 @@ type checked struct {
 	byID    map[block.ID]*pendingTx
 	state   uint64 // the value of Foreign.CheckState to which sent refers
 	sent    int    // how many of pending that state has had
-	// unpooled has the hashes of payloads that this state has accepted, and whose clients were told to retry.
+	// unpooled has, by their hashes, the payloads that this state has accepted, and whose clients were told to retry.
 	// The application would refuse them as repetitions.
-	unpooled map[[sha256.Size]byte]bool
+	unpooled map[[sha256.Size]byte]*block.Tx
 }
 
 type pendingTx struct {
@@ -77,10 +77,10 @@ func (c *checked) remove(id block.ID) bool {
 
 func (c *checked) addUnpooled(t *block.Tx) {
 	if c.unpooled == nil {
-		c.unpooled = map[[sha256.Size]byte]bool{}
+		c.unpooled = map[[sha256.Size]byte]*block.Tx{}
 	}
 	if len(c.unpooled) < maxUnpooled {
-		c.unpooled[sha256.Sum256(t.Payload)] = true
+		c.unpooled[sha256.Sum256(t.Payload)] = t.Clone()
 	}
 }
 
@@ -89,7 +89,7 @@ func (c *checked) uncounted(txs []*block.Tx) (fresh []*block.Tx, indexes []int) 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, t := range txs {
-		if c.byID[t.ID()] == nil && (len(c.unpooled) == 0 || !c.unpooled[sha256.Sum256(t.Payload)]) {
+		if c.byID[t.ID()] == nil && (len(c.unpooled) == 0 || c.unpooled[sha256.Sum256(t.Payload)] == nil) {
 			fresh, indexes = append(fresh, t), append(indexes, i)
 		}
 	}

@@ -163,17 +163,34 @@ func (t *turn) remove(now time.Time) {
 		g.rests.heldUp(t, now)
 	}
 	if t.isRecheck {
-		for _, other := range g.queues {
-			if other.due.After(t.since) {
-				other.due = other.due.Add(now.Sub(t.since))
-			}
-		}
+		g.discount(t.since, now)
 		return
 	}
 	if t.hasFailed {
 		q.failed = t.since
 	}
 	g.setBack(q, t.since, now)
+}
+
+// discount keeps the queues from catching up during a recheck that ends now.
+func (g *gate) discount(begun, now time.Time) {
+	for _, q := range g.queues {
+		if q.due.After(begun) {
+			q.due = q.due.Add(now.Sub(begun))
+		}
+	}
+}
+
+// afterRechecks tells the gate when the loop has begun rechecks of its own. They do not count towards a rest either.
+func (g *gate) afterRechecks(begun time.Time) {
+	g.change(func(now time.Time) {
+		g.discount(begun, now)
+		for client, end := range g.rests.ends {
+			if end.After(begun) {
+				g.rests.ends[client] = end.Add(now.Sub(begun))
+			}
+		}
+	})
 }
 
 // setBack charges a queue for a call that ends now.

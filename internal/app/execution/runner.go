@@ -266,6 +266,7 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 			err = r.refused.set(0)
 		}
 		if err == nil {
+			r.evict(ctx, b, record)
 			err = r.call("Commit", func() error { return r.cfg.App.Commit(r.calls) })
 		}
 		if err != nil {

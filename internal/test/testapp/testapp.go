@@ -104,7 +104,7 @@ func (a *App) at(ctx context.Context, point string, do func()) error {
 	if a.down || a.lost && point != "Info" {
 		return errors.New("connection refused")
 	}
-	if isStaged := a.staged != nil; point != "Info" && point != "Committed" && isStaged != (point == "Commit") {
+	if isStaged := a.staged != nil; point != "Info" && point != "Committed" && point != "Recheck" && isStaged != (point == "Commit") {
 		a.violations = append(a.violations, fmt.Errorf("%s at height %d, with an executed block: %v", point, height, isStaged))
 		return errors.New("calls are out of order")
 	}

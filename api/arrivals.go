@@ -123,12 +123,8 @@ func NewArrival(a arrival.Accepted) *apipb.Arrival {
 
 // WatchArrivals implements apipbconnect.NodeHandler.
 func (n *node) WatchArrivals(ctx context.Context, req *connect.Request[apipb.WatchArrivalsRequest], stream *connect.ServerStream[apipb.WatchArrivalsResponse]) error {
-	disableProxyBuffering(stream.ResponseHeader())
-	var beat func() error
-	if req.Msg.Heartbeats {
-		beat = func() error { return stream.Send(&apipb.WatchArrivalsResponse{}) }
-	}
-	return n.watchArrivals(ctx, req.Msg, func() error { return stream.Send(nil) }, beat, stream.Send)
+	start, beat := prepareStream(stream, req.Msg.Heartbeats)
+	return n.watchArrivals(ctx, req.Msg, start, beat, stream.Send)
 }
 
 // parseTxIDs returns the transactions that a request tracks.
@@ -197,10 +193,8 @@ func (n *node) sendArrivals(ctx context.Context, res *apipb.WatchArrivalsRespons
 	if err != nil || count == maxArrivals {
 		return err
 	}
-	pause := time.NewTimer(arrivalsInterval)
-	defer pause.Stop()
 	select {
-	case <-pause.C:
+	case <-time.After(arrivalsInterval):
 	case <-ctx.Done(): // the caller's next call returns the error
 	}
 	return nil

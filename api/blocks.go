@@ -164,12 +164,7 @@ func (n *node) notFound(height uint64) error {
 
 // WatchBlocks implements apipbconnect.NodeHandler.
 func (n *node) WatchBlocks(ctx context.Context, req *connect.Request[apipb.WatchBlocksRequest], stream *connect.ServerStream[apipb.WatchBlocksResponse]) error {
-	disableProxyBuffering(stream.ResponseHeader())
-	start := func() error { return stream.Send(nil) } // sends the headers
-	var beat func() error
-	if req.Msg.Heartbeats {
-		beat = func() error { return stream.Send(&apipb.WatchBlocksResponse{}) }
-	}
+	start, beat := prepareStream(stream, req.Msg.Heartbeats)
 	return n.watchBlocks(ctx, req.Msg, start, beat, func(b *apipb.Block) error {
 		return stream.Send(&apipb.WatchBlocksResponse{Block: b})
 	})
@@ -188,10 +183,7 @@ func (n *node) watchBlocks(ctx context.Context, req *apipb.WatchBlocksRequest, s
 		return err
 	}
 	defer done()
-	next := req.From
-	if next == 0 {
-		next = n.cfg.Ledger.Tip().Height + 1
-	}
+	next := cmp.Or(req.From, n.cfg.Ledger.Tip().Height+1)
 	if next < n.cfg.Ledger.Base() {
 		return n.notFound(next)
 	}

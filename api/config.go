@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -224,9 +225,7 @@ const (
 )
 
 func (c Config) withDefaults() Config {
-	if c.Listen == "" {
-		c.Listen = DefaultListen
-	}
+	c.Listen = cmp.Or(c.Listen, DefaultListen)
 	if c.Status == nil {
 		c.Status = func() Status { return Status{} }
 	}
@@ -244,12 +243,8 @@ func (c Config) withDefaults() Config {
 			return errors.New("this node sends no events")
 		}
 	}
-	if c.Events == nil {
-		c.Events = NewEvents()
-	}
-	if c.Arrivals == nil {
-		c.Arrivals = NewArrivals()
-	}
+	c.Events = cmp.Or(c.Events, NewEvents())
+	c.Arrivals = cmp.Or(c.Arrivals, NewArrivals())
 	if c.Observe == nil {
 		c.Observe = func(bool) {}
 	}
@@ -271,15 +266,9 @@ func (c Config) withDefaults() Config {
 	if c.OnRefusal == nil {
 		c.OnRefusal = func(string) {}
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	if c.Stall == 0 {
-		c.Stall = 10 * time.Second
-	}
-	if c.Grace == 0 {
-		c.Grace = 5 * time.Second
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.Stall = cmp.Or(c.Stall, 10*time.Second)
+	c.Grace = cmp.Or(c.Grace, 5*time.Second)
 	return c
 }
 

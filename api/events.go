@@ -53,12 +53,8 @@ func (n *node) SendEvent(_ context.Context, req *connect.Request[apipb.SendEvent
 
 // WatchEvents implements apipbconnect.NodeHandler.
 func (n *node) WatchEvents(ctx context.Context, req *connect.Request[apipb.WatchEventsRequest], stream *connect.ServerStream[apipb.Event]) error {
-	disableProxyBuffering(stream.ResponseHeader())
-	var beat func() error
-	if req.Msg.Heartbeats {
-		beat = func() error { return stream.Send(&apipb.Event{}) }
-	}
-	return n.watchEvents(ctx, func() error { return stream.Send(nil) }, beat, stream.Send)
+	start, beat := prepareStream(stream, req.Msg.Heartbeats)
+	return n.watchEvents(ctx, start, beat, stream.Send)
 }
 
 // watchEvents is like watchBlocks, but sends events.

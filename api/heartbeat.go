@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"time"
+
+	"connectrpc.com/connect"
 )
 
 // heartbeatInterval is the maximum time without data on a stream. Nginx and most load balancers close a connection
@@ -33,3 +35,12 @@ func withHeartbeats(ctx context.Context, beat func() error, wait func(context.Co
 // disableProxyBuffering tells nginx to forward the data of an answer at once. Otherwise nginx would wait for a few
 // kilobytes, so that the last blocks of a stream would not arrive.
 func disableProxyBuffering(h http.Header) { h.Set("X-Accel-Buffering", "no") }
+
+// prepareStream returns the functions that send a stream's headers, and an empty message as a heartbeat. Without heartbeats, beat is nil.
+func prepareStream[M any](stream *connect.ServerStream[M], heartbeats bool) (start, beat func() error) {
+	disableProxyBuffering(stream.ResponseHeader())
+	if heartbeats {
+		beat = func() error { return stream.Send(new(M)) }
+	}
+	return func() error { return stream.Send(nil) }, beat
+}

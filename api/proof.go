@@ -73,15 +73,12 @@ func (n *node) txProof(state *chain.State, place ledger.Place) (*proof.Proof, er
 
 // proofCost returns the maximum memory for a proof of a transaction in the block at a height.
 func (n *node) proofCost(state *chain.State, height uint64) (int, error) {
-	h, err := n.cfg.Ledger.Header(height)
-	if errors.Is(err, ledger.ErrNotFound) {
-		return 0, n.notFound(height)
-	}
+	cost, err := n.answerCost(height, detail{txs: TxsNone, raw: true})
 	if err != nil {
 		return 0, err
 	}
 	closing, err := n.closingCost(state)
-	return closing + blockCost(&h.Header, detail{txs: TxsNone, raw: true}), err
+	return closing + cost, err
 }
 
 // closingCost returns the maximum memory for an answer with all closing blocks.

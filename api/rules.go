@@ -24,10 +24,7 @@ const (
 // GetRules implements apipbconnect.NodeHandler.
 func (n *node) GetRules(ctx context.Context, req *connect.Request[apipb.GetRulesRequest]) (*connect.Response[apipb.GetRulesResponse], error) {
 	state := n.cfg.Ledger.State()
-	height := req.Msg.Height
-	if height == 0 {
-		height = state.Tip.Height + 1
-	}
+	height := cmp.Or(req.Msg.Height, state.Tip.Height+1)
 	rules, settled := state.RulesAt(height)
 	if !settled {
 		return nil, connect.NewError(connect.CodeNotFound, fmt.Errorf("the rules at height %d are not known yet: the chain ends at height %d", height, state.Tip.Height))

@@ -147,8 +147,7 @@ func (s *Server) SetHosts(hosts []string) error {
 	if err := CheckHosts(hosts); err != nil {
 		return err
 	}
-	hosts = slices.Clone(hosts)
-	s.hosts.Store(&hosts)
+	s.hosts.Store(new(slices.Clone(hosts)))
 	return nil
 }
 

@@ -53,8 +53,8 @@ type txStream struct {
 
 // WatchTxs implements apipbconnect.NodeHandler.
 func (n *node) WatchTxs(ctx context.Context, req *connect.Request[apipb.WatchTxsRequest], stream *connect.ServerStream[apipb.WatchTxsResponse]) error {
-	disableProxyBuffering(stream.ResponseHeader())
-	return n.watchTxs(ctx, req.Msg, func() error { return stream.Send(nil) }, stream.Send)
+	start, _ := prepareStream(stream, false)
+	return n.watchTxs(ctx, req.Msg, start, stream.Send)
 }
 
 // senderParam is a query parameter that may be repeated.

@@ -97,13 +97,8 @@ func (m manifest) archivePaths(dir string) (paths []string) {
 	return paths
 }
 
-func missingFiles(paths []string) (missing []string) {
-	for _, path := range paths {
-		if isMissing(path) {
-			missing = append(missing, path)
-		}
-	}
-	return missing
+func missingFiles(paths []string) []string {
+	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return !isMissing(path) })
 }
 
 // enumerate returns the subject and the verb of a sentence about one or more files.

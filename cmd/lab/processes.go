@@ -54,11 +54,6 @@ func (s *simulation) checkFlags(given *pflag.FlagSet) error {
 	return nil
 }
 
-// suggestWorld adds another world, which supports the scenario, to an error of the world "processes".
-func suggestWorld(err error, name string) error {
-	return fmt.Errorf("%w; the world %q supports it: lab run %s --world %[2]s", err, scenario.Events, cli.ShellQuoted(name))
-}
-
 // run runs a scenario with one protocol, in a network of peer processes.
 func (p *processRunner) run(ctx context.Context, plan *scenario.Plan, protocol string, progress func(float64)) (*outcome.Outcome, error) {
 	cfg := local.Config{Dir: filepath.Join(p.dir, protocol), Binary: p.binary, Patience: p.timeout}

@@ -149,7 +149,7 @@ func prepare(name string, given *pflag.FlagSet, table []override, worlds []world
 	for _, p := range s.Protocols {
 		err := sim.world.check(sim.plan, p)
 		if err != nil && s.World == scenario.Processes {
-			err = suggestWorld(err, name)
+			err = fmt.Errorf("%w; the world %q supports it: lab run %s --world %[2]s", err, scenario.Events, cli.ShellQuoted(name))
 		}
 		if err != nil {
 			return nil, cli.Usage(err)

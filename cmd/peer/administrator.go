@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -40,11 +41,7 @@ func (d *networkDefinition) administration() genesis.Administrators {
 	if len(ids) == 0 {
 		return genesis.Administrators{}
 	}
-	a := genesis.Administrators{Keys: ids, Threshold: d.threshold}
-	if a.Threshold == 0 {
-		a.Threshold = change.Majority(len(ids))
-	}
-	return a
+	return genesis.Administrators{Keys: ids, Threshold: cmp.Or(d.threshold, change.Majority(len(ids)))}
 }
 
 // findAdministrators finds the IDs of the new network's administrators. If --administrator names none, there is one, whose key is

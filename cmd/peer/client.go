@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/api/codec"
 	"grapevine/cmd/internal/cli"
@@ -40,18 +41,13 @@ func statusCommand() *cobra.Command {
 		Args: cobra.NoArgs,
 	}
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		client, err := at.dial()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
+	cmd.RunE = at.withClient(func(cmd *cobra.Command, _ []string, client *api.Client) error {
 		s, err := client.Status(cmd.Context())
 		if err != nil {
 			return err
 		}
 		return printMessage(out, cmd, s, func(w io.Writer) { statusTable(w, s) })
-	}
+	})
 	return cmd
 }
 
@@ -120,12 +116,7 @@ identifies a member.`,
 	}
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
 	tags := cmd.Flags().StringArray("tag", nil, "show only members with this tag, as KEY=VALUE, or KEY for any value; if repeated, with all of them")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		client, err := at.dial()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
+	cmd.RunE = at.withClient(func(cmd *cobra.Command, args []string, client *api.Client) error {
 		got, err := client.Members(cmd.Context())
 		if err != nil {
 			return err
@@ -146,7 +137,7 @@ identifies a member.`,
 		}
 		printNote(cmd.OutOrStdout(), got.Note)
 		return nil
-	}
+	})
 	return cmd
 }
 
@@ -162,12 +153,7 @@ longer than a minute, this node's list is wrong, or some peer reports false valu
 		Args:    cobra.NoArgs,
 	}
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		client, err := at.dial()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
+	cmd.RunE = at.withClient(func(cmd *cobra.Command, _ []string, client *api.Client) error {
 		got, err := client.Network(cmd.Context())
 		if err != nil {
 			return err
@@ -176,7 +162,7 @@ longer than a minute, this node's list is wrong, or some peer reports false valu
 			return printMessage(out, cmd, got, nil)
 		}
 		return report.WriteAligned(cmd.OutOrStdout(), cli.Width(os.Stdout), totalColumns, totalRows(got))
-	}
+	})
 	return cmd
 }
 

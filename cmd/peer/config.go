@@ -34,8 +34,7 @@ func readConfig(path string, table []setting) (map[string]any, error) {
 		return nil, cli.Usagef("%s: %w", path, err)
 	}
 	if _, err := toml.Decode(string(text), &keys); err != nil {
-		var syntaxError toml.ParseError
-		if errors.As(err, &syntaxError) {
+		if syntaxError, ok := errors.AsType[toml.ParseError](err); ok {
 			return nil, cli.Usagef("%s: %s: correct or remove the line", path, syntaxError.Error())
 		}
 		return nil, fmt.Errorf("reading config %s: %w", path, err)

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/cmd/internal/cli"
 )
@@ -81,14 +82,9 @@ func eventWatchCommand() *cobra.Command {
 	}
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
 	cmd.Flags().Var(cli.Count(&count, 0, math.MaxInt32), "count", "number of events after which to exit; 0: unlimited")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		client, err := at.dial()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
+	cmd.RunE = at.withClient(func(cmd *cobra.Command, _ []string, client *api.Client) error {
 		return printStream(cmd, out, client.WatchEvents(cmd.Context()), count, eventLine)
-	}
+	})
 	return cmd
 }
 

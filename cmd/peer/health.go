@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"grapevine/api"
 	"grapevine/cmd/internal/cli"
 )
 
@@ -32,12 +33,7 @@ an HTTP client. The exit code is 0 if the check passes, and otherwise 1, as Dock
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
 	wantReady := cmd.Flags().Bool("ready", false, "fail unless the node is ready")
 	timeout := cmd.Flags().Duration("timeout", 4*time.Second, "time limit for the node's answer")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		client, err := at.dial()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
+	cmd.RunE = at.withClient(func(cmd *cobra.Command, _ []string, client *api.Client) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), *timeout)
 		defer cancel()
 		reason, err := client.NotReady(ctx)
@@ -54,6 +50,6 @@ an HTTP client. The exit code is 0 if the check passes, and otherwise 1, as Dock
 				fmt.Fprintln(w, "running, but not ready: "+reason)
 			}
 		})
-	}
+	})
 	return cmd
 }

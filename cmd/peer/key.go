@@ -116,12 +116,8 @@ spelling goes to the standard error. With -o json the output has both.`,
 		if err != nil {
 			return err
 		}
-		isTable := false
-		err = out.Print(cmd, c, func(w io.Writer) {
-			isTable = true
-			fmt.Fprintln(w, c.PeerID)
-		})
-		if isTable {
+		err = out.Print(cmd, c, func(w io.Writer) { fmt.Fprintln(w, c.PeerID) })
+		if !out.IsJSON() {
 			fmt.Fprintln(cmd.ErrOrStderr(), c.Hex)
 		}
 		return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -17,12 +18,7 @@ import (
 
 // printMember prints what a node knows about the member whose peer ID contains idPart.
 func printMember(cmd *cobra.Command, out *cli.Output, client *api.Client, members []*apipb.Member, idPart string) error {
-	var found []*apipb.Member
-	for _, m := range members {
-		if strings.Contains(m.PeerId, asPeerID(idPart)) {
-			found = append(found, m)
-		}
-	}
+	found := slices.DeleteFunc(slices.Clone(members), func(m *apipb.Member) bool { return !strings.Contains(m.PeerId, asPeerID(idPart)) })
 	if len(found) == 0 {
 		return cli.NotFound(fmt.Errorf("none of the %d members has %q in its ID; see peer members", len(members), idPart))
 	}

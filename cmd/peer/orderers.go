@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -84,10 +85,8 @@ func orderingRows(s *apipb.GetStatusResponse) [][2]string {
 
 // ordererName returns the name that an orderer claims, or "".
 func ordererName(s *apipb.GetStatusResponse, id string) string {
-	for _, o := range s.Orderers {
-		if o.PeerId == id {
-			return o.Name
-		}
+	if i := slices.IndexFunc(s.Orderers, func(o *apipb.Orderer) bool { return o.PeerId == id }); i >= 0 {
+		return s.Orderers[i].Name
 	}
 	return ""
 }

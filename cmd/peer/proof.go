@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,9 +62,7 @@ enough, as long as no other ID begins with them.`,
 		if err != nil {
 			return err
 		}
-		if file == "" {
-			file = "proof-" + p.Tx.ID().Short() + ".pem"
-		}
+		file = cmp.Or(file, "proof-"+p.Tx.ID().Short()+".pem")
 		if err := createProof(file, p); err != nil {
 			return err
 		}
@@ -174,11 +173,8 @@ func readProof(stdin io.Reader, path string) ([]byte, error) {
 	} else {
 		raw, err = textfile.ReadBulk(path, check)
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.NotFound(err)
-	}
 	if err != nil {
-		return nil, err
+		return nil, notFoundIfMissing(err)
 	}
 	text, err := textfile.Decode(raw)
 	if err != nil {

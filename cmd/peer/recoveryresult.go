@@ -89,13 +89,8 @@ func (r *recoveryResult) table(w io.Writer) {
 }
 
 // stopping returns the present orderers that go on.
-func (r *recoveryResult) stopping() (ids []string) {
-	for _, id := range change.IDs(r.run.Current.Orderers) {
-		if !slices.Contains(r.Lost, id) {
-			ids = append(ids, id)
-		}
-	}
-	return ids
+func (r *recoveryResult) stopping() []string {
+	return slices.DeleteFunc(change.IDs(r.run.Current.Orderers), func(id string) bool { return slices.Contains(r.Lost, id) })
 }
 
 func (r *recoveryResult) committedLine(w io.Writer) {

@@ -214,13 +214,7 @@ func warnOfUnknownVariables(logger *slog.Logger, environ []string) {
 
 // changed returns the settings that were given as flags.
 func (s *settings) changed(flags *pflag.FlagSet) []setting {
-	var rows []setting
-	for _, row := range s.table() {
-		if f := flags.Lookup(row.flag()); f != nil && f.Changed {
-			rows = append(rows, row)
-		}
-	}
-	return rows
+	return slices.DeleteFunc(s.table(), func(row setting) bool { return !flags.Changed(row.flag()) })
 }
 
 // setFromTOML sets a setting to a value from config.toml.

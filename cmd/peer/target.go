@@ -52,6 +52,18 @@ func (t *target) dial() (*api.Client, error) {
 	return t.credentials.dial(p.API)
 }
 
+// withClient returns a command's RunE that calls run with a client of the node.
+func (t *target) withClient(run func(*cobra.Command, []string, *api.Client) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		client, err := t.dial()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return run(cmd, args, client)
+	}
+}
+
 // downError returns the error for a testnet's peer that is down. The error names the command that starts the peer, or
 // the command that starts the testnet if all peers are down.
 func (t *target) downError(n *local.Network, p local.Peer) error {

@@ -89,6 +89,18 @@ func openNetwork(dir string) (*network, error) {
 	return net, nil
 }
 
+// withNetwork returns a command's RunE that calls run with the testnet in a directory.
+func withNetwork(dir *string, run func(*cobra.Command, []string, *network) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		n, err := openNetwork(*dir)
+		if err != nil {
+			return err
+		}
+		defer n.close()
+		return run(cmd, args, n)
+	}
+}
+
 // startHint returns the command that starts the testnet, for error messages.
 func (n *network) startHint() string {
 	return "start it with peer testnet up --dir " + cli.ShellQuoted(n.dir)

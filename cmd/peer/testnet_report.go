@@ -42,12 +42,7 @@ is the number of compared peers, and down lists the others.`,
 	page := ""
 	cmd.Flags().Var(cli.Path(&page), "html", "file for a web page that replays how the blocks spread")
 	timeout := cmd.Flags().Duration("timeout", 10*time.Second, "how long a peer may take to reach the others' height")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		n, err := openNetwork(*dir)
-		if err != nil {
-			return err
-		}
-		defer n.close()
+	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, _ []string, n *network) error {
 		up, down, err := n.runningPeers()
 		if err != nil {
 			return err
@@ -74,7 +69,7 @@ is the number of compared peers, and down lists the others.`,
 			return err
 		}
 		return findingError("the ledgers do not agree", finding)
-	}
+	})
 	return cmd
 }
 
@@ -158,12 +153,7 @@ a check fails, or if no peer has the blocks that the check needs.`,
 	from := rawLinesFlag(cmd)
 	acknowledged := cmd.Flags().Bool("acknowledged", false, "check the transactions that peers have acknowledged")
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long to wait for empty pools and equal heights")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		n, err := openNetwork(*dir)
-		if err != nil {
-			return err
-		}
-		defer n.close()
+	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, args []string, n *network) error {
 		up, down, err := n.runningPeers()
 		if err != nil {
 			return err
@@ -185,7 +175,7 @@ a check fails, or if no peer has the blocks that the check needs.`,
 			return cli.CheckFailed(errors.New("a check failed, as listed"))
 		}
 		return nil
-	}
+	})
 	return cmd
 }
 

@@ -61,12 +61,7 @@ func testnetStatus() *cobra.Command {
 		Args:    cobra.NoArgs,
 	}
 	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		n, err := openNetwork(*dir)
-		if err != nil {
-			return err
-		}
-		defer n.close()
+	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, _ []string, n *network) error {
 		all, err := n.overview(cmd.Context())
 		if err != nil {
 			return err
@@ -78,7 +73,7 @@ func testnetStatus() *cobra.Command {
 			n.printStoppedApps(w, all.Peers)
 			return err
 		})
-	}
+	})
 	return cmd
 }
 

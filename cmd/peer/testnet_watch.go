@@ -24,18 +24,13 @@ summarizes each second: the heights, and how long the blocks took to the peers.`
 	dir := dirFlag(cmd)
 	all := cmd.Flags().Bool("all", false, "print every line of the logs, and summarize none")
 	fromStart := cmd.Flags().Bool("from-start", false, "also print the lines that the logs already have")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		n, err := openNetwork(*dir)
-		if err != nil {
-			return err
-		}
-		defer n.close()
+	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, _ []string, n *network) error {
 		w, err := n.watcher(cmd, *all, *fromStart)
 		if err != nil {
 			return err
 		}
 		return w.Run(cmd.Context())
-	}
+	})
 	return cmd
 }
 

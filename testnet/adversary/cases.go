@@ -34,6 +34,7 @@ import (
 	"grapevine/internal/lab/leaderfaults"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
+	"grapevine/testnet/traffic"
 )
 
 // Case is one kind of misbehaviour.
@@ -188,10 +189,7 @@ func repeatedly(next func(h *hostilePeer) message.Message, every time.Duration) 
 				wait = max(wait, pause)
 			}
 			if wait > 0 {
-				select {
-				case <-ctx.Done():
-				case <-time.After(wait):
-				}
+				_ = traffic.Sleep(ctx, wait)
 			}
 		}
 	}

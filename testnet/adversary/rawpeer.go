@@ -28,6 +28,7 @@ import (
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
+	"grapevine/testnet/traffic"
 )
 
 // rawPeer is a malicious peer that speaks libp2p directly. It can send messages that no p2p host sends.
@@ -246,9 +247,6 @@ func subscribeToThousands(ctx context.Context, s *rawPeer) {
 			}
 		}
 		s.reconnect(ctx)
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		_ = traffic.Sleep(ctx, pause)
 	}
 }

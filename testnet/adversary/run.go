@@ -236,10 +236,8 @@ func (h *honestNetwork) memoryGrowth(ctx context.Context, before []int) (most in
 		for i, m := range h.memory() {
 			most = max(most, m-before[i])
 		}
-		select {
-		case <-ctx.Done():
+		if traffic.Sleep(ctx, 100*time.Millisecond) != nil {
 			return most
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
@@ -343,10 +341,7 @@ func (p *latencyProbe) run(ctx context.Context, load traffic.Load, patience time
 		return nil, 0, err
 	}
 	for end := time.Now().Add(patience); p.pending() > 0 && time.Now().Before(end) && ctx.Err() == nil; {
-		select {
-		case <-ctx.Done():
-		case <-time.After(20 * time.Millisecond): // polls
-		}
+		_ = traffic.Sleep(ctx, 20*time.Millisecond) // polls
 	}
 	lost = p.pending()
 	cancel()
@@ -407,10 +402,7 @@ func (p *latencyProbe) watch(ctx context.Context, c *api.Client, from uint64) {
 			}
 			p.mu.Unlock()
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
+		_ = traffic.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 

@@ -91,10 +91,7 @@ func (b *simBlock) isPooled(w *world, p *peer, index int) bool {
 // are missing from the pool, and which of the body's symbols the pool has.
 func (b *simBlock) inPool(w *world, p *peer) (missing int, has func(symbol int) bool) {
 	code := b.header.BodyCode
-	have := make([]bool, code.Data)
-	for i := range have {
-		have[i] = true
-	}
+	have := slices.Repeat([]bool{true}, code.Data)
 	layout := coding.Layout{Symbol: code.Symbol}
 	for i := range b.txs {
 		at := layout.Add(b.txSize)

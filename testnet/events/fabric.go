@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"grapevine/dissemination/arrival"
+	"grapevine/dissemination/deadline"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/baseline/fabric"
 )
@@ -39,7 +40,7 @@ func (f *fabricDriver) deadline() time.Time                     { return f.core.
 func (f *fabricDriver) duplicateBytes() int64                   { return int64(f.core.Stats().DuplicateBytes) }
 
 func (f *fabricDriver) tick(now time.Time) {
-	if isDue(f.core.Deadline(), now) {
+	if deadline.Due(f.core.Deadline(), now) {
 		f.core.Tick(now)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/block"
 	"grapevine/dissemination/message"
 )
 
@@ -32,11 +31,6 @@ func (t *txDriver) gossip(w *world, m gossiped, from *peer) {
 			t.peer.send(w, to, m.Lane(), size, m)
 		}
 	}
-}
-
-// publish publishes a batch by GossipSub.
-func (t *txDriver) publish(w *world, batch []*block.Tx) {
-	t.gossip(w, gossiped{&message.Txs{Txs: batch, Pushed: true}}, nil)
 }
 
 // deliver implements payload.

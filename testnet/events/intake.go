@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/deadline"
 	"grapevine/internal/dissemination/txpace"
 )
 
@@ -28,7 +29,7 @@ func (in *intake) add(now time.Time, list []*block.Tx) {
 
 // admit adds the requests to the pool that fit into the throttle's window, and returns their transactions.
 func (in *intake) admit(w *world) (admitted []*block.Tx) {
-	if in.checkAt.IsZero() || !isDue(in.checkAt, w.time()) {
+	if in.checkAt.IsZero() || !deadline.Due(in.checkAt, w.time()) {
 		return nil
 	}
 	p, size := in.g.peer, int(w.plan.Load.TxSize)

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -98,12 +99,7 @@ func (p *peer) info(w *world) membership.Info {
 // network too large for a full mesh the peers know each other from the beginning (restore):
 // discovery would take N² connections and is not what a scenario measures.
 func (l *liveMembership) open(ctx context.Context, w *world) error {
-	var initial []*peer
-	for _, p := range w.peers {
-		if p.joins == 0 {
-			initial = append(initial, p)
-		}
-	}
+	initial := slices.DeleteFunc(slices.Clone(w.peers), func(p *peer) bool { return p.joins != 0 })
 	if len(initial) > fullMeshMax(w.plan.Settings) {
 		return l.restore(ctx, w, initial)
 	}
@@ -147,12 +143,7 @@ func (l *liveMembership) restore(ctx context.Context, w *world, initial []*peer)
 
 // isFullMesh says whether each of the peers knows all others and is connected to them.
 func (l *liveMembership) isFullMesh(peers []*peer) bool {
-	for _, p := range peers {
-		if !p.alive || p.member.Size() < len(peers) || len(p.flows) < len(peers)-1 {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(peers, func(p *peer) bool { return !p.alive || p.member.Size() < len(peers) || len(p.flows) < len(peers)-1 })
 }
 
 func (l *liveMembership) connectionLost(w *world, a, b *peer) {

@@ -192,7 +192,7 @@ func (o *orderer) deadline() time.Time { return deadline.Earliest(o.member.deadl
 
 func (o *orderer) tick(now time.Time) {
 	o.member.tick(now)
-	if !isDue(o.pullAt, now) {
+	if !deadline.Due(o.pullAt, now) {
 		return
 	}
 	o.pullAt = now.Add(bodyTimeout)

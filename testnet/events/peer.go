@@ -137,7 +137,7 @@ func (p *peer) handle(w *world) {
 	}
 	now := w.time()
 	p.driver.tick(now)
-	if isDue(w.topology.deadline(p), now) {
+	if deadline.Due(w.topology.deadline(p), now) {
 		w.topology.tick(w, p)
 	}
 	p.applyEffects(w)
@@ -182,6 +182,3 @@ func (p *peer) accept(w *world, b *simBlock, facts arrival.Facts) {
 	}
 	w.accepted(p, arrival.Accepted{Height: b.height, ID: b.id, Bytes: b.bytes, Latency: time.Duration(w.now - b.at), At: w.time(), Facts: facts})
 }
-
-// isDue says whether a deadline has come. The zero time means never.
-func isDue(deadline, now time.Time) bool { return !deadline.IsZero() && !deadline.After(now) }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/deadline"
 	"grapevine/ordering/raft"
 )
 
@@ -45,7 +46,7 @@ func newRaftMember(w *world, o *orderer, seed uint64) *raftMember {
 func (m *raftMember) deadline() time.Time { return m.core.Deadline() }
 
 func (m *raftMember) tick(now time.Time) {
-	if isDue(m.core.Deadline(), now) {
+	if deadline.Due(m.core.Deadline(), now) {
 		m.core.Tick(now)
 	}
 }

@@ -2,6 +2,7 @@ package events
 
 import (
 	"slices"
+	"sort"
 	"time"
 
 	"grapevine/block"
@@ -91,12 +92,7 @@ func (l *txPool) restart() {
 
 // arrivedBy returns the entries that had arrived at an instant.
 func (l *txPool) arrivedBy(at instant) []poolTx {
-	n, _ := slices.BinarySearchFunc(l.entries, at, func(e poolTx, at instant) int {
-		if e.at <= at {
-			return -1
-		}
-		return 1
-	})
+	n := sort.Search(len(l.entries), func(i int) bool { return l.entries[i].at > at })
 	return l.entries[:n]
 }
 

@@ -105,7 +105,7 @@ func (t *txDriver) deadline() time.Time {
 }
 
 func (t *txDriver) tick(now time.Time) {
-	if isDue(t.reconciler.Deadline(), now) {
+	if deadline.Due(t.reconciler.Deadline(), now) {
 		t.reconciler.Tick(now)
 	}
 }
@@ -134,7 +134,7 @@ func (t *txDriver) route(w *world) bool {
 		t.dropsTxs = isBehind
 		t.router.SetBehind(w.time(), isBehind)
 	}
-	if isDue(t.router.Deadline(), w.time()) {
+	if deadline.Due(t.router.Deadline(), w.time()) {
 		t.router.Tick(w.time())
 	}
 	list := t.router.Effects()
@@ -143,7 +143,7 @@ func (t *txDriver) route(w *world) bool {
 		case txroute.Send:
 			t.sendToEach(w, x)
 		case txroute.Gossip:
-			t.publish(w, x.Txs)
+			t.gossip(w, gossiped{&message.Txs{Txs: x.Txs, Pushed: true}}, nil)
 		}
 	}
 	return len(list) > 0

@@ -54,10 +54,6 @@ func checkUsers(plan *scenario.Plan, protocol string) error {
 	return nil
 }
 
-func newUsers(plan *scenario.Plan) *users {
-	return &users{txs: make([]userTx, txCount(plan)), payload: make([]byte, plan.Load.TxSize-block.TxOverhead)}
-}
-
 // begin schedules all requests, and returns the instant of the last one.
 func (u *users) begin(w *world) (last instant) {
 	start := w.zero + int64(w.plan.Load.First)

@@ -128,7 +128,7 @@ func newWorld(plan *scenario.Plan, protocol string) (*world, error) {
 		w.orderers = newOrderers(w)
 	}
 	if plan.Load.TxRate > 0 {
-		w.users = newUsers(plan)
+		w.users = &users{txs: make([]userTx, txCount(plan)), payload: make([]byte, plan.Load.TxSize-block.TxOverhead)}
 	}
 	w.topology = newTopology(w)
 	w.windows = newWindows(w)

@@ -119,7 +119,7 @@ func reach(ctx context.Context, peers []Peer, height uint64, patience time.Durat
 			if s.Height >= height || time.Now().After(deadline) {
 				return nil
 			}
-			if err := pause(ctx); err != nil {
+			if err := traffic.Sleep(ctx, pollEvery); err != nil {
 				return err
 			}
 		}
@@ -147,7 +147,7 @@ func Quiet(ctx context.Context, peers []Peer, patience time.Duration, progress f
 		if time.Now().After(deadline) {
 			return fmt.Errorf("after %v the peers are at heights %d to %d and a pool holds %d transactions: %w", patience, low, high, waiting, context.DeadlineExceeded)
 		}
-		if err := pause(ctx); err != nil {
+		if err := traffic.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
@@ -156,8 +156,7 @@ func Quiet(ctx context.Context, peers []Peer, patience time.Duration, progress f
 // Statuses returns the status of every peer.
 func Statuses(ctx context.Context, peers []Peer) ([]*apipb.GetStatusResponse, error) {
 	states := make([]*apipb.GetStatusResponse, len(peers))
-	err := Each(peers, func(i int, p Peer) error {
-		var err error
+	err := Each(peers, func(i int, p Peer) (err error) {
 		if states[i], err = p.Client.Status(ctx); err != nil {
 			return fmt.Errorf("%s: %w", p.Name, err)
 		}
@@ -220,16 +219,6 @@ func Each(peers []Peer, with func(i int, p Peer) error) error {
 	}
 	all.Wait()
 	return errors.Join(errs...)
-}
-
-// pause waits for pollEvery, or until ctx ends.
-func pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(pollEvery):
-		return nil
-	}
 }
 
 // Payloads checks that each payload is as often in every ledger as in the list. It ignores payloads that are

@@ -2,6 +2,7 @@ package local
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,8 +66,7 @@ func fromStat(pid int, stat []byte) (Process, error) {
 func fromPS(pid int) (Process, error) {
 	out, err := exec.Command("ps", "-o", "state=,lstart=", "-p", strconv.Itoa(pid)).Output()
 	state, started, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
-	var exit *exec.ExitError
-	if errors.As(err, &exit) || strings.HasPrefix(state, "Z") {
+	if errors.As(err, new(*exec.ExitError)) || strings.HasPrefix(state, "Z") {
 		return Process{}, nil
 	}
 	if err != nil {
@@ -175,15 +175,11 @@ func (p Process) Memory() int {
 	if err != nil {
 		return 0
 	}
-	fields := strings.Fields(string(text))
-	if len(fields) < 2 {
+	var size, resident int // in pages
+	if _, err := fmt.Sscan(string(text), &size, &resident); err != nil {
 		return 0
 	}
-	pages, err := strconv.Atoi(fields[1])
-	if err != nil {
-		return 0
-	}
-	return pages * os.Getpagesize()
+	return resident * os.Getpagesize()
 }
 
 // Started is a peer that this process has started.
@@ -239,9 +235,7 @@ func (s *Started) await(ctx context.Context, living int) error {
 		if ready {
 			return nil
 		}
-		if now != "" {
-			state = now
-		}
+		state = cmp.Or(now, state)
 		select {
 		case <-s.Ended:
 			return fmt.Errorf("%s exited before it was ready; the end of %s:\n%s", s.Peer.Name(), s.Peer.Log(), s.Tail())

@@ -74,8 +74,7 @@ func inMillis(d time.Duration) *Figure {
 	if d == 0 {
 		return nil
 	}
-	millis := Figure(d.Seconds() * 1000)
-	return &millis
+	return new(Figure(d.Seconds() * 1000))
 }
 
 // known returns an optional figure, or NaN if it is nil.
@@ -119,8 +118,7 @@ func (o *Outcome) whole() Row {
 	o.traffic(&r, bodies)
 	r.Noticed, r.Standstill = inMillis(o.Noticed), inMillis(o.Standstill)
 	if o.Estimated != nil {
-		rounded := report.Ratio(*o.Estimated, 1)
-		r.Estimated = &rounded
+		r.Estimated = new(report.Ratio(*o.Estimated, 1))
 	}
 	return r
 }
@@ -166,10 +164,7 @@ func (o *Outcome) traffic(r *Row, bodies float64) {
 			peers++
 		}
 	}
-	divisor := float64(len(o.Blocks)) // per block; without blocks: per second
-	if divisor == 0 {
-		divisor = o.End.Seconds()
-	}
+	divisor := cmp.Or(float64(len(o.Blocks)), o.End.Seconds()) // per block; without blocks: per second
 	r.BytesPerPeer = report.Ratio(float64(received), float64(peers)*divisor)
 	r.Idle = report.Ratio(float64(idle), float64(peers)*o.IdleTime.Seconds())
 	r.Busiest, r.Orderer = report.Ratio(float64(busiest)*float64(peers), float64(sent)), report.Ratio(o.produced())

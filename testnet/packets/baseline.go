@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -51,7 +52,7 @@ func newGossip(w *world, protocol string) *gossip {
 		messages: &baseline.Messages{}, targets: make([][]int, n), peers: make([]baselinePeer, n),
 	}
 	if w.plan.Load.TxRate > 0 {
-		g.txs = newGossipTxs(w)
+		g.txs = &gossipTxs{w: w, latest: make([]atomic.Pointer[baseline.Peer], w.plan.Peers), arrived: make(chan struct{}, 1)}
 	}
 	for k := range w.plan.Load.BlockSizes {
 		g.largest = max(g.largest, w.plan.BodyBytes(k))

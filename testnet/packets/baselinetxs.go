@@ -35,10 +35,6 @@ type gossipTxs struct {
 	pending int        // guarded by mu; acknowledged transactions that are in no block
 }
 
-func newGossipTxs(w *world) *gossipTxs {
-	return &gossipTxs{w: w, latest: make([]atomic.Pointer[baseline.Peer], w.plan.Peers), arrived: make(chan struct{}, 1)}
-}
-
 // open opens a peer.
 func (g *gossipTxs) open(i int, cfg baseline.Config, chunked bool) (baselinePeer, error) {
 	onBlock := cfg.OnBlock
@@ -171,9 +167,6 @@ func (o gossipOrderer) order(ctx context.Context) error {
 			return fmt.Errorf("publishing the block at height %d: %w", height, err)
 		}
 		height++
-		select {
-		case <-ctx.Done():
-		case <-time.After(cmp.Or(w.plan.Settings.BlockTimeout.D(), baselineInterval)):
-		}
+		_ = traffic.Sleep(ctx, cmp.Or(w.plan.Settings.BlockTimeout.D(), baselineInterval))
 	}
 }

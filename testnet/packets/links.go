@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -276,10 +277,8 @@ type jitter struct {
 
 func newJitter(plan *scenario.Plan) *jitter {
 	j := &jitter{plan: plan, rng: plan.Random("jitter", 0)}
-	for _, p := range plan.PeerPlans {
-		if p.Jitter > 0 && j.last == nil {
-			j.last = make([][]time.Time, plan.Peers)
-		}
+	if slices.ContainsFunc(plan.PeerPlans, func(p scenario.PeerPlan) bool { return p.Jitter > 0 }) {
+		j.last = make([][]time.Time, plan.Peers)
 	}
 	return j
 }

@@ -44,14 +44,7 @@ func (ns *nodes) configureOrderer(i int, cfg *node.Config) {
 
 // crashes says whether a peer crashes in the plan.
 func (ns *nodes) crashes(i int) bool {
-	for _, e := range ns.w.plan.Events {
-		for _, peer := range e.Peers {
-			if e.Kind == scenario.Kill && peer == i {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(ns.w.plan.Events, func(e scenario.Event) bool { return e.Kind == scenario.Kill && slices.Contains(e.Peers, i) })
 }
 
 // leader implements peerSet. A former leader that is separated from the others may still count itself as the leader, so the
@@ -136,10 +129,8 @@ func (ns *nodes) offerUntilMade(ctx context.Context, number int, txs []*block.Tx
 			ns.offerToLeader(nd, number, txs)
 			last = nd
 		}
-		select {
-		case <-ctx.Done():
+		if traffic.Sleep(ctx, leaderPoll) != nil {
 			return
-		case <-time.After(leaderPoll):
 		}
 	}
 }

@@ -45,10 +45,8 @@ func Check(plan *scenario.Plan, protocol string) error {
 	case plan.Membership == scenario.Static:
 		return fmt.Errorf("membership = %q: the packet world has complete nodes, which discover each other: want %q, or world = %q", plan.Membership, scenario.Auto, scenario.Events)
 	}
-	for i, f := range plan.Faults {
-		if f.Hostile() {
-			return fmt.Errorf("fault[%d] (%s): the packet world has no malicious peers: leave the fault out, or use world = %q", i, f.Kind, scenario.Events)
-		}
+	if i := slices.IndexFunc(plan.Faults, scenario.Fault.Hostile); i >= 0 {
+		return fmt.Errorf("fault[%d] (%s): the packet world has no malicious peers: leave the fault out, or use world = %q", i, plan.Faults[i].Kind, scenario.Events)
 	}
 	if plan.Orderers > 1 && protocol != grapevine {
 		return fmt.Errorf("orderers %d: protocol %q has one orderer: leave orderers out, or use protocol %s", plan.Orderers, protocol, grapevine)

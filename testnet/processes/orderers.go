@@ -10,6 +10,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/testnet/ledgers"
+	"grapevine/testnet/traffic"
 )
 
 // Leader implements schedule.World.
@@ -63,10 +64,8 @@ func (w *world) awaitCommit(ctx context.Context, id block.ID) error {
 				return nil
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(poll):
+		if err := traffic.Sleep(ctx, poll); err != nil {
+			return err
 		}
 	}
 }

@@ -42,6 +42,7 @@ import (
 	"time"
 
 	"grapevine/api"
+	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
@@ -185,12 +186,8 @@ func (w *world) Settled(ctx context.Context) bool {
 	if err != nil {
 		return false // a peer is still starting
 	}
-	for _, s := range states {
-		if s.PoolTxs > 0 || s.Height != states[0].Height {
-			return false
-		}
-	}
-	return true
+	isUnsettled := func(s *apipb.GetStatusResponse) bool { return s.PoolTxs > 0 || s.Height != states[0].Height }
+	return !slices.ContainsFunc(states, isUnsettled)
 }
 
 // Traffic implements schedule.World.

@@ -19,10 +19,8 @@ const usersPatience = 5 * time.Second
 
 // users submits transactions at the plan's rate, each request to a random peer.
 func (w *world) users(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(w.plan.Load.First.D() - w.schedule.Now()):
+	if err := traffic.Sleep(ctx, w.plan.Load.First.D()-w.schedule.Now()); err != nil {
+		return err
 	}
 	sender := &traffic.Sender{Peers: w.peers, Patience: usersPatience, Acknowledged: w.acknowledge}
 	status, err := sender.Status(ctx)
@@ -67,10 +65,7 @@ func (w *world) watchLedger(ctx context.Context, peer int) {
 			w.txs.Durable(peer, b.Header.Height, time.Now())
 			next = b.Header.Height + 1
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(poll):
-		}
+		_ = traffic.Sleep(ctx, poll)
 	}
 }
 

@@ -259,10 +259,9 @@ func (p *Plan) checkReceivers() error {
 			return nil
 		}
 	}
-	for _, e := range p.Events {
-		if e.At > first && e.Kind == Start && !slices.Equal(e.Peers, []int{0}) {
-			return nil
-		}
+	startsLater := func(e Event) bool { return e.At > first && e.Kind == Start && !slices.Equal(e.Peers, []int{0}) }
+	if slices.ContainsFunc(p.Events, startsLater) {
+		return nil
 	}
 	for i, f := range p.Faults {
 		if f.Flag != "" {

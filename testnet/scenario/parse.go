@@ -100,10 +100,7 @@ func parseFile(path, name string, text []byte, changes ...func(*Scenario)) (Scen
 
 // describe returns the scenario's name in errors.
 func (s Scenario) describe() string {
-	if s.file != "" {
-		return s.file
-	}
-	return "scenario " + s.Name
+	return cmp.Or(s.file, "scenario "+s.Name)
 }
 
 func parse(name string, text []byte) (Scenario, error) {
@@ -119,7 +116,7 @@ func parse(name string, text []byte) (Scenario, error) {
 	if _, err := toml.Decode(string(text), &raw); err != nil {
 		return s, err
 	}
-	if err := checkKeys(raw); err != nil {
+	if err := checkTable("", raw, reflect.TypeFor[Scenario]()); err != nil { // unlike the decoder, it also refuses keys in the wrong case
 		return s, err
 	}
 	if seed, ok := raw["seed"].(int64); ok && seed < 0 { // the decoder would convert it to a large unsigned number
@@ -196,11 +193,6 @@ func tables(v any) []map[string]any {
 		return out
 	}
 	return nil
-}
-
-// checkKeys refuses unknown keys. Unlike the decoder it also refuses keys in the wrong case.
-func checkKeys(raw map[string]any) error {
-	return checkTable("", raw, reflect.TypeFor[Scenario]())
 }
 
 // checkTable checks the keys of a table that the decoder reads into a struct.

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -72,9 +73,7 @@ func (e Event) Ends() bool {
 // streams. So an additional fault does not change regions and classes, and changes the peers of later
 // faults only where they would conflict.
 func (s Scenario) Plan() (*Plan, error) {
-	if s.Checks.Reach == 0 {
-		s.Checks.Reach = defaultReach
-	}
+	s.Checks.Reach = cmp.Or(s.Checks.Reach, defaultReach)
 	p, err := s.plan()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.describe(), err)
@@ -143,10 +142,7 @@ func (p *Plan) drawRegions() {
 		at := min(rng.Float64()*sum, math.Nextafter(sum, 0)) // the product may round up to sum
 		p.PeerPlans[i].Region = slices.IndexFunc(sums, func(s float64) bool { return at < s })
 	}
-	p.regionLatency = make([]time.Duration, n*n)
-	for i := range p.regionLatency {
-		p.regionLatency[i] = -1
-	}
+	p.regionLatency = slices.Repeat([]time.Duration{-1}, n*n)
 	for i, r := range p.Regions {
 		for orderer := range p.Orderers {
 			if r.Orderer {
@@ -333,10 +329,7 @@ func (p *Plan) Quiet() time.Duration {
 // End returns the longest time that a run may take: the scenario's duration, or by default Checks.Reach
 // after Quiet.
 func (p *Plan) End() time.Duration {
-	if p.Duration != 0 {
-		return p.Duration.D()
-	}
-	return p.Quiet() + p.Checks.Reach.D()
+	return cmp.Or(p.Duration.D(), p.Quiet()+p.Checks.Reach.D())
 }
 
 // Alive says whether a peer runs at a time, after the events of that time.

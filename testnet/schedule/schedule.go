@@ -24,6 +24,7 @@ package schedule
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -159,10 +160,8 @@ func (s *Schedule) countingStart() time.Duration {
 	if s.Plan.Load.TxRate > 0 {
 		return max(0, s.Plan.Load.First.D()-s.Lead)
 	}
-	for _, e := range s.Plan.Events {
-		if e.Kind == scenario.Propose {
-			return max(0, e.At-s.Lead)
-		}
+	if i := slices.IndexFunc(s.Plan.Events, func(e scenario.Event) bool { return e.Kind == scenario.Propose }); i >= 0 {
+		return max(0, s.Plan.Events[i].At-s.Lead)
 	}
 	return 0
 }

@@ -144,9 +144,6 @@ type blockchain struct {
 // maxHeaders is the number of headers that a validator returns at once.
 const maxHeaders = 20
 
-// last returns the height of the chain.
-func (b *blockchain) last() (int, error) { return strconv.Atoi(b.Result.LastHeight) }
-
 // count returns the number of transactions in the blocks, which must be those from height first to height last.
 func (b *blockchain) count(first, last int) (int, error) {
 	if got, want := len(b.Result.Metas), last-first+1; got != want {
@@ -185,7 +182,7 @@ func (v *validator) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tip, err := latest.last()
+	tip, err := strconv.Atoi(latest.Result.LastHeight)
 	if err != nil {
 		return err
 	}
@@ -212,10 +209,8 @@ func poll(ctx context.Context, patience time.Duration, done func(context.Context
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for !done(ctx) {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(pollEvery):
+		if err := traffic.Sleep(ctx, pollEvery); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"hash/fnv"
 	"io"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -202,10 +203,7 @@ func (r *loadRun) result(total, offering time.Duration) Result {
 	if n := len(r.latencies); n > 0 {
 		res.P50, res.P95, res.Max = millis(r.latencies[n/2]), millis(r.latencies[n*95/100]), millis(r.latencies[n-1])
 	}
-	res.Reasons = []string{}
-	for reason := range r.outcome.Reasons {
-		res.Reasons = append(res.Reasons, reason)
-	}
+	res.Reasons = slices.AppendSeq([]string{}, maps.Keys(r.outcome.Reasons))
 	slices.Sort(res.Reasons)
 	return res
 }

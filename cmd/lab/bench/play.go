@@ -117,8 +117,7 @@ func (p player) play(ctx context.Context, args []string) (sample, error) {
 	cmd := exec.CommandContext(ctx, p.lab, append(args, "-o", "json")...)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) && exit.ExitCode() == cli.ExitCheckFailed {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == cli.ExitCheckFailed {
 		err = nil // the figures are valid even if a check failed
 	}
 	if err != nil {

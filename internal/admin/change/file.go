@@ -2,6 +2,7 @@ package change
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -150,9 +151,7 @@ func Read(paths []string, warnings io.Writer) (*File, error) {
 		if err != nil {
 			return nil, errkind.Usagef("%s: %w", path, err)
 		}
-		if merged == nil {
-			merged = c
-		}
+		merged = cmp.Or(merged, c)
 	}
 	return merged, nil
 }

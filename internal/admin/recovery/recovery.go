@@ -13,6 +13,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -209,10 +210,7 @@ func (c *coordinator) open(ctx context.Context) error {
 
 // fileFor returns the file with the state of the recovery that replaces a set of orderers.
 func (c *coordinator) fileFor(set block.ID) string {
-	if c.File != "" {
-		return c.File
-	}
-	return filepath.Join(c.Dir, fmt.Sprintf("recovery-%s.json", set.Short()))
+	return cmp.Or(c.File, filepath.Join(c.Dir, fmt.Sprintf("recovery-%s.json", set.Short())))
 }
 
 // keepsTrusted reports whether the chain that ends with the blocks of a recovery has the trusted block, if there is one.

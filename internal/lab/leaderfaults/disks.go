@@ -30,10 +30,6 @@ type disk struct {
 	mounted bool
 }
 
-func newDisk(p local.Peer) *disk {
-	return &disk{peer: p, dir: filepath.Join(filepath.Dir(p.Home), fmt.Sprintf("orderer-%d", p.Index))}
-}
-
 func (d *disk) path(name string) string { return filepath.Join(d.dir, name) }
 func (d *disk) image() string           { return d.dir + ".img" }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/testnet/local"
+	"grapevine/testnet/traffic"
 )
 
 // Kind is a kind of fault of the leader.
@@ -100,7 +101,7 @@ func (n *network) outlast(ctx context.Context, f *Fault) error {
 	if err := n.awaitSuccessor(ctx, f); err != nil || !f.isLong {
 		return err
 	}
-	return sleep(ctx, f.began+longFault-n.clients.now())
+	return traffic.Sleep(ctx, f.began+longFault-n.clients.now())
 }
 
 func (n *network) signal(i int, s syscall.Signal) error {

@@ -27,6 +27,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -94,7 +95,7 @@ func (n *network) open(ctx context.Context, mayHang bool) error {
 		n.apis = append(n.apis, traffic.Peer{Name: p.Name(), Client: api.Dial(p.API)})
 	}
 	for _, p := range n.Peers[:orderers] {
-		d := newDisk(p)
+		d := &disk{peer: p, dir: filepath.Join(filepath.Dir(p.Home), fmt.Sprintf("orderer-%d", p.Index))}
 		n.disks = append(n.disks, d)
 		if err := d.create(mayHang); err != nil {
 			return err
@@ -132,7 +133,7 @@ func (n *network) injectAll(ctx context.Context, cfg Config) (faults []Fault, er
 		}
 	}
 	for i, counted := 0, 0; counted < cfg.Faults; i++ {
-		if err := sleep(ctx, rand.N(200*time.Millisecond)); err != nil { // any phase of a block
+		if err := traffic.Sleep(ctx, rand.N(200*time.Millisecond)); err != nil { // any phase of a block
 			return faults, err
 		}
 		f := Fault{Kind: cfg.Kinds[i%len(cfg.Kinds)], Number: i + 1, Leader: n.clients.producer(), began: n.clients.now()}
@@ -180,7 +181,7 @@ func (n *network) checkReady(ctx context.Context) error {
 	}
 	for i, s := range states {
 		if !s.Ready || s.Neighbours < peers-1 {
-			return errors.Join(fmt.Errorf("peer %d has %d neighbours, and is ready: %t %s", i, s.Neighbours, s.Ready, s.Reason), sleep(ctx, 5*poll))
+			return errors.Join(fmt.Errorf("peer %d has %d neighbours, and is ready: %t %s", i, s.Neighbours, s.Ready, s.Reason), traffic.Sleep(ctx, 5*poll))
 		}
 	}
 	return nil
@@ -223,17 +224,8 @@ func await(ctx context.Context, check func() error) error {
 		if time.Since(began) > patience {
 			return fmt.Errorf("after %v: %w", patience, err)
 		}
-		if err := sleep(ctx, poll); err != nil {
+		if err := traffic.Sleep(ctx, poll); err != nil {
 			return err
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
 	}
 }

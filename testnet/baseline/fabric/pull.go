@@ -278,12 +278,7 @@ func (p *Peer) startTransfer(now time.Time) {
 func (p *Peer) requestRange(now time.Time) {
 	s := &p.state
 	upto := min(s.end, s.from+rangeLength)
-	var high []*neighbour
-	for _, n := range p.peers {
-		if n.height+1 >= upto {
-			high = append(high, n)
-		}
-	}
+	high := slices.DeleteFunc(slices.Clone(p.peers), func(n *neighbour) bool { return n.height+1 < upto })
 	if s.tries > stateRetries || len(high) == 0 {
 		p.endTransfer(now)
 		return

@@ -111,8 +111,7 @@ func Start(t *testing.T, cmd *exec.Cmd) func() Result {
 	}
 	return func() Result {
 		err := cmd.Wait()
-		var exit *exec.ExitError
-		if err != nil && !errors.As(err, &exit) {
+		if _, hasExited := errors.AsType[*exec.ExitError](err); err != nil && !hasExited {
 			t.Errorf("%q: %v", args, err)
 		}
 		return Result{args, cmd.ProcessState.ExitCode(), out.String(), errs.String()}

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"grapevine/testnet/local"
+	"grapevine/testnet/traffic"
 )
 
 const etcdName = "etcd"
@@ -84,9 +85,7 @@ func (e *etcd) awaitReady(ctx context.Context, patience time.Duration) error {
 			member++
 			continue
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if traffic.Sleep(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("member %d is not ready: %w", member, err)
 		}
 	}

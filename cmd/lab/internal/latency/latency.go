@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"grapevine/testnet/traffic"
 )
 
 const (
@@ -108,10 +110,8 @@ func timeWrites(ctx context.Context, cfg Config, net network) ([]time.Duration, 
 		if err != nil {
 			return nil, fmt.Errorf("write %d, at node %d: %w", i+1, i%nodes, err)
 		}
-		select {
-		case <-time.After(cfg.Pause):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := traffic.Sleep(ctx, cfg.Pause); err != nil {
+			return nil, err
 		}
 	}
 	return times[warmUp:], nil

@@ -237,3 +237,40 @@ func TestRecheckFollowsCommit(t *testing.T) {
 		}
 	})
 }
+
+// The recheck between FinalizeBlock and Commit ends the application's process or hangs, whenever it comes. One restart must suffice.
+func TestLastRecheckInterruptsABlockOnlyOnce(t *testing.T) {
+	for _, name := range []string{"exit, expired", "exit, not pooled", "hang, expired", "hang, not pooled"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var isAccepted atomic.Bool
+				f, hangs := &fake{}, strings.HasPrefix(name, "hang")
+				f.intercept = func(kind protowire.Number, _ net.Conn) bool {
+					switch {
+					case kind != checkTx.request || !isAccepted.Load():
+						return false
+					case hangs:
+						<-t.Context().Done()
+					default:
+						f.restart()
+					}
+					return true
+				}
+				p := newPeer(t, f.dial)
+				p.start()
+				tx := p.key.SignTx(p.cfg.Network.ID, block.TxFields{Expiry: 1, Payload: []byte("x")})
+				if _, err := p.runner.Check(t.Context(), []*block.Tx{tx}); err != nil {
+					t.Fatal(err)
+				}
+				if isAccepted.Store(true); strings.HasSuffix(name, "not pooled") {
+					p.runner.NotPooled(tx)
+				}
+				if p.append("a"); hangs {
+					p.want(f, "", "restart it unless the call returns")
+					f.restart()
+				}
+				p.want(f, "a", "")
+			})
+		})
+	}
+}

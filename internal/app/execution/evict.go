@@ -17,7 +17,7 @@ func (r *Runner) evict(ctx context.Context, b *block.Block, record *results.Reco
 	if r.checkState() == 0 {
 		return
 	}
-	txs := r.checked.unsuccessful(b, record)
+	txs := r.checked.takeUnsuccessful(b, record)
 	defer r.gate.afterRechecks(time.Now())
 	for range 2 {
 		var kept []*block.Tx
@@ -40,8 +40,9 @@ func (r *Runner) evict(ctx context.Context, b *block.Block, record *results.Reco
 	}
 }
 
-// unsuccessful returns the transactions that Check has accepted, and that have failed in a block, expire with it, or are not pooled.
-func (c *checked) unsuccessful(b *block.Block, record *results.Record) (txs []*block.Tx) {
+// takeUnsuccessful returns the transactions that Check has accepted, and that have failed in a block, expire with it, or are not pooled.
+// It returns each only once: a recheck that ends the application or hangs would otherwise interrupt every repetition of the block.
+func (c *checked) takeUnsuccessful(b *block.Block, record *results.Record) (txs []*block.Tx) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	hasFailed := map[*pendingTx]bool{} // of those in the block
@@ -52,8 +53,9 @@ func (c *checked) unsuccessful(b *block.Block, record *results.Record) (txs []*b
 	}
 	for _, p := range c.pending {
 		if failed, isInBlock := hasFailed[p]; p.tx != nil && p.passed && (failed || !isInBlock && p.tx.Expiry <= b.Height) {
-			txs = append(txs, p.tx)
+			txs, p.passed = append(txs, p.tx), false
 		}
 	}
-	return slices.AppendSeq(txs, maps.Values(c.unpooled))
+	txs, c.unpooled = slices.AppendSeq(txs, maps.Values(c.unpooled)), nil
+	return txs
 }

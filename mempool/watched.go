@@ -33,7 +33,8 @@ type Backlog struct {
 // Watch returns the ID and the arrival of the batch for which an orderer holds the leader to account at a height. The arrival is zero if
 // Select could select no transaction. The result stays the same until all transactions of the batch are committed or invalid.
 //
-// The next batch begins with the oldest transaction, except that a source waits for its next turn behind all that has arrived before its
+// The next batch is a change of the rules, if there is one. Otherwise it begins with the oldest transaction,
+// except that a source waits for its next turn behind all that has arrived before its
 // last one. So one source's backlog hides no other's transaction. The sources fill the batch in turns.
 func (p *Pool) Watch(height uint64, backlog Backlog) (id block.ID, arrival time.Time) {
 	p.mu.Lock()
@@ -66,12 +67,17 @@ func (p *Pool) Watched() (txs []*block.Tx) {
 
 // nextBatch returns the next batch to watch. Sel is an empty selection.
 func (s *txTable) nextBatch(sel selection, backlog Backlog) watchedBatch {
+	for _, e := range s.configs { // a change may remove the leader, whose backlog must not hide it
+		if e.tx.Kind == block.KindConfig && e.isAvailable() {
+			return watchedBatch{e.tx.ID(), e.receivedAt, []*entry{e}}
+		}
+	}
 	first := s.takeTurn(&sel)
 	if first == nil {
 		return watchedBatch{}
 	}
 	w := watchedBatch{first.tx.ID(), first.receivedAt, []*entry{first}}
-	if first.tx.Kind == block.KindConfig || first.receivedAt.After(backlog.By) { // a change has a block to itself
+	if first.receivedAt.After(backlog.By) {
 		return w
 	}
 	sel.by, sel.maxCount, sel.preferredBytes, sel.owed = backlog.By, backlog.MaxCount, backlog.MaxBytes, map[block.ID]bool{w.id: true}

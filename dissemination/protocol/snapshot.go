@@ -43,7 +43,6 @@ func (p *Peer) OfferSnapshot(now time.Time, from wire.PeerID, requestID uint32, 
 //
 // Deprecated: Use OfferSnapshot.
 func (p *Peer) CompleteSnapshot(now time.Time, from wire.PeerID, requestID uint32, lifetime uint64, closing []uint64, renewable bool) (keep bool) {
-	//lint:ignore SA1019 both are deprecated
 	return p.catchup.OnCompleteSnapshot(now, from, requestID, lifetime, closing, renewable)
 }
 

@@ -84,7 +84,8 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	pooled, unknownBytes := 0, 0
 	for i := range proposed {
 		t := &proposed[i]
-		t.isDoubted = d.Coded() && e.doubtsPools(d) || t.Size*len(e.peers) > maxRiskedBytes // no peer pushes that much: see txs.Uplink
+		// No peer pushes more: see txs.Uplink. With several orderers one false claim must not cost a slow leader its round either.
+		t.isDoubted = d.Coded() && e.doubtsPools(d) || t.Size*len(e.peers) > maxRiskedBytes || e.orderers.NeedSeal && t.Size*len(e.peers) > maxListedBytes
 		if t.isPooled = t.Pushed && !t.Routed && !t.isDoubted && now.Add(trip).Sub(t.Arrived) >= minAge; t.isPooled {
 			pooled++
 		} else {

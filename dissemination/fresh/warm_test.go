@@ -192,3 +192,16 @@ func TestNoPoolHasATransactionThatIsTooLargeToPush(t *testing.T) {
 		t.Errorf("the plan is %+v", txs)
 	}
 }
+
+// A member may have pushed a large transaction to the leader alone. To send each peer a copy would take a slow leader its whole round.
+func TestLeaderBelievesNoPushOfALargeTransaction(t *testing.T) {
+	for _, needSeal := range []bool{false, true} {
+		e := meshProducer(50 * time.Millisecond)
+		e.SetOrderers(message.Orderers{NeedSeal: needSeal})
+		b, txs := codedBlock(1, 1, 0)
+		b.BodyBytes, txs[0].Size = 40_000, 40_000
+		if asShards := e.Plan(at(40), b, txs); asShards != needSeal || txs[0].LikelyUnknown(at(40)) != needSeal {
+			t.Errorf("with seals: %v; as shards: %v; the transaction is %+v", needSeal, asShards, txs[0])
+		}
+	}
+}

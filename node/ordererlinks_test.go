@@ -51,6 +51,7 @@ func TestLargePeerWithoutNeighboursBlamesNoOrderer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newBFTNetwork(t, 5, 4)
 		defer w.stop()
+		w.awaitReady() // an orderer that has not ended its start has no record, and reports that first
 		w.commit(4, w.tx("the first"), time.Minute)
 		w.disconnect(3, 4)
 		w.waitFor(time.Minute, "the member notices", func() bool { return w.nodes[4].DegradedReason() != "" })

@@ -141,7 +141,8 @@ func carriedWrites(c chain.Sealed) []write {
 }
 
 // MaySkipTo reports whether the ledger may continue at a height far above its tip, without the blocks between. It then loses the blocks that it
-// has, and so may do that only if Keep would not keep them either. A ledger without blocks may always.
+// has, and so may do that only if Keep would not keep them either. A ledger without blocks may always, and so may one that is joining:
+// see SetJoining.
 func (l *Ledger) MaySkipTo(height uint64, now time.Time) bool {
 	tip, keep := l.Tip(), l.Keep()
 	switch {

@@ -19,7 +19,7 @@ import (
 )
 
 // serialApp holds one lock during each call, and for each transaction of a check, as CometBFT's server does. A query or a payload that
-// begins with a duration takes that time, and such a payload is refused. Like abci.Client, it gives up waiting for a query.
+// begins with a duration, such as "2s", takes that long, and Check then rejects the payload. Queries time out, as with abci.Client.
 type serialApp struct {
 	testapp.App
 	lock chan struct{} // a mutex would stop virtual time

@@ -21,9 +21,9 @@ import (
 // situation is the set of facts that hold for an orderer after its start. It has one of the facts about the chain:
 //
 //   - empty: the chain has no block;
-//   - firstSet: it has a block of the first set;
-//   - oldSet: the current set began before this process had caught up;
-//   - newSet: it began afterwards.
+//   - firstSet: it has a block of the genesis orderers;
+//   - oldSet: the current set of orderers took effect before this process had caught up;
+//   - newSet: that set took effect afterwards.
 type situation map[string]bool
 
 // outcomeRow is what follows from some facts. A fact with a ! must not hold. The first row that matches counts.

@@ -23,7 +23,7 @@ const (
 	compareWait = 2 * time.Second
 )
 
-// Offer describes a complete and valid snapshot.
+// Offer describes a snapshot that a neighbour has sent in full, and that the driver has verified.
 type Offer struct {
 	Last     block.ID // of its last block
 	Rules    uint32   // the number of the rules that this block's header names

@@ -131,7 +131,7 @@ func (a *Authority) refresh(announce bool) *Policy {
 	tokensChanged, casChanged := a.tokens.poll(), a.cas.poll()
 	now := time.Now() // after the files were read, which may have taken long
 	if tokensChanged = tokensChanged && a.loadTokens(&p); tokensChanged {
-		// The changes of peer token are atomic, and count at once.
+		// The "peer token" commands replace the file atomically, so their changes need no grace period.
 		a.tokensRewrite.noteChange(now, !isFirst && (p.tokensErr != nil || a.tokens.inPlace))
 	}
 	if casChanged {

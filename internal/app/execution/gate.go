@@ -27,10 +27,9 @@ const (
 // nor dropped. The rules are:
 //
 //   - A turn is one call, whose size no client chooses: a query, or checkUnit transactions.
-//   - Each client has a queue for each kind. The call that has come first is next, but each call sets its queue back by its duration, once
-//     for each other queue in use. So busy queues get equal time, and a call waits for about one call of each other queue. A recheck
-//     is nobody's time: it neither sets a queue back, nor lets one catch up. A call that fails lasts until the end of the next Info,
-//     for which all others wait.
+//   - Each client has a queue for each kind. This is fair queueing by time: the oldest call is next, but after a call its queue loses
+//     priority for that call's duration times the number of other active queues. So a call waits for about one call of each other queue.
+//     No queue is charged or credited for a recheck. A failed call is charged until the next Info ends, since all others wait for that.
 //   - The loop has the application alone, and goes first: before a query at once, and before an earlier check after checkGrace.
 //   - Checks continue while the loop waits for queries. So a check does not wait for a query through a block.
 //   - A client whose calls have made the peer turn everybody away gets no turn for as long again: see rests.

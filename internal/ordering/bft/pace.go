@@ -6,7 +6,8 @@ import (
 )
 
 // The time-out is Config.Timeout, doubled as often as the network needs. It lasts across heights and terms. It grows only when the rounds of
-// f+1 leaders have failed, so that faulty leaders alone cannot raise it. They can keep it from shrinking by being slow, but not for long.
+// f+1 leaders have failed, so that faulty leaders cannot raise it just by failing. They can by leaving their successors a prepared
+// block that is too large for the links, and they can delay its shrinking by being slow.
 
 const (
 	// maxDoublings limits the growth of the time-out.

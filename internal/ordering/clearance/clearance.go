@@ -68,7 +68,7 @@ var actions = map[Home]map[Protocol]Action{
 	Lost:   {Solo: Refuse, BFT: SubmitMarker, Raft: Renew},
 }
 
-// Decide returns what follows from the facts.
+// Decide returns whether the orderer may sign, or what it has to do first.
 func Decide(f Facts) Action {
 	home := Classify(f)
 	switch {

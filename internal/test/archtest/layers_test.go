@@ -44,7 +44,7 @@ var layers = []string{
 // fixtures are the packages that only tests import, from any layer.
 const fixtures = "internal/test cmd/internal/cli/clitest"
 
-// testsMayImport lists the parts whose tests run against higher parts, and under "" what all tests may import.
+// testsMayImport maps a directory to the packages of higher layers that its tests may import. The key "" applies to all tests.
 var testsMayImport = map[string]string{
 	"":                "block block/sig chain genesis internal/files",
 	"client":          "api internal/api",

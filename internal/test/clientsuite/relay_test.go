@@ -33,7 +33,7 @@ type relayed struct {
 	sent  atomic.Int64 // bytes from the client
 }
 
-// isOpen asks the system whether the client still has the connection. On a busy machine its goroutine notices the end much later.
+// isOpen asks the kernel whether the client's socket is still connected. On a busy machine the relay's reader sees EOF much later.
 func (c *relayed) isOpen() (open bool) {
 	must(c.near.SyscallConn()).Control(func(fd uintptr) {
 		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)

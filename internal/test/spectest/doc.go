@@ -5,6 +5,6 @@
 //
 //	64 KiB<!--wire.MaxFrame-->
 //
-// TestConstants evaluates the expression, also if its constants are not exported. The flag -update rewrites the vectors, and -record
-// records a new exchange between two nodes.
+// TestConstants evaluates the expression, also if its constants are not exported. Cite only values on which implementations must agree.
+// The flag -update rewrites the vectors, and -record records a new exchange between two nodes.
 package spectest

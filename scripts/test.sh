@@ -1,8 +1,6 @@
 #!/usr/bin/env bash
 # The one definition of green. It runs every step even when one fails, so that one run reports
-# all failures. Besides Go it needs a C compiler (for the race detector), Python, Node, Chromium,
-# OpenSSL and OpenSSH. As root it installs what is missing. Otherwise it reports what it has
-# skipped, which is a failure only if the variable CI is set.
+# all failures.
 #
 # Tests named TestLarge… take much memory or are slowed too much by the race
 # detector (large bubbles, bursts): they run without it, in a step of their own. So do all
@@ -33,7 +31,9 @@ Runs every step, or the named ones:
 Large runs at the same time as race, package and browser at the same time as lint, and fuzz
 and demo at the same time as clients.
 
-What needs a missing program is skipped and listed at the end. If CI is set, that is a failure.
+The steps need a C compiler, Python with cryptography, Node, npm, OpenSSL, OpenSSH and Chromium.
+As root, the script first names and installs those that are missing. Otherwise it skips what
+needs them, and says so at the end. If CI is set, that is a failure.
 For a quick check with Go alone, run go test -short ./...
 
 Example: scripts/test.sh format vet lint
@@ -94,7 +94,6 @@ vet() { go vet ./...; }
 lint() { go tool staticcheck ./... && go tool go-check-sumtype ./...; }
 
 scripting() {
-	command -v npm >/dev/null || install_packages npm npm npm
 	scripts/lint/run.sh
 	local code=$?
 	((code != skipped)) || skip 'a part of the step scripting: it needs npm and micromamba'
@@ -119,50 +118,52 @@ modules() {
 # Records that a part of the tests does not run, and why.
 skip() { printf 'skipped %s\n' "$1" | tee -a "$work/skipped"; }
 
-# Installs packages, by their names in Debian, Alpine and Fedora.
-install_packages() (
-	flock 9 # two steps that run at the same time may both install something
-	if [[ $(id -u) != 0 ]]; then
-		printf 'this user cannot: install %s, and run this again\n' "$1"
-		return 1
-	elif command -v apt-get >/dev/null; then
-		apt-get update -q && apt-get install -qy $1
-	elif command -v apk >/dev/null; then
-		apk add $2
-	elif command -v dnf >/dev/null; then
-		dnf install -qy $3
-	else
-		printf 'no apt-get, apk or dnf here: install %s, and run this again\n' "$1"
-		return 1
-	fi
-) 9>"$work/installing"
+runs() { [[ " ${steps[*]} " =~ \ ($1)\  ]]; }
 
-compiler() {
-	[[ $(go env CGO_ENABLED) == 1 ]] && command -v "$(go env CC)" >/dev/null && return
-	export CGO_ENABLED=1
-	command -v "$(go env CC)" >/dev/null && return
-	echo 'the race detector needs a C compiler; installing one'
-	install_packages 'gcc libc6-dev' 'gcc musl-dev' gcc
-}
+a_compiler() { command -v "$(go env CC)"; }
+a_chromium() { type -P chromium || type -P chromium-browser || type -P google-chrome; }
 
-# The programs in Python of docs/clients.md are run by a test, which takes the first Python that has the package,
-# and skips them where none has it.
-cryptography() {
-	local python
-	for python in python3 /usr/bin/python3; do
-		"$python" -c 'import cryptography' 2>/dev/null && return
+# The tests of Python programs take the first Python that has the package.
+cryptography() { python3 -c 'import cryptography' || /usr/bin/python3 -c 'import cryptography'; }
+
+# What steps need: the steps, a check, and the packages in Debian, Alpine and Fedora. A test skips itself without its program.
+tests='race|large|clients'
+needs=(
+	'race;a_compiler;gcc libc6-dev;gcc musl-dev;gcc'
+	"$tests;cryptography;python3-cryptography;py3-cryptography;python3-cryptography"
+	"$tests;command -v node;nodejs;nodejs;nodejs"
+	"$tests;command -v openssl;openssl;openssl;openssl"
+	"$tests;command -v ssh-agent;openssh-client;openssh-client;openssh-clients"
+	'scripting|browser;command -v npm;npm;npm;npm'
+	'browser;a_chromium;chromium;chromium;chromium'
+)
+
+# Prints the packages that the chosen steps need and the machine lacks, from a column of needs.
+missing() {
+	local need fields
+	for need in "${needs[@]}"; do
+		IFS=';' read -ra fields <<<"$need"
+		if runs "${fields[0]}" && ! ${fields[1]} &>/dev/null; then printf '%s ' "${fields[$1]}"; fi
 	done
-	echo 'the clients in Python need the package cryptography'
-	install_packages python3-cryptography py3-cryptography python3-cryptography
 }
 
-# Installs the programs that tests start, and without which they skip themselves.
-test_programs() {
-	cryptography || skip 'the tests of Python programs: they need python3 with the package cryptography'
-	command -v node >/dev/null || install_packages nodejs nodejs nodejs || skip 'the tests of JavaScript programs: they need node'
-	command -v openssl >/dev/null || install_packages openssl openssl openssl || skip "the tests with OpenSSL's keys: they need openssl"
-	command -v ssh-agent >/dev/null || install_packages openssh-client openssh-client openssh-clients ||
-		skip "the tests with OpenSSH's keys: they need ssh-keygen and ssh-agent"
+# Names what is missing before the first step, and as root installs it, without the packages that it only recommends.
+install_missing() {
+	local column=2 install='' packages
+	if command -v apt-get >/dev/null; then
+		install='apt-get update -q && apt-get install -qy --no-install-recommends'
+	elif command -v apk >/dev/null; then
+		column=3 install='apk add'
+	elif command -v dnf >/dev/null; then
+		column=4 install='dnf install -qy --setopt=install_weak_deps=False'
+	fi
+	packages=$(missing "$column")
+	if [[ $packages && $install && $(id -u) == 0 ]]; then
+		printf 'installing what the tests need: %s\n' "$install $packages"
+		bash -c "$install $packages"
+		packages=$(missing "$column")
+	fi
+	[[ -z $packages ]] || skip "the tests that need these packages, which you can install: $packages"
 }
 
 # Runs a command or function that gets less of the processors than tests in bubbles, which take longest and never wait.
@@ -192,10 +193,11 @@ race_flags() {
 # it is looked for in the order of events, not in what happens to coincide.
 race() {
 	local flags=() in_bubbles others failed=0
-	if compiler; then
+	if a_compiler >/dev/null; then
+		export CGO_ENABLED=1
 		mapfile -t flags < <(echo -race && race_flags)
 	else
-		skip 'the race detector: it needs a C compiler, such as gcc'
+		skip 'the race detector: it needs a C compiler'
 		export CGO_ENABLED=0
 	fi
 	local test=(go test -vet=off "${flags[@]}" -shuffle=on -skip '^Test(Large|Soak)' -timeout "$hang")
@@ -273,15 +275,9 @@ fuzz() {
 axe=4.14.1
 axe_hash=1477dafa598d8d065f273d6af302aa203c02e83131707b7fa648cd41bd3d6b734f8c22a0dab86ee6a6f64b8afbe804b214d36db85a2826965edfb3a0b9d546b5
 
-a_chromium() { type -P chromium || type -P chromium-browser || type -P google-chrome; }
-
 browser() {
 	local chromium
-	chromium=$(a_chromium) || {
-		echo 'the page is looked at in Chromium; installing it'
-		install_packages chromium chromium chromium && chromium=$(a_chromium)
-	} || { skip 'the step browser: it needs Chromium' && return $skipped; }
-	command -v npm >/dev/null || install_packages npm npm npm || { skip 'the step browser: it needs npm' && return $skipped; }
+	chromium=$(a_chromium) && command -v npm >/dev/null || { skip 'the step browser: it needs Chromium and npm' && return $skipped; }
 	(
 		cd "$work" && npm pack --silent --prefer-offline "axe-core@$axe" >/dev/null &&
 			echo "$axe_hash  axe-core-$axe.tgz" | sha512sum --check --quiet && tar -xzf "axe-core-$axe.tgz" package/axe.min.js
@@ -316,12 +312,13 @@ package() (
 declare -A beside=([large]=race [browser]=lint [package]=lint [fuzz]=clients [demo]=clients) started=()
 
 summary='' red=0
-case " ${steps[*]} " in *' race '* | *' large '* | *' browser '* | *' clients '*) test_programs && programs ;; esac
+install_missing
+if runs "$tests|browser"; then programs; fi
 for step in "${steps[@]}"; do
 	printf '\n== %s\n' "$step"
 	begun=$SECONDS
 	for other in "${!beside[@]}"; do
-		if [[ ${beside[$other]} == "$step" && " ${steps[*]} " == *" $other "* && -z ${started[$other]-} ]]; then
+		if [[ ${beside[$other]} == "$step" && -z ${started[$other]-} ]] && runs "$other"; then
 			yielding "$other" >"$work/$other.out" 2>&1 &
 			started[$other]=$!
 		fi

@@ -1,6 +1,7 @@
 package dissemination
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -252,8 +253,17 @@ func (c *codedBlock) dropped() bool {
 // when this peer is about to need them. Without them, the first coded block would have to wait. The program peer builds them earlier.
 func (e *env) prepareCoding() {
 	if !e.preparesCoding.Swap(true) {
-		go coding.Prepare()
+		close(e.needsCoding)
 	}
+}
+
+func (e *env) buildCodingTables(ctx context.Context) error {
+	select {
+	case <-e.needsCoding:
+		coding.Prepare()
+	case <-ctx.Done():
+	}
+	return nil
 }
 
 // prepareCodingIfNeeded calls prepareCoding as soon as the next block may be so large that it has coding.

@@ -141,7 +141,7 @@ func New(cfg Config) *Driver {
 	now := time.Now()
 	cfg.Txs.Self = cfg.Self
 	cfg.Protocol.Self = cfg.Self
-	e := &env{cfg: cfg, log: cfg.Logger, events: make(chan event, maxQueuedEvents), done: make(chan struct{})}
+	e := &env{cfg: cfg, log: cfg.Logger, events: make(chan event, maxQueuedEvents), done: make(chan struct{}), needsCoding: make(chan struct{})}
 	p := &parts{env: e, view: &chainView{env: e}, peers: &peerTable{env: e}, blocks: newBlockTable(), pacing: &pacing{env: e}}
 	p.view.progress.Store(&catchup.Progress{})
 	p.admission = &admission{env: e, throttle: txpace.NewThrottle(now), lastStats: cfg.Pool.Stats()}
@@ -174,6 +174,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	g.Go(func() error { return d.publisher.run(ctx) })
 	g.Go(func() error { return d.inflow.run(ctx) })
 	g.Go(func() error { return d.backfiller.run(ctx) })
+	g.Go(func() error { return d.buildCodingTables(ctx) })
 	g.Go(func() error { return d.loop.run(ctx) })
 	return g.Wait()
 }

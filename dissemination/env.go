@@ -21,7 +21,8 @@ type env struct {
 	events  chan event
 	done    chan struct{} // closed when the loop ends
 
-	preparesCoding atomic.Bool // see prepareCoding
+	preparesCoding atomic.Bool   // see prepareCoding
+	needsCoding    chan struct{} // closed by prepareCoding
 }
 
 // post queues an event for the loop, and waits while the queue is full. After the loop has ended, events are dropped.

@@ -31,10 +31,10 @@ import (
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/message"
 	"grapevine/genesis"
+	"grapevine/internal/client/apicall"
 	"grapevine/internal/lab/leaderfaults"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
-	"grapevine/testnet/traffic"
 )
 
 // Case is one kind of misbehaviour.
@@ -189,7 +189,7 @@ func repeatedly(next func(h *hostilePeer) message.Message, every time.Duration) 
 				wait = max(wait, pause)
 			}
 			if wait > 0 {
-				_ = traffic.Sleep(ctx, wait)
+				_ = apicall.Sleep(ctx, wait)
 			}
 		}
 	}

@@ -24,11 +24,11 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/client/apicall"
 	"grapevine/internal/p2p/libp2phost"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
-	"grapevine/testnet/traffic"
 )
 
 // rawPeer is a malicious peer that speaks libp2p directly. It can send messages that no p2p host sends.
@@ -247,6 +247,6 @@ func subscribeToThousands(ctx context.Context, s *rawPeer) {
 			}
 		}
 		s.reconnect(ctx)
-		_ = traffic.Sleep(ctx, pause)
+		_ = apicall.Sleep(ctx, pause)
 	}
 }

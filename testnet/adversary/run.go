@@ -14,6 +14,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/local"
 	"grapevine/testnet/traffic"
@@ -236,7 +237,7 @@ func (h *honestNetwork) memoryGrowth(ctx context.Context, before []int) (most in
 		for i, m := range h.memory() {
 			most = max(most, m-before[i])
 		}
-		if traffic.Sleep(ctx, 100*time.Millisecond) != nil {
+		if apicall.Sleep(ctx, 100*time.Millisecond) != nil {
 			return most
 		}
 	}
@@ -341,7 +342,7 @@ func (p *latencyProbe) run(ctx context.Context, load traffic.Load, patience time
 		return nil, 0, err
 	}
 	for end := time.Now().Add(patience); p.pending() > 0 && time.Now().Before(end) && ctx.Err() == nil; {
-		_ = traffic.Sleep(ctx, 20*time.Millisecond) // polls
+		_ = apicall.Sleep(ctx, 20*time.Millisecond) // polls
 	}
 	lost = p.pending()
 	cancel()
@@ -402,7 +403,7 @@ func (p *latencyProbe) watch(ctx context.Context, c *api.Client, from uint64) {
 			}
 			p.mu.Unlock()
 		}
-		_ = traffic.Sleep(ctx, 100*time.Millisecond)
+		_ = apicall.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 

@@ -29,6 +29,7 @@ import (
 	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/traffic"
 )
 
@@ -119,7 +120,7 @@ func reach(ctx context.Context, peers []Peer, height uint64, patience time.Durat
 			if s.Height >= height || time.Now().After(deadline) {
 				return nil
 			}
-			if err := traffic.Sleep(ctx, pollEvery); err != nil {
+			if err := apicall.Sleep(ctx, pollEvery); err != nil {
 				return err
 			}
 		}
@@ -147,7 +148,7 @@ func Quiet(ctx context.Context, peers []Peer, patience time.Duration, progress f
 		if time.Now().After(deadline) {
 			return fmt.Errorf("after %v the peers are at heights %d to %d and a pool holds %d transactions: %w", patience, low, high, waiting, context.DeadlineExceeded)
 		}
-		if err := traffic.Sleep(ctx, pollEvery); err != nil {
+		if err := apicall.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/baseline"
 	"grapevine/testnet/schedule"
 	"grapevine/testnet/traffic"
@@ -167,6 +168,6 @@ func (o gossipOrderer) order(ctx context.Context) error {
 			return fmt.Errorf("publishing the block at height %d: %w", height, err)
 		}
 		height++
-		_ = traffic.Sleep(ctx, cmp.Or(w.plan.Settings.BlockTimeout.D(), baselineInterval))
+		_ = apicall.Sleep(ctx, cmp.Or(w.plan.Settings.BlockTimeout.D(), baselineInterval))
 	}
 }

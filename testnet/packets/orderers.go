@@ -11,6 +11,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/client/apicall"
 	"grapevine/node"
 	"grapevine/testnet/scenario"
 	"grapevine/testnet/schedule"
@@ -129,7 +130,7 @@ func (ns *nodes) offerUntilMade(ctx context.Context, number int, txs []*block.Tx
 			ns.offerToLeader(nd, number, txs)
 			last = nd
 		}
-		if traffic.Sleep(ctx, leaderPoll) != nil {
+		if apicall.Sleep(ctx, leaderPoll) != nil {
 			return
 		}
 	}

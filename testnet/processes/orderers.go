@@ -9,8 +9,8 @@ import (
 	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/ledgers"
-	"grapevine/testnet/traffic"
 )
 
 // Leader implements schedule.World.
@@ -64,7 +64,7 @@ func (w *world) awaitCommit(ctx context.Context, id block.ID) error {
 				return nil
 			}
 		}
-		if err := traffic.Sleep(ctx, poll); err != nil {
+		if err := apicall.Sleep(ctx, poll); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"grapevine/api"
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/schedule"
 	"grapevine/testnet/traffic"
 )
@@ -19,7 +20,7 @@ const usersPatience = 5 * time.Second
 
 // users submits transactions at the plan's rate, each request to a random peer.
 func (w *world) users(ctx context.Context) error {
-	if err := traffic.Sleep(ctx, w.plan.Load.First.D()-w.schedule.Now()); err != nil {
+	if err := apicall.Sleep(ctx, w.plan.Load.First.D()-w.schedule.Now()); err != nil {
 		return err
 	}
 	sender := &traffic.Sender{Peers: w.peers, Patience: usersPatience, Acknowledged: w.acknowledge}
@@ -65,7 +66,7 @@ func (w *world) watchLedger(ctx context.Context, peer int) {
 			w.txs.Durable(peer, b.Header.Height, time.Now())
 			next = b.Header.Height + 1
 		}
-		_ = traffic.Sleep(ctx, poll)
+		_ = apicall.Sleep(ctx, poll)
 	}
 }
 

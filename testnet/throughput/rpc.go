@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/traffic"
 )
 
@@ -209,7 +210,7 @@ func poll(ctx context.Context, patience time.Duration, done func(context.Context
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for !done(ctx) {
-		if err := traffic.Sleep(ctx, pollEvery); err != nil {
+		if err := apicall.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}

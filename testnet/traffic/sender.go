@@ -152,7 +152,7 @@ func (s *Sender) Deliver(ctx context.Context, first int, txs []*block.Tx) (Outco
 		if time.Now().Add(pause).After(deadline) {
 			return out, fmt.Errorf("no peer took %d transactions within %v; the last: %w", len(txs), s.patience(), last)
 		}
-		if err := Sleep(ctx, pause); err != nil {
+		if err := apicall.Sleep(ctx, pause); err != nil {
 			return out, err
 		}
 	}
@@ -326,7 +326,7 @@ func (s *Sender) Follow(ctx context.Context, from *apipb.GetStatusResponse) func
 	}
 	note(from)
 	go func() {
-		for Sleep(ctx, followEvery) == nil {
+		for apicall.Sleep(ctx, followEvery) == nil {
 			if status, err := s.Status(ctx); err == nil {
 				note(status)
 			}
@@ -346,14 +346,4 @@ func Settle(ctx context.Context, node *api.Client, txs []*block.Tx, patience tim
 		verdicts[i] = v.TxVerdict
 	}
 	return verdicts, err
-}
-
-// Sleep waits for d. If ctx ends first, it returns the cause.
-func Sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
 }

@@ -17,3 +17,12 @@ func awaitDeadline(ctx context.Context, err error) {
 		<-ctx.Done()
 	}
 }
+
+// Sleep waits between two calls. It returns the cause if ctx is done before.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return context.Cause(ctx)
+}

@@ -96,7 +96,7 @@ func (w *waiter) await(ctx context.Context, txs []Signed) (Outcome, error) {
 			return *outcome, nil
 		}
 		if err == nil {
-			err = sleep(ctx, time.Until(next))
+			err = apicall.Sleep(ctx, time.Until(next))
 		}
 		if err != nil && ctx.Err() != nil {
 			err = fmt.Errorf("%s: %w", txs[0].Tx.ID(), err)

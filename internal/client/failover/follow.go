@@ -174,7 +174,7 @@ func (f *follower) watch(ctx context.Context, at int) error {
 	p := f.tour.peers
 	for {
 		next := f.next.Load()
-		if err := sleep(ctx, turn); err != nil {
+		if err := apicall.Sleep(ctx, turn); err != nil {
 			return err
 		}
 		if f.next.Load() != next || f.delivering.Load() {

@@ -41,7 +41,7 @@ func (p *Peers) AwaitResult(ctx context.Context, id block.ID) (*apipb.TxResult, 
 		if !errors.Is(err, errNotExecuted) {
 			return result, err
 		}
-		if err := sleep(ctx, BusyPause); err != nil {
+		if err := apicall.Sleep(ctx, BusyPause); err != nil {
 			return nil, err
 		}
 	}

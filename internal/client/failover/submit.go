@@ -112,7 +112,7 @@ func Insist[T any](ctx context.Context, patience time.Duration, all []T, send fu
 		if err != nil || len(busy) == 0 || !time.Now().Before(deadline) {
 			return busy, err
 		}
-		if err := sleep(ctx, BusyPause); err != nil {
+		if err := apicall.Sleep(ctx, BusyPause); err != nil {
 			return nil, err
 		}
 		all = busy

@@ -223,7 +223,7 @@ func (t *tour) nextRound(ctx context.Context) error {
 		t.timeout, t.timedOut = max(answerTimeout, min(2*t.timeout, t.peers.patience-time.Since(t.since))), false
 	}
 	t.pause = min(max(2*t.pause, firstPause), lastPause)
-	if err := sleep(ctx, max(t.pause, asked)); err != nil {
+	if err := apicall.Sleep(ctx, max(t.pause, asked)); err != nil {
 		return errors.Join(err, t.failure())
 	}
 	return nil
@@ -267,13 +267,4 @@ func retryAfter(err error) time.Duration {
 		return time.Duration(seconds) * time.Second
 	}
 	return 0
-}
-
-// sleep waits for a duration. It returns the cause if ctx is done before.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return context.Cause(ctx)
 }

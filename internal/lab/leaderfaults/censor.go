@@ -12,6 +12,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/home"
+	"grapevine/internal/client/apicall"
 	"grapevine/internal/hooks/intercept"
 	"grapevine/node"
 	"grapevine/testnet/traffic"
@@ -103,7 +104,7 @@ func (n *network) leadByCensor(ctx context.Context, f *Fault, censor *node.Node)
 // fill puts the censor's own transactions into its pool until ctx is done.
 func (n *network) fill(ctx context.Context, censor *node.Node) {
 	signer, random := traffic.Signer{Key: sig.Generate(), Genesis: n.GenesisID}, rand.New(rand.NewPCG(rand.Uint64(), 0))
-	for traffic.Sleep(ctx, fillerInterval) == nil {
+	for apicall.Sleep(ctx, fillerInterval) == nil {
 		signer.Expiry = n.clients.expiry()
 		censor.Offer(time.Now(), signer.Batch(fillerTxs, 0, random))
 	}

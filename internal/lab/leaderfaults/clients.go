@@ -14,6 +14,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/client/apicall"
 	"grapevine/internal/lab/history"
 	"grapevine/testnet/local"
 	"grapevine/testnet/traffic"
@@ -133,7 +134,7 @@ func (c *clients) waits() []wait {
 // load submits new transactions until ctx is done. It does not wait for the answers.
 func (c *clients) load(ctx context.Context, rate int) {
 	interval := time.Second / time.Duration(rate)
-	for i := 0; traffic.Sleep(ctx, time.Duration(i)*interval-c.now()) == nil && ctx.Err() == nil; i++ {
+	for i := 0; apicall.Sleep(ctx, time.Duration(i)*interval-c.now()) == nil && ctx.Err() == nil; i++ {
 		tx := traffic.Signer{Key: c.senders[i%senders], Genesis: c.network, Expiry: c.expiry()}.Sign(make([]byte, payloadSize))
 		c.mu.Lock()
 		if !c.held {
@@ -158,13 +159,13 @@ func (c *clients) submit(ctx context.Context, tx *block.Tx) {
 			c.history.Acknowledged(c.now(), tx.ID(), verdicts[0].Status == api.StatusCommitted)
 			return
 		}
-		_ = traffic.Sleep(ctx, poll) // the loop checks ctx
+		_ = apicall.Sleep(ctx, poll) // the loop checks ctx
 	}
 }
 
 // follow reads a peer's stream until ctx is done. After an error it continues with the next block.
 func (c *clients) follow(ctx context.Context, peer int) {
-	for position := 0; traffic.Sleep(ctx, 5*poll) == nil; {
+	for position := 0; apicall.Sleep(ctx, 5*poll) == nil; {
 		call := c.now()
 		for b, err := range c.apis[peer].Client.Watch(ctx, &apipb.WatchBlocksRequest{From: c.heightAt(peer) + 1, Txs: api.TxsFull}) {
 			if err != nil {

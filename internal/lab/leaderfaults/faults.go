@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/local"
-	"grapevine/testnet/traffic"
 )
 
 // Kind is a kind of fault of the leader.
@@ -101,7 +101,7 @@ func (n *network) outlast(ctx context.Context, f *Fault) error {
 	if err := n.awaitSuccessor(ctx, f); err != nil || !f.isLong {
 		return err
 	}
-	return traffic.Sleep(ctx, f.began+longFault-n.clients.now())
+	return apicall.Sleep(ctx, f.began+longFault-n.clients.now())
 }
 
 func (n *network) signal(i int, s syscall.Signal) error {

@@ -33,6 +33,7 @@ import (
 	"time"
 
 	"grapevine/api"
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/ledgers"
 	"grapevine/testnet/local"
 	"grapevine/testnet/traffic"
@@ -133,7 +134,7 @@ func (n *network) injectAll(ctx context.Context, cfg Config) (faults []Fault, er
 		}
 	}
 	for i, counted := 0, 0; counted < cfg.Faults; i++ {
-		if err := traffic.Sleep(ctx, rand.N(200*time.Millisecond)); err != nil { // any phase of a block
+		if err := apicall.Sleep(ctx, rand.N(200*time.Millisecond)); err != nil { // any phase of a block
 			return faults, err
 		}
 		f := Fault{Kind: cfg.Kinds[i%len(cfg.Kinds)], Number: i + 1, Leader: n.clients.producer(), began: n.clients.now()}
@@ -181,7 +182,7 @@ func (n *network) checkReady(ctx context.Context) error {
 	}
 	for i, s := range states {
 		if !s.Ready || s.Neighbours < peers-1 {
-			return errors.Join(fmt.Errorf("peer %d has %d neighbours, and is ready: %t %s", i, s.Neighbours, s.Ready, s.Reason), traffic.Sleep(ctx, 5*poll))
+			return errors.Join(fmt.Errorf("peer %d has %d neighbours, and is ready: %t %s", i, s.Neighbours, s.Ready, s.Reason), apicall.Sleep(ctx, 5*poll))
 		}
 	}
 	return nil
@@ -224,7 +225,7 @@ func await(ctx context.Context, check func() error) error {
 		if time.Since(began) > patience {
 			return fmt.Errorf("after %v: %w", patience, err)
 		}
-		if err := traffic.Sleep(ctx, poll); err != nil {
+		if err := apicall.Sleep(ctx, poll); err != nil {
 			return err
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/local"
-	"grapevine/testnet/traffic"
 )
 
 const etcdName = "etcd"
@@ -85,7 +85,7 @@ func (e *etcd) awaitReady(ctx context.Context, patience time.Duration) error {
 			member++
 			continue
 		}
-		if traffic.Sleep(ctx, 100*time.Millisecond) != nil {
+		if apicall.Sleep(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("member %d is not ready: %w", member, err)
 		}
 	}

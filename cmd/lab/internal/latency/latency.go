@@ -17,7 +17,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/testnet/traffic"
+	"grapevine/internal/client/apicall"
 )
 
 const (
@@ -110,7 +110,7 @@ func timeWrites(ctx context.Context, cfg Config, net network) ([]time.Duration, 
 		if err != nil {
 			return nil, fmt.Errorf("write %d, at node %d: %w", i+1, i%nodes, err)
 		}
-		if err := traffic.Sleep(ctx, cfg.Pause); err != nil {
+		if err := apicall.Sleep(ctx, cfg.Pause); err != nil {
 			return nil, err
 		}
 	}

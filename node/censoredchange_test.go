@@ -7,12 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
-
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/test/simlinks"
 	"grapevine/node"
 	"grapevine/ordering"
 )
@@ -37,7 +36,7 @@ func removeLeaderBehindBacklog(t *testing.T, backlog, copies int) {
 	defer w.stop()
 	w.awaitReady()
 	index := func(a net.Addr) int {
-		return slices.IndexFunc([]int{0, 1, 2, 3, near, far, origin}, func(i int) bool { return a.(*net.UDPAddr).IP.Equal(simnet.IntToPublicIPv4(i)) })
+		return slices.Index([]int{0, 1, 2, 3, near, far, origin}, simlinks.Host(a))
 	}
 	lost := func(from, to net.Addr) bool {
 		a, b := min(index(from), index(to)), max(index(from), index(to))

@@ -32,7 +32,7 @@ func TestNodeEndsWhenDiskFails(t *testing.T) {
 		}
 		begun := time.Now()
 		w.submit(0, w.tx("after"))
-		err := <-w.ended[0]
+		err := <-w.processes[0].Ended
 		if took := time.Since(begun); err == nil || !strings.Contains(err.Error(), "no such file") || took > 15*time.Second {
 			t.Errorf("the node ended after %v with %v; want the missing directory, within 15 s", took, err)
 		}

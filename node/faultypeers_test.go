@@ -120,7 +120,7 @@ func (w *testNetwork) grows(i int, most time.Duration) bool {
 // endedWith returns the error with which a node has ended by itself, or nil.
 func (w *testNetwork) endedWith(i int) error {
 	select {
-	case err := <-w.ended[i]:
+	case err := <-w.processes[i].Ended:
 		return err
 	default:
 		return nil

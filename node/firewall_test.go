@@ -10,10 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
-
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/test/simlinks"
 	"grapevine/node"
 )
 
@@ -23,18 +22,14 @@ const firewallMemory = 30 * time.Second
 // behindFirewalls returns a partition in which the nodes from index first on receive only answers. Two of them never reach each other, even
 // if both dial, as behind NATs that change the ports.
 func behindFirewalls(first, nodes int) func(from, to net.Addr) bool {
-	inside := map[string]bool{}
-	for i := first; i < nodes; i++ {
-		inside[simnet.IntToPublicIPv4(i).String()] = true
-	}
 	var sent sync.Map // the time of the last outgoing packet, by its source and destination
 	return func(from, to net.Addr) bool {
-		source, destination := from.(*net.UDPAddr).IP.String(), to.(*net.UDPAddr).IP.String()
-		if !inside[destination] {
-			sent.Store([2]string{source, destination}, time.Now())
+		source, destination := simlinks.Host(from), simlinks.Host(to)
+		if destination < first || destination >= nodes {
+			sent.Store([2]int{source, destination}, time.Now())
 			return false
 		}
-		last, ok := sent.Load([2]string{destination, source})
+		last, ok := sent.Load([2]int{destination, source})
 		return !ok || time.Since(last.(time.Time)) > firewallMemory
 	}
 }

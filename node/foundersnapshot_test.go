@@ -8,12 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
-
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/genesis"
+	"grapevine/internal/test/simlinks"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/p2p"
@@ -103,9 +102,7 @@ func joinBesideFormerOrderer(t *testing.T, height uint64, isClosed bool) {
 	ended := make(chan error)
 	go func() { ended <- f.host.Run(ctx, f) }()
 	late := len(w.nodes)
-	isSlow := func(from, to net.Addr) bool {
-		return from.String() == fmt.Sprint(simnet.IntToPublicIPv4(late), ":4001") && !to.(*net.UDPAddr).IP.Equal(link.SourceIP)
-	}
+	isSlow := func(from, to net.Addr) bool { return simlinks.Host(from) == late && simlinks.Host(to) != 50 }
 	w.partition.Store(&isSlow) // the faulty bootstrap peer answers first
 	w.joinWith(func(c *node.Config) { c.Bootstrap = append(f.host.Addrs(), c.Bootstrap...) }, 1, 2, 3, 4)
 	time.Sleep(100 * time.Millisecond)

@@ -1,13 +1,10 @@
 package node_test
 
 import (
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/marcopolo/simnet"
 
 	"grapevine/block"
 	"grapevine/chain"
@@ -101,11 +98,7 @@ func TestLargeIdleBlocksComeAtTheInterval(t *testing.T) {
 			}
 		}
 		if o.Type != "solo" { // time goes on without the leader
-			ip := simnet.IntToPublicIPv4(leader)
-			lost := func(from, to net.Addr) bool {
-				return ip.Equal(from.(*net.UDPAddr).IP) || ip.Equal(to.(*net.UDPAddr).IP)
-			}
-			w.partition.Store(&lost)
+			w.disconnect(leader)
 			time.Sleep(6 * time.Second) // virtual
 			grows(5, 10)
 			w.partition.Store(nil)

@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/block/sig"
@@ -31,9 +30,7 @@ func TestOrdererQuorumInLargePermissionedNetwork(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := &testNetwork{t: t, genesis: g, sender: sig.NewKey([32]byte{9}), net: &simnet.Simnet{
-			LatencyFunc: func(*simnet.Packet) time.Duration { return 10 * time.Millisecond },
-		}}
+		w := newEmptyNetwork(t, g, usualLink)
 		orderer, reached := w.linkConfig(0).SourceIP.String(), map[string]bool{}
 		for i := range neighbours {
 			reached[w.linkConfig(i+1).SourceIP.String()] = true
@@ -43,7 +40,6 @@ func TestOrdererQuorumInLargePermissionedNetwork(t *testing.T) {
 			return a == orderer && !reached[b] || b == orderer && !reached[a]
 		}
 		w.partition.Store(&partition)
-		w.net.Start()
 		for i := range peers {
 			c := w.linkConfig(i)
 			c.Genesis, c.Key, c.Seed, c.Neighbours = g, keys[i], uint64(i+1), neighbours
@@ -55,7 +51,6 @@ func TestOrdererQuorumInLargePermissionedNetwork(t *testing.T) {
 			}
 			w.configs = append(w.configs, c)
 			w.nodes = append(w.nodes, w.open(i))
-			w.cancel, w.ended = append(w.cancel, nil), append(w.ended, nil)
 			w.run(i)
 		}
 		defer w.stop()

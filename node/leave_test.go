@@ -23,7 +23,7 @@ func TestStoppedNodeLeavesNoTransactionBehind(t *testing.T) {
 		w.submit(2, first)
 		synctest.Wait()
 		w.submit(2, last)
-		w.cancel[2]()
+		w.processes[2].Cancel()
 		synctest.Wait()
 		if _, err := w.nodes[2].Submit(t.Context(), []*block.Tx{w.tx("too late")}); !errors.Is(err, dissemination.ErrStopped) {
 			t.Errorf("a stopping node answers a submission with %v", err)

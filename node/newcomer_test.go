@@ -69,7 +69,6 @@ func (w *testNetwork) joinWith(change func(*node.Config), bootstrap ...int) int 
 	}
 	w.configs, w.registries = append(w.configs, c), append(w.registries, c.Registry)
 	w.nodes = append(w.nodes, w.open(i))
-	w.cancel, w.ended = append(w.cancel, nil), append(w.ended, nil)
 	w.run(i)
 	return i
 }
@@ -170,8 +169,6 @@ func TestLargeNewcomerAfterAllFoundersHaveLeft(t *testing.T) {
 func (w *testNetwork) leave(i int) {
 	w.t.Helper()
 	w.stopNode(i)
-	w.ended[i] = make(chan error)
-	close(w.ended[i]) // for stop, which waits for each node
 }
 
 // A member is removed while it receives nothing. It still gets the closing block, and nothing above it.

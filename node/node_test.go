@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -15,7 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/block"
@@ -23,6 +21,7 @@ import (
 	"grapevine/dissemination/fresh"
 	"grapevine/genesis"
 	"grapevine/internal/hooks/intercept"
+	"grapevine/internal/test/simlinks"
 	"grapevine/mempool"
 	"grapevine/node"
 )
@@ -31,32 +30,29 @@ import (
 type testNetwork struct {
 	t          *testing.T
 	genesis    *genesis.Genesis
-	net        *simnet.Simnet
+	net        *simlinks.Network
 	configs    []node.Config
 	nodes      []*node.Node
 	registries []*prometheus.Registry
-	cancel     []context.CancelFunc
-	ended      []chan error
+	processes  map[int]*simlinks.Process // the last one of each node
 	sender     sig.Key
 	nonce      uint64
-	bandwidth  int                                          // of each link, in bits per second; zero: usualLink
+	bandwidth  int                                          // of each link, in bits per second
 	downlink   int                                          // if it differs from bandwidth
 	latency    atomic.Int64                                 // one way, in nanoseconds
 	partition  atomic.Pointer[func(from, to net.Addr) bool] // reports which packets are lost; nil: none
 	censored   atomic.Pointer[censorship]                   // nil: none
 }
 
-// partitionedConn drops the packets for which testNetwork.partition returns true.
-type partitionedConn struct {
-	*simnet.SimConn
-	network *testNetwork
-}
-
-func (g *partitionedConn) WriteTo(p []byte, to net.Addr) (int, error) {
-	if partition := g.network.partition.Load(); partition != nil && (*partition)(g.LocalAddr(), to) {
-		return len(p), nil
-	}
-	return g.SimConn.WriteTo(p, to)
+// newEmptyNetwork creates links of 10 ms, without nodes.
+func newEmptyNetwork(t *testing.T, g *genesis.Genesis, bitsPerSecond int) *testNetwork {
+	w := &testNetwork{t: t, bandwidth: bitsPerSecond, genesis: g, sender: sig.NewKey([32]byte{9}), processes: map[int]*simlinks.Process{}}
+	w.latency.Store(int64(10 * time.Millisecond))
+	w.net = simlinks.New(func(_, _ int) time.Duration { return time.Duration(w.latency.Load()) }, func(from, to net.Addr, _ int) bool {
+		partition := w.partition.Load()
+		return partition != nil && (*partition)(from, to)
+	})
+	return w
 }
 
 // newTestNetwork creates n nodes on links of 50 Mbit/s and 10 ms. Node 0 is the orderer.
@@ -66,7 +62,7 @@ func newTestNetwork(t *testing.T, n int, change func(i int, c *node.Config)) *te
 }
 
 // usualLink is the bandwidth of a node's link, in bits per second.
-const usualLink = 50 * simnet.Mibps
+const usualLink = simlinks.UsualRate
 
 // newNodesOnLinks is newTestNetwork with another bandwidth.
 func newNodesOnLinks(t *testing.T, n, bitsPerSecond int, change func(i int, c *node.Config)) *testNetwork {
@@ -100,9 +96,7 @@ func openNodes(t *testing.T, n, bitsPerSecond int, change func(i int, c *node.Co
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &testNetwork{t: t, bandwidth: bitsPerSecond, genesis: g, sender: sig.NewKey([32]byte{9})}
-	w.latency.Store(int64(10 * time.Millisecond))
-	w.net = &simnet.Simnet{LatencyFunc: func(*simnet.Packet) time.Duration { return time.Duration(w.latency.Load()) }}
+	w := newEmptyNetwork(t, g, bitsPerSecond)
 	for i := range n {
 		c := w.linkConfig(i)
 		c.Genesis, c.Key, c.Seed = g, keys[i], uint64(i+1)
@@ -123,26 +117,18 @@ func openNodes(t *testing.T, n, bitsPerSecond int, change func(i int, c *node.Co
 	return w
 }
 
-// runAll starts the simulated network and all nodes.
+// runAll starts all nodes.
 func (w *testNetwork) runAll() {
-	w.net.Start()
 	synctest.Wait() // let every host settle before the first dial
-	w.cancel, w.ended = make([]context.CancelFunc, len(w.nodes)), make([]chan error, len(w.nodes))
 	for i := range w.nodes {
 		w.run(i)
 	}
 }
 
 // linkConfig returns a configuration with the i-th address of the simulated network.
-func (w *testNetwork) linkConfig(i int) node.Config {
-	ip, link := simnet.IntToPublicIPv4(i), simnet.LinkSettings{BitsPerSecond: cmp.Or(w.bandwidth, usualLink)}
-	down := simnet.LinkSettings{BitsPerSecond: cmp.Or(w.downlink, link.BitsPerSecond)}
-	return node.Config{
-		Listen: []string{fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", ip)}, SourceIP: ip,
-		ListenPacket: func(a *net.UDPAddr) (net.PacketConn, error) {
-			return &partitionedConn{w.net.NewEndpoint(a, simnet.NodeBiDiLinkSettings{Uplink: link, Downlink: down}), w}, nil
-		},
-	}
+func (w *testNetwork) linkConfig(i int) (c node.Config) {
+	w.net.Attach(&c, i, w.bandwidth, cmp.Or(w.downlink, w.bandwidth))
+	return c
 }
 
 // open creates node i as configured.
@@ -157,24 +143,17 @@ func (w *testNetwork) open(i int) *node.Node {
 
 // run runs node i.
 func (w *testNetwork) run(i int) {
-	ctx, cancel := context.WithCancel(intercept.With(w.t.Context(), intercept.Hooks{Censor: func(tx *block.Tx) bool {
+	ctx := intercept.With(w.t.Context(), intercept.Hooks{Censor: func(tx *block.Tx) bool {
 		c := w.censored.Load()
 		return c != nil && *c == censorship{i, tx.ID()}
-	}}))
-	ended := make(chan error, 1)
-	nd := w.nodes[i]
-	go func() {
-		ended <- nd.Run(ctx)
-		close(ended) // so that stop does not wait for a stopped node
-	}()
-	w.cancel[i], w.ended[i] = cancel, ended
+	}})
+	w.processes[i] = simlinks.Start(ctx, w.nodes[i].Run)
 }
 
 // stopNode stops a node, and waits for its end.
 func (w *testNetwork) stopNode(i int) {
 	w.t.Helper()
-	w.cancel[i]()
-	if err := <-w.ended[i]; err != nil {
+	if err := w.processes[i].Stop(); err != nil {
 		w.t.Fatalf("node %d ended with %v", i, err)
 	}
 }
@@ -213,10 +192,10 @@ func (w *testNetwork) waitFor(most time.Duration, what string, ok func() bool) t
 func (w *testNetwork) stop() {
 	w.t.Helper()
 	for i := range w.nodes {
-		w.cancel[i]()
+		w.processes[i].Cancel()
 	}
-	for i, ended := range w.ended {
-		if err := <-ended; err != nil {
+	for i, p := range w.processes {
+		if err := p.Stop(); err != nil {
 			w.t.Errorf("node %d ended with %v", i, err)
 		}
 	}
@@ -364,23 +343,15 @@ func TestLateJoinerCatchesUp(t *testing.T) {
 			h := uint64(i + 1)
 			w.waitFor(5*time.Second, "node 1 has the block", func() bool { return w.nodes[1].Tip().Height >= h })
 		}
-		ip := simnet.IntToPublicIPv4(7)
-		link := simnet.LinkSettings{BitsPerSecond: cmp.Or(w.bandwidth, usualLink)}
-		late, err := node.New(node.Config{
-			Genesis: w.genesis, Key: sig.NewKey([32]byte{1, 7}), Seed: 7, Bootstrap: w.nodes[1].Addrs(),
-			Listen: []string{fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", ip)}, SourceIP: ip, Logger: logger(t, 2),
-			ListenPacket: func(a *net.UDPAddr) (net.PacketConn, error) {
-				return w.net.NewEndpoint(a, simnet.NodeBiDiLinkSettings{Uplink: link, Downlink: link}), nil
-			},
-		})
+		c := w.linkConfig(7)
+		c.Genesis, c.Key, c.Seed, c.Bootstrap, c.Logger = w.genesis, sig.NewKey([32]byte{1, 7}), 7, w.nodes[1].Addrs(), logger(t, 2)
+		late, err := node.New(c)
 		if err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 1)
-		go func() { ended <- late.Run(ctx) }()
-		w.nodes, w.cancel, w.ended = append(w.nodes, late), append(w.cancel, cancel), append(w.ended, ended)
+		w.nodes = append(w.nodes, late)
+		w.run(2)
 		took := w.waitFor(10*time.Second, "the late joiner has the tip", func() bool { return w.committedEverywhere(nil) })
 		t.Logf("60 blocks were caught up in %v", took)
 		w.stop()
@@ -392,10 +363,7 @@ func TestPartitionHeals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 5, nil)
 		defer w.stop()
-		far := func(a net.Addr) bool {
-			ip := a.(*net.UDPAddr).IP
-			return ip.Equal(simnet.IntToPublicIPv4(3)) || ip.Equal(simnet.IntToPublicIPv4(4))
-		}
+		far := func(a net.Addr) bool { return simlinks.Host(a) >= 3 }
 		partition := func(from, to net.Addr) bool { return far(from) != far(to) }
 		w.partition.Store(&partition)
 		var all []*block.Tx

@@ -9,8 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
-
+	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
@@ -23,9 +22,7 @@ func TestLargeOrderersWithoutAConnectionAreReported(t *testing.T) {
 		w := newNetworkConfigured(t, 4, o, func(i int, c *node.Config) { c.Logger = slog.New(slog.NewTextHandler(logs[i], nil)) })
 		defer w.stop()
 		w.awaitReady()
-		isApart := func(a net.Addr) bool {
-			return a.(*net.UDPAddr).IP.Equal(simnet.IntToPublicIPv4(2)) || a.(*net.UDPAddr).IP.Equal(simnet.IntToPublicIPv4(3))
-		}
+		isApart := func(a net.Addr) bool { return simlinks.Host(a) == 2 || simlinks.Host(a) == 3 }
 		lost := func(from, to net.Addr) bool { return isApart(from) && isApart(to) }
 		w.partition.Store(&lost)
 		for _, pair := range [][2]int{{2, 3}, {3, 2}} {

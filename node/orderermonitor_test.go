@@ -1,13 +1,10 @@
 package node_test
 
 import (
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/marcopolo/simnet"
 
 	"grapevine/block"
 	"grapevine/node"
@@ -36,11 +33,7 @@ func TestLargeDisconnectedOrdererIsReported(t *testing.T) {
 				t.Fatalf("%d of 3 nodes report no problem while the orderer is alive: %q", got, w.nodes[1].DegradedReason())
 			}
 		}
-		orderer := simnet.IntToPublicIPv4(0).String()
-		partition := func(from, to net.Addr) bool {
-			return strings.HasPrefix(from.String(), orderer) || strings.HasPrefix(to.String(), orderer)
-		}
-		w.partition.Store(&partition)
+		w.disconnect(0)
 		took := w.waitFor(15*time.Second, "all nodes report the orderer", func() bool { return w.countDegraded("the orderer has not been heard for ") == 3 })
 		t.Logf("reported after %v: %s", took, w.nodes[1].DegradedReason())
 		for range 200 { // meanwhile its connections end, and it becomes suspect and then dead

@@ -10,19 +10,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
-
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
 // disconnect drops all packets of some nodes.
 func (w *testNetwork) disconnect(nodes ...int) {
-	isCutOff := func(a net.Addr) bool {
-		return slices.ContainsFunc(nodes, func(i int) bool { return a.(*net.UDPAddr).IP.Equal(simnet.IntToPublicIPv4(i)) })
-	}
+	isCutOff := func(a net.Addr) bool { return slices.Contains(nodes, simlinks.Host(a)) }
 	lost := func(from, to net.Addr) bool { return isCutOff(from) || isCutOff(to) }
 	w.partition.Store(&lost)
 }
@@ -102,9 +99,7 @@ func TestLargeDisconnectedOrderersAreReported(t *testing.T) {
 		w := newRaftNetwork(t, 6, 4)
 		defer w.stop()
 		w.commit(5, w.tx("the first"), time.Minute)
-		isOrderer := func(a net.Addr) bool {
-			return slices.ContainsFunc([]int{0, 1, 2, 3}, func(i int) bool { return a.(*net.UDPAddr).IP.Equal(simnet.IntToPublicIPv4(i)) })
-		}
+		isOrderer := func(a net.Addr) bool { return simlinks.Host(a) < 4 }
 		lost := func(from, to net.Addr) bool { return isOrderer(from) && isOrderer(to) }
 		w.partition.Store(&lost)
 		tx := w.tx("waits")

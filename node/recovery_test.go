@@ -9,11 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
-
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/admin/recovery"
+	"grapevine/internal/test/simlinks"
 	"grapevine/node"
 )
 
@@ -160,10 +159,7 @@ func leaveOut(t *testing.T, outage time.Duration) {
 	w := newRaftNetwork(t, 6, 3)
 	defer w.stop()
 	w.commit(5, w.tx("the first"), time.Minute)
-	isCutOff := func(a net.Addr) bool {
-		ip := a.(*net.UDPAddr).IP
-		return ip.Equal(simnet.IntToPublicIPv4(0)) || ip.Equal(simnet.IntToPublicIPv4(1))
-	}
+	isCutOff := func(a net.Addr) bool { return simlinks.Host(a) < 2 }
 	lost := func(from, to net.Addr) bool { return isCutOff(from) != isCutOff(to) }
 	w.partition.Store(&lost)
 	height := w.nodes[0].Tip().Height
@@ -213,7 +209,7 @@ func TestLargeTheOnlyOrdererWasCutOff(t *testing.T) {
 		defer w.stop()
 		time.Sleep(30 * time.Second)
 		w.commit(3, w.tx("the first"), time.Minute)
-		isOrderer := func(a net.Addr) bool { return a.(*net.UDPAddr).IP.Equal(simnet.IntToPublicIPv4(0)) }
+		isOrderer := func(a net.Addr) bool { return simlinks.Host(a) == 0 }
 		lost := func(from, to net.Addr) bool { return isOrderer(from) != isOrderer(to) }
 		w.partition.Store(&lost)
 		w.submit(0, w.tx("left out"))

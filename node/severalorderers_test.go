@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/block"
@@ -156,10 +154,7 @@ func cutLeadersOff(t *testing.T, times int) {
 		var all []*block.Tx
 		for range times {
 			leader, longest, last := w.producer(), time.Duration(0), time.Now()
-			ip := simnet.IntToPublicIPv4(leader)
-			isLeader := func(a net.Addr) bool { return a.(*net.UDPAddr).IP.Equal(ip) }
-			lost := func(from, to net.Addr) bool { return isLeader(from) || isLeader(to) }
-			w.partition.Store(&lost)
+			w.disconnect(leader)
 			height := w.nodes[6].Tip().Height
 			for i := range 100 {
 				x := w.tx(fmt.Sprint("payload ", i))

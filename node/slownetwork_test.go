@@ -1,15 +1,12 @@
 package node_test
 
 import (
-	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/marcopolo/simnet"
 
 	"grapevine/block"
 	"grapevine/internal/files/diskwatch"
@@ -70,11 +67,7 @@ func TestLargeBFTReplacesKilledLeadersQuickly(t *testing.T) {
 func (w *testNetwork) killLeader() {
 	w.t.Helper()
 	leader := w.producer()
-	ip := simnet.IntToPublicIPv4(leader)
-	isLost := func(from, to net.Addr) bool {
-		return from.(*net.UDPAddr).IP.Equal(ip) || to.(*net.UDPAddr).IP.Equal(ip)
-	}
-	w.partition.Store(&isLost)
+	w.disconnect(leader)
 	defer w.partition.Store(nil)
 	other := w.nodes[(leader+1)%4]
 	height := other.Tip().Height

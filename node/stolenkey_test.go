@@ -11,12 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
-
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/test/simlinks"
 	"grapevine/node"
 )
 
@@ -150,10 +149,7 @@ func TestLargeTheAdministratorChoosesABranch(t *testing.T) {
 		})
 		defer w.stop()
 		w.commit(3, w.tx("the first"), time.Minute)
-		isCutOff := func(a net.Addr) bool {
-			ip := a.(*net.UDPAddr).IP
-			return ip.Equal(simnet.IntToPublicIPv4(3)) || ip.Equal(simnet.IntToPublicIPv4(4)) || ip.Equal(simnet.IntToPublicIPv4(50))
-		}
+		isCutOff := func(a net.Addr) bool { return slices.Contains([]int{3, 4, 50}, simlinks.Host(a)) }
 		lost := func(from, to net.Addr) bool { return isCutOff(from) != isCutOff(to) }
 		forged := w.forge(3, 1, w.configs[0].Key)
 		w.partition.Store(&lost)

@@ -1,15 +1,12 @@
 package node_test
 
 import (
-	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/marcopolo/simnet"
 
 	"grapevine/block"
 	"grapevine/block/sig"
@@ -100,16 +97,12 @@ func (r writerRemoval) run(t *testing.T, o genesis.Ordering) {
 // load submits the transactions to all nodes in turn. The last node is cut off around the removal, and so relays transactions that it cannot
 // know to be invalid. The results are the remaining writer's transactions, and how many of the other's were accepted and refused.
 func (r writerRemoval) load(w *testNetwork, removal *block.Tx) (kept []*block.Tx, doomed, refused int) {
-	last := simnet.IntToPublicIPv4(r.nodes - 1)
-	cutOff := func(from, to net.Addr) bool {
-		return last.Equal(from.(*net.UDPAddr).IP) || last.Equal(to.(*net.UDPAddr).IP)
-	}
 	var clients sync.WaitGroup
 	var mu sync.Mutex
 	pairs := r.rate / 2 * int(r.duration.Milliseconds()) / 1000
 	for i := range pairs {
 		if i == pairs/2 {
-			w.partition.Store(&cutOff)
+			w.disconnect(r.nodes - 1)
 			time.AfterFunc(r.duration/4, func() { w.partition.Store(nil) })
 			w.submit(1, removal)
 		}

@@ -110,7 +110,7 @@ var faultKinds = []func(*network, *rand.Rand){
 	func(w *network, random *rand.Rand) { // one to all peers are killed, some with their applications
 		victims := random.Perm(len(w.peers))[:1+random.IntN(len(w.peers))]
 		for _, i := range victims {
-			if w.peers[i].kill(); random.IntN(2) == 0 {
+			if w.kill(w.peers[i]); random.IntN(2) == 0 {
 				w.peers[i].app.Application = w.newApp()
 			}
 		}
@@ -184,7 +184,7 @@ func (c *clients) do(ctx context.Context, first int, op history.KeyOp) history.K
 	request := c.request(op)
 	for i := first; ; i++ {
 		r := c.w.peers[i%len(c.w.peers)].run.Load()
-		attempt, cancel := context.WithTimeout(r.ctx, 3*time.Second)
+		attempt, cancel := context.WithTimeout(r.Context, 3*time.Second)
 		result, height, err := request(attempt, r)
 		cancel()
 		if err == nil {

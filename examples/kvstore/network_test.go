@@ -3,22 +3,18 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/marcopolo/simnet"
 
 	"grapevine/app"
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/home/witness"
 	"grapevine/internal/hooks/ledgerhook"
+	"grapevine/internal/test/simlinks"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"
@@ -28,14 +24,14 @@ import (
 type network struct {
 	t       *testing.T
 	genesis *genesis.Genesis
-	links   *simnet.Simnet
+	links   *simlinks.Network
 	peers   [4]*peer
 	newApp  func() app.Application
 }
 
 type peer struct {
 	key    sig.Key
-	ip     net.IP
+	number int
 	dir    string
 	ledger *ledger.Memory
 	app    *process
@@ -46,16 +42,14 @@ type peer struct {
 // run is a peer from a start to a kill.
 type run struct {
 	*node.Node
-	ctx    context.Context
-	cancel context.CancelFunc
-	ended  sync.WaitGroup
+	*simlinks.Process
 }
 
 func newNetwork(t *testing.T, newApp func() app.Application) *network {
 	w := &network{t: t, newApp: newApp}
 	var ids []string
 	for i := range w.peers {
-		p := &peer{key: sig.NewKey([32]byte{1, byte(i)}), ip: simnet.IntToPublicIPv4(i + 1), dir: t.TempDir(), ledger: ledger.NewMemory()}
+		p := &peer{key: sig.NewKey([32]byte{1, byte(i)}), number: i, dir: t.TempDir(), ledger: ledger.NewMemory()}
 		p.app = &process{Application: newApp(), restart: newApp}
 		w.peers[i], ids = p, append(ids, genesis.PeerID(p.key.Public()))
 	}
@@ -66,10 +60,10 @@ func newNetwork(t *testing.T, newApp func() app.Application) *network {
 		Limits:         genesis.Limits{MaxLifetime: genesis.NewMaxLifetime},
 	})
 	w.must(err)
-	w.links = &simnet.Simnet{Logger: slog.New(slog.DiscardHandler), LatencyFunc: func(p *simnet.Packet) time.Duration {
-		return time.Duration(10+15*w.indexOf(p.To)) * time.Millisecond // so that the peers are at different heights
-	}}
-	w.links.Start()
+	w.links = simlinks.New(
+		func(_, to int) time.Duration { return time.Duration(10+15*to) * time.Millisecond }, // so that the peers are at different heights
+		func(from, to net.Addr, _ int) bool { return w.sideOf(from) != w.sideOf(to) },
+	)
 	for _, p := range w.peers {
 		w.must(errors.Join(ordering.CreateLock(filepath.Join(p.dir, "orderer.lock"), w.genesis.ID()), witness.Write(p.dir, p.key.Public())))
 		w.start(p)
@@ -84,26 +78,14 @@ func (w *network) must(err error) {
 	}
 }
 
-func (w *network) indexOf(a net.Addr) int {
-	for i, p := range w.peers {
-		if p.ip.Equal(a.(*net.UDPAddr).IP) {
-			return i
-		}
-	}
-	panic(fmt.Sprint("no peer is at ", a))
-}
-
-func (p *peer) address() string { return fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", p.ip) }
+func (w *network) sideOf(a net.Addr) int64 { return w.peers[simlinks.Host(a)].side.Load() }
 
 func (w *network) start(p *peer) {
-	cfg := node.Config{Genesis: w.genesis, Key: p.key, Dir: p.dir, App: p.app, Listen: []string{p.address()}, SourceIP: p.ip}
-	cfg.ListenPacket = func(a *net.UDPAddr) (net.PacketConn, error) {
-		link := simnet.LinkSettings{BitsPerSecond: 50 * simnet.Mibps}
-		return &socket{w.links.NewEndpoint(a, simnet.NodeBiDiLinkSettings{Uplink: link, Downlink: link}), w, p}, nil
-	}
+	cfg := node.Config{Genesis: w.genesis, Key: p.key, Dir: p.dir, App: p.app}
+	w.links.Attach(&cfg, p.number, simlinks.UsualRate, simlinks.UsualRate)
 	for _, other := range w.peers {
 		if other != p {
-			cfg.Bootstrap = append(cfg.Bootstrap, other.address()+"/p2p/"+genesis.PeerID(other.key.Public()))
+			cfg.Bootstrap = append(cfg.Bootstrap, simlinks.Address(other.number)+"/p2p/"+genesis.PeerID(other.key.Public()))
 		}
 	}
 	ledgerhook.Open = func(cfg ledger.Config) (*ledger.Ledger, error) {
@@ -112,44 +94,24 @@ func (w *network) start(p *peer) {
 	}
 	n, err := node.New(cfg)
 	w.must(err)
-	r := &run{Node: n}
-	r.ctx, r.cancel = context.WithCancel(w.t.Context())
-	r.ended.Go(func() {
-		if err := n.Run(r.ctx); err != nil {
-			w.t.Error(err)
-		}
-	})
-	p.run.Store(r)
+	p.run.Store(&run{n, simlinks.Start(w.t.Context(), n.Run)})
 }
 
 // kill stops a peer without a word to others. For them that is a crash.
-func (p *peer) kill() {
+func (w *network) kill(p *peer) {
 	const nowhere = -1
 	side := p.side.Swap(nowhere)
-	p.run.Load().cancel()
-	p.run.Load().ended.Wait()
+	if err := p.run.Load().Stop(); err != nil {
+		w.t.Error(err)
+	}
 	p.side.Store(side)
 }
 
 func (w *network) close() {
 	for _, p := range w.peers {
-		p.kill()
+		w.kill(p)
 	}
 	w.links.Close()
-}
-
-// socket drops the packets between the sides of a partition.
-type socket struct {
-	*simnet.SimConn
-	w     *network
-	owner *peer
-}
-
-func (s *socket) WriteTo(packet []byte, to net.Addr) (int, error) {
-	if s.owner.side.Load() != s.w.peers[s.w.indexOf(to)].side.Load() {
-		return len(packet), nil
-	}
-	return s.SimConn.WriteTo(packet, to)
 }
 
 // process is an application that outlives its peer, and can crash on its own.

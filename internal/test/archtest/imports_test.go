@@ -25,7 +25,7 @@ var guards = []struct {
 	{"github.com/libp2p", "internal/p2p/libp2phost p2p testnet/packets testnet/baseline testnet/adversary", "one package knows the network: cores and drivers run over any"},
 	{"github.com/multiformats", "internal/p2p/libp2phost p2p testnet/packets testnet/baseline", "addresses are text everywhere else"},
 	{"github.com/quic-go", "internal/p2p/libp2phost p2p", "transports are libp2p's business"},
-	{"github.com/marcopolo/simnet", "examples/kvstore internal/test/generators/malicious internal/test/generators/life p2p node dissemination testnet/packets testnet/baseline", "simulated links are for tests and testnets; a check below keeps it out of the node itself"},
+	{"github.com/marcopolo/simnet", "internal/test/simlinks p2p node dissemination testnet/packets testnet/baseline", "simulated links are for tests and testnets; a check below keeps it out of the node itself"},
 	{"connectrpc.com/connect", "internal/client/apicall internal/test/clientsuite internal/client/failover internal/admin/change internal/admin/recovery api api/apipb/apipbconnect cmd/internal/cli cmd/peer cmd/lab/internal/latency", "RPC is the API's business, and the exit codes'"},
 	{"connectrpc.com/grpcreflect", "api", "RPC is the API's business"},
 	{"github.com/prometheus", "api internal/test/generators/malicious node p2p dissemination testnet/packets", "metrics are read from Stats by drivers, and by whoever runs nodes; cores and stores have no registry"},
@@ -125,7 +125,7 @@ func brokenGuard(f file, path string) []string {
 			if !slices.Contains(strings.Fields(g.may), f.dir) {
 				return []string{fmt.Sprintf("%s: imports %s, which is for %q alone: %s", f.path, path, g.may, g.why)}
 			}
-			if within(path, "github.com/marcopolo/simnet") && !f.test && !strings.HasPrefix(f.dir, "testnet/") {
+			if within(path, "github.com/marcopolo/simnet") && !f.test && !isFixture(f.dir) && !strings.HasPrefix(f.dir, "testnet/") {
 				return []string{f.path + ": imports simnet outside a test: a node does not know that its network is simulated"}
 			}
 			if path == "github.com/libp2p/go-libp2p" || path == "github.com/libp2p/go-libp2p/config" {

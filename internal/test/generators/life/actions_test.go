@@ -30,7 +30,7 @@ var actions = []action{
 	{"long absence", 2, (*network).longAbsence},
 	{"power failure", 1, (*network).powerFailure},
 	{"disconnect", 1, (*network).disconnect},
-	{"change the address", 1, onRunning(func(p *peer) { p.stop(); p.ip = p.w.newIP(); p.start() })},
+	{"change the address", 1, onRunning(func(p *peer) { p.stop(); p.w.giveNewAddress(p); p.start() })},
 	{"newcomer", 2, (*network).newcomer},
 
 	{"set keep", 1, (*network).setKeep},

@@ -2,7 +2,6 @@ package life
 
 import (
 	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
@@ -12,12 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/marcopolo/simnet"
-
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/home/witness"
 	"grapevine/internal/test/generators/explore"
+	"grapevine/internal/test/simlinks"
 	"grapevine/ledger"
 	"grapevine/ordering"
 )
@@ -32,25 +30,26 @@ type network struct {
 	setup        setup
 	genesis      *genesis.Genesis
 	began        time.Time
-	links        *simnet.Simnet
+	links        *simlinks.Network
 	history      history
 	clients      *clients
 	isUp         atomic.Bool // all peers have been ready once
 	hasOldCopies atomic.Bool // an orderer has been rolled back, and may have equivocated
 
-	mu   sync.Mutex
-	all  []*peer          // guarded by mu
-	byIP map[string]*peer // guarded by mu; also former addresses
-	ips  int              // number of addresses so far
+	mu    sync.Mutex
+	all   []*peer // guarded by mu
+	hosts []*peer // guarded by mu; by host number, from 1 on; also former addresses
 }
 
 func newNetwork(t *testing.T, seed uint64, s setup) *network {
-	w := &network{t: t, seed: seed, setup: s, genesis: newGenesis(t, s), began: time.Now(), byIP: map[string]*peer{}}
+	w := &network{t: t, seed: seed, setup: s, genesis: newGenesis(t, s), began: time.Now()}
 	w.history.init(w)
-	w.links = &simnet.Simnet{Logger: slog.New(slog.DiscardHandler), LatencyFunc: func(p *simnet.Packet) time.Duration {
-		return w.peerAt(p.From).latency + w.peerAt(p.To).latency
-	}}
-	w.links.Start()
+	w.links = simlinks.New(
+		func(from, to int) time.Duration { return w.peerAt(from).latency + w.peerAt(to).latency },
+		func(from, to net.Addr, _ int) bool {
+			return !w.peerAt(simlinks.Host(from)).isConnected() || !w.peerAt(simlinks.Host(to)).isConnected()
+		},
+	)
 	for i := range s.Peers {
 		p := w.addPeer(variant(i, s.Keeps...))
 		if i >= s.FirstOrderer && i < s.FirstOrderer+s.Orderers { // as peer init does
@@ -105,19 +104,22 @@ func newGenesis(t *testing.T, s setup) *genesis.Genesis {
 func (w *network) addPeer(keep string) *peer {
 	number := len(w.peers())
 	p := &peer{
-		w: w, number: number, key: peerKey(number), ip: w.newIP(), keep: w.parseKeep(keep), home: w.newHome(), app: w.newApp(number),
+		w: w, number: number, key: peerKey(number), keep: w.parseKeep(keep), home: w.newHome(), app: w.newApp(number),
 		latency: time.Duration(variant(number, w.setup.LatencyMillis...)) * time.Millisecond,
 	}
 	w.must(witness.Write(p.home.dir, p.key.Public()))
+	w.giveNewAddress(p)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.all, w.byIP[string(p.ip.To4())] = append(w.all, p), p
+	w.all = append(w.all, p)
 	return p
 }
 
-func (w *network) newIP() net.IP {
-	w.ips++
-	return simnet.IntToPublicIPv4(w.ips)
+func (w *network) giveNewAddress(p *peer) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.hosts = append(w.hosts, p)
+	p.host = len(w.hosts)
 }
 
 func (w *network) peers() []*peer {
@@ -134,32 +136,10 @@ func (w *network) admitted() []*peer {
 
 func (w *network) anchor() *peer { return w.peers()[0] }
 
-func (w *network) peerAt(a net.Addr) *peer {
+func (w *network) peerAt(host int) *peer {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.byIP[string(a.(*net.UDPAddr).IP.To4())]
-}
-
-// listen returns a peer's socket.
-func (w *network) listen(p *peer, a *net.UDPAddr) net.PacketConn {
-	w.mu.Lock()
-	w.byIP[string(a.IP.To4())] = p
-	w.mu.Unlock()
-	link := simnet.LinkSettings{BitsPerSecond: 50 * simnet.Mibps}
-	return &socket{w.links.NewEndpoint(a, simnet.NodeBiDiLinkSettings{Uplink: link, Downlink: link}), p}
-}
-
-// socket drops the packets from and to disconnected peers.
-type socket struct {
-	*simnet.SimConn
-	owner *peer
-}
-
-func (s *socket) WriteTo(packet []byte, to net.Addr) (int, error) {
-	if !s.owner.isConnected() || !s.owner.w.peerAt(to).isConnected() {
-		return len(packet), nil
-	}
-	return s.SimConn.WriteTo(packet, to)
+	return w.hosts[host-1]
 }
 
 func (w *network) killAll() {

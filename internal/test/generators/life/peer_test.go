@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/hooks/ledgerhook"
+	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testapp"
 	"grapevine/ledger"
 	"grapevine/node"
@@ -27,7 +27,7 @@ type peer struct {
 	number   int
 	key      sig.Key
 	latency  time.Duration
-	ip       net.IP
+	host     int // the number of its address
 	keep     ledger.Keep
 	home     *home
 	backup   *backup // the last one; nil: none
@@ -54,8 +54,7 @@ type process struct {
 	ledger  *ledger.Ledger
 	home    *home
 	started time.Time
-	cancel  context.CancelFunc
-	done    sync.WaitGroup
+	run     *simlinks.Process
 	stopped atomic.Bool // the operator has stopped it, or is doing so
 
 	isStranded atomic.Bool // it has logged that no peer has its next block
@@ -90,22 +89,20 @@ func (p *peer) reachableSince() time.Time {
 	return time.Unix(0, max(p.connectedAt.Load(), p.process.Load().started.UnixNano()))
 }
 
-func (p *peer) address() string { return fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", p.ip) }
-
 func (p *peer) config(proc *process) node.Config {
 	w := p.w
 	cfg := node.Config{
 		Genesis: w.genesis, Key: p.key, Dir: p.home.dir, Keep: p.keep, ResetLock: p.resetLock, Neighbours: w.setup.Neighbours,
-		Listen: []string{p.address()}, SourceIP: p.ip, Seed: 1 + w.seed<<16 + uint64(p.number)<<8 + p.starts,
-		ListenPacket: func(a *net.UDPAddr) (net.PacketConn, error) { return w.listen(p, a), nil },
-		Cutter:       ordering.CutterConfig{MaxTxs: variant(p.number, 0, 5000)},
-		Logger:       slog.New(&logChecker{peer: p, process: proc}),
-		Tags:         variant(p.number+int(p.starts), nil, map[string]string{"name": fmt.Sprintf("peer-%d.%d", p.number, p.starts)}),
-		CheckTx:      w.checkPayload,
+		Seed:    1 + w.seed<<16 + uint64(p.number)<<8 + p.starts,
+		Cutter:  ordering.CutterConfig{MaxTxs: variant(p.number, 0, 5000)},
+		Logger:  slog.New(&logChecker{peer: p, process: proc}),
+		Tags:    variant(p.number+int(p.starts), nil, map[string]string{"name": fmt.Sprintf("peer-%d.%d", p.number, p.starts)}),
+		CheckTx: w.checkPayload,
 		OnDropped: func(other wire.PeerID, why string) {
 			w.fail("an honest peer is disconnected for its score", "%v drops %s: %s", p, other, why)
 		},
 	}
+	w.links.Attach(&cfg, p.host, simlinks.UsualRate, simlinks.UsualRate)
 	if p.app != nil {
 		cfg.App, cfg.AppTrust = p.app, p.appTrust
 	}
@@ -114,7 +111,7 @@ func (p *peer) config(proc *process) node.Config {
 	}
 	for _, other := range w.peers() {
 		if other != p {
-			cfg.Bootstrap = append(cfg.Bootstrap, other.address()+"/p2p/"+genesis.PeerID(other.key.Public()))
+			cfg.Bootstrap = append(cfg.Bootstrap, simlinks.Address(other.host)+"/p2p/"+genesis.PeerID(other.key.Public()))
 		}
 	}
 	if p == w.anchor() { // it has an application, which needs every block
@@ -146,15 +143,16 @@ func (p *peer) start() {
 		w.fail("a peer does not start: "+withoutDetails(err.Error()), "%v: %v", p, err)
 	}
 	p.starts, p.resetLock, p.appTrust = p.starts+1, false, 0
-	var ctx context.Context
-	ctx, proc.cancel = context.WithCancel(w.t.Context())
 	p.process.Store(proc)
-	proc.done.Go(func() {
+	proc.run = simlinks.Start(w.t.Context(), func(ctx context.Context) error {
+		var following sync.WaitGroup
+		defer following.Wait()
+		following.Go(func() { w.history.follow(ctx, p, proc.ledger) })
 		if err := proc.node.Run(ctx); err != nil || ctx.Err() == nil {
 			w.fail("a peer fails: "+withoutDetails(fmt.Sprint(err)), "%v: %v", p, err)
 		}
+		return nil
 	})
-	proc.done.Go(func() { w.history.follow(ctx, p, proc.ledger) })
 }
 
 // stop stops the peer as SIGTERM does, if it runs.
@@ -165,8 +163,7 @@ func (p *peer) stop() {
 	p.w.logf("%v stops at height %d", p, p.height())
 	proc := p.process.Load()
 	proc.stopped.Store(true)
-	proc.cancel()
-	proc.done.Wait()
+	p.w.must(proc.run.Stop())
 }
 
 // kill stops the peer without a word to others. For them that is a crash. Crashes within writes are left to the tests of each store.

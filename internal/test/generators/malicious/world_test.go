@@ -15,7 +15,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/marcopolo/simnet"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/block"
@@ -23,6 +22,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/hooks/intercept"
 	"grapevine/internal/test/generators/explore"
+	"grapevine/internal/test/simlinks"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"
@@ -39,10 +39,10 @@ type world struct {
 	history []*chain.Checked
 	state   *chain.State // after the history
 	limits  block.Limits // upper bounds for all messages
-	net     *simnet.Simnet
-	ids     []wire.PeerID  // by peer, also of those that may join
-	numbers map[string]int // of the peers, by IP address
+	net     *simlinks.Network
+	ids     []wire.PeerID // by peer, also of those that may join
 	peers   []*peer
+	hosts   sync.Map // the peers by number, for their sockets
 	member  *member
 	nonce   uint64
 	healed  atomic.Bool // no packets are lost any more
@@ -60,6 +60,7 @@ type peer struct {
 	config   node.Config
 	node     *node.Node
 	offline  atomic.Int32   // the number of its present outages
+	blocked  []int          // the peers to which it has no link
 	pruned   bool           // by a step
 	read     uint64         // the height up to which its blocks have been checked
 	stop     func()         // nil while the node is stopped
@@ -76,12 +77,10 @@ func (p *peer) ledgerConfig() ledger.Config {
 }
 
 func newWorld(t *testing.T, s setup) *world {
-	w := &world{t: t, setup: s, began: time.Now(), numbers: map[string]int{}}
-	w.net = &simnet.Simnet{LatencyFunc: w.latency}
+	w := &world{t: t, setup: s, began: time.Now()}
 	w.chain, w.owed = map[uint64]block.ID{}, map[block.ID]receipt{}
 	for i := range len(s.Keep) + maxJoins {
 		w.ids = append(w.ids, p2p.PeerIDFromKey(keyOf(i).Public()))
-		w.numbers[string(ipOf(i).To4())] = i
 	}
 	w.makeGenesis()
 	w.member = &member{w: w, counts: map[string]int{}, forged: map[block.ID]string{}, mutator: mutator{
@@ -91,7 +90,7 @@ func newWorld(t *testing.T, s setup) *world {
 	if s.Lasting == nil {
 		w.member.recordSamples(w.history)
 	}
-	w.net.Start()
+	w.net = simlinks.New(w.latency, w.lost)
 	for i, keep := range s.Keep {
 		p := w.addPeer(s.History, keep)
 		for other := range i {
@@ -118,22 +117,18 @@ func (w *world) logf(format string, args ...any) {
 	fmt.Printf("%7.3f %s\n", time.Since(w.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-func ipOf(peer int) net.IP { return simnet.IntToPublicIPv4(peer) }
-
-func (w *world) numberOf(a net.Addr) int { return w.numbers[string(a.(*net.UDPAddr).IP.To4())] }
-
 // latency returns the one-way delay of a packet.
-func (w *world) latency(p *simnet.Packet) time.Duration {
+func (w *world) latency(from, to int) time.Duration {
 	c := w.setup.Lasting
-	if c == nil || c.Near && (w.numberOf(p.From) == 0 || w.numberOf(p.To) == 0) {
+	if c == nil || c.Near && (from == 0 || to == 0) {
 		return 5 * time.Millisecond
 	}
 	return millis(c.Delay)
 }
 
-func listenAddress(peer int) string { return fmt.Sprintf("/ip4/%s/udp/4001/quic-v1", ipOf(peer)) }
-
-func (w *world) address(peer int) string { return listenAddress(peer) + "/p2p/" + string(w.ids[peer]) }
+func (w *world) address(peer int) string {
+	return simlinks.Address(peer) + "/p2p/" + string(w.ids[peer])
+}
 
 // successor returns the peer that can replace the member as an orderer.
 func (w *world) successor() int { return w.setup.Orderers }
@@ -152,10 +147,10 @@ func (w *world) addPeer(height, keep uint64) *peer {
 	i := len(w.peers)
 	p := &peer{number: i, sent: make([]atomic.Int64, len(w.ids)), config: node.Config{
 		Genesis: w.genesis, Key: keyOf(i), Seed: uint64(i + 1), Keep: ledger.Keep{Blocks: keep}, Neighbours: w.setup.Neighbours,
-		Listen: []string{listenAddress(i)}, SourceIP: ipOf(i), ListenPacket: w.listener(i), Logger: w.logger(i),
-		Cutter: ordering.CutterConfig{Timeout: 100 * time.Millisecond}, NewChain: true, ResetLock: true,
+		Logger: w.logger(i), Cutter: ordering.CutterConfig{Timeout: 100 * time.Millisecond}, NewChain: true, ResetLock: true,
 		Tags: map[string]string{"name": fmt.Sprint("peer-", i), "role": "test"},
 	}}
+	w.attach(p)
 	if c := w.setup.Lasting; c != nil {
 		p.config.Cutter, p.config.RoundTimeout = ordering.CutterConfig{MaxTxs: c.BlockTxs}, roundTimeout
 		p.config.OnAccepted = func(a node.Accepted) { p.accepted.LoadOrStore(a.Height, time.Now()) }
@@ -189,39 +184,33 @@ func (w *world) logger(peer int) *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: level, ReplaceAttr: check})).With("node", peer)
 }
 
-// link is a peer's socket. It drops the packets to peers that have no link to it, and all during an outage.
-type link struct {
-	*simnet.SimConn
-	w       *world
-	owner   *peer
-	blocked []net.IP
-}
-
-func (l *link) WriteTo(packet []byte, to net.Addr) (int, error) {
-	if !l.w.healed.Load() && (l.owner.offline.Load() > 0 || slices.ContainsFunc(l.blocked, to.(*net.UDPAddr).IP.Equal)) {
-		return len(packet), nil
+// lost drops the packets to peers to which the sender has no link, and all during an outage. It counts the others.
+func (w *world) lost(from, to net.Addr, size int) bool {
+	host, _ := w.hosts.Load(simlinks.Host(from))
+	p, receiver := host.(*peer), simlinks.Host(to)
+	if !w.healed.Load() && (p.offline.Load() > 0 || slices.Contains(p.blocked, receiver)) {
+		return true
 	}
-	l.owner.sent[l.w.numberOf(to)].Add(int64(len(packet)))
-	return l.SimConn.WriteTo(packet, to)
+	p.sent[receiver].Add(int64(size))
+	return false
 }
 
-func (w *world) listener(peer int) func(*net.UDPAddr) (net.PacketConn, error) {
-	speed := simnet.LinkSettings{BitsPerSecond: 50 * simnet.Mibps}
+// attach gives a peer its link.
+func (w *world) attach(p *peer) {
+	rate := simlinks.UsualRate
 	if c := w.setup.Lasting; c != nil {
-		speed.BitsPerSecond = c.Mbits * simnet.Mibps
+		rate = c.Mbits * simlinks.Mbit
 	}
-	var blocked []net.IP
-	if w.setup.Remote && peer == len(w.setup.Keep)-1 {
-		speed.BitsPerSecond /= 25
-		for i := range peer {
+	if w.setup.Remote && p.number == len(w.setup.Keep)-1 {
+		rate /= 25
+		for i := range p.number {
 			if w.mayOrder(i) {
-				blocked = append(blocked, ipOf(i))
+				p.blocked = append(p.blocked, i)
 			}
 		}
 	}
-	return func(a *net.UDPAddr) (net.PacketConn, error) {
-		return &link{w.net.NewEndpoint(a, simnet.NodeBiDiLinkSettings{Uplink: speed, Downlink: speed}), w, w.peers[peer], blocked}, nil
-	}
+	w.hosts.Store(p.number, p)
+	w.net.Attach(&p.config, p.number, rate, rate)
 }
 
 func (w *world) start(p *peer) {
@@ -249,18 +238,13 @@ func (w *world) start(p *peer) {
 	if p.number == 0 {
 		hooks = w.member.hooks()
 	}
-	ctx, cancel := context.WithCancel(intercept.With(w.t.Context(), hooks))
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
+	run := simlinks.Start(intercept.With(w.t.Context(), hooks), func(ctx context.Context) error {
 		if err := n.Run(ctx); p.number != 0 && (err != nil || ctx.Err() == nil) {
 			explore.Fail("an honest node has ended: "+withoutNumbers(err), "peer %d: %v", p.number, err)
 		}
-	}()
-	p.node, p.stop = n, func() {
-		cancel()
-		<-ended
-	}
+		return nil
+	})
+	p.node, p.stop = n, func() { w.must(run.Stop()) }
 	synctest.Wait() // for Attach
 }
 

@@ -15,7 +15,6 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/genesis"
-	"grapevine/internal/lab/history"
 )
 
 var (
@@ -65,7 +64,7 @@ func wantViolation(t *testing.T, tr trial) {
 
 // run returns Porcupine's verdict.
 func (tr trial) run(t *testing.T) error {
-	var h history.KeyValue
+	var h history
 	synctest.Test(t, func(t *testing.T) {
 		w := newNetwork(t, func() app.Application {
 			if tr.blindCAS {
@@ -93,7 +92,7 @@ func (tr trial) run(t *testing.T) error {
 		stop()
 		running.Wait()
 		for i := range len(w.peers) * len(keys) { // no write is lost at any peer
-			c.do(ctx, i%len(w.peers), history.KeyOp{Key: keys[i/len(w.peers)]})
+			c.do(ctx, i%len(w.peers), keyOp{Key: keys[i/len(w.peers)]})
 		}
 	})
 	operations, err := h.Check()
@@ -139,7 +138,7 @@ var keys = []string{"x", "y", "z"}
 type clients struct {
 	trial
 	w       *network
-	history *history.KeyValue
+	history *history
 	began   time.Time
 
 	mu     sync.Mutex
@@ -149,11 +148,11 @@ type clients struct {
 
 // race submits compare-and-sets of one value at the same moment. Only one of them may succeed.
 func (c *clients) race(ctx context.Context) {
-	c.do(ctx, 0, history.KeyOp{Key: keys[0], Kind: history.Set, New: "start"})
+	c.do(ctx, 0, keyOp{Key: keys[0], Kind: opSet, New: "start"})
 	var racing sync.WaitGroup
 	for i := range 8 {
 		racing.Go(func() {
-			c.do(ctx, 0, history.KeyOp{Key: keys[0], Kind: history.CompareAndSet, Old: "start", New: fmt.Sprint("racer", i)})
+			c.do(ctx, 0, keyOp{Key: keys[0], Kind: opCompareAndSet, Old: "start", New: fmt.Sprint("racer", i)})
 		})
 	}
 	racing.Wait()
@@ -164,12 +163,12 @@ func (c *clients) work(ctx, working context.Context, number int) {
 	random := rand.New(rand.NewPCG(c.seed, uint64(1+number)))
 	known := map[string]string{}
 	for n := 0; working.Err() == nil; n++ {
-		op := history.KeyOp{Key: keys[random.IntN(len(keys))], New: fmt.Sprintf("%d.%d", number, n)}
-		op.Kind = []history.KeyOpKind{history.Get, history.Get, history.Set, history.CompareAndSet, history.CompareAndSet}[random.IntN(5)]
-		if op.Old = known[op.Key]; op.Old == "" && op.Kind == history.CompareAndSet {
-			op.Kind = history.Set
+		op := keyOp{Key: keys[random.IntN(len(keys))], New: fmt.Sprintf("%d.%d", number, n)}
+		op.Kind = []opKind{opGet, opGet, opSet, opCompareAndSet, opCompareAndSet}[random.IntN(5)]
+		if op.Old = known[op.Key]; op.Old == "" && op.Kind == opCompareAndSet {
+			op.Kind = opSet
 		}
-		if op = c.do(ctx, number%len(c.w.peers), op); op.Kind == history.Get || op.Failed {
+		if op = c.do(ctx, number%len(c.w.peers), op); op.Kind == opGet || op.Failed {
 			known[op.Key] = op.Seen
 		} else {
 			known[op.Key] = op.New
@@ -179,7 +178,7 @@ func (c *clients) work(ctx, working context.Context, number int) {
 }
 
 // do completes an operation. It begins at one peer, and repeats the same request at the next ones until it has an answer.
-func (c *clients) do(ctx context.Context, first int, op history.KeyOp) history.KeyOp {
+func (c *clients) do(ctx context.Context, first int, op keyOp) keyOp {
 	op.Call = time.Since(c.began)
 	request := c.request(op)
 	for i := first; ; i++ {
@@ -204,11 +203,11 @@ func (c *clients) do(ctx context.Context, first int, op history.KeyOp) history.K
 	return op
 }
 
-func (c *clients) request(op history.KeyOp) func(context.Context, *run) (app.Result, uint64, error) {
+func (c *clients) request(op keyOp) func(context.Context, *run) (app.Result, uint64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	height := c.height
-	if op.Kind == history.Get {
+	if op.Kind == opGet {
 		if c.staleReads {
 			height = 0
 		}
@@ -217,7 +216,7 @@ func (c *clients) request(op history.KeyOp) func(context.Context, *run) (app.Res
 		}
 	}
 	payload := fmt.Sprint("set ", op.Key, " ", op.New)
-	if op.Kind == history.CompareAndSet {
+	if op.Kind == opCompareAndSet {
 		payload = fmt.Sprint("cas ", op.Key, " ", op.Old, " ", op.New)
 	}
 	c.nonce++

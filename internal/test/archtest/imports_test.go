@@ -32,7 +32,7 @@ var guards = []struct {
 	{"github.com/spf13", "cmd/internal/cli cmd/internal/cli/clitest cmd/lab cmd/peer", "flags exist in the command line alone"},
 	{"github.com/coreos/go-systemd", "cmd/peer/internal/systemd", "a program has a service manager; a node that is embedded has its program's"},
 	{"github.com/BurntSushi", "cmd/peer testnet/scenario", "config files exist in the command line alone; a scenario is a file too"},
-	{"github.com/anishathalye/porcupine", "internal/lab/history", "the checker belongs to the laboratory"},
+	{"github.com/anishathalye/porcupine", "internal/lab/history examples/kvstore", "the checker belongs to the laboratory, and to the example's tests"},
 	{"gonum.org", "testnet/plot", "one package draws"},
 	{"golang.org/x/crypto/ssh", "internal/text/keytext internal/admin/change internal/admin/recovery cmd/peer", "Grapevine reads OpenSSH's keys and uses its agent, and speaks no SSH"},
 	{"golang.org/x/term", "cmd/internal/cli", "terminals exist in the command line alone"},

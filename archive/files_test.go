@@ -18,6 +18,7 @@ import (
 	"grapevine/durable"
 	"grapevine/genesis"
 	"grapevine/internal/home/outdir"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 )
 
@@ -33,12 +34,7 @@ func soloGenesis(t *testing.T, name string) *genesis.Genesis {
 	return g
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.NoError
 
 // grown returns a ledger in memory, whose blocks have three transactions with a payload.
 func grown(t *testing.T, g *genesis.Genesis, blocks int, payload string) *ledger.Ledger {

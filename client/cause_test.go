@@ -10,6 +10,7 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/client"
+	"grapevine/internal/test/testkit"
 )
 
 // Package clientsuite has the case in which the cause is the outcome of another transaction.
@@ -25,7 +26,7 @@ func TestErrorMatchesTheCauseOfCancellation(t *testing.T) {
 			}
 			return nil
 		})
-		c := must(client.New(client.Config{Peers: []string{"a.localhost"}, Key: sig.NewKey([32]byte{2}), Dial: dial}))
+		c := testkit.Must(client.New(client.Config{Peers: []string{"a.localhost"}, Key: sig.NewKey([32]byte{2}), Dial: dial}))
 		defer c.Close()
 		if _, err := c.Submit(ctx, []byte("pay")); !errors.Is(err, client.ErrUnknown) || !errors.Is(err, cause) {
 			t.Errorf("got %v, want an unknown outcome with the cause", err)

@@ -16,6 +16,7 @@ import (
 
 	"grapevine/client"
 	"grapevine/internal/client/apiconn"
+	"grapevine/internal/test/testkit"
 )
 
 // A server with Bob's certificate must not get the token for Alice's peer.
@@ -65,7 +66,7 @@ func TestCredentialOfOnePeerDoesNotReachAnother(t *testing.T) {
 	dir := t.TempDir()
 	one, both := filepath.Join(dir, "one.crt"), filepath.Join(dir, "both.crt")
 	key, template := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), &x509.Certificate{DNSNames: []string{"alice"}}
-	aliceCert, bobCert := must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)), server.Certificate().Raw
+	aliceCert, bobCert := testkit.Must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)), server.Certificate().Raw
 	text := func(der []byte) []byte { return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}) }
 	if err := errors.Join(os.WriteFile(one, text(bobCert), 0o600), os.WriteFile(both, append(text(aliceCert), text(bobCert)...), 0o600)); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/client"
+	"grapevine/internal/test/testkit"
 )
 
 // streams has both kinds of streams, as the payloads that they yield from a height on.
@@ -254,7 +255,7 @@ func TestStreamsNoticeASilentConnection(t *testing.T) {
 				context.AfterFunc(t.Context(), func() { muted.Close() }) // the client closes a busy connection only after its ping
 				return muted, nil
 			}
-			c := must(client.New(client.Config{Peers: []string{"a.localhost"}, Patience: patience, Dial: dial}))
+			c := testkit.Must(client.New(client.Config{Peers: []string{"a.localhost"}, Patience: patience, Dial: dial}))
 			defer c.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()

@@ -18,6 +18,7 @@ import (
 	"grapevine/chain"
 	"grapevine/client"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/mempool"
 )
@@ -60,7 +61,7 @@ type peer struct {
 
 func newNetwork(t *testing.T, chainID string, names ...string) *network {
 	n := &network{t: t, orderer: sig.NewKey([32]byte{1}), peers: map[string]*peer{}}
-	n.genesis = must(genesis.New(genesis.Genesis{
+	n.genesis = testkit.Must(genesis.New(genesis.Genesis{
 		ChainID:   chainID,
 		Ordering:  genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(n.orderer.Public())},
 		Admission: genesis.Admission{Type: "open"},
@@ -72,24 +73,17 @@ func newNetwork(t *testing.T, chainID string, names ...string) *network {
 	return n
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // add starts a peer. If the chain has blocks, the peer begins at a snapshot, and has none of them.
 func (n *network) add(name string) *peer {
-	p := &peer{ledger: must(ledger.Open(ledger.Config{Genesis: n.genesis})), memory: api.NewMemory()}
+	p := &peer{ledger: testkit.Must(ledger.Open(ledger.Config{Genesis: n.genesis})), memory: api.NewMemory()}
 	if len(n.blocks) > 0 {
 		s := &chain.Snapshot{Last: chain.SealedHeader{SignedHeader: n.blocks[len(n.blocks)-1].SignedHeader}}
-		if err := p.ledger.Install(s, must(chain.AtGenesis(n.genesis).Join(s))); err != nil {
+		if err := p.ledger.Install(s, testkit.Must(chain.AtGenesis(n.genesis).Join(s))); err != nil {
 			n.t.Fatal(err)
 		}
 	}
 	p.rules.Store(&chain.Rules{})
-	p.pool = must(mempool.Open(mempool.Config{
+	p.pool = testkit.Must(mempool.Open(mempool.Config{
 		Limits: n.genesis.BlockLimits(), Committed: p.ledger.HasTx, CurrentWriters: func() mempool.Writers { return p.rules.Load() },
 	}))
 	var application api.Application
@@ -97,7 +91,7 @@ func (n *network) add(name string) *peer {
 		p.app = newApplication(p.ledger)
 		application = p.app
 	}
-	server := must(api.Listen(api.Config{
+	server := testkit.Must(api.Listen(api.Config{
 		App:      application,
 		Listener: p.memory, Hosts: []string{name + ".localhost"}, Genesis: n.genesis, Ledger: p.ledger, Pool: p.pool,
 		Submit: func(_ context.Context, txs []*block.Tx) ([]mempool.Verdict, error) { return n.submit(p, txs), nil },
@@ -129,7 +123,7 @@ func (n *network) submit(p *peer, txs []*block.Tx) (verdicts []mempool.Verdict) 
 		if _, notFound := p.ledger.FindTx(t.ID()); notFound == nil {
 			v = mempool.Verdict{Status: mempool.Committed}
 		} else if err == nil {
-			v = must(p.pool.Submit(time.Now(), []*block.Tx{t}))[0]
+			v = testkit.Must(p.pool.Submit(time.Now(), []*block.Tx{t}))[0]
 			if !p.cutOff {
 				n.commit(t.Clone())
 			}
@@ -242,7 +236,7 @@ func (n *network) client(names ...string) *client.Client {
 	for _, name := range names {
 		cfg.Peers = append(cfg.Peers, name+".localhost")
 	}
-	c := must(client.New(cfg))
+	c := testkit.Must(client.New(cfg))
 	n.t.Cleanup(c.Close)
 	return c
 }

@@ -18,6 +18,7 @@ import (
 	"grapevine/api"
 	"grapevine/block/sig"
 	"grapevine/client"
+	"grapevine/internal/test/testkit"
 )
 
 // proxy starts a reverse proxy for all peers that speaks only HTTP/1.1, as nginx does by default. It returns the function that connects to it.
@@ -57,7 +58,7 @@ func TestStreamsNoticeASilentConnectionToAProxy(t *testing.T) {
 					context.AfterFunc(t.Context(), func() { muted.Close() })
 					return muted, nil
 				}
-				c := must(client.New(client.Config{Peers: []string{"a.localhost", "b.localhost"}, Patience: patience, Dial: dial}))
+				c := testkit.Must(client.New(client.Config{Peers: []string{"a.localhost", "b.localhost"}, Patience: patience, Dial: dial}))
 				defer c.Close()
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 				defer cancel()
@@ -92,7 +93,7 @@ func TestDamagedAnswerIsNoRefusal(t *testing.T) {
 			}
 			return nil
 		})
-		c := must(client.New(client.Config{Peers: []string{"a.localhost"}, Key: sig.NewKey([32]byte{2}), Patience: patience, Dial: dial}))
+		c := testkit.Must(client.New(client.Config{Peers: []string{"a.localhost"}, Key: sig.NewKey([32]byte{2}), Patience: patience, Dial: dial}))
 		defer c.Close()
 		_, err := c.Submit(t.Context(), []byte("pay"))
 		if got := outcome(err); got != "committed" && got != "unknown" {

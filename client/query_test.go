@@ -13,6 +13,7 @@ import (
 	"grapevine/app"
 	"grapevine/block"
 	"grapevine/client"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 )
 
@@ -65,8 +66,8 @@ func TestQueriesNeverGoBackInTime(t *testing.T) {
 		n := networkWithApps(t, "a", "behind", "c")
 		n.peers["behind"].app.limit.Store(0)
 		writer, reader := n.client("a", "behind", "c"), n.client("a", "behind", "c")
-		must(writer.Submit(t.Context(), []byte("k=v")))
-		must(reader.Query(t.Context(), client.Query{}))
+		testkit.Must(writer.Submit(t.Context(), []byte("k=v")))
+		testkit.Must(reader.Query(t.Context(), client.Query{}))
 		n.set("a", (*peer).kill)
 		for name, c := range map[string]*client.Client{"writer": writer, "reader": reader} {
 			if answer, err := c.Query(t.Context(), client.Query{}); err != nil || answer.Height != 1 {

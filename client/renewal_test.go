@@ -18,6 +18,7 @@ import (
 	"grapevine/block"
 	"grapevine/client"
 	"grapevine/internal/api/access"
+	"grapevine/internal/test/testkit"
 	"grapevine/mempool"
 )
 
@@ -36,17 +37,17 @@ func renewingClient(t *testing.T, n *network) (running *client.Client, fresh fun
 	}
 	caPublic, caKey, _ := ed25519.GenerateKey(nil)
 	ca := &x509.Certificate{Subject: pkix.Name{CommonName: "CA"}, NotAfter: time.Now().Add(24 * time.Hour), IsCA: true, BasicConstraintsValid: true}
-	write("ca.crt", &pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, ca, ca, caPublic, caKey))})
+	write("ca.crt", &pem.Block{Type: "CERTIFICATE", Bytes: testkit.Must(x509.CreateCertificate(rand.Reader, ca, ca, caPublic, caKey))})
 	issue := func(lasts time.Duration) {
 		public, key, _ := ed25519.GenerateKey(nil)
 		leaf := &x509.Certificate{Subject: pkix.Name{CommonName: "billing"}, NotAfter: time.Now().Add(lasts)}
-		write("billing.pem", &pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, leaf, ca, public, caKey))},
-			&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))})
+		write("billing.pem", &pem.Block{Type: "CERTIFICATE", Bytes: testkit.Must(x509.CreateCertificate(rand.Reader, leaf, ca, public, caKey))},
+			&pem.Block{Type: "PRIVATE KEY", Bytes: testkit.Must(x509.MarshalPKCS8PrivateKey(key))})
 	}
-	must(access.CreateCertificate(path("api.crt"), path("api.key"), access.Subject{Name: "a", Hosts: []string{"localhost"}, Days: 2}))
+	testkit.Must(access.CreateCertificate(path("api.crt"), path("api.key"), access.Subject{Name: "a", Hosts: []string{"localhost"}, Days: 2}))
 
 	p, memory := n.peers["a"], api.NewMemory()
-	server := must(api.Listen(api.Config{
+	server := testkit.Must(api.Listen(api.Config{
 		Listener: memory, Genesis: n.genesis, Ledger: p.ledger, Pool: p.pool,
 		Submit: func(_ context.Context, txs []*block.Tx) ([]mempool.Verdict, error) { return n.submit(p, txs), nil },
 		Access: api.Access{CertFile: path("api.crt"), KeyFile: path("api.key"), ClientCAFile: path("ca.crt"), ClientScopes: []string{"CA/billing=submit"}},
@@ -57,13 +58,13 @@ func renewingClient(t *testing.T, n *network) (running *client.Client, fresh fun
 	t.Cleanup(func() { cancel(); <-ended })
 
 	fresh = func() *client.Client {
-		c := must(client.New(client.Config{Peers: []string{"localhost"}, CAFile: path("api.crt"), CertFile: path("billing.pem"), Dial: memory.DialContext}))
+		c := testkit.Must(client.New(client.Config{Peers: []string{"localhost"}, CAFile: path("api.crt"), CertFile: path("billing.pem"), Dial: memory.DialContext}))
 		t.Cleanup(c.Close)
 		return c
 	}
 	issue(time.Minute)
 	running = fresh()
-	must(running.Height(t.Context()))
+	testkit.Must(running.Height(t.Context()))
 	issue(12 * time.Hour)
 	return running, fresh
 }
@@ -80,7 +81,7 @@ func TestRenewedCertificateServesCalls(t *testing.T) {
 				failed++
 			}
 		}
-		must(fresh().Height(t.Context())) // the file is valid
+		testkit.Must(fresh().Height(t.Context())) // the file is valid
 		if failed > 0 {
 			t.Errorf("%d of %d calls have failed, although the certificate was renewed in time; the last one: %v", failed, calls, last)
 		}

@@ -17,6 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/client"
 	"grapevine/client/proofs"
+	"grapevine/internal/test/testkit"
 	"grapevine/internal/text/refusal"
 	"grapevine/mempool"
 )
@@ -68,7 +69,7 @@ func TestSubmitIsCommittedOnceDespiteFaults(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newNetwork(t, "test", "a", "b")
 				cl := n.client("a", "b")
-				must(cl.Sign(t.Context(), nil)) // it chooses a
+				testkit.Must(cl.Sign(t.Context(), nil)) // it chooses a
 				n.set("a", c.fault)
 				start := time.Now()
 				r, err := cl.Submit(t.Context(), []byte("pay"))
@@ -123,7 +124,7 @@ func TestOutcomes(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newNetwork(t, "test", "a", "b")
 				cl := n.client("a", "b")
-				must(cl.Sign(t.Context(), nil))
+				testkit.Must(cl.Sign(t.Context(), nil))
 				n.set("a", c.a)
 				n.set("b", c.b)
 				synctest.Wait() // the client notices closed connections
@@ -161,7 +162,7 @@ func TestEmptyEntryInTokensMeansNoToken(t *testing.T) {
 		http.NotFound(w, r)
 	}))
 	defer server.Close()
-	c := must(client.New(client.Config{Peers: []string{server.URL}, Token: "for-the-others", Tokens: map[string]string{server.URL: ""}}))
+	c := testkit.Must(client.New(client.Config{Peers: []string{server.URL}, Token: "for-the-others", Tokens: map[string]string{server.URL: ""}}))
 	defer c.Close()
 	if _, err := c.Height(t.Context()); err == nil || !strings.Contains(err.Error(), "404") {
 		t.Errorf("got %v", err)
@@ -183,8 +184,8 @@ func TestListInOneAddressIsRefused(t *testing.T) {
 // the height at which it was signed.
 func TestGivenUpHeightProvesNoExpiry(t *testing.T) {
 	for name, seeHeight := range map[string]func(context.Context, *client.Client){
-		"before the call": func(ctx context.Context, cl *client.Client) { must(cl.Height(ctx)) },
-		"at the signing":  func(ctx context.Context, cl *client.Client) { must(cl.Sign(ctx, nil)) }, // Submit uses the same status
+		"before the call": func(ctx context.Context, cl *client.Client) { testkit.Must(cl.Height(ctx)) },
+		"at the signing":  func(ctx context.Context, cl *client.Client) { testkit.Must(cl.Sign(ctx, nil)) }, // Submit uses the same status
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n, givenUp := newNetwork(t, "test", "a"), newNetwork(t, "test", "old")
@@ -219,7 +220,7 @@ func TestUnknownOutcomeIsSettledLater(t *testing.T) {
 				n.grow(fmt.Sprint(i))
 			}
 			for range 2 {
-				_, err := n.client("b").Commit(t.Context(), must(block.DecodeTx(r.Tx.Bytes())))
+				_, err := n.client("b").Commit(t.Context(), testkit.Must(block.DecodeTx(r.Tx.Bytes())))
 				if count := n.count("pay"); outcome(err) != want || (count == 1) != (err == nil) {
 					t.Errorf("after %d blocks: %v, and the chain has it %d times; want %s", blocks, err, count, want)
 				}
@@ -254,7 +255,7 @@ func TestPeersMustBeOfOneNetwork(t *testing.T) {
 		n.peers["x"] = other.peers["x"]
 		n.set("x", (*peer).cut)
 		for _, peers := range [][]string{{"a.localhost", "x.localhost"}, {"x.localhost", "a.localhost"}} {
-			c := must(client.New(client.Config{Peers: peers, Key: n.orderer, Dial: n.dial}))
+			c := testkit.Must(client.New(client.Config{Peers: peers, Key: n.orderer, Dial: n.dial}))
 			defer c.Close()
 			if _, err := c.Submit(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "peers of one network") {
 				t.Errorf("%s: got %v", peers, err)
@@ -267,7 +268,7 @@ func TestPeersMustBeOfOneNetwork(t *testing.T) {
 		// A peer that was down at first is checked before its first use.
 		n.set("x", (*peer).kill)
 		c := n.client("a", "x")
-		tx := must(c.Sign(t.Context(), nil))
+		tx := testkit.Must(c.Sign(t.Context(), nil))
 		n.set("x", (*peer).restart)
 		n.set("a", (*peer).kill)
 		time.AfterFunc(5*time.Second, func() { n.set("a", (*peer).restart) })
@@ -280,7 +281,7 @@ func TestPeersMustBeOfOneNetwork(t *testing.T) {
 func TestProofs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, "test", "a")
-		r := must(n.client("a").Submit(t.Context(), []byte("pay")))
+		r := testkit.Must(n.client("a").Submit(t.Context(), []byte("pay")))
 		n.add("pruned")
 		p, err := proofs.Fetch(t.Context(), n.client("pruned", "a"), n.genesis, r.Tx.ID())
 		if err != nil {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // hang is how long tests wait for what must happen.
@@ -26,12 +28,7 @@ func prepared(t *testing.T) string {
 	return dir
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.NoError
 
 // try runs a command, and returns its standard output. An error has its standard error.
 func try(cmd *exec.Cmd) (string, error) {

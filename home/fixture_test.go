@@ -18,17 +18,13 @@ import (
 	"grapevine/block/sig"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/node"
 	"grapevine/ordering"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.NoError
 
 // wantError checks the kind of an error, and parts of its text.
 func wantError(t *testing.T, err, kind error, texts ...string) {

@@ -15,11 +15,12 @@ import (
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/api/access"
+	"grapevine/internal/test/testkit"
 )
 
 func TestCertCreateKeepsASigningKeyOfTheSameName(t *testing.T) {
 	public, private, _ := ed25519.GenerateKey(nil)
-	pkcs8 := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(private))})
+	pkcs8 := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: testkit.Must(x509.MarshalPKCS8PrivateKey(private))})
 	write := func(path string, content []byte) {
 		if err := os.WriteFile(path, content, 0o600); err != nil {
 			t.Fatal(err)
@@ -30,7 +31,7 @@ func TestCertCreateKeepsASigningKeyOfTheSameName(t *testing.T) {
 	for name, key := range map[string][]byte{
 		"hexadecimal": []byte(strings.Repeat("ab", 32) + "\n"),
 		"OpenSSL":     pkcs8,
-		"OpenSSH":     pem.EncodeToMemory(must(ssh.MarshalPrivateKeyWithPassphrase(private, "", []byte("secret")))),
+		"OpenSSH":     pem.EncodeToMemory(testkit.Must(ssh.MarshalPrivateKeyWithPassphrase(private, "", []byte("secret")))),
 	} {
 		write(prefix+".key", key)
 		peer(t, create...).Want(t, cli.ExitRefused, "another name with --out")
@@ -43,7 +44,7 @@ func TestCertCreateKeepsASigningKeyOfTheSameName(t *testing.T) {
 	// An Ed25519 key that has its certificate is for TLS.
 	template := new(x509.Certificate)
 	write(prefix+".key", pkcs8)
-	write(prefix+".crt", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, public, private))}))
+	write(prefix+".crt", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: testkit.Must(x509.CreateCertificate(rand.Reader, template, template, public, private))}))
 	peer(t, append(create, "--replace")...).Want(t, cli.ExitOK)
 }
 
@@ -56,7 +57,7 @@ func TestCertCreateKeepsTheHostsOfTheCertificateThatItReplaces(t *testing.T) {
 		{"--replace --host b.example.com", "b.example.com localhost 127.0.0.1 ::1"},
 	} {
 		peer(t, append([]string{"cert", "create", "--out", prefix}, strings.Fields(step.flags)...)...).Want(t, cli.ExitOK)
-		if got := strings.Join(newCertResult("", must(access.ReadCertificate(prefix+".crt"))).Hosts, " "); got != step.want {
+		if got := strings.Join(newCertResult("", testkit.Must(access.ReadCertificate(prefix+".crt"))).Hosts, " "); got != step.want {
 			t.Errorf("%s: got the hosts %s, want %s", step.flags, got, step.want)
 		}
 	}

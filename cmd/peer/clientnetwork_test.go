@@ -16,6 +16,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
@@ -28,20 +29,13 @@ type clientNetwork struct {
 	genesis *genesis.Genesis
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func newClientNetwork(t *testing.T) *clientNetwork {
 	orderer, key := sig.Generate(), sig.Generate()
 	n := &clientNetwork{keyFile: filepath.Join(t.TempDir(), "client.key"), sender: key.Public().String()}
 	if err := sig.CreateKey(n.keyFile, key); err != nil {
 		t.Fatal(err)
 	}
-	n.genesis = must(genesis.New(genesis.Genesis{
+	n.genesis = testkit.Must(genesis.New(genesis.Genesis{
 		ChainID:        "clients",
 		Ordering:       genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(orderer.Public())},
 		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(key.Public())}, Threshold: 1},
@@ -63,7 +57,7 @@ func newClientNetwork(t *testing.T) *clientNetwork {
 
 func (n *clientNetwork) start(t *testing.T, cfg node.Config) *node.Node {
 	cfg.Genesis, cfg.Listen, cfg.API, cfg.App = n.genesis, []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, "127.0.0.1:0", &register{values: map[string][]byte{}}
-	started := must(node.New(cfg))
+	started := testkit.Must(node.New(cfg))
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- started.Run(ctx) }()

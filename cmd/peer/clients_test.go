@@ -15,6 +15,7 @@ import (
 	"grapevine/client"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/test/testkit"
 )
 
 // TestClients runs the programs of docs/clients.md and the audit log against one network. internal/test/clientsuite tests the clients themselves.
@@ -35,7 +36,9 @@ func TestClients(t *testing.T) {
 }
 
 // inCheckout returns the absolute path of a file of the repository.
-func inCheckout(path string) string { return must(filepath.Abs(filepath.Join("..", "..", path))) }
+func inCheckout(path string) string {
+	return testkit.Must(filepath.Abs(filepath.Join("..", "..", path)))
+}
 
 // programIn joins a page's blocks of code in one language, with the address of the first peer.
 func (n *clientNetwork) programIn(t *testing.T, page, language string) string {
@@ -166,11 +169,11 @@ func (n *clientNetwork) testAuditLog(t *testing.T) {
 	auditlog("verify", "forged.json").Want(t, cli.ExitCheckFailed)
 
 	// The outbox gets an entry that has expired, one that a crash has left after its commit, and one that no peer has taken.
-	key := must(sig.LoadKey(filepath.Join(dir, "client.key")))
+	key := testkit.Must(sig.LoadKey(filepath.Join(dir, "client.key")))
 	expired := key.SignTx(n.genesis.ID(), block.TxFields{Expiry: 1, Payload: []byte("audit/main/expired")})
-	c := must(client.New(client.Config{Peers: []string{n.api}, Key: key}))
+	c := testkit.Must(client.New(client.Config{Peers: []string{n.api}, Key: key}))
 	defer c.Close()
-	clitest.Write(t, string(must(c.Submit(t.Context(), []byte("audit/main/committed"))).Tx.Bytes()), dir, "outbox", fmt.Sprintf("%020d.tx", 1))
+	clitest.Write(t, string(testkit.Must(c.Submit(t.Context(), []byte("audit/main/committed"))).Tx.Bytes()), dir, "outbox", fmt.Sprintf("%020d.tx", 1))
 	clitest.Write(t, string(expired.Bytes()), dir, "outbox", fmt.Sprintf("%020d.tx", 2))
 	auditlog("--api", n.halted, "append", "held back").Want(t, cli.ExitFailed, "stay in the outbox")
 	auditlog("append").Want(t, cli.ExitOK)

@@ -19,6 +19,7 @@ import (
 	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/api/access"
 	"grapevine/internal/client/apiconn"
+	"grapevine/internal/test/testkit"
 )
 
 // A server with Bob's certificate must not get the token for Alice's node, whichever command asks.
@@ -71,7 +72,7 @@ func TestCredentialOfOneListedNodeDoesNotReachAnother(t *testing.T) {
 	defer server.Close()
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
-	alicePin := apiconn.Fingerprint(must(access.CreateCertificate(file("alice"), file("key"), access.Subject{Hosts: []string{"127.0.0.1"}, Days: 1})).Raw)
+	alicePin := apiconn.Fingerprint(testkit.Must(access.CreateCertificate(file("alice"), file("key"), access.Subject{Hosts: []string{"127.0.0.1"}, Days: 1})).Raw)
 	pins, alice, bob := alicePin+","+apiconn.Fingerprint(server.Certificate().Raw), server.URL+"/alice", server.URL+"/bob"
 	clitest.Write(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})), file("bob"))
 	clitest.Write(t, clitest.Read(t, file("alice"))+clitest.Read(t, file("bob")), file("both"))

@@ -12,14 +12,11 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.NoError
 
 func TestInvalidSettings(t *testing.T) {
 	withCA := func(scopes ...string) Settings {

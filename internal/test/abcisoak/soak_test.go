@@ -20,6 +20,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/client"
 	"grapevine/internal/lab/cometbft"
+	"grapevine/internal/test/testkit"
 	"grapevine/internal/text/suggest"
 	"grapevine/testnet/local"
 )
@@ -73,12 +74,7 @@ func TestSoakABCI(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.NoError
 
 func soak(ctx context.Context, t *testing.T, a application, engine string) {
 	dir, err := os.MkdirTemp("", "abci-")

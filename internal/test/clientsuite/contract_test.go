@@ -86,7 +86,7 @@ func TestLargeContract(t *testing.T) {
 		Faults map[string]fault
 		Cases  []testCase
 	}
-	decoder := json.NewDecoder(bytes.NewReader(must(os.ReadFile("testdata/cases.json"))))
+	decoder := json.NewDecoder(bytes.NewReader(testkit.Must(os.ReadFile("testdata/cases.json"))))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&file); err != nil {
 		t.Fatal(err)
@@ -250,7 +250,7 @@ func (r *run) operate(at int, action string) {
 	case "stop":
 		p.stop()
 	case "revoke":
-		must(p, api.RevokeToken(p.cfg.APIAccess.TokenFile, "client"))
+		testkit.Must(p, api.RevokeToken(p.cfg.APIAccess.TokenFile, "client"))
 	case "renew":
 		cfg := p.cfg
 		cfg.APIAccess.CertFile, cfg.APIAccess.KeyFile = r.world.path("other.crt"), r.world.path("other.key")
@@ -281,11 +281,11 @@ func (r *run) options(s step, addrs []string) json.RawMessage {
 	options := map[string]any{"key": "$dir/client.key"}
 	maps.Copy(options, r.Options)
 	maps.Copy(options, s.Options)
-	pairs := []string{"$dir", strings.Trim(string(must(json.Marshal(r.world.dir))), `"`), "$network", r.world.plain.network().String()}
+	pairs := []string{"$dir", strings.Trim(string(testkit.Must(json.Marshal(r.world.dir))), `"`), "$network", r.world.plain.network().String()}
 	for i, addr := range addrs {
 		pairs = append(pairs, fmt.Sprint("$", i), addr, fmt.Sprint("$token", i), r.peers[i].token)
 	}
-	return []byte(strings.NewReplacer(pairs...).Replace(string(must(json.Marshal(options)))))
+	return []byte(strings.NewReplacer(pairs...).Replace(string(testkit.Must(json.Marshal(options)))))
 }
 
 // check compares a reply with a step's expectations.

@@ -20,6 +20,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/client"
 	"grapevine/internal/client/failover"
+	"grapevine/internal/test/testkit"
 )
 
 // request is a call of a client's method, of new or cancel, or of next or close for its stream.
@@ -98,7 +99,7 @@ func startProcess(t *testing.T, cmd *exec.Cmd) driver {
 		waiting sync.Map
 		stderr  strings.Builder
 	)
-	input, output, ended := json.NewEncoder(must(cmd.StdinPipe())), must(cmd.StdoutPipe()), make(chan struct{})
+	input, output, ended := json.NewEncoder(testkit.Must(cmd.StdinPipe())), testkit.Must(cmd.StdoutPipe()), make(chan struct{})
 	cmd.Stderr = &stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -191,7 +192,7 @@ func (c *goClient) call(ctx context.Context, r request) (got reply, err error) {
 	case "submit":
 		return replyOf(c.Submit(ctx, []byte(r.Payload)))
 	case "commit":
-		return replyOf(c.Commit(ctx, must(block.DecodeTx(r.Tx))))
+		return replyOf(c.Commit(ctx, testkit.Must(block.DecodeTx(r.Tx))))
 	case "query":
 		answer, err := c.Query(ctx, client.Query{Path: r.Path, Data: []byte(r.Payload)})
 		return reply{Value: string(answer.Data), Height: answer.Height}, err
@@ -213,13 +214,13 @@ func configOf(r request) client.Config {
 		Patience         float64
 		Token            json.RawMessage
 	}
-	must(o, json.Unmarshal(r.Options, &o))
-	cfg := client.Config{Peers: r.Peers, Key: must(sig.LoadKey(o.Key)), CAFile: o.CA, Patience: seconds(o.Patience)}
+	testkit.Must(o, json.Unmarshal(r.Options, &o))
+	cfg := client.Config{Peers: r.Peers, Key: testkit.Must(sig.LoadKey(o.Key)), CAFile: o.CA, Patience: seconds(o.Patience)}
 	if o.Token != nil && json.Unmarshal(o.Token, &cfg.Token) != nil {
-		must(o, json.Unmarshal(o.Token, &cfg.Tokens))
+		testkit.Must(o, json.Unmarshal(o.Token, &cfg.Tokens))
 	}
 	if o.Network != "" {
-		cfg.Network = must(block.ParseID(o.Network))
+		cfg.Network = testkit.Must(block.ParseID(o.Network))
 	}
 	return cfg
 }
@@ -241,7 +242,7 @@ func (c *goClient) stream(ctx context.Context, r request) iter.Seq2[reply, error
 			})
 			return
 		}
-		filter := client.Filter{Prefix: []byte(r.Payload), Senders: []block.PublicKey{block.PublicKey(must(block.ParseID(r.Senders[0])))}}
+		filter := client.Filter{Prefix: []byte(r.Payload), Senders: []block.PublicKey{block.PublicKey(testkit.Must(block.ParseID(r.Senders[0])))}}
 		c.Txs(ctx, client.Cursor(r.From), filter)(func(b client.Batch, err error) bool {
 			got := reply{Height: b.Next.Height - 1}
 			for _, e := range b.Entries {

@@ -25,6 +25,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/api/codec"
+	"grapevine/internal/test/testkit"
 )
 
 // fault is what a link does. All but Relay and Foreign need a gateway, which applies them in the protocol of each request.
@@ -135,13 +136,13 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case f.Verdict != nil:
 		v := &apipb.TxVerdict{}
-		must(v, protojson.Unmarshal(f.Verdict, v))
+		testkit.Must(v, protojson.Unmarshal(f.Verdict, v))
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		w.Write(x.encode(&apipb.SubmitTxsResponse{Verdicts: []*apipb.TxVerdict{v}}))
 	case f.Lookup != nil:
 		res := &apipb.GetTxResponse{}
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
-		w.Write(x.encode(must(res, protojson.Unmarshal(f.Lookup, res))))
+		w.Write(x.encode(testkit.Must(res, protojson.Unmarshal(f.Lookup, res))))
 	case f.Code != 0:
 		connect.NewErrorWriter().Write(w, r, connect.NewError(f.Code, errors.New(f.Body)))
 	case f.Status != 0 && f.Answer == "":
@@ -149,7 +150,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case f.Answer == "hold":
 		<-r.Context().Done()
 	default:
-		out := must(http.NewRequestWithContext(r.Context(), r.Method, "http://"+target+r.URL.RequestURI(), bytes.NewReader(body)))
+		out := testkit.Must(http.NewRequestWithContext(r.Context(), r.Method, "http://"+target+r.URL.RequestURI(), bytes.NewReader(body)))
 		if out.Header = r.Header; f.Answer == "no-parameters" {
 			out.URL.RawQuery, f.Answer = "", ""
 		} else if f.Answer == "no-height" {
@@ -280,14 +281,14 @@ func (x exchange) withoutPlace(message []byte) []byte {
 
 func (x exchange) decode(b []byte, m proto.Message) proto.Message {
 	if x.isRPC {
-		return must(m, proto.Unmarshal(b, m))
+		return testkit.Must(m, proto.Unmarshal(b, m))
 	}
-	return must(m, protojson.Unmarshal(b, m))
+	return testkit.Must(m, protojson.Unmarshal(b, m))
 }
 
 func (x exchange) encode(m proto.Message) []byte {
 	if x.isRPC {
-		return must(proto.Marshal(m))
+		return testkit.Must(proto.Marshal(m))
 	}
-	return must(codec.Line(m))
+	return testkit.Must(codec.Line(m))
 }

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/app"
 	"grapevine/block"
+	"grapevine/internal/test/testkit"
 )
 
 // program is the user of a client in one language. Whatever the case expects, it checks that the client tells the truth.
@@ -127,7 +128,7 @@ func (p *program) checkOutcome(r request, got reply) error {
 	}
 	key, _, _ := strings.Cut(r.Payload, "=")
 	if r.Call == "commit" {
-		key, _, _ = strings.Cut(string(must(block.DecodeTx(r.Tx)).Payload), "=")
+		key, _, _ = strings.Cut(string(testkit.Must(block.DecodeTx(r.Tx)).Payload), "=")
 	}
 	orderer := p.world.plain
 	if _, _, err := orderer.Query(patient(p.t), app.Query{}, orderer.Tip().Height); err != nil { // so it has executed its chain
@@ -136,7 +137,7 @@ func (p *program) checkOutcome(r request, got reply) error {
 	copies := orderer.copies(key)
 	switch got.Outcome {
 	case "ok", "NoResult":
-		id := must(block.ParseID(got.ID))
+		id := testkit.Must(block.ParseID(got.ID))
 		index := orderer.indexOf(id, got.Height)
 		if key != "" && !slices.Equal(copies, []block.ID{id}) || index < 0 || got.Outcome == "ok" && got.Value != "set" {
 			return fmt.Errorf("the receipt has height %d and the log %q, and the chain has the payload %d times, with the index %d there", got.Height, got.Value, len(copies), index)

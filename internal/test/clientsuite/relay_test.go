@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // relay passes connections of TCP on, so TLS and HTTP/2 go through it unchanged.
@@ -35,7 +37,7 @@ type relayed struct {
 
 // isOpen asks the kernel whether the client's socket is still connected. On a busy machine the relay's reader sees EOF much later.
 func (c *relayed) isOpen() (open bool) {
-	must(c.near.SyscallConn()).Control(func(fd uintptr) {
+	testkit.Must(c.near.SyscallConn()).Control(func(fd uintptr) {
 		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
 		open = n > 0 || err == syscall.EAGAIN
 	})
@@ -49,9 +51,9 @@ const garbledAfter = 10_000
 const slowUplink = 130_000
 
 func newRelay(t *testing.T, target string) *relay {
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	l := testkit.Must(net.Listen("tcp", "127.0.0.1:0"))
 	r := &relay{addr: l.Addr().String(), listener: l, target: target, conns: map[*relayed]bool{}}
-	near, far := must(net.Dial("tcp", r.addr)), must(l.Accept()) // they keep the port from other listeners while the relay is down
+	near, far := testkit.Must(net.Dial("tcp", r.addr)), testkit.Must(l.Accept()) // they keep the port from other listeners while the relay is down
 	t.Cleanup(func() { r.set("down", ""); near.Close(); far.Close() })
 	go r.accept(l)
 	return r
@@ -71,7 +73,7 @@ func (r *relay) set(fault, target string) {
 	if fault == "down" {
 		r.listener.Close()
 	} else if r.fault == "down" {
-		r.listener = must(net.Listen("tcp", r.addr))
+		r.listener = testkit.Must(net.Listen("tcp", r.addr))
 		go r.accept(r.listener)
 	}
 	if r.fault = fault; target != "" {

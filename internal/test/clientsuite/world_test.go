@@ -20,15 +20,9 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/api/access"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // tunnelledHost is a name that only the proxy of HTTPS_PROXY knows.
 const tunnelledHost = "peer.invalid"
@@ -56,15 +50,15 @@ type peer struct {
 func newWorld(t *testing.T) *world {
 	w := &world{dir: t.TempDir(), key: sig.Generate()}
 	for name, hosts := range map[string][]string{"peer": {"127.0.0.1", tunnelledHost, exemptHost}, "other": {"127.0.0.1"}, "misnamed": {"other.invalid"}} {
-		must(access.CreateCertificate(w.path(name+".crt"), w.path(name+".key"), access.Subject{Name: name, Hosts: hosts, Days: 1}))
+		testkit.Must(access.CreateCertificate(w.path(name+".crt"), w.path(name+".key"), access.Subject{Name: name, Hosts: hosts, Days: 1}))
 	}
 	seed := w.key.Seed()
-	der := must(x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(seed[:])))
+	der := testkit.Must(x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(seed[:])))
 	if err := errors.Join(
 		sig.CreateKey(w.path("client.key"), w.key),
 		os.WriteFile(w.path("client.pem"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600),
 		os.WriteFile(w.path("empty.crt"), nil, 0o600),
-		os.WriteFile(w.path("both.crt"), append(must(os.ReadFile(w.path("other.crt"))), must(os.ReadFile(w.path("peer.crt")))...), 0o600),
+		os.WriteFile(w.path("both.crt"), append(testkit.Must(os.ReadFile(w.path("other.crt"))), testkit.Must(os.ReadFile(w.path("peer.crt")))...), 0o600),
 	); err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +71,7 @@ func (w *world) path(name string) string { return filepath.Join(w.dir, name) }
 
 func (w *world) startNetwork(t *testing.T, chainID string) *peer {
 	orderer := sig.Generate()
-	p := start(t, node.Config{Key: orderer, Genesis: must(genesis.New(genesis.Genesis{
+	p := start(t, node.Config{Key: orderer, Genesis: testkit.Must(genesis.New(genesis.Genesis{
 		ChainID:        chainID,
 		Ordering:       genesis.Ordering{Type: "solo", Orderer: genesis.PeerID(orderer.Public())},
 		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(w.key.Public())}, Threshold: 1},
@@ -86,7 +80,7 @@ func (w *world) startNetwork(t *testing.T, chainID string) *peer {
 	}))})
 	change := chain.SignedChange{Change: chain.Change{Rules: p.Rules(1).Number, Steps: []chain.Step{{Action: chain.SetMaxBlockTxs, Value: 999}}}}
 	change.Sign(w.key, p.network())
-	must(p.Submit(t.Context(), []*block.Tx{change.Tx(w.key, p.network())}))
+	testkit.Must(p.Submit(t.Context(), []*block.Tx{change.Tx(w.key, p.network())}))
 	if _, _, err := p.Query(patient(t), app.Query{}, 1); err != nil { // it waits for the block
 		t.Fatal(err)
 	}
@@ -98,7 +92,7 @@ func (w *world) startPeer(t *testing.T, certificate string) *peer {
 	cfg, token := node.Config{Key: sig.Generate(), Genesis: w.plain.cfg.Genesis, Bootstrap: w.plain.Addrs()}, ""
 	if certificate != "" {
 		cfg.APIAccess = api.Access{CertFile: w.path(certificate + ".crt"), KeyFile: w.path(certificate + ".key"), TokenFile: filepath.Join(t.TempDir(), "tokens")}
-		token = must(api.CreateToken(cfg.APIAccess.TokenFile, "client", "submit"))
+		token = testkit.Must(api.CreateToken(cfg.APIAccess.TokenFile, "client", "submit"))
 	}
 	p := start(t, cfg)
 	p.token = token
@@ -107,7 +101,7 @@ func (w *world) startPeer(t *testing.T, certificate string) *peer {
 
 func start(t *testing.T, cfg node.Config) *peer {
 	cfg.Listen, cfg.API, cfg.App = []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, "127.0.0.1:0", &register{values: map[string][]byte{}}
-	p := &peer{Node: must(node.New(cfg)), cfg: cfg}
+	p := &peer{Node: testkit.Must(node.New(cfg)), cfg: cfg}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- p.Run(ctx) }()
@@ -126,7 +120,7 @@ func (p *peer) network() block.ID { return p.cfg.Genesis.ID() }
 // commit commits a payload without a client, and returns its place.
 func (p *peer) commit(t *testing.T, key sig.Key, payload string) cursor {
 	tx := p.NewTx(key, []byte(payload))
-	must(p.Submit(t.Context(), []*block.Tx{tx}))
+	testkit.Must(p.Submit(t.Context(), []*block.Tx{tx}))
 	_, height, err := p.Result(patient(t), tx)
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 )
 
 // keyOf returns the key whose seed is the SHA-256 of a name.
@@ -39,7 +40,7 @@ type example struct {
 
 // newExample returns a chain with four orderers of BFT, a coded block, a marker, two changes of orderers and writers, and a recovery.
 func newExample() *example {
-	g := must(genesis.New(genesis.Genesis{
+	g := testkit.Must(genesis.New(genesis.Genesis{
 		ChainID: "specification", Coding: genesis.ReedSolomon, Writers: peerIDs("alice"), Limits: genesis.Limits{MaxLifetime: 1000},
 		Ordering:       genesis.Ordering{Type: "bft", Orderers: genesis.NewPeerList(peerIDs("orderer 1", "orderer 2", "orderer 3", "orderer 4")...)},
 		Administrators: genesis.Administrators{Keys: peerIDs("administrator 1", "administrator 2", "administrator 3"), Threshold: 2},
@@ -122,7 +123,7 @@ func (e *example) after(b chain.Sealed) (*chain.State, error) {
 }
 
 func (e *example) append(b chain.Sealed) {
-	e.state, e.blocks = must(e.after(b)), append(e.blocks, b)
+	e.state, e.blocks = testkit.Must(e.after(b)), append(e.blocks, b)
 	for _, id := range b.TxIDs() {
 		e.committed[id] = b.Height
 	}
@@ -137,13 +138,13 @@ func (e *example) archive(first, last uint64) ([]byte, error) {
 	if below := e.blocks[:first-1]; len(below) > 0 {
 		parent := below[len(below)-1]
 		closing := slices.DeleteFunc(slices.Clone(below), func(b chain.Sealed) bool { return !b.Closing })
-		h.Before = must(e.state.Snapshot(chain.SealedHeader{SignedHeader: parent.SignedHeader, Seal: parent.Seal}, closing,
+		h.Before = testkit.Must(e.state.Snapshot(chain.SealedHeader{SignedHeader: parent.SignedHeader, Seal: parent.Seal}, closing,
 			func(level uint8, index uint64) (block.ID, error) {
 				return e.nodes[[2]uint64{uint64(level), index}], nil
 			}))
 	}
 	var file bytes.Buffer
-	w := must(archive.NewWriter(&file, h))
+	w := testkit.Must(archive.NewWriter(&file, h))
 	for _, b := range e.blocks[first-1 : last] {
 		if err := w.Add(b); err != nil {
 			return nil, err

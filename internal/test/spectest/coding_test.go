@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"grapevine/coding"
+	"grapevine/internal/test/testkit"
 )
 
 // filler returns bytes that follow from a seed.
@@ -30,7 +31,7 @@ func specifiedField(t *testing.T) field {
 	body, _ := section(readPages()["blocks.md"], "The code")
 	var numbers []uint32
 	for _, text := range regexp.MustCompile(`0x[0-9A-F]+`).FindAllString(body, -1) {
-		numbers = append(numbers, uint32(must(strconv.ParseUint(text, 0, 32))))
+		numbers = append(numbers, uint32(testkit.Must(strconv.ParseUint(text, 0, 32))))
 	}
 	if len(numbers) != 17 {
 		t.Fatalf("docs/spec/blocks.md has %d numbers for the field, want the polynomial and a basis of 16", len(numbers))
@@ -68,7 +69,7 @@ func (f field) inverse(a uint32) uint32 {
 func TestParityFollowsTheFormula(t *testing.T) {
 	f := specifiedField(t)
 	for _, size := range []int{1, 2048, 4096, 9000, 11_000} {
-		g := must(coding.ForBytes(size))
+		g := testkit.Must(coding.ForBytes(size))
 		code := coding.New(g, filler("parity", size))
 		parity, _ := code.Shards(coding.Span{First: g.DataLeaves(), Leaves: g.Leaves() - g.DataLeaves()})
 		for j := range g.Parity {

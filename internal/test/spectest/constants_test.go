@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 var (
@@ -102,7 +104,7 @@ func TestEnumerationsAreComplete(t *testing.T) {
 		all.WriteString(text)
 	}
 	for _, name := range []string{"block", "chain", "wire", "p2p", "membership", "bft"} {
-		scope := must(sharedSource().named(name)).Scope()
+		scope := testkit.Must(sharedSource().named(name)).Scope()
 		for _, id := range scope.Names() {
 			c, isConstant := scope.Lookup(id).(*types.Const)
 			if !isConstant || !enumerated.MatchString(name+"."+id+" "+types.TypeString(c.Type(), (*types.Package).Name)) {

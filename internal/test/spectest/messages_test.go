@@ -15,6 +15,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/message/messagepb"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/membership/memberpb"
@@ -113,7 +114,7 @@ func wrongTable(text string, m protoreflect.MessageDescriptor) (complaints []str
 	for i, row := range rows {
 		var limit int64
 		if row[3] != "" {
-			limit = must(parseNumber(row[3]))
+			limit = testkit.Must(parseNumber(row[3]))
 			row[3] = strconv.FormatInt(limit, 10)
 		}
 		f := m.Fields().Get(i)
@@ -165,7 +166,7 @@ func TestLanes(t *testing.T) {
 		if lane == wire.Shards {
 			want += "` to `" + suffix(wire.NumLanes-1)
 		}
-		if row[0] != want || must(parseNumber(row[2])) != int64(size) {
+		if row[0] != want || testkit.Must(parseNumber(row[2])) != int64(size) {
 			t.Errorf("docs/spec/transport.md has the lane %s with %s bytes, want %s with %d", row[0], row[2], want, size)
 		}
 	}

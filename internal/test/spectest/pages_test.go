@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 )
 
 const (
@@ -16,19 +17,11 @@ const (
 	testdataDir = specDir + "/testdata"
 )
 
-// must returns a value, and panics if there is an error.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // readPages returns the text of each page of the specification, by its file name.
 func readPages() map[string]string {
 	pages := map[string]string{}
-	for _, path := range must(dirglob.Match(specDir, "*.md")) {
-		pages[filepath.Base(path)] = string(must(os.ReadFile(path)))
+	for _, path := range testkit.Must(dirglob.Match(specDir, "*.md")) {
+		pages[filepath.Base(path)] = string(testkit.Must(os.ReadFile(path)))
 	}
 	return pages
 }
@@ -65,7 +58,7 @@ func TestIndexHasEveryPageAndVector(t *testing.T) {
 	for name := range pages {
 		names = append(names, name)
 	}
-	for _, entry := range must(os.ReadDir(testdataDir)) {
+	for _, entry := range testkit.Must(os.ReadDir(testdataDir)) {
 		names = append(names, "testdata/"+entry.Name())
 	}
 	for _, name := range names {

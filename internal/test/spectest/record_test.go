@@ -15,6 +15,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/hooks/intercept"
+	"grapevine/internal/test/testkit"
 	"grapevine/mempool"
 	"grapevine/node"
 	"grapevine/p2p"
@@ -37,7 +38,7 @@ type recorder struct {
 // start starts the next node, which stops when the test ends.
 func (r *recorder) start(name string, bootstrap []string) *node.Node {
 	index := len(r.nodes)
-	n := must(node.New(node.Config{
+	n := testkit.Must(node.New(node.Config{
 		Genesis: r.genesis, Key: keyOf(name), Listen: []string{"/ip4/127.0.0.1/udp/0/quic-v1"}, Bootstrap: bootstrap, Tags: map[string]string{"name": name},
 	}))
 	ctx := intercept.With(r.t.Context(), intercept.Hooks{Incoming: func(_ wire.PeerID, lane wire.Lane, msg []byte) {
@@ -78,7 +79,7 @@ func (r *recorder) commit(at *node.Node, tx *block.Tx, push bool) {
 	height := at.Tip().Height + 1
 	var verdicts []mempool.Verdict
 	if push {
-		verdicts = must(at.Submit(r.t.Context(), []*block.Tx{tx}))
+		verdicts = testkit.Must(at.Submit(r.t.Context(), []*block.Tx{tx}))
 	} else {
 		verdicts = at.Offer(time.Now(), []*block.Tx{tx})
 	}
@@ -111,7 +112,7 @@ func TestRecord(t *testing.T) {
 	if !*record {
 		t.Skip("only with -record")
 	}
-	r := &recorder{t: t, genesis: must(genesis.New(genesis.Genesis{
+	r := &recorder{t: t, genesis: testkit.Must(genesis.New(genesis.Genesis{
 		ChainID: "exchange", Coding: genesis.ReedSolomon, Admission: genesis.Admission{Type: "open"},
 		Ordering:       genesis.Ordering{Type: "solo", Orderer: peerIDs("first")[0]},
 		Administrators: genesis.Administrators{Keys: peerIDs("administrator 1"), Threshold: 1},

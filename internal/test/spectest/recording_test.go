@@ -19,6 +19,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/genesis"
 	"grapevine/internal/ordering/bft"
+	"grapevine/internal/test/testkit"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -59,7 +60,7 @@ func (s *stream) decode(t *testing.T, network block.ID) (names []string, message
 			t.Fatalf("no lane has the protocol %s", s.Protocol)
 		}
 	}
-	frames := wire.NewReader(bytes.NewReader(must(hex.DecodeString(s.Bytes))), p2p.MaxMessage(lane, genesis.MaxLimits()))
+	frames := wire.NewReader(bytes.NewReader(testkit.Must(hex.DecodeString(s.Bytes))), p2p.MaxMessage(lane, genesis.MaxLimits()))
 	for {
 		raw, err := frames.Next()
 		if errors.Is(err, io.EOF) {
@@ -103,7 +104,7 @@ func isSigned(network block.ID, sender block.PublicKey, m any) bool {
 	case *message.Announce:
 		return sig.VerifyHeader(&m.Header) == nil
 	case *message.Ordering:
-		vote := must(bft.Decode(m.Data))
+		vote := testkit.Must(bft.Decode(m.Data))
 		domain, content := vote.Signed()
 		return vote.Kind == bft.Wish || vote.Kind == bft.Propose || sig.Verify(sender, domain, network, content, vote.Signature)
 	}
@@ -127,7 +128,7 @@ func rebuild(t *testing.T, a *message.Announce, all []any) *block.Block {
 				partial.Put(s.Span.First*g.Leaf, s.Data)
 			}
 		}
-		return block.New(*h, must(h.DecodePaddedBody(must(partial.Rebuild()).Bytes())))
+		return block.New(*h, testkit.Must(h.DecodePaddedBody(testkit.Must(partial.Rebuild()).Bytes())))
 	}
 	known := slices.Clone(a.Prefill)
 	for _, m := range all {
@@ -154,7 +155,7 @@ func blocksIn(t *testing.T, all []any) map[uint64]chain.Sealed {
 		switch m := m.(type) {
 		case *message.Chunk:
 			if m.Size > 0 {
-				blocks[m.Height] = chain.Sealed{Block: must(block.Decode(m.Data))}
+				blocks[m.Height] = chain.Sealed{Block: testkit.Must(block.Decode(m.Data))}
 			}
 		case *message.Seal:
 			seals[m.Block] = m.Seal
@@ -171,13 +172,13 @@ func blocksIn(t *testing.T, all []any) map[uint64]chain.Sealed {
 // The code decodes the recorded exchange, accepts its signatures, and rebuilds the whole chain from it.
 func TestRecording(t *testing.T) {
 	var r recording
-	if err := json.Unmarshal(must(os.ReadFile(exchangeFile)), &r); err != nil {
+	if err := json.Unmarshal(testkit.Must(os.ReadFile(exchangeFile)), &r); err != nil {
 		t.Fatal(err)
 	}
 	if missing := r.missing(); len(missing) > 0 {
 		t.Errorf("the recording has no %v", missing)
 	}
-	g := must(genesis.Parse([]byte(r.Genesis)))
+	g := testkit.Must(genesis.Parse([]byte(r.Genesis)))
 	var all []any
 	for _, s := range r.Streams {
 		names, messages := s.decode(t, g.ID())
@@ -185,7 +186,7 @@ func TestRecording(t *testing.T) {
 			t.Errorf("%s has %v, want %v", s.Protocol, names, s.Messages)
 		}
 		for i, m := range messages {
-			if !isSigned(g.ID(), must(p2p.KeyFromPeerID(s.From)), m) {
+			if !isSigned(g.ID(), testkit.Must(p2p.KeyFromPeerID(s.From)), m) {
 				t.Errorf("%s: message %d, a %s, has an invalid signature", s.Protocol, i, names[i])
 			}
 		}
@@ -193,7 +194,7 @@ func TestRecording(t *testing.T) {
 	}
 	e, blocks := &example{state: chain.AtGenesis(g)}, blocksIn(t, all)
 	for height := uint64(1); blocks[height].Block != nil; height++ {
-		e.state = must(e.after(blocks[height]))
+		e.state = testkit.Must(e.after(blocks[height]))
 	}
 	if e.state.Tip.ID != r.Tip {
 		t.Errorf("the recorded chain ends with block %s at height %d, want %s", e.state.Tip.ID, e.state.Tip.Height, r.Tip)

@@ -12,6 +12,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"grapevine/internal/test/testkit"
 )
 
 // specified has the directories of the packages whose constants the specification may name.
@@ -56,12 +58,12 @@ func (s *source) Import(importPath string) (*types.Package, error) {
 	var files []*ast.File
 	switch dir, isOwn := strings.CutPrefix(importPath, modulePrefix); {
 	case isOwn && slices.Contains(specified, dir):
-		found := must(build.ImportDir(filepath.Join(moduleDir, dir), 0))
+		found := testkit.Must(build.ImportDir(filepath.Join(moduleDir, dir), 0))
 		for _, name := range found.GoFiles {
-			files = append(files, must(parser.ParseFile(s.files, filepath.Join(found.Dir, name), nil, parser.SkipObjectResolution)))
+			files = append(files, testkit.Must(parser.ParseFile(s.files, filepath.Join(found.Dir, name), nil, parser.SkipObjectResolution)))
 		}
 	case standard[importPath] != "":
-		files = append(files, must(parser.ParseFile(s.files, importPath, standard[importPath], 0)))
+		files = append(files, testkit.Must(parser.ParseFile(s.files, importPath, standard[importPath], 0)))
 	default:
 		return nil, errors.New("not needed for constants")
 	}

@@ -14,6 +14,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/test/testkit"
 )
 
 var update = flag.Bool("update", false, "write the vectors in docs/spec/testdata anew")
@@ -32,7 +33,7 @@ func hold(t *testing.T, name string, want []byte) {
 	}
 }
 
-func toJSON(v any) []byte { return append(must(json.MarshalIndent(v, "", " ")), '\n') }
+func toJSON(v any) []byte { return append(testkit.Must(json.MarshalIndent(v, "", " ")), '\n') }
 
 type blockVector struct {
 	Height       uint64   `json:"height"`
@@ -130,14 +131,14 @@ func TestVectors(t *testing.T) {
 	}
 	coded := e.blocks[1]
 	hold(t, "genesis.json", e.genesis.Bytes())
-	hold(t, "blocks-000000000001.gva", must(e.archive(1, 6)))
-	hold(t, "blocks-000000000007.gva", must(e.archive(7, 8)))
+	hold(t, "blocks-000000000001.gva", testkit.Must(e.archive(1, 6)))
+	hold(t, "blocks-000000000007.gva", testkit.Must(e.archive(7, 8)))
 	hold(t, "chain.json", toJSON(map[string]any{
 		"network_id": e.genesis.ID(), "blocks": blocks, "candidates": e.candidates(t), "encodings": e.encodings(),
 		"coding": map[string]any{"height": coded.Height, "id_list": hex.EncodeToString(coded.List()), "list": describeCode(coded.Code().List), "body": describeCode(coded.Code().Body)},
 	}))
 
-	g := must(genesis.Load(filepath.Join(testdataDir, "genesis.json")))
+	g := testkit.Must(genesis.Load(filepath.Join(testdataDir, "genesis.json")))
 	for _, path := range []string{testdataDir, filepath.Join(testdataDir, "blocks-000000000007.gva")} {
 		if v, err := archive.Verify(t.Context(), g, []string{path}, nil); err != nil || v.Tip != e.state.Tip {
 			t.Errorf("%s is valid up to height %d: %v", path, v.Tip.Height, err)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 )
 
 var rewrite = flag.Bool("rewrite", false, "replace the outputs in transcripts by the current ones")
@@ -31,14 +32,10 @@ func Test(t *testing.T, start func(*testing.T) func(command []string) string) {
 	for _, f := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(f), ".txt"), func(t *testing.T) {
 			text, err := os.ReadFile(f)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.NoError(t, err)
 			got := run(string(text), start(t))
 			if *rewrite {
-				if err := os.WriteFile(f, []byte(got), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				testkit.NoError(t, os.WriteFile(f, []byte(got), 0o644))
 			} else if got != string(text) {
 				t.Errorf("the transcript is now:\n%s", got)
 			}

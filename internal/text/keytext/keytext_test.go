@@ -14,14 +14,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"grapevine/block"
+	"grapevine/internal/test/testkit"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 func pemText(kind string, der []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
@@ -31,10 +25,10 @@ var (
 	seed    = [32]byte{7}
 	private = ed25519.NewKeyFromSeed(seed[:])
 	public  = block.PublicKey(private[32:])
-	pkcs8   = pemText("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(private)))
-	openSSH = string(pem.EncodeToMemory(must(ssh.MarshalPrivateKey(private, "comment"))))
-	pkix    = pemText("PUBLIC KEY", must(x509.MarshalPKIXPublicKey(private.Public())))
-	line    = string(ssh.MarshalAuthorizedKey(must(ssh.NewPublicKey(private.Public()))))
+	pkcs8   = pemText("PRIVATE KEY", testkit.Must(x509.MarshalPKCS8PrivateKey(private)))
+	openSSH = string(pem.EncodeToMemory(testkit.Must(ssh.MarshalPrivateKey(private, "comment"))))
+	pkix    = pemText("PUBLIC KEY", testkit.Must(x509.MarshalPKIXPublicKey(private.Public())))
+	line    = string(ssh.MarshalAuthorizedKey(testkit.Must(ssh.NewPublicKey(private.Public()))))
 )
 
 func TestEveryFormHasTheSameKey(t *testing.T) {
@@ -62,7 +56,7 @@ func TestEveryFormHasTheSameKey(t *testing.T) {
 
 // OpenSSL and release 0.4.0 skip an indented block, so a peer must not get another identity from it.
 func TestKeyThatIsSetAsideDoesNotCount(t *testing.T) {
-	old := pemText("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(make([]byte, 32)))))
+	old := pemText("PRIVATE KEY", testkit.Must(x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(make([]byte, 32)))))
 	for _, prefix := range []string{" ", "> "} {
 		if got, err := Seed([]byte(prefix + old + pkcs8)); got != seed || err != nil {
 			t.Errorf("after %q: got the seed %x, %v", prefix, got, err)
@@ -71,20 +65,20 @@ func TestKeyThatIsSetAsideDoesNotCount(t *testing.T) {
 }
 
 func TestOtherKeysAreRefusedWithoutBeingQuoted(t *testing.T) {
-	other := must(ecdsa.GenerateKey(elliptic.P256(), nil))
+	other := testkit.Must(ecdsa.GenerateKey(elliptic.P256(), nil))
 	for text, want := range map[string]string{
-		pemText("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(other))):         "no Ed25519 key",
-		pemText("PUBLIC KEY", must(x509.MarshalPKIXPublicKey(other.Public()))):   "no Ed25519 public key",
-		string(ssh.MarshalAuthorizedKey(must(ssh.NewPublicKey(other.Public())))): "ecdsa-sha2-nistp256",
-		pemText("ENCRYPTED PRIVATE KEY", seed[:]):                                "passphrase",
-		pemText("OPENSSH PRIVATE KEY", seed[:]):                                  "damaged",
-		pkcs8[:60]:                                                               "cut off",
-		string(must(x509.MarshalPKCS8PrivateKey(private))):                       "DER",
-		pemText("CERTIFICATE", seed[:]):                                          "CERTIFICATE, and no key",
-		"PuTTY-User-Key-File-3: ssh-ed25519":                                     "puttygen",
-		line[:40]:                                                                "incomplete",
-		line + line:                                                              "want one key",
-		"":                                                                       "want 64",
+		pemText("PRIVATE KEY", testkit.Must(x509.MarshalPKCS8PrivateKey(other))):         "no Ed25519 key",
+		pemText("PUBLIC KEY", testkit.Must(x509.MarshalPKIXPublicKey(other.Public()))):   "no Ed25519 public key",
+		string(ssh.MarshalAuthorizedKey(testkit.Must(ssh.NewPublicKey(other.Public())))): "ecdsa-sha2-nistp256",
+		pemText("ENCRYPTED PRIVATE KEY", seed[:]):                                        "passphrase",
+		pemText("OPENSSH PRIVATE KEY", seed[:]):                                          "damaged",
+		pkcs8[:60]:                                                                       "cut off",
+		string(testkit.Must(x509.MarshalPKCS8PrivateKey(private))):                       "DER",
+		pemText("CERTIFICATE", seed[:]):                                                  "CERTIFICATE, and no key",
+		"PuTTY-User-Key-File-3: ssh-ed25519":                                             "puttygen",
+		line[:40]:                                                                        "incomplete",
+		line + line:                                                                      "want one key",
+		"":                                                                               "want 64",
 	} {
 		if _, err := Seed([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)

@@ -9,14 +9,9 @@ import (
 	"encoding/pem"
 	"strings"
 	"testing"
-)
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
+	"grapevine/internal/test/testkit"
+)
 
 func text(label string, der []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: label, Bytes: der}))
@@ -26,7 +21,7 @@ func text(label string, der []byte) string {
 func newPair(name string) (der []byte, key string) {
 	public, private, _ := ed25519.GenerateKey(nil)
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: name}}
-	return must(x509.CreateCertificate(rand.Reader, template, template, public, private)), text("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(private)))
+	return testkit.Must(x509.CreateCertificate(rand.Reader, template, template, public, private)), text("PRIVATE KEY", testkit.Must(x509.MarshalPKCS8PrivateKey(private)))
 }
 
 var (

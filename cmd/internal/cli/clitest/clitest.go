@@ -45,10 +45,7 @@ var scratch string
 
 // Main runs the tests of a package, and exits. The package's TestMain must call it.
 func Main(m *testing.M) {
-	var err error
-	if scratch, err = os.MkdirTemp("", "cli-test-"); err != nil {
-		panic(err)
-	}
+	scratch = testkit.Must(os.MkdirTemp("", "cli-test-"))
 	code := testkit.Run(m)
 	os.RemoveAll(scratch)
 	os.Exit(code)
@@ -69,9 +66,7 @@ func (p *Program) Path(t *testing.T) string {
 			p.err = fmt.Errorf("building %s: %w\n%s", p.Package, err, out)
 		}
 	})
-	if p.err != nil {
-		t.Fatal(p.err)
-	}
+	testkit.NoError(t, p.err)
 	return p.path
 }
 
@@ -213,9 +208,7 @@ func WatchTempDirs(t *testing.T) func() []string {
 	t.Setenv("TMPDIR", dir)
 	return func() []string {
 		found, err := dirglob.Match(dir, "*")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.NoError(t, err)
 		return found
 	}
 }
@@ -224,16 +217,12 @@ func WatchTempDirs(t *testing.T) func() []string {
 func Read(t *testing.T, path ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(path...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.NoError(t, err)
 	return string(text)
 }
 
 // Write creates a file with the given text. The elements of its path are joined.
 func Write(t *testing.T, text string, path ...string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(path...), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	testkit.NoError(t, os.WriteFile(filepath.Join(path...), []byte(text), 0o644))
 }

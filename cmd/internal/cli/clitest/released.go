@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/test/testkit"
 )
 
 // Releases is the path of a directory with a subdirectory for each release, whose files list the release's commands,
@@ -33,9 +34,7 @@ var (
 func CheckReleased(t *testing.T, kind, name string, lines []string) {
 	t.Helper()
 	if *record != "" {
-		if err := replaceLines(filepath.Join(Releases, *record, kind+".txt"), name, lines); err != nil {
-			t.Fatal(err)
-		}
+		testkit.NoError(t, replaceLines(filepath.Join(Releases, *record, kind+".txt"), name, lines))
 	}
 	files, err := dirglob.Match(Releases, "*/"+kind+".txt")
 	if err != nil || len(files) == 0 {
@@ -43,9 +42,7 @@ func CheckReleased(t *testing.T, kind, name string, lines []string) {
 	}
 	for _, path := range files {
 		released, err := readLines(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.NoError(t, err)
 		for _, line := range released[name] {
 			if !slices.Contains(lines, line) {
 				t.Errorf("%s: %s had %q, which is missing now", path, name, line)

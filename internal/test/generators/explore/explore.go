@@ -30,6 +30,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 var (
@@ -188,9 +190,7 @@ func report[Setup, Step any](t *testing.T, c Case[Setup, Step], r result) {
 	})
 	text := encode(t, c)
 	file, err := os.CreateTemp("", fmt.Sprintf("explore-%d-*.json", c.Seed))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.NoError(t, err)
 	defer file.Close()
 	if _, err := file.Write(text); err != nil {
 		t.Fatal(err)
@@ -207,9 +207,7 @@ func report[Setup, Step any](t *testing.T, c Case[Setup, Step], r result) {
 func encode[Setup, Step any](t *testing.T, c Case[Setup, Step]) []byte {
 	marshal := func(v any) string {
 		data, err := json.Marshal(v)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.NoError(t, err)
 		return string(data)
 	}
 	steps := make([]string, len(c.Steps))

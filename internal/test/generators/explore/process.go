@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"grapevine/internal/test/testkit"
 )
 
 // caseVariable names the file with the case in the environment of a child process.
@@ -55,14 +57,10 @@ type result struct {
 func run[Setup, Step any](t *testing.T, c Case[Setup, Step]) result {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "explore") // also for the child's files, which it cannot remove if it crashes
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.NoError(t, err)
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "case.json")
-	if err := os.WriteFile(path, encode(t, c), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.NoError(t, os.WriteFile(path, encode(t, c), 0o600))
 	// One thread takes less processor time than several, and repeats a run more often.
 	cmd := exec.Command(os.Args[0], "-test.run="+pattern(t), "-test.v", "-test.cpu=1")
 	cmd.Env = append(os.Environ(), caseVariable+"="+path, "TMPDIR="+dir)

@@ -88,6 +88,17 @@ func (c *cluster) leader() (leader *clusterPeer) {
 	return leader
 }
 
+// runAfterFirstBlock runs a test in a bubble, with a cluster that has committed one block.
+func runAfterFirstBlock(t *testing.T, peers, orderers int, test func(*testing.T, *cluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, peers, orderers)
+		defer c.stop()
+		c.offer()
+		c.committed(5 * time.Second)
+		test(t, c)
+	})
+}
+
 // Four orderers among six peers order transactions. The leader stops without a word, and comes back.
 func TestRaftOrders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -203,11 +214,7 @@ func (c *cluster) change(steps ...chain.Step) {
 
 // The set of orderers changes, with the leader in the next set and without it. The next block does not wait for a time-out.
 func TestRaftSetChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 7, 4)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 7, 4, func(t *testing.T, c *cluster) {
 		for range 6 {
 			leader, rules := c.leader(), c.peers[0].state().Rules()
 			var outsider *clusterPeer
@@ -232,11 +239,7 @@ func TestRaftSetChanges(t *testing.T) {
 // with its new life, and then it does. A change of the administrators that is on its way remains valid. An old copy of the
 // orderer's state does not help it: it begins another life.
 func TestRaftWithoutState(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 5, 4)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 5, 4, func(t *testing.T, c *cluster) {
 		p := c.peers[2]
 		oldState, err := os.ReadFile(p.log)
 		if err != nil {
@@ -274,11 +277,7 @@ func TestRaftWithoutState(t *testing.T) {
 
 // A leader proposes transactions that are committed already. The others refuse its blocks, charge it, and elect another leader.
 func TestRaftRefusesInvalidBlocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 5, 4)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 5, 4, func(t *testing.T, c *cluster) {
 		liar := c.leader()
 		liar.lies = true
 		c.offer() // the next block is valid, and the one after it has this transaction again
@@ -342,11 +341,7 @@ func TestRaftReset(t *testing.T) {
 func TestLargeRaftSurvivesPowerFailure(t *testing.T) {
 	heights := map[uint64]int{} // number of runs, by the height when the peers stopped
 	for offset := range 40 {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, 5, 4)
-			defer c.stop()
-			c.offer()
-			c.committed(5 * time.Second)
+		runAfterFirstBlock(t, 5, 4, func(t *testing.T, c *cluster) {
 			c.offer()
 			time.Sleep(time.Duration(offset) * time.Millisecond)
 			for _, p := range c.peers {

@@ -18,11 +18,7 @@ import (
 // An idle leader loses the leadership, and comes back. The new leader's block is appended while the former one could still be
 // checking a draft at the same height.
 func TestRaftFormerLeaderDrafts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 5, 4)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 5, 4, func(t *testing.T, c *cluster) {
 		former := c.leader()
 		c.setLoss(func(from, to *clusterPeer) bool { return from == former || to == former })
 		time.Sleep(10 * time.Second)
@@ -36,11 +32,7 @@ func TestRaftFormerLeaderDrafts(t *testing.T) {
 
 // A leader checks its draft while another orderer's block is appended at the same height.
 func TestRaftDraftIsOvertaken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 5, 4)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 5, 4, func(t *testing.T, c *cluster) {
 		former := c.leader()
 		former.checkTime.Store(int64(10 * time.Second))
 		c.offer()
@@ -89,11 +81,7 @@ func TestRaftWithoutStateStartsTwice(t *testing.T) {
 
 // An orderer has lost its state, and is killed before its new life is saved. The next process begins a new life.
 func TestRaftIsKilledBeforeItsNewLife(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 5, 4)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 5, 4, func(t *testing.T, c *cluster) {
 		p := c.peers[2]
 		p.loseState()
 		r := raftMember{Replica: &Replica{cfg: ReplicaConfig{Log: p.log}}}
@@ -110,11 +98,7 @@ func TestRaftIsKilledBeforeItsNewLife(t *testing.T) {
 // The operator's word only holds for what the orderer signed before its start. Later, another process signs a block with the same
 // key: the orderer notices that, and begins a new life.
 func TestRaftResetEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 5, 4)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 5, 4, func(t *testing.T, c *cluster) {
 		p := c.peers[2]
 		p.stop()
 		p.reset = true
@@ -150,11 +134,7 @@ func (p *clusterPeer) reminder(b block.Tip) []byte {
 // An orderer loses its state twice while the others are too few to seal its new life. They seal the first life later, and then the
 // second one.
 func TestRaftLosesStateTwice(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 5, 4)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 5, 4, func(t *testing.T, c *cluster) {
 		p := c.peers[2]
 		c.peers[3].stop()
 		for i := range 2 {
@@ -218,11 +198,7 @@ func TestRaftResetOfSeveral(t *testing.T) {
 // Two of four orderers have lost their state, and ask for new lives, which the others are too few to seal. Then their operators say that
 // nothing is lost. Blocks still name the lives for which the orderers had asked, and nobody stops for that.
 func TestRaftResetAfterARequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 6, 4)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 6, 4, func(t *testing.T, c *cluster) {
 		lost := c.peers[:2]
 		for _, p := range lost {
 			p.loseState()
@@ -348,11 +324,7 @@ func TestResetKeepsTheSignedBlockInACrash(t *testing.T) {
 // An orderer has followed a branch that the administrators have left out, and its log is above the end of their chain. The chain cannot
 // grow without it. It names the remedy, and takes part at the operator's word.
 func TestRaftResetOfALogFromAnotherBranch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 2)
-		defer c.stop()
-		c.offer()
-		c.committed(5 * time.Second)
+	runAfterFirstBlock(t, 3, 2, func(t *testing.T, c *cluster) {
 		p := c.peers[1]
 		p.loseState()
 		branch := block.Tip{Height: 50, ID: block.ID{7}}

@@ -83,10 +83,7 @@ func TestValidBlocksInDropsDoNotExcuseTheirSender(t *testing.T) {
 	for name, isSilent := range map[string]bool{"drops": false, "silent": true} {
 		t.Run(name, func(t *testing.T) {
 			runHarness(t, func(d *harness) {
-				source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-				if err != nil {
-					t.Fatal(err)
-				}
+				source := d.emptyLedger()
 				defer source.Close()
 				for height := range uint64(32) {
 					var txs []*block.Tx

@@ -107,10 +107,7 @@ func TestLargeAnswerIsBoundedByItsRequest(t *testing.T) {
 // this peer after a restart, would answer at once.
 func TestShortAnswersDoNotKeepTheTurn(t *testing.T) {
 	runHarness(t, func(d *harness) {
-		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-		if err != nil {
-			t.Fatal(err)
-		}
+		source := d.emptyLedger()
 		defer source.Close()
 		d.extend(source, 32)
 		sent := d.meetCurrent("odd", 32, 1)

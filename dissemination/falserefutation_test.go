@@ -14,10 +14,7 @@ import (
 // has 20 blocks. The harness has the key of the second orderer.
 func runRefuted(t *testing.T, test func(d *harness, source *ledger.Ledger)) {
 	runHarnessWith(t, harnessConfig{seed: 1, maxLifetime: 10}, func(d *harness) {
-		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-		if err != nil {
-			t.Fatal(err)
-		}
+		source := d.emptyLedger()
 		defer source.Close()
 		d.receive("b", &message.Evidence{Proof: haltCase{fault: 1, end: replacement}.build(d, source).Encode()})
 		if d.driver.Halted() == nil {
@@ -74,10 +71,7 @@ func TestAFalseHeaderInARefutationDoesNotHoldAPeer(t *testing.T) {
 func TestARefutationDoesNotKeepOutTheAdministrators(t *testing.T) {
 	runRefuted(t, func(d *harness, abandoned *ledger.Ledger) {
 		d.refuteAt(abandoned, 7, func(*block.Header) {})
-		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-		if err != nil {
-			t.Fatal(err)
-		}
+		source := d.emptyLedger()
 		defer source.Close()
 		d.orderer = sig.NewKey([32]byte{1})
 		d.extend(source, 5)

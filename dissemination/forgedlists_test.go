@@ -22,10 +22,7 @@ func TestForgedListsDoNotHoldANewcomer(t *testing.T) {
 				for _, p := range []wire.PeerID{"a", "b", "c"} {
 					d.driver.PeerDown(p)
 				}
-				source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-				if err != nil {
-					t.Fatal(err)
-				}
+				source := d.emptyLedger()
 				defer source.Close()
 				d.extend(source, 390)
 				for height := uint64(391); height <= 400; height++ { // large blocks, so that a request is for 32 heights

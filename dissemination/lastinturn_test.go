@@ -24,10 +24,7 @@ func TestLargeInterruptedRequestsDoNotLeaveTheSnapshotsToOneNeighbour(t *testing
 			d.settle()
 		}
 		disconnect()
-		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-		if err != nil {
-			t.Fatal(err)
-		}
+		source := d.emptyLedger()
 		defer source.Close()
 		extend := func(upto uint64) {
 			for height := source.Tip().Height + 1; height <= upto; height++ {

@@ -153,10 +153,7 @@ func TestTrustEndsAHaltThatNoNeighbourCanRefute(t *testing.T) {
 // A peer that is behind does not know the members that later blocks have admitted. It asks them nevertheless, and takes their refutation.
 func TestRefutationByANeighbourThatIsNotAdmittedYet(t *testing.T) {
 	runHarness(t, func(d *harness) {
-		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-		if err != nil {
-			t.Fatal(err)
-		}
+		source := d.emptyLedger()
 		defer source.Close()
 		exclude := d.change(source.Tip(), chain.Step{Action: chain.Exclude, Key: sig.NewKey([32]byte{40}).Public()})
 		d.commitTo(source, exclude)

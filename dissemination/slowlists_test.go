@@ -66,10 +66,7 @@ func TestSoakForgedListsDoNotHoldANewcomerOnASlowLink(t *testing.T) {
 				for _, p := range []wire.PeerID{"a", "b", "c"} {
 					d.driver.PeerDown(p)
 				}
-				source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-				if err != nil {
-					t.Fatal(err)
-				}
+				source := d.emptyLedger()
 				defer source.Close()
 				key := sig.NewKey([32]byte{2})
 				for height := uint64(1); height <= top; height++ {

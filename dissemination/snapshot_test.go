@@ -11,6 +11,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/mempool"
 	"grapevine/p2p"
@@ -26,10 +27,7 @@ func runNewcomer(t *testing.T, test func(d *harness, source *ledger.Ledger)) {
 		for _, p := range []wire.PeerID{"a", "b", "c"} {
 			d.driver.PeerDown(p)
 		}
-		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-		if err != nil {
-			t.Fatal(err)
-		}
+		source := d.emptyLedger()
 		defer source.Close()
 		d.extend(source, 40)
 		d.ledger.SetKeep(ledger.Keep{Blocks: 10})
@@ -62,6 +60,11 @@ func (d *harness) extend(l *ledger.Ledger, upto uint64) {
 // sourceOrderers returns the orderers of extend's chain from height 7 on.
 func (d *harness) sourceOrderers() orderers {
 	return orderers{d.orderer, sig.NewKey([32]byte{20}), sig.NewKey([32]byte{21}), sig.NewKey([32]byte{22})}
+}
+
+// emptyLedger returns a ledger in memory, for a neighbour's chain.
+func (d *harness) emptyLedger() *ledger.Ledger {
+	return testkit.Must(ledger.Open(ledger.Config{Genesis: d.genesis}))
 }
 
 // commitTo appends a block to a ledger with extend's chain.

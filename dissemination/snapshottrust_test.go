@@ -23,10 +23,7 @@ func TestSafetySnapshotWithWrongSignature(t *testing.T) {
 		for _, p := range []wire.PeerID{"a", "b", "c"} {
 			d.driver.PeerDown(p)
 		}
-		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-		if err != nil {
-			t.Fatal(err)
-		}
+		source := d.emptyLedger()
 		defer source.Close()
 		d.extend(source, 40)
 		d.driver.PeerUp("liar", wire.Hello{Tip: 16, Base: 6, VersionHigh: p2p.VersionSnapshot})

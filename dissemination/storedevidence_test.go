@@ -95,10 +95,7 @@ func TestEvidenceOfALastingHaltAfterTheLossOfTheLedger(t *testing.T) {
 // to follow them passes the height of the evidence.
 func TestEvidenceOfAnAbandonedBranch(t *testing.T) {
 	runWithStoredEvidence(t, 0, func(d *harness, branch *ledger.Ledger) {
-		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-		if err != nil {
-			t.Fatal(err)
-		}
+		source := d.emptyLedger()
 		defer source.Close()
 		for height := uint64(1); height <= 3; height++ {
 			b, err := branch.Block(height)

@@ -98,10 +98,7 @@ func runNewcomerWithWriters(t *testing.T, test func(d *harness, source *ledger.L
 		for _, p := range []wire.PeerID{"a", "b", "c"} {
 			d.driver.PeerDown(p)
 		}
-		source, err := ledger.Open(ledger.Config{Genesis: d.genesis})
-		if err != nil {
-			t.Fatal(err)
-		}
+		source := d.emptyLedger()
 		defer source.Close()
 		d.extend(source, 3)
 		d.commitTo(source, d.change(source.Tip(), chain.Step{Action: chain.AddWriter, Key: d.txs(1)[0].Sender}, chain.Step{Action: chain.SetWriteAccess, Value: chain.WriteListed}))

@@ -28,8 +28,7 @@ Runs every step, or the named ones:
   browser    the page that nodes serve, in Chromium, of a testnet under load
   demo       the demo in small: 4 peers, 300 lines
   package    this platform's archive, unpacked outside the checkout, commits a transaction
-Large runs at the same time as race, package and browser at the same time as lint, and fuzz
-and demo at the same time as clients.
+Large, vet, lint and scripting start with race. Fuzz, browser, demo and package start with clients.
 
 The steps need a C compiler, Python with cryptography, Node, npm, OpenSSL, OpenSSH and Chromium.
 As root, the script first names and installs those that are missing. Otherwise it skips what
@@ -40,8 +39,7 @@ Example: scripts/test.sh format vet lint
 HELP
 }
 
-# Lint and fuzz come after race, so that no processor is idle while the last large tests end.
-steps=(format vet generated modules race lint package scripting clients fuzz large browser demo)
+steps=(format generated modules race clients large fuzz browser demo package vet lint scripting)
 case ${1-} in -h | --help) usage && exit 0 ;; esac
 for step in "$@"; do
 	if [[ ! " ${steps[*]} " == *" $step "* ]]; then
@@ -57,8 +55,8 @@ if (($#)); then steps=("$@"); fi
 export GOGC=${GOGC:-400}
 
 # The build cache serves every checkout, wherever it is. Nobody debugs the programs, and
-# without DWARF they are linked much faster.
-export GOFLAGS="${GOFLAGS-} -trimpath -ldflags=-w"
+# without DWARF they are compiled a fifth faster, and linked much faster.
+export GOFLAGS="${GOFLAGS-} -trimpath -gcflags=all=-dwarf=false -ldflags=-w"
 
 # How long the tests of a package may take: it is to end those that hang, and not those on a slow or busy machine.
 hang=1h
@@ -90,8 +88,8 @@ format() {
 vet() { go vet ./...; }
 
 # staticcheck, and that whoever tells messages or effects apart (interfaces marked
-# sumtype:decl) knows all of them.
-lint() { go tool staticcheck ./... && go tool go-check-sumtype ./...; }
+# sumtype:decl) knows all of them. The command go tool would ignore GOFLAGS, and compile the standard library again.
+lint() { go run honnef.co/go/tools/cmd/staticcheck ./... && go run github.com/alecthomas/go-check-sumtype/cmd/go-check-sumtype ./...; }
 
 scripting() {
 	scripts/lint/run.sh
@@ -167,24 +165,28 @@ install_missing() {
 }
 
 # Runs a command or function that gets less of the processors than tests in bubbles, which take longest and never wait.
-yielding() ( renice -n 4 "$BASHPID" >/dev/null; "$@" )
+# The linters have no time-outs, and get only what the tests leave.
+yielding() (
+	case $1 in vet | lint | scripting) renice -n 19 "$BASHPID" ;; *) renice -n 4 "$BASHPID" ;; esac >/dev/null
+	"$@"
+)
 
 # Prints the compiler's flags for the race detector. They exempt libraries that take much of its time and keep no memory
 # of ours after a call. The detector still sees their locks and channels, and in those with goroutines also their atomic
 # operations, which are calls without intrinsics. So it knows the same order of events. Unsafe pointers are checked in our code alone.
 race_flags() {
 	local package
-	printf -- '-gcflags=%s\n' all=-d=checkptr=0 "$(go list -m)/...=-d=checkptr=1"
+	printf -- '-gcflags=%s -dwarf=false\n' all=-d=checkptr=0 "$(go list -m)/...=-d=checkptr=1"
 	for package in crypto/internal/fips140/{bigmod,edwards25519,mlkem,nistec,sha3}/... crypto/ecdh github.com/mr-tron/base58/... \
 		github.com/oasisprotocol/curve25519-voi/{curve,internal}/... github.com/klauspost/reedsolomon; do
-		printf -- '-gcflags=%s=-race=false\n' "$package"
+		printf -- '-gcflags=%s=-race=false -dwarf=false\n' "$package"
 	done
 	for package in github.com/{quic-go/quic-go,marcopolo/simnet,multiformats,prometheus,dgraph-io/badger/v4/skl}/...; do
-		printf -- '-gcflags=%s=-race=false -d=ssa/intrinsics/off\n' "$package"
+		printf -- '-gcflags=%s=-race=false -d=ssa/intrinsics/off -dwarf=false\n' "$package"
 	done
 }
 
-# Tests are built without go test's own vet: the step above has done all of it, and for
+# Tests are built without go test's own vet: the step of that name does all of it, and for
 # the race detector and for fuzzing it would look at every dependency again.
 #
 # Tests in bubbles of virtual time run on one processor here: on two, Go 1.26 lets
@@ -309,7 +311,7 @@ package() (
 
 # Steps that run at the same time as another one, if both are to run, because many of their tests wait. The browser draws
 # a live page for as long as its step takes, so beside race, which slows it most, it would take the most processor time.
-declare -A beside=([large]=race [browser]=lint [package]=lint [fuzz]=clients [demo]=clients) started=()
+declare -A beside=([large]=race [vet]=race [lint]=race [scripting]=race [fuzz]=clients [browser]=clients [demo]=clients [package]=clients) started=()
 
 summary='' red=0
 install_missing

@@ -49,9 +49,9 @@ func run(ctx context.Context) error {
 			Parameter:      proto.String("paths=source_relative"),
 			ProtoFile:      []*descriptorpb.FileDescriptorProto{protoutil.ProtoFromFileDescriptor(f)},
 		}
-		plugins := []string{"protoc-gen-go"}
+		plugins := []string{"google.golang.org/protobuf/cmd/protoc-gen-go"}
 		if f.Services().Len() > 0 {
-			plugins = append(plugins, "protoc-gen-connect-go")
+			plugins = append(plugins, "connectrpc.com/connect/cmd/protoc-gen-connect-go")
 		}
 		for _, plugin := range plugins {
 			if err := generate(ctx, plugin, request); err != nil {
@@ -84,7 +84,7 @@ func generate(ctx context.Context, plugin string, request *pluginpb.CodeGenerato
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "go", "tool", plugin)
+	cmd := exec.CommandContext(ctx, "go", "run", plugin) // go tool would ignore GOFLAGS, and compile the standard library again
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(in), os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

@@ -96,17 +96,17 @@ func (m *sendModel) plan(g coding.Geometry, unpooled Unpooled, viaStripes bool) 
 // leaves that are sent unrequested, for the announcement.
 func (s *Spreader) Proposed(now time.Time, d message.Block, unpooled Unpooled) (planned int) {
 	s.sender.rateSettled(now)
-	return s.sender.queueBlock(now, s.addBlock(now, d), unpooled, s.sender.relays(d.Height))
+	return s.sender.queueBlock(now, s.addBlock(now, d), unpooled, s.sender.relays(d.Height), true)
 }
 
 // Published is like Proposed for a block that the other orderers have fetched without shards, so that they cannot relay any.
 func (s *Spreader) Published(now time.Time, d message.Block, unpooled Unpooled) (planned int) {
 	s.sender.rateSettled(now)
-	return s.sender.queueBlock(now, s.addBlock(now, d), unpooled, slices.DeleteFunc(s.sender.relays(d.Height), s.orderers.Has))
+	return s.sender.queueBlock(now, s.addBlock(now, d), unpooled, slices.DeleteFunc(s.sender.relays(d.Height), s.orderers.Has), false)
 }
 
 // queueBlock makes this peer the producer of a new block, and queues the planned leaves.
-func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays []wire.PeerID) (planned int) {
+func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays []wire.PeerID, isProposal bool) (planned int) {
 	s.pacer.blockAcks, s.pacer.queuedAcks = 0, 0
 	b.block.Producer = s.cfg.Self
 	d := b.block
@@ -137,6 +137,9 @@ func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays [
 		for leaf := range b.plannedLeaves(part) {
 			b.source.part(part).planned.add(leaf)
 		}
+	}
+	if isProposal {
+		s.sendToVoters(b)
 	}
 	s.pacer.sendQueued(now)
 	return planned

@@ -26,6 +26,8 @@ type pendingBlock struct {
 
 	isOthers atomic.Bool // the block is private, and this peer has not spread it: it will not send it to other peers with its seal
 
+	partial atomic.Uint64 // a bit for each orderer whose partial seal has been verified
+
 	// Used only by the loop.
 	key       block.SipKey
 	idList    []byte         // begins with the short IDs; nil: the list arrives as shards

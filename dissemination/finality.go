@@ -42,6 +42,8 @@ func (l *loop) applyFinality(now time.Time, x finality.Effect) {
 	case finality.Final:
 		l.blocks.setSeal(x.Seal.Block, x.Seal.Seal)
 		l.core.Sealed(now, x.From, x.Seal)
+	case finality.Partial:
+		l.core.PartlySealed(x.From, x.Seal)
 	case finality.Missing:
 		l.core.Receive(now, x.From, x.Seal, nil)
 	case finality.Evict:

@@ -103,6 +103,9 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	if hello.VersionHigh >= p2p.VersionBFT {
 		l.core.SupportsForests(now, p)
 	}
+	if hello.VersionHigh >= p2p.VersionPartialSeals {
+		l.core.SupportsPartialSeals(p)
+	}
 	l.noteCatchupVersion(now, p, hello)
 	l.core.SetPath(p, l.cfg.Host.Path(p))
 	l.poolSync.connectedAt.set(p, now)

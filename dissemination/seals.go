@@ -2,9 +2,11 @@ package dissemination
 
 import (
 	"fmt"
+	"math/bits"
 	"time"
 
 	"grapevine/block"
+	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/internal/dissemination/finality"
@@ -18,11 +20,14 @@ func (d *Driver) onSeal(from wire.PeerID, m *message.Seal) error {
 	if !finality.Wants(state.Tip.Height, m.Height) || d.blocks.seal(m.Block) != nil {
 		return nil
 	}
+	rules, settled := state.RulesAt(m.Height)
+	if rules.BFT && rules.NeedsSeal() && m.Seal.Kind == block.SealByOrderers && len(m.Seal.Signatures) == 1 {
+		return d.onPartialSeal(from, m, rules)
+	}
 	own, hasBlock := d.view.otherBlock(m)
 	if hasBlock {
 		return nil
 	}
-	rules, settled := state.RulesAt(m.Height)
 	var err error
 	if !rules.NeedsSeal() && m.Seal.Kind == block.SealByOrderers {
 		err = fmt.Errorf("%w: a seal at height %d, where one orderer signs", wire.ErrMalformed, m.Height)
@@ -35,6 +40,20 @@ func (d *Driver) onSeal(from wire.PeerID, m *message.Seal) error {
 	case settled:
 		return err
 	}
+	return nil
+}
+
+// onPartialSeal verifies a partial seal. It ignores one that is of no use, or whose block names other rules than those at the claimed height.
+func (d *Driver) onPartialSeal(from wire.PeerID, m *message.Seal, rules *chain.Rules) error {
+	b, signer := d.blocks.get(m.Block), bits.TrailingZeros64(m.Seal.Signers)
+	if b == nil || b.header.Params != rules.Number || b.partial.Load()&m.Seal.Signers != 0 {
+		return nil
+	}
+	if signer >= len(rules.Orderers) || !sig.Verify(rules.Orderers[signer], block.DomainSeal, rules.Network, m.Block[:], m.Seal.Signatures[0]) {
+		return fmt.Errorf("partial seal of block %s: wrong signature of signer %d of %d orderers", m.Block.Short(), signer, len(rules.Orderers))
+	}
+	b.partial.Or(m.Seal.Signers)
+	d.post(func(l *loop, _ time.Time) { l.finality.OnPartialSeal(from, m) })
 	return nil
 }
 
@@ -66,4 +85,11 @@ func (d *Driver) Seal(height uint64, id block.ID, s *block.Seal) {
 	m := &message.Seal{Block: id, Height: height, Signatures: len(s.Signatures), Seal: s}
 	own, _ := d.view.otherBlock(m)
 	d.post(func(l *loop, _ time.Time) { l.finality.OwnSeal(m, own) })
+}
+
+// SendPartialSeal sends a seal that has only the signature of this peer's orderer to other peers. With those of a quorum of BFT they append the block.
+func (d *Driver) SendPartialSeal(height uint64, id block.ID, s *block.Seal) {
+	d.post(func(l *loop, _ time.Time) {
+		l.core.PartlySealed("", &message.Seal{Block: id, Height: height, Signatures: 1, Seal: s})
+	})
 }

@@ -18,7 +18,7 @@ import (
 // The protocol versions that this software speaks.
 const (
 	versionLow  = 10
-	versionHigh = VersionApplications
+	versionHigh = VersionPartialSeals
 )
 
 // VersionObserve is the lowest protocol version with message.Observe and message.Arrivals.
@@ -49,6 +49,9 @@ const VersionWriters = 17
 
 // VersionApplications is the lowest protocol version of peers that know chain.SetIdleInterval and chain.SetSkipping.
 const VersionApplications = 18
+
+// VersionPartialSeals is the lowest protocol version of peers that assemble a seal from single signatures: see message.Seal.
+const VersionPartialSeals = 19
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.

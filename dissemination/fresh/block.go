@@ -28,6 +28,7 @@ type entry struct {
 	relayed       bool          // this peer has relayed the announcement
 	pushed        bool          // this peer has sent it along the block's tree: see push.go
 	isPrivate     bool          // see message.Private
+	partial       int           // number of partial seals that have arrived
 	seal          *message.Seal // goes before each announcement, since this peer has admitted the block only with it; nil: none
 
 	fullIDs        []block.ID // the full transaction IDs received so far

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
+	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -60,18 +61,54 @@ func (e *Engine) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	}
 	e.seals[m.Block] = m
 	e.heights.note(now, m.Height)
-	count := len(e.peers)
-	switch {
-	case from == "" || e.isVoter(): // a faulty orderer that is first with the seal must not decide who gets it
-	case e.fullMesh():
-		count = extraSeals
-	default:
-		count = e.fanout()
-	}
-	for _, p := range e.sample(count, func(n *neighbour) bool { return n.id != from }) {
+	for _, p := range e.sealReceivers(from, e.blocks[m.Block]) {
 		e.effects.Send(p, m)
 	}
 	e.puller.watchGap(now)
+}
+
+// sealReceivers returns the neighbours that get the seal of a block, which may be unknown.
+func (e *Engine) sealReceivers(from wire.PeerID, b *entry) []wire.PeerID {
+	isOther := func(n *neighbour) bool { return n.id != from }
+	switch {
+	case from == "" || e.isVoter(): // a faulty orderer that is first with the seal must not decide who gets it
+		return e.sample(len(e.peers), isOther)
+	case e.fullMesh():
+		return e.sample(extraSeals, isOther)
+	case b == nil || b.partial < e.orderers.Threshold || e.orderers.Has(from):
+		return e.sample(e.fanout(), isOther)
+	}
+	// Relayed signatures have made the seal, and so have probably reached most neighbours that take them.
+	few := e.sample((e.fanout()+2)/3, func(n *neighbour) bool { return isOther(n) && n.assemblesSeals })
+	return append(few, e.sample(e.fanout(), func(n *neighbour) bool { return isOther(n) && !n.assemblesSeals })...)
+}
+
+// SupportsPartialSeals records that a neighbour assembles seals from partial ones, which have one signature.
+func (e *Engine) SupportsPartialSeals(p wire.PeerID) {
+	if n := e.byID[p]; n != nil {
+		n.assemblesSeals = true
+	}
+}
+
+// PartlySealed sends a partial seal to the neighbours that do not order. From is as for Sealed. Outside a full mesh an orderer's neighbours
+// relay it, and nobody else: further away too few peers would get enough signatures before the seal.
+func (e *Engine) PartlySealed(from wire.PeerID, m *message.Seal) {
+	b := e.blocks[m.Block]
+	if b == nil || b.isPrivate {
+		return
+	}
+	if b.partial++; from != "" && (e.fullMesh() || !e.orderers.Has(from)) {
+		return
+	}
+	var to []wire.PeerID
+	for _, n := range e.peers {
+		if n.assemblesSeals && !e.orderers.Has(n.id) {
+			to = append(to, n.id)
+		}
+	}
+	if len(to) > 0 {
+		e.effects.Add(effect.Send{To: to, Msg: m})
+	}
 }
 
 // sendSeals sends the seals of known blocks to a neighbour whose chain ends at a lower height.

@@ -15,19 +15,20 @@ import (
 
 // neighbour is the state of an active neighbour.
 type neighbour struct {
-	id          wire.PeerID
-	tip         uint64        // greatest known height of the neighbour's chain
-	pullUntil   time.Time     // deadline of the pull that the neighbour has not answered yet; zero: none
-	pullWait    time.Duration // time-out of the next pull, which doubles with each unanswered pull
-	pullReplies int           // number of announcements that may still answer the last pull
-	servedAt    time.Time     // when this peer last answered a pull of the neighbour
-	avoidUntil  time.Time     // the neighbour did not answer a request, and is avoided until this time
-	preferred   bool          // see Prefer
-	lag         time.Duration // the neighbour's lag behind the orderer at lagAt
-	lagAt       time.Time     // when the neighbour last sent its height
-	asked       unconfirmed   // see PollAll
-	delay       time.Duration // one-way delay of the connection
-	wasInSync   bool          // the neighbour has been in sync at least once since it connected
+	id             wire.PeerID
+	tip            uint64        // greatest known height of the neighbour's chain
+	pullUntil      time.Time     // deadline of the pull that the neighbour has not answered yet; zero: none
+	pullWait       time.Duration // time-out of the next pull, which doubles with each unanswered pull
+	pullReplies    int           // number of announcements that may still answer the last pull
+	servedAt       time.Time     // when this peer last answered a pull of the neighbour
+	avoidUntil     time.Time     // the neighbour did not answer a request, and is avoided until this time
+	preferred      bool          // see Prefer
+	lag            time.Duration // the neighbour's lag behind the orderer at lagAt
+	lagAt          time.Time     // when the neighbour last sent its height
+	asked          unconfirmed   // see PollAll
+	delay          time.Duration // one-way delay of the connection
+	assemblesSeals bool          // see SupportsPartialSeals
+	wasInSync      bool          // the neighbour has been in sync at least once since it connected
 }
 
 // view is the state that all parts of an Engine share: the neighbours, the known blocks, and the output.

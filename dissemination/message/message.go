@@ -168,7 +168,8 @@ type Evidence struct{ Proof []byte }
 // Ordering is a message between orderers. Only orderers interpret its content.
 type Ordering struct{ Data []byte }
 
-// Seal makes a block and all blocks below it final, in networks in which several orderers must sign a block.
+// Seal makes a block and all blocks below it final, in networks in which several orderers must sign a block. With BFT, one that has a
+// single signature is partial: the receiver assembles the seal from several of them.
 type Seal struct {
 	Block      block.ID
 	Height     uint64

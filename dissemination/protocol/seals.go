@@ -85,5 +85,11 @@ func (p *Peer) Sealed(now time.Time, from wire.PeerID, m *message.Seal) {
 	}
 }
 
+// SupportsPartialSeals records that a neighbour assembles seals from partial ones, as peers do since protocol version 19.
+func (p *Peer) SupportsPartialSeals(id wire.PeerID) { p.fresh.SupportsPartialSeals(id) }
+
+// PartlySealed handles a partial seal that is new and verified. From is as for Sealed.
+func (p *Peer) PartlySealed(from wire.PeerID, m *message.Seal) { p.fresh.PartlySealed(from, m) }
+
 // Recovered adds a valid block that the administrators have sealed, and that this peer has got from one of them.
 func (p *Peer) Recovered(b message.Block) { p.enqueue(candidate{block: b, via: arrival.CatchUp}) }

@@ -64,6 +64,7 @@ func (g *grapevine) peerUp(now time.Time, other *peer) {
 	if !g.peer.lacksForests && !other.lacksForests {
 		g.core.SupportsForests(now, other.id)
 	}
+	g.core.SupportsPartialSeals(other.id)
 	g.core.SetPath(other.id, g.peer.flow(other.number).path())
 	if g.txs != nil {
 		g.txs.peerUp(now, other)

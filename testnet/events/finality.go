@@ -50,6 +50,10 @@ func (g *grapevine) begin(w *world, b *simBlock, admit func(block.ID, *block.Hea
 
 // receiveSeal passes a neighbour's seal to the finality core. Its signatures count as valid, and its height is a claim.
 func (g *grapevine) receiveSeal(w *world, from *peer, m *message.Seal) {
+	if m.Signatures == 1 {
+		g.finality.OnPartialSeal(from.id, m)
+		return
+	}
 	claim := *m
 	claim.Seal = w.blocksByID[m.Block].seal
 	var own *chain.SealedHeader
@@ -82,7 +86,12 @@ func (g *grapevine) applyFinality(w *world) bool {
 	for _, x := range list {
 		switch x := x.(type) {
 		case finality.Final:
+			if b := w.blocksByID[x.Seal.Block]; b.seal == nil { // this peer has assembled it before any orderer
+				b.seal = x.Seal.Seal
+			}
 			g.core.Sealed(w.time(), x.From, x.Seal)
+		case finality.Partial:
+			g.core.PartlySealed(x.From, x.Seal)
 		case finality.Missing:
 			g.core.Receive(w.time(), x.From, x.Seal, nil)
 		case finality.Evict:

@@ -40,6 +40,7 @@ type heldBlock struct {
 	id        block.ID
 	height    uint64
 	admission message.Admission
+	partial   block.Seal // the signatures so far: see partial.go
 }
 
 // Admit decides what this peer does with a block whose header is verified. Unless it declines the block, the driver calls Hold when it has
@@ -95,7 +96,7 @@ func (c *Core) Hold(id block.ID, h *block.Header, a message.Admission) {
 	if a == message.Private && len(private) >= maxPrivate {
 		c.emit(Evict{private[0].id})
 	}
-	c.held = append(c.held, heldBlock{id, h.Height, a})
+	c.held = append(c.held, heldBlock{id: id, height: h.Height, admission: a})
 }
 
 // Forget handles the end of a block in progress. Its header is kept, and the leader gets no other block at its height.

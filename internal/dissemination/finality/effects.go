@@ -18,6 +18,9 @@ type Final struct {
 	Seal *message.Seal
 }
 
+// Partial passes a new partial seal to the dissemination protocol, which may relay it. The height is proven.
+type Partial Final
+
 // Missing tells the dissemination protocol that a neighbour has the seal of an unknown block. The height is the neighbour's claim.
 type Missing struct {
 	From wire.PeerID
@@ -89,6 +92,7 @@ type Superseded struct {
 }
 
 func (Final) effect()            {}
+func (Partial) effect()          {}
 func (Missing) effect()          {}
 func (Evict) effect()            {}
 func (Send) effect()             {}

@@ -1,5 +1,5 @@
 // Package finality decides which blocks are final at a peer, and when the peer halts. It decides which unsealed blocks the peer
-// holds (admission.go), keeps seals until their blocks arrive, judges contradictions and evidence, and ends a halt when the administrators
+// holds (admission.go), keeps seals until their blocks arrive, assembles them from partial ones (partial.go), judges contradictions and evidence, and ends a halt when the administrators
 // have chosen a branch.
 //
 // This package is for contributors.

@@ -32,6 +32,8 @@ func (m *member) recordSamples(history []*chain.Checked) {
 		add(&message.Announce{Header: b.SignedHeader, IDList: b.List(), Complete: true})
 		if seal != nil {
 			add(&message.Seal{Block: b.ID(), Height: b.Height, Seal: seal})
+			partial := block.Seal{Kind: seal.Kind, Signers: seal.Signers & -seal.Signers, Signatures: seal.Signatures[:1]}
+			add(&message.Seal{Block: b.ID(), Height: b.Height, Seal: &partial})
 		}
 		other := b.SignedHeader
 		other.TimeNano++

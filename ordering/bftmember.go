@@ -46,6 +46,7 @@ type bftMember struct {
 	waitsForTxs bool              // the next transaction may change what the core does
 	shareAt     time.Time         // pools are not compared before this time
 	drafted     uint64            // the height of its last draft; if that block begins a term, earlier wishes end with it
+	failedOn    block.ID          // the last decided block on top of which a draft has failed
 	window      cutting.Window
 	marker      marker
 	history     roundHistory
@@ -82,23 +83,31 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		m.core.Resign()
 	}
 	m.advance(ctx, now)
-	if m.core.WantsDraft() {
-		m.drafter.maxBytes = m.window.Limit(len(m.rules.Orderers) * maxWatchedBytes) // the batches of all orderers fit
+	m.drafter.maxBytes = m.window.Limit(len(m.rules.Orderers) * maxWatchedBytes) // the batches of all orderers fit
+	if id := m.core.WantsEarlyDraft(); !id.IsZero() && id != m.failedOn {
+		m.proposeEarly(ctx, now, state, m.proposed[id])
+	} else if m.core.WantsDraft() {
 		draft, err := m.nextDraft(ctx, now, state)
 		if err != nil {
 			return err
 		}
 		if b := draft.Block(); b != nil {
-			m.proposed[b.ID()], m.drafted = b, b.Height
-			m.window.Cut(now, b.Height, int(b.BodySize))
+			m.proposed[b.ID()] = b
 			m.core.Propose(draft)
-			m.spread(ctx, b)
-			m.advance(ctx, now)
+			m.launch(ctx, now, b)
 		}
 	}
-	m.waitsForTxs = m.isMember() && (watched.Arrival.IsZero() || m.core.WantsDraft())
+	m.waitsForTxs = m.isMember() && (watched.Arrival.IsZero() || m.core.WantsDraft() || !m.core.WantsEarlyDraft().IsZero())
 	m.updateBodies(ctx)
 	return m.answerIfFrozen()
+}
+
+// launch sends a draft that the core has proposed.
+func (m *bftMember) launch(ctx context.Context, now time.Time, b *block.Block) {
+	m.drafted = b.Height
+	m.window.Cut(now, b.Height, int(b.BodySize))
+	m.spread(ctx, b)
+	m.advance(ctx, now)
 }
 
 // follow tells the core about the ledger's last block, and creates the core if there is none.
@@ -185,6 +194,10 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 			m.persist(e.State)
 		case bft.Seal:
 			m.blocks.Seal(e.Height, e.ID, e.Seal)
+		case bft.PartialSeal:
+			if s, ok := m.blocks.(partialSealer); ok {
+				s.SendPartialSeal(e.Height, e.ID, e.Seal)
+			}
 		case bft.Spread:
 			m.spread(ctx, m.proposed[e.ID])
 		case bft.HandOver:

@@ -42,10 +42,12 @@ func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, when sch
 	return d, nil
 }
 
+// fromPool is what need not be verified of a draft: it is not signed yet, and the pool has only transactions with verified signatures.
+var fromPool = chain.Verified{Header: true, Tx: func(*block.Tx) bool { return true }}
+
 // checkAlone checks a draft for an orderer that has no ledger to ask.
 func (d *drafter) checkAlone(b *block.Block) error {
-	txVerified := func(*block.Tx) bool { return true } // the pool has only transactions with verified signatures
-	_, err := d.rules.Check(b, chain.Verified{Header: true, Tx: txVerified})
+	_, err := d.rules.Check(b, fromPool)
 	return err
 }
 
@@ -56,10 +58,19 @@ func (d *drafter) setRules(r *chain.Rules) {
 	}
 }
 
+// limited returns the configuration within maxBytes.
+func (d *drafter) limited() CutterConfig {
+	cfg := d.cutterConfig
+	if d.maxBytes > 0 {
+		cfg.PreferredBytes = min(cfg.PreferredBytes, d.maxBytes)
+	}
+	return cfg
+}
+
 // next returns the signed next block of a chain if it is time to cut one, and otherwise nil. The rules must be those of the state.
 func (d *drafter) next(now time.Time, state *chain.State) (*valid.Block, error) {
 	d.follow(now, state)
-	arrivedBy, isDue := d.due(now, d.cutterConfig)
+	arrivedBy, isDue := d.due(now, d.cutterConfig, nil)
 	if !isDue {
 		return nil, nil
 	}
@@ -72,10 +83,7 @@ func (d *drafter) next(now time.Time, state *chain.State) (*valid.Block, error) 
 // arrived by the time arrivedBy, unless that is zero. makeBlock returns nil if the pool has no such transactions, or if
 // the pool has not processed the tip yet, or had transactions that are committed.
 func (d *drafter) makeBlock(now, arrivedBy time.Time, state *chain.State) (*valid.Block, error) {
-	cfg := d.cutterConfig
-	if d.maxBytes > 0 {
-		cfg.PreferredBytes = min(cfg.PreferredBytes, d.maxBytes)
-	}
+	cfg := d.limited()
 	txs := d.pool.Select(arrivedBy, state.Tip.Height+1, cfg.MaxTxs, cfg.PreferredBytes, cfg.AbsoluteBytes)
 	if len(txs) == 0 {
 		return nil, nil

@@ -17,8 +17,9 @@ import (
 type schedule interface {
 	// follow records the state of the chain. It is called whenever the chain grows, whoever makes the blocks.
 	follow(now time.Time, state *chain.State)
-	// due reports whether to cut a block now, and the latest arrival of its transactions; zero: any.
-	due(now time.Time, cfg CutterConfig) (arrivedBy time.Time, ok bool)
+	// due reports whether to cut a block now, and the latest arrival of its transactions; zero: any. Unless decided is nil, the new block
+	// follows that one, whose transactions are still in the pool.
+	due(now time.Time, cfg CutterConfig, decided *block.Block) (arrivedBy time.Time, ok bool)
 	// made records the outcome after due has returned true. The block is nil if no transaction was eligible.
 	made(now time.Time, b *block.Block)
 	// deadline returns when due may return true although nothing has changed; zero: never.
@@ -59,7 +60,7 @@ func (s *adaptiveSchedule) follow(now time.Time, state *chain.State) {
 	s.core.Appended(now, state.Tip, s.maxLifetime)
 }
 
-func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool) {
+func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig, decided *block.Block) (time.Time, bool) {
 	changed := s.peers.Changed() // before the view is read, so that no change is missed
 	network := s.peers.Network()
 	total, bytes, oldest := s.pool.Selectable(time.Time{})
@@ -73,7 +74,10 @@ func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool
 			s.settledAt = now.Add(settle)
 		}
 	}
-	d := s.core.Decide(now, cutting.Pending{Txs: count, Bytes: bytes, Full: cfg.isFull(count, bytes)}, network)
+	if decided != nil {
+		count, bytes = count-len(decided.Txs), bytes-int(decided.BodySize)
+	}
+	d := s.core.Decide(now, cutting.Pending{Txs: count, Bytes: bytes, Full: cfg.isFull(count, bytes), Early: decided != nil}, network)
 	if !d.Cut {
 		d.Next = deadline.Earliest(d.Next, s.settledAt)
 	}
@@ -129,7 +133,10 @@ type timedSchedule struct {
 func (s *timedSchedule) follow(time.Time, *chain.State) {}
 func (s *timedSchedule) peersChanged() <-chan struct{}  { return nil }
 
-func (s *timedSchedule) due(now time.Time, cfg CutterConfig) (time.Time, bool) {
+func (s *timedSchedule) due(now time.Time, cfg CutterConfig, decided *block.Block) (time.Time, bool) {
+	if decided != nil { // the operator's time-out sets the pace
+		return time.Time{}, false
+	}
 	total, totalBytes, oldest := s.pool.Selectable(time.Time{})
 	arrivedBy := now.Add(-cfg.Settle)
 	if cfg.clockSetBack(now, oldest) { // a block may include the transactions whose arrival times seem to be in the future

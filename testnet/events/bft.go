@@ -62,8 +62,14 @@ func (m *bftMember) applyEffects(w *world) bool {
 	m.core.Step(w.time())
 	changed := m.checkBodies(w)
 	if m.core.WantsDraft() {
-		if b := m.draft(w); b != nil {
+		if b := m.draft(w, nil); b != nil {
 			m.core.Propose(b)
+			m.proposed(w, b)
+			changed = true
+		}
+	} else if decided := w.blocksByID[m.core.WantsEarlyDraft()]; decided != nil {
+		if b := m.draft(w, decided); b != nil {
+			m.core.ProposeEarly(b)
 			m.proposed(w, b)
 			changed = true
 		}
@@ -79,6 +85,8 @@ func (m *bftMember) applyEffects(w *world) bool {
 		case bft.Seal:
 			m.spreadAgain(w, x.ID) // a restarted orderer has the block only in its state
 			m.seal(w, x.ID, x.Seal)
+		case bft.PartialSeal:
+			m.protocol.core.PartlySealed("", &message.Seal{Block: x.ID, Height: x.Height, Signatures: 1, Seal: x.Seal})
 		case bft.Spread:
 			m.spreadAgain(w, x.ID)
 		case bft.HandOver:

@@ -35,16 +35,22 @@ func (c *cutter) appended(w *world, p *peer) {
 }
 
 // cut returns the next block if it is due, without its ID and its description. It may be called only while the peer may propose a block.
-func (t *txDriver) cut(w *world) *simBlock {
-	c, decide := t.cutter, t.decideAdaptive
-	if c.timed != nil {
-		decide = t.decideTimed
+// Unless decided is nil, the block follows that one, which the ledger lacks.
+func (t *txDriver) cut(w *world, decided *simBlock) *simBlock {
+	c := t.cutter
+	var entries []poolTx
+	if c.timed == nil {
+		entries = t.decideAdaptive(w, decided)
+	} else if decided == nil {
+		entries = t.decideTimed(w)
 	}
-	entries := decide(w)
 	if len(entries) == 0 {
 		return nil
 	}
 	b := w.newBlock(t.peer, min(len(entries), c.maxTxs))
+	if decided != nil {
+		b.height, b.parent = decided.height+1, decided.id
+	}
 	b.body = make([]*block.Tx, b.txs)
 	for i := range b.body {
 		b.body[i] = w.users.txs[entries[i].number].Tx
@@ -54,15 +60,16 @@ func (t *txDriver) cut(w *world) *simBlock {
 }
 
 // decideAdaptive returns the transactions that a block may have now, if the network is ready for one.
-func (t *txDriver) decideAdaptive(w *world) []poolTx {
-	c, pool, now := t.cutter, &t.peer.pool, w.time()
+func (t *txDriver) decideAdaptive(w *world, decided *simBlock) []poolTx {
+	c, pool, now := t.cutter, t.peer.pool.without(decided), w.time()
 	if len(pool.entries) == 0 {
 		return nil
 	}
 	network := t.core.Network(now)
 	settle := c.adaptive.Settle(pool.oldest(w), network)
 	settled := pool.arrivedBy(w.now - int64(settle))
-	d := c.adaptive.Decide(now, cutting.Pending{Txs: len(settled), Bytes: len(settled) * int(w.plan.Load.TxSize), Full: len(settled) >= c.maxTxs}, network)
+	pending := cutting.Pending{Txs: len(settled), Bytes: len(settled) * int(w.plan.Load.TxSize), Full: len(settled) >= c.maxTxs, Early: decided != nil}
+	d := c.adaptive.Decide(now, pending, network)
 	if d.Poll {
 		t.core.PollAll(now)
 	}

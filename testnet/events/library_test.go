@@ -24,14 +24,15 @@ var enough = map[string]func(*scenario.Scenario){
 	"slander": func(s *scenario.Scenario) { // the liars fill one address group of three
 		s.Peers, s.Classes[0].Peers = 24, []int{16, 17, 18, 19, 20, 21, 22, 23}
 	},
-	"slow":       nil, // unequal
-	"small":      func(s *scenario.Scenario) { s.Load.Blocks = 6 },
-	"steady":     nil, // laggard
-	"txs-bft":    func(s *scenario.Scenario) { s.Load.Blocks = 4 },
-	"txs-mesh":   func(s *scenario.Scenario) { s.Load.Blocks = 4 },
-	"txs-sparse": func(s *scenario.Scenario) { s.Load.Blocks = 4 },
-	"txs-minute": nil, // only its full length shows a drift
-	"warm":       func(s *scenario.Scenario) { s.Load.Blocks = 2 },
+	"slow":           nil, // unequal
+	"small":          func(s *scenario.Scenario) { s.Load.Blocks = 6 },
+	"steady":         nil, // laggard
+	"txs-bft":        func(s *scenario.Scenario) { s.Load.Blocks = 4 },
+	"txs-bft-sparse": func(s *scenario.Scenario) { s.Load.Blocks = 3 },
+	"txs-mesh":       func(s *scenario.Scenario) { s.Load.Blocks = 4 },
+	"txs-sparse":     func(s *scenario.Scenario) { s.Load.Blocks = 4 },
+	"txs-minute":     nil, // only its full length shows a drift
+	"warm":           func(s *scenario.Scenario) { s.Load.Blocks = 2 },
 }
 
 // The named scenarios keep their bounds, as far as they take seconds.

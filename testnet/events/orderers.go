@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -122,19 +123,20 @@ func (o *orderer) oldestPending(w *world) time.Time {
 	return time.Time{}
 }
 
-// draft returns the next block of the ledger, or nil if none is due.
-func (o *orderer) draft(w *world) (b *simBlock) {
+// draft returns the next block of the ledger, or the one after a decided block, or nil if none is due. Planned blocks stand for full ones,
+// which are never cut early.
+func (o *orderer) draft(w *world, decided *simBlock) (b *simBlock) {
 	parent := o.tip()
 	if t := o.protocol.txs; t != nil {
-		b = t.cut(w)
-	} else if int(parent.Height) < len(w.orderers.due) {
+		b = t.cut(w, decided)
+	} else if decided == nil && int(parent.Height) < len(w.orderers.due) {
 		b = w.plannedBlock(int(parent.Height), o.peer)
 	}
 	if b == nil {
 		return nil
 	}
 	b.signed = &block.SignedHeader{Header: block.Header{
-		Version: block.HeaderVersion3, Genesis: genesisID, Height: b.height, Parent: parent.ID,
+		Version: block.HeaderVersion3, Genesis: genesisID, Height: b.height, Parent: cmp.Or(b.parent, parent.ID),
 		TimeNano: w.time().UnixNano(), TxCount: uint32(b.txs), Producer: o.key,
 	}}
 	b.id = b.signed.Header.ID()

@@ -105,7 +105,7 @@ func (m *raftMember) propose(w *world) {
 	if m.draftOn == nil || m.draftOn.Height != m.peer.tip.Height {
 		return
 	}
-	if b := m.draft(w); b != nil {
+	if b := m.draft(w, nil); b != nil {
 		if m.draftOn = nil; m.core.Propose(w.time(), *b.signed) {
 			m.proposed(w, b)
 		}

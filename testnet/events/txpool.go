@@ -103,3 +103,15 @@ func (l *txPool) oldest(w *world) time.Time {
 	}
 	return w.timeAt(l.entries[0].at)
 }
+
+// without returns the pool's entries without the transactions of a block, which may be nil.
+func (l *txPool) without(b *simBlock) *txPool {
+	if b == nil {
+		return l
+	}
+	var taken bitset
+	for _, t := range b.body {
+		taken.add(t.Nonce)
+	}
+	return &txPool{entries: slices.DeleteFunc(slices.Clone(l.entries), func(e poolTx) bool { return taken.has(uint64(e.number)) })}
+}

@@ -120,7 +120,7 @@ func (t *txDriver) applyEffects(w *world) bool {
 	if t.cutter != nil {
 		t.cutter.next = time.Time{} // until the orderer may propose a block
 		if w.orderers == nil && int(t.peer.tip.Height) == len(w.blocks) {
-			if b := t.cut(w); b != nil {
+			if b := t.cut(w, nil); b != nil {
 				w.proposeAlone(t.peer, b)
 			}
 		}

@@ -36,6 +36,9 @@ func (w *world) fail(format string, args ...any) {
 
 // record notes a signature.
 func (w *world) record(n *node, v Vote) {
+	if v.Parent != n.tip.id {
+		w.fail("vote without the parent: height %d", v.Height)
+	}
 	before := w.signed[v]
 	if before == 0 {
 		w.votes[v.Height] = append(w.votes[v.Height], v)

@@ -47,6 +47,7 @@ type Core struct {
 
 	term    term
 	pace    pace
+	overlap overlap
 	now     progress
 	next    map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
 	heard   map[block.PublicKey]uint64           // the last height at which each orderer has prepared the sealed block
@@ -70,6 +71,7 @@ type progress struct {
 	sealed   bool
 	since    time.Time   // when the round timer started; zero: the orderer is idle
 	ledAt    []time.Time // when each orderer first led at this height; zero: never
+	began    time.Time   // when the height got its first proposal; zero: it has none
 	offered  time.Time   // when the current round got its proposal; zero: it has none, or is decided
 	prompted time.Time   // when the leader was handed a transaction for want of a proposal
 }
@@ -93,6 +95,7 @@ func (c *Core) Appended(now time.Time, set Set, parent Parent) {
 		termSince = earlier(c.now.ledAt[i], now) // its first block has had its time
 	}
 	c.notePrepares(parent.Tip)
+	began := c.now.began
 	if c.set.Start != set.Start {
 		c.join(set, parent.Height)
 	}
@@ -111,6 +114,7 @@ func (c *Core) Appended(now time.Time, set Set, parent Parent) {
 		c.wish(c.state.Round, Followed)
 		c.now.decided = c.state.Decided
 	}
+	c.beginOverlapped(now, began)
 	early := c.next
 	c.next = map[block.PublicKey]*[kinds]*Message{}
 	for _, key := range set.Orderers {

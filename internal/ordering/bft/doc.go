@@ -9,11 +9,12 @@
 // Every signed message is computed from the synced State. So a restart and a retransmission need no rules of their own. Votes
 // sign the parent's ID, since the administrators' recovery can use a height again.
 //
-// The file watch.go has what a leader owes, and pace.go how the time-out follows the network.
+// The file watch.go has what a leader owes, pace.go how the time-out follows the network, and overlap.go when a leader proposes
+// before the last block is sealed.
 //
 // # The driver
 //
 // The package is sans-IO. One goroutine owns the Core. After any call, and at the Deadline, it calls Step and carries out the Effects.
 // It also fetches and checks the blocks that Wanted names, keeps those for which Holds is true, and drafts a block while
-// WantsDraft is true.
+// WantsDraft or WantsEarlyDraft asks for one.
 package bft

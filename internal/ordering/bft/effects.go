@@ -24,6 +24,9 @@ type Seal struct {
 	Seal   *block.Seal
 }
 
+// PartialSeal sends this orderer's signature of a decided block to the peers that do not order, so that they can assemble the seal. It may be lost.
+type PartialSeal Seal
+
 // Spread makes a block that the driver holds available to the other peers again, if dissemination has dropped it.
 type Spread struct{ ID block.ID }
 
@@ -42,6 +45,7 @@ type Penalize struct {
 func (Send) effect()         {}
 func (Persist) effect()      {}
 func (Seal) effect()         {}
+func (PartialSeal) effect()  {}
 func (Spread) effect()       {}
 func (HandOver) effect()     {}
 func (ShareTxs) effect()     {}

@@ -203,16 +203,21 @@ func (n *node) draft() {
 		at = at.Add(MaxClockSkew - time.Duration(w.between(0, 10_000))*time.Millisecond)
 	}
 	b := w.newBlock(n.tip, producer, at)
+	n.held = append(n.held, b)
+	n.core.Propose(b)
+	n.spread(b, n.pool)
+}
+
+// spread fills a proposed block from a pool, and sends it to the other orderers.
+func (n *node) spread(b *simBlock, pool []pooled) {
 	if !n.isEager() {
-		for _, t := range n.pool[:min(len(n.pool), w.blockTxs)] {
+		for _, t := range pool[:min(len(pool), n.w.blockTxs)] {
 			b.txs = append(b.txs, t.simTx)
 		}
 	}
-	n.held = append(n.held, b)
-	n.core.Propose(b)
 	n.cache(b)
-	for _, other := range w.nodes {
-		w.sendBody(n, other, b)
+	for _, other := range n.w.nodes {
+		n.w.sendBody(n, other, b)
 	}
 }
 
@@ -265,6 +270,9 @@ func (n *node) tick() {
 // supply gives the core blocks. It reports whether it has, and when it can give more.
 func (n *node) supply() (supplied bool, next ms) {
 	w, next := n.w, never
+	if n.draftEarly() {
+		return true, never
+	}
 	if !n.core.WantsDraft() {
 		n.leadsSince = never
 	} else if n.leadsSince = min(n.leadsSince, w.now); n.cutAt() <= w.now {
@@ -314,6 +322,8 @@ func (n *node) carryOut(e Effect) (crashes bool) {
 		n.later(w.syncTime(), func() { n.persisted(disk) })
 	case Seal:
 		n.sealed(e)
+	case PartialSeal:
+		n.sendPartialSeal(e)
 	case Spread:
 		n.cache(find(n.held, e.ID))
 	case HandOver:
@@ -397,7 +407,7 @@ func (n *node) append(b *simBlock) {
 		more := n.w.chain[min(int(b.Height)+1, len(n.w.chain)):]
 		n.later(500, func() { n.appended(b, more...) })
 	} else {
-		n.later(n.w.syncTime(), func() { n.appended(b) })
+		n.later(n.w.syncTime()+n.w.appendDelay, func() { n.appended(b) })
 	}
 }
 

@@ -45,7 +45,7 @@ func (c *Core) noteFailure(now time.Time, leader int) {
 func (c *Core) timeRound(now time.Time) {
 	r := &c.now
 	if r.offered.IsZero() && r.decided == nil && c.offer() != nil {
-		r.offered = now
+		r.offered, r.began = now, earlier(r.began, now)
 	}
 	if r.offered.IsZero() || r.decided == nil {
 		return

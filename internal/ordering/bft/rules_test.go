@@ -78,6 +78,8 @@ var omissions = []omission{
 	{"repeatIgnoresClock", "outage", 4, "standstill", 18},             // a repeated block is not compared with the clock
 	{"timeAfterParent", "early leader", 4, "late", 591},               // the earliest time after the parent's is never too late
 	{"adoptResignation", "planned stop", 4, "late", 0},                // the wish of the leader is adopted at once
+	{"overlapWhenQuick", "slow appends", 4, "too many leaders", 1},    // a leader proposes early only after a quick block
+	{"overlapWithinRules", "overlapped changes", 4, "late", 0},        // and not on top of a closing block
 }
 
 // mutations give each rule a switch, so that one compilation serves all rules. They are applied in this order. OFF stands for the condition
@@ -131,6 +133,8 @@ var mutations = []struct{ rule, file, old, new string }{
 	{"repeatIgnoresClock", "votes.go", "if p.Certificate != nil {", "if p.Certificate != nil { if OFF { return c.isTimely(now, h) }"},
 	{"timeAfterParent", "votes.go", "h.TimeNano <= max(latest, c.parent.TimeNano+1)", "h.TimeNano <= max(latest, c.parent.TimeNano+1) && (!OFF || h.TimeNano <= latest)"},
 	{"adoptResignation", "rounds.go", "c.term.wishes[c.leader(round)] > round", "c.term.wishes[c.leader(round)] > round && !OFF"},
+	{"overlapWhenQuick", "overlap.go", "!c.overlap.isQuick", "!c.overlap.isQuick && !OFF"},
+	{"overlapWithinRules", "overlap.go", "|| h.Closing", "|| h.Closing && !OFF"},
 }
 
 // mutatedSource returns the files that have mutations, by name.

@@ -25,6 +25,8 @@ type scenario struct {
 	timeout, cut, sync ms
 	minDelay, maxDelay ms
 	bodyDelay          ms
+	appendDelay        ms      // what a ledger takes beyond a sync
+	overlapping        uint64  // the keys that propose early and send partial seals; the others behave as orderers of release 0.4.0
 	gap                ms      // the mean time between transactions
 	loss               float64 // once the network is stable
 	lostGossip         float64 // the share of the transactions that only one orderer gets
@@ -46,13 +48,15 @@ type scenario struct {
 	deafLedger   bool // the pool of a lagging orderer refuses all transactions
 	lagInTurns   bool // the ledgers of the correct orderers lag one after the other
 	allClose     bool // the faulty orderers' blocks end the set too
+	hasStandby   bool // each set leaves out one of the keys
 	freezes      bool
 	sloppy       bool // the forgers also send invalid messages and far rounds, which cost them their slots
 	safetyOnly   bool
 }
 
 // families are the kinds of random schedules.
-var families = []string{"forgers", "hunt", "mixed", "outage", "twins", "restores", "wipes", "forgers and wipes", "freeze", "leaders", "picky", "crash after Prepare", "crash after RoundChange"}
+var families = []string{"forgers", "hunt", "mixed", "outage", "twins", "restores", "wipes", "forgers and wipes", "freeze", "leaders", "picky", "crash after Prepare", "crash after RoundChange",
+	"overlap", "changing orderers"}
 
 var faultyLeaders = []strategy{silent, slow, censor, withholder, forger, impostor, early}
 
@@ -127,6 +131,12 @@ func (s *scenario) setRandomFamily(r *rand.Rand, f int, corrupt func(int, ...str
 		s.crashOn = []Kind{Wish, Sign}[r.IntN(2)]
 	case "picky":
 		corrupt(f, silent)
+	case "overlap": // most blocks are early, and orderers crash between a decision and its seal
+		corrupt(f, faultyLeaders...)
+		s.overlapping, s.gap, s.stable, s.load, s.closing, s.crashOn = everyKey, 60, s.stable/2, 3000, 0.1, Sign
+	case "changing orderers":
+		s.n, s.strategies, s.hasStandby = s.n+1, append(s.strategies, correct), true
+		s.overlapping, s.gap, s.stable, s.load, s.closing, s.crashOn = everyKey, 60, s.stable/2, 3000, 0.2, Sign
 	default:
 		return false
 	}
@@ -158,6 +168,12 @@ func (s *scenario) setSpecialFamily(corrupt func(int, ...strategy)) bool {
 	case "private transactions": // each reaches only one orderer, and a faulty orderer supports every complaint
 		s.strategies[s.n-1] = silent
 		s.stable, s.loss, s.lostGossip, s.gap, s.wishesAlways = 0, 0, 1, 1500, true
+	case "slow appends": // as "private transactions", and two blocks just fit into the time that the watch allows
+		s.strategies[s.n-1] = silent
+		s.stable, s.loss, s.lostGossip, s.gap, s.wishesAlways = 0, 0, 1, 300, true
+		s.overlapping, s.appendDelay, s.cut, s.maxDelay = everyKey, 680, 0, 6
+	case "overlapped changes":
+		s.overlapping, s.stable, s.loss, s.lostGossip, s.gap, s.cut, s.closing, s.limit = everyKey, 0, 0, 0, 30, 0, 0.3, 900
 	case "wiped leader":
 		s.wipesLeader, s.stable, s.loss, s.lostGossip, s.limit = true, 0, 0, 0, 900
 	case "planned stop":

@@ -14,21 +14,26 @@ var (
 	firstSeed = flag.Uint64("first-seed", 0, "the seed of the first one")
 )
 
-// randomScenario returns the schedule of a seed: of each family in turn, and half of them with 4 orderers, the others with 5 or 7.
+// randomScenario returns the schedule of a seed: of each family in turn, and half of them with 4 orderers, the others with 5 or 7. In every
+// third turn only some orderers overlap heights.
 func randomScenario(seed uint64) scenario {
 	round := seed / uint64(len(families))
-	return newScenario(families[seed%uint64(len(families))], []int{4, 5, 4, 7}[round%4], seed)
+	s := newScenario(families[seed%uint64(len(families))], []int{4, 5, 4, 7}[round%4], seed)
+	if s.overlapping = everyKey; round%3 == 2 {
+		s.overlapping = mix(seed)
+	}
+	return s
 }
 
 // With up to f faulty orderers, whatever they and the network do, no height has two decisions, every transaction is committed, no
 // correct orderer is penalized or accused, and memory is bounded.
 func TestRandomSchedules(t *testing.T) {
 	testkit.Slow(t)
-	var blocks, equivocations, failures int
+	var blocks, early, equivocations, failures int
 	recoveries, waits := map[int][]ms{}, map[int][]ms{}
 	for seed := *firstSeed; seed < *firstSeed+*schedules; seed++ {
 		w := run(randomScenario(seed))
-		blocks, equivocations = blocks+len(w.chain)-1, equivocations+w.equivocations
+		blocks, early, equivocations = blocks+len(w.chain)-1, early+w.earlyBlocks(), equivocations+w.equivocations
 		if !w.safetyOnly {
 			recoveries[w.n], waits[w.n] = append(recoveries[w.n], w.recovery), append(waits[w.n], w.longestWait)
 		}
@@ -39,7 +44,7 @@ func TestRandomSchedules(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d schedules, %d blocks, %d equivocations reported", *schedules, blocks, equivocations)
+	t.Logf("%d schedules, %d blocks, %d of them early, %d equivocations reported", *schedules, blocks, early, equivocations)
 	for _, n := range []int{4, 5, 7} {
 		t.Logf("%d orderers, ms (median, p99, longest): backlog cleared %s, longest later wait %s", n, quantiles(recoveries[n]), quantiles(waits[n]))
 	}

@@ -49,6 +49,9 @@ func (c *Core) sendNew() (isNew bool) {
 		c.now.sent[k], c.now.slots[k][c.self], isNew = m.Vote, slot{m, valid}, true
 		c.count(m.Vote)
 		c.send(m)
+		if m.Kind == Sign {
+			c.emit(PartialSeal{c.height, m.Block, &block.Seal{Kind: block.SealByOrderers, Signers: 1 << c.self, Signatures: []block.Signature{m.Signature}}})
+		}
 	}
 	return isNew
 }

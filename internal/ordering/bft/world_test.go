@@ -39,6 +39,7 @@ type simBlock struct {
 	producer  int
 	txs       []*simTx
 	isInvalid bool
+	isEarly   bool // it was proposed before its parent was in the producer's ledger
 	next      Set
 }
 
@@ -87,24 +88,26 @@ type world struct {
 	faulty uint64 // the keys that count among the f
 	frozen uint64
 
-	blocks   map[block.ID]*simBlock
-	byHeight map[uint64][]*simBlock
-	chain    []*simBlock // the sealed blocks, from the genesis on
-	txs      []*simTx    // of clients
-	lastTx   uint64
-	plans    map[[3]uint64]*Message
-	isQuiet  bool // the faulty orderers have stopped
+	blocks       map[block.ID]*simBlock
+	byHeight     map[uint64][]*simBlock
+	chain        []*simBlock // the sealed blocks, from the genesis on
+	txs          []*simTx    // of clients
+	lastTx       uint64
+	plans        map[[3]uint64]*Message
+	partlySealed map[block.ID]uint64 // the keys whose partial seals the other peers have
+	isQuiet      bool                // the faulty orderers have stopped
 }
 
 func newWorld(s scenario) *world {
 	w := &world{
-		scenario: s, rng: rand.New(rand.NewPCG(s.seed, 2)), quorum: block.Quorum(s.n), checker: newChecker(),
-		blocks: map[block.ID]*simBlock{}, byHeight: map[uint64][]*simBlock{}, plans: map[[3]uint64]*Message{},
+		scenario: s, rng: rand.New(rand.NewPCG(s.seed, 2)), checker: newChecker(),
+		blocks: map[block.ID]*simBlock{}, byHeight: map[uint64][]*simBlock{}, plans: map[[3]uint64]*Message{}, partlySealed: map[block.ID]uint64{},
 	}
 	for i := range s.n {
 		w.keys = append(w.keys, block.PublicKey{byte(i + 1)})
 	}
-	genesis := &simBlock{id: block.ID{1}, next: Set{Orderers: w.keys, Start: block.ID{1}}}
+	genesis := &simBlock{id: block.ID{1}, next: Set{Orderers: w.nextOrderers(), Start: block.ID{1}}}
+	w.quorum = block.Quorum(len(genesis.next.Orderers))
 	if omitted == "quorumSize" {
 		w.quorum = 2*genesis.next.faults() + 1
 	}
@@ -169,9 +172,9 @@ func (w *world) newBlock(parent *simBlock, producer int, at time.Time) *simBlock
 	b := &simBlock{producer: producer, next: parent.next}
 	b.Header = block.Header{Version: block.HeaderVersion3, Height: parent.Height + 1, Parent: parent.id, Producer: w.keys[producer], TimeNano: max(at.UnixNano(), parent.TimeNano+1)}
 	binary.BigEndian.PutUint64(b.TxRoot[:], uint64(len(w.blocks)))
-	b.id = b.ID()
-	if (w.allClose || !w.isStolen(producer)) && w.chance(w.closing) {
-		b.next.Start, b.next.Rules = b.id, b.next.Rules+1
+	b.Closing = (w.allClose || !w.isStolen(producer)) && w.chance(w.closing)
+	if b.id = b.ID(); b.Closing {
+		b.next = Set{Orderers: w.nextOrderers(), Start: b.id, Rules: b.next.Rules + 1}
 	}
 	w.blocks[b.id], w.byHeight[b.Height] = b, append(w.byHeight[b.Height], b)
 	return b
@@ -251,6 +254,7 @@ func (w *world) catchUp() {
 		if n.core != nil && !n.isHung && n.tip.Height < w.tip().Height && (w.now >= w.stable || w.chance(0.15)) {
 			n.append(w.chain[n.tip.Height+1])
 		}
+		n.retryTxs()
 	}
 	w.after(250, w.catchUp)
 }

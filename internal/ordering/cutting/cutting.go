@@ -41,6 +41,9 @@ type Network struct {
 type Pending struct {
 	Txs, Bytes int
 	Full       bool // they fill a block
+	// Early means that the last block is decided, and not in the ledger yet. Its transactions are not counted. An early block takes all
+	// others, or is not cut: the pool's turns among its sources advance only with the ledger.
+	Early bool
 }
 
 // Decision is what the driver has to do.
@@ -81,7 +84,7 @@ func (c *Core) Settle(oldest time.Time, n Network) time.Duration {
 // Decide returns what to do now. The driver calls it while the orderer may propose a block, and again when the pool or the network has
 // changed.
 func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
-	if p.Txs == 0 {
+	if p.Txs <= 0 || p.Early && p.Full {
 		return Decision{}
 	}
 	c.load.setNetwork(n)

@@ -20,29 +20,29 @@ const (
 // It grows with the blocks, and with the competition for processors and disk. A small block costs too little to tell.
 type load struct {
 	cost    time.Duration // moving average, which each small block halves
-	height  uint64        // of the large block that is on its way; zero: there is none
-	cutAt   time.Time
+	flights flights
+	cutAt   time.Time     // of the last block
 	network time.Duration // the part of a block's time that round trips explain
 }
 
 func (l *load) cut(now time.Time, height uint64, bodyBytes int) {
 	switch {
 	case bodyBytes > block.CodedAbove:
-		l.height = height
 	case now.Sub(l.cutAt) >= MaxDelay: // the load has ended
-		l.height, l.cost = 0, 0
+		l.cost = 0
 	default:
-		l.height, l.cost = 0, l.cost/2
+		l.cost /= 2
 	}
+	l.flights.cut(now, height, bodyBytes)
 	l.cutAt = now
 }
 
 func (l *load) appended(now time.Time, height uint64) {
-	if l.height == 0 || height < l.height {
-		return
+	for b := range l.flights.appended(height) {
+		if b.bytes > block.CodedAbove {
+			l.cost = (3*l.cost + min(max(now.Sub(b.cutAt)-l.network, 0), maxInterval)) / 4
+		}
 	}
-	took := min(max(now.Sub(l.cutAt)-l.network, 0), maxInterval)
-	l.height, l.cost = 0, (3*l.cost+took)/4
 }
 
 func (l *load) setNetwork(n Network) {

@@ -10,10 +10,7 @@ import (
 type Window struct {
 	isLimited bool
 	bytes     float64
-
-	height uint64 // of this orderer's block that is on its way; zero: there is none
-	size   int    // of its body
-	cutAt  time.Time
+	flights   flights
 }
 
 // Limit returns the largest body that the next block should have, which is at least least.
@@ -26,21 +23,19 @@ func (w *Window) Limit(least int) int {
 
 // Cut records that this orderer has proposed a block.
 func (w *Window) Cut(now time.Time, height uint64, bodyBytes int) {
-	w.height, w.size, w.cutAt = height, bodyBytes, now
+	w.flights.cut(now, height, bodyBytes)
 }
 
 // Appended records the height of the ledger. A block may take two thirds of the time-out, since the watch against censorship allows for
 // two blocks in one and a half. The estimate assumes that all of a block's time grows with its size, and so errs on the small side.
 func (w *Window) Appended(now time.Time, height uint64, timeout time.Duration) {
-	if w.height == 0 || height < w.height {
-		return
-	}
-	took, allowed := max(now.Sub(w.cutAt), 1), timeout*2/3
-	fits := float64(w.size) * float64(allowed) / float64(took)
-	if w.height = 0; took > allowed {
-		w.isLimited, w.bytes = true, fits
-	} else {
-		w.bytes = max(w.bytes, fits)
+	for b := range w.flights.appended(height) {
+		took, allowed := max(now.Sub(b.cutAt), 1), timeout*2/3
+		if fits := float64(b.bytes) * float64(allowed) / float64(took); took > allowed {
+			w.isLimited, w.bytes = true, fits
+		} else {
+			w.bytes = max(w.bytes, fits)
+		}
 	}
 }
 

@@ -37,3 +37,16 @@ func TestWindowFollowsTheTimeOfBlocks(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowTimesABlockThatTheNextOneOverlaps(t *testing.T) {
+	var w Window
+	now := time.Unix(1, 0)
+	w.Cut(now, 1, 1_000_000)
+	w.Cut(now.Add(time.Second), 2, 400_000)
+	for i, want := range []int{500_000, 200_000} {
+		w.Appended(now.Add(time.Duration(1200+1000*i)*time.Millisecond), uint64(i+1), 900*time.Millisecond)
+		if got := w.Limit(1); got != want {
+			t.Errorf("after block %d the limit is %d, want %d", i+1, got, want)
+		}
+	}
+}

@@ -3,8 +3,9 @@ A model of Byzantine ordering for Spin: four orderers, one of them faulty, with 
 all of its states within several bounds: up to four rounds at one height, or two rounds at each of two heights. Each height
 has two valid blocks and an invalid one. Crashes and wipes are not limited in number.
 
-It checks that no two blocks are decided or sealed at a height, that no invalid block is decided, and that no block is
-sealed above the locks of two frozen orderers. A decision or a seal exists as soon as its signatures do.
+It checks that no two blocks are decided or sealed at a height, that no invalid block is decided, that no block is sealed
+above the locks of two frozen orderers, and that no other block is decided than the parent of an early proposal. A decision
+or a seal exists as soon as its signatures do, so it does not matter whether an orderer or another peer assembles the seal.
 
 The adversary has more power than in a real network, which keeps the model small:
   - The faulty key has signed everything. Only the three correct orderers have variables.
@@ -15,7 +16,7 @@ Votes do not name their parent, since a height has only one while there are no t
 an orderer prepares at a height, since the valid blocks are interchangeable.
 
 Not covered: liveness (wishes, time-outs, the leader's choice, censorship, bodies), other numbers of orderers, changes of the
-set, the recovery after a freeze, and the Go code itself: nothing but reading ties this model to it.
+set (no early proposal follows one), the recovery after a freeze, and the Go code itself: nothing but reading ties this model to it.
 */
 
 /* The bounds. */
@@ -34,6 +35,9 @@ set, the recovery after a freeze, and the Go code itself: nothing but reading ti
 #ifndef FREEZE
 #define FREEZE 0 /* 1: orderers may be frozen */
 #endif
+#ifndef OVERLAP
+#define OVERLAP 0 /* 1: an orderer may propose a block of the second height before the first one is sealed */
+#endif
 
 /* -DWITHOUT=rule leaves out one of these rules. */
 mtype = {
@@ -50,6 +54,7 @@ mtype = {
 	CommitInRound,     /* it commits on Prepares of its current round only */
 	DecideOnCommits,   /* it decides on Commits, not on Prepares */
 	CommitsOfOneRound, /* which are all of one round */
+	EarlyOnDecided,    /* it proposes early on top of a decided block, not of a prepared one */
 	ChangeQuorum,      /* a proposal above round 0 has a quorum of round changes */
 	ChangesOfRound,    /* which are of its round */
 	RepeatPrepared,    /* it repeats a prepared block if they report one */
@@ -75,10 +80,11 @@ mtype = {
 
 /* The search fails at any violation. With -DFIND=name it fails at that violation or goal alone. */
 mtype = {
-	TwoDecisions, TwoSeals, InvalidDecision, SealAboveLocks,
+	TwoDecisions, TwoSeals, InvalidDecision, SealAboveLocks, EarlyOrphan,
 	/* Goals, which show that the model is not vacuous. */
 	SealInLastRound, /* B is decided only in the last round, and sealed, after a Commit for A in round 0 */
 	SealAfterReturn, /* an orderer that has returned by its marker signs a block that is sealed */
+	SealAfterLoss,   /* the last height is sealed after an early proposal whose orderer has lost its decision in a crash */
 	SealAndFreeze    /* a freeze is complete, and the last height is sealed */
 };
 #ifndef FIND
@@ -126,6 +132,8 @@ typedef Orderer {
 Orderer o[3];
 byte drafted; /* vote(h, b): a correct orderer has seen block b of height h */
 byte locks;   /* the highest answer of a complete freeze */
+byte early;   /* the parent of the early proposal; NONE: there is none */
+bool lost;    /* only for the goal SealAfterLoss */
 byte i;       /* the orderer that takes the step */
 
 /* Scratch variables of one step. */
@@ -217,6 +225,20 @@ inline restart() {
 	me.older = (mem.present || !rule(FreshMarker) -> 0 : drafted & ((1 << 3 * (HEIGHTS - 1)) - 1))
 }
 
+/* The decision need not be synced. The proposal is block A of the second height, for which nobody votes before it has appended the parent. */
+#define earlyParent (rule(EarlyOnDecided) -> mem.decided : mem.certBlock)
+inline proposeEarly() {
+	d_step {
+		OVERLAP && early == NONE && voting && me.height == 0 && earlyParent != NONE;
+		early = earlyParent;
+		drafted = drafted | (HEIGHTS > 1 -> vote(1, A) : 0);
+		if
+		:: FIND == SealAfterLoss && me.disk.decided == NONE -> restart(); lost = true
+		:: else
+		fi
+	}
+}
+
 /* The ledger is lost too. To keep it is the same as to append its blocks again. */
 inline wipe() {
 	clear(me.disk);
@@ -299,6 +321,8 @@ inline check() {
 		violation(TwoSeals, several(seals));
 		violation(InvalidDecision, blocks & vote(0, INVALID));
 		violation(SealAboveLocks, seals && locks > 0 && j + 1 >= locks);
+		violation(EarlyOrphan, j == 0 && early != NONE && (blocks & ~vote(0, early)));
+		goal(SealAfterLoss, j == HEIGHTS - 1 && seals && lost);
 		goal(SealInLastRound, seals && x == vote(ROUNDS - 1, B) && (byOne(set(j, COMMIT)) & vote(0, A)));
 		goal(SealAfterReturn, j > 0 && seals && me.returned && me.disk.decided != NONE);
 		goal(SealAndFreeze, j == HEIGHTS - 1 && seals && locks > 0)
@@ -373,6 +397,7 @@ init {
 		:: commit(mem.round, A) :: commit(mem.round, B) :: commit(mem.round, INVALID)
 		:: !rule(CommitInRound) -> if :: commit(0, A) :: commit(0, B) :: else fi
 		:: decide(A) :: decide(B) :: decide(INVALID)
+		:: proposeEarly()
 		:: append(A, true) :: append(B, true)
 		/* The fork without AboveMarker is at the first height, and is found much sooner if nobody leaves that. */
 		:: rule(AboveMarker) -> if :: append(A, false) :: append(B, false) :: else fi

@@ -62,11 +62,12 @@ done
 finds TwoSeals Quorum
 finds InvalidDecision PrepareValid
 
-holds ROUNDS=3 CRASHES=1
+holds ROUNDS=3 CRASHES=1 OVERLAP=1
 finds SealInLastRound
 for rule in SyncRoundChange SyncPrepare SyncCommit; do
 	finds TwoDecisions "$rule"
 done
+finds EarlyOrphan EarlyOnDecided
 
 holds ROUNDS=2 CRASHES=1 FREEZE=1
 for rule in SealQuorum SyncSign SyncFreeze FrozenIsSilent FreezeQuorum; do
@@ -77,7 +78,8 @@ holds HEIGHTS=2 ROUNDS=2 WIPES=1
 finds SealAfterReturn
 finds TwoDecisions AboveMarker
 
-holds HEIGHTS=2 ROUNDS=1 CRASHES=1 WIPES=1 FREEZE=1
+holds HEIGHTS=2 ROUNDS=1 CRASHES=1 WIPES=1 FREEZE=1 OVERLAP=1
+finds SealAfterLoss
 finds SealAndFreeze
 for rule in Marker FreshMarker NoStateOutside; do
 	finds TwoSeals "$rule"

@@ -3,6 +3,7 @@ package sig
 import (
 	"crypto/rand"
 	"crypto/sha512"
+	"sync"
 
 	"github.com/oasisprotocol/curve25519-voi/curve"
 	"github.com/oasisprotocol/curve25519-voi/curve/scalar"
@@ -27,12 +28,20 @@ type batch struct {
 	keyFactors []scalar.Scalar // for each key, the sum of z·SHA-512(R ‖ A ‖ m)
 }
 
+// batches has empty batches with their memory, which is 200 bytes for each signature.
+var batches = sync.Pool{New: func() any { return &batch{signers: make(map[block.PublicKey]int)} }}
+
+func (b *batch) release() {
+	clear(b.signers)
+	clear(b.keys)
+	*b = batch{points: b.points[:0], factors: b.factors[:0], signers: b.signers, keys: b.keys[:0], keyFactors: b.keyFactors[:0]}
+	batches.Put(b)
+}
+
 // verifyBatch reports whether n signatures are all valid. The function get is that of VerifyAll.
 func verifyBatch(d block.Domain, genesis block.ID, n int, get func(i int) (block.PublicKey, []byte, block.Signature)) bool {
-	b := batch{
-		points: make([]curve.EdwardsPoint, 0, n), factors: make([]scalar.Scalar, 0, n),
-		signers: make(map[block.PublicKey]int),
-	}
+	b := batches.Get().(*batch)
+	defer b.release()
 	const factorSize = 16
 	random := make([]byte, n*factorSize)
 	rand.Read(random) // never fails, says crypto/rand

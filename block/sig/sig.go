@@ -66,6 +66,10 @@ func (k Key) SignHeader(h block.Header) block.SignedHeader {
 
 // Verify reports whether s is a valid signature of the content by pub.
 func Verify(pub block.PublicKey, d block.Domain, genesis block.ID, content []byte, s block.Signature) bool {
+	return len(VerifyAll(d, genesis, 1, func(int) (block.PublicKey, []byte, block.Signature) { return pub, content, s })) == 0
+}
+
+func verify(pub block.PublicKey, d block.Domain, genesis block.ID, content []byte, s block.Signature) bool {
 	signed := signingBuffers.Get().(*[]byte)
 	defer signingBuffers.Put(signed)
 	*signed = block.SigningBytes((*signed)[:0], d, genesis, content)
@@ -111,11 +115,18 @@ func VerifyTxs(genesis block.ID, txs []*block.Tx) []error {
 // signature takes a quarter of the time of a single verification. The function get returns the public key, the content and the
 // signature with index i.
 func VerifyAll(d block.Domain, genesis block.ID, n int, get func(i int) (block.PublicKey, []byte, block.Signature)) (invalid []int) {
+	if d == block.DomainTx {
+		return verifyAll(d, genesis, n, get)
+	}
+	return verifyOnce(d, genesis, n, get)
+}
+
+func verifyAll(d block.Domain, genesis block.ID, n int, get func(i int) (block.PublicKey, []byte, block.Signature)) (invalid []int) {
 	if n > 1 && verifyBatch(d, genesis, n, get) { // a batch of one signature is slower than a single verification
 		return nil
 	}
 	for i := range n {
-		if signer, content, s := get(i); !Verify(signer, d, genesis, content, s) {
+		if signer, content, s := get(i); !verify(signer, d, genesis, content, s) {
 			invalid = append(invalid, i)
 		}
 	}

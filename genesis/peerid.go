@@ -3,6 +3,7 @@ package genesis
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -15,13 +16,26 @@ import (
 // bytes" (see libp2p's peer ID specification).
 var idPrefix = []byte{0x00, 0x24, 0x08, 0x01, 0x12, 0x20}
 
+// recentIDs has results of PeerID, by the key's first byte. A node asks for the IDs of its orderers with each message about a block.
+var recentIDs [256]atomic.Pointer[keyID]
+
+type keyID struct {
+	key block.PublicKey
+	id  string
+}
+
 // PeerID returns the peer ID of a public key in text form.
 func PeerID(key block.PublicKey) string {
+	if recent := recentIDs[key[0]].Load(); recent != nil && recent.key == key {
+		return recent.id
+	}
 	id, err := peer.IDFromBytes(append(idPrefix[:len(idPrefix):len(idPrefix)], key[:]...))
 	if err != nil {
 		panic(fmt.Sprintf("peer ID of key %s: %v", key, err)) // cannot happen: all bytes but the key are constant
 	}
-	return id.String()
+	recent := &keyID{key, id.String()}
+	recentIDs[key[0]].Store(recent)
+	return recent.id
 }
 
 // ParsePeerID returns the Ed25519 public key that a peer ID contains. It is the inverse of PeerID.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"grapevine/block"
 	"grapevine/block/sig"
 )
 
@@ -18,6 +19,13 @@ func TestPeerIDIsReadBackAsTheKey(t *testing.T) {
 		if err != nil || got != key {
 			t.Errorf("peer ID %s stands for key %s, %v: want %s", PeerID(key), got, err, key)
 		}
+	}
+}
+
+func TestSimilarKeysHaveTheirOwnPeerIDs(t *testing.T) {
+	a, b := block.PublicKey{1, 2}, block.PublicKey{1, 3}
+	if first := PeerID(a); PeerID(b) == first || PeerID(a) != first {
+		t.Errorf("the IDs are %s, then %s, then %s", first, PeerID(b), PeerID(a))
 	}
 }
 

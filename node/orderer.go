@@ -31,11 +31,12 @@ func (n *Node) onOrdering(from wire.PeerID, msg []byte) error {
 	if n.consensus == nil {
 		return nil
 	}
-	key, err := p2p.KeyFromPeerID(from)
-	if err != nil || !n.rules().IsOrderer(key) { // one of the two peers may be behind
-		return err
+	for _, key := range n.rules().Orderers {
+		if p2p.PeerIDFromKey(key) == from {
+			return n.consensus.Receive(key, msg)
+		}
 	}
-	return n.consensus.Receive(key, msg)
+	return nil // one of the two peers may be behind
 }
 
 // openOrderer creates the orderer, which signs nothing until the chain's rules name this node's key.

@@ -2,6 +2,7 @@ package dissemination
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,6 +21,7 @@ type metrics struct {
 
 	messages *prometheus.CounterVec // number of messages, by type and direction
 	bytes    *prometheus.CounterVec // size of messages, by type and direction
+	counters *sync.Map              // the counters of both for each [2]string{type, direction}, since a vector takes long to find one
 }
 
 // latencyBuckets range from the latency of one hop on a single machine to the latency of a block that only a later pull
@@ -28,6 +30,7 @@ var latencyBuckets = []float64{.002, .005, .01, .02, .05, .1, .15, .2, .25, .5, 
 
 func newMetrics(r prometheus.Registerer, cores collector) metrics {
 	m := metrics{
+		counters: new(sync.Map),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "grapevine_block_latency_seconds", Help: "Time from a block's header until this peer accepted it, by how the block arrived.", Buckets: latencyBuckets,
 		}, []string{"via"}),
@@ -59,8 +62,14 @@ func newMetrics(r prometheus.Registerer, cores collector) metrics {
 
 // message counts a message. The direction is in, out or dropped.
 func (m metrics) message(kind, direction string, size int) {
-	m.messages.WithLabelValues(kind, direction).Inc()
-	m.bytes.WithLabelValues(kind, direction).Add(float64(size))
+	found, ok := m.counters.Load([2]string{kind, direction})
+	if !ok {
+		found = [2]prometheus.Counter{m.messages.WithLabelValues(kind, direction), m.bytes.WithLabelValues(kind, direction)}
+		m.counters.Store([2]string{kind, direction}, found)
+	}
+	counters := found.([2]prometheus.Counter)
+	counters[0].Inc()
+	counters[1].Add(float64(size))
 }
 
 // accepted records an accepted block.

@@ -36,20 +36,15 @@ func (d Decoder) Decode(lane wire.Lane, b []byte) (Message, error) {
 }
 
 func (d Decoder) decode(lane wire.Lane, b []byte) (Message, error) {
-	kinds := kindsOf(lane, d.Limits)
-	if kinds == nil {
+	oneof, ok := oneofs[lane]
+	if !ok {
 		return nil, malformed("lane %d has no messages", lane)
 	}
-	unlimited := uint64(math.MaxUint32) // the lane's maximum message size is the limit
-	outer := make([]wire.FieldRule, len(kinds))
-	for i := range kinds {
-		outer[i] = bytesField(protowire.Number(i+1), unlimited)
-	}
-	n, inner, err := wire.ScanOneof(b, outer)
+	n, inner, err := wire.ScanOneof(b, oneof)
 	if err != nil {
 		return nil, err
 	}
-	k := kinds[n-1] // field numbers begin at 1
+	k := kindsOf[lane](n, d.Limits)
 	if k.rules != nil {
 		if err := wire.Scan(inner, k.rules); err != nil {
 			return nil, err
@@ -58,62 +53,105 @@ func (d Decoder) decode(lane wire.Lane, b []byte) (Message, error) {
 	return k.decode(inner, d.Limits)
 }
 
-// kindsOf returns the message types of a lane, in the order of their field numbers in the lane's oneof. It returns nil
-// for a lane without messages.
-func kindsOf(lane wire.Lane, l block.Limits) []kind {
-	switch lane {
-	case wire.Blocks:
-		return []kind{
-			{protobuf(decodeAnnounce), []wire.FieldRule{
-				bytesField(1, block.SignedHeaderSize), bytesField(2, block.MaxListBytes(l.MaxBlockTxs)), varint(3, MaxHop), boolean(4), boolean(5),
-				bytesField(6, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), bytesField(7, PrefillBytes+uint64(l.MaxTxBytes)), varint(8, maxLeaves), bytesField(9, hashSize*coding.MaxCapLen),
-			}},
-			{protobuf(decodePull), []wire.FieldRule{varint(1, block.MaxHeight), bytesField(2, MaxKnown*hashSize), varint(3, block.MaxHeight), boolean(4)}},
-			{protobuf(decodeTip), []wire.FieldRule{varint(1, block.MaxHeight)}},
-			{decodeEvidence, nil},
-			{decodeOrdering, nil},
-			{protobuf(decodeObserve), []wire.FieldRule{fixed64(1), varint(2, MaxRounds), varint(3, MaxHop), boolean(4), fixed64(5), bytesField(6, hashSize*MaxWatchedTxs)}},
-			{protobuf(decodeArrivals), []wire.FieldRule{fixed64(1), bytesField(2, MaxArrivals*maxArrival), bytesField(3, MaxWatchedTxs*maxPooled)}},
-			{protobuf(decodeSeal), []wire.FieldRule{bytesField(1, hashSize), varint(2, block.MaxHeight), bytesField(3, block.MaxSealSize)}},
+// kindsOf has a function for each lane with messages. It returns the message type with a field number in the lane's oneof, or the zero
+// value after the last one.
+var kindsOf = map[wire.Lane]func(protowire.Number, block.Limits) kind{wire.Blocks: blocksKind, wire.Bodies: bodiesKind, wire.Catchup: catchupKind, wire.Txs: txsKind}
+
+// oneofs has the fields of each lane's oneof.
+var oneofs = func() map[wire.Lane][]wire.FieldRule {
+	const unlimited = math.MaxUint32 // the lane's maximum message size is the limit
+	fields := map[wire.Lane][]wire.FieldRule{}
+	for lane, kindOf := range kindsOf {
+		for n := protowire.Number(1); kindOf(n, block.Limits{}).decode != nil; n++ {
+			fields[lane] = append(fields[lane], bytesField(n, unlimited))
 		}
-	case wire.Bodies:
-		return []kind{
-			{protobuf(decodeFetch), []wire.FieldRule{fixed32(1), bytesField(2, hashSize), bytesField(3, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), varint(4, uint64(MaxWait/time.Millisecond))}},
-			{protobuf(decodeFetchReply), []wire.FieldRule{
-				fixed32(1), bytesField(2, hashSize), bytesField(3, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), bytesField(4, PayloadBytes+uint64(l.MaxTxBytes)),
-				bytesField(5, hashSize*uint64(l.MaxBlockTxs)), varint(6, uint64(l.MaxBlockTxs)), boolean(7),
-			}},
-			{protobuf(decodeShards), []wire.FieldRule{
-				fixed64(1), boolean(2), varint(3, maxLeaves), varint(4, maxLeaves), bytesField(5, ShardBytes), bytesField(6, hashSize*maxShardProof), boolean(7),
-				boolean(8), varint(9, NumStripes), fixed64(10),
-			}},
-			{protobuf(decodeGetShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, uint64(MaxWait/time.Millisecond))}},
-			{protobuf(decodeBlockComplete), []wire.FieldRule{fixed64(1), varint(2, maxLeaves), bytesField(3, maxRunSize*MaxRuns)}},
-			{protobuf(decodeShardsAck), []wire.FieldRule{fixed64(1), boolean(2), varint(3, maxLeaves)}},
-			{protobuf(decodeStripes), []wire.FieldRule{bytesField(1, NumStripes), varint(2, maxChildren), fixed64(3), boolean(4)}},
-			{protobuf(decodeGraft), []wire.FieldRule{fixed64(1), fixed64(2), boolean(3), fixed64(4), fixed64(5)}},
-			{protobuf(decodeMissingShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, maxLeaves)}},
-			{protobuf(decodeAvailableShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns)}},
-		}
-	case wire.Catchup:
-		maxBlock := uint64(block.SignedHeaderSize + l.MaxBodyBytes + block.MaxSealSize) // a chunk may belong to a sealed block
-		return []kind{
-			{protobuf(decodeGetRange), []wire.FieldRule{fixed32(1), varint(2, block.MaxHeight), varint(3, block.MaxHeight), varint(4, math.MaxInt32), boolean(5), boolean(6)}},
-			{protobuf(decodeChunk), []wire.FieldRule{
-				fixed32(1), varint(2, block.MaxHeight), varint(3, maxBlock), bytesField(4, PayloadBytes), varint(5, maxBlock), boolean(6),
-				varint(7, block.MaxHeight), varint(8, block.MaxHeight),
-			}},
-		}
-	case wire.Txs:
-		return []kind{
-			{protobuf(decodeInventory), []wire.FieldRule{fixed64(1), fixed64(2), fixed64(3), fixed64(4), bytesField(5, 8*MaxHashes), boolean(6)}},
-			{protobuf(decodeWant), []wire.FieldRule{fixed64(1), fixed64(2), bytesField(3, 8*MaxHashes)}},
-			{protobuf(decodeTxs), []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2), bytesField(3, 8*MaxRoutes)}},
-			{protobuf(decodeRoutes), []wire.FieldRule{bytesField(1, routeSize*MaxRoutes)}},
-		}
-	default:
-		return nil
 	}
+	return fields
+}()
+
+func blocksKind(n protowire.Number, l block.Limits) kind {
+	switch n {
+	case 1:
+		return kind{protobuf(decodeAnnounce), []wire.FieldRule{
+			bytesField(1, block.SignedHeaderSize), bytesField(2, block.MaxListBytes(l.MaxBlockTxs)), varint(3, MaxHop), boolean(4), boolean(5),
+			bytesField(6, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), bytesField(7, PrefillBytes+uint64(l.MaxTxBytes)), varint(8, maxLeaves), bytesField(9, hashSize*coding.MaxCapLen),
+		}}
+	case 2:
+		return kind{protobuf(decodePull), []wire.FieldRule{varint(1, block.MaxHeight), bytesField(2, MaxKnown*hashSize), varint(3, block.MaxHeight), boolean(4)}}
+	case 3:
+		return kind{protobuf(decodeTip), []wire.FieldRule{varint(1, block.MaxHeight)}}
+	case 4:
+		return kind{decodeEvidence, nil}
+	case 5:
+		return kind{decodeOrdering, nil}
+	case 6:
+		return kind{protobuf(decodeObserve), []wire.FieldRule{fixed64(1), varint(2, MaxRounds), varint(3, MaxHop), boolean(4), fixed64(5), bytesField(6, hashSize*MaxWatchedTxs)}}
+	case 7:
+		return kind{protobuf(decodeArrivals), []wire.FieldRule{fixed64(1), bytesField(2, MaxArrivals*maxArrival), bytesField(3, MaxWatchedTxs*maxPooled)}}
+	case 8:
+		return kind{protobuf(decodeSeal), []wire.FieldRule{bytesField(1, hashSize), varint(2, block.MaxHeight), bytesField(3, block.MaxSealSize)}}
+	}
+	return kind{}
+}
+
+func bodiesKind(n protowire.Number, l block.Limits) kind {
+	switch n {
+	case 1:
+		return kind{protobuf(decodeFetch), []wire.FieldRule{fixed32(1), bytesField(2, hashSize), bytesField(3, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), varint(4, uint64(MaxWait/time.Millisecond))}}
+	case 2:
+		return kind{protobuf(decodeFetchReply), []wire.FieldRule{
+			fixed32(1), bytesField(2, hashSize), bytesField(3, binary.MaxVarintLen32*uint64(l.MaxBlockTxs)), bytesField(4, PayloadBytes+uint64(l.MaxTxBytes)),
+			bytesField(5, hashSize*uint64(l.MaxBlockTxs)), varint(6, uint64(l.MaxBlockTxs)), boolean(7),
+		}}
+	case 3:
+		return kind{protobuf(decodeShards), []wire.FieldRule{
+			fixed64(1), boolean(2), varint(3, maxLeaves), varint(4, maxLeaves), bytesField(5, ShardBytes), bytesField(6, hashSize*maxShardProof), boolean(7),
+			boolean(8), varint(9, NumStripes), fixed64(10),
+		}}
+	case 4:
+		return kind{protobuf(decodeGetShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, uint64(MaxWait/time.Millisecond))}}
+	case 5:
+		return kind{protobuf(decodeBlockComplete), []wire.FieldRule{fixed64(1), varint(2, maxLeaves), bytesField(3, maxRunSize*MaxRuns)}}
+	case 6:
+		return kind{protobuf(decodeShardsAck), []wire.FieldRule{fixed64(1), boolean(2), varint(3, maxLeaves)}}
+	case 7:
+		return kind{protobuf(decodeStripes), []wire.FieldRule{bytesField(1, NumStripes), varint(2, maxChildren), fixed64(3), boolean(4)}}
+	case 8:
+		return kind{protobuf(decodeGraft), []wire.FieldRule{fixed64(1), fixed64(2), boolean(3), fixed64(4), fixed64(5)}}
+	case 9:
+		return kind{protobuf(decodeMissingShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, maxLeaves)}}
+	case 10:
+		return kind{protobuf(decodeAvailableShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns)}}
+	}
+	return kind{}
+}
+
+func catchupKind(n protowire.Number, l block.Limits) kind {
+	maxBlock := uint64(block.SignedHeaderSize + l.MaxBodyBytes + block.MaxSealSize) // a chunk may belong to a sealed block
+	switch n {
+	case 1:
+		return kind{protobuf(decodeGetRange), []wire.FieldRule{fixed32(1), varint(2, block.MaxHeight), varint(3, block.MaxHeight), varint(4, math.MaxInt32), boolean(5), boolean(6)}}
+	case 2:
+		return kind{protobuf(decodeChunk), []wire.FieldRule{
+			fixed32(1), varint(2, block.MaxHeight), varint(3, maxBlock), bytesField(4, PayloadBytes), varint(5, maxBlock), boolean(6),
+			varint(7, block.MaxHeight), varint(8, block.MaxHeight),
+		}}
+	}
+	return kind{}
+}
+
+func txsKind(n protowire.Number, l block.Limits) kind {
+	switch n {
+	case 1:
+		return kind{protobuf(decodeInventory), []wire.FieldRule{fixed64(1), fixed64(2), fixed64(3), fixed64(4), bytesField(5, 8*MaxHashes), boolean(6)}}
+	case 2:
+		return kind{protobuf(decodeWant), []wire.FieldRule{fixed64(1), fixed64(2), bytesField(3, 8*MaxHashes)}}
+	case 3:
+		return kind{protobuf(decodeTxs), []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2), bytesField(3, 8*MaxRoutes)}}
+	case 4:
+		return kind{protobuf(decodeRoutes), []wire.FieldRule{bytesField(1, routeSize*MaxRoutes)}}
+	}
+	return kind{}
 }
 
 // kind is a message type, with the function that decodes it.

@@ -64,6 +64,8 @@ type badgerStore struct {
 	closeSpace   uint64       // minimum free disk space for closing cleanly
 
 	lastSynced time.Time // modification time of dir at the last sync; zero: dir must be synced; guarded by Ledger.commitLock
+	// hasNewFiles means that dir may have changed since space was last reserved. Badger creates logs only during a commit.
+	hasNewFiles bool
 
 	// The steps of a commit, which crash tests replace: (*badger.Txn).Commit, durable.SyncDir
 	// and freeSpace.
@@ -274,9 +276,10 @@ func (s *badgerStore) commit(writes []write) error {
 	if err := s.checkSpace(); err != nil {
 		return err
 	}
-	if err := s.reservations.reserveSpace(s.dir, writes); err != nil {
+	if err := s.reservations.reserveSpace(s.dir, writes, s.hasNewFiles); err != nil {
 		return err
 	}
+	s.hasNewFiles = false
 	txn := s.db.NewTransaction(true) // commitTxn discards the transaction
 	for _, w := range writes {
 		if err := txn.Set(w.key, w.value); err != nil {
@@ -320,6 +323,7 @@ func (s *badgerStore) syncChangedDir() error {
 	if changed.Equal(s.lastSynced) {
 		return nil
 	}
+	s.hasNewFiles = true
 	if err := s.syncDir(s.dir); err != nil {
 		return err
 	}

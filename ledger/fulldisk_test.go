@@ -188,6 +188,25 @@ func TestSpaceIsReservedAhead(t *testing.T) {
 	}
 }
 
+func TestSpaceIsReservedInANewValueLog(t *testing.T) {
+	defer func(size int64) { valueLogFileSize = size }(valueLogFileSize)
+	valueLogFileSize = 1 << 20
+	c, dir := newChain(t, genesis.Limits{}), t.TempDir()
+	l := c.open(dir)
+	d, reservedIn := badgerOf(l), map[string]bool{}
+	for range 8 {
+		want, err := newestFile(d.dir, "*.vlog")
+		c.append(l, c.next(10, 40_000))
+		if got := d.reservations[0].name; got != want || err != nil {
+			t.Fatalf("space was reserved in %s, want %s (%v)", got, want, err)
+		}
+		reservedIn[want] = true
+	}
+	if len(reservedIn) < 2 {
+		t.Errorf("the blocks are in %v, want several files", reservedIn)
+	}
+}
+
 // The free space that a commit needs depends on the network's limits.
 func TestCommitSpaceFollowsTheLimits(t *testing.T) {
 	small, large := newChain(t, genesis.Limits{}), newChain(t, genesis.Limits{MaxBodyBytes: 32 << 20, MaxBlockTxs: 100_000})

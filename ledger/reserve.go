@@ -1,15 +1,10 @@
 package ledger
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
 	"grapevine/internal/files/dirglob"
 )
@@ -33,12 +28,13 @@ type reservations [2]reservation
 // reservedFiles has the name patterns of the files in reservations.
 var reservedFiles = [2]string{"*.vlog", "*.mem"}
 
-// reserveSpace reserves disk space for the next commit. It returns an error if there is too little.
-func (c *reservations) reserveSpace(dir string, writes []write) error {
+// reserveSpace reserves disk space for the next commit. It returns an error if there is too little. HasNewFiles means that Badger may have created
+// files since the last call.
+func (c *reservations) reserveSpace(dir string, writes []write, hasNewFiles bool) error {
 	bytes := commitBytes(writes)
 	for i, pattern := range reservedFiles {
 		name, err := c[i].name, error(nil)
-		if !isNewest(name) {
+		if hasNewFiles || name == "" {
 			name, err = newestFile(dir, pattern)
 		}
 		if err == nil && name != "" {
@@ -83,20 +79,6 @@ func (c *reservation) extend(name string, bytes int64) error {
 	}
 	c.written += bytes
 	return nil
-}
-
-// isNewest reports whether a file exists, and the file with the next number does not. This takes a twentieth of the time of newestFile.
-func isNewest(path string) bool {
-	name, kind := filepath.Base(path), filepath.Ext(path)
-	digits := strings.TrimSuffix(name, kind)
-	number, err := strconv.Atoi(digits)
-	if err != nil {
-		return false
-	}
-	next := filepath.Join(filepath.Dir(path), fmt.Sprintf("%0*d%s", len(digits), number+1, kind))
-	_, thisErr := os.Lstat(path)
-	_, nextErr := os.Lstat(next)
-	return thisErr == nil && errors.Is(nextErr, fs.ErrNotExist)
 }
 
 // newestFile returns the path of the file with the highest number that matches a pattern. It returns "" if there is none.

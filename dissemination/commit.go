@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -241,6 +242,9 @@ func (cm *committer) discardStale(reason error) {
 // soon as the ledger has checked it, before the synced write.
 func (cm *committer) commit(c *chain.Checked) (isValid bool, err error) {
 	l, b := cm.cfg.Ledger, c.Block
+	if p2p.PeerIDFromKey(b.Producer) == cm.cfg.Self {
+		runtime.Gosched() // the goroutines that send the block go first: a thread keeps its queue of goroutines for a while when it syncs
+	}
 	prepared, err := l.Prepare(c)
 	if err != nil {
 		if !errors.Is(err, ledger.ErrInvalid) && !errors.Is(err, ledger.ErrFork) {

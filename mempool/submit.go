@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"grapevine/block"
@@ -126,6 +127,7 @@ func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, early bool, send fu
 	}
 	if isEarly {
 		sendAccepted()
+		runtime.Gosched() // the goroutines that send go first: a thread keeps its queue of goroutines for a while when it syncs
 	} else {
 		defer sendAccepted()
 	}

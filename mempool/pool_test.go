@@ -177,7 +177,7 @@ func TestIDSet(t *testing.T) {
 				s.add(id)
 				break
 			}
-			if len(model) == 0 && len(s.indices) == 0 && len(s.ring) == 0 {
+			if len(model) == 0 && len(s.slots) == 0 && len(s.ring) == 0 {
 				ring = nil
 			}
 			ring = append(ring, id)
@@ -198,8 +198,8 @@ func TestIDSet(t *testing.T) {
 				t.Fatalf("has %d is %v, the model has %v", b, s.has(id), model)
 			}
 		}
-		if len(s.ring) > 5 || len(s.indices) > 5 {
-			t.Fatalf("%d places, %d IDs", len(s.ring), len(s.indices))
+		if len(s.ring) > 5 || len(s.slots) > 5 {
+			t.Fatalf("%d places, %d IDs", len(s.ring), len(s.slots))
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package coding
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Partial is a code of which only some symbols are known. Its memory follows the bytes that have been written: a header can declare a
 // code of many megabytes whose symbols never arrive.
@@ -25,6 +28,9 @@ func (p *Partial) store(offset int, raw []byte) {
 	if p.symbols != nil {
 		copy(p.symbols[offset:], raw)
 		return
+	}
+	if len(raw) > cap(p.early)-len(p.early) {
+		p.early = slices.Grow(p.early, len(p.early)+len(raw)) // append would add only a quarter, and copy four times as much
 	}
 	p.early = append(p.early, raw...)
 	if last := len(p.writes) - 1; last >= 0 && p.writes[last].offset+p.writes[last].size == offset {
@@ -130,15 +136,17 @@ func (p *Partial) Rebuild() (*Code, error) {
 		return nil, fmt.Errorf("%d symbols are known: want %d to rebuild the others", p.count, g.Data)
 	}
 	p.allocate()
-	shards := g.shards(p.symbols)
-	missingData := false
-	for i := range shards {
-		if !p.Has(i) {
-			shards[i] = shards[i][:0]
-			missingData = missingData || i < g.Data
-		}
+	hasData := true
+	for i := range g.Data {
+		hasData = hasData && p.Has(i)
 	}
-	if missingData {
+	if !hasData {
+		shards := g.shards(p.symbols)
+		for i := range shards {
+			if !p.Has(i) {
+				shards[i] = shards[i][:0]
+			}
+		}
 		if err := g.encoder().ReconstructData(shards); err != nil {
 			return nil, fmt.Errorf("rebuilding %d symbols from %d: %w", g.Data, p.count, err)
 		}

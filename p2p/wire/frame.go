@@ -132,12 +132,12 @@ func (r *Reader) readHeader() (size int, more bool, err error) {
 // firstRead is the initial capacity of the buffer for a message.
 const firstRead = 4 << 10
 
-// readPayload reads n bytes from r and appends them to msg. It doubles the capacity of msg whenever msg is full.
+// readPayload reads n bytes from r and appends them to msg. Whenever msg is full, its capacity grows eightfold, up to the frame's end.
 func readPayload(r io.Reader, msg []byte, n int) ([]byte, error) {
 	end := len(msg) + n
 	for len(msg) < end {
 		if len(msg) == cap(msg) {
-			grown := make([]byte, len(msg), min(end, max(2*len(msg), firstRead)))
+			grown := make([]byte, len(msg), min(end, max(8*len(msg), firstRead)))
 			copy(grown, msg)
 			msg = grown
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"time"
 
@@ -220,6 +221,7 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 func (m *bftMember) persist(state bft.State) {
 	body, isMember, network := m.proposed[state.Body()], m.isMember(), m.rules.Network
 	m.tasks.Go(func() {
+		runtime.Gosched() // the goroutines that send the last votes go first: a thread keeps its queue of goroutines for a while when it syncs
 		isFirst := m.log.state.Height == 0
 		err := m.log.save(state, body)
 		if err == nil && isFirst {

@@ -1,9 +1,6 @@
 package coding
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // Partial is a code of which only some symbols are known. Its memory follows the bytes that have been written: a header can declare a
 // code of many megabytes whose symbols never arrive.
@@ -20,17 +17,19 @@ type Partial struct {
 // write is a part of Partial.early.
 type write struct{ offset, size int }
 
-// store writes bytes at an offset of the code.
-func (p *Partial) store(offset int, raw []byte) {
-	if p.symbols == nil && 4*(len(p.early)+len(raw)) >= p.geometry.Symbols()*p.geometry.Symbol {
+// Expect says that the caller is about to write so many bytes. It is optional, and saves copying them again.
+func (p *Partial) Expect(bytes int) {
+	if p.symbols == nil && 4*(len(p.early)+bytes) >= p.geometry.Symbols()*p.geometry.Symbol {
 		p.allocate()
 	}
+}
+
+// store writes bytes at an offset of the code.
+func (p *Partial) store(offset int, raw []byte) {
+	p.Expect(len(raw))
 	if p.symbols != nil {
 		copy(p.symbols[offset:], raw)
 		return
-	}
-	if len(raw) > cap(p.early)-len(p.early) {
-		p.early = slices.Grow(p.early, len(p.early)+len(raw)) // append would add only a quarter, and copy four times as much
 	}
 	p.early = append(p.early, raw...)
 	if last := len(p.writes) - 1; last >= 0 && p.writes[last].offset+p.writes[last].size == offset {

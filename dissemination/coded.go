@@ -186,10 +186,18 @@ func (c *codedBlock) addPoolTxs(list block.List, matched []*block.Tx) (partial *
 	if partial == nil { // the body is complete already
 		return nil, 0, func(int) bool { return true }
 	}
+	fits := func(i int) bool { return matched[i] != nil && matched[i].Size() == list.Sizes[i] }
+	bytes := 0
+	for i := range matched {
+		if fits(i) {
+			bytes += list.Sizes[i]
+		}
+	}
+	partial.Expect(bytes)
 	offsets, g := list.Offsets(&c.header.Header), partial.Geometry()
 	filled := slices.Repeat([]bool{true}, g.Data) // by symbol
 	for i, t := range matched {
-		if t != nil && t.Size() == list.Sizes[i] {
+		if fits(i) {
 			partial.Fill(offsets[i], t.Bytes())
 			c.hasPoolTxs = true
 			continue

@@ -43,10 +43,10 @@ func (p *Pool) OfferBatches(now time.Time, batches []Batch, check func([]*block.
 	for _, b := range batches {
 		txs = append(txs, b.Txs...)
 	}
-	verdicts, _ := p.checkCommitted(txs)
+	verdicts, unknown, _ := p.checkCommitted(txs)
 	var unverified []*block.Tx
 	var indices []int // for each transaction in unverified, its index in txs
-	for _, i := range p.notInPool(txs, verdicts) {
+	for _, i := range unknown {
 		if verdicts[i].Status == 0 {
 			unverified, indices = append(unverified, txs[i]), append(indices, i)
 		}
@@ -111,7 +111,7 @@ func (p *Pool) Submit(now time.Time, txs []*block.Tx) ([]Verdict, error) {
 // it makes them available and calls send before the journal is synced, so that they travel to the orderer during the sync. Their verdict is
 // then Accepted even if a block includes them meanwhile. If the sync fails, they are not acknowledged, but stay in the pool like those of Offer.
 func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, early bool, send func([]*block.Tx)) ([]Verdict, error) {
-	verdicts, err := p.checkCommitted(txs)
+	verdicts, _, err := p.checkCommitted(txs)
 	isEarly := early && p.Failed() == nil
 	pending, t := p.reserve(now, txs, verdicts, isEarly)
 	sendAccepted := func() {
@@ -149,10 +149,11 @@ func (p *Pool) SubmitAndSend(now time.Time, txs []*block.Tx, early bool, send fu
 
 // checkCommitted returns the verdicts for committed transactions, and zero verdicts for the others. If the ledger fails, it
 // refuses the affected transactions and returns the last error. It does not hold mu while it reads the ledger. If a block is
-// committed meanwhile, the caller finds the block's transactions in p.recent.
-func (p *Pool) checkCommitted(txs []*block.Tx) (verdicts []Verdict, ledgerErr error) {
+// committed meanwhile, the caller finds the block's transactions in p.recent. Unknown is the result of notInPool.
+func (p *Pool) checkCommitted(txs []*block.Tx) (verdicts []Verdict, unknown []int, ledgerErr error) {
 	verdicts = make([]Verdict, len(txs))
-	for _, i := range p.notInPool(txs, verdicts) {
+	unknown = p.notInPool(txs, verdicts)
+	for _, i := range unknown {
 		committed, err := p.cfg.TxCommitted(txs[i])
 		switch {
 		case err != nil:
@@ -162,7 +163,7 @@ func (p *Pool) checkCommitted(txs []*block.Tx) (verdicts []Verdict, ledgerErr er
 			verdicts[i].Status = Committed
 		}
 	}
-	return verdicts, ledgerErr
+	return verdicts, unknown, ledgerErr
 }
 
 // notInPool returns the indices of the transactions that are neither in the pool nor recently committed. It sets the verdicts
@@ -170,7 +171,7 @@ func (p *Pool) checkCommitted(txs []*block.Tx) (verdicts []Verdict, ledgerErr er
 func (p *Pool) notInPool(txs []*block.Tx, verdicts []Verdict) []int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var indices []int
+	indices := make([]int, 0, len(txs))
 	for i, t := range txs {
 		switch {
 		case p.recent.has(t.ID()):

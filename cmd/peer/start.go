@@ -213,11 +213,9 @@ func (s *settings) nodeConfig() node.Config {
 // garbage collections. The environment variable GOGC overrides it.
 //
 // Without erasure coding such a node has about 10 MB of live memory. With Go's default of 100 the garbage
-// collector would take a tenth of its processor time. With erasure coding it has 100 MB, of which the collector
-// scans little: tables of the Galois field, and large buffers. With 100 it would take 60 MB more, and no less
-// processor time (measured).
+// collector would take a tenth of its processor time. With erasure coding it has 45 MB.
 func gcPercent(g *genesis.Genesis) int {
-	const withoutCoding, withCoding = 300, 40
+	const withoutCoding, withCoding = 300, 70
 	if g.Coding == 0 {
 		return withoutCoding
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/internal/test/testkit"
@@ -30,7 +29,7 @@ func (d *harness) soloChain(upto, large uint64) *ledger.Ledger {
 		}
 		for i := range txs {
 			nonce++
-			txs[i] = sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Nonce: nonce, Expiry: height + 5})
+			txs[i] = txSender.SignTx(d.genesis.ID(), block.TxFields{Nonce: nonce, Expiry: height + 5})
 		}
 		if err := l.Append(d.blockOn(l.Tip(), txs)); err != nil {
 			d.t.Fatal(err)
@@ -165,7 +164,7 @@ func (d *harness) from(source *ledger.Ledger, base uint64) *ledger.Ledger {
 	for height := base; height <= source.Tip().Height; height++ {
 		b, _ := source.Block(height)
 		seal, _ := source.Seal(height)
-		c, err := l.State().Rules().CheckSealed(b, seal, chain.Verified{})
+		c, err := l.State().Rules().CheckSealed(b, seal, ownSignatures)
 		must(err)
 		must(l.CommitAll([]*chain.Checked{c}))
 	}

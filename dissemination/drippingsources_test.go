@@ -15,7 +15,7 @@ import (
 
 // The honest neighbours keep fewer than max_lifetime blocks. A faulty one claims a short chain, so that it is asked for an old snapshot,
 // which it sends. It never sends a block, and always claims just enough for the snapshot two blocks higher.
-func TestOldSnapshotsDoNotHoldANewcomer(t *testing.T) {
+func TestLargeOldSnapshotsDoNotHoldANewcomer(t *testing.T) {
 	for name, isSilent := range map[string]bool{"old snapshots": false, "silent": true} {
 		t.Run(name, func(t *testing.T) {
 			runNewcomer(t, func(d *harness, source *ledger.Ledger) {
@@ -118,7 +118,7 @@ func TestValidBlocksInDropsDoNotExcuseTheirSender(t *testing.T) {
 }
 
 // The rules have changed 200 times. A faulty neighbour sends pages with one closing block each, where one page has room for all.
-func TestShortPagesDoNotHoldTheSnapshot(t *testing.T) {
+func TestLargeShortPagesDoNotHoldTheSnapshot(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		for i := range uint64(200) {
 			d.commitTo(source, d.change(source.Tip(), chain.Step{Action: chain.SetMaxBlockTxs, Value: 101 + i}))
@@ -146,7 +146,7 @@ func TestShortPagesDoNotHoldTheSnapshot(t *testing.T) {
 }
 
 // Nobody is faulty. Four of eight neighbours have the next blocks, of 3.9 MB, and their answers share a link of 1 Mbit/s.
-func TestPeerOnASlowLinkKeepsItsBlocks(t *testing.T) {
+func TestLargePeerOnASlowLinkKeepsItsBlocks(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		d.serve(d.meet("first", source), source)
 		d.driver.PeerDown("first")

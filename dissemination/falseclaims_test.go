@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/block/sig"
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
 	"grapevine/ledger"
@@ -17,7 +16,7 @@ import (
 // A peer keeps 1,000 blocks. For 100 s its only neighbour is a faulty one that claims a far tip and base, so that it looks for a snapshot.
 // Then an honest neighbour connects, which has all 400 missing blocks, and so no snapshot that is high enough. The faulty one answers
 // nothing, and connects again every 6 s.
-func TestFalseSnapshotSourceDoesNotBlockRanges(t *testing.T) {
+func TestLargeFalseSnapshotSourceDoesNotBlockRanges(t *testing.T) {
 	for name, reconnects := range map[string]bool{"reconnects": true, "stays": false} {
 		t.Run(name, func(t *testing.T) {
 			runNewcomer(t, func(d *harness, source *ledger.Ledger) {
@@ -78,7 +77,7 @@ func TestLargeAnswerIsBoundedByItsRequest(t *testing.T) {
 		for tip := d.ledger.Tip(); tip.Height < 33; tip = blocks[len(blocks)-1].Tip() {
 			txs := make([]*block.Tx, 64)
 			for i := range txs {
-				txs[i] = sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Nonce: 64*tip.Height + uint64(i), Expiry: 100, Payload: make([]byte, 64_000)})
+				txs[i] = txSender.SignTx(d.genesis.ID(), block.TxFields{Nonce: 64*tip.Height + uint64(i), Expiry: 100, Payload: make([]byte, 64_000)})
 			}
 			blocks = append(blocks, d.blockOn(tip, txs))
 		}

@@ -16,6 +16,7 @@ import (
 
 // floodWay is a way in which a member's transactions reach the orderer through honest peers.
 type floodWay struct {
+	isSmall  bool // the pools, the blocks and the flood have a fifth of the usual size
 	isSparse bool // the network is no full mesh, and the honest clients' transactions take the same relays
 	payload  int  // the size of the honest clients' payloads
 	send     func(faulty, relay, orderer *member, txs []*block.Tx)
@@ -28,11 +29,12 @@ func routeFlood(faulty, relay, orderer *member, txs []*block.Tx) {
 // One member floods with transactions of fresh keys, at twice the rate of the chain. Whichever way they take, they do not take the
 // shares of the honest peers that pass them on.
 func TestLargeRoutedFloodTakesOneShare(t *testing.T) {
-	runFlood(t, floodWay{send: routeFlood})
+	runFlood(t, floodWay{isSmall: true, send: routeFlood})
 }
 
 func TestSoakFloodTakesOneShareOnEveryWay(t *testing.T) {
 	for name, way := range map[string]floodWay{
+		"routed":                     {send: routeFlood},
 		"to the orderer":             {send: func(faulty, _, orderer *member, txs []*block.Tx) { routeFlood(faulty, orderer, orderer, txs) }},
 		"routed in a sparse network": {isSparse: true, send: routeFlood},
 		"beside large transactions":  {isSparse: true, payload: 100 << 10, send: routeFlood},
@@ -71,11 +73,15 @@ func (c *cluster) addRelays(orderer *member, isSparse bool) (relays, origins []*
 }
 
 func runFlood(t *testing.T, way floodWay) {
-	const poolMax = 5000
+	scale := 5
+	if way.isSmall {
+		scale = 1
+	}
+	poolMax := 1000 * scale
 	runCluster(t, poolMax, func(c *cluster) {
 		var mu sync.Mutex
 		waiting, worst, fullest := map[block.ID]time.Time{}, time.Duration(0), 0
-		orderer := c.addOrderer(50, func(b *block.Block) {
+		orderer := c.addOrderer(10*scale, func(b *block.Block) {
 			mu.Lock()
 			defer mu.Unlock()
 			for _, tx := range b.Txs {
@@ -91,7 +97,7 @@ func runFlood(t *testing.T, way floodWay) {
 		c.every(100*time.Millisecond, func() {
 			for _, relay := range relays {
 				var txs []*block.Tx
-				for range 20 {
+				for range 4 * scale {
 					senders++
 					txs = append(txs, c.tx(100+senders, 0, 5000))
 				}

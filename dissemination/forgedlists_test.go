@@ -15,7 +15,7 @@ import (
 
 // A newcomer needs the transaction IDs of 295 pruned blocks. The correct neighbour answers within 100 ms. A faulty member answers sooner, with
 // headers that nobody has signed, and connects again whenever it has not been asked for 300 ms.
-func TestForgedListsDoNotHoldANewcomer(t *testing.T) {
+func TestLargeForgedListsDoNotHoldANewcomer(t *testing.T) {
 	for name, isFaulty := range map[string]bool{"alone": false, "beside a faulty member": true} {
 		t.Run(name, func(t *testing.T) {
 			runHarnessWith(t, harnessConfig{seed: 1, maxLifetime: 300, maxSnapshot: math.MaxUint64}, func(d *harness) {

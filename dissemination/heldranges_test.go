@@ -27,7 +27,7 @@ func junkChunk(m *message.GetRange, offset int) *message.Chunk {
 
 // A peer is 400 blocks behind, too far for pulls. A faulty neighbour is asked for the next range, and answers with junk at 68 kB/s. It may
 // announce the first block of that range, so that its answer is no longer at the next height. Two honest neighbours answer at once.
-func TestNeighbourDoesNotHoldTheRestOfItsRange(t *testing.T) {
+func TestLargeNeighbourDoesNotHoldTheRestOfItsRange(t *testing.T) {
 	for name, announcesFirst := range map[string]bool{"only junk": false, "first block announced": true} {
 		t.Run(name, func(t *testing.T) {
 			runHarness(t, func(d *harness) {

@@ -56,7 +56,7 @@ func (d *harness) wantTipWithin(l *ledger.Ledger, took, limit time.Duration) {
 }
 
 // A neighbour sends a valid first page, and answers all later requests with nothing but a base above the snapshot.
-func TestSourceOfAFirstPageDoesNotHoldTheSnapshot(t *testing.T) {
+func TestLargeSourceOfAFirstPageDoesNotHoldTheSnapshot(t *testing.T) {
 	for name, c := range map[string]struct{ isFirst, isSilent bool }{
 		"asked first": {isFirst: true}, "asked to compare": {}, "silent after its page": {isFirst: true, isSilent: true},
 	} {
@@ -89,7 +89,7 @@ func TestSourceOfAFirstPageDoesNotHoldTheSnapshot(t *testing.T) {
 }
 
 // Nobody is faulty. The closing blocks take two pages, and the source deletes the snapshot's block after the first one.
-func TestSourceThatPrunesBetweenTwoPagesIsReplaced(t *testing.T) {
+func TestLargeSourceThatPrunesBetweenTwoPagesIsReplaced(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		for range 2 {
 			d.commitTo(source, d.largeChange(source, 600<<10))
@@ -138,7 +138,7 @@ func TestMovingClaimDoesNotHoldTheSnapshot(t *testing.T) {
 }
 
 // A faulty neighbour claims a height that nobody else has, and sends junk for its snapshot ever more slowly, within its credit.
-func TestSnapshotAtAFalseHeightGetsACompetitor(t *testing.T) {
+func TestLargeSnapshotAtAFalseHeightGetsACompetitor(t *testing.T) {
 	for name, c := range map[string]struct {
 		isFirst   bool
 		tip, base uint64

@@ -12,7 +12,7 @@ import (
 
 // The honest neighbours keep fewer than max_lifetime blocks. A faulty one answers each request with one byte of an item that is too large,
 // or with nothing.
-func TestOversizedAnswersDoNotHoldANewcomer(t *testing.T) {
+func TestLargeOversizedAnswersDoNotHoldANewcomer(t *testing.T) {
 	for name, c := range map[string]struct {
 		version uint32
 		size    int
@@ -52,7 +52,7 @@ func TestOversizedAnswersDoNotHoldANewcomer(t *testing.T) {
 
 // A newcomer keeps more blocks than the honest neighbours, but not all. A faulty one sends a snapshot below their oldest block, and the
 // block above it.
-func TestOldSnapshotDoesNotStrandANewcomerThatPrunes(t *testing.T) {
+func TestLargeOldSnapshotDoesNotStrandANewcomerThatPrunes(t *testing.T) {
 	for name, keep := range map[string]ledger.Keep{"as the others": {Blocks: 15}, "more blocks": {Blocks: 100}, "a day": {Age: 24 * time.Hour}} {
 		t.Run(name, func(t *testing.T) {
 			runNewcomer(t, func(d *harness, source *ledger.Ledger) {

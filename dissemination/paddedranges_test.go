@@ -22,8 +22,8 @@ func chunksOf(m *message.GetRange, height uint64, raw []byte) (list []*message.C
 
 // catchUpBesidePadding returns how long a peer needs for blocks of 100 kB. Six neighbours send 500 kB/s each. Unless hold is zero,
 // "c" answers with one block and 1 MiB of an item that it never completes: in 0.9 s, or in hold while the others have no request.
-func catchUpBesidePadding(t *testing.T, hold time.Duration) (took time.Duration) {
-	const top, step = 1000, 100 * time.Millisecond
+func catchUpBesidePadding(t *testing.T, top uint64, hold time.Duration) (took time.Duration) {
+	const step = 100 * time.Millisecond
 	runHarness(t, func(d *harness) {
 		var raws [][]byte
 		for tip := d.ledger.Tip(); tip.Height < top; {
@@ -93,9 +93,12 @@ func catchUpBesidePadding(t *testing.T, hold time.Duration) (took time.Duration)
 }
 
 // Bytes that never become a block must not earn a neighbour the first place among those that are asked.
-func TestLargePaddedAnswersDoNotSlowCatchUp(t *testing.T) {
-	alone := catchUpBesidePadding(t, 0)
-	if took := catchUpBesidePadding(t, 4*time.Second); took > 2*alone || alone > 2*time.Minute {
+func TestLargePaddedAnswersDoNotSlowCatchUp(t *testing.T) { compareWithPadding(t, 300) }
+func TestSoakPaddedAnswersDoNotSlowCatchUp(t *testing.T)  { compareWithPadding(t, 1000) }
+
+func compareWithPadding(t *testing.T, blocks uint64) {
+	alone := catchUpBesidePadding(t, blocks, 0)
+	if took := catchUpBesidePadding(t, blocks, 4*time.Second); took > 2*alone || alone > time.Duration(blocks)*120*time.Millisecond {
 		t.Errorf("catch-up takes %v beside a neighbour that pads its answers, and %v without it", took, alone)
 	}
 }

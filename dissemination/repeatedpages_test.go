@@ -10,7 +10,7 @@ import (
 
 // The closing blocks take 1.5 MiB, so that a snapshot has two pages. The honest neighbour sends 1.2 Mbit/s, and needs 10 s for the first
 // page. A faulty one answers each request after 2.5 s: with the genuine first page, and with nothing in place of the second.
-func TestCompetitorsFirstPageDoesNotRestartASlowSource(t *testing.T) {
+func TestLargeCompetitorsFirstPageDoesNotRestartASlowSource(t *testing.T) {
 	for name, answers := range map[string]bool{"silent": false, "first pages only": true} {
 		t.Run(name, func(t *testing.T) {
 			runNewcomer(t, func(d *harness, source *ledger.Ledger) {

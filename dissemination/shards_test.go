@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"grapevine/block"
-	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/coding"
 	"grapevine/dissemination/arrival"
@@ -24,7 +23,7 @@ func (d *harness) codedTxs(n int) []*block.Tx { return d.txsOfSize(n, 600) }
 func (d *harness) txsOfSize(n, bytesEach int) []*block.Tx {
 	out := make([]*block.Tx, n)
 	for i := range out {
-		out[i] = sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Nonce: uint64(i), Expiry: 100, Payload: bytes.Repeat([]byte{byte(i)}, bytesEach-block.TxOverhead)})
+		out[i] = txSender.SignTx(d.genesis.ID(), block.TxFields{Nonce: uint64(i), Expiry: 100, Payload: bytes.Repeat([]byte{byte(i)}, bytesEach-block.TxOverhead)})
 	}
 	return out
 }

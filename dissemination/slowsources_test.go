@@ -65,7 +65,7 @@ func TestSlowSourceDoesNotDelayASealedBlock(t *testing.T) {
 }
 
 // The shards of a sealed block arrive steadily for 2 s. Before the last ones, a member announces the ID list, which nobody has requested from it.
-func TestMemberCannotDiscardArrivingShards(t *testing.T) {
+func TestLargeMemberCannotDiscardArrivingShards(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
 		set := d.severalOrderers(toBFT)
 		b := d.propose(set[3], d.txsOfSize(580, 7000)...)

@@ -42,7 +42,7 @@ func (d *harness) extend(l *ledger.Ledger, upto uint64) {
 	for l.Tip().Height < upto {
 		state := l.State()
 		height := state.Tip.Height + 1
-		txs := []*block.Tx{sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Nonce: height, Expiry: height + 5})}
+		txs := []*block.Tx{txSender.SignTx(d.genesis.ID(), block.TxFields{Nonce: height, Expiry: height + 5})}
 		switch height {
 		case 3:
 			txs = []*block.Tx{d.change(state.Tip, chain.Step{Action: chain.SetMaxBlockTxs, Value: 100})}
@@ -59,7 +59,7 @@ func (d *harness) extend(l *ledger.Ledger, upto uint64) {
 
 // sourceOrderers returns the orderers of extend's chain from height 7 on.
 func (d *harness) sourceOrderers() orderers {
-	return orderers{d.orderer, sig.NewKey([32]byte{20}), sig.NewKey([32]byte{21}), sig.NewKey([32]byte{22})}
+	return append(orderers{d.orderer}, addedOrderers...)
 }
 
 // emptyLedger returns a ledger in memory, for a neighbour's chain.
@@ -67,12 +67,17 @@ func (d *harness) emptyLedger() *ledger.Ledger {
 	return testkit.Must(ledger.Open(ledger.Config{Genesis: d.genesis}))
 }
 
+var addedOrderers = orderers{sig.NewKey([32]byte{20}), sig.NewKey([32]byte{21}), sig.NewKey([32]byte{22})}
+
+// ownSignatures spares a fixture the verification of what it has signed itself.
+var ownSignatures = chain.Verified{Header: true, Tx: func(*block.Tx) bool { return true }}
+
 // commitTo appends a block to a ledger with extend's chain.
 func (d *harness) commitTo(l *ledger.Ledger, txs ...*block.Tx) {
 	d.t.Helper()
 	set, state := d.sourceOrderers(), l.State()
 	b := d.blockOn(state.Tip, txs)
-	checked, err := state.Rules().Check(b, chain.Verified{})
+	checked, err := state.Rules().Check(b, ownSignatures)
 	if err == nil && state.Rules().NeedsSeal() {
 		slices.SortFunc(set, func(a, b sig.Key) int {
 			keys := state.Rules().Orderers

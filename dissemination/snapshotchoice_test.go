@@ -33,7 +33,7 @@ func (d *harness) serveEach(sent []sentMessage, ledgers map[wire.PeerID]*ledger.
 }
 
 // Nobody is faulty. Four neighbours are current and prune. Others have just returned from an outage, and answer first.
-func TestLaggingNeighboursDoNotStrandANewcomer(t *testing.T) {
+func TestLargeLaggingNeighboursDoNotStrandANewcomer(t *testing.T) {
 	for name, lagging := range map[string][]wire.PeerID{"one": {"x"}, "two": {"x", "y"}} {
 		t.Run(name, func(t *testing.T) {
 			runNewcomer(t, func(d *harness, source *ledger.Ledger) {
@@ -66,7 +66,7 @@ func TestLaggingNeighboursDoNotStrandANewcomer(t *testing.T) {
 }
 
 // Three honest neighbours have the whole chain. The one that is asked first claims a short chain.
-func TestOneNeighbourDoesNotChooseTheSnapshotsHeight(t *testing.T) {
+func TestLargeOneNeighbourDoesNotChooseTheSnapshotsHeight(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		d.ledger.SetKeep(ledger.Keep{})
 		d.extend(source, 1000)

@@ -29,7 +29,7 @@ func TestLargeSnapshotArrivesInPages(t *testing.T) {
 }
 
 // No header shows that renewals follow a full page. A newcomer requests them nevertheless.
-func TestRenewalAfterAFullPage(t *testing.T) {
+func TestLargeRenewalAfterAFullPage(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		d.commitTo(source, d.largeChange(source, catchup.MaxSnapshotPage-512))
 		d.commitTo(source, d.renewal(source, d.sourceOrderers()[1]))

@@ -8,7 +8,6 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
-	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -123,8 +122,7 @@ func TestTxIDsAreFetchedInSpiteOfAClaim(t *testing.T) {
 }
 
 // The lists of an answer stay in memory until their lane has drained, so they are few.
-func TestAnswerWithTxIDsIsSmall(t *testing.T) {
-	testkit.Slow(t)
+func TestLargeAnswerWithTxIDsIsSmall(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		for nonce := range uint64(2) {
 			txs := make([]*block.Tx, 8500)

@@ -36,7 +36,7 @@ func TestShardsOfAPrivateBlockAreNotRelayed(t *testing.T) {
 }
 
 // A slow peer has no room for more blocks, and all those that it holds are arriving.
-func TestPeerWithoutRoomDoesNotPullAgainAndAgain(t *testing.T) {
+func TestLargePeerWithoutRoomDoesNotPullAgainAndAgain(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		txs, parent := d.txsOfSize(10_000, 400), d.ledger.Tip()
 		var blocks []*block.Block

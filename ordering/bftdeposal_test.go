@@ -108,7 +108,7 @@ func TestBFTOneOrdererCannotRaiseTheTimeoutAtAResignation(t *testing.T) {
 }
 
 // A faulty leader includes only what it is handed. The load is at the limits of docs/security.md, in the sizes that fill batches worst.
-func TestBFTLeaderBuildsNoBacklogBelowTheDocumentedLoad(t *testing.T) {
+func TestLargeBFTLeaderBuildsNoBacklogBelowTheDocumentedLoad(t *testing.T) {
 	for name, load := range map[string]struct{ every, count, payload int }{
 		"20 KiB a second, in transactions of 30 KiB": {15, 1, 30 << 10},
 		"160 small ones a second":                    {1, 16, 8},

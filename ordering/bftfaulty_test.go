@@ -158,7 +158,7 @@ func TestBFTReportsAnEquivocationThatSplitsTheOrderers(t *testing.T) {
 }
 
 // On an idle chain a faulty leader gets two Prepares for its block, and adds its own when it likes. That must not shift the block's time.
-func TestBFTCommitsNoBlockLongAfterItsTime(t *testing.T) {
+func TestLargeBFTCommitsNoBlockLongAfterItsTime(t *testing.T) {
 	runBFT(t, func(t *testing.T, c *cluster) {
 		faulty := c.leader()
 		faulty.stop()

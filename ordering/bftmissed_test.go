@@ -9,7 +9,7 @@ import (
 )
 
 // A faulty leader sends its Propose to all followers but one, and its votes to all. The status must not blame that follower.
-func TestBFTStatusDoesNotBlameAFollowerThatGetsNoProposal(t *testing.T) {
+func TestLargeBFTStatusDoesNotBlameAFollowerThatGetsNoProposal(t *testing.T) {
 	runBFT(t, func(t *testing.T, c *cluster) {
 		faulty := c.leader()
 		faulty.stop()

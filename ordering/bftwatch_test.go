@@ -8,7 +8,7 @@ import (
 )
 
 // A faulty leader includes only what it is handed, and just in time. Clients submit 100 transactions a second.
-func TestBFTLeaderCannotHoldBackABacklog(t *testing.T) {
+func TestLargeBFTLeaderCannotHoldBackABacklog(t *testing.T) {
 	holdBackABacklog(t, 600*time.Millisecond, 3*time.Second)
 }
 

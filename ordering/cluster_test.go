@@ -74,6 +74,7 @@ type clusterPeer struct {
 	states   []*chain.State              // by height
 	latest   atomic.Pointer[chain.State] // the last of states; not guarded, since the pool reads it while append holds the lock
 	blocks   []*block.Block              // by height - 1
+	heights  map[block.ID]uint64         // of the transactions in blocks
 	advanced chan struct{}
 	bodies   map[block.ID]*block.Block
 	sealed   map[block.ID]*block.Seal
@@ -107,7 +108,7 @@ func newCluster(t *testing.T, peers, orderers int, steps ...chain.Step) *cluster
 		}
 	}
 	for _, p := range c.peers {
-		p.states, p.advanced = []*chain.State{chain.New(c.rules)}, make(chan struct{})
+		p.states, p.heights, p.advanced = []*chain.State{chain.New(c.rules)}, map[block.ID]uint64{}, make(chan struct{})
 		p.latest.Store(p.states[0])
 		if p.pool, err = mempool.Open(mempool.Config{
 			Genesis: g.ID(), Limits: g.BlockLimits(), Committed: p.committed,
@@ -363,6 +364,9 @@ func (p *clusterPeer) append(b *block.Block) {
 		return
 	}
 	p.states, p.blocks = append(p.states, s), append(p.blocks, b)
+	for _, t := range b.Txs {
+		p.heights[t.ID()] = b.Height
+	}
 	p.latest.Store(s)
 	txs := b.Txs
 	if p.lies {
@@ -439,16 +443,7 @@ func (p *clusterPeer) check(b *block.Block) error {
 }
 
 // heightOf returns the height at which a transaction is committed, or zero. The caller must hold the lock.
-func (p *clusterPeer) heightOf(id block.ID) uint64 {
-	for _, b := range p.blocks {
-		for _, t := range b.Txs {
-			if t.ID() == id {
-				return b.Height
-			}
-		}
-	}
-	return 0
-}
+func (p *clusterPeer) heightOf(id block.ID) uint64 { return p.heights[id] }
 
 func (p *clusterPeer) committed(id block.ID) (bool, error) {
 	p.c.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
 	"testing"
@@ -245,6 +246,7 @@ func (p *clusterPeer) loseBlocks(count int) raft.Entry {
 		c.t.Fatal(err)
 	}
 	p.states, p.blocks = p.states[:len(p.states)-count], p.blocks[:len(p.blocks)-count]
+	maps.DeleteFunc(p.heights, func(_ block.ID, height uint64) bool { return height > uint64(len(p.blocks)) })
 	p.latest.Store(p.states[len(p.blocks)])
 	return last
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/test/testkit"
 )
 
 // usurper is a faulty orderer that acts as the leader without an election.
@@ -79,8 +78,7 @@ func (u *usurper) elect(p *clusterPeer) (proposed *block.Block) {
 
 // A faulty orderer has each of the others propose many blocks at one height, and lets none be committed. They keep few of them, and go on
 // when it is switched off.
-func TestRaftGoesOnAfterManyProposals(t *testing.T) {
-	testkit.Slow(t)
+func TestLargeRaftGoesOnAfterManyProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4, 4)
 		defer c.stop()

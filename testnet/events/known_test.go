@@ -70,7 +70,7 @@ func copies(o *outcome.Outcome) float64 {
 // Fabric's push with fan-out 3 reaches 94.4 ± 2.5 of 100 peers with 2.8 copies for
 // each; the figures are those of a Monte-Carlo of its algorithm, and agree with what
 // Berendea et al. (ICDCS 2020) saw in a cluster. Pull adds 0.06 copies.
-func TestLargeFabricPushReachesSomeOfAHundred(t *testing.T) {
+func TestSoakFabricPushReachesSomeOfAHundred(t *testing.T) {
 	_, o := play(t, "fabric", hundred(100))
 	reach := pushed(o)
 	mean, square := 0.0, 0.0

@@ -3,6 +3,7 @@ package events
 import (
 	"testing"
 
+	"grapevine/p2p/membership"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -10,6 +11,7 @@ import (
 // enough is what the tests play of scenarios that take long: as few peers and blocks as show what the scenario is there
 // to show. nil: another one has the same bounds, and more that can break them.
 var enough = map[string]func(*scenario.Scenario){
+	"crash":   func(s *scenario.Scenario) { s.Peers = 20 },
 	"crowd":   func(s *scenario.Scenario) { s.Peers = 20 },
 	"default": nil, // TestLargeTheCommittedFiguresAreOfThisCode
 	"laggard": func(s *scenario.Scenario) { s.Peers, s.Classes[0].Peers = 30, []int{29} },
@@ -20,19 +22,20 @@ var enough = map[string]func(*scenario.Scenario){
 	"mixed":     func(s *scenario.Scenario) { s.Load.Blocks = 6 },
 	"narrow":    func(s *scenario.Scenario) { s.Load.Blocks = 2 },
 	"partition": func(s *scenario.Scenario) { s.Peers = 15 },
-	"regions":   func(s *scenario.Scenario) { s.Load.Blocks = 2 },
+	"regions":   func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = membership.DefaultFullMeshMax+2, 2 },
 	"slander": func(s *scenario.Scenario) { // the liars fill one address group of three
 		s.Peers, s.Classes[0].Peers = 24, []int{16, 17, 18, 19, 20, 21, 22, 23}
 	},
 	"slow":           nil, // unequal
-	"small":          func(s *scenario.Scenario) { s.Load.Blocks = 6 },
+	"small":          func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 50, 6 },
 	"steady":         nil, // laggard
 	"txs-bft":        func(s *scenario.Scenario) { s.Load.Blocks = 4 },
 	"txs-bft-sparse": func(s *scenario.Scenario) { s.Load.Blocks = 3 },
 	"txs-mesh":       func(s *scenario.Scenario) { s.Load.Blocks = 4 },
-	"txs-sparse":     func(s *scenario.Scenario) { s.Load.Blocks = 4 },
+	"txs-sparse":     func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 50, 4 },
 	"txs-minute":     nil, // only its full length shows a drift
-	"warm":           func(s *scenario.Scenario) { s.Load.Blocks = 2 },
+	"unequal":        func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 30, 3 },
+	"warm":           func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 40, 2 },
 }
 
 // The named scenarios keep their bounds, as far as they take seconds.

@@ -146,14 +146,15 @@ func leadersGoAway(t *testing.T, ordering string) {
 }
 
 // Where not all are neighbours of all, a block of several orderers comes as well, and an orderer that crashes is replaced.
-func TestLargeNetworksHaveSeveralOrderers(t *testing.T) {
-	replaceOrdererAmong(t, membership.DefaultFullMeshMax+2)
+func TestLargeNetworksHaveSeveralOrderers(t *testing.T) { replaceOrdererAmong(t, 50, 16) }
+func TestSoakNetworksHaveSeveralOrderers(t *testing.T) {
+	replaceOrdererAmong(t, 200, membership.DefaultActive)
 }
-func TestSoakNetworksHaveSeveralOrderers(t *testing.T) { replaceOrdererAmong(t, 200) }
 
-func replaceOrdererAmong(t *testing.T, peers int) {
+func replaceOrdererAmong(t *testing.T, peers, neighbours int) {
 	_, o := playOrderers(t, func(s *scenario.Scenario) {
 		s.Peers, s.Load.Blocks, s.Load.Every, s.Load.BlockSizes = peers, 6, scenario.Duration(2*time.Second), []scenario.Bytes{128 << 10}
+		s.Settings.Neighbours = neighbours
 		s.Faults = []scenario.Fault{{Kind: scenario.Crash, Leader: true, At: scenario.Duration(6 * time.Second)}}
 	})
 	// The body, two round trips of 100 ms, and two hops of the seal.

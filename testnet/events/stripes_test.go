@@ -97,17 +97,18 @@ func TestLargeWithheldBlocksArrive(t *testing.T) {
 
 // Neighbours of the orderer that say that they have shards, and keep them, are found out while the first block is on its way, on
 // narrow links too: what they keep is not in the links' queues.
-func TestLargeHoardersAreFoundAtOnce(t *testing.T) {
-	for rate, most := range map[scenario.Rate]float64{50e6: 750, 10e6: 1200} {
-		_, o := play(t, scenario.Grapevine, func(s *scenario.Scenario) {
-			s.Peers, s.Load.Blocks, s.Load.First, s.Load.BlockSizes = 200, 1, scenario.Duration(3*time.Second), []scenario.Bytes{256 << 10}
-			s.Link.Up, s.Link.Down = rate, rate
-			s.Faults = []scenario.Fault{{Kind: scenario.Hoard, Share: 0.3}}
-		})
-		row := o.Row()
-		t.Logf("%v: %+v", rate, row)
-		if honest := len(o.Arrivals); honest < 140 || float64(row.P99) > most {
-			t.Errorf("on links of %v the block comes to %d peers with a p99 of %v ms, want the 140 honest ones and %v at most", rate, honest, row.P99, most)
-		}
+func TestLargeHoardersAreFoundAtOnce(t *testing.T) { findHoarders(t, 10e6, 1200) }
+func TestSoakHoardersAreFoundAtOnce(t *testing.T)  { findHoarders(t, 50e6, 750) }
+
+func findHoarders(t *testing.T, rate scenario.Rate, most float64) {
+	_, o := play(t, scenario.Grapevine, func(s *scenario.Scenario) {
+		s.Peers, s.Load.Blocks, s.Load.First, s.Load.BlockSizes = 200, 1, scenario.Duration(3*time.Second), []scenario.Bytes{256 << 10}
+		s.Link.Up, s.Link.Down = rate, rate
+		s.Faults = []scenario.Fault{{Kind: scenario.Hoard, Share: 0.3}}
+	})
+	row := o.Row()
+	t.Logf("%v: %+v", rate, row)
+	if honest := len(o.Arrivals); honest < 140 || float64(row.P99) > most {
+		t.Errorf("on links of %v the block comes to %d peers with a p99 of %v ms, want the 140 honest ones and %v at most", rate, honest, row.P99, most)
 	}
 }

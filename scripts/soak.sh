@@ -196,7 +196,7 @@ vulnerabilities() {
 
 long() {
 	local code=0
-	go test -count=1 -run '^TestSoak' -timeout 60m ./dissemination ./internal/api/gateway ./node ./p2p/... ./testnet/... || code=$?
+	go test -count=1 -run '^TestSoak' -timeout 60m ./dissemination ./internal/api/gateway ./internal/app/abci ./node ./p2p/... ./testnet/... || code=$?
 	if has_database; then vulnerabilities || code=$?; else echo "skipped govulncheck: $database cannot be reached"; fi
 	exit "$code"
 }
@@ -273,7 +273,7 @@ worlds() {
 members() {
 	local size code=0 play=(go test -count=1 -v -timeout 24h ./p2p/membership)
 	export GOMEMLIMIT=${GOMEMLIMIT:-7500MiB}
-	"${play[@]}" -run '^TestLarge(Churn|LiarsHaveNoEffect|Estimates)$' -churns 20 -lyings 2 -totals-size 150 || code=$?
+	"${play[@]}" -run '^Test(SoakChurn|SoakLiarsHaveNoEffect|LargeEstimates)$' -churns 20 -lyings 2 -totals-size 150 || code=$?
 	"${play[@]}" -run '^TestSoakNoFalsePositives$' -watch-size 200 -watch-for 2h || code=$?
 	"${play[@]}" -run '^TestSoakNoFalsePositives$/^nothing$' -watch-size 2000 -watch-for 15m || code=$?
 	for size in 1000 5000; do

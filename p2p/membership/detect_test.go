@@ -203,34 +203,6 @@ func TestLargeStoppedMemberSuspectsNobody(t *testing.T) {
 	}
 }
 
-// A third of the members are malicious and permanently suspect all others, whose processes sometimes stall. No live member
-// is considered dead.
-func TestLargeFalseAccusationsHaveNoEffect(t *testing.T) {
-	const size, liars = 30, 10
-	s := newSim(t, 5, size, nil)
-	s.run(time.Minute)
-	accuse := &Liveness{Suspect: true}
-	for _, m := range s.nodes[0].core.view.order {
-		if s.byKey[m.Owner] >= liars {
-			mark := m.mark()
-			mark.Index = chainLength
-			accuse.Silent = append(accuse.Silent, mark)
-		}
-	}
-	for second := range 120 {
-		for i := range liars {
-			for j := liars; j < size; j++ {
-				s.deliver(i, j, accuse)
-			}
-		}
-		if s.run(time.Second); second%4 == 3 {
-			s.stall(liars+s.rng.IntN(size-liars), 3*time.Second)
-		}
-	}
-	s.nodes = s.nodes[liars:]
-	s.nobodyDead(t, nil)
-}
-
 // In an open network an address group has one vote, however many members it has. Members with local addresses, and
 // those that the genesis lists, have their own.
 func TestVotesAreCountedByGroup(t *testing.T) {
@@ -407,11 +379,14 @@ func TestReplayedHeartbeatsReviveNobody(t *testing.T) {
 }
 
 // Ten exchanges after a partition has healed all members agree, and none has evicted the other side's.
-func TestLargeHealedPartitionsAgreeSoon(t *testing.T) {
+func TestLargeHealedPartitionsAgreeSoon(t *testing.T) { agreeAfterPartition(t, 20) }
+func TestSoakHealedPartitionsAgreeSoon(t *testing.T)  { agreeAfterPartition(t, 50) }
+
+func agreeAfterPartition(t *testing.T, size int) {
 	for _, test := range []struct {
 		size int
 		cut  time.Duration
-	}{{50, time.Minute}, {20, 5 * time.Minute}} {
+	}{{size, time.Minute}, {20, 5 * time.Minute}} {
 		t.Run(fmt.Sprintf("%d for %v", test.size, test.cut), func(t *testing.T) {
 			s := newSim(t, 1, test.size, nil)
 			s.run(time.Minute)

@@ -5,11 +5,14 @@ import (
 	"time"
 )
 
-// Of 50 members only one has old blocks. Peers that need such a block find that member, whatever their neighbours are, and are
+// Only one member has old blocks. Peers that need such a block find that member, whatever their neighbours are, and are
 // disconnected afterwards.
-func TestLargeNetworksFindOldBlocks(t *testing.T) {
-	const archive = 33
-	s := newSim(t, 7, 50, few)
+func TestLargeNetworksFindOldBlocks(t *testing.T) { findOldBlocks(t, 25) }
+func TestSoakNetworksFindOldBlocks(t *testing.T)  { findOldBlocks(t, 50) }
+
+func findOldBlocks(t *testing.T, size int) {
+	archive := size * 2 / 3
+	s := newSim(t, 7, size, few)
 	s.run(time.Minute)
 	for i, n := range s.nodes {
 		info := Info{Addrs: []string{addrOf(i)}, Software: "sim", Height: 1000, Base: 900}

@@ -74,7 +74,10 @@ func (c *conspiracy) act() {
 // another record, replay old records and heartbeats, and invent members. The honest ones continue as usual: none
 // of them is taken for dead, no invented member is accepted, all of them verify a newcomer, and the liars are
 // selected as neighbours no more often than members of so few address groups should be.
-func TestLargeLiarsHaveNoEffect(t *testing.T) {
+func TestLargeLiarsHaveNoEffect(t *testing.T) { lieFor(t, 20) }
+func TestSoakLiarsHaveNoEffect(t *testing.T)  { lieFor(t, 40) }
+
+func lieFor(t *testing.T, seconds int) {
 	const size = 45
 	lying := []int{size / 3, size / 10}
 	for _, liars := range lying[:*lyings] {
@@ -89,10 +92,10 @@ func TestLargeLiarsHaveNoEffect(t *testing.T) {
 			s.run(30 * time.Second)
 			c := &conspiracy{s: s, liars: liars, size: size}
 			c.steal()
-			for second := range 40 {
+			for second := range seconds {
 				c.act()
 				s.run(time.Second)
-				if second == 10 {
+				if second == seconds/4 {
 					s.join()
 				}
 				for i, n := range s.nodes {
@@ -145,4 +148,35 @@ func (c *conspiracy) places(t *testing.T) {
 	if float64(theirs) > 1.5*share*float64(drawn) {
 		t.Errorf("%d of %d selected neighbours are liars, which are one of %d address groups: want their share", theirs, drawn, 1+len(groups))
 	}
+}
+
+// A third of the members are malicious and permanently suspect all others, whose processes sometimes stall. No live member
+// is considered dead.
+func TestLargeFalseAccusationsHaveNoEffect(t *testing.T) { accuseFalsely(t, 40) }
+func TestSoakFalseAccusationsHaveNoEffect(t *testing.T)  { accuseFalsely(t, 120) }
+
+func accuseFalsely(t *testing.T, seconds int) {
+	const size, liars = 30, 10
+	s := newSim(t, 5, size, nil)
+	s.run(time.Minute)
+	accuse := &Liveness{Suspect: true}
+	for _, m := range s.nodes[0].core.view.order {
+		if s.byKey[m.Owner] >= liars {
+			mark := m.mark()
+			mark.Index = chainLength
+			accuse.Silent = append(accuse.Silent, mark)
+		}
+	}
+	for second := range seconds {
+		for i := range liars {
+			for j := liars; j < size; j++ {
+				s.deliver(i, j, accuse)
+			}
+		}
+		if s.run(time.Second); second%4 == 3 {
+			s.stall(liars+s.rng.IntN(size-liars), 3*time.Second)
+		}
+	}
+	s.nodes = s.nodes[liars:]
+	s.nobodyDead(t, nil)
 }

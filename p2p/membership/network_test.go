@@ -203,12 +203,15 @@ func TestRulesMayChange(t *testing.T) {
 
 var churns = flag.Uint64("churns", 1, "networks whose members come and go at random")
 
-func TestLargeChurn(t *testing.T) {
+func TestLargeChurn(t *testing.T) { churn(t, 25) }
+func TestSoakChurn(t *testing.T)  { churn(t, 50) }
+
+func churn(t *testing.T, size int) {
 	for seed := range *churns {
-		s := newSim(t, 100+seed, 50, few)
+		s := newSim(t, 100+seed, size, few)
 		s.run(60 * time.Second)
 		for range 60 {
-			i := 1 + s.rng.IntN(49)
+			i := 1 + s.rng.IntN(size-1)
 			switch n := s.nodes[i]; {
 			case !n.alive:
 				s.boot(i)

@@ -85,8 +85,11 @@ func TestSoakEstimatesOutliveTheLabelOwner(t *testing.T) {
 
 // A member that restarts has lost what others gave it: all of the weight, if it is the label's owner. Only the
 // member itself may have no estimate then, and no estimate may be far off.
-func TestLargeEstimatesOutliveRestarts(t *testing.T) {
-	for _, size := range []int{4, 30} {
+func TestLargeEstimatesOutliveRestarts(t *testing.T) { restartDuringEpochs(t, 4, 12) }
+func TestSoakEstimatesOutliveRestarts(t *testing.T)  { restartDuringEpochs(t, 30) }
+
+func restartDuringEpochs(t *testing.T, sizes ...int) {
+	for _, size := range sizes {
 		for after := time.Second; after < epochLength; after += 4 * time.Second {
 			for _, began := range []bool{true, false} {
 				s := acquainted(t, 1, size, few)

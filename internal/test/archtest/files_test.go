@@ -86,9 +86,15 @@ func importName(spec *ast.ImportSpec, of string) string {
 	return path.Base(path.Dir(of))
 }
 
+// moduleFiles is the result of readModule, which the tests share.
+var moduleFiles []file
+
 // readModule parses every Go file of the module, whatever its build tags.
 func readModule(t *testing.T) []file {
 	t.Helper()
+	if moduleFiles != nil {
+		return moduleFiles
+	}
 	var files []file
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -117,6 +123,7 @@ func readModule(t *testing.T) []file {
 	if len(files) < 20 {
 		t.Fatalf("read %d Go files: this test runs at the module's root, and sees all of it", len(files))
 	}
+	moduleFiles = files
 	return files
 }
 

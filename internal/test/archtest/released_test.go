@@ -86,9 +86,15 @@ func isPublic(dir, name string) bool {
 	return name != "main" && parts[0] != "cmd" && !slices.Contains(parts, "internal")
 }
 
+// apiLines is the result of exportedAPI, which the tests share.
+var apiLines []string
+
 // exportedAPI returns a line for each thing that the public packages export, sorted. An internal type is written as its public alias.
 func exportedAPI(t *testing.T) []string {
 	t.Helper()
+	if apiLines != nil {
+		return apiLines
+	}
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-json=ImportPath,Name,Export", "./...")
 	cmd.Stderr = os.Stderr
 	listed, err := cmd.Output()
@@ -130,7 +136,8 @@ func exportedAPI(t *testing.T) []string {
 		lines[i] = internalType.ReplaceAllStringFunc(line, func(name string) string { return cmp.Or(aliases[name], name) })
 	}
 	slices.Sort(lines)
-	return slices.Compact(lines)
+	apiLines = slices.Compact(lines)
+	return apiLines
 }
 
 // described returns the lines of an object: a type has one for each field and method.

@@ -15,7 +15,6 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
-	"grapevine/internal/test/testkit"
 )
 
 func isNotFound(err error) bool { return errors.Is(err, ErrNotFound) }
@@ -254,8 +253,7 @@ func tamper(c *blockMaker, dir string, w ...write) {
 }
 
 // Open checks the metadata, the tip and its block.
-func TestOpenRefusesContradictions(t *testing.T) {
-	testkit.Slow(t)
+func TestLargeOpenRefusesContradictions(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		w     func(c *blockMaker) write

@@ -263,7 +263,7 @@ func TestPruneBetweenHeaderAndBody(t *testing.T) {
 }
 
 // Verify also finds faults in what remains of pruned blocks.
-func TestVerifyPrunedBlocks(t *testing.T) {
+func TestLargeVerifyPrunedBlocks(t *testing.T) {
 	smallSpans(t)
 	c := newChain(t, genesis.Limits{})
 	for range 20 {

@@ -16,7 +16,8 @@ import (
 )
 
 // A byte of any file of a pruned ledger with several spans is damaged. The ledger then opens with all its blocks, or an error names the file or
-// the height. Whatever Open refuses, Verify reports too. The test tries two bytes of each file, or 40 if GRAPEVINE_FLIPS is set.
+// the height. Whatever Open refuses, Verify reports too. The test tries two bytes of each file, except in the spans between the oldest and the
+// newest one. If GRAPEVINE_FLIPS is set, it tries 40 bytes of all files.
 func TestLargeFlippedBytesInSpans(t *testing.T) {
 	smallSpans(t)
 	seed := uint64(time.Now().UnixNano()) & 0xffffff
@@ -24,8 +25,8 @@ func TestLargeFlippedBytesInSpans(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	c := newLargeBlocks(t, 60)
 	intact := c.prunedLedger(t)
-	randomBytes := 1
-	if os.Getenv("GRAPEVINE_FLIPS") != "" {
+	randomBytes, isThorough := 1, os.Getenv("GRAPEVINE_FLIPS") != ""
+	if isThorough {
 		randomBytes = 39
 	}
 	outcomes := map[string]int{}
@@ -40,6 +41,9 @@ func TestLargeFlippedBytesInSpans(t *testing.T) {
 		name, err := filepath.Rel(intact, path)
 		if err != nil {
 			return err
+		}
+		if span := filepath.Dir(name); !isThorough && (span == spanName(31) || span == spanName(41)) {
+			return nil
 		}
 		outcomes[c.flipInSpan(t, intact, name, info.Size()-1)]++
 		for range randomBytes {

@@ -47,7 +47,7 @@ func largeIndex(t *testing.T, txs int) (c *blockMaker, dir, table string) {
 }
 
 // Open reads a small part of a large index. The rest is verified later, and only then does Badger compact.
-func TestOpenReadsLittleOfTheIndex(t *testing.T) {
+func TestLargeOpenReadsLittleOfTheIndex(t *testing.T) {
 	verifyTablesLater(t)
 	c, dir, _ := largeIndex(t, 20_000)
 	l := c.open(dir)

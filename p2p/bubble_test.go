@@ -309,7 +309,7 @@ func TestHostsInVirtualTime(t *testing.T) {
 }
 
 // After an outage that QUIC does not survive, hosts soon have the same neighbours again.
-func TestReconnectAfterALongOutage(t *testing.T) {
+func TestLargeReconnectAfterALongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPackets(t)
 		w := newWorld(t, p, 3)

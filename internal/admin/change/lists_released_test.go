@@ -24,7 +24,7 @@ const (
 	pemLines = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=\n-----END PUBLIC KEY-----"
 )
 
-func TestListsOfRelease040HaveTheSameKeys(t *testing.T) {
+func TestLargeListsOfRelease040HaveTheSameKeys(t *testing.T) {
 	a, b, last := sig.NewKey([32]byte{1}).Public(), sig.NewKey([32]byte{2}).Public(), genesis.PeerID(sig.NewKey([32]byte{3}).Public())
 	keys := []string{"", genesis.PeerID(a), a.String(), strings.ToUpper(a.String()), sshLine, sshLine + " me@host", pemLines}
 	tails := []string{"", "Zoë", genesis.PeerID(b), genesis.PeerID(b)[:20], b.String(), b.String() + a.String(), sshLine, pemLines,

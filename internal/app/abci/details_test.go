@@ -68,7 +68,7 @@ func TestQueryHasHeightAndProof(t *testing.T) {
 	}
 }
 
-func TestEventsAreCompleteOrOmitted(t *testing.T) {
+func TestLargeEventsAreCompleteOrOmitted(t *testing.T) {
 	const mostTxs = 100_000
 	rest := message{}.number(5, 1<<63).number(6, 1<<63).text(8, strings.Repeat("c", 99))
 	large := message{}.bytes(7, eventOf(strings.Repeat("x", maxEvents-100)))

@@ -68,7 +68,7 @@ func TestRepeatedOverdueCallLeavesOthersTime(t *testing.T) {
 }
 
 // One client lets a check follow each of its queries, while blocks wait. No call is overdue, but the two make the peer turn everybody away.
-func TestCallsThatAreOverdueTogetherLeaveOthersTime(t *testing.T) {
+func TestLargeCallsThatAreOverdueTogetherLeaveOthersTime(t *testing.T) {
 	for _, cost := range [][2]string{{"3s", "3s"}, {"4900ms", "1500ms"}, {"4900ms", "4900ms"}} {
 		t.Run(fmt.Sprint(cost), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestCallsThatAreOverdueTogetherLeaveOthersTime(t *testing.T) {
 }
 
 // One client repeats a transaction that is accepted, and whose recheck is as costly as its check. A block has it after two others.
-func TestCostlyRechecksLeaveOthersTime(t *testing.T) {
+func TestLargeCostlyRechecksLeaveOthersTime(t *testing.T) {
 	for _, cost := range []string{"4500ms", "7s"} {
 		t.Run(cost, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestCostlyRechecksLeaveOthersTime(t *testing.T) {
 }
 
 // One client repeats a query of 40 s. The other submits every 20 s, always when the peer is not ready, so it never waits at the gate.
-func TestRepeatedOverdueCallLeavesARareClientTime(t *testing.T) {
+func TestLargeRepeatedOverdueCallLeavesARareClientTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPeer(t, costlyServer(t, false).dial)
 		p.cfg.Late = func(context.Context, []*block.Tx) {}

@@ -247,7 +247,7 @@ func TestLargeResultsOfSmallTransactionsStopNoReplica(t *testing.T) {
 
 // Blocks need a third of the application's time. One client repeats a costly query, on one or two connections. The manual gives queries
 // about half of the time while blocks wait, so the application must stay near the tip.
-func TestCostlyQueriesLeaveBlocksTheirHalf(t *testing.T) {
+func TestLargeCostlyQueriesLeaveBlocksTheirHalf(t *testing.T) {
 	const interval, blockCost, duration = 600 * time.Millisecond, 200 * time.Millisecond, 10 * time.Minute
 	for _, c := range []struct {
 		connections int

@@ -126,7 +126,7 @@ func TestLateRequestsDoNotReachTheApplication(t *testing.T) {
 }
 
 // Small transactions can have results that exceed a message. The node stores the same as for an application in its own process.
-func TestServedResultsAreBounded(t *testing.T) {
+func TestLargeServedResultsAreBounded(t *testing.T) {
 	m, dial := serveMirror(t)
 	value := make([]byte, 1<<20)
 	m.results = slices.Concat(

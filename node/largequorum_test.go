@@ -14,7 +14,7 @@ import (
 
 // In a large permissioned network the orderer is connected only to some members. It signs as soon as these members
 // have answered, and it has the member records of the others.
-func TestOrdererQuorumInLargePermissionedNetwork(t *testing.T) {
+func TestLargeOrdererQuorumInLargePermissionedNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const peers, neighbours = 10, 4 // with up to 8 peers, all peers would be neighbours
 		var keys []sig.Key

@@ -57,7 +57,7 @@ func TestNodeStopsSoonThoughNoBlockComes(t *testing.T) {
 }
 
 // A leader that has nobody to hand over to does not wait.
-func TestLastOrdererStopsAtOnce(t *testing.T) {
+func TestLargeLastOrdererStopsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, func(i int, c *node.Config) {
 			if c.Dir = t.TempDir(); i == 0 {

@@ -17,8 +17,9 @@ func TestLargeNewcomerSurvivesOnePruningOfItsNeighbours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, func(_ int, c *node.Config) { c.Memory = ledger.NewMemory() })
 		defer w.stop()
+		r := &rules{testNetwork: w}
 		for i := range 700 {
-			w.commit(0, w.tx(fmt.Sprint(i, strings.Repeat("x", 10_000))), time.Minute)
+			r.commit(w.tx(fmt.Sprint(i, strings.Repeat("x", 10_000))), 0, 1, 2)
 		}
 		prune := func(keep uint64) {
 			for _, n := range w.nodes[:3] {

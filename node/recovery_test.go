@@ -146,7 +146,7 @@ func TestTheOnlyOrdererIsReplaced(t *testing.T) {
 
 // Two of three orderers are cut off, and go on ordering. The administrator takes them for destroyed, and replaces them. When the link
 // works again, the two stop and name their blocks, and all other nodes go on. The two follow when their operators agree.
-func TestBlocksThatARecoveryLeavesOut(t *testing.T) { testLeftOut(t, 0) }
+func TestLargeBlocksThatARecoveryLeavesOut(t *testing.T) { testLeftOut(t, 0) }
 
 // The outage is so long that the connections time out.
 func TestSoakBlocksThatARecoveryLeavesOut(t *testing.T) { testLeftOut(t, 2*time.Minute) }

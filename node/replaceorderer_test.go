@@ -13,7 +13,7 @@ import (
 
 // The administrators replace the orderer while transactions arrive, and replace it back later. No node restarts, and no block is
 // late. Then the orderer that the genesis does not name is killed, and continues with its lock.
-func TestReplacedOrderer(t *testing.T) {
+func TestLargeReplacedOrderer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 4, func(i int, c *node.Config) {
 			if c.Dir = t.TempDir(); i == 0 {

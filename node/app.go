@@ -40,7 +40,6 @@ func (n *Node) openApp() error {
 		return err
 	}
 	n.closers = append(n.closers, store.Close)
-	n.results = store
 	n.app = execution.New(execution.Config{
 		App: n.cfg.App, Ledger: n.ledger, Store: store, Trust: n.cfg.AppTrust, Logger: n.cfg.Logger,
 		RefusedFile: n.path(filepath.Join(resultsDir, "refused")),

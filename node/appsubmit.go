@@ -23,7 +23,7 @@ const (
 
 // appSubmission is a request whose transactions the application checks.
 type appSubmission struct {
-	*Node
+	node     *Node
 	accepted map[*block.Tx]bool // by the application
 	room     int                // see maxRefusalBytes
 	release  func()             // returns the current piece's part of the client's share
@@ -35,7 +35,7 @@ func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, 
 	if n.app == nil {
 		return n.intake.Submit(ctx, txs)
 	}
-	intake, s := *n.intake, &appSubmission{Node: n, accepted: map[*block.Tx]bool{}, room: maxRefusalBytes}
+	intake, s := *n.intake, &appSubmission{node: n, accepted: map[*block.Tx]bool{}, room: maxRefusalBytes}
 	intake.CheckBatch = s.check
 	all := make([]mempool.Verdict, len(txs))
 	var overload *mempool.Verdict // of a piece, which later ones must not overtake
@@ -108,7 +108,7 @@ func (n *Node) isCommitted(t *block.Tx) bool {
 // it accepts.
 func (s *appSubmission) check(ctx context.Context, all []*block.Tx) []error {
 	defer s.release() // the journal's sync need not hold up the client's other requests
-	n := s.Node
+	n := s.node
 	errs := n.pool.Admits(all)
 	var txs []*block.Tx
 	var indexes []int // in all

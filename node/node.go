@@ -20,7 +20,6 @@ import (
 	"grapevine/dissemination/arrival"
 	"grapevine/internal/api/gateway"
 	"grapevine/internal/app/execution"
-	"grapevine/internal/app/results"
 	"grapevine/internal/files/diskwatch"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/text/logline"
@@ -45,7 +44,6 @@ type Node struct {
 	catchup    catchupWatch      // a value, since the pool asks it before the driver is open
 	api        *api.Server       // nil: this node has no API
 	app        *execution.Runner // nil: this node has no application
-	results    *results.Store    // nil if app is
 	comparison *stateComparison  // nil if app is
 	gateway    *gateway.Gateway  // nil: this node has none
 	shares     shares
@@ -273,13 +271,19 @@ func (n *Node) Run(ctx context.Context) error {
 	defer close(n.closed)
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	for _, stop := range []context.Context{ctx, n.runContext} { // Close cancels runContext
-		defer context.AfterFunc(stop, func() {
-			n.leave(running)
-			cancel()
-		})()
-	}
+	stop := ctx.Done()
 	g, ctx := errgroup.WithContext(running)
+	g.Go(func() error {
+		select {
+		case <-stop:
+		case <-n.runContext.Done(): // by Close
+		case <-ctx.Done(): // a part has failed
+			return nil
+		}
+		n.leave(ctx)
+		cancel()
+		return nil
+	})
 	part := func(name string, run func(context.Context) error) {
 		g.Go(func() error {
 			err := run(ctx)

@@ -51,7 +51,7 @@ func (t *linkTable) add(c network.Conn, newLink func(id uint64, c network.Conn) 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
-		go c.Close()
+		go c.Close() // outside the lock, which remove needs; closing libp2p waits for the connection
 		return
 	}
 	t.lastLinkID++

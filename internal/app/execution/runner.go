@@ -18,6 +18,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -92,17 +93,19 @@ func New(cfg Config) *Runner {
 // Run executes blocks until ctx is done. No failure of the application ends it.
 func (r *Runner) Run(ctx context.Context) error {
 	defer r.endCalls()
+	var rechecking sync.WaitGroup
+	if _, ok := r.cfg.App.(Foreign); ok {
+		rechecking.Go(func() { r.recheckWhileIdle(ctx) })
+	}
 	ended, idle := make(chan struct{}), make(chan struct{})
 	go func() {
 		r.loop(ctx)
 		close(ended)
 		r.health.stop()
 		r.gate.lock(context.Background()) // waits for the last readers; it fails only by its context
+		rechecking.Wait()
 		close(idle)
 	}()
-	if _, ok := r.cfg.App.(Foreign); ok {
-		go r.recheckWhileIdle(ctx)
-	}
 	ticker := time.NewTicker(sampleInterval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {

@@ -15,6 +15,14 @@ import (
 	"grapevine/p2p/wire"
 )
 
+// The types of some fields of messages and records.
+type (
+	ChainLink = chainLink // a link of a hash chain
+	Anchor    = anchor    // identifies a hash chain
+	RangeSet  = rangeSet  // a bit set of ranges of names
+	Shares    = shares    // the shares of a weight and of four sums
+)
+
 // Message is a message between members: a Check, RangeSums, Digest, Delta, Liveness, Flow or Tags.
 //
 //sumtype:decl

@@ -58,19 +58,26 @@ func TestReleasedAPI(t *testing.T) {
 	}
 }
 
-// publicNames has the public names of the internal types that a release recorded by their paths.
-var publicNames = strings.NewReplacer("internal/cutting.Peers", "ordering.Peers", "internal/cutting.Network", "ordering.Network")
+// publicNames has the public names of the types that a release recorded by hidden ones.
+var publicNames = strings.NewReplacer("internal/cutting.Peers", "ordering.Peers", "internal/cutting.Network", "ordering.Network",
+	"membership.chainLink", "membership.ChainLink", "membership.anchor", "membership.Anchor", "membership.rangeSet", "membership.RangeSet", "membership.shares", "membership.Shares")
 
-// Programs cannot import an internal package, and a record of its path would keep it from moving.
+// Programs cannot name an internal or unexported type, and a record of its name would keep it from moving.
 func TestExposedTypesHavePublicNames(t *testing.T) {
 	for _, line := range exportedAPI(t) {
-		if name := internalType.FindString(line); name != "" {
-			t.Errorf("%s has no public name: declare an alias in a public package. It is exposed by\n\t%s", name, line)
+		for _, name := range qualifiedName.FindAllString(line, -1) {
+			if hiddenType.MatchString(name) && !notForUsers.MatchString(name) {
+				t.Errorf("%s has no public name: declare an alias in a public package. It is exposed by\n\t%s", name, line)
+			}
 		}
 	}
 }
 
-var internalType = regexp.MustCompile(`[\w/]*\binternal/[\w/]+\.\w+`)
+var (
+	qualifiedName = regexp.MustCompile(`\w[\w./-]*\.\w+`)
+	hiddenType    = regexp.MustCompile(`\binternal/|\.[a-z]\w*$`)
+	notForUsers   = regexp.MustCompile(`pb\.is[A-Z]|fabric\.neighbour$`) // the interface of a oneof; a parameter of an unexported method
+)
 
 // superseded lists what the first release exported and the second had already replaced by other types, so that no deprecated
 // name can bring it back: how a block arrived is described by arrival.Accepted now.
@@ -89,7 +96,7 @@ func isPublic(dir, name string) bool {
 // apiLines is the result of exportedAPI, which the tests share.
 var apiLines []string
 
-// exportedAPI returns a line for each thing that the public packages export, sorted. An internal type is written as its public alias.
+// exportedAPI returns a line for each thing that the public packages export, sorted. A hidden type is written as its public alias.
 func exportedAPI(t *testing.T) []string {
 	t.Helper()
 	if apiLines != nil {
@@ -127,13 +134,15 @@ func exportedAPI(t *testing.T) []string {
 			if o := pkg.Scope().Lookup(name); o.Exported() {
 				lines = append(lines, described(dir, o)...)
 				if t, is := o.(*types.TypeName); is && t.IsAlias() {
-					aliases[written(types.Unalias(t.Type()))] = dir + "." + name
+					if target := written(types.Unalias(t.Type())); hiddenType.MatchString(target) {
+						aliases[target] = dir + "." + name
+					}
 				}
 			}
 		}
 	}
 	for i, line := range lines {
-		lines[i] = internalType.ReplaceAllStringFunc(line, func(name string) string { return cmp.Or(aliases[name], name) })
+		lines[i] = qualifiedName.ReplaceAllStringFunc(line, func(name string) string { return cmp.Or(aliases[name], name) })
 	}
 	slices.Sort(lines)
 	apiLines = slices.Compact(lines)

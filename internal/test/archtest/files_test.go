@@ -46,7 +46,7 @@ func (f file) linesOf(n ast.Node) int {
 
 // core says whether the file belongs to a core.
 func (f file) core() bool {
-	return slices.Contains(cores, f.dir) || slices.Contains(cores, f.path)
+	return slices.Contains(cores, f.dir) && f.path != notCore || slices.Contains(cores, f.path)
 }
 
 func parseFile(name string, text []byte) (file, error) {
@@ -146,7 +146,7 @@ func TestEachRuleCanFail(t *testing.T) {
 		{"listed arrow in a test", "client/x_test.go", head + `import "grapevine/api"`, ""},
 		{"the same arrow outside a test", "client/x.go", head + `import "grapevine/api"`, "not in a layer below"},
 		{"ledger in a client", "client/x.go", head + `import "grapevine/ledger"`, "exact list does not allow"},
-		{"disk in a core", "internal/ordering/bft/x.go", head + `import "grapevine/durable"`, "exact list does not allow"},
+		{"unlisted import of a core", "internal/ordering/bft/x.go", head + `import "grapevine/genesis"`, "exact list does not allow"},
 		{"fixture in the product", "cmd/lab/x.go", head + `import "grapevine/internal/test/testkit"`, "only for tests"},
 		{"fixture in a test", "coding/x_test.go", head + `import "grapevine/internal/test/testkit"`, ""},
 		{"lock in the BFT core", "internal/ordering/bft/x.go", head + `import "sync"`, "a core gets time"},
@@ -178,6 +178,10 @@ func TestEachRuleCanFail(t *testing.T) {
 		{"clock in the Cutter", "ordering/cutter.go", head + "import \"time\"\nvar f = time.Until", "uses time.Until"},
 		{"clock beside the Cutter", "ordering/x.go", head + "import \"time\"\nvar f = time.Until", ""},
 		{"clock in a core's test", "dissemination/fresh/x_test.go", head + "import \"time\"\nvar f = time.Now", ""},
+		{"clock in a new file of a core", "internal/ordering/cutting/x.go", head + "import \"time\"\nvar f = time.Now", "uses time.Now"},
+		{"output in a core", "dissemination/spread/x.go", head + "import \"fmt\"\nvar f = fmt.Println", "uses fmt.Println"},
+		{"directories in a core", "chain/x.go", head + `import "path/filepath"`, "a core gets time"},
+		{"disk in a core that is one file", "ordering/cutter.go", head + `import "grapevine/durable"`, "a core gets time"},
 		{"goroutine in a core", "dissemination/fresh/x.go", head + "func f() { go f() }", "starts a goroutine"},
 		{"channel in a core", "dissemination/fresh/x.go", head + "func f(c any) { _ = c.(interface{}); var d chan int; _ = d }", "uses a channel"},
 		{"rules read from the genesis", "p2p/x.go", head + "import \"grapevine/genesis\"\nvar g genesis.Genesis", "ask the chain"},

@@ -44,18 +44,23 @@ var guards = []struct {
 var cores = []string{
 	"block", "chain", "proof", "coding/code.go", "coding/cap.go", "coding/geometry.go", "coding/tree.go", "p2p/wire", "p2p/membership", "dissemination/message", "dissemination/arrival", "dissemination/effect",
 	"dissemination/deadline", "dissemination/fresh", "dissemination/spread", "dissemination/catchup", "dissemination/observe", "dissemination/protocol", "dissemination/txs", "p2p/pairing.go", "p2p/score.go", "ordering/cutter.go", "ordering/quorum.go", "ordering/raft",
-	"internal/ordering/bft", "internal/ordering/clearance", "internal/ordering/cutting/cutting.go", "internal/ordering/cutting/idle.go", "internal/ordering/cutting/interval.go", "internal/ordering/cutting/load.go", "internal/ordering/cutting/budget.go", "internal/ordering/cutting/backlog.go", "internal/dissemination/finality", "internal/dissemination/txpace", "internal/dissemination/txroute", "internal/app/divergence", "testnet/baseline/fabric",
+	"internal/ordering/bft", "internal/ordering/clearance", "internal/ordering/cutting", "internal/dissemination/finality", "internal/dissemination/txpace", "internal/dissemination/txroute", "internal/app/divergence", "testnet/baseline/fabric",
 }
+
+// notCore is the only file in a core's directory that is no part of it: it declares an interface of the driver.
+const notCore = "internal/ordering/cutting/peers.go"
 
 const coreWhy = "a core gets time, randomness and bytes as arguments, so that a seed replays it exactly"
 
 // coreImports are the packages that a core may not import, nor anything below them.
 var coreImports = []string{
-	"sync", "log", "net", "os", "io/ioutil", "context", "math/rand", "crypto/rand", "runtime", "syscall", "unsafe",
+	"sync", "log", "net", "os", "io/ioutil", "context", "math/rand", "crypto/rand", "runtime", "syscall", "unsafe", "path/filepath",
+	modulePrefix + "durable", modulePrefix + "internal/files", modulePrefix + "ledger", modulePrefix + "mempool",
 }
 
 // coreCalls are the functions that a core may not name.
 var coreCalls = map[string]string{
+	"fmt":          "Print Printf Println Scan Scanf Scanln",
 	"time":         "Now Sleep After AfterFunc NewTimer NewTicker Tick Since Until",
 	"math/rand/v2": "Int IntN Int32 Int32N Int64 Int64N Uint32 Uint32N Uint64 Uint64N Uint UintN N Float32 Float64 NormFloat64 ExpFloat64 Perm Shuffle",
 }

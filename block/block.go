@@ -198,7 +198,7 @@ func (b *Block) Check(genesis ID, l Limits) error {
 	if len(b.Txs) != int(b.TxCount) {
 		return fmt.Errorf("block %s: %w: %d transactions, the header says %d", b.id.Short(), ErrMalformed, len(b.Txs), b.TxCount)
 	}
-	if b.Version >= HeaderVersion3 && b.Closing != isConfig(b.Txs) {
+	if b.HasHistory() && b.Closing != isConfig(b.Txs) {
 		return fmt.Errorf("block %s: %w: the header has closing = %t, which does not match the kind of its first transaction", b.id.Short(), ErrMalformed, b.Closing)
 	}
 	seen := make(map[ID]struct{}, len(b.Txs))

@@ -61,7 +61,8 @@ type SignedHeader struct {
 	Signature Signature
 }
 
-// HasHistory reports whether the header's version has the field History, by which it commits to all blocks below it.
+// HasHistory reports whether the header's version has the field History, by which it commits to all blocks below it. Only such
+// a header can set Closing and Params.
 func (h *Header) HasHistory() bool { return h.Version >= HeaderVersion3 }
 
 // AppendTo appends the canonical encoding to b.
@@ -213,7 +214,7 @@ func (h *Header) Check(genesis ID, l Limits) error {
 		return invalid("version %d, the network's is %d", h.Version, l.headerVersion())
 	case h.Genesis != genesis:
 		return invalid("it belongs to network %s, not %s", h.Genesis.Short(), genesis.Short())
-	case h.Params != 0 && h.Version < HeaderVersion3:
+	case h.Params != 0 && !h.HasHistory():
 		return invalid("parameters' number is %d, want 0", h.Params)
 	case h.Height == 0 || h.Height > MaxHeight:
 		return invalid("height must be 1 to %d", uint64(MaxHeight))

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -236,10 +237,7 @@ func (c *SignedChange) Sign(key sig.Key, network block.ID) {
 func (c *SignedChange) Signers() []block.PublicKey { return sortedKeys(c.Signatures) }
 
 func sortedKeys(signatures map[block.PublicKey]block.Signature) []block.PublicKey {
-	keys := make([]block.PublicKey, 0, len(signatures))
-	for key := range signatures {
-		keys = append(keys, key)
-	}
+	keys := slices.AppendSeq(make([]block.PublicKey, 0, len(signatures)), maps.Keys(signatures))
 	slices.SortFunc(keys, compareKeys)
 	return keys
 }

@@ -2,6 +2,7 @@ package raft
 
 import (
 	"fmt"
+	"maps"
 	"time"
 
 	"grapevine/block"
@@ -123,11 +124,7 @@ func (c *Core) admitted(set *Set) bool {
 
 // noteLives notes which orderers begin a new life with a set.
 func (c *Core) noteLives(next *Set) {
-	for key, at := range c.renewed {
-		if next.Start.TimeNano-at >= int64(RenewalInterval) {
-			delete(c.renewed, key)
-		}
-	}
+	maps.DeleteFunc(c.renewed, func(_ block.PublicKey, at int64) bool { return next.Start.TimeNano-at >= int64(RenewalInterval) })
 	for i, key := range next.Orderers {
 		if old := c.set.index(key); old >= 0 && c.set.life(old) != next.life(i) {
 			c.renewed[key] = next.Start.TimeNano

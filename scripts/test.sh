@@ -32,7 +32,8 @@ Large, vet, lint and scripting start with race. Fuzz, browser, demo and package 
 
 The steps need a C compiler, Python with cryptography, Node, npm, OpenSSL, OpenSSH and Chromium.
 As root, the script first names and installs those that are missing. Otherwise it skips what
-needs them, and says so at the end. If CI is set, that is a failure.
+needs them, and says so at the end. If CI is set, that is a failure. The same holds for
+micromamba, which the step scripting needs for Python, and which is never installed.
 For a quick check with Go alone, run go test -short ./...
 
 Example: scripts/test.sh format vet lint

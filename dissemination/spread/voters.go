@@ -1,16 +1,22 @@
 package spread
 
 import (
-	"grapevine/dissemination/message"
+	"cmp"
+	"slices"
+
+	"grapevine/p2p/wire"
 )
 
-// The chain waits for the votes of the other orderers, and the trees take two or three trips to bring them a block. So outside a full mesh a
-// leader also sends them the shards itself. They are the same as those in the trees, and so each orderer passes them on to its children.
+// The chain waits for the votes of the other orderers, and shards take two trips or more to reach them through relays. So a leader also sends
+// them the shards itself. In stripes they are the same as those in the trees, and each orderer passes them on to its children.
 
-// sendToVoters sends each other orderer as many of a proposed block's queued leaves as it needs. It does not if the copies would occupy the
-// uplink for longer than the trip that they save.
+// minRelaysPerVoter is how many other relays a full mesh needs for each orderer. An orderer relays no shards that it has already, and its
+// report of a block says little about the relays.
+const minRelaysPerVoter = 3
+
+// sendToVoters sends other orderers as many of a proposed block's queued leaves as they need.
 func (s *sender) sendToVoters(b *entry) {
-	if !s.isOneOfSeveral() || s.fullMesh() {
+	if !s.isOneOfSeveral() {
 		return
 	}
 	var needed []*shardBatch
@@ -21,23 +27,37 @@ func (s *sender) sendToVoters(b *entry) {
 			needed, bytes = append(needed, batch), bytes+batch.size
 		}
 	}
-	voters := s.idsOf(func(n *neighbour) bool { return s.orderers.Has(n.id) })
-	for _, id := range voters {
-		n := s.byID[id]
-		if float64(bytes*len(voters)) > s.pacer.sendRate()*n.latency.Seconds() {
-			continue
+	voters := s.votersFor(bytes)
+	if s.fullMesh() {
+		others := slices.DeleteFunc(slices.Clone(b.source.relays), func(p wire.PeerID) bool { return slices.Contains(voters, p) })
+		if len(others) < minRelaysPerVoter*len(voters) {
+			return
 		}
+		b.source.relays = others
+	}
+	for _, id := range voters {
 		for _, batch := range needed {
-			if children := b.forest.byStripe[batch.group.stripe].children; len(children) == 0 || children[0] != n { // otherwise it is the first relay
-				s.effects.Send(id, copyForVoter(b, batch.msg))
+			if children := b.forest.byStripe[batch.group.stripe].children; batch.group.striped && len(children) > 0 && children[0].id == id {
+				continue // it is the first relay
 			}
+			m := b.shardsOf(batch.msg.Part, batch.msg.Span) // with a complete proof
+			m.Striped, m.ViaStripe = batch.group.striped, batch.msg.ViaStripe
+			s.effects.Send(id, m)
 		}
 	}
 }
 
-// copyForVoter returns shards with a complete proof, which their receiver relays only downwards.
-func copyForVoter(b *entry, m *message.Shards) *message.Shards {
-	out := b.shardsOf(m.Part, m.Span)
-	out.Striped, out.ViaStripe = true, m.ViaStripe
-	return out
+// votersFor returns the other orderers to which the uplink carries some bytes within the trip that this saves, the nearest first. If these
+// are too few for a quorum, it returns none.
+func (s *sender) votersFor(bytes int) []wire.PeerID {
+	voters := s.idsOf(func(n *neighbour) bool { return s.orderers.Has(n.id) })
+	if len(voters) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(voters, func(p, q wire.PeerID) int { return cmp.Compare(s.byID[p].latency, s.byID[q].latency) })
+	trip := s.byID[voters[len(voters)/2]].latency
+	if count := int(s.pacer.sendRate()*trip.Seconds()) / max(bytes, 1); count >= s.orderers.Threshold-1 {
+		return voters[:min(count, len(voters))]
+	}
+	return nil
 }

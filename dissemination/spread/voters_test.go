@@ -1,6 +1,7 @@
 package spread
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -8,28 +9,34 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// The other orderers get all data of a proposal from the leader, unless that takes longer than the trees do, or the block is sealed already.
+// The nearest orderers get all data of a proposal from the leader, once, unless that takes longer than the relays do.
 func TestOrderersGetAProposalDirectly(t *testing.T) {
 	for name, tc := range map[string]struct {
-		bytes    int
-		send     func(*Spreader, time.Time, message.Block, Unpooled) int
-		isDirect bool
+		members, others, bytes int
+		isSealed               bool
+		want                   []wire.PeerID
 	}{
-		"small":  {20_000, (*Spreader).Proposed, true},
-		"large":  {1 << 20, (*Spreader).Proposed, false},
-		"sealed": {20_000, (*Spreader).Published, false},
+		"in stripes":            {1000, 8, 20_000, false, []wire.PeerID{"a", "b", "c"}},
+		"only to a quorum":      {1000, 8, 75_000, false, []wire.PeerID{"b", "c"}},
+		"too large":             {1000, 8, 150_000, false, nil},
+		"sealed":                {1000, 8, 20_000, true, nil},
+		"in a full mesh":        {13, 9, 20_000, false, []wire.PeerID{"a", "b", "c"}},
+		"with too few to relay": {12, 8, 20_000, false, nil},
 	} {
-		o := orderers("x", "a", "b")
-		o.NeedSeal = true
-		s := inForests(o, 8, 0)
-		for _, p := range []wire.PeerID{"a", "b"} {
+		o, voters := orderers("x", "a", "b", "c"), []wire.PeerID{"a", "b", "c"}
+		o.NeedSeal, o.Threshold = true, 3
+		s := inForests(o, tc.others, 0)
+		for i, p := range voters {
 			s.PeerUp(start, p)
-			s.SetPath(p, wire.Path{Delay: 50 * time.Millisecond})
+			s.SetPath(p, wire.Path{Delay: time.Duration(51-i) * time.Millisecond})
 		}
+		s.SetMembers(tc.members)
 		run(s, 0, 1000)
-		d := described(t, 1, tc.bytes)
-		d.Signer = keyOf("x")
-		tc.send(s, at(1000), d, Unpooled{Symbols: d.BodyCode.Data})
+		d, send := described(t, 1, tc.bytes), s.Proposed
+		if d.Signer = keyOf("x"); tc.isSealed {
+			send = s.Published
+		}
+		send(at(1000), d, Unpooled{Symbols: d.BodyCode.Data})
 		shards, to := only[*message.Shards](run(s, 1000, 1040))
 		data := map[wire.PeerID]int{}
 		for i, m := range shards {
@@ -37,10 +44,9 @@ func TestOrderersGetAProposalDirectly(t *testing.T) {
 				data[to[i]] += m.Span.Leaves
 			}
 		}
-		for _, p := range []wire.PeerID{"a", "b", "p00"} {
-			if all := d.BodyCode.DataLeaves(); data[p] > all || (data[p] == all) != (tc.isDirect && o.Has(p)) {
-				t.Errorf("%s: %s gets %d of %d data leaves from the leader", name, p, data[p], all)
-			}
+		got := slices.DeleteFunc(append(voters, names(tc.others)...), func(p wire.PeerID) bool { return data[p] != d.BodyCode.DataLeaves() })
+		if !slices.Equal(got, tc.want) {
+			t.Errorf("%s: %v get all %d data leaves from the leader, want %v; the counts are %v", name, got, d.BodyCode.DataLeaves(), tc.want, data)
 		}
 	}
 }

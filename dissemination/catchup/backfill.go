@@ -100,7 +100,7 @@ func (e *Engine) OnBackfillSnapshot(from wire.PeerID, requestID uint32, height u
 		return false
 	}
 	n.request.next++
-	n.penalty, e.backfill = 0, nil
+	n.note().penalty, e.backfill = 0, nil
 	return true
 }
 

@@ -98,22 +98,43 @@ type Stats struct {
 
 // neighbour is the state of an active neighbour.
 type neighbour struct {
-	id           wire.PeerID
-	tip, base    uint64        // heights of the neighbour's last and first block
-	request      *request      // the request that the neighbour has not completely answered; nil: none
+	id        wire.PeerID
+	tip, base uint64   // heights of the neighbour's last and first block
+	request   *request // the request that the neighbour has not completely answered; nil: none
+	history   *history // nil: it has never been asked, like most neighbours
+	nextBytes int      // its part of Engine.otherBytes that belongs to the next block
+	snapshots bool     // the neighbour can send snapshots
+	txIDs     bool     // it can send the transaction IDs of blocks
+	lacksIDs  bool     // it has answered a request of the current BackfillIDs with nothing
+	record    record
+
+	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
+}
+
+// history is how a neighbour has answered.
+type history struct {
 	penaltyUntil time.Time     // end of the penalty; zero: no penalty
 	penalty      time.Duration // length of the last penalty; zero after a valid block
-	snapshots    bool          // the neighbour can send snapshots
 	pages        pages         // of its snapshot, while no further page is requested
-	txIDs        bool          // it can send the transaction IDs of blocks
-	lacksIDs     bool          // it has answered a request of the current BackfillIDs with nothing
-	nextBytes    int           // its part of Engine.otherBytes that belongs to the next block
 	blockAt      time.Time     // when it last sent a valid block
 	blockTook    time.Duration // from the request until then
 	endedAt      time.Time     // when its last answer ended
-	record       record
+}
 
-	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
+// past returns a copy of the neighbour's history.
+func (n *neighbour) past() history {
+	if n.history == nil {
+		return history{}
+	}
+	return *n.history
+}
+
+// note returns the neighbour's history for a change.
+func (n *neighbour) note() *history {
+	if n.history == nil {
+		n.history = &history{}
+	}
+	return n.history
 }
 
 // Engine is one peer's protocol state for catch-up.
@@ -183,7 +204,9 @@ func (e *Engine) PeerUp(now time.Time, p wire.PeerID, tip, base uint64) {
 		return
 	}
 	n, former := &neighbour{id: p, tip: tip, base: base}, e.former(p)
-	n.penalty, n.penaltyUntil, n.endedAt = former.penalty, former.penaltyUntil, former.endedAt
+	if h := former.history; h != nil {
+		n.history = &history{penalty: h.penalty, penaltyUntil: h.penaltyUntil, endedAt: h.endedAt}
+	}
 	e.peers = slices.Insert(e.peers, i, n)
 	e.step(now)
 }
@@ -265,7 +288,7 @@ func (e *Engine) Deadline() (at time.Time) {
 			if n.request != nil {
 				at = deadline.Earliest(at, n.request.deadline, n.request.checkAt)
 			} else if n.tip > e.tip || e.backfill != nil {
-				at = deadline.Earliest(at, n.penaltyUntil)
+				at = deadline.Earliest(at, n.past().penaltyUntil)
 			}
 		}
 	}
@@ -284,8 +307,8 @@ func (e *Engine) Tick(now time.Time) {
 		if n.request != nil && deadline.Due(n.request.checkAt, now) {
 			e.checkHold(now, n.request)
 		}
-		if deadline.Due(n.penaltyUntil, now) {
-			n.penaltyUntil = time.Time{}
+		if deadline.Due(n.past().penaltyUntil, now) {
+			n.note().penaltyUntil = time.Time{}
 		}
 	}
 	e.checkStall(now)

@@ -76,7 +76,7 @@ func (e *Engine) askable() (order []*neighbour) {
 		}
 		return 0
 	}
-	slices.SortStableFunc(order, func(a, b *neighbour) int { return cmp.Or(rank(a)-rank(b), a.endedAt.Compare(b.endedAt)) })
+	slices.SortStableFunc(order, func(a, b *neighbour) int { return cmp.Or(rank(a)-rank(b), a.past().endedAt.Compare(b.past().endedAt)) })
 	return order
 }
 
@@ -103,11 +103,11 @@ func (e *Engine) checkHold(now time.Time, r *request) {
 	hasOther, last := false, &neighbour{}
 	for _, n := range e.peers {
 		hasOther = hasOther || n.canBeAsked() && (n.tip >= r.next || r.snapshot)
-		if n.request != r && n.blockAt.After(last.blockAt) {
+		if n.request != r && n.past().blockAt.After(last.past().blockAt) {
 			last = n
 		}
 	}
-	if hasOther && now.Sub(r.sent) >= 2*last.blockTook && e.arriving(now, maxHold) <= cmp.Or(e.faulty, 1) {
+	if hasOther && now.Sub(r.sent) >= 2*last.past().blockTook && e.arriving(now, maxHold) <= cmp.Or(e.faulty, 1) {
 		r.resumed = true // so that it remains late
 		e.markLate(now, r)
 	}

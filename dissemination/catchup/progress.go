@@ -53,7 +53,7 @@ func (e *Engine) updateTarget() (best uint64) {
 				e.target = max(e.target, n.tip)
 			}
 		}
-		e.idle = e.idle && n.request == nil && n.penaltyUntil.IsZero()
+		e.idle = e.idle && n.request == nil && n.past().penaltyUntil.IsZero()
 	}
 	best = max(e.tip, e.target)
 	if e.claimed > e.target && e.most(func(n *neighbour) bool { return n.tip > e.tip && !e.hasNextBlocks(n) }) {

@@ -78,7 +78,8 @@ func (e *Engine) OnBlock(now time.Time, from wire.PeerID, requestID uint32, heig
 	}
 	n.request.next++
 	e.extendRequest(now, n.request, 0) // OnChunk has already counted the block's bytes
-	n.penalty, n.blockAt, n.blockTook = 0, now, now.Sub(n.request.sent)
+	h := n.note()
+	h.penalty, h.blockAt, h.blockTook = 0, now, now.Sub(n.request.sent)
 	if !n.request.txIDs {
 		e.noteSize(size)
 	}
@@ -123,7 +124,7 @@ func (e *Engine) answerEnded(now time.Time, n *neighbour, tip, base uint64) {
 	r := n.request
 	isEmpty := !r.discarded && !r.unsettled && r.next == r.from
 	hasBlock := base <= r.from && r.from <= tip
-	n.request, n.tip, n.base, n.endedAt = nil, tip, base, now
+	n.request, n.tip, n.base, n.note().endedAt = nil, tip, base, now
 	e.endTurn(n.id, !r.late && !r.snapshot && (r.next > r.to || r.bytes >= MaxBytes/2))
 	switch {
 	case r.pages.search != nil:
@@ -198,10 +199,11 @@ func (e *Engine) limitLateAnswers() {
 func (n *neighbour) answersLate() bool { return n.request != nil && n.request.late }
 
 // answers reports whether the neighbour has neither a penalty nor a late answer.
-func (n *neighbour) answers() bool { return n.penaltyUntil.IsZero() && !n.answersLate() }
+func (n *neighbour) answers() bool { return n.past().penaltyUntil.IsZero() && !n.answersLate() }
 
 // penalize starts a penalty, twice as long as the last one, and at least as long as least.
 func (n *neighbour) penalize(now time.Time, least time.Duration) {
-	n.penalty = min(max(2*n.penalty, least), maxPenalty)
-	n.penaltyUntil = now.Add(n.penalty)
+	h := n.note()
+	h.penalty = min(max(2*h.penalty, least), maxPenalty)
+	h.penaltyUntil = now.Add(h.penalty)
 }

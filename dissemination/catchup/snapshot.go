@@ -104,7 +104,7 @@ func (n *neighbour) keepPages(now time.Time, r *request) {
 	if r.pages.delay += now.Sub(r.sent) - slowLinkTime(r.bytes); r.pages.delay > maxHold {
 		n.penalize(now, minPenalty)
 	} else {
-		n.pages = r.pages
+		n.note().pages = r.pages
 	}
 }
 
@@ -115,7 +115,7 @@ func (e *Engine) acceptPage(now time.Time, from wire.PeerID, requestID uint32) *
 		return nil
 	}
 	n.request.next++
-	n.penalty = 0
+	n.note().penalty = 0
 	e.extendRequest(now, n.request, 0)
 	return n
 }
@@ -162,8 +162,8 @@ func (e *Engine) searchSnapshot(now time.Time, s *snapshotSearch) bool {
 	if e.awaitsPage() {
 		return true
 	}
-	if i := slices.IndexFunc(e.peers, func(n *neighbour) bool { return n.pages.search == s && n.canBeAsked() }); i >= 0 {
-		e.requestSnapshot(now, e.peers[i], e.peers[i].pages)
+	if i := slices.IndexFunc(e.peers, func(n *neighbour) bool { return n.past().pages.search == s && n.canBeAsked() }); i >= 0 {
+		e.requestSnapshot(now, e.peers[i], e.peers[i].past().pages)
 		return true
 	}
 	if s.best != nil {
@@ -197,7 +197,7 @@ func (e *Engine) awaitsPage() bool {
 }
 
 // canBeAsked reports whether the neighbour has neither a request nor a penalty.
-func (n *neighbour) canBeAsked() bool { return n.request == nil && n.penaltyUntil.IsZero() }
+func (n *neighbour) canBeAsked() bool { return n.request == nil && n.past().penaltyUntil.IsZero() }
 
 // needsSnapshot reports whether the neighbours' chains are so long that a snapshot saves at least half of the blocks, or
 // whether no neighbour has the first block.
@@ -230,7 +230,7 @@ func (e *Engine) snapshotSource() (best *neighbour) {
 // requestSnapshot requests the page that follows some pages.
 func (e *Engine) requestSnapshot(now time.Time, n *neighbour, p pages) {
 	e.send(now, n, &message.GetRange{From: p.after + 1, Upto: p.height, MaxBytes: MaxSnapshotPage, Snapshot: true})
-	e.snapshot.requested, n.pages, n.request.pages = p.height, pages{}, pages{height: p.height, delay: p.delay}
+	e.snapshot.requested, n.note().pages, n.request.pages = p.height, pages{}, pages{height: p.height, delay: p.delay}
 }
 
 // MaxSnapshotPage is the requested size of the closing blocks in an answer. They may take twice as much.

@@ -22,11 +22,11 @@ type neighbour struct {
 	pullReplies    int           // number of announcements that may still answer the last pull
 	servedAt       time.Time     // when this peer last answered a pull of the neighbour
 	avoidUntil     time.Time     // the neighbour did not answer a request, and is avoided until this time
-	preferred      bool          // see Prefer
 	lag            time.Duration // the neighbour's lag behind the orderer at lagAt
 	lagAt          time.Time     // when the neighbour last sent its height
 	asked          unconfirmed   // see PollAll
 	delay          time.Duration // one-way delay of the connection
+	preferred      bool          // see Prefer
 	assemblesSeals bool          // see SupportsPartialSeals
 	wasInSync      bool          // the neighbour has been in sync at least once since it connected
 }

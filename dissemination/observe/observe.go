@@ -95,9 +95,22 @@ type neighbour struct {
 	id              wire.PeerID
 	shortID         uint64
 	supportsObserve bool          // the neighbour supports Observe and Arrivals
-	subscribedAt    time.Time     // when this peer last sent the neighbour a subscription, its own or a forwarded one
 	latency         time.Duration // one-way latency
-	reportLimit     rateLimit     // limits the neighbour's reports
+	permit          *permit       // nil: the neighbour has never got a subscription, as in a network that nobody observes
+}
+
+// permit allows a neighbour to send reports.
+type permit struct {
+	sentAt      time.Time // when this peer last sent the neighbour a subscription, its own or a forwarded one
+	reportLimit rateLimit
+}
+
+// subscribed records that this peer sends the neighbour a subscription.
+func (n *neighbour) subscribed(now time.Time) {
+	if n.permit == nil {
+		n.permit = &permit{}
+	}
+	n.permit.sentAt = now
 }
 
 // New returns the core of a peer. FullMeshMax is the largest number of members that form a full mesh; zero means
@@ -202,7 +215,7 @@ func (c *Core) sendObserve(now time.Time, end bool, list []*neighbour) {
 	var to []wire.PeerID
 	for _, n := range list {
 		if n.supportsObserve {
-			n.subscribedAt = now
+			n.subscribed(now)
 			to = append(to, n.id)
 		}
 	}
@@ -229,11 +242,11 @@ func (c *Core) OnArrivals(now time.Time, from wire.PeerID, m *message.Arrivals) 
 	if n == nil {
 		return
 	}
-	if n.subscribedAt.IsZero() || now.Sub(n.subscribedAt) > reportGrace {
+	if n.permit == nil || now.Sub(n.permit.sentAt) > reportGrace {
 		c.effects.Add(effect.Charge{Peer: from, Why: "reports of arrivals without a subscription"})
 		return
 	}
-	if !n.reportLimit.allow(now) {
+	if !n.permit.reportLimit.allow(now) {
 		c.effects.Add(effect.Charge{Peer: from, Why: "more reports of arrivals than its observers can cause"})
 		return
 	}

@@ -174,7 +174,7 @@ func (c *Core) forward(now time.Time, o *observer, m *message.Observe) {
 	out.Txs = nil
 	for _, id := range o.forwardedTo {
 		if n := c.neighbour(id); n != nil {
-			n.subscribedAt = now
+			n.subscribed(now)
 			c.effects.Send(id, &out)
 		}
 	}

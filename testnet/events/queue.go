@@ -28,7 +28,7 @@ type queue struct {
 	next    [slots]*eventList // the slot with number n is at n modulo slots; nil: no events
 	listed  int               // number of events in next
 	later   eventHeap
-	lists   pool[eventList]
+	lists   pool[eventList, *eventList]
 	loaded  int64 // the sum of all results of load, which has no meaning
 }
 

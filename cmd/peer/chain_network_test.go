@@ -23,6 +23,7 @@ func (n *runningNode) neighbours(t *testing.T, want string) {
 // A permissioned network of two admits a third peer, which the genesis does not list, gets another limit, and removes a member. No
 // process is restarted.
 func TestLargeRulesOfARunningNetwork(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	bobID := newKey(t, at("bob"))
@@ -70,6 +71,7 @@ func TestLargeRulesOfARunningNetwork(t *testing.T) {
 // In a testnet the administrator's key is at hand. Another peer takes the orderer's work over, and the former orderer goes on as a
 // peer.
 func TestLargeAnotherOrderer(t *testing.T) {
+	t.Parallel()
 	n := newTestnet(t, 3)
 	open, err := local.Open(n.dir)
 	if err != nil {
@@ -106,6 +108,7 @@ func TestLargeAnotherOrderer(t *testing.T) {
 
 // In a testnet four of five peers become orderers. Each leader is killed, and the others go on. No process is started for the change.
 func TestLargeSeveralOrderers(t *testing.T) {
+	t.Parallel()
 	n := newTestnet(t, 5)
 	open, err := local.Open(n.dir)
 	if err != nil {

@@ -42,6 +42,7 @@ func (n testnet) submitTo(t *testing.T, i int, payload string) {
 
 // Two of four orderers are lost with their homes. One command replaces them, and shows before what it will do.
 func TestLargeRecoverOrderers(t *testing.T) {
+	t.Parallel()
 	n := newTestnet(t, 5, "--orderers", "4", "--ordering", "raft")
 	open, err := local.Open(n.dir)
 	if err != nil {
@@ -76,6 +77,7 @@ func TestLargeRecoverOrderers(t *testing.T) {
 
 // The only orderer is lost with its key. Two of three administrators replace it, with a file that they pass on.
 func TestLargeSeveralAdministratorsRecoverTheOrderer(t *testing.T) {
+	t.Parallel()
 	n := newTestnet(t, 3)
 	open, err := local.Open(n.dir)
 	if err != nil {

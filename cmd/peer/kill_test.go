@@ -16,6 +16,7 @@ import (
 // A node is killed repeatedly while it starts, runs or stops. It always starts again, and in the end every acknowledged
 // transaction is committed. GRAPEVINE_SOAK=1 kills 200 times.
 func TestLargeKilledAtAnyMoment(t *testing.T) {
+	t.Parallel()
 	kills := 10
 	if os.Getenv("GRAPEVINE_SOAK") != "" {
 		kills = 200

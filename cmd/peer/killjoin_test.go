@@ -17,6 +17,7 @@ import (
 // A newcomer is killed while it begins at a snapshot, catches up, or fetches old blocks. Each start continues, and in the end it has all
 // blocks. GRAPEVINE_SOAK=1 kills 500 times.
 func TestLargeKilledWhileJoining(t *testing.T) {
+	t.Parallel()
 	const blocks = 400
 	minKills := 3
 	if os.Getenv("GRAPEVINE_SOAK") != "" {

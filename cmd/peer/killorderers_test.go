@@ -24,6 +24,7 @@ import (
 // with their key alone. All acknowledged transactions are committed once, and the ledgers agree. GRAPEVINE_SOAK=N kills N times, and
 // reports how long the chain stood still.
 func TestLargeKilledOrderers(t *testing.T) {
+	t.Parallel()
 	kills, _ := strconv.Atoi(os.Getenv("GRAPEVINE_SOAK"))
 	kills = max(kills, 3)
 	n := newTestnet(t, 7, "--orderers", "4", "--ordering", "raft")

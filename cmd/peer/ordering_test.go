@@ -63,6 +63,7 @@ func TestContradictoryOrderingFlags(t *testing.T) {
 
 // A running network switches from Raft to BFT by one change. Proofs, backups and the recovery of orderers work afterwards.
 func TestLargeSwitchToBFT(t *testing.T) {
+	t.Parallel()
 	n, dir := newTestnet(t, 5, "--orderers", "4", "--ordering", "raft"), t.TempDir()
 	open, err := local.Open(n.dir)
 	if err != nil {

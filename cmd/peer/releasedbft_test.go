@@ -111,6 +111,7 @@ func releasedOrderersContinue(t *testing.T, path func(string) string) {
 // The orderers of release 0.4.0 have signed a block that nobody can append: see network.md beside the archive. They name its producer, and
 // the administrator replaces it, although it runs.
 func TestLargeStuckNetworkIsRecovered(t *testing.T) {
+	t.Parallel()
 	path := unpackRelease4(t, "stuck.tar.gz", "stuck")
 	faulty := recordedID(t, path("peer-0"))
 	nodes := launchRecorded(t, path(""), nil, 1, 2, 3, 4, 0)

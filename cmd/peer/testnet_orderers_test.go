@@ -62,6 +62,7 @@ func TestHintToStartAnOrderer(t *testing.T) {
 // A testnet of four orderers goes on without its leader, and says who leads. Without a second one transactions wait, and all peers name
 // the missing orderers.
 func TestLargeTestnetLosesItsLeader(t *testing.T) {
+	t.Parallel()
 	n := newTestnet(t, 5, "--orderers", "4", "--ordering", "raft")
 	file := n.lines(t, 20)
 	n.do(t, "submit", file, "--wait").Want(t, cli.ExitOK)

@@ -62,12 +62,12 @@ func (t ProposedTx) LikelyUnknown(now time.Time) bool {
 // likelyUnknown returns the transactions that the announcement of this peer's own block includes. A small block in a full
 // mesh has all transactions that other peers probably lack: each peer gets them from this peer, in one trip. Otherwise
 // neighbours relay the transactions, each to a dozen others, so that only recent transactions are included.
-// A larger block has too many routed ones.
+// A larger block has too many routed ones, unless Plan has counted them.
 func (a *announcer) likelyUnknown(now time.Time, b *entry, txs []ProposedTx) prefill {
 	var out prefill
 	onlyRecent := !b.goesToAll() || !a.fullMesh()
 	for i, t := range txs {
-		if t.LikelyUnknown(now) && !(onlyRecent && t.Arrived.IsZero()) && (b.isSmall() || !t.Routed) {
+		if t.LikelyUnknown(now) && !(onlyRecent && t.Arrived.IsZero()) && (b.isSmall() || !t.Routed || !onlyRecent) {
 			out.add(uint32(i), t.Size, maxPrefillBytes)
 		}
 	}

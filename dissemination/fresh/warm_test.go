@@ -87,6 +87,17 @@ func TestWarmBlockWithAShortListNeedsNoShards(t *testing.T) {
 	}
 }
 
+// A slow peer routes its transactions, also in a full mesh. If all peers had to fetch them, the next blocks would go as shards.
+func TestListBringsAFewRoutedTransactions(t *testing.T) {
+	e := meshProducer(50 * time.Millisecond)
+	b, txs := codedBlock(1, 100, 0)
+	txs[7].Routed = true
+	e.Proposed(at(40), b, txs, Sending{NoShards: !e.Plan(at(40), b, txs)})
+	if m := e.Effects()[0].(effect.Send).Msg.(*message.Announce); !m.HasIDList || !slices.Equal(m.PrefillIndexes, []uint32{7}) {
+		t.Errorf("the announcement is %+v, want the list and the routed transaction", m)
+	}
+}
+
 func TestBlocksGoAsShardsAfterPoolsLackedTransactions(t *testing.T) {
 	e := meshProducer(50 * time.Millisecond)
 	b, txs := codedBlock(1, 100, 0)

@@ -28,7 +28,7 @@ type publisher struct {
 func newPublisher(e *env, a *admission) *publisher {
 	cfg := txroute.Config{
 		Self: e.cfg.Self, FullMeshMax: cmp.Or(e.cfg.Protocol.FullMeshMax, e.cfg.Protocol.Full), MeshDegree: p2p.MeshDegree, Gossip: e.cfg.GossipTxs,
-		Preferred: e.cfg.Host.Selected, InPool: e.cfg.Pool.Has, Pending: e.cfg.Pool.Local,
+		Preferred: e.cfg.Host.Selected, InPool: e.cfg.Pool.Has, Pending: e.cfg.Pool.Local, Path: e.cfg.Host.Path,
 	}
 	return &publisher{env: e, admission: a, core: txroute.New(cfg, e.cfg.Seed), wake: make(chan struct{}, 1)}
 }

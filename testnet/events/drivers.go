@@ -304,9 +304,7 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 	case *message.MissingShards:
 		g.answerFalsely(w, from, m)
 	case *message.ShardsAck, *message.GetShards:
-		f := to.flow(from.number)
-		f.takeAcks(w)
-		g.core.SetPath(from.id, f.path())
+		g.core.SetPath(from.id, to.pathTo(w, from))
 	case *message.Seal:
 		g.receiveSeal(w, from, m)
 		return

@@ -309,6 +309,16 @@ func (w *world) updateLatencies() {
 	}
 }
 
+// pathTo returns the current path to a neighbour, or the zero value for any other peer.
+func (p *peer) pathTo(w *world, other *peer) wire.Path {
+	f := p.flow(other.number)
+	if f == nil {
+		return wire.Path{}
+	}
+	f.takeAcks(w)
+	return f.path()
+}
+
 // path returns the measured properties of the path, as package p2p reports them. If the latency has never
 // changed, the minimum round-trip time is that of the connection's whole life; else it is the recent one.
 func (f *flow) path() wire.Path {

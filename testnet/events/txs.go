@@ -60,6 +60,7 @@ func newTxDriver(w *world, g *grapevine, seed uint64) *txDriver {
 	t.router = txroute.New(txroute.Config{
 		Self: p.id, FullMeshMax: settings.Protocol().FullMeshMax, MeshDegree: meshDegree, Gossip: settings.GossipTxs,
 		Pending: func() []*block.Tx { return w.ownTxs(p) },
+		Path:    func(id wire.PeerID) wire.Path { return p.pathTo(w, w.peer(id)) },
 	}, seed)
 	orderers := make([]wire.PeerID, w.plan.Orderers)
 	for i := range orderers {

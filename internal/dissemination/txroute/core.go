@@ -51,6 +51,8 @@ type Config struct {
 	InPool func(block.ID) bool
 	// Pending returns the pool's transactions of this peer's clients, in order of arrival, also those from before a restart.
 	Pending func() []*block.Tx
+	// Path returns the statistics of the connection to a neighbour. Optional.
+	Path func(wire.PeerID) wire.Path
 }
 
 // Effect is an action that the core leaves to the driver.
@@ -104,6 +106,7 @@ type Core struct {
 
 	batcher txs.Batcher // the transactions of this peer's clients that have not left yet
 	uplink  txs.Uplink
+	link    congestion
 	relay   relayQueue
 	flights flights
 	blocks  blockTime
@@ -272,7 +275,7 @@ func (c *Core) SettleAge(with wire.PeerID) time.Duration {
 
 // Deadline returns when Tick is due next; the zero time means never.
 func (c *Core) Deadline() time.Time {
-	return deadline.Earliest(c.batcher.Deadline(), c.relay.Deadline(), c.table.advertiseAt, c.table.forgiveAt, c.resendAt, c.retryAt,
+	return deadline.Earliest(c.batcher.Deadline(), c.relay.Deadline(), c.table.advertiseAt, c.table.forgiveAt, c.resendAt, c.retryAt, c.link.checkAt,
 		c.flights.expiry(), c.flights.own.deadline(), c.flights.relayed.deadline())
 }
 
@@ -281,6 +284,9 @@ func (c *Core) Tick(now time.Time) {
 	if deadline.Due(c.table.forgiveAt, now) {
 		c.table.forgive(now)
 		c.reroute(now)
+	}
+	if deadline.Due(c.link.checkAt, now) {
+		c.checkLink(now)
 	}
 	c.handleOverdue(now)
 	c.flights.expire(now, c.height)

@@ -35,8 +35,9 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	// A peer that is no orderer yet lacks the routed transactions, so that direct ones would overtake them there.
 	followsRouted := slices.ContainsFunc(batch, func(t *block.Tx) bool { return c.flights.lastOf[t.Sender] != nil })
 	switch {
-	case (!canRoute || c.fullMesh() && !followsRouted && c.reachesMost(c.known)) && c.maySendToAll(now, m):
+	case (!canRoute || c.fullMesh() && !followsRouted && !now.Before(c.link.until) && c.reachesMost(c.known)) && c.maySendToAll(now, m):
 		c.introduce(batch)
+		c.watchLink(now)
 		c.stats.Direct += uint64(len(batch))
 		c.effects = append(c.effects, Send{To: c.table.ids(func(*neighbour) bool { return true }), Msg: m, Own: true})
 		c.batcher.SentTo(now, len(batch), len(c.table.neighbours))

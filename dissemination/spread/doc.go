@@ -31,7 +31,7 @@
 //   - Leaves of a known block reach the core only after they have been verified against the root in its header.
 //   - Every request is answered with leaves or a refusal. A peer is not asked again for leaves that it may still send,
 //     except by one of several orderers whose block makes too little progress (rescue.go).
-//   - The producer sends no faster than relays acknowledge shards (pacer.go). Shards that a relay does not acknowledge go to
+//   - The producer sends no faster than relays acknowledge shards (pacer.go, burst.go). Shards that a relay does not acknowledge go to
 //     another relay.
 //
 // The core is sans-IO, as package fresh is: one goroutine owns the core and passes the current time to its methods.

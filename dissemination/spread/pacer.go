@@ -12,7 +12,7 @@ import (
 
 // All connections of the producer share its uplink, and each connection by itself would fill the uplink. Packets that
 // queue there arrive late, or active queue management drops them. So the producer paces shards by the relays'
-// acknowledgements. It limits the rate to a share of the uplink's rate, which it estimates from bursts of packets. It
+// acknowledgements. It limits the rate to a share of the uplink's rate, which it estimates from bursts (burst.go). It
 // limits the bytes in flight to a congestion window, which grows while there is no queueing delay.
 const (
 	// firstWindow is the initial window (a guess). A link of 50 Mbit/s transfers this window in 40 ms. A link of 10
@@ -24,20 +24,11 @@ const (
 	targetQueueing = 30 * time.Millisecond
 	// sendInterval is the minimum pause between sends (a guess).
 	sendInterval = 2 * time.Millisecond
-	// firstRate is the initial estimate of the uplink's rate, in bytes per second: 50 Mbit/s (a guess).
-	firstRate = 50e6 / 8
 	// rateShare is the share of the uplink's rate that the producer uses. The relays' links carry the same rate. Their
 	// queues drop packets unless the queues are empty at least every 100 ms. In the packet simulation with 50 peers
 	// and blocks of 1 MiB, a share of 0.83 drops some 1,200 packets per block, 0.77 drops 300, and 0.70 drops 90.
-	rateShare = 0.75
-	// probeBytes is the size of the burst that is sent after a pause to measure the rate.
-	probeBytes = 64 << 10
-	// In stripes few relays get the burst, and their acknowledgements wait behind the shards that they relay. With a burst of probeBytes,
-	// the estimate is up to 30 % too low; with stripesProbeBytes, about 5 %, which stripesRateShare makes up for.
-	stripesProbeBytes = 2 * probeBytes
-	stripesRateShare  = 0.8
-	// measureEvery is the maximum interval between measurements of the rate while there are shards to send (a guess).
-	measureEvery = time.Second
+	rateShare        = 0.75
+	stripesRateShare = 0.8 // see stripesProbeBytes
 	// maxQueueing is the queueing delay above which the window shrinks. It equals CoDel's interval (RFC 8289 §4.3).
 	maxQueueing = 100 * time.Millisecond
 	// minAckSlack is the minimum of the margin by which an acknowledgement may exceed the average delay before the
@@ -68,8 +59,8 @@ type shardBatch struct {
 	to            wire.PeerID   // the relay
 	sent          time.Time     // when the batch was sent; zero: not yet
 	rtt           time.Duration // the relay's minimum round-trip time when the batch was sent; zero: unknown
-	burst         bool          // the batch was sent in a burst
-	bytesAhead    int           // bytes of the burst that were sent before the batch
+	burst         *burst        // in which the batch was sent; nil: none
+	sample        burstSample   // its place in the burst
 	outsideWindow bool          // the batch no longer counts towards the window
 }
 
@@ -91,13 +82,9 @@ type pacer struct {
 	window        int           // maximum of inFlightBytes
 	rttEstimate                 // estimates how much longer an acknowledgement takes than the relay's minimum round-trip time
 
-	inStripes    bool          // the last block was sent along stripes
-	rate         float64       // estimated rate of the uplink, in bytes per second
-	previousRate float64       // value of rate before the current burst
-	nextSendAt   time.Time     // when the next batch may be sent at sendRate
-	burstBytes   int           // bytes sent in the current burst
-	burstAt      time.Time     // when the current burst began
-	samples      []burstSample // measurements of the current burst
+	inStripes  bool      // the last block was sent along stripes
+	rate       float64   // estimated rate of the uplink, in bytes per second
+	nextSendAt time.Time // when the next batch may be sent at sendRate
 
 	queueing   [8]time.Duration // the last queueing delays
 	acks       int              // number of acknowledgements
@@ -164,7 +151,20 @@ func (p *pacer) release(batch *shardBatch) {
 }
 
 // sendQueued sends as many queued batches as the window and the rate allow.
-func (p *pacer) sendQueued(now time.Time) {
+func (p *pacer) sendQueued(now time.Time) { p.send(now, nil, 0) }
+
+// sendBurst is like sendQueued, but sends the first batches without waiting.
+func (p *pacer) sendBurst(now time.Time) {
+	size := probeBytes
+	if p.inStripes {
+		size = stripesProbeBytes
+	}
+	p.nextSendAt = now.Add(-sendInterval)
+	p.send(now, &burst{}, size)
+}
+
+// send sends queued batches. The first burstSize bytes form a burst.
+func (p *pacer) send(now time.Time, first *burst, burstSize int) {
 	p.releaseOverdue(now)
 	p.sendAt = time.Time{}
 	for len(p.queue) > 0 {
@@ -187,11 +187,8 @@ func (p *pacer) sendQueued(now time.Time) {
 		if earliest := now.Add(-sendInterval); p.nextSendAt.Before(earliest) { // a pause does not permit a burst afterwards
 			p.nextSendAt = earliest
 		}
-		batch.burst = false
-		if wait := p.nextSendAt.Sub(now); p.burstBytes < p.burstSize() { // the burst is sent without waiting
-			batch.burst, batch.bytesAhead = true, p.burstBytes
-			p.burstBytes += batch.size
-		} else if wait > 0 {
+		inBurst := first != nil && first.bytes < burstSize
+		if wait := p.nextSendAt.Sub(now); wait > 0 && !inBurst {
 			p.sendAt = now.Add(max(wait, sendInterval))
 			return
 		}
@@ -208,20 +205,13 @@ func (p *pacer) sendQueued(now time.Time) {
 			state.relays++
 		})
 		p.effects.Send(n.id, batch.msg)
-		copies := 1 + p.sendToChildren(batch, n)
-		if batch.burst {
-			p.burstBytes += (copies - 1) * batch.size
+		bytes := (1 + p.sendToChildren(batch, n)) * batch.size
+		if inBurst {
+			batch.burst, batch.sample = first, burstSample{ahead: first.bytes, bytes: bytes}
+			first.bytes += bytes
 		}
-		p.nextSendAt = p.nextSendAt.Add(time.Duration(float64(copies*batch.size) / p.sendRate() * float64(time.Second)))
+		p.nextSendAt = p.nextSendAt.Add(time.Duration(float64(bytes) / p.sendRate() * float64(time.Second)))
 	}
-}
-
-// burstSize returns the size of the burst that measures the rate.
-func (p *pacer) burstSize() int {
-	if p.inStripes {
-		return stripesProbeBytes
-	}
-	return probeBytes
 }
 
 // drop removes the batches that match from the queue.
@@ -234,15 +224,6 @@ func (p *pacer) drop(match func(*shardBatch) bool) {
 		}
 		return dropped
 	})
-}
-
-// begin prepares the pacer for a new block. It starts a burst, which measures the rate, after each pause and at least
-// every measureEvery. Without these measurements, an estimate that is too low would never be corrected.
-func (p *pacer) begin(now time.Time) {
-	paused := len(p.queue) == 0 && !p.nextSendAt.After(now)
-	if paused || now.Sub(p.burstAt) >= measureEvery {
-		p.burstBytes, p.previousRate, p.samples, p.burstAt = 0, p.rate, nil, now
-	}
 }
 
 // OnShardsAck handles a relay's acknowledgement.
@@ -288,12 +269,12 @@ func (p *pacer) measure(now time.Time, n *neighbour, batch *shardBatch, took tim
 		}
 		r.minRTT = r.rttWindow.Update(now, took)
 	}
-	if batch.burst {
-		wait := took
+	if batch.burst != nil {
+		batch.sample.wait = took
 		if r.rttKnown {
-			wait -= r.minRTT
+			batch.sample.wait -= r.minRTT
 		}
-		p.rate = p.estimateRate(batch.bytesAhead, wait)
+		p.rate = batch.burst.estimate(p.rate, batch.sample)
 	}
 	queueing := took - p.minRTT.Update(now, took) // for the first measurement of a relay, whose own minimum is unknown
 	if r.rttKnown {
@@ -304,40 +285,6 @@ func (p *pacer) measure(now time.Time, n *neighbour, batch *shardBatch, took tim
 		queueing = r.path.QueueDelay
 	}
 	p.adjustWindow(batch.size, queueing)
-}
-
-// burstSample is the measurement of one batch of a burst.
-type burstSample struct {
-	ahead int           // bytes of the burst that were sent before the batch
-	wait  time.Duration // how much longer the acknowledgement took than the relay's minimum round-trip time
-}
-
-// minSamples is the minimum number of samples for an estimate of the rate.
-const minSamples = 12
-
-// estimateRate adds a sample of a burst, and returns the estimated rate of the uplink. Each batch of a burst queues
-// behind the earlier batches. So the wait grows with the number of bytes ahead, and the slope is the inverse of the
-// rate. The estimate uses the median slope of all pairs of samples (Theil–Sen estimator), which is robust against lost
-// and late batches. If a fifth of the slopes is negative, the waits depend mostly on the unknown distances of the
-// relays, and the estimate stays unchanged. One burst changes the estimate by a limited factor.
-func (p *pacer) estimateRate(ahead int, wait time.Duration) float64 {
-	p.samples = append(p.samples, burstSample{ahead, wait})
-	if len(p.samples) < minSamples {
-		return p.rate
-	}
-	var slopes []float64 // seconds per byte
-	for i, a := range p.samples {
-		for _, b := range p.samples[:i] {
-			if bytes := a.ahead - b.ahead; bytes > probeBytes/8 || bytes < -probeBytes/8 { // batches close to each other differ too little
-				slopes = append(slopes, (a.wait-b.wait).Seconds()/float64(bytes))
-			}
-		}
-	}
-	slices.Sort(slopes)
-	if len(slopes) < minSamples || slopes[len(slopes)/5] <= 0 {
-		return p.rate
-	}
-	return min(max(1/slopes[len(slopes)/2], p.previousRate/8), 2*p.previousRate)
 }
 
 // adjustWindow adapts the window to the queueing delay, similar to LEDBAT (RFC 6817 §2.4). While the delay is short,

@@ -172,6 +172,9 @@ type entry struct {
 type pace struct {
 	lastAt   time.Time     // when new shards last arrived
 	interval time.Duration // moving average of the time between new shards
+	queuedAt time.Time     // when shards of a lower block were last pushed
+	busyAt   time.Time     // when many neighbours had last delivered shards of this or a lower block: see noteSender
+	senders  []*neighbour  // those that have done so since
 }
 
 // retry is the state of this peer's requests for a block's shards.

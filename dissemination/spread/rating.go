@@ -37,7 +37,7 @@ func (s *sender) rateSettled(now time.Time) {
 	for _, b := range s.byHeight {
 		if b.source != nil && !b.source.isRated && (len(b.source.completedAfter) >= len(s.peers) || now.Sub(b.firstSeen) >= settleTime) {
 			b.source.isRated = true
-			s.rateRelays(b)
+			s.rateRelays(now, b)
 			s.mesh.rateLeavingOut(b)
 		}
 	}
@@ -45,7 +45,7 @@ func (s *sender) rateSettled(now time.Time) {
 }
 
 // rateRelays estimates from a block of this peer how many shards are lost, and which relays are slow.
-func (s *sender) rateRelays(b *entry) {
+func (s *sender) rateRelays(now time.Time, b *entry) {
 	source := b.source
 	for _, n := range s.peers {
 		reported := b.completePeers[n.id] || source.list.reports[n.id] != nil || source.body.reports[n.id] != nil
@@ -66,13 +66,7 @@ func (s *sender) rateRelays(b *entry) {
 	if len(s.peers) == 0 || float64(len(source.completedAfter)) < minReports*float64(len(s.peers)) {
 		return
 	}
-	usual := median(slices.Collect(maps.Values(source.completedAfter)))
-	for _, n := range s.peers { // a peer that completes blocks much later than others also relays shards late
-		if !source.suspects[n.id] && source.completedAfter[n.id] > slowFactor*usual+slowMargin {
-			source.suspects[n.id] = true
-			n.excludeRelay(b.block.Height)
-		}
-	}
+	s.excludeLatePeers(now, b)
 	sentTo, lateFrom := map[wire.PeerID]int{}, map[wire.PeerID]int{} // leaves sent to each relay; how often they were late at a peer
 	sent, late := 0, 0                                               // sums of these numbers over all relays
 	for _, state := range source.body.leaves {
@@ -97,6 +91,22 @@ func (s *sender) rateRelays(b *entry) {
 			n.excludeRelay(b.block.Height)
 		default:
 			n.slowBlocks = 0
+		}
+	}
+}
+
+// excludeLatePeers excludes the relays that have completed a block much later than most peers, or are still busy with it. They also relay shards
+// late. They report on blocks that they do not relay, too, so that the exclusion is renewed as long as they are late.
+func (s *sender) excludeLatePeers(now time.Time, b *entry) {
+	source := b.source
+	usual := median(slices.Collect(maps.Values(source.completedAfter)))
+	mostAreDone := 4*len(source.completedAfter) >= 3*len(s.peers) && now.Sub(b.firstSeen) > 2*usual // otherwise the relays may be at fault
+	for _, n := range s.peers {
+		took, completed := source.completedAfter[n.id]
+		isBusy := mostAreDone && !completed && !n.relay.silent && !n.connectedAt.After(b.firstSeen)
+		if isBusy || took > slowFactor*usual+slowMargin {
+			source.suspects[n.id] = true
+			n.slowUntil = max(n.slowUntil, s.height()+minSlowBlocks)
 		}
 	}
 }

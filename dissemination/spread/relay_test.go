@@ -168,26 +168,3 @@ func TestRelayReconnectsWithinABlock(t *testing.T) {
 		}
 	}
 }
-
-func TestRateIsThatOfTheLink(t *testing.T) {
-	p := &pacer{rate: firstRate, previousRate: firstRate}
-	const link = 10e6
-	for i := range 28 {
-		ahead := i * 2300
-		wait := 100*time.Millisecond + time.Duration(float64(ahead)/link*float64(time.Second))
-		if i%5 == 2 {
-			wait += 150 * time.Millisecond // lost and retransmitted
-		}
-		p.rate = p.estimateRate(ahead, wait)
-	}
-	if p.rate < 0.9*link || p.rate > 1.1*link {
-		t.Errorf("the estimated rate is %.0f, the link's rate is %.0f", p.rate, link)
-	}
-	far := &pacer{rate: firstRate, previousRate: firstRate} // relays at different and unknown distances
-	for i := range 28 {
-		far.rate = far.estimateRate(i*2300, time.Duration(20+(i*73)%200)*time.Millisecond)
-	}
-	if far.rate != firstRate {
-		t.Errorf("inconsistent samples change the rate to %.0f", far.rate)
-	}
-}

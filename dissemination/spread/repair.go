@@ -110,10 +110,12 @@ func (q *requester) overdueAt(b *entry, stripe int) time.Time {
 
 // overdue returns when the next shard of each stripe is overdue.
 func (q *requester) overdue(b *entry) (at [stripes]time.Time) {
-	allOverdue := b.pace.lastAt.Add(minOverdue + q.stripeInterval) // after a pause in all stripes, all of them are overdue
+	pause := minOverdue + q.stripeInterval
 	if q.fullMesh() {
-		allOverdue = b.pace.lastAt.Add(b.silence())
+		pause = b.silence()
 	}
+	allOverdue := b.pace.lastAt.Add(pause)                                              // after a pause in all stripes, all of them are overdue
+	earliest, latest := b.pace.queuedAt.Add(pause), b.pace.busyAt.Add(maxEstimatedRest) // see noteSender
 	for i := range at {
 		switch {
 		case q.fullMesh():
@@ -123,8 +125,33 @@ func (q *requester) overdue(b *entry) (at [stripes]time.Time) {
 		default:
 			at[i] = deadline.Earliest(q.overdueAt(b, i), allOverdue)
 		}
+		if at[i].Before(earliest) {
+			at[i] = earliest
+		}
+		at[i] = deadline.Earliest(at[i], latest)
 	}
 	return at
+}
+
+// noteSender records that a neighbour has delivered new shards of a block. A connection delivers blocks in order. So while lower blocks are being
+// pushed, a block is queued behind them, and a request would make this peer's link carry it twice. But a few neighbours must not prevent
+// requests by trickling shards: the link counts as busy only when a third of the senders have delivered more.
+func (q *requester) noteSender(now time.Time, b *entry, from *neighbour) {
+	isAnswer := slices.ContainsFunc(b.retry.open, func(req *request) bool { return req.to == from.id })
+	for _, waiting := range q.timed {
+		p := &waiting.pace
+		if waiting.block.Height > b.block.Height && !isAnswer {
+			p.queuedAt = now
+		} else if waiting != b {
+			continue
+		}
+		if !slices.Contains(p.senders, from) {
+			p.senders = append(p.senders, from)
+		}
+		if len(p.senders) >= min(max(len(b.stats.senders)/3+1, len(waiting.stats.senders)/3+1, 2), len(q.peers)) {
+			p.senders, p.busyAt = p.senders[:0], now
+		}
+	}
 }
 
 // repairBlock looks for overdue leaves of a part, and reports or requests them. If it returns false, requestMissing

@@ -52,8 +52,10 @@ const (
 	// neighbour is not asked again. No request is lost while its connection is up, and a repeated request would only
 	// make a slow link carry the answer twice. The limit is needed only for faulty peers.
 	lateAnswerTTL = time.Minute
-	// maxEstimatedRest is the maximum of estimatedRest (a guess). A link without new shards for a longer time counts
-	// as silent, not as slow.
+	// minAnswerBytes is how much of an answer has to arrive in each time-out (a guess).
+	minAnswerBytes = 4 << 10
+	// maxEstimatedRest is the maximum of estimatedRest (a guess). A link on which few neighbours deliver new shards for a
+	// longer time counts as silent, not as slow.
 	maxEstimatedRest = 2 * time.Second
 )
 
@@ -330,7 +332,8 @@ func (q *requester) closeRequests(now time.Time, b *entry, from *neighbour, m *m
 			}
 			q.timeout = q.answerTime.Timeout(now.Sub(req.sent), minTimeout, message.MaxWait)
 		}
-		req.deadline = now.Add(req.timeout)
+		// Each part of the answer extends the time-out by its size, so that a neighbour cannot hold the request by trickling leaves.
+		req.deadline = deadline.Earliest(now.Add(req.timeout), req.deadline.Add(req.timeout*time.Duration(m.Bytes)/minAnswerBytes))
 		return req.leaves.count() == 0
 	})
 }

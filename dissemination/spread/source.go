@@ -119,7 +119,6 @@ func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays [
 	}
 	s.mesh.leaveOutPartial(b)
 	s.pacer.inStripes = !s.fullMesh()
-	s.pacer.begin(now)
 	if !s.fullMesh() && !b.forest.isRootOrderer() {
 		b.forest.scheduleAdvertise(now.Add(refuseChildrenAfter))
 	}
@@ -141,7 +140,7 @@ func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays [
 	if isProposal {
 		s.sendToVoters(b)
 	}
-	s.pacer.sendQueued(now)
+	s.pacer.sendBurst(now)
 	return planned
 }
 

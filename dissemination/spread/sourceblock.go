@@ -21,9 +21,10 @@ type sourceBlock struct {
 	suspects   map[wire.PeerID]bool // relays that seem to withhold shards
 	reviewAt   time.Time            // when to evaluate the reports of missing leaves; zero: there is no new report
 
-	probes    []probe
-	reporters map[wire.PeerID]bool // peers that have reported missing leaves of the body
-	isRated   bool                 // rateRelays has evaluated the block
+	probes      []probe
+	reporters   map[wire.PeerID]bool // peers that have reported missing leaves of the body
+	lossReports int                  // see noteLoss
+	isRated     bool                 // rateRelays has evaluated the block
 
 	completedAfter map[wire.PeerID]time.Duration // how long each peer took to complete the block
 	missingShare   float64                       // sum over missingPeers of the share of the body that was missing in the peer's pool

@@ -140,7 +140,7 @@ func (s *Spreader) addBlock(now time.Time, d message.Block) *entry {
 		s.forgetBlock(other)
 	}
 	b := &entry{
-		block: d, forest: s.forestFor(d.Signer), firstSeen: now, list: newCodedPart(message.PartIDList, d.IDListCode), body: newCodedPart(message.PartBody, d.BodyCode),
+		block: d, forest: s.forestFor(d.Signer), firstSeen: now, pace: pace{busyAt: now}, list: newCodedPart(message.PartIDList, d.IDListCode), body: newCodedPart(message.PartBody, d.BodyCode),
 		poolMisses: d.BodyCode.Data, completePeers: map[wire.PeerID]bool{},
 		retry: retry{after: map[wire.PeerID]time.Time{}}, stats: blockStats{senders: map[wire.PeerID]int{}},
 	}
@@ -266,6 +266,7 @@ func (s *Spreader) onKnownShards(now time.Time, b *entry, from *neighbour, m *me
 func (s *Spreader) onNewShards(now time.Time, b *entry, from *neighbour, m *message.Shards) {
 	b.part(m.Part).addSpan(m.Span)
 	b.progress(now)
+	s.requester.noteSender(now, b, from)
 	b.noteBundles(m)
 	s.requester.noteStripe(now, b, from, m)
 	s.requester.closeRequests(now, b, from, m)

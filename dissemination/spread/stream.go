@@ -42,6 +42,22 @@ func (v *view) continuesStream(now time.Time, height uint64) bool {
 	return false
 }
 
+// noteLoss makes the producer cautious once a quarter of its neighbours lack leaves that left in time. Leaves that have waited in the pacer are
+// overdue everywhere, but say nothing about the trees, and single blocks would make them wait longer.
+func (s *sender) noteLoss(now time.Time, b *entry, report *missingReport) {
+	inTime, isLost := b.firstSeen.Add(s.pacer.medianRTT+minOverdue), false
+	report.missing.each(func(leaf int) {
+		ackedAt := b.source.body.leaves[leaf].ackedAt
+		isLost = isLost || !ackedAt.IsZero() && !ackedAt.After(inTime)
+	})
+	if !isLost {
+		return
+	}
+	if b.source.lossReports++; 4*b.source.lossReports >= b.source.neighbours {
+		s.cautiousUntil = now.Add(cautionTime)
+	}
+}
+
 // bundleLevel returns the level of the spans that are bundles. The parity of a block is at least one bundle, so small blocks have
 // small bundles.
 func (b *entry) bundleLevel() int {

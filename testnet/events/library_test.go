@@ -28,6 +28,8 @@ var enough = map[string]func(*scenario.Scenario){
 	},
 	"slow":           nil, // unequal
 	"small":          func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 50, 6 },
+	"slow-peer":      func(s *scenario.Scenario) { s.Load.Blocks = 20 },
+	"txs-slow-peer":  func(s *scenario.Scenario) { s.Load.Blocks = 5 },
 	"steady":         nil, // laggard
 	"txs-bft":        func(s *scenario.Scenario) { s.Load.Blocks = 4 },
 	"txs-bft-sparse": func(s *scenario.Scenario) { s.Load.Blocks = 3 },

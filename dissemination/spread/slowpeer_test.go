@@ -1,0 +1,85 @@
+package spread
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"grapevine/dissemination/message"
+)
+
+// asksNeighbours reports whether a peer has reported missing leaves of a block to any peer but the producer.
+func asksNeighbours(list []sent, d message.Block) bool {
+	return slices.ContainsFunc(list, func(x sent) bool {
+		m, ok := x.msg.(*message.MissingShards)
+		return ok && x.to != producer && m.ShortBlockID == d.ShortID()
+	})
+}
+
+// The first block takes 3 s on this peer's link, and the shards of the second wait behind it.
+func TestBlockQueuedBehindAnotherIsNotRequested(t *testing.T) {
+	s, first, second := open("x", 12), described(t, 1, 200_000), described(t, 2, 200_000)
+	data := first.BodyCode.DataLeaves()
+	s.Announced(start, producer, first, data, true)
+	s.Announced(start, producer, second, data, true)
+	for leaf := range data {
+		s.OnShards(at(15*leaf), names(12)[leaf%12], shardsOf(first, leaf, 1, false))
+		if asksNeighbours(run(s, 15*leaf, 15*leaf+14), second) {
+			t.Fatalf("the second block is reported after %d ms, while the first is arriving", 15*leaf)
+		}
+	}
+	s.Completed(at(15*data), first.ID)
+	if !asksNeighbours(run(s, 15*data, 15*data+300), second) {
+		t.Error("the second block is not reported when the link is idle")
+	}
+}
+
+// Three of twelve relays send their shares so slowly that the block, and the one behind it, would take 10 s.
+func TestTricklingNeighboursDelayRequestsOnlyBriefly(t *testing.T) {
+	s, first, second := open("x", 12), described(t, 1, 200_000), described(t, 2, 200_000)
+	data := first.BodyCode.DataLeaves()
+	s.Announced(start, producer, first, data, true)
+	s.Announced(start, producer, second, data, true)
+	for leaf := range data - 50 {
+		s.OnShards(start, names(12)[3+leaf%9], shardsOf(first, leaf, 1, false))
+	}
+	var list []sent
+	for i := 0; time.Duration(200*i)*time.Millisecond <= maxEstimatedRest+400*time.Millisecond; i++ {
+		s.OnShards(at(200*i), names(12)[i%3], shardsOf(first, data-50+i, 1, false))
+		list = append(list, run(s, 200*i, 200*i+199)...)
+	}
+	if a, b := asksNeighbours(list, first), asksNeighbours(list, second); !a || !b {
+		t.Errorf("the trickling block is reported: %v, and the next one: %v", a, b)
+	}
+}
+
+func TestTricklingAnswerTimesOut(t *testing.T) {
+	s, d := open("x", 5), described(t, 1, 30_000)
+	s.Announced(start, "p02", d, d.BodyCode.DataLeaves(), true)
+	s.requester.sendRequest(start, s.entry(d.ID), s.entry(d.ID).body, "p02", []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11})
+	for leaf := range 5 {
+		s.OnShards(at(300*leaf), "p02", shardsOf(d, leaf, 1, false))
+		run(s, 300*leaf, 300*leaf+299)
+	}
+	if n := s.Stats().Timeouts; n != 1 {
+		t.Errorf("a leaf of the answer arrives every 300 ms, and %d requests time out, want one", n)
+	}
+}
+
+// In a stream, a block is rated before a slow peer has completed it.
+func TestPeerThatIsBehindIsNoRelay(t *testing.T) {
+	s := open(producer, 10)
+	for height := uint64(1); height <= 40; height++ {
+		now, d := 100*int(height), described(t, height, 100_000)
+		s.Proposed(at(now), d, Unpooled{Symbols: d.BodyCode.Data})
+		by, _, _ := sentAll(s, at(now).Sub(start), time.Millisecond)
+		if isBehind := height > 9 && height <= 20; isBehind && by["p04"] > 0 || height == 40 && by["p04"] == 0 {
+			t.Fatalf("of block %d the peer that was behind until block 20 gets %d leaves", height, by["p04"])
+		}
+		for _, p := range names(10) {
+			if p != "p04" || height > 20 {
+				s.OnBlockComplete(at(now+90), p, &message.BlockComplete{ShortBlockID: d.ShortID(), PoolMisses: d.BodyCode.Data})
+			}
+		}
+	}
+}

@@ -63,6 +63,22 @@ func (b *pendingBlock) setTxs(indexes []uint32, txs []*block.Tx) (ok bool, err e
 	return true, nil
 }
 
+// setMissing stores those transactions that belong at one of the given indexes, and returns their sizes by index.
+func (b *pendingBlock) setMissing(missing []uint32, txs []*block.Tx) map[uint32]int {
+	byShortID, sizes := map[uint64]uint32{}, map[uint32]int{}
+	for _, index := range missing {
+		byShortID[block.ShortAt(b.idList, int(index))] = index
+	}
+	for _, t := range txs {
+		if index, isMissing := byShortID[b.key.Short(t.ID())]; isMissing {
+			if ok, _ := b.setTxs([]uint32{index}, []*block.Tx{t}); ok { // otherwise a short ID has collided, and the Fetch decides
+				sizes[index] = b.txs[index].Size()
+			}
+		}
+	}
+	return sizes
+}
+
 // countTxs sets txBytes, and reports whether the transactions fit into the body.
 func (b *pendingBlock) countTxs() bool {
 	b.txBytes = 0

@@ -56,6 +56,33 @@ func TestBlockIsRebuiltFromPoolAndFetch(t *testing.T) {
 	})
 }
 
+// The packet with a transaction was lost, and its retransmission is faster than the answer to the Fetch.
+func TestLateTransactionsCompleteABlock(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		txs := d.txs(4)
+		d.pool.Offer(time.Now(), txs[:1])
+		b := d.block(txs[:3])
+		fetch := find[*message.Fetch](d.receive("a", announce(b)), "a")[0]
+		if d.push("b", txs[3], txs[1]); d.ledger.Tip().Height != 0 {
+			t.Fatal("the block was appended without its last transaction")
+		}
+		if d.push("c", txs[2]); d.ledger.Tip().ID != b.ID() {
+			t.Errorf("tip is %+v, want block %s before the answer", d.ledger.Tip(), b.ID())
+		}
+		d.receive("a", &message.FetchReply{RequestID: fetch.RequestID, Block: b.ID(), Indexes: fetch.Indexes, Txs: txs[1:3]})
+		d.wantNoCharge()
+	})
+}
+
+func TestFetchIsUrgentAndRelayedAnnouncementsAreNot(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		sent := d.receive("a", announce(d.block(d.txs(2))))
+		if fetches := len(find[*message.Fetch](sent, "")); fetches != 1 || len(sent) < 3 || d.urgent.Load() != 1 {
+			t.Errorf("%d of %d messages were urgent, with %d requests: want only the one request", d.urgent.Load(), len(sent), fetches)
+		}
+	})
+}
+
 // A peer serves transactions of a block that it does not have completely.
 func TestIncompleteBodyIsServed(t *testing.T) {
 	runHarness(t, func(d *harness) {

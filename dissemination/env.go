@@ -9,6 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/urgency"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -73,9 +74,21 @@ func (e *env) send(to wire.PeerID, m message.Message) bool {
 	return e.sendBytes(to, m, message.Encode(m))
 }
 
+// urgentSender is a Host that can protect messages against packet loss.
+type urgentSender interface {
+	SendUrgent(to wire.PeerID, lane wire.Lane, msg []byte) bool
+}
+
+var _ urgentSender = (*p2p.Host)(nil)
+
 // sendBytes queues an encoded message.
 func (e *env) sendBytes(to wire.PeerID, m message.Message, b []byte) bool {
-	sent := e.cfg.Host.Send(to, m.Lane(), b)
+	var sent bool
+	if h, ok := e.cfg.Host.(urgentSender); ok && urgency.IsUrgent(m) {
+		sent = h.SendUrgent(to, m.Lane(), b)
+	} else {
+		sent = e.cfg.Host.Send(to, m.Lane(), b)
+	}
 	if sent {
 		e.metrics.message(m.Kind(), "out", len(b))
 	} else {

@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/effect"
+	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
 )
@@ -78,6 +79,17 @@ func (l *loop) handleFetchReply(now time.Time, from wire.PeerID, m *message.Fetc
 		}
 		return 0
 	})
+}
+
+// matchLate gives transactions that have just entered the pool to the blocks that lack them.
+func (l *loop) matchLate(now time.Time, added []*block.Tx) {
+	l.inflow.isFetching.Store(l.core.MatchLate(now, func(id block.ID, missing []uint32) fresh.PoolSize {
+		var sizes map[uint32]int
+		if b := l.blocks.get(id); b != nil && b.idList != nil && !b.stored {
+			sizes = b.setMissing(missing, added)
+		}
+		return func(index uint32) int { return sizes[index] }
+	}))
 }
 
 // verifyFullIDs verifies a block's full IDs against its header, and replaces transactions that match only the short

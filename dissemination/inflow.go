@@ -27,6 +27,8 @@ type inflow struct {
 	ignoredGossipLimit *rateLimit // limits gossip from ignored peers; a peer that exceeds it is charged
 	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
 
+	isFetching atomic.Bool // a block may lack transactions that are on their way to the pool
+
 	censor     atomic.Pointer[func(*block.Tx) bool] // nil outside tests: see intercept.Hooks
 	watchedTxs atomic.Pointer[map[block.ID]bool]    // transactions to report when they enter the pool; nil: none
 }
@@ -166,7 +168,7 @@ func (f *inflow) addTxs(batches ...*receivedTxs) {
 		}
 		b.unverified = len(b.txs) - len(eligible[i].Txs)
 	}
-	var verified []*block.Tx // in the order of the batches
+	var verified, added []*block.Tx // in the order of the batches
 	invalid := map[*block.Tx]error{}
 	verdicts := f.cfg.Pool.OfferBatches(time.Now(), eligible, func(unknown []*block.Tx) []error {
 		verified = unknown
@@ -194,11 +196,14 @@ func (f *inflow) addTxs(batches ...*receivedTxs) {
 				b.valid = append(b.valid, t)
 			}
 			if v.Status == mempool.Accepted {
-				b.added++
+				b.added, added = b.added+1, append(added, t)
 				f.reportPooled(t)
 			} else if err := invalid[t]; err != nil {
 				b.err = errors.Join(b.err, err)
 			}
 		}
+	}
+	if len(added) > 0 && f.isFetching.Load() {
+		f.tryPost(func(l *loop, now time.Time) { l.matchLate(now, added) })
 	}
 }

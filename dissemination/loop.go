@@ -187,6 +187,7 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 			x.To = slices.DeleteFunc(slices.Clone(x.To), l.peers.isOutdated)
 		}
 	case *message.Fetch:
+		l.inflow.isFetching.Store(true)
 		l.blocks.recordFetch(m.Block, x.To[0], m.RequestID)
 		bytes, messages := maxFetchReply(m, &l.blocks.get(m.Block).header.Header, l.limits())
 		l.peers.credits.grant(x.To[0], bytes, messages)

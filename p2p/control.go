@@ -53,6 +53,9 @@ const VersionApplications = 18
 // VersionPartialSeals is the lowest protocol version of peers that assemble a seal from single signatures: see message.Seal.
 const VersionPartialSeals = 19
 
+// versionPieces is the lowest protocol version of peers that read messages from datagrams: see package fec.
+const versionPieces = 19
+
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.
 var ErrSameIdentity = errors.New("another node runs with this identity")
@@ -123,10 +126,11 @@ func (l *link) readControl(s network.Stream) error {
 	probes := 0
 	usualMeter, tagMeter := newMeter(time.Now()), newMeter(time.Now())
 	for first := true; ; first = false {
-		raw, err := l.readMessage(wire.Control, s, r)
+		_, raw, err := l.readMessage(wire.Control, s, r)
 		if err != nil {
 			return err
 		}
+		l.noteReceived(wire.Control, raw)
 		m, err := wire.DecodeControl(raw)
 		if err != nil {
 			return err

@@ -24,6 +24,9 @@
 // control message does not fit, the connection is closed. If a stream fails, its connection
 // is closed too: PeerDown is called, and the peer that dialled the connection dials again.
 //
+// On a QUIC connection that loses packets, small urgent messages travel as datagrams with parity instead: see pieces.go and
+// package fec. The handler still receives a lane's messages once, in order, and one at a time.
+//
 // # Goroutines
 //
 //	goroutine               how many             ends when
@@ -31,6 +34,8 @@
 //	link.run                1 per connection     the link is closed, and the link's other goroutines have ended
 //	link.writeLane          1 per lane and link  its stream fails, or the queue is closed
 //	stream handlers         1 per lane and link  its stream fails
+//	link.readDatagrams      1 per link in use    the link is closed
+//	link.deliverPieces      1 per lane at most   the lane's next message is incomplete
 //	link.start              1 per link in use    PeerUp has returned
 //	dial                    1 per dial, 16 at most   the dial ends
 //	saveNeighbours          1                    Run's context is done

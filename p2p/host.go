@@ -44,6 +44,7 @@ type Host struct {
 	topic    *topic
 	gate     *gate
 	tags     tagTable
+	loss     lossMeter
 
 	versionLow, versionHigh uint32
 
@@ -286,8 +287,18 @@ func (h *Host) Neighbours() []wire.PeerID {
 // its queue for the lane is full, Send counts a drop and returns false. The caller must not
 // modify the message afterwards, but may send it to other peers too.
 func (h *Host) Send(to wire.PeerID, lane wire.Lane, msg []byte) bool {
-	if limit := MaxMessage(lane, h.cfg.Network.limits()); len(msg) == 0 || len(msg) > limit {
-		h.log.Error("message of a size that peers refuse", "lane", lane.String(), "bytes", len(msg), "limit", limit)
+	return h.send(to, lane, outMessage{bytes: msg})
+}
+
+// SendUrgent is like Send for a message that should not wait for the retransmission of a lost packet. On a lossy connection a small
+// one travels with parity. It still arrives once, and in the order of its lane.
+func (h *Host) SendUrgent(to wire.PeerID, lane wire.Lane, msg []byte) bool {
+	return h.send(to, lane, outMessage{msg, true})
+}
+
+func (h *Host) send(to wire.PeerID, lane wire.Lane, msg outMessage) bool {
+	if size, limit := len(msg.bytes), MaxMessage(lane, h.cfg.Network.limits()); size == 0 || size > limit {
+		h.log.Error("message of a size that peers refuse", "lane", lane.String(), "bytes", size, "limit", limit)
 		h.metrics.drop(lane, "size")
 		return false
 	}

@@ -14,17 +14,17 @@ func (h *Host) attachHooks(ctx context.Context) {
 	}
 	h.hooks.Attach(func(to wire.PeerID, lane wire.Lane, msg []byte) bool {
 		l := h.table.neighbourLink(to)
-		return l != nil && l.enqueue(lane, msg)
+		return l != nil && l.enqueue(lane, outMessage{bytes: msg})
 	}, h.Publish)
 }
 
 // send queues a message, or what a hook puts in its place. It returns false if the queue has no room.
-func (l *link) send(lane wire.Lane, msg []byte) bool {
+func (l *link) send(lane wire.Lane, msg outMessage) bool {
 	if l.host.hooks.Outgoing == nil {
 		return l.enqueue(lane, msg)
 	}
-	for _, m := range l.host.hooks.Outgoing(l.peer, lane, msg) {
-		if !l.enqueue(lane, m) {
+	for _, m := range l.host.hooks.Outgoing(l.peer, lane, msg.bytes) {
+		if !l.enqueue(lane, outMessage{m, msg.isUrgent}) {
 			return false
 		}
 	}

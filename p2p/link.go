@@ -13,8 +13,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	msmux "github.com/multiformats/go-multistream"
+	"github.com/quic-go/quic-go"
 
 	"grapevine/block"
+	"grapevine/internal/p2p/fec"
 	"grapevine/p2p/wire"
 )
 
@@ -52,6 +54,10 @@ type link struct {
 	selected  bool          // this host has dialled the peer, or bootstrap or the genesis names the peer
 	received  atomic.Uint64 // number of received messages
 	delivered atomic.Int64  // time of the last call of Prefer, in ns since the host started; 0: never
+
+	datagrams *quic.Conn // set before the lanes begin; nil: no message travels as pieces
+	pieces    [fec.Lanes]lanePieces
+	history   fec.History // guarded by the host's lossMeter
 
 	roundTrips    roundTrips   // round-trip times of the connection
 	records       recordBudget // rate limit of member records; owned by the reader of the control lane
@@ -194,6 +200,7 @@ func (l *link) start(ctx context.Context, p promotion) {
 		l.sendControl(wire.Begin{})
 	}
 	l.sendControl(l.keepalive(time.Now())) // answers the Hello's clock, so that both sides can estimate the clock offset
+	l.datagrams = l.datagramConn()
 	for lane := wire.Control + 1; lane < wire.NumLanes; lane++ {
 		l.wg.Go(func() { l.writeLane(ctx, lane) })
 	}
@@ -209,74 +216,9 @@ func (l *link) start(ctx context.Context, p promotion) {
 	l.host.topic.announce(l.remote())
 	l.host.handler.PeerUp(l.peer, hello)
 	close(l.up)
-}
-
-// writeLane writes the messages in a lane's queue to the lane's stream, until the queue is closed or
-// the stream fails. It opens the stream only for the first message, since most neighbours do not use
-// all lanes.
-func (l *link) writeLane(ctx context.Context, lane wire.Lane) {
-	var s network.Stream
-	var w *wire.Writer
-	o := l.queues[lane]
-	for {
-		msgs, closed := o.take()
-		var err error
-		if len(msgs) > 0 && s == nil {
-			s, w, err = l.openLane(ctx, lane)
-		}
-		for _, m := range msgs {
-			if err == nil {
-				err = l.writeMessage(s, w, lane, m)
-			}
-			o.release(len(m))
-		}
-		if err != nil {
-			l.fail(fmt.Errorf("writing on the %s stream: %w", lane, err))
-			if s != nil {
-				s.Reset()
-			}
-			return
-		}
-		if len(msgs) == 0 && closed {
-			if s != nil {
-				s.CloseWrite()
-			}
-			return
-		}
-		if len(msgs) == 0 {
-			<-o.wake
-		}
+	if l.datagrams != nil {
+		l.wg.Go(func() { l.readDatagrams(ctx) })
 	}
-}
-
-// openLane opens a lane's stream. For the control lane, which is opened first, it waits for the
-// protocol negotiation. For the other lanes the negotiation is lazy: the protocol ID and the first
-// message are sent together, without a round trip between them.
-func (l *link) openLane(ctx context.Context, lane wire.Lane) (network.Stream, *wire.Writer, error) {
-	id := l.host.protocol(lane)
-	if lane == wire.Control {
-		s, err := l.openStream(ctx, id)
-		return s, wire.NewWriter(s), err
-	}
-	ctx, cancel := context.WithTimeout(ctx, l.host.timing.open)
-	defer cancel()
-	s, err := l.conn.NewStream(ctx)
-	if err == nil {
-		err = s.SetProtocol(id)
-	}
-	return s, wire.NewWriter(msmux.NewMSSelect(s, id)), err
-}
-
-func (l *link) writeMessage(s network.Stream, w *wire.Writer, lane wire.Lane, m []byte) error {
-	if err := s.SetWriteDeadline(time.Now().Add(l.host.timing.message)); err != nil {
-		return err
-	}
-	err := w.Write(m)
-	if err == nil {
-		l.host.metrics.bytesOut[lane].Add(float64(wire.FramedSize(len(m))))
-		l.host.metrics.messagesOut[lane].Inc()
-	}
-	return err
 }
 
 // openStream opens a stream for the first of the given protocols that the peer supports. In contrast
@@ -348,17 +290,43 @@ func (l *link) readLane(lane wire.Lane, s network.Stream) error {
 		return io.EOF
 	}
 	r := wire.NewReader(s, MaxMessage(lane, l.host.cfg.Network.limits()))
-	for {
-		msg, err := l.readMessage(lane, s, r)
-		if err != nil {
+	for !l.isClosing() {
+		skip, msg, err := l.readMessage(lane, s, r)
+		switch {
+		case err != nil:
 			return err
-		}
-		select {
-		case <-l.closing:
-			return io.EOF
+		case l.piecesOf(lane) == nil:
+			l.deliver(lane, msg)
 		default:
-			l.host.handler.Receive(l.peer, lane, msg)
+			if err := l.deliverStreamed(lane, skip, msg); err != nil {
+				return err
+			}
 		}
+	}
+	return io.EOF
+}
+
+// deliver passes a message to the handler, unless the link is closing.
+func (l *link) deliver(lane wire.Lane, msg []byte) {
+	if l.noteReceived(lane, msg); !l.isClosing() {
+		l.host.handler.Receive(l.peer, lane, msg)
+	}
+}
+
+func (l *link) noteReceived(lane wire.Lane, msg []byte) {
+	l.received.Add(1)
+	l.host.metrics.messagesIn[lane].Inc()
+	if incoming := l.host.hooks.Incoming; incoming != nil {
+		incoming(l.peer, lane, msg)
+	}
+}
+
+func (l *link) isClosing() bool {
+	select {
+	case <-l.closing:
+		return true
+	default:
+		return false
 	}
 }
 
@@ -372,31 +340,28 @@ func (l *link) awaitUp() bool {
 	}
 }
 
-// readMessage reads a message. The wait for the first byte has no time-out. The rest of the message has to arrive within
-// timing.message.
-func (l *link) readMessage(lane wire.Lane, s network.Stream, r *wire.Reader) ([]byte, error) {
-	if err := r.Await(); err != nil {
-		return nil, err
+// readMessage reads a message, and how many others the stream leaves out before it. The wait for the first byte has no time-out. The
+// rest of the message has to arrive within timing.message.
+func (l *link) readMessage(lane wire.Lane, s network.Stream, r *wire.Reader) (skip int, msg []byte, err error) {
+	if err = r.Await(); err == nil {
+		err = s.SetReadDeadline(time.Now().Add(l.host.timing.message))
 	}
-	if err := s.SetReadDeadline(time.Now().Add(l.host.timing.message)); err != nil {
-		return nil, err
+	if err == nil && l.piecesOf(lane) != nil {
+		skip, err = r.Skip()
 	}
-	msg, err := r.Next()
+	if err == nil {
+		msg, err = r.Next()
+	}
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
-	l.received.Add(1)
 	l.host.metrics.bytesIn[lane].Add(float64(wire.FramedSize(len(msg))))
-	l.host.metrics.messagesIn[lane].Inc()
-	if incoming := l.host.hooks.Incoming; incoming != nil {
-		incoming(l.peer, lane, msg)
-	}
-	return msg, s.SetReadDeadline(time.Time{})
+	return skip, msg, s.SetReadDeadline(time.Time{})
 }
 
 // enqueue queues a message, and returns false if the queue has no room for it.
-func (l *link) enqueue(lane wire.Lane, msg []byte) bool {
-	if !l.queues[lane].put(msg) {
+func (l *link) enqueue(lane wire.Lane, m outMessage) bool {
+	if !l.queues[lane].put(m) {
 		l.host.metrics.drop(lane, "queue full")
 		return false
 	}
@@ -406,7 +371,7 @@ func (l *link) enqueue(lane wire.Lane, msg []byte) bool {
 // sendControl queues a message of the control lane. If the queue is full, sendControl disconnects
 // the peer.
 func (l *link) sendControl(m wire.ControlMessage) {
-	if !l.send(wire.Control, wire.EncodeControl(m)) {
+	if !l.send(wire.Control, outMessage{bytes: wire.EncodeControl(m)}) {
 		l.fail(errors.New("the control lane's queue is full: the peer is too slow"))
 	}
 }
@@ -443,7 +408,7 @@ func (l *link) sayGoodbye() {
 		return
 	}
 	l.host.metrics.goodbyes.WithLabelValues(g.Code.String(), "out").Inc()
-	if !l.send(wire.Control, wire.EncodeControl(*g)) {
+	if !l.send(wire.Control, outMessage{bytes: wire.EncodeControl(*g)}) {
 		return
 	}
 	l.queues[wire.Control].close()

@@ -35,8 +35,8 @@ func newMetrics() *metrics {
 		m.all = append(m.all, v)
 		return v
 	}
-	bytes := vec("bytes_total", "Bytes of frames on the lanes' streams.", "lane", "direction")
-	messages := vec("messages_total", "Messages on the lanes' streams.", "lane", "direction")
+	bytes := vec("bytes_total", "Bytes of the lanes' frames and datagrams.", "lane", "direction")
+	messages := vec("messages_total", "Messages on the lanes.", "lane", "direction")
 	m.drops = vec("drops_total", "Dropped outgoing messages.", "lane", "reason")
 	m.offences = vec("offences_total", "Offences of peers.", "offence")
 	m.goodbyes = vec("goodbyes_total", "Goodbyes by code.", "code", "direction")

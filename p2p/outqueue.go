@@ -14,10 +14,16 @@ type outQueue struct {
 	wake   chan struct{} // contains a token if the writer may have work
 
 	mu      sync.Mutex
-	msgs    [][]byte   // guarded by mu
-	bytes   int        // guarded by mu; size of the messages in msgs, and of those that the writer has taken but not released
-	drained drainCount // guarded by mu
-	closed  bool       // guarded by mu; put refuses all messages
+	msgs    []outMessage // guarded by mu
+	bytes   int          // guarded by mu; size of the messages in msgs, and of those that the writer has taken but not released
+	drained drainCount   // guarded by mu
+	closed  bool         // guarded by mu; put refuses all messages
+}
+
+// outMessage is a queued message.
+type outMessage struct {
+	bytes    []byte
+	isUrgent bool // see Host.SendUrgent
 }
 
 // budget is the maximum total size of several queues.
@@ -46,13 +52,13 @@ func newOutQueue(limit int, shared *budget) *outQueue {
 }
 
 // put appends a message. It returns false if the queue has no room or is closed.
-func (o *outQueue) put(msg []byte) bool {
+func (o *outQueue) put(msg outMessage) bool {
 	o.mu.Lock()
-	hasRoom := !o.closed && o.bytes+len(msg) <= o.limit
-	ok := hasRoom && o.shared.reserve(len(msg))
+	hasRoom := !o.closed && o.bytes+len(msg.bytes) <= o.limit
+	ok := hasRoom && o.shared.reserve(len(msg.bytes))
 	if ok {
 		o.msgs = append(o.msgs, msg)
-		o.bytes += len(msg)
+		o.bytes += len(msg.bytes)
 	}
 	o.mu.Unlock()
 	switch {
@@ -65,7 +71,7 @@ func (o *outQueue) put(msg []byte) bool {
 }
 
 // take removes and returns all messages. Their bytes count as queued until the caller calls release.
-func (o *outQueue) take() (msgs [][]byte, closed bool) {
+func (o *outQueue) take() (msgs []outMessage, closed bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	msgs, o.msgs = o.msgs, nil
@@ -97,7 +103,7 @@ func (o *outQueue) discard() {
 	o.close()
 	msgs, _ := o.take()
 	for _, m := range msgs {
-		o.release(len(m))
+		o.release(len(m.bytes))
 	}
 }
 

@@ -10,7 +10,7 @@ func TestOutQueueIsBoundedInBytes(t *testing.T) {
 	a, b := newOutQueue(60, total), newOutQueue(60, total)
 	check := func(o *outQueue, n int, want bool) {
 		t.Helper()
-		if got := o.put(make([]byte, n)); got != want {
+		if got := o.put(outMessage{bytes: make([]byte, n)}); got != want {
 			t.Errorf("put of %d bytes: %v, want %v", n, got, want)
 		}
 	}

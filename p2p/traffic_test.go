@@ -271,7 +271,7 @@ func TestOversizeMessageClosesTheConnection(t *testing.T) {
 	b.table.mu.RLock()
 	l := b.table.neighbours[a.ID()]
 	b.table.mu.RUnlock()
-	l.send(wire.Bodies, make([]byte, limit+1))
+	l.send(wire.Bodies, outMessage{bytes: make([]byte, limit+1)})
 	a.awaitSeen(t, seen{"down", b.ID(), ""})
 	if got := valueOf(t, a.metrics.offences.WithLabelValues("malformed")); got != 1 {
 		t.Errorf("%v offences counted", got)

@@ -251,6 +251,11 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 	}
 }
 
+// MatchLate completes blocks with transactions that have just entered the pool: see fresh.Engine.MatchLate.
+func (p *Peer) MatchLate(now time.Time, match func(id block.ID, missing []uint32) fresh.PoolSize) (awaitsMore bool) {
+	return p.fresh.MatchLate(now, match)
+}
+
 // RequestFailed ends a Fetch that was not sent, or whose answer was invalid.
 func (p *Peer) RequestFailed(now time.Time, from wire.PeerID, requestID uint32, id block.ID) {
 	p.fresh.RequestFailed(now, from, requestID, id)

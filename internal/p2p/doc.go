@@ -1,5 +1,6 @@
 // Package p2p groups the packages that the public package p2p shares with the laboratory.
 //
+//   - fec: parity for small messages on lossy connections
 //   - libp2phost: hosts and their transports
 //
 // This package is for contributors, and has no code of its own.

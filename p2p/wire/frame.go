@@ -20,7 +20,11 @@ const (
 	headerSize   = 4
 	framePayload = MaxFrame - headerSize
 	moreBit      = 1 << 31
+	skipBit      = 1 << 30
 )
+
+// MaxSkip is the greatest number of messages that a stream can leave out at one place.
+const MaxSkip = skipBit - 1
 
 // ErrOversize is matched by errors about a message that is larger than its lane allows.
 var ErrOversize = errors.New("message too large")
@@ -56,6 +60,14 @@ func (w *Writer) Write(msg []byte) error {
 	return nil
 }
 
+// WriteSkip writes that the stream leaves out 1 to MaxSkip messages before the next one, since they have arrived as datagrams.
+func (w *Writer) WriteSkip(messages int) error {
+	if _, err := w.w.Write(binary.BigEndian.AppendUint32(w.buf[:0], skipBit|uint32(messages))); err != nil {
+		return fmt.Errorf("writing skip: %w", err)
+	}
+	return nil
+}
+
 // FramedSize returns the number of bytes that a message of n bytes takes on the stream, frame headers included.
 func FramedSize(n int) int {
 	frames := (n + framePayload - 1) / framePayload // rounded up
@@ -84,6 +96,18 @@ func (r *Reader) Await() error {
 	n, err := io.ReadAtLeast(r.r, r.header[:], 1)
 	r.headerRead = n
 	return err
+}
+
+// Skip returns how many messages the stream leaves out before the next one. If the caller does not call it after Await, a skip is malformed.
+func (r *Reader) Skip() (messages int, err error) {
+	if _, err := io.ReadFull(r.r, r.header[r.headerRead:]); err != nil {
+		return 0, unexpectedEOF(err)
+	}
+	r.headerRead = headerSize
+	if h := binary.BigEndian.Uint32(r.header[:]); h > skipBit && h < moreBit {
+		r.headerRead, messages = 0, int(h-skipBit)
+	}
+	return messages, nil
 }
 
 // Next reads one message. The caller owns the result. Next returns io.EOF if the stream

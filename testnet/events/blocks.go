@@ -9,6 +9,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/coding"
+	"grapevine/dissemination/fresh"
 	"grapevine/dissemination/message"
 )
 
@@ -85,6 +86,16 @@ func (b *simBlock) isPooled(w *world, p *peer, index int) bool {
 		return p.pool.has(b.body[index])
 	}
 	return w.plan.Warm(b.index, p.number, index)
+}
+
+// poolSize returns the sizes of the block's transactions in a peer's pool.
+func (b *simBlock) poolSize(w *world, p *peer) fresh.PoolSize {
+	return func(index uint32) int {
+		if b.isPooled(w, p, int(index)) {
+			return b.txSize
+		}
+		return 0
+	}
 }
 
 // inPool compares a coded block with a peer's pool. It returns how many of the block's transactions

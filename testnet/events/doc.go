@@ -8,7 +8,8 @@
 // The network (links.go, flow.go): each peer has an access link with an upload and a download
 // side. The peer's connections share each side by fair queueing. Between two peers there is a
 // latency, and packets may be lost. A connection has QUIC's pacing, congestion window and
-// retransmission. In large networks the peers take turns within short windows of time (windows.go).
+// retransmission, and datagrams for the pieces of package fec (pieces.go). In large networks the peers take turns
+// within short windows of time (windows.go).
 //
 // The nodes (drivers.go, peer.go): a driver does what a node's driver does around its core. All
 // signatures are valid, and disk writes take no time. There is a driver for

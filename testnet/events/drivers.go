@@ -333,12 +333,7 @@ func (g *grapevine) pool(w *world, d message.Block) fresh.PoolSize {
 	if b.body == nil && w.plan.PeerPlans[g.peer.number].Warm.Of(b.index) == 0 || d.Height <= g.peer.tip.Height || g.core.Known(d.ID) {
 		return nil
 	}
-	return func(place uint32) int {
-		if b.isPooled(w, g.peer, int(place)) {
-			return b.txSize
-		}
-		return 0
-	}
+	return b.poolSize(w, g.peer)
 }
 
 // misbehave returns the message that the peer sends in place of m, a message of its core; nil: the

@@ -9,7 +9,7 @@ import (
 // msg is a message from one peer to another.
 type msg struct {
 	what      payload
-	lane      *lane
+	lane      *lane // nil: it is a datagram
 	next      *msg  // on the same lane
 	size      int64 // bytes, encoded and framed
 	unsent    int64 // bytes that the sender has not sent
@@ -71,6 +71,7 @@ type flow struct {
 	budgetUpdated instant // when budget was last computed
 
 	retransmit segmentList // lost segments that wait for retransmission
+	pieces     *flowPieces // see there
 
 	// While no segment is acknowledged, lost bytes count as in flight. Only probes retransmit
 	// them, and the time between probes doubles (RFC 9002 §6.2).
@@ -101,19 +102,28 @@ func newFlow(from, to *peer, latency int64) *flow {
 
 // send queues a message, unless its lane's queue is full.
 func (f *flow) send(w *world, l wire.Lane, size int64, what payload) bool {
+	unsent := size
+	if q := f.lane(l); q != nil {
+		unsent += q.unsent
+	}
+	if unsent > laneBytes[l] {
+		return false
+	}
+	f.route(w, l, size, what)
+	return true
+}
+
+// stream queues a message on its lane's stream.
+func (f *flow) stream(w *world, l wire.Lane, size int64, what payload) {
 	q := f.lane(l)
-	if q == nil && size <= laneBytes[l] {
+	if q == nil {
 		q = w.memory.lanes.get()
 		q.number, q.next, f.lanes = l, f.lanes, q
-	}
-	if q == nil || q.unsent+size > laneBytes[l] {
-		return false
 	}
 	m := w.memory.msgs.get()
 	*m = msg{what: what, lane: q, size: size, unsent: size, unarrived: size}
 	q.push(m)
 	f.pump(w)
-	return true
 }
 
 // lane returns a lane; nil: it has no messages.
@@ -189,9 +199,12 @@ func (f *flow) handle(w *world) {
 	f.pump(w)
 }
 
-// nextSize returns the size of the next segment: of the first one to retransmit, or of new data.
+// nextSize returns the size of the next segment: of a datagram, of the first one to retransmit, or of new data.
 // It returns zero when there is nothing to send.
 func (f *flow) nextSize(retransmit bool) int64 {
+	if f.pieces != nil && f.pieces.datagrams.first != nil {
+		return f.pieces.datagrams.first.bytes
+	}
 	if retransmit {
 		return f.retransmit.first.bytes
 	}
@@ -211,8 +224,11 @@ func (f *flow) nextSize(retransmit bool) int64 {
 	return 2 * segmentBytes
 }
 
-// next dequeues the next segment: the first one to retransmit, or new data of at most size bytes.
+// next dequeues the next segment: a datagram, the first one to retransmit, or new data of at most size bytes.
 func (f *flow) next(w *world, size int64, retransmit bool) *segment {
+	if f.pieces != nil && f.pieces.datagrams.first != nil {
+		return f.pieces.datagrams.pop()
+	}
 	if retransmit {
 		return f.retransmit.pop()
 	}
@@ -282,17 +298,23 @@ func (f *flow) arrive(w *world, p *segment) {
 		}
 		p.stage = ackInFlight
 		p.msg.unarrived -= p.bytes - p.lost
-		q := p.msg.lane
+		m := p.msg
 		if p.lost == 0 {
 			p.msg = nil // the message's memory is released before the acknowledgement is processed
 		}
-		f.deliver(w, q)
+		if !p.isDatagram {
+			f.deliver(w, m.lane)
+		} else if p.lost == 0 {
+			w.traceDelivery(f, wire.NumLanes, m.size)
+			m.what.deliver(w, f.from, f.to)
+			w.memory.msgs.put(m)
+		}
 	}
 	p.at = w.now + f.latency
 	if p.lost > 0 {
 		p.at += f.reorderingWait()
 	}
-	if p.lost > 0 || f.windowLimited || f.probes > 0 {
+	if p.lost > 0 || p.isDatagram || f.windowLimited || f.probes > 0 {
 		w.schedule(f.from, p.at, p)
 	} else {
 		f.acks.push(w, p)
@@ -353,14 +375,23 @@ func (f *flow) deliver(w *world, q *lane) {
 	for q.first != nil && q.first.unarrived == 0 && !f.dead {
 		m := q.first
 		q.first = m.next
-		w.traceDelivery(f, m)
-		m.what.deliver(w, f.from, f.to)
-		f.to.applyEffects(w)
+		w.traceDelivery(f, q.number, m.size)
+		if p := f.piecesOf(q.number); p != nil {
+			p.deliverStreamed(w, m.what)
+		} else {
+			f.handOver(w, m.what)
+		}
 		w.memory.msgs.put(m)
 	}
 	if q.first == nil {
 		f.dropLane(w, q)
 	}
+}
+
+// handOver gives a message to the receiver.
+func (f *flow) handOver(w *world, what payload) {
+	what.deliver(w, f.from, f.to)
+	f.to.applyEffects(w)
 }
 
 // resolved handles a segment's acknowledgement or detected loss at the sender.
@@ -389,11 +420,13 @@ func (f *flow) acked(w *world, p *segment) {
 			f.awaitAcks(w) // the next acknowledgement ends the probing
 		}
 	}
-	if p.lost == 0 {
+	if p.lost > 0 {
+		f.shrink(w, p)
+	}
+	if p.lost == 0 || p.isDatagram {
 		w.memory.segments.put(p)
 		return
 	}
-	f.shrink(w, p)
 	p.bytes, p.lost = p.lost, 0
 	f.retransmit.push(p)
 }
@@ -423,6 +456,9 @@ func (f *flow) measure(p *segment) {
 // bytes that were in flight before the acknowledgement.
 func (f *flow) grow(prior int64, p *segment) {
 	acked := p.bytes - p.lost
+	if p.isDatagram { // quic-go counts packets
+		acked = packet
+	}
 	slowStart := f.threshold == 0 || f.window < f.threshold
 	// As in quic-go, a flow counts as limited if the free part of the window is small.
 	limited := prior >= f.window || f.window-prior <= 3*packet || slowStart && prior > f.window/2
@@ -439,30 +475,4 @@ func (f *flow) grow(prior int64, p *segment) {
 			f.window += packet
 		}
 	}
-}
-
-// hystart ends slow start when the round-trip time grows (Ha and Rhee, "Taming the Elephants: New
-// TCP Slow Start", 2011, §4, with quic-go's bounds of 4 and 16 ms).
-type hystart struct {
-	until   instant // segments sent from then on belong to the next round
-	minRTT  int64   // minimum over the round's first hystartSamples packets
-	packets int64   // number of these packets so far
-}
-
-// hystartSamples is how many packets of a round are measured.
-const hystartSamples = 8
-
-// endsSlowStart says whether an acknowledged segment shows that the round-trip time has grown.
-func (h *hystart) endsSlowStart(p *segment, f *flow) bool {
-	took := f.lastRTT
-	if p.sent >= h.until {
-		*h = hystart{until: p.sent + took, minRTT: took}
-	}
-	if h.packets >= hystartSamples {
-		return false // this round is already judged
-	}
-	h.packets += (p.bytes + packet - 1) / packet
-	h.minRTT = min(h.minRTT, took)
-	allowedGrowth := min(max(f.minRTT/8, 4e6), 16e6)
-	return h.packets >= hystartSamples && h.minRTT > f.minRTT+allowedGrowth && f.window >= 16*packet
 }

@@ -35,6 +35,9 @@ var enough = map[string]func(*scenario.Scenario){
 	"txs-bft-sparse": func(s *scenario.Scenario) { s.Load.Blocks = 3 },
 	"txs-mesh":       func(s *scenario.Scenario) { s.Load.Blocks = 4 },
 	"txs-sparse":     func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 50, 4 },
+	"txs-loss":       func(*scenario.Scenario) {},
+	"txs-loss-high":  nil, // txs-loss
+	"txs-bft-loss":   nil, // txs-bft and txs-loss
 	"txs-minute":     nil, // only its full length shows a drift
 	"unequal":        func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 30, 3 },
 	"warm":           func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 40, 2 },

@@ -59,6 +59,8 @@ type segment struct {
 	sent  instant
 	at    instant // when it joined the queue of an access link; later, when the sender receives the acknowledgement or detects the loss
 	stage stage
+
+	isDatagram bool // it is a whole message without a lane, and is not retransmitted
 }
 
 // segmentList is a first-in, first-out queue of segments. A segment is in one list at a time.

@@ -8,6 +8,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/deadline"
+	"grapevine/internal/p2p/fec"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -52,6 +53,7 @@ type peer struct {
 	pool       txPool  // empty without users' transactions
 	wakeAt     instant // when the timer fires; 0: it is not set
 
+	meter      fec.Meter
 	id         wire.PeerID
 	joins      instant // when it first starts; 0: at the beginning
 	since      instant // when it last started, or last changed its partition
@@ -107,6 +109,7 @@ func (p *peer) send(w *world, to *peer, l wire.Lane, size int64, what payload) b
 // begin starts a peer, with new cores and its old ledger.
 func (p *peer) begin(w *world) {
 	p.alive, p.since, p.wakeAt = true, w.now, 0
+	p.meter = fec.Meter{}
 	w.starts++
 	if p.driver != nil {
 		p.pastDuplicates += p.driver.duplicateBytes()

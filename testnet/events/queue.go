@@ -192,7 +192,9 @@ func (h eventHeap) load() (sum int64) {
 			case flying:
 				sum += f.to.down.rate
 			case onDownlink:
-				sum += f.to.down.rate + f.lanes.unsent
+				if sum += f.to.down.rate; f.lanes != nil { // a datagram has no lane
+					sum += f.lanes.unsent
+				}
 			case ackInFlight, lossUndetected: // only the sender's state is needed
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/fresh"
 )
 
 // txPool is a peer's pool of users' transactions. It takes one bit for each transaction of the run, and an entry for each pending one. Unlike
@@ -54,6 +55,8 @@ func (w *world) addTxs(p *peer, txs []*block.Tx, own bool) (added int) {
 	}
 	if own {
 		p.pool.own += added
+	} else if added > 0 {
+		p.txDriver().core.MatchLate(w.time(), func(id block.ID, _ []uint32) fresh.PoolSize { return w.blocksByID[id].poolSize(w, p) })
 	}
 	return added
 }

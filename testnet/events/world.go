@@ -378,9 +378,9 @@ func (w *world) close() *outcome.Outcome {
 func mix(h, x uint64) uint64 { return scenario.Mix(h ^ x) }
 
 // traceDelivery adds the delivery of a message to the trace.
-func (w *world) traceDelivery(f *flow, m *msg) {
-	w.trace = mix(mix(w.trace, uint64(w.now)), uint64(f.from.number)<<40|uint64(f.to.number)<<16|uint64(m.lane.number))
-	w.trace = mix(w.trace, uint64(m.size))
+func (w *world) traceDelivery(f *flow, l wire.Lane, size int64) {
+	w.trace = mix(mix(w.trace, uint64(w.now)), uint64(f.from.number)<<40|uint64(f.to.number)<<16|uint64(l))
+	w.trace = mix(w.trace, uint64(size))
 }
 
 // reachable says whether packets pass between two peers: both run, in the same partition.

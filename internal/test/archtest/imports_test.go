@@ -21,7 +21,7 @@ var guards = []struct {
 	{"github.com/dgraph-io", "ledger ledger/internal/badgerfiles", "one package knows the store, so that it can be replaced and its traps are in one place"},
 	{"github.com/libp2p/go-libp2p/core/peer", "genesis internal/p2p/libp2phost p2p testnet/packets testnet/baseline testnet/adversary", "peer IDs are text everywhere else"},
 	{"go.etcd.io/raft", "ordering/raft", "one package knows the library, and its traps"},
-	{"github.com/klauspost/reedsolomon", "coding", "what peers agree on is computed in one place, and held by vectors there"},
+	{"github.com/klauspost/reedsolomon", "coding internal/p2p/fec", "each code that peers agree on is computed in one place, and held by vectors there"},
 	{"github.com/libp2p", "internal/p2p/libp2phost p2p testnet/packets testnet/baseline testnet/adversary", "one package knows the network: cores and drivers run over any"},
 	{"github.com/multiformats", "internal/p2p/libp2phost p2p testnet/packets testnet/baseline", "addresses are text everywhere else"},
 	{"github.com/quic-go", "internal/p2p/libp2phost p2p", "transports are libp2p's business"},
@@ -45,6 +45,7 @@ var cores = []string{
 	"block", "chain", "proof", "coding/code.go", "coding/cap.go", "coding/geometry.go", "coding/tree.go", "p2p/wire", "p2p/membership", "dissemination/message", "dissemination/arrival", "dissemination/effect",
 	"dissemination/deadline", "dissemination/fresh", "dissemination/spread", "dissemination/catchup", "dissemination/observe", "dissemination/protocol", "dissemination/txs", "p2p/pairing.go", "p2p/score.go", "ordering/cutter.go", "ordering/quorum.go", "ordering/raft",
 	"internal/ordering/bft", "internal/ordering/clearance", "internal/ordering/cutting", "internal/dissemination/finality", "internal/dissemination/txpace", "internal/dissemination/txroute", "internal/app/divergence", "testnet/baseline/fabric",
+	"internal/dissemination/urgency", "internal/p2p/fec/meter.go", "internal/p2p/fec/shape.go", "internal/p2p/fec/sender.go", "internal/p2p/fec/receiver.go",
 }
 
 // notCore is the only file in a core's directory that is no part of it: it declares an interface of the driver.

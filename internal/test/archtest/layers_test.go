@@ -29,7 +29,8 @@ var layers = []string{
 	"app/appserver client internal/api internal/dissemination ordering p2p",
 	"archive dissemination/message internal/app internal/client internal/hooks",
 	"api/codec dissemination/arrival dissemination/txs ledger mempool",
-	"api/apipb app dissemination/deadline internal/home internal/ordering internal/p2p p2p/wire proof web",
+	"api/apipb app dissemination/deadline internal/home internal/ordering internal/p2p proof web",
+	"p2p/wire",
 
 	// Formats, validity and files.
 	"chain",
@@ -75,6 +76,8 @@ var exact = map[string]struct{ imports, why string }{
 	"internal/dissemination/finality": {"block chain dissemination/deadline dissemination/message p2p/wire", "a core: verified seals and headers, no signatures to check, no ledger, no network"},
 	"internal/dissemination/txpace":   {"block dissemination/txs", "a core: heights, sizes and times, no pool, no network"},
 	"internal/dissemination/txroute":  {"block dissemination/deadline dissemination/message dissemination/txs p2p/wire", "a core: which way transactions take, no signatures, no pool, no network"},
+	"internal/dissemination/urgency":  {"dissemination/message", "a core: kinds of messages, no network"},
+	"internal/p2p/fec":                {"p2p/wire", "a core: numbers, sizes and times of messages, whatever they say; no network"},
 	"ordering/raft":                   {"block", "a core: headers, signatures and times; no bodies, no network, no disk"},
 	"internal/ordering/bft":           {"block", "a core: votes, IDs and times; no bodies, no network, no disk"},
 	"internal/ordering/clearance":     {"", "a core: facts about a home; no disk"},

@@ -1,0 +1,20 @@
+// Package urgency decides which messages are worth parity on a lossy connection: see package fec.
+//
+// This package is for contributors.
+package urgency
+
+import "grapevine/dissemination/message"
+
+// IsUrgent reports whether a transaction waits for a message on its way to all ledgers, and no other peer sends the same.
+func IsUrgent(m message.Message) bool {
+	switch m := m.(type) {
+	case *message.Announce: // shards take two trips, as a relayed announcement does
+		return m.HasIDList && (m.Hop == 0 || len(m.PrefillIndexes) > 0)
+	case *message.Txs:
+		return m.Pushed
+	case *message.Ordering, *message.Fetch, *message.FetchReply:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,173 @@
+package p2p
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"grapevine/internal/p2p/fec"
+	"grapevine/p2p/wire"
+)
+
+// lanePieces is the state of a lane whose messages may travel as pieces: see package fec.
+type lanePieces struct {
+	sender fec.Sender[[]byte] // owned by the lane's writer
+	acked  atomic.Uint64      // the greatest count that the peer has acknowledged
+	toAck  atomic.Uint64      // the count that the lane's writer has to acknowledge; 0: none
+
+	turn sync.Mutex // held from when a message is taken until the handler has returned
+
+	mu         sync.Mutex
+	receiver   fec.Receiver[[]byte] // guarded by mu
+	delivering bool                 // guarded by mu; deliverPieces runs
+}
+
+// lossMeter has a host's estimates of packet loss.
+type lossMeter struct {
+	mu    sync.Mutex
+	meter fec.Meter // guarded by mu, as is each link's history
+}
+
+// datagramConn returns the link's connection if both peers use datagrams on it, and otherwise nil. The peer's Hello must have arrived.
+func (l *link) datagramConn() (c *quic.Conn) {
+	if min(l.peerHello().VersionHigh, l.host.versionHigh) < versionPieces || !l.conn.As(&c) || !c.ConnectionState().SupportsDatagrams.Remote {
+		return nil
+	}
+	return c
+}
+
+// piecesOf returns the state of a lane; nil: all its messages take the stream.
+func (l *link) piecesOf(lane wire.Lane) *lanePieces {
+	if !fec.Covers(lane) || l.datagrams == nil {
+		return nil
+	}
+	return &l.pieces[lane]
+}
+
+// conditions measures the connection.
+func (l *link) conditions(now time.Time) fec.Conditions {
+	m := &l.host.loss
+	m.mu.Lock()
+	c := m.meter.Measure(now, &l.history, func(yield func(*fec.History, wire.Path) bool) {
+		for _, other := range l.host.table.neighbourLinks() {
+			if !yield(&other.history, other.path(now)) {
+				return
+			}
+		}
+	})
+	m.mu.Unlock()
+	if c.Loss > 0 {
+		c.Path = l.path(now)
+	}
+	return c
+}
+
+// route returns what has to be sent for the lane's next message.
+func (p *lanePieces) route(l *link, m outMessage) []fec.Out[[]byte] {
+	now := time.Now()
+	var c fec.Conditions
+	if p.sender.Watches(now, len(m.bytes), m.isUrgent) {
+		c = l.conditions(now)
+	}
+	p.sender.Acked(p.acked.Load())
+	return p.sender.Send(now, m.bytes, len(m.bytes), m.isUrgent, c)
+}
+
+// overdue returns the messages whose pieces have not been acknowledged in time.
+func (p *lanePieces) overdue() []fec.Out[[]byte] {
+	p.sender.Acked(p.acked.Load())
+	return p.sender.Tick(time.Now())
+}
+
+// sendDatagram sends a datagram of a lane. It blocks while the connection has a backlog of them.
+func (l *link) sendDatagram(lane wire.Lane, b []byte) error {
+	l.host.metrics.bytesOut[lane].Add(float64(len(b)))
+	err := l.datagrams.SendDatagram(b)
+	if _, isTooLarge := errors.AsType[*quic.DatagramTooLargeError](err); isTooLarge { // for this peer, which is the same as a loss
+		return nil
+	}
+	return err
+}
+
+// readDatagrams handles the peer's datagrams until the link ends. It never waits for the handler.
+func (l *link) readDatagrams(ctx context.Context) {
+	for {
+		b, err := l.datagrams.ReceiveDatagram(ctx)
+		if err != nil {
+			return // the lanes' readers report the cause
+		}
+		if err := l.onDatagram(b); err != nil {
+			l.host.Charge(l.peer, Malformed, err.Error())
+			l.fail(fmt.Errorf("reading datagrams: %w", err))
+			return
+		}
+	}
+}
+
+func (l *link) onDatagram(b []byte) error {
+	d, err := fec.Decode(b)
+	if err != nil {
+		return err
+	}
+	l.host.metrics.bytesIn[d.Lane].Add(float64(len(b)))
+	p := &l.pieces[d.Lane]
+	if d.IsAck {
+		p.acked.Store(max(p.acked.Load(), d.Number))
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	err = p.receiver.Add(d.Piece)
+	l.startDelivery(d.Lane)
+	return err
+}
+
+// startDelivery starts deliverPieces if the lane's next message is complete. The caller holds the lane's mu.
+func (l *link) startDelivery(lane wire.Lane) {
+	if p := &l.pieces[lane]; !p.delivering && p.receiver.Ready() {
+		p.delivering = true
+		l.wg.Go(func() {
+			for l.deliverPieces(lane) {
+			}
+		})
+	}
+}
+
+// deliverPieces delivers the lane's next message, and reports whether it was complete. Only a message that is being delivered is
+// acknowledged. So behind a slow handler the peer returns to the stream, whose flow control then holds it back.
+func (l *link) deliverPieces(lane wire.Lane) bool {
+	p := &l.pieces[lane]
+	p.turn.Lock()
+	defer p.turn.Unlock()
+	p.mu.Lock()
+	have, count := p.receiver.Take(), p.receiver.Count()
+	p.delivering = have != nil
+	p.mu.Unlock()
+	if have == nil {
+		return false
+	}
+	p.toAck.Store(count)
+	l.queues[lane].notify()
+	l.deliver(lane, fec.Join(have))
+	return true
+}
+
+// deliverStreamed delivers a message from the stream of a lane with pieces, unless its pieces have come first.
+func (l *link) deliverStreamed(lane wire.Lane, skip int, msg []byte) error {
+	p := &l.pieces[lane]
+	p.turn.Lock()
+	defer p.turn.Unlock()
+	p.mu.Lock()
+	isNew, err := p.receiver.Streamed(skip)
+	l.startDelivery(lane) // later messages may have waited for this one
+	p.mu.Unlock()
+	if isNew {
+		l.deliver(lane, msg)
+	}
+	return err
+}

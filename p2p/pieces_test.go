@@ -1,0 +1,113 @@
+package p2p
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"grapevine/p2p/wire"
+)
+
+// leaky is a socket that loses a share of the packets that it sends.
+type leaky struct {
+	net.PacketConn
+	isLost func() bool
+}
+
+func (c leaky) WriteTo(b []byte, to net.Addr) (int, error) {
+	if c.isLost() {
+		return len(b), nil
+	}
+	return c.PacketConn.WriteTo(b, to)
+}
+
+// lossyPair returns two neighbours, of which the first loses a share of its packets, and the second speaks up to a version.
+func lossyPair(t *testing.T, p *packets, loss float64, version uint32) (a, b *node) {
+	var mu sync.Mutex
+	rng := rand.New(rand.NewPCG(1, 2))
+	isLost := func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return rng.Float64() < loss
+	}
+	b = listen(t, 1, p.at(1))
+	b.versionHigh = version
+	b.start()
+	t.Cleanup(func() { b.stop(t) })
+	a = startNode(t, 0, p.at(0, bootstrap(b), func(c *Config) {
+		open := c.ListenPacket
+		c.ListenPacket = func(addr *net.UDPAddr) (net.PacketConn, error) {
+			socket, err := open(addr)
+			return leaky{socket, isLost}, err
+		}
+	}))
+	a.awaitSeen(t, seen{"up", b.ID(), ""})
+	b.awaitSeen(t, seen{"up", a.ID(), ""})
+	return a, b
+}
+
+// lateMessages sends urgent messages with a few large ones between them, and checks that they arrive once and in order. It returns how many
+// of the last 300 took more than 40 ms, which is twice the latency, and the bytes that were sent for each byte of a message.
+func lateMessages(t *testing.T, a, b *node) (late int, overhead float64) {
+	var want []seen
+	bytes := 0
+	for i := range 500 {
+		size := 2000
+		if i%100 == 50 && i < 200 {
+			size = 20_000
+		}
+		want, bytes = append(want, seen{"txs", a.ID(), fmt.Sprintf("%*d", size, i)}), bytes+wire.FramedSize(size)
+		a.SendUrgent(b.ID(), wire.Txs, []byte(want[i].msg))
+		if time.Sleep(40 * time.Millisecond); i >= 200 && count(b.history(), "txs") <= i {
+			late++
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+	b.awaitSeen(t, want[len(want)-1])
+	time.Sleep(time.Second) // for duplicates
+	if got := b.history()[1:]; !slices.Equal(got, want) {
+		t.Errorf("%d events after PeerUp: want the %d messages, in order", len(got), len(want))
+	}
+	return late, valueOf(t, a.metrics.bytesOut[wire.Txs]) / float64(bytes)
+}
+
+func TestUrgentMessagesDoNotWaitForLostPackets(t *testing.T) {
+	for name, c := range map[string]struct {
+		loss             float64
+		version          uint32
+		minLate, maxLate int
+		maxOverhead      float64
+	}{
+		"parity":               {0.05, versionHigh, 0, 12, 1.9},
+		"an older neighbour":   {0.05, versionPieces - 1, 20, 300, 1},
+		"no loss":              {0, versionHigh, 0, 0, 1},
+		"no capacity to spare": {0.3, versionHigh, 1, 300, 1.5}, // parity gives way
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, p *packets) {
+				a, b := lossyPair(t, p, c.loss, c.version)
+				late, overhead := lateMessages(t, a, b)
+				if late < c.minLate || late > c.maxLate || overhead > c.maxOverhead {
+					t.Errorf("%d messages were late, with %.2f times their bytes: want %d to %d, and at most %v", late, overhead, c.minLate, c.maxLate, c.maxOverhead)
+				}
+			})
+		})
+	}
+}
+
+func TestMalformedDatagramEndsTheConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *packets) {
+		a, b := lossyPair(t, p, 0, versionHigh)
+		if err := a.table.neighbourLink(b.ID()).sendDatagram(wire.Txs, []byte("garbage")); err != nil {
+			t.Fatal(err)
+		}
+		b.awaitSeen(t, seen{"down", a.ID(), ""})
+		if got := valueOf(t, b.metrics.offences.WithLabelValues(Malformed.String())); got != 1 {
+			t.Errorf("%v offences, want 1", got)
+		}
+	})
+}

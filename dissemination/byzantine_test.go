@@ -8,6 +8,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -20,7 +21,7 @@ var toBFT = chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT}
 func (d *harness) await(id block.ID) (cancel func()) {
 	ctx, stop := context.WithCancel(d.t.Context())
 	go d.driver.ProposedByID(ctx, d.ledger.Tip().Height+1, id)
-	time.Sleep(proposalTimeout) // virtual
+	time.Sleep(finality.ProposalTimeout) // virtual
 	d.settle()
 	return func() { stop(); d.settle() }
 }
@@ -248,10 +249,10 @@ func TestWaitingForManyBlocksCausesFewPulls(t *testing.T) {
 		const rounds = 10
 		pulls := 0
 		for range rounds {
-			time.Sleep(proposalTimeout) // virtual
+			time.Sleep(finality.ProposalTimeout) // virtual
 			pulls += len(find[*message.Pull](d.settle(), other))
 		}
-		if load := float64(pulls) * pullCost.Seconds() / (rounds * proposalTimeout).Seconds(); pulls < rounds || load > 0.2 {
+		if load := float64(pulls) * pullCost.Seconds() / (rounds * finality.ProposalTimeout).Seconds(); pulls < rounds || load > 0.2 {
 			d.t.Errorf("%d pulls take %.0f %% of the lane", pulls, 100*load)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/ledger"
 )
 
@@ -170,7 +171,7 @@ func TestProposalsDoNotKeepOutTheNeededOne(t *testing.T) {
 			_, err := d.driver.Proposed(d.t.Context(), &wanted.SignedHeader)
 			got <- err
 		}()
-		time.Sleep(2 * proposalTimeout)
+		time.Sleep(2 * finality.ProposalTimeout)
 		d.receive("b", announce(wanted, 0))
 		if len(got) == 0 || <-got != nil {
 			t.Error("the orderer has not got the block for which it waits")

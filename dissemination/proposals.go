@@ -9,6 +9,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -29,10 +30,6 @@ func (d *Driver) Spread(_ context.Context, b *block.Block) error {
 	return err
 }
 
-// proposalTimeout is the time after which an orderer requests a proposed block that no announcement has brought (a guess: several
-// round trips). It requests the block again after the same time.
-const proposalTimeout = 300 * time.Millisecond
-
 // ErrInvalidProposal means that a proposed block is invalid.
 var ErrInvalidProposal = errors.New("invalid proposed block")
 
@@ -45,7 +42,7 @@ func (d *Driver) Proposed(ctx context.Context, h *block.SignedHeader) (*block.Bl
 
 // ProposedByID is like Proposed for a block of which only the ID is known. The height may be a claim.
 func (d *Driver) ProposedByID(ctx context.Context, height uint64, id block.ID) (*block.Block, error) {
-	timer := time.NewTimer(proposalTimeout)
+	timer := time.NewTimer(finality.ProposalTimeout)
 	defer timer.Stop()
 	d.post(func(l *loop, now time.Time) {
 		if isMissed := l.finality.Want(id); isMissed {
@@ -72,7 +69,7 @@ func (d *Driver) ProposedByID(ctx context.Context, height uint64, id block.ID) (
 		case <-changed:
 		case <-timer.C:
 			d.post((*loop).pullFromOrderers)
-			timer.Reset(proposalTimeout)
+			timer.Reset(finality.ProposalTimeout)
 		}
 	}
 }
@@ -98,7 +95,7 @@ func (d *Driver) CheckNext(b *block.Block) (err error) {
 // pullFromOrderers requests all proposed blocks from the orderers, unless this peer has just done so for another block.
 // Pulls share the lane that carries the votes.
 func (l *loop) pullFromOrderers(now time.Time) {
-	if now.Sub(l.orderersPulledAt) < proposalTimeout/2 {
+	if now.Sub(l.orderersPulledAt) < finality.ProposalTimeout/2 {
 		return
 	}
 	l.orderersPulledAt = now

@@ -17,15 +17,11 @@ import (
 	"grapevine/internal/ordering/cutting"
 )
 
-// roundMargin is how much longer the default time-out of a round is than the time for which a leader collects transactions. It
-// suffices for a block of 1 MiB at 50 Mbit/s, three delays of 50 ms and two syncs.
-const roundMargin = 700 * time.Millisecond
-
 // roundTimeout returns the time-out of a round. The setting may be zero.
 func roundTimeout(setting, blockTimeout time.Duration) (time.Duration, error) {
 	switch {
 	case setting == 0:
-		return blockTimeout + roundMargin, nil
+		return blockTimeout + cutting.RoundMargin, nil
 	case setting <= blockTimeout:
 		return 0, fmt.Errorf("round timeout %v: want more than the block timeout, %v, or no leader could finish a block", setting, blockTimeout)
 	}
@@ -84,7 +80,7 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		m.core.Resign()
 	}
 	m.advance(ctx, now)
-	m.drafter.maxBytes = m.window.Limit(len(m.rules.Orderers) * maxWatchedBytes) // the batches of all orderers fit
+	m.drafter.maxBytes = m.window.Limit(len(m.rules.Orderers))
 	if id := m.core.WantsEarlyDraft(); !id.IsZero() && id != m.failedOn {
 		m.proposeEarly(ctx, now, state, m.proposed[id])
 	} else if m.core.WantsDraft() {

@@ -5,18 +5,15 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/mempool"
 )
-
-// maxWatchedBytes is the size of a batch that the leader must commit within 1.5 time-outs, and so the least throughput of a faulty one.
-// It is what one message carries. A larger batch would get correct leaders on slow links replaced.
-const maxWatchedBytes = 60 << 10
 
 // backlog returns which transactions are watched together: those that have waited for half a time-out. The batches of all orderers fit into
 // half a block.
 func (m *bftMember) backlog(now time.Time) mempool.Backlog {
 	cut, parts := m.drafter.settings.clamped(m.rules.Limits), 2*len(m.rules.Orderers)
-	return mempool.Backlog{By: now.Add(-m.core.Timeout() / 2), MaxCount: cut.MaxTxs / parts, MaxBytes: min(cut.PreferredBytes/parts, maxWatchedBytes)}
+	return mempool.Backlog{By: now.Add(-m.core.Timeout() / 2), MaxCount: cut.MaxTxs / parts, MaxBytes: min(cut.PreferredBytes/parts, cutting.MaxWatchedBytes)}
 }
 
 // handOverTxs sends the watched transactions to another orderer, unless a proposal shows that the leader has included them.

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/genesis"
+	"grapevine/internal/ordering/cutting"
 )
 
 // The defaults of CutterConfig. If the network has a lower limit than a default, the limit is used instead.
@@ -51,7 +52,7 @@ func (c CutterConfig) withDefaults(l block.Limits) CutterConfig {
 	c.AbsoluteBytes = cmp.Or(c.AbsoluteBytes, l.MaxBodyBytes)
 	c.PreferredBytes = cmp.Or(c.PreferredBytes, min(DefaultPreferredBytes, c.AbsoluteBytes))
 	c.Timeout = cmp.Or(c.Timeout, DefaultTimeout)
-	c.Settle = cmp.Or(c.Settle, min(c.Timeout/3, DefaultTimeout))
+	c.Settle = cmp.Or(c.Settle, cutting.TimedSettle(c.Timeout))
 	return c
 }
 

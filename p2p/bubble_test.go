@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/marcopolo/simnet"
 
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/internal/test/testkit"
 	"grapevine/p2p/wire"
 )
@@ -320,7 +321,7 @@ func TestLargeReconnectAfterALongOutage(t *testing.T) {
 			t.Errorf("%d neighbours after three minutes of outage, want none", got)
 		}
 		w.cuts[2].Store(false)
-		time.Sleep(maxDelay + dialTimeout + 5*time.Second)
+		time.Sleep(upkeep.MaxDelay + upkeep.DialTimeout + 5*time.Second)
 		w.sendAll(t, "after ")
 		time.Sleep(5 * time.Second)
 		w.check(t, "after ")

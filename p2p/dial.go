@@ -10,16 +10,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	ma "github.com/multiformats/go-multiaddr"
+
+	"grapevine/internal/p2p/upkeep"
 )
 
 const (
-	firstDelay    = 500 * time.Millisecond // delay before the second attempt; each further delay is twice as long
-	maxEarlyDelay = 5 * time.Second        // maximum delay until earlyFor has passed
-	maxDelay      = 30 * time.Second       // maximum delay afterwards
-	earlyFor      = time.Minute            // time after the first failure in which maxEarlyDelay applies
-	stableAfter   = 10 * time.Second       // minimum lifetime of a connection that resets the back-off
-	maxDials      = 16                     // maximum number of simultaneous dials
-	dialTimeout   = 15 * time.Second       // time-out of one attempt
+	stableAfter = 10 * time.Second // minimum lifetime of a connection that resets the back-off
+	maxDials    = 16               // maximum number of simultaneous dials
 )
 
 // dials schedules dials to the peers that the membership core selects. The exponential back-off of
@@ -34,12 +31,11 @@ type dials struct {
 
 // target is a peer to connect to. At most one of dialling and linked is set.
 type target struct {
+	upkeep.Backoff
 	info     peer.AddrInfo
 	dialling bool      // a dial is in progress
 	linked   bool      // there is a connection
 	next     time.Time // time of the next dial; unused while dialling or linked is set
-	failures int       // number of consecutive failures
-	since    time.Time // time of the first of the consecutive failures
 	logAt    int       // number of failures at which the next log line is due
 }
 
@@ -120,7 +116,7 @@ func (d *dials) disconnected(now time.Time, p peer.ID, lifetime time.Duration) {
 	}
 	t.linked = false
 	if lifetime >= stableAfter {
-		t.failures, t.logAt = 0, 0
+		t.Failures, t.logAt = 0, 0
 	}
 	d.failed(now, t)
 }
@@ -129,7 +125,7 @@ func (d *dials) disconnected(now time.Time, p peer.ID, lifetime time.Duration) {
 // short.
 func (d *dials) refused(now time.Time, p peer.ID) {
 	if t := d.find(p); t != nil {
-		t.since = now
+		t.Since = now
 	}
 }
 
@@ -148,20 +144,7 @@ func (d *dials) ended(now time.Time, p peer.ID) {
 }
 
 // failed counts a failure and determines the time of the next dial.
-func (d *dials) failed(now time.Time, t *target) {
-	if t.failures == 0 {
-		t.since = now
-	}
-	limit := maxEarlyDelay
-	if now.Sub(t.since) >= earlyFor {
-		limit = maxDelay
-	}
-	const maxDoublings = 10 // prevents an overflow; the delay then exceeds maxDelay anyway
-	delay := min(firstDelay<<min(t.failures, maxDoublings), limit)
-	t.failures++
-	jitter := time.Duration(d.rng.Int64N(int64(delay / 2))) // peers that fail together must not all be dialled together
-	t.next = now.Add(delay/2 + jitter)
-}
+func (d *dials) failed(now time.Time, t *target) { t.next = now.Add(t.Failed(now, d.rng)) }
 
 // shouldLog reports whether the caller has to log a failure. The first failure is logged. Each further line is logged
 // when the number of failures has at least doubled since the last line. The number may skip a power of two, since a
@@ -171,10 +154,10 @@ func (d *dials) shouldLog(p peer.ID) bool {
 	switch {
 	case t == nil:
 		return true
-	case t.failures < t.logAt:
+	case t.Failures < t.logAt:
 		return false
 	}
-	t.logAt = max(1, 2*t.failures)
+	t.logAt = max(1, 2*t.Failures)
 	return true
 }
 
@@ -201,7 +184,7 @@ func (h *Host) dial(ctx context.Context, info peer.AddrInfo) {
 // network.WithForceDirectDial would bypass the back-off too, but libp2p v0.51.0 panics if the host is
 // closed during such a dial.
 func (d *dialer) dialAddrs(ctx context.Context, p peer.ID, addrs []ma.Multiaddr) error {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, upkeep.DialTimeout)
 	defer cancel()
 	d.swarm.Peerstore().ClearAddrs(p) // the stored addresses may be outdated
 	d.swarm.Peerstore().AddAddrs(p, addrs, peerstore.PermanentAddrTTL)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+
+	"grapevine/internal/p2p/upkeep"
 )
 
 func dialsOf(targets ...peer.AddrInfo) *dials {
@@ -34,15 +36,15 @@ func TestDialsAreRetriedForEver(t *testing.T) {
 			t.Fatal("a peer is dialled again before its dial has ended")
 		}
 		d.ended(now, "p")
-		limit := maxEarlyDelay
-		if now.Sub(start) >= earlyFor {
-			limit = maxDelay
+		limit := upkeep.MaxEarlyDelay
+		if now.Sub(start) >= upkeep.EarlyFor {
+			limit = upkeep.MaxDelay
 		}
-		if wait := d.deadline().Sub(now); wait > limit || wait < firstDelay/2 {
+		if wait := d.deadline().Sub(now); wait > limit || wait < upkeep.FirstDelay/2 {
 			t.Errorf("after %v the next dial is in %v, want at most %v", now.Sub(start), wait, limit)
 		}
 	}
-	if last < maxDelay/2 {
+	if last < upkeep.MaxDelay/2 {
 		t.Errorf("in the end the delay is %v", last)
 	}
 }
@@ -58,8 +60,8 @@ func TestNoDialsWhileConnected(t *testing.T) {
 	}
 	now = now.Add(time.Minute)
 	d.disconnected(now, "p", time.Minute)
-	if wait := d.deadline().Sub(now); wait > firstDelay {
-		t.Errorf("after a long connection the first dial is in %v, want at most %v", wait, firstDelay)
+	if wait := d.deadline().Sub(now); wait > upkeep.FirstDelay {
+		t.Errorf("after a long connection the first dial is in %v, want at most %v", wait, upkeep.FirstDelay)
 	}
 	// The delay grows for a peer that closes each connection at once.
 	for range 20 {
@@ -69,7 +71,7 @@ func TestNoDialsWhileConnected(t *testing.T) {
 		d.ended(now, "p")
 		d.disconnected(now, "p", time.Millisecond)
 	}
-	if wait := d.deadline().Sub(now); wait < maxEarlyDelay/2 {
+	if wait := d.deadline().Sub(now); wait < upkeep.MaxEarlyDelay/2 {
 		t.Errorf("a peer that flaps is dialled again after %v", wait)
 	}
 }
@@ -104,12 +106,12 @@ func TestTimeoutsDelayNoOtherDials(t *testing.T) {
 	dialled := map[peer.ID]bool{}
 	for range 4 {
 		due := d.due(now)
-		now = now.Add(dialTimeout)
+		now = now.Add(upkeep.DialTimeout)
 		for _, info := range due {
 			dialled[info.ID] = true
 			d.ended(now, info.ID)
 		}
-		now = now.Add(maxDelay) // all are due again
+		now = now.Add(upkeep.MaxDelay) // all are due again
 	}
 	if len(dialled) != 4*maxDials {
 		t.Errorf("in four rounds %d of %d peers were dialled", len(dialled), 4*maxDials)
@@ -137,7 +139,7 @@ func TestFailuresAreLoggedExponentially(t *testing.T) {
 func TestFailuresThatCountTwiceAreLogged(t *testing.T) {
 	d := dialsOf(peer.AddrInfo{ID: "p"})
 	target, lines := d.find("p"), 0
-	for target.failures = 3; target.failures < 1000; target.failures += 2 {
+	for target.Failures = 3; target.Failures < 1000; target.Failures += 2 {
 		if d.shouldLog("p") {
 			lines++
 		}

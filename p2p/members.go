@@ -19,6 +19,7 @@ import (
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -292,14 +293,10 @@ func addrTexts(addrs []ma.Multiaddr) []string {
 	return out
 }
 
-// describeEvery is the interval at which the host passes the current content of its own record
-// to the membership core. The core may publish changes less often.
-const describeEvery = 5 * time.Second
-
 // tickMembership performs the due actions of the membership core, and carries out its effects.
 func (h *Host) tickMembership(now time.Time) error {
 	if !now.Before(h.nextDescribe) {
-		h.nextDescribe = now.Add(describeEvery)
+		h.nextDescribe = now.Add(upkeep.DescribeEvery)
 		h.members.Update(now, h.info())
 	}
 	if err := h.tags.publish(now, h.members); err != nil {

@@ -17,6 +17,7 @@ import (
 	"grapevine/durable"
 	"grapevine/genesis"
 	"grapevine/internal/files/dirglob"
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/internal/test/testkit"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -173,7 +174,7 @@ func TestDeadPeerIsDetected(t *testing.T) {
 			t.Errorf("after two minutes of outage it is %q", got)
 		}
 		w.cuts[2].Store(false)
-		time.Sleep(maxDelay + dialTimeout + 5*time.Second)
+		time.Sleep(upkeep.MaxDelay + upkeep.DialTimeout + 5*time.Second)
 		if got := stateOf(w.nodes[0], w.nodes[2].ID()); got != "alive" {
 			t.Errorf("after the outage it is %q", got)
 		}

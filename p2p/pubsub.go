@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"grapevine/block"
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/wire"
 )
 
@@ -114,7 +115,7 @@ func joinTopic(h *Host) (*topic, error) {
 const iDontWantBytes = 8 << 10
 
 // MeshDegree is the number of neighbours to which GossipSub sends a message.
-const MeshDegree = 3
+const MeshDegree = upkeep.MeshDegree
 
 // meshParams returns GossipSub parameters with fewer duplicates than the defaults. At the default
 // degree of 6, each node sends 9.6 times the bytes of a transaction; at degree 4 it sends 5.9 times

@@ -24,7 +24,7 @@ func (h *Host) withOtherTransport(info peer.AddrInfo) peer.AddrInfo {
 		return info
 	}
 	t := h.dials.find(info.ID)
-	dialFailed := t != nil && t.failures > 0
+	dialFailed := t != nil && t.Failures > 0
 	info.Addrs = slices.Clone(info.Addrs)
 	for _, a := range h.addrs.bootstrap[i].Addrs {
 		other, isQUIC := otherTransport(a)
@@ -58,7 +58,7 @@ func otherTransport(a ma.Multiaddr) (other ma.Multiaddr, isQUIC bool) {
 }
 
 const (
-	// lookupTimeout is the time-out of a DNS look-up. It is not a part of dialTimeout. By default a resolver waits 5 s for each of up to
+	// lookupTimeout is the time-out of a DNS look-up. It is not a part of upkeep.DialTimeout. By default a resolver waits 5 s for each of up to
 	// three name servers, and always begins with the first one.
 	lookupTimeout = 20 * time.Second
 	// lookupPatience is how long the IP addresses of a peer wait for the look-ups of its names.

@@ -11,6 +11,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/wire"
 )
 
@@ -358,7 +359,7 @@ func TestLargeIdleNeighboursAreReplaced(t *testing.T) {
 				if c.dialled {
 					a.dialNow(t, last)
 				}
-				time.Sleep(firstDelay / 2) // less than the replaced neighbour waits before it dials again
+				time.Sleep(upkeep.FirstDelay / 2) // less than the replaced neighbour waits before it dials again
 				if up := slices.Contains(a.Neighbours(), last.ID()); up != c.room {
 					t.Errorf("the other is a neighbour: %v, want %v", up, c.room)
 				}

@@ -2,6 +2,7 @@
 //
 //   - fec: parity for small messages on lossy connections
 //   - libp2phost: hosts and their transports
+//   - upkeep: the back-off of dials, and other rules by which a host keeps up its connections
 //
 // This package is for contributors, and has no code of its own.
 package p2p

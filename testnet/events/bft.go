@@ -10,16 +10,15 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/internal/ordering/bft"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/ordering"
 )
-
-// roundMargin is how much longer a round lasts than the leader may wait for transactions, as in package ordering.
-const roundMargin = 700 * time.Millisecond
 
 // bftMember drives the core of internal/ordering/bft.
 type bftMember struct {
 	*orderer
-	core *bft.Core
+	core   *bft.Core
+	window cutting.Window
 }
 
 // ValidHeader implements bft.Valid, since all simulated blocks are valid.
@@ -28,7 +27,7 @@ func (b *simBlock) ValidHeader() *block.Header { return &b.signed.Header }
 func newBFTMember(w *world, o *orderer) *bftMember {
 	sign := func(v *bft.Vote) block.Signature { return fakeSignature(v.Block) }
 	cfg := bft.Config{
-		Self: o.key, Timeout: cmp.Or(w.plan.Settings.BlockTimeout.D(), ordering.DefaultTimeout) + roundMargin, Sign: sign,
+		Self: o.key, Timeout: cmp.Or(w.plan.Settings.BlockTimeout.D(), ordering.DefaultTimeout) + cutting.RoundMargin, Sign: sign,
 		Verify: func(_ block.PublicKey, v *bft.Vote, s block.Signature) bool { return s == sign(v) },
 	}
 	m, state := &bftMember{orderer: o}, w.orderers.bftStates[o.peer.number]
@@ -61,16 +60,19 @@ func (m *bftMember) applyEffects(w *world) bool {
 	m.core.SetPending(m.pending(w))
 	m.core.Step(w.time())
 	changed := m.checkBodies(w)
+	if t := m.protocol.txs; t != nil {
+		t.cutter.maxBytes = m.window.Limit(w.plan.Orderers)
+	}
 	if m.core.WantsDraft() {
 		if b := m.draft(w, nil); b != nil {
 			m.core.Propose(b)
-			m.proposed(w, b)
+			m.launch(w, b)
 			changed = true
 		}
 	} else if decided := w.blocksByID[m.core.WantsEarlyDraft()]; decided != nil {
 		if b := m.draft(w, decided); b != nil {
 			m.core.ProposeEarly(b)
-			m.proposed(w, b)
+			m.launch(w, b)
 			changed = true
 		}
 	}
@@ -99,10 +101,17 @@ func (m *bftMember) applyEffects(w *world) bool {
 			w.charge(m.peer, w.orderers.peer(w, x.Orderer), x.Why)
 		case bft.Equivocation:
 			panic(fmt.Sprintf("events: orderer %d: %+v, although no orderer breaks the rules", m.peer.number, x))
-		case bft.RoundChanged: // a node only logs it
+		case bft.RoundChanged:
+			m.window.RoundChanged()
 		}
 	}
 	return changed || len(list) > 0
+}
+
+// launch spreads a draft that the core has proposed.
+func (m *bftMember) launch(w *world, b *simBlock) {
+	m.window.Cut(w.time(), b.height, b.bytes)
+	m.proposed(w, b)
 }
 
 // pending returns the oldest transaction. Without users' transactions it stands for the planned block that is due.
@@ -146,6 +155,7 @@ func (m *bftMember) spreadAgain(w *world, id block.ID) {
 }
 
 func (m *bftMember) appended(w *world, _ *simBlock) {
+	m.window.Appended(w.time(), m.peer.tip.Height, m.core.Timeout())
 	m.core.Appended(w.time(), m.set(w), m.parent(w))
 }
 

@@ -16,13 +16,14 @@ type cutter struct {
 	timed    *ordering.Cutter // nil: the scenario has no block_timeout
 	settle   time.Duration    // of timed: see ordering.CutterConfig
 	maxTxs   int              // of a full block
+	maxBytes int              // of the next block, unless it has one transaction
 	next     time.Time        // when to decide again; zero: never
 }
 
 func newCutter(w *world, p *peer) *cutter {
-	c := &cutter{maxTxs: min(ordering.DefaultMaxTxs, ordering.DefaultPreferredBytes/int(w.plan.Load.TxSize))}
+	c := &cutter{maxBytes: ordering.DefaultPreferredBytes, maxTxs: min(ordering.DefaultMaxTxs, ordering.DefaultPreferredBytes/int(w.plan.Load.TxSize))}
 	if timeout := w.plan.Settings.BlockTimeout.D(); timeout > 0 {
-		c.settle = min(timeout/3, ordering.DefaultTimeout)
+		c.settle = cutting.TimedSettle(timeout)
 		c.timed = ordering.NewCutter(ordering.CutterConfig{Timeout: timeout, Settle: c.settle, MaxTxs: c.maxTxs})
 	}
 	c.appended(w, p)
@@ -47,7 +48,7 @@ func (t *txDriver) cut(w *world, decided *simBlock) *simBlock {
 	if len(entries) == 0 {
 		return nil
 	}
-	b := w.newBlock(t.peer, min(len(entries), c.maxTxs))
+	b := w.newBlock(t.peer, min(len(entries), c.maxTxs, max(c.maxBytes/int(w.plan.Load.TxSize), 1)))
 	if decided != nil {
 		b.height, b.parent = decided.height+1, decided.id
 	}

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"grapevine/dissemination/message"
+	"grapevine/internal/p2p/upkeep"
 )
 
 // The model of GossipSub is flooding on a mesh: a peer forwards a batch with any new transaction to all its mesh neighbours but the sender. The
 // mesh has the degrees of package p2p. The model omits the control messages: GRAFT, PRUNE, IHAVE, IWANT and IDONTWANT.
 const (
-	meshDegree    = 3
-	maxMeshDegree = meshDegree + 1
+	maxMeshDegree = upkeep.MeshDegree + 1
 	heartbeat     = time.Second
 	// gossipOverhead is the bytes that GossipSub adds to a batch, most of them for the topic's name.
 	gossipOverhead = 48
@@ -45,13 +45,13 @@ func (m gossiped) deliver(w *world, from, to *peer) {
 func (w *world) maintainMeshes() {
 	w.after(heartbeat, handlerFunc((*world).maintainMeshes))
 	for _, p := range w.peers {
-		if !p.alive || len(p.txDriver().mesh) >= meshDegree {
+		if !p.alive || len(p.txDriver().mesh) >= upkeep.MeshDegree {
 			continue
 		}
 		t := p.txDriver()
 		for _, i := range w.rng.Perm(len(p.flows)) {
 			other := p.flows[i].to
-			if o := other.txDriver(); len(t.mesh) < meshDegree && len(o.mesh) < maxMeshDegree && w.reachable(p, other) && !slices.Contains(t.mesh, other) {
+			if o := other.txDriver(); len(t.mesh) < upkeep.MeshDegree && len(o.mesh) < maxMeshDegree && w.reachable(p, other) && !slices.Contains(t.mesh, other) {
 				t.mesh, o.mesh = append(t.mesh, other), append(o.mesh, p)
 			}
 		}

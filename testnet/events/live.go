@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/outcome"
@@ -38,14 +39,11 @@ type dialler struct {
 // dialTarget is a peer to which a dialler keeps a connection.
 type dialTarget struct {
 	dialling bool
-	failures int // number of failed dials since the last connection
+	backoff  upkeep.Backoff // since the last connection
 }
 
 // connectTimeout is the maximum time in which the initial peers must form a full mesh.
 const connectTimeout = 5 * time.Minute
-
-// dialTimeout is how long a dial to an unused address takes until it fails, as in package p2p.
-const dialTimeout = 15 * time.Second
 
 // bootstraps is how many bootstrap peers each peer has.
 const bootstraps = 3
@@ -150,7 +148,7 @@ func (l *liveMembership) connectionLost(w *world, a, b *peer) {
 	for _, pair := range [][2]*peer{{a, b}, {b, a}} {
 		me, other := pair[0], pair[1]
 		if t := l.state[me.number].targets[other.number]; me.alive && t != nil {
-			l.dial(w, me, other, redialDelay(w, t.failures))
+			l.dial(w, me, other, t.backoff.Failed(w.time(), w.rng))
 		}
 	}
 }
@@ -177,20 +175,19 @@ func (l *liveMembership) dial(w *world, a, b *peer, wait time.Duration) {
 		switch {
 		case !a.alive || a.flow(b.number) != nil:
 		case w.admits(a, b):
-			t.failures = 0
+			t.backoff = upkeep.Backoff{}
 			w.connect(a, b)
 		default:
-			t.failures++
 			a.member.DialFailed(w.time(), b.key)
 			if d.targets[b.number] == t {
-				l.dial(w, a, b, redialDelay(w, t.failures))
+				l.dial(w, a, b, t.backoff.Failed(w.time(), w.rng))
 			}
 			a.applyEffects(w)
 		}
 	}))
 }
 
-// dialPhantom dials an invented member repeatedly. Each dial fails after dialTimeout.
+// dialPhantom dials an invented member repeatedly. Each dial fails after upkeep.DialTimeout.
 func (l *liveMembership) dialPhantom(w *world, p *peer, k block.PublicKey) {
 	d := l.state[p.number]
 	if d.phantoms[k] != nil {
@@ -203,10 +200,10 @@ func (l *liveMembership) dialPhantom(w *world, p *peer, k block.PublicKey) {
 		if p.alive && d.phantoms[k] == t {
 			p.member.DialFailed(w.time(), k)
 			p.applyEffects(w)
-			w.after(dialTimeout, handlerFunc(dial))
+			w.after(upkeep.DialTimeout, handlerFunc(dial))
 		}
 	}
-	w.after(dialTimeout, handlerFunc(dial))
+	w.after(upkeep.DialTimeout, handlerFunc(dial))
 }
 
 func (l *liveMembership) deadline(p *peer) time.Time {
@@ -216,13 +213,10 @@ func (l *liveMembership) deadline(p *peer) time.Time {
 	return p.member.Deadline()
 }
 
-// recordEvery is how often a peer updates its membership record, as in package p2p.
-const recordEvery = 5 * time.Second
-
 func (l *liveMembership) tick(w *world, p *peer) {
 	now := w.time()
 	if !now.Before(p.nextRecord) {
-		p.nextRecord = now.Add(recordEvery)
+		p.nextRecord = now.Add(upkeep.DescribeEvery)
 		p.member.Update(now, p.info(w))
 		for _, m := range p.member.Neighbours() {
 			p.driver.heightReported(now, l.byKey[m.Owner], m.Height)

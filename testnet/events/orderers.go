@@ -10,6 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/finality"
 	"grapevine/internal/ordering/bft"
 	"grapevine/ordering/raft"
 	"grapevine/p2p/wire"
@@ -83,9 +84,6 @@ type member interface {
 	// leadsIn returns a number that grows with each new leader, or zero if this orderer does not lead.
 	leadsIn(now time.Time) uint64
 }
-
-// bodyTimeout is the time after which an orderer requests a proposed block that has not arrived, as in package dissemination.
-const bodyTimeout = 300 * time.Millisecond
 
 // fakeSignature stands for a signature. It depends on the block, since orderers compare signatures.
 func fakeSignature(id block.ID) (s block.Signature) {
@@ -186,7 +184,7 @@ func (o *orderer) setWanted(w *world, ids []block.ID) {
 	case len(ids) == 0:
 		o.pullAt = time.Time{}
 	case o.pullAt.IsZero():
-		o.pullAt = w.time().Add(bodyTimeout)
+		o.pullAt = w.time().Add(finality.ProposalTimeout)
 	}
 }
 
@@ -197,7 +195,7 @@ func (o *orderer) tick(now time.Time) {
 	if !deadline.Due(o.pullAt, now) {
 		return
 	}
-	o.pullAt = now.Add(bodyTimeout)
+	o.pullAt = now.Add(finality.ProposalTimeout)
 	for _, f := range o.peer.flows {
 		if f.to.isOrderer() {
 			o.protocol.core.PullFrom(now, f.to.id)

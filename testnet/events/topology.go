@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/scenario"
@@ -16,10 +17,6 @@ const (
 	// idleTimeout is QUIC's idle time-out as libp2p sets it: a connection closes when nothing
 	// arrives for that long.
 	idleTimeout = 30 * time.Second
-	// firstRedial and lastRedial bound the back-off between dials, which doubles. They are
-	// package p2p's for the first failures.
-	firstRedial = 500 * time.Millisecond
-	lastRedial  = 5 * time.Second
 	// handshakeTrips is the number of one-way latencies from a dial until both peers are neighbours:
 	// QUIC's handshake, the Hello messages, and Begin.
 	handshakeTrips = 6
@@ -157,13 +154,13 @@ func fullMeshMax(s scenario.Settings) int {
 type staticTopology struct {
 	higher     [][]int         // by peer: the neighbours with higher numbers
 	lower      [][]int         // by peer: the neighbours with lower numbers
-	failures   map[[2]int]int  // pairs that are being connected again, with the failed dials so far
+	dialling   map[[2]int]bool // pairs that are being connected again
 	lastStarts map[int]instant // when each peer starts for the last time; only peers that a fault starts
 }
 
 func newStaticTopology(w *world) *staticTopology {
 	n := len(w.peers)
-	s := &staticTopology{higher: make([][]int, n), lower: make([][]int, n), failures: make(map[[2]int]int), lastStarts: make(map[int]instant)}
+	s := &staticTopology{higher: make([][]int, n), lower: make([][]int, n), dialling: make(map[[2]int]bool), lastStarts: make(map[int]instant)}
 	for _, ev := range w.plan.Events {
 		if ev.Kind == scenario.Start {
 			for _, i := range ev.Peers {
@@ -221,50 +218,46 @@ func (s *staticTopology) open(_ context.Context, w *world) error {
 }
 
 func (s *staticTopology) peerStarted(w *world, p *peer) {
-	p.recordHeight, p.nextRecord = p.tip.Height, w.time().Add(time.Duration(w.rng.Int64N(int64(recordEvery))))
+	p.recordHeight, p.nextRecord = p.tip.Height, w.time().Add(time.Duration(w.rng.Int64N(int64(upkeep.DescribeEvery))))
 	if w.opening {
 		return
 	}
 	for _, list := range [][]int{s.lower[p.number], s.higher[p.number]} {
 		for _, j := range list {
-			s.connect(w, p, w.peers[j], 0)
+			s.connect(w, p, w.peers[j], 0, &upkeep.Backoff{})
 		}
 	}
 }
 
-func (s *staticTopology) connectionLost(w *world, a, b *peer) { s.connect(w, a, b, redialDelay(w, 0)) }
+func (s *staticTopology) connectionLost(w *world, a, b *peer) {
+	var backoff upkeep.Backoff
+	s.connect(w, a, b, backoff.Failed(w.time(), w.rng), &backoff)
+}
 
 // connect dials until two peers are connected, unless one of them never runs again.
-func (s *staticTopology) connect(w *world, a, b *peer, wait time.Duration) {
+func (s *staticTopology) connect(w *world, a, b *peer, wait time.Duration, backoff *upkeep.Backoff) {
 	k := pairOf(a, b)
-	if _, dialling := s.failures[k]; dialling || s.goneForGood(w, a) || s.goneForGood(w, b) {
+	if s.dialling[k] || s.goneForGood(w, a) || s.goneForGood(w, b) {
 		return
 	}
-	s.failures[k] = 0
-	s.dial(w, a, b, wait)
+	s.dialling[k] = true
+	s.dial(w, a, b, wait, backoff)
 }
 
 // dial dials after a wait, and repeats failed dials.
-func (s *staticTopology) dial(w *world, a, b *peer, wait time.Duration) {
+func (s *staticTopology) dial(w *world, a, b *peer, wait time.Duration, backoff *upkeep.Backoff) {
 	k := pairOf(a, b)
 	w.after(wait+handshakeTrips*w.plan.Latency(a.number, b.number), handlerFunc(func(w *world) {
 		switch {
 		case a.flow(b.number) != nil || s.goneForGood(w, a) || s.goneForGood(w, b):
-			delete(s.failures, k)
+			delete(s.dialling, k)
 		case w.admits(a, b):
-			delete(s.failures, k)
+			delete(s.dialling, k)
 			w.connect(a, b)
 		default:
-			s.failures[k]++
-			s.dial(w, a, b, redialDelay(w, s.failures[k]))
+			s.dial(w, a, b, backoff.Failed(w.time(), w.rng), backoff)
 		}
 	}))
-}
-
-// redialDelay returns the back-off after a number of failed dials, as in package p2p.
-func redialDelay(w *world, failures int) time.Duration {
-	d := min(firstRedial<<min(failures, 10), lastRedial)
-	return d/2 + time.Duration(w.rng.Int64N(int64(d/2)))
 }
 
 // goneForGood says whether a peer is down and will not start again.
@@ -276,10 +269,10 @@ func (s *staticTopology) goneForGood(w *world, p *peer) bool {
 // deadline implements topology: when the peer next updates its record and reads its neighbours' records.
 func (s *staticTopology) deadline(p *peer) time.Time { return p.nextRecord }
 
-// tick replaces the exchange of membership records. A neighbour's height is up to recordEvery old, as in a record.
+// tick replaces the exchange of membership records. A neighbour's height is up to upkeep.DescribeEvery old, as in a record.
 func (s *staticTopology) tick(w *world, p *peer) {
 	now := w.time()
-	p.recordHeight, p.nextRecord = p.tip.Height, now.Add(recordEvery)
+	p.recordHeight, p.nextRecord = p.tip.Height, now.Add(upkeep.DescribeEvery)
 	for _, f := range p.flows {
 		isWritten := !f.to.nextRecord.After(p.nextRecord) // the neighbour may be ahead in time: see windows
 		if f.to.recordHeight > p.tip.Height && isWritten && w.reachable(p, f.to) {

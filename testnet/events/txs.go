@@ -13,6 +13,7 @@ import (
 	"grapevine/dissemination/txs"
 	"grapevine/internal/dissemination/txpace"
 	"grapevine/internal/dissemination/txroute"
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/wire"
 )
 
@@ -58,7 +59,7 @@ func newTxDriver(w *world, g *grapevine, seed uint64) *txDriver {
 	t.reconciler = txs.NewReconciler(txs.Config{Self: p.id, Preferred: g.core.Preferred, Unknown: unknown}, seed, w.time())
 	settings := w.plan.Settings
 	t.router = txroute.New(txroute.Config{
-		Self: p.id, FullMeshMax: settings.Protocol().FullMeshMax, MeshDegree: meshDegree, Gossip: settings.GossipTxs,
+		Self: p.id, FullMeshMax: settings.Protocol().FullMeshMax, MeshDegree: upkeep.MeshDegree, Gossip: settings.GossipTxs,
 		Pending: func() []*block.Tx { return w.ownTxs(p) },
 		Path:    func(id wire.PeerID) wire.Path { return p.pathTo(w, w.peer(id)) },
 	}, seed)

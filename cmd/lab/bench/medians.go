@@ -41,7 +41,7 @@ func figuresOf(r *outcome.Row) map[string]*outcome.Figure {
 }
 
 // ranged are the figures whose ranges are committed.
-var ranged = []string{"p99_ms", "redundancy", "all_p99_ms", "tx_drift", "copies"}
+var ranged = []string{"p99_ms", "redundancy", "all_p50_ms", "all_p99_ms", "tx_drift", "copies"}
 
 // medians combines the samples of consecutive seeds. Each figure is the median of its own; of an even number, the greater one.
 func medians(samples []sample, source string) measured {

@@ -63,7 +63,7 @@ var txColumns = []report.Column[line]{
 	{Head: "protocol", Cell: func(l line) string { return l.Protocol }},
 	worldColumn,
 	{Head: "own peer, p50", Cell: func(l line) string { return seconds(txsOf(l.Row).OwnP50) }},
-	{Head: "all peers, p50", Cell: func(l line) string { return seconds(txsOf(l.Row).AllP50) }},
+	{Head: "all peers, p50", Cell: func(l line) string { return seconds(txsOf(l.Row).AllP50) + l.span("all_p50_ms", 0.001) }},
 	{Head: "all peers, p99", Cell: func(l line) string { return seconds(txsOf(l.Row).AllP99) + l.span("all_p99_ms", 0.001) }},
 	{Head: "drift", Cell: func(l line) string { return txsOf(l.Row).Drift.Times() + l.span("tx_drift", 1) }},
 	{Head: "copies", Cell: func(l line) string { return txsOf(l.Row).Copies.Times() + l.span("copies", 1) }},

@@ -25,6 +25,10 @@ import (
 	"grapevine/p2p/wire"
 )
 
+// ProposalTimeout is the time after which an orderer requests a proposed block that no announcement has brought (a guess: several
+// round trips). It requests the block again after the same time.
+const ProposalTimeout = 300 * time.Millisecond
+
 // Config configures a Core.
 type Config struct {
 	// State returns the state of the peer's chain. It must not block.

@@ -129,3 +129,6 @@ func earlier(a, b time.Time) time.Time {
 	}
 	return b
 }
+
+// TimedSettle returns how long a transaction has to be in the pool by default if blocks are cut by a time-out.
+func TimedSettle(timeout time.Duration) time.Duration { return min(timeout/3, 300*time.Millisecond) }

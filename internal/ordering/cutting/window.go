@@ -5,6 +5,15 @@ import (
 	"time"
 )
 
+const (
+	// RoundMargin is how much longer the default time-out of a round is than the time for which a leader collects transactions. It
+	// suffices for a block of 1 MiB at 50 Mbit/s, three delays of 50 ms and two syncs.
+	RoundMargin = 700 * time.Millisecond
+	// MaxWatchedBytes is the size of a batch that the leader must commit within 1.5 time-outs, and so the least throughput of a faulty one.
+	// It is what one message carries. A larger batch would get correct leaders on slow links replaced.
+	MaxWatchedBytes = 60 << 10
+)
+
 // Window limits the blocks of a BFT leader to what its links deliver within the round time-out. Without it, any member could have
 // correct leaders replaced, by giving them a backlog that only they hold. The zero value sets no limit.
 type Window struct {
@@ -13,12 +22,12 @@ type Window struct {
 	flights   flights
 }
 
-// Limit returns the largest body that the next block should have, which is at least least.
-func (w *Window) Limit(least int) int {
+// Limit returns the largest body that the next block should have. The watched batches of all orderers always fit.
+func (w *Window) Limit(orderers int) int {
 	if !w.isLimited {
 		return math.MaxInt
 	}
-	return max(least, int(min(w.bytes, math.MaxInt32)))
+	return max(orderers*MaxWatchedBytes, int(min(w.bytes, math.MaxInt32)))
 }
 
 // Cut records that this orderer has proposed a block.

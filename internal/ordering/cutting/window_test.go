@@ -7,7 +7,7 @@ import (
 )
 
 func TestWindowFollowsTheTimeOfBlocks(t *testing.T) {
-	const least, timeout = 100_000, 900 * time.Millisecond
+	const least, timeout = 2 * MaxWatchedBytes, 900 * time.Millisecond
 	var w Window
 	now, height := time.Unix(1, 0), uint64(0)
 	for _, step := range []struct {
@@ -22,7 +22,7 @@ func TestWindowFollowsTheTimeOfBlocks(t *testing.T) {
 		{"a small block does not lower it", false, 1000, 300 * time.Millisecond, 500_000},
 		{"a quick block raises it", false, 500_000, 400 * time.Millisecond, 750_000},
 		{"it is never below the least", false, 1000, time.Minute, least},
-		{"it grows from the least", false, least, 100 * time.Millisecond, 600_000},
+		{"it grows from the least", false, least, 100 * time.Millisecond, 6 * least},
 		{"a new round forgets it", true, 1000, 300 * time.Millisecond, least},
 	} {
 		if height++; step.changeRound {
@@ -32,7 +32,7 @@ func TestWindowFollowsTheTimeOfBlocks(t *testing.T) {
 		w.Appended(now.Add(time.Hour), height-1, timeout)
 		now = now.Add(step.took)
 		w.Appended(now, height, timeout)
-		if got := w.Limit(least); got != step.want {
+		if got := w.Limit(2); got != step.want {
 			t.Errorf("%s: the limit is %d, want %d", step.what, got, step.want)
 		}
 	}

@@ -142,6 +142,9 @@ func New(cfg Config) *Driver {
 	cfg.Txs.Self = cfg.Self
 	cfg.Protocol.Self = cfg.Self
 	e := &env{cfg: cfg, log: cfg.Logger, events: make(chan event, maxQueuedEvents), done: make(chan struct{}), needsCoding: make(chan struct{})}
+	if h, ok := cfg.Host.(*p2p.Host); ok {
+		e.sendUrgent = h.SendUrgent
+	}
 	p := &parts{env: e, view: &chainView{env: e}, peers: &peerTable{env: e}, blocks: newBlockTable(), pacing: &pacing{env: e}}
 	p.view.progress.Store(&catchup.Progress{})
 	p.admission = &admission{env: e, throttle: txpace.NewThrottle(now), lastStats: cfg.Pool.Stats()}

@@ -22,6 +22,9 @@ type env struct {
 	events  chan event
 	done    chan struct{} // closed when the loop ends
 
+	// sendUrgent protects a message against packet loss. It is nil for a program's own Host, whose Send has to see all messages.
+	sendUrgent func(wire.PeerID, wire.Lane, []byte) bool
+
 	preparesCoding atomic.Bool   // see prepareCoding
 	needsCoding    chan struct{} // closed by prepareCoding
 }
@@ -74,18 +77,11 @@ func (e *env) send(to wire.PeerID, m message.Message) bool {
 	return e.sendBytes(to, m, message.Encode(m))
 }
 
-// urgentSender is a Host that can protect messages against packet loss.
-type urgentSender interface {
-	SendUrgent(to wire.PeerID, lane wire.Lane, msg []byte) bool
-}
-
-var _ urgentSender = (*p2p.Host)(nil)
-
 // sendBytes queues an encoded message.
 func (e *env) sendBytes(to wire.PeerID, m message.Message, b []byte) bool {
 	var sent bool
-	if h, ok := e.cfg.Host.(urgentSender); ok && urgency.IsUrgent(m) {
-		sent = h.SendUrgent(to, m.Lane(), b)
+	if e.sendUrgent != nil && urgency.IsUrgent(m) {
+		sent = e.sendUrgent(to, m.Lane(), b)
 	} else {
 		sent = e.cfg.Host.Send(to, m.Lane(), b)
 	}

@@ -105,8 +105,8 @@ type Handler interface {
 	PeerUp(p wire.PeerID, hello wire.Hello)
 	// PeerDown reports that the neighbour is disconnected.
 	PeerDown(p wire.PeerID)
-	// Receive delivers a message, which the handler then owns. One goroutine per lane and
-	// neighbour calls Receive. The goroutine reads the next message only after Receive has returned.
+	// Receive delivers a message, which the handler then owns. The calls for one lane and
+	// neighbour are serial: the next message is delivered only after Receive has returned.
 	Receive(from wire.PeerID, lane wire.Lane, msg []byte)
 }
 

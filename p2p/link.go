@@ -201,6 +201,9 @@ func (l *link) start(ctx context.Context, p promotion) {
 	}
 	l.sendControl(l.keepalive(time.Now())) // answers the Hello's clock, so that both sides can estimate the clock offset
 	l.datagrams = l.datagramConn()
+	for lane := range l.pieces {
+		l.pieces[lane].turn = make(chan struct{}, 1)
+	}
 	for lane := wire.Control + 1; lane < wire.NumLanes; lane++ {
 		l.wg.Go(func() { l.writeLane(ctx, lane) })
 	}

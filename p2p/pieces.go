@@ -20,7 +20,9 @@ type lanePieces struct {
 	acked  atomic.Uint64      // the greatest count that the peer has acknowledged
 	toAck  atomic.Uint64      // the count that the lane's writer has to acknowledge; 0: none
 
-	turn sync.Mutex // held from when a message is taken until the handler has returned
+	// turn is full from when a message is taken until the handler has returned. The handler may sleep, and virtual time does not pass while
+	// a goroutine waits for a mutex.
+	turn chan struct{}
 
 	mu         sync.Mutex
 	receiver   fec.Receiver[[]byte] // guarded by mu
@@ -142,8 +144,8 @@ func (l *link) startDelivery(lane wire.Lane) {
 // acknowledged. So behind a slow handler the peer returns to the stream, whose flow control then holds it back.
 func (l *link) deliverPieces(lane wire.Lane) bool {
 	p := &l.pieces[lane]
-	p.turn.Lock()
-	defer p.turn.Unlock()
+	p.turn <- struct{}{}
+	defer func() { <-p.turn }()
 	p.mu.Lock()
 	have, count := p.receiver.Take(), p.receiver.Count()
 	p.delivering = have != nil
@@ -160,14 +162,16 @@ func (l *link) deliverPieces(lane wire.Lane) bool {
 // deliverStreamed delivers a message from the stream of a lane with pieces, unless its pieces have come first.
 func (l *link) deliverStreamed(lane wire.Lane, skip int, msg []byte) error {
 	p := &l.pieces[lane]
-	p.turn.Lock()
-	defer p.turn.Unlock()
+	p.turn <- struct{}{}
+	defer func() { <-p.turn }()
 	p.mu.Lock()
 	isNew, err := p.receiver.Streamed(skip)
 	l.startDelivery(lane) // later messages may have waited for this one
 	p.mu.Unlock()
 	if isNew {
 		l.deliver(lane, msg)
+	} else if err == nil && len(msg) > fec.MaxMessage { // no rate limit of the handler sees a duplicate
+		err = fmt.Errorf("%w: %d bytes repeat a message that came as pieces, which has at most %d", wire.ErrMalformed, len(msg), fec.MaxMessage)
 	}
 	return err
 }

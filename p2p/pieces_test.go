@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/p2p/fec"
 	"grapevine/p2p/wire"
 )
 
@@ -109,5 +110,46 @@ func TestMalformedDatagramEndsTheConnection(t *testing.T) {
 		if got := valueOf(t, b.metrics.offences.WithLabelValues(Malformed.String())); got != 1 {
 			t.Errorf("%v offences, want 1", got)
 		}
+	})
+}
+
+// A rate limit makes the handler sleep, while the pieces of later messages arrive.
+func TestSlowHandlerGetsMessagesOnceAndInOrder(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *packets) {
+		a, b := lossyPair(t, p, 0.05, versionHigh)
+		hold, done := make(chan struct{}), make(chan struct{})
+		defer close(done)
+		b.lock.Lock()
+		b.hold = hold
+		b.lock.Unlock()
+		go func() {
+			for i := 1; ; i++ {
+				select {
+				case <-b.held:
+				case <-done:
+					return
+				}
+				if i%20 == 0 {
+					time.Sleep(300 * time.Millisecond)
+				}
+				hold <- struct{}{}
+			}
+		}()
+		if _, overhead := lateMessages(t, a, b); overhead <= 1 {
+			t.Error("no message has travelled as pieces")
+		}
+	})
+}
+
+func TestOversizedDuplicateOfAMessageEndsTheConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *packets) {
+		a, b := lossyPair(t, p, 0, versionHigh)
+		piece := fec.EncodePieces(wire.Txs, fec.Out[[]byte]{Msg: []byte("x"), Shape: fec.Shape{Size: 1, Data: 1}})[0]
+		if err := a.table.neighbourLink(b.ID()).sendDatagram(wire.Txs, piece); err != nil {
+			t.Fatal(err)
+		}
+		b.awaitSeen(t, seen{"txs", a.ID(), "x"})
+		a.Send(b.ID(), wire.Txs, make([]byte, fec.MaxMessage+1))
+		b.awaitSeen(t, seen{"down", a.ID(), ""})
 	})
 }

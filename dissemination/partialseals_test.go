@@ -3,6 +3,8 @@ package dissemination
 import (
 	"testing"
 
+	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -66,5 +68,26 @@ func TestPartialSealGoesToNoOlderPeer(t *testing.T) {
 		if sent := d.settle(); len(find[*message.Seal](sent, "")) != 1 || len(find[*message.Seal](sent, "new")) != 1 {
 			t.Errorf("the partial seal is sent as %+v, want it sent to the new peer alone", sent)
 		}
+	})
+}
+
+// A faulty leader signs a block on top of the one that leaves a single orderer, and sends its partial seal. A neighbour that lacks the
+// closing block relays it.
+func TestPartialSealOfFormerRulesIsNotPenalized(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		set := d.severalOrderers(toBFT)
+		var steps []chain.Step
+		for _, key := range set[1:] {
+			steps = append(steps, chain.Step{Action: chain.RemoveOrderer, Key: key.Public()})
+		}
+		closing := d.propose(set[3], d.change(d.ledger.Tip(), steps...))
+		h := d.propose(set[3], d.txs(1)...).Header
+		h.Height, h.Parent = closing.Height+1, closing.ID()
+		d.receive("a", announce(closing, 0))
+		if d.receive("a", set.seal(closing, 0, 1, 2)); d.ledger.Tip() != closing.Tip() {
+			t.Fatal("the closing block was not appended")
+		}
+		d.receive("b", set.seal(block.New(set[3].SignHeader(h), nil), 3))
+		d.wantNoCharge()
 	})
 }

@@ -21,7 +21,8 @@ func (d *Driver) onSeal(from wire.PeerID, m *message.Seal) error {
 		return nil
 	}
 	rules, settled := state.RulesAt(m.Height)
-	if rules.BFT && rules.NeedsSeal() && m.Seal.Kind == block.SealByOrderers && len(m.Seal.Signatures) == 1 {
+	// Also where one orderer is left: a neighbour that lacks the closing block may relay what a faulty one has signed by the former rules.
+	if rules.BFT && m.Seal.Kind == block.SealByOrderers && len(m.Seal.Signatures) == 1 {
 		return d.onPartialSeal(from, m, rules)
 	}
 	own, hasBlock := d.view.otherBlock(m)

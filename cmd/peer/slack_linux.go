@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"os"
+	"os/exec"
 	"syscall"
 	"time"
 )
@@ -25,14 +27,23 @@ func init() {
 // raiseTimerSlack gives all threads of the process nodeSlack. A thread inherits its slack, and the monitor thread exists before any Go code
 // runs. So the program replaces itself by a new start with the same process ID. If that fails, it goes on as it is.
 func raiseTimerSlack() {
-	program, err := os.Executable()
-	if err != nil || timerSlack() != defaultSlack {
+	program, isKnown := startedAs()
+	if !isKnown || timerSlack() != defaultSlack {
 		return
 	}
 	syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(nodeSlack), 0)
 	if timerSlack() == nodeSlack {
 		syscall.Exec(program, os.Args, os.Environ())
 	}
+}
+
+// startedAs returns the path by which the program was started, if that still leads to the running file. The resolved path of os.Executable
+// would change the name of a process that was started through a link, and may be that of a newer program, or of the dynamic loader.
+func startedAs() (path string, ok bool) {
+	path, pathErr := exec.LookPath(os.Args[0])
+	found, foundErr := os.Stat(path)
+	running, runningErr := os.Stat("/proc/self/exe")
+	return path, errors.Join(pathErr, foundErr, runningErr) == nil && os.SameFile(found, running)
 }
 
 // timerSlack returns the slack of the calling thread.

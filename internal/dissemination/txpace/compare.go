@@ -24,7 +24,8 @@ type Header struct {
 	NeedsSeal bool      // it is only a proposal
 }
 
-// Proven returns the height of the chain that the header proves. A proposal proves the height of its parent.
+// Proven returns the height of the chain that the header proves. A proposal proves the height of its parent, which is decided, but with
+// BFT may still lack its seal.
 func (h Header) Proven() uint64 {
 	if h.Height > 0 && h.NeedsSeal {
 		return h.Height - 1

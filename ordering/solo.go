@@ -172,17 +172,11 @@ func (s *Solo) nextBlock(now time.Time) (*block.Block, error) {
 	if s.cfg.Lock.isAbandoned(state) {
 		status = lockAbandoned
 	}
-	beginsNow := tip.Height+1 == since // all blocks above the lock are by other orderers
-	if status == lockBehind && (beginsNow || s.cfg.Reset) {
-		if err := s.cfg.Lock.reset(tip); err != nil {
+	isAppointed := since > 1 && tip.Height+1 == since // by the tip: all blocks above the lock are by other orderers
+	if status == lockBehind {
+		if status, err = s.raiseLock(tip, isAppointed && !s.cfg.Lock.hasBegunTurn(tip)); err != nil {
 			return nil, err
 		}
-		if beginsNow {
-			s.cfg.Logger.Info("this peer is the orderer now", "from_height", since)
-		} else {
-			s.cfg.Logger.Warn("the orderer's lock is set to the ledger's tip", "lock", s.cfg.Lock.path, "height", tip.Height, "id", tip.ID)
-		}
-		status = canSign
 	}
 	s.setStatus(status, tip)
 	switch status {
@@ -193,12 +187,33 @@ func (s *Solo) nextBlock(now time.Time) (*block.Block, error) {
 		if b == nil || err != nil {
 			return nil, err
 		}
+		if isAppointed {
+			if err := s.cfg.Lock.beginTurn(tip); err != nil {
+				return nil, err
+			}
+		}
 		if err := s.cfg.Lock.advance(b.Block()); err != nil {
 			return nil, err
 		}
 		return b.Block(), nil
 	}
 	return nil, nil
+}
+
+// raiseLock sets a lock that is behind the ledger to the tip, if the orderer's turn begins only now, or if the operator vouches for it.
+func (s *Solo) raiseLock(tip block.Tip, beginsNow bool) (orderingStatus, error) {
+	if !beginsNow && !s.cfg.Reset {
+		return lockBehind, nil
+	}
+	if err := s.cfg.Lock.reset(tip); err != nil {
+		return lockBehind, err
+	}
+	if beginsNow {
+		s.cfg.Logger.Info("this peer is the orderer now", "from_height", tip.Height+1)
+	} else {
+		s.cfg.Logger.Warn("the orderer's lock is set to the ledger's tip", "lock", s.cfg.Lock.path, "height", tip.Height, "id", tip.ID)
+	}
+	return canSign, nil
 }
 
 // propose proposes b, and waits until the ledger has reached the height of b. If the ledger then has

@@ -1,16 +1,32 @@
 package ordering
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
 
+	"grapevine/block"
 	"grapevine/durable"
 )
 
-// usedSuffix ends the name of an empty file beside the log. It shows that the log has existed, so that ReplicaConfig.New is outdated. The
-// chain shows that too, but only from its first block on.
+// usedSuffix ends the name of a file beside the log or the lock, which shows that an orderer may have signed although that record is lost.
+// The chain shows that too, but only from the orderer's first block on. Beside the log the file is empty, and outdates ReplicaConfig.New.
 const usedSuffix = ".used"
+
+// beginTurn records that a single orderer signs on top of the block that has appointed it. The lock must exist.
+func (l *Lock) beginTurn(appointing block.Tip) error {
+	if l.path == "" {
+		return nil
+	}
+	return l.steps.Replace(l.path+usedSuffix, appointing.ID[:], 0o644)
+}
+
+// hasBegunTurn reports whether beginTurn may have recorded a block.
+func (l *Lock) hasBegunTurn(appointing block.Tip) bool {
+	id, err := os.ReadFile(l.path + usedSuffix)
+	return l.path != "" && !errors.Is(err, fs.ErrNotExist) && (err != nil || bytes.Equal(id, appointing.ID[:]))
+}
 
 // hasHadLog reports whether markUsed may have marked a log.
 func hasHadLog(path string) bool {

@@ -21,6 +21,7 @@ const (
 	Journal     = "journal"
 	Results     = "results"
 	Lock        = "orderer.lock"
+	LockUsed    = Lock + ".used"
 	RaftLog     = "orderer.wal"
 	LogUsed     = RaftLog + ".used"
 	Witness     = "never-voted"
@@ -69,6 +70,7 @@ var Entries = []Entry{
 	{Name: GatewayKey},
 	{Owner, "a restore or the first start derives it from the key"},
 	{RaftLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
+	{LockUsed, "it matters only if the lock is lost, which the backup has"},
 	{LogUsed, "a restored orderer does not count as new anyway"},
 	{Results, "they follow from the blocks, and the application's replay gives them again"},
 	{GatewayIndex, "the gateway builds it again from the blocks and their results"},

@@ -87,7 +87,7 @@ func TestLargeLaterOrdererWithoutItsLockSignsNothing(t *testing.T) {
 		testkit.NoError(t, errors.Join(os.RemoveAll(ledger), os.Rename(appointed, ledger), os.Remove(filepath.Join(w.configs[1].Dir, homefile.Lock))))
 
 		w.restart(2, func(*node.Config) {})
-		w.restart(1, func(*node.Config) {})
+		w.restart(1, func(c *node.Config) { c.Alone = true }) // as if a majority without the block had answered
 		w.submit(2, w.tx("another"))
 		w.waitFor(time.Minute, "the orderer signs, or asks for its operator", func() bool {
 			return w.nodes[2].Tip().Height > 1 || strings.Contains(fmt.Sprint(w.nodes[1].Ready()), "--reset-lock")

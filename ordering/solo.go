@@ -11,6 +11,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/ordering/clearance"
 	"grapevine/mempool"
 )
 
@@ -202,7 +203,7 @@ func (s *Solo) nextBlock(now time.Time) (*block.Block, error) {
 
 // raiseLock sets a lock that is behind the ledger to the tip, if the orderer's turn begins only now, or if the operator vouches for it.
 func (s *Solo) raiseLock(tip block.Tip, beginsNow bool) (orderingStatus, error) {
-	if !beginsNow && !s.cfg.Reset {
+	if clearance.Decide(clearance.Facts{Protocol: clearance.Solo, HadNoTurn: beginsNow, CaughtUp: true, Reset: s.cfg.Reset}) == clearance.Refuse {
 		return lockBehind, nil
 	}
 	if err := s.cfg.Lock.reset(tip); err != nil {

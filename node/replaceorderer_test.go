@@ -97,7 +97,7 @@ func TestLargeLaterOrdererWithoutItsLockSignsNothing(t *testing.T) {
 		}
 		w.stopNode(1)
 		w.restart(0, func(*node.Config) {})
-		w.restart(1, func(c *node.Config) { c.ResetLock = true })
+		w.restart(1, func(c *node.Config) { c.Alone, c.ResetLock = false, true })
 		w.commit(0, w.tx("after the reset"), time.Minute)
 	})
 }

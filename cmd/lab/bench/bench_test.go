@@ -243,7 +243,7 @@ esac`)
 	if rows := after.Runs[0].Rows; err != nil || len(rows) != 2 || rows[0].P50 != 2 || rows[0].Trace != "a b c" || rows[1].P50 != 100 {
 		t.Errorf("the rows are %+v, %v", rows, err)
 	}
-	const want = "| users | ours | events | 0.00 s | 0.00 s | 0.80 s (0.70–0.90) | 0.00 (0.00–0.00) | 1.20 (1.10–1.30) | 3 |\n" +
+	const want = "| users | ours | events | 0.00 s | 0.00 s (0.00–0.00) | 0.80 s (0.70–0.90) | 0.00 (0.00–0.00) | 1.20 (1.10–1.30) | 3 |\n" +
 		"| users | theirs | events | 0.00 s | 0.00 s | 0.50 s | 0.00 | 1.50 | 1† |\n\ntext\n"
 	if text, err := os.ReadFile(page); err != nil || !strings.HasSuffix(string(text), want) || strings.Contains(string(text), "old") {
 		t.Errorf("the page is\n%s%v", text, err)

@@ -98,5 +98,6 @@ func (m *Meter) commonLoss(used []*History) float64 {
 		lost := min(h.lost*sent/h.sent, packetBytes+2*m.common*sent)
 		allSent, allLost, worst = allSent+sent, allLost+lost, max(worst, lost)
 	}
-	return (allLost - worst) / allSent
+	// Busy connections add no samples. Without a floor, the ratio of the old ones would last for hours, however little they weigh.
+	return (allLost - worst) / max(allSent, packetOverhead)
 }

@@ -2,6 +2,7 @@ package fec
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -17,8 +18,8 @@ type traffic struct {
 	queue   time.Duration
 }
 
-// measure plays a minute of 30 connections, and returns the estimates for the first and the last one.
-func measure(of func(connection int) traffic) (first, last float64) {
+// measure plays 30 connections, for a minute with each kind of traffic. It returns the estimates for the first and the last one.
+func measure(minutes ...func(connection int) traffic) (first, last float64) {
 	var m Meter
 	var histories [30]History
 	var paths [30]wire.Path
@@ -27,9 +28,9 @@ func measure(of func(connection int) traffic) (first, last float64) {
 		for i := 0; i < len(paths) && yield(&histories[i], paths[i]); i++ {
 		}
 	}
-	for now := start; now.Sub(start) < time.Minute; now = now.Add(sampleEvery) {
+	for now := start; int(now.Sub(start).Minutes()) < len(minutes); now = now.Add(sampleEvery) {
 		for i := range paths {
-			t := of(i)
+			t := minutes[int(now.Sub(start).Minutes())](i)
 			paths[i].QueueDelay = t.queue
 			for range t.packets {
 				if paths[i].BytesSent += packetBytes; rng.Float64() < t.loss {
@@ -88,6 +89,26 @@ func TestLossyNeighboursRaiseOnlyTheirOwnEstimates(t *testing.T) {
 		})
 		if own < 0.4 || others >= minLoss || lossy == 1 && others != 0 {
 			t.Errorf("%d neighbours lose half: measured %v for them, and %v for the others", lossy, own, others)
+		}
+	}
+}
+
+// Busy connections give no samples, so what is known of them only ages.
+func TestOldSamplesLoseTheirEffectWhileConnectionsAreBusy(t *testing.T) {
+	for name, c := range map[string]struct{ before, ofTwo traffic }{
+		"the loss has ended":        {traffic{packets: 1, loss: 0.05}, traffic{packets: 25}},
+		"two neighbours feign loss": {traffic{packets: 1}, traffic{packets: 1, loss: 0.5}},
+	} {
+		busy := func(i int) traffic {
+			if i < 2 {
+				return c.ofTwo
+			}
+			return traffic{packets: 25}
+		}
+		minutes := slices.Repeat([]func(int) traffic{busy}, 9)
+		minutes[0] = func(int) traffic { return c.before }
+		if _, got := measure(minutes...); got >= minLoss {
+			t.Errorf("%s: measured %v for a connection that has lost nothing for eight minutes", name, got)
 		}
 	}
 }

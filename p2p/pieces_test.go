@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,28 +14,34 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// leaky is a socket that loses a share of the packets that it sends.
-type leaky struct {
+// tapped is a socket whose packets a function passes on, or not.
+type tapped struct {
 	net.PacketConn
-	isLost func() bool
+	tap func(send func())
 }
 
-func (c leaky) WriteTo(b []byte, to net.Addr) (int, error) {
-	if c.isLost() {
-		return len(b), nil
-	}
-	return c.PacketConn.WriteTo(b, to)
+func (c tapped) WriteTo(b []byte, to net.Addr) (int, error) {
+	b = slices.Clone(b)
+	c.tap(func() { c.PacketConn.WriteTo(b, to) })
+	return len(b), nil
 }
 
 // lossyPair returns two neighbours, of which the first loses a share of its packets, and the second speaks up to a version.
 func lossyPair(t *testing.T, p *packets, loss float64, version uint32) (a, b *node) {
 	var mu sync.Mutex
 	rng := rand.New(rand.NewPCG(1, 2))
-	isLost := func() bool {
+	return tappedPair(t, p, version, func(send func()) {
 		mu.Lock()
-		defer mu.Unlock()
-		return rng.Float64() < loss
-	}
+		isLost := rng.Float64() < loss
+		mu.Unlock()
+		if !isLost {
+			send()
+		}
+	})
+}
+
+// tappedPair returns two neighbours, of which the first has a tapped socket, and the second speaks up to a version.
+func tappedPair(t *testing.T, p *packets, version uint32, tap func(send func())) (a, b *node) {
 	b = listen(t, 1, p.at(1))
 	b.versionHigh = version
 	b.start()
@@ -43,7 +50,7 @@ func lossyPair(t *testing.T, p *packets, loss float64, version uint32) (a, b *no
 		open := c.ListenPacket
 		c.ListenPacket = func(addr *net.UDPAddr) (net.PacketConn, error) {
 			socket, err := open(addr)
-			return leaky{socket, isLost}, err
+			return tapped{socket, tap}, err
 		}
 	}))
 	a.awaitSeen(t, seen{"up", b.ID(), ""})
@@ -151,5 +158,45 @@ func TestOversizedDuplicateOfAMessageEndsTheConnection(t *testing.T) {
 		b.awaitSeen(t, seen{"txs", a.ID(), "x"})
 		a.Send(b.ID(), wire.Txs, make([]byte, fec.MaxMessage+1))
 		b.awaitSeen(t, seen{"down", a.ID(), ""})
+	})
+}
+
+// quic-go remembers only the latest 64 ranges of packet numbers, and accepts an older packet again.
+func TestPacketThatTheNetworkRepeatsIsNoOffence(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *packets) {
+		var isHeld atomic.Bool
+		held := make(chan func(), 1000)
+		a, b := tappedPair(t, p, versionHigh, func(send func()) {
+			if isHeld.Load() {
+				held <- send
+			} else {
+				send()
+			}
+		})
+		time.Sleep(3300 * time.Millisecond) // the connection is idle
+		l, pieces := a.table.neighbourLink(b.ID()), fec.EncodePieces(wire.Txs, fec.Out[[]byte]{Msg: []byte("xy"), Shape: fec.Shape{Size: 2, Data: 2}})
+		isHeld.Store(true)
+		for _, d := range append(pieces[:1:1], slices.Repeat([][]byte{fec.EncodeAck(wire.Blocks, 0)}, 200)...) {
+			if err := l.sendDatagram(wire.Txs, d); err != nil {
+				t.Fatal(err)
+			}
+		}
+		first := <-held
+		first()
+		for range 100 {
+			<-held
+			(<-held)()
+		}
+		time.Sleep(5 * time.Millisecond) // or the simulated link could reorder them
+		first()
+		isHeld.Store(false)
+		time.Sleep(time.Second)
+		if got := valueOf(t, b.metrics.offences.WithLabelValues(Malformed.String())); got != 0 {
+			t.Fatalf("%v offences, want none\n%s", got, b.logs)
+		}
+		if err := l.sendDatagram(wire.Txs, pieces[1]); err != nil {
+			t.Fatal(err)
+		}
+		b.awaitSeen(t, seen{"txs", a.ID(), "xy"})
 	})
 }

@@ -166,7 +166,10 @@ func TestReceiverRefusesContradictions(t *testing.T) {
 	if err := r.Add(Piece[int]{Size: 100, Data: 2}); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range []Piece[int]{{Size: 100, Data: 2}, {Size: 98, Data: 2, Index: 1}, {Size: 100, Data: 4, Index: 1}} {
+	if err := r.Add(Piece[int]{Size: 100, Data: 2}); err != nil || r.Ready() {
+		t.Errorf("a repeated piece: got %v, and ready is %v: want it ignored", err, r.Ready())
+	}
+	for _, p := range []Piece[int]{{Size: 98, Data: 2, Index: 1}, {Size: 100, Data: 4, Index: 1}} {
 		if err := r.Add(p); !errors.Is(err, wire.ErrMalformed) {
 			t.Errorf("%+v: got %v, want it malformed", p, err)
 		}

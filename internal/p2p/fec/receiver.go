@@ -23,15 +23,19 @@ type Receiver[P any] struct {
 	pieces   map[uint64][]Piece[P]
 }
 
-// Add adds a piece, unless it is of no use, or too far ahead.
+// Add adds a piece, unless it is of no use, or too far ahead. A repeated piece is no error, since QUIC lets a packet that the network has
+// duplicated pass if many others were lost meanwhile.
 func (r *Receiver[P]) Add(p Piece[P]) error {
 	if p.Number < r.next || p.Number-r.next >= window {
 		return nil
 	}
 	have := r.pieces[p.Number]
 	for _, other := range have {
-		if other.Size != p.Size || other.Data != p.Data || other.Index == p.Index {
-			return fmt.Errorf("%w: piece %d of message %d contradicts or repeats piece %d", wire.ErrMalformed, p.Index, p.Number, other.Index)
+		if other.Size != p.Size || other.Data != p.Data {
+			return fmt.Errorf("%w: piece %d of message %d contradicts piece %d", wire.ErrMalformed, p.Index, p.Number, other.Index)
+		}
+		if other.Index == p.Index {
+			return nil
 		}
 	}
 	if r.pieces == nil {

@@ -60,15 +60,30 @@ func TestMalformedDatagramsAreRefused(t *testing.T) {
 	}
 }
 
+// The input is a sequence of datagrams, each after a byte with its length. A length of 0 stands for a message on the stream, and the next
+// byte is its skip.
 func FuzzDatagrams(f *testing.F) {
-	f.Add([]byte{4, 0, 0x20, 1}, []byte{4, 0, 0x25, 2})
-	f.Fuzz(func(t *testing.T, a, b []byte) {
+	f.Add([]byte{4, 4, 1, 0x20, 1, 4, 4, 1, 0x25, 2, 0, 0, 2, 0x84, 1, 0, 1})
+	f.Fuzz(func(t *testing.T, input []byte) {
 		var r Receiver[[]byte]
-		for _, raw := range [][]byte{a, b} {
-			if d, err := Decode(raw); err == nil && !d.IsAck && r.Add(d.Piece) == nil && r.Ready() {
-				if size := len(Join(r.Take())); size < 1 || size > MaxMessage {
-					t.Errorf("a message of %d bytes", size)
+		var delivered uint64
+		for len(input) > 1 {
+			n := min(max(int(input[0]), 1), len(input)-1)
+			if input[0] == 0 {
+				if isNew, _ := r.Streamed(int(input[1])); isNew {
+					delivered++
 				}
+			} else if d, err := Decode(input[1 : 1+n]); err == nil && !d.IsAck {
+				_ = r.Add(d.Piece) // a refused piece must leave no trace
+			}
+			for input = input[1+n:]; r.Ready(); delivered++ {
+				have := r.Take()
+				if size := len(Join(have)); size < 1 || size > MaxMessage || have[0].Number != delivered {
+					t.Fatalf("message %d has %d bytes, and follows %d others", have[0].Number, size, delivered)
+				}
+			}
+			if r.Count() != delivered || len(r.pieces) > window {
+				t.Fatalf("counts %d of %d messages, and holds pieces of %d", r.Count(), delivered, len(r.pieces))
 			}
 		}
 	})

@@ -30,6 +30,7 @@ type setup struct {
 	Disk       bool     `json:",omitempty"` // the honest orderers have data directories, and so can restart
 	Strict     bool     `json:",omitempty"` // the member's penalties count; otherwise it has, in effect, any number of identities
 	Writers    bool     `json:",omitempty"` // the genesis has a list of writers
+	Lossy      bool     `json:",omitempty"` // the member's links lose packets, so small messages travel as pieces in both directions
 	Equivocate bool     `json:",omitempty"` // a sole orderer signs variants of its headers, and may rightly halt the network
 
 	Lasting *conditions `json:",omitempty"` // of a case that measures harm
@@ -161,6 +162,7 @@ func makeCase(seed uint64) (setup, []step) {
 		m.steps = append(m.steps, step{Do: send, Type: name, Peer: m.target(), Count: 1, Seed: m.Uint64() >> 24})
 	}
 	m.addWriters(seed)
+	m.setup.Lossy = seed%5 >= 3
 	return m.setup, m.steps
 }
 

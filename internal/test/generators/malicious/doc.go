@@ -17,6 +17,9 @@
 // Half of the networks have a list of writers, from which the member is removed at times. It sends payloads of keys that may not write,
 // and leads with them. No block may have one.
 //
+// In some cases the member's links lose packets, so that variants and answers travel as pieces with parity. Datagrams that no host would
+// encode come from the generator in p2p/datagrams_test.go.
+//
 // A second generator measures harm. There the member keeps up a few random strategies while clients submit transactions, among up to 24
 // peers on slow links. The same case runs without the strategies too, and harm_test.go has the bounds of the difference: in the latency of
 // honest transactions, in the heap and upload of honest peers, and in depositions of correct leaders. A harm counts if three pairs of runs

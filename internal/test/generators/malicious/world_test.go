@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -184,11 +185,14 @@ func (w *world) logger(peer int) *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: level, ReplaceAttr: check})).With("node", peer)
 }
 
-// lost drops the packets to peers to which the sender has no link, and all during an outage. It counts the others.
+// lost drops the packets to peers to which the sender has no link, all during an outage, and some on lossy links. It counts the others.
 func (w *world) lost(from, to net.Addr, size int) bool {
 	host, _ := w.hosts.Load(simlinks.Host(from))
 	p, receiver := host.(*peer), simlinks.Host(to)
 	if !w.healed.Load() && (p.offline.Load() > 0 || slices.Contains(p.blocked, receiver)) {
+		return true
+	}
+	if !w.healed.Load() && w.setup.Lossy && (p.number == 0 || receiver == 0) && rand.IntN(20) == 0 {
 		return true
 	}
 	p.sent[receiver].Add(int64(size))

@@ -108,7 +108,7 @@ func (p *Pool) replay() error {
 
 // isPending reports whether a replayed transaction is neither committed nor expired.
 func (p *Pool) isPending(t *block.Tx) (bool, error) {
-	if p.table.checkExpired(t) != nil {
+	if p.table.hasExpired(t) {
 		return false, nil
 	}
 	committed, err := p.cfg.TxCommitted(t)

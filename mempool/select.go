@@ -65,7 +65,7 @@ func (p *Pool) selectionAt(height uint64) selection {
 	limits := p.cfg.CurrentLimits()
 	return selection{
 		height: height, maxLifetime: limits.MaxLifetime, maxTxBytes: limits.MaxTxBytes, absoluteBytes: limits.MaxTxBytes,
-		checkMarker: p.cfg.CheckConfig, writers: p.cfg.CurrentWriters(),
+		checkMarker: p.cfg.CheckConfig, writers: p.cfg.CurrentWriters(), early: p.table.early,
 	}
 }
 
@@ -81,6 +81,7 @@ type selection struct {
 	unsent         map[*entry]bool // see Config.Unsent
 	checkMarker    func(*block.Tx) error
 	writers        Writers
+	early          map[block.ID]bool // see txTable.early
 	txs            []*block.Tx
 	owed           map[block.ID]bool // the first of txs: see selectOwed
 	bytes          int               // total size of txs
@@ -204,7 +205,9 @@ func (s *selection) isValid(t *block.Tx) bool {
 
 // isEligible reports whether a block at this height may include t, if need be alone. A change was checked on arrival and after each block.
 // With many writers that takes too long for each message of an orderer.
-func (s *selection) isEligible(t *block.Tx) bool { return t.Kind == block.KindConfig || s.isValid(t) }
+func (s *selection) isEligible(t *block.Tx) bool {
+	return t.Kind == block.KindConfig && !s.early[t.ID()] || s.isValid(t)
+}
 
 // fits reports whether the selection has room for a transaction of the given size. The first transaction may be larger than
 // preferredBytes.

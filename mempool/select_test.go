@@ -197,3 +197,29 @@ func TestSurplusChangesAreNotChecked(t *testing.T) {
 		t.Errorf("of the changes that are too young, %d are selected and %d are checked", len(txs), checks)
 	}
 }
+
+// No leader can include a change of rules that the ledger has not reached, so an orderer must not hold the leader to account for it.
+func TestEarlyChangeWaitsForItsRules(t *testing.T) {
+	var early error
+	cfg := Config{Journal: t.TempDir(), CheckConfig: func(*block.Tx) error { return early }}
+	p := mustOpen(t, cfg)
+	change := block.TxFields{Kind: block.KindConfig, Expiry: block.ConfigExpiry, Payload: []byte("change")}.WithSignature(block.Signature{})
+	mustSubmit(t, p, t0, change)
+	if err := p.Close(); err != nil {
+		t.Fatal(err)
+	}
+	early = ErrEarly
+	p = mustOpen(t, cfg)
+	for height := uint64(1); height <= 2; height++ {
+		if _, arrival := p.Watch(height, Backlog{}); !arrival.IsZero() || !p.OldestEligible(height).IsZero() {
+			t.Errorf("an early change is eligible at height %d", height)
+		}
+		if height == 2 {
+			early = nil
+		}
+		p.Committed(t0, height, nil)
+	}
+	if id, _ := p.Watch(3, Backlog{}); id != change.ID() {
+		t.Error("the change is not watched under its rules")
+	}
+}

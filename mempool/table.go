@@ -3,6 +3,7 @@ package mempool
 import (
 	"container/heap"
 	"container/list"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -30,6 +31,8 @@ type txTable struct {
 	ring     list.List                   // round-robin over the sources (*source) with available entries; the next one is first
 	expiries expiryHeap                  // the available entries by expiry height
 	configs  []*entry                    // the available configuration transactions and markers, in order of arrival
+
+	early map[block.ID]bool // the changes that wait for the ledger to reach their rules; only a journal can have them
 
 	watched watchedBatch
 	turns   uint64 // the number of batches that have been watched
@@ -92,6 +95,7 @@ func newTxTable(cfg Config) *txTable {
 		cfg:     cfg,
 		height:  cfg.Height,
 		entries: make(map[block.ID]*entry),
+		early:   make(map[block.ID]bool),
 		senders: make(map[block.PublicKey]*sender),
 		sources: make(map[string]*source),
 	}
@@ -170,6 +174,16 @@ func (s *txTable) checkExpired(t *block.Tx) error {
 		return nil
 	}
 	return fmt.Errorf("transaction %s: %w: expiry height %d is below %d", t.ID().Short(), block.ErrExpired, t.Expiry, next)
+}
+
+// hasExpired reports whether no later block may include an accepted transaction. It records a change that is early.
+func (s *txTable) hasExpired(t *block.Tx) bool {
+	err := s.checkExpired(t)
+	if errors.Is(err, ErrEarly) {
+		s.early[t.ID()] = true
+		return false
+	}
+	return err != nil
 }
 
 // add adds an entry for a transaction. The entry takes up space, but is not available yet. If the transaction was decoded
@@ -257,8 +271,9 @@ func (s *txTable) get(id block.ID) (*entry, bool) {
 
 // expire removes and returns the expired entries. It checks each change only once, since that can take tens of milliseconds.
 func (s *txTable) expire() (expired []*entry) {
+	clear(s.early)
 	for _, e := range slices.Clone(s.configs) {
-		if s.checkExpired(e.tx) != nil {
+		if s.hasExpired(e.tx) {
 			s.remove(e)
 			expired = append(expired, e)
 		}

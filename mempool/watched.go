@@ -68,7 +68,7 @@ func (p *Pool) Watched() (txs []*block.Tx) {
 // nextBatch returns the next batch to watch. Sel is an empty selection.
 func (s *txTable) nextBatch(sel selection, backlog Backlog) watchedBatch {
 	for _, e := range s.configs { // a change may remove the leader, whose backlog must not hide it
-		if e.tx.Kind == block.KindConfig && e.isAvailable() {
+		if e.tx.Kind == block.KindConfig && e.isAvailable() && sel.isEligible(e.tx) {
 			return watchedBatch{e.tx.ID(), e.receivedAt, []*entry{e}}
 		}
 	}

@@ -130,6 +130,18 @@ func (n *Node) openLedger() error {
 	return nil
 }
 
+// checkConfig is mempool.Config.CheckConfig. A change in the journal is early while the node fetches its ledger again.
+func (n *Node) checkConfig(t *block.Tx) error {
+	state := n.ledger.State()
+	err := state.CheckConfig(t, time.Now())
+	if err != nil && t.Kind == block.KindConfig {
+		if c, _ := chain.DecodeSignedChange(t.Payload); c != nil && c.Change.Rules > state.Rules().Number {
+			return fmt.Errorf("%w: %w", mempool.ErrEarly, err)
+		}
+	}
+	return err
+}
+
 func (n *Node) openPool() error {
 	p, err := mempool.Open(mempool.Config{
 		Genesis:        n.cfg.Genesis.ID(),
@@ -138,7 +150,7 @@ func (n *Node) openPool() error {
 		TipTime:        func() time.Time { return time.Unix(0, n.ledger.Tip().TimeNano) },
 		TipHeight:      func() uint64 { return n.ledger.Tip().Height },
 		CaughtUp:       func() bool { return n.catchup.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height },
-		CheckConfig:    func(t *block.Tx) error { return n.ledger.State().CheckConfig(t, time.Now()) },
+		CheckConfig:    n.checkConfig,
 		Unsent:         func() int { return n.driver.UnsentToOrderers() },
 		Height:         n.ledger.Tip().Height,
 		Journal:        n.path(journalDir),

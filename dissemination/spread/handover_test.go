@@ -3,6 +3,7 @@ package spread
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"grapevine/dissemination/message"
 	"grapevine/p2p/wire"
@@ -175,5 +176,33 @@ func TestChildThatBecomesTheRelayIsListedOnce(t *testing.T) {
 	f.assignStripes(at(100))
 	if list := f.byStripe[5].children; len(list) != 1 || list[0].id != "p01" || f.children != 1 {
 		t.Errorf("the stripe has %d children, and %d are counted; want only p01", len(list), f.children)
+	}
+}
+
+// A relay's acknowledgement waits behind the shards for its children. To replace the relay would tear down the whole tree.
+func TestLateAcknowledgementKeepsTheStripe(t *testing.T) {
+	s := rootOf(t)
+	for _, p := range names(8) {
+		s.SetPath(p, wire.Path{Delay: 20 * time.Millisecond})
+	}
+	propose := func(height uint64, ms int, late wire.PeerID) {
+		d := described(t, height, 60_000)
+		s.Proposed(at(ms), d, Unpooled{Symbols: d.BodyCode.Data})
+		shards, to := only[*message.Shards](run(s, ms, ms+39))
+		for i, m := range shards {
+			if to[i] != late {
+				s.OnShardsAck(at(ms+40), to[i], &message.ShardsAck{ShortBlockID: m.ShortBlockID, Part: m.Part, First: m.Span.First})
+			}
+		}
+	}
+	propose(2, 200, "")
+	link := &s.byID["p00"].link
+	had := link.childIn
+	propose(3, 300, "p00")
+	if run(s, 340, 600); had == 0 || link.childIn != had {
+		t.Errorf("after 300 ms without an acknowledgement the relay has the stripes %x, want %x", link.childIn, had)
+	}
+	if run(s, 600, 1000); link.childIn != 0 {
+		t.Errorf("after 700 ms without an acknowledgement the relay still has the stripes %x", link.childIn)
 	}
 }

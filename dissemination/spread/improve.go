@@ -127,7 +127,11 @@ func (f *forest) findMoves(now time.Time, n *neighbour, best *[stripes]move) {
 // awaitRefusal marks a stripe whose new parent may still refuse it.
 func (f *forest) awaitRefusal(now time.Time, stripe int) {
 	t := &f.byStripe[stripe]
-	t.confirmAt = now.Add(2*t.parent.distance() + confirmMargin)
+	margin := confirmMargin
+	if t.previous != nil && len(f.byHeight) > 0 {
+		margin = offerTimeout // the refusal may wait behind shards, and the stripe is lost if the previous parent is pruned before
+	}
+	t.confirmAt = now.Add(2*t.parent.distance() + margin)
 	f.unconfirmed |= 1 << stripe
 	f.confirmAt = deadline.Earliest(f.confirmAt, t.confirmAt)
 }

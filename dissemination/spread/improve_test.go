@@ -125,3 +125,16 @@ func TestEarlyStripesDisplaceChildren(t *testing.T) {
 		}
 	}
 }
+
+// While there are blocks, a refusal may wait behind shards.
+func TestLateRefusalKeepsTheParent(t *testing.T) {
+	s := withBetterParent(t)
+	s.addBlock(at(1000), described(t, 1, 100_000))
+	s.byID["p01"].hasDelivered = true
+	list := run(s, 1000, 1220) // the move begins after 100 ms, and a round trip takes 40 ms
+	s.OnGraft(at(1220), "p01", &message.Graft{Prune: 1 << 5})
+	grafts, prunes := grafted(append(list, run(s, 1220, 1300)...), 5)
+	if !slices.Equal(grafts, []wire.PeerID{"p01"}) || prunes != nil || s.shared.byStripe[5].parent != s.byID["p00"] {
+		t.Errorf("grafts at %v and prunes at %v, want p01, and p00 to remain the parent", grafts, prunes)
+	}
+}

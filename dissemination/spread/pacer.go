@@ -346,14 +346,19 @@ func (p *pacer) sendRate() float64 {
 
 // silentAt returns the time from which on the relay of a batch counts as silent. A relay that has acknowledged other
 // batches in the meantime gets more time, up to maxSlowdown time-outs, because its connection may be retransmitting
-// lost packets.
+// lost packets. A stripe's first relay gets at least firstAckTimeout, unless it has never acknowledged a batch. Its acknowledgements
+// wait behind the shards for its many children, and a new tree would take as long to grow.
 func (p *pacer) silentAt(batch *shardBatch) time.Time {
 	base, wait := cmp.Or(batch.rtt, p.medianRTT), p.ackTimeout()
 	if p.congested() { // the batch is probably queued
 		wait *= 2
 	}
+	n := p.byID[batch.to]
+	if batch.group.striped && batch.block.forest.isRootOrderer() && n != nil && !n.relay.lastAckAt.IsZero() {
+		wait = max(wait, firstAckTimeout)
+	}
 	at := batch.sent.Add(base + wait)
-	if n := p.byID[batch.to]; n != nil && n.relay.lastAckAt.After(batch.sent) {
+	if n != nil && n.relay.lastAckAt.After(batch.sent) {
 		sinceLastAck := n.relay.lastAckAt.Add(cmp.Or(n.relay.minRTT, base) + wait)
 		at = deadline.Earliest(sinceLastAck, batch.sent.Add(base+maxSlowdown*wait))
 	}

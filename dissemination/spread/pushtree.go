@@ -31,6 +31,7 @@ func (s *Spreader) PushTree(d message.Block, isOwn bool) (PushTree, bool) {
 	for n := range f.receivers(int(stripe)) {
 		tree.Children = append(tree.Children, n.id)
 	}
+	tree.Children = append(tree.Children, s.idsOf(func(n *neighbour) bool { return f.link(n).dependsOnThisPeer(int(stripe)) })...)
 	for n := range f.receivers(int(stripe+stripes/2+1) % stripes) { // adjacent stripes often have the same parents
 		tree.Backups = append(tree.Backups, n.id)
 	}
@@ -40,4 +41,10 @@ func (s *Spreader) PushTree(d message.Block, isOwn bool) (PushTree, bool) {
 	}
 	tree.Delay = median(delays)
 	return tree, true
+}
+
+// dependsOnThisPeer reports whether the neighbour has no parent in a stripe, and gets its earliest stripe from this peer. So exactly
+// one peer pushes the stripe's blocks to it, and it need not wait for the lazy push.
+func (l *treeLink) dependsOnThisPeer(stripe int) bool {
+	return l.routes != 0 && !(l.routes | l.childIn).has(stripe) && l.childIn.has(int(l.earliest))
 }

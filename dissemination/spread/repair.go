@@ -347,6 +347,9 @@ func (s *Spreader) OnMissingShards(now time.Time, from wire.PeerID, m *message.M
 		s.sender.onSourceReport(now, b, from, m)
 		return
 	}
+	if b.block.Producer == s.cfg.Self && s.fullMesh() && n.reach == 0 && 2*len(b.completePeers) > len(s.peers) {
+		return // a slow peer repeats its report to the producer many times, and has other sources
+	}
 	need := neighbourLeaves{n, m.Part, bitsetOf(m.Leaves, b.part(m.Part).geometry.Leaves())}
 	r := &b.repair
 	r.needs = slices.DeleteFunc(r.needs, func(x neighbourLeaves) bool { return x.from == n && x.part == m.Part })

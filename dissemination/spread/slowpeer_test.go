@@ -83,3 +83,24 @@ func TestPeerThatIsBehindIsNoRelay(t *testing.T) {
 		}
 	}
 }
+
+// A slow peer's regular reports outlast the producer's evaluation of a block. An offer for each of them would load its link further.
+func TestProducerLeavesOffersToTheMajority(t *testing.T) {
+	for _, c := range []struct{ complete, reach, offers int }{{9, 0, 0}, {5, 0, 1}, {9, 1, 1}} {
+		s, d := open(producer, 10), described(t, 1, 100_000)
+		s.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
+		sentAll(s, 0, time.Millisecond)
+		for _, p := range names(c.complete) {
+			s.OnBlockComplete(at(200), p, &message.BlockComplete{ShortBlockID: d.ShortID(), PoolMisses: d.BodyCode.Data})
+		}
+		for height := uint64(2); height <= 3; height++ {
+			s.Proposed(at(1000*int(height)), described(t, height, 100_000), Unpooled{})
+		}
+		s.byID["p09"].reach = c.reach
+		s.OnMissingShards(at(3000), "p09", &message.MissingShards{ShortBlockID: d.ShortID(), Part: message.PartBody, MissingSymbols: 8, Leaves: []message.Run{{Count: 1}}})
+		list, _ := drained(s)
+		if offers, _ := only[*message.AvailableShards](list); len(offers) != c.offers {
+			t.Errorf("%d of 10 peers have the block, and the slow one reports a reach of %d: %d offers, want %d", c.complete, c.reach, len(offers), c.offers)
+		}
+	}
+}

@@ -248,13 +248,17 @@ func (s *sender) queueLeaves(b *entry, part message.Part, first, leaves int) {
 // between as many groups as there are relays.
 func (s *sender) queueForRelays(b *entry, part message.Part, first, leaves int) {
 	g := b.part(part).geometry
-	level, spans := relayGrouping(g, first, leaves, len(b.source.relays))
+	level, count := relayGrouping(g, first, leaves, len(b.source.relays))
+	total := (leaves + 1<<level - 1) >> level // number of spans
 	if s.model.lossShare > firstLossShare {
-		spans = 1
+		count = total
 	}
 	var groups []*relayGroup
 	for leaf := first; leaf < first+leaves; {
-		group := &relayGroup{}
+		group, spans := &relayGroup{}, total/count
+		if len(groups) < total%count {
+			spans++
+		}
 		for len(group.batches) < spans && leaf < first+leaves {
 			m := b.shardsOf(part, largestSpan(g, leaf, first+leaves, level))
 			if len(group.batches) > 0 && m.Span.Leaves == 1<<level {
@@ -281,35 +285,35 @@ func largestSpan(g coding.Geometry, leaf, end, level int) coding.Span {
 	}
 }
 
-// relayGrouping returns the level of the spans and the number of spans in a group. It minimizes the time until the
-// busiest relay has sent its share and every peer has received all leaves. This time is measured in bytes on the link
-// of one receiver. Large spans and long groups need fewer bytes of proof. But the last span takes longer, and the
-// relays' shares differ more. Spans of a single leaf are used only if no larger span is possible, since a quarter of
-// their bytes is proof.
-func relayGrouping(g coding.Geometry, first, leaves, relays int) (level, spans int) {
+// relayGrouping returns the level of the spans and the number of groups, among which the spans are divided evenly. Every relay gets
+// the same number of groups. The level minimizes the time until the busiest relay has sent its share and every peer has received
+// all leaves. This time is measured in bytes on the link of one receiver. Large spans need fewer bytes of proof. But the last span
+// takes longer, and the relays' shares differ more. Spans of a single leaf are used only if no larger span is possible, since a
+// quarter of their bytes is proof.
+func relayGrouping(g coding.Geometry, first, leaves, relays int) (level, groups int) {
 	const (
 		hashBytes       = len(coding.Hash{})
 		messageOverhead = 96 // size of a message without leaves and proof, including packet headers (an estimate)
+		maxGroupLeaves  = 32 // in larger blocks, the faster relays get more groups
 	)
+	rounds := (leaves + relays*maxGroupLeaves - 1) / (relays * maxGroupLeaves)
 	best := math.MaxInt
-	spans = 1
+	groups = leaves
 	for l := min(1, leaves-1); l <= 3 && 1<<l <= leaves; l++ {
 		span, ok := g.Span(first, l)
 		if !ok {
 			break
 		}
-		for n := 1; n <= 4; n *= 2 {
-			raw, proof := span.Leaves*g.LeafBytes(), hashBytes*g.ProofLen(span)
-			size := n*(raw+messageOverhead) + proof + hashBytes*(n-1) // of a group: only the first span has a complete proof
-			groups := (leaves + n<<l - 1) / (n << l)
-			busiest := (groups + relays - 1) / relays * size
-			average := groups * size / relays
-			if cost := busiest + average + raw + proof; cost < best {
-				best, level, spans = cost, l, n
-			}
+		raw, proof := span.Leaves*g.LeafBytes(), hashBytes*g.ProofLen(span)
+		spans, size := (leaves+1<<l-1)>>l, raw+messageOverhead+hashBytes // only the first span of a group has a complete proof
+		count := min(rounds*relays, spans)
+		busiest := (spans+relays-1)/relays*size + rounds*(proof-hashBytes)
+		average := (spans*size + count*(proof-hashBytes)) / relays
+		if cost := busiest + average + raw + proof; cost < best {
+			best, level, groups = cost, l, count
 		}
 	}
-	return level, spans
+	return level, groups
 }
 
 // onSourceComplete handles a peer's report that it has completed a block. This peer is the producer of the block.

@@ -163,3 +163,21 @@ func TestBlocksOfEverySizeAreSent(t *testing.T) {
 		}
 	}
 }
+
+// Whatever the number of relays, each gets consecutive spans, of which only the first has a complete proof.
+func TestEachRelayGetsOneRunOfData(t *testing.T) {
+	for _, relays := range []int{17, 26, 29} {
+		s, d := open(producer, relays), described(t, 1, 256<<10)
+		s.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
+		sentAll(s, 0, 100*time.Millisecond)
+		runs, leaves := 0, s.entry(d.ID).source.body.leaves[:d.BodyCode.DataLeaves()]
+		for i := range leaves {
+			if i == 0 || leaves[i].relay != leaves[i-1].relay {
+				runs++
+			}
+		}
+		if runs != relays {
+			t.Errorf("%d relays get the data in %d runs", relays, runs)
+		}
+	}
+}

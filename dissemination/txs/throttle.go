@@ -30,6 +30,10 @@ const (
 	// machine order in a few seconds.
 	initialWindow = 1 << 20
 	initialNodes  = 4
+	// Until the first decrease, initialRequests of equal size fit even into a smaller window, up to initialRequestBytes in all. TCP
+	// also begins with a few segments (RFC 3390). Otherwise the second request to a peer of a large, idle network would wait for a block.
+	initialRequests     = 3
+	initialRequestBytes = 64 << 10
 	// maxWindow and minWindow bound the window. The minimum windows of a thousand busy nodes together hold as many bytes
 	// as the network orders in a few seconds.
 	maxWindow = 64 << 20
@@ -157,7 +161,8 @@ func (a *Throttle) Fits(now time.Time, bytes, inFlight int) bool {
 	if float64(inFlight+bytes) > a.window/2 {
 		a.lastUsed = now
 	}
-	return inFlight == 0 || float64(inFlight+bytes) <= a.window
+	isAmongFirst := a.lastDecrease.IsZero() && inFlight+bytes <= min(initialRequests*bytes, initialRequestBytes)
+	return inFlight == 0 || isAmongFirst || float64(inFlight+bytes) <= a.window
 }
 
 // Wait estimates how long it takes until transactions of the given size fit. Ahead is the number of bytes that are in

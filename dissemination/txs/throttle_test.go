@@ -204,3 +204,19 @@ func TestWindowFollowsTheShareOfTheLoad(t *testing.T) {
 		}
 	}
 }
+
+// A node's share of a large network is smaller than a typical request. Its client's second request must not wait for a block in an idle network.
+func TestInitialWindowHoldsAFewRequests(t *testing.T) {
+	for _, c := range []struct {
+		bytes, inFlight    int
+		hasShrunk, doesFit bool
+	}{{20_000, 40_000, false, true}, {20_000, 20_000, true, false}, {10_000, 30_000, false, false}, {40_000, 40_000, false, false}} {
+		a := NewThrottle(start)
+		if a.Share(1000); c.hasShrunk {
+			a.Overflowed(start)
+		}
+		if got := a.Fits(start, c.bytes, c.inFlight); got != c.doesFit {
+			t.Errorf("%+v: fits is %v", c, got)
+		}
+	}
+}

@@ -44,7 +44,7 @@ func (b *burst) estimate(rate float64, sample burstSample) float64 {
 	}
 	b.proven = max(b.proven, float64(b.acked)/b.longest.Seconds())
 	limit := max(min(rate, firstRate), maxUnproven*b.proven)
-	if slope := b.slope(); slope > 0 {
+	if slope := b.slope(); slope*limit >= 1 { // a flatter one explains too little of the waits
 		rate = 1 / slope
 	}
 	return min(max(rate, b.proven), limit)

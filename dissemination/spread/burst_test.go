@@ -91,6 +91,17 @@ func TestRateRecoversWithFairQueueing(t *testing.T) {
 	}
 }
 
+// With fair queueing the last packets of a burst's batches leave one after the other, which must not look like a fast link.
+func TestOrderOfTheLastTurnLeavesTheRate(t *testing.T) {
+	b, rate := &burst{bytes: 8 * 8400}, firstRate
+	for i := range 8 {
+		wait := transmit(8*8400, firstRate) + time.Duration(i)*100*time.Microsecond
+		if rate = b.estimate(rate, burstSample{ahead: i * 8400, bytes: 8400, wait: wait}); rate != firstRate {
+			t.Fatalf("after %d acknowledgements the rate is %.0f, want %.0f", i+1, rate, firstRate)
+		}
+	}
+}
+
 func TestRateThatIsTooHighLastsForOneBlock(t *testing.T) {
 	u := newUplink(31)
 	u.pacer.rate = 100 * firstRate

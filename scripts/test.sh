@@ -291,10 +291,11 @@ browser() {
 # The clients' time-outs pass in real time, so the steps beside this one yield to it.
 clients() { go test -vet=off -timeout "$hang" ./internal/test/clientsuite; }
 
-# Programs that the tests of several packages start are built once. If that fails, the tests say why.
+# Programs that the tests of several packages start are built once. If that fails, the tests say why. These peers build the tables of the
+# erasure code only on demand, which saves a fifth of those tests' time. The steps demo and package run the program as users get it.
 programs() {
-	go build -o bin/ ./cmd/peer ./cmd/lab >/dev/null 2>&1 && mkdir "$work/programs" && cp bin/peer bin/lab "$work/programs/" && chmod a+x "$work/programs" &&
-		export CLITEST_PROGRAMS=$work/programs
+	go build -ldflags="-w -X $(go list -m)/cmd/internal/rstable.onDemand=yes" -o "$work/programs/" ./cmd/peer ./cmd/lab >/dev/null 2>&1 &&
+		chmod a+x "$work/programs" && export CLITEST_PROGRAMS=$work/programs
 }
 
 demo() {

@@ -15,7 +15,7 @@ import (
 // A member gossips valid transactions one by one to an honest neighbour of this peer, which relays them. It also sends them to this peer, in
 // large batches. So the honest neighbour's messages are new to GossipSub, and contain nothing new. It is not
 // penalized.
-func TestLargeGuardHonestRelayOfSmallBatchesIsCharged(t *testing.T) {
+func TestSoakGuardHonestRelayOfSmallBatchesIsCharged(t *testing.T) {
 	const count, perSecond = 30_000, 10_000
 	var txs []*block.Tx
 	var relayed [][]byte

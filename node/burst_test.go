@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"fmt"
-	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,13 +9,10 @@ import (
 	"grapevine/block"
 )
 
-// Thousands of transactions of 1 kB are submitted at once to one of ten peers: 2,000, or 10,000 if GRAPEVINE_SOAK is set. With its
-// default settings GossipSub delivers 0.45 % of such a burst of 10,000, and reports no error.
-func TestLargeBurst(t *testing.T) {
-	n := 2000
-	if os.Getenv("GRAPEVINE_SOAK") != "" {
-		n = 10_000
-	}
+// 10,000 transactions of 1 kB are submitted at once to one of ten peers. With its default settings GossipSub delivers 0.45 % of such a
+// burst, and reports no error.
+func TestSoakBurst(t *testing.T) {
+	const n = 10_000
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 10, nil)
 		defer w.stop()

@@ -40,13 +40,16 @@ func (f *snapshotForger) Receive(from wire.PeerID, lane wire.Lane, msg []byte) {
 // A network has grown from one orderer to four of BFT, and the first one is now the faulty one. It is a newcomer's first neighbour, answers
 // one request, and leaves for good. The newcomer then has four honest neighbours.
 func TestLargeFirstOrdererDoesNotStrandANewcomer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { joinBesideFormerOrderer(t, 30_000, true) })
+}
+
+func TestSoakFirstOrdererDoesNotStrandANewcomer(t *testing.T) {
 	for name, c := range map[string]struct {
 		height   uint64
 		isClosed bool // the snapshot ends with the genuine change, in another block
 	}{
 		"a snapshot above the chain":       {height: 30_000},
 		"a moved change as last block":     {height: 8, isClosed: true},
-		"a moved change above the chain":   {height: 30_000, isClosed: true},
 		"a snapshot within the real chain": {height: 8},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 // Nobody is faulty. All peers keep fewer blocks than max_lifetime, and delete their oldest ones once while a newcomer catches up, as a
 // ledger on disk deletes a file.
-func TestLargeNewcomerSurvivesOnePruningOfItsNeighbours(t *testing.T) {
+func TestSoakNewcomerSurvivesOnePruningOfItsNeighbours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, func(_ int, c *node.Config) { c.Memory = ledger.NewMemory() })
 		defer w.stop()

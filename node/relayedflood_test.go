@@ -44,7 +44,7 @@ func (w *testNetwork) floodBesideClient(entry int, flood func(step int)) {
 }
 
 // The member sends two followers 8 Mbit/s of transactions in all, and once a second a small one that names no orderer.
-func TestLargeBFTFloodThroughFollowersForcesNoChange(t *testing.T) {
+func TestSoakBFTFloodThroughFollowersForcesNoChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, leader, followers := newFloodedNetwork(t, 5)
 		defer w.stop()

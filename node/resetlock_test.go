@@ -64,8 +64,10 @@ func TestLargeResetLockOfAllOrderers(t *testing.T) {
 // An orderer has got a new life before. Then two of four orderers lose their logs, and start without --reset-lock, so that they ask for new
 // lives, which the others are too few to seal. The operators start them again with the flag, together or one after the other, and the
 // network goes on.
-func TestLargeResetLockAfterAPlainStart(t *testing.T) { resetAfterPlainStart(t, 1, true) }
-func TestSoakResetLockAfterAPlainStart(t *testing.T)  { resetAfterPlainStart(t, 2, true, false) }
+func TestSoakResetLockAfterAPlainStart(t *testing.T) {
+	resetAfterPlainStart(t, 1, true)
+	resetAfterPlainStart(t, 2, true, false)
+}
 
 func resetAfterPlainStart(t *testing.T, losses int, ways ...bool) {
 	for _, together := range ways {

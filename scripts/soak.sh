@@ -95,7 +95,7 @@ Usage: scripts/soak.sh --long
                 1 MiB, and on those of 128 KiB in 15 runs? (scripts/test.sh plays 1, of
                 fewer peers) Is GossipSub as measured elsewhere, of five networks? And are
                 1,000 blocks of fabric-enhanced as they are known to be? (there: none, and 50)
-                And do 10,000 transactions that come at once reach ten nodes? (there: 2,000)
+                And do 10,000 transactions that come at once reach ten nodes?
   --members     is anybody taken for dead who lives? 200 members for 2 virtual hours under
                 each of lost packets, stalls, one at a crawl, and cut pairs; 2,000 for 15
                 minutes. And of 1,000 and 5,000: how soon all know of a crash, of news and of
@@ -196,7 +196,7 @@ vulnerabilities() {
 
 long() {
 	local code=0
-	go test -count=1 -run '^TestSoak' -timeout 60m ./dissemination ./internal/api/gateway ./internal/app/abci ./node ./p2p/... ./testnet/... || code=$?
+	go test -count=1 -run '^TestSoak' -timeout 60m ./cmd/lab ./cmd/peer ./dissemination ./internal/api/gateway ./internal/app/abci ./node ./p2p/... ./testnet/... || code=$?
 	if has_database; then vulnerabilities || code=$?; else echo "skipped govulncheck: $database cannot be reached"; fi
 	exit "$code"
 }
@@ -204,7 +204,7 @@ long() {
 # orderers kills real orderers, and plays many schedules in virtual time.
 orderers() {
 	local code=0
-	GRAPEVINE_SOAK=200 go test -count=1 -v -run '^TestLargeKilledOrderers$' -timeout 2h ./cmd/peer || code=$?
+	GRAPEVINE_SOAK=200 go test -count=1 -v -run '^TestSoakKilledOrderers$' -timeout 2h ./cmd/peer || code=$?
 	go test -count=1 -v ./ordering/raft -schedules 2800 -timeout 2h || code=$?
 	GRAPEVINE_SOAK=1 go test -count=1 -v -run '^TestRaftSurvivesFaults$|^TestKill$' -timeout 1h ./ordering ./ordering/wal || code=$?
 	exit "$code"
@@ -263,7 +263,7 @@ lives() {
 }
 
 worlds() {
-	GRAPEVINE_SOAK=1 go test -count=1 -v -run '^TestLargeBurst$' ./node &&
+	go test -count=1 -v -run '^TestSoakBurst$' ./node &&
 		go test -count=1 -v -run '^TestLargeFabricEnhancedReachesAll$' ./testnet/events -known-blocks 1000 &&
 		go test -count=1 -v -run '^TestLargeBaselineIsTheOneMeasured$' -timeout 24h ./testnet/packets -networks 5 &&
 		go test -count=1 -v -run '^TestLargeWorldsAgree$' -timeout 24h ./testnet/packets -agree-seeds 15 &&

@@ -104,7 +104,7 @@ func TestProcesses(t *testing.T) {
 }
 
 // The leader of four orderers is killed, and another one makes the planned blocks.
-func TestProcessesOfOrderers(t *testing.T) {
+func TestSoakProcessesOfOrderers(t *testing.T) {
 	testkit.Slow(t)
 	file := scene(t, 6, "fault = [{kind = \"crash\", at = \"1200ms\", for = \"2s\", leader = true}]\n")
 	r := onPeers(t, file, "--peers", "5", "--orderers", "4", "-o", "json").Want(t, cli.ExitOK)

@@ -23,7 +23,7 @@ import (
 // Four orderers among seven processes take transactions. One of them after the other is killed, the leader most often. Some come back
 // with their key alone. All acknowledged transactions are committed once, and the ledgers agree. GRAPEVINE_SOAK=N kills N times, and
 // reports how long the chain stood still.
-func TestLargeKilledOrderers(t *testing.T) {
+func TestSoakKilledOrderers(t *testing.T) {
 	t.Parallel()
 	kills, _ := strconv.Atoi(os.Getenv("GRAPEVINE_SOAK"))
 	kills = max(kills, 3)

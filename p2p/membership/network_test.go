@@ -42,7 +42,7 @@ func TestSmallNetworksAreFullMeshes(t *testing.T) {
 	}
 }
 
-func TestLargeNetworksDrawNeighbours(t *testing.T) {
+func TestSoakNetworksDrawNeighbours(t *testing.T) {
 	const size = 120
 	s := newSim(t, 3, size, few)
 	s.run(time.Minute)

@@ -3,29 +3,24 @@ package events
 import (
 	"testing"
 
-	"grapevine/p2p/membership"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
 
 // enough is what the tests play of scenarios that take long: as few peers and blocks as show what the scenario is there
-// to show. nil: another one has the same bounds, and more that can break them.
+// to show. nil: the scenario or test in the comment checks the same.
 var enough = map[string]func(*scenario.Scenario){
-	"crash":   func(s *scenario.Scenario) { s.Peers = 20 },
-	"crowd":   func(s *scenario.Scenario) { s.Peers = 20 },
-	"default": nil, // TestLargeTheCommittedFiguresAreOfThisCode
-	"laggard": func(s *scenario.Scenario) { s.Peers, s.Classes[0].Peers = 30, []int{29} },
-	"liars":   func(s *scenario.Scenario) { s.Peers = 30 },
-	"membership": func(s *scenario.Scenario) { // yet of more than are all neighbours
-		s.Peers, s.Settings.Neighbours = 60, 24
-	},
-	"mixed":     func(s *scenario.Scenario) { s.Load.Blocks = 6 },
-	"narrow":    func(s *scenario.Scenario) { s.Load.Blocks = 2 },
-	"partition": func(s *scenario.Scenario) { s.Peers = 15 },
-	"regions":   func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = membership.DefaultFullMeshMax+2, 2 },
-	"slander": func(s *scenario.Scenario) { // the liars fill one address group of three
-		s.Peers, s.Classes[0].Peers = 24, []int{16, 17, 18, 19, 20, 21, 22, 23}
-	},
+	"crash":          func(s *scenario.Scenario) { s.Peers = 20 },
+	"crowd":          func(s *scenario.Scenario) { s.Peers = 20 },
+	"default":        nil, // TestLargeTheCommittedFiguresAreOfThisCode
+	"laggard":        func(s *scenario.Scenario) { s.Peers, s.Classes[0].Peers = 30, []int{29} },
+	"liars":          func(s *scenario.Scenario) { s.Peers = 30 },
+	"membership":     nil, // the simulation in package membership
+	"mixed":          func(s *scenario.Scenario) { s.Load.Blocks = 6 },
+	"narrow":         func(s *scenario.Scenario) { s.Load.Blocks = 2 },
+	"partition":      func(s *scenario.Scenario) { s.Peers = 15 },
+	"regions":        nil, // unequal
+	"slander":        nil, // TestLargeLiarsHaveNoEffect of package membership
 	"slow":           nil, // unequal
 	"small":          func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 50, 6 },
 	"slow-peer":      func(s *scenario.Scenario) { s.Load.Blocks = 20 },
@@ -34,7 +29,7 @@ var enough = map[string]func(*scenario.Scenario){
 	"txs-bft":        func(s *scenario.Scenario) { s.Load.Blocks = 4 },
 	"txs-bft-sparse": func(s *scenario.Scenario) { s.Load.Blocks = 3 },
 	"txs-mesh":       func(s *scenario.Scenario) { s.Load.Blocks = 4 },
-	"txs-sparse":     func(s *scenario.Scenario) { s.Peers, s.Load.Blocks = 50, 4 },
+	"txs-sparse":     nil, // txs-bft-sparse
 	"txs-loss":       func(*scenario.Scenario) {},
 	"txs-loss-high":  nil, // txs-loss
 	"txs-bft-loss":   nil, // txs-bft and txs-loss

@@ -10,8 +10,11 @@ import (
 )
 
 // Both simulated worlds give about the same end-to-end figures for users' transactions.
-func TestLargeWorldsAgreeOnTransactions(t *testing.T) {
-	for _, orderers := range []int{1, 4} {
+func TestLargeWorldsAgreeOnTransactions(t *testing.T) { worldsAgreeOnTransactions(t, 4) }
+func TestSoakWorldsAgreeOnTransactions(t *testing.T)  { worldsAgreeOnTransactions(t, 1, 4) }
+
+func worldsAgreeOnTransactions(t *testing.T, counts ...int) {
+	for _, orderers := range counts {
 		t.Run(fmt.Sprint(orderers, " orderers"), func(t *testing.T) {
 			t.Parallel()
 			p := planned(t, func(s *scenario.Scenario) {

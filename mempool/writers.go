@@ -2,7 +2,6 @@ package mempool
 
 import (
 	"fmt"
-	"time"
 
 	"grapevine/block"
 )
@@ -19,9 +18,6 @@ func (everybody) MayWrite(block.PublicKey) bool { return true }
 const (
 	// maxDropped is the number of dropped transactions whose IDs are stored for their clients. It exceeds DefaultMaxTxs.
 	maxDropped = 1 << 17
-	// maxRemovalDelay is how long after the removal of a writer a peer may have acknowledged its transactions, since it lacked the
-	// block, or because of clock skew (a guess). Later ones in the journal stay until the next block.
-	maxRemovalDelay = time.Minute
 )
 
 var errWriterRemoved = fmt.Errorf("%w: a change of the rules has ended its write access while the transaction was pending", block.ErrNotWriter)
@@ -90,7 +86,7 @@ func (p *Pool) judgedByTip() func(*entry) bool {
 		if e.receivedAt.After(p.limits.replayedUntil) {
 			return isCaughtUp || tipTime.After(e.receivedAt)
 		}
-		return isCaughtUp && tipTime.Add(maxRemovalDelay).After(e.receivedAt) // the ledger may be older than the journal
+		return isCaughtUp && tipTime.After(e.receivedAt) // the ledger may be older than the journal, and so may the neighbours
 	}
 }
 

@@ -47,7 +47,7 @@ func TestRemovedWritersTransactionsAreDropped(t *testing.T) {
 	if !isDroppedWriter(p, gossiped) {
 		t.Error("the transaction from gossip is not dropped")
 	}
-	for _, when := range []string{"after the block", "after a restart"} {
+	for _, when := range []string{"after the block", "after a restart with a later block"} {
 		if !isDroppedWriter(p, own) || !p.Has(other.ID()) || !p.Has(change.ID()) || p.LocalBytes().Pending != other.Size()+change.Size() {
 			t.Errorf("%s: the reason is %v, with %+v", when, p.Dropped(own.ID()), p.LocalBytes())
 		}
@@ -57,6 +57,7 @@ func TestRemovedWritersTransactionsAreDropped(t *testing.T) {
 		want1(t, p.Offer(t0, []*block.Tx{own}), Refused, block.ErrNotWriter)
 		p.Close()
 		c.log.Reset()
+		c.tip = t0.Add(time.Second)
 		p = c.open(t, dir, 1)
 		p.DropNonWriters()
 	}
@@ -84,7 +85,9 @@ func TestOldRulesDropNoWriter(t *testing.T) {
 			if !p.Has(tx.ID()) || len(p.Select(time.Time{}, 2, 10, 1000, 1000)) > 0 || !p.OldestEligible(2).IsZero() {
 				t.Errorf("restart %t: while behind, the transaction is dropped or eligible", restarts)
 			}
-			c.writers, c.tip, c.behind = atEnd, t0.Add(-time.Second), false
+			if c.writers, c.behind = atEnd, false; !restarts {
+				c.tip = t0.Add(-time.Second)
+			}
 			p.Committed(t0, 2, nil)
 			if may := atEnd.MayWrite(tx.Sender); isDroppedWriter(p, tx) == may || p.OldestEligible(3).IsZero() == may {
 				t.Errorf("restart %t, writer %t: the reason is %v", restarts, may, p.Dropped(tx.ID()))
@@ -93,13 +96,13 @@ func TestOldRulesDropNoWriter(t *testing.T) {
 	}
 }
 
-// A node without neighbours cannot tell that its ledger is an old copy.
+// A node cannot tell that its ledger is an old copy, if it has no neighbours or only stale ones.
 func TestOldLedgerDropsNoWriterFromTheJournal(t *testing.T) {
 	c, dir, tx := newChangingWriters(), t.TempDir(), newTx(1, 0, 20, 0)
 	p := c.open(t, dir, 5)
 	mustSubmit(t, p, t0, tx)
 	p.Close()
-	c.writers = allBut(tx.Sender)
+	c.writers, c.tip = allBut(tx.Sender), t0.Add(-time.Second)
 	p = c.open(t, dir, 1)
 	if p.DropNonWriters(); !p.Has(tx.ID()) {
 		t.Error("the transaction was dropped")

@@ -44,8 +44,10 @@ func (b *burst) estimate(rate float64, sample burstSample) float64 {
 	}
 	b.proven = max(b.proven, float64(b.acked)/b.longest.Seconds())
 	limit := max(min(rate, firstRate), maxUnproven*b.proven)
-	if slope := b.slope(); slope*limit >= 1 { // a flatter one explains too little of the waits
+	if slope := b.slope(); slope*limit >= 1 {
 		rate = 1 / slope
+	} else if slope > 0 { // it explains too little of the waits to justify more than the initial guess
+		rate = max(rate, firstRate)
 	}
 	return min(max(rate, b.proven), limit)
 }

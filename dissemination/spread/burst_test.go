@@ -151,3 +151,21 @@ func TestOnlyLostLeavesEndAStream(t *testing.T) {
 		}
 	}
 }
+
+// Each acknowledgement takes a constant time longer than the minimum round trip, as behind a standing queue or at busy relays. The waits
+// still show the link's rate exactly.
+func TestRateRecoversBehindAConstantDelay(t *testing.T) {
+	for _, extra := range []time.Duration{40 * time.Millisecond, 60 * time.Millisecond} {
+		u := newUplink(31)
+		usual := func(_ wire.PeerID, ahead, _ int) time.Duration { return extra + transmit(ahead, firstRate) }
+		u.propose(t, usual)
+		before := u.pacer.rate
+		u.propose(t, func(_ wire.PeerID, ahead, _ int) time.Duration { return extra + transmit(ahead, firstRate/8) })
+		for range 5 {
+			u.propose(t, usual)
+		}
+		if u.pacer.rate < before/2 {
+			t.Errorf("with %v of delay, one slow burst takes the rate from %.0f to %.0f for five blocks", extra, before, u.pacer.rate)
+		}
+	}
+}

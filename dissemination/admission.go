@@ -86,7 +86,8 @@ func (a *admission) enqueue(now time.Time, s *submission) error {
 	for _, earlier := range a.queue {
 		ahead += earlier.bytes
 	}
-	if wait := a.throttle.Wait(s.bytes, ahead); wait > a.maxWait(now) {
+	fits := len(a.queue) == 0 && a.throttle.Fits(now, s.bytes, ahead)
+	if wait := a.throttle.Wait(s.bytes, ahead); !fits && wait > a.maxWait(now) {
 		return a.busyError(wait)
 	}
 	a.queue = append(a.queue, s)

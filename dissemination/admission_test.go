@@ -149,3 +149,19 @@ func (d *harness) admissionWindow() int {
 	defer a.mu.Unlock()
 	return sort.Search(1<<30, func(bytes int) bool { return !a.throttle.Fits(time.Now(), bytes, 1) })
 }
+
+// Requests that fit into the initial window of a peer of a large, idle network are admitted at once.
+func TestFirstRequestsOfALargeIdleNetworkAreAdmitted(t *testing.T) {
+	for bytes, requests := range map[int]int{20_000: 3, 30_000: 2} {
+		runHarness(t, func(d *harness) {
+			a := d.driver.admission
+			a.with(func(time.Time) { a.throttle.Share(1000) })
+			for i := range requests {
+				begun := time.Now()
+				if err := d.driver.AwaitAdmission(d.t.Context(), bytes); err != nil || time.Since(begun) > 0 {
+					t.Errorf("request %d of %d bytes, after %v: %v", i+1, bytes, time.Since(begun), err)
+				}
+			}
+		})
+	}
+}

@@ -10,6 +10,7 @@ import "time"
 // nodes of a network come to share its capacity. A Throttle is sans-IO, and not safe for concurrent use.
 type Throttle struct {
 	window       float64 // maximum bytes in flight
+	initial      float64 // the initial window
 	lastDecrease time.Time
 	holdUntil    time.Time     // the window does not grow before this time
 	lastIncrease time.Time     // time up to which growth has been applied
@@ -58,6 +59,9 @@ const (
 	// baseTTL is how long a short latency counts (a guess). In an overloaded network, latencies without queueing grow too,
 	// since peers take longer to check and store blocks.
 	baseTTL = 10 * time.Second
+	// restartAfter is how long a window must be unused, without a sign of congestion, to begin anew. Only a used window grows, so one late
+	// transaction would otherwise leave it small for ever.
+	restartAfter = 10 * time.Second
 	// ordererTimeout is how long transactions may be in flight without a commit before the orderer counts as unavailable.
 	// Then the window doubles every second, so that soon only the pools' limits bound how many transactions are accepted.
 	// The first large block takes a few seconds on slow machines, since each peer has to prepare for erasure coding.
@@ -66,14 +70,15 @@ const (
 
 // NewThrottle returns a Throttle.
 func NewThrottle(now time.Time) *Throttle {
-	return &Throttle{window: initialWindow, lastIncrease: now, lastProgress: now, commitLatency: time.Second, tolerated: maxQueueing}
+	return &Throttle{window: initialWindow, initial: initialWindow, lastIncrease: now, lastProgress: now, commitLatency: time.Second, tolerated: maxQueueing}
 }
 
 // Share sets the initial window for a network with the given number of nodes that accept transactions. It has no effect
 // once more than half of the window has been in use, or the window has shrunk.
 func (a *Throttle) Share(nodes int) {
+	a.initial = max(float64(initialWindow*initialNodes/max(nodes, initialNodes)), minWindow)
 	if a.lastUsed.IsZero() && a.lastDecrease.IsZero() {
-		a.window = max(float64(initialWindow*initialNodes/max(nodes, initialNodes)), minWindow)
+		a.window = a.initial
 	}
 }
 
@@ -177,13 +182,16 @@ func (a *Throttle) used(now time.Time) bool {
 	return now.Sub(a.lastUsed) <= 2*a.commitLatency
 }
 
-// grow lets the window grow for the time since the last call, if the window was used.
+// grow lets the window grow for the time since the last call, if the window was used. It restarts one that has been idle.
 func (a *Throttle) grow(now time.Time) {
 	elapsed := now.Sub(a.lastIncrease).Seconds()
 	if elapsed <= 0 {
 		return
 	}
 	a.lastIncrease = now
+	if !a.lastDecrease.IsZero() && min(now.Sub(a.lastDecrease), now.Sub(a.holdUntil), now.Sub(a.lastUsed)) > restartAfter {
+		a.window, a.lastDecrease, a.commitLatency = max(a.window, a.initial), time.Time{}, min(a.commitLatency, time.Second)
+	}
 	if now.Before(a.holdUntil) || !a.used(now) {
 		return
 	}

@@ -78,7 +78,7 @@ func TestThrottleShrinksByQueues(t *testing.T) {
 		t.Error("the window did not shrink because of transactions accepted after the decrease")
 	}
 	for s := range 100 {
-		a.Queued(at(20_000+20_000*s), 10*maxQueueing, 0)
+		a.Queued(at(20_000+6000*s), 10*maxQueueing, 0)
 	}
 	if a.window != minWindow {
 		t.Errorf("the minimum window is %.0f, want %d", a.window, minWindow)
@@ -217,6 +217,20 @@ func TestInitialWindowHoldsAFewRequests(t *testing.T) {
 		}
 		if got := a.Fits(start, c.bytes, c.inFlight); got != c.doesFit {
 			t.Errorf("%+v: fits is %v", c, got)
+		}
+	}
+}
+
+// One transaction has waited for the end of a partition. Later clients must not suffer for it, unless the network is still congested.
+func TestIdleWindowRestarts(t *testing.T) {
+	for _, isCongested := range []bool{false, true} {
+		a := NewThrottle(start)
+		a.Committed(at(60_000), 100, time.Minute)
+		if a.Queued(at(60_000), time.Minute, 0); isCongested {
+			a.Queued(at(65_000), 2*time.Second, 0)
+		}
+		if fits := a.Fits(at(72_000), 20_000, 400_000); fits == isCongested || !isCongested && a.Rate() < initialWindow {
+			t.Errorf("congested %v: a request fits: %v, and the rate is %.0f", isCongested, fits, a.Rate())
 		}
 	}
 }

@@ -20,7 +20,11 @@ import (
 // onSourceReport handles a peer's report of missing leaves. This peer is the producer of the block.
 func (s *sender) onSourceReport(now time.Time, b *entry, from wire.PeerID, m *message.MissingShards) {
 	g := b.part(m.Part).geometry
-	b.source.part(m.Part).reports[from] = &missingReport{at: now, missing: bitsetOf(m.Leaves, g.Leaves()), symbols: min(m.MissingSymbols, g.Data)}
+	report := &missingReport{at: now, missing: bitsetOf(m.Leaves, g.Leaves()), symbols: min(m.MissingSymbols, g.Data)}
+	if s.fullMesh() && m.Part == message.PartBody {
+		b.source.noteWaiting(from, report)
+	}
+	b.source.part(m.Part).reports[from] = report
 	if _, completed := b.source.completedAfter[from]; !completed && !b.source.reporters[from] && m.Part == message.PartBody {
 		b.source.reporters[from] = true
 		s.mesh.witnessProbes(b.source, s.byID[from], m.Leaves)

@@ -78,7 +78,8 @@ func (s *sender) rateRelays(now time.Time, b *entry) {
 		}
 	}
 	isSlow := func(n *neighbour) bool {
-		return sentTo[n.id] > 0 && float64(lateFrom[n.id]) > slowShare*float64(sentTo[n.id]*len(source.completedAfter))
+		isLate := sentTo[n.id] > 0 && float64(lateFrom[n.id]) > slowShare*float64(sentTo[n.id]*len(source.completedAfter))
+		return isLate || 2*len(source.waitingFor[n.id]) > len(s.peers)
 	}
 	slow := len(s.idsOf(isSlow))
 	if float64(late) > maxLateShare*float64(sent*len(source.completedAfter)) || slow > len(s.peers)/4 {
@@ -92,6 +93,32 @@ func (s *sender) rateRelays(now time.Time, b *entry) {
 		default:
 			n.slowBlocks = 0
 		}
+	}
+}
+
+// noteWaiting records for which relays a peer is waiting: its last report lacked only the leaves of a few relays, and the next one still
+// lacks some. If the parity is less than their shares, no peer completes the block without them, so that few of their leaves count as late.
+func (source *sourceBlock) noteWaiting(peer wire.PeerID, next *missingReport) {
+	last := source.body.reports[peer]
+	if last == nil || next.at.Sub(last.at) < reportInterval/2 {
+		return
+	}
+	relays := map[wire.PeerID]bool{} // whether the next report still lacks a leaf of the relay
+	last.missing.each(func(leaf int) {
+		relay := source.body.leaves[leaf].relay
+		relays[relay] = relays[relay] || next.missing.has(leaf)
+	})
+	if len(relays) > source.neighbours/4 {
+		return
+	}
+	for relay, isAwaited := range relays {
+		if !isAwaited {
+			continue
+		}
+		if source.waitingFor[relay] == nil {
+			source.waitingFor[relay] = map[wire.PeerID]bool{}
+		}
+		source.waitingFor[relay][peer] = true
 	}
 }
 

@@ -84,6 +84,38 @@ func TestPeerThatIsBehindIsNoRelay(t *testing.T) {
 	}
 }
 
+// The parity is less than one relay's share. So all peers wait for the slow relay, and none completes the block without its leaves.
+func TestRelayForWhichMostPeersWaitIsExcluded(t *testing.T) {
+	for _, c := range []struct {
+		slowRelays, waiting, reports int
+		excluded                     bool
+	}{{1, 8, 2, true}, {2, 8, 2, true}, {1, 8, 1, false}, {1, 5, 4, false}, {3, 7, 2, false}} {
+		s, d := open(producer, 10), described(t, 1, 100_000)
+		s.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
+		sentAll(s, 0, time.Millisecond)
+		slow := names(10)[10-c.slowRelays:]
+		report := &message.MissingShards{ShortBlockID: d.ShortID(), Part: message.PartBody, MissingSymbols: 8}
+		for leaf, state := range s.entry(d.ID).source.body.leaves {
+			if slices.Contains(slow, state.relay) {
+				report.Leaves = appendRun(report.Leaves, leaf)
+			}
+		}
+		for i := range c.reports {
+			for _, p := range names(c.waiting) {
+				s.OnMissingShards(at(250+60*i), p, report)
+			}
+		}
+		for _, p := range names(10) {
+			s.OnBlockComplete(at(450), p, &message.BlockComplete{ShortBlockID: d.ShortID(), PoolMisses: d.BodyCode.Data})
+		}
+		s.Proposed(at(500), described(t, 2, 100_000), Unpooled{Symbols: d.BodyCode.Data})
+		by, _, _ := sentAll(s, 500*time.Millisecond, time.Millisecond)
+		if (by["p09"] == 0) != c.excluded || by["p00"] == 0 {
+			t.Errorf("%+v: of the next block the slow relay gets %d leaves, and a fast one %d", c, by["p09"], by["p00"])
+		}
+	}
+}
+
 // A slow peer's regular reports outlast the producer's evaluation of a block. An offer for each of them would load its link further.
 func TestProducerLeavesOffersToTheMajority(t *testing.T) {
 	for _, c := range []struct{ complete, reach, offers int }{{9, 0, 0}, {5, 0, 1}, {9, 1, 1}} {

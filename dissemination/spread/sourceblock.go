@@ -22,9 +22,10 @@ type sourceBlock struct {
 	reviewAt   time.Time            // when to evaluate the reports of missing leaves; zero: there is no new report
 
 	probes      []probe
-	reporters   map[wire.PeerID]bool // peers that have reported missing leaves of the body
-	lossReports int                  // see noteLoss
-	isRated     bool                 // rateRelays has evaluated the block
+	reporters   map[wire.PeerID]bool                 // peers that have reported missing leaves of the body
+	waitingFor  map[wire.PeerID]map[wire.PeerID]bool // for each relay, the peers that have waited for it: see noteWaiting
+	lossReports int                                  // see noteLoss
+	isRated     bool                                 // rateRelays has evaluated the block
 
 	completedAfter map[wire.PeerID]time.Duration // how long each peer took to complete the block
 	missingShare   float64                       // sum over missingPeers of the share of the body that was missing in the peer's pool
@@ -65,7 +66,7 @@ func newSourceBlock(relays []wire.PeerID, d message.Block, neighbours int) *sour
 	}
 	return &sourceBlock{
 		relays: relays, neighbours: neighbours, list: newProgress(d.IDListCode.Leaves()), body: newProgress(d.BodyCode.Leaves()),
-		reporters: map[wire.PeerID]bool{}, assigned: map[wire.PeerID]int{},
+		reporters: map[wire.PeerID]bool{}, assigned: map[wire.PeerID]int{}, waitingFor: map[wire.PeerID]map[wire.PeerID]bool{},
 		suspects: map[wire.PeerID]bool{}, completedAfter: map[wire.PeerID]time.Duration{},
 	}
 }

@@ -343,12 +343,13 @@ func (s *Spreader) OnMissingShards(now time.Time, from wire.PeerID, m *message.M
 	if b == nil || n == nil {
 		return
 	}
-	if b.source != nil && b.planned > 0 { // the producer makes no offers: it sends leaves that many peers lack to relays
-		s.sender.onSourceReport(now, b, from, m)
-		return
+	if b.source != nil && b.planned > 0 { // at first the producer makes no offers: it sends leaves that many peers lack to relays
+		if s.sender.onSourceReport(now, b, from, m); s.savesUplink(now, b) || !s.mostHave(b) {
+			return
+		}
 	}
-	if b.block.Producer == s.cfg.Self && s.fullMesh() && n.reach == 0 && 2*len(b.completePeers) > len(s.peers) {
-		return // a slow peer repeats its report to the producer many times, and has other sources
+	if b.block.Producer == s.cfg.Self && s.fullMesh() && n.reach == 0 && s.mostHave(b) && now.Sub(b.firstSeen) < saveUplinkFor {
+		return // a slow peer repeats its report to the producer many times, and probably has other sources
 	}
 	need := neighbourLeaves{n, m.Part, bitsetOf(m.Leaves, b.part(m.Part).geometry.Leaves())}
 	r := &b.repair

@@ -16,14 +16,18 @@ type pendingRequest struct {
 	deadline        time.Time // when to refuse the request
 }
 
-// saveUplinkFor is how long one of several orderers refuses requests to save its uplink (a guess: a few rounds). Afterwards it serves its
-// block like any peer. That other peers have the block is only their claim, and all honest holders may have spread it as their own.
+// saveUplinkFor is how long a producer refuses requests to save its uplink (a guess: a few rounds). Afterwards it serves its block like any
+// peer; the only orderer also waits until most neighbours have it. That other peers have the block is only their claim, they may not be the
+// requester's neighbours, and all honest holders may have spread it as their own.
 const saveUplinkFor = 3 * time.Second
 
 // savesUplink reports whether this peer has produced a block, and leaves requests for it to others.
 func (s *Spreader) savesUplink(now time.Time, b *entry) bool {
-	return b.source != nil && (!s.orderers.NeedSeal || now.Sub(b.firstSeen) < saveUplinkFor)
+	return b.source != nil && (now.Sub(b.firstSeen) < saveUplinkFor || !s.orderers.NeedSeal && !s.mostHave(b))
 }
+
+// mostHave reports whether most neighbours claim to have a whole block.
+func (v *view) mostHave(b *entry) bool { return 2*len(b.completePeers) > len(v.peers) }
 
 // OnGetShards handles a request for leaves of a block.
 func (s *Spreader) OnGetShards(now time.Time, from wire.PeerID, m *message.GetShards) {

@@ -117,22 +117,31 @@ func TestRelayForWhichMostPeersWaitIsExcluded(t *testing.T) {
 }
 
 // A slow peer's regular reports outlast the producer's evaluation of a block. An offer for each of them would load its link further.
-func TestProducerLeavesOffersToTheMajority(t *testing.T) {
-	for _, c := range []struct{ complete, reach, offers int }{{9, 0, 0}, {5, 0, 1}, {9, 1, 1}} {
+// But the other neighbours of a peer may all withhold the block.
+func TestProducerLeavesOffersToTheMajorityAtFirst(t *testing.T) {
+	for _, c := range []struct{ complete, reach, blocks, ms, offers int }{
+		{9, 0, 3, 2500, 0}, {5, 0, 3, 2500, 1}, {9, 1, 3, 2500, 1}, {9, 0, 3, 3000, 1},
+		{9, 1, 1, 2500, 0}, {9, 0, 1, 3000, 1}, {5, 0, 1, 3000, 0},
+	} {
 		s, d := open(producer, 10), described(t, 1, 100_000)
 		s.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
 		sentAll(s, 0, time.Millisecond)
 		for _, p := range names(c.complete) {
 			s.OnBlockComplete(at(200), p, &message.BlockComplete{ShortBlockID: d.ShortID(), PoolMisses: d.BodyCode.Data})
 		}
-		for height := uint64(2); height <= 3; height++ {
-			s.Proposed(at(1000*int(height)), described(t, height, 100_000), Unpooled{})
+		for height := 2; height <= c.blocks; height++ {
+			s.Proposed(at(800*height), described(t, uint64(height), 100_000), Unpooled{})
 		}
 		s.byID["p09"].reach = c.reach
-		s.OnMissingShards(at(3000), "p09", &message.MissingShards{ShortBlockID: d.ShortID(), Part: message.PartBody, MissingSymbols: 8, Leaves: []message.Run{{Count: 1}}})
+		all := []message.Run{{Count: d.BodyCode.DataLeaves()}}
+		s.OnMissingShards(at(c.ms), "p09", &message.MissingShards{ShortBlockID: d.ShortID(), Part: message.PartBody, MissingSymbols: 8, Leaves: all})
 		list, _ := drained(s)
 		if offers, _ := only[*message.AvailableShards](list); len(offers) != c.offers {
-			t.Errorf("%d of 10 peers have the block, and the slow one reports a reach of %d: %d offers, want %d", c.complete, c.reach, len(offers), c.offers)
+			t.Errorf("%+v: %d offers", c, len(offers))
+		}
+		s.OnGetShards(at(c.ms), "p09", &message.GetShards{ShortBlockID: d.ShortID(), Part: message.PartBody, Leaves: all})
+		if c.offers > 0 && s.Stats().Served == 0 {
+			t.Errorf("%+v: the producer refuses the leaves that it has offered", c)
 		}
 	}
 }

@@ -44,6 +44,9 @@ const (
 	// maxRepairRounds is the number of rounds after which leaves are also requested from neighbours that have not
 	// offered them (a guess: some seconds).
 	maxRepairRounds = 16
+	// behindAfter is the age of a block from which on a peer counts as behind, if many neighbours still push it while a higher one
+	// waits (a guess). Each parent then has a queue of its own, so that the delay of a single stripe says nothing about its parent.
+	behindAfter = 500 * time.Millisecond
 )
 
 // repair is the state of a block's missing stripes.
@@ -111,14 +114,15 @@ func (q *requester) overdueAt(b *entry, stripe int) time.Time {
 // overdue returns when the next shard of each stripe is overdue.
 func (q *requester) overdue(b *entry) (at [stripes]time.Time) {
 	pause := minOverdue + q.stripeInterval
-	if q.fullMesh() {
+	asWhole := q.fullMesh() || b.firstSeen.Before(q.behindUntil)
+	if asWhole {
 		pause = b.silence()
 	}
 	allOverdue := b.pace.lastAt.Add(pause)                                              // after a pause in all stripes, all of them are overdue
 	earliest, latest := b.pace.queuedAt.Add(pause), b.pace.busyAt.Add(maxEstimatedRest) // see noteSender
 	for i := range at {
 		switch {
-		case q.fullMesh():
+		case asWhole:
 			at[i] = allOverdue
 		case b.repair.firstShardAt.IsZero() || b.isBundled(): // a stripe has about one bundle, so a pause of a hop is usual
 			at[i] = q.overdueAt(b, i)
@@ -150,6 +154,9 @@ func (q *requester) noteSender(now time.Time, b *entry, from *neighbour) {
 		}
 		if len(p.senders) >= min(max(len(b.stats.senders)/3+1, len(waiting.stats.senders)/3+1, 2), len(q.peers)) {
 			p.senders, p.busyAt = p.senders[:0], now
+			if waiting != b && now.Sub(b.firstSeen) > behindAfter {
+				q.behindUntil = now.Add(maxEstimatedRest)
+			}
 		}
 	}
 }

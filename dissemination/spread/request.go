@@ -16,6 +16,7 @@ import (
 type requester struct {
 	*view
 	timeout        time.Duration // time-out of the next request
+	behindUntil    time.Time     // blocks announced before this time are overdue only as a whole: see behindAfter
 	answerTime     deadline.AnswerTime
 	answerRTT      rttEstimate   // estimates how much longer an answer takes than the round-trip time to the neighbour
 	maxTimeout     time.Duration // three times the round-trip time to the most distant neighbour

@@ -34,6 +34,31 @@ func TestBlockQueuedBehindAnotherIsNotRequested(t *testing.T) {
 	}
 }
 
+// The stripes of the second block arrive one after the other. Only a peer that was behind with the first block waits for the last ones.
+func TestPeerThatIsBehindDoesNotTimeSingleStripes(t *testing.T) {
+	for _, gap := range []int{1, 15} { // milliseconds between the leaves of the first block
+		s, first, second := open("x", 12), described(t, 1, 200_000), described(t, 2, 200_000)
+		s.SetMembers(1000)
+		data := first.BodyCode.DataLeaves()
+		s.Announced(start, producer, first, data, true)
+		s.Announced(start, producer, second, data, true)
+		for leaf := range data {
+			s.OnShards(at(gap*leaf), names(12)[leaf%12], shardsOf(first, leaf, 1, false))
+		}
+		s.Completed(at(gap*data), first.ID)
+		drained(s)
+		asks := false
+		for leaf := range data - 1 {
+			now := gap*data + 15*leaf
+			s.OnShards(at(now), names(12)[leaf%12], shardsOf(second, leaf, 1, false))
+			asks = asksNeighbours(run(s, now, now+14), second) || asks
+		}
+		if asks != (gap == 1) {
+			t.Errorf("the first block takes %d ms, and the second is reported while it arrives: %v", gap*data, asks)
+		}
+	}
+}
+
 // Three of twelve relays send their shares so slowly that the block, and the one behind it, would take 10 s.
 func TestTricklingNeighboursDelayRequestsOnlyBriefly(t *testing.T) {
 	s, first, second := open("x", 12), described(t, 1, 200_000), described(t, 2, 200_000)

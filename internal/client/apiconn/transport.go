@@ -27,7 +27,7 @@ const (
 )
 
 // ErrSilent is matched by the cause with which a caller cancels a request that has had no answer in time. Later requests then use a
-// new connection: the old one may be dead, or the host name may have a new address.
+// new connection, unless others were answered meanwhile: the old one may be dead, or the host name may have a new address.
 var ErrSilent = errors.New("has not answered")
 
 // transport uses HTTP/2, or HTTP/1.1 if a proxy does not support HTTP/2. Without TLS, client and server do not
@@ -45,6 +45,7 @@ type transport struct {
 type pool struct {
 	http2, http1 *http.Transport
 	presented    atomic.Pointer[tls.Certificate] // the client's, in the first handshake
+	answers      atomic.Uint64                   // number of responses
 	connecting   chan struct{}                   // full while a request waits for a connection
 }
 
@@ -116,13 +117,15 @@ func (t *transport) dialHTTP2(ctx context.Context, network, addr string) (net.Co
 // repeats the request with the new one. The node has not carried out such a request.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	p := t.pool.Load()
+	answers := p.answers.Load()
 	res, err := t.sendInTurn(p, r)
 	if err != nil {
-		if errors.Is(context.Cause(r.Context()), ErrSilent) {
+		if errors.Is(context.Cause(r.Context()), ErrSilent) && p.answers.Load() == answers {
 			t.retire(p)
 		}
 		return nil, err
 	}
+	p.answers.Add(1)
 	isRefused := res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusTooManyRequests // after many refusals
 	if !isRefused || !t.hasNewerCertificate(p) {
 		return res, nil

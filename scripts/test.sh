@@ -28,7 +28,7 @@ Runs every step, or the named ones:
   browser    the page that nodes serve, in Chromium, of a testnet under load
   demo       the demo in small: 4 peers, 300 lines
   package    this platform's archive, unpacked outside the checkout, commits a transaction
-Large, vet, lint and scripting start with race. Fuzz, browser, demo and package start with clients.
+Large, modules, vet, lint and scripting start with race. Fuzz, browser, demo and package start with clients.
 
 The steps need a C compiler, Python with cryptography, Node, npm, OpenSSL, OpenSSH and Chromium.
 As root, the script first names and installs those that are missing. Otherwise it skips what
@@ -40,7 +40,7 @@ Example: scripts/test.sh format vet lint
 HELP
 }
 
-steps=(format generated modules race clients large fuzz browser demo package vet lint scripting)
+steps=(format generated race clients large fuzz browser demo package modules vet lint scripting)
 case ${1-} in -h | --help) usage && exit 0 ;; esac
 for step in "$@"; do
 	if [[ ! " ${steps[*]} " == *" $step "* ]]; then
@@ -168,7 +168,7 @@ install_missing() {
 # Runs a command or function that gets less of the processors than tests in bubbles, which take longest and never wait.
 # The linters have no time-outs, and get only what the tests leave.
 yielding() (
-	case $1 in vet | lint | scripting) renice -n 19 "$BASHPID" ;; *) renice -n 4 "$BASHPID" ;; esac >/dev/null
+	case $1 in modules | vet | lint | scripting) renice -n 19 "$BASHPID" ;; *) renice -n 4 "$BASHPID" ;; esac >/dev/null
 	"$@"
 )
 
@@ -313,7 +313,7 @@ package() (
 
 # Steps that run at the same time as another one, if both are to run, because many of their tests wait. The browser draws
 # a live page for as long as its step takes, so beside race, which slows it most, it would take the most processor time.
-declare -A beside=([large]=race [vet]=race [lint]=race [scripting]=race [fuzz]=clients [browser]=clients [demo]=clients [package]=clients) started=()
+declare -A beside=([large]=race [modules]=race [vet]=race [lint]=race [scripting]=race [fuzz]=clients [browser]=clients [demo]=clients [package]=clients) started=()
 
 summary='' red=0
 install_missing

@@ -3,6 +3,7 @@ package mempool
 import (
 	"errors"
 	"io/fs"
+	"iter"
 	"os"
 	"slices"
 )
@@ -97,7 +98,7 @@ func (p *Pool) rejournal(s *segment) ([]*entry, ticket) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var entries []*entry
-	for e := range p.table.allAvailable() {
+	for e := range p.recorded() {
 		if e.segment == s {
 			entries = append(entries, e)
 		}
@@ -108,12 +109,24 @@ func (p *Pool) rejournal(s *segment) ([]*entry, ticket) {
 	return entries, p.journal.join(entries)
 }
 
+// recorded returns the entries that are set aside, and then the available ones in order of arrival. The caller must hold mu.
+func (p *Pool) recorded() iter.Seq[*entry] {
+	return func(yield func(*entry) bool) {
+		for _, e := range p.aside.entries {
+			if !yield(e) {
+				return
+			}
+		}
+		p.table.allAvailable()(yield)
+	}
+}
+
 // finishRelocation assigns relocated entries to their new segment, and returns the freed bytes of all segments.
 func (p *Pool) finishRelocation(entries []*entry, from, to *segment) map[*segment]int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, e := range entries {
-		if e.isRemoved() || e.segment != from {
+		if !e.needsRecord() || e.segment != from {
 			p.addFreed(to, e) // the entry was removed or moved during the write, so that the new record is not live
 			continue
 		}

@@ -84,9 +84,7 @@ func (p *Pool) dropOverLimit() (acknowledged int) {
 			p.limits.postponed = true
 			continue
 		}
-		p.table.remove(e)
-		p.recordRemoval(e, refused(reason))
-		p.stats.Expired++
+		p.drop(e, reason)
 		if e.local {
 			dropped[id] = reason
 		}

@@ -188,6 +188,7 @@ type Pool struct {
 	owed    owedTxs
 	limits  limitWatch
 	writers writerWatch
+	aside   asideList
 	stats   Stats
 	local   LocalBytes
 }
@@ -334,6 +335,7 @@ func (p *Pool) Committed(now time.Time, height uint64, txs []*block.Tx) {
 	freed, expiredLocal, droppedLocal := p.commit(now, height, txs)
 	p.compactJournal(freed)
 	p.DropNonWriters()
+	p.restoreAside(now)
 	p.logDropped(droppedLocal, height)
 	if expiredLocal > 0 {
 		p.cfg.Logger.Warn("acknowledged transactions have expired", "count", expiredLocal, "height", height)
@@ -376,12 +378,12 @@ func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[
 }
 
 // recordRemoval stores the reason for an entry's removal. If a call of Submit waits for the entry's journal write, it returns
-// this reason. recordRemoval also counts the entry's record as freed. The caller must hold mu.
+// this reason. recordRemoval also counts the entry's record as freed, unless the entry is set aside. The caller must hold mu.
 func (p *Pool) recordRemoval(e *entry, reason Verdict) {
 	if e.removed = reason; e.local {
 		p.local.Pending -= e.tx.Size()
 	}
-	if e.segment != nil {
+	if e.segment != nil && !e.isAside {
 		p.addFreed(e.segment, e)
 	}
 }

@@ -89,12 +89,12 @@ func (p *Pool) replay() error {
 	}
 	p.logDropped(p.dropOverLimit(), p.table.height)
 	s := &segment{number: found.next}
-	if j.file, s.size, err = j.create(head{genesis: j.genesis, number: s.number, base: s.number}, p.table.allAvailable()); err != nil {
+	if j.file, s.size, err = j.create(head{genesis: j.genesis, number: s.number, base: s.number}, p.recorded()); err != nil {
 		return err
 	}
 	s.live = s.size - headSize
-	for _, a := range p.table.available {
-		a.segment = s
+	for e := range p.recorded() {
+		e.segment = s
 	}
 	j.segments = []*segment{s}
 	for _, path := range found.paths {

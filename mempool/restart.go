@@ -73,7 +73,7 @@ func (p *Pool) restartJournal() error {
 func (p *Pool) acknowledged() (entries []*entry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for e := range p.table.allAvailable() {
+	for e := range p.recorded() {
 		if e.local || e.batch.isSynced() {
 			entries = append(entries, e)
 		}
@@ -104,7 +104,7 @@ func (p *Pool) switchTo(s *segment, entries []*entry) (old []*segment) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, e := range entries {
-		if !e.isRemoved() { // otherwise the entry was removed from the pool meanwhile
+		if e.needsRecord() { // otherwise the entry was removed from the pool meanwhile
 			e.segment = s
 			s.live += int64(recordOverhead + e.tx.Size())
 		}

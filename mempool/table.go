@@ -61,6 +61,7 @@ type entry struct {
 	isSubmitted bool     // this node has first received the transaction from a client
 	isPending   bool     // a call of Submit is about to acknowledge the transaction
 	local       bool     // Submit has acknowledged the transaction, so that it is in the journal, if there is one
+	isAside     bool     // the entry is removed, and in Pool.aside
 	segment     *segment // the segment that contains the transaction's record; nil: none
 	batch       *batch   // the batch of the current journal write; nil: none
 	removed     Verdict  // set if the entry was committed or has expired: the reason for the removal from the pool
@@ -72,6 +73,9 @@ type entry struct {
 
 // isAvailable reports whether the entry is available. Otherwise it is being journalled, or was removed.
 func (e *entry) isAvailable() bool { return e.index >= 0 }
+
+// needsRecord reports whether the journal has to keep the entry's record.
+func (e *entry) needsRecord() bool { return !e.isRemoved() || e.isAside }
 
 // isRemoved reports whether the entry was committed, or has expired.
 func (e *entry) isRemoved() bool { return e.removed.Status != 0 }

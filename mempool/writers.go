@@ -65,10 +65,8 @@ func (p *Pool) dropNonWriters() (freed map[*segment]int64, acknowledged int) {
 			p.writers.applied = nil
 			continue
 		}
-		p.table.remove(e)
-		p.recordRemoval(e, refused(errWriterRemoved))
+		p.drop(e, errWriterRemoved)
 		p.writers.dropped.add(e.tx.ID())
-		p.stats.Expired++
 		if e.local {
 			acknowledged++
 		}

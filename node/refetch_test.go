@@ -31,7 +31,8 @@ func TestLargeAcknowledgedChangeOutlastsTheLedger(t *testing.T) {
 	})
 }
 
-// A peer fetches its ledger again from a neighbour that lacks the block which has added the writer. The orderer returns later.
+// A peer acknowledges a payload, and fetches its ledger again from a neighbour that lacks the block which has added the writer. The orderer
+// returns later.
 func TestLargeAcknowledgedPayloadOutlastsAStaleNeighbour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newNetworkOnDisk(t, 3)
@@ -40,12 +41,13 @@ func TestLargeAcknowledgedPayloadOutlastsAStaleNeighbour(t *testing.T) {
 		w.stopNode(2)
 		w.commitAt(1, w.change(1, chain.Step{Action: chain.AddWriter, Key: w.sender.Public()}))
 		w.stopNode(0)
-		tx := w.tx("payload")
-		w.submit(1, tx)
 		w.stopNode(1)
 		testkit.NoError(t, os.RemoveAll(filepath.Join(w.configs[1].Dir, homefile.Ledger)))
-		w.restart(2, func(*node.Config) {})
 		w.restart(1, func(*node.Config) {})
+		time.Sleep(time.Second) // virtual
+		tx := w.tx("payload")
+		w.submit(1, tx)
+		w.restart(2, func(*node.Config) {})
 		time.Sleep(time.Minute) // virtual
 		w.restart(0, func(*node.Config) {})
 		w.waitFor(time.Minute, "the payload is committed", func() bool { return w.committedEverywhere([]*block.Tx{tx}) })

@@ -1,0 +1,62 @@
+package mempool
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"grapevine/block"
+)
+
+// A rule drops two acknowledged transactions. Their segment is compacted, and the first one expires. Then the rule is lifted.
+func TestDroppedTransactionReturnsUntilItExpires(t *testing.T) {
+	for _, rule := range []string{"writers", "limits"} {
+		for _, restarts := range []bool{false, true} {
+			t.Run(fmt.Sprint(rule, ", restart ", restarts), func(t *testing.T) {
+				c, dir, height := newChangingWriters(), t.TempDir(), uint64(0)
+				open := func() *Pool {
+					cfg := c.config(dir, height)
+					cfg.CurrentWriters, cfg.SegmentBytes = func() Writers { return c.writers }, 4<<10
+					cfg.TxCommitted = func(t *block.Tx) (bool, error) { return t.Sender[0] == 2 && t.Nonce < height, nil }
+					return mustOpen(t, cfg)
+				}
+				p, short, long := open(), newTx(1, 0, 5, 500), newTx(1, 1, 50, 500)
+				mustSubmit(t, p, t0, short, long)
+				if c.tip = t0.Add(time.Second); rule == "writers" {
+					c.writers = allBut(long.Sender)
+				} else {
+					c.limits.MaxTxBytes = 500
+				}
+				for height < 30 {
+					var txs []*block.Tx
+					for range 10 {
+						txs = append(txs, newTx(2, height, 100+uint64(len(txs)), 300))
+					}
+					mustSubmit(t, p, t0, txs...)
+					height++
+					p.Committed(t0, height, txs)
+				}
+				if n := len(segments(t, dir)); p.Has(long.ID()) || p.LocalBytes().Pending != 0 || n > 6 {
+					t.Fatalf("under the rule %+v, and the journal has %d segments", p.LocalBytes(), n)
+				}
+				if restarts {
+					p.Close()
+					p = open()
+					p.DropNonWriters()
+				}
+				c.writers, c.limits = everybody{}, highLimits
+				p.Committed(t0, height+1, nil)
+				if p.Has(short.ID()) || !p.Has(long.ID()) || p.Dropped(long.ID()) != nil || len(p.aside.entries) > 0 {
+					t.Errorf("the expired one is pending: %v; the other one: %v; %d are set aside", p.Has(short.ID()), p.Has(long.ID()), len(p.aside.entries))
+				}
+				var live int64
+				for _, s := range p.journal.segments {
+					live += s.live
+				}
+				if want := int64(recordOverhead + long.Size()); live != want {
+					t.Errorf("the journal has %d live bytes, want %d", live, want)
+				}
+			})
+		}
+	}
+}

@@ -93,6 +93,16 @@ func (w *world) hasJoined(p *peer) bool {
 	return p.stop != nil && slices.ContainsFunc(p.node.Neighbours(), func(id wire.PeerID) bool { return slices.Contains(w.ids[1:len(w.setup.Keep)], id) })
 }
 
+// releaseOrderer does what the manual says if a single orderer waits for its only former neighbour, and that was the member, who has left.
+func (w *world) releaseOrderer() {
+	p, reason := w.peers[1], "1 of the 2 peers that this home knew last have answered, itself included, want the majority; missing are "+w.ids[0].Short()+";"
+	if w.peers[0].stop == nil && p.stop != nil && strings.Contains(fmt.Sprint(p.node.Ready()), reason) {
+		w.stop(p)
+		p.config.Alone = true
+		w.start(p)
+	}
+}
+
 // recoveryTime is how long the network may need to recover. It is longer than any back-off or penalty after a first offence.
 const recoveryTime = 3 * time.Minute
 
@@ -111,6 +121,7 @@ func (w *world) awaitGrowth(finding string) {
 		}
 		w.checkBounds()
 		w.replaceStrandedLedgers()
+		w.releaseOrderer()
 	}
 	explore.Fail(finding+": "+problem, "after %v, want height %d:%s", recoveryTime, goal, w.status())
 }

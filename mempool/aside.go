@@ -20,7 +20,8 @@ type asideList struct {
 
 // drop removes an entry that the rules forbid, and sets it aside if it is acknowledged. The caller must hold mu.
 func (p *Pool) drop(e *entry, reason error) {
-	if e.isAside = e.local; e.isAside {
+	isSentEarly := e.isPending && e.isSubmitted && e.isAvailable() // SubmitAndSend acknowledges it even if it is removed meanwhile
+	if e.isAside = e.local || isSentEarly; e.isAside {
 		p.aside.entries, p.aside.writers = append(p.aside.entries, e), nil
 	}
 	p.table.remove(e)

@@ -60,3 +60,19 @@ func TestDroppedTransactionReturnsUntilItExpires(t *testing.T) {
 		}
 	}
 }
+
+// A block removes the writer while its transaction is being synced. The transaction was already sent, so it is acknowledged.
+func TestTransactionDroppedDuringItsSyncReturns(t *testing.T) {
+	c, tx := newChangingWriters(), newTx(1, 0, 50, 0)
+	p := c.open(t, t.TempDir(), 0)
+	verdicts, _ := p.SubmitAndSend(t0, []*block.Tx{tx}, true, func([]*block.Tx) {
+		c.writers = allBut(tx.Sender)
+		p.Committed(t0, 1, nil)
+	})
+	wantAll(t, verdicts, Accepted)
+	c.writers = everybody{}
+	p.Committed(t0, 2, nil)
+	if live := p.journal.segments[0].live; !p.Has(tx.ID()) || live != int64(recordOverhead+tx.Size()) {
+		t.Errorf("the transaction is pending: %v; the journal has %d live bytes", p.Has(tx.ID()), live)
+	}
+}

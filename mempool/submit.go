@@ -297,7 +297,7 @@ func (p *Pool) finishWrite(e *entry, b *batch) {
 	}
 	if b != nil && e.segment == nil { // otherwise restartJournal has already written the entry to a later segment
 		e.segment = b.segment
-		if e.isRemoved() { // recordRemoval had no segment in which to free the record
+		if !e.needsRecord() { // recordRemoval had no segment in which to free the record
 			p.addFreed(e.segment, e)
 		}
 	}

@@ -4,7 +4,7 @@
 // Accepted only after the transaction is durable in the node's journal. From then on the
 // transaction stays in the pool, even across a kill -9, until a block includes it, its expiry
 // height has passed, a block lowers a limit that it then exceeds, or a block removes its sender from the writers.
-// In the last two cases it returns if a later block allows it again.
+// In the last two cases the journal keeps the transaction, and the pool readmits it if a later change of the rules makes it valid again.
 // Offer adds transactions from gossip. They are not journalled, since the node
 // that has acknowledged them has them in its own journal.
 //
@@ -15,8 +15,8 @@
 // # Invariants
 //
 //   - The pool never evicts a transaction to make room. When it is full it refuses new ones.
-//   - Submit acknowledges a transaction with Accepted or Duplicate. An acknowledged transaction is
-//     in a synced segment of the journal until it is committed or has expired.
+//   - Submit acknowledges a transaction with Accepted or Duplicate. An acknowledged transaction remains
+//     on disk, in the journal, until it is committed or its expiry height has passed.
 //   - During its journal write a transaction takes up space, but is not available: no method
 //     returns it. SubmitAndSend is the exception.
 //   - After a failed write or sync, Submit acknowledges nothing until all acknowledged transactions

@@ -41,8 +41,8 @@ type Config struct {
 	// a limit that was lowered while the ledger was behind. Nil means that they stay until they expire.
 	CaughtUp func() bool
 	// CheckConfig returns an error if the next block must not include a configuration transaction or a marker. Nil means that it
-	// may include all of them. An error that matches ErrEarly means that the ledger has not reached the rules that the transaction
-	// changes. If such a transaction is in the journal, it stays in the pool.
+	// may include all of them. It returns ErrEarly if the transaction amends a later version of the rules than the ledger has.
+	// The pool refuses a new transaction of this kind, but keeps one from the journal until the ledger has caught up.
 	CheckConfig func(*block.Tx) error
 	// Unsent returns how many bytes of transactions wait to be sent to the other orderers. Select leaves out so many bytes of the
 	// newest transactions of this node's clients, but selects one if there is nothing else. Nil means none.

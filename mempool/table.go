@@ -64,7 +64,7 @@ type entry struct {
 	isAside     bool     // the entry is removed, and in Pool.aside
 	segment     *segment // the segment that contains the transaction's record; nil: none
 	batch       *batch   // the batch of the current journal write; nil: none
-	removed     Verdict  // set if the entry was committed or has expired: the reason for the removal from the pool
+	removed     Verdict  // why the entry has left the pool; zero: it has not
 
 	index       int      // index in txTable.available; -1: not available
 	expiryIndex int      // index in txTable.expiries
@@ -77,7 +77,7 @@ func (e *entry) isAvailable() bool { return e.index >= 0 }
 // needsRecord reports whether the journal has to keep the entry's record.
 func (e *entry) needsRecord() bool { return !e.isRemoved() || e.isAside }
 
-// isRemoved reports whether the entry was committed, or has expired.
+// isRemoved reports whether the entry was committed, has expired, or was dropped by a change of the rules.
 func (e *entry) isRemoved() bool { return e.removed.Status != 0 }
 
 // sender is a public key with entries in the pool.

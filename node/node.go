@@ -130,7 +130,8 @@ func (n *Node) openLedger() error {
 	return nil
 }
 
-// checkConfig is mempool.Config.CheckConfig. A change in the journal is early while the node fetches its ledger again.
+// checkConfig validates a configuration transaction or a marker for the pool. It returns mempool.ErrEarly for a change of rules that the
+// ledger has not reached yet, so that the pool keeps a journalled change while the node rebuilds its ledger from other peers.
 func (n *Node) checkConfig(t *block.Tx) error {
 	state := n.ledger.State()
 	err := state.CheckConfig(t, time.Now())

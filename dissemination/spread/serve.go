@@ -16,9 +16,9 @@ type pendingRequest struct {
 	deadline        time.Time // when to refuse the request
 }
 
-// saveUplinkFor is how long a producer refuses requests to save its uplink (a guess: a few rounds). Afterwards it serves its block like any
-// peer; the only orderer also waits until most neighbours have it. That other peers have the block is only their claim, they may not be the
-// requester's neighbours, and all honest holders may have spread it as their own.
+// saveUplinkFor is how long a producer refuses requests for its block, to save upload bandwidth (a guess: a few rounds). A single orderer
+// refuses for longer, until most neighbours report that they have the block. The refusal must end, since the requester may have no other
+// source: those reports may be false, their senders may not be its neighbours, and with several orderers every honest holder may refuse too.
 const saveUplinkFor = 3 * time.Second
 
 // savesUplink reports whether this peer has produced a block, and leaves requests for it to others.

@@ -34,7 +34,8 @@ func TestBlockQueuedBehindAnotherIsNotRequested(t *testing.T) {
 	}
 }
 
-// The stripes of the second block arrive one after the other. Only a peer that was behind with the first block waits for the last ones.
+// The second block's stripes arrive with increasing delays. A peer that has received the first block slowly assumes that the late stripes
+// are queued on its link, and waits for them. A peer that was not slow treats them as lost.
 func TestPeerThatIsBehindDoesNotTimeSingleStripes(t *testing.T) {
 	for _, gap := range []int{1, 15} { // milliseconds between the leaves of the first block
 		s, first, second := open("x", 12), described(t, 1, 200_000), described(t, 2, 200_000)
@@ -109,7 +110,7 @@ func TestPeerThatIsBehindIsNoRelay(t *testing.T) {
 	}
 }
 
-// The parity is less than one relay's share. So all peers wait for the slow relay, and none completes the block without its leaves.
+// The block has less parity than the data that one relay forwards. So no peer can decode the block until the slow relay has delivered.
 func TestRelayForWhichMostPeersWaitIsExcluded(t *testing.T) {
 	for _, c := range []struct {
 		slowRelays, waiting, reports int

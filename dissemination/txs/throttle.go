@@ -31,8 +31,9 @@ const (
 	// machine order in a few seconds.
 	initialWindow = 1 << 20
 	initialNodes  = 4
-	// Until the first decrease, initialRequests of equal size fit even into a smaller window, up to initialRequestBytes in all. TCP
-	// also begins with a few segments (RFC 3390). Otherwise the second request to a peer of a large, idle network would wait for a block.
+	// Until the window first shrinks, initialRequests requests of equal size may be in flight, up to initialRequestBytes in total, like
+	// the segments of TCP's initial window (RFC 3390). In a large network, a node's initial window is smaller than a typical request.
+	// Without this allowance, a second request would wait until the first is committed, even if the network is idle.
 	initialRequests     = 3
 	initialRequestBytes = 64 << 10
 	// maxWindow and minWindow bound the window. The minimum windows of a thousand busy nodes together hold as many bytes
@@ -59,8 +60,8 @@ const (
 	// baseTTL is how long a short latency counts (a guess). In an overloaded network, latencies without queueing grow too,
 	// since peers take longer to check and store blocks.
 	baseTTL = 10 * time.Second
-	// restartAfter is how long a window must be unused, without a sign of congestion, to begin anew. Only a used window grows, so one late
-	// transaction would otherwise leave it small for ever.
+	// restartAfter is the idle time, without congestion, after which the window returns to at least its initial size. An idle window
+	// does not grow, so without this reset a single delayed transaction would shrink it permanently.
 	restartAfter = 10 * time.Second
 	// ordererTimeout is how long transactions may be in flight without a commit before the orderer counts as unavailable.
 	// Then the window doubles every second, so that soon only the pools' limits bound how many transactions are accepted.
@@ -73,7 +74,7 @@ func NewThrottle(now time.Time) *Throttle {
 	return &Throttle{window: initialWindow, initial: initialWindow, lastIncrease: now, lastProgress: now, commitLatency: time.Second, tolerated: maxQueueing}
 }
 
-// Share sets the initial window for a network with the given number of nodes that accept transactions. It has no effect
+// Share sets the initial window for a network with the given number of nodes that accept transactions. It leaves the current window alone
 // once more than half of the window has been in use, or the window has shrunk.
 func (a *Throttle) Share(nodes int) {
 	a.initial = max(float64(initialWindow*initialNodes/max(nodes, initialNodes)), minWindow)

@@ -205,7 +205,8 @@ func TestWindowFollowsTheShareOfTheLoad(t *testing.T) {
 	}
 }
 
-// A node's share of a large network is smaller than a typical request. Its client's second request must not wait for a block in an idle network.
+// Among 1,000 nodes, the initial window is smaller than a typical request. If the network is idle, a second request must still be
+// admitted before the first is committed.
 func TestInitialWindowHoldsAFewRequests(t *testing.T) {
 	for _, c := range []struct {
 		bytes, inFlight    int

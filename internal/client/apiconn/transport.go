@@ -27,7 +27,8 @@ const (
 )
 
 // ErrSilent is matched by the cause with which a caller cancels a request that has had no answer in time. Later requests then use a
-// new connection, unless others were answered meanwhile: the old one may be dead, or the host name may have a new address.
+// new connection, since the old one may be dead, or the host name may have a new address. The old connection is kept if the server has
+// answered another request meanwhile: then the server is only busy.
 var ErrSilent = errors.New("has not answered")
 
 // transport uses HTTP/2, or HTTP/1.1 if a proxy does not support HTTP/2. Without TLS, client and server do not

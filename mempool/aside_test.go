@@ -2,6 +2,7 @@ package mempool
 
 import (
 	"fmt"
+	"syscall"
 	"testing"
 	"time"
 
@@ -74,5 +75,54 @@ func TestTransactionDroppedDuringItsSyncReturns(t *testing.T) {
 	p.Committed(t0, 2, nil)
 	if live := p.journal.segments[0].live; !p.Has(tx.ID()) || live != int64(recordOverhead+tx.Size()) {
 		t.Errorf("the transaction is pending: %v; the journal has %d live bytes", p.Has(tx.ID()), live)
+	}
+}
+
+// The limit stays low, but the chain comes close enough to the expiry height.
+func TestTransactionReturnsWithinALoweredLifetime(t *testing.T) {
+	c, tx := &changingLimits{limits: highLimits}, newTx(1, 0, 60, 0)
+	p := mustOpen(t, c.config(t.TempDir(), 0))
+	mustSubmit(t, p, t0, tx)
+	c.limits, c.tip = lowLimits, t0.Add(time.Second)
+	for height := uint64(1); height <= tx.Expiry; height++ {
+		p.Committed(c.tip, height, nil)
+		if want := height >= 9 && height < tx.Expiry; p.Has(tx.ID()) != want {
+			t.Fatalf("after block %d the transaction is pending: %v", height, !want)
+		}
+	}
+}
+
+// The rule is lifted while the journal has failed, and no further block comes.
+func TestTransactionReturnsAfterAFailureOfTheJournal(t *testing.T) {
+	c, tx := newChangingWriters(), newTx(1, 0, 50, 0)
+	p := c.open(t, t.TempDir(), 0)
+	mustSubmit(t, p, t0, tx)
+	c.writers = allBut(tx.Sender)
+	p.Committed(t0, 1, nil)
+	p.journal.fail(syscall.ENOSPC)
+	c.writers = everybody{}
+	p.Committed(t0, 2, nil)
+	if err := p.restartJournal(); err != nil || !p.Has(tx.ID()) {
+		t.Errorf("the transaction is pending: %v; the journal: %v", p.Has(tx.ID()), err)
+	}
+}
+
+// The pool is full when the rule is lifted, in one case with a neighbour's copy of the same transaction.
+func TestTransactionReturnsToAFullPool(t *testing.T) {
+	tx := newTx(1, 0, 50, 0)
+	for _, other := range []*block.Tx{newTx(2, 0, 50, 0), tx} {
+		c := newChangingWriters()
+		cfg := c.config(t.TempDir(), 0)
+		cfg.CurrentWriters, cfg.MaxTxs = func() Writers { return c.writers }, 1
+		p := mustOpen(t, cfg)
+		mustSubmit(t, p, t0, tx)
+		c.writers = allBut(tx.Sender)
+		p.Committed(t0, 1, nil)
+		c.writers = everybody{}
+		wantAll(t, p.Offer(t0, []*block.Tx{other}), Accepted)
+		p.Committed(t0, 2, nil)
+		if live := p.journal.segments[0].live; len(p.Local()) != 1 || p.LocalBytes().Pending != tx.Size() || live != int64(recordOverhead+tx.Size()) {
+			t.Errorf("%d own transactions, %+v, %d live bytes", len(p.Local()), p.LocalBytes(), live)
+		}
 	}
 }

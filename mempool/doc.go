@@ -4,7 +4,7 @@
 // Accepted only after the transaction is durable in the node's journal. From then on the
 // transaction stays in the pool, even across a kill -9, until a block includes it, its expiry
 // height has passed, a block lowers a limit that it then exceeds, or a block removes its sender from the writers.
-// In the last two cases the journal keeps the transaction, and the pool readmits it if a later change of the rules makes it valid again.
+// In the last two cases the journal keeps the transaction, and the pool readmits it if it becomes valid again.
 // Offer adds transactions from gossip. They are not journalled, since the node
 // that has acknowledged them has them in its own journal.
 //

@@ -323,6 +323,7 @@ func (p *Pool) makeAvailable(e *entry) {
 	p.table.makeAvailable(e)
 	p.wanted.remove(e.tx.ID())
 	p.writers.dropped.remove(e.tx.ID())
+	delete(p.limits.dropped, e.tx.ID())
 	p.notify()
 }
 

@@ -193,17 +193,27 @@ func (s *txTable) hasExpired(t *block.Tx) bool {
 // add adds an entry for a transaction. The entry takes up space, but is not available yet. If the transaction was decoded
 // from a larger message, the caller must pass a clone, since the original would keep the whole message in memory.
 func (s *txTable) add(t *block.Tx, at time.Time, from string) *entry {
-	snd := s.senders[t.Sender]
-	if snd == nil {
-		snd = &sender{key: t.Sender, available: entryList{kind: senderList}}
-		s.senders[t.Sender] = snd
-	}
-	snd.entries++
+	e := &entry{tx: t, receivedAt: at, index: -1}
+	s.insert(e, from)
+	snd := e.sender
 	if snd.recordedAt > at.UnixNano() {
 		snd.recordedAt++ // compaction may reorder the records of several requests that have the same time
 	}
 	snd.recordedAt = max(snd.recordedAt, at.UnixNano())
-	e := &entry{tx: t, receivedAt: at, recordedAt: snd.recordedAt, sender: snd, index: -1}
+	e.recordedAt = snd.recordedAt
+	return e
+}
+
+// insert adds a new or a removed entry, without making it available.
+func (s *txTable) insert(e *entry, from string) {
+	t := e.tx
+	snd := s.senders[t.Sender]
+	if snd == nil {
+		snd = &sender{key: t.Sender, recordedAt: e.recordedAt, available: entryList{kind: senderList}}
+		s.senders[t.Sender] = snd
+	}
+	e.sender = snd
+	snd.entries++
 	s.addToSource(e, from)
 	s.entries[t.ID()] = e
 	s.bytes += t.Size()
@@ -213,7 +223,6 @@ func (s *txTable) add(t *block.Tx, at time.Time, from string) *entry {
 	if t.Kind == block.KindMarker {
 		snd.markers++
 	}
-	return e
 }
 
 // makeAvailable makes an entry available.

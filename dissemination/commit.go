@@ -164,7 +164,7 @@ func (cm *committer) run(ctx context.Context) (err error) {
 	for err == nil {
 		select {
 		case <-ctx.Done():
-			return nil
+			return context.Cause(ctx)
 		case next := <-cm.batches:
 			err = cm.commitBatch(next)
 		case s := <-cm.snapshots:

@@ -109,7 +109,7 @@ type Config struct {
 // Driver disseminates blocks and transactions for one node. It is safe for concurrent use.
 type Driver struct {
 	*parts
-	loop       interface{ run(context.Context) error } // hides the loop's state, which only its own goroutine may use
+	loop       interface{ run() } // hides the loop's state, which only its own goroutine may use
 	laneLimits [wire.NumLanes]*rateLimit
 }
 
@@ -173,12 +173,15 @@ func (d *Driver) Run(ctx context.Context) error {
 	}
 	defer d.server.stop()
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return d.committer.run(ctx) })
+	g.Go(func() error {
+		defer d.post(func(l *loop, _ time.Time) { l.isOver = true }) // behind the reports of the last blocks
+		return d.committer.run(ctx)
+	})
 	g.Go(func() error { return d.publisher.run(ctx) })
 	g.Go(func() error { return d.inflow.run(ctx) })
 	g.Go(func() error { return d.backfiller.run(ctx) })
 	g.Go(func() error { return d.buildCodingTables(ctx) })
-	g.Go(func() error { return d.loop.run(ctx) })
+	d.loop.run()
 	return g.Wait()
 }
 

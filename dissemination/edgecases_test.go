@@ -123,7 +123,7 @@ func TestPostAfterLoopEnded(t *testing.T) {
 		idle := New(Config{Self: "other", Ledger: d.ledger, Pool: d.pool, Host: d})
 		ctx, cancel := context.WithCancel(d.t.Context())
 		cancel()
-		if err := idle.loop.run(ctx); !errors.Is(err, context.Canceled) {
+		if err := idle.Run(ctx); !errors.Is(err, context.Canceled) {
 			t.Fatalf("the loop ended with %v", err)
 		}
 		for range 2 * maxQueuedEvents {

@@ -238,3 +238,27 @@ func TestBatchWithIneligibleTxIsNotRelayed(t *testing.T) {
 		}
 	})
 }
+
+// The node stops while the committer has a block.
+func TestBlocksAreReportedBeforeTheDriverEnds(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		b := d.block(d.txs(1))
+		blocked, release := d.blockLoop()
+		blocked()
+		d.driver.Receive("a", wire.Blocks, message.Encode(announce(b, 0)))
+		d.driver.post(func(l *loop, _ time.Time) {
+			for range 100 { // the report has to wait behind them
+				l.tryPost(func(*loop, time.Time) {})
+			}
+			if len(l.commitQueue) > 0 {
+				l.committer.batches <- l.commitQueue
+				l.commitQueue = nil
+			}
+			d.stop()
+		})
+		release()
+		if d.settle(); d.ledger.Tip() != b.Tip() || len(d.accepted) != 1 {
+			t.Errorf("%d blocks are stored and %d reported, want 1", d.ledger.Tip().Height, len(d.accepted))
+		}
+	})
+}

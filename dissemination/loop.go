@@ -2,7 +2,6 @@ package dissemination
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"time"
 
@@ -38,6 +37,7 @@ type loop struct {
 	memberCount int  // number of members, including this peer; 0: unknown
 	isOrderer   bool // the rules name this peer
 	dropsTxs    bool // see updateRelaying
+	isOver      bool // the committer has ended
 	nextDeleted bool // no member has the next block any more: see SetNextBlockFound
 
 	knowsRefutations map[wire.PeerID]bool // the neighbours whose software can send and read them
@@ -80,14 +80,14 @@ func newLoop(p *parts, now time.Time) *loop {
 	return l
 }
 
-// run calls the queued events, passes blocks to the committer, and carries out the cores' effects.
-func (l *loop) run(ctx context.Context) error {
+// run calls the queued events, passes blocks to the committer, and carries out the cores' effects. It outlasts the committer.
+func (l *loop) run() {
 	l.started.Store(true)
 	defer l.end()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	wokenAt := time.Now()
-	for {
+	for !l.isOver {
 		var to chan<- []*chain.Checked // nil while there is no block to commit, so that the select below never chooses it
 		next := l.nextCommit()
 		if len(next) > 0 {
@@ -96,8 +96,6 @@ func (l *loop) run(ctx context.Context) error {
 		l.metrics.busy.Add(time.Since(wokenAt).Seconds())
 		var ev event
 		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
 		case ev = <-l.events:
 		case to <- next:
 			l.commitQueue = l.commitQueue[len(next):]

@@ -88,8 +88,8 @@ func (b *batch) add(signer block.PublicKey, signed []byte, s block.Signature, fa
 	var z, product scalar.Scalar
 	var wide [scalar.ScalarSize]byte
 	copy(wide[:], factor)
-	z.SetBytesModOrder(wide[:])
-	product.SetBytesModOrder(s[32:])
+	z.SetBits(wide[:]) // like s, it is below the order of the group, and needs no reduction
+	product.SetBits(s[32:])
 	b.sum.Add(&b.sum, product.Mul(&product, &z))
 	product.SetBytesModOrderWide(digest[:])
 	b.keyFactors[index].Add(&b.keyFactors[index], product.Mul(&product, &z))

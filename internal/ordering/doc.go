@@ -5,5 +5,7 @@
 //   - clearance: whether an orderer may sign after its start
 //   - cutting: when to cut a block
 //
+// The core of Raft is the public package ordering/raft.
+//
 // This package is for contributors, and has no code of its own.
 package ordering

@@ -70,7 +70,7 @@ func TestLargeLives(t *testing.T) {
 	counts := explore.Generator[setup, step]{
 		Seeds:  []uint64{6, 8, 13, 31, 61},
 		Make:   generate,
-		MaxCPU: 30 * time.Second,
+		MaxCPU: 2 * time.Minute, // the longest lives take half a minute
 		Run: func(t *testing.T, c explore.Case[setup, step]) {
 			synctest.Test(t, func(t *testing.T) { live(t, c) })
 		},

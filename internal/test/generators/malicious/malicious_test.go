@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/coding"
 	"grapevine/internal/test/generators/explore"
 	"grapevine/ledger"
 	"grapevine/p2p/wire"
@@ -38,6 +39,7 @@ func TestLargeMaliciousMember(t *testing.T) {
 func runCase(t *testing.T, c explore.Case[setup, step]) {
 	debug.SetGCPercent(400) // the collector would take a good part of the time
 	debug.SetMemoryLimit(1 << 30)
+	coding.Prepare() // see codingTables
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, c.Setup)
 		w.awaitGrowth("the network does not work before the member misbehaves")
@@ -209,6 +211,8 @@ const (
 	goroutinesPerPeer      = 120
 	goroutinesPerNeighbour = 45
 	heapPerPeer            = 32 << 20
+	// codingTables is what the process has once, however many peers it runs: see coding.Prepare.
+	codingTables = 72 << 20
 )
 
 // checkBounds checks the goroutines and the live heap of the process, which runs nothing but the case.
@@ -217,7 +221,7 @@ func (w *world) checkBounds() {
 	if n, most := runtime.NumGoroutine(), peers*(goroutinesPerPeer+(peers-1)*goroutinesPerNeighbour); n > most {
 		explore.Fail("too many goroutines", "%d for %d peers, want at most %d", n, peers, most)
 	}
-	if n, most := lastLiveHeap(), int64(peers)*heapPerPeer; n > most && w.setup.Lasting == nil {
+	if n, most := lastLiveHeap()-codingTables, int64(peers)*heapPerPeer; n > most && w.setup.Lasting == nil {
 		explore.Fail("too much memory", "%d MiB for %d peers, want at most %d", n>>20, peers, most>>20)
 	}
 }

@@ -21,7 +21,7 @@ func (s *Spreader) IdleNeighbours(id block.ID) (idle []wire.PeerID, wait time.Du
 	for _, n := range s.peers {
 		wait = min(wait, n.latency/2) // a guess: less than the hop from a relay
 	}
-	idle = s.idsOf(func(n *neighbour) bool { return !relays[n.id] })
+	idle = s.idsOf(func(n *neighbour) bool { return !relays[n.id] && !s.orderers.Has(n.id) }) // see sendToVoters
 	if len(idle) == 0 || wait < sendInterval {
 		return nil, 0
 	}

@@ -50,3 +50,34 @@ func TestOrderersGetAProposalDirectly(t *testing.T) {
 		}
 	}
 }
+
+// leadingUplink is newUplink for a full mesh whose producer is one of four orderers.
+func leadingUplink() (u *uplink, voters []wire.PeerID) {
+	u, voters = newUplink(34), []wire.PeerID{"a", "b", "c"}
+	for _, p := range voters {
+		u.PeerUp(start, p)
+		u.SetPath(p, wire.Path{Delay: 50 * time.Millisecond})
+	}
+	o := orderers(producer, "a", "b", "c")
+	o.NeedSeal, o.Threshold = true, 3
+	u.SetOrderers(o)
+	return u, voters
+}
+
+// An orderer can use no shard before the announcement, and keeps only maxEarlyPerPeer of them until then.
+func TestAnnouncementToOrderersDoesNotWait(t *testing.T) {
+	u, voters := leadingUplink()
+	d := described(t, 1, 70_000)
+	u.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
+	idle, wait := u.IdleNeighbours(d.ID)
+	shards, to := only[*message.Shards](run(u.Spreader, 0, 0))
+	bytes := map[wire.PeerID]int{}
+	for i, m := range shards {
+		bytes[to[i]] += earlyShards{msg: m}.size()
+	}
+	for _, p := range voters {
+		if bytes[p] > 0 && slices.Contains(idle, p) {
+			t.Errorf("%s gets %d bytes of shards %v before the announcement, and keeps %d", p, bytes[p], wait, maxEarlyPerPeer)
+		}
+	}
+}

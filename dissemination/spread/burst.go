@@ -39,10 +39,13 @@ func (b *burst) estimate(rate float64, sample burstSample) float64 {
 	const maxUnproven = 4
 	b.samples = append(b.samples, sample)
 	b.acked, b.longest = b.acked+sample.bytes, max(b.longest, sample.wait, time.Millisecond) // round-trip times are no more precise
-	if b.bytes < probeBytes/2 || 3*b.acked < 2*b.bytes {
+	if 3*b.acked < 2*b.bytes {
 		return rate
 	}
 	b.proven = max(b.proven, float64(b.acked)/b.longest.Seconds())
+	if b.bytes < probeBytes/2 { // it can only refute a low estimate
+		return max(rate, min(b.proven, firstRate))
+	}
 	limit := max(min(rate, firstRate), maxUnproven*b.proven)
 	if slope := b.slope(); slope*limit >= 1 {
 		rate = 1 / slope

@@ -47,10 +47,11 @@ func (n *Node) startupQuorum(gate *founders.Gate, isReplica bool) (wait func(now
 		}
 		rules := n.rules()
 		quorum.Listed, quorum.Growing, quorum.Byzantine = rules.Permissioned, isReplica || len(rules.Orderers) > 1, rules.BFT
-		if quorum.NoKnownPeers && !n.isOrderer() {
+		members := n.quorumMembers()
+		if quorum.NoKnownPeers && len(members) == 0 && !n.isOrderer() {
 			return errNotOrderer
 		}
-		err := quorum.Wait(now, height, n.driver.HighestSigned(), n.quorumMembers())
+		err := quorum.Wait(now, height, n.driver.HighestSigned(), members)
 		if err == nil && quorum.Alone {
 			err := durable.Create(aloneFile, nil, 0o644)
 			if errors.Is(err, fs.ErrExist) { // there are two such functions, and the other one has been here

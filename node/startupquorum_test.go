@@ -1,11 +1,16 @@
 package node_test
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
 
@@ -32,5 +37,41 @@ func TestOrdererWithoutKnownPeersSignsAlone(t *testing.T) {
 		if took := commit(); took > 5*time.Second {
 			t.Errorf("after the next start the orderer signed after %v, want at once", took)
 		}
+	})
+}
+
+// newSoloNetwork returns three peers with homes, of which the first one orders. With BFT, the rules have changed once.
+func newSoloNetwork(t *testing.T, isBFT bool) *testNetwork {
+	if isBFT {
+		w := newBFTNetwork(t, 3, 2)
+		w.commit(2, w.change(0, chain.Step{Action: chain.RemoveOrderer, Key: nodeKey(1).Public()}), time.Minute)
+		return w
+	}
+	return newTestNetwork(t, 3, func(i int, c *node.Config) {
+		if c.Dir = t.TempDir(); i == 0 {
+			home(t, c)
+		}
+	})
+}
+
+// stopAndLose stops a node, and deletes files of its home.
+func (w *testNetwork) stopAndLose(i int, names ...string) {
+	w.stopNode(i)
+	for _, name := range names {
+		testkit.NoError(w.t, os.RemoveAll(filepath.Join(w.configs[i].Dir, name)))
+	}
+}
+
+// A peer with blocks, no log and nobody to dial catches up with the peers that dial it. So it is new in a later set.
+func TestLargeDialledPeerBecomesOrderer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newSoloNetwork(t, true)
+		defer w.stop()
+		w.stopAndLose(1, homefile.RaftLog, homefile.LogUsed, homefile.Neighbours)
+		w.restart(1, func(c *node.Config) { c.Bootstrap = nil })
+		w.commit(2, w.tx("by one"), time.Minute)
+		time.Sleep(12 * time.Second) // for the startup quorum
+		w.commit(2, w.change(1, chain.Step{Action: chain.AddOrderer, Key: nodeKey(1).Public()}), time.Minute)
+		w.commit(2, w.tx("by both"), 20*time.Second)
 	})
 }

@@ -58,17 +58,17 @@ func (n *Node) openOrderer() (err error) {
 	return err
 }
 
-// newSolo returns the solo orderer, or an inactive one if its lock is missing.
+// newSolo returns the solo orderer.
 func (n *Node) newSolo(gate *founders.Gate) (Orderer, error) {
+	wait, _ := n.startupQuorum(gate, false)
 	lock, err := n.openLock(n.ledger.State())
 	switch {
 	case errors.Is(err, ordering.ErrNoLock): // the node runs as a peer without ordering, and Ready returns the reason
 		n.cfg.Logger.Error("orderer signs nothing", "err", err)
-		return inactiveOrderer{err}, nil
+		lock, wait = ordering.LostLock(n.path(lockFile), n.cfg.Genesis.ID()), n.untilReplaced(gate, err)
 	case err != nil:
 		return nil, err
 	}
-	wait, _ := n.startupQuorum(gate, false)
 	mayStart := func(now time.Time, height uint64) error {
 		if err := n.driver.Halted(); err != nil { // nobody would append the block
 			return err
@@ -258,15 +258,3 @@ func hasHadSoloTurn(state *chain.State, key block.PublicKey) bool {
 	since := state.SoloSince(key)
 	return since == 1 || since > 0 && since <= state.Tip.Height
 }
-
-// inactiveOrderer is the orderer of a node that must not sign.
-type inactiveOrderer struct{ reason error }
-
-// Run implements Orderer.
-func (i inactiveOrderer) Run(ctx context.Context, _ func(context.Context, *block.Block) error) error {
-	<-ctx.Done()
-	return context.Cause(ctx)
-}
-
-// Ready returns the reason why the orderer is inactive.
-func (i inactiveOrderer) Ready() error { return i.reason }

@@ -67,6 +67,21 @@ func (n *Node) startupQuorum(gate *founders.Gate, isReplica bool) (wait func(now
 	return wait, quorum.KnownHeight
 }
 
+// untilReplaced returns SoloConfig.Wait for an orderer that has lost its lock. The function returns the reason until the node has caught up
+// as a replica does, and is not the only orderer. An earlier process may have signed after any appointment before that.
+func (n *Node) untilReplaced(gate *founders.Gate, reason error) func(now time.Time, height uint64) error {
+	wait, knownHeight := n.startupQuorum(gate, true)
+	return func(now time.Time, height uint64) error {
+		if reason == nil || wait(now, height) != nil || knownHeight() == 0 { // a node that is alone has asked nobody
+			return reason
+		}
+		if state := n.ledger.State(); state.Tip.Height == height && state.SoloSince(n.cfg.Key.Public()) == 0 { // the caller's state may be older
+			reason = nil
+		}
+		return reason
+	}
+}
+
 // reportedHeights returns the heights of the live members that have reported one since the start, by peer ID.
 func (v *view) reportedHeights() map[string]uint64 {
 	heights := map[string]uint64{}

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
+	"grapevine/ordering"
 )
 
 // In a network with a single peer the orderer needs no special setting: it waits half a minute for other peers,
@@ -73,5 +75,40 @@ func TestLargeDialledPeerBecomesOrderer(t *testing.T) {
 		time.Sleep(12 * time.Second) // for the startup quorum
 		w.commit(2, w.change(1, chain.Step{Action: chain.AddOrderer, Key: nodeKey(1).Public()}), time.Minute)
 		w.commit(2, w.tx("by both"), 20*time.Second)
+	})
+}
+
+// appoint commits the change that replaces the only orderer.
+func (w *testNetwork) appoint(rules uint32, from, to int) {
+	w.t.Helper()
+	add, remove := chain.Step{Action: chain.AddOrderer, Key: nodeKey(to).Public()}, chain.Step{Action: chain.RemoveOrderer, Key: nodeKey(from).Public()}
+	w.commit(2, w.change(rules, add, remove), time.Minute)
+}
+
+// The orderer of the genesis starts with an empty home. It signs if it is appointed again after it has caught up. It does not if it only
+// fetches an appointment, after which its last process may have signed.
+func TestLargeReinstalledOrdererSignsOnlyAfterANewAppointment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newSoloNetwork(t, false)
+		defer w.stop()
+		reinstall := func(alone bool) {
+			w.stopNode(0)
+			w.restart(0, func(c *node.Config) { c.Dir, c.Bootstrap, c.Alone = t.TempDir(), w.nodes[1].Addrs(), alone })
+			time.Sleep(12 * time.Second) // for the startup quorum
+		}
+		w.appoint(0, 0, 1)
+		reinstall(false)
+		w.appoint(1, 1, 0)
+		w.appoint(2, 0, 1) // the reinstalled orderer signs this block
+		w.appoint(3, 1, 0)
+		tip := w.nodes[2].Tip()
+		for _, alone := range []bool{false, true} {
+			reinstall(alone)
+			w.submit(0, w.tx("pending"))
+			time.Sleep(time.Second)
+			if err, got := w.nodes[0].Ready(), w.nodes[0].Tip(); !errors.Is(err, ordering.ErrNoLock) || got != tip {
+				t.Errorf("alone %v: the height is %d, and Ready returns %v: want %d, and a missing lock", alone, got.Height, err, tip.Height)
+			}
+		}
 	})
 }

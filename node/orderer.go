@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -59,7 +60,7 @@ func (n *Node) openOrderer() (err error) {
 }
 
 // newSolo returns the solo orderer.
-func (n *Node) newSolo(gate *founders.Gate) (Orderer, error) {
+func (n *Node) newSolo(gate *founders.Gate, check func(*block.Block) error) (Orderer, error) {
 	wait, _ := n.startupQuorum(gate, false)
 	lock, err := n.openLock(n.ledger.State())
 	switch {
@@ -80,7 +81,7 @@ func (n *Node) newSolo(gate *founders.Gate) (Orderer, error) {
 	}
 	return ordering.NewSolo(ordering.SoloConfig{
 		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app},
-		Advanced: n.ledger.Advanced, Await: n.ledger.Await, Check: n.driver.CheckNext, Logger: n.cfg.Logger,
+		Advanced: n.ledger.Advanced, Await: n.ledger.Await, Check: check, Logger: n.cfg.Logger,
 		Reset: n.cfg.ResetLock, Wait: mayStart,
 	})
 }
@@ -107,7 +108,8 @@ type chainOrderer struct {
 
 func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	isNew := n.isDeclaredNew(n.ledger.Tip())
-	solo, err := n.newSolo(gate)
+	closing := &ownClosing{node: n}
+	solo, err := n.newSolo(gate, closing.check)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +131,7 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	n.closers = append(n.closers, own.close)
 	consensus, err := newConsensus(ordering.ReplicaConfig{
 		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app}, Log: n.path(homefile.RaftLog), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
-		New: isNew, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: knownHeight,
+		New: isNew, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: func() uint64 { return cmp.Or(closing.parentHeight(), knownHeight()) },
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
 		HandOverTxs: n.driver.HandOverTxs,

@@ -7,8 +7,10 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/founders"
@@ -80,6 +82,32 @@ func (n *Node) untilReplaced(gate *founders.Gate, reason error) func(now time.Ti
 		}
 		return reason
 	}
+}
+
+// ownClosing remembers the last closing block that the solo orderer of this process has drafted. No earlier process can have taken part in
+// the set that follows it, even if the replica reaches its startup quorum only afterwards.
+type ownClosing struct {
+	node  *Node
+	draft atomic.Pointer[block.Tip]
+}
+
+// check is SoloConfig.Check. It is not called for a locked block, which an earlier process has made.
+func (c *ownClosing) check(b *block.Block) error {
+	if b.Closing {
+		tip := b.Tip()
+		c.draft.Store(&tip)
+	}
+	return c.node.driver.CheckNext(b)
+}
+
+// parentHeight returns the height below the block if the ledger has appended it, and otherwise 0.
+func (c *ownClosing) parentHeight() uint64 {
+	if draft := c.draft.Load(); draft != nil {
+		if h, err := c.node.ledger.Header(draft.Height); err == nil && h.Tip() == *draft {
+			return draft.Height - 1
+		}
+	}
+	return 0
 }
 
 // reportedHeights returns the heights of the live members that have reported one since the start, by peer ID.

@@ -2,8 +2,10 @@ package node_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -111,4 +113,39 @@ func TestLargeReinstalledOrdererSignsOnlyAfterANewAppointment(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The only orderer is restored with its current lock and without a log. It adds a second orderer before its replica has caught up.
+func TestLargeRestoredOrdererTakesPartInTheSetThatItBegins(t *testing.T) {
+	for _, isBFT := range []bool{false, true} {
+		t.Run(fmt.Sprint("BFT ", isBFT), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newSoloNetwork(t, isBFT)
+				defer w.stop()
+				w.commit(2, w.tx("by one"), time.Minute)
+				time.Sleep(3 * time.Second) // for the startup quorum of the second orderer
+				w.stopAndLose(0, homefile.RaftLog, homefile.LogUsed)
+				var isChanged atomic.Bool
+				lateReplica := func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) {
+					wait := cfg.Wait
+					cfg.Wait = func(now time.Time, height uint64) error {
+						if !isChanged.Load() {
+							return errors.New("not yet")
+						}
+						return wait(now, height)
+					}
+					return ordering.NewReplica(cfg)
+				}
+				w.restart(0, func(c *node.Config) { c.Bootstrap, c.NewConsensus = w.nodes[1].Addrs(), lateReplica })
+				add := chain.Step{Action: chain.AddOrderer, Key: nodeKey(1).Public()}
+				change := w.change(1, add)
+				if !isBFT {
+					change = w.change(0, add, chain.Step{Action: chain.SetOrdererThreshold, Value: 2})
+				}
+				w.commit(0, change, time.Minute)
+				isChanged.Store(true)
+				w.commit(2, w.tx("by both"), 20*time.Second)
+			})
+		})
+	}
 }

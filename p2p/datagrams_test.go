@@ -50,7 +50,7 @@ func playDatagrams(t *testing.T, seed uint64, members int) {
 		endAnswers()
 		host.scoreMu.Lock()
 		defer host.scoreMu.Unlock()
-		if host.scores.peers[honest.ID()] != nil {
+		if host.scores.Has(honest.ID()) {
 			t.Errorf("the honest neighbour was penalized\n%s", host.logs)
 		}
 	})

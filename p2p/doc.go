@@ -12,7 +12,7 @@
 // is called when the handshake has selected it.
 //
 // Three parts are cores, that is, structs without I/O: pairing selects between connections,
-// scores has the peers' scores, and dials schedules dials with back-off. The package
+// penalty.Scores has the peers' scores, and dials schedules dials with back-off. The package
 // p2p/membership decides which peers to dial. Its messages use the control lane.
 //
 // # Lanes

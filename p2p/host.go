@@ -22,6 +22,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/internal/hooks/intercept"
+	"grapevine/internal/p2p/penalty"
 	"grapevine/internal/text/logline"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -63,7 +64,7 @@ type Host struct {
 	reserved reservation // owned by Listen, then by the loop
 
 	scoreMu sync.Mutex
-	scores  *scores // guarded by scoreMu
+	scores  penalty.Scores // guarded by scoreMu
 
 	loopState
 }
@@ -94,7 +95,6 @@ func Listen(cfg Config) (*Host, error) {
 		events:     make(chan any, 64),
 		done:       make(chan struct{}),
 		table:      linkTable{byConn: make(map[network.Conn]*link), neighbours: make(map[wire.PeerID]*link), neighbourAdded: make(chan struct{})},
-		scores:     newScores(),
 		reserved:   reservation{},
 		dialer:     dialer{lookup: net.DefaultResolver.LookupNetIP},
 		versionLow: versionLow, versionHigh: versionHigh,
@@ -352,9 +352,9 @@ func (h *Host) addOffence(p wire.PeerID, o Offence, detail string) *wire.Goodbye
 	h.metrics.offences.WithLabelValues(o.String()).Inc()
 	now := time.Now()
 	h.scoreMu.Lock()
-	alreadyRefused := h.scores.refused(now, p)
-	disconnect := h.scores.charge(now, p, o)
-	text := h.scores.text(now, p)
+	alreadyRefused := h.scores.Refused(now, p)
+	disconnect := h.scores.Charge(now, p, penalty.Offence(o))
+	text := h.scores.Text(now, p)
 	h.scoreMu.Unlock()
 	h.log.Debug("peer penalized", "peer", p, "offence", o.String(), "detail", detail)
 	if !disconnect {
@@ -373,8 +373,8 @@ func (h *Host) addOffence(p wire.PeerID, o Offence, detail string) *wire.Goodbye
 func (h *Host) refusalOf(now time.Time, p wire.PeerID) *wire.Goodbye {
 	h.scoreMu.Lock()
 	defer h.scoreMu.Unlock()
-	if !h.scores.refused(now, p) {
+	if !h.scores.Refused(now, p) {
 		return nil
 	}
-	return &wire.Goodbye{Code: wire.Misbehaved, Text: h.scores.text(now, p)}
+	return &wire.Goodbye{Code: wire.Misbehaved, Text: h.scores.Text(now, p)}
 }

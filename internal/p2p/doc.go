@@ -2,6 +2,7 @@
 //
 //   - fec: parity for small messages on lossy connections
 //   - libp2phost: hosts and their transports
+//   - penalty: the scores of peers, and when they are refused
 //   - upkeep: the back-off of dials, and other rules by which a host keeps up its connections
 //
 // This package is for contributors, and has no code of its own.

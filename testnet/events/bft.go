@@ -11,6 +11,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/internal/ordering/bft"
 	"grapevine/internal/ordering/cutting"
+	"grapevine/internal/p2p/penalty"
 	"grapevine/ordering"
 )
 
@@ -98,7 +99,7 @@ func (m *bftMember) applyEffects(w *world) bool {
 				t.compareWithOrderers(w)
 			}
 		case bft.Penalize:
-			w.charge(m.peer, w.orderers.peer(w, x.Orderer), x.Why)
+			w.charge(m.peer, w.orderers.peer(w, x.Orderer), penalty.Invalid, x.Why)
 		case bft.Equivocation:
 			panic(fmt.Sprintf("events: orderer %d: %+v, although no orderer breaks the rules", m.peer.number, x))
 		case bft.RoundChanged:

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"grapevine/internal/p2p/penalty"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
 )
@@ -32,11 +33,11 @@ func TestHostile(t *testing.T) {
 			}
 			hostile++
 			sent[kind] += o.Peers[i].Sent
-			if forges := kind == scenario.Forge; dropped[i] != forges || (o.Peers[i].Forged > 0) != forges {
+			if (o.Peers[i].Forged > 0) != (kind == scenario.Forge) { // Judge checks which forgers must be dropped
 				t.Errorf("%s: peer %d had %d wrong shards refused, and was dropped: %v", kind, i, o.Peers[i].Forged, dropped[i])
 			}
 		}
-		if hostile != 5 || len(dropped) != 0 && kind != scenario.Forge {
+		if hostile != 5 || (len(dropped) > 0) != (kind == scenario.Forge) {
 			t.Errorf("%s: %d are hostile, and dropped were %v", kind, hostile, dropped)
 		}
 	}
@@ -66,7 +67,7 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-// TestRefusedForAWhile: the second offence costs the connection, for a minute.
+// TestRefusedForAWhile: the second forgery costs the connection, for a minute.
 func TestRefusedForAWhile(t *testing.T) {
 	s := scenario.Defaults()
 	s.Peers, s.Membership = 3, scenario.Static
@@ -88,9 +89,9 @@ func TestRefusedForAWhile(t *testing.T) {
 			t.Errorf("at %v the two are connected: %v", time.Duration(w.now), got)
 		}
 	}
-	w.charge(w.peers[1], w.peers[2], "a lie")
+	w.charge(w.peers[1], w.peers[2], penalty.Forged, "a lie")
 	linked(time.Second, true)
-	w.charge(w.peers[1], w.peers[2], "a lie")
+	w.charge(w.peers[1], w.peers[2], penalty.Forged, "a lie")
 	linked(time.Second, false)
 	linked(57*time.Second, false)
 	linked(10*time.Second, true)

@@ -13,6 +13,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/protocol"
 	"grapevine/internal/dissemination/finality"
+	"grapevine/internal/p2p/penalty"
 	"grapevine/p2p/wire"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/scenario"
@@ -196,7 +197,7 @@ func (g *grapevine) applyEffects(w *world) bool {
 				w.observed(g.peer, x.Arrivals)
 			}
 		case effect.Charge:
-			w.charge(g.peer, w.peer(x.Peer), x.Why)
+			w.charge(g.peer, w.peer(x.Peer), penalty.Unasked, x.Why)
 		case effect.Forget:
 			if g.finality != nil {
 				g.finality.Forget(x.Block)
@@ -413,7 +414,7 @@ func (g *grapevine) rejectsForged(w *world, from *peer, m *message.Shards) bool 
 		return false
 	}
 	w.out.Peers[from.number].Forged++
-	w.charge(g.peer, from, "forged: shards")
+	w.charge(g.peer, from, penalty.Invalid, "forged shards")
 	return true
 }
 
@@ -427,29 +428,17 @@ func (g *grapevine) knows(w *world, shortID uint64) bool {
 	return false
 }
 
-const (
-	// tolerated is how many offences a peer may commit before its connection is closed, as in
-	// package p2p.
-	tolerated = 1
-	// refusal is how long connections with the offender are refused: the first period of
-	// package p2p.
-	refusal = time.Minute
-)
-
-// charge records an offence: something that no honest peer does. The second offence closes the
-// connection.
-func (w *world) charge(by, offender *peer, why string) {
-	pair := [2]int{by.number, offender.number}
-	w.charges[pair]++
-	if w.charges[pair] <= tolerated || by.flow(offender.number) == nil {
+// charge records an offence, and closes the connection if the offender is refused from now on.
+func (w *world) charge(by, offender *peer, o penalty.Offence, why string) {
+	alreadyRefused := by.scores.Refused(w.time(), offender.id)
+	if !by.scores.Charge(w.time(), offender.id, o) || alreadyRefused {
 		return
 	}
-	w.refusedUntil[pairOf(by, offender)] = w.now + int64(refusal)
-	w.out.Drops = append(w.out.Drops, outcome.Drop{Peer: by.number, Dropped: offender.number, At: w.elapsed(), Why: fmt.Sprintf("%s, %d times", why, w.charges[pair])})
+	w.out.Drops = append(w.out.Drops, outcome.Drop{Peer: by.number, Dropped: offender.number, At: w.elapsed(), Why: o.String() + ": " + why})
 	w.after(0, handlerFunc(func(w *world) { w.disconnect(by, offender) }))
 }
 
 // admits says whether two peers can connect now.
 func (w *world) admits(a, b *peer) bool {
-	return w.reachable(a, b) && w.now >= w.refusedUntil[pairOf(a, b)]
+	return w.reachable(a, b) && !a.scores.Refused(w.time(), b.id) && !b.scores.Refused(w.time(), a.id)
 }

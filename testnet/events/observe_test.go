@@ -150,7 +150,11 @@ func TestLargeObserversHearOfAll(t *testing.T) {
 
 func (w *world) wantNoCharges(t *testing.T) {
 	t.Helper()
-	for k := range w.charges {
-		t.Errorf("peer %d charged peer %d: all are honest", k[0], k[1])
+	for _, p := range w.peers {
+		for _, q := range w.peers {
+			if p.scores.Has(q.id) {
+				t.Errorf("peer %d charged peer %d: all are honest", p.number, q.number)
+			}
+		}
 	}
 }

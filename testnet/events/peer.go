@@ -9,6 +9,7 @@ import (
 	"grapevine/dissemination/arrival"
 	"grapevine/dissemination/deadline"
 	"grapevine/internal/p2p/fec"
+	"grapevine/internal/p2p/penalty"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
 )
@@ -54,6 +55,7 @@ type peer struct {
 	wakeAt     instant // when the timer fires; 0: it is not set
 
 	meter      fec.Meter
+	scores     penalty.Scores // of other peers, since the peer's last start
 	id         wire.PeerID
 	joins      instant // when it first starts; 0: at the beginning
 	since      instant // when it last started, or last changed its partition
@@ -108,6 +110,7 @@ func (p *peer) send(w *world, to *peer, l wire.Lane, size int64, what payload) b
 
 // begin starts a peer, with new cores and its old ledger.
 func (p *peer) begin(w *world) {
+	p.scores = penalty.Scores{}
 	p.alive, p.since, p.wakeAt = true, w.now, 0
 	p.meter = fec.Meter{}
 	w.starts++

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/deadline"
+	"grapevine/internal/p2p/penalty"
 	"grapevine/ordering/raft"
 )
 
@@ -70,7 +71,7 @@ func (m *raftMember) applyEffects(w *world) bool {
 		case raft.Seal:
 			m.seal(w, x.ID, x.Seal)
 		case raft.Charge:
-			w.charge(m.peer, w.orderers.peer(w, x.Peer), x.Why)
+			w.charge(m.peer, w.orderers.peer(w, x.Peer), penalty.Invalid, x.Why)
 		case raft.Renew, raft.Frozen:
 			panic(fmt.Sprintf("events: orderer %d: %T: cannot happen, since no orderer loses its state", m.peer.number, x))
 		}

@@ -39,9 +39,6 @@ type world struct {
 	deadLinks map[[2]int]instant // pairs whose connection transmits nothing, and since when
 	starts    uint64             // starts of peers so far
 
-	charges      map[[2]int]int     // offences that one peer charged another with, by the numbers of both
-	refusedUntil map[[2]int]instant // until when a pair of peers refuses to connect
-
 	observed func(p *peer, list []arrival.Reported) // is called with arrivals at other peers that p observes; may be nil
 
 	out        *outcome.Outcome
@@ -104,8 +101,8 @@ func newWorld(plan *scenario.Plan, protocol string) (*world, error) {
 		plan: plan.WithLeaders(nil), start: epoch.UnixNano(),
 		rng:        rand.New(rand.NewPCG(plan.Seed, 0x6e6574)),
 		blocksByID: make(map[block.ID]*simBlock),
-		deadLinks:  make(map[[2]int]instant), charges: make(map[[2]int]int), refusedUntil: make(map[[2]int]instant),
-		out: outcome.New(plan, scenario.Events, protocol), newDriver: newFabric,
+		deadLinks:  make(map[[2]int]instant),
+		out:        outcome.New(plan, scenario.Events, protocol), newDriver: newFabric,
 	}
 	if protocol == scenario.Grapevine {
 		w.newDriver = newGrapevine

@@ -211,8 +211,8 @@ func (j *judge) honest() {
 // hostile says whether a peer is hostile at any time of the plan. An unknown peer (-1) is not.
 func (j *judge) hostile(peer int) bool { return peer >= 0 && j.plan.PeerPlans[peer].Hostile }
 
-// forgersDropped checks that peers were dropped if they sent more forged shards than there are peers: at
-// least one peer then received several.
+// forgersDropped checks that peers were dropped if they sent more than two forged shards for each peer: at
+// least one peer then received three, which exceed its limit of penalty points.
 func (j *judge) forgersDropped() {
 	dropped := map[int]bool{}
 	for _, d := range j.o.Drops {
@@ -220,7 +220,7 @@ func (j *judge) forgersDropped() {
 	}
 	var found []string
 	for i, p := range j.o.Peers {
-		if p.Forged > len(j.o.Peers) && !dropped[i] {
+		if p.Forged > 2*len(j.o.Peers) && !dropped[i] {
 			found = append(found, fmt.Sprintf("peer %d, %s", i, report.Count(p.Forged, "shard")))
 		}
 	}

@@ -159,7 +159,7 @@ func TestJudge(t *testing.T) {
 			o.Drops = []Drop{{Peer: 1, Dropped: 3, At: 5 * ms, Why: "sent nonsense"}}
 		}, "honest peers dropped: peer 1 dropped peer 3 at 5ms: sent nonsense"},
 		{"a hostile peer dropped, which may have done so itself, and has not got the tip", func(p *scenario.Plan, o *Outcome) {
-			p.PeerPlans[3].Hostile, o.Peers[3].Forged = true, 7
+			p.PeerPlans[3].Hostile, o.Peers[3].Forged = true, 13
 			o.Drops = []Drop{{Peer: 1, Dropped: 3, At: 5 * ms}, {Peer: 3, Dropped: 1, At: 6 * ms}}
 			o.Arrivals = slices.DeleteFunc(o.Arrivals, func(a Arrival) bool { return a.Peer == 3 && a.Height == 2 })
 			o.Peers[3].Height, o.Peers[3].ID = 1, o.Blocks[0].ID
@@ -167,8 +167,8 @@ func TestJudge(t *testing.T) {
 		{"an honest peer charged", func(_ *scenario.Plan, o *Outcome) { o.Peers[3].Forged = 1 },
 			"honest peers whose shards were refused as forged: peer 3, 1 shard"},
 		{"a hostile peer that nobody drops", func(p *scenario.Plan, o *Outcome) {
-			p.PeerPlans[3].Hostile, o.Peers[3].Forged = true, 7
-		}, "peers that sent forged shards and were not dropped: peer 3, 7 shards"},
+			p.PeerPlans[3].Hostile, o.Peers[3].Forged = true, 13
+		}, "peers that sent forged shards and were not dropped: peer 3, 13 shards"},
 		{"more bytes than were sent", func(_ *scenario.Plan, o *Outcome) {
 			o.Peers[1].Received, o.Peers[2].Sent = 2001, 3001
 			for i := range o.Peers {

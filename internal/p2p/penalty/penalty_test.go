@@ -1,4 +1,4 @@
-package p2p
+package penalty
 
 import (
 	"fmt"
@@ -32,16 +32,16 @@ func TestScores(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			s, now := newScores(), time.Unix(1e9, 0)
+			s, now := new(Scores), time.Unix(1e9, 0)
 			for i, st := range test.steps {
 				now = now.Add(st.after)
-				if cut := s.charge(now, "p", st.offence); cut != st.cut {
+				if cut := s.Charge(now, "p", st.offence); cut != st.cut {
 					t.Errorf("step %d: cut %v, want %v", i, cut, st.cut)
 				}
-				if refused := s.refused(now, "p"); refused != st.refused {
+				if refused := s.Refused(now, "p"); refused != st.refused {
 					t.Errorf("step %d: refused %v, want %v", i, refused, st.refused)
 				}
-				if s.refused(now, "q") {
+				if s.Refused(now, "q") {
 					t.Errorf("step %d: another peer is refused", i)
 				}
 			}
@@ -50,9 +50,9 @@ func TestScores(t *testing.T) {
 }
 
 func TestRefusalIsBounded(t *testing.T) {
-	s, now := newScores(), time.Unix(1e9, 0)
+	s, now := new(Scores), time.Unix(1e9, 0)
 	for range 20 {
-		for !s.charge(now, "p", Forged) {
+		for !s.Charge(now, "p", Forged) {
 		}
 		now = s.peers["p"].until
 	}
@@ -60,7 +60,7 @@ func TestRefusalIsBounded(t *testing.T) {
 		t.Errorf("the last refusal is %v, want %v", got, maxRefusal)
 	}
 	now = now.Add(forgetAfter + time.Second)
-	for !s.charge(now, "p", Forged) {
+	for !s.Charge(now, "p", Forged) {
 	}
 	if got := s.peers["p"].refusal; got != firstRefusal {
 		t.Errorf("after forgetAfter it is %v, want %v", got, firstRefusal)
@@ -68,46 +68,16 @@ func TestRefusalIsBounded(t *testing.T) {
 }
 
 func TestScoresAreBounded(t *testing.T) {
-	s, now := newScores(), time.Unix(1e9, 0)
-	for !s.charge(now, "villain", Forged) {
+	s, now := new(Scores), time.Unix(1e9, 0)
+	for !s.Charge(now, "villain", Forged) {
 	}
 	for i := range maxScores + 100 {
-		s.charge(now, wire.PeerID(fmt.Sprint(i)), Silent)
+		s.Charge(now, wire.PeerID(fmt.Sprint(i)), Silent)
 	}
 	if len(s.peers) > maxScores {
 		t.Errorf("%d peers remembered, want at most %d", len(s.peers), maxScores)
 	}
-	if !s.refused(now, "villain") {
+	if !s.Refused(now, "villain") {
 		t.Error("a refused peer was forgotten, and not one with small offences")
-	}
-}
-
-func TestControlMeter(t *testing.T) {
-	now := time.Unix(1e9, 0)
-	m := newMeter(now)
-	for i := range controlBurst {
-		if got := m.take(now); got != withinLimit {
-			t.Fatalf("message %d at once is %v", i, got)
-		}
-	}
-	for i := range controlTolerance {
-		if got := m.take(now); got != aboveLimit {
-			t.Fatalf("message %d above the limit is %v", i, got)
-		}
-	}
-	if got := m.take(now); got != farAboveLimit {
-		t.Errorf("one more is %v", got)
-	}
-	now = now.Add(time.Second)
-	for i := range controlPerSec {
-		if got := m.take(now); got != withinLimit {
-			t.Errorf("message %d of the next second is %v", i, got)
-		}
-	}
-	now = now.Add(20 * time.Second) // after a cut, all messages that were sent in it arrive at once
-	for i := range 20 * controlPerSec {
-		if got := m.take(now); got != withinLimit {
-			t.Fatalf("message %d after a cut is %v", i, got)
-		}
 	}
 }

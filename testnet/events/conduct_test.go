@@ -16,7 +16,7 @@ func TestHostile(t *testing.T) {
 	for _, kind := range []string{scenario.Silent, scenario.Withhold, scenario.Lie, scenario.Forge} {
 		p, o := play(t, scenario.Grapevine, func(s *scenario.Scenario) {
 			s.Peers, s.Load.Blocks, s.Load.Every = 15, 3, scenario.Duration(5*time.Second)
-			s.Load.BlockSizes = []scenario.Bytes{64 << 10}
+			s.Load.BlockSizes = []scenario.Bytes{128 << 10}
 			s.Faults = []scenario.Fault{{Kind: kind, Share: 0.33}}
 		})
 		for _, b := range outcome.Judge(p, o) {
@@ -33,7 +33,7 @@ func TestHostile(t *testing.T) {
 			}
 			hostile++
 			sent[kind] += o.Peers[i].Sent
-			if (o.Peers[i].Forged > 0) != (kind == scenario.Forge) { // Judge checks which forgers must be dropped
+			if forges := kind == scenario.Forge; dropped[i] != forges || (o.Peers[i].Forged > 0) != forges {
 				t.Errorf("%s: peer %d had %d wrong shards refused, and was dropped: %v", kind, i, o.Peers[i].Forged, dropped[i])
 			}
 		}

@@ -404,7 +404,7 @@ func await[T any](ctx context.Context, c <-chan T) bool {
 // deliverBlocks calls OnBlock for each durable block, in order.
 func (n *Node) deliverBlocks(ctx context.Context) error {
 	for height := cmp.Or(n.cfg.OnBlockFrom, n.ledger.Base()); ; height++ {
-		if n.ledger.Await(ctx, height, nil) != nil {
+		if ctx.Err() != nil || n.ledger.Await(ctx, height, nil) != nil {
 			return nil // ctx is done
 		}
 		b, err := n.ledger.Block(height)

@@ -162,7 +162,7 @@ func (n *Node) deliverEvents(ctx context.Context) error {
 	next := uint64(0)
 	for {
 		e, number, err := n.events.Await(ctx, next)
-		if err != nil {
+		if err != nil || ctx.Err() != nil {
 			return nil // ctx is done
 		}
 		n.cfg.OnEvent(Event{From: wire.PeerID(e.PeerId), Name: e.Name, Payload: bytes.Clone(e.Payload)})

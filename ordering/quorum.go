@@ -1,6 +1,7 @@
 package ordering
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,7 +19,8 @@ const (
 	discoveryTime = 2 * time.Second
 	// claimTimeout is the maximum time without a new block, while the orderer catches up to a height that
 	// a member has reported. After this time the orderer ignores the report. There is no time-out if a
-	// signed header proves the greater height. With several orderers see goal.lower.
+	// signed header proves a greater height, or if most members report one: the orderer's own link may have failed.
+	// With several orderers see goal.lower.
 	claimTimeout = 30 * time.Second
 	// listenTime is how long an orderer without known peers waits for inbound connections. Peers that know its address dial
 	// at least every half minute.
@@ -135,6 +137,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 		return q.listen(now)
 	}
 	if a.connected == 1 {
+		q.lastGrowth = now // nobody could have sent a block
 		return errors.New("no other peer has answered yet, and only others know whether this home is an old copy; a network of one peer starts with --alone")
 	}
 	if q.firstAnswer.IsZero() {
@@ -172,7 +175,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	switch {
 	case !q.Growing && signedHeight > height:
 		return fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first", signedHeight, height)
-	case !q.Growing && a.higherChain != "" && now.Sub(q.lastGrowth) < claimTimeout:
+	case !q.Growing && a.higherChain != "" && (now.Sub(q.lastGrowth) < claimTimeout || mostAreAbove(others, height)):
 		return fmt.Errorf("%s: it catches up first", a.higherChain)
 	case now.Sub(q.firstAnswer) < discoveryTime:
 		return errors.New("the first peers have just answered: it looks for others")
@@ -252,25 +255,35 @@ func (g *goal) check(height uint64) error {
 	return nil
 }
 
-// checkClock returns an error if this machine's clock is ahead of the clocks of most witnesses. A single witness can only confirm what most
-// members show, or it could stop the chain.
+// majority returns the witnesses that object to the orderer's start, if they are the majority, and the number of all. A single witness can only
+// confirm what most members show, or it could stop the chain.
+func majority(members []Member, objects func(Member) bool) (objectors []Member, of int) {
+	answered := witnesses(members)
+	if len(answered) == 1 && objects(answered[0]) {
+		answered = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.Answer })
+	}
+	objectors = slices.DeleteFunc(slices.Clone(answered), func(m Member) bool { return !objects(m) })
+	if 2*len(objectors) <= len(answered) {
+		objectors = nil
+	}
+	return objectors, len(answered)
+}
+
+// mostAreAbove reports whether most witnesses have reported a greater height.
+func mostAreAbove(members []Member, height uint64) bool {
+	above, _ := majority(members, func(m Member) bool { return m.Height > height })
+	return above != nil
+}
+
+// checkClock returns an error if this machine's clock is ahead of the clocks of most witnesses.
 func checkClock(others []Member) error {
-	answered := witnesses(others)
-	if len(answered) == 1 && answered[0].Ahead < -maxClockAhead {
-		answered = slices.DeleteFunc(slices.Clone(others), func(m Member) bool { return !m.Answer })
-	}
-	var leads []time.Duration // how far this machine's clock is ahead of those members' clocks that are too far behind
-	for _, m := range answered {
-		if lead := -m.Ahead; lead > maxClockAhead {
-			leads = append(leads, lead)
-		}
-	}
-	if 2*len(leads) <= len(answered) {
+	behind, of := majority(others, func(m Member) bool { return m.Ahead < -maxClockAhead })
+	if behind == nil {
 		return nil
 	}
-	slices.Sort(leads)
+	nearest := slices.MaxFunc(behind, func(a, b Member) int { return cmp.Compare(a.Ahead, b.Ahead) })
 	return fmt.Errorf("this machine's clock is ahead of those of %d of %d peers, by %v and more: set it (NTP); if the other clocks are wrong, name peers with correct clocks in bootstrap",
-		len(leads), len(answered), leads[0].Truncate(time.Minute))
+		len(behind), of, (-nearest.Ahead).Truncate(time.Minute))
 }
 
 // Reached reports whether the orderer may sign.

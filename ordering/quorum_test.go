@@ -59,6 +59,16 @@ func TestStartupQuorum(t *testing.T) {
 			{0, 5, 0, []Member{here("a", 5), here("liar", 1<<40)}, "liar"},
 			{29 * time.Second, 5, 0, []Member{here("a", 5), here("liar", 1<<40)}, "liar"},
 			{30 * time.Second, 5, 0, []Member{here("a", 5), here("liar", 1<<40)}, ""}}},
+		"most report more, and no block arrives": {StartupQuorum{}, []look{
+			{0, 5, 0, []Member{here("a", 9), here("b", 9), here("c", 5)}, "height 9"},
+			{time.Hour, 5, 0, []Member{here("a", 9), here("b", 9), here("c", 5)}, "height 9"}}},
+		"an outage refutes no report": {StartupQuorum{}, []look{
+			{0, 5, 0, []Member{here("a", 9), here("b", 5)}, "height 9"},
+			{time.Minute, 5, 0, nil, "no other peer"},
+			{time.Minute + time.Second, 5, 0, []Member{here("a", 9), here("b", 5)}, "height 9"}}},
+		"a lie of the only named member": {StartupQuorum{}, []look{
+			{0, 5, 0, []Member{here("a", 5), {Name: "liar", Answer: true, Height: 9, Named: true}}, "liar"},
+			{30 * time.Second, 5, 0, []Member{here("a", 5), {Name: "liar", Answer: true, Height: 9, Named: true}}, ""}}},
 		"a header of its own": {StartupQuorum{}, []look{
 			{time.Hour, 5, 6, []Member{here("a", 5)}, "with its signature"},
 			{2 * time.Hour, 5, 6, []Member{here("a", 5)}, "with its signature"},

@@ -12,6 +12,7 @@ import (
 	"grapevine/dissemination"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
+	"grapevine/p2p/wire"
 )
 
 const (
@@ -29,19 +30,20 @@ type catchupWatch struct {
 	*view
 	driver *dissemination.Driver
 
-	caughtUp    atomic.Bool                  // see notCaughtUp
-	connectedAt atomic.Pointer[time.Time]    // when this node first had a neighbour; nil: it has had none
-	start       atomic.Pointer[catchupStart] // nil: not known yet
+	caughtUp    atomic.Bool               // see notCaughtUp
+	connectedAt atomic.Pointer[time.Time] // when this node first had a neighbour; nil: it has had none
+	start       atomic.Pointer[heightAt]  // where it began to fetch consecutive blocks; nil: not known yet
+	lastTarget  atomic.Pointer[heightAt]  // the chain's height when this node was last known to be behind; nil: never
 }
 
-// catchupStart is where a node began to fetch consecutive blocks.
-type catchupStart struct {
+// heightAt is a height at a time.
+type heightAt struct {
 	at     time.Time
 	height uint64
 }
 
-// rate returns how many blocks a second the node has appended since the start, or zero if that is not known yet.
-func (s *catchupStart) rate(now time.Time, height uint64) float64 {
+// rate returns how many blocks a second the node has appended since then, or zero if that is not known yet.
+func (s *heightAt) rate(now time.Time, height uint64) float64 {
 	if s == nil || now.Sub(s.at) < progressInterval {
 		return 0
 	}
@@ -70,9 +72,13 @@ func (w *catchupWatch) notCaughtUp() error {
 	case !known:
 		return errors.New("this node does not know yet how long the chain is: it waits for the orderers' heights")
 	case target <= tip+dissemination.CatchupGap:
+		if last := w.lastTarget.Load(); last != nil && last.height > tip+dissemination.CatchupGap && !w.hasHeardSince(last.at) {
+			return fmt.Errorf("this node catches up: it is at height %d of %d, and hears no other peer: check its network", tip, last.height)
+		}
 		w.caughtUp.Store(true)
 		return nil
 	}
+	w.lastTarget.Store(&heightAt{now, target})
 	if err := w.driver.CatchupError(); err != nil {
 		return err
 	}
@@ -89,6 +95,11 @@ func (w *catchupWatch) notCaughtUp() error {
 		text += fmt.Sprintf(", at %.0f blocks a second, and needs about %v", rate, left.Round(time.Second))
 	}
 	return errors.New(text)
+}
+
+// hasHeardSince reports whether a neighbour has been heard after a time. Otherwise the own link may be why nobody sends the blocks.
+func (w *catchupWatch) hasHeardSince(t time.Time) bool {
+	return slices.ContainsFunc(w.host.Neighbours(), func(p wire.PeerID) bool { return w.host.Member(p).LastHeard.After(t) })
 }
 
 // firstAnswers is the time in which the first neighbours tell how long their chains are (a guess).
@@ -142,7 +153,7 @@ func (w *catchupWatch) run(ctx context.Context, onCaughtUp func()) error {
 	for count := 1; await(ctx, ticks); count++ {
 		now, tip := time.Now(), w.ledger.Tip().Height
 		if wasJoining { // the height jumps when the ledger begins at a snapshot
-			w.start.Store(&catchupStart{now, tip})
+			w.start.Store(&heightAt{now, tip})
 		}
 		wasJoining = w.driver.Progress().Joining
 		reason := w.notCaughtUp()

@@ -104,6 +104,15 @@ func (l *loop) pullFromOrderers(now time.Time) {
 	}
 }
 
+// PullFromAll asks all neighbours for the blocks above the ledger's tip. An orderer also gets those of which they have only the header.
+func (d *Driver) PullFromAll() {
+	d.post(func(l *loop, now time.Time) {
+		for _, p := range l.neighbours {
+			l.core.PullFrom(now, p)
+		}
+	})
+}
+
 // refuseProposal records that a proposed block is invalid.
 func (l *loop) refuseProposal(h *block.SignedHeader, reason error) {
 	if l.blocks.refuse(h.Tip(), reason) {

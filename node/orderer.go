@@ -62,6 +62,7 @@ func (n *Node) openOrderer() (err error) {
 // newSolo returns the solo orderer.
 func (n *Node) newSolo(gate *founders.Gate, check func(*block.Block) error) (Orderer, error) {
 	wait, _ := n.startupQuorum(gate, false)
+	wait = n.atFetchedTip(wait)
 	lock, err := n.openLock(n.ledger.State())
 	switch {
 	case errors.Is(err, ordering.ErrNoLock): // the node runs as a peer without ordering, and Ready returns the reason

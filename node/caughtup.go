@@ -134,7 +134,7 @@ func (w *catchupWatch) chainHeight(now time.Time, tip uint64) (height uint64, kn
 	}
 	if needed > 0 && len(heights) >= needed {
 		slices.Sort(heights)
-		return heights[needed-1], true
+		return max(heights[needed-1], w.driver.Progress().Confirmed), true // an orderer may be fetching its chain again
 	}
 	claimed := max(w.driver.Progress().Target, tip)
 	isBehind := claimed > tip+dissemination.CatchupGap

@@ -231,3 +231,59 @@ func TestLargeRestoredOrdererSeesAnnouncedHeader(t *testing.T) {
 		}
 	})
 }
+
+// The same holds for a backup that is far behind, or older than the orderer's appointment.
+func TestLargeRestoredOrdererSeesAnnouncedHeaderAfterCatchup(t *testing.T) {
+	for name, c := range map[string]struct{ orderer, blocks int }{"far behind": {0, 100}, "appointed later": {1, 1}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newSoloNetwork(t, false)
+				defer w.stop()
+				w.commit(2, w.tx("first"), time.Minute)
+				w.stopNode(c.orderer)
+				oldCopy := backup(t, w.configs[c.orderer].Dir)
+				w.restart(c.orderer, func(c *node.Config) { c.Bootstrap = w.nodes[2].Addrs() })
+				if c.orderer != 0 {
+					w.appoint(0, 0, c.orderer)
+				}
+				for range c.blocks {
+					w.commit(2, w.tx("after the backup"), time.Minute)
+				}
+				w.stopNode(c.orderer)
+				key, txs := nodeKey(c.orderer), []*block.Tx{w.tx("nobody has it but the one who died")}
+				w.announce(2, block.New(key.SignHeader(w.nodes[2].Draft(time.Now(), key.Public(), txs)), txs))
+
+				w.restart(c.orderer, func(c *node.Config) { c.Dir, c.ResetLock = oldCopy, true })
+				w.submit(2, w.tx("another"))
+				time.Sleep(20 * time.Second)
+				if err := w.nodes[c.orderer].Ready(); err == nil || !strings.Contains(err.Error(), "with its signature") {
+					t.Errorf("Ready returns %v at the orderer, and %v at a peer", err, w.nodes[2].Ready())
+				}
+			})
+		})
+	}
+}
+
+// An orderer that fetches its chain again does not show how long the chain is.
+func TestLargePeerIsNotReadyAtTheHeightOfARefetchingOrderer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newNodesOnLinks(t, 4, 4_000_000, func(i int, c *node.Config) {
+			if i == 0 {
+				home(t, c)
+			}
+		})
+		defer w.stop()
+		for range 80 {
+			w.commit(0, w.tx(strings.Repeat("x", 30_000)), time.Minute)
+		}
+		w.stopAndLose(0, "ledger")
+		w.stopNode(3)
+		time.Sleep(15 * time.Second) // until no block is recent
+		w.restart(0, func(*node.Config) {})
+		w.restart(3, func(*node.Config) {})
+		w.waitFor(time.Minute, "the peer is ready", func() bool { return w.nodes[3].Ready() == nil })
+		if got, tip := w.nodes[3].Tip().Height, w.nodes[1].Tip().Height; got+24 < tip {
+			t.Errorf("the peer is ready at height %d of %d", got, tip)
+		}
+	})
+}

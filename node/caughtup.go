@@ -23,6 +23,8 @@ const (
 	// maxTipAge is the maximum age of the last block of a node that has certainly caught up. Blocks that are younger arrive
 	// within seconds (a guess).
 	maxTipAge = 10 * time.Second
+	// minorityClaimFor is how long the height of a few neighbours counts while no block arrives, as at an orderer's start.
+	minorityClaimFor = 30 * time.Second
 )
 
 // catchupWatch finds out whether a node has caught up with the network.
@@ -33,6 +35,7 @@ type catchupWatch struct {
 	caughtUp    atomic.Bool               // see notCaughtUp
 	connectedAt atomic.Pointer[time.Time] // when this node first had a neighbour; nil: it has had none
 	start       atomic.Pointer[heightAt]  // where it began to fetch consecutive blocks; nil: not known yet
+	grown       atomic.Pointer[heightAt]  // the ledger's tip, and since when this node has waited for the next block
 	lastTarget  atomic.Pointer[heightAt]  // the chain's height when this node was last known to be behind; nil: never
 }
 
@@ -136,7 +139,11 @@ func (w *catchupWatch) chainHeight(now time.Time, tip uint64) (height uint64, kn
 		slices.Sort(heights)
 		return max(heights[needed-1], w.driver.Progress().Confirmed), true // an orderer may be fetching its chain again
 	}
-	claimed := max(w.driver.Progress().Target, tip)
+	p := w.driver.Progress()
+	claimed := max(p.Target, tip)
+	if grown := w.grown.Load(); grown != nil && !p.Joining && now.Sub(grown.at) > minorityClaimFor {
+		claimed = max(p.Confirmed, tip)
+	}
 	isBehind := claimed > tip+dissemination.CatchupGap
 	begun := w.started
 	if at := w.connectedAt.Load(); at != nil { // a newcomer may have waited until it was admitted
@@ -156,6 +163,9 @@ func (w *catchupWatch) run(ctx context.Context, onCaughtUp func()) error {
 			w.start.Store(&heightAt{now, tip})
 		}
 		wasJoining = w.driver.Progress().Joining
+		if last := w.grown.Load(); last == nil || last.height != tip || !w.hasHeardSince(now.Add(-maxTipAge)) {
+			w.grown.Store(&heightAt{now, tip})
+		}
 		reason := w.notCaughtUp()
 		if reason == nil {
 			if wasBehind {

@@ -110,7 +110,7 @@ func (v *chainView) loadCommitted(h *block.SignedHeader) bool {
 
 // handleAnnounce passes a verified announcement to the core. First means that the header is new.
 func (l *loop) handleAnnounce(now time.Time, from wire.PeerID, m *message.Announce, first bool) {
-	if first {
+	if first && l.cfg.Ledger.State().Rules().IsOrderer(m.Header.Producer) { // a block may have removed it since the header's check
 		l.noteSigned(now, &m.Header.Header)
 	}
 	isNew, isReplaced := !l.blocks.isAnnounced(m.Block.ID), l.core.ReplacesShards(from, m)

@@ -172,7 +172,7 @@ func (v *view) quorumMembers() (list []ordering.Member) {
 		}
 		key, err := p2p.KeyFromPeerID(m.Peer)
 		list = append(list, ordering.Member{
-			Name: label(m.Peer, m.Name), Answer: m.Neighbour, Reported: !m.LastHeard.IsZero(), Height: m.Height,
+			ID: string(m.Peer), Name: label(m.Peer, m.Name), Answer: m.Neighbour, Reported: !m.LastHeard.IsZero(), Height: m.Height,
 			Ahead: m.ClockOffset, Named: m.Selected || err == nil && rules.Names(key), Expected: expected[m.Peer],
 		})
 		delete(expected, m.Peer)

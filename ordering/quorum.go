@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +34,7 @@ const (
 
 // Member describes another peer of the network for the startup quorum.
 type Member struct {
+	ID       string // identifies the member across calls; empty: Name does
 	Name     string
 	Answer   bool   // the member is connected, and has reported its height
 	Reported bool   // the member has reported its height since the start, directly or through other peers
@@ -76,6 +78,7 @@ type StartupQuorum struct {
 	// while, unless half of the members report that height.
 	Byzantine bool
 
+	reports        *reports  // nil before the first call of Wait
 	goal           *goal     // nil: too few members have answered, or Growing is false
 	known          uint64    // see KnownHeight
 	listeningSince time.Time // when the orderer began to wait for inbound connections
@@ -84,6 +87,29 @@ type StartupQuorum struct {
 	lastGrowth     time.Time // when height last changed
 	height         uint64    // height of the orderer's chain at the last call of Wait
 	reached        bool      // the orderer may sign
+}
+
+// reports has the last answer of each named or expected member, by ID. Others are not kept, since one attacker can have any number of them.
+type reports map[string]Member
+
+// update stores the members' answers, and returns them together with those of the members that have gone since. So a report stands until
+// its sender replaces it, and no outage makes the chain seem shorter.
+func (r reports) update(members []Member) (all []Member) {
+	for _, m := range members {
+		id := cmp.Or(m.ID, m.Name)
+		switch last, isKept := r[id]; {
+		case !m.Answer:
+		case isKept || m.Named || m.Expected:
+			m.Named = m.Named || last.Named
+			r[id] = m
+		default:
+			all = append(all, m)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(r)) {
+		all = append(all, r[id])
+	}
+	return all
 }
 
 // answers counts the members that have answered. All numbers include the orderer itself.
@@ -131,9 +157,12 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	if height != q.height || q.lastGrowth.IsZero() {
 		q.height, q.lastGrowth = height, now
 	}
+	q.reports = cmp.Or(q.reports, &reports{})
+	reported := q.reports.update(others)
 	partialMesh := q.Degree > 0 && len(others) >= 2*q.Degree
 	a := countAnswers(others, height, partialMesh)
-	if q.NoKnownPeers && len(others) == 0 {
+	above, _ := majority(reported, func(m Member) bool { return m.Height > height })
+	if q.NoKnownPeers && len(others) == 0 && above == nil {
 		return q.listen(now)
 	}
 	if a.connected == 1 {
@@ -147,8 +176,9 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 		return err
 	}
 	if q.goal != nil {
+		q.goal.signed = min(q.goal.signed, signedHeight) // the header proves nothing once its orderer has been removed
 		if 2*a.expectedReachable > a.expected {
-			q.goal.lower(now, others, q.Byzantine)
+			q.goal.lower(now, others, reported, q.Byzantine)
 		}
 		if err := q.goal.check(height); err != nil {
 			return err
@@ -156,15 +186,8 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 		q.reached = true
 		return nil
 	}
-	switch {
-	case 2*a.expectedReachable <= a.expected:
-		source := "this home knew last"
-		if q.Listed {
-			source = "the genesis lists"
-		}
-		return fmt.Errorf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; if they are permanently lost, and this home is not an old copy, start it once with --alone", a.expectedReachable, a.expected, source, nameList(a.missing))
-	case partialMesh && 2*a.connected <= q.Degree:
-		return fmt.Errorf("%d peers have answered, itself included, want most of the %d that it keeps connections to", a.connected, q.Degree)
+	if err := q.checkEnough(a, partialMesh); err != nil {
+		return err
 	}
 	// This home may have waited for hours, in a part of the network that does not know the latest blocks. Then the times begin anew, so that
 	// the others can tell.
@@ -175,19 +198,36 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	switch {
 	case !q.Growing && signedHeight > height:
 		return fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first", signedHeight, height)
-	case !q.Growing && a.higherChain != "" && (now.Sub(q.lastGrowth) < claimTimeout || mostAreAbove(others, height)):
+	case !q.Growing && a.higherChain != "" && now.Sub(q.lastGrowth) < claimTimeout:
 		return fmt.Errorf("%s: it catches up first", a.higherChain)
+	case !q.Growing && above != nil:
+		return fmt.Errorf("most peers have reported a longer chain, %s one of height %d, and this chain has height %d: it catches up first", above[0].Name, above[0].Height, height)
 	case now.Sub(q.firstAnswer) < discoveryTime:
 		return errors.New("the first peers have just answered: it looks for others")
 	case len(a.missing) > 0 && now.Sub(q.firstAnswer) < unreachableWait:
 		return fmt.Errorf("it waits for %s to answer, for at most %v", nameList(a.missing), unreachableWait)
 	}
 	if q.Growing {
-		q.goal = &goal{signed: signedHeight, claimed: highestClaim(others), since: now}
+		q.goal = &goal{signed: signedHeight, claimed: max(highestClaim(others), highestClaim(above)), since: now}
 		q.known = max(height, signedHeight, q.goal.claimed)
 		return q.goal.check(height)
 	}
 	q.reached, q.known = true, height
+	return nil
+}
+
+// checkEnough returns an error if too few members have answered.
+func (q *StartupQuorum) checkEnough(a answers, partialMesh bool) error {
+	switch {
+	case 2*a.expectedReachable <= a.expected:
+		source := "this home knew last"
+		if q.Listed {
+			source = "the genesis lists"
+		}
+		return fmt.Errorf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; if they are permanently lost, and this home is not an old copy, start it once with --alone", a.expectedReachable, a.expected, source, nameList(a.missing))
+	case partialMesh && 2*a.connected <= q.Degree:
+		return fmt.Errorf("%d peers have answered, itself included, want most of the %d that it keeps connections to", a.connected, q.Degree)
+	}
 	return nil
 }
 
@@ -217,19 +257,24 @@ type goal struct {
 // lower lowers the goal after claimTimeout. A claim then counts only as far as most members confirm it: the orderer may need much longer to
 // catch up, and must not take an old set of orderers for a new one. A header counts only as far as a member confirms it, or half of them
 // if the orderers tolerate a malicious one. One of several orderers can sign a header at any height.
-func (g *goal) lower(now time.Time, others []Member, isByzantine bool) {
+func (g *goal) lower(now time.Time, others, reported []Member, isByzantine bool) {
 	if now.Sub(g.since) < claimTimeout {
 		return
 	}
-	var heights []uint64
-	for _, m := range witnesses(others) {
+	all, current := witnessHeights(reported), witnessHeights(others)
+	g.claimed, g.signed = min(g.claimed, all[(len(all)-1)/2]), min(g.signed, highestClaim(others))
+	if isByzantine {
+		g.signed = min(g.signed, current[len(current)/2])
+	}
+}
+
+// witnessHeights returns the heights of the witnesses, in ascending order.
+func witnessHeights(members []Member) (heights []uint64) {
+	for _, m := range witnesses(members) {
 		heights = append(heights, m.Height)
 	}
 	slices.Sort(heights)
-	g.claimed, g.signed = min(g.claimed, heights[(len(heights)-1)/2]), min(g.signed, highestClaim(others))
-	if isByzantine {
-		g.signed = min(g.signed, heights[len(heights)/2])
-	}
+	return heights
 }
 
 // witnesses returns the members that have answered. If any of them is named, it returns only named ones, since the others may be
@@ -267,12 +312,6 @@ func majority(members []Member, objects func(Member) bool) (objectors []Member, 
 		objectors = nil
 	}
 	return objectors, len(answered)
-}
-
-// mostAreAbove reports whether most witnesses have reported a greater height.
-func mostAreAbove(members []Member, height uint64) bool {
-	above, _ := majority(members, func(m Member) bool { return m.Height > height })
-	return above != nil
 }
 
 // checkClock returns an error if this machine's clock is ahead of the clocks of most witnesses.

@@ -12,6 +12,9 @@ import (
 
 func TestStartupQuorum(t *testing.T) {
 	here := func(name string, height uint64) Member { return Member{Name: name, Answer: true, Height: height} }
+	named := func(name string, height uint64) Member {
+		return Member{Name: name, Answer: true, Height: height, Named: true}
+	}
 	gone := func(name string, height uint64) Member { return Member{Name: name, Height: height} }
 	knew := func(name string, answers bool) Member {
 		return Member{Name: name, Answer: answers, Height: 5, Expected: true}
@@ -66,9 +69,22 @@ func TestStartupQuorum(t *testing.T) {
 			{0, 5, 0, []Member{here("a", 9), here("b", 5)}, "height 9"},
 			{time.Minute, 5, 0, nil, "no other peer"},
 			{time.Minute + time.Second, 5, 0, []Member{here("a", 9), here("b", 5)}, "height 9"}}},
+		"reports outlast their connections": {StartupQuorum{}, []look{
+			{0, 5, 0, []Member{named("a", 9), named("b", 9), named("c", 5)}, "height 9"},
+			{time.Hour, 5, 0, []Member{named("c", 5)}, "height 9"},
+			{2 * time.Hour, 5, 0, []Member{named("a", 5), named("c", 5)}, ""}}},
+		"also with several orderers": {StartupQuorum{Growing: true}, []look{
+			{0, 5, 0, []Member{named("a", 9), named("b", 9), named("c", 5)}, "just answered"},
+			{time.Minute, 5, 0, []Member{named("c", 5)}, "height 9"},
+			{time.Hour, 5, 0, []Member{named("c", 5)}, "height 9"},
+			{2 * time.Hour, 9, 0, []Member{named("c", 9)}, ""}}},
+		"the header of an orderer that has been removed": {StartupQuorum{Growing: true}, []look{
+			{0, 5, 900, []Member{here("a", 5), here("liar", 900)}, "just answered"},
+			{2 * time.Second, 5, 900, []Member{here("a", 5), here("liar", 900)}, "height 900"},
+			{time.Minute, 5, 0, []Member{here("a", 5), here("liar", 900)}, ""}}},
 		"a lie of the only named member": {StartupQuorum{}, []look{
-			{0, 5, 0, []Member{here("a", 5), {Name: "liar", Answer: true, Height: 9, Named: true}}, "liar"},
-			{30 * time.Second, 5, 0, []Member{here("a", 5), {Name: "liar", Answer: true, Height: 9, Named: true}}, ""}}},
+			{0, 5, 0, []Member{here("a", 5), named("liar", 9)}, "liar"},
+			{30 * time.Second, 5, 0, []Member{here("a", 5), named("liar", 9)}, ""}}},
 		"a header of its own": {StartupQuorum{}, []look{
 			{time.Hour, 5, 6, []Member{here("a", 5)}, "with its signature"},
 			{2 * time.Hour, 5, 6, []Member{here("a", 5)}, "with its signature"},

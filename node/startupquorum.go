@@ -50,6 +50,7 @@ func (n *Node) startupQuorum(gate *founders.Gate, isReplica bool) (wait func(now
 		}
 		rules := n.rules()
 		quorum.Listed, quorum.Growing, quorum.Byzantine = rules.Permissioned, isReplica || len(rules.Orderers) > 1, rules.BFT
+		quorum.TipTime = time.Unix(0, n.ledger.Tip().TimeNano)
 		members := n.quorumMembers()
 		if quorum.NoKnownPeers && len(members) == 0 && !n.isOrderer() {
 			return errNotOrderer

@@ -77,6 +77,9 @@ type StartupQuorum struct {
 	// Byzantine is set if the orderers have to tolerate a malicious one. Then a header that it has signed delays the orderer only for a
 	// while, unless half of the members report that height.
 	Byzantine bool
+	// TipTime is the time of the last block of the orderer's chain, or zero. If Growing is set, no report times out while the orderer
+	// fetches blocks that are older than the first answer: the members that report less may be catching up too.
+	TipTime time.Time
 
 	reports        *reports  // nil before the first call of Wait
 	goal           *goal     // nil: too few members have answered, or Growing is false
@@ -156,6 +159,9 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	}
 	if height != q.height || q.lastGrowth.IsZero() {
 		q.height, q.lastGrowth = height, now
+		if q.goal != nil && !q.TipTime.IsZero() && q.TipTime.Before(q.firstAnswer) {
+			q.goal.since = now
+		}
 	}
 	q.reports = cmp.Or(q.reports, &reports{})
 	reported := q.reports.update(others)

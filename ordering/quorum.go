@@ -87,7 +87,8 @@ type StartupQuorum struct {
 	listeningSince time.Time // when the orderer began to wait for inbound connections
 	firstAnswer    time.Time // when the first member answered, or, if that was long before, when enough had
 	hasEnough      bool      // enough members have answered
-	lastGrowth     time.Time // when height last changed
+	lastGrowth     time.Time // when height or TipTime last changed
+	lastTipTime    time.Time // TipTime then
 	height         uint64    // height of the orderer's chain at the last call of Wait
 	reached        bool      // the orderer may sign
 }
@@ -157,8 +158,8 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	if q.reached || q.Alone {
 		return nil
 	}
-	if height != q.height || q.lastGrowth.IsZero() {
-		q.height, q.lastGrowth = height, now
+	if height != q.height || !q.TipTime.Equal(q.lastTipTime) || q.lastGrowth.IsZero() { // the ledger may grow below the lock
+		q.height, q.lastTipTime, q.lastGrowth = height, q.TipTime, now
 		if q.goal != nil && !q.TipTime.IsZero() && q.TipTime.Before(q.firstAnswer) {
 			q.goal.since = now
 		}

@@ -278,3 +278,18 @@ func TestOneMembersClockDoesNotStopTheOrderer(t *testing.T) {
 		}
 	}
 }
+
+// Half of the members are behind too. Old blocks arrive for minutes, below the height of an outdated lock.
+func TestNoReportTimesOutWhileOldBlocksArrive(t *testing.T) {
+	start, others := time.Unix(1e9, 0), []Member{{Name: "a", Answer: true, Height: 900}, {Name: "b", Answer: true}}
+	for _, q := range []StartupQuorum{{}, {Growing: true}} {
+		for after := time.Duration(0); after < 3*time.Minute; after += 10 * time.Second {
+			if q.TipTime = start.Add(after - time.Hour); q.Wait(start.Add(after), 500, 0, others) == nil {
+				t.Fatalf("growing: %v; it may sign after %v", q.Growing, after)
+			}
+		}
+		if err := q.Wait(start.Add(4*time.Minute), 500, 0, others); err != nil {
+			t.Errorf("growing: %v; after a minute without a block: %v", q.Growing, err)
+		}
+	}
+}

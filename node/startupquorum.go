@@ -15,6 +15,7 @@ import (
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/founders"
+	"grapevine/internal/p2p/upkeep"
 	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
@@ -24,6 +25,9 @@ import (
 // errNotOrderer means that a peer without other peers does not wait for the startup quorum, since it is not an orderer.
 var errNotOrderer = errors.New("this peer is not an orderer")
 
+// redialTime is the time within which every running peer dials an address that it knows: the longest back-off, and a failed dial.
+const redialTime = upkeep.MaxDelay + upkeep.DialTimeout
+
 // startupQuorum returns the functions ReplicaConfig.Wait and ReplicaConfig.KnownHeight of this node's orderer. The first one returns an error until
 // the startup quorum is reached: see ordering.StartupQuorum. IsReplica is false for the solo orderer. A replica always has to reach the height
 // that most peers report: blocks that the ledger lacks may name several orderers, even if the ledger's rules name one.
@@ -31,12 +35,17 @@ func (n *Node) startupQuorum(gate *founders.Gate, isReplica bool) (wait func(now
 	quorum := &ordering.StartupQuorum{
 		Alone: n.cfg.Alone || n.cfg.Dir == "", Degree: cmp.Or(n.cfg.Neighbours, membership.DefaultActive),
 	}
-	initialized, aloneFile := false, n.path(homefile.Alone) // the file shows that the orderer has waited for other peers, and none has connected
+	initialized, aloneFile := false, n.path(homefile.Alone)                  // the file shows that the orderer has waited for other peers, and none has connected
+	isBare := n.ledger.Tip().Height == 0 && !n.isDeclaredNew(n.ledger.Tip()) // it may have been restored from its key
+	var listenUntil time.Time
 	wait = func(now time.Time, height uint64) error {
 		if !initialized {
 			tip := n.ledger.Tip().Height
 			ledgerComplete := tip > 0 && height <= tip+1 // a crash during a write may leave the ledger one block behind the lock
-			quorum.NoKnownPeers = ledgerComplete && !n.host.HasPeersToDial() && len(n.host.Expected()) == 0
+			knowsNobody := !n.host.HasPeersToDial() && len(n.host.Expected()) == 0
+			if quorum.NoKnownPeers = ledgerComplete && knowsNobody; isBare && knowsNobody {
+				listenUntil = now.Add(redialTime)
+			}
 			if _, err := os.Stat(aloneFile); err == nil && quorum.NoKnownPeers {
 				quorum.Alone = true
 			}
@@ -47,6 +56,9 @@ func (n *Node) startupQuorum(gate *founders.Gate, isReplica bool) (wait func(now
 		}
 		if err := gate.Wait(height, n.reportedHeights); err != nil {
 			return err
+		}
+		if now.Before(listenUntil) { // the first to connect may be a newcomer
+			return fmt.Errorf("this home knows no other peer, so it waits %v for all of them to connect: name one with --bootstrap; a network of one peer starts with --alone", redialTime)
 		}
 		rules := n.rules()
 		quorum.Listed, quorum.Growing, quorum.Byzantine = rules.Permissioned, isReplica || len(rules.Orderers) > 1, rules.BFT

@@ -174,7 +174,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	}
 	if a.connected == 1 {
 		q.lastGrowth = now // nobody could have sent a block
-		return errors.New("no other peer has answered yet, and only others know whether this home is an old copy; a network of one peer starts with --alone")
+		return errors.New("no other peer has answered yet, and only others know whether this home is an old copy: name one with --bootstrap; a network of one peer starts with --alone")
 	}
 	if q.firstAnswer.IsZero() {
 		q.firstAnswer, q.lastGrowth = now, now

@@ -141,7 +141,7 @@ func (w *network) applyRemedies() {
 			oldest = p
 		}
 	}
-	if oldest != nil {
+	if oldest != nil && (time.Since(lastStart) > 2*remedyAfter || !strings.Contains(fmt.Sprint(oldest.node().Ready()), "has not caught up")) {
 		w.logf("remedy: %v starts with --reset-lock", oldest)
 		oldest.stop()
 		oldest.resetLock = true

@@ -92,7 +92,7 @@ func TestTransactionReturnsWithinALoweredLifetime(t *testing.T) {
 	}
 }
 
-// The rule is lifted while the journal has failed, and no further block comes.
+// The sender regains write access while the journal cannot be written, and the chain is idle afterwards.
 func TestTransactionReturnsAfterAFailureOfTheJournal(t *testing.T) {
 	c, tx := newChangingWriters(), newTx(1, 0, 50, 0)
 	p := c.open(t, t.TempDir(), 0)

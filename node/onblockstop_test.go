@@ -10,7 +10,7 @@ import (
 	"grapevine/node"
 )
 
-// A stopping node waits for the running call of OnBlock, but not for the blocks by which the application is behind.
+// A stopping node waits for the running call of OnBlock, but does not deliver the backlog of blocks.
 func TestNodeStopsThoughOnBlockIsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 1, func(_ int, c *node.Config) {

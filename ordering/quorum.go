@@ -96,8 +96,8 @@ type StartupQuorum struct {
 // reports has the last answer of each named or expected member, by ID. Others are not kept, since one attacker can have any number of them.
 type reports map[string]Member
 
-// update stores the members' answers, and returns them together with those of the members that have gone since. So a report stands until
-// its sender replaces it, and no outage makes the chain seem shorter.
+// update stores the members' answers, and returns them with the last answers of members that have disconnected. So a lost connection
+// does not hide a reported height.
 func (r reports) update(members []Member) (all []Member) {
 	for _, m := range members {
 		id := cmp.Or(m.ID, m.Name)
@@ -321,7 +321,7 @@ func majority(members []Member, objects func(Member) bool) (objectors []Member, 
 	return objectors, len(answered)
 }
 
-// checkClock returns an error if this machine's clock is ahead of the clocks of most witnesses.
+// checkClock returns an error if this machine's clock is ahead of the clocks of most connected members: see majority.
 func checkClock(others []Member) error {
 	behind, of := majority(others, func(m Member) bool { return m.Ahead < -maxClockAhead })
 	if behind == nil {

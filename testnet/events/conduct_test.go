@@ -67,7 +67,7 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-// TestRefusedForAWhile: the second forgery costs the connection, for a minute.
+// TestRefusedForAWhile: after its second forgery, a peer is disconnected and refused for a minute.
 func TestRefusedForAWhile(t *testing.T) {
 	s := scenario.Defaults()
 	s.Peers, s.Membership = 3, scenario.Static

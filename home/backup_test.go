@@ -301,7 +301,7 @@ func TestNoFileIsSilentlyMissingFromBackups(t *testing.T) {
 	_, err = Restore(t.Context(), dir, home, RestoreOptions{})
 	must(t, err)
 	for _, e := range homefile.Entries {
-		if restored := slices.Contains(names(t, home), e.Name); restored != (e.Omitted == "" || e.Name == homefile.Owner) {
+		if restored := slices.Contains(names(t, home), e.Name); restored != (e.Omitted == "" || e.Name == homefile.Owner || e.Name == homefile.Restored) {
 			t.Errorf("%s is restored: %t; the reason for omitting it is %q", e.Name, restored, e.Omitted)
 		}
 	}

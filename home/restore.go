@@ -97,6 +97,9 @@ func (r *restorer) run(ctx context.Context) (info Info, err error) {
 	if err := r.writeOwner(); err != nil {
 		return Info{}, err
 	}
+	if err := r.out.Write(filepath.Join(r.home, homefile.Restored), 0o644, func(io.Writer) error { return nil }); err != nil {
+		return Info{}, err
+	}
 	return info, r.writeParts(func(name string) bool { return name == homefile.Key })
 }
 
@@ -125,7 +128,7 @@ func (r *restorer) checkNames() error {
 	}
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), durable.Unfinished)
-		if !isPart(name) && !slices.Contains([]string{homefile.Journal, homefile.Ledger, homefile.Owner, outdir.LockName(restoring)}, name) && !homefile.IsLitter(name) {
+		if !isPart(name) && !slices.Contains([]string{homefile.Journal, homefile.Ledger, homefile.Owner, homefile.Restored, outdir.LockName(restoring)}, name) && !homefile.IsLitter(name) {
 			return errkind.Refusedf("home %s has other files (%s, …): name a new directory", r.home, e.Name())
 		}
 	}

@@ -61,14 +61,17 @@ func (n *Node) openOrderer() (err error) {
 
 // newSolo returns the solo orderer.
 func (n *Node) newSolo(gate *founders.Gate, check func(*block.Block) error) (Orderer, error) {
-	wait, _ := n.startupQuorum(gate, false)
-	wait = n.atFetchedTip(wait)
-	lock, err := n.openLock(n.ledger.State())
+	lock, noLock := n.openLock(n.ledger.State())
 	switch {
-	case errors.Is(err, ordering.ErrNoLock): // the node runs as a peer without ordering, and Ready returns the reason
-		n.cfg.Logger.Error("orderer signs nothing", "err", err)
-		lock, wait = ordering.LostLock(n.path(lockFile), n.cfg.Genesis.ID()), n.untilReplaced(gate, err)
-	case err != nil:
+	case errors.Is(noLock, ordering.ErrNoLock): // the node runs as a peer without ordering, and Ready returns the reason
+		n.cfg.Logger.Error("orderer signs nothing", "err", noLock)
+		lock = ordering.LostLock(n.path(lockFile), n.cfg.Genesis.ID())
+	case noLock != nil:
+		return nil, noLock
+	}
+	quorum, _ := n.startupQuorum(gate, noLock != nil)
+	wait, err := n.withRollCall(quorum, noLock)
+	if err != nil {
 		return nil, err
 	}
 	mayStart := func(now time.Time, height uint64) error {

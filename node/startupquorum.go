@@ -83,57 +83,6 @@ func (n *Node) startupQuorum(gate *founders.Gate, isReplica bool) (wait func(now
 	return wait, quorum.KnownHeight
 }
 
-// headerPulls is how often a single orderer asks all neighbours for headers above a tip that it has fetched, and headerPullEvery how long it
-// waits each time. Together they take as long as the startup quorum waits for the first answers.
-const (
-	headerPulls     = 4
-	headerPullEvery = 500 * time.Millisecond
-)
-
-// atFetchedTip extends SoloConfig.Wait. Neighbours send only the headers just above the orderer's tip, so their answers at the start say
-// nothing about a later tip. An orderer that has fetched blocks therefore asks them again before it signs its first one.
-func (n *Node) atFetchedTip(wait func(time.Time, uint64) error) func(time.Time, uint64) error {
-	askedAt, pullsLeft, next := n.ledger.Tip().Height, 0, time.Time{}
-	isDone := n.cfg.Alone || n.cfg.Dir == ""
-	return func(now time.Time, height uint64) error {
-		state := n.ledger.State()
-		if err := wait(now, height); err != nil || isDone || height > state.Tip.Height+1 { // a lock so far ahead lets it sign nothing
-			return err
-		}
-		if state.Tip.Height != askedAt {
-			askedAt, pullsLeft = state.Tip.Height, headerPulls
-		}
-		switch signed := n.driver.HighestSigned(); {
-		case state.SoloSince(n.key) == 0:
-		case signed > height:
-			return fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first", signed, height)
-		case pullsLeft > 0 || now.Before(next):
-			if !now.Before(next) {
-				pullsLeft, next = pullsLeft-1, now.Add(headerPullEvery)
-				n.driver.PullFromAll()
-			}
-			return errors.New("it has just caught up, and asks the other peers for later headers")
-		}
-		isDone = true
-		return nil
-	}
-}
-
-// untilReplaced returns SoloConfig.Wait for an orderer that has lost its lock. The function returns the reason until the node has caught up
-// as a replica does, and is not the only orderer. An earlier process may have signed after any appointment before that.
-func (n *Node) untilReplaced(gate *founders.Gate, reason error) func(now time.Time, height uint64) error {
-	wait, knownHeight := n.startupQuorum(gate, true)
-	return func(now time.Time, height uint64) error {
-		if reason == nil || wait(now, height) != nil || knownHeight() == 0 { // a node that is alone has asked nobody
-			return reason
-		}
-		if state := n.ledger.State(); state.Tip.Height == height && state.SoloSince(n.cfg.Key.Public()) == 0 { // the caller's state may be older
-			reason = nil
-		}
-		return reason
-	}
-}
-
 // ownClosing remembers the last closing block that the solo orderer of this process has drafted. No earlier process can have taken part in
 // the set that follows it, even if the replica reaches its startup quorum only afterwards.
 type ownClosing struct {

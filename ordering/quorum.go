@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
+
+	"grapevine/internal/ordering/clearance"
 )
 
 // Times of the startup quorum.
@@ -19,8 +20,8 @@ const (
 	// suffices for two rounds of the membership protocol, which has a round each second.
 	discoveryTime = 2 * time.Second
 	// claimTimeout is the maximum time without a new block, while the orderer catches up to a height that
-	// a member has reported. After this time the orderer ignores the report. There is no time-out if a
-	// signed header proves a greater height, or if most members report one: the orderer's own link may have failed.
+	// a member has reported. After this time the report counts as no answer, so a false one does no more harm than silence.
+	// There is no time-out if a signed header proves a greater height.
 	// With several orderers see goal.lower.
 	claimTimeout = 30 * time.Second
 	// listenTime is how long an orderer without known peers waits for inbound connections. Peers that know its address dial
@@ -121,6 +122,7 @@ type answers struct {
 	connected         int      // connected peers
 	expected          int      // expected peers
 	expectedReachable int      // expected peers that have reported their heights
+	expectedAhead     int      // those of them that report a longer chain
 	missing           []string // names of the peers that have not reported their heights
 	higherChain       string   // describes a peer whose chain is higher than the orderer's; empty: there is none
 }
@@ -142,6 +144,9 @@ func countAnswers(others []Member, height uint64, partialMesh bool) answers {
 		}
 		if m.Expected && reachable {
 			a.expectedReachable++
+			if m.Height > height {
+				a.expectedAhead++
+			}
 		}
 		if m.Height > height && a.higherChain == "" {
 			a.higherChain = fmt.Sprintf("peer %s reports height %d, and this chain has height %d", m.Name, m.Height, height)
@@ -205,14 +210,12 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	switch {
 	case !q.Growing && signedHeight > height:
 		return fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first", signedHeight, height)
-	case !q.Growing && a.higherChain != "" && now.Sub(q.lastGrowth) < claimTimeout:
+	case !q.Growing && a.higherChain != "" && (now.Sub(q.lastGrowth) < claimTimeout || 2*(a.expectedReachable-a.expectedAhead) <= a.expected):
 		return fmt.Errorf("%s: it catches up first", a.higherChain)
-	case !q.Growing && above != nil:
-		return fmt.Errorf("most peers have reported a longer chain, %s one of height %d, and this chain has height %d: it catches up first", above[0].Name, above[0].Height, height)
 	case now.Sub(q.firstAnswer) < discoveryTime:
 		return errors.New("the first peers have just answered: it looks for others")
 	case len(a.missing) > 0 && now.Sub(q.firstAnswer) < unreachableWait:
-		return fmt.Errorf("it waits for %s to answer, for at most %v", nameList(a.missing), unreachableWait)
+		return fmt.Errorf("it waits for %s to answer, for at most %v", clearance.NameList(a.missing), unreachableWait)
 	}
 	if q.Growing {
 		q.goal = &goal{signed: signedHeight, claimed: max(highestClaim(others), highestClaim(above)), since: now}
@@ -231,7 +234,7 @@ func (q *StartupQuorum) checkEnough(a answers, partialMesh bool) error {
 		if q.Listed {
 			source = "the genesis lists"
 		}
-		return fmt.Errorf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; if they are permanently lost, and this home is not an old copy, start it once with --alone", a.expectedReachable, a.expected, source, nameList(a.missing))
+		return fmt.Errorf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; if they are permanently lost, and this home is not an old copy, start it once with --alone", a.expectedReachable, a.expected, source, clearance.NameList(a.missing))
 	case partialMesh && 2*a.connected <= q.Degree:
 		return fmt.Errorf("%d peers have answered, itself included, want most of the %d that it keeps connections to", a.connected, q.Degree)
 	}
@@ -334,15 +337,3 @@ func checkClock(others []Member) error {
 
 // Reached reports whether the orderer may sign.
 func (q *StartupQuorum) Reached() bool { return q.reached || q.Alone }
-
-// nameList returns a text with the first few names and the number of the others.
-func nameList(all []string) string {
-	const limit = 5
-	if len(all) > limit {
-		return fmt.Sprintf("%s and %d more", strings.Join(all[:limit], ", "), len(all)-limit)
-	}
-	if len(all) == 0 {
-		return "unknown"
-	}
-	return strings.Join(all, ", ")
-}

@@ -63,17 +63,17 @@ func TestStartupQuorum(t *testing.T) {
 			{29 * time.Second, 5, 0, []Member{here("a", 5), here("liar", 1<<40)}, "liar"},
 			{30 * time.Second, 5, 0, []Member{here("a", 5), here("liar", 1<<40)}, ""}}},
 		"most report more, and no block arrives": {StartupQuorum{}, []look{
-			{0, 5, 0, []Member{here("a", 9), here("b", 9), here("c", 5)}, "height 9"},
-			{time.Hour, 5, 0, []Member{here("a", 9), here("b", 9), here("c", 5)}, "height 9"}}},
+			{0, 4, 0, []Member{knew("a", true), knew("b", true), here("c", 4)}, "height 5"},
+			{time.Hour, 4, 0, []Member{knew("a", true), knew("b", true), here("c", 4)}, "height 5"},
+			{2 * time.Hour, 4, 0, []Member{knew("a", false), knew("b", false), here("c", 4)}, "1 of the 3"}}},
+		"many strangers lie": {StartupQuorum{}, []look{
+			{0, 5, 0, []Member{named("a", 9), named("b", 9), knew("c", true)}, "height 9"},
+			{30 * time.Second, 5, 0, []Member{named("a", 9), named("b", 9), knew("c", true)}, ""}}},
 		"an outage refutes no report": {StartupQuorum{}, []look{
 			{0, 5, 0, []Member{here("a", 9), here("b", 5)}, "height 9"},
 			{time.Minute, 5, 0, nil, "no other peer"},
 			{time.Minute + time.Second, 5, 0, []Member{here("a", 9), here("b", 5)}, "height 9"}}},
-		"reports outlast their connections": {StartupQuorum{}, []look{
-			{0, 5, 0, []Member{named("a", 9), named("b", 9), named("c", 5)}, "height 9"},
-			{time.Hour, 5, 0, []Member{named("c", 5)}, "height 9"},
-			{2 * time.Hour, 5, 0, []Member{named("a", 5), named("c", 5)}, ""}}},
-		"also with several orderers": {StartupQuorum{Growing: true}, []look{
+		"with several orderers, reports outlast their connections": {StartupQuorum{Growing: true}, []look{
 			{0, 5, 0, []Member{named("a", 9), named("b", 9), named("c", 5)}, "just answered"},
 			{time.Minute, 5, 0, []Member{named("c", 5)}, "height 9"},
 			{time.Hour, 5, 0, []Member{named("c", 5)}, "height 9"},

@@ -52,7 +52,7 @@ since its home may be an old copy; in a network of one peer, use --alone.
 If the lock is lost or old, the operator must confirm one of two statements. With
 --new-chain: this key has not signed a block in this network yet. With --reset-lock: no
 other node has this key, and other peers have every block that it has signed. The orderer
-then first fetches these blocks from the other peers.
+then waits for all peers that it knows, and first fetches these blocks from them.
 
 One of several orderers keeps its votes in DIR/orderer.wal. Without this file it returns by
 itself, when the other orderers have committed its request: a marker with BFT, a renewal

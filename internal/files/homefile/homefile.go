@@ -29,6 +29,7 @@ const (
 	Neighbours  = "neighbours"
 	Incarnation = "incarnation"
 	Alone       = "alone"
+	Restored    = "restored"
 	Founders    = "founders"
 	Cookie      = "api.cookie"
 	Tokens      = "api.tokens"
@@ -77,6 +78,7 @@ var Entries = []Entry{
 	{Witness, "the key may have voted since the backup"},
 	{Incarnation, "the clock gives a higher one"},
 	{Alone, "a restored orderer must wait for other peers, since its lock may be old"},
+	{Restored, "a restore writes it"},
 	{Founders, "the deployment writes it again"},
 	{ABCINotes, "it describes the application, whose state is no part of a backup"},
 	{Cookie, "each start writes a new one"},

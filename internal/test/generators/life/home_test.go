@@ -89,6 +89,7 @@ func (p *peer) replaceHome(b *backup) {
 		return
 	}
 	w.must(os.CopyFS(p.home.dir, os.DirFS(b.dir)))
+	w.must(os.WriteFile(filepath.Join(p.home.dir, homefile.Restored), nil, 0o644))
 	l, err := ledger.Open(ledger.Config{Genesis: w.genesis, Memory: p.home.ledger})
 	w.must(err)
 	if b.before != nil {

@@ -1,0 +1,161 @@
+package clearance
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// Neighbours send only the headers just above the orderer's tip, and do not answer if they have none. So the orderer asks headerPulls
+	// times at a tip that it has fetched, and waits headerPullEvery each time.
+	headerPulls     = 4
+	headerPullEvery = 500 * time.Millisecond
+	// maxTimeAhead is how far a block's time may lie in the future, and still show that the block is new.
+	maxTimeAhead = time.Minute
+	// maxNames is the number of peers that an error names.
+	maxNames = 5
+)
+
+// Peer is another peer, as an orderer sees it.
+type Peer struct {
+	ID, Name    string
+	IsRequired  bool // the rules, the operator or the stored neighbours name it
+	IsNeighbour bool
+	HasAnswered bool // it is alive, and has reported Height
+	Height      uint64
+	ClockAhead  time.Duration // of a neighbour, relative to this machine
+}
+
+// Chain is what an orderer knows about the chain.
+type Chain struct {
+	Tip       uint64
+	TipTime   time.Time
+	SoloSince uint64 // see chain.State.SoloSince
+	Height    uint64 // of the tip, or of the lock if that is higher
+	Signed    uint64 // the greatest height that a signed header proves
+}
+
+// RollCall decides when a single orderer that has reached its startup quorum may sign its first block.
+//
+// That quorum lets an intact orderer start beside dead and faulty peers, so it takes a majority, and reports time out. An orderer that
+// may have forgotten signatures cannot afford either, since a single peer may have its last block. It waits, without a time-out, for one of
+// two proofs that no earlier process has signed above its chain:
+//
+//   - a block that is younger than this process, and that it has not ordered alone;
+//   - answers from all required peers, and no report of a longer chain.
+//
+// The rules at the tip say who is required, so the list grows as the orderer catches up.
+type RollCall struct {
+	Started  time.Time // of this process
+	StartTip uint64    // the ledger's height then
+	MayBeOld bool      // the home has been restored, or its operator resets the lock
+	IsAlone  bool      // the operator vouches for the ledger, in place of the second proof
+	NoLock   error     // the lock is lost, so that only the first proof counts
+
+	longest   Peer // its report outlasts its connection
+	pulledAt  uint64
+	pullsLeft int
+	nextPull  time.Time
+	isDone    bool
+}
+
+// Done reports whether the orderer may sign from now on.
+func (r *RollCall) Done() bool { return r.isDone }
+
+// Wait returns the reason why the orderer must not sign on top of a chain, or nil. If pull is true, the caller has to ask all
+// neighbours for headers.
+func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer) (pull bool, reason error) {
+	switch {
+	case (c.SoloSince == 0 || c.SoloSince > c.Tip) && c.Tip > r.StartTip && r.isYounger(now, c.TipTime, peers):
+	case r.NoLock != nil:
+		return false, r.NoLock
+	case r.IsAlone || c.SoloSince == 0 && !r.MayBeOld:
+	case c.SoloSince == 0 || c.Height > c.Tip+1: // the rules or the lock let it sign nothing here
+		return false, nil
+	case c.Signed > c.Height:
+		return false, fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first", c.Signed, c.Height)
+	default:
+		if err := r.checkAnswers(c.Height, peers); err != nil {
+			r.pullsLeft = headerPulls // the last one to answer may have a header
+			return false, err
+		}
+		if pull, err := r.pullHeaders(now, c.Tip); err != nil {
+			return pull, err
+		}
+	}
+	r.isDone = true
+	return false, nil
+}
+
+// Hear notes the longest chain that a peer reports. It has to be called before each Wait, and while the orderer waits for its quorum.
+func (r *RollCall) Hear(peers []Peer) {
+	if i := slices.IndexFunc(peers, func(p Peer) bool { return p.HasAnswered && p.ID == r.longest.ID }); i >= 0 {
+		r.longest = peers[i] // it may have left an abandoned branch
+	}
+	for _, p := range peers {
+		if p.Height > r.longest.Height {
+			r.longest = p
+		}
+	}
+}
+
+// isYounger reports whether a block was made after this process began, by the median of the neighbours' clocks.
+func (r *RollCall) isYounger(now, made time.Time, peers []Peer) bool {
+	ahead := []time.Duration{0}
+	for _, p := range peers {
+		if p.IsNeighbour {
+			ahead = append(ahead, p.ClockAhead)
+		}
+	}
+	slices.Sort(ahead)
+	made = made.Add(-max(0, ahead[len(ahead)/2]))
+	return len(ahead) > 1 && made.After(r.Started) && made.Sub(now) < maxTimeAhead
+}
+
+// checkAnswers returns an error unless the second proof holds, or is not needed.
+func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
+	if !r.MayBeOld {
+		return nil
+	}
+	if p := r.longest; p.Height > height {
+		return fmt.Errorf("its home may be an old copy: peer %s reports height %d, and this chain has height %d: it catches up first; if this lasts, check that peer", p.Name, p.Height, height)
+	}
+	var missing []string
+	for _, p := range peers {
+		if p.IsRequired && !p.HasAnswered {
+			missing = append(missing, p.Name)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("its home may be an old copy, so all peers have to answer; missing are %s: start them; if you know that no peer has a block above height %d, add --alone for one start", NameList(missing), height)
+}
+
+// pullHeaders returns an error while the orderer asks for the header of a block that it may have announced, and that nobody has received.
+func (r *RollCall) pullHeaders(now time.Time, tip uint64) (pull bool, reason error) {
+	if tip > max(r.pulledAt, r.StartTip) {
+		r.pulledAt, r.pullsLeft = tip, headerPulls
+	}
+	if pull = !now.Before(r.nextPull); pull {
+		if r.pullsLeft == 0 {
+			return false, nil
+		}
+		r.pullsLeft, r.nextPull = r.pullsLeft-1, now.Add(headerPullEvery)
+	}
+	return pull, errors.New("it has just caught up, and asks the other peers for later headers")
+}
+
+// NameList returns a text with the first few names and the number of the others.
+func NameList(all []string) string {
+	if len(all) > maxNames {
+		return fmt.Sprintf("%s and %d more", strings.Join(all[:maxNames], ", "), len(all)-maxNames)
+	}
+	if len(all) == 0 {
+		return "unknown"
+	}
+	return strings.Join(all, ", ")
+}

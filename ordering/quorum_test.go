@@ -158,6 +158,9 @@ func TestSoloWaits(t *testing.T) {
 			t.Fatal(err)
 		}
 		stop := b.run(t)
+		if s, err := NewSolo(b.solo.cfg); err != nil || s.Ready() == nil {
+			t.Fatalf("an orderer is ready before it has run, or NewSolo fails: %v", err)
+		}
 		b.offer(t, 5)
 		wait(time.Minute)
 		if got := b.solo.Ready(); len(b.all()) > 0 || mustOpenLock(t, b.path).Height() != 0 || got == nil || !strings.Contains(got.Error(), "nobody has answered") {

@@ -88,10 +88,13 @@ func NewSolo(cfg SoloConfig) (*Solo, error) {
 	if err != nil {
 		return nil, err
 	}
+	s := &Solo{cfg: cfg, drafter: drafter}
 	if cfg.Wait == nil {
-		cfg.Wait = func(time.Time, uint64) error { return nil }
+		s.cfg.Wait = func(time.Time, uint64) error { return nil }
+	} else {
+		s.setNotSigning("it has just started")
 	}
-	return &Solo{cfg: cfg, drafter: drafter}, nil
+	return s, nil
 }
 
 // Run produces blocks until ctx is done or an error occurs. If ctx is done, it returns the cause of

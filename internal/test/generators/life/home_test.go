@@ -11,6 +11,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/internal/files/homefile"
 	"grapevine/ledger"
 )
 

@@ -65,6 +65,14 @@ hang=1h
 # The exit code of a step that has not run.
 skipped=77
 
+# Tests sync thousands of small files, and the linker writes gigabytes. Unless TMPDIR is set, all that stays in memory if 12 GiB are free.
+fits_in_memory() {
+	local least=$((12 << 20))
+	grep ' /dev/shm tmpfs ' /proc/mounts | grep -qv noexec &&
+		(($(df -Pk /dev/shm | awk 'END { print $4 }') > least && $(awk '/^MemAvailable/ { print $2 }' /proc/meminfo) > least))
+}
+if [[ -z ${TMPDIR-} ]] && fits_in_memory 2>/dev/null; then export TMPDIR=/dev/shm; fi
+
 work=$(mktemp -d)
 trap 'rm -rf -- "$work"' EXIT
 trap 'exit 130' INT

@@ -137,7 +137,7 @@ func TestTemporaryBesideAHome(t *testing.T) {
 	if _, err := os.Stat(memory); err != nil {
 		t.Skip("there is no " + memory)
 	}
-	home := t.TempDir()
+	const home = "/proc/self" // on another file system, wherever TMPDIR is
 	if !isTemporaryBeside(home, memory) || isTemporaryBeside(home, filepath.Dir(home)) || isTemporaryBeside(memory, home) || isTemporaryBeside(memory+"/none", memory) {
 		t.Errorf("%s is temporary beside %s: %v; and the other way round: %v", memory, home, isTemporaryBeside(home, memory), isTemporaryBeside(memory, home))
 	}

@@ -19,7 +19,7 @@ import (
 func TestLargeRestoredOrdererWaitsForEveryPeer(t *testing.T) {
 	for name, restore := range map[string]func(*testing.T, *node.Config){
 		"by peer restore": func(t *testing.T, c *node.Config) {
-			testkit.NoError(t, os.WriteFile(filepath.Join(c.Dir, homefile.Restored), nil, 0o644))
+			markRestored(t, c.Dir)
 		},
 		"from a copy, with the flag": func(_ *testing.T, c *node.Config) { c.ResetLock = true },
 		"from a minimal backup": func(t *testing.T, c *node.Config) {

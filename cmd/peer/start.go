@@ -122,6 +122,7 @@ func startCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		cfg.Alone = cfg.Alone && (cmd.Flags().Changed("alone") || !newhome.IsCopyWithPeers(cfg))
 		r.cfg = cfg
 		r.cfg.AppTrust = *appTrust
 		return r.run(cmd.Context(), hup, opened)

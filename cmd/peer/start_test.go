@@ -16,8 +16,10 @@ import (
 
 	"grapevine/api"
 	"grapevine/api/codec"
+	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/genesis"
 	"grapevine/internal/files/dirglob"
 	"grapevine/internal/test/testkit"
 	"grapevine/testnet/local"
@@ -280,6 +282,28 @@ func TestOrderersLock(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(bob, lockFile)); err == nil {
 		t.Error("a peer that is not the orderer got a lock")
 	}
+}
+
+// The network began with one peer, so the backup has the setting alone. Only the flag is the operator's word about the restored home.
+func TestRestoredOrdererIgnoresTheSettingAlone(t *testing.T) {
+	n, dir := started(t), filepath.Join(t.TempDir(), "backup")
+	peer(t, "tx", "submit", "hello", "--wait", "--api", n.api, "--key", filepath.Join(n.home, "client.key")).Want(t, cli.ExitOK)
+	n.stop(t)
+	peer(t, "backup", dir, "--home", n.home).Want(t, cli.ExitOK)
+	n.home = filepath.Join(t.TempDir(), "restored")
+	peer(t, "restore", dir, "--home", n.home).Want(t, cli.ExitOK)
+	silent, err := net.ListenPacket("udp4", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	other := fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1/p2p/%s", silent.LocalAddr().(*net.UDPAddr).Port, genesis.PeerID(sig.NewKey([32]byte{1}).Public()))
+	n.launch(t, "--bootstrap", other)
+	n.until(t, "it waits for the other peer", func(ready bool, status string) bool {
+		return !ready && strings.Contains(status, "no other peer has answered")
+	})
+	n.stop(t)
+	n.start(t, "--bootstrap", other, "--alone")
 }
 
 func TestNewChain(t *testing.T) {

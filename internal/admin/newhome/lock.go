@@ -2,10 +2,14 @@ package newhome
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
+	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
@@ -56,7 +60,23 @@ func CheckResetLock(cfg node.Config) error {
 	if err != nil {
 		return err
 	}
-	return checkOrderer(cfg, state)
+	if err := checkOrderer(cfg, state); err != nil {
+		return fmt.Errorf("%w; if this home is a copy, create the empty file %s, and start without the flag", err, filepath.Join(cfg.Dir, homefile.Restored))
+	}
+	return nil
+}
+
+// IsCopyWithPeers reports whether a home may be an old copy, and names other peers. They may have later blocks, whatever its settings say.
+func IsCopyWithPeers(cfg node.Config) bool {
+	has := func(name string) bool {
+		_, err := os.Stat(filepath.Join(cfg.Dir, name))
+		return err == nil
+	}
+	height, err := ordering.VerifyLock(filepath.Join(cfg.Dir, homefile.Lock), cfg.Genesis.ID(), block.Tip{ID: cfg.Genesis.ID()})
+	isNew := has(homefile.Witness) || err == nil && height == 0 && !has(homefile.Neighbours)
+	isCopy := cfg.ResetLock || has(homefile.Restored) || !has(homefile.Incarnation) && !isNew
+	isOther := func(address string) bool { return !strings.HasSuffix(address, genesis.PeerID(cfg.Key.Public())) }
+	return isCopy && (has(homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
 }
 
 // checkOrderer returns an error unless the peer is an orderer in a state of the chain.

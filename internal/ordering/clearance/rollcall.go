@@ -1,6 +1,7 @@
 package clearance
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -34,7 +35,7 @@ type Chain struct {
 	Tip       uint64
 	TipTime   time.Time
 	SoloSince uint64 // see chain.State.SoloSince
-	Height    uint64 // of the tip, or of the lock if that is higher
+	Height    uint64 // of the block on which the orderer would sign, or of its lock if that is higher; the tip may have advanced since
 	Signed    uint64 // the greatest height that a signed header proves
 }
 
@@ -49,30 +50,37 @@ type Chain struct {
 //
 // The rules at the tip say who is required, so the list grows as the orderer catches up.
 type RollCall struct {
-	Started  time.Time // of this process
-	StartTip uint64    // the ledger's height then
-	MayBeOld bool      // the home has been restored, or its operator resets the lock
-	IsAlone  bool      // the operator vouches for the ledger, in place of the second proof
-	NoLock   error     // the lock is lost, so that only the first proof counts
+	Started     time.Time // of this process
+	StartTip    uint64    // the ledger's height then
+	MayBeOld    bool      // the key may have signed with other files; Wait clears this when a proof holds
+	DeclaredNew bool      // the operator has declared that the key has signed nothing, which holds only for the first block
+	IsAlone     bool      // the operator vouches for the ledger, in place of the second proof
+	NoLock      error     // the lock is lost, so that only the first proof counts
 
-	longest   Peer // its report outlasts its connection
-	pulledAt  uint64
-	pullsLeft int
-	nextPull  time.Time
-	isDone    bool
+	longest    Peer // its report outlasts its connection
+	pulledAt   uint64
+	pullsLeft  int
+	nextPull   time.Time
+	hasYounger bool // the first proof holds
+	isDone     bool
 }
 
 // Done reports whether the orderer may sign from now on.
 func (r *RollCall) Done() bool { return r.isDone }
 
 // Wait returns the reason why the orderer must not sign on top of a chain, or nil. If pull is true, the caller has to ask all
-// neighbours for headers.
-func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer) (pull bool, reason error) {
+// neighbours for headers. NoQuorum is the error of the startup quorum.
+func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer, noQuorum error) (pull bool, reason error) {
+	r.hear(peers)
+	if (c.SoloSince == 0 || c.SoloSince > c.Tip) && c.Tip > r.StartTip && r.isYounger(now, c.TipTime, peers) {
+		r.hasYounger, r.MayBeOld, r.NoLock = true, false, nil
+	}
 	switch {
-	case (c.SoloSince == 0 || c.SoloSince > c.Tip) && c.Tip > r.StartTip && r.isYounger(now, c.TipTime, peers):
-	case r.NoLock != nil:
-		return false, r.NoLock
-	case r.IsAlone || c.SoloSince == 0 && !r.MayBeOld:
+	case r.NoLock != nil || noQuorum != nil:
+		return false, cmp.Or(r.NoLock, noQuorum)
+	case c.Tip > c.Height:
+		return false, errors.New("it catches up first")
+	case r.hasYounger || r.IsAlone || c.SoloSince == 0 && !r.MayBeOld:
 	case c.SoloSince == 0 || c.Height > c.Tip+1: // the rules or the lock let it sign nothing here
 		return false, nil
 	case c.Signed > c.Height:
@@ -86,12 +94,12 @@ func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer) (pull bool, reason
 			return pull, err
 		}
 	}
-	r.isDone = true
+	r.isDone, r.MayBeOld = true, false
 	return false, nil
 }
 
-// Hear notes the longest chain that a peer reports. It has to be called before each Wait, and while the orderer waits for its quorum.
-func (r *RollCall) Hear(peers []Peer) {
+// hear notes the longest chain that a peer reports.
+func (r *RollCall) hear(peers []Peer) {
 	if i := slices.IndexFunc(peers, func(p Peer) bool { return p.HasAnswered && p.ID == r.longest.ID }); i >= 0 {
 		r.longest = peers[i] // it may have left an abandoned branch
 	}
@@ -111,17 +119,17 @@ func (r *RollCall) isYounger(now, made time.Time, peers []Peer) bool {
 		}
 	}
 	slices.Sort(ahead)
-	made = made.Add(-max(0, ahead[len(ahead)/2]))
-	return len(ahead) > 1 && made.After(r.Started) && made.Sub(now) < maxTimeAhead
+	age := now.Sub(made) + max(0, ahead[len(ahead)/2])
+	return len(ahead) > 1 && age > -maxTimeAhead && age < now.Sub(r.Started) // a duration, since the clock may have been set meanwhile
 }
 
 // checkAnswers returns an error unless the second proof holds, or is not needed.
 func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
-	if !r.MayBeOld {
+	if !r.MayBeOld || r.DeclaredNew && height == 0 {
 		return nil
 	}
 	if p := r.longest; p.Height > height {
-		return fmt.Errorf("its home may be an old copy: peer %s reports height %d, and this chain has height %d: it catches up first; if this lasts, check that peer", p.Name, p.Height, height)
+		return fmt.Errorf("its home may be an old copy: peer %s reports height %d, and this chain has height %d: it catches up first; if you know that no such blocks exist, add --alone for one start", p.Name, p.Height, height)
 	}
 	var missing []string
 	for _, p := range peers {

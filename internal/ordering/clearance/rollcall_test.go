@@ -29,6 +29,9 @@ func TestRollCall(t *testing.T) {
 		"all answer":                  {old, chain(1, 1), []Peer{here}, "done"},
 		"one is missing":              {old, chain(1, 1), []Peer{here, gone}, "missing are b"},
 		"one is ahead":                {old, chain(1, 1), []Peer{ahead}, "a reports height 6"},
+		"a new key":                   {RollCall{MayBeOld: true, DeclaredNew: true}, Chain{SoloSince: 1}, []Peer{gone}, "done"},
+		"a new key, but a chain":      {RollCall{MayBeOld: true, DeclaredNew: true}, chain(6, 1), []Peer{gone}, "missing"},
+		"the tip has advanced":        {old, Chain{Tip: 6, Height: 5}, []Peer{here}, "catches up"},
 		"a header":                    {old, Chain{Tip: 5, Height: 5, SoloSince: 1, Signed: 6}, []Peer{here}, "with its signature"},
 		"the operator vouches":        {RollCall{MayBeOld: true, IsAlone: true}, chain(1, 1), []Peer{gone}, "done"},
 		"the lock is far ahead":       {old, Chain{Tip: 3, Height: 5, SoloSince: 1}, []Peer{here}, "<nil>"},
@@ -45,8 +48,7 @@ func TestRollCall(t *testing.T) {
 		c.call.Started = started
 		got := ""
 		for after := time.Duration(0); after < time.Minute && got != "done"; after += time.Second {
-			c.call.Hear(c.peers)
-			_, err := c.call.Wait(started.Add(after), c.chain, c.peers)
+			_, err := c.call.Wait(started.Add(after), c.chain, c.peers, nil)
 			if got = fmt.Sprint(err); c.call.Done() {
 				got = "done"
 			}
@@ -77,8 +79,7 @@ func TestRollCallEndsAtTheLastBlock(t *testing.T) {
 					peers[i].Height = 0
 				}
 			}
-			call.Hear(peers)
-			if _, err := call.Wait(now, c, peers); err == nil && c.Tip < last {
+			if _, err := call.Wait(now, c, peers, nil); err == nil && c.Tip < last {
 				t.Fatalf("seed %d: it may sign at height %d", seed, c.Tip)
 			}
 		}

@@ -112,22 +112,26 @@ func startCommand() *cobra.Command {
 		r.systemd = systemd.New(cfg.Logger)
 		opened := r.systemd.Opening()
 		defer opened()
-		switch {
-		case newChain:
-			err = newhome.CreateLock(cfg)
-		case resetLock:
-			cfg.ResetLock = true
-			err = newhome.CheckResetLock(cfg)
-		}
-		if err != nil {
+		if err := applyConfirmations(&cfg, newChain, resetLock, cmd.Flags().Changed("alone")); err != nil {
 			return err
 		}
-		cfg.Alone = cfg.Alone && (cmd.Flags().Changed("alone") || !newhome.IsCopyWithPeers(cfg))
 		r.cfg = cfg
 		r.cfg.AppTrust = *appTrust
 		return r.run(cmd.Context(), hup, opened)
 	}
 	return cmd
+}
+
+// applyConfirmations applies the flags by which an operator vouches for an orderer's home. The setting alone may be as old as the home.
+func applyConfirmations(cfg *node.Config, newChain, resetLock, alone bool) (err error) {
+	switch cfg.ResetLock = resetLock; {
+	case newChain:
+		err = newhome.CreateLock(*cfg)
+	case resetLock:
+		err = newhome.CheckResetLock(*cfg)
+	}
+	cfg.Alone = cfg.Alone && (alone || !newhome.IsCopyWithPeers(*cfg))
+	return err
 }
 
 // redirectStandardLog gives the lines of Go's standard logger, which some libraries use, the level DEBUG.

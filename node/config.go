@@ -79,6 +79,7 @@ type Config struct {
 
 	// Alone means that the network has no other peer. If Alone is false, an orderer with a data directory signs nothing
 	// after a start until other peers have reported their heights, since the directory may be an old backup.
+	// So never set Alone for a restored directory if another peer may have later blocks.
 	Alone bool
 	// ResetLock is the operator's confirmation that no other node has the orderer's key, and that the key has signed
 	// no block that the other peers do not know. If the lock is missing or behind the chain, the node then sets the

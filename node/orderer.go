@@ -60,7 +60,7 @@ func (n *Node) openOrderer() (err error) {
 }
 
 // newSolo returns the solo orderer.
-func (n *Node) newSolo(gate *founders.Gate, check func(*block.Block) error) (Orderer, error) {
+func (n *Node) newSolo(gate *founders.Gate, call *rollCall, check func(*block.Block) error) (Orderer, error) {
 	lock, noLock := n.openLock(n.ledger.State())
 	switch {
 	case errors.Is(noLock, ordering.ErrNoLock): // the node runs as a peer without ordering, and Ready returns the reason
@@ -70,15 +70,12 @@ func (n *Node) newSolo(gate *founders.Gate, check func(*block.Block) error) (Ord
 		return nil, noLock
 	}
 	quorum, _ := n.startupQuorum(gate, noLock != nil)
-	wait, err := n.withRollCall(quorum, noLock)
-	if err != nil {
-		return nil, err
-	}
+	call.core.NoLock = noLock
 	mayStart := func(now time.Time, height uint64) error {
 		if err := n.driver.Halted(); err != nil { // nobody would append the block
 			return err
 		}
-		if err := wait(now, height); err != nil {
+		if err := call.wait(now, height, quorum(now, height)); err != nil {
 			return err
 		}
 		return n.canCheck()
@@ -111,9 +108,16 @@ type chainOrderer struct {
 }
 
 func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
-	isNew := n.isDeclaredNew(n.ledger.Tip())
+	call, err := n.openRollCall()
+	if err != nil {
+		return nil, err
+	}
+	var isCurrent func(time.Time, block.Tip) bool
+	if call.core.MayBeOld && !call.core.IsAlone {
+		isCurrent = call.isCurrent
+	}
 	closing := &ownClosing{node: n}
-	solo, err := n.newSolo(gate, closing.check)
+	solo, err := n.newSolo(gate, call, closing.check)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +139,8 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	n.closers = append(n.closers, own.close)
 	consensus, err := newConsensus(ordering.ReplicaConfig{
 		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app}, Log: n.path(homefile.RaftLog), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
-		New: isNew, DropWitness: dropWitness, Reset: n.cfg.ResetLock, Wait: wait, KnownHeight: func() uint64 { return cmp.Or(closing.parentHeight(), knownHeight()) },
+		New: call.core.DeclaredNew, IsCurrent: isCurrent, DropWitness: dropWitness, Reset: n.cfg.ResetLock,
+		Wait: wait, KnownHeight: func() uint64 { return cmp.Or(closing.parentHeight(), knownHeight()) },
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
 		HandOverTxs: n.driver.HandOverTxs,
@@ -154,7 +159,7 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	return &chainOrderer{solo, consensus, proposals{n.driver}, n.rules}, nil
 }
 
-// isDeclaredNew returns ordering.ReplicaConfig.New. Peer init declares a key new by creating a lock at height 0.
+// isDeclaredNew reports whether the operator has declared the key new. Peer init does so by creating a lock at height 0.
 func (n *Node) isDeclaredNew(tip block.Tip) bool {
 	if n.cfg.NewChain || n.cfg.Dir == "" {
 		return true

@@ -1,71 +1,137 @@
 package node
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"maps"
 	"os"
-	"path"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"time"
 
+	"grapevine/block"
+	"grapevine/dissemination"
+	"grapevine/durable"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/witness"
 	"grapevine/internal/ordering/clearance"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
-// withRollCall returns SoloConfig.Wait: the startup quorum, and then clearance.RollCall. NoLock is the error of a lost lock, or nil.
-func (n *Node) withRollCall(quorum func(time.Time, uint64) error, noLock error) (func(time.Time, uint64) error, error) {
-	mark, isMarked, err := n.openMark()
-	call := &clearance.RollCall{
-		Started: n.started, StartTip: n.ledger.Tip().Height, MayBeOld: isMarked, DeclaredNew: slices.Contains(mark, newKeyMark),
-		IsAlone: n.cfg.Alone || n.cfg.Dir == "", NoLock: noLock,
-	}
-	return func(now time.Time, height uint64) error {
-		if call.Done() {
-			return nil
-		}
-		noQuorum, state := quorum(now, height), n.ledger.State()
-		pull, err := call.Wait(now, clearance.Chain{
-			Tip: state.Tip.Height, TipTime: time.Unix(0, state.Tip.TimeNano), SoloSince: state.SoloSince(n.key), Height: height, Signed: n.driver.HighestSigned(),
-		}, n.rollCallPeers(mark), noQuorum)
-		if pull {
-			n.driver.PullFromAll()
-		}
-		if isMarked && !call.MayBeOld {
-			isMarked = false
-			os.Remove(n.path(homefile.Restored)) // if the mark remains, the next start only repeats the roll call
-		}
-		return err
-	}, err
+// rollCall drives clearance.RollCall, and keeps the mark: the file which shows that the home may lack something that its key has signed.
+type rollCall struct {
+	*view
+	driver   *dissemination.Driver
+	core     clearance.RollCall // owned by the solo orderer
+	path     string             // of the mark
+	isMarked bool
+	listed   []string                  // the peer IDs in the mark, since stored neighbours and bootstrap peers change between starts
+	provenAt atomic.Pointer[block.Tip] // the tip when a proof first held; nil: the home may be old
 }
 
-// rollCallPeers returns the members, and the required peers that are none. Mark has the lines of the home's mark.
-func (n *Node) rollCallPeers(mark []string) (list []clearance.Peer) {
-	required, state := map[wire.PeerID]bool{}, n.ledger.State()
-	for _, p := range n.host.Expected() {
-		required[p] = true
+// openRollCall finds out whether the home may be old. That holds for every home from its first start on, unless the key was generated for it.
+func (n *Node) openRollCall() (*rollCall, error) {
+	tip := n.ledger.Tip()
+	r := &rollCall{view: &n.view, driver: n.driver, path: n.path(homefile.Restored)}
+	r.core = clearance.RollCall{Started: n.started, StartTip: tip.Height, DeclaredNew: true, IsAlone: n.cfg.Alone || r.path == ""}
+	if r.path == "" {
+		return r, nil
 	}
-	for _, id := range mark {
-		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && state.Rules().Admits(key) {
-			required[wire.PeerID(id)] = true
+	text, err := os.ReadFile(r.path)
+	switch r.isMarked, r.listed = err == nil, strings.Fields(string(text)); {
+	case r.isMarked:
+		err = witness.Drop(n.cfg.Dir) // it has been copied too
+	case errors.Is(err, fs.ErrNotExist):
+		n.missingAtStart, err = append(n.missingAtStart, homefile.Restored), nil
+	}
+	isGenerated, witnessErr := witness.Exists(n.cfg.Dir, n.key)
+	if err = errors.Join(err, witnessErr); err != nil {
+		return nil, fmt.Errorf("checking whether the home is restored: %w", err)
+	}
+	_, noNeighbours := os.Stat(n.path(homefile.Neighbours))
+	isFirstStart := slices.Contains(n.missingAtStart, homefile.Incarnation)
+	isCopy := r.isMarked || n.cfg.ResetLock || isFirstStart && !isGenerated && noNeighbours == nil
+	r.core.DeclaredNew = tip.Height == 0 && (n.cfg.NewChain || !isCopy && n.isDeclaredNew(tip))
+	r.core.MayBeOld = isCopy || !isGenerated && (isFirstStart || r.core.DeclaredNew)
+	if r.core.MayBeOld && !r.core.DeclaredNew {
+		err = r.mark()
+	}
+	return r, err
+}
+
+// mark writes the mark, and adds the peers that are required now.
+func (r *rollCall) mark() error {
+	for _, p := range slices.Concat(r.host.Expected(), r.host.BootstrapPeers()) {
+		r.listed = append(r.listed, string(p))
+	}
+	slices.Sort(r.listed)
+	r.isMarked, r.listed = true, slices.Compact(r.listed)
+	return durable.Replace(r.path, []byte(strings.Join(r.listed, "\n")+"\n"), 0o644)
+}
+
+// wait is SoloConfig.Wait. NoQuorum is the error of the startup quorum.
+func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
+	if r.core.Done() {
+		return nil
+	}
+	state := r.ledger.State()
+	if r.core.MayBeOld && !r.isMarked && state.Tip.Height > 0 { // the key was declared new, but the chain is not
+		if err := r.mark(); err != nil {
+			return err
 		}
 	}
-	for _, address := range n.cfg.Bootstrap {
-		if key, err := p2p.KeyFromPeerID(wire.PeerID(path.Base(address))); err == nil && key != n.key && !state.Removed(key) {
-			required[p2p.PeerIDFromKey(key)] = true
-		}
+	pull, err := r.core.Wait(now, clearance.Chain{
+		Tip: state.Tip.Height, TipTime: time.Unix(0, state.Tip.TimeNano), SoloSince: state.SoloSince(r.key), Height: height, Signed: r.driver.HighestSigned(),
+	}, r.peers(), noQuorum)
+	if pull {
+		r.driver.PullFromAll()
 	}
-	for _, m := range n.host.Members() {
-		if m.Peer != n.host.ID() {
+	if !r.core.MayBeOld && r.provenAt.CompareAndSwap(nil, new(state.Tip)) && r.isMarked {
+		os.Remove(r.path) // if the mark remains, the next start only repeats the roll call
+	}
+	return err
+}
+
+// isCurrent is ReplicaConfig.IsCurrent. It may run beside wait.
+func (r *rollCall) isCurrent(now time.Time, tip block.Tip) bool {
+	proven := r.provenAt.Load()
+	return proven != nil && tip.Height > proven.Height || r.core.IsYounger(now, tip.Height, time.Unix(0, tip.TimeNano), r.members())
+}
+
+// members returns the other members.
+func (r *rollCall) members() (list []clearance.Peer) {
+	for _, m := range r.host.Members() {
+		if m.Peer != r.host.ID() {
 			list = append(list, clearance.Peer{
-				ID: string(m.Peer), Name: label(m.Peer, m.Name), IsRequired: required[m.Peer], IsNeighbour: m.Neighbour,
-				HasAnswered: m.Neighbour || m.State == "alive" && m.LastHeard.After(n.started), Height: m.Height, ClockAhead: m.ClockOffset,
+				ID: string(m.Peer), Name: label(m.Peer, m.Name), IsNeighbour: m.Neighbour,
+				HasAnswered: m.Neighbour || m.State == "alive" && m.LastHeard.After(r.started), Height: m.Height, ClockAhead: m.ClockOffset,
 			})
-			delete(required, m.Peer)
 		}
 	}
-	for _, p := range slices.Sorted(maps.Keys(required)) {
-		list = append(list, clearance.Peer{ID: string(p), Name: p.Short(), IsRequired: true})
+	return list
+}
+
+// peers returns the other members, and the required peers that are none.
+func (r *rollCall) peers() []clearance.Peer {
+	required, state := map[string]bool{}, r.ledger.State()
+	for _, p := range r.host.Expected() {
+		required[string(p)] = true
+	}
+	for _, id := range r.listed {
+		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && !state.Removed(key) {
+			required[id] = true
+		}
+	}
+	list := r.members()
+	for i, p := range list {
+		list[i].IsRequired = required[p.ID]
+		delete(required, p.ID)
+	}
+	for _, id := range slices.Sorted(maps.Keys(required)) {
+		list = append(list, clearance.Peer{ID: id, Name: wire.PeerID(id).Short(), IsRequired: true})
 	}
 	return list
 }

@@ -30,10 +30,10 @@ type marker struct {
 func (m *bftMember) admit(now time.Time, state *chain.State) {
 	standing, facts := m.core.Standing(), m.facts(clearance.BFT, state, m.start.Height)
 	facts.HasRecord, facts.IsAhead = standing == bft.Voting || standing == bft.Frozen, standing == bft.Ahead
-	facts.HadNoTurn = facts.HadNoTurn || !m.isMember()
+	facts.HadNoTurn = facts.HadNoTurn || !m.isMember() && !m.mayBeOld
 	m.cfg.Reset = m.cfg.Reset && !m.caughtUp // the operator's word holds only for what the orderer did before its start
 	switch action := clearance.Decide(facts); {
-	case action == clearance.Continue || action == clearance.Wait || facts.IsAhead && !m.isMember():
+	case action == clearance.Continue || action == clearance.Wait || action != clearance.Begin && !m.isMember():
 	case action == clearance.Begin:
 		m.core.Admit()
 	case action == clearance.Forget:

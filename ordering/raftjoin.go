@@ -145,7 +145,7 @@ func (r *raftMember) join(now time.Time, state *chain.State) error {
 // state of a former orderer. So the peer knows after a restart that it has signed nothing in a later set.
 func (r *raftMember) noteOutsider(state *chain.State) {
 	rules := state.Rules()
-	if r.log != nil || r.noted || !r.caughtUp || !rules.Amendable() {
+	if r.log != nil || r.noted || !r.caughtUp || r.mayBeOld || !rules.Amendable() {
 		return
 	}
 	r.noted = true

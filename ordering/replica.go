@@ -36,7 +36,7 @@ type Blocks interface {
 	Seal(h uint64, id block.ID, s *block.Seal)
 }
 
-// ReplicaConfig configures a Replica. All functions are required, but for CanCheck, MayLead, KnownHeight and HandOverTxs. Raft does
+// ReplicaConfig configures a Replica. All functions are required, but for CanCheck, MayLead, KnownHeight, IsCurrent and HandOverTxs. Raft does
 // not call CommittedAt, Fetch, HandOverTxs and ShareTxs.
 type ReplicaConfig struct {
 	Key    sig.Key
@@ -81,6 +81,9 @@ type ReplicaConfig struct {
 	// KnownHeight returns the height that the chain had when the others answered: see StartupQuorum.KnownHeight. Nil or zero means
 	// the ledger's height when Wait returned nil.
 	KnownHeight func() uint64
+	// IsCurrent is set if the home may be an old copy. It reports whether no earlier process can have signed above a block, which the
+	// heights of most peers cannot show. Until it has done so, no set of orderers counts as new.
+	IsCurrent func(now time.Time, tip block.Tip) bool
 
 	// Send sends a message to another orderer, or loses it. It never blocks.
 	Send func(to block.PublicKey, msg []byte) bool
@@ -125,6 +128,8 @@ type Replica struct {
 	// taken part in a set that begins above it.
 	caughtUpAt uint64
 	caughtUp   bool
+	mayBeOld   bool       // ReplicaConfig.IsCurrent has confirmed no block yet
+	checkedAt  uint64     // the height for which it was last called
 	leaving    bool       // HandOver has been called
 	frozen     []freezing // requests that the core has not answered
 }
@@ -174,7 +179,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 		return nil, err
 	}
 	r := &Replica{
-		cfg: cfg, drafter: drafter,
+		cfg: cfg, drafter: drafter, mayBeOld: cfg.IsCurrent != nil,
 		inbox: newInbox(), results: make(chan bodyResult), saved: make(chan error, 1), freezes: make(chan freezing),
 		handOver: make(chan struct{}), left: make(chan struct{}), ended: make(chan struct{}),
 		proposed: map[block.ID]*block.Block{}, checks: map[block.ID]check{},
@@ -323,6 +328,9 @@ func (r *Replica) step(ctx context.Context, now time.Time) error {
 			r.caughtUpAt = min(r.caughtUpAt, cmp.Or(r.cfg.KnownHeight(), r.caughtUpAt))
 		}
 	}
+	if r.mayBeOld && state.Tip.Height > r.checkedAt {
+		r.mayBeOld, r.checkedAt = !r.cfg.IsCurrent(now, state.Tip), state.Tip.Height
+	}
 	if m, ok := r.member.(*raftMember); ok && state.Rules().BFT && m.saving == nil {
 		if err := r.switchToBFT(m, state); err != nil {
 			return err
@@ -362,9 +370,13 @@ func (r *Replica) switchToBFT(old *raftMember, state *chain.State) error {
 
 // facts returns what this process knows, apart from its log, about its part in the set that begins after a height.
 func (r *Replica) facts(p clearance.Protocol, state *chain.State, start uint64) clearance.Facts {
+	isNewSet := start > r.caughtUpAt
+	if r.cfg.IsCurrent != nil {
+		isNewSet = !r.mayBeOld && start >= r.checkedAt
+	}
 	return clearance.Facts{
 		Protocol: p, DeclaredNew: r.cfg.New, Height: state.Tip.Height, HasWitness: r.cfg.DropWitness != nil,
-		HadNoTurn: r.caughtUp && start > r.caughtUpAt, CaughtUp: r.caughtUp, Reset: r.cfg.Reset,
+		HadNoTurn: r.caughtUp && isNewSet, CaughtUp: r.caughtUp, Reset: r.cfg.Reset,
 	}
 }
 

@@ -76,6 +76,14 @@ func (h *Host) HasPeersToDial() bool {
 	return h.cfg.MDNS || len(h.addrs.bootstrap)+len(h.lastNeighbours) > 0
 }
 
+// BootstrapPeers returns the other peers that Config.Bootstrap names.
+func (h *Host) BootstrapPeers() (list []wire.PeerID) {
+	for _, info := range h.addrs.bootstrap {
+		list = append(list, wire.PeerID(info.ID.String()))
+	}
+	return list
+}
+
 // NeverConnected returns an error if the host has bootstrap peers, but has never had a neighbour, not even in an earlier run
 // with the same directory. A host whose ledger has blocks has had a neighbour.
 func (h *Host) NeverConnected() error {

@@ -72,7 +72,7 @@ func (r *RollCall) Done() bool { return r.isDone }
 // neighbours for headers. NoQuorum is the error of the startup quorum.
 func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer, noQuorum error) (pull bool, reason error) {
 	r.hear(peers)
-	if (c.SoloSince == 0 || c.SoloSince > c.Tip) && c.Tip > r.StartTip && r.isYounger(now, c.TipTime, peers) {
+	if (c.SoloSince == 0 || c.SoloSince > c.Tip) && r.IsYounger(now, c.Tip, c.TipTime, peers) {
 		r.hasYounger, r.MayBeOld, r.NoLock = true, false, nil
 	}
 	switch {
@@ -110,8 +110,8 @@ func (r *RollCall) hear(peers []Peer) {
 	}
 }
 
-// isYounger reports whether a block was made after this process began, by the median of the neighbours' clocks.
-func (r *RollCall) isYounger(now, made time.Time, peers []Peer) bool {
+// IsYounger reports whether a block was made after this process began, by the median of the neighbours' clocks. It may run beside Wait.
+func (r *RollCall) IsYounger(now time.Time, height uint64, made time.Time, peers []Peer) bool {
 	ahead := []time.Duration{0}
 	for _, p := range peers {
 		if p.IsNeighbour {
@@ -120,7 +120,7 @@ func (r *RollCall) isYounger(now, made time.Time, peers []Peer) bool {
 	}
 	slices.Sort(ahead)
 	age := now.Sub(made) + max(0, ahead[len(ahead)/2])
-	return len(ahead) > 1 && age > -maxTimeAhead && age < now.Sub(r.Started) // a duration, since the clock may have been set meanwhile
+	return height > r.StartTip && len(ahead) > 1 && age > -maxTimeAhead && age < now.Sub(r.Started) // a duration, since the clock may have been set meanwhile
 }
 
 // checkAnswers returns an error unless the second proof holds, or is not needed.

@@ -67,7 +67,7 @@ func (f *forest) advertiseStripes(now time.Time) {
 	if f.advertiseAt = (time.Time{}); isRefresh {
 		f.refreshAt = time.Time{}
 	}
-	if f.fullMesh() || f.cfg.PullOnly {
+	if f.cfg.PullOnly {
 		return
 	}
 	if f.isRootOrderer() {

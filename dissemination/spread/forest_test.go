@@ -174,3 +174,39 @@ func TestOnlyTheRootWithdrawsStripes(t *testing.T) {
 		t.Error("the orderer has lost its routes")
 	}
 }
+
+// The number of members lags behind while a network starts. So an orderer that is a bootstrap peer takes the network for a full mesh
+// when most of its first neighbours leave. It assigns their stripes as soon as it knows better, and does not wait for a block.
+func TestOrdererAssignsStripesAfterFullMesh(t *testing.T) {
+	const remaining = 16
+	s := inForests(orderers("x"), wire.FullMeshMax, 0)
+	s.SetMembers(remaining)
+	sentInForest(s, 0, 1000)
+	for _, p := range names(wire.FullMeshMax)[remaining:] {
+		s.PeerDown(at(1000), p)
+	}
+	if s.Tick(at(2000)); len(s.Effects()) > 0 || !s.Deadline().IsZero() {
+		t.Error("the orderer maintains trees in a full mesh")
+	}
+	s.SetMembers(1000)
+	if to := sentInForest(s, 0, 3000); len(to) != remaining || s.shared.children != stripes {
+		t.Errorf("%d of %d stripes have a relay, and assignments go to %v", s.shared.children, stripes, to)
+	}
+}
+
+// Neighbours do not repeat their advertisements. So a peer acts on those that it got while it took the network for a full mesh.
+func TestPeerChoosesParentsAfterFullMesh(t *testing.T) {
+	s := inForests(orderers("a"), 16, 16)
+	s.SetMembers(17)
+	for _, p := range names(16) {
+		s.OnStripes(start, p, claims(20))
+	}
+	if s.Tick(at(1000)); s.shared.hasRoutes() {
+		t.Error("the peer chooses parents in a full mesh")
+	}
+	s.SetMembers(1000)
+	sentInForest(s, 0, 2000)
+	if got := routesOf(&s.shared.advertised.Latencies).count(); got != stripes {
+		t.Errorf("the peer advertises %d of %d stripes", got, stripes)
+	}
+}

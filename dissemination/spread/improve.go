@@ -58,7 +58,7 @@ type move struct {
 // improveTrees moves the stripes that gain most to better parents.
 func (f *forest) improveTrees(now time.Time) {
 	f.improveAt = time.Time{}
-	if !f.isImproving(now) || f.isRootOrderer() || f.fullMesh() {
+	if !f.isImproving(now) || f.isRootOrderer() {
 		return
 	}
 	f.improveAt = now.Add(improveEvery)

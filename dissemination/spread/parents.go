@@ -41,7 +41,7 @@ func (l *treeLink) isFull() bool {
 // growTrees chooses parents for the stripes that have none.
 func (f *forest) growTrees(now time.Time) {
 	f.growAt = time.Time{}
-	if f.isRootOrderer() || f.fullMesh() || f.cfg.PullOnly {
+	if f.isRootOrderer() || f.cfg.PullOnly {
 		return
 	}
 	grafts := map[*neighbour]*message.Graft{}

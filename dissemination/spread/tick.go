@@ -10,7 +10,7 @@ import (
 // Deadline returns when Tick is due next; zero means never.
 func (s *Spreader) Deadline() (at time.Time) {
 	at = s.pacer.deadline()
-	for _, f := range s.forests {
+	for _, f := range s.activeForests() {
 		at = deadline.Earliest(at, f.advertiseAt, f.growAt, f.refreshAt, f.confirmAt, f.improveAt, f.handoverAt)
 	}
 	for _, b := range s.timed {
@@ -22,7 +22,7 @@ func (s *Spreader) Deadline() (at time.Time) {
 // Tick handles the deadlines that have passed.
 func (s *Spreader) Tick(now time.Time) {
 	s.pacer.retrySilentRelays(now)
-	for _, f := range s.forests {
+	for _, f := range s.activeForests() {
 		f.tick(now)
 	}
 	s.pacer.sendQueued(now)
@@ -32,6 +32,15 @@ func (s *Spreader) Tick(now time.Time) {
 		}
 	}
 	s.unwatchIdle()
+}
+
+// activeForests returns the forests whose deadlines count. A full mesh needs no trees, but their deadlines stay pending: the network may
+// grow, or be larger than this peer knows yet, and nothing else would schedule that work again.
+func (s *Spreader) activeForests() []*forest {
+	if s.fullMesh() {
+		return nil
+	}
+	return s.forests
 }
 
 // tick handles the deadlines of one forest that have passed.

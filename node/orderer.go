@@ -130,6 +130,9 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 		}
 	}
 	wait, knownHeight := n.startupQuorum(gate, true)
+	if n.cfg.ResetLock && !call.core.IsAlone && !call.core.DeclaredNew {
+		wait = call.beforeReset(wait)
+	}
 	newConsensus := n.cfg.NewConsensus
 	if newConsensus == nil {
 		newConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) { return ordering.NewReplica(cfg) }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/dissemination"
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
@@ -21,6 +22,9 @@ import (
 	"grapevine/p2p/wire"
 )
 
+// bootstrapPrefix begins the line of a bootstrap peer in the mark.
+const bootstrapPrefix = "bootstrap:"
+
 // rollCall drives clearance.RollCall, and keeps the mark: the file which shows that the home may lack something that its key has signed.
 type rollCall struct {
 	*view
@@ -28,7 +32,7 @@ type rollCall struct {
 	core     clearance.RollCall // owned by the solo orderer
 	path     string             // of the mark
 	isMarked bool
-	listed   []string                  // the peer IDs in the mark, since stored neighbours and bootstrap peers change between starts
+	listed   []string                  // the lines of the mark, since stored neighbours and bootstrap peers change between starts
 	provenAt atomic.Pointer[block.Tip] // the tip when a proof first held; nil: the home may be old
 }
 
@@ -64,7 +68,10 @@ func (n *Node) openRollCall() (*rollCall, error) {
 
 // mark writes the mark, and adds the peers that are required now.
 func (r *rollCall) mark() error {
-	for _, p := range slices.Concat(r.host.Expected(), r.host.BootstrapPeers()) {
+	for _, p := range r.host.BootstrapPeers() {
+		r.listed = append(r.listed, bootstrapPrefix+string(p))
+	}
+	for _, p := range r.host.Expected() {
 		r.listed = append(r.listed, string(p))
 	}
 	slices.Sort(r.listed)
@@ -85,7 +92,7 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 	}
 	pull, err := r.core.Wait(now, clearance.Chain{
 		Tip: state.Tip.Height, TipTime: time.Unix(0, state.Tip.TimeNano), SoloSince: state.SoloSince(r.key), Height: height, Signed: r.driver.HighestSigned(),
-	}, r.peers(), noQuorum)
+	}, r.peers(r.required(state)), noQuorum)
 	if pull {
 		r.driver.PullFromAll()
 	}
@@ -98,40 +105,58 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 // isCurrent is ReplicaConfig.IsCurrent. It may run beside wait.
 func (r *rollCall) isCurrent(now time.Time, tip block.Tip) bool {
 	proven := r.provenAt.Load()
-	return proven != nil && tip.Height > proven.Height || r.core.IsYounger(now, tip.Height, time.Unix(0, tip.TimeNano), r.members())
+	return proven != nil && tip.Height > proven.Height || r.core.IsYounger(now, tip.Height, time.Unix(0, tip.TimeNano), r.peers(nil))
 }
 
-// members returns the other members.
-func (r *rollCall) members() (list []clearance.Peer) {
+// beforeReset extends ReplicaConfig.Wait for an orderer whose operator resets its state. The result may run beside wait.
+func (r *rollCall) beforeReset(quorum func(time.Time, uint64) error) func(time.Time, uint64) error {
+	return func(now time.Time, height uint64) error {
+		err, state := quorum(now, height), r.ledger.State()
+		switch {
+		case err != nil:
+			return err
+		case state.Tip.Height > height:
+			return errors.New("it catches up first")
+		case !state.Rules().IsOrderer(r.key) || r.isCurrent(now, state.Tip):
+			return nil
+		}
+		orderers := map[string]bool{}
+		for _, key := range state.Rules().Orderers {
+			orderers[string(p2p.PeerIDFromKey(key))] = key != r.key
+		}
+		others := slices.DeleteFunc(r.peers(orderers), func(p clearance.Peer) bool { return !p.IsRequired })
+		return clearance.CheckReset(height, state.Rules().Threshold, others)
+	}
+}
+
+// required returns the IDs of the peers that a single orderer waits for.
+func (r *rollCall) required(state *chain.State) map[string]bool {
+	ids := map[string]bool{}
+	for _, p := range r.host.Expected() {
+		ids[string(p)] = true
+	}
+	for _, line := range r.listed {
+		id, isBootstrap := strings.CutPrefix(line, bootstrapPrefix) // a later block may have admitted it
+		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && (state.Rules().Admits(key) || isBootstrap && !state.Removed(key)) {
+			ids[id] = true
+		}
+	}
+	return ids
+}
+
+// peers returns the other members, and the required peers that are none. It changes the map.
+func (r *rollCall) peers(required map[string]bool) (list []clearance.Peer) {
 	for _, m := range r.host.Members() {
-		if m.Peer != r.host.ID() {
+		if id := string(m.Peer); m.Peer != r.host.ID() {
 			list = append(list, clearance.Peer{
-				ID: string(m.Peer), Name: label(m.Peer, m.Name), IsNeighbour: m.Neighbour,
+				ID: id, Name: label(m.Peer, m.Name), IsRequired: required[id], IsNeighbour: m.Neighbour,
 				HasAnswered: m.Neighbour || m.State == "alive" && m.LastHeard.After(r.started), Height: m.Height, ClockAhead: m.ClockOffset,
 			})
+			delete(required, id)
 		}
-	}
-	return list
-}
-
-// peers returns the other members, and the required peers that are none.
-func (r *rollCall) peers() []clearance.Peer {
-	required, state := map[string]bool{}, r.ledger.State()
-	for _, p := range r.host.Expected() {
-		required[string(p)] = true
-	}
-	for _, id := range r.listed {
-		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && !state.Removed(key) {
-			required[id] = true
-		}
-	}
-	list := r.members()
-	for i, p := range list {
-		list[i].IsRequired = required[p.ID]
-		delete(required, p.ID)
 	}
 	for _, id := range slices.Sorted(maps.Keys(required)) {
-		list = append(list, clearance.Peer{ID: id, Name: wire.PeerID(id).Short(), IsRequired: true})
+		list = append(list, clearance.Peer{ID: id, Name: wire.PeerID(id).Short(), IsRequired: required[id]})
 	}
 	return list
 }

@@ -36,7 +36,8 @@ func (r *raftMember) follow(now time.Time, state *chain.State) {
 		rules, _ := state.RulesAt(h.Height + 1)
 		if r.takesPart(rules) {
 			r.core.Begin(now, newSet(rules, h.Tip()))
-			if s := r.core.Status(now); s.Halted == "" || s.Renewing {
+			isProvenNew := r.cfg.IsCurrent != nil && r.facts(clearance.Raft, state, h.Height).HadNoTurn
+			if s := r.core.Status(now); s.Halted == "" || s.Renewing && !isProvenNew {
 				continue
 			}
 			r.stateInvalid = true // the set is new, so that join can begin with a new state
@@ -194,7 +195,7 @@ func (r *raftMember) sealedBlock(height uint64) block.ID {
 func (r *raftMember) createCore(now time.Time, state *chain.State, start block.Tip, isLost bool) error {
 	key, network := r.cfg.Key, state.Rules().Network
 	cfg := raft.Config{
-		Network: network, Self: key.Public(), Seed: r.cfg.Seed,
+		Network: network, Self: key.Public(), Seed: r.cfg.Seed + uint64(now.UnixNano()), // an earlier process with this seed must not have chosen the same life
 		Sign: func(id block.ID) block.Signature { return key.Sign(block.DomainSeal, network, id[:]) },
 		Verify: func(by block.PublicKey, id block.ID, s block.Signature) bool {
 			return sig.Verify(by, block.DomainSeal, network, id[:], s)

@@ -99,7 +99,7 @@ type ReplicaConfig struct {
 	// Charge lowers the score of another orderer that has sent something invalid: see p2p.Host.Charge.
 	Charge func(peer block.PublicKey, why string)
 
-	Seed   uint64       // determines all random choices; zero means a random seed
+	Seed   uint64       // determines all random choices, together with the time; zero means a random seed
 	Logger *slog.Logger // nil discards the log lines
 }
 
@@ -128,6 +128,8 @@ type Replica struct {
 	// taken part in a set that begins above it.
 	caughtUpAt uint64
 	caughtUp   bool
+	waitsFor   error // why it has not caught up
+	waitLog    waitLog
 	mayBeOld   bool       // ReplicaConfig.IsCurrent has confirmed no block yet
 	checkedAt  uint64     // the height for which it was last called
 	leaving    bool       // HandOver has been called
@@ -322,7 +324,10 @@ func (r *Replica) step(ctx context.Context, now time.Time) error {
 	state := r.cfg.State()
 	r.drafter.follow(now, state)
 	r.drafter.pause() // until the member asks for a draft
-	if !r.caughtUp && r.cfg.Wait(now, state.Tip.Height) == nil {
+	if !r.caughtUp {
+		r.waitsFor = r.cfg.Wait(now, state.Tip.Height)
+	}
+	if !r.caughtUp && r.waitsFor == nil {
 		r.caughtUp, r.caughtUpAt = true, state.Tip.Height
 		if r.cfg.KnownHeight != nil {
 			r.caughtUpAt = min(r.caughtUpAt, cmp.Or(r.cfg.KnownHeight(), r.caughtUpAt))

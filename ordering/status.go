@@ -2,6 +2,7 @@ package ordering
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -34,6 +35,7 @@ type ReplicaStatus struct {
 	// StalledSince is when the orderer began to wait for the others: see Waiting. Zero means that it does not.
 	StalledSince time.Time
 
+	waitsFor    string        // the end of Absent, which changes too often to log it: the error of ReplicaConfig.Wait
 	cannotCheck bool          // Absent is the error of ReplicaConfig.CanCheck
 	returnsSoon bool          // Absent is unusual, but needs nothing of this peer's operator
 	patience    time.Duration // how long the orderers may take if that is more than maxStall
@@ -51,7 +53,7 @@ func (r *Replica) Ready() error {
 	s := r.status.Load()
 	switch {
 	case s.Absent != "":
-		return fmt.Errorf("the orderer signs nothing: %s", s.Absent)
+		return fmt.Errorf("the orderer signs nothing: %s%s", s.Absent, s.waitsFor)
 	case !s.StalledSince.IsZero() && time.Since(s.StalledSince) >= max(maxStall, s.patience):
 		return fmt.Errorf("the orderers have ordered nothing for %v: %s%s", time.Since(s.StalledSince).Truncate(time.Second), s.Waiting, s.silentText())
 	}
@@ -76,6 +78,12 @@ func (s *ReplicaStatus) silentText() string {
 func (r *Replica) updateStatus(now time.Time, state *chain.State) {
 	old := r.status.Load()
 	next := r.member.report(now, state, old)
+	if r.waitsFor != nil && (next.Absent == notCaughtUp || next.Absent == ledgerBehind || strings.HasSuffix(next.Absent, resetsSoon)) {
+		next.waitsFor = ": " + r.waitsFor.Error()
+		if level, log := r.waitLog.shouldLog(now, state.Tip.Height, next.waitsFor); log && level == slog.LevelWarn {
+			r.cfg.Logger.Warn("orderer signs nothing yet", "height", state.Tip.Height, "why", r.waitsFor)
+		}
+	}
 	r.status.Store(next)
 	if r.leaving && !next.Leads && !next.mayLeadAgain {
 		select {

@@ -168,7 +168,7 @@ func (c *coordinator) freeze(ctx context.Context, orderers map[block.PublicKey]*
 		if m == nil {
 			continue
 		}
-		remedy := fmt.Sprintf("if this orderer is lost too, begin again with another --file and --destroyed %s", genesis.PeerID(key))
+		remedy := fmt.Sprintf("if this orderer is lost too, stop it, and begin again with another --file and --destroyed %s", genesis.PeerID(key))
 		res, err := m.FreezeOrderer(ctx, c.state.freeze.Bytes())
 		if err != nil {
 			return nil, withRemedy(err, remedy)

@@ -306,6 +306,8 @@ func (q *requester) regraft(now time.Time, b *entry, n *neighbour, part message.
 		}
 		if p := b.forest.byStripe[i].parent; p != nil && p.id != b.forest.root {
 			b.repair.noteOverdue(p)
+		} else if p != nil && !b.forest.isExpiring(i) { // all other peers are below the first relay, and the root would not assign the stripe again
+			continue
 		}
 		b.forest.pruneParent(now, i)
 		b.forest.setParent(i, n)

@@ -66,7 +66,7 @@ func (s *sender) suspectRelays(now time.Time, b *entry, progress *partProgress) 
 	manyComplete := 4*len(b.completePeers) > len(progress.reports)
 	// In stripes, only peers with overdue leaves report. If they are few, their own parents are slow.
 	fewReport := !s.fullMesh() && 4*len(progress.reports) < source.neighbours
-	if awaitsReports || fewReport || minority && manyComplete {
+	if awaitsReports || fewReport || minority && manyComplete || !s.fullMesh() && b.forest.isSettling(now) {
 		return
 	}
 	suspects, certain, relaying := s.silentRelays(now, source, progress)

@@ -28,6 +28,7 @@ type forest struct {
 	id       uint64      // as in message.Stripes; zero: the shared forest
 	index    int         // of an own forest in neighbour.ownLinks
 	root     wire.PeerID // an orderer
+	movedAt  uint64      // the height at which the root last changed
 	byStripe [stripes]tree
 	children int // number of children in all stripes together
 	// refusesChildren means that this peer accepts no children, since it produces many blocks and needs its uplink to
@@ -44,6 +45,8 @@ type forest struct {
 	quietUntil      time.Time
 	handoverAt      time.Time // when endHandovers is due; zero: never
 	growAt          time.Time // when to choose parents; zero: not scheduled
+	hasMoved        bool      // see isSettling
+	settledAt       time.Time
 }
 
 // newForest returns a forest without routes. Shared is nil if it is the shared forest itself.
@@ -132,7 +135,8 @@ func (s *Spreader) SupportsForests(now time.Time, p wire.PeerID) {
 
 // SetOrderers sets the network's orderers. The forests of those that remain are kept.
 func (s *Spreader) SetOrderers(o message.Orderers) {
-	s.orderers, s.shared.root = o, o.Root
+	s.orderers = o
+	s.shared.setRoot(o.Root)
 	roots := map[uint64]wire.PeerID{}
 	for key, p := range o.Peers {
 		if id := forestID(key); id != 0 && len(o.Peers) > 1 {

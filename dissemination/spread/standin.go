@@ -47,7 +47,7 @@ func (f *forest) producesOften() bool {
 	}
 	own := 0
 	for _, b := range f.byHeight {
-		if b.block.Producer == f.cfg.Self && b.forest == f {
+		if b.block.Producer == f.cfg.Self && b.forest == f && b.block.Height > f.movedAt { // a former orderer is no stand-in
 			own++
 		}
 	}

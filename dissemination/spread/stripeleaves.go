@@ -164,9 +164,10 @@ func (q *requester) reviewParents(now time.Time, b *entry, awaited stripeSet) {
 			b.repair.noteOverdue(p)
 		}
 	}
+	isSettling := b.forest.isSettling(now)
 	for _, p := range b.repair.overdueParents {
 		isBelow := b.forest.link(p).parentIn&b.repair.fromChildren != 0 // the producer is below this peer, so that the parent had nothing to send
-		if b.stats.senders[p.id] > 0 || b.planned == 0 || isBelow {
+		if b.stats.senders[p.id] > 0 || b.planned == 0 || isBelow || isSettling {
 			continue
 		}
 		if p.missedBlocks++; !b.isBundled() || p.missedBlocks >= maxMissedBlocks {

@@ -191,9 +191,12 @@ func (f *forest) join() {
 	if f.fullMesh() || f.cfg.PullOnly {
 		return
 	}
-	if f.isRootOrderer() {
-		f.assignStripes(time.Time{}) // there are no children yet that could linger
-	} else {
+	switch {
+	case f.isRootOrderer() && f.children > 0: // handovers need the current time
+		f.scheduleAdvertise(longAgo)
+	case f.isRootOrderer():
+		f.assignStripes(longAgo)
+	default:
 		m := f.advertised
 		m.Resend = true
 		f.sendAll(f.idsOf(f.includes), &m)

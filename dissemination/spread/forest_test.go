@@ -210,3 +210,32 @@ func TestPeerChoosesParentsAfterFullMesh(t *testing.T) {
 		t.Errorf("the peer advertises %d of %d stripes", got, stripes)
 	}
 }
+
+// A new neighbour can end the full mesh before the number of members does.
+func TestNewNeighbourEndsFullMesh(t *testing.T) {
+	s := inForests(orderers("a", "b"), wire.FullMeshMax-1, wire.FullMeshMax-1)
+	s.SetMembers(wire.FullMeshMax)
+	s.SetOrderers(orderers("a", "b", "c"))
+	s.PeerUp(start, "z")
+	s.SetMembers(wire.FullMeshMax + 1)
+	if to := sentInForest(s, 'c', 1000); len(to) != wire.FullMeshMax-1 {
+		t.Errorf("the peer asks %d neighbours for their latencies", len(to))
+	}
+}
+
+// When a network outgrows a full mesh again, an orderer's former relays have the time to find other parents.
+func TestRelaysLingerAfterFullMesh(t *testing.T) {
+	s, d := inForests(orderers("a", "x"), 8, 8), described(t, 1, 200_000)
+	run(s, 0, 1000)
+	s.Announced(at(1000), "p00", d, 0, false)
+	s.Completed(at(1000), d.ID)
+	s.SetMembers(20)
+	for _, p := range names(12)[8:] {
+		s.PeerUp(at(1000), p)
+		s.SupportsForests(at(1000), p)
+	}
+	s.SetMembers(1000)
+	if run(s, 2000, 2100); s.forest('x').lingeringStripes() == 0 {
+		t.Error("the former relays are pruned at once")
+	}
+}

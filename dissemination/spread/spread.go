@@ -95,6 +95,11 @@ func (s *Spreader) Stats() Stats { return s.stats }
 func (s *Spreader) SetMembers(n int) {
 	wasFullMesh := s.fullMesh()
 	s.members = n
+	s.joinForests(wasFullMesh)
+}
+
+// joinForests joins the orderers' own forests if the network has just ceased to be a full mesh.
+func (s *Spreader) joinForests(wasFullMesh bool) {
 	if wasFullMesh {
 		for _, f := range s.forests[1:] {
 			f.join()
@@ -109,9 +114,11 @@ func (s *Spreader) PeerUp(now time.Time, p wire.PeerID) {
 		if s.sender.mesh.hasProduced {
 			n.relay.probation = &probation{}
 		}
+		wasFullMesh := s.fullMesh()
 		s.peers = slices.Insert(s.peers, i, n)
 		s.byID[p] = n
 		s.shared.announceStripes(now, n)
+		s.joinForests(wasFullMesh)
 	}
 }
 

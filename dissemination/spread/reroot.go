@@ -30,6 +30,10 @@ func (f *forest) setRoot(root wire.PeerID) {
 	}
 	if n := f.byID[root]; n != nil && n.link.hasAssigned() {
 		f.followNeighbour(longAgo, n) // its assignment has come first
+	} else if n != nil && n.supportsForests && !f.fullMesh() { // if the root returns, leaveFormerRoot may have discarded a current assignment
+		m := f.advertised
+		m.Resend = true
+		f.effects.Send(root, &m)
 	}
 }
 

@@ -83,7 +83,7 @@ type Config struct {
 	Alone bool
 	// ResetLock is the operator's confirmation that no other node has the orderer's key, and that the key has signed
 	// no block that the other peers do not know. If the lock is missing or behind the chain, the node then sets the
-	// lock to the chain's tip as soon as other peers have answered. A single orderer waits for all that it knows, unless Alone is set.
+	// lock to the chain's tip as soon as all peers that it knows have answered, or at once if Alone is set.
 	ResetLock bool
 	// Trust is the operator's choice between two branches of the chain: the ID of the block at a height. A ledger with another block
 	// there is renamed, and the node fetches the chain again. The zero value means that there is no such choice.

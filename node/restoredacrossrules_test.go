@@ -40,7 +40,7 @@ func TestLargeRestoredSingleOrdererDoesNotVoteInAFormerSet(t *testing.T) {
 				defer w.stop()
 				w.commit(2, w.tx("first"), time.Minute)
 				dir := w.copyHome(0)
-				asTheManualSays(t, dir)
+				markRestored(t, dir)
 				w.stopNode(1)
 				time.Sleep(10 * time.Second)
 				r := rules{testNetwork: w, height: w.nodes[0].Tip().Height}
@@ -56,7 +56,7 @@ func TestLargeRestoredSingleOrdererDoesNotVoteInAFormerSet(t *testing.T) {
 					c.Dir, c.Bootstrap, c.NewChain, c.ResetLock = dir, w.allButOrderer(0), false, true
 					testkit.NoError(t, newhome.CheckResetLock(*c))
 				})
-				w.awaitProblem(0, time.Minute, "may have sealed later blocks")
+				w.awaitProblem(0, time.Minute, "all peers have to answer")
 				w.wantNoOtherBlock(0, closing)
 				w.restart(2, asBefore)
 				w.waitFor(2*time.Minute, "it continues alone", func() bool { return w.nodes[2].Tip().Height > closing.Height+1 })
@@ -72,7 +72,7 @@ func TestLargeRollCallSkipsANeighbourThatIsNoMember(t *testing.T) {
 		defer w.stop()
 		w.commit(2, w.tx("first"), time.Minute)
 		dir := w.copyHome(0)
-		asTheManualSays(t, dir)
+		markRestored(t, dir)
 		r := rules{testNetwork: w, height: 1}
 		r.change([]int{0, 1, 2}, chain.Step{Action: chain.SetAdmission, Value: chain.AdmitMembers}, add(1), add(2))
 		time.Sleep(time.Minute)
@@ -94,7 +94,7 @@ func TestLargeRestoredReplicaBeginsInARecoveredSet(t *testing.T) {
 				defer w.stop()
 				w.commit(2, w.tx("first"), time.Minute)
 				dir := w.copyHome(1)
-				asTheManualSays(t, dir)
+				markRestored(t, dir)
 				w.stopNode(0)
 				w.stopNode(1)
 				w.restart(1, func(c *node.Config) { c.Dir, c.Bootstrap, c.NewChain = dir, w.nodes[2].Addrs(), false })
@@ -120,7 +120,7 @@ func TestSoakRestoredReplicaPassesOldChanges(t *testing.T) {
 					defer w.stop()
 					w.commit(2, w.tx("first"), time.Minute)
 					dir := w.copyHome(0)
-					asTheManualSays(t, dir)
+					markRestored(t, dir)
 					w.stopNode(3)
 					w.stopNode(4)
 					r := rules{testNetwork: w, height: w.nodes[0].Tip().Height}

@@ -51,7 +51,9 @@ func (w *testNetwork) wantNoOtherBlock(orderer int, last block.Tip) {
 	}
 }
 
+// markRestored prepares a copy of a home for its first start, as the manual says.
 func markRestored(t *testing.T, dir string) {
+	testkit.NoError(t, os.RemoveAll(filepath.Join(dir, homefile.RaftLog)))
 	testkit.NoError(t, os.WriteFile(filepath.Join(dir, homefile.Restored), nil, 0o644))
 }
 
@@ -172,6 +174,7 @@ func TestLargeSnapshotFromBeforeTheAppointment(t *testing.T) {
 			if err := newhome.CheckResetLock(*c); err != nil && strings.Contains(err.Error(), filepath.Join(dir, homefile.Restored)) {
 				markRestored(t, dir)
 			}
+			testkit.NoError(t, newhome.CheckResetLock(*c))
 		})
 		w.wantNoOtherBlock(1, last)
 	})

@@ -15,14 +15,6 @@ import (
 	"grapevine/node"
 )
 
-// asTheManualSays prepares a copy of a home for its first start.
-func asTheManualSays(t *testing.T, dir string) {
-	for _, name := range []string{homefile.RaftLog, homefile.Witness} {
-		testkit.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
-	}
-	markRestored(t, dir)
-}
-
 func addOrdererStep(i int) chain.Step {
 	return chain.Step{Action: chain.AddOrderer, Key: nodeKey(i).Public()}
 }
@@ -46,7 +38,7 @@ func TestLargeRestoredReplicaTakesNoOldSetForNew(t *testing.T) {
 				defer w.stop()
 				w.commit(2, w.tx("first"), time.Minute)
 				dir := w.copyHome(0)
-				asTheManualSays(t, dir)
+				markRestored(t, dir)
 				w.stopNode(3)
 				w.stopNode(4)
 				r := rules{testNetwork: w, height: w.nodes[0].Tip().Height}
@@ -82,7 +74,7 @@ func TestLargeMarkedCopyHasNoNewKey(t *testing.T) {
 					}
 				})
 				defer w.stop()
-				asTheManualSays(t, dir)
+				markRestored(t, dir)
 				time.Sleep(15 * time.Second)
 				w.stopNode(1)
 				time.Sleep(10 * time.Second)
@@ -102,7 +94,7 @@ func TestLargeRollCallRemembersTheBootstrapFlag(t *testing.T) {
 		defer w.stop()
 		w.commit(1, w.tx("first"), time.Minute)
 		dir := w.copyHome(0)
-		asTheManualSays(t, dir)
+		markRestored(t, dir)
 		w.join(0, 1)
 		time.Sleep(15 * time.Second)
 		w.stopNode(1)
@@ -142,7 +134,7 @@ func TestSoakRollCallWithABootstrapCID(t *testing.T) {
 		defer w.stop()
 		w.commit(1, w.tx("first"), time.Minute)
 		dir := w.copyHome(0)
-		asTheManualSays(t, dir)
+		markRestored(t, dir)
 		w.join(0, 1)
 		time.Sleep(15 * time.Second)
 		w.stopNode(1)
@@ -165,7 +157,7 @@ func TestSoakRestoredReplicaContinues(t *testing.T) {
 				defer w.stop()
 				w.commit(2, w.tx("first"), time.Minute)
 				dir := w.copyHome(0)
-				asTheManualSays(t, dir)
+				markRestored(t, dir)
 				w.commit(2, w.change(0, chain.Step{Action: chain.SetAdmission, Value: chain.AdmitMembers}), time.Minute)
 				w.stopNode(0)
 				w.restart(0, func(c *node.Config) { c.Dir, c.Bootstrap = dir, w.allButOrderer(0) })

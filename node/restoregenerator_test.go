@@ -143,7 +143,7 @@ func (s *restoreStory) restore(dir string) {
 		}
 	}
 	kind := []string{"snapshot", "snapshot", "minimal", "key", "damaged ledger"}[s.IntN(5)]
-	switch asTheManualSays(s.t, dir); kind {
+	switch markRestored(s.t, dir); kind {
 	case "minimal":
 		dir = onlyFiles(s.t, dir, homefile.Lock, homefile.Neighbours)
 	case "key":

@@ -45,7 +45,10 @@ func (n *Node) openRollCall() (*rollCall, error) {
 		return r, nil
 	}
 	text, err := os.ReadFile(r.path)
+	_, noLog := os.Stat(n.path(homefile.RaftLog))
 	switch r.isMarked, r.listed = err == nil, strings.Fields(string(text)); {
+	case r.isMarked && len(text) == 0 && noLog == nil: // the operator has just created the mark
+		return nil, fmt.Errorf("%s marks this home as a copy, so %s may lack votes: move the latter away, and start again", r.path, n.path(homefile.RaftLog))
 	case r.isMarked:
 		err = witness.Drop(n.cfg.Dir) // it has been copied too
 	case errors.Is(err, fs.ErrNotExist):
@@ -110,26 +113,20 @@ func (r *rollCall) isCurrent(now time.Time, tip block.Tip) bool {
 
 // beforeReset extends ReplicaConfig.Wait for an orderer whose operator resets its state. The result may run beside wait.
 func (r *rollCall) beforeReset(quorum func(time.Time, uint64) error) func(time.Time, uint64) error {
+	core := clearance.RollCall{MayBeOld: true}
 	return func(now time.Time, height uint64) error {
-		err, state := quorum(now, height), r.ledger.State()
+		noQuorum, state := quorum(now, height), r.ledger.State()
 		switch {
-		case err != nil:
-			return err
 		case state.Tip.Height > height:
 			return errors.New("it catches up first")
-		case !state.Rules().IsOrderer(r.key) || r.isCurrent(now, state.Tip):
-			return nil
+		case r.isCurrent(now, state.Tip):
+			return noQuorum
 		}
-		orderers := map[string]bool{}
-		for _, key := range state.Rules().Orderers {
-			orderers[string(p2p.PeerIDFromKey(key))] = key != r.key
-		}
-		others := slices.DeleteFunc(r.peers(orderers), func(p clearance.Peer) bool { return !p.IsRequired })
-		return clearance.CheckReset(height, state.Rules().Threshold, others)
+		return core.WaitForReset(height, r.peers(r.required(state)), noQuorum)
 	}
 }
 
-// required returns the IDs of the peers that a single orderer waits for.
+// required returns the IDs of the peers that have to answer.
 func (r *rollCall) required(state *chain.State) map[string]bool {
 	ids := map[string]bool{}
 	for _, p := range r.host.Expected() {

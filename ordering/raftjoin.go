@@ -62,7 +62,7 @@ func newSet(rules *chain.Rules, start block.Tip) raft.Set {
 const logAhead = "orderer.wal is ahead of the chain that the other peers have: start a peer that has the later blocks; if they are of a branch that the administrators have left out, start this orderer once with --reset-lock"
 
 // joinsLater is the remedy for an orderer that takes no part in its set.
-const joinsLater = "it takes part again after the next change of the network's rules"
+const joinsLater = "it takes part again after the next change of the network's rules; if the other orderers are too few for that, start it once with --reset-lock, or the administrators replace it with peer chain recover"
 
 // reset ends the part of a halted orderer in its set, at the operator's word, so that join begins with a new state. The word only
 // holds for what the orderer did before its start. So it ends as soon as the orderer has caught up, and has found no fault in its

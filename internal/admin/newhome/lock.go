@@ -54,29 +54,35 @@ func savedState(cfg node.Config) (*chain.State, error) {
 	return l.State(), l.Close()
 }
 
-// CheckResetLock returns an error if the peer has no lock to reset, since it is not an orderer.
+// CheckResetLock returns an error if the peer has no lock to reset, since it is not an orderer. A copy may have become one in a
+// block that it lacks.
 func CheckResetLock(cfg node.Config) error {
 	state, err := savedState(cfg)
 	if err != nil {
 		return err
 	}
-	if err := checkOrderer(cfg, state); err != nil {
-		return fmt.Errorf("%w; if this home is a copy, create the empty file %s, and start without the flag", err, filepath.Join(cfg.Dir, homefile.Restored))
+	if err := checkOrderer(cfg, state); err != nil && !isCopy(cfg) {
+		return fmt.Errorf("%w; if this home is a copy, create the empty file %s first", err, filepath.Join(cfg.Dir, homefile.Restored))
 	}
 	return nil
 }
 
 // IsCopyWithPeers reports whether a home may be an old copy, and names other peers. They may have later blocks, whatever its settings say.
 func IsCopyWithPeers(cfg node.Config) bool {
-	has := func(name string) bool {
-		_, err := os.Stat(filepath.Join(cfg.Dir, name))
-		return err == nil
-	}
-	height, err := ordering.VerifyLock(filepath.Join(cfg.Dir, homefile.Lock), cfg.Genesis.ID(), block.Tip{ID: cfg.Genesis.ID()})
-	isNew := has(homefile.Witness) || err == nil && height == 0 && !has(homefile.Neighbours)
-	isCopy := cfg.ResetLock || has(homefile.Restored) || !has(homefile.Incarnation) && !isNew
 	isOther := func(address string) bool { return !strings.HasSuffix(address, genesis.PeerID(cfg.Key.Public())) }
-	return isCopy && (has(homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
+	return (cfg.ResetLock || isCopy(cfg)) && (hasFile(cfg, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
+}
+
+// isCopy reports whether a home is marked as restored, or will be at its first start.
+func isCopy(cfg node.Config) bool {
+	height, err := ordering.VerifyLock(filepath.Join(cfg.Dir, homefile.Lock), cfg.Genesis.ID(), block.Tip{ID: cfg.Genesis.ID()})
+	isNew := hasFile(cfg, homefile.Witness) || err == nil && height == 0 && !hasFile(cfg, homefile.Neighbours)
+	return hasFile(cfg, homefile.Restored) || !hasFile(cfg, homefile.Incarnation) && !isNew
+}
+
+func hasFile(cfg node.Config, name string) bool {
+	_, err := os.Stat(filepath.Join(cfg.Dir, name))
+	return err == nil
 }
 
 // checkOrderer returns an error unless the peer is an orderer in a state of the chain.

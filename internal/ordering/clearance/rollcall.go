@@ -143,19 +143,10 @@ func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
 	return fmt.Errorf("its home may be an old copy, so all peers have to answer; missing are %s: start them; if you know that no peer has a block above height %d, add --alone for one start", NameList(missing), height)
 }
 
-// CheckReset returns an error while one of several orderers must not forget its votes at a height: the other orderers that have not confirmed
-// this height could have sealed a later block with it.
-func CheckReset(height uint64, threshold int, otherOrderers []Peer) error {
-	var open []string
-	for _, p := range otherOrderers {
-		if !p.HasAnswered || p.Height > height {
-			open = append(open, p.Name)
-		}
-	}
-	if len(open) == 0 || len(open)+1 < threshold {
-		return nil
-	}
-	return fmt.Errorf("it may have sealed later blocks with %s: start these orderers; if you know that no peer has a block above height %d, add --alone for one start", NameList(open), height)
+// WaitForReset replaces Wait for one of several orderers whose operator resets its state. It returns an error until the second proof holds.
+func (r *RollCall) WaitForReset(height uint64, peers []Peer, noQuorum error) error {
+	r.hear(peers)
+	return cmp.Or(noQuorum, r.checkAnswers(height, peers))
 }
 
 // pullHeaders returns an error while the orderer asks for the header of a block that it may have announced, and that nobody has received.

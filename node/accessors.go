@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -142,6 +143,9 @@ func (n *Node) readyWithoutApp() error {
 		check = n.monitor.ready
 	}
 	if err := check(); err != nil {
+		if stuck := n.driver.CatchupError(); stuck != nil { // an orderer may wait for blocks that it cannot get
+			return fmt.Errorf("%w; %w", err, stuck)
+		}
 		return err
 	}
 	if err := n.catchup.notCaughtUp(); err != nil {

@@ -70,3 +70,25 @@ func TestLargeRestoredOrderersDoNotVouchForEachOther(t *testing.T) {
 		})
 	}
 }
+
+// One of three orderers of an open network is restored from its key. Another one, with the last block, is down.
+func TestLargeResetWaitsForTheOtherOrderers(t *testing.T) {
+	for name, create := range networksOfSeveral {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := create(t, 3, 3)
+				defer w.stop()
+				w.commit(2, w.tx("first"), time.Minute)
+				w.stopNode(1)
+				time.Sleep(10 * time.Second)
+				last := w.lastBlockAtTwo(0)
+				w.restart(1, asBefore)
+				w.restart(0, func(c *node.Config) { c.Dir, c.Bootstrap, c.NewChain = t.TempDir(), w.nodes[1].Addrs(), false })
+				time.Sleep(time.Minute)
+				w.stopNode(0)
+				w.restart(0, func(c *node.Config) { c.ResetLock = true })
+				w.wantNoOtherBlock(0, last)
+			})
+		})
+	}
+}

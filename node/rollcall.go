@@ -132,6 +132,9 @@ func (r *rollCall) required(state *chain.State) map[string]bool {
 	for _, p := range r.host.Expected() {
 		ids[string(p)] = true
 	}
+	for _, key := range state.Rules().Orderers {
+		ids[string(p2p.PeerIDFromKey(key))] = key != r.key
+	}
 	for _, line := range r.listed {
 		id, isBootstrap := strings.CutPrefix(line, bootstrapPrefix) // a later block may have admitted it
 		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && (state.Rules().Admits(key) || isBootstrap && !state.Removed(key)) {

@@ -209,7 +209,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	q.hasEnough = true
 	switch {
 	case !q.Growing && signedHeight > height:
-		return fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first", signedHeight, height)
+		return clearance.SignedAbove(signedHeight, height)
 	case !q.Growing && a.higherChain != "" && (now.Sub(q.lastGrowth) < claimTimeout || 2*(a.expectedReachable-a.expectedAhead) <= a.expected):
 		return fmt.Errorf("%s: it catches up first", a.higherChain)
 	case now.Sub(q.firstAnswer) < discoveryTime:

@@ -298,12 +298,14 @@ func TestRestoredOrdererIgnoresTheSettingAlone(t *testing.T) {
 	}
 	defer silent.Close()
 	other := fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1/p2p/%s", silent.LocalAddr().(*net.UDPAddr).Port, genesis.PeerID(sig.NewKey([32]byte{1}).Public()))
-	n.launch(t, "--bootstrap", other)
-	n.until(t, "it waits for the other peer", func(ready bool, status string) bool {
-		return !ready && strings.Contains(status, "no other peer has answered")
-	})
-	n.stop(t)
-	n.start(t, "--bootstrap", other, "--alone")
+	for _, flags := range [][]string{{"--bootstrap", other}, nil} {
+		n.launch(t, flags...)
+		n.until(t, "it waits for the other peer", func(ready bool, status string) bool {
+			return !ready && strings.Contains(status, "no other peer has answered")
+		})
+		n.stop(t)
+	}
+	n.start(t, "--alone")
 }
 
 func TestNewChain(t *testing.T) {

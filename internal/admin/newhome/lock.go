@@ -70,7 +70,8 @@ func CheckResetLock(cfg node.Config) error {
 // IsCopyWithPeers reports whether a home may be an old copy, and names other peers. They may have later blocks, whatever its settings say.
 func IsCopyWithPeers(cfg node.Config) bool {
 	isOther := func(address string) bool { return !strings.HasSuffix(address, genesis.PeerID(cfg.Key.Public())) }
-	return (cfg.ResetLock || isCopy(cfg)) && (hasFile(cfg, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
+	listed, _ := os.ReadFile(filepath.Join(cfg.Dir, homefile.Restored)) // the node reports an error
+	return (cfg.ResetLock || isCopy(cfg)) && (strings.TrimSpace(string(listed)) != "" || hasFile(cfg, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
 }
 
 // isCopy reports whether a home is marked as restored, or will be at its first start.

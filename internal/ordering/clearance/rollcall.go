@@ -84,7 +84,7 @@ func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer, noQuorum error) (p
 	case c.SoloSince == 0 || c.Height > c.Tip+1: // the rules or the lock let it sign nothing here
 		return false, nil
 	case c.Signed > c.Height:
-		return false, fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first", c.Signed, c.Height)
+		return false, SignedAbove(c.Signed, c.Height)
 	default:
 		if err := r.checkAnswers(c.Height, peers); err != nil {
 			r.pullsLeft = headerPulls // the last one to answer may have a header
@@ -161,6 +161,12 @@ func (r *RollCall) pullHeaders(now time.Time, tip uint64) (pull bool, reason err
 		r.pullsLeft, r.nextPull = r.pullsLeft-1, now.Add(headerPullEvery)
 	}
 	return pull, errors.New("it has just caught up, and asks the other peers for later headers")
+}
+
+// SignedAbove returns why a single orderer waits if peers have its header above its chain. A second block there would halt them.
+func SignedAbove(signed, height uint64) error {
+	return fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first; "+
+		"if no peer has the whole block, do not use --alone: stop this orderer, and replace it with peer chain recover", signed, height)
 }
 
 // NameList returns a text with the first few names and the number of the others.

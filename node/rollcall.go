@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,18 +29,19 @@ const bootstrapPrefix = "bootstrap:"
 // rollCall drives clearance.RollCall, and keeps the mark: the file which shows that the home may lack something that its key has signed.
 type rollCall struct {
 	*view
-	driver   *dissemination.Driver
-	core     clearance.RollCall // owned by the solo orderer
-	path     string             // of the mark
-	isMarked bool
-	listed   []string                  // the lines of the mark, since stored neighbours and bootstrap peers change between starts
-	provenAt atomic.Pointer[block.Tip] // the tip when a proof first held; nil: the home may be old
+	driver      *dissemination.Driver
+	core        clearance.RollCall // owned by the solo orderer
+	path        string             // of the mark
+	fullMeshMax int
+	isMarked    bool
+	listed      []string                  // the lines of the mark, since stored neighbours and bootstrap peers change between starts
+	provenAt    atomic.Pointer[block.Tip] // the tip when a proof first held; nil: the home may be old
 }
 
 // openRollCall finds out whether the home may be old. That holds for every home from its first start on, unless the key was generated for it.
 func (n *Node) openRollCall() (*rollCall, error) {
 	tip := n.ledger.Tip()
-	r := &rollCall{view: &n.view, driver: n.driver, path: n.path(homefile.Restored)}
+	r := &rollCall{view: &n.view, driver: n.driver, path: n.path(homefile.Restored), fullMeshMax: cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)}
 	r.core = clearance.RollCall{Started: n.started, StartTip: tip.Height, DeclaredNew: true, IsAlone: n.cfg.Alone || r.path == ""}
 	if r.path == "" {
 		return r, nil
@@ -146,11 +148,13 @@ func (r *rollCall) required(state *chain.State) map[string]bool {
 
 // peers returns the other members, and the required peers that are none. It changes the map.
 func (r *rollCall) peers(required map[string]bool) (list []clearance.Peer) {
-	for _, m := range r.host.Members() {
+	members := r.host.Members()
+	isPartialMesh := len(members) > r.fullMeshMax // then it has to believe those that relay a heartbeat
+	for _, m := range members {
 		if id := string(m.Peer); m.Peer != r.host.ID() {
 			list = append(list, clearance.Peer{
 				ID: id, Name: label(m.Peer, m.Name), IsRequired: required[id], IsNeighbour: m.Neighbour,
-				HasAnswered: m.Neighbour || m.State == "alive" && m.LastHeard.After(r.started), Height: m.Height, ClockAhead: m.ClockOffset,
+				HasAnswered: m.Neighbour || isPartialMesh && m.State == "alive" && m.LastHeard.After(r.started), Height: m.Height, ClockAhead: m.ClockOffset,
 			})
 			delete(required, id)
 		}

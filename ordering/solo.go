@@ -78,7 +78,7 @@ func NewSolo(cfg SoloConfig) (*Solo, error) {
 	if err := cfg.Lock.state.checkNetwork(cfg.Lock.path, rules.Network); err != nil {
 		return nil, err
 	}
-	if cfg.Reset && cfg.Lock.isAbandoned(cfg.State()) { // like a lost lock, so that Wait gets the ledger's height
+	if state := cfg.State(); cfg.Reset && (cfg.Lock.isAbandoned(state) || cfg.Lock.blocksAppointment(state, cfg.Key.Public())) { // like a lost lock, so that Wait gets the ledger's height
 		cfg.Lock = LostLock(cfg.Lock.path, rules.Network)
 	}
 	if cfg.Logger == nil {
@@ -273,6 +273,13 @@ func (l *Lock) statusAt(tip block.Tip) orderingStatus {
 func (l *Lock) isAbandoned(s *chain.State) bool {
 	b := l.state.block
 	return b != nil && b.Height >= s.Tip.Height && l.state.id != s.Tip.ID && b.Params < s.Rules().Number
+}
+
+// blocksAppointment reports whether the tip appoints a key, and the lock was set to another block that is not below it. Such a lock has
+// no block, so only the operator can tell that its branch is abandoned.
+func (l *Lock) blocksAppointment(s *chain.State, key block.PublicKey) bool {
+	isAppointed := s.Tip.Height > 0 && s.SoloSince(key) > s.Tip.Height
+	return isAppointed && l.state.block == nil && l.state.height >= s.Tip.Height && l.state.id != s.Tip.ID
 }
 
 // Ready returns the reason why the orderer signs nothing, or nil if it signs. It is safe to call Ready during Run.

@@ -19,6 +19,7 @@ import (
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/witness"
 	"grapevine/internal/ordering/clearance"
+	"grapevine/ordering"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -31,6 +32,8 @@ type rollCall struct {
 	*view
 	driver      *dissemination.Driver
 	core        clearance.RollCall // owned by the solo orderer
+	lock        *ordering.Lock     // likewise
+	resets      bool               // Config.ResetLock
 	path        string             // of the mark
 	fullMeshMax int
 	isMarked    bool
@@ -41,7 +44,7 @@ type rollCall struct {
 // openRollCall finds out whether the home may be old. That holds for every home from its first start on, unless the key was generated for it.
 func (n *Node) openRollCall() (*rollCall, error) {
 	tip := n.ledger.Tip()
-	r := &rollCall{view: &n.view, driver: n.driver, path: n.path(homefile.Restored), fullMeshMax: cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)}
+	r := &rollCall{view: &n.view, driver: n.driver, resets: n.cfg.ResetLock, path: n.path(homefile.Restored), fullMeshMax: cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)}
 	r.core = clearance.RollCall{Started: n.started, StartTip: tip.Height, DeclaredNew: true, IsAlone: n.cfg.Alone || r.path == ""}
 	if r.path == "" {
 		return r, nil
@@ -86,6 +89,7 @@ func (r *rollCall) mark() error {
 
 // wait is SoloConfig.Wait. NoQuorum is the error of the startup quorum.
 func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
+	defer r.unmark()
 	if r.core.Done() {
 		return nil
 	}
@@ -101,10 +105,28 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 	if pull {
 		r.driver.PullFromAll()
 	}
-	if !r.core.MayBeOld && r.provenAt.CompareAndSwap(nil, new(state.Tip)) && r.isMarked {
-		os.Remove(r.path) // if the mark remains, the next start only repeats the roll call
+	if !r.core.MayBeOld {
+		r.provenAt.CompareAndSwap(nil, new(state.Tip))
 	}
 	return err
+}
+
+// unmark deletes the mark after a proof. It keeps it while the lock lacks a block that the key has ordered alone, since only the ledger,
+// which an operator may move away, then shows that the lock is old.
+func (r *rollCall) unmark() {
+	proven, state := r.provenAt.Load(), r.ledger.State()
+	if !r.isMarked || proven == nil {
+		return
+	}
+	lacksNext := func(height uint64) bool {
+		rules, _ := state.RulesAt(height + 1)
+		return r.lock.Height() <= height && height < proven.Height && len(rules.Orderers) == 1 && rules.IsOrderer(r.key)
+	}
+	isResetNext := r.resets && r.core.Done() && state.SoloSince(r.key) > 0
+	if isResetNext || !slices.ContainsFunc(append(state.ChangedAt(), r.lock.Height()), lacksNext) {
+		r.isMarked = false
+		os.Remove(r.path) // if the mark remains, the next start only repeats the roll call
+	}
 }
 
 // isCurrent is ReplicaConfig.IsCurrent. It may run beside wait.

@@ -81,7 +81,7 @@ func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer, noQuorum error) (p
 	case c.Tip > c.Height:
 		return false, errors.New("it catches up first")
 	case r.hasYounger || r.IsAlone || c.SoloSince == 0 && !r.MayBeOld:
-	case c.SoloSince == 0 || c.Height > c.Tip+1: // the rules or the lock let it sign nothing here
+	case c.SoloSince == 0 || c.Height > c.Tip+1 || c.Height > c.Tip && r.MayBeOld: // the rules or the lock let it sign nothing new here
 		return false, nil
 	case c.Signed > c.Height:
 		return false, SignedAbove(c.Signed, c.Height)

@@ -70,7 +70,7 @@ func (n *Node) newSolo(gate *founders.Gate, call *rollCall, check func(*block.Bl
 		return nil, noLock
 	}
 	quorum, _ := n.startupQuorum(gate, noLock != nil)
-	call.lock, call.core.NoLock = lock, noLock
+	call.core.NoLock = noLock
 	mayStart := func(now time.Time, height uint64) error {
 		if err := n.driver.Halted(); err != nil { // nobody would append the block
 			return err

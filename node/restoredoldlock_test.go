@@ -14,7 +14,7 @@ import (
 )
 
 // The orderer hands over after its backup, is restored, and sees a new block. Later its ledger is damaged, and moved away.
-func TestLargeMarkStaysWithAnOldLock(t *testing.T) {
+func TestLargeMarkReturnsWithAnOldLock(t *testing.T) {
 	for _, way := range []string{"restored", "restored with reset", "control never restored"} {
 		t.Run(way, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -32,8 +34,6 @@ type rollCall struct {
 	*view
 	driver      *dissemination.Driver
 	core        clearance.RollCall // owned by the solo orderer
-	lock        *ordering.Lock     // likewise
-	resets      bool               // Config.ResetLock
 	path        string             // of the mark
 	fullMeshMax int
 	isMarked    bool
@@ -44,7 +44,7 @@ type rollCall struct {
 // openRollCall finds out whether the home may be old. That holds for every home from its first start on, unless the key was generated for it.
 func (n *Node) openRollCall() (*rollCall, error) {
 	tip := n.ledger.Tip()
-	r := &rollCall{view: &n.view, driver: n.driver, resets: n.cfg.ResetLock, path: n.path(homefile.Restored), fullMeshMax: cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)}
+	r := &rollCall{view: &n.view, driver: n.driver, path: n.path(homefile.Restored), fullMeshMax: cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)}
 	r.core = clearance.RollCall{Started: n.started, StartTip: tip.Height, DeclaredNew: true, IsAlone: n.cfg.Alone || r.path == ""}
 	if r.path == "" {
 		return r, nil
@@ -65,7 +65,7 @@ func (n *Node) openRollCall() (*rollCall, error) {
 	}
 	_, noNeighbours := os.Stat(n.path(homefile.Neighbours))
 	isFirstStart := slices.Contains(n.missingAtStart, homefile.Incarnation)
-	isCopy := r.isMarked || n.cfg.ResetLock || isFirstStart && !isGenerated && noNeighbours == nil
+	isCopy := r.isMarked || n.cfg.ResetLock || n.hasLostProof(tip) || isFirstStart && !isGenerated && noNeighbours == nil
 	r.core.DeclaredNew = tip.Height == 0 && (n.cfg.NewChain || !isCopy && n.isDeclaredNew(tip))
 	r.core.MayBeOld = isCopy || !isGenerated && (isFirstStart || r.core.DeclaredNew)
 	if r.core.MayBeOld && !r.core.DeclaredNew {
@@ -89,7 +89,6 @@ func (r *rollCall) mark() error {
 
 // wait is SoloConfig.Wait. NoQuorum is the error of the startup quorum.
 func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
-	defer r.unmark()
 	if r.core.Done() {
 		return nil
 	}
@@ -105,28 +104,28 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 	if pull {
 		r.driver.PullFromAll()
 	}
-	if !r.core.MayBeOld {
-		r.provenAt.CompareAndSwap(nil, new(state.Tip))
+	if !r.core.MayBeOld && r.provenAt.CompareAndSwap(nil, new(state.Tip)) && r.isMarked {
+		r.unmark(state.Tip.Height)
 	}
 	return err
 }
 
-// unmark deletes the mark after a proof. It keeps it while the lock lacks a block that the key has ordered alone, since only the ledger,
-// which an operator may move away, then shows that the lock is old.
-func (r *rollCall) unmark() {
-	proven, state := r.provenAt.Load(), r.ledger.State()
-	if !r.isMarked || proven == nil {
-		return
+// unmark replaces the mark by the height of the proof. If that fails, the next start only repeats the roll call.
+func (r *rollCall) unmark(height uint64) {
+	if durable.Replace(filepath.Join(filepath.Dir(r.path), homefile.RestoredAt), fmt.Appendln(nil, height), 0o644) == nil {
+		os.Remove(r.path)
 	}
-	lacksNext := func(height uint64) bool {
-		rules, _ := state.RulesAt(height + 1)
-		return r.lock.Height() <= height && height < proven.Height && len(rules.Orderers) == 1 && rules.IsOrderer(r.key)
+}
+
+// hasLostProof reports whether both ledger and lock are below the height of the last proof, as after the ledger has been moved away.
+func (n *Node) hasLostProof(tip block.Tip) bool {
+	text, err := os.ReadFile(n.path(homefile.RestoredAt))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
 	}
-	isResetNext := r.resets && r.core.Done() && state.SoloSince(r.key) > 0
-	if isResetNext || !slices.ContainsFunc(append(state.ChangedAt(), r.lock.Height()), lacksNext) {
-		r.isMarked = false
-		os.Remove(r.path) // if the mark remains, the next start only repeats the roll call
-	}
+	proven, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+	locked, _ := ordering.VerifyLock(n.path(lockFile), n.cfg.Genesis.ID(), tip) // openLock reports errors
+	return err != nil || max(tip.Height, locked) < proven
 }
 
 // isCurrent is ReplicaConfig.IsCurrent. It may run beside wait.

@@ -328,7 +328,7 @@ func (s *Solo) setStatus(status orderingStatus, tip block.Tip) {
 	case proposeAgain:
 		log.Info("proposing the locked block again")
 	case lockAhead:
-		s.setNotSigning("its lock is at height %d, ahead of the ledger's %d: it waits to catch up from peers", s.cfg.Lock.Height(), tip.Height)
+		s.setNotSigning("its lock is at height %d, ahead of the ledger's %d: it waits to catch up from peers; if none has these blocks, put the ledger back, or replace this orderer with peer chain recover", s.cfg.Lock.Height(), tip.Height)
 		log.Warn("orderer signs nothing: its lock is ahead of the ledger; it continues when the ledger has caught up from peers")
 	case lockBehind:
 		s.setNotSigning("its lock is at height %d, behind the ledger's %d: its home is an old copy, or another node has this key: make sure that no other node has the key, then start with --reset-lock", s.cfg.Lock.Height(), tip.Height)

@@ -30,6 +30,7 @@ const (
 	Incarnation = "incarnation"
 	Alone       = "alone"
 	Restored    = "restored"
+	RestoredAt  = Restored + ".height"
 	Founders    = "founders"
 	Cookie      = "api.cookie"
 	Tokens      = "api.tokens"
@@ -79,6 +80,7 @@ var Entries = []Entry{
 	{Incarnation, "the clock gives a higher one"},
 	{Alone, "a restored orderer must wait for other peers, since its lock may be old"},
 	{Restored, "a restore writes it"},
+	{RestoredAt, "it belongs to an earlier restore"},
 	{Founders, "the deployment writes it again"},
 	{ABCINotes, "it describes the application, whose state is no part of a backup"},
 	{Cookie, "each start writes a new one"},

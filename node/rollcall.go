@@ -82,6 +82,10 @@ func (r *rollCall) mark() error {
 	for _, p := range r.host.Expected() {
 		r.listed = append(r.listed, string(p))
 	}
+	stored, _ := os.ReadFile(filepath.Join(filepath.Dir(r.path), homefile.Neighbours)) // later rules may expect them; the host reports errors
+	for address := range strings.FieldsSeq(string(stored)) {
+		r.listed = append(r.listed, address[strings.LastIndex(address, "/")+1:])
+	}
 	slices.Sort(r.listed)
 	r.isMarked, r.listed = true, slices.Compact(r.listed)
 	return durable.Replace(r.path, []byte(strings.Join(r.listed, "\n")+"\n"), 0o644)
@@ -125,6 +129,9 @@ func (n *Node) hasLostProof(tip block.Tip) bool {
 	}
 	proven, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
 	locked, _ := ordering.VerifyLock(n.path(lockFile), n.cfg.Genesis.ID(), tip) // openLock reports errors
+	if _, err := os.Stat(n.path(homefile.RaftLog)); err != nil {                // the lock says nothing about votes
+		locked = 0
+	}
 	return err != nil || max(tip.Height, locked) < proven
 }
 
@@ -160,7 +167,7 @@ func (r *rollCall) required(state *chain.State) map[string]bool {
 	}
 	for _, line := range r.listed {
 		id, isBootstrap := strings.CutPrefix(line, bootstrapPrefix) // a later block may have admitted it
-		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && (state.Rules().Admits(key) || isBootstrap && !state.Removed(key)) {
+		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && key != r.key && (state.Rules().Admits(key) || isBootstrap && !state.Removed(key)) {
 			ids[id] = true
 		}
 	}

@@ -69,7 +69,7 @@ func (n *Node) newSolo(gate *founders.Gate, call *rollCall, check func(*block.Bl
 	case noLock != nil:
 		return nil, noLock
 	}
-	quorum, _ := n.startupQuorum(gate, noLock != nil)
+	quorum, _ := n.startupQuorum(gate, call, noLock != nil)
 	call.core.NoLock = noLock
 	mayStart := func(now time.Time, height uint64) error {
 		if err := n.driver.Halted(); err != nil { // nobody would append the block
@@ -129,7 +129,7 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 			dropWitness = func() error { return witness.Drop(dir) }
 		}
 	}
-	wait, knownHeight := n.startupQuorum(gate, true)
+	wait, knownHeight := n.startupQuorum(gate, call, true)
 	if n.cfg.ResetLock && !call.core.IsAlone && !call.core.DeclaredNew {
 		wait = call.beforeReset(wait)
 	}

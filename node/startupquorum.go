@@ -31,19 +31,20 @@ const redialTime = upkeep.MaxDelay + upkeep.DialTimeout
 // startupQuorum returns the functions ReplicaConfig.Wait and ReplicaConfig.KnownHeight of this node's orderer. The first one returns an error until
 // the startup quorum is reached: see ordering.StartupQuorum. IsReplica is false for the solo orderer. A replica always has to reach the height
 // that most peers report: blocks that the ledger lacks may name several orderers, even if the ledger's rules name one.
-func (n *Node) startupQuorum(gate *founders.Gate, isReplica bool) (wait func(now time.Time, height uint64) error, knownHeight func() uint64) {
+func (n *Node) startupQuorum(gate *founders.Gate, call *rollCall, isReplica bool) (wait func(now time.Time, height uint64) error, knownHeight func() uint64) {
 	quorum := &ordering.StartupQuorum{
 		Alone: n.cfg.Alone || n.cfg.Dir == "", Degree: cmp.Or(n.cfg.Neighbours, membership.DefaultActive),
 	}
 	initialized, aloneFile := false, n.path(homefile.Alone)                  // the file shows that the orderer has waited for other peers, and none has connected
 	isBare := n.ledger.Tip().Height == 0 && !n.isDeclaredNew(n.ledger.Tip()) // it may have been restored from its key
+	markListsPeers := len(call.listed) > 0
 	var listenUntil time.Time
 	wait = func(now time.Time, height uint64) error {
 		if !initialized {
 			tip := n.ledger.Tip().Height
 			ledgerComplete := tip > 0 && height <= tip+1 // a crash during a write may leave the ledger one block behind the lock
 			knowsNobody := !n.host.HasPeersToDial() && len(n.host.Expected()) == 0
-			if quorum.NoKnownPeers = ledgerComplete && knowsNobody; isBare && knowsNobody {
+			if quorum.NoKnownPeers = ledgerComplete && knowsNobody && !markListsPeers; isBare && knowsNobody {
 				listenUntil = now.Add(redialTime)
 			}
 			if _, err := os.Stat(aloneFile); err == nil && quorum.NoKnownPeers {

@@ -78,7 +78,7 @@ func NewSolo(cfg SoloConfig) (*Solo, error) {
 	if err := cfg.Lock.state.checkNetwork(cfg.Lock.path, rules.Network); err != nil {
 		return nil, err
 	}
-	if state := cfg.State(); cfg.Reset && (cfg.Lock.isAbandoned(state) || cfg.Lock.blocksAppointment(state, cfg.Key.Public())) { // like a lost lock, so that Wait gets the ledger's height
+	if cfg.Reset && (cfg.Lock.isAbandoned(cfg.State()) || cfg.Lock.blocksAppointment(cfg.State(), cfg.Key.Public())) { // like a lost lock, so that Wait gets the ledger's height
 		cfg.Lock = LostLock(cfg.Lock.path, rules.Network)
 	}
 	if cfg.Logger == nil {

@@ -121,7 +121,8 @@ func (r *rollCall) unmark(height uint64) {
 	}
 }
 
-// hasLostProof reports whether both ledger and lock are below the height of the last proof, as after the ledger has been moved away.
+// hasLostProof reports whether the ledger is below the height at which the last roll call ended, as after it has been moved away. A home
+// with a voting log, and a lock that has reached that height, has lost nothing.
 func (n *Node) hasLostProof(tip block.Tip) bool {
 	text, err := os.ReadFile(n.path(homefile.RestoredAt))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -135,7 +136,7 @@ func (n *Node) hasLostProof(tip block.Tip) bool {
 	return err != nil || max(tip.Height, locked) < proven
 }
 
-// isCurrent is ReplicaConfig.IsCurrent. It may run beside wait.
+// isCurrent reports whether no earlier process can have signed above a block. It is safe to call concurrently with wait.
 func (r *rollCall) isCurrent(now time.Time, tip block.Tip) bool {
 	proven := r.provenAt.Load()
 	return proven != nil && tip.Height > proven.Height || r.core.IsYounger(now, tip.Height, time.Unix(0, tip.TimeNano), r.peers(nil))

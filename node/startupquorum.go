@@ -29,7 +29,7 @@ var errNotOrderer = errors.New("this peer is not an orderer")
 const redialTime = upkeep.MaxDelay + upkeep.DialTimeout
 
 // startupQuorum returns the functions ReplicaConfig.Wait and ReplicaConfig.KnownHeight of this node's orderer. The first one returns an error until
-// the startup quorum is reached: see ordering.StartupQuorum. IsReplica is false for the solo orderer. A replica always has to reach the height
+// the startup quorum is reached: see ordering.StartupQuorum. IsReplica is false for a solo orderer with a lock. A replica always has to reach the height
 // that most peers report: blocks that the ledger lacks may name several orderers, even if the ledger's rules name one.
 func (n *Node) startupQuorum(gate *founders.Gate, call *rollCall, isReplica bool) (wait func(now time.Time, height uint64) error, knownHeight func() uint64) {
 	quorum := &ordering.StartupQuorum{

@@ -176,7 +176,7 @@ func TestOnlyTheRootWithdrawsStripes(t *testing.T) {
 }
 
 // The number of members lags behind while a network starts. So an orderer that is a bootstrap peer takes the network for a full mesh
-// when most of its first neighbours leave. It assigns their stripes as soon as it knows better, and does not wait for a block.
+// when most of its first neighbours leave. It assigns their stripes once it learns the true size, and does not wait for a block.
 func TestOrdererAssignsStripesAfterFullMesh(t *testing.T) {
 	const remaining = 16
 	s := inForests(orderers("x"), wire.FullMeshMax, 0)

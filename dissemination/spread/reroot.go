@@ -7,7 +7,7 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// longAgo replaces the current time where that is unknown. What is scheduled from it is due at once.
+// longAgo is for callers that are not told the current time. A deadline computed from it has already passed.
 var longAgo = time.Unix(0, 0)
 
 // setRoot moves the shared forest to another orderer. The former root and the new one leave their places in the trees, and other
@@ -58,7 +58,7 @@ func (f *forest) startOver() {
 	f.scheduleAdvertise(longAgo)
 }
 
-// hasAssigned reports whether the neighbour's latencies are those of a root.
+// hasAssigned reports whether the neighbour has assigned a stripe to this peer, which a root does by advertising a latency of zero.
 func (l *treeLink) hasAssigned() bool { return l.advertised && l.latencies[l.earliest] == 0 }
 
 // isSettling reports whether the trees may still be growing from a new root, so that honest parents have nothing to send. That

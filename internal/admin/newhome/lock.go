@@ -67,7 +67,7 @@ func CheckResetLock(cfg node.Config) error {
 	return nil
 }
 
-// IsCopyWithPeers reports whether a home may be an old copy, and names other peers. They may have later blocks, whatever its settings say.
+// IsCopyWithPeers reports whether a home may be an old copy, and knows other peers. Its stored setting "alone" must then be ignored.
 func IsCopyWithPeers(cfg node.Config) bool {
 	isOther := func(address string) bool { return !strings.HasSuffix(address, genesis.PeerID(cfg.Key.Public())) }
 	listed, _ := os.ReadFile(filepath.Join(cfg.Dir, homefile.Restored)) // the node reports an error

@@ -35,7 +35,7 @@ type Chain struct {
 	Tip       uint64
 	TipTime   time.Time
 	SoloSince uint64 // see chain.State.SoloSince
-	Height    uint64 // of the block on which the orderer would sign, or of its lock if that is higher; the tip may have advanced since
+	Height    uint64 // the greater of the lock's height and the tip that the orderer last read, which may be below Tip
 	Signed    uint64 // the greatest height that a signed header proves
 }
 
@@ -48,7 +48,7 @@ type Chain struct {
 //   - a block that is younger than this process, and that it has not ordered alone;
 //   - answers from all required peers, and no report of a longer chain.
 //
-// The rules at the tip say who is required, so the list grows as the orderer catches up.
+// The required peers depend on the membership at the tip, so they change as the orderer catches up.
 type RollCall struct {
 	Started     time.Time // of this process
 	StartTip    uint64    // the ledger's height then

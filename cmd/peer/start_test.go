@@ -298,14 +298,21 @@ func TestRestoredOrdererIgnoresTheSettingAlone(t *testing.T) {
 	}
 	defer silent.Close()
 	other := fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1/p2p/%s", silent.LocalAddr().(*net.UDPAddr).Port, genesis.PeerID(sig.NewKey([32]byte{1}).Public()))
-	for _, flags := range [][]string{{"--bootstrap", other}, nil} {
+	wantWait := func(flags ...string) {
 		n.launch(t, flags...)
 		n.until(t, "it waits for the other peer", func(ready bool, status string) bool {
 			return !ready && strings.Contains(status, "no other peer has answered")
 		})
 		n.stop(t)
 	}
+	wantWait("--bootstrap", other)
+	wantWait()
 	n.start(t, "--alone")
+	n.stop(t)
+	if err := os.RemoveAll(filepath.Join(n.home, "ledger")); err != nil { // with it goes the proof of the roll call
+		t.Fatal(err)
+	}
+	wantWait("--bootstrap", other)
 }
 
 func TestNewChain(t *testing.T) {

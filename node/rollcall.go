@@ -77,7 +77,7 @@ func (n *Node) openRollCall() (*rollCall, error) {
 // mark writes the mark, and adds the peers that are required now.
 func (r *rollCall) mark() error {
 	for _, p := range r.host.BootstrapPeers() {
-		r.listed = append(r.listed, bootstrapPrefix+string(p))
+		r.listed = append(r.listed, bootstrapPrefix+string(p.Peer))
 	}
 	for _, p := range r.host.Expected() {
 		r.listed = append(r.listed, string(p))
@@ -87,8 +87,10 @@ func (r *rollCall) mark() error {
 		r.listed = append(r.listed, address[strings.LastIndex(address, "/")+1:])
 	}
 	slices.Sort(r.listed)
-	r.isMarked, r.listed = true, slices.Compact(r.listed)
-	return durable.Replace(r.path, []byte(strings.Join(r.listed, "\n")+"\n"), 0o644)
+	r.listed = slices.Compact(r.listed)
+	err := durable.Replace(r.path, []byte(strings.Join(r.listed, "\n")+"\n"), 0o644)
+	r.isMarked = err == nil
+	return err
 }
 
 // wait is SoloConfig.Wait. NoQuorum is the error of the startup quorum.
@@ -188,8 +190,16 @@ func (r *rollCall) peers(required map[string]bool) (list []clearance.Peer) {
 			delete(required, id)
 		}
 	}
+	bootstrap := r.host.BootstrapPeers()
 	for _, id := range slices.Sorted(maps.Keys(required)) {
-		list = append(list, clearance.Peer{ID: id, Name: wire.PeerID(id).Short(), IsRequired: required[id]})
+		p := clearance.Peer{ID: id, Name: wire.PeerID(id).Short(), IsRequired: required[id]}
+		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && !r.rules().Admits(key) {
+			p.IsUnadmitted = true
+			if i := slices.IndexFunc(bootstrap, func(m p2p.Member) bool { return string(m.Peer) == id }); i >= 0 {
+				p.HasAnswered, p.Height = bootstrap[i].Neighbour, bootstrap[i].Height
+			}
+		}
+		list = append(list, p)
 	}
 	return list
 }

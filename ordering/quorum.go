@@ -43,7 +43,7 @@ type Member struct {
 	// Ahead is the time by which the member's clock is ahead of this machine's clock, as measured over the connection.
 	Ahead time.Duration
 	Named bool // the operator or the rules name the member, or this peer has dialled the member
-	// Expected is set if the genesis lists the member. In a permissionless network, it is set if the member was a neighbour
+	// Expected is set if the rules list the member. In a permissionless network, it is set if the member was a neighbour
 	// in the last run.
 	Expected bool
 }
@@ -61,7 +61,7 @@ type Member struct {
 //
 // StartupQuorum reads no clock: the time is an argument. The zero value waits for one member.
 type StartupQuorum struct {
-	// Listed is set if the genesis lists the peers.
+	// Listed is set if the rules list the peers.
 	Listed bool
 	// Alone is set if the network has no other peers. Then the orderer does not wait.
 	Alone bool
@@ -232,9 +232,9 @@ func (q *StartupQuorum) checkEnough(a answers, partialMesh bool) error {
 	case 2*a.expectedReachable <= a.expected:
 		source := "this home knew last"
 		if q.Listed {
-			source = "the genesis lists"
+			source = "the rules list"
 		}
-		return fmt.Errorf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; if they are permanently lost, and this home is not an old copy, start it once with --alone", a.expectedReachable, a.expected, source, clearance.NameList(a.missing))
+		return fmt.Errorf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; if they are permanently lost, and no peer has a later block, start it once with --alone", a.expectedReachable, a.expected, source, clearance.NameList(a.missing))
 	case partialMesh && 2*a.connected <= q.Degree:
 		return fmt.Errorf("%d peers have answered, itself included, want most of the %d that it keeps connections to", a.connected, q.Degree)
 	}

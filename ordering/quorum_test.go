@@ -101,12 +101,12 @@ func TestStartupQuorum(t *testing.T) {
 			{time.Hour + time.Second, 5, 0, []Member{knew("a", true), knew("b", true), {Name: "c", Answer: true, Expected: true, Height: 6}}, "c reports height 6"},
 			{time.Hour + 20*time.Second, 6, 0, []Member{knew("a", true), knew("b", true), {Name: "c", Answer: true, Expected: true, Height: 6}}, ""}}},
 		"a list": {StartupQuorum{Listed: true}, []look{
-			{0, 5, 0, []Member{knew("a", true), knew("b", false), knew("c", false)}, "2 of the 4 peers that the genesis lists have answered, itself included, want the majority; missing are b, c; if they are permanently lost"},
+			{0, 5, 0, []Member{knew("a", true), knew("b", false), knew("c", false)}, "2 of the 4 peers that the rules list have answered, itself included, want the majority; missing are b, c; if they are permanently lost"},
 			{3 * time.Hour, 5, 0, []Member{knew("a", true), knew("b", true), knew("c", false)}, "just answered"},
 			{4 * time.Hour, 5, 0, []Member{knew("a", true), knew("b", true), knew("c", false)}, ""}}},
 		"a list of more than it is connected to": {StartupQuorum{Listed: true, Degree: 8}, []look{
 			{0, 5, 0, list(1, 50, 0), "2 peers have answered, itself included, want most of the 8"},
-			{time.Hour, 5, 0, list(8, 16, 25), "25 of the 50 peers that the genesis lists"},
+			{time.Hour, 5, 0, list(8, 16, 25), "25 of the 50 peers that the rules list"},
 			{2 * time.Hour, 5, 0, list(8, 17, 24), "just answered"},
 			{3 * time.Hour, 5, 0, list(8, 17, 24), ""}}},
 		"nobody waits for those that others hear": {StartupQuorum{Listed: true, Degree: 8}, []look{

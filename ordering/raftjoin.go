@@ -146,13 +146,18 @@ func (r *raftMember) join(now time.Time, state *chain.State) error {
 // state of a former orderer. So the peer knows after a restart that it has signed nothing in a later set.
 func (r *raftMember) noteOutsider(state *chain.State) {
 	rules := state.Rules()
-	if r.log != nil || r.noted || !r.caughtUp || r.mayBeOld || !rules.Amendable() {
+	isObsolete := r.log != nil && r.log.State().Outside && r.isProvenCurrent() // it waits for a renewal in a set that has ended
+	if r.log != nil && !isObsolete || r.noted || !r.caughtUp || r.mayBeOld || !rules.Amendable() {
 		return
 	}
 	r.noted = true
 	start, err := r.startOfSet(state)
-	if err == nil {
-		err = r.createLog(rules.Network, raft.State{Life: rules.Lives[r.cfg.Key.Public()], Group: start.ID, Base: raft.Base{Tip: start}})
+	switch first := (raft.State{Life: rules.Lives[r.cfg.Key.Public()], Group: start.ID, Base: raft.Base{Tip: start}}); {
+	case err != nil:
+	case isObsolete:
+		err = r.log.Reset(first)
+	default:
+		err = r.createLog(rules.Network, first)
 	}
 	if err != nil { // if it becomes an orderer after a restart, it needs a new life
 		r.cfg.Logger.Info("cannot save that this peer has signed nothing", "err", err)

@@ -324,7 +324,14 @@ func (r *Replica) step(ctx context.Context, now time.Time) error {
 	state := r.cfg.State()
 	r.drafter.follow(now, state)
 	r.drafter.pause() // until the member asks for a draft
-	if !r.caughtUp {
+	if r.mayBeOld && state.Tip.Height > r.checkedAt {
+		r.mayBeOld, r.checkedAt = !r.cfg.IsCurrent(now, state.Tip), state.Tip.Height
+	}
+	switch {
+	case r.caughtUp:
+	case r.isProvenCurrent() && !r.cfg.Reset:
+		r.waitsFor = nil
+	default:
 		r.waitsFor = r.cfg.Wait(now, state.Tip.Height)
 	}
 	if !r.caughtUp && r.waitsFor == nil {
@@ -332,9 +339,6 @@ func (r *Replica) step(ctx context.Context, now time.Time) error {
 		if r.cfg.KnownHeight != nil {
 			r.caughtUpAt = min(r.caughtUpAt, cmp.Or(r.cfg.KnownHeight(), r.caughtUpAt))
 		}
-	}
-	if r.mayBeOld && state.Tip.Height > r.checkedAt {
-		r.mayBeOld, r.checkedAt = !r.cfg.IsCurrent(now, state.Tip), state.Tip.Height
 	}
 	if m, ok := r.member.(*raftMember); ok && state.Rules().BFT && m.saving == nil {
 		if err := r.switchToBFT(m, state); err != nil {
@@ -372,6 +376,9 @@ func (r *Replica) switchToBFT(old *raftMember, state *chain.State) error {
 	r.member = newBFTMember(r, newVoteLog(r.cfg.Log, state.Rules().Network), first)
 	return old.close()
 }
+
+// isProvenCurrent reports whether ReplicaConfig.IsCurrent has confirmed a block, which shows more than the reports of other peers.
+func (r *Replica) isProvenCurrent() bool { return r.cfg.IsCurrent != nil && !r.mayBeOld }
 
 // facts returns what this process knows, apart from its log, about its part in the set that begins after a height.
 func (r *Replica) facts(p clearance.Protocol, state *chain.State, start uint64) clearance.Facts {

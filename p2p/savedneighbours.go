@@ -76,10 +76,15 @@ func (h *Host) HasPeersToDial() bool {
 	return h.cfg.MDNS || len(h.addrs.bootstrap)+len(h.lastNeighbours) > 0
 }
 
-// BootstrapPeers returns the other peers that Config.Bootstrap names.
-func (h *Host) BootstrapPeers() (list []wire.PeerID) {
+// BootstrapPeers returns the other peers that Config.Bootstrap names, even if the rules do not admit them. It sets only Peer, Neighbour, and
+// the Height that a neighbour had when it connected.
+func (h *Host) BootstrapPeers() (list []Member) {
 	for _, info := range h.addrs.bootstrap {
-		list = append(list, wire.PeerID(info.ID.String()))
+		m := Member{Peer: wire.PeerID(info.ID.String())}
+		if l := h.table.neighbourLink(m.Peer); l != nil {
+			m.Neighbour, m.Height = true, l.peerHello().Tip
+		}
+		list = append(list, m)
 	}
 	return list
 }

@@ -22,12 +22,13 @@ const (
 
 // Peer is another peer, as an orderer sees it.
 type Peer struct {
-	ID, Name    string
-	IsRequired  bool // the rules, the operator or the stored neighbours name it
-	IsNeighbour bool
-	HasAnswered bool // it is alive, and has reported Height
-	Height      uint64
-	ClockAhead  time.Duration // of a neighbour, relative to this machine
+	ID, Name     string
+	IsRequired   bool // the rules, the operator or the stored neighbours name it
+	IsUnadmitted bool // the rules at the tip do not admit it, so the orderer connects to it only while it catches up
+	IsNeighbour  bool
+	HasAnswered  bool // it is alive, and has reported Height
+	Height       uint64
+	ClockAhead   time.Duration // of a neighbour, relative to this machine
 }
 
 // Chain is what an orderer knows about the chain.
@@ -57,7 +58,8 @@ type RollCall struct {
 	IsAlone     bool      // the operator vouches for the ledger, in place of the second proof
 	NoLock      error     // the lock is lost, so that only the first proof counts
 
-	longest    Peer // its report outlasts its connection
+	longest    Peer     // its report outlasts its connection
+	unadmitted []string // IDs of such peers that have answered
 	pulledAt   uint64
 	pullsLeft  int
 	nextPull   time.Time
@@ -98,7 +100,7 @@ func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer, noQuorum error) (p
 	return false, nil
 }
 
-// hear notes the longest chain that a peer reports.
+// hear notes the longest chain that a peer reports, and the answers that will not be repeated.
 func (r *RollCall) hear(peers []Peer) {
 	if i := slices.IndexFunc(peers, func(p Peer) bool { return p.HasAnswered && p.ID == r.longest.ID }); i >= 0 {
 		r.longest = peers[i] // it may have left an abandoned branch
@@ -106,6 +108,9 @@ func (r *RollCall) hear(peers []Peer) {
 	for _, p := range peers {
 		if p.Height > r.longest.Height {
 			r.longest = p
+		}
+		if p.IsUnadmitted && p.HasAnswered && !slices.Contains(r.unadmitted, p.ID) {
+			r.unadmitted = append(r.unadmitted, p.ID)
 		}
 	}
 }
@@ -133,8 +138,12 @@ func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
 	}
 	var missing []string
 	for _, p := range peers {
-		if p.IsRequired && !p.HasAnswered {
+		switch {
+		case !p.IsRequired || p.HasAnswered:
+		case !p.IsUnadmitted:
 			missing = append(missing, p.Name)
+		case !slices.Contains(r.unadmitted, p.ID):
+			missing = append(missing, p.Name+" (not admitted: once it runs, restart this peer with it in --bootstrap)")
 		}
 	}
 	if len(missing) == 0 {

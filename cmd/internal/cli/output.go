@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
 	"os"
 	"text/tabwriter"
@@ -23,31 +22,20 @@ func OutputFlag(cmd *cobra.Command) *Output {
 
 // Print writes data as JSON, or calls table, which writes cells separated by tabs.
 func (o *Output) Print(cmd *cobra.Command, data any, table func(w io.Writer)) error {
-	w := cmd.OutOrStdout()
-	if o.IsJSON() {
-		return o.json(w, data)
-	}
-	tab := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	table(tab)
-	return tab.Flush()
+	return o.Write(cmd, data, func(w io.Writer) error {
+		tab := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+		table(tab)
+		return tab.Flush()
+	})
 }
 
 // IsJSON reports whether JSON is selected.
 func (o *Output) IsJSON() bool { return o.format == "json" }
 
-// json writes data on one line.
-func (o *Output) json(w io.Writer, data any) error {
-	text, err := json.Marshal(data)
-	if err == nil {
-		_, err = fmt.Fprintf(w, "%s\n", text)
-	}
-	return err
-}
-
 // Write writes data as JSON, or calls text, whose output it does not align.
 func (o *Output) Write(cmd *cobra.Command, data any, text func(w io.Writer) error) error {
 	if o.IsJSON() {
-		return o.json(cmd.OutOrStdout(), data)
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(data)
 	}
 	return text(cmd.OutOrStdout())
 }

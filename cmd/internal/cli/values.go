@@ -40,15 +40,10 @@ func (v defaultedValue) String() string { return v.shown().String() }
 func (v defaultedValue) ToTOML() string { return v.shown().ToTOML() }
 
 func (v defaultedValue) shown() Value {
-	if v.zero() {
+	if text := v.Value.String(); text == "0" || text == "0s" {
 		return v.def
 	}
 	return v.Value
-}
-
-func (v defaultedValue) zero() bool {
-	text := v.Value.String()
-	return text == "0" || text == "0s"
 }
 
 // Text returns a value for a text, which may be restricted to a set of words.

@@ -128,21 +128,16 @@ func CheckReleasedCommands(t *testing.T, root *cobra.Command) {
 
 // Commands returns a line for each command of a program, and for each of its flags.
 func Commands(root *cobra.Command) []string {
-	var lines []string
-	var walk func(c *cobra.Command)
-	walk = func(c *cobra.Command) {
-		lines = append(lines, c.CommandPath())
-		c.Flags().VisitAll(func(f *pflag.Flag) {
-			lines = append(lines, c.CommandPath()+" --"+f.Name)
-			if f.Shorthand != "" {
-				lines = append(lines, c.CommandPath()+" -"+f.Shorthand)
-			}
-		})
-		for _, child := range c.Commands() {
-			walk(child)
+	lines := []string{root.CommandPath()}
+	root.Flags().VisitAll(func(f *pflag.Flag) {
+		lines = append(lines, root.CommandPath()+" --"+f.Name)
+		if f.Shorthand != "" {
+			lines = append(lines, root.CommandPath()+" -"+f.Shorthand)
 		}
+	})
+	for _, child := range root.Commands() {
+		lines = append(lines, Commands(child)...)
 	}
-	walk(root)
 	slices.Sort(lines)
 	return lines
 }

@@ -46,8 +46,8 @@ func (c *File) ByAdministrators(r *chain.Rules) *chain.SignedChange {
 	return &chain.SignedChange{Change: c.Change, Signatures: signatures}
 }
 
-// unsigned returns those of the keys that have not signed.
-func (c *File) unsigned(keys []block.PublicKey) []block.PublicKey {
+// Unsigned returns those of the keys that have not signed.
+func (c *File) Unsigned(keys []block.PublicKey) []block.PublicKey {
 	return slices.DeleteFunc(slices.Clone(keys), func(key block.PublicKey) bool {
 		_, signed := c.Signatures[key]
 		return signed
@@ -68,10 +68,10 @@ func (c *File) CheckAdministrators(r *chain.Rules) error {
 	if err != nil {
 		return errkind.Refusedf("%w", err)
 	}
-	unproven := c.unsigned(next.Administrators)
+	unproven := c.Unsigned(next.Administrators)
 	proven := len(next.Administrators) - len(unproven)
 	if proven >= next.AdministratorThreshold {
-		if added := c.unsigned(c.Keys(chain.AddAdministrator)); len(added) > 0 {
+		if added := c.Unsigned(c.Keys(chain.AddAdministrator)); len(added) > 0 {
 			return errkind.Refusedf("each new administrator must sign, which proves that the key exists, and %s has not. Let them sign too, or name their key files in place of the IDs; or compare the IDs with what peer key show prints, and add --%s", strings.Join(IDs(added), ", "), ConfirmFlag)
 		}
 		return nil

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"regexp"
 
 	"grapevine/block"
@@ -115,17 +116,11 @@ func (c *File) merge(other *File) error {
 	if c.Network != other.Network || !bytes.Equal(c.Change.Bytes(), other.Change.Bytes()) {
 		return errors.New("it has another change: give only copies of one change")
 	}
-	for _, key := range other.Signers() {
-		c.addSignature(key, other.Signatures[key])
-	}
-	return nil
-}
-
-func (c *File) addSignature(key block.PublicKey, s block.Signature) {
 	if c.Signatures == nil {
 		c.Signatures = map[block.PublicKey]block.Signature{}
 	}
-	c.Signatures[key] = s
+	maps.Copy(c.Signatures, other.Signatures)
+	return nil
 }
 
 // Read reads files with copies of one change. The result has the signatures of all copies. An e-mail may have other text than the

@@ -34,7 +34,7 @@ func LoadKey(path string) (Key, error) {
 // Public returns the public key.
 func (k Key) Public() block.PublicKey {
 	if k.agent != nil {
-		return k.agent.Public()
+		return k.agent.public
 	}
 	return k.Key.Public()
 }

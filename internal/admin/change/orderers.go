@@ -12,6 +12,7 @@ import (
 	"grapevine/api/apipb"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/client/apicall"
 	"grapevine/internal/text/errkind"
 )
 
@@ -75,10 +76,8 @@ func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progr
 			fmt.Fprintln(progress, "waiting until the next orderers have answered and caught up, and other peers have confirmed that new keys are new")
 			reported = true
 		}
-		select {
-		case <-ctx.Done():
+		if apicall.Sleep(ctx, pollInterval) != nil {
 			return got.interrupted(ctx, current.Height)
-		case <-time.After(pollInterval):
 		}
 	}
 }

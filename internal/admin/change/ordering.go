@@ -69,14 +69,6 @@ func (c *File) SwitchesToBFT() bool { return has(c.Change.Steps, chain.SetOrderi
 
 // orderersAfter returns the number of orderers after steps.
 func orderersAfter(steps []chain.Step, r *chain.Rules) int {
-	count := len(r.Orderers)
-	for _, s := range steps {
-		switch s.Action {
-		case chain.AddOrderer:
-			count++
-		case chain.RemoveOrderer:
-			count--
-		}
-	}
-	return count
+	c := New(r, steps)
+	return len(r.Orderers) + len(c.Keys(chain.AddOrderer)) - len(c.Keys(chain.RemoveOrderer))
 }

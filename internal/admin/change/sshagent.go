@@ -59,9 +59,6 @@ func (s *agentSigner) dial() (net.Conn, error) {
 	return conn, nil
 }
 
-// Public returns the public key.
-func (s *agentSigner) Public() block.PublicKey { return s.public }
-
 // Sign returns the verified Ed25519 signature of a message. It has no time-out, since the agent may ask its user for a confirmation.
 func (s *agentSigner) Sign(message []byte) (block.Signature, error) {
 	if len(message) > maxAgentMessage {

@@ -117,10 +117,7 @@ func has(steps []chain.Step, actions ...chain.Action) bool {
 // default of Raft; with BFT the rules follow the quorum by themselves. Administrators get a majority, unless they have chosen a higher
 // threshold: that stays, as far as it can.
 func WithThresholds(steps []chain.Step, r *chain.Rules) []chain.Step {
-	growth := map[chain.Action]int{}
-	for _, s := range steps {
-		growth[s.Action]++
-	}
+	c := New(r, steps)
 	follow := func(set chain.Action, before, after, threshold int) {
 		if after != before && uint64(threshold) != Setting(r, set) && !has(steps, set) && after > 0 {
 			steps = append(steps, chain.Step{Action: set, Value: uint64(threshold)})
@@ -130,7 +127,7 @@ func WithThresholds(steps []chain.Step, r *chain.Rules) []chain.Step {
 		follow(chain.SetOrdererThreshold, len(r.Orderers), count, block.DefaultThreshold(count))
 	}
 
-	count := len(r.Administrators) + growth[chain.AddAdministrator] - growth[chain.RemoveAdministrator]
+	count := len(r.Administrators) + len(c.Keys(chain.AddAdministrator)) - len(c.Keys(chain.RemoveAdministrator))
 	threshold := Majority(count)
 	if r.AdministratorThreshold > Majority(len(r.Administrators)) {
 		threshold = min(max(threshold, r.AdministratorThreshold), count)
@@ -181,7 +178,7 @@ func (c *File) Notes(r *chain.Rules) (notes []string) {
 	if has(steps, administratorActions...) {
 		notes = append(notes, fmt.Sprintf("%d of %d administrators must sign later changes", next.AdministratorThreshold, len(next.Administrators)))
 	}
-	for _, key := range c.unsigned(c.Keys(chain.AddAdministrator)) {
+	for _, key := range c.Unsigned(c.Keys(chain.AddAdministrator)) {
 		notes = append(notes, fmt.Sprintf("the new administrator %s has not signed, so nothing proves that this key exists", genesis.PeerID(key)))
 	}
 	return notes

@@ -17,6 +17,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/admin/change"
+	"grapevine/internal/client/apicall"
 	"grapevine/internal/client/apiconn"
 	"grapevine/internal/text/errkind"
 )
@@ -237,10 +238,8 @@ func poll(ctx context.Context, check func() (pending, err error)) error {
 			return err
 		}
 		last = pending
-		select {
-		case <-ctx.Done():
+		if apicall.Sleep(ctx, 200*time.Millisecond) != nil {
 			return errkind.TimedOutf("%w", last)
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/api"
+	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
-	"grapevine/genesis"
 	"grapevine/internal/admin/change"
 	"grapevine/node"
 )
@@ -75,17 +75,7 @@ func (r *changeResult) table(w io.Writer) {
 		fmt.Fprintf(w, "committed\tin block %d; the new rules apply from height %d\n", r.Height, r.From)
 	case r.Required == 0:
 	case r.missing() > 0:
-		var open []string
-		for _, key := range r.current.Administrators {
-			if _, signed := r.change.Signatures[key]; !signed {
-				open = append(open, genesis.PeerID(key))
-			}
-		}
-		label := "must sign"
-		if len(open) > r.missing() {
-			label = fmt.Sprintf("%d of these must sign", r.missing())
-		}
-		printKeys(w, label, open)
+		printMustSign(w, r.change.Unsigned(r.current.Administrators), r.missing())
 	case r.change.CheckAdministrators(r.current.Rules) != nil:
 		fmt.Fprintf(w, "must sign\tenough of the next administrators and each new one, to prove that their keys exist; or submit with --%s\n", change.ConfirmFlag)
 	default:
@@ -97,6 +87,15 @@ func (r *changeResult) table(w io.Writer) {
 	if r.next != "" {
 		fmt.Fprintf(w, "next\t%s\n", r.next)
 	}
+}
+
+// printMustSign lists the administrators that have not signed, and says how many of them have to.
+func printMustSign(w io.Writer, open []block.PublicKey, missing int) {
+	label := "must sign"
+	if len(open) > missing {
+		label = fmt.Sprintf("%d of these must sign", missing)
+	}
+	printKeys(w, label, change.IDs(open))
 }
 
 // describeStep describes a step in words. Rules are the rules before the change, or nil if they are unknown.

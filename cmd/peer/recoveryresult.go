@@ -104,14 +104,11 @@ func (r *recoveryResult) printNext(w io.Writer) {
 	case r.File == "":
 		fmt.Fprintf(w, "next\tthe same command with --key FILE, by an administrator\n")
 	default:
-		label, what := "must sign", "the request that the remaining orderers stop"
+		what := "the request that the remaining orderers stop"
 		if r.run.State.HasBlocks() {
 			what = "the seal of the block with the next orderers"
 		}
-		if len(r.open) > missing {
-			label = fmt.Sprintf("%d of these must sign", missing)
-		}
-		printKeys(w, label, change.IDs(r.open))
+		printMustSign(w, r.open, missing)
 		fmt.Fprintf(w, "\t%s\nfile\t%s\n", what, r.File)
 		fmt.Fprintf(w, "next\tpeer chain recover --file %s --key FILE, with the same --api, by each of them\n", cli.ShellQuoted(r.File))
 	}

@@ -85,7 +85,7 @@ func (s *changeSigning) run(cmd *cobra.Command, files []string) error {
 // the rules of the genesis are known, so the result may have no rules.
 func (s *changeSigning) rules(cmd *cobra.Command, c *change.File) (change.Current, error) {
 	if s.genesisPath != "" {
-		g, err := (&networkDefinition{path: s.genesisPath}).existing()
+		g, err := loadGenesis(s.genesisPath)
 		if err != nil {
 			return change.Current{}, err
 		}

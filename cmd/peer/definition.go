@@ -160,15 +160,15 @@ func (d *networkDefinition) warnImpliedRaft(w io.Writer) {
 	}
 }
 
-// existing returns the genesis of the existing network.
-func (d *networkDefinition) existing() (*genesis.Genesis, error) {
-	g, err := genesis.Load(d.path)
+// loadGenesis reads a genesis file that the user has named.
+func loadGenesis(path string) (*genesis.Genesis, error) {
+	g, err := genesis.Load(path)
 	return g, notFoundIfMissing(err)
 }
 
-// forFile is like existing, for commands whose flag --genesis has a default.
+// forFile is like loadGenesis, for commands whose flag --genesis has a default.
 func (d *networkDefinition) forFile(cmd *cobra.Command) (*genesis.Genesis, error) {
-	g, err := d.existing()
+	g, err := loadGenesis(d.path)
 	if errors.Is(err, fs.ErrNotExist) && !cmd.Flags().Changed("genesis") {
 		err = cli.NotFound(fmt.Errorf("there is no %s here: name the genesis file of the network with --genesis; each home of a peer has one", d.path))
 	}
@@ -178,7 +178,7 @@ func (d *networkDefinition) forFile(cmd *cobra.Command) (*genesis.Genesis, error
 // genesis returns the genesis of the existing network, or creates the genesis of the new network, one of whose orderers has the key.
 func (d *networkDefinition) genesis(warnings io.Writer, key sig.Key) (*genesis.Genesis, error) {
 	if d.path != "" {
-		g, err := d.existing()
+		g, err := loadGenesis(d.path)
 		if err != nil {
 			return nil, err
 		}
@@ -188,26 +188,20 @@ func (d *networkDefinition) genesis(warnings io.Writer, key sig.Key) (*genesis.G
 		return nil, cli.Usagef("--orderer-threshold %d with --ordering bft: the quorum signs a block, which is %d of %d orderers, so leave one of the flags out", d.ordererThreshold, d.quorum(), len(d.orderers)+1)
 	}
 	admission := genesis.Admission{Type: "open"}
-	if d.admitFile != "" {
-		listed, err := change.ReadList("admit-file", d.admitFile, warnings)
-		if err != nil {
-			return nil, err
-		}
-		d.admit = append(d.admit, listed...)
-	}
-	if _, err := change.ParseNewIDs("admit", d.admit); err != nil {
+	admitted, err := listedIDs("admit", d.admit, d.admitFile, warnings)
+	if err != nil {
 		return nil, err
 	}
 	if _, err := change.ParseNewIDs("orderer", d.orderers); err != nil {
 		return nil, err
 	}
-	if d.permissioned && len(d.admit) == 0 { // a genesis cannot have an empty list
-		d.admit = []string{genesis.PeerID(key.Public())}
+	if d.permissioned && len(admitted) == 0 { // a genesis cannot have an empty list
+		admitted = []string{genesis.PeerID(key.Public())}
 	}
-	if len(d.admit) > 0 {
-		admission = genesis.Admission{Type: "list", Peers: d.admit}
+	if len(admitted) > 0 {
+		admission = genesis.Admission{Type: "list", Peers: admitted}
 	}
-	writers, err := d.listedWriters(warnings)
+	writers, err := listedIDs("writer", d.writers, d.writerFile, warnings)
 	if err != nil {
 		return nil, err
 	}
@@ -232,17 +226,16 @@ func (d *networkDefinition) genesis(warnings io.Writer, key sig.Key) (*genesis.G
 	return g, nil
 }
 
-// listedWriters returns the IDs of --writer and --writer-file.
-func (d *networkDefinition) listedWriters(warnings io.Writer) ([]string, error) {
-	ids := d.writers
-	if d.writerFile != "" {
-		listed, err := change.ReadList("writer-file", d.writerFile, warnings)
+// listedIDs returns the IDs of a pair of flags, such as --writer and --writer-file.
+func listedIDs(flag string, ids []string, path string, warnings io.Writer) ([]string, error) {
+	if path != "" {
+		listed, err := change.ReadList(flag+"-file", path, warnings)
 		if err != nil {
 			return nil, err
 		}
 		ids = slices.Concat(ids, listed)
 	}
-	keys, err := change.ParseNewIDs("writer", ids)
+	keys, err := change.ParseNewIDs(flag, ids)
 	return change.IDs(keys), err
 }
 

@@ -96,7 +96,7 @@ func homeLedger(home string) (ledger.Config, error) {
 	if err := checkHome(home); err != nil {
 		return ledger.Config{}, err
 	}
-	g, err := (&networkDefinition{path: filepath.Join(home, genesisFile)}).existing()
+	g, err := loadGenesis(filepath.Join(home, genesisFile))
 	return ledger.Config{Dir: filepath.Join(home, ledgerDir), Genesis: g}, err
 }
 

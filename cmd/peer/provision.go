@@ -208,7 +208,7 @@ func (p *provisioning) checkKept(warnings io.Writer, path string, kept *genesis.
 	if p.permissioned && kept.Admission.Type != "list" {
 		return cli.Refused(fmt.Errorf("%s defines an open network, and --permissioned does not change it: name a new directory, or leave the flag out", path))
 	}
-	writers, err := p.network.listedWriters(warnings)
+	writers, err := listedIDs("writer", p.network.writers, p.network.writerFile, warnings)
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ func (p *provisioning) checkKept(warnings io.Writer, path string, kept *genesis.
 		fmt.Fprintf(warnings, "%s exists, and stays as it is: peer chain propose changes the rules of a running network\n", path)
 		return nil
 	}
-	given, err := p.network.existing()
+	given, err := loadGenesis(p.network.path)
 	if err == nil && given.ID() != kept.ID() {
 		err = cli.Refused(fmt.Errorf("%s is of another network than --genesis %s: name a new directory", path, p.network.path))
 	}

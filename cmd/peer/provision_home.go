@@ -96,7 +96,7 @@ func provisionHome(dir string, index int, home, host, chain string) (res provisi
 	if err := checkHome(home); err != nil {
 		return res, err
 	}
-	g, err := (&networkDefinition{path: filepath.Join(dir, genesisFile)}).existing()
+	g, err := loadGenesis(filepath.Join(dir, genesisFile))
 	if err != nil {
 		return res, fmt.Errorf("%s was not created by peer provision network: %w", dir, err)
 	}

@@ -103,7 +103,7 @@ func (s *signing) run(cmd *cobra.Command, args []string) error {
 // signer returns a signer for the network, without a key, and the maximum size of a payload in bytes.
 func (s *signing) signer(cmd *cobra.Command) (traffic.Signer, int, error) {
 	if s.network.path != "" {
-		g, err := s.network.existing()
+		g, err := loadGenesis(s.network.path)
 		if err != nil {
 			return traffic.Signer{}, 0, err
 		}
@@ -147,7 +147,7 @@ const (
 // print writes the transactions, or with -o json the bodies of requests that submit them.
 func (s *signing) print(cmd *cobra.Command, txs []*block.Tx) error {
 	if !s.out.IsJSON() {
-		return s.out.Write(cmd, nil, func(w io.Writer) error { return s.printEach(w, txs) })
+		return s.printEach(cmd.OutOrStdout(), txs)
 	}
 	var body submitBody
 	size := 0

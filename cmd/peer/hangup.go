@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"grapevine/cmd/peer/internal/systemd"
+	"grapevine/internal/client/apicall"
 	"grapevine/ledger"
 	"grapevine/node"
 )
@@ -59,10 +60,8 @@ func (h sighupHandler) handle(ctx context.Context, closed, reload func()) {
 		case <-h.signals:
 		}
 		if h.terminalOpen != nil {
-			select {
-			case <-ctx.Done():
+			if apicall.Sleep(ctx, terminalDelay) != nil {
 				return
-			case <-time.After(terminalDelay):
 			}
 			if !h.terminalOpen() {
 				closed()

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 
 	"grapevine/cmd/peer/internal/blocklog"
 	"grapevine/dissemination/arrival"
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/local"
 	"grapevine/testnet/report"
 )
@@ -112,10 +114,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		if lastPoll {
 			return w.printSummary(w.summarizer.Flush())
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(watchInterval):
-		}
+		_ = apicall.Sleep(ctx, watchInterval) // one more poll follows the end
 	}
 }
 
@@ -194,10 +193,7 @@ func (l *logFollower) read() ([][]byte, error) {
 		return nil, fmt.Errorf("following logs: %w", err)
 	}
 	defer f.Close()
-	if _, err := f.Seek(l.offset, io.SeekStart); err != nil {
-		return nil, fmt.Errorf("following logs: %w", err)
-	}
-	added, err := io.ReadAll(f)
+	added, err := io.ReadAll(io.NewSectionReader(f, l.offset, math.MaxInt64-l.offset))
 	if err != nil {
 		return nil, fmt.Errorf("following logs: %w", err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"grapevine/internal/client/apicall"
 	"grapevine/node"
 )
 
@@ -63,7 +64,7 @@ func (s *Notifier) Opening() (opened func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var reporting sync.WaitGroup
 	reporting.Go(func() {
-		for begun := time.Now(); s.pause(ctx); {
+		for begun := time.Now(); apicall.Sleep(ctx, s.every) == nil; {
 			s.notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startExtension.Microseconds()),
 				fmt.Sprintf("STATUS=opening the ledger for %v", time.Since(begun).Round(time.Second)))
 		}
@@ -90,19 +91,9 @@ func (s *Notifier) run(ctx context.Context, checkAlive func(context.Context) err
 		s.notify(state, "STATUS="+strings.ReplaceAll(status(), "\n", " "))
 		state = daemon.SdNotifyWatchdog
 		s.started.Store(true)
-		s.pause(ctx)
+		_ = apicall.Sleep(ctx, s.every) // checkAlive fails after the end
 	}
 	s.notify(daemon.SdNotifyStopping, "STATUS=stopping")
-}
-
-// pause waits until the next report is due. It returns false if ctx is done before.
-func (s *Notifier) pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(s.every):
-		return true
-	}
 }
 
 // statusLine returns the status of a node that systemctl status shows.

@@ -33,11 +33,12 @@ func loadFlags(cmd *cobra.Command) *loadOptions {
 	cmd.Flags().IntVar(&o.load.Senders, "senders", 100, "number of signing keys, which are used in turn")
 	cmd.Flags().Var(cli.Paths(&o.keyPaths), "key", "key file that signs, for a network with writers; repeat the flag for several; none: the number of keys in --senders")
 	cmd.Flags().DurationVar(&o.timeout, "timeout", 30*time.Second, "time limit for a transaction, within which it is retried")
+	cmd.PreRunE = o.check
 	return o
 }
 
 // check returns an error if the load has no transaction.
-func (o *loadOptions) check() error {
+func (o *loadOptions) check(*cobra.Command, []string) error {
 	load := o.load
 	if load.Rate <= 0 || load.Duration <= 0 || load.Senders < 1 {
 		return cli.Usagef("--rate %v, --duration %v, --senders %d: want each to be more than zero", load.Rate, load.Duration, load.Senders)

@@ -138,23 +138,19 @@ func testnetUp() *cobra.Command {
 		Args: noUpArguments,
 	}
 	dir := dirFlag(cmd)
+	cfg := local.Config{Orderers: 1, Settings: map[string]string{}}
 	peers := 7
 	cmd.Flags().VarP(cli.Count(&peers, 1, local.MaxPeers), "peers", "n", "number of peers")
-	orderers := 1
-	cmd.Flags().Var(cli.Count(&orderers, 1, block.MaxSigners), "orderers", "number of orderers of a new testnet; with 4 any one of them can fail")
-	var ordering string
-	orderingFlag(cmd.Flags(), &ordering)
-	writers := 0
-	cmd.Flags().Var(cli.Count(&writers, 0, genesis.MaxWriters), "writers", "number of writers of a new testnet, which include the keys of submit and load; 0: every key may write")
-	app := cmd.Flags().String("app", "", "shell command that runs one peer's ABCI application, with {address} and {dir}")
+	cmd.Flags().Var(cli.Count(&cfg.Orderers, 1, block.MaxSigners), "orderers", "number of orderers of a new testnet; with 4 any one of them can fail")
+	orderingFlag(cmd.Flags(), &cfg.Ordering)
+	cmd.Flags().Var(cli.Count(&cfg.Writers, 0, genesis.MaxWriters), "writers", "number of writers of a new testnet, which include the keys of submit and load; 0: every key may write")
+	cmd.Flags().StringVar(&cfg.App, "app", "", "shell command that runs one peer's ABCI application, with {address} and {dir}")
 	fresh := cmd.Flags().Bool("fresh", false, "first delete the testnet that the directory already has")
-	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long the peers may take to be ready")
-	secure := cmd.Flags().Bool("secure", false, "give the peers of a new testnet TLS, and a token for each scope")
-	basePort := 0
-	cmd.Flags().Var(cli.Count(&basePort, 0, 1<<16-1), "base-port", "first port P of a new testnet: the API of peer I has port P+2I, and its connections to other peers have port P+2I+1; 0: any free ports")
+	cmd.Flags().DurationVar(&cfg.Patience, "timeout", time.Minute, "how long the peers may take to be ready")
+	cmd.Flags().BoolVar(&cfg.Secure, "secure", false, "give the peers of a new testnet TLS, and a token for each scope")
+	cmd.Flags().Var(cli.Count(&cfg.BasePort, 0, 1<<16-1), "base-port", "first port P of a new testnet: the API of peer I has port P+2I, and its connections to other peers have port P+2I+1; 0: any free ports")
 	out := cli.OutputFlag(cmd)
-	var limits genesis.Limits
-	addLimits(cmd.Flags(), &limits)
+	addLimits(cmd.Flags(), &cfg.Limits)
 	var ofApp appDefinition
 	ofApp.addFlags(cmd.Flags())
 	s := defaultSettings()
@@ -165,7 +161,7 @@ func testnetUp() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("finding this program: %w", err)
 		}
-		if err := checkAppFlags(cmd, *app, s.Gateway); err != nil {
+		if err := checkAppFlags(cmd, cfg.App, s.Gateway); err != nil {
 			return err
 		}
 		if *fresh {
@@ -173,23 +169,22 @@ func testnetUp() *cobra.Command {
 				return testnetError(err)
 			}
 		}
-		cfg := local.Config{Dir: *dir, Binary: binary, Settings: map[string]string{}, Patience: *timeout, BasePort: basePort, Limits: limits, Writers: writers, App: *app}
+		cfg.Dir, cfg.Binary = *dir, binary
 		if cmd.Flags().Changed("peers") {
 			cfg.Peers = peers
 		}
-		if orderers > peers {
-			return cli.Usagef("--orderers %d of %d peers: want at most as many orderers as peers", orderers, peers)
+		if cfg.Orderers > peers {
+			return cli.Usagef("--orderers %d of %d peers: want at most as many orderers as peers", cfg.Orderers, peers)
 		}
-		if orderers == 1 && ordering != "" {
+		if cfg.Orderers == 1 && cfg.Ordering != "" {
 			return cli.Usagef("--ordering with one orderer: set --orderers to more, or leave it out")
 		}
 		cfg.AppGenesis, cfg.IdleInterval = ofApp.path, time.Duration(ofApp.idleIntervalMs)*time.Millisecond
-		cfg.Orderers, cfg.Ordering, cfg.Secure = orderers, ordering, *secure
 		for _, row := range s.changed(cmd.Flags()) {
 			cfg.Settings[row.key] = row.value.String()
 		}
 		s.warnOfExported(cmd)
-		return up(cmd.Context(), cmd, cfg, out)
+		return up(cmd, cfg, out)
 	}
 	return cmd
 }
@@ -227,10 +222,10 @@ func (s *settings) warnOfExported(cmd *cobra.Command) {
 }
 
 // up creates or starts a testnet, and prints its peers.
-func up(ctx context.Context, cmd *cobra.Command, cfg local.Config, out *cli.Output) error {
+func up(cmd *cobra.Command, cfg local.Config, out *cli.Output) error {
 	bar := cli.NewProgress("starting")
 	cfg.Progress = func(ready, total int) { bar.Update(ready, total, "peers ready") }
-	n, err := local.Up(ctx, cfg)
+	n, err := local.Up(cmd.Context(), cfg)
 	bar.End()
 	if err != nil {
 		return testnetError(err)

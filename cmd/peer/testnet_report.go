@@ -65,23 +65,15 @@ is the number of compared peers, and down lists the others.`,
 			Peers: len(n.Peers), Asked: len(up), Down: down,
 			Height: finding.Height, Agree: finding.OK(), Blocks: report.Merge(facts),
 		}
-		if err := out.Write(cmd, r, func(w io.Writer) error { return r.WriteTable(w, cli.Width(os.Stdout), report.Totals(facts)) }); err != nil {
+		if err := out.Write(cmd, r, func(w io.Writer) error { return r.WriteTable(w, cli.Width(os.Stdout), report.Totals(facts)) }); err != nil || r.Agree {
 			return err
 		}
-		return findingError("the ledgers do not agree", finding)
+		for _, p := range finding.Problems {
+			fmt.Fprintln(os.Stderr, p)
+		}
+		return cli.CheckFailed(errors.New("the ledgers do not agree"))
 	})
 	return cmd
-}
-
-// findingError returns an error with the given text if a finding has problems. It prints each problem on standard error.
-func findingError(text string, f ledgers.Finding) error {
-	if f.OK() {
-		return nil
-	}
-	for _, p := range f.Problems {
-		fmt.Fprintln(os.Stderr, p)
-	}
-	return cli.CheckFailed(errors.New(text))
 }
 
 // runningPeers returns the peers whose processes run, and the numbers of the peers that are down. It prints a

@@ -63,15 +63,7 @@ time from the peers.`,
 	dir, out := dirFlag(cmd), cli.OutputFlag(cmd)
 	flags := loadFlags(cmd)
 	through := cmd.Flags().IntSlice("through", nil, "numbers of the peers that get the transactions, such as 3,4; by default all peers")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := flags.check(); err != nil {
-			return err
-		}
-		n, err := openNetwork(*dir)
-		if err != nil {
-			return err
-		}
-		defer n.close()
+	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, _ []string, n *network) error {
 		if err := n.keepOnly(*through); err != nil {
 			return err
 		}
@@ -83,7 +75,7 @@ time from the peers.`,
 			return err
 		}
 		return flags.run(cmd, out, n.trafficPeers(), status, n.AcknowledgedPath())
-	}
+	})
 	return cmd
 }
 

@@ -84,7 +84,7 @@ file: do not submit its input again.`,
 		out:     cli.OutputFlag(cmd),
 	}
 	cmd.Args = s.checkArgs
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return s.run(cmd, args) }
+	cmd.RunE = s.run
 	return cmd
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"grapevine/api"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/peer/internal/submit"
 	"grapevine/testnet/ledgers"
@@ -30,21 +31,13 @@ a file, which peer tx check reads. After an interrupt it still prints its result
 	at, flags, out := targetFlags(cmd), loadFlags(cmd), cli.OutputFlag(cmd)
 	acknowledged := os.DevNull
 	cmd.Flags().Var(cli.Path(&acknowledged), "acknowledged", "file to which the IDs of acknowledged transactions are appended")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := flags.check(); err != nil {
-			return err
-		}
-		client, err := at.dial()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
+	cmd.RunE = at.withClient(func(cmd *cobra.Command, _ []string, client *api.Client) error {
 		status, err := client.Status(cmd.Context())
 		if err != nil {
 			return err
 		}
 		return flags.run(cmd, out, []traffic.Peer{{Name: client.Addr(), Client: client}}, status, acknowledged)
-	}
+	})
 	return cmd
 }
 

@@ -158,8 +158,7 @@ func parseAccess(text string, open, list uint64) (uint64, error) {
 // formatSetting returns the value of a setting in the format of --set.
 func formatSetting(a chain.Action, value uint64) string {
 	if a == chain.SetMaxTxBytes || a == chain.SetMaxBodyBytes {
-		size := int(value)
-		return cli.Size(&size).String()
+		return cli.Size(new(int(value))).String()
 	}
 	return chain.Step{Action: a, Value: value}.Operand()
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,11 +28,7 @@ func printMember(cmd *cobra.Command, out *cli.Output, client *api.Client, member
 	if err != nil {
 		return err
 	}
-	return printMessage(out, cmd, got, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		defer t.Flush()
-		memberTable(t, got, found[0].Self)
-	})
+	return printMessage(out, cmd, got, func(w io.Writer) { memberTable(w, got, found[0].Self) })
 }
 
 // memberTable prints what a node knows about a member, which may be the node itself.
@@ -42,27 +37,15 @@ func memberTable(w io.Writer, m *apipb.GetMemberResponse, itself bool) {
 	if m.Pause > 0 {
 		heartbeats = fmt.Sprintf("every %v", time.Duration(m.Pause).Round(100*time.Millisecond))
 	}
-	rows := [][2]string{
-		{"peer ID", named(m.PeerId, m.Name)},
-		{"addresses", strings.Join(m.Addrs, "\n\t")},
-		{"state", m.Now.State},
-	}
+	fmt.Fprintf(w, "peer ID\t%s\naddresses\t%s\nstate\t%s\n", named(m.PeerId, m.Name), strings.Join(m.Addrs, "\n\t"), m.Now.State)
 	if len(m.Tags) > 0 {
-		rows = append(rows, [2]string{"its tags", strings.Join(tagTexts(m.Tags), "\n\t")})
+		fmt.Fprintf(w, "its tags\t%s\n", strings.Join(tagTexts(m.Tags), "\n\t"))
 	}
 	if itself {
-		rows = append(rows, [2]string{"neighbour", "itself: this is the node that has answered"})
+		fmt.Fprint(w, "neighbour\titself: this is the node that has answered\n")
 	} else {
-		rows = append(rows, [][2]string{
-			{"neighbour", yesNo(m.Neighbour)},
-			{"clock", clock(m)},
-			{"heartbeats", heartbeats},
-			{"silent for", silence(m.Now)},
-			{"suspected by", fmt.Sprintf("%d of %d votes", m.SuspectedBy, m.Voters)},
-		}...)
-	}
-	for _, row := range rows {
-		fmt.Fprintf(w, "%s\t%s\n", row[0], row[1])
+		fmt.Fprintf(w, "neighbour\t%s\nclock\t%s\nheartbeats\t%s\n", yesNo(m.Neighbour), clock(m), heartbeats)
+		fmt.Fprintf(w, "silent for\t%s\nsuspected by\t%d of %d votes\n", silence(m.Now), m.SuspectedBy, m.Voters)
 	}
 	if m.Now.State == "suspect" || m.Now.State == "dead" {
 		fmt.Fprintf(w, "\tthis node\n")

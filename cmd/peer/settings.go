@@ -56,8 +56,8 @@ type settings struct {
 	Keep                ledger.Keep
 	Seed                uint64
 
-	// Ignored has the removed settings that were given, each with the reason why it has no effect.
-	Ignored map[string]string
+	// Ignored has the removed settings that were given.
+	Ignored []removedSetting
 }
 
 // defaultAPI is the default address of a node's API, for the node and for the commands that connect to it.

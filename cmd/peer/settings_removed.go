@@ -2,9 +2,7 @@ package main
 
 import (
 	"log/slog"
-	"maps"
 	"os"
-	"slices"
 
 	"grapevine/cmd/internal/cli"
 )
@@ -25,18 +23,15 @@ func (s *settings) recordRemoved(file map[string]any) {
 	for _, row := range removedSettings {
 		_, inFile := file[row.key]
 		if _, inEnvironment := os.LookupEnv(row.env()); inFile || inEnvironment {
-			if s.Ignored == nil {
-				s.Ignored = map[string]string{}
-			}
-			s.Ignored[row.key] = row.why
+			s.Ignored = append(s.Ignored, row)
 		}
 	}
 }
 
 // warnOfRemoved logs the removed settings that were given.
 func (s *settings) warnOfRemoved(logger *slog.Logger) {
-	for _, key := range slices.Sorted(maps.Keys(s.Ignored)) {
-		logger.Warn("a setting has no meaning any more", "setting", key, "why", s.Ignored[key])
+	for _, row := range s.Ignored {
+		logger.Warn("a setting has no meaning any more", "setting", row.key, "why", row.why)
 	}
 }
 

@@ -106,7 +106,7 @@ type startedApp struct {
 // KillApp ends the application of peer i of the network in dir by SIGKILL. The peer continues to run.
 func KillApp(dir string, i int) error {
 	return change(dir, func(n *Network) error {
-		if err := n.checkIndex(i); err != nil {
+		if _, err := n.Peer(i); err != nil {
 			return err
 		}
 		if n.AppCommand == "" {

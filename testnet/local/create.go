@@ -231,8 +231,8 @@ func Remove(dir string) error {
 	if err != nil {
 		return err
 	}
-	if running, err := n.running(); err != nil || len(running) > 0 {
-		return errors.Join(err, n.errRunning(running))
+	if err := n.checkStopped(); err != nil {
+		return err
 	}
 	names := []string{"client.key", AdministratorKey, "acknowledged", "testnet.lock"}
 	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(n.Adopted, name) })

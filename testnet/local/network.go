@@ -105,48 +105,43 @@ func openOrCreate(cfg Config) (*Network, error) {
 	if err := n.errCopyRunning(); err != nil {
 		return nil, err
 	}
-	running, err := n.running()
-	if err != nil || len(running) > 0 {
-		return nil, errors.Join(err, n.errRunning(running))
+	if err := n.checkStopped(); err != nil {
+		return nil, err
 	}
-	if cfg.Peers != 0 && cfg.Peers != len(n.Peers) {
-		return nil, fmt.Errorf("%s %w, and it has %s, not %d: leave -n out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere, report.Count(len(n.Peers), "peer"), cfg.Peers)
-	}
-	if cfg.BasePort != 0 && n.Peers[0].API != apiAddr(cfg.BasePort) {
-		return nil, fmt.Errorf("%s %w, with ports of its own: leave --base-port out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
-	}
-	if cfg.Secure && !n.Secure {
-		return nil, fmt.Errorf("%s %w, without TLS and tokens: leave --secure out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
-	}
-	if cfg.Ordering != "" {
-		return nil, fmt.Errorf("%s %w, whose ordering protocol is part of its rules: leave --ordering out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
-	}
-	if cfg.Limits != (genesis.Limits{}) {
-		return nil, fmt.Errorf("%s %w, whose limits are part of its genesis: leave yours out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
-	}
-	if cfg.AppGenesis != "" || cfg.IdleInterval != 0 {
-		return nil, fmt.Errorf("%s %w, with a genesis of its own: leave --app-genesis and --idle-interval out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
-	}
-	if cfg.Writers != 0 && cfg.Writers != n.Writers {
-		return nil, fmt.Errorf("%s %w, whose writers are part of its rules: leave --writers out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
-	}
-	if len(cfg.Settings) > 0 {
-		return nil, fmt.Errorf("%s %w, whose peers have their settings in their config.toml: leave %s out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere, strings.Join(asFlags(cfg.Settings), " "))
+	refuse := func(reason, flags string) (*Network, error) {
+		return nil, fmt.Errorf("%s %w, %s: leave %s out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere, reason, flags)
 	}
 	n.Binary = cfg.Binary
 	switch {
+	case cfg.Peers != 0 && cfg.Peers != len(n.Peers):
+		return refuse(fmt.Sprintf("and it has %s, not %d", report.Count(len(n.Peers), "peer"), cfg.Peers), "-n")
+	case cfg.BasePort != 0 && n.Peers[0].API != apiAddr(cfg.BasePort):
+		return refuse("with ports of its own", "--base-port")
+	case cfg.Secure && !n.Secure:
+		return refuse("without TLS and tokens", "--secure")
+	case cfg.Ordering != "":
+		return refuse("whose ordering protocol is part of its rules", "--ordering")
+	case cfg.Limits != (genesis.Limits{}):
+		return refuse("whose limits are part of its genesis", "yours")
+	case cfg.AppGenesis != "" || cfg.IdleInterval != 0:
+		return refuse("with a genesis of its own", "--app-genesis and --idle-interval")
+	case cfg.Writers != 0 && cfg.Writers != n.Writers:
+		return refuse("whose writers are part of its rules", "--writers")
+	case len(cfg.Settings) > 0:
+		return refuse("whose peers have their settings in their config.toml", strings.Join(asFlags(cfg.Settings), " "))
 	case cfg.App == "":
 		return n, nil
 	case n.AppCommand == "":
-		return nil, fmt.Errorf("%s %w, whose peers have no application: leave --app out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere)
+		return refuse("whose peers have no application", "--app")
 	}
 	return n, n.setAppCommand(cfg.App)
 }
 
-// errRunning returns an error with the remedies if any peer is running.
-func (n *Network) errRunning(running []int) error {
-	if len(running) == 0 {
-		return nil
+// checkStopped returns an error with the remedies if a peer or an application runs.
+func (n *Network) checkStopped() error {
+	running, err := n.running()
+	if err != nil || len(running) == 0 {
+		return err
 	}
 	alternative := ""
 	for i := range n.Peers {
@@ -194,7 +189,7 @@ func timedOut(patience time.Duration) error {
 // peer's application, or starts only that if the peer runs. It returns when the peer is ready, and has the blocks that it has missed.
 func Start(ctx context.Context, dir string, i int, patience time.Duration, flags ...string) error {
 	return change(dir, func(n *Network) error {
-		if err := n.checkIndex(i); err != nil {
+		if _, err := n.Peer(i); err != nil {
 			return err
 		}
 		if err := n.errCopyRunning(); err != nil {
@@ -241,10 +236,10 @@ func Start(ctx context.Context, dir string, i int, patience time.Duration, flags
 // process is gone.
 func Kill(dir string, i int) error {
 	return change(dir, func(n *Network) error {
-		if err := n.checkIndex(i); err != nil {
+		p, err := n.Peer(i)
+		if err != nil {
 			return err
 		}
-		p := &n.Peers[i]
 		running, err := p.Process.Running()
 		if err != nil {
 			return err
@@ -275,17 +270,10 @@ func (n *Network) kill(peers ...int) error {
 
 // Peer returns peer i, or ErrNoPeer when there is none.
 func (n *Network) Peer(i int) (Peer, error) {
-	if err := n.checkIndex(i); err != nil {
-		return Peer{}, err
+	if i < 0 || i >= len(n.Peers) {
+		return Peer{}, fmt.Errorf("peer %d: %w: the testnet's peers are 0 to %d", i, ErrNoPeer, len(n.Peers)-1)
 	}
 	return n.Peers[i], nil
-}
-
-func (n *Network) checkIndex(i int) error {
-	if i < 0 || i >= len(n.Peers) {
-		return fmt.Errorf("peer %d: %w: the testnet's peers are 0 to %d", i, ErrNoPeer, len(n.Peers)-1)
-	}
-	return nil
 }
 
 // ErrNoPeer says that a testnet has no peer with the given number.
@@ -350,10 +338,8 @@ func (n *Network) relocate() error {
 	if err != nil {
 		return fmt.Errorf("reading testnet: %w", err)
 	}
-	if copied {
-		if running, err := n.running(); err != nil || len(running) > 0 {
-			n.original = filepath.Dir(n.Peers[0].Home)
-		}
+	if copied && n.checkStopped() != nil {
+		n.original = filepath.Dir(n.Peers[0].Home)
 	}
 	for i := range n.Peers {
 		n.Peers[i].Home = filepath.Join(dir, homeName(i))

@@ -217,35 +217,28 @@ const (
 func (s *Sender) Spread(ctx context.Context, txs []*block.Tx, done func(answered int)) (Outcome, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	batches := make(chan batch)
-	go func() {
-		defer close(batches)
-		for _, b := range s.draw(txs) {
-			select {
-			case batches <- b:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
 	var mu sync.Mutex
 	var total Outcome
-	var workers sync.WaitGroup
-	for range spreadInFlight {
-		workers.Go(func() {
-			for b := range batches {
-				out, err := s.Insist(ctx, b.peer, b.txs)
-				if err != nil {
-					cancel(err) // only the first call sets the cause
-				}
-				mu.Lock()
-				total.Add(out)
-				done(total.Accepted + total.Duplicate + total.Refused)
-				mu.Unlock()
+	var requests sync.WaitGroup
+	slots := make(chan struct{}, spreadInFlight)
+	for _, b := range s.draw(txs) {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
+			break
+		}
+		requests.Go(func() {
+			defer func() { <-slots }()
+			out, err := s.Insist(ctx, b.peer, b.txs)
+			if err != nil {
+				cancel(err) // only the first call sets the cause
 			}
+			mu.Lock()
+			defer mu.Unlock()
+			total.Add(out)
+			done(total.Accepted + total.Duplicate + total.Refused)
 		})
 	}
-	workers.Wait()
+	requests.Wait()
 	return total, context.Cause(ctx)
 }
 

@@ -204,7 +204,7 @@ func (h *honestNetwork) submit(ctx context.Context, c *Case, expiry uint64) ([]t
 	if c.coldBlocks {
 		load.Size = 4 * block.CodedAbove
 	}
-	return (&latencyProbe{peers: h.peers, toOrderer: c.coldBlocks}).run(ctx, load, patience)
+	return (&latencyProbe{peers: h.peers, toOrderer: c.coldBlocks}).run(ctx, load)
 }
 
 // growChain commits transactions with a total size, a MiB a second.
@@ -216,7 +216,7 @@ func (h *honestNetwork) growChain(ctx context.Context, bytes int, expiry uint64)
 	_, _, err := (&latencyProbe{peers: h.peers}).run(ctx, traffic.Load{
 		Rate: rate, Duration: time.Duration(bytes/size) * time.Second / rate, Size: size, Genesis: h.genesis.ID(),
 		Expiry: func() uint64 { return expiry },
-	}, patience)
+	})
 	return err
 }
 
@@ -325,8 +325,8 @@ type latencyProbe struct {
 
 // run submits a load and waits until all ledgers have all transactions, or until patience ends. It returns
 // the sorted latencies, and the number of transactions that some ledger lacks.
-func (p *latencyProbe) run(ctx context.Context, load traffic.Load, patience time.Duration) (latencies []time.Duration, lost int, err error) {
-	p.submitted, p.seen, p.latencies, p.failures = map[string]time.Time{}, map[string]int{}, nil, nil
+func (p *latencyProbe) run(ctx context.Context, load traffic.Load) (latencies []time.Duration, lost int, err error) {
+	p.submitted, p.seen = map[string]time.Time{}, map[string]int{}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var all sync.WaitGroup

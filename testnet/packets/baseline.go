@@ -59,7 +59,7 @@ func newGossip(w *world, protocol string) *gossip {
 	}
 	for i := range n {
 		g.chains[i] = &baseline.Chain{}
-		fill(g.seeds[i][:], w.plan.Random("identity", uint64(i)))
+		g.seeds[i] = w.seed("identity", i)
 		w.recorder.Numbers[baseline.PeerID(g.seeds[i])] = i
 	}
 	if !g.connectsLikeNodes() {

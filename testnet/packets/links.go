@@ -155,7 +155,7 @@ func (p *port) setRate(r scenario.Rate) {
 	p.rate = r
 	if s := p.socket; s != nil && !s.closed.Load() && !s.dead.Load() {
 		old := s.conn.Swap(p.network.sim.NewEndpoint(s.addr, p.link()))
-		_ = s.conn.Load().SetReadDeadline(s.deadline())
+		_ = s.conn.Load().SetReadDeadline(s.readDeadline)
 		_ = old.Close()
 	}
 }
@@ -175,7 +175,7 @@ type socket struct {
 	port         *port
 	addr         *net.UDPAddr
 	conn         atomic.Pointer[simnet.SimConn]
-	readDeadline atomic.Pointer[time.Time] // nil: none was set
+	readDeadline time.Time // guarded by port.mu
 	dead         atomic.Bool
 	closed       atomic.Bool
 }
@@ -238,13 +238,6 @@ func (s *socket) Close() error {
 // LocalAddr implements net.PacketConn.
 func (s *socket) LocalAddr() net.Addr { return s.addr }
 
-func (s *socket) deadline() time.Time {
-	if t := s.readDeadline.Load(); t != nil {
-		return *t
-	}
-	return time.Time{}
-}
-
 // SetDeadline implements net.PacketConn. It sets only the read deadline: a write never blocks.
 func (s *socket) SetDeadline(t time.Time) error { return s.SetReadDeadline(t) }
 
@@ -252,7 +245,7 @@ func (s *socket) SetDeadline(t time.Time) error { return s.SetReadDeadline(t) }
 func (s *socket) SetReadDeadline(t time.Time) error {
 	s.port.mu.Lock()
 	defer s.port.mu.Unlock()
-	s.readDeadline.Store(&t)
+	s.readDeadline = t
 	return s.conn.Load().SetReadDeadline(t)
 }
 

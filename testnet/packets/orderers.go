@@ -21,7 +21,7 @@ import (
 // defineOrderers names the first peers as the network's orderers.
 func (ns *nodes) defineOrderers(g *genesis.Genesis) {
 	ns.due = make(chan int, ns.w.plan.Load.Blocks)
-	administrator := sig.NewKey(ns.seed("administrator", 0))
+	administrator := sig.NewKey(ns.w.seed("administrator", 0))
 	g.Ordering = genesis.Ordering{Type: ns.w.plan.OrderingType(), Orderers: genesis.NewPeerList(ns.ids[:ns.w.plan.Orderers]...)}
 	g.Administrators = genesis.Administrators{Keys: []string{genesis.PeerID(administrator.Public())}, Threshold: 1}
 }
@@ -101,7 +101,7 @@ const leaderPoll = 50 * time.Millisecond
 // loadPlanned gives the transactions of each planned block to the leader when the block is due, and to each later leader until a
 // block has come. So every planned block is made once, however often the leader changes.
 func (ns *nodes) loadPlanned(ctx context.Context) {
-	sender := sig.NewKey(ns.seed("sender", 0))
+	sender := sig.NewKey(ns.w.seed("sender", 0))
 	for _, e := range ns.w.plan.Events {
 		if e.Kind != scenario.Propose {
 			continue

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,7 +53,7 @@ func newNodes(w *world) (*nodes, error) {
 		latest: make([]atomic.Pointer[node.Node], n),
 	}
 	for i := range n {
-		ns.keys[i], ns.memories[i] = sig.NewKey(ns.seed("identity", i)), ledger.NewMemory()
+		ns.keys[i], ns.memories[i] = sig.NewKey(ns.w.seed("identity", i)), ledger.NewMemory()
 		ns.ids[i] = genesis.PeerID(ns.keys[i].Public())
 		w.recorder.Numbers[wire.PeerID(ns.ids[i])] = i
 		if w.plan.PeerPlans[i].Joins == 0 && len(ns.bootstrap) < bootstraps {
@@ -80,8 +80,11 @@ func newNodes(w *world) (*nodes, error) {
 }
 
 // seed returns the seed of a private key, derived from the plan's seed.
-func (ns *nodes) seed(purpose string, number int) (seed [32]byte) {
-	fill(seed[:], ns.w.plan.Random(purpose, uint64(number)))
+func (w *world) seed(purpose string, number int) (seed [32]byte) {
+	rng := w.plan.Random(purpose, uint64(number))
+	for part := range slices.Chunk(seed[:], 8) {
+		binary.LittleEndian.PutUint64(part, rng.Uint64())
+	}
 	return seed
 }
 
@@ -204,7 +207,7 @@ type orderer struct {
 }
 
 func newOrderer(ns *nodes) *orderer {
-	return &orderer{nodes: ns, sender: sig.NewKey(ns.seed("sender", 0)), due: make(chan int, ns.w.plan.Load.Blocks)}
+	return &orderer{nodes: ns, sender: sig.NewKey(ns.w.seed("sender", 0)), due: make(chan int, ns.w.plan.Load.Blocks)}
 }
 
 // Run implements node.Orderer.
@@ -306,12 +309,4 @@ func (ns *nodes) hasPending(i int) bool {
 	}
 	waiting, _ := nd.Pending()
 	return waiting > 0
-}
-
-// fill writes random bytes into b, whose length must be a multiple of eight.
-func fill(b []byte, rng *rand.Rand) {
-	for len(b) >= 8 {
-		binary.LittleEndian.PutUint64(b, rng.Uint64())
-		b = b[8:]
-	}
 }

@@ -18,6 +18,7 @@ import (
 	"grapevine/block"
 	"grapevine/internal/text/logline"
 	"grapevine/testnet/ledgers"
+	"grapevine/testnet/local"
 	"grapevine/testnet/outcome"
 	"grapevine/testnet/report"
 )
@@ -52,10 +53,9 @@ func (w *world) finish(ctx context.Context) error {
 // readLogs reads all peers' logs: first for the blocks that were made, then for the arrivals at each peer.
 func (w *world) readLogs() error {
 	logs := make([]peerLog, len(w.net.Peers))
-	numbers, made := map[string]int{}, map[block.ID]time.Duration{}
+	made := map[block.ID]time.Duration{}
 	for i, p := range w.net.Peers {
-		numbers[p.ID] = i
-		logs[i] = peerLog{world: w, peer: i, numbers: numbers, made: made}
+		logs[i] = peerLog{world: w, peer: i, made: made}
 		if err := logs[i].read(p.Log()); err != nil {
 			return fmt.Errorf("%s: %w", p.Name(), err)
 		}
@@ -80,7 +80,6 @@ func (w *world) readLogs() error {
 type peerLog struct {
 	*world
 	peer     int
-	numbers  map[string]int             // the peers' numbers, by peer ID
 	made     map[block.ID]time.Duration // when each block was made, since the run began
 	lines    []report.Line
 	arrivals []outcome.Arrival
@@ -111,12 +110,9 @@ func (l *peerLog) read(path string) error {
 // at returns the time of a log line in the run.
 func (l *peerLog) at(line report.Line) time.Duration { return line.Time.Sub(l.schedule.Began()) }
 
-// number returns the number of another peer by its peer ID, or -1 when the ID is unknown.
+// number returns the number of the other peer with an ID, or -1.
 func (l *peerLog) number(id string) int {
-	if n, known := l.numbers[id]; known && n != l.peer {
-		return n
-	}
-	return -1
+	return slices.IndexFunc(l.net.Peers, func(p local.Peer) bool { return p.ID == id && p.Index != l.peer })
 }
 
 // replay turns the log lines into arrivals and drops.

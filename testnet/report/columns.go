@@ -93,21 +93,15 @@ func (r Report) verdict() string {
 
 // notAsked returns a clause that lists the peers that were not asked: "peers 1, 2 and 5 were not asked".
 func notAsked(peers []int) string {
-	var b strings.Builder
 	last := len(peers) - 1
-	for i, p := range peers {
-		switch {
-		case i > 0 && i == last:
-			b.WriteString(" and ")
-		case i > 0:
-			b.WriteString(", ")
-		}
-		fmt.Fprint(&b, p)
-	}
 	if last == 0 {
-		return "peer " + b.String() + " was not asked"
+		return fmt.Sprintf("peer %d was not asked", peers[0])
 	}
-	return "peers " + b.String() + " were not asked"
+	var others []string
+	for _, p := range peers[:last] {
+		others = append(others, strconv.Itoa(p))
+	}
+	return fmt.Sprintf("peers %s and %d were not asked", strings.Join(others, ", "), peers[last])
 }
 
 // Count returns a number with a noun, which gets a plural s if necessary: 1 peer, 2 peers.

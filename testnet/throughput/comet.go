@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 
 	"grapevine/internal/lab/cometbft"
@@ -71,7 +72,7 @@ func makeValidators(ctx context.Context, dir, program string) (homes, rpc []stri
 		peers = append(peers, id+"@"+p2p[i])
 	}
 	for i, home := range homes {
-		others := append(append([]string{}, peers[:i]...), peers[i+1:]...)
+		others := slices.Concat(peers[:i], peers[i+1:])
 		config := fmt.Sprintf(cometConfig, rpc[i], p2p[i], strings.Join(others, ","))
 		if err := os.WriteFile(filepath.Join(home, "config", "config.toml"), []byte(config), 0o644); err != nil {
 			return nil, nil, err

@@ -206,8 +206,8 @@ func (v *validator) follow(ctx context.Context) error {
 const pollEvery = 50 * time.Millisecond
 
 // poll calls done until it returns true, and gives up after a while.
-func poll(ctx context.Context, patience time.Duration, done func(context.Context) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func poll(ctx context.Context, done func(context.Context) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, settling)
 	defer cancel()
 	for !done(ctx) {
 		if err := apicall.Sleep(ctx, pollEvery); err != nil {
@@ -220,7 +220,7 @@ func poll(ctx context.Context, patience time.Duration, done func(context.Context
 // awaitReady waits until every validator has the first block, for which most of them must be connected.
 func (v validators) awaitReady(ctx context.Context) error {
 	var last error
-	err := poll(ctx, settling, func(ctx context.Context) bool {
+	err := poll(ctx, func(ctx context.Context) bool {
 		for _, each := range v {
 			if last = each.follow(ctx); last != nil || each.height == 0 {
 				return false
@@ -251,7 +251,7 @@ func (v validators) settle(ctx context.Context, accepted int) (int, time.Time, e
 func settleCounts(ctx context.Context, accepted, nodes int, count func(context.Context, int) (int, error)) (committed int, at time.Time, err error) {
 	at = time.Now()
 	counted := 0 // by all nodes
-	waited := poll(ctx, settling, func(ctx context.Context) bool {
+	waited := poll(ctx, func(ctx context.Context) bool {
 		total, least := 0, math.MaxInt
 		for i := range nodes {
 			var txs int

@@ -164,11 +164,6 @@ func testnetUp() *cobra.Command {
 		if err := checkAppFlags(cmd, cfg.App, s.Gateway); err != nil {
 			return err
 		}
-		if *fresh {
-			if err := local.Remove(*dir); err != nil {
-				return testnetError(err)
-			}
-		}
 		cfg.Dir, cfg.Binary = *dir, binary
 		if cmd.Flags().Changed("peers") {
 			cfg.Peers = peers
@@ -182,6 +177,11 @@ func testnetUp() *cobra.Command {
 		cfg.AppGenesis, cfg.IdleInterval = ofApp.path, time.Duration(ofApp.idleIntervalMs)*time.Millisecond
 		for _, row := range s.changed(cmd.Flags()) {
 			cfg.Settings[row.key] = row.value.String()
+		}
+		if *fresh {
+			if err := local.Remove(*dir); err != nil {
+				return testnetError(err)
+			}
 		}
 		s.warnOfExported(cmd)
 		return up(cmd, cfg, out)

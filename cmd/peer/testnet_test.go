@@ -184,6 +184,7 @@ func TestTestnet(t *testing.T) {
 	n.do(t, "submit", file).Want(t, cli.ExitUnreachable, again+cli.ShellQuoted(n.dir))
 
 	peer(t, "status", "--dir", n.dir, "--peer", "2").Want(t, cli.ExitUnreachable, again+cli.ShellQuoted(n.dir))
+	n.do(t, "up", "--fresh", "--ordering", "raft").Want(t, cli.ExitUsage, "with one orderer") // and deletes nothing
 	n.do(t, "up", "-n", "5").Want(t, cli.ExitRefused, "has 4 peers, not 5", "--fresh")
 	n.do(t, "up", "--base-port", "9800").Want(t, cli.ExitRefused, "--base-port", "--fresh")
 	n.do(t, "up", "--mode", "pull").Want(t, cli.ExitRefused, "--mode=pull", "config.toml", "--fresh")

@@ -309,9 +309,6 @@ func TestRestoredOrdererIgnoresTheSettingAlone(t *testing.T) {
 	wantWait()
 	n.start(t, "--alone")
 	n.stop(t)
-	if err := os.RemoveAll(filepath.Join(n.home, "ledger")); err != nil { // with it goes the proof of the roll call
-		t.Fatal(err)
-	}
 	wantWait("--bootstrap", other)
 }
 

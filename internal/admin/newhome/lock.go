@@ -71,15 +71,15 @@ func CheckResetLock(cfg node.Config) error {
 func IsCopyWithPeers(cfg node.Config) bool {
 	isOther := func(address string) bool { return !strings.HasSuffix(address, genesis.PeerID(cfg.Key.Public())) }
 	listed, _ := os.ReadFile(filepath.Join(cfg.Dir, homefile.Restored)) // the node reports an error
-	return (cfg.ResetLock || isCopy(cfg)) && (strings.TrimSpace(string(listed)) != "" || hasFile(cfg, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
+	wasCopy := hasFile(cfg, homefile.RestoredAt)                        // only the node knows whether its roll call still holds
+	return (cfg.ResetLock || wasCopy || isCopy(cfg)) && (strings.TrimSpace(string(listed)) != "" || hasFile(cfg, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
 }
 
-// isCopy reports whether a home is marked as restored, or will be at its next start.
+// isCopy reports whether a home is marked as restored, or will be at its first start.
 func isCopy(cfg node.Config) bool {
 	height, err := ordering.VerifyLock(filepath.Join(cfg.Dir, homefile.Lock), cfg.Genesis.ID(), block.Tip{ID: cfg.Genesis.ID()})
 	isNew := hasFile(cfg, homefile.Witness) || err == nil && height == 0 && !hasFile(cfg, homefile.Neighbours)
-	hasLostProof := hasFile(cfg, homefile.RestoredAt) && !hasFile(cfg, homefile.Ledger)
-	return hasFile(cfg, homefile.Restored) || hasLostProof || !hasFile(cfg, homefile.Incarnation) && !isNew
+	return hasFile(cfg, homefile.Restored) || !hasFile(cfg, homefile.Incarnation) && !isNew
 }
 
 func hasFile(cfg node.Config, name string) bool {

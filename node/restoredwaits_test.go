@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,4 +80,45 @@ func TestLargeOnceRestoredFollowerBeginsInALaterSet(t *testing.T) {
 		w.restart(0, asBefore)
 		w.wantNextBlock(2, 0)
 	})
+}
+
+// Only node 2 has the last blocks, and only a late one admits it. The restored orderer loses the connection before it has fetched that block.
+func TestLargeRollCallWaitsForTheBlocksOfAnUnadmittedPeer(t *testing.T) {
+	for name, wasRemoved := range map[string]bool{"newcomer": false, "admitted again": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newNodesOnLinks(t, 3, 250_000, func(_ int, c *node.Config) { home(t, c) })
+				defer w.stop()
+				r := rules{testNetwork: w}
+				r.change([]int{0, 1}, chain.Step{Action: chain.SetAdmission, Value: chain.AdmitMembers}, add(1))
+				if wasRemoved {
+					r.change([]int{0, 1}, add(2))
+					r.change([]int{0, 1}, remove(2))
+				}
+				dir := w.copyHome(0)
+				markRestored(t, dir)
+				w.stopNode(1)
+				w.stopNode(2)
+				saved := r.height
+				for range 12 {
+					r.commit(w.tx(strings.Repeat("x", 30_000)), 0)
+				}
+				r.change([]int{0}, add(2))
+				last := w.nodes[0].Tip()
+				w.restart(2, asBefore)
+				w.waitFor(2*time.Minute, "node 2 has all blocks", func() bool { return w.nodes[2].Tip() == last })
+				w.stopNode(0)
+
+				w.restart(0, func(c *node.Config) { c.Dir, c.ResetLock, c.Bootstrap = dir, true, w.allButOrderer(0) })
+				w.waitFor(time.Minute, "the orderer fetches", func() bool { return w.nodes[0].Tip().Height > saved })
+				w.stopNode(2)
+				w.restart(1, asBefore)
+				w.submit(0, w.tx("after the restore"))
+				time.Sleep(time.Minute)
+				w.awaitProblem(0, time.Second, "catches up first")
+				w.restart(2, asBefore)
+				w.waitFor(3*time.Minute, "the chain continues", func() bool { return w.nodes[2].Tip().Height > last.Height })
+			})
+		})
+	}
 }

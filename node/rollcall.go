@@ -107,6 +107,9 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 	pull, err := r.core.Wait(now, clearance.Chain{
 		Tip: state.Tip.Height, TipTime: time.Unix(0, state.Tip.TimeNano), SoloSince: state.SoloSince(r.key), Height: height, Signed: r.driver.HighestSigned(),
 	}, r.peers(r.required(state)), noQuorum)
+	if err != nil && r.core.MayBeOld {
+		r.host.AssumeBehind()
+	}
 	if pull {
 		r.driver.PullFromAll()
 	}
@@ -155,11 +158,12 @@ func (r *rollCall) beforeReset(quorum func(time.Time, uint64) error) func(time.T
 		case r.isCurrent(now, state.Tip):
 			return noQuorum
 		}
+		r.host.AssumeBehind()
 		return core.WaitForReset(height, r.peers(r.required(state)), noQuorum)
 	}
 }
 
-// required returns the IDs of the peers that have to answer.
+// required reports by ID whether a peer has to answer. A removed bootstrap peer need not, but its answer counts.
 func (r *rollCall) required(state *chain.State) map[string]bool {
 	ids := map[string]bool{}
 	for _, p := range r.host.Expected() {
@@ -170,14 +174,14 @@ func (r *rollCall) required(state *chain.State) map[string]bool {
 	}
 	for _, line := range r.listed {
 		id, isBootstrap := strings.CutPrefix(line, bootstrapPrefix) // a later block may have admitted it
-		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && key != r.key && (state.Rules().Admits(key) || isBootstrap && !state.Removed(key)) {
-			ids[id] = true
+		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && key != r.key && (state.Rules().Admits(key) || isBootstrap) {
+			ids[id] = state.Rules().Admits(key) || !state.Removed(key)
 		}
 	}
 	return ids
 }
 
-// peers returns the other members, and the required peers that are none. It changes the map.
+// peers returns the other members, and the peers of the map that are none. It changes the map.
 func (r *rollCall) peers(required map[string]bool) (list []clearance.Peer) {
 	members := r.host.Members()
 	isPartialMesh := len(members) > r.fullMeshMax // then it has to believe those that relay a heartbeat

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -18,9 +19,9 @@ import (
 // and even the peers that run the network may be missing in them.
 //
 // A host is behind from its start until its tip is confirmed (see tipConfirmed), and again when it has lost all
-// neighbours. While it is behind, it also dials bootstrap peers, remembered neighbours and peers found by MDNS that its
-// rules do not admit. It only fetches blocks from them, and each block proves itself. They judge this host by their own
-// rules.
+// neighbours, or after AssumeBehind. While it is behind, it also dials bootstrap peers, remembered neighbours and peers found
+// by MDNS that its rules do not admit. It only fetches blocks from them, and each block proves itself. They judge this host
+// by their own rules.
 //
 // The host accepts no connection from a peer that its rules do not admit, with one exception: a removed member may connect
 // once, for a short time, to fetch the block that has removed it. So a member that was not connected at that time learns of
@@ -57,7 +58,8 @@ type admission struct {
 	links   map[uint64]*link // see pairings.links
 	members *membership.Core // set when the loop begins
 
-	aloneAt   time.Time     // the last time at which the host had no admitted neighbour; zero: since the start
+	isDoubted atomic.Bool   // AssumeBehind was called since the last check
+	doubtedAt time.Time     // the last check at which that was so, or the host had no admitted neighbour
 	nextCheck time.Time     // when checkBehind is next due
 	removed   []removedPeer // connected peers whose admission has ended
 	tip       uint64        // height of the ledger at the last check
@@ -193,13 +195,13 @@ func (a *admission) checkBehind(now time.Time) {
 	links := a.table.neighbourLinks()
 	isBehind := a.gate.behind.Load()
 	switch {
-	case !slices.ContainsFunc(links, func(l *link) bool { return l.admitted.Load() }):
-		a.aloneAt = now
+	case a.isDoubted.Swap(false) || !slices.ContainsFunc(links, func(l *link) bool { return l.admitted.Load() }):
+		a.doubtedAt = now
 		if isBehind {
 			return
 		}
-		a.log.Info("no neighbours: this peer also dials peers that its rules do not admit, since the rules may be outdated")
-	case !isBehind || now.Sub(a.aloneAt) < minBehind || now.Sub(a.started) < minBehind || !a.tipConfirmed(now, links):
+		a.log.Info("this peer also dials peers that its rules do not admit, since the rules may be outdated", "neighbours", len(links))
+	case !isBehind || now.Sub(a.doubtedAt) < minBehind || now.Sub(a.started) < minBehind || !a.tipConfirmed(now, links):
 		return
 	}
 	a.gate.behind.Store(!isBehind)
@@ -264,6 +266,10 @@ func (a *admission) reportNotAdmitted(why string) {
 		a.log.Warn("the network does not admit this peer", "why", why, "own", PeerIDFromKey(a.cfg.Key.Public()))
 	}
 }
+
+// AssumeBehind tells the host that its ledger may lack blocks, whatever its neighbours report. For some seconds, the host then also dials
+// bootstrap peers that its rules do not admit.
+func (h *Host) AssumeBehind() { h.admission.isDoubted.Store(true) }
 
 // NotAdmitted returns an error if this host has no neighbour because the network does not admit the host.
 func (h *Host) NotAdmitted() error {

@@ -24,7 +24,7 @@ const (
 type Peer struct {
 	ID, Name     string
 	IsRequired   bool // the rules, the operator or the stored neighbours name it
-	IsUnadmitted bool // the rules at the tip do not admit it, so the orderer connects to it only while it catches up
+	IsUnadmitted bool // the rules at the tip do not admit it, so the orderer has to dial it
 	IsNeighbour  bool
 	HasAnswered  bool // it is alive, and has reported Height
 	Height       uint64
@@ -143,7 +143,7 @@ func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
 		case !p.IsUnadmitted:
 			missing = append(missing, p.Name)
 		case !slices.Contains(r.unadmitted, p.ID):
-			missing = append(missing, p.Name+" (not admitted: once it runs, restart this peer with it in --bootstrap)")
+			missing = append(missing, p.Name+" (not admitted: --bootstrap has to name it)")
 		}
 	}
 	if len(missing) == 0 {

@@ -287,7 +287,7 @@ func (e *Engine) Deadline() (at time.Time) {
 		for _, n := range e.peers {
 			if n.request != nil {
 				at = deadline.Earliest(at, n.request.deadline, n.request.checkAt)
-			} else if n.tip > e.tip || e.backfill != nil {
+			} else {
 				at = deadline.Earliest(at, n.past().penaltyUntil)
 			}
 		}

@@ -17,3 +17,16 @@ func TestNoDeadlineStaysDueDuringASnapshotSearch(t *testing.T) {
 		}
 	}
 }
+
+// While the penalty lasts, no backfill begins, and on an idle chain nothing else causes a tick.
+func TestPenaltyEndsWhileNothingIsFetched(t *testing.T) {
+	e := New(1, 1000, nil)
+	up(e, at(0), "a", 1000, 1)
+	e.OldBlockRefused(at(0), "a")
+	if due := e.Deadline(); !due.IsZero() {
+		e.Tick(due)
+	}
+	if first := e.FirstBackfill(); first != 1 || !e.Deadline().IsZero() {
+		t.Errorf("neighbours can send blocks from %d on, want 1; the deadline is %v, want none", first, e.Deadline())
+	}
+}

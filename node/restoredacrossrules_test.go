@@ -11,7 +11,18 @@ import (
 	"grapevine/node"
 )
 
-var networksOfSeveral = map[string]func(*testing.T, int, int) *testNetwork{"raft": newRaftNetwork, "bft": newBFTNetwork}
+type networkMaker func(t *testing.T, nodes, orderers int) *testNetwork
+
+var networksOfSeveral = map[string]networkMaker{"raft": whenReady(newRaftNetwork), "bft": whenReady(newBFTNetwork)}
+
+// whenReady waits for all nodes. An orderer that is not ready before the first block would first need a marker or a renewal.
+func whenReady(create networkMaker) networkMaker {
+	return func(t *testing.T, nodes, orderers int) *testNetwork {
+		w := create(t, nodes, orderers)
+		w.awaitReady()
+		return w
+	}
+}
 
 func removeOrdererStep(i int) chain.Step {
 	return chain.Step{Action: chain.RemoveOrderer, Key: nodeKey(i).Public()}

@@ -68,7 +68,7 @@ func TestLargeLives(t *testing.T) {
 		t.Setenv("TMPDIR", "/dev/shm") // syncs to a disk would take most of the time
 	}
 	counts := explore.Generator[setup, step]{
-		Seeds:  []uint64{6, 8, 13, 31, 61},
+		Seeds:  []uint64{6, 8, 13, 31, 61, 689}, // the last life ends with a wiped orderer, which always needs a marker
 		Make:   generate,
 		MaxCPU: 2 * time.Minute, // the longest lives take half a minute
 		Run: func(t *testing.T, c explore.Case[setup, step]) {

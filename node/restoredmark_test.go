@@ -11,8 +11,10 @@ import (
 
 	"grapevine/block"
 	"grapevine/chain"
+	"grapevine/genesis"
 	"grapevine/internal/admin/newhome"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/witness"
 	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
@@ -257,4 +259,42 @@ func TestSoakRollCallInAPartialMesh(t *testing.T) {
 		w.restart(0, func(c *node.Config) { c.Dir, c.ResetLock = dir, true })
 		w.commit(2, w.tx("third"), time.Minute)
 	})
+}
+
+// An orderer that was appointed later loses its ledger and its log. The followers that answer first have not seen its appointment.
+func TestLargeLedgerAndLogAreMovedAway(t *testing.T) {
+	for _, protocol := range []string{"raft", "bft"} {
+		t.Run(protocol, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				o := raftOrdering(3)
+				o.Type, o.Orderers = protocol, genesis.NewPeerList(genesis.PeerID(nodeKey(1).Public()), genesis.PeerID(nodeKey(2).Public()))
+				w := newNetworkConfigured(t, 5, o, func(i int, c *node.Config) { // as after peer init: only the first orderers have a lock
+					if c.Dir, c.NewChain = t.TempDir(), false; i == 1 || i == 2 {
+						home(t, c)
+					}
+					testkit.NoError(t, witness.Write(c.Dir, c.Key.Public()))
+				})
+				defer w.stop()
+				w.awaitReady()
+				r := rules{testNetwork: w}
+				r.change([]int{0, 1, 2, 3, 4}, chain.Step{Action: chain.SetAdmission, Value: chain.AdmitMembers}, add(0), add(1), add(2), add(3), add(4))
+				time.Sleep(90 * time.Second) // node 0 has no bootstrap peer, so it listens first
+				w.stopNode(3)
+				w.stopNode(4)
+				r.change([]int{0, 1, 2}, addOrdererStep(0))
+				w.awaitReadyAt(0)
+				w.stopNode(1)
+				time.Sleep(10 * time.Second)
+				last := w.lastBlockAtTwo(0)
+				w.stopAndLose(0, homefile.Ledger, homefile.RaftLog)
+				time.Sleep(time.Minute)
+				w.restart(3, asBefore)
+				w.restart(4, asBefore)
+				w.restart(0, func(c *node.Config) { c.Bootstrap = w.allButOrderer(0) })
+				time.Sleep(30 * time.Second)
+				w.restart(1, asBefore)
+				w.wantNoOtherBlock(0, last)
+			})
+		})
+	}
 }

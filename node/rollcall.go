@@ -67,7 +67,8 @@ func (n *Node) openRollCall() (*rollCall, error) {
 	isFirstStart := slices.Contains(n.missingAtStart, homefile.Incarnation)
 	isCopy := r.isMarked || n.cfg.ResetLock || n.hasLostProof(tip) || isFirstStart && !isGenerated && noNeighbours == nil
 	r.core.DeclaredNew = tip.Height == 0 && (n.cfg.NewChain || !isCopy && n.isDeclaredNew(tip))
-	r.core.MayBeOld = isCopy || !isGenerated && (isFirstStart || r.core.DeclaredNew)
+	knowsNoSet := tip.Height == 0 && noLog != nil && n.rules().Amendable() // nothing shows in which later sets the key has voted
+	r.core.MayBeOld = isCopy || !isGenerated && (isFirstStart || r.core.DeclaredNew || knowsNoSet)
 	if r.core.MayBeOld && !r.core.DeclaredNew {
 		err = r.mark()
 	}

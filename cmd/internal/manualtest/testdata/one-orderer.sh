@@ -27,6 +27,7 @@ run docs/emergencies.md#a-damaged-ledger 1
 rm -r alice
 run docs/emergencies.md#restoring 1
 ready alice
+eventually grep -q "$(id --home alice)" bob/neighbours # as the orderer, bob will need most of its stored neighbours
 
 # Only dave gets block 2, and is down when the lock is reset: the manual warns against that.
 stop bob

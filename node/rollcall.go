@@ -182,7 +182,7 @@ func (r *rollCall) required(state *chain.State) map[string]bool {
 	return ids
 }
 
-// peers returns the other members, and the peers of the map that are none. It changes the map.
+// peers returns the other members, followed by the peers in required that are not members. It changes the map.
 func (r *rollCall) peers(required map[string]bool) (list []clearance.Peer) {
 	members := r.host.Members()
 	isPartialMesh := len(members) > r.fullMeshMax // then it has to believe those that relay a heartbeat

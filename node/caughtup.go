@@ -135,9 +135,14 @@ func (w *catchupWatch) chainHeight(now time.Time, tip uint64) (height uint64, kn
 			heights = append(heights, m.Height)
 		}
 	}
+	begun := w.started
+	if at := w.connectedAt.Load(); at != nil { // a newcomer may have waited until it was admitted
+		begun = *at
+	}
 	if needed > 0 && len(heights) >= needed {
 		slices.Sort(heights)
-		return max(heights[needed-1], w.driver.Progress().Confirmed), true // an orderer may be fetching its chain again
+		height = max(heights[needed-1], w.driver.Progress().Confirmed) // an orderer may be fetching its chain again
+		return height, now.Sub(begun) >= firstAnswers || w.isUndisputed(height)
 	}
 	p := w.driver.Progress()
 	claimed := max(p.Target, tip)
@@ -145,12 +150,15 @@ func (w *catchupWatch) chainHeight(now time.Time, tip uint64) (height uint64, kn
 		claimed = max(p.Confirmed, tip)
 	}
 	isBehind := claimed > tip+dissemination.CatchupGap
-	begun := w.started
-	if at := w.connectedAt.Load(); at != nil { // a newcomer may have waited until it was admitted
-		begun = *at
-	}
 	mayHearMore := needed > 0 && w.host.HasPeersToDial() && (now.Sub(begun) < startupGrace || w.host.NeverConnected() != nil)
 	return claimed, isBehind || !mayHearMore
+}
+
+// isUndisputed reports whether all bootstrap peers have answered, and no peer reports a much greater height.
+func (w *catchupWatch) isUndisputed(height uint64) bool {
+	bootstrap := w.host.BootstrapPeers()
+	return !slices.ContainsFunc(bootstrap, func(m p2p.Member) bool { return !m.Neighbour }) &&
+		!slices.ContainsFunc(append(bootstrap, w.host.Members()...), func(m p2p.Member) bool { return m.Height > height+dissemination.CatchupGap })
 }
 
 // run logs how far the node is until it has caught up, and then calls onCaughtUp.

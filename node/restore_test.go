@@ -14,6 +14,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/internal/test/simlinks"
 	"grapevine/node"
 	"grapevine/ordering"
 	"grapevine/p2p"
@@ -280,6 +281,11 @@ func TestLargePeerIsNotReadyAtTheHeightOfARefetchingOrderer(t *testing.T) {
 		w.stopNode(3)
 		time.Sleep(15 * time.Second) // until no block is recent
 		w.restart(0, func(*node.Config) {})
+		end := time.Now().Add(700 * time.Millisecond) // so the orderer answers first
+		cut := func(a, b net.Addr) bool {
+			return time.Now().Before(end) && (simlinks.Host(a) == 1 || simlinks.Host(a) == 2)
+		}
+		w.partition.Store(&cut)
 		w.restart(3, func(*node.Config) {})
 		w.waitFor(time.Minute, "the peer is ready", func() bool { return w.nodes[3].Ready() == nil })
 		if got, tip := w.nodes[3].Tip().Height, w.nodes[1].Tip().Height; got+24 < tip {

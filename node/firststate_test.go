@@ -70,10 +70,10 @@ func TestLargeStalledPeerHasNotCaughtUp(t *testing.T) {
 		w := newTestNetwork(t, 2, func(_ int, c *node.Config) { c.Dir, c.NewChain = t.TempDir(), true })
 		defer w.stop()
 		w.commit(0, w.tx("the first"), time.Minute)
-		w.stopNode(1)
+		w.stopAndLose(1, homefile.RaftLog, homefile.Restored)
 		end := time.Now().Add(time.Minute)
 		w.restart(1, func(c *node.Config) {
-			if err := os.RemoveAll(filepath.Join(c.Dir, homefile.RaftLog)); err != nil {
+			if err := witness.Write(c.Dir, c.Key.Public()); err != nil { // otherwise only a new block ends its wait
 				t.Fatal(err)
 			}
 			c.NewConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) {

@@ -112,22 +112,21 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	if err != nil {
 		return nil, err
 	}
-	var isCurrent func(time.Time, block.Tip) bool
-	if call.core.MayBeOld && !call.core.IsAlone {
-		isCurrent = call.isCurrent
-	}
 	closing := &ownClosing{node: n}
+	var isCurrent func(time.Time, block.Tip) bool
+	if !call.core.IsAlone && (call.core.MayBeOld || !call.hasWitness) { // whichever files it has, the key may have voted in sets that most peers lack
+		isCurrent = func(now time.Time, tip block.Tip) bool {
+			height := closing.height()
+			return height > 0 && tip.Height >= height || call.isCurrent(now, tip)
+		}
+	}
 	solo, err := n.newSolo(gate, call, closing.check)
 	if err != nil {
 		return nil, err
 	}
 	var dropWitness func() error
-	if dir := n.cfg.Dir; dir != "" {
-		if exists, err := witness.Exists(dir, n.key); err != nil {
-			return nil, err
-		} else if exists {
-			dropWitness = func() error { return witness.Drop(dir) }
-		}
+	if call.hasWitness {
+		dropWitness = func() error { return witness.Drop(n.cfg.Dir) }
 	}
 	wait, knownHeight := n.startupQuorum(gate, call, true)
 	if n.cfg.ResetLock && !call.core.IsAlone && !call.core.DeclaredNew {
@@ -143,7 +142,7 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	consensus, err := newConsensus(ordering.ReplicaConfig{
 		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app}, Log: n.path(homefile.RaftLog), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
 		New: call.core.DeclaredNew, IsCurrent: isCurrent, DropWitness: dropWitness, Reset: n.cfg.ResetLock,
-		Wait: wait, KnownHeight: func() uint64 { return cmp.Or(closing.parentHeight(), knownHeight()) },
+		Wait: wait, KnownHeight: func() uint64 { return cmp.Or(max(closing.height(), 1)-1, knownHeight()) },
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
 		HandOverTxs: n.driver.HandOverTxs,

@@ -14,10 +14,10 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/admin/newhome"
 	"grapevine/internal/files/homefile"
-	"grapevine/internal/home/witness"
 	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
+	"grapevine/ordering"
 )
 
 func asBefore(*node.Config) {}
@@ -263,16 +263,16 @@ func TestSoakRollCallInAPartialMesh(t *testing.T) {
 
 // An orderer that was appointed later loses its ledger and its log. The followers that answer first have not seen its appointment.
 func TestLargeLedgerAndLogAreMovedAway(t *testing.T) {
-	for _, protocol := range []string{"raft", "bft"} {
-		t.Run(protocol, func(t *testing.T) {
+	for _, way := range []string{"raft at once", "bft in turn", "bft with a lock"} {
+		t.Run(way, func(t *testing.T) {
+			protocol, way, _ := strings.Cut(way, " ")
 			synctest.Test(t, func(t *testing.T) {
 				o := raftOrdering(3)
 				o.Type, o.Orderers = protocol, genesis.NewPeerList(genesis.PeerID(nodeKey(1).Public()), genesis.PeerID(nodeKey(2).Public()))
-				w := newNetworkConfigured(t, 5, o, func(i int, c *node.Config) { // as after peer init: only the first orderers have a lock
-					if c.Dir, c.NewChain = t.TempDir(), false; i == 1 || i == 2 {
-						home(t, c)
+				w := newNetworkConfigured(t, 5, o, func(i int, c *node.Config) {
+					if initHome(t, c, true); i == 0 && way == "with a lock" {
+						testkit.NoError(t, ordering.CreateLock(filepath.Join(c.Dir, homefile.Lock), c.Genesis.ID()))
 					}
-					testkit.NoError(t, witness.Write(c.Dir, c.Key.Public()))
 				})
 				defer w.stop()
 				w.awaitReady()
@@ -286,11 +286,18 @@ func TestLargeLedgerAndLogAreMovedAway(t *testing.T) {
 				w.stopNode(1)
 				time.Sleep(10 * time.Second)
 				last := w.lastBlockAtTwo(0)
-				w.stopAndLose(0, homefile.Ledger, homefile.RaftLog)
+				w.stopAndLose(0, homefile.Ledger)
 				time.Sleep(time.Minute)
 				w.restart(3, asBefore)
 				w.restart(4, asBefore)
-				w.restart(0, func(c *node.Config) { c.Bootstrap = w.allButOrderer(0) })
+				w.configs[0].Bootstrap = w.allButOrderer(0)
+				if way != "at once" {
+					w.restart(0, asBefore)
+					w.waitFor(time.Minute, "it fetches the followers' block", func() bool { return w.nodes[0].Tip().Height == 1 })
+					w.stopNode(0)
+				}
+				testkit.NoError(t, os.Remove(filepath.Join(w.configs[0].Dir, homefile.RaftLog)))
+				w.restart(0, asBefore)
 				time.Sleep(30 * time.Second)
 				w.restart(1, asBefore)
 				w.wantNoOtherBlock(0, last)

@@ -90,3 +90,25 @@ func TestSoakReappointedOrdererRestartsBesideADeadPeer(t *testing.T) {
 		})
 	}
 }
+
+// A single orderer loses its ledger and its lock in its second turn. The peers that answer have only the appointment of its first turn.
+func TestLargeLedgerAndLockAreLostInASecondTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNetwork(t, 3, func(_ int, c *node.Config) { initHome(t, c, true) })
+		defer w.stop()
+		w.appoint(0, 0, 1)
+		w.awaitReadyAt(1)
+		time.Sleep(10 * time.Second) // time to save the neighbours
+		w.stopNode(0)
+		r := rules{testNetwork: w, height: w.nodes[1].Tip().Height, number: 1}
+		r.change([]int{1, 2}, addOrdererStep(2), removeOrdererStep(1))
+		first := w.nodes[2].Tip()
+		r.change([]int{2, 1}, addOrdererStep(1), removeOrdererStep(2))
+		w.lastBlockAtTwo(1)
+		w.stopAndLose(1, homefile.Ledger, homefile.Lock)
+		time.Sleep(time.Minute)
+		w.restart(0, asBefore)
+		w.restart(1, func(c *node.Config) { c.Bootstrap = w.allButOrderer(1) })
+		w.wantNoOtherBlock(1, first)
+	})
+}

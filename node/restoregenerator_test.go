@@ -15,6 +15,7 @@ import (
 	"grapevine/chain"
 	"grapevine/internal/admin/newhome"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/witness"
 	"grapevine/internal/test/testkit"
 	"grapevine/node"
 )
@@ -27,7 +28,7 @@ func TestSoakGeneratedRestores(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &restoreStory{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), up: []int{0, 1, 2, 3, 4}, seen: map[uint64]block.ID{}}
-				configure := func(_ int, c *node.Config) { home(t, c); c.NewChain = false }
+				configure := func(_ int, c *node.Config) { initHome(t, c, s.IntN(2) == 0) }
 				if o := raftOrdering(2 + s.IntN(3)); s.IntN(3) == 0 {
 					s.testNetwork = newTestNetwork(t, len(s.up), configure)
 				} else {
@@ -39,6 +40,16 @@ func TestSoakGeneratedRestores(t *testing.T) {
 				s.wantProgress()
 			})
 		})
+	}
+}
+
+// initHome gives a node the files that peer init writes for a new or an existing key.
+func initHome(t *testing.T, c *node.Config, isNewKey bool) {
+	if c.Dir, c.NewChain = t.TempDir(), false; c.Genesis.Produces(c.Key.Public()) {
+		home(t, c)
+	}
+	if isNewKey {
+		testkit.NoError(t, witness.Write(c.Dir, c.Key.Public()))
 	}
 }
 
@@ -80,6 +91,17 @@ func (s *restoreStory) start(i int, reset bool) {
 	s.restart(i, func(c *node.Config) { c.Seed, c.ResetLock = s.Uint64(), reset && newhome.CheckResetLock(*c) == nil })
 	s.t.Logf("%s: node %d starts, reset %v", time.Now().Format(time.TimeOnly), i, s.configs[i].ResetLock)
 	s.up = append(s.up, i)
+}
+
+// damage stops node 0, and removes some of its files, as an operator does who finds them damaged.
+func (s *restoreStory) damage() {
+	s.down(0)
+	for _, name := range []string{homefile.Ledger, homefile.RaftLog, homefile.Lock} {
+		if s.IntN(3) == 0 {
+			s.t.Logf("node 0 loses %s", name)
+			testkit.NoError(s.t, os.RemoveAll(filepath.Join(s.configs[0].Dir, name)))
+		}
+	}
 }
 
 // newOrderers returns a change to a random set of running nodes, mostly with node 0.
@@ -142,19 +164,24 @@ func (s *restoreStory) restore(dir string) {
 			s.down(i)
 		}
 	}
-	kind := []string{"snapshot", "snapshot", "minimal", "key", "damaged ledger"}[s.IntN(5)]
+	kind := []string{"snapshot", "snapshot", "minimal", "key", "damaged", "damaged", "damaged"}[s.IntN(7)]
 	switch markRestored(s.t, dir); kind {
 	case "minimal":
-		dir = onlyFiles(s.t, dir, homefile.Lock, homefile.Neighbours)
+		names := []string{homefile.Neighbours}
+		if _, err := os.Stat(filepath.Join(dir, homefile.Lock)); err == nil {
+			names = append(names, homefile.Lock)
+		}
+		dir = onlyFiles(s.t, dir, names...)
 	case "key":
 		dir = s.t.TempDir()
-	case "damaged ledger":
+	case "damaged":
 		dir = s.configs[0].Dir
 		testkit.NoError(s.t, os.RemoveAll(filepath.Join(dir, homefile.Ledger)))
 	}
 	s.t.Logf("restore: %s", kind)
 	s.configs[0].Dir, s.configs[0].Bootstrap = dir, s.allButOrderer(0)
-	mayReset := kind != "damaged ledger" && s.IntN(2) == 0
+	mayReset := kind != "damaged" && s.IntN(2) == 0
+	s.damage()
 	s.start(0, mayReset)
 	for _, isLastCall := range []bool{false, true} {
 		for _, i := range order {
@@ -164,6 +191,7 @@ func (s *restoreStory) restore(dir string) {
 			s.start(i, false)
 			s.submit(i, s.tx("during the outage"))
 			if s.pass([]int{1, 15, 45}[s.IntN(3)]); s.IntN(3) == 0 {
+				s.damage()
 				s.start(0, mayReset && s.IntN(2) == 0)
 				s.pass(s.IntN(20))
 			}

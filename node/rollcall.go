@@ -37,8 +37,9 @@ type rollCall struct {
 	path        string             // of the mark
 	fullMeshMax int
 	isMarked    bool
+	hasWitness  bool
 	listed      []string                  // the lines of the mark, since stored neighbours and bootstrap peers change between starts
-	provenAt    atomic.Pointer[block.Tip] // the tip when a proof first held; nil: the home may be old
+	provenAt    atomic.Pointer[block.Tip] // the tip when the roll call of a home that may be old ended
 }
 
 // openRollCall finds out whether the home may be old. That holds for every home from its first start on, unless the key was generated for it.
@@ -50,9 +51,8 @@ func (n *Node) openRollCall() (*rollCall, error) {
 		return r, nil
 	}
 	text, err := os.ReadFile(r.path)
-	_, noLog := os.Stat(n.path(homefile.RaftLog))
 	switch r.isMarked, r.listed = err == nil, strings.Fields(string(text)); {
-	case r.isMarked && len(text) == 0 && noLog == nil: // the operator has just created the mark
+	case r.isMarked && len(text) == 0 && n.has(homefile.RaftLog): // the operator has just created the mark
 		return nil, fmt.Errorf("%s marks this home as a copy, so %s may lack votes: move the latter away, and start again", r.path, n.path(homefile.RaftLog))
 	case r.isMarked:
 		err = witness.Drop(n.cfg.Dir) // it has been copied too
@@ -63,16 +63,22 @@ func (n *Node) openRollCall() (*rollCall, error) {
 	if err = errors.Join(err, witnessErr); err != nil {
 		return nil, fmt.Errorf("checking whether the home is restored: %w", err)
 	}
-	_, noNeighbours := os.Stat(n.path(homefile.Neighbours))
 	isFirstStart := slices.Contains(n.missingAtStart, homefile.Incarnation)
-	isCopy := r.isMarked || n.cfg.ResetLock || n.hasLostProof(tip) || isFirstStart && !isGenerated && noNeighbours == nil
+	hasLostLock := n.has(homefile.LockUsed) && !n.has(lockFile)
+	isCopy := r.isMarked || n.cfg.ResetLock || hasLostLock || n.hasLostProof(tip) || isFirstStart && !isGenerated && n.has(homefile.Neighbours)
 	r.core.DeclaredNew = tip.Height == 0 && (n.cfg.NewChain || !isCopy && n.isDeclaredNew(tip))
-	knowsNoSet := tip.Height == 0 && noLog != nil && n.rules().Amendable() // nothing shows in which later sets the key has voted
-	r.core.MayBeOld = isCopy || !isGenerated && (isFirstStart || r.core.DeclaredNew || knowsNoSet)
+	hasNoRecord := !n.has(homefile.RaftLog) && !n.has(lockFile) && n.rules().Amendable() // later blocks may have appointed the key
+	r.hasWitness, r.core.MayBeOld = isGenerated, isCopy || !isGenerated && (isFirstStart || r.core.DeclaredNew || hasNoRecord)
 	if r.core.MayBeOld && !r.core.DeclaredNew {
 		err = r.mark()
 	}
 	return r, err
+}
+
+// has reports whether the home has a file.
+func (n *Node) has(name string) bool {
+	_, err := os.Stat(n.path(name))
+	return err == nil
 }
 
 // mark writes the mark, and adds the peers that are required now.
@@ -99,8 +105,8 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 	if r.core.Done() {
 		return nil
 	}
-	state := r.ledger.State()
-	if r.core.MayBeOld && !r.isMarked && state.Tip.Height > 0 { // the key was declared new, but the chain is not
+	state, wasInDoubt := r.ledger.State(), r.core.MayBeOld
+	if wasInDoubt && !r.isMarked && state.Tip.Height > 0 { // the key was declared new, but the chain is not
 		if err := r.mark(); err != nil {
 			return err
 		}
@@ -114,7 +120,7 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 	if pull {
 		r.driver.PullFromAll()
 	}
-	if !r.core.MayBeOld && r.provenAt.CompareAndSwap(nil, new(state.Tip)) && r.isMarked {
+	if wasInDoubt && !r.core.MayBeOld && r.provenAt.CompareAndSwap(nil, new(state.Tip)) && r.isMarked {
 		r.unmark(state.Tip.Height)
 	}
 	return err
@@ -128,7 +134,7 @@ func (r *rollCall) unmark(height uint64) {
 }
 
 // hasLostProof reports whether the ledger is below the height at which the last roll call ended, as after it has been moved away. A home
-// with a voting log, and a lock that has reached that height, has lost nothing.
+// whose lock has reached that height has lost nothing.
 func (n *Node) hasLostProof(tip block.Tip) bool {
 	text, err := os.ReadFile(n.path(homefile.RestoredAt))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -136,9 +142,6 @@ func (n *Node) hasLostProof(tip block.Tip) bool {
 	}
 	proven, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
 	locked, _ := ordering.VerifyLock(n.path(lockFile), n.cfg.Genesis.ID(), tip) // openLock reports errors
-	if _, err := os.Stat(n.path(homefile.RaftLog)); err != nil {                // the lock says nothing about votes
-		locked = 0
-	}
 	return err != nil || max(tip.Height, locked) < proven
 }
 

@@ -100,11 +100,11 @@ func (c *ownClosing) check(b *block.Block) error {
 	return c.node.driver.CheckNext(b)
 }
 
-// parentHeight returns the height below the block if the ledger has appended it, and otherwise 0.
-func (c *ownClosing) parentHeight() uint64 {
+// height returns the block's height if the ledger has appended it, and otherwise 0.
+func (c *ownClosing) height() uint64 {
 	if draft := c.draft.Load(); draft != nil {
 		if h, err := c.node.ledger.Header(draft.Height); err == nil && h.Tip() == *draft {
-			return draft.Height - 1
+			return draft.Height
 		}
 	}
 	return 0

@@ -81,7 +81,7 @@ type ReplicaConfig struct {
 	// KnownHeight returns the height that the chain had when the others answered: see StartupQuorum.KnownHeight. Nil or zero means
 	// the ledger's height when Wait returned nil.
 	KnownHeight func() uint64
-	// IsCurrent is set if the home may be an old copy. It reports whether no earlier process can have signed above a block, which the
+	// IsCurrent is set if the key may have voted before. It reports whether no earlier process can have signed above a block, which the
 	// heights of most peers cannot show. Until it has done so, no set of orderers counts as new.
 	IsCurrent func(now time.Time, tip block.Tip) bool
 

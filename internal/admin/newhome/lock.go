@@ -75,11 +75,12 @@ func IsCopyWithPeers(cfg node.Config) bool {
 	return (cfg.ResetLock || wasCopy || isCopy(cfg)) && (strings.TrimSpace(string(listed)) != "" || hasFile(cfg, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
 }
 
-// isCopy reports whether a home is marked as restored, or will be at its first start.
+// isCopy reports whether a home is marked as restored, or will be at its next start.
 func isCopy(cfg node.Config) bool {
 	height, err := ordering.VerifyLock(filepath.Join(cfg.Dir, homefile.Lock), cfg.Genesis.ID(), block.Tip{ID: cfg.Genesis.ID()})
 	isNew := hasFile(cfg, homefile.Witness) || err == nil && height == 0 && !hasFile(cfg, homefile.Neighbours)
-	return hasFile(cfg, homefile.Restored) || !hasFile(cfg, homefile.Incarnation) && !isNew
+	hasLostLock := hasFile(cfg, homefile.LockUsed) && !hasFile(cfg, homefile.Lock)
+	return hasFile(cfg, homefile.Restored) || hasLostLock || !hasFile(cfg, homefile.Incarnation) && !isNew
 }
 
 func hasFile(cfg node.Config, name string) bool {

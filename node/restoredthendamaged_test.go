@@ -105,10 +105,37 @@ func TestLargeLedgerAndLockAreLostInASecondTurn(t *testing.T) {
 		first := w.nodes[2].Tip()
 		r.change([]int{2, 1}, addOrdererStep(1), removeOrdererStep(2))
 		w.lastBlockAtTwo(1)
+		w.upgrade(1)
 		w.stopAndLose(1, homefile.Ledger, homefile.Lock)
 		time.Sleep(time.Minute)
 		w.restart(0, asBefore)
 		w.restart(1, func(c *node.Config) { c.Bootstrap = w.allButOrderer(1) })
 		w.wantNoOtherBlock(1, first)
+	})
+}
+
+// upgrade restarts a node without the files that release 0.4.0 does not write.
+func (w *testNetwork) upgrade(i int) {
+	w.stopAndLose(i, homefile.LockUsed, homefile.LogUsed)
+	w.restart(i, asBefore)
+	time.Sleep(time.Second)
+}
+
+// Two of three founders lose their ledgers and logs. Their locks still have height 0.
+func TestLargeUpgradedFoundersBeginNoSecondChain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newNetworkConfigured(t, 3, raftOrdering(3), func(_ int, c *node.Config) { initHome(t, c, true) })
+		defer w.stop()
+		w.awaitReady()
+		w.commit(2, w.tx("first"), time.Minute)
+		first := w.nodes[2].Tip()
+		w.stopNode(2)
+		for i := range 2 {
+			w.upgrade(i)
+			w.stopAndLose(i, homefile.Ledger, homefile.RaftLog)
+		}
+		w.restart(0, asBefore)
+		w.restart(1, asBefore)
+		w.wantNoOtherBlock(0, first)
 	})
 }

@@ -158,6 +158,9 @@ func (s *restoreStory) history() (dir string) {
 
 // restore restores node 0 during an outage. The peers return in a random order, the outdated ones mostly first.
 func (s *restoreStory) restore(dir string) {
+	if s.IntN(3) == 0 {
+		s.upgrade(0)
+	}
 	latest, order := slices.Clone(s.up), s.Perm(len(s.nodes))
 	for _, i := range latest {
 		if i == 0 || s.IntN(5) > 0 {

@@ -172,7 +172,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 	if cfg.MayLead == nil {
 		cfg.MayLead = func() bool { return true }
 	}
-	cfg.New = cfg.New && !hasHadLog(cfg.Log)
+	cfg.New = cfg.New && !hasTrace(cfg.Log)
 	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, newSchedule(cfg.Cutter, cfg.Pool, cfg.Peers, cfg.Logger), cfg.Check, cfg.State().Rules())
 	if err != nil {
 		return nil, err

@@ -78,6 +78,11 @@ func NewSolo(cfg SoloConfig) (*Solo, error) {
 	if err := cfg.Lock.state.checkNetwork(cfg.Lock.path, rules.Network); err != nil {
 		return nil, err
 	}
+	if cfg.Lock.Height() > 0 { // its turn may have begun with an earlier release, or in another home
+		if err := leaveTrace(cfg.Lock.path); err != nil {
+			return nil, err
+		}
+	}
 	if cfg.Reset && (cfg.Lock.isAbandoned(cfg.State()) || cfg.Lock.blocksAppointment(cfg.State(), cfg.Key.Public())) { // like a lost lock, so that Wait gets the ledger's height
 		cfg.Lock = LostLock(cfg.Lock.path, rules.Network)
 	}

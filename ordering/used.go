@@ -11,7 +11,7 @@ import (
 )
 
 // usedSuffix ends the name of a file beside the log or the lock, which shows that an orderer may have signed although that record is lost.
-// The chain shows that too, but only from the orderer's first block on. Beside the log the file is empty, and outdates ReplicaConfig.New.
+// The chain shows that too, but the ledger may be lost as well. Beside the log the file is empty, and outdates ReplicaConfig.New.
 const usedSuffix = ".used"
 
 // beginTurn records that a single orderer signs on top of the block that has appointed it. The lock must exist.
@@ -28,8 +28,16 @@ func (l *Lock) hasBegunTurn(appointing block.Tip) bool {
 	return l.path != "" && !errors.Is(err, fs.ErrNotExist) && (err != nil || bytes.Equal(id, appointing.ID[:]))
 }
 
-// hasHadLog reports whether markUsed may have marked a log.
-func hasHadLog(path string) bool {
+// leaveTrace creates the file beside a record, unless it exists.
+func leaveTrace(path string) error {
+	if path == "" || hasTrace(path) {
+		return nil
+	}
+	return durable.Replace(path+usedSuffix, nil, 0o644)
+}
+
+// hasTrace reports whether the file beside a record may exist.
+func hasTrace(path string) bool {
 	_, err := os.Stat(path + usedSuffix)
 	return path != "" && !errors.Is(err, fs.ErrNotExist)
 }
@@ -37,13 +45,8 @@ func hasHadLog(path string) bool {
 // markUsed ends, for later processes, both proofs that the key has never voted: ReplicaConfig.New and the witness. Either protocol calls
 // it when its log exists, and before its first vote leaves. It may run beside Run.
 func (r *Replica) markUsed() error {
-	if r.cfg.New && r.cfg.Log != "" && r.cfg.State().Tip.Height == 0 {
-		if err := durable.Replace(r.cfg.Log+usedSuffix, nil, 0o644); err != nil {
-			return err
-		}
-	}
-	if r.cfg.DropWitness == nil {
-		return nil
+	if err := leaveTrace(r.cfg.Log); err != nil || r.cfg.DropWitness == nil {
+		return err
 	}
 	return r.cfg.DropWitness()
 }

@@ -35,8 +35,10 @@ func CreateLock(cfg node.Config) error {
 	if height := state.Tip.Height; height > 0 {
 		return errkind.Refusedf("the ledger in %s has %d blocks, so the chain is not new: start with --reset-lock if the key has signed no block above height %d", cfg.Dir, height, height)
 	}
-	if err := os.RemoveAll(filepath.Join(cfg.Dir, homefile.Restored)); err != nil {
-		return err
+	for _, name := range []string{homefile.Restored, homefile.LogUsed} { // a start without the lock has left them
+		if err := os.RemoveAll(filepath.Join(cfg.Dir, name)); err != nil {
+			return err
+		}
 	}
 	return ordering.CreateLock(path, cfg.Genesis.ID())
 }

@@ -28,7 +28,7 @@ func (l *Lock) hasBegunTurn(appointing block.Tip) bool {
 	return l.path != "" && !errors.Is(err, fs.ErrNotExist) && (err != nil || bytes.Equal(id, appointing.ID[:]))
 }
 
-// leaveTrace creates the file beside a record, unless it exists.
+// leaveTrace creates the ".used" file of the lock or log at a path, unless it exists.
 func leaveTrace(path string) error {
 	if path == "" || hasTrace(path) {
 		return nil
@@ -36,7 +36,7 @@ func leaveTrace(path string) error {
 	return durable.Replace(path+usedSuffix, nil, 0o644)
 }
 
-// hasTrace reports whether the file beside a record may exist.
+// hasTrace reports whether the lock or log at a path has a ".used" file. In doubt it returns true.
 func hasTrace(path string) bool {
 	_, err := os.Stat(path + usedSuffix)
 	return path != "" && !errors.Is(err, fs.ErrNotExist)

@@ -77,7 +77,7 @@ func IsCopyWithPeers(cfg node.Config) bool {
 	return (cfg.ResetLock || wasCopy || isCopy(cfg)) && (strings.TrimSpace(string(listed)) != "" || hasFile(cfg, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
 }
 
-// isCopy reports whether a home is marked as restored, or will be at its next start.
+// isCopy reports whether a home is marked as restored, has lost its lock, or has never run with its existing key.
 func isCopy(cfg node.Config) bool {
 	height, err := ordering.VerifyLock(filepath.Join(cfg.Dir, homefile.Lock), cfg.Genesis.ID(), block.Tip{ID: cfg.Genesis.ID()})
 	isNew := hasFile(cfg, homefile.Witness) || err == nil && height == 0 && !hasFile(cfg, homefile.Neighbours)

@@ -36,9 +36,10 @@ type Host struct {
 	metrics  *metrics
 	addrs    addresses
 	self     peer.ID
-	instance uint64    // random number that identifies this start: see wire.Hello
-	started  time.Time // time of this start
-	budget   budget    // shared by all outgoing queues except those of the control lane
+	id       wire.PeerID // self as text
+	instance uint64      // random number that identifies this start: see wire.Hello
+	started  time.Time   // time of this start
+	budget   budget      // shared by all outgoing queues except those of the control lane
 	clocks   clocks
 	dialer   dialer
 	table    linkTable
@@ -88,7 +89,7 @@ func Listen(cfg Config) (*Host, error) {
 	var random [8]byte
 	rand.Read(random[:]) // crypto/rand guarantees that Read never fails
 	h := &Host{
-		cfg: cfg, log: cfg.Logger, timing: defaultTiming, metrics: newMetrics(), addrs: addrs, self: self,
+		cfg: cfg, log: cfg.Logger, timing: defaultTiming, metrics: newMetrics(), addrs: addrs, self: self, id: wire.PeerID(self.String()),
 		instance:   binary.LittleEndian.Uint64(random[:]),
 		started:    time.Now(),
 		budget:     budget{limit: int64(cfg.TotalQueueBytes)},
@@ -263,7 +264,7 @@ func (h *Host) post(ev any) {
 }
 
 // ID returns the host's own peer ID.
-func (h *Host) ID() wire.PeerID { return wire.PeerID(h.self.String()) }
+func (h *Host) ID() wire.PeerID { return h.id }
 
 // Addrs returns the advertised addresses, with /p2p/<id>.
 func (h *Host) Addrs() []string {

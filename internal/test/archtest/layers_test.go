@@ -130,6 +130,9 @@ func brokenLayers(f file) (out []string) {
 	}
 	for _, path := range f.imports {
 		dir, isOwn := strings.CutPrefix(path, modulePrefix)
+		if path+"/" == modulePrefix {
+			dir, isOwn = ".", true
+		}
 		to, toLayer := partOf(dir)
 		switch {
 		case !isOwn:

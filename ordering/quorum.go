@@ -192,11 +192,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 		if 2*a.expectedReachable > a.expected {
 			q.goal.lower(now, others, reported, q.Byzantine)
 		}
-		if err := q.goal.check(height); err != nil {
-			return err
-		}
-		q.reached = true
-		return nil
+		return q.reachGoal(height)
 	}
 	if err := q.checkEnough(a, partialMesh); err != nil {
 		return err
@@ -220,7 +216,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	if q.Growing {
 		q.goal = &goal{signed: signedHeight, claimed: max(highestClaim(others), highestClaim(above)), since: now}
 		q.known = max(height, signedHeight, q.goal.claimed)
-		return q.goal.check(height)
+		return q.reachGoal(height)
 	}
 	q.reached, q.known = true, height
 	return nil
@@ -302,11 +298,12 @@ func highestClaim(members []Member) (height uint64) {
 	return height
 }
 
-// check returns an error if a chain has not reached the goal.
-func (g *goal) check(height uint64) error {
-	if highest := max(g.signed, g.claimed); height < highest {
+// reachGoal ends the wait, or returns an error if the orderer's chain is below the goal.
+func (q *StartupQuorum) reachGoal(height uint64) error {
+	if highest := max(q.goal.signed, q.goal.claimed); height < highest {
 		return fmt.Errorf("the chain had height %d when the other peers answered, this one has %d: it catches up first", highest, height)
 	}
+	q.reached = true
 	return nil
 }
 

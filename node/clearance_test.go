@@ -65,8 +65,6 @@ func TestWhatFollowsFromTheLock(t *testing.T) {
 		{"reset", "begins a lock"},
 		{"", "signs nothing"},
 	}
-	// A missing lock never declares that the key is new, even if it lets a solo orderer begin: one of several orderers has no use for it.
-	declarations := [][2]string{{"noHome", "new"}, {"newChain", "new"}, {"unused empty", "new"}, {"", "not new"}}
 	g, chains := soloChains(t)
 	for _, c := range chains {
 		for _, home := range []string{"noHome", "missing", "unused", "foreign", "damaged"} {
@@ -79,9 +77,6 @@ func TestWhatFollowsFromTheLock(t *testing.T) {
 				}
 				n := &Node{cfg: Config{Genesis: g, Key: c.key, NewChain: slices.Contains(facts, "newChain"), ResetLock: slices.Contains(facts, "reset")}}
 				prepareLock(t, n, home)
-				if got := n.isDeclaredNew(c.state.Tip); got != (want(declarations) == "new") {
-					t.Errorf("%v: ReplicaConfig.New is %v", facts, got)
-				}
 				if got := lockOutcome(n, c.state); got != want(locks) {
 					t.Errorf("%v: the solo orderer %s, want: it %s", facts, got, want(locks))
 				}

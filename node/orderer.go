@@ -142,7 +142,7 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	consensus, err := newConsensus(ordering.ReplicaConfig{
 		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app}, Log: n.path(homefile.RaftLog), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
 		New: call.core.DeclaredNew, IsCurrent: isCurrent, DropWitness: dropWitness, Reset: n.cfg.ResetLock,
-		Wait: wait, KnownHeight: func() uint64 { return cmp.Or(max(closing.height(), 1)-1, knownHeight()) },
+		Wait: wait, KnownHeight: func() uint64 { return cmp.Or(closing.parent(), knownHeight()) },
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
 		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
 		HandOverTxs: n.driver.HandOverTxs,
@@ -159,15 +159,6 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	}
 	n.consensus = consensus
 	return &chainOrderer{solo, consensus, proposals{n.driver}, n.rules}, nil
-}
-
-// isDeclaredNew reports whether the operator has declared the key new. Peer init does so by creating a lock at height 0.
-func (n *Node) isDeclaredNew(tip block.Tip) bool {
-	if n.cfg.NewChain || n.cfg.Dir == "" {
-		return true
-	}
-	height, err := ordering.VerifyLock(n.path(lockFile), n.cfg.Genesis.ID(), tip)
-	return err == nil && height == 0
 }
 
 // ownSubmissions runs the submissions of the orderer's own transactions. The orderer repeats one that is lost.
@@ -257,7 +248,7 @@ func (n *Node) openLock(state *chain.State) (*ordering.Lock, error) {
 	}); {
 	case action != clearance.Begin && action != clearance.Forget:
 		return lock, err
-	case !n.cfg.NewChain || state.Tip.Height > 0: // no file, since isDeclaredNew would take it for the operator's word
+	case !n.cfg.NewChain || state.Tip.Height > 0: // no file, since the next start would take it for the operator's word
 		return ordering.LostLock(path, network), nil
 	}
 	if err := ordering.CreateLock(path, network); err != nil {

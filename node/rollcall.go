@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"grapevine/dissemination"
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/origin"
 	"grapevine/internal/home/witness"
 	"grapevine/internal/ordering/clearance"
 	"grapevine/ordering"
@@ -42,7 +42,7 @@ type rollCall struct {
 	provenAt    atomic.Pointer[block.Tip] // the tip when the roll call of a home that may be old ended
 }
 
-// openRollCall finds out whether the home may be old. That holds for every home from its first start on, unless the key was generated for it.
+// openRollCall marks the home if it may be an old copy.
 func (n *Node) openRollCall() (*rollCall, error) {
 	tip := n.ledger.Tip()
 	r := &rollCall{view: &n.view, driver: n.driver, path: n.path(homefile.Restored), fullMeshMax: cmp.Or(2*n.cfg.Neighbours, wire.FullMeshMax)}
@@ -52,33 +52,26 @@ func (n *Node) openRollCall() (*rollCall, error) {
 	}
 	text, err := os.ReadFile(r.path)
 	switch r.isMarked, r.listed = err == nil, strings.Fields(string(text)); {
-	case r.isMarked && len(text) == 0 && n.has(homefile.RaftLog): // the operator has just created the mark
+	case r.isMarked && len(text) == 0 && homefile.Exists(n.cfg.Dir, homefile.RaftLog): // the operator has just created the mark
 		return nil, fmt.Errorf("%s marks this home as a copy, so %s may lack votes: move the latter away, and start again", r.path, n.path(homefile.RaftLog))
 	case r.isMarked:
 		err = witness.Drop(n.cfg.Dir) // it has been copied too
 	case errors.Is(err, fs.ErrNotExist):
 		n.missingAtStart, err = append(n.missingAtStart, homefile.Restored), nil
 	}
-	isGenerated, witnessErr := witness.Exists(n.cfg.Dir, n.key)
-	if err = errors.Join(err, witnessErr); err != nil {
+	locked, lockErr := ordering.VerifyLock(n.path(lockFile), n.cfg.Genesis.ID(), tip) // openLock reports errors
+	home, homeErr := origin.Of(origin.Start{
+		Dir: n.cfg.Dir, Key: n.key, IsFirst: slices.Contains(n.missingAtStart, homefile.Incarnation), Height: tip.Height, Locked: locked,
+		HasValidLock: lockErr == nil, IsAmendable: n.rules().Amendable(), NewChain: n.cfg.NewChain, ResetLock: n.cfg.ResetLock,
+	})
+	if err = errors.Join(err, homeErr); err != nil {
 		return nil, fmt.Errorf("checking whether the home is restored: %w", err)
 	}
-	isFirstStart := slices.Contains(n.missingAtStart, homefile.Incarnation)
-	hasLostLock := n.has(homefile.LockUsed) && !n.has(lockFile)
-	isCopy := r.isMarked || n.cfg.ResetLock || hasLostLock || n.hasLostProof(tip) || isFirstStart && !isGenerated && n.has(homefile.Neighbours)
-	r.core.DeclaredNew = tip.Height == 0 && (n.cfg.NewChain || !isCopy && n.isDeclaredNew(tip))
-	hasNoRecord := !n.has(homefile.RaftLog) && !n.has(lockFile) && n.rules().Amendable() // later blocks may have appointed the key
-	r.hasWitness, r.core.MayBeOld = isGenerated, isCopy || !isGenerated && (isFirstStart || r.core.DeclaredNew || hasNoRecord)
-	if r.core.MayBeOld && !r.core.DeclaredNew {
+	r.hasWitness, r.core.DeclaredNew, r.core.MayBeOld = home.HasWitness, home.DeclaredNew, home.MayBeOld
+	if r.isMarked || home.IsCopy() {
 		err = r.mark()
 	}
 	return r, err
-}
-
-// has reports whether the home has a file.
-func (n *Node) has(name string) bool {
-	_, err := os.Stat(n.path(name))
-	return err == nil
 }
 
 // mark writes the mark, and adds the peers that are required now.
@@ -133,22 +126,10 @@ func (r *rollCall) unmark(height uint64) {
 	}
 }
 
-// hasLostProof reports whether the ledger is below the height at which the last roll call ended, as after it has been moved away. A home
-// whose lock has reached that height has lost nothing.
-func (n *Node) hasLostProof(tip block.Tip) bool {
-	text, err := os.ReadFile(n.path(homefile.RestoredAt))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false
-	}
-	proven, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
-	locked, _ := ordering.VerifyLock(n.path(lockFile), n.cfg.Genesis.ID(), tip) // openLock reports errors
-	return err != nil || max(tip.Height, locked) < proven
-}
-
 // isCurrent reports whether no earlier process can have signed above a block. It is safe to call concurrently with wait.
 func (r *rollCall) isCurrent(now time.Time, tip block.Tip) bool {
 	proven := r.provenAt.Load()
-	return proven != nil && tip.Height > proven.Height || r.core.IsYounger(now, tip.Height, time.Unix(0, tip.TimeNano), r.peers(nil))
+	return proven != nil && tip.Height > proven.Height || r.core.IsYounger(now, tip.Height, time.Unix(0, tip.TimeNano), func() []clearance.Peer { return r.peers(nil) })
 }
 
 // beforeReset extends ReplicaConfig.Wait for an orderer whose operator resets its state. The result may run beside wait.

@@ -35,8 +35,8 @@ func (n *Node) startupQuorum(gate *founders.Gate, call *rollCall, isReplica bool
 	quorum := &ordering.StartupQuorum{
 		Alone: n.cfg.Alone || n.cfg.Dir == "", Degree: cmp.Or(n.cfg.Neighbours, membership.DefaultActive),
 	}
-	initialized, aloneFile := false, n.path(homefile.Alone)                  // the file shows that the orderer has waited for other peers, and none has connected
-	isBare := n.ledger.Tip().Height == 0 && !n.isDeclaredNew(n.ledger.Tip()) // it may have been restored from its key
+	initialized, aloneFile := false, n.path(homefile.Alone)        // the file shows that the orderer has waited for other peers, and none has connected
+	isBare := n.ledger.Tip().Height == 0 && !call.core.DeclaredNew // it may have been restored from its key
 	markListsPeers := len(call.listed) > 0
 	var listenUntil time.Time
 	wait = func(now time.Time, height uint64) error {
@@ -109,6 +109,9 @@ func (c *ownClosing) height() uint64 {
 	}
 	return 0
 }
+
+// parent returns the height of the block's parent if the ledger has appended the block, and otherwise 0.
+func (c *ownClosing) parent() uint64 { return max(c.height(), 1) - 1 }
 
 // reportedHeights returns the heights of the live members that have reported one since the start, by peer ID.
 func (v *view) reportedHeights() map[string]uint64 {

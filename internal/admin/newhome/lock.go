@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/origin"
 	"grapevine/internal/text/errkind"
 	"grapevine/ledger"
 	"grapevine/node"
@@ -63,7 +63,7 @@ func CheckResetLock(cfg node.Config) error {
 	if err != nil {
 		return err
 	}
-	if err := checkOrderer(cfg, state); err != nil && !isCopy(cfg) {
+	if err := checkOrderer(cfg, state); err != nil && !isCopy(cfg, state) {
 		return fmt.Errorf("%w; if this home is a copy, create the empty file %s first", err, filepath.Join(cfg.Dir, homefile.Restored))
 	}
 	return nil
@@ -73,21 +73,19 @@ func CheckResetLock(cfg node.Config) error {
 func IsCopyWithPeers(cfg node.Config) bool {
 	isOther := func(address string) bool { return !strings.HasSuffix(address, genesis.PeerID(cfg.Key.Public())) }
 	listed, _ := os.ReadFile(filepath.Join(cfg.Dir, homefile.Restored)) // the node reports an error
-	wasCopy := hasFile(cfg, homefile.RestoredAt)                        // only the node knows whether its roll call still holds
-	return (cfg.ResetLock || wasCopy || isCopy(cfg)) && (strings.TrimSpace(string(listed)) != "" || hasFile(cfg, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther))
+	hasPeers := strings.TrimSpace(string(listed)) != "" || homefile.Exists(cfg.Dir, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther)
+	wasCopy := homefile.Exists(cfg.Dir, homefile.RestoredAt) // only the ledger, which is not open yet, shows whether its roll call still holds
+	return hasPeers && (cfg.ResetLock || wasCopy || isCopy(cfg, chain.AtGenesis(cfg.Genesis)))
 }
 
-// isCopy reports whether a home is marked as restored, has lost its lock, or has never run with its existing key.
-func isCopy(cfg node.Config) bool {
-	height, err := ordering.VerifyLock(filepath.Join(cfg.Dir, homefile.Lock), cfg.Genesis.ID(), block.Tip{ID: cfg.Genesis.ID()})
-	isNew := hasFile(cfg, homefile.Witness) || err == nil && height == 0 && !hasFile(cfg, homefile.Neighbours)
-	hasLostLock := hasFile(cfg, homefile.LockUsed) && !hasFile(cfg, homefile.Lock)
-	return hasFile(cfg, homefile.Restored) || hasLostLock || !hasFile(cfg, homefile.Incarnation) && !isNew
-}
-
-func hasFile(cfg node.Config, name string) bool {
-	_, err := os.Stat(filepath.Join(cfg.Dir, name))
-	return err == nil
+// isCopy reports whether the node would treat a home as restored, with the ledger in a state, even without the operator's flags.
+func isCopy(cfg node.Config, state *chain.State) bool {
+	locked, err := ordering.VerifyLock(filepath.Join(cfg.Dir, homefile.Lock), cfg.Genesis.ID(), state.Tip)
+	home, _ := origin.Of(origin.Start{ // the node reports errors
+		Dir: cfg.Dir, Key: cfg.Key.Public(), IsFirst: !homefile.Exists(cfg.Dir, homefile.Incarnation), Height: state.Tip.Height,
+		Locked: locked, HasValidLock: err == nil, IsAmendable: state.Rules().Amendable(),
+	})
+	return home.IsCopy()
 }
 
 // checkOrderer returns an error unless the peer is an orderer in a state of the chain.

@@ -6,6 +6,7 @@ package homefile
 import (
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -110,4 +111,10 @@ func IsBackup(path string) bool {
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return e.Name() == BackupTar || strings.HasPrefix(e.Name(), BackupMarkPrefix)
 	})
+}
+
+// Exists reports whether a home has an entry.
+func Exists(home, name string) bool {
+	_, err := os.Stat(filepath.Join(home, name))
+	return err == nil
 }

@@ -59,6 +59,7 @@ type RollCall struct {
 	NoLock      error     // the lock is lost, so that only the first proof counts
 
 	longest    Peer     // its report outlasts its connection
+	connected  []Peer   // the last list that had a neighbour, since the block of a recovery may arrive without one
 	unadmitted []string // IDs of such peers that have answered
 	pulledAt   uint64
 	pullsLeft  int
@@ -74,7 +75,7 @@ func (r *RollCall) Done() bool { return r.isDone }
 // neighbours for headers. NoQuorum is the error of the startup quorum.
 func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer, noQuorum error) (pull bool, reason error) {
 	r.hear(peers)
-	if (c.SoloSince == 0 || c.SoloSince > c.Tip) && r.IsYounger(now, c.Tip, c.TipTime, peers) {
+	if (c.SoloSince == 0 || c.SoloSince > c.Tip) && r.IsYounger(now, c.Tip, c.TipTime, func() []Peer { return r.connected }) {
 		r.hasYounger, r.MayBeOld, r.NoLock = true, false, nil
 	}
 	switch {
@@ -106,6 +107,9 @@ func (r *RollCall) hear(peers []Peer) {
 		r.longest = peers[i] // it may have left an abandoned branch
 	}
 	for _, p := range peers {
+		if p.IsNeighbour {
+			r.connected = peers
+		}
 		if p.Height > r.longest.Height {
 			r.longest = p
 		}
@@ -115,17 +119,22 @@ func (r *RollCall) hear(peers []Peer) {
 	}
 }
 
-// IsYounger reports whether a block was made after this process began, by the median of the neighbours' clocks. It may run beside Wait.
-func (r *RollCall) IsYounger(now time.Time, height uint64, made time.Time, peers []Peer) bool {
+// IsYounger reports whether a block was made after this process began, by this machine's clock and by the median of the neighbours' clocks.
+// It may run beside Wait.
+func (r *RollCall) IsYounger(now time.Time, height uint64, made time.Time, peers func() []Peer) bool {
+	age, uptime := now.Sub(made), now.Sub(r.Started) // durations, since the clock may have been set meanwhile
+	if height <= r.StartTip || age >= uptime {
+		return false
+	}
 	ahead := []time.Duration{0}
-	for _, p := range peers {
+	for _, p := range peers() {
 		if p.IsNeighbour {
 			ahead = append(ahead, p.ClockAhead)
 		}
 	}
 	slices.Sort(ahead)
-	age := now.Sub(made) + max(0, ahead[len(ahead)/2])
-	return height > r.StartTip && len(ahead) > 1 && age > -maxTimeAhead && age < now.Sub(r.Started) // a duration, since the clock may have been set meanwhile
+	age += max(0, ahead[len(ahead)/2])
+	return len(ahead) > 1 && age > -maxTimeAhead && age < uptime
 }
 
 // checkAnswers returns an error unless the second proof holds, or is not needed.

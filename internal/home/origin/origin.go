@@ -1,0 +1,67 @@
+// Package origin tells from a home's files whether its key may have signed with other files. The node and the command that starts it
+// both ask here. Package clearance decides what follows.
+//
+// This package is for contributors.
+package origin
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"grapevine/block"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/witness"
+)
+
+// Start describes a start of a home, apart from its small files.
+type Start struct {
+	Dir          string
+	Key          block.PublicKey
+	IsFirst      bool   // the home had no incarnation before it
+	Height       uint64 // of the ledger
+	Locked       uint64 // the height of the lock, or 0
+	HasValidLock bool
+	IsAmendable  bool // later blocks may have appointed the key
+	NewChain     bool // see node.Config
+	ResetLock    bool
+}
+
+// Origin is what a home shows about earlier processes with its key.
+type Origin struct {
+	HasWitness  bool // see package witness
+	DeclaredNew bool // the operator has declared that the key has signed nothing, and the ledger is empty
+	MayBeOld    bool // the key may have signed with other files
+}
+
+// IsCopy reports whether the home has to be treated as restored even before a block arrives.
+func (o Origin) IsCopy() bool { return o.MayBeOld && !o.DeclaredNew }
+
+// Of returns the origin of a home. If it cannot read the witness, it also returns an error.
+func Of(s Start) (Origin, error) {
+	hasWitness, err := witness.Exists(s.Dir, s.Key)
+	hasWitness = hasWitness && !s.has(homefile.Restored) // otherwise it has been copied too
+	hasLostLock := s.has(homefile.LockUsed) && !s.has(homefile.Lock)
+	isUnmarkedBackup := s.IsFirst && !hasWitness && s.has(homefile.Neighbours)
+	hasLostFiles := s.has(homefile.Restored) || s.ResetLock || hasLostLock || s.hasLostProof() || isUnmarkedBackup
+	// Peer init declares a key new by a lock at height 0. One of several orderers keeps that lock for good.
+	isDeclaredNew := s.Height == 0 && (s.NewChain || !hasLostFiles && s.HasValidLock && s.Locked == 0)
+	hasNoRecord := !s.has(homefile.RaftLog) && (isDeclaredNew || !s.has(homefile.Lock) && s.IsAmendable)
+	return Origin{HasWitness: hasWitness, DeclaredNew: isDeclaredNew, MayBeOld: hasLostFiles || !hasWitness && (s.IsFirst || hasNoRecord)}, err
+}
+
+func (s Start) has(name string) bool { return homefile.Exists(s.Dir, name) }
+
+// hasLostProof reports whether the ledger is below the height at which the last roll call ended, as after it has been moved away. A home
+// whose lock has reached that height has lost nothing.
+func (s Start) hasLostProof() bool {
+	text, err := os.ReadFile(filepath.Join(s.Dir, homefile.RestoredAt))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	proven, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+	return err != nil || max(s.Height, s.Locked) < proven
+}

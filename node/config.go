@@ -90,7 +90,7 @@ type Config struct {
 	Trust block.Tip
 	// NewChain confirms that this node's key has not signed a block in this network yet. An orderer whose data
 	// directory has no lock needs this confirmation for its first start, and signs nothing without it. Orderers of Raft that have already
-	// met without it need ResetLock too.
+	// met without it need ResetLock.
 	NewChain bool
 	// Cutter configures when the orderer cuts a block. Other nodes ignore it.
 	Cutter ordering.CutterConfig

@@ -286,7 +286,8 @@ func TestSoakFounderWithRefetchedLedgerIsRecovered(t *testing.T) {
 	}
 }
 
-// Founders start without the declaration that their keys are new, and then with it.
+// Founders start without the declaration that their keys are new, and then with it. Raft has stored a state by then, which outdates the
+// declaration, so its orderers ask for a reset.
 func TestSoakNewChainAtTheSecondStart(t *testing.T) {
 	for _, way := range []string{"raft field", "bft field", "raft flag", "bft flag"} {
 		t.Run(way, func(t *testing.T) {
@@ -299,7 +300,7 @@ func TestSoakNewChainAtTheSecondStart(t *testing.T) {
 				for i := range 3 {
 					w.stopNode(i)
 					w.restart(i, func(c *node.Config) {
-						if c.NewChain, c.ResetLock = strings.HasSuffix(way, "field"), way == "raft field"; !c.NewChain {
+						if c.NewChain, c.ResetLock = strings.HasSuffix(way, "field"), o.Type == "raft"; way == "bft flag" {
 							testkit.NoError(t, newhome.CreateLock(*c))
 						}
 					})

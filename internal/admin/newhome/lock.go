@@ -35,10 +35,8 @@ func CreateLock(cfg node.Config) error {
 	if height := state.Tip.Height; height > 0 {
 		return errkind.Refusedf("the ledger in %s has %d blocks, so the chain is not new: start with --reset-lock if the key has signed no block above height %d", cfg.Dir, height, height)
 	}
-	for _, name := range []string{homefile.Restored, homefile.LogUsed} { // a start without the lock has left them
-		if err := os.RemoveAll(filepath.Join(cfg.Dir, name)); err != nil {
-			return err
-		}
+	if err := os.RemoveAll(filepath.Join(cfg.Dir, homefile.Restored)); err != nil { // a start without the lock has left it
+		return err
 	}
 	return ordering.CreateLock(path, cfg.Genesis.ID())
 }

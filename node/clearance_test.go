@@ -85,6 +85,16 @@ func TestWhatFollowsFromTheLock(t *testing.T) {
 	}
 }
 
+func TestVerifyNamesANewlyAppointedOrderer(t *testing.T) {
+	g, chains := soloChains(t)
+	for _, c := range chains {
+		found, err := Config{Genesis: g, Key: c.key}.verifyLock(t.TempDir()+"/"+lockFile, true, c.state)
+		if err != nil || strings.Contains(found, "has just become") != (c.facts == "ordersNext") {
+			t.Errorf("%s: %q, %v", c.facts, found, err)
+		}
+	}
+}
+
 func prepareLock(t *testing.T, n *Node, home string) {
 	if home != "noHome" {
 		n.cfg.Dir = t.TempDir()

@@ -122,13 +122,17 @@ func (c Config) verifyLock(path string, ledgerValid bool, state *chain.State) (s
 		tip = block.Tip{ID: c.Genesis.ID()} // every lock is at or above the genesis, so that VerifyLock checks only the lock itself
 	}
 	height, err := ordering.VerifyLock(path, c.Genesis.ID(), tip)
+	role := "is not the only orderer"
+	if state.SoloSince(c.Key.Public()) > 0 {
+		role = "has just become the only orderer"
+	}
 	switch {
 	case errors.Is(err, ordering.ErrNoLock) && !needsLock:
-		return "none, and this peer is not the only orderer", nil
+		return "none, and this peer " + role, nil
 	case errors.Is(err, ordering.ErrNoLock): // not an error of Verify: the node can start, but its orderer signs nothing
 		return err.Error(), nil
 	case err == nil && !needsLock:
-		return fmt.Sprintf("height %d, and this peer is not the only orderer", height), nil
+		return fmt.Sprintf("height %d, and this peer %s", height, role), nil
 	}
 	return fmt.Sprintf("height %d", height), err
 }

@@ -50,14 +50,16 @@ type Peer struct {
 	seals   seals
 	appends effect.List
 
-	noCatchup bool // catchup learns of no neighbour, and so requests nothing
+	preferredSources map[wire.PeerID]bool // see PreferSource
+	noCatchup        bool                 // catchup learns of no neighbour, and so requests nothing
 }
 
 // New returns a peer whose chain ends at tip.
 func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 	cfg.FullMeshMax = cmp.Or(cfg.FullMeshMax, cfg.Full, wire.FullMeshMax)
 	p := &Peer{self: cfg.Self, observe: observe.New(cfg.Self, cfg.FullMeshMax, seed), commits: commitQueue{next: tip.Height + 1, waiting: map[uint64]candidate{}}}
-	p.catchup, p.noCatchup = catchup.New(seed, tip.Height, p.Preferred), cfg.NoCatchup
+	p.preferredSources, p.noCatchup = map[wire.PeerID]bool{}, cfg.NoCatchup
+	p.catchup = catchup.New(seed, tip.Height, func(id wire.PeerID) bool { return p.Preferred(id) || p.preferredSources[id] })
 	if !cfg.NoCatchup {
 		cfg.Fresh.CatchupGap = cmp.Or(cfg.Fresh.CatchupGap, catchup.Gap) // package fresh leaves larger gaps to catch-up
 	}
@@ -112,6 +114,9 @@ func (p *Peer) SourceUp(now time.Time, id wire.PeerID, tip, base uint64) {
 	}
 }
 
+// PreferSource sets whether catch-up counts the claims of a neighbour of SourceUp like those of a preferred one, until PeerDown.
+func (p *Peer) PreferSource(id wire.PeerID, on bool) { p.preferredSources[id] = on }
+
 // SupportsObserve records that a neighbour supports the messages Observe and Arrivals, which were added in protocol
 // version 11.
 func (p *Peer) SupportsObserve(now time.Time, id wire.PeerID) { p.observe.SupportsObserve(now, id) }
@@ -148,6 +153,7 @@ func (p *Peer) PeerDown(now time.Time, id wire.PeerID) {
 	p.spread.PeerDown(now, id)
 	p.observe.PeerDown(id)
 	p.catchup.PeerDown(now, id)
+	delete(p.preferredSources, id)
 }
 
 // PeerTip records the height of a neighbour's chain, as the neighbour has sent it.

@@ -130,7 +130,10 @@ func applyConfirmations(cfg *node.Config, newChain, resetLock, alone bool) (err 
 	case resetLock:
 		err = newhome.CheckResetLock(*cfg)
 	}
-	cfg.Alone = cfg.Alone && (alone || !newhome.IsCopyWithPeers(*cfg))
+	if err == nil && cfg.Alone && !alone && newhome.IsCopyWithPeers(*cfg) {
+		cfg.Alone = false
+		cfg.Logger.Warn("the setting alone is ignored, since this home knows other peers, and was restored or set up with an existing key: remove it, or confirm it with --alone")
+	}
 	return err
 }
 

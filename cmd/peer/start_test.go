@@ -312,6 +312,23 @@ func TestRestoredOrdererIgnoresTheSettingAlone(t *testing.T) {
 	wantWait("--bootstrap", other)
 }
 
+// Only the ledger of the backup names the other member.
+func TestLargeRestoredOrdererIsNotAloneWithAnAdmittedMember(t *testing.T) {
+	n, dir := started(t, "--permissioned"), filepath.Join(t.TempDir(), "backup")
+	peer(t, "chain", "propose", "--api", n.api, "--key", n.home+"-administrator.key", "--submit", "--admit", genesis.PeerID(sig.NewKey([32]byte{1}).Public())).Want(t, cli.ExitOK)
+	n.stop(t)
+	peer(t, "backup", dir, "--home", n.home).Want(t, cli.ExitOK)
+	n.home = filepath.Join(t.TempDir(), "restored")
+	peer(t, "restore", dir, "--home", n.home).Want(t, cli.ExitOK)
+	n.launch(t)
+	n.until(t, "it waits for the other peer", func(ready bool, status string) bool {
+		if ready {
+			t.Fatal("the restored orderer signs alone")
+		}
+		return strings.Contains(status, "no other peer has answered")
+	})
+}
+
 func TestNewChain(t *testing.T) {
 	n := started(t)
 	n.stop(t)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
@@ -72,8 +73,14 @@ func IsCopyWithPeers(cfg node.Config) bool {
 	isOther := func(address string) bool { return !strings.HasSuffix(address, genesis.PeerID(cfg.Key.Public())) }
 	listed, _ := os.ReadFile(filepath.Join(cfg.Dir, homefile.Restored)) // the node reports an error
 	hasPeers := strings.TrimSpace(string(listed)) != "" || homefile.Exists(cfg.Dir, homefile.Neighbours) || slices.ContainsFunc(cfg.Bootstrap, isOther)
-	wasCopy := homefile.Exists(cfg.Dir, homefile.RestoredAt) // only the ledger, which is not open yet, shows whether its roll call still holds
-	return hasPeers && (cfg.ResetLock || wasCopy || isCopy(cfg, chain.AtGenesis(cfg.Genesis)))
+	wasCopy := homefile.Exists(cfg.Dir, homefile.RestoredAt) // it still has the backup's settings
+	return (cfg.ResetLock || wasCopy || isCopy(cfg, chain.AtGenesis(cfg.Genesis))) && (hasPeers || namesOthers(cfg))
+}
+
+// namesOthers reports whether the rules in a home's ledger name another peer. In doubt it returns true.
+func namesOthers(cfg node.Config) bool {
+	state, err := savedState(cfg)
+	return err != nil || slices.ContainsFunc(state.Rules().Keys(), func(k block.PublicKey) bool { return k != cfg.Key.Public() })
 }
 
 // isCopy reports whether the node would treat a home as restored, with the ledger in a state, even without the operator's flags.

@@ -55,6 +55,9 @@ if (($#)); then steps=("$@"); fi
 # garbage that there is room for: the largest, staticcheck, takes 1 GB so.
 export GOGC=${GOGC:-400}
 
+# Freed pages stay mapped until the kernel needs them, so the next test does not fault them in again.
+export GODEBUG=madvdontneed=0${GODEBUG:+,$GODEBUG}
+
 # The build cache serves every checkout, wherever it is. Nobody debugs the programs, and
 # without DWARF they are compiled a fifth faster, and linked much faster.
 export GOFLAGS="${GOFLAGS-} -trimpath -gcflags=all=-dwarf=false -ldflags=-w"

@@ -84,18 +84,9 @@ func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
 			return
 		}
 		l.peers.unadmitted.set(p, &hello)
-		l.rankSource(p)
 		l.core.SourceUp(now, p, hello.Tip, hello.Base)
 		l.noteCatchupVersion(now, p, hello)
 	})
-}
-
-// rankSource prefers an unadmitted neighbour if it is a bootstrap peer that no block has removed. All members with the latest blocks may be
-// such peers, and only they can tell that the next block is deleted. The host also dials strangers that mDNS has found.
-func (l *loop) rankSource(p wire.PeerID) {
-	h, ok := l.cfg.Host.(interface{ BootstrapPeers() []p2p.Member })
-	isNamed := ok && slices.ContainsFunc(h.BootstrapPeers(), func(m p2p.Member) bool { return m.Peer == p })
-	l.core.PreferSource(p, isNamed && l.peers.admittedUntil(p) == 0)
 }
 
 // addNeighbour adds an admitted neighbour to all cores.
@@ -172,7 +163,6 @@ func (d *Driver) PeerDown(p wire.PeerID) {
 // closing block that removed it, so that it can fetch the block.
 func (l *loop) updateAdmitted(now time.Time) {
 	for _, p := range l.peers.unadmitted.list() {
-		l.rankSource(p)
 		if l.peers.admits(p) {
 			l.addNeighbour(now, p, *l.peers.unadmitted.get(p))
 		}

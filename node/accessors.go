@@ -142,13 +142,16 @@ func (n *Node) readyWithoutApp() error {
 	if n.isOrderer() {
 		check = n.monitor.ready
 	}
-	if err := check(); err != nil {
-		if stuck := n.driver.CatchupError(); stuck != nil { // an orderer may wait for blocks that it cannot get
-			return fmt.Errorf("%w; %w", err, stuck)
-		}
-		return err
+	err := check()
+	if err == nil {
+		err = n.catchup.notCaughtUp()
+	} else if stuck := n.driver.CatchupError(); stuck != nil { // an orderer may wait for blocks that it cannot get
+		return fmt.Errorf("%w; %w", err, stuck)
 	}
-	if err := n.catchup.notCaughtUp(); err != nil {
+	switch {
+	case err != nil && n.driver.Progress().Uncorroborated:
+		return fmt.Errorf("%w; the neighbours that report a longer chain have deleted the next block: if this lasts, connect a peer that keeps older blocks (bootstrap), or give up this peer's blocks: lower keep, or move its ledger away and start it while no other lagging peer runs", err)
+	case err != nil:
 		return err
 	}
 	return n.driver.MissingTxIDs()

@@ -194,6 +194,9 @@ func (w *catchupWatch) run(ctx context.Context, onCaughtUp func()) error {
 // findNextBlock looks for members that have the next block, if this node is behind. Otherwise it looks for members that have older blocks,
 // if this node needs them. A mere claim that it is behind does not prevent that.
 func (n *Node) findNextBlock() {
+	if n.isOrderer() && n.monitor.ready() != nil { // it may wait for blocks that only members of later rules have
+		n.host.AssumeBehind()
+	}
 	next, old := n.driver.NextBlock(), n.driver.MissingBlock()
 	switch {
 	case next == 0:

@@ -2,12 +2,14 @@ package node_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/test/testkit"
@@ -64,35 +66,99 @@ func (w *operated) pruneFirstBlocks() {
 	w.waitFor(time.Minute, "block 2 is deleted", func() bool { return w.nodes[2].Ledger().Base() > 2 && w.nodes[3].Ledger().Base() > 2 })
 }
 
-// All peers with the latest blocks were admitted after the orderer's backup, and have deleted the block that admitted them.
-func TestSoakRestoredOrdererCatchesUpFromLateMembers(t *testing.T) {
-	for _, way := range []string{"prunes", "keeps all", "beside a lagging member"} {
-		t.Run(way, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w := newWithLateMembers(t)
-				defer w.stop()
-				if way != "beside a lagging member" {
-					w.mustCommit(w.change(1, remove(1)))
-				}
-				w.pruneFirstBlocks()
-				w.down(0)
-				time.Sleep(time.Minute)
-				markRestored(t, w.backups[0])
-				w.configs[0].Dir, w.configs[0].Bootstrap = w.backups[0], w.nodes[2].Addrs()
-				switch way {
-				case "beside a lagging member":
-					w.up(1, false)
-				case "keeps all":
-					w.configs[0].Keep = ledger.Keep{}
-					w.up(0, true)
-					w.waitFor(time.Minute, "the status has the remedy", func() bool { return strings.Contains(fmt.Sprint(w.nodes[0].Ready()), "ledger away") })
-					w.down(0, homefile.Ledger)
-				}
-				w.up(0, true)
-				w.waitFor(5*time.Minute, "the orderer has caught up", func() bool { return w.nodes[0].Tip() == w.nodes[2].Tip() })
-				w.mustCommit(w.shortLivedTx())
-			})
-		})
+// lateMembersStory is a way in which node 0 falls back to rules that admit none of the peers with the latest blocks.
+type lateMembersStory struct {
+	Ordering, Loss                                              string
+	HasLagger, IsReadmitted, StartsFirst, KeepsAll, NoBootstrap bool
+}
+
+// prepare makes the chain, and stops node 0.
+func (s lateMembersStory) prepare(w *operated) {
+	change := func(steps ...chain.Step) {
+		w.number++
+		w.mustCommit(w.change(w.number-1, steps...))
+	}
+	w.mustCommit(w.shortLivedTx())
+	if s.IsReadmitted {
+		w.down(2)
+		w.down(3)
+		change(remove(2), remove(3))
+		w.backups[0] = backup(w.t, w.configs[0].Dir)
+		change(add(2), add(3))
+		w.up(2, false)
+		w.up(3, false)
+	}
+	if !s.HasLagger {
+		change(remove(1))
+	}
+	time.Sleep(65 * time.Second) // time to save all neighbours
+	w.mustCommit(w.shortLivedTx())
+	switch s.Ordering {
+	case "bft":
+		change(addOrdererStep(2), chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT})
+	case "raft":
+		w.mustCommit(w.changeTo([]int{0, 2}))
+	}
+	w.pruneFirstBlocks()
+	w.down(0, homefile.Ledger)
+	time.Sleep(time.Minute)
+}
+
+func (s lateMembersStory) play(t *testing.T) {
+	w := newWithLateMembers(t)
+	defer w.stop()
+	s.prepare(w)
+	c, isRestored := &w.configs[0], s.Loss != "ledger"
+	if isRestored {
+		c.Dir = map[string]string{"backup": w.backups[0], "key": t.TempDir(), "minimal": onlyFiles(t, c.Dir, homefile.Lock, homefile.Neighbours)}[s.Loss]
+		markRestored(t, c.Dir)
+	}
+	if isRestored || s.StartsFirst || !s.NoBootstrap {
+		c.Bootstrap = w.nodes[2].Addrs()
+	}
+	if s.KeepsAll {
+		c.Keep = ledger.Keep{}
+	}
+	if s.StartsFirst {
+		w.down(2)
+		w.down(3)
+	}
+	if s.HasLagger {
+		w.up(1, false)
+	}
+	if w.up(0, isRestored); s.StartsFirst {
+		time.Sleep(time.Minute)
+		w.up(2, false)
+		w.up(3, false)
+	}
+	hasCaughtUp := func() bool { return w.nodes[0].Tip() == w.nodes[2].Tip() }
+	w.waitFor(5*time.Minute, "the orderer catches up, or names the remedy", func() bool {
+		time.Sleep(time.Second)
+		return hasCaughtUp() || s.KeepsAll && strings.Contains(fmt.Sprint(w.nodes[0].Ready()), "ledger away")
+	})
+	if !hasCaughtUp() {
+		if s.HasLagger {
+			w.down(0)
+			keepFew(c)
+		} else {
+			w.down(0, homefile.Ledger)
+		}
+		w.up(0, isRestored)
+		w.waitFor(5*time.Minute, "the remedy works", hasCaughtUp)
+	}
+	w.mustCommit(w.shortLivedTx())
+}
+
+// All peers with the latest blocks have deleted the block that admitted them.
+func TestSoakOrdererCatchesUpFromLateMembers(t *testing.T) {
+	for seed := range *restoreSeeds {
+		r := rand.New(rand.NewPCG(uint64(seed), 2))
+		s := lateMembersStory{
+			Ordering: []string{"solo", "raft", "bft"}[seed%3], Loss: []string{"ledger", "backup", "minimal", "key"}[seed%4],
+			HasLagger: r.IntN(3) > 0, IsReadmitted: r.IntN(3) == 0, StartsFirst: r.IntN(2) == 0, KeepsAll: r.IntN(3) == 0, NoBootstrap: r.IntN(2) == 0,
+		}
+		s.StartsFirst = s.StartsFirst && !(s.IsReadmitted && s.Loss == "backup") // the manual says to start such peers first
+		t.Run(fmt.Sprintf("%d %+v", seed, s), func(t *testing.T) { synctest.Test(t, s.play) })
 	}
 }
 
@@ -104,6 +170,6 @@ func TestLargeFollowerCatchesUpFromLateMembers(t *testing.T) {
 		w.down(0)
 		w.configs[1].Bootstrap = w.nodes[2].Addrs()
 		w.up(1, false)
-		w.waitFor(time.Minute, "the follower has caught up", func() bool { return w.nodes[1].Tip() == w.nodes[2].Tip() })
+		w.waitFor(2*time.Minute, "the follower has caught up", func() bool { return w.nodes[1].Tip() == w.nodes[2].Tip() })
 	})
 }

@@ -20,7 +20,7 @@ import (
 	"grapevine/node"
 )
 
-var restoreSeeds = flag.Int("restore-seeds", 20, "number of seeds of TestSoakGeneratedRestores and TestSoakGeneratedOperations")
+var restoreSeeds = flag.Int("restore-seeds", 20, "number of seeds of the soak tests that generate losses and restores")
 
 // Node 0 is restored after a random history. No two ledgers may ever differ, and the chain has to continue when all peers are back.
 func TestSoakGeneratedRestores(t *testing.T) {

@@ -108,6 +108,7 @@ type neighbour struct {
 	lacksIDs  bool     // it has answered a request of the current BackfillIDs with nothing
 	record    record
 
+	isUnadmitted  bool   // see SetUnadmitted
 	publishedBase uint64 // height of the neighbour's first block in its last known member record; zero: unknown
 }
 

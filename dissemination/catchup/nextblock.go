@@ -1,11 +1,13 @@
 package catchup
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
 
 	"grapevine/dissemination/deadline"
+	"grapevine/p2p/wire"
 )
 
 // nextBlockPatience is how long a peer waits for the next block while at least half of the preferred neighbours that are ahead have deleted it. After that
@@ -19,14 +21,36 @@ func (e *Engine) FirstAvailable() uint64 {
 	if e.snapshot != nil && e.snapshot.waiting { // the peer need not have the next block
 		return 0
 	}
-	if !e.nextLost && slices.ContainsFunc(e.peers, func(n *neighbour) bool { return e.isAhead(n) && n.base <= e.tip+1 }) {
+	if e.nextLost {
+		lowest, _, _ := e.lackingAhead()
+		return lowest
+	}
+	if slices.ContainsFunc(e.peers, func(n *neighbour) bool { return e.isAhead(n) && n.base <= e.tip+1 }) {
 		return 0
 	}
-	lowest, lacking, preferred := e.lackingNextBlock()
-	if 2*lacking <= preferred && !e.nextLost {
-		return 0
+	if lowest, lacking, preferred := e.lackingNextBlock(); 2*lacking > preferred {
+		return lowest
 	}
-	return lowest
+	return 0
+}
+
+// SetUnadmitted records whether the rules at this peer's tip do not admit a neighbour. If no preferred neighbour is ahead, such neighbours
+// can tell that the next block is lost, since that block may be the one that admits them. Their claims never shorten the wait for it.
+func (e *Engine) SetUnadmitted(now time.Time, p wire.PeerID, isUnadmitted bool) {
+	if n := e.peer(p); n != nil && n.isUnadmitted != isUnadmitted {
+		n.isUnadmitted = isUnadmitted
+		e.step(now)
+	}
+}
+
+// lackingAhead is like lackingNextBlock for the neighbours that are ahead, since the others know nothing about the next block.
+func (e *Engine) lackingAhead() (lowest uint64, lacking, ahead int) {
+	for n := range e.counted(e.isAhead) {
+		if ahead++; n.base > e.tip+1 && (e.prefers(n) || n.isUnadmitted) {
+			lowest, lacking = min(cmp.Or(lowest, n.base), n.base), lacking+1
+		}
+	}
+	return lowest, lacking, ahead
 }
 
 // lackingNextBlock counts the preferred neighbours, and those among them that are ahead and have deleted the next block. Lowest is the
@@ -38,10 +62,7 @@ func (e *Engine) lackingNextBlock() (lowest uint64, lacking, preferred int) {
 		}
 		preferred++
 		if n.tip > e.tip && n.base > e.tip+1 {
-			lacking++
-			if lowest == 0 || n.base < lowest {
-				lowest = n.base
-			}
+			lowest, lacking = min(cmp.Or(lowest, n.base), n.base), lacking+1
 		}
 	}
 	return lowest, lacking, preferred
@@ -49,14 +70,11 @@ func (e *Engine) lackingNextBlock() (lowest uint64, lacking, preferred int) {
 
 func (e *Engine) isAhead(n *neighbour) bool { return n.tip > e.tip }
 
-// watchNextBlock measures for how long the next block has been out of reach. Neighbours that are not ahead know nothing about it.
+// watchNextBlock measures for how long the next block has been out of reach.
 func (e *Engine) watchNextBlock(now time.Time) {
 	lacking, ahead := 0, 0
 	if e.claimed > 0 {
-		_, lacking, _ = e.lackingNextBlock()
-		for range e.counted(e.isAhead) {
-			ahead++
-		}
+		_, lacking, ahead = e.lackingAhead()
 	}
 	isLacking := lacking > 0 && 2*lacking >= ahead
 	if !isLacking {

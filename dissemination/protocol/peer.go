@@ -50,16 +50,14 @@ type Peer struct {
 	seals   seals
 	appends effect.List
 
-	preferredSources map[wire.PeerID]bool // see PreferSource
-	noCatchup        bool                 // catchup learns of no neighbour, and so requests nothing
+	noCatchup bool // catchup learns of no neighbour, and so requests nothing
 }
 
 // New returns a peer whose chain ends at tip.
 func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 	cfg.FullMeshMax = cmp.Or(cfg.FullMeshMax, cfg.Full, wire.FullMeshMax)
 	p := &Peer{self: cfg.Self, observe: observe.New(cfg.Self, cfg.FullMeshMax, seed), commits: commitQueue{next: tip.Height + 1, waiting: map[uint64]candidate{}}}
-	p.preferredSources, p.noCatchup = map[wire.PeerID]bool{}, cfg.NoCatchup
-	p.catchup = catchup.New(seed, tip.Height, func(id wire.PeerID) bool { return p.Preferred(id) || p.preferredSources[id] })
+	p.catchup, p.noCatchup = catchup.New(seed, tip.Height, p.Preferred), cfg.NoCatchup
 	if !cfg.NoCatchup {
 		cfg.Fresh.CatchupGap = cmp.Or(cfg.Fresh.CatchupGap, catchup.Gap) // package fresh leaves larger gaps to catch-up
 	}
@@ -104,18 +102,20 @@ func (p *Peer) PeerUp(now time.Time, id wire.PeerID, tip, base uint64) {
 	p.fresh.PeerUp(now, id, tip)
 	p.spread.PeerUp(now, id)
 	p.observe.PeerUp(id)
-	p.SourceUp(now, id, tip, base)
+	p.addSource(now, id, tip, base, false)
 }
 
 // SourceUp adds a neighbour that is used only for catch-up. A later PeerUp makes it an active neighbour.
 func (p *Peer) SourceUp(now time.Time, id wire.PeerID, tip, base uint64) {
-	if !p.noCatchup {
-		p.catchup.PeerUp(now, id, tip, base)
-	}
+	p.addSource(now, id, tip, base, true)
 }
 
-// PreferSource sets whether catch-up counts the claims of a neighbour of SourceUp like those of a preferred one, until PeerDown.
-func (p *Peer) PreferSource(id wire.PeerID, on bool) { p.preferredSources[id] = on }
+func (p *Peer) addSource(now time.Time, id wire.PeerID, tip, base uint64, isUnadmitted bool) {
+	if !p.noCatchup {
+		p.catchup.PeerUp(now, id, tip, base)
+		p.catchup.SetUnadmitted(now, id, isUnadmitted)
+	}
+}
 
 // SupportsObserve records that a neighbour supports the messages Observe and Arrivals, which were added in protocol
 // version 11.
@@ -153,7 +153,6 @@ func (p *Peer) PeerDown(now time.Time, id wire.PeerID) {
 	p.spread.PeerDown(now, id)
 	p.observe.PeerDown(id)
 	p.catchup.PeerDown(now, id)
-	delete(p.preferredSources, id)
 }
 
 // PeerTip records the height of a neighbour's chain, as the neighbour has sent it.

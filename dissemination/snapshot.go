@@ -145,7 +145,9 @@ func (l *loop) prepareRange(to wire.PeerID, m message.GetRange) *message.GetRang
 			state = own.WithTip(block.Tip{Height: closing[len(closing)-1]})
 			m.From = state.Tip.Height + 1
 		}
-		maps.DeleteFunc(l.snapshotPages, func(p wire.PeerID, _ *snapshotPages) bool { return !slices.Contains(l.neighbours, p) })
+		maps.DeleteFunc(l.snapshotPages, func(p wire.PeerID, _ *snapshotPages) bool {
+			return !slices.Contains(l.neighbours, p) && l.peers.unadmitted.get(p) == nil
+		})
 		l.snapshotPages[to] = &snapshotPages{state: state}
 	}
 	pages := l.snapshotPages[to]

@@ -194,3 +194,18 @@ func TestSafetySnapshotWithAMovedChange(t *testing.T) {
 		})
 	}
 }
+
+// The core continues an interrupted snapshot with any neighbour that is still connected.
+func TestPagesOfAnUnadmittedSourceOutlastAnotherRequest(t *testing.T) {
+	runNewcomer(t, func(d *harness, _ *ledger.Ledger) {
+		d.driver.post(func(l *loop, _ time.Time) {
+			l.peers.unadmitted.set("source", &wire.Hello{})
+			l.snapshotPages["source"], l.snapshotPages["gone"] = &snapshotPages{}, &snapshotPages{}
+			l.prepareRange("other", message.GetRange{From: 1, Upto: 40, Snapshot: true})
+			if l.snapshotPages["source"] == nil || l.snapshotPages["gone"] != nil {
+				t.Errorf("the driver keeps the pages %v, want only those of the source", l.snapshotPages)
+			}
+		})
+		d.settle()
+	})
+}

@@ -274,7 +274,7 @@ func (sel *selector) selectSuggested(want map[block.PublicKey]Contact) {
 	sel.suggested = slices.DeleteFunc(sel.suggested, func(s suggestion) bool {
 		m := sel.view.get(s.Key)
 		wasReached := m != nil && m.reached
-		isUnreachable := s.failedDials >= maxFailedDials && len(sel.net.links) > 0
+		isUnreachable := s.failedDials >= maxFailedDials && len(sel.net.links) > 0 && sel.net.links[s.Key] == nil
 		return wasReached || isUnreachable
 	})
 	for _, s := range sel.suggested {

@@ -153,6 +153,8 @@ func (n *Node) readyWithoutApp() error {
 		return fmt.Errorf("%w; the neighbours that report a longer chain have deleted the next block: if this lasts, connect a peer that keeps older blocks (bootstrap), or give up this peer's blocks: lower keep, or move its ledger away and start it while no other lagging peer runs", err)
 	case err != nil:
 		return err
+	case !n.rules().Admits(n.key) && n.ledger.State().Removed(n.key): // a peer that doubts its own rules may have dialled it
+		return fmt.Errorf("the block at height %d has removed this peer from the network; it takes part again once an administrator has added %s", n.ledger.State().AdmittedUntil(n.key), n.ID())
 	}
 	return n.driver.MissingTxIDs()
 }

@@ -68,6 +68,7 @@ func (w *catchupWatch) notCaughtUp() error {
 		w.connectedAt.CompareAndSwap(nil, &now)
 	}
 	target, known := w.chainHeight(now, tip)
+	target = max(target, w.heightOfLaterMembers())
 	switch {
 	case now.Sub(time.Unix(0, lastBlock.TimeNano)).Abs() <= maxTipAge: // the orderers have just signed it
 		w.caughtUp.Store(true)
@@ -152,6 +153,17 @@ func (w *catchupWatch) chainHeight(now time.Time, tip uint64) (height uint64, kn
 	isBehind := claimed > tip+dissemination.CatchupGap
 	mayHearMore := needed > 0 && w.host.HasPeersToDial() && (now.Sub(begun) < startupGrace || w.host.NeverConnected() != nil)
 	return claimed, isBehind || !mayHearMore
+}
+
+// heightOfLaterMembers returns the greatest height of the bootstrap peers that the rules have never admitted. If they are ahead, the
+// orderers that this node knows may be former ones.
+func (w *catchupWatch) heightOfLaterMembers() (height uint64) {
+	for _, m := range w.host.BootstrapPeers() {
+		if key, err := p2p.KeyFromPeerID(m.Peer); err == nil && w.ledger.State().AdmittedUntil(key) == 0 {
+			height = max(height, m.Height)
+		}
+	}
+	return height
 }
 
 // isUndisputed reports whether all bootstrap peers have answered, and no peer reports a much greater height.

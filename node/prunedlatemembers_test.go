@@ -3,6 +3,8 @@ package node_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,8 +21,8 @@ import (
 
 func keepFew(c *node.Config) { c.Keep = ledger.Keep{Blocks: 12} }
 
-// newWithLateMembers returns a network whose orderer 0 has a backup at height 1. Node 1 has stopped there. Nodes 2 and 3 were admitted later.
-func newWithLateMembers(t *testing.T) *operated {
+// newPruningPair returns a permissioned network at height 1, with orderer 0 and member 1.
+func newPruningPair(t *testing.T) *operated {
 	first, second := genesis.PeerID(nodeKey(0).Public()), genesis.PeerID(nodeKey(1).Public())
 	draft := genesis.Genesis{
 		ChainID: "test", Ordering: genesis.Ordering{Type: "solo", Orderer: first}, Admission: genesis.Admission{Type: "list", Peers: []string{first, second}},
@@ -29,7 +31,7 @@ func newWithLateMembers(t *testing.T) *operated {
 	draft.Limits.MaxLifetime = 10
 	g, err := genesis.New(draft)
 	testkit.NoError(t, err)
-	w := &operated{kind: "solo", set: []int{0}, number: 1, isDown: map[int]bool{}, backups: map[int]string{}}
+	w := &operated{kind: "solo", set: []int{0}, isDown: map[int]bool{}, backups: map[int]string{}}
 	w.testNetwork = openNodes(t, 2, usualLink, func(_ int, c *node.Config) {
 		c.Genesis = g
 		initHome(t, c, true)
@@ -38,7 +40,13 @@ func newWithLateMembers(t *testing.T) *operated {
 	w.genesis = g
 	w.runAll()
 	w.mustCommit(w.shortLivedTx())
-	w.backups[0] = w.copyHome(0)
+	return w
+}
+
+// newWithLateMembers returns a network whose orderer 0 has a backup at height 1. Node 1 has stopped there. Nodes 2 and 3 were admitted later.
+func newWithLateMembers(t *testing.T) *operated {
+	w := newPruningPair(t)
+	w.backups[0], w.number = w.copyHome(0), 1
 	w.down(1)
 	w.mustCommit(w.change(0, add(2), add(3)))
 	w.joinWith(keepFew, 0)
@@ -171,5 +179,72 @@ func TestLargeFollowerCatchesUpFromLateMembers(t *testing.T) {
 		w.configs[1].Bootstrap = w.nodes[2].Addrs()
 		w.up(1, false)
 		w.waitFor(2*time.Minute, "the follower has caught up", func() bool { return w.nodes[1].Tip() == w.nodes[2].Tip() })
+	})
+}
+
+// A replaced orderer returns with its old ledger, and confirms the old tip of its successor, which has been restored.
+func TestSoakFormerOrdererDoesNotHoldItsSuccessorBack(t *testing.T) {
+	for _, startsFirst := range []bool{false, true} {
+		t.Run(fmt.Sprint("starts first: ", startsFirst), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newPruningPair(t)
+				defer w.stop()
+				time.Sleep(65 * time.Second) // time to save the neighbours
+				old := backup(t, w.configs[1].Dir)
+				testkit.NoError(t, os.RemoveAll(filepath.Join(old, homefile.RaftLog)))
+				markRestored(t, old)
+				w.down(0)
+				w.draftRecovery([]int{1})()
+				w.mustCommit(w.change(1, add(2), add(3), remove(0)))
+				w.joinWith(keepFew, 1)
+				w.joinWith(keepFew, 1)
+				w.pruneFirstBlocks()
+				w.configs[1].Dir, w.configs[1].Bootstrap = old, w.nodes[2].Addrs()
+				if w.down(1); startsFirst {
+					w.down(2)
+				}
+				time.Sleep(time.Minute)
+				w.up(0, false)
+				w.up(1, false)
+				if time.Sleep(time.Minute); startsFirst {
+					w.up(2, false)
+				} else if w.nodes[1].Ready() == nil {
+					t.Error("the successor is ready, although its bootstrap peer is far ahead")
+				}
+				w.waitFor(3*time.Minute, "the successor has caught up", func() bool { return w.nodes[1].Tip() == w.nodes[2].Tip() })
+			})
+		})
+	}
+}
+
+// An orderer that cannot sign dials its stored neighbours, even removed ones.
+func TestLargeRemovedMemberIsNotReadyWhenItIsDialled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newPruningPair(t)
+		defer w.stop()
+		time.Sleep(10 * time.Second) // time to save the neighbours
+		w.mustCommit(w.change(0, remove(1), add(2)))
+		w.down(0)
+		w.up(0, false)
+		time.Sleep(20 * time.Second)
+		if err, links := w.nodes[1].Ready(), len(w.nodes[1].Neighbours()); err == nil || links != 1 {
+			t.Errorf("the removed member has %d neighbours, and its readiness is %v", links, err)
+		}
+	})
+}
+
+// The orderer dials its stored neighbour in vain for a minute. Then the neighbour starts, and does not dial.
+func TestLargeStoredNeighbourAnswersLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newPruningPair(t)
+		defer w.stop()
+		time.Sleep(10 * time.Second) // time to save the neighbours
+		w.down(0)
+		w.down(1, homefile.Neighbours)
+		w.configs[1].Bootstrap = nil
+		w.up(0, false)
+		time.Sleep(time.Minute)
+		w.up(1, false)
+		w.mustCommit(w.shortLivedTx())
 	})
 }

@@ -50,13 +50,14 @@ const (
 // admission applies the network's rules to links and members. It belongs to the loop, but any goroutine may call mayDial and
 // reportNotAdmitted.
 type admission struct {
-	cfg     *Config
-	log     *slog.Logger
-	started time.Time // of the host
-	gate    *gate
-	table   *linkTable
-	links   map[uint64]*link // see pairings.links
-	members *membership.Core // set when the loop begins
+	cfg       *Config
+	log       *slog.Logger
+	started   time.Time // of the host
+	bootstrap []peer.AddrInfo
+	gate      *gate
+	table     *linkTable
+	links     map[uint64]*link // see pairings.links
+	members   *membership.Core // set when the loop begins
 
 	isDoubted atomic.Bool   // AssumeBehind was called since the last check
 	doubtedAt time.Time     // the last check at which that was so, or the host had no admitted neighbour
@@ -219,13 +220,20 @@ func (a *admission) checkBehind(now time.Time) {
 // name, since its ledger may be an old copy.
 //
 // The tip is not confirmed while the host fetches blocks from an unadmitted neighbour that claims to be ahead, since the
-// orderers that the host knows may be former ones. The claim counts only as long as blocks arrive.
+// orderers that the host knows may be former ones. The claim counts only as long as blocks arrive, unless the neighbour has deleted the
+// next one: then none can, and catch-up needs the connection for a snapshot. A bootstrap peer that the rules have never admitted suggests
+// that later rules exist, so it has to be a neighbour.
 func (a *admission) tipConfirmed(now time.Time, neighbours []*link) bool {
+	for _, b := range a.bootstrap {
+		if !a.gate.admits(b.ID) && !a.gate.removed(b.ID) && !slices.ContainsFunc(neighbours, func(l *link) bool { return l.remote() == b.ID }) {
+			return false
+		}
+	}
 	r := a.cfg.Network.rules()
 	confirmed := map[block.PublicKey]bool{}
 	for _, l := range neighbours {
 		isBelow := l.peerHello().Tip <= a.tip
-		if !l.admitted.Load() && !isBelow && now.Sub(a.grewAt) < claimTimeout {
+		if !l.admitted.Load() && !isBelow && (now.Sub(a.grewAt) < claimTimeout || l.peerHello().Base > a.tip+1) {
 			return false
 		}
 		confirmed[l.key()] = isBelow

@@ -115,7 +115,7 @@ func Listen(cfg Config) (*Host, error) {
 		self: h.ID(), timing: &h.timing, log: h.log,
 		byPeer: make(map[wire.PeerID]*pairing), links: make(map[uint64]*link), lastPromoted: make(map[wire.PeerID]*link),
 	}
-	h.admission = admission{cfg: &h.cfg, log: h.log, started: h.started, gate: h.gate, table: &h.table, links: h.pairings.links}
+	h.admission = admission{cfg: &h.cfg, log: h.log, started: h.started, bootstrap: addrs.bootstrap, gate: h.gate, table: &h.table, links: h.pairings.links}
 	if h.libp2p, err = newLibp2p(cfg, key, addrs, h.gate); err != nil {
 		return nil, err
 	}

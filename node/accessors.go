@@ -150,7 +150,7 @@ func (n *Node) readyWithoutApp() error {
 	}
 	switch {
 	case err != nil && n.driver.Progress().Uncorroborated:
-		return fmt.Errorf("%w; the neighbours that report a longer chain have deleted the next block: if this lasts, connect a peer that keeps older blocks (bootstrap), or give up this peer's blocks: lower keep, or move its ledger away and start it while no other lagging peer runs", err)
+		return fmt.Errorf("%w; the neighbours that report a longer chain have deleted the next block: if this lasts, and the chain is really longer, connect a peer that keeps older blocks (bootstrap), or give up this peer's blocks: lower keep, or move its ledger away and start it while no other lagging peer runs", err)
 	case err != nil:
 		return err
 	case !n.rules().Admits(n.key) && n.ledger.State().Removed(n.key): // a peer that doubts its own rules may have dialled it

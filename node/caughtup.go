@@ -68,7 +68,9 @@ func (w *catchupWatch) notCaughtUp() error {
 		w.connectedAt.CompareAndSwap(nil, &now)
 	}
 	target, known := w.chainHeight(now, tip)
-	target = max(target, w.heightOfLaterMembers())
+	if p := w.driver.Progress(); !p.NextBlockLost { // a claim counts only until catch-up has tested it
+		target = max(target, min(p.Claimed, w.heightOfLaterMembers()))
+	}
 	switch {
 	case now.Sub(time.Unix(0, lastBlock.TimeNano)).Abs() <= maxTipAge: // the orderers have just signed it
 		w.caughtUp.Store(true)

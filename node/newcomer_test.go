@@ -328,13 +328,18 @@ func (w *testNetwork) newLiar(bootstrap ...int) (*liar, func()) {
 
 // newLiarWith is newLiar for a peer with a given key.
 func (w *testNetwork) newLiarWith(key sig.Key, bootstrap ...int) (*liar, func()) {
+	return w.newLiarWithBase(key, 1, bootstrap...)
+}
+
+// newLiarWithBase is newLiarWith for a peer that claims to have deleted the blocks below a height.
+func (w *testNetwork) newLiarWithBase(key sig.Key, base uint64, bootstrap ...int) (*liar, func()) {
 	w.t.Helper()
 	c := w.linkConfig(50)
 	state := chain.AtGenesis(w.genesis)
 	config := p2p.Config{
 		Key: key, Network: p2p.Network{ID: w.genesis.ID(), State: func() *chain.State { return state }},
 		Listen: c.Listen, SourceIP: c.SourceIP, ListenPacket: c.ListenPacket, Logger: logger(w.t, 50),
-		Status: func() (uint64, uint64) { return 1e6, 1 },
+		Status: func() (uint64, uint64) { return 1e6, base },
 	}
 	for _, b := range bootstrap {
 		config.Bootstrap = append(config.Bootstrap, w.nodes[b].Addrs()...)

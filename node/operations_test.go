@@ -106,6 +106,11 @@ func (w *operated) changeTo(set []int) *block.Tx {
 	return w.change(w.number-1, steps...)
 }
 
+func (w *operated) amend(steps ...chain.Step) {
+	w.number++
+	w.mustCommit(w.change(w.number-1, steps...))
+}
+
 // mustCommit fails the test unless a new block reaches all running nodes.
 func (w *operated) mustCommit(tx *block.Tx) {
 	w.t.Helper()

@@ -82,28 +82,24 @@ type lateMembersStory struct {
 
 // prepare makes the chain, and stops node 0.
 func (s lateMembersStory) prepare(w *operated) {
-	change := func(steps ...chain.Step) {
-		w.number++
-		w.mustCommit(w.change(w.number-1, steps...))
-	}
 	w.mustCommit(w.shortLivedTx())
 	if s.IsReadmitted {
 		w.down(2)
 		w.down(3)
-		change(remove(2), remove(3))
+		w.amend(remove(2), remove(3))
 		w.backups[0] = backup(w.t, w.configs[0].Dir)
-		change(add(2), add(3))
+		w.amend(add(2), add(3))
 		w.up(2, false)
 		w.up(3, false)
 	}
 	if !s.HasLagger {
-		change(remove(1))
+		w.amend(remove(1))
 	}
 	time.Sleep(65 * time.Second) // time to save all neighbours
 	w.mustCommit(w.shortLivedTx())
 	switch s.Ordering {
 	case "bft":
-		change(addOrdererStep(2), chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT})
+		w.amend(addOrdererStep(2), chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT})
 	case "raft":
 		w.mustCommit(w.changeTo([]int{0, 2}))
 	}
@@ -246,5 +242,47 @@ func TestLargeStoredNeighbourAnswersLate(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.up(1, false)
 		w.mustCommit(w.shortLivedTx())
+	})
+}
+
+// The founder is a few blocks ahead of a readmitted member, whose rules still name it, but its own rules forbid it to send them.
+func TestSoakRemovedFounderDoesNotHoldAReadmittedMemberBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newPruningPair(t)
+		defer w.stop()
+		w.configs[0].Bootstrap = w.nodes[1].Addrs()
+		w.amend(remove(1))
+		w.down(1)
+		w.amend(add(2), add(3))
+		w.joinWith(keepFew, 0)
+		w.joinWith(keepFew, 0, 2)
+		time.Sleep(65 * time.Second) // time to save all neighbours
+		w.mustCommit(w.shortLivedTx())
+		w.mustCommit(w.changeTo([]int{2}))
+		w.amend(remove(0))
+		w.down(0)
+		w.pruneFirstBlocks()
+		w.amend(add(1))
+		w.up(0, false)
+		w.configs[1].Bootstrap = w.nodes[2].Addrs()
+		w.up(1, false)
+		w.waitFor(3*time.Minute, "the member has caught up", func() bool { return w.nodes[1].Tip() == w.nodes[2].Tip() })
+	})
+}
+
+func TestLargeFalseBaseOfABootstrapPeerOnlyDelaysReadiness(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newPruningPair(t)
+		defer w.stop()
+		l, stop := w.newLiarWithBase(nodeKey(50), 900_000)
+		defer stop()
+		w.down(1)
+		time.Sleep(time.Minute) // so that the tip is old
+		w.configs[1].Bootstrap = append(l.host.Addrs(), w.configs[1].Bootstrap...)
+		w.up(1, false)
+		w.waitFor(2*time.Minute, "the member is ready", func() bool { time.Sleep(time.Second); return w.nodes[1].Ready() == nil })
+		if w.mustCommit(w.shortLivedTx()); len(l.got) > 0 {
+			t.Errorf("the stranger has received %v", l.got)
+		}
 	})
 }

@@ -22,8 +22,7 @@ func (e *Engine) FirstAvailable() uint64 {
 		return 0
 	}
 	if e.nextLost {
-		lowest, _, _ := e.lackingAhead()
-		return lowest
+		return e.claimedBase()
 	}
 	if slices.ContainsFunc(e.peers, func(n *neighbour) bool { return e.isAhead(n) && n.base <= e.tip+1 }) {
 		return 0
@@ -34,7 +33,7 @@ func (e *Engine) FirstAvailable() uint64 {
 	return 0
 }
 
-// SetUnadmitted records whether the rules at this peer's tip do not admit a neighbour. If no preferred neighbour is ahead, such neighbours
+// SetUnadmitted records whether the rules at this peer's tip do not admit a neighbour. Such neighbours
 // can tell that the next block is lost, since that block may be the one that admits them. Their claims never shorten the wait for it.
 func (e *Engine) SetUnadmitted(now time.Time, p wire.PeerID, isUnadmitted bool) {
 	if n := e.peer(p); n != nil && n.isUnadmitted != isUnadmitted {
@@ -43,14 +42,24 @@ func (e *Engine) SetUnadmitted(now time.Time, p wire.PeerID, isUnadmitted bool) 
 	}
 }
 
-// lackingAhead is like lackingNextBlock for the neighbours that are ahead, since the others know nothing about the next block.
-func (e *Engine) lackingAhead() (lowest uint64, lacking, ahead int) {
-	for n := range e.counted(e.isAhead) {
-		if ahead++; n.base > e.tip+1 && (e.prefers(n) || n.isUnadmitted) {
-			lowest, lacking = min(cmp.Or(lowest, n.base), n.base), lacking+1
+// claimedBase returns the lowest base of the neighbours whose word that the next block is deleted begins the wait for it, or zero. It takes
+// half of the preferred ones that are ahead, or a single unadmitted one: the members that contradict it may be former ones, and can refute
+// it by sending the block.
+func (e *Engine) claimedBase() uint64 {
+	lowest, lacking, _ := e.lackingNextBlock()
+	ahead := 0
+	for range e.counted(e.isAhead) {
+		ahead++
+	}
+	if 2*lacking < ahead {
+		lowest = 0
+	}
+	for _, n := range e.peers {
+		if n.isUnadmitted && e.isAhead(n) && n.base > e.tip+1 {
+			lowest = min(cmp.Or(lowest, n.base), n.base)
 		}
 	}
-	return lowest, lacking, ahead
+	return lowest
 }
 
 // lackingNextBlock counts the preferred neighbours, and those among them that are ahead and have deleted the next block. Lowest is the
@@ -72,11 +81,7 @@ func (e *Engine) isAhead(n *neighbour) bool { return n.tip > e.tip }
 
 // watchNextBlock measures for how long the next block has been out of reach.
 func (e *Engine) watchNextBlock(now time.Time) {
-	lacking, ahead := 0, 0
-	if e.claimed > 0 {
-		_, lacking, ahead = e.lackingAhead()
-	}
-	isLacking := lacking > 0 && 2*lacking >= ahead
+	isLacking := e.claimed > 0 && e.claimedBase() > 0
 	if !isLacking {
 		e.lackingSince = time.Time{}
 	} else if e.lackingSince.IsZero() {

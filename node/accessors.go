@@ -142,19 +142,14 @@ func (n *Node) readyWithoutApp() error {
 	if n.isOrderer() {
 		check = n.monitor.ready
 	}
-	err := check()
-	if err == nil {
-		err = n.catchup.notCaughtUp()
-	} else if stuck := n.driver.CatchupError(); stuck != nil { // an orderer may wait for blocks that it cannot get
-		return fmt.Errorf("%w; %w", err, stuck)
+	if err := check(); err != nil {
+		return n.catchup.explain(err) // an orderer may wait for blocks that it cannot get
 	}
-	switch {
-	case err != nil && n.driver.Progress().Uncorroborated:
-		return fmt.Errorf("%w; the neighbours that report a longer chain have deleted the next block: if this lasts, and the chain is really longer, connect a peer that keeps older blocks (bootstrap), or give up this peer's blocks: lower keep, or move its ledger away and start it while no other lagging peer runs", err)
-	case err != nil:
+	if err := n.catchup.notCaughtUp(); err != nil {
 		return err
-	case !n.rules().Admits(n.key) && n.ledger.State().Removed(n.key): // a peer that doubts its own rules may have dialled it
-		return fmt.Errorf("the block at height %d has removed this peer from the network; it takes part again once an administrator has added %s", n.ledger.State().AdmittedUntil(n.key), n.ID())
+	}
+	if !n.rules().Admits(n.key) && n.ledger.State().Removed(n.key) { // a peer that doubts its own rules may have dialled it
+		return n.catchup.explain(fmt.Errorf("the block at height %d has removed this peer from the network; it takes part again once an administrator has added %s", n.ledger.State().AdmittedUntil(n.key), n.ID()))
 	}
 	return n.driver.MissingTxIDs()
 }

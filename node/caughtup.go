@@ -68,9 +68,7 @@ func (w *catchupWatch) notCaughtUp() error {
 		w.connectedAt.CompareAndSwap(nil, &now)
 	}
 	target, known := w.chainHeight(now, tip)
-	if p := w.driver.Progress(); !p.NextBlockLost { // a claim counts only until catch-up has tested it
-		target = max(target, min(p.Claimed, w.heightOfLaterMembers()))
-	}
+	target = max(target, min(w.laterMember().Height, w.driver.Progress().Claimed)) // the claim ends when a request fails
 	switch {
 	case now.Sub(time.Unix(0, lastBlock.TimeNano)).Abs() <= maxTipAge: // the orderers have just signed it
 		w.caughtUp.Store(true)
@@ -85,7 +83,7 @@ func (w *catchupWatch) notCaughtUp() error {
 		return nil
 	}
 	w.lastTarget.Store(&heightAt{now, target})
-	if err := w.driver.CatchupError(); err != nil {
+	if err := w.stuck(); err != nil {
 		return err
 	}
 	p := w.driver.Progress()
@@ -100,7 +98,7 @@ func (w *catchupWatch) notCaughtUp() error {
 		left := time.Duration(float64(target-tip) / rate * float64(time.Second))
 		text += fmt.Sprintf(", at %.0f blocks a second, and needs about %v", rate, left.Round(time.Second))
 	}
-	return errors.New(text)
+	return w.explain(errors.New(text))
 }
 
 // hasHeardSince reports whether a neighbour has been heard after a time. Otherwise the own link may be why nobody sends the blocks.
@@ -157,15 +155,40 @@ func (w *catchupWatch) chainHeight(now time.Time, tip uint64) (height uint64, kn
 	return claimed, isBehind || !mayHearMore
 }
 
-// heightOfLaterMembers returns the greatest height of the bootstrap peers that the rules have never admitted. If they are ahead, the
+// laterMember returns the highest of the bootstrap peers that the rules have never admitted, or the zero value. If it is ahead, the
 // orderers that this node knows may be former ones.
-func (w *catchupWatch) heightOfLaterMembers() (height uint64) {
+func (w *catchupWatch) laterMember() (highest p2p.Member) {
 	for _, m := range w.host.BootstrapPeers() {
-		if key, err := p2p.KeyFromPeerID(m.Peer); err == nil && w.ledger.State().AdmittedUntil(key) == 0 {
-			height = max(height, m.Height)
+		if key, err := p2p.KeyFromPeerID(m.Peer); err == nil && m.Height > highest.Height && w.ledger.State().AdmittedUntil(key) == 0 {
+			highest = m
 		}
 	}
-	return height
+	return highest
+}
+
+// skipRemedy says how a peer continues if its neighbours have deleted the next block.
+const skipRemedy = "connect a peer that keeps older blocks (bootstrap), or give up this peer's blocks: lower keep, or move its ledger away and start it while no other lagging peer runs"
+
+// stuck returns why this node cannot catch up, according to most members or to a bootstrap peer, or nil.
+func (w *catchupWatch) stuck() error {
+	if p := w.driver.Progress(); p.NextBlockLost && !p.Joining {
+		if m := w.laterMember(); m.Height > w.ledger.Tip().Height {
+			return fmt.Errorf("bootstrap peer %s, which this ledger's rules do not admit, reports height %d, and nobody sends the next block: if that height is false, remove it from bootstrap; otherwise, if this lasts, %s",
+				m.Peer.Short(), m.Height, skipRemedy)
+		}
+	}
+	return w.driver.CatchupError()
+}
+
+// explain adds to another problem that this node may be stuck, even if only a minority says so.
+func (w *catchupWatch) explain(problem error) error {
+	if err := w.stuck(); err != nil {
+		return fmt.Errorf("%w; %w", problem, err)
+	}
+	if w.driver.Progress().Uncorroborated {
+		return fmt.Errorf("%w; the neighbours that report a longer chain have deleted the next block: if this lasts, and the chain is really longer, %s", problem, skipRemedy)
+	}
+	return problem
 }
 
 // isUndisputed reports whether all bootstrap peers have answered, and no peer reports a much greater height.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -84,10 +85,13 @@ func (n *Node) DegradedReason() string {
 	if err := n.host.NotAdmitted(); err != nil {
 		return err.Error()
 	}
-	if err := n.driver.CatchupError(); err != nil { // Ready ignores this error, since neighbours could cause it by false claims
+	if err := n.catchup.stuck(); err != nil { // Ready ignores this error, since neighbours could cause it by false claims
 		return err.Error()
 	}
-	return n.monitor.stall(time.Now())
+	if stall := n.monitor.stall(time.Now()); stall != "" { // the orderers may have been replaced in blocks that this node lacks
+		return n.catchup.explain(errors.New(stall)).Error()
+	}
+	return ""
 }
 
 // stall returns why the orderers order nothing, as a node sees it that is not one of them, or "".

@@ -286,3 +286,25 @@ func TestLargeFalseBaseOfABootstrapPeerOnlyDelaysReadiness(t *testing.T) {
 		}
 	})
 }
+
+// A peer that keeps all blocks cannot test the claim with a snapshot, so its operator has to decide.
+func TestLargeUntestedClaimOfABootstrapPeerIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newPruningPair(t)
+		defer w.stop()
+		l, stop := w.newLiarWithBase(nodeKey(50), 900_000)
+		defer stop()
+		w.down(1)
+		time.Sleep(time.Minute) // so that the tip is old
+		w.configs[1].Bootstrap, w.configs[1].Keep = append(l.host.Addrs(), w.configs[1].Bootstrap...), ledger.Keep{}
+		w.up(1, false)
+		time.Sleep(2 * time.Minute)
+		for _, status := range []string{fmt.Sprint(w.nodes[1].Ready()), w.nodes[1].DegradedReason()} {
+			if !strings.Contains(status, l.host.ID().Short()) || !strings.Contains(status, "remove it from bootstrap") || !strings.Contains(status, "lower keep") {
+				t.Errorf("the status lacks the peer or a remedy: %q", status)
+			}
+		}
+		w.mustCommit(w.shortLivedTx())
+		w.awaitReadyAt(1)
+	})
+}

@@ -154,7 +154,9 @@ func (h *Host) saveNeighbours(ctx context.Context) {
 // So an attacker cannot make other peers store its address by dialling them. If there are too few neighbours, peers from the
 // last selection are added.
 func (h *Host) neighboursToSave(lastSelected []peer.AddrInfo) []peer.AddrInfo {
-	links := h.table.neighbourLinks()
+	links := slices.DeleteFunc(h.table.neighbourLinks(), func(l *link) bool { // a stranger is not stored, but a member of later rules stays
+		return !l.admitted.Load() && !slices.ContainsFunc(lastSelected, func(i peer.AddrInfo) bool { return i.ID == l.remote() })
+	})
 	slices.SortFunc(links, func(a, b *link) int {
 		switch {
 		case a.outbound() == b.outbound():

@@ -3,6 +3,7 @@ package node_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/test/simlinks"
 	"grapevine/internal/test/testkit"
 	"grapevine/ledger"
 	"grapevine/node"
@@ -306,5 +308,66 @@ func TestLargeUntestedClaimOfABootstrapPeerIsReported(t *testing.T) {
 		}
 		w.mustCommit(w.shortLivedTx())
 		w.awaitReadyAt(1)
+		w.down(1)
+		w.configs[1].Bootstrap = w.nodes[0].Addrs()
+		w.up(1, false)
+		if time.Sleep(5 * time.Second); len(l.host.Neighbours()) > 0 {
+			t.Error("the stranger is dialled after its removal from bootstrap")
+		}
+	})
+}
+
+// The backup shows the bootstrap peer as removed. It runs, but the first packets to it are lost.
+func TestLargeRestoredOrdererDialsAReadmittedPeerBeforeItSigns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newPruningPair(t)
+		defer w.stop()
+		w.amend(add(2))
+		w.amend(remove(2))
+		w.down(1)
+		old := backup(t, w.configs[0].Dir)
+		markRestored(t, old)
+		w.amend(add(2))
+		w.joinWith(keepFew, 0)
+		w.mustCommit(w.shortLivedTx())
+		w.down(0)
+		w.up(1, false)
+		time.Sleep(time.Minute)
+		w.configs[0].Dir, w.configs[0].Bootstrap = old, append(w.nodes[1].Addrs(), w.nodes[2].Addrs()...)
+		w.submit(1, w.shortLivedTx())
+		w.partition.Store(new(func(a, b net.Addr) bool { return simlinks.Host(a) == 2 || simlinks.Host(b) == 2 }))
+		w.up(0, false)
+		time.Sleep(20 * time.Second)
+		w.partition.Store(nil)
+		w.waitFor(time.Minute, "the orderer has the real chain", func() bool { return w.nodes[0].Tip() == w.nodes[2].Tip() })
+	})
+}
+
+// A replaced orderer returns as the manual says. A lagging member has the block in its lock as its tip.
+func TestSoakLostOrdererReturnsBesideALaggingMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newPruningPair(t)
+		defer w.stop()
+		w.amend(add(2))
+		w.joinWith(keepFew, 0)
+		time.Sleep(time.Minute)
+		w.down(0)
+		w.down(1)
+		w.draftRecovery([]int{2})()
+		w.amend(add(3), remove(0))
+		w.joinWith(keepFew, 2)
+		w.pruneFirstBlocks()
+		w.amend(add(0))
+		w.up(1, false)
+		markRestored(t, w.configs[0].Dir)
+		w.configs[0].Bootstrap = append(w.nodes[1].Addrs(), w.nodes[3].Addrs()...)
+		w.submit(1, w.shortLivedTx())
+		w.up(0, false)
+		w.waitFor(5*time.Minute, "both have caught up", func() bool {
+			if h, err := w.nodes[0].Ledger().Header(3); err == nil {
+				t.Fatalf("the former orderer has made block %v", h.Tip())
+			}
+			return w.nodes[0].Tip() == w.nodes[2].Tip() && w.nodes[1].Tip() == w.nodes[2].Tip()
+		})
 	})
 }

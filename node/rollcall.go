@@ -148,7 +148,8 @@ func (r *rollCall) beforeReset(quorum func(time.Time, uint64) error) func(time.T
 	}
 }
 
-// required reports by ID whether a peer has to answer. A removed bootstrap peer need not, but its answer counts.
+// required reports by ID whether a peer has to answer. A removed bootstrap peer may have been admitted again, so it gets the time for
+// several dials, and a later answer counts too.
 func (r *rollCall) required(state *chain.State) map[string]bool {
 	ids := map[string]bool{}
 	for _, p := range r.host.Expected() {
@@ -160,7 +161,7 @@ func (r *rollCall) required(state *chain.State) map[string]bool {
 	for _, line := range r.listed {
 		id, isBootstrap := strings.CutPrefix(line, bootstrapPrefix) // a later block may have admitted it
 		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && key != r.key && (state.Rules().Admits(key) || isBootstrap) {
-			ids[id] = state.Rules().Admits(key) || !state.Removed(key)
+			ids[id] = state.Rules().Admits(key) || !state.Removed(key) || time.Since(r.started) < redialTime
 		}
 	}
 	return ids

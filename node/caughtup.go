@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,8 @@ const (
 // catchupWatch finds out whether a node has caught up with the network.
 type catchupWatch struct {
 	*view
-	driver *dissemination.Driver
+	driver  *dissemination.Driver
+	trusted uint64 // the height of Config.Trust
 
 	caughtUp    atomic.Bool               // see notCaughtUp
 	connectedAt atomic.Pointer[time.Time] // when this node first had a neighbour; nil: it has had none
@@ -155,11 +157,11 @@ func (w *catchupWatch) chainHeight(now time.Time, tip uint64) (height uint64, kn
 	return claimed, isBehind || !mayHearMore
 }
 
-// laterMember returns the highest of the bootstrap peers that the rules have never admitted, or the zero value. If it is ahead, the
+// laterMember returns the highest of the bootstrap peers that the rules neither admit nor have removed, or the zero value. If it is ahead, the
 // orderers that this node knows may be former ones.
 func (w *catchupWatch) laterMember() (highest p2p.Member) {
 	for _, m := range w.host.BootstrapPeers() {
-		if key, err := p2p.KeyFromPeerID(m.Peer); err == nil && m.Height > highest.Height && w.ledger.State().AdmittedUntil(key) == 0 {
+		if key, err := p2p.KeyFromPeerID(m.Peer); err == nil && m.Height > highest.Height && !w.rules().Admits(key) && !w.ledger.State().Removed(key) {
 			highest = m
 		}
 	}
@@ -171,7 +173,11 @@ const skipRemedy = "connect a peer that keeps older blocks (bootstrap), or give 
 
 // stuck returns why this node cannot catch up, according to most members or to a bootstrap peer, or nil.
 func (w *catchupWatch) stuck() error {
-	if p := w.driver.Progress(); p.NextBlockLost && !p.Joining {
+	p := w.driver.Progress()
+	if w.trusted > w.ledger.Tip().Height && (p.NextBlockLost || w.driver.CatchupError() != nil) {
+		return fmt.Errorf("%w; if all peers have pruned the trusted block at height %d, name a recent one in --trust", cmp.Or(w.driver.CatchupError(), errors.New("nobody sends the next block")), w.trusted)
+	}
+	if p.NextBlockLost && !p.Joining {
 		if m := w.laterMember(); m.Height > w.ledger.Tip().Height {
 			return fmt.Errorf("bootstrap peer %s, which this ledger's rules do not admit, reports height %d, and nobody sends the next block: if that height is false, remove it from bootstrap; otherwise, if this lasts, %s",
 				m.Peer.Short(), m.Height, skipRemedy)

@@ -215,7 +215,7 @@ func (n *Node) openDriver() error {
 		OnHalted: n.onHalted, KeepEvidence: storeEvidence, Evidence: evidence, OnOrdering: n.onOrdering, Trust: n.cfg.Trust, MaxSnapshot: n.cfg.maxSnapshot(),
 		Logger: n.cfg.Logger, Registerer: n.metrics,
 	})
-	n.catchup = catchupWatch{view: &n.view, driver: n.driver}
+	n.catchup = catchupWatch{trusted: n.cfg.Trust.Height, view: &n.view, driver: n.driver}
 	n.intake = &dissemination.Intake{Ledger: n.ledger, Pool: n.pool, Driver: n.driver, Check: n.cfg.CheckTx}
 	if n.app != nil {
 		n.app.Pooled(n.pool.Local())

@@ -163,7 +163,6 @@ func TestSoakOrdererCatchesUpFromLateMembers(t *testing.T) {
 			Ordering: []string{"solo", "raft", "bft"}[seed%3], Loss: []string{"ledger", "backup", "minimal", "key"}[seed%4],
 			HasLagger: r.IntN(3) > 0, IsReadmitted: r.IntN(3) == 0, StartsFirst: r.IntN(2) == 0, KeepsAll: r.IntN(3) == 0, NoBootstrap: r.IntN(2) == 0,
 		}
-		s.StartsFirst = s.StartsFirst && !(s.IsReadmitted && s.Loss == "backup") // the manual says to start such peers first
 		t.Run(fmt.Sprintf("%d %+v", seed, s), func(t *testing.T) { synctest.Test(t, s.play) })
 	}
 }
@@ -317,7 +316,7 @@ func TestLargeUntestedClaimOfABootstrapPeerIsReported(t *testing.T) {
 	})
 }
 
-// The backup shows the bootstrap peer as removed. It runs, but the first packets to it are lost.
+// The backup shows the bootstrap peer as removed. It is unreachable at first.
 func TestLargeRestoredOrdererDialsAReadmittedPeerBeforeItSigns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newPruningPair(t)
@@ -337,13 +336,13 @@ func TestLargeRestoredOrdererDialsAReadmittedPeerBeforeItSigns(t *testing.T) {
 		w.submit(1, w.shortLivedTx())
 		w.partition.Store(new(func(a, b net.Addr) bool { return simlinks.Host(a) == 2 || simlinks.Host(b) == 2 }))
 		w.up(0, false)
-		time.Sleep(20 * time.Second)
+		time.Sleep(2 * time.Minute)
 		w.partition.Store(nil)
 		w.waitFor(time.Minute, "the orderer has the real chain", func() bool { return w.nodes[0].Tip() == w.nodes[2].Tip() })
 	})
 }
 
-// A replaced orderer returns as the manual says. A lagging member has the block in its lock as its tip.
+// A replaced orderer returns as the manual says. A lagging member still takes it for the orderer.
 func TestSoakLostOrdererReturnsBesideALaggingMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newPruningPair(t)
@@ -351,9 +350,10 @@ func TestSoakLostOrdererReturnsBesideALaggingMember(t *testing.T) {
 		w.amend(add(2))
 		w.joinWith(keepFew, 0)
 		time.Sleep(time.Minute)
-		w.down(0)
+		w.down(0, homefile.Ledger, homefile.Lock)
 		w.down(1)
 		w.draftRecovery([]int{2})()
+		recovery := w.nodes[2].Tip()
 		w.amend(add(3), remove(0))
 		w.joinWith(keepFew, 2)
 		w.pruneFirstBlocks()
@@ -364,10 +364,27 @@ func TestSoakLostOrdererReturnsBesideALaggingMember(t *testing.T) {
 		w.submit(1, w.shortLivedTx())
 		w.up(0, false)
 		w.waitFor(5*time.Minute, "both have caught up", func() bool {
-			if h, err := w.nodes[0].Ledger().Header(3); err == nil {
+			if h, err := w.nodes[0].Ledger().Header(recovery.Height); err == nil && h.Tip() != recovery {
 				t.Fatalf("the former orderer has made block %v", h.Tip())
 			}
 			return w.nodes[0].Tip() == w.nodes[2].Tip() && w.nodes[1].Tip() == w.nodes[2].Tip()
 		})
+	})
+}
+
+func TestSoakTrustedBlockIsPruned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWithLateMembers(t)
+		defer w.stop()
+		c := &w.configs[1]
+		c.Trust = w.nodes[0].Tip()
+		w.pruneFirstBlocks()
+		testkit.NoError(t, os.RemoveAll(filepath.Join(c.Dir, homefile.Ledger)))
+		w.up(1, false)
+		w.waitFor(2*time.Minute, "the status has the remedy", func() bool { return strings.Contains(fmt.Sprint(w.nodes[1].Ready()), "--trust") })
+		w.down(1)
+		c.Trust = w.nodes[0].Tip()
+		w.up(1, false)
+		w.mustCommit(w.shortLivedTx())
 	})
 }

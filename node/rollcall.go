@@ -148,10 +148,10 @@ func (r *rollCall) beforeReset(quorum func(time.Time, uint64) error) func(time.T
 	}
 }
 
-// required reports by ID whether a peer has to answer. A removed bootstrap peer may have been admitted again, so it gets the time for
-// several dials, and a later answer counts too.
+// required reports by ID whether a peer has to answer. A removed bootstrap peer may have been admitted again, so it has to
+// for as long as the operator names it.
 func (r *rollCall) required(state *chain.State) map[string]bool {
-	ids := map[string]bool{}
+	ids, bootstrap := map[string]bool{}, r.host.BootstrapPeers()
 	for _, p := range r.host.Expected() {
 		ids[string(p)] = true
 	}
@@ -161,7 +161,7 @@ func (r *rollCall) required(state *chain.State) map[string]bool {
 	for _, line := range r.listed {
 		id, isBootstrap := strings.CutPrefix(line, bootstrapPrefix) // a later block may have admitted it
 		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && key != r.key && (state.Rules().Admits(key) || isBootstrap) {
-			ids[id] = state.Rules().Admits(key) || !state.Removed(key) || time.Since(r.started) < redialTime
+			ids[id] = state.Rules().Admits(key) || !state.Removed(key) || slices.ContainsFunc(bootstrap, func(m p2p.Member) bool { return string(m.Peer) == id })
 		}
 	}
 	return ids
@@ -184,7 +184,7 @@ func (r *rollCall) peers(required map[string]bool) (list []clearance.Peer) {
 	for _, id := range slices.Sorted(maps.Keys(required)) {
 		p := clearance.Peer{ID: id, Name: wire.PeerID(id).Short(), IsRequired: required[id]}
 		if key, err := p2p.KeyFromPeerID(wire.PeerID(id)); err == nil && !r.rules().Admits(key) {
-			p.IsUnadmitted = true
+			p.IsUnadmitted, p.IsRemoved = true, r.ledger.State().Removed(key)
 			if i := slices.IndexFunc(bootstrap, func(m p2p.Member) bool { return string(m.Peer) == id }); i >= 0 {
 				p.HasAnswered, p.Height = bootstrap[i].Neighbour, bootstrap[i].Height
 			}

@@ -25,6 +25,7 @@ type Peer struct {
 	ID, Name     string
 	IsRequired   bool // the rules, the operator or the stored neighbours name it
 	IsUnadmitted bool // the rules at the tip do not admit it, so the orderer has to dial it
+	IsRemoved    bool // they did before
 	IsNeighbour  bool
 	HasAnswered  bool // it is alive, and has reported Height
 	Height       uint64
@@ -151,7 +152,10 @@ func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
 		case !p.IsRequired || p.HasAnswered:
 		case !p.IsUnadmitted:
 			missing = append(missing, p.Name)
-		case !slices.Contains(r.unadmitted, p.ID):
+		case slices.Contains(r.unadmitted, p.ID):
+		case p.IsRemoved:
+			missing = append(missing, p.Name+" (removed: take it out of bootstrap, unless it was admitted again)")
+		default:
 			missing = append(missing, p.Name+" (not admitted: --bootstrap has to name it)")
 		}
 	}

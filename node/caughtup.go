@@ -186,7 +186,7 @@ func (w *catchupWatch) stuck() error {
 	return w.driver.CatchupError()
 }
 
-// explain adds to another problem that this node may be stuck, even if only a minority says so.
+// explain appends to an error why this node may be unable to catch up, even if only a minority of neighbours suggests that.
 func (w *catchupWatch) explain(problem error) error {
 	if err := w.stuck(); err != nil {
 		return fmt.Errorf("%w; %w", problem, err)
@@ -235,7 +235,7 @@ func (w *catchupWatch) run(ctx context.Context, onCaughtUp func()) error {
 }
 
 // findNextBlock looks for members that have the next block, if this node is behind. Otherwise it looks for members that have older blocks,
-// if this node needs them. A mere claim that it is behind does not prevent that.
+// if this node needs them. A mere claim that it is behind does not prevent that. An orderer that cannot sign also dials unadmitted peers.
 func (n *Node) findNextBlock() {
 	if n.isOrderer() && n.monitor.ready() != nil { // it may wait for blocks that only members of later rules have
 		n.host.AssumeBehind()

@@ -89,8 +89,8 @@ type Config struct {
 	// there is renamed, and the node fetches the chain again. The zero value means that there is no such choice.
 	Trust block.Tip
 	// NewChain confirms that this node's key has not signed a block in this network yet. An orderer whose data
-	// directory has no lock needs this confirmation for its first start, and signs nothing without it. Orderers of Raft that have already
-	// met without it need ResetLock.
+	// directory has no lock needs this confirmation for its first start, and signs nothing without it. A Raft orderer that has already
+	// connected to the others without it needs ResetLock.
 	NewChain bool
 	// Cutter configures when the orderer cuts a block. Other nodes ignore it.
 	Cutter ordering.CutterConfig

@@ -19,7 +19,7 @@ import (
 	"grapevine/node"
 )
 
-// operated is a network whose operator follows the manual.
+// operated is a test network with methods for an operator's actions: restarts, restores, changes of the orderers and recoveries.
 type operated struct {
 	*testNetwork
 	kind    string
@@ -162,7 +162,7 @@ func (w *operated) pick(r *rand.Rand) []int {
 	return live[:min(len(live), max(1, r.IntN(5)))]
 }
 
-// loseState restarts a node without its log, or from a backup. All other peers run, as the manual requires.
+// loseState restarts a node without orderer.wal, or from a backup. All other peers run, as the manual requires.
 func (w *operated) loseState(i int, isRestored bool) {
 	for j := range w.nodes {
 		if w.isDown[j] {
@@ -316,7 +316,7 @@ func TestSoakNewChainAtTheSecondStart(t *testing.T) {
 	}
 }
 
-// A restored founder starts with NewChain, and restarts before the first block.
+// An orderer of the genesis starts from a restored home with Config.NewChain, and restarts before the first block.
 func TestLargeRestoredFounderRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newNetworkConfigured(t, 3, raftOrdering(3), func(i int, c *node.Config) {

@@ -82,7 +82,7 @@ type lateMembersStory struct {
 	HasLagger, IsReadmitted, StartsFirst, KeepsAll, NoBootstrap bool
 }
 
-// prepare makes the chain, and stops node 0.
+// prepare commits the story's membership changes, and prunes them. It then stops node 0, and deletes its ledger.
 func (s lateMembersStory) prepare(w *operated) {
 	w.mustCommit(w.shortLivedTx())
 	if s.IsReadmitted {
@@ -271,16 +271,22 @@ func TestSoakRemovedFounderDoesNotHoldAReadmittedMemberBack(t *testing.T) {
 	})
 }
 
+// restartBesideALiar restarts node 1 with a bootstrap peer that is no member, and claims a long, pruned chain.
+func (w *operated) restartBesideALiar() (l *liar, stop func()) {
+	l, stop = w.newLiarWithBase(nodeKey(50), 900_000)
+	w.down(1)
+	time.Sleep(time.Minute) // so that the tip is old
+	w.configs[1].Bootstrap = append(l.host.Addrs(), w.configs[1].Bootstrap...)
+	w.up(1, false)
+	return l, stop
+}
+
 func TestLargeFalseBaseOfABootstrapPeerOnlyDelaysReadiness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newPruningPair(t)
 		defer w.stop()
-		l, stop := w.newLiarWithBase(nodeKey(50), 900_000)
+		l, stop := w.restartBesideALiar()
 		defer stop()
-		w.down(1)
-		time.Sleep(time.Minute) // so that the tip is old
-		w.configs[1].Bootstrap = append(l.host.Addrs(), w.configs[1].Bootstrap...)
-		w.up(1, false)
 		w.waitFor(2*time.Minute, "the member is ready", func() bool { time.Sleep(time.Second); return w.nodes[1].Ready() == nil })
 		if w.mustCommit(w.shortLivedTx()); len(l.got) > 0 {
 			t.Errorf("the stranger has received %v", l.got)
@@ -293,12 +299,9 @@ func TestLargeUntestedClaimOfABootstrapPeerIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newPruningPair(t)
 		defer w.stop()
-		l, stop := w.newLiarWithBase(nodeKey(50), 900_000)
+		w.configs[1].Keep = ledger.Keep{}
+		l, stop := w.restartBesideALiar()
 		defer stop()
-		w.down(1)
-		time.Sleep(time.Minute) // so that the tip is old
-		w.configs[1].Bootstrap, w.configs[1].Keep = append(l.host.Addrs(), w.configs[1].Bootstrap...), ledger.Keep{}
-		w.up(1, false)
 		time.Sleep(2 * time.Minute)
 		for _, status := range []string{fmt.Sprint(w.nodes[1].Ready()), w.nodes[1].DegradedReason()} {
 			if !strings.Contains(status, l.host.ID().Short()) || !strings.Contains(status, "remove it from bootstrap") || !strings.Contains(status, "lower keep") {

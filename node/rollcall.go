@@ -148,8 +148,8 @@ func (r *rollCall) beforeReset(quorum func(time.Time, uint64) error) func(time.T
 	}
 }
 
-// required reports by ID whether a peer has to answer. A removed bootstrap peer may have been admitted again, so it has to
-// for as long as the operator names it.
+// required reports by ID whether a peer has to answer. A removed bootstrap peer may have been admitted again, so it is required
+// as long as Config.Bootstrap names it.
 func (r *rollCall) required(state *chain.State) map[string]bool {
 	ids, bootstrap := map[string]bool{}, r.host.BootstrapPeers()
 	for _, p := range r.host.Expected() {

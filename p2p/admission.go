@@ -27,7 +27,8 @@ import (
 // once, for a short time, to fetch the block that has removed it. So a member that was not connected at that time learns of
 // its removal too.
 //
-// A liar who keeps a host behind gains nothing. The unadmitted peers that the host dials are those that its operator has named,
+// A liar who keeps a host behind stays connected, and as a bootstrap peer can delay readiness.
+// The unadmitted peers that the host dials are those that its operator has named,
 // those that were its neighbours, and at most sixteen that MDNS has found. They receive no data from the host.
 
 const (

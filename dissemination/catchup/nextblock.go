@@ -10,13 +10,14 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// nextBlockPatience is how long a peer waits for the next block while at least half of the preferred neighbours that are ahead have deleted it. After that
+// nextBlockPatience is how long a peer waits for the next block while neighbours claim to have pruned it: see claimedBase. After that
 // it believes nobody who claims to have the block (a guess: the time to connect to a member, and to get the largest block at minRate).
 const nextBlockPatience = 90 * time.Second
 
 // FirstAvailable detects that this peer cannot catch up, because its neighbours have deleted the next block. If most
 // preferred neighbours are ahead and none of the neighbours has the next block, it returns the height of the oldest
-// block that preferred neighbours still have. Otherwise it returns zero. Claims of the next block do not count if Progress.NextBlockLost is set.
+// block that preferred neighbours still have. Otherwise it returns zero. If Progress.NextBlockLost is set, claims to have the next
+// block no longer count, and unadmitted neighbours do.
 func (e *Engine) FirstAvailable() uint64 {
 	if e.snapshot != nil && e.snapshot.waiting { // the peer need not have the next block
 		return 0
@@ -33,8 +34,8 @@ func (e *Engine) FirstAvailable() uint64 {
 	return 0
 }
 
-// SetUnadmitted records whether the rules at this peer's tip do not admit a neighbour. Such neighbours
-// can tell that the next block is lost, since that block may be the one that admits them. Their claims never shorten the wait for it.
+// SetUnadmitted marks a neighbour that is not a member according to this peer's ledger. A missing block may have admitted it, so its claim
+// to have pruned the next block counts, but only after nextBlockPatience without that block.
 func (e *Engine) SetUnadmitted(now time.Time, p wire.PeerID, isUnadmitted bool) {
 	if n := e.peer(p); n != nil && n.isUnadmitted != isUnadmitted {
 		n.isUnadmitted = isUnadmitted
@@ -42,9 +43,9 @@ func (e *Engine) SetUnadmitted(now time.Time, p wire.PeerID, isUnadmitted bool) 
 	}
 }
 
-// claimedBase returns the lowest base of the neighbours whose word that the next block is deleted begins the wait for it, or zero. It takes
-// half of the preferred ones that are ahead, or a single unadmitted one: the members that contradict it may be former ones, and can refute
-// it by sending the block.
+// claimedBase returns the height of the oldest block of the neighbours that claim to have pruned the next block. It returns zero unless they
+// include half of the preferred neighbours that are ahead, or an unadmitted one. Members cannot outvote the latter, since they may have been
+// removed in a missing block. They refute its claim by sending the next block.
 func (e *Engine) claimedBase() uint64 {
 	lowest, lacking, _ := e.lackingNextBlock()
 	ahead := 0

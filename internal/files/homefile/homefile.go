@@ -113,7 +113,7 @@ func IsBackup(path string) bool {
 	})
 }
 
-// Exists reports whether a home has an entry.
+// Exists reports whether a file or directory exists in a peer's home directory.
 func Exists(home, name string) bool {
 	_, err := os.Stat(filepath.Join(home, name))
 	return err == nil

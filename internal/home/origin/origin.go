@@ -1,5 +1,5 @@
-// Package origin tells from a home's files whether its key may have signed with other files. The node and the command that starts it
-// both ask here. Package clearance decides what follows.
+// Package origin detects whether a peer's home directory may be a stale copy, which lacks the record of signatures made with its key. The node
+// and the command peer start share this check. Package clearance uses the result to decide when the orderer may sign.
 //
 // This package is for contributors.
 package origin
@@ -17,13 +17,13 @@ import (
 	"grapevine/internal/home/witness"
 )
 
-// Start describes a start of a home, apart from its small files.
+// Start is what the caller knows about a starting peer. Of reads the rest from Dir.
 type Start struct {
 	Dir          string
 	Key          block.PublicKey
-	IsFirst      bool   // the home had no incarnation before it
+	IsFirst      bool   // no peer has run in this directory before
 	Height       uint64 // of the ledger
-	Locked       uint64 // the height of the lock, or 0
+	Locked       uint64 // the height of the last signed block in orderer.lock, or 0
 	HasValidLock bool
 	IsAmendable  bool // later blocks may have appointed the key
 	NewChain     bool // see node.Config

@@ -25,7 +25,7 @@ type Peer struct {
 	ID, Name     string
 	IsRequired   bool // the rules, the operator or the stored neighbours name it
 	IsUnadmitted bool // the rules at the tip do not admit it, so the orderer has to dial it
-	IsRemoved    bool // they did before
+	IsRemoved    bool // a block has removed it from the network
 	IsNeighbour  bool
 	HasAnswered  bool // it is alive, and has reported Height
 	Height       uint64
@@ -60,7 +60,7 @@ type RollCall struct {
 	NoLock      error     // the lock is lost, so that only the first proof counts
 
 	longest    Peer     // its report outlasts its connection
-	connected  []Peer   // the last list that had a neighbour, since the block of a recovery may arrive without one
+	connected  []Peer   // the last list with a neighbour; its clock offsets date a recovery block that arrives later
 	unadmitted []string // IDs of such peers that have answered
 	pulledAt   uint64
 	pullsLeft  int

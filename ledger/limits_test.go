@@ -29,7 +29,7 @@ func (c *blockMaker) unsignedTxs(n, size int) []*block.Tx {
 
 // The largest legal blocks of small and large networks: with the most transactions, and with the
 // most bytes.
-func TestLargestBlocks(t *testing.T) {
+func TestLargeBlocksAtTheLimitsAreStored(t *testing.T) {
 	for _, limits := range []genesis.Limits{
 		{MaxTxBytes: block.TxOverhead + 1, MaxBodyBytes: block.TxOverhead + 1, MaxBlockTxs: 1},
 		{MaxTxBytes: 1 << 20, MaxBodyBytes: 32 << 20, MaxBlockTxs: 10},

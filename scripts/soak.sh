@@ -37,14 +37,15 @@ Usage: scripts/soak.sh --long
                        [--upgrade REVISION [--leader first|last]] [--restores N] [--peer I]
                        [--dir DIR] [-- FLAGS OF testnet up]
 
-  --long        instead of a testnet: the tests named TestSoak…, which scripts/test.sh skips.
-                They measure large simulated networks, and take a few minutes
+  --long        instead of a testnet: the tests named TestSoak…, as scripts/test.sh soak
+                runs them
   --vulnerabilities
                 instead of a testnet: govulncheck looks for known vulnerabilities in the code
                 that the programs call. It needs Go's vulnerability database: vuln.go.dev, or
                 the copy whose URL is in GOVULNDB. --long runs it too, if that can be reached
   --manual      instead of a testnet: runs the manual's commands, from its own text, on
-                small networks of real peers. It needs jq and Python
+                small networks of real peers, also those that build other projects' programs.
+                It needs jq and Python
   --ledger      instead of a testnet: a process that appends to a ledger, and then a node
                 that starts and stops, are ended with SIGKILL 200 times, and nothing that
                 they acknowledged may be lost
@@ -95,7 +96,6 @@ Usage: scripts/soak.sh --long
                 1 MiB, and on those of 128 KiB in 15 runs? (scripts/test.sh plays 1, of
                 fewer peers) Is GossipSub as measured elsewhere, of five networks? And are
                 1,000 blocks of fabric-enhanced as they are known to be? (there: none, and 50)
-                And do 10,000 transactions that come at once reach ten nodes?
   --members     is anybody taken for dead who lives? 200 members for 2 virtual hours under
                 each of lost packets, stalls, one at a crawl, and cut pairs; 2,000 for 15
                 minutes. And of 1,000 and 5,000: how soon all know of a crash, of news and of
@@ -196,7 +196,7 @@ vulnerabilities() {
 
 long() {
 	local code=0
-	go test -count=1 -run '^TestSoak' -timeout 60m ./cmd/lab ./cmd/peer ./dissemination ./internal/api/gateway ./internal/app/abci ./node ./p2p/... ./testnet/... || code=$?
+	scripts/test.sh soak || code=$?
 	if has_database; then vulnerabilities || code=$?; else echo "skipped govulncheck: $database cannot be reached"; fi
 	exit "$code"
 }
@@ -263,8 +263,7 @@ lives() {
 }
 
 worlds() {
-	go test -count=1 -v -run '^TestSoakBurst$' ./node &&
-		go test -count=1 -v -run '^TestLargeFabricEnhancedReachesAll$' ./testnet/events -known-blocks 1000 &&
+	go test -count=1 -v -run '^TestLargeFabricEnhancedReachesAll$' ./testnet/events -known-blocks 1000 &&
 		go test -count=1 -v -run '^TestLargeBaselineIsTheOneMeasured$' -timeout 24h ./testnet/packets -networks 5 &&
 		go test -count=1 -v -run '^TestLargeWorldsAgree$' -timeout 24h ./testnet/packets -agree-seeds 15 &&
 		exec go test -count=1 -v -run '^TestLargeWorldsAgree$' -timeout 24h ./testnet/packets -agree-size 1048576 -agree-seeds 3
@@ -340,7 +339,7 @@ while (($#)); do
 	--kill) kills=true ;;
 	--long) alone "$@" && long ;;
 	--vulnerabilities) alone "$@" && { vulnerabilities; exit; } ;;
-	--manual) alone "$@" && exec go test -count=1 -run '^TestSoak' -timeout 60m ./cmd/internal/manualtest ;;
+	--manual) alone "$@" && exec go test -count=1 -run '^TestSoak' -timeout 60m ./cmd/internal/manualtest -third-party ;;
 	--ledger) alone "$@" && GRAPEVINE_SOAK=1 exec go test -count=1 -v -run '^TestLargeKill|KilledAtAnyMoment' -timeout 60m ./ledger ./cmd/peer ;;
 	--orderers) alone "$@" && orderers ;;
 	--schedules)

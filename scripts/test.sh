@@ -1,80 +1,72 @@
 #!/usr/bin/env bash
-# The one definition of green. It runs every step even when one fails, so that one run reports
-# all failures.
-#
-# Tests named TestLarge… take much memory or are slowed too much by the race
-# detector (large bubbles, bursts): they run without it, in a step of their own. So do all
-# tests of packages that start no goroutines: it could find nothing there. Tests named
-# TestSoak… take too long for every change: scripts/soak.sh --long runs them.
+# Runs the quick tests, or with --all every check that a change must pass. It installs no system
+# packages, and continues after a step has failed, so that one run reports all failures.
 set -uo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/.." || exit
 
 usage() {
 	cat <<'HELP'
-Usage: scripts/test.sh [STEP…]
+Usage: scripts/test.sh [--all | --rest | STEP…]
 
-Runs every step, or the named ones:
+Without arguments it runs the quick steps, which need only Go and take a few minutes:
+  short      go test -short
+  demo       the demo in small: 4 peers, 300 lines
+
+--all continues with these steps, and --rest runs them alone:
   format     gofmt, of everything that is not generated
+  generated  the generated code is that of the .proto files
+  modules    go.mod and go.sum are tidy
   vet        go vet
   lint       staticcheck; no switch over messages or effects forgets one
   scripting  the linters and type checkers of Python and JavaScript
-  generated  the generated code is that of the .proto files
-  modules    go.mod and go.sum are tidy
-  race       the tests of packages that start goroutines, with the race detector, in
-             random order; but not the large ones
-  large      the tests named TestLarge…, and those of all other packages, without it
+  race       the ordinary tests, with the race detector, in random order
+  large      the tests named TestLarge…, without it
+  soak       the tests named TestSoak…, except the campaigns of scripts/soak.sh
   clients    the clients of all three languages against real peers, through faulty links
   fuzz       every fuzz target, for FUZZTIME (default 10000x: so many inputs)
   browser    the page that nodes serve, in Chromium, of a testnet under load
-  demo       the demo in small: 4 peers, 300 lines
   package    this platform's archive, unpacked outside the checkout, commits a transaction
-Large, modules, vet, lint and scripting start with race. Fuzz, browser, demo and package start with clients.
 
-The steps need a C compiler, Python with cryptography, Node, npm, OpenSSL, OpenSSH and Chromium.
-As root, the script first names and installs those that are missing. Otherwise it skips what
-needs them, and says so at the end. If CI is set, that is a failure. The same holds for
-micromamba, which the step scripting needs for Python, and which is never installed.
-For a quick check with Go alone, run go test -short ./...
+Those need Git, a C compiler, Python with cryptography, Node, npm, micromamba, OpenSSL, OpenSSH,
+curl, jq and Chromium. What needs a missing program is skipped, and named at the end. If CI is
+set, that is a failure. On Debian, .ci/run installs the packages.
 
-Example: scripts/test.sh format vet lint
+Examples:
+  scripts/test.sh
+  scripts/test.sh --all
+  scripts/test.sh format vet lint
 HELP
 }
 
-steps=(format generated race clients large fuzz browser demo package modules vet lint scripting)
-case ${1-} in -h | --help) usage && exit 0 ;; esac
-for step in "$@"; do
-	if [[ ! " ${steps[*]} " == *" $step "* ]]; then
+quick=(short demo)
+rest=(format generated modules vet lint scripting race large soak clients fuzz browser package)
+all=("${quick[@]}" "${rest[@]}")
+
+case $* in
+'') steps=("${quick[@]}") ;;
+--all) steps=("${all[@]}") ;;
+--rest) steps=("${rest[@]}") ;;
+-h | --help) usage && exit 0 ;;
+*) steps=("$@") ;;
+esac
+for step in "${steps[@]}"; do
+	if [[ " ${all[*]} " != *" $step "* ]]; then
 		printf 'scripts/test.sh: there is no step %s\n' "$step" >&2
 		usage >&2
 		exit 2
 	fi
 done
-if (($#)); then steps=("$@"); fi
+if ! command -v go >/dev/null; then
+	echo 'scripts/test.sh: go is not on the PATH: install Go 1.26 or later' >&2
+	exit 1
+fi
 
 # Compilers, linters and simulated networks spend a sixth of their time on collecting
 # garbage that there is room for: the largest, staticcheck, takes 1 GB so.
 export GOGC=${GOGC:-400}
 
-# Freed pages stay mapped until the kernel needs them, so the next test does not fault them in again.
-export GODEBUG=madvdontneed=0${GODEBUG:+,$GODEBUG}
-
-# The build cache serves every checkout, wherever it is. Nobody debugs the programs, and
-# without DWARF they are compiled a fifth faster, and linked much faster.
-export GOFLAGS="${GOFLAGS-} -trimpath -gcflags=all=-dwarf=false -ldflags=-w"
-
-# How long the tests of a package may take: it is to end those that hang, and not those on a slow or busy machine.
-hang=1h
-
 # The exit code of a step that has not run.
 skipped=77
-
-# Tests sync thousands of small files, and the linker writes gigabytes. Unless TMPDIR is set, all that stays in memory if 12 GiB are free.
-fits_in_memory() {
-	local least=$((12 << 20))
-	grep ' /dev/shm tmpfs ' /proc/mounts | grep -qv noexec &&
-		(($(df -Pk /dev/shm | awk 'END { print $4 }') > least && $(awk '/^MemAvailable/ { print $2 }' /proc/meminfo) > least))
-}
-if [[ -z ${TMPDIR-} ]] && fits_in_memory 2>/dev/null; then export TMPDIR=/dev/shm; fi
 
 work=$(mktemp -d)
 trap 'rm -rf -- "$work"' EXIT
@@ -85,8 +77,69 @@ trap 'exit 143' TERM
 export TMPDIR="$work/t [é]"
 mkdir -m 1777 "$TMPDIR" && chmod a+x "$work" || exit
 
-# Go files that people wrote, whether or not they are committed yet; but not those of the arguments.
+# Records that a part of the tests does not run, and why.
+skip() { printf 'skipped %s\n' "$1" | tee -a "$work/skipped"; }
+
+# Records which of the programs that tests start are missing, since those tests skip themselves in silence.
+note_missing_programs() {
+	local program
+	for program in curl jq node openssl ssh-agent; do
+		command -v "$program" >/dev/null || skip "the tests that need $program"
+	done
+
+	# The tests take the first Python that has the package.
+	python3 -c 'import cryptography' 2>/dev/null ||
+		/usr/bin/python3 -c 'import cryptography' 2>/dev/null ||
+		skip 'the tests that need Python with the package cryptography'
+}
+
+# Builds the programs once for the tests of all packages. Like scripts/demo.sh it sets no build
+# flags, so both share the build cache with plain go commands.
+build_programs() {
+	[[ ! -d $work/programs ]] || return 0
+	echo 'building peer and lab'
+	go build -o "$work/programs/" ./cmd/peer ./cmd/lab || return
+	chmod a+x "$work/programs"
+}
+
+# Runs go test. Vet has a step of its own. The time-out ends tests that hang, and not those on a busy machine.
+go_test() {
+	build_programs || return
+	CLITEST_PROGRAMS=$work/programs go test -vet=off -count=1 -timeout 1h "$@"
+}
+
+# Lists the Go files that people wrote, committed or not, except those below the arguments.
 sources() { git ls-files --cached --others --exclude-standard -z -- '*.go' ':!*.pb.go' ':!*.connect.go' "${@/#/:!}"; }
+
+# Lists the packages whose tests have a line that matches, except those with a step of their own.
+packages_where() {
+	sources web/browser internal/test/clientsuite | xargs -0 grep -lE "$1" -- |
+		grep '_test\.go$' | xargs -r -n1 dirname | sed 's|^|./|' | sort -u
+}
+
+# Copies the output of go test, and puts the count of finished packages before each result.
+count_packages() {
+	local total=$1 finished=0 line result=$'^(ok  |FAIL)\t'
+	while IFS= read -r line; do
+		if [[ $line =~ $result ]]; then
+			finished=$((finished + 1))
+			printf '[%3d/%d] ' "$finished" "$total"
+		fi
+		printf '%s\n' "$line"
+	done
+}
+
+short() {
+	local listed packages
+	listed=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...) || return
+	read -rd '' -a packages <<<"$listed"
+	go_test -short "${packages[@]}" | count_packages "${#packages[@]}"
+}
+
+demo() {
+	for i in {1..300}; do echo "line $i of the demo in small"; done >"$work/lines"
+	scripts/demo.sh -n 4 "$work/lines"
+}
 
 format() {
 	local bad
@@ -100,7 +153,7 @@ format() {
 vet() { go vet ./...; }
 
 # staticcheck, and that whoever tells messages or effects apart (interfaces marked
-# sumtype:decl) knows all of them. The command go tool would ignore GOFLAGS, and compile the standard library again.
+# sumtype:decl) knows all of them.
 lint() { go run honnef.co/go/tools/cmd/staticcheck ./... && go run github.com/alecthomas/go-check-sumtype/cmd/go-check-sumtype ./...; }
 
 scripting() {
@@ -125,145 +178,42 @@ modules() {
 	go mod tidy -diff && go mod verify
 }
 
-# Records that a part of the tests does not run, and why.
-skip() { printf 'skipped %s\n' "$1" | tee -a "$work/skipped"; }
-
-runs() { [[ " ${steps[*]} " =~ \ ($1)\  ]]; }
-
-a_compiler() { command -v "$(go env CC)"; }
-a_chromium() { type -P chromium || type -P chromium-browser || type -P google-chrome; }
-
-# The tests of Python programs take the first Python that has the package.
-cryptography() { python3 -c 'import cryptography' || /usr/bin/python3 -c 'import cryptography'; }
-
-# What steps need: the steps, a check, and the packages in Debian, Alpine and Fedora. A test skips itself without its program.
-tests='race|large|clients'
-needs=(
-	'race;a_compiler;gcc libc6-dev;gcc musl-dev;gcc'
-	"$tests;cryptography;python3-cryptography;py3-cryptography;python3-cryptography"
-	"$tests;command -v node;nodejs;nodejs;nodejs"
-	"$tests;command -v openssl;openssl;openssl;openssl"
-	"$tests;command -v ssh-agent;openssh-client;openssh-client;openssh-clients"
-	'scripting|browser;command -v npm;npm;npm;npm'
-	'browser;a_chromium;chromium;chromium;chromium'
-)
-
-# Prints the packages that the chosen steps need and the machine lacks, from a column of needs.
-missing() {
-	local need fields
-	for need in "${needs[@]}"; do
-		IFS=';' read -ra fields <<<"$need"
-		if runs "${fields[0]}" && ! ${fields[1]} &>/dev/null; then printf '%s ' "${fields[$1]}"; fi
-	done
-}
-
-# Names what is missing before the first step, and as root installs it, without the packages that it only recommends.
-install_missing() {
-	local column=2 install='' packages
-	if command -v apt-get >/dev/null; then
-		install='apt-get update -q && apt-get install -qy --no-install-recommends'
-	elif command -v apk >/dev/null; then
-		column=3 install='apk add'
-	elif command -v dnf >/dev/null; then
-		column=4 install='dnf install -qy --setopt=install_weak_deps=False'
-	fi
-	packages=$(missing "$column")
-	if [[ $packages && $install && $(id -u) == 0 ]]; then
-		printf 'installing what the tests need: %s\n' "$install $packages"
-		bash -c "$install $packages"
-		packages=$(missing "$column")
-	fi
-	[[ -z $packages ]] || skip "the tests that need these packages, which you can install: $packages"
-}
-
-# Runs a command or function that gets less of the processors than tests in bubbles, which take longest and never wait.
-# The linters have no time-outs, and get only what the tests leave.
-yielding() (
-	case $1 in modules | vet | lint | scripting) renice -n 19 "$BASHPID" ;; *) renice -n 4 "$BASHPID" ;; esac >/dev/null
-	"$@"
-)
-
-# Prints the compiler's flags for the race detector. They exempt libraries that take much of its time and keep no memory
-# of ours after a call. The detector still sees their locks and channels, and in those with goroutines also their atomic
-# operations, which are calls without intrinsics. So it knows the same order of events. Unsafe pointers are checked in our code alone.
-race_flags() {
-	local package
-	printf -- '-gcflags=%s -dwarf=false\n' all=-d=checkptr=0 "$(go list -m)/...=-d=checkptr=1"
-	for package in crypto/internal/fips140/{bigmod,edwards25519,mlkem,nistec,sha3}/... crypto/ecdh github.com/mr-tron/base58/... \
-		github.com/oasisprotocol/curve25519-voi/{curve,internal}/... github.com/klauspost/reedsolomon; do
-		printf -- '-gcflags=%s=-race=false -dwarf=false\n' "$package"
-	done
-	for package in github.com/{quic-go/quic-go,marcopolo/simnet,multiformats,prometheus,dgraph-io/badger/v4/skl}/...; do
-		printf -- '-gcflags=%s=-race=false -d=ssa/intrinsics/off -dwarf=false\n' "$package"
-	done
-}
-
-# Tests are built without go test's own vet: the step of that name does all of it, and for
-# the race detector and for fuzzing it would look at every dependency again.
-#
 # Tests in bubbles of virtual time run on one processor here: on two, Go 1.26 lets
 # timers of a bubble run at the same time in one context of the race detector, which
 # then ends by SIGSEGV or a CHECK of its own (golang/go#78156). A race is still found:
 # it is looked for in the order of events, not in what happens to coincide.
 race() {
-	local flags=() in_bubbles others failed=0
-	if a_compiler >/dev/null; then
-		export CGO_ENABLED=1
-		mapfile -t flags < <(echo -race && race_flags)
+	local flags=(-shuffle=on -skip '^Test(Large|Soak)[A-Z]') in_bubbles others failed=0
+	note_missing_programs
+	if [[ $(go env CGO_ENABLED) == 1 ]] && command -v "$(go env CC)" >/dev/null; then
+		flags+=(-race)
 	else
-		skip 'the race detector: it needs a C compiler'
-		export CGO_ENABLED=0
+		skip 'the race detector: it needs a C compiler, and CGO_ENABLED must not be 0'
 	fi
-	local test=(go test -vet=off "${flags[@]}" -shuffle=on -skip '^Test(Large|Soak)' -timeout "$hang")
-	mapfile -t in_bubbles < <(comm -12 <(raced) <(packages_where '^\s*"testing/synctest"$') | longest_first)
-	mapfile -t others < <(comm -13 <(printf '%s\n' "${in_bubbles[@]}" | sort) <(raced) | longest_first)
-	# Both at once, for many of the others wait for processes and disks.
-	"${test[@]}" -cpu 1 "${in_bubbles[@]}" >"$work/bubbles" 2>&1 &
-	yielding "${test[@]}" "${others[@]}" || failed=1
-	wait $! || failed=1
-	cat "$work/bubbles"
-	((failed == 0))
+
+	mapfile -t in_bubbles < <(packages_where '"testing/synctest"$')
+	mapfile -t others < <(packages_where '^func (Test|Example|Fuzz)' | grep -vxFf <(printf '%s\n' "${in_bubbles[@]}"))
+	go_test "${flags[@]}" -cpu 1 "${in_bubbles[@]}" || failed=1
+	go_test "${flags[@]}" "${others[@]}" || failed=1
+	return $failed
 }
 
-# The packages, as paths, whose tests have a line that matches; but for those with a step of their own.
-packages_where() {
-	sources web/browser internal/test/clientsuite | xargs -0 grep -lE "$1" -- | grep '_test\.go$' | xargs -r -n1 dirname | sort -u | sed 's|^|./|'
+# Runs the tests whose names begin with a prefix. Each package gets one processor: the goroutines
+# of a simulated network wake each other all the time, and a second one would mostly look for work.
+tests_named() {
+	local packages
+	note_missing_programs
+	mapfile -t packages < <(packages_where "^func $1[A-Z]")
+	go_test -shuffle=on -cpu 1 -run "^$1[A-Z]" "${packages[@]}"
 }
 
-# The packages that start goroutines, in their code or their tests. The detector finds nothing in others, even if they have locks
-# for their callers. The test with goroutines of testnet/scenario is a large one, and that of internal/test/spectest only records vectors.
-concurrent() {
-	sources web/browser internal/test/clientsuite | xargs -0 grep -lE '^\s*go |\.Go\(|^\s*"testing/synctest"$' -- | grep -vE '^(testnet/scenario|internal/test/spectest)/.*_test\.go$' |
-		xargs -r -n1 dirname | sort -u | sed 's|^|./|'
-}
+large() { tests_named TestLarge; }
 
-# Those of them with a test that is neither large nor a soak test: the others need not be linked for the detector.
-raced() {
-	local package
-	for package in $(concurrent); do
-		if cat "$package"/*_test.go 2>/dev/null | grep -E '^func (Test|Example|Fuzz)' | grep -vE '^func Test(Large|Soak|Main\()' >/dev/null; then echo "$package"; fi
-	done
-}
+soak() { tests_named TestSoak; }
 
-# Puts the packages whose tests take longest first, so that none of them is the last to end, alone.
-longest_first() {
-	local all longest='\./(cmd/(lab|peer)|dissemination|ledger|node|ordering|p2p/membership|testnet/(events|packets))'
-	all=$(cat)
-	grep -xE "$longest" <<<"$all"
-	grep -vxE "$longest" <<<"$all"
-}
-
-# The large tests run on one processor. Their goroutines wake each other all the time, and a second one would mostly look for work.
-large() {
-	local packages others failed=0 test=(go test -vet=off -shuffle=on -skip '^TestSoak' -timeout "$hang")
-	mapfile -t packages < <(comm -12 <(concurrent) <(packages_where "^func TestLarge") | longest_first)
-	mapfile -t others < <(comm -13 <(concurrent) <(packages_where '^func Test') | longest_first)
-	# Side by side: each ends with a single long package, which leaves a processor idle.
-	"${test[@]}" "${others[@]}" >"$work/others" 2>&1 &
-	"${test[@]}" -cpu 1 -run '^TestLarge' "${packages[@]}" || failed=1
-	wait $! || failed=1
-	cat "$work/others"
-	((failed == 0))
+clients() {
+	note_missing_programs
+	go_test ./internal/test/clientsuite
 }
 
 # What guides the fuzzer is built into the target's package alone. With -fuzz all that it imports would be
@@ -291,27 +241,17 @@ axe_hash=1477dafa598d8d065f273d6af302aa203c02e83131707b7fa648cd41bd3d6b734f8c22a
 
 browser() {
 	local chromium
-	chromium=$(a_chromium) && command -v npm >/dev/null || { skip 'the step browser: it needs Chromium and npm' && return $skipped; }
+	chromium=$(type -P chromium || type -P chromium-browser || type -P google-chrome)
+	if [[ -z $chromium ]] || ! command -v npm >/dev/null; then
+		skip 'the step browser: it needs Chromium and npm'
+		return $skipped
+	fi
+
 	(
 		cd "$work" && npm pack --silent --prefer-offline "axe-core@$axe" >/dev/null &&
 			echo "$axe_hash  axe-core-$axe.tgz" | sha512sum --check --quiet && tar -xzf "axe-core-$axe.tgz" package/axe.min.js
 	) || return
-	GRAPEVINE_BROWSER=$chromium GRAPEVINE_AXE=$work/package/axe.min.js go test -vet=off -count=1 -timeout "$hang" ./web/browser
-}
-
-# The clients' time-outs pass in real time, so the steps beside this one yield to it.
-clients() { go test -vet=off -timeout "$hang" ./internal/test/clientsuite; }
-
-# Programs that the tests of several packages start are built once. If that fails, the tests say why. These peers build the tables of the
-# erasure code only on demand, which saves a fifth of those tests' time. The steps demo and package run the program as users get it.
-programs() {
-	go build -ldflags="-w -X $(go list -m)/cmd/internal/rstable.onDemand=yes" -o "$work/programs/" ./cmd/peer ./cmd/lab >/dev/null 2>&1 &&
-		chmod a+x "$work/programs" && export CLITEST_PROGRAMS=$work/programs
-}
-
-demo() {
-	for i in {1..300}; do echo "line $i of the demo in small"; done >"$work/lines"
-	scripts/demo.sh -n 4 "$work/lines"
+	GRAPEVINE_BROWSER=$chromium GRAPEVINE_AXE=$work/package/axe.min.js go_test ./web/browser
 }
 
 package() (
@@ -322,47 +262,32 @@ package() (
 	scripts/testnet.sh down && return "$code"
 )
 
-# Steps that run at the same time as another one, if both are to run, because many of their tests wait. The browser draws
-# a live page for as long as its step takes, so beside race, which slows it most, it would take the most processor time.
-declare -A beside=([large]=race [modules]=race [vet]=race [lint]=race [scripting]=race [fuzz]=clients [browser]=clients [demo]=clients [package]=clients) started=()
-
 summary='' red=0
-install_missing
-if runs "$tests|browser"; then programs; fi
 for step in "${steps[@]}"; do
 	printf '\n== %s\n' "$step"
 	begun=$SECONDS
-	for other in "${!beside[@]}"; do
-		if [[ ${beside[$other]} == "$step" && -z ${started[$other]-} ]] && runs "$other"; then
-			yielding "$other" >"$work/$other.out" 2>&1 &
-			started[$other]=$!
-		fi
-	done
-	if [[ -n ${started[$step]-} ]]; then
-		wait "${started[$step]}"
-		code=$?
-		cat "$work/$step.out"
-	else
-		"$step"
-		code=$?
-		started[$step]=$$
-	fi
-	case $code in
+	"$step"
+	case $? in
 	0) word=ok ;;
 	"$skipped") word=skipped ;;
 	*) word=FAILED red=1 ;;
 	esac
+
 	line=$(printf '%-10s %-7s %4d s' "$step" "$word" $((SECONDS - begun)))
 	printf -- '-- %s\n' "$line"
 	summary+="$line"$'\n'
 done
+
 printf '\n%s' "$summary"
 if [[ -s $work/skipped ]]; then
-	cat "$work/skipped"
+	sort -u "$work/skipped"
 	[[ -z ${CI-} ]] || { echo 'CI is set, so nothing may be skipped' && red=1; }
 fi
-if ((red)); then
-	printf 'RED after %d s\n' "$SECONDS"
-	exit 1
+
+if ((red)); then word=RED; else word=green; fi
+printf '%s after %d s\n' "$word" "$SECONDS"
+if (($# == 0)); then
+	printf '\nLeft out: %s.\n' "${rest[*]}"
+	echo 'scripts/test.sh --all runs these steps too, and --help describes them.'
 fi
-printf 'green after %d s\n' "$SECONDS"
+exit $red

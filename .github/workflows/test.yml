@@ -12,9 +12,9 @@ jobs:
   test:
     runs-on: ubuntu-latest
     container:
-      image: golang:1.26-bookworm # as root, the script installs what it lacks of Debian's packages
+      image: golang:1.26-bookworm # as root, .ci/run installs what it lacks of Debian's packages
       options: --init --shm-size=1g # testnets leave orphans to be reaped, and Chromium needs more than Docker's 64 MB
-    timeout-minutes: 45
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with:
@@ -26,4 +26,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2 # installs the Python linters for the step scripting
         with:
           init-shell: none
-      - run: scripts/test.sh
+      - run: .ci/run

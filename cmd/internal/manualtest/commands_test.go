@@ -2,6 +2,7 @@ package manualtest
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -55,13 +56,29 @@ func writeBlocks(t *testing.T) string {
 	return dir
 }
 
+// thirdPartyScripts download and build the programs of other projects.
+var thirdPartyScripts = []string{"abci.sh", "cosmos-sdk.sh"}
+
+var withThirdParty = flag.Bool("third-party", false, "also run the scripts that build the programs of other projects")
+
 // TestSoakCommands runs the manual's commands with real peers. Each script starts in an empty directory, with the functions of prelude.bash.
 func TestSoakCommands(t *testing.T) {
+	for _, program := range []string{"curl", "jq", "python3"} {
+		_, err := exec.LookPath(program)
+		if err != nil && !*withThirdParty {
+			t.Skipf("%s is not installed", program)
+		}
+	}
+
 	blocks := writeBlocks(t)
 	path := strings.Join([]string{filepath.Dir(peer.Path(t)), filepath.Dir(lab.Path(t)), os.Getenv("PATH")}, string(filepath.ListSeparator))
 	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GRAPEVINE_") })
 	for _, script := range scripts(t) {
 		t.Run(filepath.Base(script), func(t *testing.T) {
+			if slices.Contains(thirdPartyScripts, filepath.Base(script)) && !*withThirdParty {
+				t.Skip("scripts/soak.sh --manual runs it")
+			}
+
 			ports, err := local.FreePorts(16)
 			if err != nil {
 				t.Fatal(err)

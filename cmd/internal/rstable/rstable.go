@@ -6,15 +6,8 @@ package rstable
 
 import "grapevine/coding"
 
-// onDemand is set with the linker's flag -X, to leave the tables to the first block that needs them. Tests start hundreds of
-// peers that never see such a block.
-var onDemand string
-
 // Prepare is coding.Prepare, and then frees the table if the library does not need it on this processor.
 func Prepare() {
-	if onDemand != "" {
-		return
-	}
 	coding.Prepare()
 	freeUnusedTable()
 }

@@ -2,16 +2,17 @@ package archtest
 
 import (
 	"go/ast"
-	"strings"
+	"regexp"
 	"testing"
 )
 
 func TestShortRunsLeaveOutLongTests(t *testing.T) {
+	long := regexp.MustCompile("^Test(Large|Soak)[A-Z]")
 	hasLong, leavesOut := map[string]bool{}, map[string]bool{}
 	for _, f := range readModule(t) {
 		leavesOut[f.dir] = leavesOut[f.dir] || f.uses("internal/test/testkit", "Run") || f.uses("cmd/internal/cli/clitest", "Main")
 		for _, d := range f.syntax.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok && (strings.HasPrefix(fn.Name.Name, "TestLarge") || strings.HasPrefix(fn.Name.Name, "TestSoak")) {
+			if fn, ok := d.(*ast.FuncDecl); ok && long.MatchString(fn.Name.Name) {
 				hasLong[f.dir] = true
 			}
 		}

@@ -5,16 +5,29 @@ import (
 	"testing"
 )
 
-// Run runs the tests of a package, and returns the exit code. With -short it leaves out those named TestLarge… and TestSoak…, unless
-// -skip is given. The TestMain of every package that has such tests must call it.
+// Run runs the tests of a package, and returns the exit code. It leaves out the tests named TestSoak… unless -run is
+// given, so that plain go test ends within its default time-out. With -short it leaves out those and the tests named
+// TestLarge…. The TestMain of every package that has such tests must call it.
 func Run(m *testing.M) int {
 	flag.Parse()
-	if skip := flag.Lookup("test.skip").Value; testing.Short() && skip.String() == "" {
-		if err := skip.Set("^Test(Large|Soak)"); err != nil {
-			panic(err)
-		}
+	switch {
+	case testing.Short():
+		alsoSkip("^Test(Large|Soak)[A-Z]")
+	case flag.Lookup("test.run").Value.String() == "":
+		alsoSkip("^TestSoak[A-Z]")
 	}
 	return m.Run()
+}
+
+// alsoSkip adds a pattern to the flag -skip.
+func alsoSkip(pattern string) {
+	skip := flag.Lookup("test.skip").Value
+	if given := skip.String(); given != "" {
+		pattern += "|" + given
+	}
+	if err := skip.Set(pattern); err != nil {
+		panic(err)
+	}
 }
 
 // Slow skips a test under -short. It is for tests that take more than about half a second, and still run with the race detector.

@@ -1,0 +1,58 @@
+# The campaigns of scripts/soak.sh that need no special machine. Left out are --deploy and
+# --companies (namespaces), --byzantine's hung disk (loop devices), --members (8 GB and hours),
+# and --start and --watch (measurements that need a quiet machine).
+name: campaigns
+
+on:
+  schedule:
+    - cron: "17 2 * * 0"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  soak:
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm
+      options: --init # testnets leave orphans to be reaped
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        arguments:
+          - --abci
+          - --adversary
+          - --backups
+          - --byzantine 100 --kinds 'killed,paused,restored,run twice,censor,full censor,planned stop'
+          - --cosmos
+          - --flips
+          - --follower
+          - --ledger
+          - --linearizable
+          - --lives 30m
+          - --malicious 30m
+          - --manual
+          - --model
+          - --orderers
+          - --scenarios
+          - --schedules
+          - --simulate
+          - --vulnerabilities
+          - --worlds
+          - -n 7 --rate 200 --duration 2m --kill
+          - -n 5 --rate 100 --restores 50
+          - -n 7 --rate 100 --upgrade e2f535de -- --orderers 4
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # --upgrade builds an earlier revision
+      - run: git config --global --add safe.directory "$PWD"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: .ci/install
+      - if: matrix.arguments == '--model'
+        run: apt-get update -q && apt-get install -qy --no-install-recommends spin
+      - run: scripts/soak.sh ${{ matrix.arguments }}

@@ -22,22 +22,31 @@ func unpackRelease4(t *testing.T, archive, root string) (path func(string) strin
 // All that release 0.4.0 stores opens, and its networks continue: see network.md beside the archive.
 func TestLargeReleasedBFTNetwork(t *testing.T) {
 	path := unpackRelease4(t, "network.tar.gz", "home-22b5d6b")
-	for name, test := range map[string]func(*testing.T, func(string) string){
-		"files": releasedFilesOpen, "testnet": releasedBFTContinues, "gateway": releasedCredentialsWork, "other protocols": releasedOrderersContinue,
+	releasedNetworksContinue(t, path, "gateway")
+}
+
+// releasedNetworksContinue checks what the archives of all releases since 0.4.0 have in common. Secured is the name of
+// the home with TLS and tokens.
+func releasedNetworksContinue(t *testing.T, path func(string) string, secured string) {
+	for name, test := range map[string]func(*testing.T){
+		"files":           func(t *testing.T) { releasedFilesOpen(t, path, secured) },
+		"testnet":         func(t *testing.T) { releasedBFTContinues(t, path) },
+		"credentials":     func(t *testing.T) { releasedCredentialsWork(t, path, secured) },
+		"other protocols": func(t *testing.T) { releasedOrderersContinue(t, path) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, path)
+			test(t)
 		})
 	}
 }
 
-func releasedFilesOpen(t *testing.T, path func(string) string) {
+func releasedFilesOpen(t *testing.T, path func(string) string, secured string) {
 	genesis := path("testnet/peer-0/" + genesisFile)
 	wantHeight(t, 8, path("archive"), "--genesis", genesis)
 	peer(t, "proof", "verify", path("proof.pem"), "--genesis", genesis).Want(t, cli.ExitOK)
 	peer(t, "proof", "verify", path("proof-switched.pem"), "--genesis", path("switched/peer-0/"+genesisFile)).Want(t, cli.ExitOK)
-	for backup, height := range map[string]uint64{"backup": 52, "backup-gateway": 48} {
+	for backup, height := range map[string]uint64{"backup": 52, "backup-" + secured: 48} {
 		peer(t, "restore", path(backup), "--home", path("restored-"+backup)).Want(t, cli.ExitOK)
 		wantHeight(t, height, "--home", path("restored-"+backup))
 	}
@@ -74,14 +83,14 @@ func releasedBFTContinues(t *testing.T, path func(string) string) {
 	stopAll(t, nodes)
 }
 
-func releasedCredentialsWork(t *testing.T, path func(string) string) {
+func releasedCredentialsWork(t *testing.T, path func(string) string, secured string) {
 	api, settings := loopback(t)
-	n := &runningNode{home: path("gateway")}
+	n := &runningNode{home: path(secured)}
 	wantHeight(t, 52, "--home", n.home)
 	clitest.Write(t, "", n.home, "neighbours")
 	n.launch(t, append(settings, "--bootstrap", "")...)
 	status := func(credentials ...string) clitest.Result {
-		return peer(t, append([]string{"status", "--api", "https://" + api, "--tls-ca", path("gateway/api.crt")}, credentials...)...)
+		return peer(t, append([]string{"status", "--api", "https://" + api, "--tls-ca", path(secured + "/api.crt")}, credentials...)...)
 	}
 	clitest.Eventually(t, func() bool { return status("--token-file", path("read.token")).Code == cli.ExitOK }, "the token is not accepted:\n%s", n.log)
 	status("--tls-cert", path("billing.crt"), "--tls-key", path("billing.key")).Want(t, cli.ExitOK)

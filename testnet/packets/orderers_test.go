@@ -183,15 +183,17 @@ func untilAll(p *scenario.Plan, o *outcome.Outcome) (took []time.Duration) {
 }
 
 // With four orderers a block takes at most two round trips between them longer than with one.
-func TestLargeLatencyOfOrderers(t *testing.T) { latencyOfOrderers(t, 128<<10, 0) }
-func TestSoakLatencyOfOrderers(t *testing.T)  { latencyOfOrderers(t, 1<<20, 0, 1) }
+func TestLargeLatencyOfOrderers(t *testing.T) { latencyOfOrderers(t, 128<<10, 4, 0) }
 
-func latencyOfOrderers(t *testing.T, size scenario.Bytes, warmths ...float64) {
+// The first large blocks open the congestion windows, so more of them are needed.
+func TestSoakLatencyOfOrderers(t *testing.T) { latencyOfOrderers(t, 1<<20, 9, 0, 1) }
+
+func latencyOfOrderers(t *testing.T, size scenario.Bytes, blocks int, warmths ...float64) {
 	for _, warm := range warmths {
-		var took [2]time.Duration
+		var fastest, median [2]time.Duration
 		for i, orderers := range []int{1, 4} {
 			p := planned(t, func(s *scenario.Scenario) {
-				s.Peers, s.Orderers, s.Load.Blocks, s.Load.Every, s.Load.Warm = 8, orderers, 4, seconds(3), scenario.Cycle{warm}
+				s.Peers, s.Orderers, s.Load.Blocks, s.Load.Every, s.Load.Warm = 8, orderers, blocks, seconds(3), scenario.Cycle{warm}
 				s.Load.BlockSizes, s.Link.Latency = []scenario.Bytes{size}, seconds(0.05)
 			})
 			o := playing(t, p, grapevine)
@@ -199,12 +201,16 @@ func latencyOfOrderers(t *testing.T, size scenario.Bytes, warmths ...float64) {
 			in := inEventWorld(t, p, grapevine)
 			judge(t, p, in)
 			all, inEvents := untilAll(p, o), untilAll(p, in)
-			took[i] = all[len(all)/2]
+
+			// Whole nodes do not repeat: in any number of blocks the body may take a trip longer, which is no cost of the
+			// agreement. So their fastest blocks are compared, and the medians of the event world, which repeats.
+			fastest[i] = all[0]
+			median[i] = inEvents[len(inEvents)/2]
 			t.Logf("warm %v, %d orderers: from submission until all have accepted it, median %v, at most %v; in the event world %v and %v",
-				warm, orderers, took[i], all[len(all)-1], inEvents[len(inEvents)/2], inEvents[len(inEvents)-1])
+				warm, orderers, all[len(all)/2], all[len(all)-1], inEvents[len(inEvents)/2], inEvents[len(inEvents)-1])
 		}
 		const scatter = 50 * time.Millisecond // of the time until a body has arrived
-		if more := took[1] - took[0]; more > 2*100*time.Millisecond+scatter {
+		if more := max(fastest[1]-fastest[0], median[1]-median[0]); more > 2*100*time.Millisecond+scatter {
 			t.Errorf("warm %v: it takes %v longer with four orderers, want at most two round trips", warm, more)
 		}
 	}

@@ -28,8 +28,8 @@ Without arguments it runs the quick steps, which need only Go and take a few min
   package    this platform's archive, unpacked outside the checkout, commits a transaction
 
 Those need Git, a C compiler, Python with cryptography, Node, npm, micromamba, OpenSSL, OpenSSH,
-curl, jq and Chromium. What needs a missing program is skipped, and named at the end. If CI is
-set, that is a failure. On Debian, .ci/run installs the packages.
+curl, jq and Chromium, and a few tests need root. What cannot run is skipped, and named at the
+end. If CI is set, that is a failure. On Debian, .ci/run installs the packages.
 
 Examples:
   scripts/test.sh
@@ -50,7 +50,7 @@ case $* in
 *) steps=("$@") ;;
 esac
 for step in "${steps[@]}"; do
-	if [[ " ${all[*]} " != *" $step "* ]]; then
+	if [[ $step == *" "* || " ${all[*]} " != *" $step "* ]]; then
 		printf 'scripts/test.sh: there is no step %s\n' "$step" >&2
 		usage >&2
 		exit 2
@@ -80,8 +80,8 @@ mkdir -m 1777 "$TMPDIR" && chmod a+x "$work" || exit
 # Records that a part of the tests does not run, and why.
 skip() { printf 'skipped %s\n' "$1" | tee -a "$work/skipped"; }
 
-# Records which of the programs that tests start are missing, since those tests skip themselves in silence.
-note_missing_programs() {
+# Records which programs and privileges are missing, since the tests that need them skip themselves in silence.
+note_missing() {
 	local program
 	for program in curl jq node openssl ssh-agent; do
 		command -v "$program" >/dev/null || skip "the tests that need $program"
@@ -91,6 +91,8 @@ note_missing_programs() {
 	python3 -c 'import cryptography' 2>/dev/null ||
 		/usr/bin/python3 -c 'import cryptography' 2>/dev/null ||
 		skip 'the tests that need Python with the package cryptography'
+
+	unshare --mount true 2>/dev/null || skip 'the tests that need root, and mount file systems in namespaces of their own'
 }
 
 # Builds the programs once for the tests of all packages. Like scripts/demo.sh it sets no build
@@ -106,6 +108,13 @@ build_programs() {
 go_test() {
 	build_programs || return
 	CLITEST_PROGRAMS=$work/programs go test -vet=off -count=1 -timeout 1h "$@"
+}
+
+# Fails unless Git can list the sources. A step would otherwise find no packages, and pass.
+need_git() {
+	git ls-files --error-unmatch go.mod >/dev/null && return
+	echo 'this step needs Git, and a checkout that it can read'
+	return 1
 }
 
 # Lists the Go files that people wrote, committed or not, except those below the arguments.
@@ -184,7 +193,8 @@ modules() {
 # it is looked for in the order of events, not in what happens to coincide.
 race() {
 	local flags=(-shuffle=on -skip '^Test(Large|Soak)[A-Z]') in_bubbles others failed=0
-	note_missing_programs
+	need_git || return
+	note_missing
 	if [[ $(go env CGO_ENABLED) == 1 ]] && command -v "$(go env CC)" >/dev/null; then
 		flags+=(-race)
 	else
@@ -202,7 +212,8 @@ race() {
 # of a simulated network wake each other all the time, and a second one would mostly look for work.
 tests_named() {
 	local packages
-	note_missing_programs
+	need_git || return
+	note_missing
 	mapfile -t packages < <(packages_where "^func $1[A-Z]")
 	go_test -shuffle=on -cpu 1 -run "^$1[A-Z]" "${packages[@]}"
 }
@@ -212,7 +223,7 @@ large() { tests_named TestLarge; }
 soak() { tests_named TestSoak; }
 
 clients() {
-	note_missing_programs
+	note_missing
 	go_test ./internal/test/clientsuite
 }
 

@@ -1,6 +1,6 @@
 # The campaigns of scripts/soak.sh that need no special machine. Left out are --deploy and
 # --companies (namespaces), --byzantine's hung disk (loop devices), --members (8 GB and hours),
-# and --start and --watch (measurements that need a quiet machine).
+# --start and --watch (measurements that need a quiet machine), and TestSoakKeep (13 GiB of disk).
 name: campaigns
 
 on:

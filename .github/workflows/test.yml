@@ -13,7 +13,8 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: golang:1.26-bookworm # as root, .ci/run installs what it lacks of Debian's packages
-      options: --init --shm-size=1g # testnets leave orphans to be reaped, and Chromium needs more than Docker's 64 MB
+      # Testnets leave orphans to be reaped, Chromium needs more than Docker's 64 MB, and some tests mount file systems.
+      options: --init --shm-size=1g --privileged
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4

@@ -66,11 +66,9 @@ func TestLargeApplicationBeginsWithItsGenesis(t *testing.T) {
 	peer(t, "chain", "propose", "--set", "idle_interval=100ms", "--key", n.home+"-administrator.key", "--submit", "--api", n.api).Want(t, cli.ExitOK)
 	clitest.Eventually(t, func() bool { return peer(t, "block", "get", "6", "--api", n.api).Code == cli.ExitOK }, "no idle blocks come:\n%s", n.log)
 
-	if exec.Command("python3", "-c", "import cryptography").Run() != nil {
-		t.Skip("the specification's verifier needs Python with the package cryptography")
-	}
+	python := interpreter(t, "-c", "import cryptography", "python3", "/usr/bin/python3")
 	peer(t, "ledger", "export", filepath.Join(dir, "archive"), "--api", n.api).Want(t, cli.ExitOK)
-	verifier := exec.Command("python3", "-B", "../../docs/spec/verifier", "--genesis", filepath.Join(n.home, genesisFile), filepath.Join(dir, "archive", "blocks-000000000001.gva"))
+	verifier := exec.Command(python, "-B", "../../docs/spec/verifier", "--genesis", filepath.Join(n.home, genesisFile), filepath.Join(dir, "archive", "blocks-000000000001.gva"))
 	if out, err := verifier.CombinedOutput(); err != nil {
 		t.Errorf("the specification's verifier refuses the chain: %v\n%s", err, out)
 	}

@@ -50,7 +50,7 @@ func staleTests(text string, testsOf func(dir string) []string) (out []string) {
 			continue
 		}
 		for _, dir := range strings.Fields(command[1]) {
-			found := false
+			found := dir == "./..." && command[2] == "" // all tests of the module, whose root has none
 			for _, name := range testsOf(path.Clean(strings.TrimSuffix(dir, "/..."))) {
 				found = found || wanted.MatchString(name)
 			}

@@ -305,7 +305,7 @@ func TestVerifyLooksAtTheWholeHome(t *testing.T) {
 		}
 	}
 	for what, file := range map[string]string{"identity": "peer-id", "ledger": "ledger/MANIFEST", "lock": lockFile, "journal": "journal/0000000000000002.journal", "incarnation": "incarnation", "neighbours": "neighbours"} {
-		was := s.files[file]
+		was, existed := s.files[file]
 		if err := os.WriteFile(filepath.Join(dir, file), []byte("nonsense"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -318,7 +318,12 @@ func TestVerifyLooksAtTheWholeHome(t *testing.T) {
 				t.Errorf("%s is nonsense: it says %+v", file, c)
 			}
 		}
-		if err := errors.Join(os.Remove(filepath.Join(dir, file)), was.write(filepath.Join(dir, file))); err != nil {
+
+		err = os.Remove(filepath.Join(dir, file))
+		if err == nil && existed {
+			err = was.write(filepath.Join(dir, file))
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -44,7 +44,6 @@ type bftMember struct {
 	shareAt     time.Time         // pools are not compared before this time
 	drafted     uint64            // the height of its last draft; if that block begins a term, earlier wishes end with it
 	failedOn    block.ID          // the last decided block on top of which a draft has failed
-	window      cutting.Window
 	marker      marker
 	history     roundHistory
 }
@@ -80,7 +79,7 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		m.core.Resign()
 	}
 	m.advance(ctx, now)
-	m.drafter.maxBytes = m.window.Limit(len(m.rules.Orderers))
+	m.drafter.maxBytes = m.core.BlockLimit()
 	if id := m.core.WantsEarlyDraft(); !id.IsZero() && id != m.failedOn {
 		m.proposeEarly(ctx, now, state, m.proposed[id])
 	} else if m.core.WantsDraft() {
@@ -102,7 +101,6 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 // launch sends a draft that the core has proposed.
 func (m *bftMember) launch(ctx context.Context, now time.Time, b *block.Block) {
 	m.drafted = b.Height
-	m.window.Cut(now, b.Height, int(b.BodySize))
 	m.spread(ctx, b)
 	m.advance(ctx, now)
 }
@@ -135,7 +133,6 @@ func (m *bftMember) follow(now time.Time, state *chain.State) (err error) {
 	if m.core == nil {
 		m.core = bft.New(now, m.coreConfig(), set, parent, m.first)
 	} else {
-		m.window.Appended(now, m.tip.Height, m.core.Timeout())
 		m.core.Appended(now, set, parent)
 	}
 	m.forget(m.tip.Height)
@@ -206,7 +203,6 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 		case bft.Equivocation:
 			m.noteEquivocation(now, &e)
 		case bft.RoundChanged:
-			m.window.RoundChanged()
 			m.noteRoundChange(now, e)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"grapevine/block"
-	"grapevine/internal/ordering/cutting"
+	"grapevine/internal/ordering/bft"
 	"grapevine/mempool"
 )
 
@@ -13,20 +13,21 @@ import (
 // half a block.
 func (m *bftMember) backlog(now time.Time) mempool.Backlog {
 	cut, parts := m.drafter.settings.clamped(m.rules.Limits), 2*len(m.rules.Orderers)
-	return mempool.Backlog{By: now.Add(-m.core.Timeout() / 2), MaxCount: cut.MaxTxs / parts, MaxBytes: min(cut.PreferredBytes/parts, cutting.MaxWatchedBytes)}
+	return mempool.Backlog{By: now.Add(-m.core.Timeout() / 2), MaxCount: cut.MaxTxs / parts, MaxBytes: min(cut.PreferredBytes/parts, bft.MaxWatchedBytes)}
 }
 
-// handOverTxs sends the watched transactions to another orderer, unless a proposal shows that the leader has included them.
+// handOverTxs sends the watched transactions to another orderer. The leader does not get those that it has proposed.
+// The others do, since one of them has to propose them again if the leader fails.
 func (m *bftMember) handOverTxs(to block.PublicKey) {
-	leader, proposed := m.core.Status().Leader, map[block.ID]bool{}
+	txs := m.cfg.Pool.Watched()
+	isLeader := to == m.core.Status().Leader
 	for _, b := range m.proposed {
-		if b.Producer == leader {
-			for _, t := range b.Txs {
-				proposed[t.ID()] = true
-			}
+		if isLeader && b.Producer == to {
+			isProposed := txIDs(b)
+			txs = slices.DeleteFunc(txs, func(t *block.Tx) bool { return isProposed[t.ID()] })
 		}
 	}
-	txs := slices.DeleteFunc(m.cfg.Pool.Watched(), func(t *block.Tx) bool { return proposed[t.ID()] })
+
 	if len(txs) > 0 && m.cfg.HandOverTxs != nil {
 		m.cfg.HandOverTxs(to, txs)
 	}

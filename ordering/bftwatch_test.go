@@ -53,3 +53,28 @@ func holdBackABacklog(t *testing.T, delay, bound time.Duration) {
 		}
 	})
 }
+
+// The leader's proposal may never be decided, so that its successors need the transaction too.
+func TestBFTHandsAProposedTransactionOnlyToFollowers(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		leader := c.leader()
+		holder, successor := leader.after(2), leader.after(1)
+		time.Sleep(time.Second) // virtual
+		m := holder.replica.member.(*bftMember)
+		holder.stop() // the test now owns m
+
+		txs := []*block.Tx{administrator.SignTx(c.rules.Network, block.TxFields{Expiry: 1000, Payload: []byte("proposed")})}
+		proposal := leader.state().DraftBlock(time.Now().UnixNano(), leader.key.Public(), txs)
+		m.proposed[proposal.ID()] = proposal
+		m.cfg.Pool.Offer(time.Now(), txs)
+		m.cfg.Pool.Watch(proposal.Height, m.backlog(time.Now()))
+
+		handed := map[*clusterPeer]int{}
+		m.cfg.HandOverTxs = func(to block.PublicKey, txs []*block.Tx) { handed[c.peerOf(to)] = len(txs) }
+		m.handOverTxs(leader.key.Public())
+		m.handOverTxs(successor.key.Public())
+		if handed[leader] != 0 || handed[successor] != 1 {
+			t.Errorf("the leader gets %d transactions and its successor %d, want 0 and 1", handed[leader], handed[successor])
+		}
+	})
+}

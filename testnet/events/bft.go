@@ -18,8 +18,7 @@ import (
 // bftMember drives the core of internal/ordering/bft.
 type bftMember struct {
 	*orderer
-	core   *bft.Core
-	window cutting.Window
+	core *bft.Core
 }
 
 // ValidHeader implements bft.Valid, since all simulated blocks are valid.
@@ -62,18 +61,18 @@ func (m *bftMember) applyEffects(w *world) bool {
 	m.core.Step(w.time())
 	changed := m.checkBodies(w)
 	if t := m.protocol.txs; t != nil {
-		t.cutter.maxBytes = m.window.Limit(w.plan.Orderers)
+		t.cutter.maxBytes = m.core.BlockLimit()
 	}
 	if m.core.WantsDraft() {
 		if b := m.draft(w, nil); b != nil {
 			m.core.Propose(b)
-			m.launch(w, b)
+			m.proposed(w, b)
 			changed = true
 		}
 	} else if decided := w.blocksByID[m.core.WantsEarlyDraft()]; decided != nil {
 		if b := m.draft(w, decided); b != nil {
 			m.core.ProposeEarly(b)
-			m.launch(w, b)
+			m.proposed(w, b)
 			changed = true
 		}
 	}
@@ -103,16 +102,9 @@ func (m *bftMember) applyEffects(w *world) bool {
 		case bft.Equivocation:
 			panic(fmt.Sprintf("events: orderer %d: %+v, although no orderer breaks the rules", m.peer.number, x))
 		case bft.RoundChanged:
-			m.window.RoundChanged()
 		}
 	}
 	return changed || len(list) > 0
-}
-
-// launch spreads a draft that the core has proposed.
-func (m *bftMember) launch(w *world, b *simBlock) {
-	m.window.Cut(w.time(), b.height, b.bytes)
-	m.proposed(w, b)
 }
 
 // pending returns the oldest transaction. Without users' transactions it stands for the planned block that is due.
@@ -156,7 +148,6 @@ func (m *bftMember) spreadAgain(w *world, id block.ID) {
 }
 
 func (m *bftMember) appended(w *world, _ *simBlock) {
-	m.window.Appended(w.time(), m.peer.tip.Height, m.core.Timeout())
 	m.core.Appended(w.time(), m.set(w), m.parent(w))
 }
 

@@ -135,7 +135,7 @@ func (o *orderer) draft(w *world, decided *simBlock) (b *simBlock) {
 	}
 	b.signed = &block.SignedHeader{Header: block.Header{
 		Version: block.HeaderVersion3, Genesis: genesisID, Height: b.height, Parent: cmp.Or(b.parent, parent.ID),
-		TimeNano: w.time().UnixNano(), TxCount: uint32(b.txs), Producer: o.key,
+		TimeNano: w.time().UnixNano(), TxCount: uint32(b.txs), BodySize: uint32(b.bytes), Producer: o.key,
 	}}
 	b.id = b.signed.Header.ID()
 	b.header = b.describe()

@@ -47,6 +47,7 @@ type Core struct {
 
 	term    term
 	pace    pace
+	window  window
 	overlap overlap
 	now     progress
 	next    map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
@@ -72,7 +73,7 @@ type progress struct {
 	since    time.Time   // when the round timer started; zero: the orderer is idle
 	ledAt    []time.Time // when each orderer first led at this height; zero: never
 	began    time.Time   // when the height got its first proposal; zero: it has none
-	offered  time.Time   // when the current round got its proposal; zero: it has none, or is decided
+	offered  time.Time   // when the current round got its proposal; zero: it has none
 	prompted time.Time   // when the leader was handed a transaction for want of a proposal
 }
 
@@ -94,6 +95,7 @@ func (c *Core) Appended(now time.Time, set Set, parent Parent) {
 	if i := set.index(parent.Producer); hasSameOrderers && i >= 0 && c.height == parent.Height {
 		termSince = earlier(c.now.ledAt[i], now) // its first block has had its time
 	}
+	c.timeCommit(now, parent)
 	c.notePrepares(parent.Tip)
 	began := c.now.began
 	if c.set.Start != set.Start {

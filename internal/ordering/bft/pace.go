@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// A block's commit time runs from its proposal until the ledger has it. The time-out and the size of blocks follow this
+// one measure, because it is also what the watch against censorship waits for.
+//
 // The time-out is Config.Timeout, doubled as often as the network needs. It lasts across heights and terms. It grows only when the rounds of
 // f+1 leaders have failed, so that faulty leaders cannot raise it just by failing. They can by leaving their successors a prepared
 // block that is too large for the links, and they can delay its shrinking by being slow.
@@ -12,18 +15,18 @@ import (
 const (
 	// maxDoublings limits the growth of the time-out.
 	maxDoublings = 5
-	// quickRun is the number of decisions in succession that show that a shorter time-out suffices.
+	// quickRun is the number of blocks in succession that show that a shorter time-out suffices.
 	quickRun = 4
 	// doublingLasts is the time after which a doubling ends in any case. A slow network then pays f+1 rounds to learn it again.
 	doublingLasts = 5 * time.Minute
 )
 
-// pace is what an orderer has learnt about the time that a decision takes.
+// pace is what an orderer has learnt about the time that a block takes.
 type pace struct {
 	doublings int
 	changedAt time.Time     // of doublings
-	failed    uint64        // a bit for each leader whose round has failed since the last quick decision or doubling
-	quick     int           // the number of the last decisions for which half of the time-out was enough
+	failed    uint64        // a bit for each leader whose round has failed since the last quick block or doubling
+	quick     int           // the number of the last blocks for which half of the time-out was enough
 	needed    time.Duration // the longest time-out that one of them needed
 }
 
@@ -41,25 +44,37 @@ func (c *Core) noteFailure(now time.Time, leader int) {
 	}
 }
 
-// timeRound notes when the current round gets its proposal, and learns from its decision.
+// timeRound notes when the current round gets its proposal.
 func (c *Core) timeRound(now time.Time) {
 	r := &c.now
 	if r.offered.IsZero() && r.decided == nil && c.offer() != nil {
-		r.offered, r.began = now, earlier(r.began, now)
+		r.offered = now
+		r.began = earlier(r.began, now)
 	}
-	if r.offered.IsZero() || r.decided == nil {
-		return
-	}
-	// A time-out needs a margin for the votes, and none for the time in which the leader collects transactions.
-	took := now.Sub(r.offered)
-	if needed := now.Sub(earlier(r.since, r.offered)) + took; r.decided.Round == c.state.Round {
-		c.noteDecision(now, needed)
-	}
-	r.offered = time.Time{}
 }
 
-// noteDecision records the time-out that a decision has needed.
-func (c *Core) noteDecision(now time.Time, needed time.Duration) {
+// timeCommit learns from the commit time of the ledger's new block, if that is the proposal of the current round.
+func (c *Core) timeCommit(now time.Time, appended Parent) {
+	r := &c.now
+	if r.offered.IsZero() {
+		return
+	}
+	if p := c.offer(); p == nil || p.Block != appended.ID {
+		return
+	}
+	took := now.Sub(r.offered)
+
+	if h := r.bodies[appended.ID]; h != nil && appended.Producer == c.cfg.Self {
+		c.window.committed(int(h.BodySize), c.leastLimit(), took, c.Timeout())
+	}
+
+	// A time-out needs a margin for the commit, and none for the time in which the leader collects transactions.
+	collecting := r.offered.Sub(earlier(r.since, r.offered))
+	c.noteCommit(now, collecting+2*took)
+}
+
+// noteCommit records the time-out that a block has needed.
+func (c *Core) noteCommit(now time.Time, needed time.Duration) {
 	p := &c.pace
 	if needed <= c.Timeout() {
 		p.failed = 0

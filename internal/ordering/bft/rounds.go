@@ -182,6 +182,7 @@ func (c *Core) enter(now time.Time, round uint32) {
 	if round > c.term.reported {
 		keys := c.set.Orderers
 		c.term.reported = round
+		c.window.roundChanged()
 		c.emit(RoundChanged{c.height, round, keys[c.leader(c.state.Round)], keys[c.leader(round)], c.term.reason})
 	}
 	c.state.Round, c.state.Voted, c.now.proposal, c.dirty = round, block.ID{}, nil, true

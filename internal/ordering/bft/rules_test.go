@@ -76,7 +76,7 @@ var omissions = []omission{
 	{"idleHasNoTimers", "crashes", 4, "not idle", 0},                  // timers run only while the orderer is busy
 	{"heightWindow", "forgers", 4, "memory", 0},                       // messages are kept only for the next two heights
 	{"repeatIgnoresClock", "outage", 4, "standstill", 18},             // a repeated block is not compared with the clock
-	{"timeAfterParent", "early leader", 4, "late", 591},               // the earliest time after the parent's is never too late
+	{"timeAfterParent", "early leader", 4, "late", 728},               // the earliest time after the parent's is never too late
 	{"adoptResignation", "planned stop", 4, "late", 0},                // the wish of the leader is adopted at once
 	{"overlapWhenQuick", "slow appends", 4, "too many leaders", 1},    // a leader proposes early only after a quick block
 	{"overlapWithinRules", "overlapped changes", 4, "late", 0},        // and not on top of a closing block

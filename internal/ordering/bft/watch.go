@@ -10,6 +10,9 @@ import (
 // a faulty orderer may have sent it to nobody else, or with more others than the leader can include in time.
 
 const (
+	// MaxWatchedBytes is the size of a batch that the leader must commit within 1.5 time-outs, and so the least throughput
+	// of a faulty one. It is what one message carries. A larger batch would get correct leaders on slow links replaced.
+	MaxWatchedBytes = 60 << 10
 	// promptAfter is how long a busy orderer waits for a proposal before it hands its transaction to the leader.
 	promptAfter = 250 * time.Millisecond
 	// shareInterval is how long a transaction waits before pools are compared, and the interval of the comparisons.

@@ -12,7 +12,7 @@
 //   - Each block costs an application a commit, during which it checks nothing. Under load it gets time for the next transactions.
 //
 // A full block waits only for the backlog. No rule delays a block for more than MaxDelay after the last one, except that a single orderer
-// waits a little longer for the backlog. With BFT, a Window also limits the size of a block.
+// waits a little longer for the backlog. With BFT, package bft also limits the size of a block.
 //
 // The package is sans-IO: one goroutine owns the Core, and the time is an argument.
 package cutting
@@ -26,6 +26,10 @@ import (
 // MaxDelay is the longest time from one block until one of several orderers may cut the next. The time-outs after which they replace
 // a leader allow for it.
 const MaxDelay = 300 * time.Millisecond
+
+// RoundMargin is how much longer the default time-out of a round is than the time for which a leader collects
+// transactions. It suffices for a block of 1 MiB at 50 Mbit/s, three delays of 50 ms and two syncs.
+const RoundMargin = 700 * time.Millisecond
 
 // Network is what an orderer knows of the other peers. The zero value means that there are none.
 type Network struct {

@@ -16,7 +16,7 @@ import (
 
 // Under a load with overlapping heights, the rules change, and within the next 400 ms one orderer or all of them are cut off and stopped.
 // All ledgers must agree, have each transaction once, and show no equivocation.
-func TestLargeOverlapSurvivesCrashesDuringChanges(t *testing.T) {
+func TestSoakOverlapSurvivesCrashesDuringChanges(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { crashDuringChanges(t, rand.New(rand.NewPCG(seed, 1))) })

@@ -79,7 +79,8 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		m.core.Resign()
 	}
 	m.advance(ctx, now)
-	m.drafter.maxBytes = m.core.BlockLimit()
+	m.drafter.setRules(state.Rules())
+	m.drafter.maxBytes = m.core.BlockLimit(m.drafter.cutterConfig.PreferredBytes)
 	if id := m.core.WantsEarlyDraft(); !id.IsZero() && id != m.failedOn {
 		m.proposeEarly(ctx, now, state, m.proposed[id])
 	} else if m.core.WantsDraft() {

@@ -18,7 +18,6 @@ type partialSealer interface {
 // proposeEarly proposes a block on top of a decided one, if one is due. A draft that fails is left to the usual way, which drops
 // committed transactions and reports errors.
 func (m *bftMember) proposeEarly(ctx context.Context, now time.Time, state *chain.State, decided *block.Block) {
-	m.drafter.setRules(state.Rules())
 	txs := m.drafter.selectEarly(now, decided)
 	if len(txs) == 0 {
 		return
@@ -40,6 +39,7 @@ func (d *drafter) selectEarly(now time.Time, decided *block.Block) []*block.Tx {
 	if !isDue {
 		return nil
 	}
+	cfg = d.limited() // lagging peers may just have lowered it
 	isDecided := txIDs(decided)
 	txs := d.pool.Select(arrivedBy, decided.Height, cfg.MaxTxs+len(decided.Txs), cfg.PreferredBytes+int(decided.BodySize), cfg.AbsoluteBytes)
 	bytes := 0

@@ -24,12 +24,14 @@ const (
 // If Timeout and Settle are both zero, an orderer cuts a block as soon as the network is ready for one: at once if it is idle, and
 // with all that has arrived since the last block under load. Otherwise it follows a Cutter.
 type CutterConfig struct {
-	// MaxTxs is the number of pending transactions at which a block is cut at once. Zero
-	// means 2,000 (a guess), or the network's limit if that is lower.
+	// MaxTxs is the number of pending transactions at which a block is cut at once, and the most
+	// that a block has. If it is zero, a block is cut at DefaultMaxTxs, and blocks grow with a
+	// backlog up to the network's limit.
 	MaxTxs int
 	// PreferredBytes is the total size of the pending transactions at which a block is cut at
 	// once. It is also the maximum size of a block's body, unless the block has only one
-	// transaction. Zero means 1 MiB, or the network's limit if that is lower.
+	// transaction. If it is zero, a block is cut at DefaultPreferredBytes, and blocks grow with a
+	// backlog up to AbsoluteBytes.
 	PreferredBytes int
 	// AbsoluteBytes is the maximum size of the body of a block with only one transaction. Zero
 	// means the network's limit for a body.

@@ -7,6 +7,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/mempool"
 	"grapevine/ordering/internal/valid"
 )
@@ -18,7 +19,7 @@ type drafter struct {
 	pool     *mempool.Pool
 	settings CutterConfig
 	check    valid.Checker
-	maxBytes int // lowers PreferredBytes, but not the size at which a block is due; zero: no limit
+	maxBytes int // limits a block, but not the size at which a block is due; zero: no limit
 
 	rules        *chain.Rules // the rules for the next block, as of the last call of setRules
 	cutterConfig CutterConfig // settings with defaults, and within the limits of rules
@@ -58,9 +59,24 @@ func (d *drafter) setRules(r *chain.Rules) {
 	}
 }
 
-// limited returns the configuration within maxBytes.
+// largest returns the size to which blocks may grow: the operator's settings, or else the network's limits.
+func (d *drafter) largest() cutting.Size {
+	size := cutting.Size{Txs: d.rules.Limits.MaxBlockTxs, Bytes: d.cutterConfig.AbsoluteBytes}
+	if d.settings.MaxTxs != 0 {
+		size.Txs = d.cutterConfig.MaxTxs
+	}
+	if d.settings.PreferredBytes != 0 {
+		size.Bytes = d.cutterConfig.PreferredBytes
+	}
+	return size
+}
+
+// limited returns the configuration with the limits on the next block in place of the size of a full one.
 func (d *drafter) limited() CutterConfig {
 	cfg := d.cutterConfig
+	limit := d.limit(cutting.Size{Txs: cfg.MaxTxs, Bytes: cfg.PreferredBytes}, d.largest())
+	cfg.MaxTxs = limit.Txs
+	cfg.PreferredBytes = limit.Bytes
 	if d.maxBytes > 0 {
 		cfg.PreferredBytes = min(cfg.PreferredBytes, d.maxBytes)
 	}

@@ -20,6 +20,8 @@ type schedule interface {
 	// due reports whether to cut a block now, and the latest arrival of its transactions; zero: any. Unless decided is nil, the new block
 	// follows that one, whose transactions are still in the pool.
 	due(now time.Time, cfg CutterConfig, decided *block.Block) (arrivedBy time.Time, ok bool)
+	// limit returns the limit on the next block: see cutting.Growth.
+	limit(full, largest cutting.Size) cutting.Size
 	// made records the outcome after due has returned true. The block is nil if no transaction was eligible.
 	made(now time.Time, b *block.Block)
 	// deadline returns when due may return true although nothing has changed; zero: never.
@@ -103,6 +105,10 @@ func (s *adaptiveSchedule) logRationed() {
 	}
 }
 
+func (s *adaptiveSchedule) limit(full, largest cutting.Size) cutting.Size {
+	return s.core.Limit(full, largest)
+}
+
 func (s *adaptiveSchedule) made(now time.Time, b *block.Block) {
 	if b != nil {
 		s.core.Cut(now, b.Height, len(b.Txs), int(b.BodySize))
@@ -126,6 +132,7 @@ func (noPeers) Poll()                    {}
 type timedSchedule struct {
 	pool      *mempool.Pool
 	cutter    Cutter
+	growth    cutting.Growth
 	unsettled bool      // at the last call of due, some pending transactions had not settled
 	settledAt time.Time // when the pending transactions will have settled, if a block is due then; zero: none is
 }
@@ -152,7 +159,14 @@ func (s *timedSchedule) due(now time.Time, cfg CutterConfig, decided *block.Bloc
 	return arrivedBy, isDue
 }
 
+func (s *timedSchedule) limit(full, largest cutting.Size) cutting.Size {
+	return s.growth.Limit(full, largest)
+}
+
 func (s *timedSchedule) made(now time.Time, b *block.Block) {
+	if b != nil {
+		s.growth.Cut(cutting.Size{Txs: len(b.Txs), Bytes: int(b.BodySize)})
+	}
 	if b == nil && s.unsettled { // no block can include the settled transactions, and their time-out has passed: wait for the others
 		s.pause()
 		s.awaitSettled(now)

@@ -17,7 +17,6 @@ import (
 	"grapevine/internal/text/suggest"
 	"grapevine/ledger"
 	"grapevine/mempool"
-	"grapevine/ordering"
 	"grapevine/p2p/membership"
 )
 
@@ -131,8 +130,8 @@ func (s *settings) table() []setting {
 		{"log_blocks", cli.Text(&s.LogBlocks, "auto", "all", "summary"), "lines about accepted blocks: all; summary, which is one line a second above ten blocks a second; or auto, which is summary in text and all in JSON"},
 		{"block_timeout", cli.Duration(&s.BlockTimeout), "orderer: time from the arrival of a block's first transaction until the block is cut, unless it is full; 0s: as soon as the network is ready for a block"},
 		{"round_timeout", cli.Duration(&s.RoundTimeout), "orderer with BFT: the shortest wait for a block before the leader is replaced, which grows while blocks take longer; should be the same for all orderers; 0s means 1s, or block_timeout plus 700ms if that is set"},
-		{"block_max_txs", cli.WithDefault(cli.Count(&s.BlockMaxTxs, 0, math.MaxInt32), cli.Count(new(ordering.DefaultMaxTxs), 0, 0)), "orderer: number of transactions at which a block is full; the network's rules have an upper limit"},
-		{"block_preferred_bytes", cli.WithDefault(cli.Size(&s.BlockPreferredBytes), cli.Size(new(ordering.DefaultPreferredBytes))), "orderer: size of the body at which a block is full; the network's rules have an upper limit"},
+		{"block_max_txs", cli.Count(&s.BlockMaxTxs, 0, math.MaxInt32), "orderer: maximum number of transactions in a block; 0: blocks grow with the backlog, up to the network's limit"},
+		{"block_preferred_bytes", cli.Size(&s.BlockPreferredBytes), "orderer: maximum size of a block's body, unless it has one transaction; 0: blocks grow with the backlog, up to the network's limit"},
 		{"pool_max_txs", cli.WithDefault(cli.Count(&s.PoolMaxTxs, 0, math.MaxInt32), cli.Count(new(mempool.DefaultMaxTxs), 0, 0)), "maximum number of transactions in the pool"},
 		{"pool_max_bytes", cli.WithDefault(cli.Size(&s.PoolMaxBytes), cli.Size(new(mempool.DefaultMaxBytes))), "maximum size of all transactions in the pool"},
 		{"pool_max_per_sender", cli.WithDefault(cli.Count(&s.PoolMaxPerSender, 0, math.MaxInt32), cli.Count(new(mempool.DefaultMaxPerSender), 0, 0)), "maximum number of transactions in the pool from one sender"},

@@ -61,7 +61,7 @@ func (m *bftMember) applyEffects(w *world) bool {
 	m.core.Step(w.time())
 	changed := m.checkBodies(w)
 	if t := m.protocol.txs; t != nil {
-		t.cutter.maxBytes = m.core.BlockLimit()
+		t.cutter.maxBytes = m.core.BlockLimit(fullBlock.Bytes)
 	}
 	if m.core.WantsDraft() {
 		if b := m.draft(w, nil); b != nil {

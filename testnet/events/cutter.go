@@ -10,6 +10,12 @@ import (
 	"grapevine/ordering"
 )
 
+// The sizes of blocks with a node's default settings and the default rules.
+var (
+	fullBlock    = cutting.Size{Txs: ordering.DefaultMaxTxs, Bytes: ordering.DefaultPreferredBytes}
+	largestBlock = cutting.Size{Txs: genesis.DefaultMaxBlockTxs, Bytes: genesis.DefaultMaxBodyBytes}
+)
+
 // cutter decides when an orderer cuts a block of users' transactions, with a node's cores and its default sizes.
 type cutter struct {
 	adaptive cutting.Core
@@ -21,7 +27,7 @@ type cutter struct {
 }
 
 func newCutter(w *world, p *peer) *cutter {
-	c := &cutter{maxBytes: ordering.DefaultPreferredBytes, maxTxs: min(ordering.DefaultMaxTxs, ordering.DefaultPreferredBytes/int(w.plan.Load.TxSize))}
+	c := &cutter{maxBytes: largestBlock.Bytes, maxTxs: min(fullBlock.Txs, fullBlock.Bytes/int(w.plan.Load.TxSize))}
 	if timeout := w.plan.Settings.BlockTimeout.D(); timeout > 0 {
 		c.settle = cutting.TimedSettle(timeout)
 		c.timed = ordering.NewCutter(ordering.CutterConfig{Timeout: timeout, Settle: c.settle, MaxTxs: c.maxTxs})
@@ -33,6 +39,13 @@ func newCutter(w *world, p *peer) *cutter {
 // appended records the tip of the orderer's ledger.
 func (c *cutter) appended(w *world, p *peer) {
 	c.adaptive.Appended(w.time(), p.tip, genesis.NewMaxLifetime)
+}
+
+// room returns how many transactions the next block may have.
+func (c *cutter) room(w *world) int {
+	limit := c.adaptive.Limit(fullBlock, largestBlock)
+	bytes := min(limit.Bytes, c.maxBytes)
+	return min(limit.Txs, max(bytes/int(w.plan.Load.TxSize), 1))
 }
 
 // cut returns the next block if it is due, without its ID and its description. It may be called only while the peer may propose a block.
@@ -48,7 +61,7 @@ func (t *txDriver) cut(w *world, decided *simBlock) *simBlock {
 	if len(entries) == 0 {
 		return nil
 	}
-	b := w.newBlock(t.peer, min(len(entries), c.maxTxs, max(c.maxBytes/int(w.plan.Load.TxSize), 1)))
+	b := w.newBlock(t.peer, min(len(entries), c.room(w)))
 	if decided != nil {
 		b.height, b.parent = decided.height+1, decided.id
 	}
@@ -70,6 +83,9 @@ func (t *txDriver) decideAdaptive(w *world, decided *simBlock) []poolTx {
 	settle := c.adaptive.Settle(pool.oldest(w), network)
 	settled := pool.arrivedBy(w.now - int64(settle))
 	pending := cutting.Pending{Txs: len(settled), Bytes: len(settled) * int(w.plan.Load.TxSize), Full: len(settled) >= c.maxTxs, Early: decided != nil}
+	if pending.Early {
+		pending.Full = len(settled) >= c.room(w)
+	}
 	d := c.adaptive.Decide(now, pending, network)
 	if d.Poll {
 		t.core.PollAll(now)

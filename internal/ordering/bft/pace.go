@@ -65,7 +65,7 @@ func (c *Core) timeCommit(now time.Time, appended Parent) {
 	took := now.Sub(r.offered)
 
 	if h := r.bodies[appended.ID]; h != nil && appended.Producer == c.cfg.Self {
-		c.window.committed(int(h.BodySize), c.leastLimit(), took, c.Timeout())
+		c.window.committed(int(h.BodySize), c.leastLimit(), took, c.cfg.Timeout)
 	}
 
 	// A time-out needs a margin for the commit, and none for the time in which the leader collects transactions.

@@ -12,14 +12,23 @@ import (
 type window struct {
 	isLimited bool
 	bytes     int
+	lastFits  int // the size that would be in time, judging by the last block alone
+	largest   int // the largest block since the last slow one
 	// fixed is the commit time that no smaller limit would save, such as that of syncs and round trips. It is the
 	// shortest commit time since the last block that was within the least limit.
 	fixed time.Duration
 }
 
-// BlockLimit returns the largest body that this orderer's next block should have.
-func (c *Core) BlockLimit() int {
-	return c.window.limit(c.leastLimit())
+// BlockLimit returns the largest body that this orderer's next block should have. Full is the size of a full block,
+// for which the time-out is meant to suffice. A larger block needs the evidence of the last one.
+func (c *Core) BlockLimit(full int) int {
+	w := &c.window
+	grown := w.lastFits
+	if w.isLimited {
+		// The capacity is near, and a block may have been quick only because the orderers had its transactions.
+		grown = min(grown, w.largest+w.largest/8)
+	}
+	return min(w.limit(c.leastLimit()), max(full, grown))
 }
 
 // leastLimit returns the size into which the watched batches of all orderers fit.
@@ -34,7 +43,8 @@ func (w *window) limit(least int) int {
 	return max(w.bytes, least)
 }
 
-// committed learns from the commit time of one of this orderer's blocks.
+// committed learns from the commit time of one of this orderer's blocks. Timeout is the least time-out: if blocks
+// grew with its doublings, these would give no margin.
 func (w *window) committed(bytes, least int, took, timeout time.Duration) {
 	// The watch against censorship allows for two blocks in one and a half time-outs. If even small blocks take
 	// longer, then to shrink blocks only loses throughput, and their size may add a quarter to the time.
@@ -42,13 +52,16 @@ func (w *window) committed(bytes, least int, took, timeout time.Duration) {
 
 	// The estimate assumes that all of the time grows with the size, so that it never raises the limit too far.
 	fits := int(min(float64(bytes)*float64(allowed)/float64(max(took, 1)), math.MaxInt32))
+	w.lastFits = fits
 
 	switch {
 	case took <= allowed:
 		w.bytes = max(w.bytes, fits)
+		w.largest = max(w.largest, bytes)
 	case bytes > block.CodedAbove: // a smaller block is not slow because of its size
 		w.isLimited = true
 		w.bytes = fits
+		w.largest = fits
 	}
 
 	if bytes <= least || took < w.fixed {

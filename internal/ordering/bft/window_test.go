@@ -57,3 +57,24 @@ func TestWindowTellsSlowDisksFromSlowLinks(t *testing.T) {
 		}
 	}
 }
+
+func TestBlocksOutgrowTheFullSizeOnlyAsFarAsTheLastWasQuick(t *testing.T) {
+	const full, timeout = 1_000_000, 900 * time.Millisecond
+	var c Core
+	for _, step := range []struct {
+		size int
+		took time.Duration
+		want int
+	}{
+		{full, 200 * time.Millisecond, 3 * full},
+		{full, 500 * time.Millisecond, 1_200_000},
+		{1000, 200 * time.Millisecond, full},
+		{2 * full, time.Second, 1_200_000},
+		{1_200_000, 200 * time.Millisecond, 1_350_000},
+	} {
+		c.window.committed(step.size, MaxWatchedBytes, step.took, timeout)
+		if got := c.BlockLimit(full); got != step.want {
+			t.Errorf("after %d bytes in %v the limit is %d, want %d", step.size, step.took, got, step.want)
+		}
+	}
+}

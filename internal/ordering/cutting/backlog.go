@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The work that a block causes a peer is counted in transactions, with at least blockWork for a block.
+// The work that a block causes a peer is counted in transactions, with at least blockWork and at most maxBacklog for a block.
 const (
 	// maxBacklog is the most work that most peers may have left when a block is cut: a full block by default. So they have the next block
 	// when they finish one, and no block waits behind more than one other.
@@ -51,17 +51,23 @@ func (b *backlog) add(now time.Time, height uint64, txs, bytes int) {
 	if len(b.blocks) == maxTracked {
 		b.blocks = slices.Delete(b.blocks, maxTracked-1, maxTracked)
 	}
-	work := max(txs, bytes/bytesPerTx, blockWork)
+	work := min(max(txs, bytes/bytesPerTx, blockWork), maxBacklog)
 	b.blocks, b.unpolled = append(b.blocks, sentBlock{now, height, work}), b.unpolled+work
 }
 
-// isExcessive drops the confirmed blocks, and reports whether the others are too much. Blocks that are younger than a round trip do not
-// count, since no peer could have confirmed them: otherwise long links would limit the throughput.
+// isExcessive drops the confirmed blocks, and reports whether the others are too much. Blocks do not count before
+// a peer could have confirmed them: otherwise long links would limit the throughput.
 func (b *backlog) isExcessive(now time.Time, n Network) bool {
 	b.blocks = slices.DeleteFunc(b.blocks, func(x sentBlock) bool { return x.height <= n.Confirmed || n.Neighbours == 0 })
+
+	confirmation := n.RoundTrip
+	if n.Sealed {
+		confirmation *= sealTrips
+	}
+
 	work := 0
 	for _, x := range b.blocks {
-		if now.Sub(x.at) >= n.RoundTrip {
+		if now.Sub(x.at) >= confirmation {
 			work += x.work
 		}
 	}

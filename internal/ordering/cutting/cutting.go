@@ -12,7 +12,8 @@
 //   - Each block costs an application a commit, during which it checks nothing. Under load it gets time for the next transactions.
 //
 // A full block waits only for the backlog. No rule delays a block for more than MaxDelay after the last one, except that a single orderer
-// waits a little longer for the backlog. With BFT, package bft also limits the size of a block.
+// waits a little longer for the backlog. Blocks grow beyond the full size while transactions queue, and peers
+// keep up: see growth.go. Package bft also limits their size.
 //
 // The package is sans-IO: one goroutine owns the Core, and the time is an argument.
 package cutting
@@ -65,6 +66,7 @@ type Core struct {
 	load    load
 	lastCut time.Time
 	lastTxs int
+	growth  Growth
 }
 
 // Appended records the tip of the orderer's ledger, and the network's max_lifetime. The driver calls it before the first Decide, and
@@ -100,7 +102,11 @@ func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 		at = later(at, c.lastCut.Add(min(idleFactor*n.Execution, MaxDelay)))
 	}
 	giveUpAt := c.lastCut.Add(maxHold(n))
-	isHeld := c.backlog.isExcessive(now, n) && now.Before(giveUpAt)
+	peersLag := c.backlog.isExcessive(now, n)
+	if peersLag { // the wait for them is bounded, so that larger blocks would outrun them
+		c.growth = Growth{}
+	}
+	isHeld := peersLag && now.Before(giveUpAt)
 	d := Decision{Poll: c.backlog.takePoll(now, n, isHeld)}
 	switch {
 	case isHeld:
@@ -113,9 +119,13 @@ func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 	return d
 }
 
+// Limit returns the limit on the next block: see Growth.Limit.
+func (c *Core) Limit(full, largest Size) Size { return c.growth.Limit(full, largest) }
+
 // Cut records that this orderer has made a block.
 func (c *Core) Cut(now time.Time, height uint64, txs, bodyBytes int) {
 	c.lastCut, c.lastTxs = now, txs
+	c.growth.Cut(Size{txs, bodyBytes})
 	c.load.cut(now, height, bodyBytes)
 	c.backlog.add(now, height, txs, bodyBytes)
 }

@@ -71,6 +71,7 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 	var watched bft.Pending
 	if m.isMember() {
 		watched.ID, watched.Arrival = m.cfg.Pool.Watch(state.Tip.Height+1, m.backlog(now))
+		m.core.SetOldest(m.cfg.Pool.OldestEligible(state.Tip.Height + 1))
 	}
 	m.core.SetPending(watched)
 	canCheck := m.cfg.CanCheck() == nil

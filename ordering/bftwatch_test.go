@@ -78,3 +78,38 @@ func TestBFTHandsAProposedTransactionOnlyToFollowers(t *testing.T) {
 		}
 	})
 }
+
+// A faulty leader includes only what it is handed, just in time, and the load is more than that. Its successor clears
+// the backlog, and keeps its role under the same load.
+func TestSoakBFTReplacesALeaderThatBuildsABacklog(t *testing.T) {
+	runBFT(t, func(t *testing.T, c *cluster) {
+		faulty := c.leader()
+		faulty.dawdles.Store(int64(1400 * time.Millisecond))
+		honest := c.orderersBut(faulty)
+		load := func(seconds int) {
+			for range seconds {
+				c.offerBacklog(1, honest...)
+				for range 2 {
+					c.offer()
+					time.Sleep(500 * time.Millisecond) // virtual
+				}
+			}
+		}
+
+		load(50)
+		if c.leader() != faulty {
+			t.Error("the watch has replaced the leader, so that the test shows nothing")
+		}
+		load(11)
+		successor := c.leader()
+		if successor == faulty {
+			t.Error("the leader is not replaced after a minute")
+		}
+
+		faulty.dawdles.Store(0)
+		load(70)
+		if waiting, _, _ := successor.pool.Pending(); waiting > 1 || c.leader() != successor {
+			t.Errorf("%d transactions wait; the successor still leads: %v", waiting, c.leader() == successor)
+		}
+	})
+}

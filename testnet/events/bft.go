@@ -58,6 +58,7 @@ func (*bftMember) tick(time.Time) {} // applyEffects follows
 
 func (m *bftMember) applyEffects(w *world) bool {
 	m.core.SetPending(m.pending(w))
+	m.core.SetOldest(m.oldestPending(w))
 	m.core.Step(w.time())
 	changed := m.checkBodies(w)
 	if t := m.protocol.txs; t != nil {

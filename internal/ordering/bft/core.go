@@ -54,7 +54,10 @@ type Core struct {
 	heard   map[block.PublicKey]uint64           // the last height at which each orderer has prepared the sealed block
 	recent  [recentBlocks]block.Tip              // the last blocks of the ledger, by their heights modulo the length
 	watched Pending
+	backlog backlog
 	handed  []handOver // by the index of an orderer
+
+	loadedUntil time.Time // see noteLoad
 
 	repeatAt, shareAt, answerAt, stepAsideAt time.Time
 	owesAnswer                               bool // another orderer has repeated a message
@@ -95,7 +98,9 @@ func (c *Core) Appended(now time.Time, set Set, parent Parent) {
 	if i := set.index(parent.Producer); hasSameOrderers && i >= 0 && c.height == parent.Height {
 		termSince = earlier(c.now.ledAt[i], now) // its first block has had its time
 	}
+	c.noteLoad(now, parent.ID)
 	c.timeCommit(now, parent)
+	c.backlog.appendedAt = now
 	c.notePrepares(parent.Tip)
 	began := c.now.began
 	if c.set.Start != set.Start {
@@ -157,6 +162,7 @@ func (c *Core) isBusy() bool {
 // Step applies all rules.
 func (c *Core) Step(now time.Time) {
 	if c.takesPart() {
+		c.watchBacklog(now)
 		c.advance(now)
 		c.repeat(now)
 		c.share(now)

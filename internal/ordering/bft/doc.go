@@ -9,8 +9,8 @@
 // Every signed message is computed from the synced State. So a restart and a retransmission need no rules of their own. Votes
 // sign the parent's ID, since the administrators' recovery can use a height again.
 //
-// The file watch.go has what a leader owes, pace.go how the time-out follows the network, window.go how the size of blocks
-// does, and overlap.go when a leader proposes before the last block is sealed.
+// The files watch.go and backlog.go have what a leader owes, pace.go how the time-out follows the network, window.go how
+// the size of blocks does, and overlap.go when a leader proposes before the last block is sealed.
 //
 // # The driver
 //

@@ -235,6 +235,7 @@ func (n *node) step() {
 		oldest = Pending{n.pool[0].id, n.time(n.pool[0].at)}
 	}
 	c.SetPending(oldest)
+	c.SetOldest(oldest.Arrival)
 	next, crashes := never, false
 	for again := true; again; {
 		c.Step(now)

@@ -3,6 +3,8 @@ package bft
 import (
 	"math/bits"
 	"time"
+
+	"grapevine/block"
 )
 
 // A block's commit time runs from its proposal until the ledger has it. The time-out and the size of blocks follow this
@@ -19,6 +21,8 @@ const (
 	quickRun = 4
 	// doublingLasts is the time after which a doubling ends in any case. A slow network then pays f+1 rounds to learn it again.
 	doublingLasts = 5 * time.Minute
+	// loadLasts is how long a large block shows a heavy load. It outlasts a change of the leader (a guess).
+	loadLasts = 10 * time.Second
 )
 
 // pace is what an orderer has learnt about the time that a block takes.
@@ -34,6 +38,16 @@ type pace struct {
 func (c *Core) Timeout() time.Duration {
 	return c.cfg.Timeout << c.pace.doublings
 }
+
+// noteLoad notes whether the ledger's new block is large. A leader with a backlog makes such blocks under any limit.
+func (c *Core) noteLoad(now time.Time, appended block.ID) {
+	if h := c.now.bodies[appended]; h != nil && int(h.BodySize) > c.leastLimit()/2 {
+		c.loadedUntil = now.Add(loadLasts)
+	}
+}
+
+// isLoaded reports whether the chain carries a heavy load.
+func (c *Core) isLoaded(now time.Time) bool { return now.Before(c.loadedUntil) }
 
 // noteFailure records that a busy orderer has given up on a leader.
 func (c *Core) noteFailure(now time.Time, leader int) {
@@ -75,6 +89,10 @@ func (c *Core) timeCommit(now time.Time, appended Parent) {
 
 // noteCommit records the time-out that a block has needed.
 func (c *Core) noteCommit(now time.Time, needed time.Duration) {
+	if c.isLoaded(now) { // most blocks are quick even on congested links
+		return
+	}
+
 	p := &c.pace
 	if needed <= c.Timeout() {
 		p.failed = 0

@@ -61,6 +61,11 @@ func (c *Core) complaint() (at time.Time, isWatch bool) {
 			at = later(at, c.now.prompted)
 		}
 		at = at.Add(c.Timeout())
+
+		// Congested links delay single blocks, which another leader would not cure. The watch still applies.
+		if c.state.Round == 0 && c.offer() != nil && c.isLoaded(c.now.since) {
+			at = at.Add(c.Timeout())
+		}
 	}
 	first := earlier(c.watchEnds(), at)
 	return first, !first.Equal(at)
@@ -125,7 +130,10 @@ func (c *Core) giveUp(now time.Time, round uint32, why Reason) {
 	}
 	// The reason does not tell whether the round has failed: the leader's own time-out looks like a resignation, and a resignation together
 	// with a faulty orderer's wish looks like f+1 complaints.
-	if since := c.now.since; !since.IsZero() && now.Sub(since) >= c.Timeout()/2 {
+	isRoundLate := !c.now.since.IsZero() && now.Sub(c.now.since) >= c.Timeout()/2
+	watchEnds := c.watchEnds()
+	isBatchLate := !watchEnds.IsZero() && watchEnds.Sub(now) <= c.Timeout()/2
+	if isRoundLate || isBatchLate {
 		c.noteFailure(now, c.leader(round-1))
 	}
 	c.wish(round, why)

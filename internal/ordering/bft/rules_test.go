@@ -119,6 +119,7 @@ var mutations = []struct{ rule, file, old, new string }{
 	{"skipIncumbent", "rounds.go", "return (c.incumbent + 1", "if OFF { return (c.incumbent + int(round)) % n }; return (c.incumbent + 1"},
 	{"ownBlock", "votes.go", "h.Producer == c.set.Orderers[c.leader(p.Round)]", "(OFF || h.Producer == c.set.Orderers[c.leader(p.Round)])"},
 	{"watchTxs", "watch.go", "if c.state.Round > 0", "if c.state.Round > 0 || OFF"},
+	{"watchTxs", "backlog.go", "if isTermOver", "if isTermOver && !OFF"},
 	{"termGrace", "watch.go", "later(c.watched.Arrival, c.term.since)", "later(c.watched.Arrival, c.term.since); if OFF { since = c.watched.Arrival }"},
 	{"handOverTxs", "watch.go", "c.self == leader", "c.self == leader || OFF"},
 	{"handOverTxs", "watch.go", "last := c.handed[c.incumbent]", "last := c.handed[c.incumbent]; if OFF { last = handOver{id: c.watched.ID} }"},

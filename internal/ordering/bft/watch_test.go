@@ -32,6 +32,9 @@ func TestFollowerComplainsOnlyAboutWhatItHasHandedOver(t *testing.T) {
 		if hasComplained, waited := c.term.wishes[c.self] > 0, now.Sub(start); hasComplained != (waited >= limit) {
 			t.Fatalf("after %v the follower has complained: %t", waited, hasComplained)
 		} else if hasComplained {
+			if c.pace.failed != 1 {
+				t.Error("the time-out learns nothing from a complaint early in a round")
+			}
 			return
 		}
 	}

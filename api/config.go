@@ -43,7 +43,7 @@ type Config struct {
 	Dir string
 	// OpenPrune lets every client delete blocks, unless Public is set.
 	OpenPrune bool
-	// Restricted lets only the operator read profiles, send events and set tags.
+	// Restricted lets only the operator read profiles, send events, set tags and make the leader step down.
 	Restricted bool
 	// Access has TLS, tokens and origins. If the node authenticates, OpenPrune and Restricted have no effect.
 	Access Access
@@ -76,6 +76,8 @@ type Config struct {
 	App Application
 	// SetTags removes some tags of the node, then sets some, and returns all of them. An error means that the result is invalid. Optional.
 	SetTags func(set map[string]string, remove []string) (map[string]string, error)
+	// StepDown makes the node hand over its role as the leader, and returns the new leader. Optional.
+	StepDown func(context.Context) (block.PublicKey, error)
 	// Recovery lets administrators replace lost orderers. Optional.
 	Recovery Recovery
 	// Prune deletes the blocks that the argument does not keep. Optional.

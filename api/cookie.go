@@ -67,7 +67,7 @@ func (s *Server) checkOperator(c caller, pattern string) error {
 	denied := func(format string, args ...any) error {
 		return connect.NewError(connect.CodePermissionDenied, fmt.Errorf(format, args...))
 	}
-	what, remedy := "read profiles, send events and set tags", "unset api_restricted"
+	what, remedy := "read profiles, send events, set tags and make the leader step down", "unset api_restricted"
 	switch {
 	case s.cfg.Public && isPrune:
 		return denied("this API is public, so it deletes no blocks: change the setting keep, and reload the settings with SIGHUP")
@@ -75,6 +75,8 @@ func (s *Server) checkOperator(c caller, pattern string) error {
 		return connect.NewError(connect.CodeNotFound, errors.New("a public API without authentication has no profiles: run peer token create"))
 	case s.cfg.Public && pattern == apipbconnect.NodeSetTagsProcedure:
 		return denied("this API is public, so it changes no tags: change the setting tags, and reload the settings with SIGHUP")
+	case s.cfg.Public && pattern == apipbconnect.NodeStepDownProcedure:
+		return denied("a public API without authentication changes no leader: run peer token create")
 	case s.cfg.Public:
 		return denied("events are signed by this node, so its public API does not send any")
 	case c.operator, isPrune && s.cfg.OpenPrune, !isPrune && !s.cfg.Restricted:

@@ -71,6 +71,7 @@ var scopes = map[string]access.Scope{
 
 	apipbconnect.NodePruneLedgerProcedure: access.Operate,
 	apipbconnect.NodeSetTagsProcedure:     access.Operate,
+	apipbconnect.NodeStepDownProcedure:    access.Operate,
 	apipbconnect.NodeSendEventProcedure:   access.Operate,
 }
 

@@ -65,7 +65,7 @@ type Config struct {
 	APIPublic bool
 	APIHosts  []string
 	// APIOpenPrune lets every client of a loopback API delete blocks, and not only those that can read the file api.cookie in Dir.
-	// APIRestricted requires that file for profiles, for sending events and for setting tags, too.
+	// APIRestricted requires that file for profiles, for sending events, for setting tags and for stepping down, too.
 	APIOpenPrune  bool
 	APIRestricted bool
 	// APIAccess has the API's TLS, tokens and allowed origins.

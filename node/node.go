@@ -233,7 +233,7 @@ func (n *Node) openAPI() error {
 		Access: n.cfg.APIAccess, OnRefusal: func(code string) { n.apiRefusals.WithLabelValues(code).Inc() },
 		Genesis: n.cfg.Genesis, Ledger: n.ledger, Pool: n.pool, Submit: n.submitForClient,
 		Status: n.status, Members: n.members, Member: n.memberDetails, Network: n.network, Facts: n.accepted.at,
-		Tell: n.broadcast, SetTags: n.setTagsForClient, Events: n.events,
+		Tell: n.broadcast, SetTags: n.setTagsForClient, StepDown: n.StepDown, Events: n.events,
 		Arrivals: n.arrivals, Observe: n.watchArrivals, TrackTxs: n.driver.WatchTxs,
 		App: n.appForAPI(), Recovery: n, Prune: n.PruneNow, Ready: n.Ready, Note: n.DegradedReason,
 		Gatherer: n.cfg.Registry, Logger: n.cfg.Logger,

@@ -68,12 +68,18 @@ func (m *bftMember) awaitMarker(now time.Time, state *chain.State) (isIncluded b
 		m.marker.retryAt = now.Add(markerRetry)
 	}
 	if isDue && !isPending {
-		var nonce [8]byte
-		rand.Read(nonce[:]) // not from the seed, which an earlier process may have had too
-		expiry := state.Tip.Height + 1 + m.rules.Limits.MaxLifetime/2
-		tx := m.cfg.Key.SignTx(m.rules.Network, block.TxFields{Kind: block.KindMarker, Nonce: binary.BigEndian.Uint64(nonce[:]), Expiry: expiry})
+		tx := m.newMarker()
 		m.marker.ids = append(m.marker.ids[max(len(m.marker.ids)+1-keptMarkers, 0):], tx.ID())
 		m.cfg.Submit(tx)
 	}
 	return false
+}
+
+// newMarker returns a marker that no process has made before.
+func (m *bftMember) newMarker() *block.Tx {
+	var nonce [8]byte
+	rand.Read(nonce[:]) // not from the seed, which an earlier process may have had too
+	expiry := m.tip.Height + 1 + m.rules.Limits.MaxLifetime/2
+	fields := block.TxFields{Kind: block.KindMarker, Nonce: binary.BigEndian.Uint64(nonce[:]), Expiry: expiry}
+	return m.cfg.Key.SignTx(m.rules.Network, fields)
 }

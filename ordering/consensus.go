@@ -23,7 +23,7 @@ import (
 //   - It signs the decided block by calling c.Key.Sign with block.DomainSeal, the network's ID and the block's ID.
 //   - It makes the block final at all peers by passing enough signatures to Blocks.Seal. c.Advanced signals when the ledger has the block.
 //
-// A node also calls these methods of Replica if the implementation has them: Ready, HandOver, Freeze, Status and Close. Without Freeze,
+// A node also calls these methods of Replica if the implementation has them: Ready, HandOver, StepDown, Freeze, Status and Close. Without Freeze,
 // the orderers cannot answer the command "peer chain recover".
 type Consensus interface {
 	// Run orders transactions until ctx is done, and then returns the cause. Another error ends the node. Run is called once, at every

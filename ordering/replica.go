@@ -113,6 +113,7 @@ type Replica struct {
 	saved    chan error
 	freezes  chan freezing
 	handOver chan struct{}
+	stepDown chan struct{}
 	left     chan struct{} // closed when the orderer has handed over
 	ended    chan struct{} // closed when Run ends
 	status   atomic.Pointer[ReplicaStatus]
@@ -183,7 +184,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 	r := &Replica{
 		cfg: cfg, drafter: drafter, mayBeOld: cfg.IsCurrent != nil,
 		inbox: newInbox(), results: make(chan bodyResult), saved: make(chan error, 1), freezes: make(chan freezing),
-		handOver: make(chan struct{}), left: make(chan struct{}), ended: make(chan struct{}),
+		handOver: make(chan struct{}), stepDown: make(chan struct{}), left: make(chan struct{}), ended: make(chan struct{}),
 		proposed: map[block.ID]*block.Block{}, checks: map[block.ID]check{},
 	}
 	r.status.Store(&ReplicaStatus{Absent: notCaughtUp}) // until Run has begun
@@ -312,6 +313,10 @@ func (r *Replica) Run(ctx context.Context, blocks Blocks) error {
 			r.member.persisted(time.Now())
 		case f := <-r.freezes:
 			r.freeze(time.Now(), f)
+		case <-r.stepDown:
+			if m, ok := r.member.(*bftMember); ok {
+				m.continueStepDown()
+			}
 		case <-r.handOver:
 			r.leaving = true
 			r.member.resign(time.Now())

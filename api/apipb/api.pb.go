@@ -4770,6 +4770,86 @@ func (x *SubmitRecoveryResponse) GetHeight() uint64 {
 	return 0
 }
 
+type StepDownRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepDownRequest) Reset() {
+	*x = StepDownRequest{}
+	mi := &file_api_apipb_api_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepDownRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepDownRequest) ProtoMessage() {}
+
+func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepDownRequest.ProtoReflect.Descriptor instead.
+func (*StepDownRequest) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{65}
+}
+
+type StepDownResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Leader        string                 `protobuf:"bytes,1,opt,name=leader,proto3" json:"leader,omitempty"` // peer ID of the orderer that leads now
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepDownResponse) Reset() {
+	*x = StepDownResponse{}
+	mi := &file_api_apipb_api_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepDownResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepDownResponse) ProtoMessage() {}
+
+func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepDownResponse.ProtoReflect.Descriptor instead.
+func (*StepDownResponse) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *StepDownResponse) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
 var File_api_apipb_api_proto protoreflect.FileDescriptor
 
 const file_api_apipb_api_proto_rawDesc = "" +
@@ -5200,7 +5280,10 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x15SubmitRecoveryRequest\x12\x16\n" +
 	"\x06blocks\x18\x01 \x03(\fR\x06blocks\"0\n" +
 	"\x16SubmitRecoveryResponse\x12\x16\n" +
-	"\x06height\x18\x01 \x01(\x04R\x06height2\x93\r\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\"\x11\n" +
+	"\x0fStepDownRequest\"*\n" +
+	"\x10StepDownResponse\x12\x16\n" +
+	"\x06leader\x18\x01 \x01(\tR\x06leader2\xde\r\n" +
 	"\x04Node\x12L\n" +
 	"\tSubmitTxs\x12\x1e.grapevine.v1.SubmitTxsRequest\x1a\x1f.grapevine.v1.SubmitTxsResponse\x12@\n" +
 	"\x05GetTx\x12\x1a.grapevine.v1.GetTxRequest\x1a\x1b.grapevine.v1.GetTxResponse\x12O\n" +
@@ -5217,7 +5300,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"GetNetwork\x12\x1f.grapevine.v1.GetNetworkRequest\x1a .grapevine.v1.GetNetworkResponse\x12L\n" +
 	"\tGetStatus\x12\x1e.grapevine.v1.GetStatusRequest\x1a\x1f.grapevine.v1.GetStatusResponse\x12I\n" +
 	"\bGetRules\x12\x1d.grapevine.v1.GetRulesRequest\x1a\x1e.grapevine.v1.GetRulesResponse\x12R\n" +
-	"\vPruneLedger\x12 .grapevine.v1.PruneLedgerRequest\x1a!.grapevine.v1.PruneLedgerResponse\x12X\n" +
+	"\vPruneLedger\x12 .grapevine.v1.PruneLedgerRequest\x1a!.grapevine.v1.PruneLedgerResponse\x12I\n" +
+	"\bStepDown\x12\x1d.grapevine.v1.StepDownRequest\x1a\x1e.grapevine.v1.StepDownResponse\x12X\n" +
 	"\rFreezeOrderer\x12\".grapevine.v1.FreezeOrdererRequest\x1a#.grapevine.v1.FreezeOrdererResponse\x12X\n" +
 	"\rDraftRecovery\x12\".grapevine.v1.DraftRecoveryRequest\x1a#.grapevine.v1.DraftRecoveryResponse\x12[\n" +
 	"\x0eSubmitRecovery\x12#.grapevine.v1.SubmitRecoveryRequest\x1a$.grapevine.v1.SubmitRecoveryResponse\x12T\n" +
@@ -5239,7 +5323,7 @@ func file_api_apipb_api_proto_rawDescGZIP() []byte {
 	return file_api_apipb_api_proto_rawDescData
 }
 
-var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_api_apipb_api_proto_goTypes = []any{
 	(*SubmitTxsRequest)(nil),       // 0: grapevine.v1.SubmitTxsRequest
 	(*SubmitTxsResponse)(nil),      // 1: grapevine.v1.SubmitTxsResponse
@@ -5306,10 +5390,12 @@ var file_api_apipb_api_proto_goTypes = []any{
 	(*DraftRecoveryResponse)(nil),  // 62: grapevine.v1.DraftRecoveryResponse
 	(*SubmitRecoveryRequest)(nil),  // 63: grapevine.v1.SubmitRecoveryRequest
 	(*SubmitRecoveryResponse)(nil), // 64: grapevine.v1.SubmitRecoveryResponse
-	nil,                            // 65: grapevine.v1.Member.TagsEntry
-	nil,                            // 66: grapevine.v1.GetMemberResponse.TagsEntry
-	nil,                            // 67: grapevine.v1.SetTagsRequest.SetEntry
-	nil,                            // 68: grapevine.v1.SetTagsResponse.TagsEntry
+	(*StepDownRequest)(nil),        // 65: grapevine.v1.StepDownRequest
+	(*StepDownResponse)(nil),       // 66: grapevine.v1.StepDownResponse
+	nil,                            // 67: grapevine.v1.Member.TagsEntry
+	nil,                            // 68: grapevine.v1.GetMemberResponse.TagsEntry
+	nil,                            // 69: grapevine.v1.SetTagsRequest.SetEntry
+	nil,                            // 70: grapevine.v1.SetTagsResponse.TagsEntry
 }
 var file_api_apipb_api_proto_depIdxs = []int32{
 	2,  // 0: grapevine.v1.SubmitTxsResponse.verdicts:type_name -> grapevine.v1.TxVerdict
@@ -5326,12 +5412,12 @@ var file_api_apipb_api_proto_depIdxs = []int32{
 	9,  // 11: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
 	5,  // 12: grapevine.v1.Body.results:type_name -> grapevine.v1.TxResult
 	27, // 13: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
-	65, // 14: grapevine.v1.Member.tags:type_name -> grapevine.v1.Member.TagsEntry
+	67, // 14: grapevine.v1.Member.tags:type_name -> grapevine.v1.Member.TagsEntry
 	30, // 15: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
 	30, // 16: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
-	66, // 17: grapevine.v1.GetMemberResponse.tags:type_name -> grapevine.v1.GetMemberResponse.TagsEntry
-	67, // 18: grapevine.v1.SetTagsRequest.set:type_name -> grapevine.v1.SetTagsRequest.SetEntry
-	68, // 19: grapevine.v1.SetTagsResponse.tags:type_name -> grapevine.v1.SetTagsResponse.TagsEntry
+	68, // 17: grapevine.v1.GetMemberResponse.tags:type_name -> grapevine.v1.GetMemberResponse.TagsEntry
+	69, // 18: grapevine.v1.SetTagsRequest.set:type_name -> grapevine.v1.SetTagsRequest.SetEntry
+	70, // 19: grapevine.v1.SetTagsResponse.tags:type_name -> grapevine.v1.SetTagsResponse.TagsEntry
 	35, // 20: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
 	35, // 21: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
 	43, // 22: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
@@ -5360,37 +5446,39 @@ var file_api_apipb_api_proto_depIdxs = []int32{
 	45, // 45: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
 	54, // 46: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
 	52, // 47: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
-	59, // 48: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
-	61, // 49: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
-	63, // 50: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
-	16, // 51: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
-	18, // 52: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
-	36, // 53: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
-	38, // 54: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
-	40, // 55: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
-	1,  // 56: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
-	4,  // 57: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
-	11, // 58: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
-	7,  // 59: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
-	13, // 60: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
-	15, // 61: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
-	26, // 62: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
-	29, // 63: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
-	32, // 64: grapevine.v1.Node.SetTags:output_type -> grapevine.v1.SetTagsResponse
-	34, // 65: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
-	46, // 66: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
-	55, // 67: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
-	53, // 68: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
-	60, // 69: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
-	62, // 70: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
-	64, // 71: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
-	17, // 72: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
-	19, // 73: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
-	37, // 74: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
-	39, // 75: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
-	41, // 76: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
-	56, // [56:77] is the sub-list for method output_type
-	35, // [35:56] is the sub-list for method input_type
+	65, // 48: grapevine.v1.Node.StepDown:input_type -> grapevine.v1.StepDownRequest
+	59, // 49: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
+	61, // 50: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
+	63, // 51: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
+	16, // 52: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
+	18, // 53: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
+	36, // 54: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
+	38, // 55: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
+	40, // 56: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
+	1,  // 57: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
+	4,  // 58: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
+	11, // 59: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
+	7,  // 60: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
+	13, // 61: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
+	15, // 62: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
+	26, // 63: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
+	29, // 64: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
+	32, // 65: grapevine.v1.Node.SetTags:output_type -> grapevine.v1.SetTagsResponse
+	34, // 66: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
+	46, // 67: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
+	55, // 68: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
+	53, // 69: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
+	66, // 70: grapevine.v1.Node.StepDown:output_type -> grapevine.v1.StepDownResponse
+	60, // 71: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
+	62, // 72: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
+	64, // 73: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
+	17, // 74: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
+	19, // 75: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
+	37, // 76: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
+	39, // 77: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
+	41, // 78: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
+	57, // [57:79] is the sub-list for method output_type
+	35, // [35:57] is the sub-list for method input_type
 	35, // [35:35] is the sub-list for extension type_name
 	35, // [35:35] is the sub-list for extension extendee
 	0,  // [0:35] is the sub-list for field type_name
@@ -5413,7 +5501,7 @@ func file_api_apipb_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_apipb_api_proto_rawDesc), len(file_api_apipb_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   69,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -42,6 +42,7 @@ func newRoot() *cobra.Command {
 		blockCommand(),
 		ledgerCommand(),
 		chainCommand(),
+		stepDownCommand(),
 		backupCommand(),
 		restoreCommand(),
 		testnetCommand(),

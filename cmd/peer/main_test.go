@@ -25,8 +25,8 @@ func peer(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot()); count != 54 {
-		t.Errorf("%d commands: want the 54 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot()); count != 55 {
+		t.Errorf("%d commands: want the 55 that there are", count)
 	}
 	r := peer(t, "testnet", "load", "--help").Want(t, cli.ExitOK)
 	if !strings.Contains(r.Out, "Examples:") {

@@ -105,7 +105,7 @@ func (s *settings) table() []setting {
 		{"api_public", cli.Bool(&s.APIPublic), "allow an API address that other machines can reach; without tokens or client certificates, all of them can then read and submit"},
 		{"api_hosts", cli.List(&s.APIHosts), "host names of this node that API requests may use, besides localhost and addresses; requests with other names are refused, since web pages could forge them"},
 		{"api_open_prune", cli.Bool(&s.APIOpenPrune), "let every client of a loopback API delete blocks, also through a proxy; otherwise only those that can read api.cookie in the home may"},
-		{"api_restricted", cli.Bool(&s.APIRestricted), "require api.cookie for profiles, for sending events and for setting tags, too; set it if a proxy passes requests to a loopback API"},
+		{"api_restricted", cli.Bool(&s.APIRestricted), "require api.cookie for profiles, for sending events, for setting tags and for stepping down, too; set it if a proxy passes requests to a loopback API"},
 		{"api_tls_cert", cli.Path(&s.APIAccess.CertFile), "PEM file with the API's certificate, which turns TLS on; relative paths of the API's files begin in the home"},
 		{"api_tls_key", cli.Path(&s.APIAccess.KeyFile), "PEM file with the key of that certificate"},
 		{"api_tokens", cli.Path(&s.APIAccess.TokenFile), "file with the hashes of the API's tokens; none: api.tokens in the home, once peer token create has made it"},

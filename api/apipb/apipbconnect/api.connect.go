@@ -68,6 +68,8 @@ const (
 	NodeGetRulesProcedure = "/grapevine.v1.Node/GetRules"
 	// NodePruneLedgerProcedure is the fully-qualified name of the Node's PruneLedger RPC.
 	NodePruneLedgerProcedure = "/grapevine.v1.Node/PruneLedger"
+	// NodeStepDownProcedure is the fully-qualified name of the Node's StepDown RPC.
+	NodeStepDownProcedure = "/grapevine.v1.Node/StepDown"
 	// NodeFreezeOrdererProcedure is the fully-qualified name of the Node's FreezeOrderer RPC.
 	NodeFreezeOrdererProcedure = "/grapevine.v1.Node/FreezeOrderer"
 	// NodeDraftRecoveryProcedure is the fully-qualified name of the Node's DraftRecovery RPC.
@@ -120,6 +122,9 @@ type NodeClient interface {
 	// PruneLedger deletes old blocks of this node, which its neighbours may still have. It needs the
 	// scope operate, which the bearer token in the node's file api.cookie has.
 	PruneLedger(context.Context, *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error)
+	// StepDown makes an orderer of BFT hand over its role as the leader. It answers when another orderer
+	// leads, or fails with deadline_exceeded after 20 s. It needs the scope operate.
+	StepDown(context.Context, *connect.Request[apipb.StepDownRequest]) (*connect.Response[apipb.StepDownResponse], error)
 	// FreezeOrderer makes the node's orderer sign nothing more, at the signed request of the
 	// administrators. They are about to replace orderers that are lost.
 	FreezeOrderer(context.Context, *connect.Request[apipb.FreezeOrdererRequest]) (*connect.Response[apipb.FreezeOrdererResponse], error)
@@ -234,6 +239,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("PruneLedger")),
 			connect.WithClientOptions(opts...),
 		),
+		stepDown: connect.NewClient[apipb.StepDownRequest, apipb.StepDownResponse](
+			httpClient,
+			baseURL+NodeStepDownProcedure,
+			connect.WithSchema(nodeMethods.ByName("StepDown")),
+			connect.WithClientOptions(opts...),
+		),
 		freezeOrderer: connect.NewClient[apipb.FreezeOrdererRequest, apipb.FreezeOrdererResponse](
 			httpClient,
 			baseURL+NodeFreezeOrdererProcedure,
@@ -300,6 +311,7 @@ type nodeClient struct {
 	getStatus      *connect.Client[apipb.GetStatusRequest, apipb.GetStatusResponse]
 	getRules       *connect.Client[apipb.GetRulesRequest, apipb.GetRulesResponse]
 	pruneLedger    *connect.Client[apipb.PruneLedgerRequest, apipb.PruneLedgerResponse]
+	stepDown       *connect.Client[apipb.StepDownRequest, apipb.StepDownResponse]
 	freezeOrderer  *connect.Client[apipb.FreezeOrdererRequest, apipb.FreezeOrdererResponse]
 	draftRecovery  *connect.Client[apipb.DraftRecoveryRequest, apipb.DraftRecoveryResponse]
 	submitRecovery *connect.Client[apipb.SubmitRecoveryRequest, apipb.SubmitRecoveryResponse]
@@ -373,6 +385,11 @@ func (c *nodeClient) GetRules(ctx context.Context, req *connect.Request[apipb.Ge
 // PruneLedger calls grapevine.v1.Node.PruneLedger.
 func (c *nodeClient) PruneLedger(ctx context.Context, req *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error) {
 	return c.pruneLedger.CallUnary(ctx, req)
+}
+
+// StepDown calls grapevine.v1.Node.StepDown.
+func (c *nodeClient) StepDown(ctx context.Context, req *connect.Request[apipb.StepDownRequest]) (*connect.Response[apipb.StepDownResponse], error) {
+	return c.stepDown.CallUnary(ctx, req)
 }
 
 // FreezeOrderer calls grapevine.v1.Node.FreezeOrderer.
@@ -449,6 +466,9 @@ type NodeHandler interface {
 	// PruneLedger deletes old blocks of this node, which its neighbours may still have. It needs the
 	// scope operate, which the bearer token in the node's file api.cookie has.
 	PruneLedger(context.Context, *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error)
+	// StepDown makes an orderer of BFT hand over its role as the leader. It answers when another orderer
+	// leads, or fails with deadline_exceeded after 20 s. It needs the scope operate.
+	StepDown(context.Context, *connect.Request[apipb.StepDownRequest]) (*connect.Response[apipb.StepDownResponse], error)
 	// FreezeOrderer makes the node's orderer sign nothing more, at the signed request of the
 	// administrators. They are about to replace orderers that are lost.
 	FreezeOrderer(context.Context, *connect.Request[apipb.FreezeOrdererRequest]) (*connect.Response[apipb.FreezeOrdererResponse], error)
@@ -559,6 +579,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(nodeMethods.ByName("PruneLedger")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodeStepDownHandler := connect.NewUnaryHandler(
+		NodeStepDownProcedure,
+		svc.StepDown,
+		connect.WithSchema(nodeMethods.ByName("StepDown")),
+		connect.WithHandlerOptions(opts...),
+	)
 	nodeFreezeOrdererHandler := connect.NewUnaryHandler(
 		NodeFreezeOrdererProcedure,
 		svc.FreezeOrderer,
@@ -635,6 +661,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeGetRulesHandler.ServeHTTP(w, r)
 		case NodePruneLedgerProcedure:
 			nodePruneLedgerHandler.ServeHTTP(w, r)
+		case NodeStepDownProcedure:
+			nodeStepDownHandler.ServeHTTP(w, r)
 		case NodeFreezeOrdererProcedure:
 			nodeFreezeOrdererHandler.ServeHTTP(w, r)
 		case NodeDraftRecoveryProcedure:
@@ -710,6 +738,10 @@ func (UnimplementedNodeHandler) GetRules(context.Context, *connect.Request[apipb
 
 func (UnimplementedNodeHandler) PruneLedger(context.Context, *connect.Request[apipb.PruneLedgerRequest]) (*connect.Response[apipb.PruneLedgerResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.PruneLedger is not implemented"))
+}
+
+func (UnimplementedNodeHandler) StepDown(context.Context, *connect.Request[apipb.StepDownRequest]) (*connect.Response[apipb.StepDownResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.StepDown is not implemented"))
 }
 
 func (UnimplementedNodeHandler) FreezeOrderer(context.Context, *connect.Request[apipb.FreezeOrdererRequest]) (*connect.Response[apipb.FreezeOrdererResponse], error) {

@@ -11,6 +11,7 @@ peer chain propose --admit "$FRANK" --key alice-administrator.key --submit
 ready frank
 run docs/operations.md#several-orderers 1
 commit alice bob carol dave
+run docs/operations.md#changing-the-leader 1
 NEW=$GRACE OLD=$DAVE
 run docs/operations.md#replacing-an-orderer 1
 commit alice bob carol dave erin frank grace

@@ -14,6 +14,7 @@
 //   - When all peers run, they become ready, commit each acknowledged transaction that has not expired, and fetch the old blocks that
 //     they should keep (progress_test.go).
 //   - With BFT no operator has to act while a quorum of the orderers has its state, and markers are no payloads (bft_test.go).
+//   - While enough orderers are ready, a leader that steps down gets a successor (stepdown_test.go).
 //   - No block has a payload of a key that may not write at its height (writers_test.go).
 //   - In the end all peers know the current tags of all others, whatever has become of their homes (tags_test.go).
 //   - Each application gets each block once, and has the state and the results that follow from the chain (app_test.go).
@@ -81,6 +82,9 @@ func TestLargeLives(t *testing.T) {
 	}
 	if explore.Fixed() && !t.Failed() && (counts[switchAction] == 0 || counts["markers"] == 0 || counts[rollBackAction] == 0) {
 		t.Error("the lives lack a switch to BFT, markers or an old copy of an orderer")
+	}
+	if explore.Fixed() && !t.Failed() && counts[stepDownAction] == 0 {
+		t.Error("the lives lack a leader that steps down")
 	}
 	if explore.Fixed() && !t.Failed() && (counts[accessAction] == 0 || counts[guestAction] == 0 || counts["transactions of the guest"] == 0) {
 		t.Error("the lives lack changes of the writers")
@@ -150,6 +154,9 @@ func generate(seed uint64) (setup, []step) {
 	steps = addTags(rng, steps)
 	if seed%3 == 0 {
 		steps = addApps(rng, &s, steps)
+	}
+	if explore.UsesBFT(seed) {
+		steps = addStepDowns(rng, steps)
 	}
 	return s, steps
 }

@@ -161,6 +161,10 @@ type Status struct {
 	Halted error
 	// Backfill describes the old blocks that the node fetches, or that it cannot find; empty: none.
 	Backfill string
+	// Bottleneck is what limits the throughput now. BlockLimit is the largest body that the next block may have, or zero
+	// unless the node makes the blocks.
+	Bottleneck string
+	BlockLimit int
 }
 
 // Orderer is a peer that may make blocks.

@@ -257,6 +257,8 @@ func (n *node) status() *apipb.GetStatusResponse {
 		Term:             own.Term,
 		Bft:              own.BFT,
 		Warning:          own.Warning,
+		Bottleneck:       own.Bottleneck,
+		BlockLimitBytes:  uint64(own.BlockLimit),
 	}
 	for _, o := range own.Orderers {
 		res.Orderers = append(res.Orderers, &apipb.Orderer{

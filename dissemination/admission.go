@@ -38,6 +38,7 @@ type admission struct {
 	admittedBytes int              // guarded by mu; bytes of admitted transactions that are not in the pool yet
 	queue         []*submission    // guarded by mu; in order of arrival
 	queuedSince   time.Time        // guarded by mu; when the queue last had less than two submissions
+	throttledAt   time.Time        // guarded by mu; when a submission last had to wait, or was refused
 	lastStats     mempool.Stats    // guarded by mu; the pool's counters after the last block
 }
 
@@ -87,6 +88,9 @@ func (a *admission) enqueue(now time.Time, s *submission) error {
 		ahead += earlier.bytes
 	}
 	fits := len(a.queue) == 0 && a.throttle.Fits(now, s.bytes, ahead)
+	if !fits {
+		a.throttledAt = now
+	}
 	if wait := a.throttle.Wait(s.bytes, ahead); !fits && wait > a.maxWait(now) {
 		return a.busyError(wait)
 	}
@@ -173,6 +177,13 @@ func (a *admission) rate() float64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.throttle.Rate()
+}
+
+// ThrottledAt returns when a submission last had to wait for admission, or was refused. Zero means never.
+func (d *Driver) ThrottledAt() time.Time {
+	d.admission.mu.Lock()
+	defer d.admission.mu.Unlock()
+	return d.admission.throttledAt
 }
 
 // drainPoll is how often Drain looks at the pool.

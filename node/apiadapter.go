@@ -78,11 +78,13 @@ func (n *Node) onReported(list []arrival.Reported, pooled []arrival.Pooled) {
 func (n *Node) status() api.Status {
 	now := time.Now()
 	o := n.monitor.status(now)
+	throughput := n.throughput()
 	return api.Status{
 		PeerID: string(n.ID()), Name: n.nameOf(n.ID()), Software: n.cfg.Software, Mode: n.cfg.Protocol.Fresh.Mode.String(), Addrs: n.Addrs(),
 		Neighbours: len(n.Neighbours()), Started: n.started,
 		Orderers: o.apiOrderers(now), Leader: string(o.leader), Term: o.term, Halted: n.driver.Halted(), Backfill: n.driver.Backfill().String(),
 		BFT: o.apiBFT(), Warning: n.monitor.quorumWarning(o, now),
+		Bottleneck: throughput.Bottleneck, BlockLimit: throughput.BlockLimit,
 	}
 }
 

@@ -40,7 +40,7 @@ func (n *Node) addMetrics() error {
 	for _, code := range []string{"unauthenticated", "permission_denied", "resource_exhausted", "unavailable"} {
 		n.apiRefusals.WithLabelValues(code)
 	}
-	n.metrics.MustRegister(n.monitor, n.apiRefusals, n.certificateMetric())
+	n.metrics.MustRegister(n.monitor, n.apiRefusals, n.certificateMetric(), throughputMetrics(n.throughput))
 	n.metrics.MustRegister(n.healthMetrics()...)
 	if n.app != nil {
 		n.metrics.MustRegister(n.appMetrics()...)

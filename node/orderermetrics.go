@@ -39,6 +39,7 @@ func (s *ordererStatus) metrics() (all []prometheus.Metric) {
 	add("grapevine_orderer_threshold", "Quorum: the number of orderers that must sign a block.", float64(s.rules.Threshold))
 	add("grapevine_orderer_term", "Raft's term, which grows with each election; 0 unless this node is an orderer of Raft.", float64(s.term))
 	add("grapevine_orderer_round", "Round at the next height; 0 unless this node is an orderer of BFT.", float64(bft.Round))
+	add("grapevine_orderer_round_timeout_seconds", "Time-out of a round, which grows while blocks are slow; 0 unless this node is an orderer of BFT.", bft.Timeout.Seconds())
 	changes := prometheus.NewDesc("grapevine_orderer_round_changes_total", "Replacements of the leader, by reason; 0 unless this node is an orderer of BFT.", []string{"reason"}, nil)
 	for _, reason := range ordering.RoundChangeReasons() {
 		all = append(all, prometheus.MustNewConstMetric(changes, prometheus.CounterValue, float64(bft.Changes[reason]), reason))

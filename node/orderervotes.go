@@ -88,7 +88,7 @@ func (s *ordererStatus) apiBFT() *apipb.BFTStatus {
 	if s.bft == nil {
 		return nil
 	}
-	view := &apipb.BFTStatus{Round: s.bft.Round}
+	view := &apipb.BFTStatus{Round: s.bft.Round, RoundTimeout: s.bft.Timeout.Nanoseconds()}
 	if c := s.bft.LastChange; c != nil {
 		view.LastChange = &apipb.RoundChange{
 			Time: c.Time.UTC().Format(time.RFC3339Nano), Height: c.Height, Round: c.Round,

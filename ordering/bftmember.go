@@ -96,6 +96,9 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 		}
 	}
 	m.waitsForTxs = m.isMember() && (watched.Arrival.IsZero() || m.core.WantsDraft() || !m.core.WantsEarlyDraft().IsZero())
+	if m.isMember() && m.core.HasBacklog() && !m.core.Leads() {
+		m.drafter.gauge.noteBottleneck(now, cutting.AtTheLeader)
+	}
 	m.updateBodies(ctx)
 	return m.answerIfFrozen()
 }

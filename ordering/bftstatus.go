@@ -25,6 +25,8 @@ type BFTStatus struct {
 	Changes    map[string]uint64
 	// Equivocations has the last equivocation of each orderer since the start.
 	Equivocations []DoubleVote
+	// Timeout is the time-out of a round: ReplicaConfig.RoundTimeout, or more while blocks are slow.
+	Timeout time.Duration
 }
 
 // RoundChange is the replacement of a leader.
@@ -128,7 +130,7 @@ func (m *bftMember) report(now time.Time, state *chain.State, old *ReplicaStatus
 	next.Leader, next.Leads, next.Sealed = s.Leader, m.core.Leads(), m.tip.Height
 	next.mayLeadAgain = m.drafted > m.tip.Height
 	if m.isMember() {
-		next.BFT = &BFTStatus{s.Round, map[block.PublicKey]uint64{}, h.last, h.changes, h.equivocations}
+		next.BFT = &BFTStatus{s.Round, map[block.PublicKey]uint64{}, h.last, h.changes, h.equivocations, m.core.Timeout()}
 	}
 	for i, voted := range s.Voted {
 		next.BFT.Missed[m.rules.Orderers[i]] = m.tip.Height - min(voted, m.tip.Height)

@@ -23,8 +23,8 @@ import (
 //   - It signs the decided block by calling c.Key.Sign with block.DomainSeal, the network's ID and the block's ID.
 //   - It makes the block final at all peers by passing enough signatures to Blocks.Seal. c.Advanced signals when the ledger has the block.
 //
-// A node also calls these methods of Replica if the implementation has them: Ready, HandOver, StepDown, Freeze, Status and Close. Without Freeze,
-// the orderers cannot answer the command "peer chain recover".
+// A node also calls these methods of Replica if the implementation has them: Ready, HandOver, StepDown, Freeze, Status, Throughput and Close.
+// Without Freeze, the orderers cannot answer the command "peer chain recover".
 type Consensus interface {
 	// Run orders transactions until ctx is done, and then returns the cause. Another error ends the node. Run is called once, at every
 	// node. It must sign nothing unless the rules name its key among several orderers.

@@ -20,6 +20,7 @@ type drafter struct {
 	settings CutterConfig
 	check    valid.Checker
 	maxBytes int // limits a block, but not the size at which a block is due; zero: no limit
+	gauge    throughputGauge
 
 	rules        *chain.Rules // the rules for the next block, as of the last call of setRules
 	cutterConfig CutterConfig // settings with defaults, and within the limits of rules
@@ -90,7 +91,13 @@ func (d *drafter) next(now time.Time, state *chain.State) (*valid.Block, error) 
 	if !isDue {
 		return nil, nil
 	}
+
+	var pending cutting.Size
+	pending.Txs, pending.Bytes, _ = d.pool.Selectable(arrivedBy)
 	b, err := d.makeBlock(now, arrivedBy, state)
+	if b.Block() != nil {
+		d.gauge.noteBottleneck(now, d.bottleneck(b.Block(), pending))
+	}
 	d.made(now, b.Block())
 	return b, err
 }

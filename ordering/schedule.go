@@ -22,6 +22,8 @@ type schedule interface {
 	due(now time.Time, cfg CutterConfig, decided *block.Block) (arrivedBy time.Time, ok bool)
 	// limit returns the limit on the next block: see cutting.Growth.
 	limit(full, largest cutting.Size) cutting.Size
+	// peersLag reports whether lagging peers have held the next block back.
+	peersLag() bool
 	// made records the outcome after due has returned true. The block is nil if no transaction was eligible.
 	made(now time.Time, b *block.Block)
 	// deadline returns when due may return true although nothing has changed; zero: never.
@@ -117,6 +119,7 @@ func (s *adaptiveSchedule) made(now time.Time, b *block.Block) {
 	}
 }
 
+func (s *adaptiveSchedule) peersLag() bool                { return s.core.PeersLag() }
 func (s *adaptiveSchedule) deadline() time.Time           { return s.next }
 func (s *adaptiveSchedule) peersChanged() <-chan struct{} { return s.changed }
 func (s *adaptiveSchedule) pause()                        { s.next, s.changed = time.Time{}, nil }
@@ -138,6 +141,7 @@ type timedSchedule struct {
 }
 
 func (s *timedSchedule) follow(time.Time, *chain.State) {}
+func (s *timedSchedule) peersLag() bool                 { return false }
 func (s *timedSchedule) peersChanged() <-chan struct{}  { return nil }
 
 func (s *timedSchedule) due(now time.Time, cfg CutterConfig, decided *block.Block) (time.Time, bool) {

@@ -160,6 +160,7 @@ func (s *Solo) nextBlock(now time.Time) (*block.Block, error) {
 	tip := state.Tip
 	s.drafter.setRules(state.Rules())
 	s.drafter.follow(now, state)
+	s.drafter.publishLimit(len(state.Rules().Orderers) == 1 && state.Rules().IsOrderer(s.cfg.Key.Public()))
 	s.drafter.pause() // no deadline, unless the orderer can sign
 	// Wait is called before this peer is the orderer, so that it can sign as soon as the rules name it.
 	err := s.cfg.Wait(now, max(tip.Height, s.cfg.Lock.Height()))

@@ -85,6 +85,7 @@ func (r *Replica) updateStatus(now time.Time, state *chain.State) {
 		}
 	}
 	r.status.Store(next)
+	r.drafter.publishLimit(next.Leads)
 	if r.leaving && !next.Leads && !next.mayLeadAgain {
 		select {
 		case <-r.left:

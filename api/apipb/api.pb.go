@@ -3255,6 +3255,8 @@ type GetStatusResponse struct {
 	Bft              *BFTStatus             `protobuf:"bytes,29,opt,name=bft,proto3" json:"bft,omitempty"`                                                    // absent unless this node is an orderer of BFT
 	App              *AppStatus             `protobuf:"bytes,30,opt,name=app,proto3" json:"app,omitempty"`                                                    // absent unless this node has an application
 	Name             string                 `protobuf:"bytes,31,opt,name=name,proto3" json:"name,omitempty"`                                                  // as in Member
+	Bottleneck       string                 `protobuf:"bytes,32,opt,name=bottleneck,proto3" json:"bottleneck,omitempty"`                                      // what limits the throughput now, as this node sees it: docs/reference.md lists the values
+	BlockLimitBytes  uint64                 `protobuf:"varint,33,opt,name=block_limit_bytes,json=blockLimitBytes,proto3" json:"block_limit_bytes,omitempty"`  // the largest body that the next block may have; 0 unless this node makes the blocks
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -3506,12 +3508,27 @@ func (x *GetStatusResponse) GetName() string {
 	return ""
 }
 
+func (x *GetStatusResponse) GetBottleneck() string {
+	if x != nil {
+		return x.Bottleneck
+	}
+	return ""
+}
+
+func (x *GetStatusResponse) GetBlockLimitBytes() uint64 {
+	if x != nil {
+		return x.BlockLimitBytes
+	}
+	return 0
+}
+
 // BFTStatus is what an orderer of BFT has seen since its start.
 type BFTStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Round         uint32                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`                            // at the next height; the producer of the last block leads round 0
-	LastChange    *RoundChange           `protobuf:"bytes,2,opt,name=last_change,json=lastChange,proto3" json:"last_change,omitempty"` // absent if there was none
-	Equivocations []*Equivocation        `protobuf:"bytes,3,rep,name=equivocations,proto3" json:"equivocations,omitempty"`             // the last one of each orderer
+	Round         uint32                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`                                   // at the next height; the producer of the last block leads round 0
+	LastChange    *RoundChange           `protobuf:"bytes,2,opt,name=last_change,json=lastChange,proto3" json:"last_change,omitempty"`        // absent if there was none
+	Equivocations []*Equivocation        `protobuf:"bytes,3,rep,name=equivocations,proto3" json:"equivocations,omitempty"`                    // the last one of each orderer
+	RoundTimeout  int64                  `protobuf:"varint,4,opt,name=round_timeout,json=roundTimeout,proto3" json:"round_timeout,omitempty"` // nanoseconds; the setting, or more while blocks are slow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3565,6 +3582,13 @@ func (x *BFTStatus) GetEquivocations() []*Equivocation {
 		return x.Equivocations
 	}
 	return nil
+}
+
+func (x *BFTStatus) GetRoundTimeout() int64 {
+	if x != nil {
+		return x.RoundTimeout
+	}
+	return 0
 }
 
 // RoundChange is the replacement of a leader.
@@ -5140,7 +5164,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x10\n" +
 	"\x03txs\x18\x02 \x01(\rR\x03txs\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\rR\x05bytes\"\x12\n" +
-	"\x10GetStatusRequest\"\xff\x06\n" +
+	"\x10GetStatusRequest\"\xcb\a\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\apeer_id\x18\x01 \x01(\tR\x06peerId\x12\x1a\n" +
 	"\bsoftware\x18\x02 \x01(\tR\bsoftware\x12\x19\n" +
@@ -5178,12 +5202,17 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\awarning\x18\x1c \x01(\tR\awarning\x12)\n" +
 	"\x03bft\x18\x1d \x01(\v2\x17.grapevine.v1.BFTStatusR\x03bft\x12)\n" +
 	"\x03app\x18\x1e \x01(\v2\x17.grapevine.v1.AppStatusR\x03app\x12\x12\n" +
-	"\x04name\x18\x1f \x01(\tR\x04name\"\x9f\x01\n" +
+	"\x04name\x18\x1f \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"bottleneck\x18  \x01(\tR\n" +
+	"bottleneck\x12*\n" +
+	"\x11block_limit_bytes\x18! \x01(\x04R\x0fblockLimitBytes\"\xc4\x01\n" +
 	"\tBFTStatus\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\rR\x05round\x12:\n" +
 	"\vlast_change\x18\x02 \x01(\v2\x19.grapevine.v1.RoundChangeR\n" +
 	"lastChange\x12@\n" +
-	"\requivocations\x18\x03 \x03(\v2\x1a.grapevine.v1.EquivocationR\requivocations\"\x9f\x01\n" +
+	"\requivocations\x18\x03 \x03(\v2\x1a.grapevine.v1.EquivocationR\requivocations\x12#\n" +
+	"\rround_timeout\x18\x04 \x01(\x03R\froundTimeout\"\x9f\x01\n" +
 	"\vRoundChange\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x16\n" +
 	"\x06height\x18\x02 \x01(\x04R\x06height\x12\x14\n" +

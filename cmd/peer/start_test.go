@@ -191,6 +191,7 @@ func TestOneNode(t *testing.T) {
 		t.Errorf("members printed %s", r.Out)
 	}
 	checkTagCommands(t, api)
+	printed(t, peer(t, api("status")...), "bottleneck", "next block")
 	peer(t, api("step-down")...).Want(t, cli.ExitRefused, "not one of several orderers")
 	if r = peer(t, api("ledger", "verify")...).Want(t, cli.ExitOK); !strings.Contains(r.Out, "no damage found") {
 		t.Errorf("verifying a running node printed %s", r.Out)

@@ -61,12 +61,13 @@ type Decision struct {
 
 // Core decides when to cut a block. The zero value is ready for use.
 type Core struct {
-	budget  budget
-	backlog backlog
-	load    load
-	lastCut time.Time
-	lastTxs int
-	growth  Growth
+	budget   budget
+	backlog  backlog
+	load     load
+	lastCut  time.Time
+	lastTxs  int
+	growth   Growth
+	peersLag bool // they have done so since the last cut
 }
 
 // Appended records the tip of the orderer's ledger, and the network's max_lifetime. The driver calls it before the first Decide, and
@@ -105,6 +106,7 @@ func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 	peersLag := c.backlog.isExcessive(now, n)
 	if peersLag { // the wait for them is bounded, so that larger blocks would outrun them
 		c.growth = Growth{}
+		c.peersLag = true
 	}
 	isHeld := peersLag && now.Before(giveUpAt)
 	d := Decision{Poll: c.backlog.takePoll(now, n, isHeld)}
@@ -122,9 +124,13 @@ func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 // Limit returns the limit on the next block: see Growth.Limit.
 func (c *Core) Limit(full, largest Size) Size { return c.growth.Limit(full, largest) }
 
+// PeersLag reports whether lagging peers have delayed the next block, or keep it from growing.
+func (c *Core) PeersLag() bool { return c.peersLag }
+
 // Cut records that this orderer has made a block.
 func (c *Core) Cut(now time.Time, height uint64, txs, bodyBytes int) {
 	c.lastCut, c.lastTxs = now, txs
+	c.peersLag = false
 	c.growth.Cut(Size{txs, bodyBytes})
 	c.load.cut(now, height, bodyBytes)
 	c.backlog.add(now, height, txs, bodyBytes)

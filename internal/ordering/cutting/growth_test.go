@@ -26,6 +26,9 @@ func TestBlocksGrowWhilePeersKeepUp(t *testing.T) {
 		if !d.Cut || got != step.want {
 			t.Fatalf("block %d: %+v with the limit %v, want %v", tip+1, d, got, step.want)
 		}
+		if c.PeersLag() != (tip == 4) {
+			t.Errorf("block %d: peers lag: %v", tip+1, c.PeersLag())
+		}
 		c.Cut(now, uint64(tip+1), got.Txs, got.Bytes)
 	}
 }

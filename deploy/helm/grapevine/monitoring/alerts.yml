@@ -77,12 +77,12 @@ groups:
           description: peer status of an orderer has the last reason. Check the orderers' disks, clocks and links.
 
       - alert: GrapevineOverloaded
-        expr: max by (job) (increase(grapevine_orderer_round_changes_total{job=~"grapevine.*", reason="tx_waited"}[10m])) > 5
+        expr: min by (job) (avg_over_time(grapevine_bottleneck{job=~"grapevine.*", cause="none"}[10m])) < 0.5
         for: 30m
         labels: {severity: info}
         annotations:
-          summary: "Transactions have waited for seconds during the last half hour"
-          description: Clients submit more than the network orders. The leader then changes about once a minute, which is normal and loses nothing.
+          summary: "The throughput has been at its limit for most of the last half hour"
+          description: Clients submit more than the network orders. peer status of the leader names the bottleneck.
 
       - alert: GrapevineTransactionsWait
         expr: grapevine_pool_txs{job=~"grapevine.*"} > 0 and time() - grapevine_last_block_timestamp_seconds{job=~"grapevine.*"} > 120

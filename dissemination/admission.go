@@ -13,17 +13,6 @@ import (
 	"grapevine/mempool"
 )
 
-const (
-	// maxAdmissionWait is how long a submission waits before it is refused with ErrBusy: less than most clients'
-	// time-outs.
-	maxAdmissionWait = 3 * time.Second
-	// If several submissions have waited all the time for overloadAfter, clients submit more than the network orders. To wait
-	// does not help then. So a submission is refused after overloadWait, and those that are accepted do not wait for long
-	// either (Maurer, "Fail at Scale", 2015). A single one is no overload: a client may submit one after the other.
-	overloadAfter = 500 * time.Millisecond
-	overloadWait  = 100 * time.Millisecond
-)
-
 // ErrBusy means that the network cannot order transactions as fast as clients submit them to this node.
 var ErrBusy = mempool.ErrBusy
 
@@ -37,7 +26,7 @@ type admission struct {
 	throttle      *txpace.Throttle // guarded by mu
 	admittedBytes int              // guarded by mu; bytes of admitted transactions that are not in the pool yet
 	queue         []*submission    // guarded by mu; in order of arrival
-	queuedSince   time.Time        // guarded by mu; when the queue last had less than two submissions
+	patience      txpace.Patience  // guarded by mu
 	throttledAt   time.Time        // guarded by mu; when a submission last had to wait, or was refused
 	lastStats     mempool.Stats    // guarded by mu; the pool's counters after the last block
 }
@@ -67,17 +56,7 @@ func (a *admission) admit(now time.Time) {
 		close(a.queue[0].admitted)
 		a.queue = slices.Delete(a.queue, 0, 1)
 	}
-	if len(a.queue) < 2 {
-		a.queuedSince = now
-	}
-}
-
-// maxWait returns how long a submission may wait at present. The caller holds mu.
-func (a *admission) maxWait(now time.Time) time.Duration {
-	if now.Sub(a.queuedSince) > overloadAfter {
-		return overloadWait
-	}
-	return maxAdmissionWait
+	a.patience.SetWaiting(now, len(a.queue))
 }
 
 // enqueue adds a submission to the queue, unless the submission would have to wait too long. The caller holds mu.
@@ -87,12 +66,11 @@ func (a *admission) enqueue(now time.Time, s *submission) error {
 	for _, earlier := range a.queue {
 		ahead += earlier.bytes
 	}
-	fits := len(a.queue) == 0 && a.throttle.Fits(now, s.bytes, ahead)
-	if !fits {
+	if len(a.queue) > 0 || !a.throttle.Fits(now, s.bytes, ahead) {
 		a.throttledAt = now
 	}
-	if wait := a.throttle.Wait(s.bytes, ahead); !fits && wait > a.maxWait(now) {
-		return a.busyError(wait)
+	if a.patience.Refuses(now, a.throttle, s.bytes, ahead) {
+		return a.busyError(a.throttle.Wait(s.bytes, ahead))
 	}
 	a.queue = append(a.queue, s)
 	return nil
@@ -157,8 +135,8 @@ func (a *admission) await(ctx context.Context, bytes int) (err error) {
 		}
 		a.with(func(now time.Time) {
 			a.admit(now)
-			if err == nil && now.Sub(start) >= a.maxWait(now) {
-				err = a.busyError(max(a.throttle.Wait(bytes, a.inFlight()), overloadWait))
+			if err == nil && now.Sub(start) >= a.patience.MaxWait(now) {
+				err = a.busyError(max(a.throttle.Wait(bytes, a.inFlight()), txpace.OverloadWait))
 			}
 			if i := slices.Index(a.queue, s); i < 0 { // it has been admitted meanwhile
 				err = nil

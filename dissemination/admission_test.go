@@ -47,7 +47,7 @@ func TestSubmissionsAreAdmittedInOrder(t *testing.T) {
 		submit(d.t.Context(), "late", 2*all)
 		for range 4 { // blocks without transactions from here
 			d.reportCommit()
-			time.Sleep(maxAdmissionWait / 4) // virtual
+			time.Sleep(txpace.MaxAdmissionWait / 4) // virtual
 		}
 		d.settle()
 		d.driver.admission.release(10)
@@ -74,19 +74,19 @@ func TestSubmissionsWaitLessDuringOverload(t *testing.T) {
 		}
 		submit()
 		d.reportCommit()
-		submit()                      // has to wait for the first one
-		time.Sleep(2 * overloadAfter) // virtual
+		submit()                             // has to wait for the first one
+		time.Sleep(2 * txpace.OverloadAfter) // virtual
 		if d.settle(); len(refused) > 0 {
 			t.Fatalf("the only waiting submission was refused after %v, want it to wait longer", <-refused)
 		}
 		submit()
-		time.Sleep(overloadAfter - 1) // virtual
+		time.Sleep(txpace.OverloadAfter - 1) // virtual
 		if d.settle(); len(refused) > 0 {
 			t.Fatalf("a submission was refused after %v, want it to wait longer", <-refused)
 		}
 		time.Sleep(2 * txpace.CheckInterval) // virtual
 		if d.settle(); len(refused) == 0 {
-			t.Errorf("no submission was refused, though two have waited for more than %v", overloadAfter)
+			t.Errorf("no submission was refused, though two have waited for more than %v", txpace.OverloadAfter)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/dissemination/txpace"
 	"grapevine/p2p/wire"
 )
 
@@ -47,7 +48,7 @@ func TestOverflowLowersIntakeRate(t *testing.T) {
 			t.Errorf("half as much waited %v, want no wait", took)
 		}
 		d.reportCommit()
-		const later = overloadAfter / 2
+		const later = txpace.OverloadAfter / 2
 		time.AfterFunc(later, func() { d.driver.admission.release(all / 2) })
 		if took := admissionTime(all / 4); took != later {
 			t.Errorf("a further submission waited %v, want %v, until the first is released", took, later)

@@ -37,12 +37,17 @@ scenario's values.
 
 A scenario with a tx_rate has users' transactions, and a table of their figures comes first:
 
+  txs, refused   transactions that the peers acknowledged, and the others
   own p50, p99   time from the request until the transaction is durable at the
                  peer that got the request
   all p50, p99   the same, until it is durable at all peers
   drift          all p99 of the last quarter of the transactions, divided by that
                  of the first quarter
   copies         all bytes that a peer received, per committed byte
+  committed      rate at which transactions became durable at all peers
+  of link        the same, as a share of the links' rate
+  reordered      transactions that a later one of the same sender overtook
+  new leaders    how often the producer of the blocks changed
 
 If there are blocks of different sizes, pools with different shares of a block's
 transactions, or classes of peers, additional rows have the figures of each kind of

@@ -20,10 +20,9 @@ type simBlock struct {
 	id     block.ID
 	parent block.ID
 	txs    int     // number of transactions
-	txSize int     // bytes of each transaction
 	bytes  int     // bytes of the body
 	at     instant // when it was proposed
-	sizes  []int   // txSize for each transaction, for functions that need a list of sizes
+	sizes  []int   // bytes of each transaction
 
 	producer *peer
 	body     []*block.Tx // users' transactions; nil: the block is a planned one
@@ -66,10 +65,20 @@ func (w *world) plannedBlock(index int, p *peer) *simBlock {
 
 // newBlock returns a block on top of a peer's ledger, without its ID and its description.
 func (w *world) newBlock(p *peer, txs int) *simBlock {
-	b := &simBlock{height: p.tip.Height + 1, parent: p.tip.ID, at: w.now, txs: txs, txSize: int(w.plan.Load.TxSize), producer: p}
-	b.bytes = b.txs * b.txSize
-	b.sizes = slices.Repeat([]int{b.txSize}, b.txs)
-	return b
+	size := int(w.plan.Load.TxSize)
+	return &simBlock{
+		height: p.tip.Height + 1, parent: p.tip.ID, at: w.now, producer: p,
+		txs: txs, bytes: txs * size, sizes: slices.Repeat([]int{size}, txs),
+	}
+}
+
+// fill gives a new block the first of a pool's transactions, in place of planned ones.
+func (b *simBlock) fill(w *world, entries []poolTx) {
+	b.body = w.txsOf(entries[:b.txs])
+	for i, t := range b.body {
+		b.sizes[i] = t.Size()
+	}
+	b.bytes = txBytes(b.body)
 }
 
 // add adds a proposed block. The traffic counts from the first one, unless users' transactions have come before.
@@ -92,7 +101,7 @@ func (b *simBlock) isPooled(w *world, p *peer, index int) bool {
 func (b *simBlock) poolSize(w *world, p *peer) fresh.PoolSize {
 	return func(index uint32) int {
 		if b.isPooled(w, p, int(index)) {
-			return b.txSize
+			return b.sizes[index]
 		}
 		return 0
 	}
@@ -104,13 +113,13 @@ func (b *simBlock) inPool(w *world, p *peer) (missing int, has func(symbol int) 
 	code := b.header.BodyCode
 	have := slices.Repeat([]bool{true}, code.Data)
 	layout := coding.Layout{Symbol: code.Symbol}
-	for i := range b.txs {
-		at := layout.Add(b.txSize)
+	for i, size := range b.sizes {
+		at := layout.Add(size)
 		if b.isPooled(w, p, i) {
 			continue
 		}
 		missing++
-		for s := at / code.Symbol; s*code.Symbol < at+b.txSize; s++ { // the symbols that the transaction overlaps
+		for s := at / code.Symbol; s*code.Symbol < at+size; s++ { // the symbols that the transaction overlaps
 			have[s] = false
 		}
 	}
@@ -131,8 +140,8 @@ func (b *simBlock) describe() message.Block {
 	}
 	d.IDListBytes = block.ListBytes(b.sizes)
 	layout := coding.Layout{Symbol: coding.SymbolSize(b.bytes)}
-	for range b.txs {
-		layout.Add(b.txSize)
+	for _, size := range b.sizes {
+		layout.Add(size)
 	}
 	var errs [2]error
 	d.IDListCode, errs[0] = coding.ForBytes(d.IDListBytes)

@@ -3,7 +3,6 @@ package events
 import (
 	"time"
 
-	"grapevine/block"
 	"grapevine/dissemination/deadline"
 	"grapevine/genesis"
 	"grapevine/internal/ordering/cutting"
@@ -27,7 +26,7 @@ type cutter struct {
 }
 
 func newCutter(w *world, p *peer) *cutter {
-	c := &cutter{maxBytes: largestBlock.Bytes, maxTxs: min(fullBlock.Txs, fullBlock.Bytes/int(w.plan.Load.TxSize))}
+	c := &cutter{maxBytes: largestBlock.Bytes, maxTxs: fullBlock.Txs}
 	if timeout := w.plan.Settings.BlockTimeout.D(); timeout > 0 {
 		c.settle = cutting.TimedSettle(timeout)
 		c.timed = ordering.NewCutter(ordering.CutterConfig{Timeout: timeout, Settle: c.settle, MaxTxs: c.maxTxs})
@@ -41,11 +40,11 @@ func (c *cutter) appended(w *world, p *peer) {
 	c.adaptive.Appended(w.time(), p.tip, genesis.NewMaxLifetime)
 }
 
-// room returns how many transactions the next block may have.
-func (c *cutter) room(w *world) int {
+// room returns the limit on the next block.
+func (c *cutter) room() cutting.Size {
 	limit := c.adaptive.Limit(fullBlock, largestBlock)
-	bytes := min(limit.Bytes, c.maxBytes)
-	return min(limit.Txs, max(bytes/int(w.plan.Load.TxSize), 1))
+	limit.Bytes = min(limit.Bytes, c.maxBytes)
+	return limit
 }
 
 // cut returns the next block if it is due, without its ID and its description. It may be called only while the peer may propose a block.
@@ -61,14 +60,12 @@ func (t *txDriver) cut(w *world, decided *simBlock) *simBlock {
 	if len(entries) == 0 {
 		return nil
 	}
-	b := w.newBlock(t.peer, min(len(entries), c.room(w)))
+	room := c.room()
+	b := w.newBlock(t.peer, fitting(entries, room.Txs, room.Bytes))
 	if decided != nil {
 		b.height, b.parent = decided.height+1, decided.id
 	}
-	b.body = make([]*block.Tx, b.txs)
-	for i := range b.body {
-		b.body[i] = w.users.txs[entries[i].number].Tx
-	}
+	b.fill(w, entries)
 	c.adaptive.Cut(w.time(), b.height, b.txs, b.bytes)
 	return b
 }
@@ -82,10 +79,12 @@ func (t *txDriver) decideAdaptive(w *world, decided *simBlock) []poolTx {
 	network := t.core.Network(now)
 	settle := c.adaptive.Settle(pool.oldest(w), network)
 	settled := pool.arrivedBy(w.now - int64(settle))
-	pending := cutting.Pending{Txs: len(settled), Bytes: len(settled) * int(w.plan.Load.TxSize), Full: len(settled) >= c.maxTxs, Early: decided != nil}
-	if pending.Early {
-		pending.Full = len(settled) >= c.room(w)
+	full := fullBlock
+	if decided != nil {
+		full = c.room()
 	}
+	isFull := filling(settled, full.Txs, full.Bytes) > 0
+	pending := cutting.Pending{Txs: len(settled), Bytes: entryBytes(settled), Full: isFull, Early: decided != nil}
 	d := c.adaptive.Decide(now, pending, network)
 	if d.Poll {
 		t.core.PollAll(now)
@@ -103,12 +102,13 @@ func (t *txDriver) decideAdaptive(w *world, decided *simBlock) []poolTx {
 func (t *txDriver) decideTimed(w *world) []poolTx {
 	c, pool := t.cutter, &t.peer.pool
 	settled := pool.arrivedBy(w.now - int64(c.settle))
-	c.timed.SetPending(pool.oldest(w), len(settled), len(settled)*int(w.plan.Load.TxSize))
+	c.timed.SetPending(pool.oldest(w), len(settled), entryBytes(settled))
 	if c.timed.Cut(w.time()) {
 		return settled
 	}
-	if c.next = c.timed.Deadline(); len(pool.entries) >= c.maxTxs {
-		c.next = deadline.Earliest(c.next, w.timeAt(pool.entries[c.maxTxs-1].at).Add(c.settle))
+	c.next = c.timed.Deadline()
+	if n := filling(pool.entries, c.maxTxs, ordering.DefaultPreferredBytes); n > 0 {
+		c.next = deadline.Earliest(c.next, w.timeAt(pool.entries[n-1].at).Add(c.settle))
 	}
 	return nil
 }

@@ -148,7 +148,8 @@ func (g *grapevine) propose(w *world, b *simBlock) {
 func proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
 	pooled := make([]fresh.ProposedTx, b.txs)
 	for i := range pooled {
-		switch pooled[i].Size = b.txSize; {
+		pooled[i].Size = b.sizes[i]
+		switch {
 		case w.plan.Young(b.index, i):
 			pooled[i].Arrived = w.time()
 		case w.plan.Load.Warm.Of(b.index) > 0:
@@ -256,7 +257,11 @@ func (g *grapevine) reply(w *world, to *peer, m message.Message) bool {
 // serve answers a Fetch with the transactions that it asks for.
 func (g *grapevine) serve(w *world, to *peer, m *message.Fetch) {
 	b := w.blocksByID[m.Block]
-	message.Answer(message.TxReplies(m.RequestID, m.Block, m.Indexes, b.sizes[:len(m.Indexes)]), m.RequestID, m.Block,
+	sizes := make([]int, len(m.Indexes))
+	for i, index := range m.Indexes {
+		sizes[i] = b.sizes[index]
+	}
+	message.Answer(message.TxReplies(m.RequestID, m.Block, m.Indexes, sizes), m.RequestID, m.Block,
 		func(part message.Message) bool { return g.reply(w, to, part) })
 }
 

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -8,40 +9,89 @@ import (
 	"grapevine/internal/dissemination/txpace"
 )
 
-// intake is the admission control for a peer's clients, with a node's throttle. Where a node would refuse a request as busy, the request waits
-// here, as if the client repeated it.
+// intake is the admission control for a peer's clients. It admits and refuses requests with a node's cores.
 type intake struct {
 	g        *grapevine
 	throttle *txpace.Throttle
-	waiting  [][]*block.Tx // requests, in order of arrival
-	checkAt  time.Time     // when the first one is checked next; zero: none waits
-	accepted int           // transactions since the peer's start
+	patience txpace.Patience
+	waiting  []*request  // in order of arrival
+	admitted []*block.Tx // in the pool, and not sent yet
+	checkAt  time.Time   // when the queue is checked next; zero: there is nothing to do
+	accepted int         // bytes since the peer's start
 }
 
-// add queues a request.
-func (in *intake) add(now time.Time, list []*block.Tx) {
-	in.waiting, in.checkAt = append(in.waiting, list), now
+// add queues a request, unless it would have to wait too long.
+func (in *intake) add(w *world, q *request) {
+	now := w.time()
+	in.admitFitting(w)
+	in.checkAt = now
+
+	ahead := in.g.peer.pool.ownBytes
+	for _, earlier := range in.waiting {
+		ahead += earlier.bytes
+	}
+	if in.patience.Refuses(now, in.throttle, q.bytes, ahead) {
+		w.users.refuse(q)
+	} else {
+		q.checkAt = now.Add(txpace.CheckInterval)
+		in.waiting = append(in.waiting, q)
+	}
+
 	if in.throttle.OnSubmission(now) {
 		in.g.core.Poll(now)
 		in.throttle.Behind(now, in.g.core.Lag(now))
 	}
 }
 
-// admit adds the requests to the pool that fit into the throttle's window, and returns their transactions.
-func (in *intake) admit(w *world) (admitted []*block.Tx) {
+// admit checks the queue if that is due, and returns the transactions that have entered the pool since the last call.
+func (in *intake) admit(w *world) []*block.Tx {
 	if in.checkAt.IsZero() || !deadline.Due(in.checkAt, w.time()) {
 		return nil
 	}
-	p, size := in.g.peer, int(w.plan.Load.TxSize)
-	for len(in.waiting) > 0 && in.throttle.Fits(w.time(), len(in.waiting[0])*size, p.pool.own*size) {
-		in.accepted += w.addTxs(p, in.waiting[0], true)
-		admitted, in.waiting = append(admitted, in.waiting[0]...), in.waiting[1:]
+	in.admitFitting(w)
+	in.refuseOverdue(w)
+	in.admitFitting(w) // a smaller request may have waited behind a refused one
+
+	in.checkAt = time.Time{}
+	for _, q := range in.waiting {
+		in.checkAt = deadline.Earliest(in.checkAt, q.checkAt)
 	}
-	if in.checkAt = (time.Time{}); len(in.waiting) > 0 {
-		in.checkAt = w.time().Add(txpace.CheckInterval)
-	}
-	w.users.acknowledge(admitted)
+
+	admitted := in.admitted
+	in.admitted = nil
 	return admitted
+}
+
+// admitFitting adds waiting requests to the pool until the throttle's window is full.
+func (in *intake) admitFitting(w *world) {
+	p := in.g.peer
+	for len(in.waiting) > 0 && in.throttle.Fits(w.time(), in.waiting[0].bytes, p.pool.ownBytes) {
+		q := in.waiting[0]
+		in.waiting = in.waiting[1:]
+
+		w.addTxs(p, q.txs, true)
+		w.users.acknowledge(q)
+		in.accepted += q.bytes
+		in.admitted = append(in.admitted, q.txs...)
+	}
+	in.patience.SetWaiting(w.time(), len(in.waiting))
+}
+
+// refuseOverdue refuses the requests that have waited too long. As in a node, each request has a timer of its own.
+func (in *intake) refuseOverdue(w *world) {
+	now := w.time()
+	in.waiting = slices.DeleteFunc(in.waiting, func(q *request) bool {
+		if !deadline.Due(q.checkAt, now) {
+			return false
+		}
+		q.checkAt = now.Add(txpace.CheckInterval)
+
+		isOverdue := now.Sub(q.at) >= in.patience.MaxWait(now)
+		if isOverdue {
+			w.users.refuse(q)
+		}
+		return isOverdue
+	})
 }
 
 // committed adjusts the throttle after a block has removed a number of transactions from the pool, which have waited there for a total time.
@@ -49,6 +99,6 @@ func (in *intake) committed(w *world, b *simBlock, count int, waited time.Durati
 	if len(in.waiting) > 0 {
 		in.checkAt = w.time()
 	}
-	made, total := w.timeAt(b.at), uint64(max(in.accepted-in.g.peer.pool.own, 0)*b.txSize)
+	made, total := w.timeAt(b.at), uint64(max(in.accepted-in.g.peer.pool.ownBytes, 0))
 	in.throttle.OnBlock(w.time(), txpace.Block{Time: made, CreatedAt: made, Bytes: b.bytes, Pooled: uint64(count), Waited: waited, OwnTotal: total})
 }

@@ -4,10 +4,10 @@ import (
 	"math"
 	"slices"
 
-	"grapevine/block"
 	"grapevine/dissemination/catchup"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/genesis"
 	"grapevine/internal/dissemination/txpace"
 	"grapevine/testnet/scenario"
 )
@@ -76,25 +76,27 @@ func (t *txDriver) onInventory(w *world, from *peer, m *message.Inventory) {
 
 // onWant sends the requested transactions that are still in the pool.
 func (t *txDriver) onWant(w *world, from *peer, m *message.Want) {
-	var found []*block.Tx
-	size := int(w.plan.Load.TxSize)
+	var found []poolTx
 	for _, e := range t.peer.pool.entries {
-		if _, isWanted := slices.BinarySearch(m.Hashes, uint64(e.number)); isWanted && (len(found)+1)*size <= txs.WantBytes {
-			found = append(found, w.users.txs[e.number].Tx)
+		if _, isWanted := slices.BinarySearch(m.Hashes, uint64(e.number)); isWanted {
+			found = append(found, e)
 		}
 	}
-	for batch := range slices.Chunk(found, max(message.PayloadBytes/size, 1)) {
-		if !t.reply(w, from, &message.Txs{Txs: batch}) {
+	found = found[:fitting(found, len(found), txs.WantBytes)]
+
+	for len(found) > 0 {
+		n := fitting(found, len(found), message.PayloadBytes)
+		if !t.reply(w, from, &message.Txs{Txs: w.txsOf(found[:n])}) {
 			return
 		}
+		found = found[n:]
 	}
 	t.reply(w, from, &message.Txs{}) // ends the answer
 }
 
 // onAnswer adds requested transactions to the pool.
 func (t *txDriver) onAnswer(w *world, from *peer, m *message.Txs) {
-	size := int(w.plan.Load.TxSize)
-	t.reconciler.OnTxs(w.time(), from.id, len(m.Txs)*size, w.addTxs(t.peer, m.Txs, false), size)
+	t.reconciler.OnTxs(w.time(), from.id, txBytes(m.Txs), w.addTxs(t.peer, m.Txs, false), genesis.DefaultMaxTxBytes)
 }
 
 // compareWithOrderers compares the pool with those of a few orderers, if it has transactions that they should have by now.

@@ -12,14 +12,15 @@ import (
 // txPool is a peer's pool of users' transactions. It takes one bit for each transaction of the run, and an entry for each pending one. Unlike
 // a node's pool it has no limits, and no transaction expires.
 type txPool struct {
-	seen    bitset   // by number: the transaction has entered the pool since the peer's start
-	entries []poolTx // the pending transactions, in order of arrival
-	own     int      // number of entries that are from this peer's clients
+	seen     bitset   // by number: the transaction has entered the pool since the peer's start
+	entries  []poolTx // the pending transactions, in order of arrival
+	ownBytes int      // size of the entries that are from this peer's clients
 }
 
 type poolTx struct {
 	at     instant
 	number uint32
+	size   int32
 	own    bool // it is in the journal
 	pushed bool // its peer has sent it directly to all neighbours
 }
@@ -49,13 +50,14 @@ func (w *world) addTxs(p *peer, txs []*block.Tx, own bool) (added int) {
 	for _, t := range txs {
 		if w.lacks(p, t.Nonce) {
 			p.pool.seen.add(t.Nonce)
-			p.pool.entries = append(p.pool.entries, poolTx{at: w.now, number: uint32(t.Nonce), own: own})
+			p.pool.entries = append(p.pool.entries, poolTx{at: w.now, number: uint32(t.Nonce), size: int32(t.Size()), own: own})
 			added++
+			if own {
+				p.pool.ownBytes += t.Size()
+			}
 		}
 	}
-	if own {
-		p.pool.own += added
-	} else if added > 0 {
+	if !own && added > 0 {
 		p.txDriver().core.MatchLate(w.time(), func(id block.ID, _ []uint32) fresh.PoolSize { return w.blocksByID[id].poolSize(w, p) })
 	}
 	return added
@@ -78,7 +80,7 @@ func (w *world) removeCommitted(p *peer) (count int, waited time.Duration) {
 			return false
 		}
 		if count, waited = count+1, waited+time.Duration(w.now-e.at); e.own {
-			p.pool.own--
+			p.pool.ownBytes -= int(e.size)
 		}
 		return true
 	})

@@ -45,12 +45,12 @@ func newTxDriver(w *world, g *grapevine, seed uint64) *txDriver {
 	p := g.peer
 	if p.driver != nil {
 		for _, request := range p.txDriver().intake.waiting {
-			w.users.fail(request)
+			w.users.refuse(request)
 		}
 	}
 	p.pool.restart()
 	t := &txDriver{
-		grapevine: g, world: w, intake: intake{g: g, throttle: txpace.NewThrottle(w.time()), accepted: p.pool.own}, connectedAt: map[*peer]time.Time{},
+		grapevine: g, world: w, intake: intake{g: g, throttle: txpace.NewThrottle(w.time()), accepted: p.pool.ownBytes}, connectedAt: map[*peer]time.Time{},
 		rng: rand.New(rand.NewPCG(seed, 0x706f6f6c)),
 	}
 	unknown := func(_ block.SipKey, hashes []uint64) []uint64 {
@@ -209,7 +209,7 @@ func (t *txDriver) addGroup(w *world) {
 func (t *txDriver) addPushed(w *world, batch []*block.Tx) int {
 	added := w.addTxs(t.peer, batch, false)
 	if added > 0 {
-		t.router.Received(len(batch) * int(w.plan.Load.TxSize))
+		t.router.Received(txBytes(batch))
 	}
 	return added
 }
@@ -243,7 +243,7 @@ func (t *txDriver) proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
 	}
 	list := make([]fresh.ProposedTx, b.txs)
 	for i, tx := range b.body {
-		list[i].Size, list[i].Routed = b.txSize, t.router.IsRouted(tx.ID())
+		list[i].Size, list[i].Routed = tx.Size(), t.router.IsRouted(tx.ID())
 		if e, ok := pooled[uint32(tx.Nonce)]; ok {
 			list[i].Arrived, list[i].Pushed = w.timeAt(e.at), e.pushed
 		}

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"encoding/binary"
 	"fmt"
 	"time"
 
@@ -34,7 +35,7 @@ type userTx struct {
 	height    uint64 // of its block; zero: it is in none
 	repeats   int32  // how many more blocks have it
 	accepted  bool   // the peer has acknowledged it
-	failed    bool   // the peer has not answered
+	refused   bool   // the peer has refused it, or has not answered
 }
 
 // txCount returns the number of users' transactions in a plan.
@@ -72,20 +73,35 @@ func (u *users) begin(w *world) (last instant) {
 	return last
 }
 
+// request is a client's request that has not been answered yet.
+type request struct {
+	load    int // index of the load
+	peer    *peer
+	at      time.Time
+	txs     []*block.Tx
+	bytes   int
+	checkAt time.Time // when the intake next checks how long it has waited
+}
+
 // request submits the transactions with a range of numbers to a peer.
 func (u *users) request(w *world, p *peer, from, to int) {
-	var txs []*block.Tx
+	q := &request{peer: p, at: w.time()}
+
+	// Each peer has one client, whose key signs all its transactions.
+	var sender block.PublicKey
+	binary.BigEndian.PutUint32(sender[:], uint32(p.number))
 	for n := from; n < to; n++ {
-		sender := block.PublicKey{byte(n), byte(n >> 8), byte(n >> 16)} // each transaction is another user's
 		t := block.TxFields{Sender: sender, Nonce: uint64(n), Payload: u.payload}.WithSignature(block.Signature{})
-		u.txs[n], txs = userTx{Tx: t, peer: p}, append(txs, t)
+		u.txs[n] = userTx{Tx: t, peer: p}
+		q.txs = append(q.txs, t)
 	}
-	u.recorder.Requested(p.number, w.time(), txIDs(txs))
+	q.bytes = txBytes(q.txs)
+
 	if !p.alive {
-		u.fail(txs)
+		u.refuse(q)
 		return
 	}
-	p.txDriver().intake.add(w.time(), txs)
+	p.txDriver().intake.add(w, q)
 	p.applyEffects(w)
 }
 
@@ -97,19 +113,22 @@ func txIDs(txs []*block.Tx) []block.ID {
 	return ids
 }
 
-// acknowledge records that a peer has accepted transactions.
-func (u *users) acknowledge(txs []*block.Tx) {
-	for _, t := range txs {
+// acknowledge records that a peer has accepted a request. The recorder learns of a request only with its answer. So no
+// two requests overlap for it, and it checks the chain against the exact order of acceptance.
+func (u *users) acknowledge(q *request) {
+	for _, t := range q.txs {
 		u.txs[t.Nonce].accepted = true
 	}
-	u.recorder.Acknowledged(txIDs(txs))
+	u.recorder.Submitted(q.load, q.peer.number, q.at, q.txs)
+	u.recorder.Acknowledged(txIDs(q.txs))
 }
 
-// fail records that a request gets no answer.
-func (u *users) fail(txs []*block.Tx) {
-	for _, t := range txs {
-		u.txs[t.Nonce].failed = true
+// refuse records that a request is refused, or gets no answer.
+func (u *users) refuse(q *request) {
+	for _, t := range q.txs {
+		u.txs[t.Nonce].refused = true
 	}
+	u.recorder.Submitted(q.load, q.peer.number, q.at, q.txs)
 }
 
 // durable records that a block is in a peer's ledger.
@@ -137,7 +156,7 @@ func (u *users) isCommitted(p *peer, number uint64) bool {
 
 // isOwed says whether a transaction has to get into a block yet. One whose peer is down or cut off stays in that peer's journal.
 func (t *userTx) isOwed(w *world) bool {
-	return t.Tx != nil && t.height == 0 && !t.failed && w.mustHaveBlocks(t.peer)
+	return t.Tx != nil && t.height == 0 && !t.refused && w.mustHaveBlocks(t.peer)
 }
 
 // isServed says whether no transaction is owed. It may be called only after the last request and the plan's last event.
@@ -150,9 +169,24 @@ func (u *users) isServed(w *world) bool {
 
 // finish adds the transactions to the outcome.
 func (u *users) finish(w *world) {
+	var journaled bitset
+	for _, p := range w.peers {
+		if p.driver == nil {
+			continue
+		}
+		for _, q := range p.txDriver().intake.waiting {
+			u.refuse(q)
+		}
+		for _, t := range w.ownTxs(p) {
+			journaled.add(t.Nonce)
+		}
+	}
 	u.recorder.Fill(w.out, w.timeAt(w.zero))
+
 	for _, t := range u.txs {
 		switch {
+		case t.isOwed(w) && journaled.has(t.Nonce):
+			w.out.Backlog++
 		case t.accepted && t.isOwed(w):
 			w.out.LostTxs = append(w.out.LostTxs, fmt.Sprintf("number %d of peer %d is there 0 times", t.Nonce, t.peer.number))
 		case t.repeats > 0:

@@ -121,3 +121,17 @@ func TestUsersThatCannotRun(t *testing.T) {
 		}
 	}
 }
+
+func TestRowCountsChangesOfTheLeader(t *testing.T) {
+	crash := scenario.Fault{Kind: scenario.Crash, Leader: true, At: after(2000)}
+	for want, faults := range [][]scenario.Fault{nil, {crash}} {
+		o := runUsers(t, func(s *scenario.Scenario) {
+			s.Peers, s.Orderers, s.Ordering = 5, 4, scenario.BFT
+			s.Faults = faults
+			s.Checks.InOrder = true
+		})
+		if got := o.Row().LeaderChanges; got != want {
+			t.Errorf("%d changes of the leader, want %d", got, want)
+		}
+	}
+}

@@ -25,6 +25,7 @@ func Judge(p *scenario.Plan, o *Outcome) []string {
 	if n := len(o.Peers); n != len(p.PeerPlans) {
 		return []string{fmt.Sprintf("peers: the outcome has %d, the plan has %d", n, len(p.PeerPlans))}
 	}
+	j.backlog()
 	j.proposals()
 	j.unknownBlocks()
 	j.agreement()

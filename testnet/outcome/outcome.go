@@ -45,7 +45,12 @@ type Outcome struct {
 	// Requests has the users' acknowledged transactions in order of time, and Refused is the number of the others.
 	Requests []Request
 	Refused  int
-	// LostTxs describes the acknowledged transactions that the chain does not have exactly once.
+	Refusals []Request     // the transactions that Refused counts
+	LoadTime time.Duration // for how long users submit transactions
+	LinkRate scenario.Rate // see scenario.Plan.LinkRate; zero: the world has no simulated links
+	// Backlog is the number of acknowledged transactions that still waited in a pool when the run's time was up.
+	Backlog int
+	// LostTxs describes the other acknowledged transactions that the chain does not have exactly once.
 	LostTxs []string
 	// NoChain says that the peers have no chain and no catch-up. A peer never gets a block that it
 	// missed, and it may accept blocks out of order.
@@ -141,6 +146,13 @@ type Drop struct {
 // New returns the outcome for a run that has not started.
 func New(plan *scenario.Plan, world, protocol string) *Outcome {
 	o := &Outcome{Protocol: protocol, World: world, Seed: plan.Seed, Peers: make([]Peer, len(plan.PeerPlans))}
+	if plan.Load.TxRate > 0 {
+		o.LoadTime = time.Duration(plan.Load.Blocks) * plan.Load.Every.D()
+	}
+	if world != scenario.Processes {
+		o.LinkRate = plan.LinkRate()
+	}
+
 	for i, p := range plan.PeerPlans {
 		o.Peers[i].Class, o.Peers[i].Hostile = p.Class, p.Hostile
 		if p.Joins > 0 {

@@ -60,6 +60,8 @@ type Row struct {
 	// there is one orderer.
 	Standstill *Figure `json:"standstill_ms,omitempty"`
 	Trace      string  `json:"trace"` // 16 hex digits; empty in a world that is not deterministic
+	// LeaderChanges is the number of blocks whose producer differs from that of the block before. Parts have zero.
+	LeaderChanges int `json:"leader_changes"`
 	// Txs has the end-to-end figures of users' transactions, if the run has any. The other figures are of blocks alone.
 	Txs *TxFigures `json:"txs,omitempty"`
 	// Parts has the figures of each kind of blocks at each class of peers, if there are
@@ -92,6 +94,7 @@ type Figure = report.Figure
 func (o *Outcome) Row() Row {
 	r := o.whole()
 	r.Parts, r.Txs = o.parts(), o.txFigures()
+	r.LeaderChanges = o.leaderChanges()
 	return r
 }
 
@@ -333,6 +336,14 @@ var driftColumn = report.Column[Row]{Head: "drift", Cell: func(r Row) string { r
 // standstillColumn is an additional column for runs with several orderers.
 var standstillColumn = report.Column[Row]{Head: "stood still", Cell: func(r Row) string { return known(r.Standstill).Millis() }}
 
+// leadersColumn is in the table of transactions. Runs of several orderers without that table have it with their blocks.
+var leadersColumn = report.Column[Row]{Head: "new leaders", Spare: 2, Cell: func(r Row) string {
+	if r.Part() != "" {
+		return ""
+	}
+	return strconv.Itoa(r.LeaderChanges)
+}}
+
 // Part describes the kind of blocks and the class of peers of a part; it returns "" for a whole run.
 func (r Row) Part() string {
 	var parts []string
@@ -383,6 +394,9 @@ func columnsOf(rows []Row) []report.Column[Row] {
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.Drift != nil }) {
 		columns = append(slices.Clip(columns), driftColumn)
+	}
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.Standstill != nil && r.Txs == nil }) {
+		columns = append(slices.Clip(columns), leadersColumn)
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.Standstill != nil }) {
 		columns = append(slices.Clip(columns), standstillColumn)

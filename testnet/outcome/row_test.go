@@ -60,7 +60,7 @@ func TestRow(t *testing.T) {
 	// under way for 100 ms, over 4 peers and 2 blocks; what had to come is 3 × 1000 + 2 × 500.
 	const want = `{"protocol":"grapevine","world":"events","peers":6,"blocks":2,"seed":7,"coverage":0.6,` +
 		`"p50_ms":20,"p90_ms":40,"p99_ms":40,"max_ms":40,"bytes_per_peer":625,"redundancy":1.25,"duplicates":0.2,` +
-		`"idle_bytes":500,"busiest_upload":2.5,"orderer_upload":2,"hop_max":5,"trace":"000000000000beef"}`
+		`"idle_bytes":500,"busiest_upload":2.5,"orderer_upload":2,"hop_max":5,"trace":"000000000000beef","leader_changes":0}`
 	got, err := json.Marshal(small().Row())
 	if err != nil || string(got) != want {
 		t.Errorf("got  %s, %v\nwant %s", got, err, want)
@@ -146,7 +146,7 @@ func TestRowWithoutBlocks(t *testing.T) {
 	o := &Outcome{Protocol: "grapevine", World: "events", Peers: []Peer{{Received: 30}, {Received: 50}}, End: time.Second}
 	const want = `{"protocol":"grapevine","world":"events","peers":2,"blocks":0,"seed":0,"coverage":null,` +
 		`"p50_ms":null,"p90_ms":null,"p99_ms":null,"max_ms":null,"bytes_per_peer":40,"redundancy":null,"duplicates":null,` +
-		`"idle_bytes":null,"busiest_upload":null,"orderer_upload":null,"hop_max":null,"trace":""}`
+		`"idle_bytes":null,"busiest_upload":null,"orderer_upload":null,"hop_max":null,"trace":"","leader_changes":0}`
 	r := o.Row()
 	got, err := json.Marshal(r)
 	if err != nil || string(got) != want {

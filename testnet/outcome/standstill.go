@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"slices"
 	"time"
 
 	"grapevine/block"
@@ -13,6 +14,14 @@ func (o *Outcome) SetLeader(fault, peer int) {
 		o.Leaders = map[int]int{}
 	}
 	o.Leaders[fault] = peer
+}
+
+// leaderChanges computes Row.LeaderChanges. It skips blocks that their producer has not accepted as its own.
+func (o *Outcome) leaderChanges() int {
+	_, producers := o.producers()
+	producers = slices.DeleteFunc(producers, func(peer int) bool { return peer < 0 })
+	terms := len(slices.Compact(producers))
+	return max(terms-1, 0)
 }
 
 // SetStandstill computes Standstill when the run is over.

@@ -26,6 +26,19 @@ type TxFigures struct {
 	Drift Figure `json:"drift"`
 	// Copies is all bytes that the peers received, divided by the bytes of one body for each delivery of a block.
 	Copies Figure `json:"copies"`
+
+	// OfferedBits is the rate of all submitted transactions, in bits per second.
+	OfferedBits Figure `json:"offered_bits_per_s,omitzero"`
+	// CommittedBits and CommittedTxs are what became durable at all peers, per second of the load. If the network needed
+	// longer than the load lasted, they are per second of that time.
+	CommittedBits Figure `json:"committed_bits_per_s,omitzero"`
+	CommittedTxs  Figure `json:"committed_txs_per_s,omitzero"`
+	// CommittedShare is CommittedBits divided by the links' rate: see scenario.Plan.LinkRate.
+	CommittedShare Figure `json:"committed_share,omitzero"`
+	// Reordered is the number of transactions that a later one has overtaken, which the same key signed and the same
+	// peer accepted.
+	Reordered int `json:"reordered"`
+	Backlog   int `json:"backlog"` // see Outcome.Backlog
 }
 
 // txFigures computes Row.Txs.
@@ -33,10 +46,13 @@ func (o *Outcome) txFigures() *TxFigures {
 	if len(o.Requests) == 0 && o.Refused == 0 {
 		return nil
 	}
-	f := &TxFigures{Refused: o.Refused, Copies: o.copies()}
+	f := &TxFigures{Refused: o.Refused, Backlog: o.Backlog, Copies: o.copies()}
 	for _, q := range o.Requests {
 		f.Acknowledged += q.Txs
+		f.Reordered += q.Reordered
 	}
+	o.setRates(f)
+
 	var own, all, first, last report.Spread
 	quarter, number := f.Acknowledged/4, 0
 	for _, q := range o.Requests {
@@ -97,13 +113,17 @@ func (o *Outcome) copies() Figure {
 // TxColumns are the columns of a table of runs with users' transactions. Each row must have Txs.
 var TxColumns = slices.Concat(runColumns[:3], []report.Column[Row]{
 	{Head: "txs", Cell: func(r Row) string { return strconv.Itoa(r.Txs.Acknowledged) }, Spare: 4},
-	{Head: "refused", Cell: func(r Row) string { return strconv.Itoa(r.Txs.Refused) }, Spare: 2},
-	{Head: "own p50", Cell: func(r Row) string { return r.Txs.OwnP50.Millis() }, Spare: 1},
-	{Head: "own p99", Cell: func(r Row) string { return r.Txs.OwnP99.Millis() }, Spare: 3},
+	{Head: "refused", Cell: func(r Row) string { return strconv.Itoa(r.Txs.Refused) }},
+	{Head: "own p50", Cell: func(r Row) string { return r.Txs.OwnP50.Millis() }, Spare: 5},
+	{Head: "own p99", Cell: func(r Row) string { return r.Txs.OwnP99.Millis() }, Spare: 5},
 	{Head: "all p50", Cell: func(r Row) string { return r.Txs.AllP50.Millis() }},
 	{Head: "all p99", Cell: func(r Row) string { return r.Txs.AllP99.Millis() }},
-	{Head: "drift", Cell: func(r Row) string { return r.Txs.Drift.Times() }},
+	{Head: "drift", Cell: func(r Row) string { return r.Txs.Drift.Times() }, Spare: 3},
 	{Head: "copies", Cell: func(r Row) string { return r.Txs.Copies.Times() }},
+	{Head: "committed", Cell: func(r Row) string { return r.Txs.CommittedBits.Show("%.2f Mbit/s", 1e-6) }},
+	{Head: "of link", Cell: func(r Row) string { return r.Txs.CommittedShare.Show("%.1f %%", 100) }, Spare: 1},
+	{Head: "reordered", Cell: func(r Row) string { return strconv.Itoa(r.Txs.Reordered) }, Spare: 2},
+	leadersColumn,
 })
 
 // txBounds checks the scenario's bounds on the figures of users' transactions.
@@ -117,7 +137,19 @@ func (j *judge) txBounds(f *TxFigures) {
 	j.atMost("p99 from the request until durable at its own peer", f.OwnP99, millis(c.OwnP99), " ms")
 	j.atMost("drift of the transactions (the last quarter's p99 over the first's)", f.Drift, Figure(c.TxDrift), "")
 	j.atMost("copies (bytes received per committed byte)", f.Copies, Figure(c.Copies), "")
+	if c.InOrder && f.Reordered > 0 {
+		j.breach("%s overtaken by a later one of the same sender: want none", report.Count(f.Reordered, "transaction"))
+	}
 	if f.Refused > 0 && len(j.plan.Faults) == 0 && c.AllP99+c.OwnP99 > 0 { // a network could meet the bounds by refusing the load
 		j.breach("%s refused in a run without faults: want none", report.Count(f.Refused, "transaction"))
+	}
+}
+
+// backlog checks that the network had committed all acknowledged transactions when the run's time was up.
+func (j *judge) backlog() {
+	if j.o.Backlog > 0 {
+		j.breach("the run ended at %v with a backlog of %s, still pending and not lost: "+
+			"want a lower load, or a longer run (checks.reach, duration)",
+			j.o.End.Round(time.Second/10), report.Count(j.o.Backlog, "acknowledged transaction"))
 	}
 }

@@ -89,7 +89,8 @@ func TestTableBeginsWithTransactions(t *testing.T) {
 	if err := WriteTable(&table, 0, []Row{usersRun().Row()}); err != nil {
 		t.Fatal(err)
 	}
-	const want = "own p50 own p99 all p50 all p99 drift copies 3 4 1 100.0 ms 300.0 ms 400.0 ms 400.0 ms 0.75 1.50 blocks alone:"
+	const want = "own p50 own p99 all p50 all p99 drift copies committed of link reordered new leaders " +
+		"3 4 1 100.0 ms 300.0 ms 400.0 ms 400.0 ms 0.75 1.50 0.00 Mbit/s 0.0 % 0 0 blocks alone:"
 	if got := strings.Join(strings.Fields(table.String()), " "); !strings.Contains(got, want) {
 		t.Errorf("the table lacks %q:\n%s", want, &table)
 	}

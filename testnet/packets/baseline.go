@@ -143,8 +143,15 @@ func (g *gossip) hasPending(int) bool { return g.txs != nil && g.txs.uncommitted
 func (g *gossip) leader() int { return 0 }
 
 func (g *gossip) lostTxs([]int) ([]string, error) {
-	if g.hasPending(0) {
-		return []string{fmt.Sprintf("%d never reached the orderer", g.txs.uncommitted())}, nil
+	if g.txs == nil {
+		return nil, nil
+	}
+	g.txs.mu.Lock()
+	defer g.txs.mu.Unlock()
+
+	g.w.backlog = len(g.txs.pool)
+	if missing := g.txs.pending - g.w.backlog; missing > 0 {
+		return []string{fmt.Sprintf("%d never reached the orderer", missing)}, nil
 	}
 	return nil, nil
 }

@@ -186,6 +186,13 @@ func (ns *nodes) lostTxs(peers []int) ([]string, error) {
 	if len(ns.acknowledged) == 0 || len(peers) == 0 {
 		return nil, nil
 	}
+
+	// The pools are read before the chain, so that a transaction that is being committed is in one of them.
+	pending := map[int]int{}
+	for _, i := range peers {
+		pending[i], _ = ns.node(i).Pending()
+	}
+
 	longest := ns.node(peers[0])
 	for _, i := range peers {
 		if nd := ns.node(i); nd.Tip().Height > longest.Tip().Height {
@@ -202,9 +209,16 @@ func (ns *nodes) lostTxs(peers []int) ([]string, error) {
 			count[id]++
 		}
 	}
+
 	var lost []string
 	for _, id := range ns.acknowledged {
-		if n := count[id]; n != 1 {
+		// A node reports only the size of its pool. That many of its missing transactions count as pending.
+		origin, isUsers := ns.origins[id]
+		switch n := count[id]; {
+		case n == 0 && isUsers && pending[origin] > 0:
+			pending[origin]--
+			ns.w.backlog++
+		case n != 1:
 			lost = append(lost, fmt.Sprintf("%s is there %d times", id.Short(), n))
 		}
 	}

@@ -42,7 +42,8 @@ type nodes struct {
 
 	due          chan int // numbers of the planned blocks that are due, if there are several orderers
 	mu           sync.Mutex
-	acknowledged []block.ID // guarded by mu; transactions
+	acknowledged []block.ID       // guarded by mu; transactions
+	origins      map[block.ID]int // guarded by mu; the peer that has acknowledged each transaction of the users
 }
 
 func newNodes(w *world) (*nodes, error) {
@@ -50,7 +51,7 @@ func newNodes(w *world) (*nodes, error) {
 	ns := &nodes{
 		w: w, keys: make([]sig.Key, n), ids: make([]string, n),
 		memories: make([]*ledger.Memory, n), counters: make([]*prometheus.Registry, n),
-		latest: make([]atomic.Pointer[node.Node], n),
+		latest: make([]atomic.Pointer[node.Node], n), origins: map[block.ID]int{},
 	}
 	for i := range n {
 		ns.keys[i], ns.memories[i] = sig.NewKey(ns.w.seed("identity", i)), ledger.NewMemory()
@@ -296,6 +297,9 @@ func (ns *nodes) Deliver(ctx context.Context, peer int, txs []*block.Tx) (traffi
 	verdicts, err := ns.node(peer).Submit(ctx, txs)
 	for i, v := range verdicts {
 		if v.Err == nil {
+			ns.mu.Lock()
+			ns.origins[txs[i].ID()] = peer
+			ns.mu.Unlock()
 			ns.acknowledge(txs[i])
 		}
 	}

@@ -36,7 +36,8 @@ type peerSet interface {
 	chain(peer int) (height uint64, id block.ID)
 	// leader returns the orderer that makes the blocks now. If the orderers have no leader, it returns one that runs.
 	leader() int
-	// lostTxs describes the acknowledged transactions that are not exactly once in the chain of the given peers.
+	// lostTxs describes the acknowledged transactions that are not exactly once in the chain of the given peers. It
+	// omits those that are still pending, and counts them in world.backlog.
 	lostTxs(peers []int) ([]string, error)
 	// duplicateBytes returns the bytes of duplicate block bodies that a peer received since its last start.
 	duplicateBytes(peer int) int64
@@ -71,6 +72,7 @@ type world struct {
 	pastDuplicates []int64           // by peer: duplicate bytes before its last start
 	calls          chan func() error // functions from other goroutines, which the schedule's goroutine calls
 	proposed       int               // number of blocks that were proposed, or that the orderers have to propose
+	backlog        int               // see outcome.Outcome.Backlog
 	dir            string            // directory for the peers' files, if there are several orderers
 }
 
@@ -191,6 +193,7 @@ func (w *world) run(plan *scenario.Plan, progress func(float64)) (*outcome.Outco
 	w.txs.Fill(out, w.schedule.Began())
 	var err error
 	out.LostTxs, err = w.peers.lostTxs(reachable)
+	out.Backlog = w.backlog
 	return out, err
 }
 

@@ -236,6 +236,21 @@ func (p *Plan) Latency(from, to int) time.Duration {
 	return d
 }
 
+// LinkRate returns the rate to which loads and throughputs are compared. It is the narrowest download rate, since every
+// peer must receive every transaction, or the median upload rate if that is lower.
+func (p *Plan) LinkRate() Rate {
+	if len(p.PeerPlans) == 0 {
+		return 0
+	}
+	var ups, downs []Rate
+	for _, peer := range p.PeerPlans {
+		ups = append(ups, peer.Up)
+		downs = append(downs, peer.Down)
+	}
+	slices.Sort(ups)
+	return min(slices.Min(downs), ups[len(ups)/2])
+}
+
 // unit converts a hash to a number from 0 to less than 1, with the 53 bits that a float64 can hold.
 func unit(hash uint64) float64 { return float64(hash>>11) / (1 << 53) }
 

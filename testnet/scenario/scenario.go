@@ -206,10 +206,11 @@ type Checks struct {
 	Estimated float64 `toml:"estimated,omitzero"`
 
 	// The bounds on users' transactions: see outcome.TxFigures.
-	AllP99  Duration `toml:"all_p99,omitzero"`  // from the request until durable at all peers
-	OwnP99  Duration `toml:"own_p99,omitzero"`  // from the request until durable at the peer that got it
-	TxDrift float64  `toml:"tx_drift,omitzero"` // AllP99 of the last quarter over that of the first
-	Copies  float64  `toml:"copies,omitzero"`   // bytes received per committed byte
+	AllP99  Duration `toml:"all_p99,omitzero"`   // from the request until durable at all peers
+	OwnP99  Duration `toml:"own_p99,omitzero"`   // from the request until durable at the peer that got it
+	TxDrift float64  `toml:"tx_drift,omitzero"`  // AllP99 of the last quarter over that of the first
+	Copies  float64  `toml:"copies,omitzero"`    // bytes received per committed byte
+	InOrder bool     `toml:"in_order,omitempty"` // no transaction overtakes an earlier one of its sender
 }
 
 // Bounds that also apply to command-line flags.

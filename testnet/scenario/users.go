@@ -35,5 +35,6 @@ func (s Scenario) validateUsers(v *validation) {
 	v.require(c.AllP99 == 0, "checks.all_p99 %s %s", c.AllP99, remedy)
 	v.require(c.OwnP99 == 0, "checks.own_p99 %s %s", c.OwnP99, remedy)
 	v.require(c.TxDrift == 0, "checks.tx_drift %v %s", c.TxDrift, remedy)
+	v.require(!c.InOrder, "checks.in_order %s", remedy)
 	v.require(c.Copies == 0, "checks.copies %v %s", c.Copies, remedy)
 }

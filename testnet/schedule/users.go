@@ -33,10 +33,6 @@ type clients struct {
 func (c clients) Count() int { return len(c.targets) }
 
 func (c clients) Deliver(ctx context.Context, target int, txs []*block.Tx) (traffic.Outcome, error) {
-	ids := make([]block.ID, len(txs))
-	for i, t := range txs {
-		ids[i] = t.ID()
-	}
-	c.recorder.Requested(c.targets[target], time.Now(), ids)
+	c.recorder.Submitted(0, c.targets[target], time.Now(), txs)
 	return c.peers.Deliver(ctx, c.targets[target], txs)
 }

@@ -36,6 +36,9 @@ func figuresOf(r *outcome.Row) map[string]*outcome.Figure {
 	if t := r.Txs; t != nil {
 		all["own_p50_ms"], all["own_p99_ms"], all["all_p50_ms"], all["all_p99_ms"] = &t.OwnP50, &t.OwnP99, &t.AllP50, &t.AllP99
 		all["tx_drift"], all["copies"] = &t.Drift, &t.Copies
+		all["committed_bits_per_s"] = &t.CommittedBits
+		all["committed_txs_per_s"] = &t.CommittedTxs
+		all["committed_share"] = &t.CommittedShare
 	}
 	return all
 }
@@ -76,7 +79,10 @@ func medianRow(rows []outcome.Row) row {
 				values[name] = append(values[name], *f)
 			}
 		}
+		out.LeaderChanges = max(out.LeaderChanges, r.LeaderChanges)
 		if out.Txs != nil {
+			out.Txs.Reordered = max(out.Txs.Reordered, txsOf(r).Reordered)
+			out.Txs.Backlog = max(out.Txs.Backlog, txsOf(r).Backlog)
 			out.Txs.Refused = max(out.Txs.Refused, txsOf(r).Refused)
 		}
 	}

@@ -51,7 +51,7 @@ A scenario with a tx_rate has users' transactions, and a table of their figures 
 
 If there are blocks of different sizes, pools with different shares of a block's
 transactions, or classes of peers, additional rows have the figures of each kind of
-blocks at each class of peers.
+blocks at each class of peers. If there are several loads, each has a row too.
 
 The command checks each run: the peers' ledgers must agree, no height may decrease, all
 peers must get the last block, and no honest peer may be disconnected. It checks the
@@ -72,7 +72,7 @@ these meanings:
   join     the peer starts later
   links, classes, regions
            are ignored: all peers are on loopback
-  other faults
+  other faults, accepting, leaders, load.extra
            are an error; the world "events" supports all of them
 
 In this world the figures for bytes come from the peers' metrics, with 5 % added for the

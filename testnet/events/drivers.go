@@ -445,5 +445,5 @@ func (w *world) charge(by, offender *peer, o penalty.Offence, why string) {
 
 // admits says whether two peers can connect now.
 func (w *world) admits(a, b *peer) bool {
-	return w.reachable(a, b) && !a.scores.Refused(w.time(), b.id) && !b.scores.Refused(w.time(), a.id)
+	return w.passes(a, b) && !a.scores.Refused(w.time(), b.id) && !b.scores.Refused(w.time(), a.id)
 }

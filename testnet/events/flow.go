@@ -287,7 +287,7 @@ func (f *flow) lose(w *world, p *segment) {
 
 // arrive handles a segment that has passed the receiver's downlink.
 func (f *flow) arrive(w *world, p *segment) {
-	if f.dead || !w.reachable(f.from, f.to) {
+	if f.dead || !w.passes(f.from, f.to) {
 		p.stage, p.lost = lossUndetected, p.bytes
 		if f.dead {
 			return

@@ -51,7 +51,7 @@ func (w *world) maintainMeshes() {
 		t := p.txDriver()
 		for _, i := range w.rng.Perm(len(p.flows)) {
 			other := p.flows[i].to
-			if o := other.txDriver(); len(t.mesh) < upkeep.MeshDegree && len(o.mesh) < maxMeshDegree && w.reachable(p, other) && !slices.Contains(t.mesh, other) {
+			if o := other.txDriver(); len(t.mesh) < upkeep.MeshDegree && len(o.mesh) < maxMeshDegree && w.passes(p, other) && !slices.Contains(t.mesh, other) {
 				t.mesh, o.mesh = append(t.mesh, other), append(o.mesh, p)
 			}
 		}

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -45,6 +46,10 @@ type dialTarget struct {
 // connectTimeout is the maximum time in which the initial peers must form a full mesh.
 const connectTimeout = 5 * time.Minute
 
+// searchTime is how long the peers of a restricted network have, once connected, to learn whom they cannot reach. The packet
+// world waits as long.
+const searchTime = 11 * time.Second
+
 // bootstraps is how many bootstrap peers each peer has.
 const bootstraps = 3
 
@@ -76,11 +81,12 @@ func (l *liveMembership) peerStarted(w *world, p *peer) {
 		MaxMembers: max(16<<10, 2*len(w.peers)),
 		KeepFirst:  w.plan.Settings.KeepFirst, KeepNear: w.plan.Settings.KeepNear,
 		Active: w.plan.Settings.Neighbours, FullMeshMax: 2 * w.plan.Settings.Neighbours, Drain: true,
+		Permissioned: w.plan.IsRestricted(),
 	}
 	for _, orderer := range w.peers[:w.plan.Orderers] {
 		cfg.Orderers = append(cfg.Orderers, orderer.key)
 	}
-	for i := range min(bootstraps, len(w.peers)) {
+	for i := range min(bootstraps, cmp.Or(w.plan.Accepting, len(w.peers))) {
 		cfg.Bootstrap = append(cfg.Bootstrap, membership.Contact{Key: w.peers[i].key, Addrs: []string{addrOf(i)}})
 	}
 	var seed [32]byte
@@ -98,13 +104,36 @@ func (p *peer) info(w *world) membership.Info {
 // discovery would take N² connections and is not what a scenario measures.
 func (l *liveMembership) open(ctx context.Context, w *world) error {
 	initial := slices.DeleteFunc(slices.Clone(w.peers), func(p *peer) bool { return p.joins != 0 })
+	start := l.discover
 	if len(initial) > fullMeshMax(w.plan.Settings) {
-		return l.restore(ctx, w, initial)
+		start = l.restore
 	}
+	if err := start(ctx, w, initial); err != nil || !w.plan.IsRestricted() {
+		return err
+	}
+
+	isAlone := func(p *peer) bool { return len(p.flows) == 0 && len(initial) > 1 }
+	if err := w.awaitAll(ctx, initial, isAlone); err != nil {
+		return err
+	}
+	w.play(w.now + int64(searchTime))
+	return nil
+}
+
+// discover starts the peers, and waits until each knows all others and has all connections that are possible.
+func (l *liveMembership) discover(ctx context.Context, w *world, initial []*peer) error {
 	for _, p := range initial {
 		w.after(time.Duration(w.rng.Int64N(int64(time.Second))), handlerFunc(func(w *world) { p.begin(w) }))
 	}
-	for limit := w.now + int64(connectTimeout); !l.isFullMesh(initial); {
+	return w.awaitAll(ctx, initial, func(p *peer) bool {
+		isMissing := func(q *peer) bool { return w.plan.CanConnect(p.number, q.number) && p.flow(q.number) == nil }
+		return !p.alive || p.member.Size() < len(initial) || slices.ContainsFunc(initial, isMissing)
+	})
+}
+
+// awaitAll plays until none of the initial peers is searching any more.
+func (w *world) awaitAll(ctx context.Context, initial []*peer, isSearching func(*peer) bool) error {
+	for limit := w.now + int64(connectTimeout); slices.ContainsFunc(initial, isSearching); {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -139,11 +168,6 @@ func (l *liveMembership) restore(ctx context.Context, w *world, initial []*peer)
 	return nil
 }
 
-// isFullMesh says whether each of the peers knows all others and is connected to them.
-func (l *liveMembership) isFullMesh(peers []*peer) bool {
-	return !slices.ContainsFunc(peers, func(p *peer) bool { return !p.alive || p.member.Size() < len(peers) || len(p.flows) < len(peers)-1 })
-}
-
 func (l *liveMembership) connectionLost(w *world, a, b *peer) {
 	for _, pair := range [][2]*peer{{a, b}, {b, a}} {
 		me, other := pair[0], pair[1]
@@ -161,7 +185,7 @@ func (l *liveMembership) dial(w *world, a, b *peer, wait time.Duration) {
 	if t.dialling || a.flow(b.number) != nil {
 		return
 	}
-	if l.instant {
+	if l.instant && w.plan.Accepts(b.number) && w.passes(a, b) {
 		w.connect(a, b)
 		return
 	}
@@ -174,7 +198,7 @@ func (l *liveMembership) dial(w *world, a, b *peer, wait time.Duration) {
 		t.dialling = false
 		switch {
 		case !a.alive || a.flow(b.number) != nil:
-		case w.admits(a, b):
+		case w.plan.Accepts(b.number) && w.admits(a, b):
 			t.backoff = upkeep.Backoff{}
 			w.connect(a, b)
 		default:

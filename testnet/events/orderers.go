@@ -23,9 +23,10 @@ import (
 // Without users' transactions the block at height h is always the planned block with number h-1. If a proposed block is lost with its leader, the next leader
 // proposes the same planned block again. So each planned block is in the chain exactly once.
 type orderers struct {
-	set raft.Set
-	ids map[block.PublicKey]wire.PeerID
-	due []instant // when each planned block became due, so far
+	set  raft.Set
+	keys []block.PublicKey // by peer
+	ids  map[block.PublicKey]wire.PeerID
+	due  []instant // when each planned block became due, so far
 	// What is on each orderer's disk.
 	raftStates []raft.State
 	bftStates  []bft.State
@@ -45,8 +46,12 @@ func newOrderers(w *world) *orderers {
 	if w.plan.OrderingType() == scenario.BFT {
 		o.set.Threshold = block.Quorum(n)
 	}
-	for i := range n {
-		key := block.PublicKey{byte(i + 1)}
+
+	// Orderers lead in the order of their keys.
+	o.keys = make([]block.PublicKey, n)
+	for rank, i := range w.plan.Succession() {
+		key := block.PublicKey{byte(rank + 1)}
+		o.keys[i] = key
 		o.set.Orderers = append(o.set.Orderers, key)
 		o.ids[key] = w.peers[i].id
 	}
@@ -92,7 +97,7 @@ func fakeSignature(id block.ID) (s block.Signature) {
 }
 
 func newOrderer(w *world, g *grapevine, seed uint64) *orderer {
-	o := &orderer{peer: g.peer, protocol: g, key: w.orderers.set.Orderers[g.peer.number]}
+	o := &orderer{peer: g.peer, protocol: g, key: w.orderers.keys[g.peer.number]}
 	if w.plan.OrderingType() == scenario.BFT {
 		o.member = newBFTMember(w, o)
 	} else {
@@ -255,7 +260,7 @@ func (w *world) orderersPartition() int {
 
 // receive handles a message of another orderer.
 func (o *orderer) receive(w *world, from *peer, m *message.Ordering) {
-	if err := o.member.receive(w, w.orderers.set.Orderers[from.number], m.Data); err != nil {
+	if err := o.member.receive(w, w.orderers.keys[from.number], m.Data); err != nil {
 		panic(fmt.Sprintf("events: orderer %d sent a malformed message: %v", from.number, err))
 	}
 }

@@ -99,7 +99,7 @@ func (w *world) checkLinks() {
 			k := pairOf(a, f.to)
 			_, wasDead := w.deadLinks[k]
 			switch {
-			case w.reachable(a, f.to):
+			case w.passes(a, f.to):
 				delete(w.deadLinks, k)
 			case !wasDead:
 				w.deadLinks[k] = w.now
@@ -209,8 +209,13 @@ func (s *staticTopology) open(_ context.Context, w *world) error {
 	}
 	for i, list := range s.higher {
 		for _, j := range list {
-			if w.peers[i].alive && w.peers[j].alive {
-				w.connect(w.peers[i], w.peers[j])
+			a, b := w.peers[i], w.peers[j]
+			switch {
+			case !a.alive || !b.alive:
+			case w.plan.CanConnect(i, j):
+				w.connect(a, b)
+			default: // the link may be mended later
+				s.connect(w, a, b, 0, &upkeep.Backoff{})
 			}
 		}
 	}
@@ -234,10 +239,11 @@ func (s *staticTopology) connectionLost(w *world, a, b *peer) {
 	s.connect(w, a, b, backoff.Failed(w.time(), w.rng), &backoff)
 }
 
-// connect dials until two peers are connected, unless one of them never runs again.
+// connect dials until two peers are connected, unless one of them never runs again, or both are behind firewalls.
 func (s *staticTopology) connect(w *world, a, b *peer, wait time.Duration, backoff *upkeep.Backoff) {
 	k := pairOf(a, b)
-	if s.dialling[k] || s.goneForGood(w, a) || s.goneForGood(w, b) {
+	canDial := w.plan.Accepts(a.number) || w.plan.Accepts(b.number)
+	if !canDial || s.dialling[k] || s.goneForGood(w, a) || s.goneForGood(w, b) {
 		return
 	}
 	s.dialling[k] = true
@@ -275,7 +281,7 @@ func (s *staticTopology) tick(w *world, p *peer) {
 	p.recordHeight, p.nextRecord = p.tip.Height, now.Add(upkeep.DescribeEvery)
 	for _, f := range p.flows {
 		isWritten := !f.to.nextRecord.After(p.nextRecord) // the neighbour may be ahead in time: see windows
-		if f.to.recordHeight > p.tip.Height && isWritten && w.reachable(p, f.to) {
+		if f.to.recordHeight > p.tip.Height && isWritten && w.passes(p, f.to) {
 			p.driver.heightReported(now, f.to, f.to.recordHeight)
 		}
 	}
@@ -285,7 +291,7 @@ func (*staticTopology) applyEffects(*world, *peer) bool { return false }
 
 // latency returns the current one-way latency between two peers in nanoseconds, without queueing and jitter.
 func (w *world) latency(a, b *peer) int64 {
-	return int64(w.plan.Latency(a.number, b.number)) + max(a.extraDelay, b.extraDelay)
+	return int64(w.plan.Latency(a.number, b.number)) + max(a.extraDelay, b.extraDelay, int64(w.linkFault(a, b).Delay))
 }
 
 // updateLatencies updates the latencies of all flows after a fault has changed them.

@@ -23,7 +23,6 @@ const (
 // signature, and its nonce is its number.
 type users struct {
 	txs      []userTx // by number
-	payload  []byte
 	recorder outcome.TxRecorder
 	height   uint64 // of the last block whose transactions are marked
 	served   int    // the run need not wait for the transactions before this one
@@ -38,37 +37,67 @@ type userTx struct {
 	refused   bool   // the peer has refused it, or has not answered
 }
 
-// txCount returns the number of users' transactions in a plan.
-func txCount(plan *scenario.Plan) int {
-	return int(plan.Load.TxRate * (time.Duration(plan.Load.Blocks) * plan.Load.Every.D()).Seconds())
+// txCount returns the number of users' transactions in a plan, and their total size.
+func txCount(plan *scenario.Plan) (count, bytes int) {
+	for _, l := range plan.TxLoads() {
+		count += l.Count()
+		bytes += l.Count() * int(l.TxSize)
+	}
+	return count, bytes
 }
 
 // checkUsers refuses a load of transactions that this world cannot run.
 func checkUsers(plan *scenario.Plan, protocol string) error {
-	switch count, most := txCount(plan), maxTxBytes/(int(plan.Load.TxSize)+txMemory); {
-	case plan.Load.TxRate == 0:
-	case protocol != scenario.Grapevine:
+	if plan.Load.TxRate == 0 {
+		return nil
+	}
+	if protocol != scenario.Grapevine {
 		return fmt.Errorf("load.tx_rate with protocol %q, which has no transactions: leave it out, or use protocol %s", protocol, scenario.Grapevine)
-	case count < 1 || count > most:
-		return fmt.Errorf("load.tx_rate %v for %d times %s gives %d transactions: the event world runs 1 to %d of %s", plan.Load.TxRate, plan.Load.Blocks, plan.Load.Every, count, most, plan.Load.TxSize)
+	}
+
+	count, bytes := txCount(plan)
+	size := plan.Load.TxSize
+	if count > 0 {
+		size = scenario.Bytes(bytes / count)
+	}
+	if most := maxTxBytes / (int(size) + txMemory); count < 1 || count > most {
+		return fmt.Errorf("load.tx_rate %v for %d times %s gives %d transactions: the event world runs 1 to %d of %s",
+			plan.Load.TxRate, plan.Load.Blocks, plan.Load.Every, count, most, size)
 	}
 	return nil
 }
 
 // begin schedules all requests, and returns the instant of the last one.
 func (u *users) begin(w *world) (last instant) {
-	start := w.zero + int64(w.plan.Load.First)
-	w.queue.push(start, handlerFunc((*world).resetTraffic))
+	w.queue.push(w.zero+int64(w.plan.Load.First), handlerFunc((*world).resetTraffic))
 	w.after(0, handlerFunc((*world).maintainMeshes))
-	targets, rng := w.plan.TxPeers(), w.plan.Random("peers", 0)
-	for offered, since := 0, requestEvery; offered < len(u.txs); since += requestEvery {
-		from, to := offered, min(len(u.txs), int(since.Seconds()*w.plan.Load.TxRate)+1)
-		if from == to {
+	for i, load := range w.plan.TxLoads() {
+		last = max(last, u.schedule(w, i, load))
+	}
+	return last
+}
+
+// schedule numbers the transactions of a load, schedules its requests, and returns the instant of the last one.
+func (u *users) schedule(w *world, index int, load scenario.TxLoad) (last instant) {
+	first := len(u.txs)
+	u.txs = append(u.txs, make([]userTx, load.Count())...)
+	payload := make([]byte, load.TxSize-block.TxOverhead)
+	rng := w.plan.LoadRandom(index, "peers", 0)
+
+	offered := 0
+	for since := requestEvery; offered < load.Count(); since += requestEvery {
+		due := min(load.Count(), int(since.Seconds()*load.TxRate)+1)
+		if due == offered {
 			continue
 		}
-		p := w.peers[targets[rng.IntN(len(targets))]]
-		offered, last = to, start+int64(since)
-		w.schedule(p, last, handlerFunc(func(w *world) { u.request(w, p, from, to) }))
+		from, to := first+offered, first+due
+		offered = due
+
+		p := w.peers[load.TxPeers[rng.IntN(len(load.TxPeers))]]
+		last = w.zero + int64(load.At) + int64(since)
+		w.schedule(p, last, handlerFunc(func(w *world) {
+			u.submit(w, &request{load: index, peer: p, at: w.time()}, payload, from, to)
+		}))
 	}
 	return last
 }
@@ -83,15 +112,15 @@ type request struct {
 	checkAt time.Time // when the intake next checks how long it has waited
 }
 
-// request submits the transactions with a range of numbers to a peer.
-func (u *users) request(w *world, p *peer, from, to int) {
-	q := &request{peer: p, at: w.time()}
+// submit fills a request with the transactions of a range of numbers, and sends it to its peer.
+func (u *users) submit(w *world, q *request, payload []byte, from, to int) {
+	p := q.peer
 
-	// Each peer has one client, whose key signs all its transactions.
-	var sender block.PublicKey
+	// A load has one client at each peer, whose key signs all its transactions.
+	sender := block.PublicKey{4: byte(q.load)}
 	binary.BigEndian.PutUint32(sender[:], uint32(p.number))
 	for n := from; n < to; n++ {
-		t := block.TxFields{Sender: sender, Nonce: uint64(n), Payload: u.payload}.WithSignature(block.Signature{})
+		t := block.TxFields{Sender: sender, Nonce: uint64(n), Payload: payload}.WithSignature(block.Signature{})
 		u.txs[n] = userTx{Tx: t, peer: p}
 		q.txs = append(q.txs, t)
 	}

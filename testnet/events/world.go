@@ -37,6 +37,7 @@ type world struct {
 	opening   bool               // the initial peers are still connecting
 	zero      instant            // when the initial peers were connected; the scenario's times count from here
 	deadLinks map[[2]int]instant // pairs whose connection transmits nothing, and since when
+	linksAt   time.Duration      // the time of the plan's last event for a single link
 	starts    uint64             // starts of peers so far
 
 	observed func(p *peer, list []arrival.Reported) // is called with arrivals at other peers that p observes; may be nil
@@ -125,7 +126,7 @@ func newWorld(plan *scenario.Plan, protocol string) (*world, error) {
 		w.orderers = newOrderers(w)
 	}
 	if plan.Load.TxRate > 0 {
-		w.users = &users{txs: make([]userTx, txCount(plan)), payload: make([]byte, plan.Load.TxSize-block.TxOverhead)}
+		w.users = &users{}
 	}
 	w.topology = newTopology(w)
 	w.windows = newWindows(w)
@@ -133,11 +134,11 @@ func newWorld(plan *scenario.Plan, protocol string) (*world, error) {
 }
 
 // newTopology returns a live or a static topology, as the scenario's membership says. Auto means
-// live for networks that are a full mesh, and static for larger ones. Fabric's gossip always has a
+// live for networks that are a full mesh or have firewalls, and otherwise static. Fabric's gossip always has a
 // static topology, as in the packet world.
 func newTopology(w *world) topology {
 	fullMesh := len(w.peers) <= fullMeshMax(w.plan.Settings)
-	live := w.plan.Membership == scenario.Live || w.plan.Membership == scenario.Auto && fullMesh
+	live := w.plan.Membership == scenario.Live || w.plan.Membership == scenario.Auto && (fullMesh || w.plan.Accepting > 0)
 	if live && w.out.Protocol == scenario.Grapevine {
 		return newLiveMembership(w)
 	}
@@ -251,6 +252,9 @@ func (w *world) apply(ev scenario.Event) {
 		w.orderers.partition = w.plan.OrderersPartition(w.elapsed()) + 1 // a peer's partition is one more than its fault
 	}
 	switch ev.Kind {
+	case scenario.FailLink, scenario.MendLink:
+		w.linksAt = ev.At
+		w.updateLatencies()
 	case scenario.SetDelay:
 		w.updateLatencies()
 	case scenario.Kill, scenario.Start, scenario.Heal: // not Partition: peers in other partitions do not count for convergence
@@ -380,15 +384,24 @@ func (w *world) traceDelivery(f *flow, l wire.Lane, size int64) {
 	w.trace = mix(w.trace, uint64(size))
 }
 
-// reachable says whether packets pass between two peers: both run, in the same partition.
+// reachable says whether two peers run in the same partition.
 func (w *world) reachable(a, b *peer) bool { return a.alive && b.alive && a.partition == b.partition }
+
+// passes says whether packets pass directly between two peers.
+func (w *world) passes(a, b *peer) bool { return w.reachable(a, b) && !w.linkFault(a, b).Cut }
+
+// linkFault returns what faults do to the link between two peers now.
+func (w *world) linkFault(a, b *peer) scenario.LinkFault {
+	return w.plan.LinkFault(a.number, b.number, w.linksAt)
+}
 
 // lose draws how many of a segment's bytes are lost.
 func (w *world) lose(f *flow, bytes int64) int64 {
-	if !w.reachable(f.from, f.to) {
+	if !w.passes(f.from, f.to) {
 		return bytes
 	}
 	arrives := (1 - f.to.linkLoss) * (1 - f.from.loss) * (1 - f.to.loss) // probability for each packet
+	arrives *= 1 - w.linkFault(f.from, f.to).Loss
 	if arrives >= 1 {
 		return 0
 	}

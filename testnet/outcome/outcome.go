@@ -45,9 +45,10 @@ type Outcome struct {
 	// Requests has the users' acknowledged transactions in order of time, and Refused is the number of the others.
 	Requests []Request
 	Refused  int
-	Refusals []Request     // the transactions that Refused counts
-	LoadTime time.Duration // for how long users submit transactions
-	LinkRate scenario.Rate // see scenario.Plan.LinkRate; zero: the world has no simulated links
+	Refusals []Request         // the transactions that Refused counts
+	LoadTime time.Duration     // for how long users submit transactions
+	Loads    []scenario.TxLoad // by Request.Load
+	LinkRate scenario.Rate     // see scenario.Plan.LinkRate; zero: the world has no simulated links
 	// Backlog is the number of acknowledged transactions that still waited in a pool when the run's time was up.
 	Backlog int
 	// LostTxs describes the other acknowledged transactions that the chain does not have exactly once.
@@ -146,8 +147,9 @@ type Drop struct {
 // New returns the outcome for a run that has not started.
 func New(plan *scenario.Plan, world, protocol string) *Outcome {
 	o := &Outcome{Protocol: protocol, World: world, Seed: plan.Seed, Peers: make([]Peer, len(plan.PeerPlans))}
-	if plan.Load.TxRate > 0 {
-		o.LoadTime = time.Duration(plan.Load.Blocks) * plan.Load.Every.D()
+	o.Loads = plan.TxLoads()
+	if len(o.Loads) > 0 {
+		o.LoadTime = o.Loads[0].For.D()
 	}
 	if world != scenario.Processes {
 		o.LinkRate = plan.LinkRate()

@@ -64,6 +64,8 @@ type Row struct {
 	LeaderChanges int `json:"leader_changes"`
 	// Txs has the end-to-end figures of users' transactions, if the run has any. The other figures are of blocks alone.
 	Txs *TxFigures `json:"txs,omitempty"`
+	// Loads has the same figures for each load, if there are several.
+	Loads []LoadFigures `json:"loads,omitempty"`
 	// Parts has the figures of each kind of blocks at each class of peers, if there are
 	// several. Kind and Class are set only in a part.
 	Parts []Row  `json:"parts,omitempty"`
@@ -94,6 +96,7 @@ type Figure = report.Figure
 func (o *Outcome) Row() Row {
 	r := o.whole()
 	r.Parts, r.Txs = o.parts(), o.txFigures()
+	r.Loads = o.loadFigures()
 	r.LeaderChanges = o.leaderChanges()
 	return r
 }
@@ -369,7 +372,7 @@ func WithParts(rows []Row) []Row {
 // characters, and lists them below the table. A width of 0 means no limit. Runs with users' transactions first get a table of their
 // end-to-end figures.
 func WriteTable(w io.Writer, width int, rows []Row) error {
-	if withTxs := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.Txs == nil }); len(withTxs) > 0 {
+	if withTxs := txRows(rows); len(withTxs) > 0 {
 		var table strings.Builder
 		_ = report.WriteAligned(&table, width, TxColumns, withTxs) // a Builder never fails
 		if _, err := fmt.Fprintf(w, "transactions, from the request until durable at their own peer and at all peers:\n%s\nblocks alone:\n", &table); err != nil {

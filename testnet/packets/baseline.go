@@ -64,8 +64,8 @@ func newGossip(w *world, protocol string) *gossip {
 	}
 	if !g.connectsLikeNodes() {
 		for i := range n {
-			others := slices.DeleteFunc(w.plan.Random("dials", uint64(i)).Perm(n), func(other int) bool { return other == i })
-			g.targets[i] = others[:min(dials, n-1)]
+			others := slices.DeleteFunc(w.plan.Random("dials", uint64(i)).Perm(n), func(other int) bool { return other == i || !w.plan.Accepts(other) })
+			g.targets[i] = others[:min(dials, len(others))]
 		}
 		return g
 	}
@@ -100,7 +100,9 @@ func (g *gossip) config(i int) baseline.Config {
 func (g *gossip) newPeer(i int) (baselinePeer, error) {
 	cfg := g.config(i)
 	for _, other := range g.targets[i] {
-		cfg.Dial = append(cfg.Dial, g.config(other).Address())
+		if g.w.plan.Accepts(other) {
+			cfg.Dial = append(cfg.Dial, g.config(other).Address())
+		}
 	}
 	if g.txs != nil {
 		return g.txs.open(i, cfg, g.protocol == chunked)
@@ -121,7 +123,7 @@ func (g *gossip) missingLink() string {
 			continue
 		}
 		for _, other := range g.targets[i] {
-			if g.w.running[other] != nil && !g.peers[i].Connected(g.peers[other].ID()) {
+			if g.w.running[other] != nil && g.w.plan.CanConnect(i, other) && !g.peers[i].Connected(g.peers[other].ID()) {
 				return fmt.Sprintf("peer %d has no connection to peer %d", i, other)
 			}
 		}

@@ -32,8 +32,13 @@ type gossipTxs struct {
 	arrived chan struct{}                   // has an element while the pool may have transactions
 
 	mu      sync.Mutex
-	pool    []block.ID // guarded by mu; at peer 0, in order of arrival
+	pool    []pooledTx // guarded by mu; at peer 0, in order of arrival
 	pending int        // guarded by mu; acknowledged transactions that are in no block
+}
+
+type pooledTx struct {
+	id   block.ID
+	size int
 }
 
 // open opens a peer.
@@ -59,14 +64,16 @@ func (g *gossipTxs) open(i int, cfg baseline.Config, chunked bool) (baselinePeer
 
 // requestBytes returns a size that no request exceeds: that of a second's transactions.
 func (g *gossipTxs) requestBytes() int {
-	return int(g.w.plan.Load.TxRate+1) * int(g.w.plan.Load.TxSize)
+	largest := 0
+	for _, l := range g.w.plan.TxLoads() {
+		largest = max(largest, int(l.TxRate+1)*int(l.TxSize))
+	}
+	return largest
 }
 
 func (g *gossipTxs) load(ctx context.Context) error {
-	load := schedule.Users(g.w.plan)
-	load.Sender, load.Senders, load.Expiry = schedule.Clients(g.w.plan, g, &g.w.txs), 1, func() uint64 { return lifetime }
-	_, err := load.Run(ctx)
-	return err
+	load := traffic.Load{Sender: g, Senders: 1, Expiry: func() uint64 { return lifetime }}
+	return schedule.RunUsers(ctx, g.w.plan, load, &g.w.txs)
 }
 
 // Count and Deliver implement traffic.Deliverer.
@@ -100,7 +107,7 @@ func (g *gossipTxs) addToPool(batch []byte) {
 		if err != nil {
 			panic(fmt.Sprintf("packets: a batch of the baseline: %v", err)) // cannot happen: only Deliver publishes
 		}
-		g.pool, batch = append(g.pool, t.ID()), rest
+		g.pool, batch = append(g.pool, pooledTx{t.ID(), t.Size()}), rest
 	}
 	g.wake()
 }
@@ -113,15 +120,20 @@ func (g *gossipTxs) wake() {
 }
 
 // cut takes the transactions of the next block from the pool.
-func (g *gossipTxs) cut() (ids []block.ID) {
+func (g *gossipTxs) cut() (ids []block.ID, bytes int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	n := min(len(g.pool), baselineBlockBytes/int(g.w.plan.Load.TxSize))
-	ids, g.pool, g.pending = g.pool[:n], g.pool[n:], g.pending-n
+	for len(g.pool) > 0 && bytes+g.pool[0].size <= baselineBlockBytes {
+		ids = append(ids, g.pool[0].id)
+		bytes += g.pool[0].size
+		g.pool = g.pool[1:]
+	}
+	g.pending -= len(ids)
+
 	if len(g.pool) > 0 {
 		g.wake()
 	}
-	return ids
+	return ids, bytes
 }
 
 // uncommitted returns the number of acknowledged transactions that are in no block.
@@ -159,12 +171,12 @@ func (o gossipOrderer) order(ctx context.Context) error {
 			return nil
 		case <-o.txs.arrived:
 		}
-		ids := o.txs.cut()
+		ids, bytes := o.txs.cut()
 		if len(ids) == 0 {
 			continue
 		}
 		w.txs.Committed(height, func() []block.ID { return ids })
-		if err := o.Publish(ctx, baseline.NewBlock(height, len(ids)*int(w.plan.Load.TxSize))); err != nil && ctx.Err() == nil {
+		if err := o.Publish(ctx, baseline.NewBlock(height, bytes)); err != nil && ctx.Err() == nil {
 			return fmt.Errorf("publishing the block at height %d: %w", height, err)
 		}
 		height++

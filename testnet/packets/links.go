@@ -22,6 +22,9 @@ type network struct {
 	ports  []*port
 	jitter *jitter
 
+	firewalls firewalls
+	linksAt   atomic.Int64 // the time of the plan's last event for a single link
+
 	opening sync.Mutex // held while an endpoint is added, since simnet does not lock its list of links
 }
 
@@ -45,8 +48,13 @@ func (n *network) latency(p *simnet.Packet) time.Duration {
 	if from < 0 || to < 0 {
 		return 0 // no peer has this address
 	}
-	extra := max(n.ports[from].extraDelay.Load(), n.ports[to].extraDelay.Load())
+	extra := max(n.ports[from].extraDelay.Load(), n.ports[to].extraDelay.Load(), int64(n.linkFault(from, to).Delay))
 	return n.jitter.delay(time.Now(), from, to, n.plan.Latency(from, to)+time.Duration(extra))
+}
+
+// linkFault returns what faults do to the link between two peers now.
+func (n *network) linkFault(a, b int) scenario.LinkFault {
+	return n.plan.LinkFault(a, b, time.Duration(n.linksAt.Load()))
 }
 
 // peerAt returns the number of the peer with an address, or -1 when there is none. It is the
@@ -183,7 +191,10 @@ type socket struct {
 // reaches says whether packets pass between the socket and the peer with an address.
 func (s *socket) reaches(a net.Addr) bool {
 	other := s.port.network.peerAt(a)
-	return other >= 0 && !s.dead.Load() && s.port.partition.Load() == s.port.network.ports[other].partition.Load()
+	if other < 0 || s.dead.Load() || s.port.network.linkFault(s.port.peer, other).Cut {
+		return false
+	}
+	return s.port.partition.Load() == s.port.network.ports[other].partition.Load()
 }
 
 // WriteTo implements net.PacketConn. Lost packets count as sent; packets that a partition stops
@@ -193,10 +204,14 @@ func (s *socket) WriteTo(b []byte, to net.Addr) (int, error) {
 		return len(b), nil
 	}
 	s.port.sent.Add(int64(len(b)))
-	if s.port.out.drops(0) {
+
+	network, from := s.port.network, s.port.peer
+	receiver := network.peerAt(to)
+	if !network.passesFirewalls(from, receiver) || s.port.out.drops(network.linkFault(from, receiver).Loss) {
 		return len(b), nil
 	}
-	s.port.network.ports[s.port.network.peerAt(to)].inFlight.Add(int64(len(b)))
+
+	network.ports[receiver].inFlight.Add(int64(len(b)))
 	for {
 		conn := s.conn.Load()
 		n, err := conn.WriteTo(b, to)

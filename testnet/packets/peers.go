@@ -1,6 +1,7 @@
 package packets
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -49,15 +50,15 @@ type nodes struct {
 func newNodes(w *world) (*nodes, error) {
 	n := w.plan.Peers
 	ns := &nodes{
-		w: w, keys: make([]sig.Key, n), ids: make([]string, n),
+		w: w, keys: w.identities(), ids: make([]string, n),
 		memories: make([]*ledger.Memory, n), counters: make([]*prometheus.Registry, n),
 		latest: make([]atomic.Pointer[node.Node], n), origins: map[block.ID]int{},
 	}
 	for i := range n {
-		ns.keys[i], ns.memories[i] = sig.NewKey(ns.w.seed("identity", i)), ledger.NewMemory()
+		ns.memories[i] = ledger.NewMemory()
 		ns.ids[i] = genesis.PeerID(ns.keys[i].Public())
 		w.recorder.Numbers[wire.PeerID(ns.ids[i])] = i
-		if w.plan.PeerPlans[i].Joins == 0 && len(ns.bootstrap) < bootstraps {
+		if w.plan.PeerPlans[i].Joins == 0 && w.plan.Accepts(i) && len(ns.bootstrap) < bootstraps {
 			ns.bootstrap = append(ns.bootstrap, listenAddr(w.network.ports[i].ip)+"/p2p/"+ns.ids[i])
 		}
 	}
@@ -67,6 +68,9 @@ func newNodes(w *world) (*nodes, error) {
 		Admission: genesis.Admission{Type: "open"},
 		Coding:    genesis.ReedSolomon,
 		Limits:    genesis.Limits{MaxLifetime: genesis.NewMaxLifetime},
+	}
+	if w.plan.IsRestricted() {
+		definition.Admission = genesis.Admission{Type: "list", Peers: slices.Clone(ns.ids)}
 	}
 	if w.plan.Orderers > 1 {
 		ns.defineOrderers(&definition)
@@ -78,6 +82,26 @@ func newNodes(w *world) (*nodes, error) {
 		return nil, fmt.Errorf("genesis: %w", err)
 	}
 	return ns, nil
+}
+
+// identities returns the peers' keys. Orderers lead in the order of their keys, so the plan's leaders get the lowest ones.
+func (w *world) identities() []sig.Key {
+	keys := make([]sig.Key, w.plan.Peers)
+	for i := range keys {
+		keys[i] = sig.NewKey(w.seed("identity", i))
+	}
+	if w.plan.Leaders == nil {
+		return keys
+	}
+
+	ascending := slices.SortedFunc(slices.Values(keys[:w.plan.Orderers]), func(a, b sig.Key) int {
+		x, y := a.Public(), b.Public()
+		return bytes.Compare(x[:], y[:])
+	})
+	for rank, orderer := range w.plan.Succession() {
+		keys[orderer] = ascending[rank]
+	}
+	return keys
 }
 
 // seed returns the seed of a private key, derived from the plan's seed.
@@ -129,23 +153,38 @@ func (ns *nodes) open(i int) (runner, error) {
 // node returns a peer's node since its last start; nil: the peer never started.
 func (ns *nodes) node(i int) *node.Node { return ns.latest[i].Load() }
 
-// missingLink implements peerSet. In a small network each node needs all others as neighbours; in
-// a larger one, as many as membership looks for.
-func (ns *nodes) missingLink() string {
-	up := 0
-	for _, proc := range ns.w.running {
-		if proc != nil {
-			up++
+// wantedNeighbours returns how many neighbours a peer needs before the run begins. In a small network they are all that
+// are possible; in a larger one, as many as membership looks for.
+func (ns *nodes) wantedNeighbours(peer int) int {
+	plan := ns.w.plan
+	var up, possible int
+	for other, proc := range ns.w.running {
+		if proc == nil {
+			continue
+		}
+		up++
+		if plan.CanConnect(peer, other) {
+			possible++
 		}
 	}
-	want := up - 1
-	if drawn := cmp.Or(ns.w.plan.Settings.Neighbours, membership.DefaultActive); up > 2*drawn {
-		want = drawn
+
+	drawn := cmp.Or(plan.Settings.Neighbours, membership.DefaultActive)
+	switch {
+	case up <= 2*drawn:
+		return possible
+	case plan.IsRestricted(): // the peers that accept connections may have no room for more
+		return min(possible, 1)
 	}
+	return drawn
+}
+
+// missingLink implements peerSet.
+func (ns *nodes) missingLink() string {
 	for i, proc := range ns.w.running {
 		if proc == nil {
 			continue
 		}
+		want := ns.wantedNeighbours(i)
 		if got := len(ns.node(i).Neighbours()); got < want {
 			return fmt.Sprintf("peer %d has %d neighbours, want %d", i, got, want)
 		}
@@ -275,14 +314,12 @@ func (ns *nodes) load(ctx context.Context) error {
 		}
 		return nil
 	}
-	load := schedule.Users(ns.w.plan)
-	load.Sender, load.Senders, load.Genesis = schedule.Clients(ns.w.plan, ns, &ns.w.txs), 1, ns.genesis.ID()
+	load := traffic.Load{Sender: ns, Senders: 1, Genesis: ns.genesis.ID()}
 	load.Expiry = func() uint64 {
 		_, height := ns.w.recorder.Tip()
 		return traffic.Expiry(height, genesis.NewMaxLifetime)
 	}
-	_, err := load.Run(ctx)
-	return err
+	return schedule.RunUsers(ctx, ns.w.plan, load, &ns.w.txs)
 }
 
 // Count and Deliver implement traffic.Deliverer.

@@ -279,6 +279,8 @@ func (w *world) Apply(_ context.Context, e scenario.Event) error {
 			if err := w.start(i); err != nil {
 				return err
 			}
+		case scenario.FailLink, scenario.MendLink:
+			w.network.linksAt.Store(int64(e.At))
 		case scenario.SetLoss:
 			port.setLoss(e.Loss)
 		case scenario.SetRate:

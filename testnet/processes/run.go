@@ -264,6 +264,12 @@ func Check(plan *scenario.Plan) error {
 	}
 	sizes := slices.Compact(slices.Clone(plan.Load.BlockSizes))
 	switch {
+	case plan.IsRestricted():
+		return fmt.Errorf("accepting = %d: processes have no firewalls: leave it out", plan.Accepting)
+	case plan.Leaders != nil:
+		return fmt.Errorf("leaders = %v: the random keys of processes decide who leads: leave it out", plan.Leaders)
+	case len(plan.Load.Extra) > 0:
+		return errors.New("load.extra: processes have one load: leave it out")
 	case plan.Peers > local.MaxPeers:
 		return fmt.Errorf("%d peers: want %d processes at most", plan.Peers, local.MaxPeers)
 	case plan.Membership == scenario.Static:

@@ -30,6 +30,10 @@ func (f Fault) validate(v *validation, what string, s Scenario) {
 	v.require(selections <= 1, "%s selects its peers in %d ways: want one of peers, share, region, class and leader", what, selections)
 	v.require(f.Region == "" || s.region(f.Region) >= 0, "%s.region: there is no region %q: %s", what, f.Region, suggestName("region", f.Region, s.regionNames()))
 	v.require(f.Class == "" || slices.Contains(s.classNames(), f.Class), "%s.class: there is no class %q: %s", what, f.Class, suggestName("class", f.Class, s.classNames()))
+	if f.Between != nil {
+		v.require(selections == 0, "%s.between selects a link: leave out peers, share, region, class and leader", what)
+		f.validateLink(v, what, s)
+	}
 	f.validateKind(v, what, s)
 }
 
@@ -120,6 +124,11 @@ type faultPlanner struct {
 func (r *faultPlanner) run() error {
 	r.faulty = make([][]interval, r.Peers)
 	for i, f := range r.Faults {
+		if f.Between != nil {
+			r.scheduleLink(i, f)
+			continue
+		}
+
 		peers, err := r.affected(i, f)
 		if err != nil {
 			return err

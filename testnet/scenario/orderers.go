@@ -21,6 +21,27 @@ const (
 // OrderingType returns how several orderers agree on each block: by BFT or by Raft.
 func (s Scenario) OrderingType() string { return cmp.Or(s.Ordering, Raft) }
 
+// Succession returns all orderers: first the Leaders, and then the others by number.
+func (s Scenario) Succession() []int {
+	order := slices.Clone(s.Leaders)
+	for i := range s.Orderers {
+		if !slices.Contains(order, i) {
+			order = append(order, i)
+		}
+	}
+	return order
+}
+
+func (s Scenario) validateLeaders(v *validation) {
+	for _, peer := range s.Leaders {
+		v.require(peer >= 0 && s.isOrderer(peer), "leaders: %d: want an orderer, 0 to %d", peer, s.Orderers-1)
+	}
+	s.validatePeers(v, "leaders", s.Leaders)
+
+	isElected := s.Orderers > 1 && s.OrderingType() == Raft
+	v.require(s.Leaders == nil || !isElected, "leaders %v: Raft elects its leader: want ordering = %q", s.Leaders, BFT)
+}
+
 // isOrderer says whether a peer is an orderer.
 func (s Scenario) isOrderer(peer int) bool { return peer < s.Orderers }
 

@@ -22,6 +22,7 @@ type Plan struct {
 	Events []Event
 	// regionLatency has the latencies between regions, row by row; negative: the links' latency applies.
 	regionLatency []time.Duration
+	linkFaults    []Fault // the faults of single links
 }
 
 // PeerPlan has the properties of one peer.
@@ -48,6 +49,8 @@ const (
 	SetBehaviour                  // Peers become hostile, as Behaviour says; "": they become honest
 	SetRate                       // Peers send and receive at Rate; zero: at their links' own rates
 	SetDelay                      // packets to and from Peers have Delay added to their latency
+	FailLink                      // a fault of the link between the two Peers begins: see Plan.LinkFault
+	MendLink                      // such a fault ends
 )
 
 // Event is an event of a plan.
@@ -65,6 +68,9 @@ type Event struct {
 
 // Ends says whether the event ends a fault.
 func (e Event) Ends() bool {
+	if e.Kind == FailLink {
+		return false
+	}
 	resets := e.Loss == 0 && e.Rate == 0 && e.Delay == 0 && e.Behaviour == ""
 	return e.Kind == Heal || e.Kind == Start || e.Kind >= SetLoss && resets
 }
@@ -154,6 +160,12 @@ func (p *Plan) drawRegions() {
 			p.regionLatency[i*n+j], p.regionLatency[j*n+i] = d.D(), d.D()
 		}
 	}
+
+	for i, r := range p.Regions {
+		for _, peer := range r.Peers {
+			p.PeerPlans[peer].Region = i
+		}
+	}
 }
 
 // drawClasses assigns the listed peers to their classes. Then it draws peers for the classes with a share
@@ -198,6 +210,11 @@ func (s Scenario) Random(purpose string, number uint64) *rand.Rand {
 	h := fnv.New64a()
 	h.Write([]byte(purpose))
 	return rand.New(rand.NewPCG(Mix(s.Seed^h.Sum64()), Mix(number+h.Sum64())))
+}
+
+// LoadRandom is like Random, with separate streams for each index of TxLoads.
+func (s Scenario) LoadRandom(load int, purpose string, number uint64) *rand.Rand {
+	return s.Random(purpose, uint64(load)<<32|number)
 }
 
 // Mix is the finaliser of SplitMix64 (Steele, Lea, Flood: Fast splittable pseudorandom number generators,

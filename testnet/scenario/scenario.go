@@ -11,7 +11,6 @@ package scenario
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -38,6 +37,11 @@ type Scenario struct {
 	// Membership is how peers learn of each other. Live runs the membership core, static
 	// draws random neighbours before the run, and auto selects live for small networks.
 	Membership string `toml:"membership"`
+	// Accepting is the number of peers that accept connections: the first ones, which include the orderers. The others are
+	// behind firewalls, and only dial out. Zero means all.
+	Accepting int `toml:"accepting,omitzero"`
+	// Leaders are the orderers that lead first with BFT, in turn; the others follow by number. By default their keys decide.
+	Leaders []int `toml:"leaders,omitempty"`
 	// Duration is the maximum duration of a run. Zero means that the run can last until
 	// Checks.Reach after the last block and the last fault.
 	Duration Duration `toml:"duration,omitzero"`
@@ -101,8 +105,9 @@ type Load struct {
 	// TxRate is the number of transactions per second that users submit, in 50 requests a second, each to a random peer. The
 	// load starts at First and lasts for Blocks × Every. The orderer then cuts blocks by its own rules, and
 	// BlockSizes, Warm and Young are ignored.
-	TxRate  float64 `toml:"tx_rate,omitzero"`
-	TxPeers []int   `toml:"tx_peers,omitempty"` // the peers to which users submit; by default all
+	TxRate  float64  `toml:"tx_rate,omitzero"`
+	TxPeers []int    `toml:"tx_peers,omitempty"` // the peers to which users submit; by default all
+	Extra   []TxLoad `toml:"extra,omitempty"`    // further users, beside those of TxRate
 }
 
 // Link describes a peer's network connection.
@@ -137,6 +142,7 @@ type Region struct {
 	Weight  float64             `toml:"weight"` // relative to the other regions' weights
 	Latency map[string]Duration `toml:"latency,omitempty"`
 	Orderer bool                `toml:"orderer,omitempty"` // the orderers are here; otherwise their regions are drawn too
+	Peers   []int               `toml:"peers,omitempty"`   // these peers are here, whatever Weight and Orderer say
 }
 
 // The kinds of faults.
@@ -162,7 +168,7 @@ var hostile = []string{Silent, Withhold, Lie, Forge, Slander, Hoard}
 // Hostile says whether the fault makes peers hostile.
 func (f Fault) Hostile() bool { return slices.Contains(hostile, f.Kind) }
 
-// Fault is a fault of some peers. At most one of Peers, Share, Region, Class and Leader selects them; the default
+// Fault is a fault of some peers. At most one of Peers, Share, Region, Class, Leader and Between selects them; the default
 // is all peers except the orderers. Share never draws an orderer. A peer has at most one fault of a kind at
 // a time, and a peer that is down cannot crash. Share draws only peers without such a conflict; for
 // the other selections a conflict is an error.
@@ -179,6 +185,9 @@ type Fault struct {
 	Rate   Rate     `toml:"rate,omitzero"`
 	// Latency is the additional latency of a delay fault. Between two affected peers the greater one counts.
 	Latency Duration `toml:"latency,omitzero"`
+	// Between names two peers. The fault then affects only the packets between them, in both directions. It may be a cut, a
+	// loss or a delay. If it begins at 0s, it already holds while the peers connect.
+	Between []int `toml:"between,omitempty"`
 
 	Flag string `toml:"-"` // the command-line flag that added the fault, for errors
 }
@@ -281,6 +290,8 @@ func (v *validation) loss(f float64, what string) {
 func (s Scenario) Validate() error {
 	v := &validation{}
 	s.validateHead(v)
+	s.validateFirewalls(v)
+	s.validateLeaders(v)
 	s.Settings.validate(v)
 	v.require(s.World == Events && s.Membership == Live || s.Settings.KeepFirst+s.Settings.KeepNear == 0,
 		"settings.keep_first %v, keep_near %v: want world = %q and membership = %q, where neighbours are drawn by the settings", s.Settings.KeepFirst, s.Settings.KeepNear, Events, Live)
@@ -410,44 +421,6 @@ func (s Scenario) validatePeers(v *validation, what string, peers []int) {
 		v.require(!seen[p], "%s: %d is listed twice: leave one out", what, p)
 		seen[p] = true
 	}
-}
-
-func (s Scenario) validateRegions(v *validation) {
-	v.require(len(s.Regions) <= maxItems, "%d regions: want %d at most", len(s.Regions), maxItems)
-	orderer, sum := "", 0.0
-	for i, r := range s.Regions {
-		what := fmt.Sprintf("region[%d]", i)
-		v.require(oneLine(r.Name), "%s.name %q: want a name, on one line", what, r.Name)
-		v.require(s.region(r.Name) == i, "%s.name %q: another region has this name: want a unique one", what, r.Name)
-		v.require(r.Weight >= 0 && r.Weight <= 1e12, "%s.weight %v: want 0 to 1e12", what, r.Weight)
-		v.require(r.Weight > 0 || r.Orderer, "%s (%s).weight 0: the region would have no peers: want a weight, or leave the region out", what, r.Name)
-		v.require(!r.Orderer || orderer == "", "%s (%s).orderer: the orderer is in %q already: want one region", what, r.Name, orderer)
-		if r.Orderer {
-			orderer = r.Name
-		}
-		sum += r.Weight
-		s.validateLatencies(v, what, r)
-	}
-	v.require(len(s.Regions) == 0 || sum > 0, "all regions have weight 0: want one for the peers other than the orderer")
-}
-
-// validateLatencies checks that a region's latencies are to existing regions, and equal in both directions.
-func (s Scenario) validateLatencies(v *validation, what string, r Region) {
-	for _, to := range slices.Sorted(maps.Keys(r.Latency)) {
-		latency := r.Latency[to]
-		index := s.region(to)
-		v.require(index >= 0, "%s.latency: there is no region %q: %s", what, to, suggest.DidYouMean(to, s.regionNames()))
-		v.duration(latency, fmt.Sprintf("%s.latency to %q", what, to), maxDelay)
-		if index >= 0 {
-			back, ok := s.Regions[index].Latency[r.Name]
-			v.require(!ok || back == latency, "region %q: latency %s to %q, but %s back: want the same, or leave one out", r.Name, latency, to, back)
-		}
-	}
-}
-
-// region returns the index of a region by name, or -1.
-func (s Scenario) region(name string) int {
-	return slices.IndexFunc(s.Regions, func(r Region) bool { return r.Name == name })
 }
 
 // names returns the names of classes or regions.

@@ -1,5 +1,77 @@
 package scenario
 
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"grapevine/block"
+)
+
+// TxLoad is a stream of users' transactions. Each has its own senders, and its own figures in the result. An extra load
+// lies within the time of the main one.
+type TxLoad struct {
+	Name    string   `toml:"name"`
+	TxRate  float64  `toml:"tx_rate"`            // transactions per second
+	TxSize  Bytes    `toml:"tx_size,omitzero"`   // by default Load.TxSize
+	TxPeers []int    `toml:"tx_peers,omitempty"` // by default those of the main load
+	At      Duration `toml:"at,omitzero"`        // when it begins; by default with the main load
+	For     Duration `toml:"for,omitzero"`       // by default until the main load ends
+}
+
+// Count returns the number of transactions of a load that TxLoads has returned.
+func (l TxLoad) Count() int { return int(l.TxRate * l.For.D().Seconds()) }
+
+// TxLoads returns the main load of users' transactions and the extra ones, with all defaults filled in. It returns none
+// if the scenario has no tx_rate.
+func (s Scenario) TxLoads() []TxLoad {
+	if s.Load.TxRate == 0 {
+		return nil
+	}
+	main := TxLoad{
+		Name: "main", TxRate: s.Load.TxRate, TxSize: s.Load.TxSize, TxPeers: s.TxPeers(),
+		At: s.Load.First, For: Duration(s.Load.Blocks) * s.Load.Every,
+	}
+
+	loads := []TxLoad{main}
+	for _, l := range s.Load.Extra {
+		l.TxSize = cmp.Or(l.TxSize, main.TxSize)
+		l.At = cmp.Or(l.At, main.At)
+		l.For = cmp.Or(l.For, main.At+main.For-l.At)
+		if l.TxPeers == nil {
+			l.TxPeers = main.TxPeers
+		}
+		loads = append(loads, l)
+	}
+	return loads
+}
+
+// validateExtraLoads checks the extra loads of a scenario with a tx_rate.
+func (s Scenario) validateExtraLoads(v *validation) {
+	v.require(len(s.Load.Extra) <= maxItems, "%d extra loads: want %d at most", len(s.Load.Extra), maxItems)
+	if v.err != nil { // the defaults need a valid main load
+		return
+	}
+	loads := s.TxLoads()
+	begin, end := loads[0].At, loads[0].At+loads[0].For
+
+	for i, l := range loads[1:] {
+		what := fmt.Sprintf("load.extra[%d]", i)
+		isTaken := slices.ContainsFunc(loads[:i+1], func(other TxLoad) bool { return other.Name == l.Name })
+		v.require(oneLine(l.Name), "%s.name %q: want a name, on one line", what, l.Name)
+		v.require(!isTaken, "%s.name %q: another load has this name: want a unique one", what, l.Name)
+
+		v.require(l.TxRate > 0 && l.TxRate <= maxTxRate, "%s.tx_rate %v: want more than 0, and %d at most", what, l.TxRate, maxTxRate)
+		v.require(l.TxSize >= block.TxOverhead && l.TxSize <= maxTx,
+			"%s.tx_size %s: want %s to %s", what, l.TxSize, Bytes(block.TxOverhead), Bytes(maxTx))
+		s.validatePeers(v, what+".tx_peers", l.TxPeers)
+
+		v.require(begin <= l.At && l.At < end, "%s.at %s: want a time of the main load, from %s to %s", what, l.At, begin, end)
+		v.require(l.For <= end-l.At, "%s.for %s: the main load ends at %s: want %s at most", what, l.For, end, end-l.At)
+		v.require(l.Count() > 0, "%s.tx_rate %v for %s gives no transaction: want more", what, l.TxRate, l.For)
+	}
+}
+
 // TxPeers returns the peers to which users submit transactions.
 func (s Scenario) TxPeers() []int {
 	if s.Load.TxPeers != nil {
@@ -26,9 +98,11 @@ func (s Scenario) validateUsers(v *validation) {
 		v.require(!l.Warm.any(), "load.warm %v with a tx_rate: gossip brings users' transactions to the pools: leave one of them out", l.Warm)
 		v.require(l.Young == 0, "load.young %v with a tx_rate: users submit at any time: leave one of them out", l.Young)
 		v.require(l.Blocks > 0, "load.tx_rate %v with no blocks: nothing would be submitted: want blocks", l.TxRate)
+		s.validateExtraLoads(v)
 		return
 	}
 	const remedy = "without load.tx_rate: there are no users' transactions: set a rate, or leave the key out"
+	v.require(len(l.Extra) == 0, "load.extra %s", remedy)
 	v.require(l.TxPeers == nil, "load.tx_peers %v %s", l.TxPeers, remedy)
 	v.require(s.Settings.BlockTimeout == 0, "settings.block_timeout %s %s", s.Settings.BlockTimeout, remedy)
 	v.require(!s.Settings.GossipTxs, "settings.gossip_txs %s", remedy)

@@ -86,6 +86,7 @@ func medianRow(rows []outcome.Row) row {
 			out.Txs.Refused = max(out.Txs.Refused, txsOf(r).Refused)
 		}
 	}
+	out.Loads = nil
 	out.Parts, out.Trace, out.Ranges = nil, strings.TrimSpace(strings.Join(traces, " ")), map[string][2]outcome.Figure{}
 	for name, f := range figuresOf(&out.Row) {
 		if v := values[name]; f != nil && len(v) > 0 {

@@ -5,6 +5,7 @@
 //
 //	scenario.go     applies flags to a scenario, and finds the world that runs it
 //	run.go          lab run: runs a scenario, and prints, draws and checks the results
+//	survey.go       lab survey: runs random ordinary networks
 //	processes.go    runs networks of peer processes, with a directory and a peer program
 //	adversary.go    lab adversary: hostile peers in a testnet of real processes
 //	experiments.go  lab reconcile and lab forward: two self-contained simulations
@@ -54,7 +55,8 @@ machine.`,
   lab run loss --protocol grapevine --plot loss.html
   lab run crash --world processes --peers 10
   lab adversary`,
-	}, runCommand(worlds, p), listCommand(), benchCommand(), latencyCommand(p), adversaryCommand(p), reconcileCommand(), forwardCommand())
+	}, runCommand(worlds, p), listCommand(), surveyCommand(),
+		benchCommand(), latencyCommand(p), adversaryCommand(p), reconcileCommand(), forwardCommand())
 }
 
 func listCommand() *cobra.Command {

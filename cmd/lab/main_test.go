@@ -25,8 +25,8 @@ func lab(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot(nil, &processRunner{})); count != 8 {
-		t.Errorf("%d commands: want the 8 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot(nil, &processRunner{})); count != 9 {
+		t.Errorf("%d commands: want the 9 that there are", count)
 	}
 	clitest.ForEachCommand(newRoot(nil, &processRunner{}), func(words []string, c *cobra.Command) {
 		if has := c.Flags().Lookup("output") != nil; has == (words[0] == "bench") {
@@ -41,6 +41,7 @@ func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 func TestWrongUsage(t *testing.T) {
 	for _, args := range [][]string{
 		{"nonsense"}, {"run", "--world", "moon"}, {"run", "--peers", "1"}, {"run", "--protocol", "none"}, {"run", "a", "b"},
+		{"survey", "--class", "odd"}, {"survey", "--duration", "2m"}, {"survey", "--print", "1", "-o", "json"},
 		{"list", "x"}, {"bench", "x"}, {"bench", "--fast"},
 		{"bench", "--rate", "9"}, {"bench", "--throughput", "--quick"}, {"bench", "--throughput", "--rate", "0"}, {"bench", "--throughput", "--size", "3"},
 		{"bench", "--throughput", "--pairs", "3"}, {"bench", "--throughput", "--secure"}, {"bench", "--throughput", "--orderers", "4", "--ordering", "paxos"},

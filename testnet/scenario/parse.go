@@ -76,9 +76,7 @@ func Defaults() Scenario {
 // maxFile bounds the size of a file. It is enough for 100,000 peers that are all listed twice.
 const maxFile = 2 << 20
 
-// Parse parses and validates the text of a scenario with a name.
-//
-// Deprecated: use Find, which reads a file or a scenario of the library.
+// Parse parses and validates the text of a scenario with a name. Find reads a file or a scenario of the library.
 func Parse(name string, text []byte) (Scenario, error) { return parseFile("", name, text) }
 
 // parseFile parses a scenario, applies the changes, and validates it. Errors name the file or the

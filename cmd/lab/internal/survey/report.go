@@ -1,0 +1,107 @@
+package survey
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"grapevine/testnet/outcome"
+	"grapevine/testnet/report"
+)
+
+// Report is the result of a survey.
+type Report struct {
+	Class    string         `json:"class"`
+	Seed     uint64         `json:"seed"`
+	Served   int            `json:"served"`
+	Share    outcome.Figure `json:"served_share"`
+	Networks []Result       `json:"networks"` // the worst first
+}
+
+func (s Series) report(results []Result) Report {
+	slices.SortFunc(results, func(a, b Result) int {
+		return cmp.Or(cmp.Compare(b.ofBound(), a.ofBound()), cmp.Compare(a.Number, b.Number))
+	})
+
+	// A network that is fast because it refuses its load is worse than any that is served.
+	var served, others []Result
+	for _, r := range results {
+		if r.Served {
+			served = append(served, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	return Report{
+		Class: s.Class, Seed: s.Seed, Networks: append(others, served...),
+		Served: len(served), Share: report.Ratio(float64(len(served)), float64(len(results))),
+	}
+}
+
+func (r Result) txs() outcome.TxFigures {
+	if r.Run == nil || r.Run.Txs == nil {
+		return outcome.TxFigures{AllP99: outcome.Figure(math.NaN())}
+	}
+	return *r.Run.Txs
+}
+
+// ofBound returns the p99 divided by its bound. It is infinite if there is no p99.
+func (r Result) ofBound() float64 {
+	if p99 := r.txs().AllP99; p99.Known() {
+		return float64(p99 / r.Bound)
+	}
+	return math.Inf(1)
+}
+
+// String describes the result in one line.
+func (r Result) String() string {
+	verdict := fmt.Sprintf("served, p99 %s", r.txs().AllP99.Millis())
+	if !r.Served {
+		verdict = "NOT SERVED: " + strings.Join(r.Breaches, "; ")
+	}
+	return fmt.Sprintf("network %d (%d peers, %d Mbit/s, %d ms, %.0f %% load): %s",
+		r.Number, r.Peers, r.Link, r.Delay, 100*r.share(), verdict)
+}
+
+var columns = []report.Column[Result]{
+	{Head: "network", Cell: func(r Result) string { return strconv.Itoa(r.Number) }},
+	{Head: "served", Cell: func(r Result) string { return map[bool]string{true: "yes", false: "no"}[r.Served] }},
+	{Head: "p99", Cell: func(r Result) string { return r.txs().AllP99.Show("%.2f s", 1e-3) }},
+	{Head: "bound", Cell: func(r Result) string { return r.Bound.Show("%.2f s", 1e-3) }},
+	{Head: "refused", Cell: func(r Result) string { return strconv.Itoa(r.txs().Refused) }, Spare: 1},
+	{Head: "reordered", Cell: func(r Result) string { return strconv.Itoa(r.txs().Reordered) }, Spare: 3},
+	{Head: "peers", Cell: func(r Result) string { return strconv.Itoa(r.Peers) }},
+	{Head: "orderers", Cell: func(r Result) string { return strconv.Itoa(r.Orderers) }, Spare: 2},
+	{Head: "link", Cell: func(r Result) string { return fmt.Sprint(r.Link, " Mbit/s") }},
+	{Head: "delay", Cell: func(r Result) string { return fmt.Sprint(r.Delay, " ms") }},
+	{Head: "load", Cell: func(r Result) string { return fmt.Sprintf("%.1f %%", 100*r.share()) }},
+	{Head: "tx size", Cell: func(r Result) string { return report.Size(r.TxSize) }, Spare: 2},
+	{Head: "origins", Cell: func(r Result) string { return strconv.Itoa(cmp.Or(len(r.Origins), r.Peers)) }, Spare: 2},
+}
+
+var featuresColumn = report.Column[Result]{Head: "features", Cell: Result.features, Left: true, Spare: 4}
+
+// shownWorst is the number of networks in the table. JSON has all.
+const shownWorst = 10
+
+// WriteTable writes the share of served networks, and the worst ones. The report must have a network.
+func (r Report) WriteTable(w io.Writer, width int) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "class %s, seed %d: %d of %s (%s) served within 20 one-way delays plus 0.5 s\n\nthe worst:\n",
+		r.Class, r.Seed, r.Served, report.Count(len(r.Networks), "network"), r.Share.Percent())
+
+	shown := columns
+	if r.Class == Mixed {
+		shown = append(slices.Clip(columns), featuresColumn)
+	}
+	_ = report.WriteAligned(&b, width, shown, r.Networks[:min(shownWorst, len(r.Networks))]) // a Builder never fails
+
+	worst := r.Networks[0]
+	fmt.Fprintf(&b, "\nto run the first of them again:\n  %s >worst.toml\n  lab run worst.toml\n", worst.series.command(worst.Number))
+	_, err := io.WriteString(w, b.String())
+	return err
+}

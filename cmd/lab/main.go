@@ -5,6 +5,7 @@
 //
 //	scenario.go     applies flags to a scenario, and finds the world that runs it
 //	run.go          lab run: runs a scenario, and prints, draws and checks the results
+//	sweep.go        lab sweep: runs a scenario under rising loads
 //	survey.go       lab survey: runs random ordinary networks
 //	processes.go    runs networks of peer processes, with a directory and a peer program
 //	adversary.go    lab adversary: hostile peers in a testnet of real processes
@@ -54,8 +55,9 @@ machine.`,
   lab run
   lab run loss --protocol grapevine --plot loss.html
   lab run crash --world processes --peers 10
+  lab sweep --peers 10 --bandwidth 100mbit --latency 20ms --plot capacity.png
   lab adversary`,
-	}, runCommand(worlds, p), listCommand(), surveyCommand(),
+	}, runCommand(worlds, p), listCommand(), sweepCommand(worlds), surveyCommand(),
 		benchCommand(), latencyCommand(p), adversaryCommand(p), reconcileCommand(), forwardCommand())
 }
 

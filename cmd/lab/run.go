@@ -95,20 +95,12 @@ func runCommand(worlds []world, p *processRunner) *cobra.Command {
   lab run crash --world processes --peers 10
   lab run crowd --world processes --peers 8 --blocks 40 --dir /tmp/crowd
   peer testnet up --dir /tmp/crowd/grapevine      restarts the peers of that run`,
-		Args: cobra.MaximumNArgs(1),
-		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			return scenario.Names(), cobra.ShellCompDirectiveDefault // also completes file names
-		},
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: completeScenario,
 	}
 	var f flags
 	table := f.table(worldNames(worlds))
-	for _, row := range table {
-		short := ""
-		if row.flag == "peers" {
-			short = "n" // the same short flag as in peer testnet up
-		}
-		cmd.Flags().VarPF(row.value, row.flag, short, row.help).DefValue = "" // the default is the scenario's value
-	}
+	addOverrides(cmd.Flags(), table)
 	p.addFlags(cmd.Flags())
 	picture := ""
 	cmd.Flags().Var(cli.Path(&picture), "plot", "file for a plot of the latencies and of how a block spread: .svg, .png or .html")
@@ -132,6 +124,10 @@ func runCommand(worlds []world, p *processRunner) *cobra.Command {
 		return play()
 	}
 	return cmd
+}
+
+func completeScenario(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	return scenario.Names(), cobra.ShellCompDirectiveDefault // also completes file names
 }
 
 // checkPlot checks before the run whether the picture can be drawn.

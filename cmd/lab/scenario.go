@@ -114,6 +114,17 @@ func (f *flags) table(worlds []string) []override {
 	}
 }
 
+// addOverrides adds the flags of a table to a command's flags.
+func addOverrides(to *pflag.FlagSet, table []override) {
+	for _, row := range table {
+		short := ""
+		if row.flag == "peers" {
+			short = "n" // the same short flag as in peer testnet up
+		}
+		to.VarPF(row.value, row.flag, short, row.help).DefValue = "" // the default is the scenario's value
+	}
+}
+
 // crashBefore returns the fault that the flag --dead adds: a share of the peers crashes just before the
 // first block.
 func crashBefore(firstBlock scenario.Duration, share float64) scenario.Fault {

@@ -13,6 +13,7 @@ import (
 // enough is what the tests play of scenarios that take long: as few peers and blocks as show what the scenario is there
 // to show. nil: the scenario or test in the comment checks the same.
 var enough = map[string]func(*scenario.Scenario){
+	"capacity":       nil, // txs-bft
 	"crash":          func(s *scenario.Scenario) { s.Peers = 20 },
 	"crowd":          func(s *scenario.Scenario) { s.Peers = 20 },
 	"default":        nil, // TestLargeTheCommittedFiguresAreOfThisCode

@@ -14,7 +14,7 @@
 // The picture can be an SVG or a PNG file. An HTML file has the recorded runs on the page that a node
 // serves (package web), with a slider for the time. This file is self-contained.
 //
-// The package also draws charts: figures over time.
+// The package also draws charts: figures over time, and latency against throughput.
 package plot
 
 import (

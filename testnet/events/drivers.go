@@ -100,6 +100,14 @@ func (g *grapevine) setMembers(n int) {
 	}
 }
 
+// setKnownMembers lets the cores find out whether this peer reaches all members.
+func (g *grapevine) setKnownMembers(n int) {
+	g.core.SetKnownMembers(n)
+	if g.txs != nil {
+		g.txs.router.SetKnownMembers(n)
+	}
+}
+
 func (g *grapevine) duplicateBytes() int64 { return int64(g.core.Stats().DuplicateBytes) }
 
 func (g *grapevine) deadline() time.Time {

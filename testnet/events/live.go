@@ -245,6 +245,11 @@ func (l *liveMembership) tick(w *world, p *peer) {
 		for _, m := range p.member.Neighbours() {
 			p.driver.heightReported(now, l.byKey[m.Owner], m.Height)
 		}
+
+		// Peers that are still forming an unrestricted network would only report what they withdraw before the run.
+		if g, ok := p.driver.(*grapevine); ok && (!w.opening || w.plan.IsRestricted()) {
+			g.setKnownMembers(p.member.Known())
+		}
 	}
 	deaths := p.member.Stats().Deaths
 	p.member.Tick(now)

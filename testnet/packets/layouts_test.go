@@ -121,3 +121,17 @@ func TestLargeLoadsKeepTheirSizesOriginsAndTimes(t *testing.T) {
 		}
 	}
 }
+
+// Members behind firewalls report how many peers they reach. Without these reports the leader chooses them as relays,
+// and blocks take several times as long.
+func TestLargeWorldsAgreeBehindFirewalls(t *testing.T) {
+	p := planned(t, func(s *scenario.Scenario) {
+		s.Peers, s.Accepting, s.Load.Blocks = 9, 4, 3
+	})
+	runs := inBothWorlds(t, p)
+	inEvents, inPackets := runs[0].Row().P90, runs[1].Row().P90
+	t.Logf("p90 is %v ms in events, and %v ms in packets", inEvents, inPackets)
+	if ratio := inEvents / inPackets; !(ratio > 0.5 && ratio < 2) {
+		t.Error("want less than a factor of two between them")
+	}
+}

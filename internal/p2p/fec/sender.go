@@ -66,14 +66,17 @@ func (s *Sender[M]) Send(now time.Time, msg M, size int, isUrgent bool, c Condit
 	if isUrgent {
 		s.urgentUntil = now.Add(urgentFor)
 	}
-	if s.Watches(now, size, isUrgent) && c.gainsByParity(size) && s.hasRoom(now) {
+
+	isCandidate := s.Watches(now, size, isUrgent)
+	if isCandidate && c.gainsByParity(size) && s.hasRoom(now) {
 		shape, roundTrip := shapeFor(size, c.Loss), 2*c.Delay+c.QueueDelay
 		s.pay(now, shape.Pieces()*(shape.pieceSize()+packetOverhead)-size)
 		s.unacked = append(s.unacked, unacked[M]{msg, size, now.Add(roundTrip + roundTrip/8 + max(ackMargin, c.Queueing*3/2))})
 		s.out = append(s.out, Out[M]{Msg: msg, Number: s.next, Shape: shape})
 	} else {
 		for len(s.unacked) > 0 { // the receiver must never wait for a message that is behind another one on the stream
-			s.repeat(now)
+			// A message that never travels as pieces, such as a large one, says nothing about the connection's capacity.
+			s.repeat(now, isCandidate)
 		}
 		s.stream(msg, s.next)
 	}
@@ -118,15 +121,21 @@ func (s *Sender[M]) Deadline() time.Time {
 func (s *Sender[M]) Tick(now time.Time) []Out[M] {
 	s.reset()
 	for len(s.unacked) > 0 && !s.unacked[0].due.After(now) {
-		s.repeat(now)
+		s.repeat(now, true)
 	}
 	return s.out
 }
 
-// repeat sends the oldest unacknowledged message on the stream.
-func (s *Sender[M]) repeat(now time.Time) {
-	s.pay(now, s.unacked[0].size<<s.repeats)
-	s.repeats = min(s.repeats+1, maxRepeats)
+// repeat sends the oldest unacknowledged message on the stream. That costs its size, or more each time if the reason
+// is a lack of capacity: the message is late, or there is no room for further pieces.
+func (s *Sender[M]) repeat(now time.Time, lacksCapacity bool) {
+	charge := s.unacked[0].size
+	if lacksCapacity {
+		charge <<= s.repeats
+		s.repeats = min(s.repeats+1, maxRepeats)
+	}
+	s.pay(now, charge)
+
 	s.stream(s.unacked[0].msg, s.oldest())
 	s.pop()
 }

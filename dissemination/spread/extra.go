@@ -22,7 +22,7 @@ func (s *sender) onSourceReport(now time.Time, b *entry, from wire.PeerID, m *me
 	g := b.part(m.Part).geometry
 	report := &missingReport{at: now, missing: bitsetOf(m.Leaves, g.Leaves()), symbols: min(m.MissingSymbols, g.Data)}
 	if s.fullMesh() && m.Part == message.PartBody {
-		b.source.noteWaiting(from, report)
+		b.noteWaiting(from, report)
 	}
 	b.source.part(m.Part).reports[from] = report
 	if _, completed := b.source.completedAfter[from]; !completed && !b.source.reporters[from] && m.Part == message.PartBody {
@@ -74,7 +74,7 @@ func (s *sender) suspectRelays(now time.Time, b *entry, progress *partProgress) 
 		maps.DeleteFunc(certain, func(p wire.PeerID, _ bool) bool { return progress.reports[p] != nil || b.completePeers[p] })
 		suspects = certain
 	}
-	if 2*(len(suspects)+len(source.suspects)) > source.neighbours { // the network is probably slow
+	if 2*(len(suspects)+len(source.suspects)) > b.possibleRelays() { // the network is probably slow
 		if suspects = certain; len(suspects) == 0 || s.pacer.stillQueued(now, b) {
 			return
 		}

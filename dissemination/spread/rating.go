@@ -82,7 +82,7 @@ func (s *sender) rateRelays(now time.Time, b *entry) {
 		return isLate || 2*len(source.waitingFor[n.id]) > len(s.peers)
 	}
 	slow := len(s.idsOf(isSlow))
-	if float64(late) > maxLateShare*float64(sent*len(source.completedAfter)) || slow > len(s.peers)/4 {
+	if float64(late) > maxLateShare*float64(sent*len(source.completedAfter)) || slow > (len(s.peers)-b.isolatedPeers)/4 {
 		return // most peers did not need all shards, so that late shards do not show which relays are slow
 	}
 	for _, n := range s.peers {
@@ -98,7 +98,8 @@ func (s *sender) rateRelays(now time.Time, b *entry) {
 
 // noteWaiting records for which relays a peer is waiting: its last report lacked only the leaves of a few relays, and the next one still
 // lacks some. If the parity is less than their shares, no peer completes the block without them, so that few of their leaves count as late.
-func (source *sourceBlock) noteWaiting(peer wire.PeerID, next *missingReport) {
+func (b *entry) noteWaiting(peer wire.PeerID, next *missingReport) {
+	source := b.source
 	last := source.body.reports[peer]
 	if last == nil || next.at.Sub(last.at) < reportInterval/2 {
 		return
@@ -108,7 +109,7 @@ func (source *sourceBlock) noteWaiting(peer wire.PeerID, next *missingReport) {
 		relay := source.body.leaves[leaf].relay
 		relays[relay] = relays[relay] || next.missing.has(leaf)
 	})
-	if len(relays) > source.neighbours/4 {
+	if len(relays) > b.possibleRelays()/4 {
 		return
 	}
 	for relay, isAwaited := range relays {

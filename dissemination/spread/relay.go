@@ -154,7 +154,7 @@ func (p *pacer) overdueAtRelays(now time.Time, b *entry, part message.Part) map[
 			}
 		}
 	}
-	if maxOverdueShare*len(relays) > b.source.neighbours {
+	if maxOverdueShare*len(relays) > b.possibleRelays() {
 		return nil
 	}
 	return late

@@ -376,7 +376,7 @@ func (s *Spreader) sendAvailable(b *entry, need neighbourLeaves) (all bool) {
 	isCounted := o.NeedSeal && o.Has(s.cfg.Self) && !o.Has(need.from.id) && need.part == message.PartBody
 	m := &message.AvailableShards{ShortBlockID: b.block.ShortID(), Part: need.part}
 	need.leaves.each(func(leaf int) {
-		if c.has(leaf) && len(m.Leaves) < message.MaxRuns && (!isCounted || b.offeredLeaves < c.geometry.Leaves()) {
+		if c.has(leaf) && len(m.Leaves) < message.MaxRuns && (!isCounted || b.offeredLeaves < s.withIsolated(b, c.geometry.Leaves())) {
 			if isCounted {
 				b.offeredLeaves++
 			}

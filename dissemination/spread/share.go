@@ -25,7 +25,14 @@ func (v *view) relaysTo(b *entry, n *neighbour) bool {
 
 // uploadLimit returns how many bytes of a block a peer relays at a sender's choice. Of a small block it relays one message of the largest size.
 func (v *view) uploadLimit(b *entry) int {
-	return max(relayShares*b.block.BodyBytes, message.ShardBytes*len(v.peers))
+	return max(v.withIsolated(b, relayShares*b.block.BodyBytes), message.ShardBytes*len(v.peers))
+}
+
+// withIsolated scales what a peer uploads of a block, so that the peers which are not isolated make up for those that
+// are. A few false reports change little. Even if all are false, no neighbour gets more than about a body.
+func (v *view) withIsolated(b *entry, amount int) int {
+	connected := max(len(v.peers)-b.isolatedPeers, relayShares)
+	return max(amount, amount*len(v.peers)/connected)
 }
 
 // spendShare counts shards for a number of receivers, and reports whether this peer relays them.

@@ -117,7 +117,7 @@ func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays [
 	if s.cfg.PullOnly || len(relays) == 0 {
 		return 0
 	}
-	s.mesh.leaveOutPartial(b)
+	hasRelays := s.mesh.leaveOutPartial(b)
 	s.pacer.inStripes = !s.fullMesh()
 	if !s.fullMesh() && !b.forest.isRootOrderer() {
 		b.forest.scheduleAdvertise(now.Add(refuseChildrenAfter))
@@ -137,7 +137,9 @@ func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays [
 			b.source.part(part).planned.add(leaf)
 		}
 	}
-	if isProposal {
+	if !hasRelays {
+		s.sendWithoutRelays(b)
+	} else if isProposal {
 		s.sendToVoters(b)
 	}
 	s.pacer.sendBurst(now)

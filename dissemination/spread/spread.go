@@ -155,6 +155,7 @@ func (s *Spreader) addBlock(now time.Time, d message.Block) *entry {
 	i, _ := slices.BinarySearchFunc(s.byHeight, d.Height, func(b *entry, h uint64) int { return cmp.Compare(b.block.Height, h) })
 	s.byHeight = slices.Insert(s.byHeight, i, b)
 	s.watchDeadline(b)
+	b.isolatedPeers = s.isolatedPeers()
 	return b
 }
 

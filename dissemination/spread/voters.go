@@ -19,14 +19,7 @@ func (s *sender) sendToVoters(b *entry) {
 	if !s.isOneOfSeveral() {
 		return
 	}
-	var needed []*shardBatch
-	bytes := 0
-	for _, batch := range s.pacer.queue {
-		isSpare := b.isCold() && batch.msg.Span.First >= b.body.geometry.DataLeaves()
-		if batch.block == b && !isSpare {
-			needed, bytes = append(needed, batch), bytes+batch.size
-		}
-	}
+	needed, bytes := s.neededBatches(b)
 	voters := s.votersFor(bytes)
 	if s.fullMesh() {
 		others := slices.DeleteFunc(slices.Clone(b.source.relays), func(p wire.PeerID) bool { return slices.Contains(voters, p) })
@@ -45,6 +38,18 @@ func (s *sender) sendToVoters(b *entry) {
 			s.effects.Send(id, m)
 		}
 	}
+}
+
+// neededBatches returns the queued batches of a block that a peer needs if none is lost, and their size.
+func (s *sender) neededBatches(b *entry) (needed []*shardBatch, bytes int) {
+	for _, batch := range s.pacer.queue {
+		isSpare := b.isCold() && batch.msg.Span.First >= b.body.geometry.DataLeaves()
+		if batch.block == b && !isSpare {
+			needed = append(needed, batch)
+			bytes += batch.size
+		}
+	}
+	return needed, bytes
 }
 
 // votersFor returns the other orderers to which the uplink carries some bytes within the trip that this saves, the nearest first. If these

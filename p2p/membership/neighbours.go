@@ -140,7 +140,7 @@ func (sel *selector) selectMembers(now time.Time, want map[block.PublicKey]Conta
 	if sel.view.sinceStart(now) < rotateEvery { // after the start all members are new
 		joined = 0
 	}
-	isFullMesh := len(candidates)+1 <= sel.cfg.FullMeshMax
+	isFullMesh := sel.isFullMesh(candidates)
 	if isFullMesh {
 		selected, sel.joined = candidates, 0
 	} else {
@@ -160,6 +160,18 @@ func (sel *selector) selectMembers(now time.Time, want map[block.PublicKey]Conta
 		want[m.Owner] = Contact{Key: m.Owner}
 	}
 	return others
+}
+
+// isFullMesh reports whether this peer connects to all candidates. Dead members do not count, even while their
+// connections last: the dissemination cores go by Core.Size, and rely on a full mesh as soon as that is small enough.
+func (sel *selector) isFullMesh(candidates []*member) bool {
+	live := 1 // this peer
+	for _, m := range candidates {
+		if m.isLive() {
+			live++
+		}
+	}
+	return live <= sel.cfg.FullMeshMax
 }
 
 // rotate releases some selected members. It returns the remaining ones, and the minimum number of members to select in

@@ -23,6 +23,7 @@
 // delay other lanes. Send returns false if a message does not fit into the queue. If a
 // control message does not fit, the connection is closed. If a stream fails, its connection
 // is closed too: PeerDown is called, and the peer that dialled the connection dials again.
+// The same happens to a QUIC connection that makes no progress although its peer is reachable: see stall.go.
 //
 // On a QUIC connection that loses packets, small urgent messages travel as datagrams with parity instead: see pieces.go and
 // package fec. The handler still receives a lane's messages once, in order, and one at a time.
@@ -35,6 +36,8 @@
 //	link.writeLane          1 per lane and link  its stream fails, or the queue is closed
 //	stream handlers         1 per lane and link  its stream fails
 //	link.readDatagrams      1 per link in use    the link is closed
+//	link.watchForStalls     1 per QUIC link in use, and 2 for its checks   the link is closed
+//	link.measureByPings     1 per TCP link in use   the link is closed
 //	link.deliverPieces      1 per lane at most   the lane's next message is incomplete
 //	link.start              1 per link in use    PeerUp has returned
 //	dial                    1 per dial, 16 at most   the dial ends

@@ -207,6 +207,7 @@ func (l *link) start(ctx context.Context, p promotion) {
 	for lane := wire.Control + 1; lane < wire.NumLanes; lane++ {
 		l.wg.Go(func() { l.writeLane(ctx, lane) })
 	}
+	l.watchPath(ctx)
 	if p.previousDone != nil {
 		<-p.previousDone
 	}
@@ -329,6 +330,16 @@ func (l *link) isClosing() bool {
 	case <-l.closing:
 		return true
 	default:
+		return false
+	}
+}
+
+// awaitTick waits for a ticker. It returns false if the link ends earlier.
+func (l *link) awaitTick(tick *time.Ticker) bool {
+	select {
+	case <-tick.C:
+		return true
+	case <-l.closing:
 		return false
 	}
 }

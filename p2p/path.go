@@ -1,9 +1,11 @@
 package p2p
 
 import (
+	"context"
 	"sync"
 	"time"
 
+	"github.com/libp2p/go-yamux/v5"
 	"github.com/quic-go/quic-go"
 
 	"grapevine/p2p/wire"
@@ -35,12 +37,58 @@ func (r *roundTrips) update(now time.Time, s quic.ConnectionStats) time.Duration
 	return r.min.Min()
 }
 
+// maxPing is the longest round trip that a ping shows, which is enough for satellites. A neighbour can hold back its
+// answers, and the cores derive time-outs from the result.
+const maxPing = 2 * time.Second
+
+// addPing adds the time that a ping has taken.
+func (r *roundTrips) addPing(now time.Time, took time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.min.Update(now, min(took, maxPing))
+}
+
+func (r *roundTrips) minimum() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.min.Min()
+}
+
+// watchPath starts the goroutine that makes up for what the link's transport lacks. QUIC does not recover from a
+// smaller MTU, and TCP does not report its round trips.
+func (l *link) watchPath(ctx context.Context) {
+	var c *quic.Conn
+	var session *yamux.Session
+	switch {
+	case l.conn.As(&c):
+		l.wg.Go(func() { l.watchForStalls(ctx, c) })
+	case l.conn.As(&session):
+		if first := session.RTT(); first > 0 { // yamux has pinged during the handshake, in time for PeerUp
+			l.roundTrips.addPing(time.Now(), first)
+		}
+		l.wg.Go(func() { l.measureByPings(session.Ping) })
+	}
+}
+
+// measureByPings measures the round trip until the link ends. Peers of all versions answer the pings of yamux. In
+// contrast to a Keepalive, an answer contains no time that would have to be believed.
+func (l *link) measureByPings(ping func() (time.Duration, error)) {
+	tick := time.NewTicker(wire.MinRTTWindow / 4) // the minimum needs several samples
+	defer tick.Stop()
+
+	for isOpen := true; isOpen; isOpen = l.awaitTick(tick) {
+		if took, err := ping(); err == nil { // the lanes' readers report a failed connection
+			l.roundTrips.addPing(time.Now(), took)
+		}
+	}
+}
+
 // path returns the connection's transport statistics. It must be called regularly, since each call takes a sample of the
 // round-trip time.
 func (l *link) path(now time.Time) wire.Path {
 	var c *quic.Conn
 	if !l.conn.As(&c) {
-		return wire.Path{}
+		return wire.Path{Delay: l.roundTrips.minimum() / 2}
 	}
 	s := c.ConnectionStats()
 	minRTT := l.roundTrips.update(now, s)

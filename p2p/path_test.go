@@ -46,6 +46,39 @@ func TestRoundTripsAreRecent(t *testing.T) {
 	}
 }
 
+// The cores take a delay of zero for a local link.
+func TestDelayIsKnownOverEveryTransport(t *testing.T) {
+	for _, listen := range []string{"/ip4/127.0.0.1/udp/0/quic-v1", "/ip4/127.0.0.1/tcp/0"} {
+		a, b := pairOf(t, func(c *Config) { c.Listen = []string{listen} }, nil)
+		eventually(t, "both ends know the delay over "+listen, func() bool {
+			return a.Path(b.ID()).Delay > 0 && b.Path(a.ID()).Delay > 0
+		})
+	}
+}
+
+func TestPingsFollowTheRoundTripUpToALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		var roundTrip atomic.Int64
+		roundTrip.Store(int64(ms))
+		l := &link{closing: make(chan struct{})}
+		defer close(l.closing)
+		go l.measureByPings(func() (time.Duration, error) { return time.Duration(roundTrip.Load()), nil })
+
+		for _, c := range []struct{ answerAfter, want time.Duration }{
+			{100 * ms, 100 * ms},
+			{25 * time.Second, maxPing}, // the neighbour holds back its answers
+			{40 * ms, 40 * ms},
+		} {
+			roundTrip.Store(int64(c.answerAfter))
+			time.Sleep(2 * wire.MinRTTWindow)
+			if got := l.roundTrips.minimum(); got != c.want {
+				t.Errorf("with answers after %v the round trip is %v, want %v", c.answerAfter, got, c.want)
+			}
+		}
+	})
+}
+
 // A host notices an increase of a neighbour's path delay, even if nothing calls Path.
 func TestPathFollowsItsDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

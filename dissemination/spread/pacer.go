@@ -281,7 +281,10 @@ func (p *pacer) measure(now time.Time, n *neighbour, batch *shardBatch, took tim
 		queueing = took - r.minRTT
 	}
 	r.rttKnown = true
-	if connectionMeasures { // more precise, since a shard may also be late because of other shards or packet loss
+
+	// QUIC's measure is more precise, since a shard may also be late because of other shards or packet loss. Of a TCP
+	// connection only the delay is known.
+	if isQUIC := r.path.CongestionWindow > 0; isQUIC {
 		queueing = r.path.QueueDelay
 	}
 	p.adjustWindow(batch.size, queueing)

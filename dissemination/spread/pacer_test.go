@@ -63,3 +63,17 @@ func TestCompleteBlocksAreNotSent(t *testing.T) {
 		t.Errorf("%d batches are queued of a block that all peers have", n)
 	}
 }
+
+// The path of a TCP connection has a delay, and no queueing delay. That does not mean that there is no queue.
+func TestQueuesAreNoticedOverTCP(t *testing.T) {
+	s, d := open(producer, 10), described(t, 1, 1_000_000)
+	for _, p := range names(10) {
+		s.SetPath(p, wire.Path{Delay: 10 * time.Millisecond})
+	}
+
+	s.Proposed(start, d, Unpooled{Symbols: d.BodyCode.Data})
+	sentAll(s, 0, 150*time.Millisecond)
+	if !s.pacer.congested() {
+		t.Error("acknowledgements take 130 ms longer than the round trip, and the pacer sees no congestion")
+	}
+}

@@ -75,7 +75,8 @@ func FullMesh(members, neighbours, limit int) bool {
 	return max(members, neighbours+1) <= cmp.Or(limit, FullMeshMax)
 }
 
-// Path has the transport statistics of a connection. The zero value means that they are not known.
+// Path has the transport statistics of a connection. The zero value means that they are not known. Over TCP only
+// Delay is known.
 type Path struct {
 	Delay            time.Duration // one-way delay: half of the recent minimum round-trip time (see MinRTT)
 	QueueDelay       time.Duration // difference between the latest round-trip time and the recent minimum

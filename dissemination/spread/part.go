@@ -150,7 +150,7 @@ type entry struct {
 	planned       int  // number of the body's leaves that the producer sends unrequested
 	poolMisses    int  // number of the body's symbols that the pool lacked; all symbols until the ID list is decoded
 	relayedBytes  int  // see spendShare
-	isolatedPeers int  // number of isolated neighbours when the block became known: see reach.go
+	isolatedPeers int  // result of view.isolatedPeers when the block became known
 	isPrivate     bool // see KeepPrivate
 	offeredLeaves int  // see sendAvailable
 

@@ -40,7 +40,8 @@ func isPartial(reach, others int) bool { return reach > 0 && 8*reach < 7*others 
 // shards that such a member relays.
 func isIsolated(reach, others int) bool { return reach > 0 && 2*reach <= others }
 
-// isolatedPeers returns the number of isolated neighbours in a full mesh.
+// isolatedPeers returns the number of isolated neighbours in a full mesh if they are the majority, and otherwise zero.
+// A minority is treated like other partial relays: the rest can carry its shares, and rateLeavingOut protects it.
 func (v *view) isolatedPeers() (count int) {
 	if !v.fullMesh() {
 		return 0
@@ -49,6 +50,9 @@ func (v *view) isolatedPeers() (count int) {
 		if isIsolated(n.reach, len(v.peers)) {
 			count++
 		}
+	}
+	if 2*count <= len(v.peers) {
+		return 0
 	}
 	return count
 }
@@ -69,7 +73,7 @@ func (r *meshRelays) leaveOutPartial(b *entry) (areUseful bool) {
 	for _, p := range b.source.relays {
 		reach := r.byID[p].reach
 		switch {
-		case isIsolated(reach, len(r.peers)):
+		case b.isolatedPeers > 0 && isIsolated(reach, len(r.peers)):
 			continue
 		case isPartial(reach, len(r.peers)):
 			partial = append(partial, p)
@@ -79,15 +83,14 @@ func (r *meshRelays) leaveOutPartial(b *entry) (areUseful bool) {
 		connected = append(connected, p)
 	}
 
-	isolated := r.isolatedPeers()
-	canCarry := len(complete) > 1 && relayShares*len(complete) > len(r.peers)-isolated
+	canCarry := len(complete) > 1 && relayShares*len(complete) > b.possibleRelays()
 	switch {
 	case canCarry && b.block.Height >= r.ignoreReachUntil:
 		b.source.relays, b.source.leftOut = complete, partial
 	case len(connected) > 1:
 		b.source.relays = connected
 	default:
-		return 2*isolated <= len(r.peers)
+		return b.isolatedPeers == 0
 	}
 	return true
 }

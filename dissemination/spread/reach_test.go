@@ -107,9 +107,23 @@ func TestTheOnlyRelaysKeepTheirRoleAfterALateBlock(t *testing.T) {
 	}
 }
 
+// Eight faulty neighbours of the producer refuse the other four, withhold all shards, and claim to have the block.
+func TestIsolatedMinorityRelaysAgainIfItGetsNoBlock(t *testing.T) {
+	s := withIsolatedMembers(t, producer, 4)
+	relaysOf(t, s, 1)
+
+	d := described(t, 1, 200_000)
+	for _, p := range names(8) {
+		s.OnBlockComplete(at(1300), p, &message.BlockComplete{ShortBlockID: d.ShortID()})
+	}
+	if got := relaysOf(t, s, 2); len(got) != 12 {
+		t.Errorf("the relays are %v, want all", got)
+	}
+}
+
 func TestRelaysTakeOverTheSharesOfIsolatedMembers(t *testing.T) {
 	d := described(t, 1, 400_000)
-	for isolated, wantBodies := range map[int]int{0: 3, 1: 3, 9: 9, 12: 13} {
+	for isolated, wantBodies := range map[int]int{0: 3, 6: 3, 9: 9, 12: 13} {
 		s := withIsolatedMembers(t, "self", isolated)
 		if got := s.uploadLimit(s.addBlock(start, d)) / d.BodyBytes; got != wantBodies {
 			t.Errorf("with %d isolated neighbours of 13 a relay uploads %d bodies, want %d", isolated, got, wantBodies)

@@ -29,7 +29,7 @@ func (v *view) uploadLimit(b *entry) int {
 }
 
 // withIsolated scales what a peer uploads of a block, so that the peers which are not isolated make up for those that
-// are. A few false reports change little. Even if all are false, no neighbour gets more than about a body.
+// are. False reports of a minority change nothing. Even if all are false, no neighbour gets more than about a body.
 func (v *view) withIsolated(b *entry, amount int) int {
 	connected := max(len(v.peers)-b.isolatedPeers, relayShares)
 	return max(amount, amount*len(v.peers)/connected)

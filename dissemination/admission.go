@@ -20,7 +20,8 @@ var ErrBusy = mempool.ErrBusy
 // order of arrival while they fit into the throttle's window.
 type admission struct {
 	*env
-	draining atomic.Bool // see Driver.Drain
+	draining atomic.Bool                   // see Driver.Drain
+	outlet   atomic.Pointer[txpace.Outlet] // set by the publisher; nil: not yet
 
 	mu            sync.Mutex
 	throttle      *txpace.Throttle // guarded by mu
@@ -51,6 +52,9 @@ func (a *admission) with(fn func(now time.Time)) {
 
 // admit admits waiting submissions until the window is full. The caller holds mu.
 func (a *admission) admit(now time.Time) {
+	if outlet := a.outlet.Load(); outlet != nil {
+		a.throttle.SetOutlet(*outlet)
+	}
 	for len(a.queue) > 0 && a.throttle.Fits(now, a.queue[0].bytes, a.inFlight()) {
 		a.admittedBytes += a.queue[0].bytes
 		close(a.queue[0].admitted)
@@ -95,7 +99,7 @@ func (a *admission) onCommitted(now, createdAt time.Time, b *block.Block) {
 	stats := a.cfg.Pool.Stats()
 	a.throttle.OnBlock(now, txpace.Block{
 		Time: b.Time(), CreatedAt: createdAt, Bytes: int(b.BodySize), OwnTotal: a.cfg.Pool.LocalBytes().Committed,
-		Pooled: stats.Committed - a.lastStats.Committed, Waited: stats.Waited - a.lastStats.Waited,
+		Pooled: stats.LocalCommitted - a.lastStats.LocalCommitted, Waited: stats.LocalWaited - a.lastStats.LocalWaited,
 	})
 	a.lastStats = stats
 	a.admit(now)

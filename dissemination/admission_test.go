@@ -102,16 +102,18 @@ func TestQueueingDelayLowersAdmission(t *testing.T) {
 		waited time.Duration // age of the transactions
 		lower  bool
 	}{
-		{"a queue", 5 * time.Second, 0, 0, time.Minute, true},
+		{"a queue", 5 * time.Second, 12, 0, time.Minute, true},
 		{"no queue", 5 * time.Second, 0, 0, 400 * time.Millisecond, false},
 		{"the first block", 0, 0, 0, time.Minute, false},
-		{"an outage", time.Minute, 3, 0, time.Minute, false},
+		{"an outage", time.Minute, 12, 0, time.Minute, false},
 		{"a clock ahead", 5 * time.Second, 0, 6 * time.Second, 400 * time.Millisecond, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			runHarness(t, func(d *harness) {
-				a, list, now := d.driver.admission, d.txs(6), time.Now()
-				d.pool.Offer(now.Add(-c.waited), list)
+				a, list, now := d.driver.admission, d.txs(14), time.Now()
+				if _, err := d.pool.Submit(now.Add(-c.waited), list); err != nil {
+					t.Fatal(err)
+				}
 				made := func(txs []*block.Tx) {
 					d.pool.Committed(now, 1, txs)
 					d.clockOffset.Store(int64(time.Until(now) + c.ahead))

@@ -188,6 +188,7 @@ func (l *loop) addAnnounced(m *message.Announce) (matched []*block.Tx) {
 		b.merkleCap, l.repeatedBytes = m.MerkleCap, 0
 		return nil
 	}
+	l.inflow.isFetching.Store(true) // before the search, so that no transaction arrives unnoticed
 	matched = l.cfg.Pool.Match(b.key, m.IDList[:len(b.txs)*block.ShortSize])
 	if copy(b.txs, matched); !b.countTxs() { // short IDs have matched other transactions
 		clear(b.txs)

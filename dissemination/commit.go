@@ -97,9 +97,11 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 			txs[i].Arrived, txs[i].Pushed, txs[i].Routed = at, l.cfg.Pool.WasBroadcast(t.ID()), l.cfg.Pool.WasRouted(t.ID())
 		}
 	}
-	l.publisher.with(func(c *txroute.Core, _ time.Time) {
+	l.publisher.with(func(c *txroute.Core, now time.Time) {
+		c.Proposing(now)
 		for i, t := range b.Txs {
 			txs[i].Routed = txs[i].Routed || c.IsRouted(t.ID())
+			txs[i].Sliced = c.IsSliced(t.ID())
 		}
 	})
 	described := message.Describe(&b.Header)

@@ -179,6 +179,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	})
 	g.Go(func() error { return d.publisher.run(ctx) })
 	g.Go(func() error { return d.inflow.run(ctx) })
+	g.Go(func() error { return d.inflow.joinSlices(ctx) })
 	g.Go(func() error { return d.backfiller.run(ctx) })
 	g.Go(func() error { return d.buildCodingTables(ctx) })
 	d.loop.run()
@@ -226,7 +227,7 @@ var ErrStopped = errors.New("the node is stopping")
 func (d *Driver) SetKnownMembers(n int) {
 	d.post(func(l *loop, _ time.Time) {
 		l.core.SetKnownMembers(n)
-		l.publisher.with(func(c *txroute.Core, _ time.Time) { c.SetKnownMembers(n) })
+		l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetKnownMembers(now, n) })
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/internal/dissemination/txroute"
+	"grapevine/internal/dissemination/txslice"
 	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
@@ -22,10 +23,11 @@ type inflow struct {
 	publisher *publisher
 
 	pushed             *pushedTxs
-	staleGossipLimit   *rateLimit // limits gossip without new transactions; a peer that exceeds it is ignored for a while
-	stalePushLimit     *rateLimit // the same for pushed transactions that are not second-hand
-	ignoredGossipLimit *rateLimit // limits gossip from ignored peers; a peer that exceeds it is charged
-	relayLimit         *rateLimit // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
+	batchIsReady       chan struct{} // wakes joinSlices
+	staleGossipLimit   *rateLimit    // limits gossip without new transactions; a peer that exceeds it is ignored for a while
+	stalePushLimit     *rateLimit    // the same for pushed transactions that are not second-hand
+	ignoredGossipLimit *rateLimit    // limits gossip from ignored peers; a peer that exceeds it is charged
+	relayLimit         *rateLimit    // limits the gossip that this peer relays, by sender; the sum has the key Config.Self
 
 	isFetching atomic.Bool // a block may lack transactions that are on their way to the pool
 
@@ -35,16 +37,28 @@ type inflow struct {
 
 func newInflow(e *env, view *chainView, p *publisher) *inflow {
 	return &inflow{
-		env: e, view: view, publisher: p, pushed: newPushedTxs(e.done),
+		env: e, view: view, publisher: p, pushed: newPushedTxs(e.done), batchIsReady: make(chan struct{}, 1),
 		staleGossipLimit: newRateLimit(laneBurst, e.done), stalePushLimit: newRateLimit(laneBurst, e.done),
 		ignoredGossipLimit: newRateLimit(ignoredGossipBurst, e.done), relayLimit: newRateLimit(laneBurst, e.done),
 	}
 }
 
-// onPushed queues pushed or routed transactions, unless their sender is being ignored.
+// onPushed queues pushed or routed transactions, behind the sliced ones of their sender.
 func (f *inflow) onPushed(from wire.PeerID, m *message.Txs) {
-	r := &receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers, isSecondHand: txroute.IsExcess(m.Orderers)}
-	if !f.staleLimit(r).exceeded(from) {
+	var isHeld bool
+	f.publisher.with(func(c *txroute.Core, _ time.Time) { isHeld = c.Hold(from, m) })
+	if !isHeld {
+		f.queue(pushedBy(from, m))
+	}
+}
+
+func pushedBy(from wire.PeerID, m *message.Txs) *receivedTxs {
+	return &receivedTxs{from: from, txs: m.Txs, orderers: m.Orderers, isSecondHand: txroute.IsExcess(m.Orderers)}
+}
+
+// queue queues transactions for the pool, unless their sender is being ignored.
+func (f *inflow) queue(r *receivedTxs) {
+	if !f.staleLimit(r).exceeded(r.from) {
 		f.pushed.add(r)
 	}
 }
@@ -104,8 +118,8 @@ func (f *inflow) addPushedTxs(batches ...*receivedTxs) {
 		for _, b := range batches {
 			if len(b.orderers) > 0 {
 				b.forwarded = c.OnRouted(now, b.from, b.orderers, b.valid)
-			} else if b.added > 0 {
-				c.Received(sizeOf(b.txs))
+			} else if b.sliced != nil {
+				c.Pooled(*b.sliced, b.accepted)
 			}
 		}
 	})
@@ -140,7 +154,8 @@ func (f *inflow) staleLimit(b *receivedTxs) *rateLimit {
 type receivedTxs struct {
 	from     wire.PeerID
 	txs      []*block.Tx
-	orderers []uint64 // see message.Txs
+	orderers []uint64       // see message.Txs
+	sliced   *txslice.Batch // nil: they have come in one message
 
 	isSecondHand bool // see mempool.Batch
 
@@ -148,6 +163,7 @@ type receivedTxs struct {
 
 	// The results of addTxs.
 	valid      []*block.Tx // of routed transactions: those that are verified and not committed, whether or not the pool had room
+	accepted   []*block.Tx // those that were new
 	added      int         // number of transactions that were new
 	wasted     int         // number of transactions that were verified, and not added
 	unverified int         // number of transactions that were refused without verification, and so must not be relayed
@@ -182,6 +198,7 @@ func (f *inflow) addTxs(batches ...*receivedTxs) {
 	})
 	f.prepareCodingIfNeeded()
 	for i, b := range batches {
+		first := len(added)
 		for k, v := range verdicts[i] {
 			t := eligible[i].Txs[k]
 			isVerified := len(verified) > 0 && verified[0] == t
@@ -202,6 +219,7 @@ func (f *inflow) addTxs(batches ...*receivedTxs) {
 				b.err = errors.Join(b.err, err)
 			}
 		}
+		b.accepted = added[first:]
 	}
 	if len(added) > 0 && f.isFetching.Load() {
 		f.tryPost(func(l *loop, now time.Time) { l.matchLate(now, added) })

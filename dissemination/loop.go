@@ -64,6 +64,7 @@ func newLoop(p *parts, now time.Time) *loop {
 	cfg.Txs.Preferred, cfg.Txs.Unknown = l.core.Preferred, cfg.Pool.Unknown
 	l.reconciler = txs.NewReconciler(cfg.Txs, cfg.Seed, now)
 	l.rebuilder = &rebuilder{env: p.env, view: p.view, pushed: p.inflow.pushed}
+	l.core.SetSliceWait(p.inflow.sliceWait)
 	l.setRules(cfg.Ledger.State().Rules())
 	if maxHeight := l.view.maxSnapshot(); maxHeight > 0 { // the core requests a snapshot only if the ledger is empty
 		l.core.AllowSnapshot(cfg.Ledger.State().Rules().Limits.MaxLifetime, maxHeight)
@@ -200,7 +201,8 @@ func (l *loop) dispatch(now time.Time, x effect.Send) {
 		}
 	case *message.GetShards, *message.Pull, *message.Tip, *message.Observe, *message.Arrivals, *message.FetchReply, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards:
 		// These messages are complete already.
-	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
+	case *message.Chunk, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes,
+		*message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
 		// The core never sends these messages. Other methods of the driver do.
 	}
 	l.sendToAll(now, x.To, x.Msg)

@@ -146,6 +146,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		{"txs", "exchange", s.txs.Exchanges}, {"txs", "timeout", s.txs.Timeouts}, {"txs", "lacked", s.txs.Missing},
 		{"txs", "direct", sent.Direct}, {"txs", "routed", sent.Routed}, {"txs", "gossiped", sent.Gossiped}, {"txs", "fell-back", sent.FellBack},
 		{"txs", "relayed", sent.Relayed}, {"txs", "not-relayed", sent.Dropped},
+		{"txs", "sliced", sent.Sliced}, {"txs", "slice-forwarded", sent.Slices.Forwarded}, {"txs", "slice-requested", sent.Slices.Requested},
 	} {
 		ch <- prometheus.MustNewConstMetric(eventsDesc, prometheus.CounterValue, float64(x.n), x.core, x.event)
 	}

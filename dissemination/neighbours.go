@@ -33,9 +33,19 @@ type peerTable struct {
 	*env
 	connected     perPeer[*wire.Hello] // set between PeerUp and PeerDown, of which the loop learns later
 	unadmitted    perPeer[*wire.Hello] // the Hellos of the neighbours that are not admitted
+	isNew         perPeer[bool]        // see awaitAdded
 	hasNeighbours atomic.Bool          // the loop has an admitted neighbour
 	credits       credits
 	rangeReplies  rangeReplies
+}
+
+// awaitAdded waits until the loop has handled the start of a neighbour's connection, and the end of the one before. Until
+// then the core for slices would drop the neighbour's batches.
+func (t *peerTable) awaitAdded(p wire.PeerID) {
+	if t.isNew.get(p) {
+		t.inLoop(func(*loop, time.Time) {})
+		t.isNew.forget(p)
+	}
 }
 
 // admittedUntil returns the greatest height whose block a peer may have: see chain.State.AdmittedUntil. For outdated software it is
@@ -73,6 +83,7 @@ func (d *Driver) cannotPublish() error {
 // PeerUp implements p2p.Handler.
 func (d *Driver) PeerUp(p wire.PeerID, hello wire.Hello) {
 	d.peers.connected.set(p, &hello)
+	d.peers.isNew.set(p, hello.VersionHigh >= p2p.VersionSlices)
 	if !d.peers.admits(p) { // before the goroutines that read from the peer start
 		d.peers.unadmitted.set(p, &hello)
 	}
@@ -95,7 +106,12 @@ func (l *loop) addNeighbour(now time.Time, p wire.PeerID, hello wire.Hello) {
 	l.neighbours = append(l.neighbours, p)
 	l.updateReach()
 	delay := l.cfg.Host.Path(p).Delay
-	l.publisher.with(func(c *txroute.Core, now time.Time) { c.PeerUp(now, p, hello.VersionHigh >= p2p.VersionRouting, delay) })
+	l.publisher.with(func(c *txroute.Core, now time.Time) {
+		c.PeerUp(now, p, hello.VersionHigh >= p2p.VersionRouting, delay)
+		if hello.VersionHigh >= p2p.VersionSlices {
+			c.SupportsSlices(now, p, delay)
+		}
+	})
 	l.core.PeerUp(now, p, hello.Tip, hello.Base)
 	if hello.VersionHigh >= p2p.VersionObserve {
 		l.core.SupportsObserve(now, p)
@@ -146,6 +162,7 @@ func (l *loop) avoidRoute(p wire.PeerID) {
 func (d *Driver) PeerDown(p wire.PeerID) {
 	d.server.answers.forget(p)
 	d.peers.connected.forget(p)
+	d.peers.isNew.forget(p)
 	d.post(func(l *loop, now time.Time) {
 		l.removeNeighbour(now, p)
 		for _, t := range append(d.laneLimits[:], l.server.diskReadLimit, l.server.rangeLimit, l.inflow.staleGossipLimit, l.inflow.stalePushLimit, l.inflow.ignoredGossipLimit, l.inflow.relayLimit, l.poolSync.limit) {

@@ -10,6 +10,7 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/internal/dissemination/txroute"
 	"grapevine/p2p"
+	"grapevine/p2p/wire"
 )
 
 // publisher drives the core that sends and relays new transactions. It has a goroutine of its own, since GossipSub's Publish may
@@ -28,7 +29,8 @@ type publisher struct {
 func newPublisher(e *env, a *admission) *publisher {
 	cfg := txroute.Config{
 		Self: e.cfg.Self, FullMeshMax: cmp.Or(e.cfg.Protocol.FullMeshMax, e.cfg.Protocol.Full), MeshDegree: p2p.MeshDegree, Gossip: e.cfg.GossipTxs,
-		Preferred: e.cfg.Host.Selected, InPool: e.cfg.Pool.Has, Pending: e.cfg.Pool.Local, Path: e.cfg.Host.Path,
+		Preferred: e.cfg.Host.Selected, InPool: e.cfg.Pool.Has, Pending: e.cfg.Pool.Local,
+		Queued: func(to wire.PeerID) int { return e.cfg.Host.Queued(to, wire.Txs) },
 	}
 	return &publisher{env: e, admission: a, core: txroute.New(cfg, e.cfg.Seed), wake: make(chan struct{}, 1)}
 }
@@ -38,8 +40,17 @@ func (p *publisher) with(fn func(c *txroute.Core, now time.Time)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	fn(p.core, time.Now())
+	p.reportOutlet()
 	if at := p.core.Deadline(); p.core.HasEffects() || !at.IsZero() && (p.wakeAt.IsZero() || at.Before(p.wakeAt)) {
 		signal(p.wake)
+	}
+}
+
+// reportOutlet tells the admission control how batches leave. The caller holds mu.
+func (p *publisher) reportOutlet() {
+	outlet := p.core.Outlet()
+	if last := p.admission.outlet.Load(); last == nil || *last != outlet {
+		p.admission.outlet.Store(new(outlet))
 	}
 }
 
@@ -56,6 +67,7 @@ func (p *publisher) run(ctx context.Context) error {
 		}
 		p.mu.Lock()
 		p.core.Tick(time.Now())
+		p.reportOutlet()
 		effects, next := p.core.Effects(), p.core.Deadline()
 		p.wakeAt = next
 		p.mu.Unlock()

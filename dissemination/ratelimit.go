@@ -23,6 +23,8 @@ const (
 	staleGossipCost   = time.Millisecond       // for gossip that contains nothing new: looks up its transactions
 	signatureCost     = 400 * time.Microsecond // verifies the signature of a transaction that the pool then does not take
 	prefillCost       = signatureCost / 4      // the same for a prefilled one; less, since honest neighbours repeat announcements
+	manifestCost      = 200 * time.Microsecond // searches the early slices; allows an origin more than a gigabit a second
+	sliceCost         = 20 * time.Microsecond  // a few lookups
 	bytesPerSec       = 32 << 20               // number of bytes whose decoding costs one second
 
 	// leafCost is for each leaf in the answer to a GetShards; a leaf has at least 1 KiB. Leaves that this peer lacks cost nothing: a faulty
@@ -80,8 +82,14 @@ func laneCost(m message.Message, bytes int) time.Duration {
 		d = announceCost + time.Duration(m.Signatures)*signatureCost
 	case *message.Evidence:
 		d = evidenceCost
-	case *message.Tip, *message.Ordering, *message.Observe, *message.Arrivals, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Routes:
+	case *message.Tip, *message.Ordering, *message.Observe, *message.Arrivals, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.AvailableShards, *message.Routes, *message.Relaying:
 		d = tipCost
+	case *message.Manifest:
+		d = manifestCost
+	case *message.GetSlices:
+		d = fetchCost + time.Duration(len(m.Numbers))*sliceCost
+	case *message.Slice:
+		return sliceCost // the link limits their bytes, as it does those of Txs
 	case *message.MissingShards:
 		d = missingShardsCost
 	case *message.FetchReply, *message.Chunk, *message.Shards, *message.Txs, // credits limit answers

@@ -66,6 +66,9 @@ func (d *Driver) handle(from wire.PeerID, m message.Message) error {
 		d.poolSync.onWant(from, m)
 	case *message.Txs:
 		return d.onTxs(from, m)
+	case *message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
+		d.peers.awaitAdded(from)
+		d.inflow.onSliceMessage(from, m)
 	case *message.Routes: // in the loop, which may not have added the neighbour yet
 		d.post(func(l *loop, _ time.Time) {
 			l.publisher.with(func(c *txroute.Core, now time.Time) { c.OnRoutes(now, from, m) })
@@ -82,6 +85,7 @@ func (d *Driver) onTxs(from wire.PeerID, m *message.Txs) error {
 	if !m.Pushed {
 		return d.poolSync.onWantedTxs(from, m.Txs)
 	}
+	d.peers.awaitAdded(from)
 	d.inflow.onPushed(from, m)
 	return nil
 }

@@ -166,6 +166,9 @@ type Stats struct {
 	Committed uint64        // transactions that were removed because a block includes them
 	Expired   uint64        // transactions that were removed because their expiry height has passed, or the rules have changed
 	Waited    time.Duration // total time that the Committed transactions were in the pool
+
+	LocalCommitted uint64        // like Committed, for the transactions of this node's clients
+	LocalWaited    time.Duration // like Waited, for the same
 }
 
 // LocalBytes has the sizes of the transactions that were acknowledged to this node's clients.
@@ -359,6 +362,10 @@ func (p *Pool) commit(now time.Time, height uint64, txs []*block.Tx) (freed map[
 		p.recordRemoval(e, Verdict{Status: Committed})
 		p.stats.Committed++
 		p.stats.Waited += now.Sub(e.receivedAt)
+		if e.isSubmitted { // and not one that a neighbour has delivered first, whose age says nothing about this node's way
+			p.stats.LocalCommitted++
+			p.stats.LocalWaited += now.Sub(e.receivedAt)
+		}
 		if e.local {
 			p.local.Committed += uint64(t.Size())
 		}

@@ -9,10 +9,10 @@ import (
 	"grapevine/block"
 )
 
-// 4,000 transactions of 1 kB are submitted at once to one of ten peers. With its default settings GossipSub drops most of such a
+// 10,000 transactions of 1 kB are submitted at once to one of ten peers. With its default settings GossipSub drops most of such a
 // burst, and reports no error.
 func TestSoakBurst(t *testing.T) {
-	const n = 4000
+	const n = 10_000
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 10, nil)
 		defer w.stop()

@@ -18,7 +18,7 @@ import (
 // The protocol versions that this software speaks.
 const (
 	versionLow  = 10
-	versionHigh = VersionPartialSeals
+	versionHigh = VersionSlices
 )
 
 // VersionObserve is the lowest protocol version with message.Observe and message.Arrivals.
@@ -55,6 +55,9 @@ const VersionPartialSeals = 19
 
 // versionPieces is the lowest protocol version of peers that read messages from datagrams: see package fec.
 const versionPieces = 19
+
+// VersionSlices is the lowest protocol version of peers that relay and join slices of batches: see message.Manifest.
+const VersionSlices = 20
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.

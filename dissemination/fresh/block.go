@@ -34,6 +34,7 @@ type entry struct {
 	fullIDs        []block.ID // the full transaction IDs received so far
 	fullIDsRequest uint32     // ID of the request that fullIDs answers
 
+	awaitsPool      bool             // no request is sent before retryAt, since the missing transactions are probably on their way
 	request         *request         // the request under way, which has not timed out; nil: none
 	lateRequests    []*request       // requests that have timed out, at most one for each source
 	lateAnswerUntil time.Time        // no other source is asked before this time, since a late answer is arriving
@@ -51,7 +52,7 @@ type source struct {
 // isStalled reports whether transactions are missing, and no request for them is under way because all sources have
 // failed or are disconnected.
 func (b *entry) isStalled() bool {
-	return (b.stage == Gathering || b.stage == FetchingIDs) && b.request == nil && !b.asShards
+	return (b.stage == Gathering || b.stage == FetchingIDs) && b.request == nil && !b.asShards && !b.awaitsPool
 }
 
 // awaitsLateAnswer reports whether any source may still send a late answer. Until then, only periodic pulls look for
@@ -170,6 +171,9 @@ func (e *Engine) OnAnnounce(now time.Time, from wire.PeerID, m *message.Announce
 	e.fetcher.addSource(now, b, from, m.Complete)
 	newBytes = e.addTxs(b, m.PrefillIndexes, m.PrefillSizes, nil, &b.prefill)
 	b.facts.Missing = b.missingCount
+	if !m.Pulled {
+		e.fetcher.awaitPool(now, b)
+	}
 	e.announcer.pushReceived(now, b, from, m)
 	if isNews {
 		e.announcer.relay(b, from)

@@ -52,6 +52,7 @@ func (e *Engine) counts(n *neighbour) bool { return n.preferred || e.preferred =
 // a block.
 func (e *Engine) Network(now time.Time) cutting.Network {
 	view := cutting.Network{Neighbours: len(e.peers), FullMesh: e.fullMesh(), Sealed: e.orderers.NeedSeal}
+	view.Sliced = e.fetcher.sliceWait != nil && e.fetcher.sliceWait(now) > 0
 	view.Confirmed, view.RoundTrip = e.medians(now, func(*neighbour) bool { return true })
 	if e.preferred > 0 && e.preferred < len(e.peers) {
 		confirmed, roundTrip := e.medians(now, e.counts)

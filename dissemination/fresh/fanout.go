@@ -50,6 +50,7 @@ type ProposedTx struct {
 	Size    int       // in bytes
 	Routed  bool      // the transaction was sent only towards the orderers
 	Pushed  bool      // another peer has sent it directly, as it does to all its neighbours
+	Sliced  bool      // relays have forwarded it, as they do to all peers
 
 	isPooled, isDoubted bool // see Engine.Plan
 }

@@ -19,6 +19,8 @@ type fetcher struct {
 	answerTime    deadline.AnswerTime
 	timeout       time.Duration // time-out of the next request
 	timeouts      int           // number of time-outs since the last answer
+
+	sliceWait func(time.Time) time.Duration // see SetSliceWait; nil: none
 }
 
 // request is a Fetch that waits for its answer.
@@ -114,6 +116,7 @@ func (f *fetcher) proceed(now time.Time, b *entry) {
 	case b.stage == Gathering && b.missingCount == 0:
 		b.setStage(Verifying)
 		f.effects.Add(effect.Assemble{Block: b.block.ID})
+	case b.stage == Gathering && b.awaitsPool:
 	default:
 		f.sendRequest(now, b)
 	}
@@ -332,6 +335,7 @@ func (f *fetcher) tickBlock(now time.Time, b *entry) {
 	}
 	if deadline.Due(b.retryAt, now) {
 		b.retryAt = time.Time{}
+		b.awaitsPool = false
 		b.retrySources()
 		f.proceed(now, b)
 	}

@@ -10,15 +10,17 @@ import (
 // A transaction whose packet was lost reaches the pool after the announcement of its block, but often before the answer to the Fetch.
 // The limits keep the search for such transactions cheap, whatever blocks an orderer signs.
 const (
-	maxLateBlocks = 4   // from the tip on
-	maxLateTxs    = 256 // that a block lacks
+	maxLateBlocks = 4    // from the tip on
+	maxLateTxs    = 256  // that a block lacks
+	maxAwaitedTxs = 4096 // the same for the short time in which it waits for slices
 )
 
 // MatchLate completes blocks with transactions that have just entered the pool. Match returns which of a block's missing transactions
 // are among them. MatchLate reports whether a later call could find more.
 func (e *Engine) MatchLate(now time.Time, match func(id block.ID, missing []uint32) PoolSize) (awaitsMore bool) {
-	for _, b := range e.above[:min(len(e.above), maxLateBlocks)] {
-		if b.stage != Gathering || b.asShards || b.missingCount > maxLateTxs {
+	for i, b := range e.above {
+		isWorthSearching := b.awaitsPool || (i < maxLateBlocks && b.missingCount <= maxLateTxs)
+		if b.stage != Gathering || b.asShards || !isWorthSearching {
 			continue
 		}
 		var found prefill
@@ -31,4 +33,20 @@ func (e *Engine) MatchLate(now time.Time, match func(id block.ID, missing []uint
 		e.onTxs(now, b, 0, found.indexes, found.sizes, nil)
 	}
 	return slices.ContainsFunc(e.above, func(b *entry) bool { return b.stage == Gathering && !b.asShards })
+}
+
+// SetSliceWait sets the function that returns how long a new block waits for transactions that are on their way as slices.
+func (e *Engine) SetSliceWait(wait func(now time.Time) time.Duration) {
+	e.fetcher.sliceWait = wait
+}
+
+// awaitPool postpones the first request for the missing transactions of a new block, if slices are under way.
+func (f *fetcher) awaitPool(now time.Time, b *entry) {
+	if f.sliceWait == nil || b.missingCount == 0 || b.missingCount > maxAwaitedTxs {
+		return
+	}
+	if wait := f.sliceWait(now); wait > 0 {
+		b.awaitsPool = true
+		b.retryAt = now.Add(wait)
+	}
 }

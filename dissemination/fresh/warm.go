@@ -80,13 +80,21 @@ func (e *Engine) Plan(now time.Time, d message.Block, proposed []ProposedTx) (as
 	if !e.fullMesh() {
 		return d.Coded()
 	}
-	trip, minAge := e.Network(now).RoundTrip/2, pushedAge(len(proposed))
+	network := e.Network(now)
+	trip, minAge := network.RoundTrip/2, pushedAge(len(proposed))
 	pooled, unknownBytes := 0, 0
 	for i := range proposed {
 		t := &proposed[i]
-		// No peer pushes more: see txs.Uplink. With several orderers one false claim must not cost a slow leader its round either.
-		t.isDoubted = d.Coded() && e.doubtsPools(d) || t.Size*len(e.peers) > maxRiskedBytes || e.orderers.NeedSeal && t.Size*len(e.peers) > maxListedBytes
-		if t.isPooled = t.Pushed && !t.Routed && !t.isDoubted && now.Add(trip).Sub(t.Arrived) >= minAge; t.isPooled {
+		// A push is only its sender's claim, and no honest peer pushes a large transaction to all. With several orderers
+		// one false claim must not cost a slow leader its round either.
+		copies := t.Size * len(e.peers)
+		isTooLarge := copies > maxRiskedBytes || (e.orderers.NeedSeal && copies > maxListedBytes)
+		isStray := network.Sliced && !t.Pushed // it has not come the usual way, so that peers might wait for it in vain
+		t.isDoubted = !t.Sliced && (isTooLarge || isStray || (d.Coded() && e.doubtsPools(d)))
+
+		hasArrived := t.Sliced || (t.Pushed && now.Add(trip).Sub(t.Arrived) >= minAge)
+		t.isPooled = hasArrived && !t.Routed && !t.isDoubted
+		if t.isPooled {
 			pooled++
 		} else {
 			unknownBytes += t.Size

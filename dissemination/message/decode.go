@@ -122,6 +122,8 @@ func bodiesKind(n protowire.Number, l block.Limits) kind {
 		return kind{protobuf(decodeMissingShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns), varint(4, maxLeaves)}}
 	case 10:
 		return kind{protobuf(decodeAvailableShards), []wire.FieldRule{fixed64(1), boolean(2), bytesField(3, maxRunSize*MaxRuns)}}
+	case 11:
+		return kind{protobuf(decodeGetSlices), []wire.FieldRule{bytesField(1, 8*MaxSlices)}}
 	}
 	return kind{}
 }
@@ -150,6 +152,12 @@ func txsKind(n protowire.Number, l block.Limits) kind {
 		return kind{protobuf(decodeTxs), []wire.FieldRule{bytesField(1, PayloadBytes+uint64(l.MaxTxBytes)), boolean(2), bytesField(3, 8*MaxRoutes)}}
 	case 4:
 		return kind{protobuf(decodeRoutes), []wire.FieldRule{bytesField(1, routeSize*MaxRoutes)}}
+	case 5:
+		return kind{protobuf(decodeManifest), []wire.FieldRule{varint(1, maxSliceNumber), varint(2, PayloadBytes+uint64(l.MaxTxBytes)), bytesField(3, 8*MaxSlices)}}
+	case 6:
+		return kind{protobuf(decodeSlice), []wire.FieldRule{fixed64(1), varint(2, maxSliceNumber), fixed64(3), bytesField(4, MaxSliceBytes), boolean(5)}}
+	case 7:
+		return kind{protobuf(decodeRelaying), []wire.FieldRule{boolean(1), boolean(2)}}
 	}
 	return kind{}
 }

@@ -94,6 +94,12 @@ func samples() []Message {
 		&Txs{Txs: txs, Pushed: true, Orderers: []uint64{3, 8}},
 		&Routes{List: []Route{{Orderer: 8, Hops: 1}, {Orderer: 3, Hops: MaxRouteHops}}},
 		&Routes{},
+		&Manifest{First: 7, Bytes: 3000, Digests: []uint64{9, 0, 2}},
+		withDigest(&Slice{Origin: 1, Number: 7, Salt: 3, Data: []byte("data"), Relay: true}),
+		withDigest(&Slice{Origin: 1, Number: 7}),
+		&GetSlices{Numbers: []uint64{7, 9}},
+		&Relaying{Declined: true, Paused: true},
+		&Relaying{},
 	}
 }
 
@@ -195,6 +201,12 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 		{"prefill beyond the count", wire.Blocks, Encode(&Announce{PrefillIndexes: []uint32{3}, Prefill: []*block.Tx{testTx(1)}})},
 		{"IDs beyond the count", wire.Bodies, Encode(&FetchReply{FirstID: 100, IDs: []block.ID{{}}})},
 		{"too many known blocks", wire.Blocks, Encode(&Pull{Known: make([]block.ID, MaxKnown+1)})},
+		{"a manifest without slices", wire.Txs, Encode(&Manifest{Bytes: 1})},
+		{"a manifest with an empty slice", wire.Txs, Encode(&Manifest{Bytes: 1, Digests: []uint64{1, 2}})},
+		{"a manifest with an oversized slice", wire.Txs, Encode(&Manifest{Bytes: MaxSliceBytes + 1, Digests: []uint64{1}})},
+		{"a manifest whose numbers overflow", wire.Txs, Encode(&Manifest{First: maxSliceNumber, Bytes: 2, Digests: []uint64{1, 2}})},
+		{"a request for no slices", wire.Bodies, Encode(&GetSlices{})},
+		{"a request for one slice twice", wire.Bodies, Encode(&GetSlices{Numbers: []uint64{1, 1}})},
 		{"a route without a hop", wire.Txs, Encode(&Routes{List: []Route{{Orderer: 1}}})},
 		{"a route that is too long", wire.Txs, Encode(&Routes{List: []Route{{Orderer: 1, Hops: MaxRouteHops + 1}}})},
 		{"a routed answer", wire.Txs, Encode(&Txs{Orderers: []uint64{1}})},
@@ -296,4 +308,9 @@ func TestHeadersWithImpossibleGeometry(t *testing.T) {
 			t.Errorf("%+v: the block counts as coded, with geometry %+v", h, d.BodyCode)
 		}
 	}
+}
+
+func withDigest(m *Slice) *Slice {
+	m.SetDigest()
+	return m
 }

@@ -251,7 +251,8 @@ func (p *Peer) Receive(now time.Time, from wire.PeerID, m message.Message, poolS
 		p.catchup.OnChunk(now, from, m)
 	case *message.Seal: // of an unknown block, so that the height is only a reason to pull: see Sealed
 		p.fresh.SealMissed(now, from, m.Height)
-	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
+	case *message.GetRange, *message.Evidence, *message.Ordering, *message.Inventory, *message.Want, *message.Txs, *message.Routes,
+		*message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
 		// The driver handles these messages itself.
 	}
 }
@@ -281,7 +282,8 @@ func (p *Peer) Dropped(now time.Time, to wire.PeerID, m message.Message) {
 	case *message.Shards:
 		p.spread.Dropped(to, m)
 	case *message.Announce, *message.Pull, *message.Tip, *message.FetchReply, *message.Chunk, *message.BlockComplete, *message.ShardsAck, *message.Stripes, *message.Graft, *message.MissingShards, *message.AvailableShards,
-		*message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory, *message.Want, *message.Txs, *message.Routes:
+		*message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory, *message.Want, *message.Txs, *message.Routes,
+		*message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
 		// Pulls and time-outs repair the loss of these messages.
 	}
 }

@@ -36,8 +36,11 @@ func unpooledAtPeers(now time.Time, b message.Block, txs []fresh.ProposedTx) (l 
 	for _, t := range txs {
 		if t.LikelyUnknown(now) {
 			l.Symbols += (t.Size + b.BodyCode.Symbol - 1) / b.BodyCode.Symbol // rounded up
-		} else {
-			l.OtherTxs++
+			continue
+		}
+		l.OtherTxs++
+		if t.Sliced {
+			l.SlicedTxs++
 		}
 	}
 	return l

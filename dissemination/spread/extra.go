@@ -287,6 +287,9 @@ func (s *sender) queueMore(b *entry, part message.Part, leaves int) {
 		return
 	}
 	progress.extra += len(list)
+	if part == message.PartBody && b.source.reliesOnSlices {
+		s.doubtsSlicesUntil = b.block.Height + doubtedBlocks
+	}
 	if len(b.source.suspects) == 0 {
 		b.source.sentTooLittle = true
 	} else {

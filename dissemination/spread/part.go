@@ -159,14 +159,15 @@ type entry struct {
 	completePeers map[wire.PeerID]bool // neighbours that have the whole block
 	announcers    []wire.PeerID        // neighbours that announced the block before they had completed it, in order of arrival
 
-	pace    pace
-	retry   retry
-	reports reports
-	repair  repair
-	rescue  rescue
-	pending []*pendingRequest
-	source  *sourceBlock // set if this peer produced the block
-	stats   blockStats
+	pace     pace
+	retry    retry
+	reports  reports
+	repair   repair
+	rescue   rescue
+	poolWait poolWait
+	pending  []*pendingRequest
+	source   *sourceBlock // set if this peer produced the block
+	stats    blockStats
 }
 
 // pace measures how fast new shards of a block arrive.

@@ -21,6 +21,8 @@ type requester struct {
 	answerRTT      rttEstimate   // estimates how much longer an answer takes than the round-trip time to the neighbour
 	maxTimeout     time.Duration // three times the round-trip time to the most distant neighbour
 	stripeInterval time.Duration // average time between two shards of a stripe
+
+	sliceWait func(time.Time) time.Duration // see SetSliceWait; nil: none
 }
 
 // request is a GetShards message whose answer is not complete yet.
@@ -121,7 +123,7 @@ func (q *requester) rebuild(b *entry) {
 func (q *requester) requestMissing(now time.Time, b *entry) {
 	b.retry.checkAt = time.Time{}
 	c := b.neededPart()
-	if c.complete || c.rebuilding || q.repairBlock(now, b, c) {
+	if c.complete || c.rebuilding || q.awaitPool(now, b) || q.repairBlock(now, b, c) {
 		return
 	}
 	requested, missing := b.requested(c)

@@ -12,8 +12,9 @@ import (
 
 // Unpooled describes how much of a body is probably missing in the pools of other peers.
 type Unpooled struct {
-	Symbols  int // number of symbols with transactions that hardly any other peer can have
-	OtherTxs int // number of all other transactions
+	Symbols   int // number of symbols with transactions that hardly any other peer can have
+	OtherTxs  int // number of all other transactions
+	SlicedTxs int // number of those others that relays are bringing to all pools
 }
 
 // sender decides which leaves of this peer's own blocks are sent, and learns from the reports on these blocks.
@@ -22,6 +23,8 @@ type sender struct {
 	pacer *pacer
 	mesh  meshRelays
 	model sendModel
+
+	doubtsSlicesUntil uint64 // a height: see doubtedBlocks
 }
 
 // sendModel estimates from the producer's last blocks how many leaves to send.
@@ -75,10 +78,16 @@ func (m *sendModel) learn(missing float64) {
 // plan returns how many leaves of the body to send unrequested: only parity for a warm block, and all data and some
 // parity for a cold block.
 func (m *sendModel) plan(g coding.Geometry, unpooled Unpooled, viaStripes bool) (planned int) {
-	poolable := float64(max(g.Data-unpooled.Symbols, 0))        // number of symbols that pools can have
+	// Poolable is the number of symbols that a pool can have, but may lack.
+	poolable := float64(max(g.Data-unpooled.Symbols, 0))
+	unslicedTxs := unpooled.OtherTxs - unpooled.SlicedTxs
+	if unpooled.SlicedTxs > 0 {
+		poolable *= float64(unslicedTxs) / float64(unpooled.OtherTxs)
+	}
+
 	mean := float64(unpooled.Symbols) + m.missingShare*poolable // of the number of symbols that a peer lacks
 	data, parity := g.DataLeaves(), g.Leaves()-g.DataLeaves()
-	deviation := math.Sqrt(m.missingShare * (1 - m.missingShare) * poolable * poolable / float64(max(unpooled.OtherTxs, 1)))
+	deviation := math.Sqrt(m.missingShare * (1 - m.missingShare) * poolable * poolable / float64(max(unslicedTxs, 1)))
 	forPools, forLoss := deviations*deviation, m.lossShare*mean
 	symbols := mean + math.Sqrt(forPools*forPools+forLoss*forLoss) // the two are independent: few peers need both margins
 	leaves := min(int(math.Ceil(symbols/float64(g.Leaf)))+1, parity)
@@ -123,10 +132,15 @@ func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays [
 		b.forest.scheduleAdvertise(now.Add(refuseChildrenAfter))
 	}
 	s.mesh.hasProduced = true
+	unpooled = s.trusted(b, unpooled)
+	b.source.reliesOnSlices = s.fullMesh() && 2*unpooled.SlicedTxs > d.Txs
 	planned = s.model.plan(d.BodyCode, unpooled, !s.fullMesh())
 	if data := d.BodyCode.DataLeaves(); planned < data { // the block is warm
 		planned = s.withSpareShare(planned, min(data-1, d.BodyCode.Leaves()-data), b)
-		s.queueLeaves(b, message.PartIDList, 0, listLeaves(d.IDListCode))
+		isListSent := b.source.reliesOnSlices && s.sendListToAll(b)
+		if !isListSent {
+			s.queueLeaves(b, message.PartIDList, 0, listLeaves(d.IDListCode))
+		}
 		s.queueLeaves(b, message.PartBody, data, planned)
 	} else {
 		planned = s.queueCold(now, b, s.withSpareShare(planned, d.BodyCode.Leaves(), b))
@@ -149,8 +163,9 @@ func (s *sender) queueBlock(now time.Time, b *entry, unpooled Unpooled, relays [
 // withSpareShare adds one relay's share to a number of leaves, up to a limit, so that the votes of a full mesh wait for no single relay.
 // A large share is not added, since it takes as long as a repair.
 func (s *sender) withSpareShare(leaves, limit int, b *entry) int {
+	needsNoParity := b.source.reliesOnSlices && leaves == 1
 	share := leaves/max(len(b.source.relays)-1, 1) + 1
-	if !s.orderers.NeedSeal || !s.fullMesh() || share*b.body.geometry.LeafBytes() > maxDirectBytes {
+	if !s.orderers.NeedSeal || !s.fullMesh() || needsNoParity || share*b.body.geometry.LeafBytes() > maxDirectBytes {
 		return leaves
 	}
 	return min(leaves+share, limit)

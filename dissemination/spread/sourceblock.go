@@ -11,6 +11,8 @@ import (
 
 // sourceBlock is the additional state of a block that this peer has produced.
 type sourceBlock struct {
+	reliesOnSlices bool // most of its transactions are sliced, and have no parity
+
 	relays    []wire.PeerID       // neighbours that relay the block, in the order in which they receive shards
 	leftOut   []wire.PeerID       // see leaveOutPartial
 	nextRelay int                 // index in relays of the relay for the next group

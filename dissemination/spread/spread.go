@@ -325,6 +325,7 @@ func (s *Spreader) IDListDecoded(now time.Time, id block.ID, pooled func(symbol 
 	if b == nil || b.body.complete {
 		return
 	}
+	s.requester.noteMatched(now, b)
 	b.list.setComplete()
 	b.idListDecoded = true
 	b.body.setPooled(pooled)
@@ -342,6 +343,7 @@ func (s *Spreader) BodyMismatched(now time.Time, id block.ID) {
 	}
 	b.body = newCodedPart(message.PartBody, b.block.BodyCode) // the failed rebuild has discarded the shards
 	b.poolMisses = b.body.geometry.Data
+	b.poolWait = poolWait{} // the pool would give the wrong transaction again
 	s.requester.proceed(now, b)
 }
 

@@ -77,7 +77,12 @@ func NewThrottle(now time.Time) *Throttle {
 // Share sets the initial window for a network with the given number of nodes that accept transactions. It leaves the current window alone
 // once more than half of the window has been in use, or the window has shrunk.
 func (a *Throttle) Share(nodes int) {
-	a.initial = max(float64(initialWindow*initialNodes/max(nodes, initialNodes)), minWindow)
+	a.SetInitial(initialWindow * initialNodes / max(nodes, initialNodes))
+}
+
+// SetInitial is like Share for a given size of the initial window, in bytes.
+func (a *Throttle) SetInitial(bytes int) {
+	a.initial = max(float64(bytes), minWindow)
 	if a.lastUsed.IsZero() && a.lastDecrease.IsZero() {
 		a.window = a.initial
 	}
@@ -91,6 +96,16 @@ func (a *Throttle) Overflowed(now time.Time) {
 	a.grow(now)
 	if now.Sub(a.lastDecrease) >= maxQueueing { // otherwise the transactions were accepted before the last decrease
 		a.shrink(now, 0.5)
+	}
+}
+
+// Congested shrinks the window below the bytes in flight, which are more than the links carry.
+func (a *Throttle) Congested(now time.Time, inFlight int) {
+	a.grow(now)
+	a.holdUntil = now.Add(maxQueueing)
+	if now.Sub(a.lastDecrease) >= maxQueueing {
+		a.window = min(a.window, float64(inFlight))
+		a.shrink(now, decreaseFactor)
 	}
 }
 
@@ -156,6 +171,9 @@ func (a *Throttle) Committed(now time.Time, total uint64, latency time.Duration)
 	a.lastProgress, a.committed = now, total
 	a.commitLatency = min(max(latency, minCommitLatency), maxCommitLatency)
 }
+
+// Progressed records a block without transactions of this node's clients, which shows that the orderer is available.
+func (a *Throttle) Progressed(now time.Time) { a.lastProgress = now }
 
 // Fits reports whether transactions of the given size can be accepted in addition to the bytes in flight. Transactions
 // larger than the window are accepted if nothing is in flight.

@@ -104,7 +104,7 @@ func (g *grapevine) setMembers(n int) {
 func (g *grapevine) setKnownMembers(n int) {
 	g.core.SetKnownMembers(n)
 	if g.txs != nil {
-		g.txs.router.SetKnownMembers(n)
+		g.txs.router.SetKnownMembers(g.txs.world.time(), n)
 	}
 }
 
@@ -328,7 +328,8 @@ func (m protocolMessage) deliver(w *world, from, to *peer) {
 	case *message.Ordering:
 		g.orderer.receive(w, from, m)
 		return
-	case *message.Inventory, *message.Want, *message.Txs, *message.Routes:
+	case *message.Inventory, *message.Want, *message.Txs, *message.Routes,
+		*message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
 		g.txs.receive(w, from, m)
 		return
 	case *message.Graft:
@@ -406,7 +407,8 @@ func classify(m message.Message) (isReply, hasBody bool) {
 	case *message.Chunk:
 		return true, m.Size > 0
 	case *message.Announce, *message.Pull, *message.Tip, *message.Fetch, *message.GetShards, *message.BlockComplete, *message.ShardsAck, *message.Stripes,
-		*message.Graft, *message.MissingShards, *message.AvailableShards, *message.GetRange, *message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory, *message.Want, *message.Txs, *message.Routes: // neither
+		*message.Graft, *message.MissingShards, *message.AvailableShards, *message.GetRange, *message.Evidence, *message.Ordering, *message.Seal, *message.Observe, *message.Arrivals, *message.Inventory, *message.Want, *message.Txs, *message.Routes,
+		*message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying: // neither
 	}
 	return false, false
 }

@@ -65,6 +65,7 @@ func (in *intake) admit(w *world) []*block.Tx {
 // admitFitting adds waiting requests to the pool until the throttle's window is full.
 func (in *intake) admitFitting(w *world) {
 	p := in.g.peer
+	in.throttle.SetOutlet(in.g.txs.router.Outlet())
 	for len(in.waiting) > 0 && in.throttle.Fits(w.time(), in.waiting[0].bytes, p.pool.ownBytes) {
 		q := in.waiting[0]
 		in.waiting = in.waiting[1:]

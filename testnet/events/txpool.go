@@ -73,13 +73,16 @@ func (w *world) ownTxs(p *peer) (txs []*block.Tx) {
 	return txs
 }
 
-// removeCommitted removes from a peer's pool the transactions of its ledger. It returns their number, and the sum of their times in the pool.
+// removeCommitted removes from a peer's pool the transactions of its ledger. It returns the number of its clients' among them, and
+// the sum of their times in the pool.
 func (w *world) removeCommitted(p *peer) (count int, waited time.Duration) {
 	p.pool.entries = slices.DeleteFunc(p.pool.entries, func(e poolTx) bool {
 		if !w.users.isCommitted(p, uint64(e.number)) {
 			return false
 		}
-		if count, waited = count+1, waited+time.Duration(w.now-e.at); e.own {
+		if e.own {
+			count++
+			waited += time.Duration(w.now - e.at)
 			p.pool.ownBytes -= int(e.size)
 		}
 		return true

@@ -13,6 +13,7 @@ import (
 	"grapevine/dissemination/txs"
 	"grapevine/internal/dissemination/txpace"
 	"grapevine/internal/dissemination/txroute"
+	"grapevine/internal/dissemination/txslice"
 	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/wire"
 )
@@ -39,6 +40,7 @@ type txDriver struct {
 type pushedTxs struct {
 	from *peer
 	*message.Txs
+	sliced *txslice.Batch // nil: it has come in one message
 }
 
 func newTxDriver(w *world, g *grapevine, seed uint64) *txDriver {
@@ -61,8 +63,9 @@ func newTxDriver(w *world, g *grapevine, seed uint64) *txDriver {
 	t.router = txroute.New(txroute.Config{
 		Self: p.id, FullMeshMax: settings.Protocol().FullMeshMax, MeshDegree: upkeep.MeshDegree, Gossip: settings.GossipTxs,
 		Pending: func() []*block.Tx { return w.ownTxs(p) },
-		Path:    func(id wire.PeerID) wire.Path { return p.pathTo(w, w.peer(id)) },
+		Queued:  func(to wire.PeerID) int { return p.queuedTxs(w.peer(to)) },
 	}, seed)
+	g.core.SetSliceWait(t.router.BlockWait)
 	orderers := make([]wire.PeerID, w.plan.Orderers)
 	for i := range orderers {
 		orderers[i] = w.peers[i].id
@@ -80,7 +83,9 @@ func (p *peer) txDriver() *txDriver { return p.driver.(*grapevine).txs }
 func (t *txDriver) peerUp(now time.Time, other *peer) {
 	t.connectedAt[other] = now
 	t.reconciler.PeerUp(now, other.id)
-	t.router.PeerUp(now, other.id, true, t.peer.flow(other.number).path().Delay)
+	delay := t.peer.flow(other.number).path().Delay
+	t.router.PeerUp(now, other.id, true, delay)
+	t.router.SupportsSlices(now, other.id, delay)
 }
 
 func (t *txDriver) peerDown(now time.Time, other *peer) {
@@ -176,11 +181,14 @@ func (t *txDriver) receive(w *world, from *peer, m message.Message) {
 	case *message.Want:
 		t.onWant(w, from, m)
 	case *message.Txs:
-		if m.Pushed {
-			t.pushed = append(t.pushed, pushedTxs{from, m})
-		} else {
+		if !m.Pushed {
 			t.onAnswer(w, from, m)
+		} else if !t.router.Hold(from.id, m) {
+			t.pushed = append(t.pushed, pushedTxs{from: from, Txs: m})
 		}
+	case *message.Manifest, *message.Slice, *message.GetSlices, *message.Relaying:
+		t.router.OnSliceMessage(w.time(), from.id, m)
+		t.joinSlices(w)
 	default: // the protocol core handles all other messages
 	}
 }
@@ -193,9 +201,7 @@ func (t *txDriver) addGroup(w *world) {
 	count := 0
 	for _, m := range t.pushed {
 		if count += len(m.Txs.Txs); len(m.Orderers) == 0 {
-			for i := range t.addPushed(w, m.Txs.Txs) {
-				t.peer.pool.entries[len(t.peer.pool.entries)-1-i].pushed = true
-			}
+			t.addPushed(w, m)
 			continue
 		}
 		valid := slices.DeleteFunc(slices.Clone(m.Txs.Txs), func(tx *block.Tx) bool { return w.users.isCommitted(t.peer, tx.Nonce) })
@@ -205,13 +211,20 @@ func (t *txDriver) addGroup(w *world) {
 	t.pushed, t.groupAt = t.pushed[:0], w.time().Add(txs.GroupPause(count))
 }
 
-// addPushed adds a batch to the pool, and returns the number of new transactions.
-func (t *txDriver) addPushed(w *world, batch []*block.Tx) int {
-	added := w.addTxs(t.peer, batch, false)
-	if added > 0 {
-		t.router.Received(txBytes(batch))
+// addPushed adds a batch to the pool that its origin has sent to all peers.
+func (t *txDriver) addPushed(w *world, m pushedTxs) {
+	pool := &t.peer.pool
+	before := len(pool.entries)
+	w.addTxs(t.peer, m.Txs.Txs, false)
+
+	var accepted []*block.Tx
+	for i := before; i < len(pool.entries); i++ {
+		pool.entries[i].pushed = true
+		accepted = append(accepted, w.users.txs[pool.entries[i].number].Tx)
 	}
-	return added
+	if m.sliced != nil {
+		t.router.Pooled(*m.sliced, accepted)
+	}
 }
 
 // noteAnnounced records that a block has been announced.
@@ -237,6 +250,9 @@ func (t *txDriver) committed(w *world, b *simBlock) {
 
 // proposedTxs describes the transactions of a block to the core of the peer that spreads it.
 func (t *txDriver) proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
+	t.router.Proposing(w.time())
+	t.route(w)
+
 	pooled := make(map[uint32]poolTx, len(t.peer.pool.entries))
 	for _, e := range t.peer.pool.entries {
 		pooled[e.number] = e
@@ -244,6 +260,7 @@ func (t *txDriver) proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
 	list := make([]fresh.ProposedTx, b.txs)
 	for i, tx := range b.body {
 		list[i].Size, list[i].Routed = tx.Size(), t.router.IsRouted(tx.ID())
+		list[i].Sliced = t.router.IsSliced(tx.ID())
 		if e, ok := pooled[uint32(tx.Nonce)]; ok {
 			list[i].Arrived, list[i].Pushed = w.timeAt(e.at), e.pushed
 		}

@@ -22,7 +22,8 @@ const (
 // users is the load of a plan with a tx_rate. Its requests have the same times, sizes and peers as in the other worlds. A transaction has no
 // signature, and its nonce is its number.
 type users struct {
-	txs      []userTx // by number
+	txs      []userTx              // by number
+	joined   map[*byte][]*block.Tx // see join
 	recorder outcome.TxRecorder
 	height   uint64 // of the last block whose transactions are marked
 	served   int    // the run need not wait for the transactions before this one

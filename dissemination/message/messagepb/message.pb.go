@@ -1395,6 +1395,7 @@ type Bodies struct {
 	//	*Bodies_Graft
 	//	*Bodies_MissingShards
 	//	*Bodies_AvailableShards
+	//	*Bodies_GetSlices
 	Message       isBodies_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1527,6 +1528,15 @@ func (x *Bodies) GetAvailableShards() *AvailableShards {
 	return nil
 }
 
+func (x *Bodies) GetGetSlices() *GetSlices {
+	if x != nil {
+		if x, ok := x.Message.(*Bodies_GetSlices); ok {
+			return x.GetSlices
+		}
+	}
+	return nil
+}
+
 type isBodies_Message interface {
 	isBodies_Message()
 }
@@ -1571,6 +1581,10 @@ type Bodies_AvailableShards struct {
 	AvailableShards *AvailableShards `protobuf:"bytes,10,opt,name=available_shards,json=availableShards,proto3,oneof"`
 }
 
+type Bodies_GetSlices struct {
+	GetSlices *GetSlices `protobuf:"bytes,11,opt,name=get_slices,json=getSlices,proto3,oneof"`
+}
+
 func (*Bodies_Fetch) isBodies_Message() {}
 
 func (*Bodies_FetchReply) isBodies_Message() {}
@@ -1590,6 +1604,8 @@ func (*Bodies_Graft) isBodies_Message() {}
 func (*Bodies_MissingShards) isBodies_Message() {}
 
 func (*Bodies_AvailableShards) isBodies_Message() {}
+
+func (*Bodies_GetSlices) isBodies_Message() {}
 
 // GetRange asks for a range of blocks, or for a snapshot with which a peer can begin its chain.
 type GetRange struct {
@@ -2112,6 +2128,242 @@ func (x *Routes) GetList() []byte {
 	return nil
 }
 
+// Manifest describes a batch whose slices come through relays; since protocol version 20, like the next three messages.
+type Manifest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`    // the number of the first slice
+	Size          uint32                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`      // of the batch
+	Digests       []byte                 `protobuf:"bytes,3,opt,name=digests,proto3" json:"digests,omitempty"` // 8 bytes for each slice
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Manifest) Reset() {
+	*x = Manifest{}
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Manifest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Manifest) ProtoMessage() {}
+
+func (x *Manifest) ProtoReflect() protoreflect.Message {
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
+func (*Manifest) Descriptor() ([]byte, []int) {
+	return file_dissemination_message_messagepb_message_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Manifest) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Manifest) GetSize() uint32 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *Manifest) GetDigests() []byte {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+// Slice is a part of such a batch.
+type Slice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Origin        uint64                 `protobuf:"fixed64,1,opt,name=origin,proto3" json:"origin,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Salt          uint64                 `protobuf:"fixed64,3,opt,name=salt,proto3" json:"salt,omitempty"`
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`    // empty: the origin refuses a request
+	Relay         bool                   `protobuf:"varint,5,opt,name=relay,proto3" json:"relay,omitempty"` // from the origin: forward it to all others
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Slice) Reset() {
+	*x = Slice{}
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Slice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Slice) ProtoMessage() {}
+
+func (x *Slice) ProtoReflect() protoreflect.Message {
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Slice.ProtoReflect.Descriptor instead.
+func (*Slice) Descriptor() ([]byte, []int) {
+	return file_dissemination_message_messagepb_message_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Slice) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *Slice) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Slice) GetSalt() uint64 {
+	if x != nil {
+		return x.Salt
+	}
+	return 0
+}
+
+func (x *Slice) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *Slice) GetRelay() bool {
+	if x != nil {
+		return x.Relay
+	}
+	return false
+}
+
+// GetSlices asks the origin for overdue slices.
+type GetSlices struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Numbers       []byte                 `protobuf:"bytes,1,opt,name=numbers,proto3" json:"numbers,omitempty"` // 8 bytes each, ascending
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSlices) Reset() {
+	*x = GetSlices{}
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSlices) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSlices) ProtoMessage() {}
+
+func (x *GetSlices) ProtoReflect() protoreflect.Message {
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSlices.ProtoReflect.Descriptor instead.
+func (*GetSlices) Descriptor() ([]byte, []int) {
+	return file_dissemination_message_messagepb_message_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *GetSlices) GetNumbers() []byte {
+	if x != nil {
+		return x.Numbers
+	}
+	return nil
+}
+
+// Relaying tells an origin whether the sender forwards slices.
+type Relaying struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Declined      bool                   `protobuf:"varint,1,opt,name=declined,proto3" json:"declined,omitempty"`
+	Paused        bool                   `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"` // the sender catches up, and wants neither manifests nor slices
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Relaying) Reset() {
+	*x = Relaying{}
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Relaying) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Relaying) ProtoMessage() {}
+
+func (x *Relaying) ProtoReflect() protoreflect.Message {
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Relaying.ProtoReflect.Descriptor instead.
+func (*Relaying) Descriptor() ([]byte, []int) {
+	return file_dissemination_message_messagepb_message_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Relaying) GetDeclined() bool {
+	if x != nil {
+		return x.Declined
+	}
+	return false
+}
+
+func (x *Relaying) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 // Pool is the content of a frame of the transactions lane.
 type Pool struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2121,6 +2373,9 @@ type Pool struct {
 	//	*Pool_Want
 	//	*Pool_Txs
 	//	*Pool_Routes
+	//	*Pool_Manifest
+	//	*Pool_Slice
+	//	*Pool_Relaying
 	Message       isPool_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2128,7 +2383,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[25]
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2395,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[25]
+	mi := &file_dissemination_message_messagepb_message_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2408,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_dissemination_message_messagepb_message_proto_rawDescGZIP(), []int{25}
+	return file_dissemination_message_messagepb_message_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Pool) GetMessage() isPool_Message {
@@ -2199,6 +2454,33 @@ func (x *Pool) GetRoutes() *Routes {
 	return nil
 }
 
+func (x *Pool) GetManifest() *Manifest {
+	if x != nil {
+		if x, ok := x.Message.(*Pool_Manifest); ok {
+			return x.Manifest
+		}
+	}
+	return nil
+}
+
+func (x *Pool) GetSlice() *Slice {
+	if x != nil {
+		if x, ok := x.Message.(*Pool_Slice); ok {
+			return x.Slice
+		}
+	}
+	return nil
+}
+
+func (x *Pool) GetRelaying() *Relaying {
+	if x != nil {
+		if x, ok := x.Message.(*Pool_Relaying); ok {
+			return x.Relaying
+		}
+	}
+	return nil
+}
+
 type isPool_Message interface {
 	isPool_Message()
 }
@@ -2219,6 +2501,18 @@ type Pool_Routes struct {
 	Routes *Routes `protobuf:"bytes,4,opt,name=routes,proto3,oneof"`
 }
 
+type Pool_Manifest struct {
+	Manifest *Manifest `protobuf:"bytes,5,opt,name=manifest,proto3,oneof"`
+}
+
+type Pool_Slice struct {
+	Slice *Slice `protobuf:"bytes,6,opt,name=slice,proto3,oneof"`
+}
+
+type Pool_Relaying struct {
+	Relaying *Relaying `protobuf:"bytes,7,opt,name=relaying,proto3,oneof"`
+}
+
 func (*Pool_Inventory) isPool_Message() {}
 
 func (*Pool_Want) isPool_Message() {}
@@ -2226,6 +2520,12 @@ func (*Pool_Want) isPool_Message() {}
 func (*Pool_Txs) isPool_Message() {}
 
 func (*Pool_Routes) isPool_Message() {}
+
+func (*Pool_Manifest) isPool_Message() {}
+
+func (*Pool_Slice) isPool_Message() {}
+
+func (*Pool_Relaying) isPool_Message() {}
 
 var File_dissemination_message_messagepb_message_proto protoreflect.FileDescriptor
 
@@ -2337,7 +2637,7 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\x05prune\x18\x02 \x01(\x06R\x05prune\x12\x16\n" +
 	"\x06urgent\x18\x03 \x01(\bR\x06urgent\x12\x16\n" +
 	"\x06forest\x18\x04 \x01(\x06R\x06forest\x12\x1a\n" +
-	"\bexpiring\x18\x05 \x01(\x06R\bexpiring\"\xb1\x05\n" +
+	"\bexpiring\x18\x05 \x01(\x06R\bexpiring\"\xf3\x05\n" +
 	"\x06Bodies\x123\n" +
 	"\x05fetch\x18\x01 \x01(\v2\x1b.grapevine.message.v1.FetchH\x00R\x05fetch\x12C\n" +
 	"\vfetch_reply\x18\x02 \x01(\v2 .grapevine.message.v1.FetchReplyH\x00R\n" +
@@ -2351,7 +2651,9 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\x05graft\x18\b \x01(\v2\x1b.grapevine.message.v1.GraftH\x00R\x05graft\x12L\n" +
 	"\x0emissing_shards\x18\t \x01(\v2#.grapevine.message.v1.MissingShardsH\x00R\rmissingShards\x12R\n" +
 	"\x10available_shards\x18\n" +
-	" \x01(\v2%.grapevine.message.v1.AvailableShardsH\x00R\x0favailableShardsB\t\n" +
+	" \x01(\v2%.grapevine.message.v1.AvailableShardsH\x00R\x0favailableShards\x12@\n" +
+	"\n" +
+	"get_slices\x18\v \x01(\v2\x1f.grapevine.message.v1.GetSlicesH\x00R\tgetSlicesB\t\n" +
 	"\amessage\"\x9d\x01\n" +
 	"\bGetRange\x12\x1d\n" +
 	"\n" +
@@ -2391,12 +2693,30 @@ const file_dissemination_message_messagepb_message_proto_rawDesc = "" +
 	"\x06pushed\x18\x02 \x01(\bR\x06pushed\x12\x1a\n" +
 	"\borderers\x18\x03 \x01(\fR\borderers\"\x1c\n" +
 	"\x06Routes\x12\x12\n" +
-	"\x04list\x18\x01 \x01(\fR\x04list\"\xeb\x01\n" +
+	"\x04list\x18\x01 \x01(\fR\x04list\"N\n" +
+	"\bManifest\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\rR\x04size\x12\x18\n" +
+	"\adigests\x18\x03 \x01(\fR\adigests\"u\n" +
+	"\x05Slice\x12\x16\n" +
+	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04salt\x18\x03 \x01(\x06R\x04salt\x12\x12\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12\x14\n" +
+	"\x05relay\x18\x05 \x01(\bR\x05relay\"%\n" +
+	"\tGetSlices\x12\x18\n" +
+	"\anumbers\x18\x01 \x01(\fR\anumbers\">\n" +
+	"\bRelaying\x12\x1a\n" +
+	"\bdeclined\x18\x01 \x01(\bR\bdeclined\x12\x16\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x9c\x03\n" +
 	"\x04Pool\x12?\n" +
 	"\tinventory\x18\x01 \x01(\v2\x1f.grapevine.message.v1.InventoryH\x00R\tinventory\x120\n" +
 	"\x04want\x18\x02 \x01(\v2\x1a.grapevine.message.v1.WantH\x00R\x04want\x12-\n" +
 	"\x03txs\x18\x03 \x01(\v2\x19.grapevine.message.v1.TxsH\x00R\x03txs\x126\n" +
-	"\x06routes\x18\x04 \x01(\v2\x1c.grapevine.message.v1.RoutesH\x00R\x06routesB\t\n" +
+	"\x06routes\x18\x04 \x01(\v2\x1c.grapevine.message.v1.RoutesH\x00R\x06routes\x12<\n" +
+	"\bmanifest\x18\x05 \x01(\v2\x1e.grapevine.message.v1.ManifestH\x00R\bmanifest\x123\n" +
+	"\x05slice\x18\x06 \x01(\v2\x1b.grapevine.message.v1.SliceH\x00R\x05slice\x12<\n" +
+	"\brelaying\x18\a \x01(\v2\x1e.grapevine.message.v1.RelayingH\x00R\brelayingB\t\n" +
 	"\amessageB+Z)grapevine/dissemination/message/messagepbb\x06proto3"
 
 var (
@@ -2411,7 +2731,7 @@ func file_dissemination_message_messagepb_message_proto_rawDescGZIP() []byte {
 	return file_dissemination_message_messagepb_message_proto_rawDescData
 }
 
-var file_dissemination_message_messagepb_message_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_dissemination_message_messagepb_message_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_dissemination_message_messagepb_message_proto_goTypes = []any{
 	(*Announce)(nil),        // 0: grapevine.message.v1.Announce
 	(*Pull)(nil),            // 1: grapevine.message.v1.Pull
@@ -2438,7 +2758,11 @@ var file_dissemination_message_messagepb_message_proto_goTypes = []any{
 	(*Want)(nil),            // 22: grapevine.message.v1.Want
 	(*Txs)(nil),             // 23: grapevine.message.v1.Txs
 	(*Routes)(nil),          // 24: grapevine.message.v1.Routes
-	(*Pool)(nil),            // 25: grapevine.message.v1.Pool
+	(*Manifest)(nil),        // 25: grapevine.message.v1.Manifest
+	(*Slice)(nil),           // 26: grapevine.message.v1.Slice
+	(*GetSlices)(nil),       // 27: grapevine.message.v1.GetSlices
+	(*Relaying)(nil),        // 28: grapevine.message.v1.Relaying
+	(*Pool)(nil),            // 29: grapevine.message.v1.Pool
 }
 var file_dissemination_message_messagepb_message_proto_depIdxs = []int32{
 	0,  // 0: grapevine.message.v1.Blocks.announce:type_name -> grapevine.message.v1.Announce
@@ -2457,17 +2781,21 @@ var file_dissemination_message_messagepb_message_proto_depIdxs = []int32{
 	16, // 13: grapevine.message.v1.Bodies.graft:type_name -> grapevine.message.v1.Graft
 	13, // 14: grapevine.message.v1.Bodies.missing_shards:type_name -> grapevine.message.v1.MissingShards
 	14, // 15: grapevine.message.v1.Bodies.available_shards:type_name -> grapevine.message.v1.AvailableShards
-	18, // 16: grapevine.message.v1.Catchup.get_range:type_name -> grapevine.message.v1.GetRange
-	19, // 17: grapevine.message.v1.Catchup.chunk:type_name -> grapevine.message.v1.Chunk
-	21, // 18: grapevine.message.v1.Pool.inventory:type_name -> grapevine.message.v1.Inventory
-	22, // 19: grapevine.message.v1.Pool.want:type_name -> grapevine.message.v1.Want
-	23, // 20: grapevine.message.v1.Pool.txs:type_name -> grapevine.message.v1.Txs
-	24, // 21: grapevine.message.v1.Pool.routes:type_name -> grapevine.message.v1.Routes
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	27, // 16: grapevine.message.v1.Bodies.get_slices:type_name -> grapevine.message.v1.GetSlices
+	18, // 17: grapevine.message.v1.Catchup.get_range:type_name -> grapevine.message.v1.GetRange
+	19, // 18: grapevine.message.v1.Catchup.chunk:type_name -> grapevine.message.v1.Chunk
+	21, // 19: grapevine.message.v1.Pool.inventory:type_name -> grapevine.message.v1.Inventory
+	22, // 20: grapevine.message.v1.Pool.want:type_name -> grapevine.message.v1.Want
+	23, // 21: grapevine.message.v1.Pool.txs:type_name -> grapevine.message.v1.Txs
+	24, // 22: grapevine.message.v1.Pool.routes:type_name -> grapevine.message.v1.Routes
+	25, // 23: grapevine.message.v1.Pool.manifest:type_name -> grapevine.message.v1.Manifest
+	26, // 24: grapevine.message.v1.Pool.slice:type_name -> grapevine.message.v1.Slice
+	28, // 25: grapevine.message.v1.Pool.relaying:type_name -> grapevine.message.v1.Relaying
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_dissemination_message_messagepb_message_proto_init() }
@@ -2496,16 +2824,20 @@ func file_dissemination_message_messagepb_message_proto_init() {
 		(*Bodies_Graft)(nil),
 		(*Bodies_MissingShards)(nil),
 		(*Bodies_AvailableShards)(nil),
+		(*Bodies_GetSlices)(nil),
 	}
 	file_dissemination_message_messagepb_message_proto_msgTypes[20].OneofWrappers = []any{
 		(*Catchup_GetRange)(nil),
 		(*Catchup_Chunk)(nil),
 	}
-	file_dissemination_message_messagepb_message_proto_msgTypes[25].OneofWrappers = []any{
+	file_dissemination_message_messagepb_message_proto_msgTypes[29].OneofWrappers = []any{
 		(*Pool_Inventory)(nil),
 		(*Pool_Want)(nil),
 		(*Pool_Txs)(nil),
 		(*Pool_Routes)(nil),
+		(*Pool_Manifest)(nil),
+		(*Pool_Slice)(nil),
+		(*Pool_Relaying)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2513,7 +2845,7 @@ func file_dissemination_message_messagepb_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_dissemination_message_messagepb_message_proto_rawDesc), len(file_dissemination_message_messagepb_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -20,6 +20,16 @@ const (
 	// minOutage is the minimum interval between two blocks that counts as an outage of the orderer. The time that
 	// transactions wait because of an outage does not count as queueing delay.
 	minOutage = 10 * time.Second
+	// standingAfter is for how long transactions must keep queueing before that counts. A lost packet, a faulty relay or a
+	// new leader delays them too, but only for a moment (Nichols and Jacobson, "Controlling Queue Delay", 2012).
+	standingAfter = time.Second
+	// recoveryTrips is the number of round trips by which a sliced batch may be late without any queue at the leader. It
+	// waits for the slowest of many connections, one of which is often recovering from a loss.
+	recoveryTrips = 6
+	// maxHeld is for how long accepted transactions may wait for the links before no more are accepted.
+	maxHeld = 300 * time.Millisecond
+	// pacedWindow is the initial window of a peer whose batches wait for the links by themselves. It takes a burst at once.
+	pacedWindow = 3 << 20
 )
 
 // Throttle is a txs.Throttle with the measurements that adjust it.
@@ -28,10 +38,54 @@ type Throttle struct {
 	lastPoll      time.Time // when neighbours were last asked for their heights
 	lastBlockTime time.Time // time of the last block, by its producer's clock
 	resumedAt     time.Time // time of the first block after the last outage
+	delays        []sample  // the queueing delays of the last standingAfter, and one before
+	members       int
+	outlet        Outlet
+}
+
+type sample struct {
+	at    time.Time
+	delay time.Duration
+}
+
+// Outlet describes how accepted transactions leave the peer.
+type Outlet struct {
+	IsPaced   bool          // they leave only as fast as the links carry them
+	HeldSince time.Time     // since when some have been waiting for that; zero: none does
+	RoundTrip time.Duration // of the links, if IsPaced
 }
 
 // NewThrottle returns a Throttle.
 func NewThrottle(now time.Time) *Throttle { return &Throttle{Throttle: txs.NewThrottle(now)} }
+
+// Share sets the number of members, among which the initial window is shared.
+func (t *Throttle) Share(members int) {
+	t.members = members
+	if t.outlet.IsPaced {
+		t.SetInitial(pacedWindow)
+	} else {
+		t.Throttle.Share(members)
+	}
+}
+
+// SetOutlet records how accepted transactions leave. The driver calls it before Fits.
+func (t *Throttle) SetOutlet(o Outlet) {
+	wasPaced := t.outlet.IsPaced
+	t.outlet = o
+	if o.IsPaced != wasPaced {
+		t.Share(t.members)
+	}
+}
+
+// Fits reports whether both the window and the links have room for transactions of a size.
+func (t *Throttle) Fits(now time.Time, bytes, inFlight int) bool {
+	linksAreFull := !t.outlet.HeldSince.IsZero() && now.Sub(t.outlet.HeldSince) > maxHeld
+	if linksAreFull {
+		t.Congested(now, inFlight)
+		return false
+	}
+	return t.Throttle.Fits(now, bytes, inFlight)
+}
 
 // OnSubmission reports whether the driver has to ask the neighbours for their heights, and to pass their lag to Behind.
 func (t *Throttle) OnSubmission(now time.Time) (isPollDue bool) {
@@ -46,13 +100,13 @@ type Block struct {
 	Time      time.Time     // by its producer's clock
 	CreatedAt time.Time     // Time, converted to this peer's clock
 	Bytes     int           // size of its body
-	Pooled    uint64        // number of its transactions that were in the pool
+	Pooled    uint64        // number of its transactions that are from this peer's clients
 	Waited    time.Duration // the sum of their times in the pool
 	OwnTotal  uint64        // size of all committed transactions from this peer's clients, since its start
 }
 
-// OnBlock adjusts the throttle to the commit latency of a block's transactions. All peers measure about the same latency, so that
-// their windows shrink and grow together.
+// OnBlock adjusts the throttle to the commit latency of this peer's transactions in a block. The age of others says
+// nothing about the load: their origin may lack a link to the leader, or have held them back.
 func (t *Throttle) OnBlock(now time.Time, b Block) {
 	interval := b.Time.Sub(t.lastBlockTime)
 	t.lastBlockTime = b.Time
@@ -60,6 +114,7 @@ func (t *Throttle) OnBlock(now time.Time, b Block) {
 		t.resumedAt, interval = b.Time, 0
 	}
 	if b.Pooled == 0 {
+		t.Progressed(now)
 		return
 	}
 	latency := b.Waited / time.Duration(b.Pooled) // mean commit latency
@@ -69,5 +124,19 @@ func (t *Throttle) OnBlock(now time.Time, b Block) {
 	// rest of the latency is queueing delay, unless it was caused by an outage.
 	blockLatency := max(now.Sub(b.CreatedAt), 0) // the difference is negative if the producer's clock is ahead
 	base := interval + blockLatency
-	t.Queued(now, min(latency-base, b.Time.Sub(t.resumedAt)), base)
+	delay := min(latency-base-recoveryTrips*t.outlet.RoundTrip, b.Time.Sub(t.resumedAt))
+	t.Queued(now, t.standing(now, delay), base)
+}
+
+// standing records a queueing delay, and returns the part of it that has lasted for standingAfter.
+func (t *Throttle) standing(now time.Time, delay time.Duration) time.Duration {
+	t.delays = append(t.delays, sample{now, delay})
+	for len(t.delays) > 1 && now.Sub(t.delays[1].at) >= standingAfter {
+		t.delays = t.delays[1:]
+	}
+
+	for _, s := range t.delays {
+		delay = min(delay, s.delay)
+	}
+	return delay
 }

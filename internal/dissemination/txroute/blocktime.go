@@ -11,13 +11,19 @@ type blockTime struct {
 	pendingSince time.Time // since when this peer waits for an announced block; zero: it does not
 	highest      uint64    // the greatest height that is announced
 	announcedAt  time.Time // when that height was announced
+	backlogAt    time.Time // when the last block of at least backlogBytes was committed
 }
+
+func (b *blockTime) hasBacklog(now time.Time) bool { return now.Sub(b.backlogAt) < peakTTL }
 
 func (b *blockTime) isPending(now time.Time) bool {
 	return !b.pendingSince.IsZero() && now.Sub(b.announcedAt) < maxTimeout
 }
 
 func (b *blockTime) get(now time.Time) time.Duration {
+	if b.hasBacklog(now) {
+		return maxTimeout
+	}
 	if b.isPending(now) {
 		return max(b.recent.get(now), now.Sub(b.pendingSince))
 	}
@@ -33,7 +39,14 @@ func (b *blockTime) announced(now time.Time, height uint64) {
 	}
 }
 
-func (b *blockTime) committed(now time.Time, height uint64) {
+// backlogBytes is the size of a block that indicates a backlog at the leader: most of a full one. A transaction may then
+// wait for any number of blocks, and gossip would only slow them down.
+const backlogBytes = 768 << 10
+
+func (b *blockTime) committed(now time.Time, height uint64, bytes int) {
+	if bytes >= backlogBytes {
+		b.backlogAt = now
+	}
 	if !b.isPending(now) {
 		return
 	}

@@ -1,5 +1,5 @@
-// Package txroute is the core that decides how new transactions leave a peer: to all neighbours directly, towards the
-// orderers, or by GossipSub.
+// Package txroute is the core that decides how new transactions leave a peer: to all neighbours, directly or as
+// slices (mesh.go), towards the orderers, or by GossipSub.
 //
 // This package is for contributors.
 //
@@ -11,7 +11,7 @@
 //
 //   - This peer retries its clients' transactions first-hand, oldest first, until they leave the pool: in every topology, and however they
 //     left at first. An orderer that becomes reachable gets those that are pending.
-//   - In a full mesh the link from the origin to each orderer carries all its transactions, in their order, and nobody forwards any but
+//   - In a full mesh the link from the origin to each orderer carries all its batches or their manifests, in their order, and nobody forwards any but
 //     retries, which begin with the oldest. So no copy arrives before an earlier transaction, whoever leads.
 //   - In maxFlightAge a peer forwards a transaction to an orderer at most once as excess, once within a window, and once as a retry. So
 //     loops end.
@@ -32,6 +32,7 @@ import (
 	"grapevine/dissemination/deadline"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/internal/dissemination/txslice"
 	"grapevine/p2p/wire"
 )
 
@@ -51,8 +52,8 @@ type Config struct {
 	InPool func(block.ID) bool
 	// Pending returns the pool's transactions of this peer's clients, in order of arrival, also those from before a restart.
 	Pending func() []*block.Tx
-	// Path returns the statistics of the connection to a neighbour. Optional.
-	Path func(wire.PeerID) wire.Path
+	// Queued returns how many bytes wait for the lane of transactions to a neighbour. Optional.
+	Queued func(wire.PeerID) int
 }
 
 // Effect is an action that the core leaves to the driver.
@@ -80,11 +81,14 @@ func (Gossip) effect() {}
 // Stats counts transactions.
 type Stats struct {
 	Direct   uint64 // of this peer's clients, sent to all neighbours
+	Sliced   uint64 // of this peer's clients, sent to all neighbours through relays
 	Routed   uint64 // of this peer's clients, sent towards the orderers
 	Gossiped uint64 // of this peer's clients, gossiped at once
 	FellBack uint64 // routed first, and gossiped later
 	Relayed  uint64 // of other peers, forwarded
 	Dropped  uint64 // of other peers, not forwarded for lack of a route or of room
+
+	Slices txslice.Stats
 }
 
 // Core is the state of one peer.
@@ -96,6 +100,8 @@ type Core struct {
 	known   int    // see SetKnownMembers
 	height  uint64 // of the last block
 
+	missesLeader bool // the producer of the last block was no neighbour: it runs, but the link to it has failed
+
 	resendAt, retryAt time.Time         // when resend and retry are due; zero: never
 	watched           map[block.ID]bool // see retry
 	watchedAt         uint64            // the height at the last call of retry
@@ -104,12 +110,16 @@ type Core struct {
 	inTurn            *neighbour        // it gets the retries until the next time-out; nil: none
 	isIdle            bool              // nothing was pending at the last resend or retry, and nothing has been submitted since
 
-	batcher txs.Batcher // the transactions of this peer's clients that have not left yet
-	uplink  txs.Uplink
-	link    congestion
-	relay   relayQueue
-	flights flights
-	blocks  blockTime
+	batcher   txs.Batcher // the transactions of this peer's clients that have not left yet
+	direct    allowance
+	slices    *txslice.Core
+	heldSince time.Time            // see Outlet
+	heldUntil time.Time            // no batch leaves before this time: see queueRoom
+	isSlicing bool                 // the last batch for all neighbours has left as slices
+	sliced    [2]map[block.ID]bool // see IsSliced; the newer generation is first
+	relay     relayQueue
+	flights   flights
+	blocks    blockTime
 
 	effects []Effect
 	stats   Stats
@@ -121,6 +131,7 @@ func New(cfg Config, seed uint64) *Core {
 	return &Core{
 		cfg: cfg, rng: rng, table: table{cfg: cfg, byID: map[wire.PeerID]*neighbour{}},
 		flights: flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}, used: map[account]usage{}},
+		slices:  txslice.New(cfg.Self, seed),
 	}
 }
 
@@ -135,7 +146,11 @@ func (c *Core) Effects() []Effect {
 func (c *Core) HasEffects() bool { return len(c.effects) > 0 }
 
 // Stats returns the counts so far.
-func (c *Core) Stats() Stats { return c.stats }
+func (c *Core) Stats() Stats {
+	stats := c.stats
+	stats.Slices = c.slices.Stats()
+	return stats
+}
 
 // SetOrderers sets the network's orderers.
 func (c *Core) SetOrderers(now time.Time, orderers []wire.PeerID) {
@@ -186,6 +201,7 @@ func (c *Core) PeerLeaving(now time.Time, id wire.PeerID) {
 // PeerDown removes a neighbour.
 func (c *Core) PeerDown(now time.Time, id wire.PeerID) {
 	if n := c.table.byID[id]; n != nil {
+		c.slices.PeerDown(now, id)
 		delete(c.table.byID, id)
 		c.table.neighbours = slices.DeleteFunc(c.table.neighbours, func(other *neighbour) bool { return other == n })
 		c.fallBackIf(func(f *flight) bool { return f.via == n })
@@ -214,6 +230,7 @@ func (c *Core) reroute(now time.Time) {
 		c.fallBackIf(func(*flight) bool { return true })
 	}
 	c.resend(now)
+	c.updateRelaying(now)
 }
 
 func (c *Core) fullMesh() bool {
@@ -227,10 +244,13 @@ func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, lis
 		c.reroute(now)
 	}
 	c.height = height
-	c.blocks.committed(now, height)
+	c.missesLeader = producer != c.cfg.Self && c.table.byID[producer] == nil
+	c.blocks.committed(now, height, message.Size(&message.Txs{Txs: list}))
 	oldest := map[*waitList]*flight{} // of those that were waiting
 	for _, t := range list {
 		delete(c.watched, t.ID())
+		delete(c.sliced[0], t.ID())
+		delete(c.sliced[1], t.ID())
 		if f := c.flights.byID[t.ID()]; f != nil {
 			if w := f.list; w != nil && (oldest[w] == nil || f.at.Before(oldest[w].at)) {
 				oldest[w] = f
@@ -240,7 +260,9 @@ func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, lis
 	}
 	for _, w := range c.flights.lists() {
 		if f := oldest[w]; f != nil {
-			if w.timeout.sample(now, now.Sub(f.at)); now.Sub(f.at) > minTimeout {
+			latency := now.Sub(f.at)
+			w.timeout.sample(now, latency)
+			if latency > minTimeout && !c.blocks.hasBacklog(now) { // behind a backlog, another relay would only change the order
 				c.table.markSlow(now, f.via, f.at)
 				c.reroute(now)
 			}
@@ -275,7 +297,7 @@ func (c *Core) SettleAge(with wire.PeerID) time.Duration {
 
 // Deadline returns when Tick is due next; the zero time means never.
 func (c *Core) Deadline() time.Time {
-	return deadline.Earliest(c.batcher.Deadline(), c.relay.Deadline(), c.table.advertiseAt, c.table.forgiveAt, c.resendAt, c.retryAt, c.link.checkAt,
+	return deadline.Earliest(c.publishAt(), c.relay.Deadline(), c.table.advertiseAt, c.table.forgiveAt, c.resendAt, c.retryAt, c.slices.Deadline(),
 		c.flights.expiry(), c.flights.own.deadline(), c.flights.relayed.deadline())
 }
 
@@ -285,17 +307,14 @@ func (c *Core) Tick(now time.Time) {
 		c.table.forgive(now)
 		c.reroute(now)
 	}
-	if deadline.Due(c.link.checkAt, now) {
-		c.checkLink(now)
-	}
+	c.slices.Tick(now)
+	c.collectSlices()
 	c.handleOverdue(now)
 	c.flights.expire(now, c.height)
 	if c.resend(now); deadline.Due(c.retryAt, now) {
 		c.retry(now)
 	}
-	for i := 0; len(c.batcher.Peek(now)) > 0; i++ {
-		c.publish(now, c.batcher.Peek(now), i)
-	}
+	c.publishDue(now)
 	if deadline.Due(c.relay.Deadline(), now) {
 		c.flushRelayed(now)
 	}

@@ -106,7 +106,7 @@ func TestWhatIsGossipedAtOnce(t *testing.T) {
 	n.wantStats("a", Stats{Routed: 1, Gossiped: 1})
 }
 
-// In a full mesh nothing is advertised. A batch goes to all, or to the orderer alone if the uplink cannot carry so many copies.
+// In a full mesh nothing is advertised. Among older peers, a batch goes to all, or to the orderer alone if the uplink cannot carry so many copies.
 func TestFullMesh(t *testing.T) {
 	c, now := New(Config{Self: "a", MeshDegree: 3, Pending: func() []*block.Tx { return nil }}, 1), time.Unix(1000, 0)
 	c.SetOrderers(now, []wire.PeerID{"A"})
@@ -114,7 +114,9 @@ func TestFullMesh(t *testing.T) {
 		c.PeerUp(now, wire.PeerID(id), true, delay)
 	}
 	for i := range 10 {
-		c.Submit(now, []*block.Tx{testTx(i, txs.BatchBytes)})
+		c.Submit(now, []*block.Tx{testTx(i, directBurst/32)})
+		c.Tick(now)
+		now = now.Add(txs.BatchPause(1, 10))
 	}
 	c.Tick(now.Add(advertiseInterval))
 	if got, effects := c.Stats(), c.Effects(); got != (Stats{Direct: 3, Routed: 7}) || len(effects) != 10 {
@@ -131,7 +133,7 @@ func TestMemberBehindAFirewallRoutes(t *testing.T) {
 			c.PeerUp(now, wire.PeerID(id), true, delay)
 		}
 		c.SetMembers(now, members)
-		c.SetKnownMembers(9)
+		c.SetKnownMembers(now, 9)
 		c.Submit(now, []*block.Tx{testTx(0, 200)})
 		if c.Tick(now); c.Stats() != (Stats{Routed: 1}) {
 			t.Errorf("counts %+v with %d verified members of 9, want the transaction routed", c.Stats(), members)

@@ -125,6 +125,15 @@ func (s *flights) end(f *flight) {
 	s.charge(f.from, -f.size, -f.cost)
 }
 
+// endOwn ends the waiting flights of this peer's clients, and returns their transactions in order.
+func (s *flights) endOwn() (list []*block.Tx) {
+	for f := s.own.oldest(); f != nil; f = s.own.oldest() {
+		list = append(list, f.own)
+		s.end(f)
+	}
+	return list
+}
+
 // expiry returns when expire is due; zero means never.
 func (s *flights) expiry() time.Time {
 	if len(s.retired) == 0 {

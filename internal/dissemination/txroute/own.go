@@ -20,28 +20,73 @@ func (c *Core) Submit(now time.Time, list []*block.Tx) {
 	c.isIdle = c.isIdle && len(list) == 0
 }
 
-// Received records the size of new transactions that other peers have sent to all, directly or by GossipSub.
-func (c *Core) Received(bytes int) { c.uplink.Received(bytes) }
-
 // SetKnownMembers sets the number of members including unverified ones. It is a claim, so it only makes this peer prefer routing.
-func (c *Core) SetKnownMembers(n int) { c.known = n }
+func (c *Core) SetKnownMembers(now time.Time, n int) {
+	c.known = n
+	c.updateRelaying(now)
+}
+
+// publishAt returns when the next batch may leave; zero means never.
+func (c *Core) publishAt() time.Time {
+	at := c.batcher.Deadline()
+	if !at.IsZero() && at.Before(c.heldUntil) {
+		return c.heldUntil
+	}
+	return at
+}
+
+// publishDue sends the batches that are due, as far as the queues have room for slices.
+func (c *Core) publishDue(now time.Time) {
+	if !deadline.Due(c.publishAt(), now) {
+		return
+	}
+
+	room := c.queueRoom()
+	for i := 0; deadline.Due(c.batcher.Deadline(), now); i++ {
+		if room <= 0 && c.isSlicing && c.canSlice() && !c.slices.IsModest(now) {
+			c.heldSince = deadline.Earliest(c.heldSince, now)
+			c.heldUntil = now.Add(queuePoll)
+			return
+		}
+		batch := c.batcher.Peek(now)
+		c.publish(now, batch, i)
+		room -= message.Size(&message.Txs{Txs: batch})
+	}
+	c.heldSince = time.Time{}
+}
 
 // publish sends the batcher's next batch. Earlier is the number of batches that have left at the same moment.
 func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
+	m := &message.Txs{Txs: batch, Pushed: true}
+	bytes, neighbours := message.Size(m), len(c.table.neighbours)
+
+	canSlice := c.canSlice()
+	if canSlice && c.slicesAreFaster(bytes) {
+		c.sendSliced(now, m)
+		return
+	}
+	isAffordable := (canSlice || c.reachesMost(c.members)) && c.direct.spend(now, neighbours*bytes)
+	if canSlice && !isAffordable {
+		c.direct.bytes = 0 // under a heavy load, occasional direct copies would only delay the slices behind them
+		c.sendSliced(now, m)
+		return
+	}
+
 	// Changes of the rules and markers are rare, and often the remedy for a faulty orderer.
 	isPayload := !slices.ContainsFunc(batch, func(t *block.Tx) bool { return t.Kind != block.KindPayload })
 	canRoute := isPayload && !c.cfg.Gossip && c.table.reachesLeader() && !now.Before(c.flights.own.timeout.suspendedUntil)
-	m := &message.Txs{Txs: batch, Pushed: true}
+
 	// A peer that is no orderer yet lacks the routed transactions, so that direct ones would overtake them there.
 	followsRouted := slices.ContainsFunc(batch, func(t *block.Tx) bool { return c.flights.lastOf[t.Sender] != nil })
+	mustRoute := canRoute && (!c.fullMesh() || followsRouted || !c.reachesMost(c.known))
+
+	// With as few neighbours as MeshDegree, GossipSub would send as many copies.
+	canSendDirect := c.reachesMost(c.members) && (isAffordable || neighbours <= c.cfg.MeshDegree)
+
 	switch {
-	case (!canRoute || c.fullMesh() && !followsRouted && !now.Before(c.link.until) && c.reachesMost(c.known)) && c.maySendToAll(now, m):
-		c.introduce(batch)
-		c.watchLink(now)
-		c.stats.Direct += uint64(len(batch))
-		c.effects = append(c.effects, Send{To: c.table.ids(func(*neighbour) bool { return true }), Msg: m, Own: true})
-		c.batcher.SentTo(now, len(batch), len(c.table.neighbours))
-	case canRoute: // in a full mesh, many members are no neighbours, or the uplink is too small for a copy to each
+	case canSendDirect && !mustRoute:
+		c.sendDirect(now, m)
+	case canRoute:
 		c.route(now, batch, earlier)
 	default:
 		c.stats.Gossiped += uint64(len(batch))
@@ -56,13 +101,6 @@ func (c *Core) reachesMost(members int) bool {
 	neighbours := len(c.table.neighbours)
 	others := max(members-1, neighbours)
 	return neighbours > 0 && others >= membersPerDistant*(others-neighbours)
-}
-
-// maySendToAll reports whether a batch is sent to each neighbour, and if so pays for it. With as few neighbours as MeshDegree, GossipSub would
-// send as many copies, and the neighbours would forward them to each other.
-func (c *Core) maySendToAll(now time.Time, m *message.Txs) bool {
-	n := len(c.table.neighbours)
-	return c.reachesMost(c.members) && (n <= c.cfg.MeshDegree || c.uplink.Allow(now, n*message.Size(m)))
 }
 
 // route sends the batcher's next batch towards all orderers. The batches of a burst take different relays, since the congestion window

@@ -88,7 +88,7 @@ func (c *Core) retry(now time.Time) {
 func (c *Core) continueRetry(now time.Time) {
 	if isCommitted := func(t *block.Tx) bool { return !c.watched[t.ID()] }; slices.ContainsFunc(c.retryBatch(), isCommitted) {
 		c.overdue, c.backOff = slices.DeleteFunc(c.overdue, isCommitted), 0
-		if c.scheduleRetry(now); !c.table.isBehind && c.uplink.Allow(now, message.Size(&message.Txs{Txs: c.retryBatch()})) {
+		if c.scheduleRetry(now); !c.table.isBehind && c.direct.spend(now, message.Size(&message.Txs{Txs: c.retryBatch()})) {
 			c.sendRetry()
 		}
 	}

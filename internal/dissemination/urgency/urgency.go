@@ -12,9 +12,9 @@ func IsUrgent(m message.Message) bool {
 		return m.HasIDList && (m.Hop == 0 || len(m.PrefillIndexes) > 0)
 	case *message.Txs:
 		return m.Pushed
-	case *message.Ordering, *message.Fetch, *message.FetchReply:
+	case *message.Ordering, *message.Fetch, *message.FetchReply, *message.GetSlices:
 		return true
-	default:
+	default: // also slices: they come in bulk, and parity would take a share of congestion windows that loss keeps small
 		return false
 	}
 }

@@ -39,6 +39,7 @@ type Network struct {
 	RoundTrip  time.Duration // to the median neighbour, without queueing
 	Confirmed  uint64        // the greatest height that most peers claim to have, or are not waited for
 	Sealed     bool          // several orderers seal the blocks
+	Sliced     bool          // transactions travel as slices, for which peers wait instead of repairing a block
 	Execution  time.Duration // what the orderer's own application has taken for the last block
 }
 
@@ -82,7 +83,7 @@ func (c *Core) Appended(now time.Time, tip block.Tip, maxLifetime uint64) {
 // In a full mesh all peers receive a transaction at about the same time, so that it is zero unless their machines are busy. Then some
 // verify it much later than the orderer, and to repair a block costs them more than the wait. In a large network blocks bring the transactions.
 func (c *Core) Settle(oldest time.Time, n Network) time.Duration {
-	if !n.FullMesh || n.Neighbours == 0 || oldest.Sub(c.lastCut) >= MaxDelay {
+	if !n.FullMesh || n.Neighbours == 0 || n.Sliced || oldest.Sub(c.lastCut) >= MaxDelay {
 		return 0
 	}
 	return min(max(c.load.interval()/2-n.RoundTrip/2, 0), maxSettle)

@@ -41,6 +41,7 @@ const (
 	// larger transactions than the header declares.
 	signJunk = "sign junk"
 	// Every so often it sends Txs new transactions of Bytes from Count keys: directly, with Relay for the orderers, by Gossip, or as a HandOver.
+	// With a Type it sends them as slices: see slicedWays.
 	push = "push"
 	// Every so often it offers Count transactions, and answers a request after Lag with a single one.
 	holdSlot = "hold a slot"
@@ -205,6 +206,11 @@ func (p *planner) addFlood() {
 	s.Gossip = !s.Relay && p.IntN(2) == 0
 	if s.HandOver = p.Role == orderer && p.IntN(3) == 0; s.HandOver {
 		s.Peers, s.Relay, s.Gossip = p.honestOrderers(), false, false
+	}
+	if !s.Gossip && !s.HandOver && p.IntN(2) == 0 {
+		s.Type = oneOf(p.Rand, slicedWays...)
+		s.Relay = false
+		s.Rotate = p.IntN(2) == 0
 	}
 	p.add(s)
 }

@@ -63,6 +63,15 @@ func (m *member) recordSamples(history []*chain.Checked) {
 	add(&message.Txs{Txs: history[0].Block.Txs, Pushed: true, Orderers: []uint64{orderer}})
 	add(&message.Want{Hashes: []uint64{1}})
 
+	manifest, sliced := cutSlices(m.w.ids[0], 1, history[0].Block.Txs)
+	add(manifest)
+	for _, slice := range sliced {
+		slice.Relay = true
+		add(&slice)
+	}
+	add(&message.GetSlices{Numbers: []uint64{1}})
+	add(&message.Relaying{Declined: true, Paused: true})
+
 	observer := observe.New(m.w.ids[0], 0, 1)
 	observer.PeerUp(m.w.ids[1])
 	observer.SupportsObserve(time.Now(), m.w.ids[1])

@@ -175,15 +175,22 @@ func (a *attack) push() {
 	if slices.Sort(orderers); a.HandOver {
 		orderers = handOverRoute
 	}
+	var sliced []*block.Tx
 	a.repeat(func(targets []int) {
 		m := &message.Txs{Pushed: true, Orderers: orderers}
 		for range a.Txs {
 			k := a.rng.IntN(a.Count)
 			m.Txs = append(m.Txs, a.tx(sig.NewKey([32]byte{3, byte(k), byte(k >> 8), byte(k >> 16)}), a.rng.Uint64()))
 		}
-		if a.Gossip {
+		switch {
+		case a.Gossip:
 			_ = a.publish(message.Encode(m)) // fails if its own pool is full
-		} else {
+		case a.Type != "":
+			if sliced == nil || a.Type != repeatedSlices {
+				sliced = m.Txs
+			}
+			a.pushSlices(sliced, targets)
+		default:
 			a.emit(m, targets...)
 		}
 	})

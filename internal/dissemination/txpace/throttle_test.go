@@ -1,0 +1,52 @@
+package txpace
+
+import (
+	"testing"
+	"time"
+)
+
+func TestOnlyAStandingQueueShrinksTheWindow(t *testing.T) {
+	const interval = 200 * time.Millisecond
+	for lateBlocks, wantsRoom := range map[int]bool{3: true, 10: false} {
+		now := time.Unix(1000, 0)
+		throttle := NewThrottle(now)
+		for i := range 20 + lateBlocks {
+			now = now.Add(interval)
+			b := Block{Time: now, CreatedAt: now, Pooled: 1, Waited: interval}
+			if i >= 20 {
+				b.Waited = 2 * time.Second
+			}
+			throttle.OnBlock(now, b)
+		}
+
+		if got := throttle.Fits(now, 1, 1_000_000); got != wantsRoom {
+			t.Errorf("after %d late blocks the initial window is free: %v", lateBlocks, got)
+		}
+	}
+}
+
+func TestFullLinksCloseTheDoor(t *testing.T) {
+	now := time.Unix(1000, 0)
+	throttle := NewThrottle(now)
+	throttle.Share(100)
+	throttle.SetOutlet(Outlet{IsPaced: true, HeldSince: now})
+	if !throttle.Fits(now.Add(maxHeld), 1, pacedWindow-1) {
+		t.Error("a burst does not fit")
+	}
+	if throttle.Fits(now.Add(2*maxHeld), 1, 1) {
+		t.Error("a transaction fits although others have long been waiting for the links")
+	}
+}
+
+// Behind a backlog, several blocks may pass without a transaction of this peer. That is no outage.
+func TestBlocksOfOthersKeepTheWindowFromDoubling(t *testing.T) {
+	now := time.Unix(1000, 0)
+	throttle := NewThrottle(now)
+	for range 10 {
+		now = now.Add(time.Second)
+		throttle.OnBlock(now, Block{Time: now, CreatedAt: now})
+		if throttle.Fits(now, 1, 4<<20) {
+			t.Fatal("the window has grown fourfold")
+		}
+	}
+}

@@ -1,0 +1,250 @@
+package txroute
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/dissemination/message"
+	"grapevine/dissemination/txs"
+	"grapevine/internal/dissemination/txpace"
+	"grapevine/internal/dissemination/txslice"
+	"grapevine/p2p/wire"
+)
+
+// This file has the two ways on which a batch reaches all peers of a full mesh: direct copies, and slices.
+
+// A direct copy for each neighbour saves the trip through a relay, but all copies take the origin's uplink.
+const (
+	// directRate is what a peer spends on such copies, in bytes a second: 4 Mbit/s.
+	directRate = 512 << 10
+	// directBurst is what it spends at once: 40 ms of a link of 50 Mbit/s.
+	directBurst = 256 << 10
+	// assumedUplink is the rate, in bytes a second, by which the time for the copies is estimated: 50 Mbit/s.
+	assumedUplink = 50e6 / 8
+)
+
+// allowance is the token bucket for direct copies and retries.
+type allowance struct {
+	bytes    float64
+	filledAt time.Time
+}
+
+// spend reports whether the bucket has some bytes, and if so takes them.
+func (a *allowance) spend(now time.Time, bytes int) bool {
+	a.bytes = min(a.bytes+directRate*now.Sub(a.filledAt).Seconds(), directBurst)
+	a.filledAt = now
+
+	if float64(bytes) > a.bytes {
+		return false
+	}
+	a.bytes -= float64(bytes)
+	return true
+}
+
+// slicesAreFaster reports whether the direct copies of a batch take longer than the trip that they save.
+func (c *Core) slicesAreFaster(bytes int) bool {
+	savedBytes := (bytes - txslice.SliceBytes) * len(c.table.neighbours)
+	return float64(savedBytes) > assumedUplink*c.slices.Delay().Seconds()
+}
+
+// slicesReachMost reports whether nearly all members are neighbours that know slices. A single other one is always
+// tolerated: to serve it whole blocks costs no more than shards for all would.
+func (c *Core) slicesReachMost() bool {
+	others := max(c.members-1, c.known-1, len(c.table.neighbours))
+	distant := others - c.slices.Neighbours()
+	return c.fullMesh() && distant <= max(others/membersPerDistant, 1)
+}
+
+// leastNeighbours is the least number for slices. With two, a single relay would only take over the origin's second copy.
+const leastNeighbours = 3
+
+// canSlice reports whether this peer can send its batches as slices.
+func (c *Core) canSlice() bool {
+	if c.missesLeader && !c.table.reachesLeader() {
+		return false // the leader would get no manifest, whereas gossip reaches it
+	}
+	return c.slices.Neighbours() >= leastNeighbours && c.slicesReachMost() && c.slices.HasRelays()
+}
+
+// Slices that are under way have priority over new ones. So an overload queues at the origins, whose throttles then refuse
+// it, and not on the links, where it would delay the votes and look like loss.
+const (
+	// maxQueued is how many bytes may wait for all neighbours together when a batch leaves.
+	maxQueued = 64 << 10
+	// queuePoll is the interval at which the queues are examined while a batch waits. It allows an origin 500 Mbit/s.
+	queuePoll = time.Millisecond
+)
+
+// queueRoom returns how many more bytes of slices may leave now. The slowest third of the neighbours does not count.
+func (c *Core) queueRoom() int {
+	count := len(c.table.neighbours)
+	if c.cfg.Queued == nil || count == 0 || !c.isSlicing {
+		return maxQueued
+	}
+
+	queued := make([]int, count)
+	for i, n := range c.table.neighbours {
+		queued[i] = c.cfg.Queued(n.id)
+	}
+	slices.Sort(queued)
+	return maxQueued - count*queued[(count-1)*2/3]
+}
+
+// Outlet tells the throttle how this peer's batches leave.
+func (c *Core) Outlet() txpace.Outlet {
+	if c.slices.Neighbours() < leastNeighbours || !c.slicesReachMost() {
+		return txpace.Outlet{}
+	}
+	return txpace.Outlet{IsPaced: true, HeldSince: c.heldSince, RoundTrip: 2 * c.slices.Delay()}
+}
+
+// sendDirect sends a copy of a batch to each neighbour.
+func (c *Core) sendDirect(now time.Time, m *message.Txs) {
+	c.introduce(m.Txs)
+	all := c.table.ids(func(*neighbour) bool { return true })
+	c.effects = append(c.effects, Send{To: all, Msg: m, Own: true})
+
+	c.isSlicing = false
+	c.stats.Direct += uint64(len(m.Txs))
+	c.batcher.SentTo(now, len(m.Txs), len(all))
+}
+
+// sendSliced sends a batch through relays.
+func (c *Core) sendSliced(now time.Time, m *message.Txs) {
+	// Only the orderers have what has been routed. The others get it first, so that every pool has the same order.
+	routed := c.flights.endOwn()
+	c.introduce(slices.Concat(routed, m.Txs))
+	for _, earlier := range txs.Split(routed, txs.BatchBytes) {
+		c.slices.Publish(now, earlier)
+	}
+	c.slices.Publish(now, m.Txs)
+	c.collectSlices()
+	c.noteSliced(m.Txs)
+
+	olderOrderers := c.table.ids(func(n *neighbour) bool { return !c.slices.Knows(n.id) && c.table.isOrderer(n.id) })
+	if len(olderOrderers) > 0 {
+		c.effects = append(c.effects, Send{To: olderOrderers, Msg: m})
+	}
+
+	c.isSlicing = true
+	c.stats.Sliced += uint64(len(m.Txs))
+	c.batcher.SentTo(now, len(m.Txs), len(c.table.neighbours))
+}
+
+// collectSlices appends the effects of the core for slices to this one's, since the order of their messages matters.
+func (c *Core) collectSlices() {
+	for _, x := range c.slices.Effects() {
+		_, isManifest := x.Msg.(*message.Manifest)
+		c.effects = append(c.effects, Send{To: x.To, Msg: x.Msg, Own: isManifest})
+	}
+}
+
+// updateRelaying decides whether this peer forwards and receives slices. The leader needs its uplink for the blocks. A peer
+// that is far behind fetches whole blocks, and under a heavy load would never catch up if it got their slices too.
+func (c *Core) updateRelaying(now time.Time) {
+	if len(c.table.orderers) > 0 {
+		c.slices.SetLeader(c.table.orderers[c.table.leader].id)
+	}
+	c.slices.SetRelaying(now, message.Relaying{
+		Declined: !c.slicesReachMost() || c.table.isLeader(c.cfg.Self),
+		Paused:   c.table.isBehind,
+	})
+	c.collectSlices()
+}
+
+// SupportsSlices records that the software of a neighbour knows slices. Delay is as for PeerUp.
+func (c *Core) SupportsSlices(now time.Time, id wire.PeerID, delay time.Duration) {
+	c.slices.PeerUp(id, cmp.Or(delay, defaultDelay))
+	c.updateRelaying(now)
+}
+
+// OnSliceMessage handles a neighbour's Manifest, Slice, GetSlices or Relaying. NextBatch may have a result afterwards.
+func (c *Core) OnSliceMessage(now time.Time, from wire.PeerID, m message.Message) {
+	wasPaused := c.slices.IsPaused(from)
+	c.slices.Receive(now, from, m)
+	c.collectSlices()
+
+	if wasPaused && !c.slices.IsPaused(from) {
+		c.serveAgain(now, from)
+	}
+}
+
+// serveAgain sends the pending transactions to a neighbour that has missed some, if it is an orderer.
+func (c *Core) serveAgain(now time.Time, id wire.PeerID) {
+	for i := range c.table.orderers {
+		if d := &c.table.orderers[i]; d.id == id {
+			d.isServed = false
+		}
+	}
+	c.resend(now)
+}
+
+// Hold reports whether pushed transactions have to wait for their sender's sliced ones. NextBatch then returns them later.
+func (c *Core) Hold(from wire.PeerID, m *message.Txs) bool { return c.slices.Hold(from, m) }
+
+// NextBatch returns a batch that is ready for the pool, until ReleaseBatch is called.
+func (c *Core) NextBatch() (txslice.Batch, bool) { return c.slices.Next() }
+
+// ReleaseBatch records that a batch is on its way to the pool, so that no later one can overtake it.
+func (c *Core) ReleaseBatch(b txslice.Batch) { c.slices.Release(b) }
+
+// Pooled records the transactions of a sliced batch that the pool has accepted.
+func (c *Core) Pooled(b txslice.Batch, accepted []*block.Tx) {
+	bytes := 0
+	for _, t := range accepted {
+		bytes += t.Size()
+	}
+	c.slices.Accepted(b.Origin, bytes)
+	c.collectSlices()
+
+	if b.IsRelayed {
+		c.noteSliced(accepted)
+	}
+}
+
+// BlockWait returns how long a new block should wait for transactions that may be on their way as slices.
+func (c *Core) BlockWait(now time.Time) time.Duration {
+	wait := c.slices.BlockWait(now)
+
+	// An origin can feign a backlog, and must not make orderers miss a round. Two heights are under way at most, so that a
+	// later one shows that the chain has gone on without this peer.
+	isLeftBehind := c.blocks.isPending(now) && c.blocks.highest > c.height+2
+	if c.table.self != 0 && !isLeftBehind {
+		return min(wait, txslice.UsualBlockWait)
+	}
+	return wait
+}
+
+// Proposing is called before this peer sends a block, which may have transactions that still wait for their batch. If
+// batches leave as slices, those leave now, so that the block need not bring them.
+func (c *Core) Proposing(now time.Time) {
+	for c.isSlicing && c.canSlice() {
+		batch := c.batcher.Peek(now.Add(txs.BatchEvery))
+		if len(batch) == 0 {
+			c.heldSince = time.Time{}
+			return
+		}
+		c.resend(now)
+		c.sendSliced(now, &message.Txs{Txs: batch, Pushed: true})
+	}
+}
+
+// maxNoted is the number of sliced transactions in each of the two generations of Core.sliced: several full blocks.
+const maxNoted = 50_000
+
+func (c *Core) noteSliced(list []*block.Tx) {
+	if c.table.self == 0 {
+		return
+	}
+	if c.sliced[0] == nil || len(c.sliced[0]) >= maxNoted {
+		c.sliced = [2]map[block.ID]bool{{}, c.sliced[0]}
+	}
+	for _, t := range list {
+		c.sliced[0][t.ID()] = true
+	}
+}
+
+// IsSliced reports whether relays have sent a pending transaction to all peers. Only orderers keep track of that.
+func (c *Core) IsSliced(id block.ID) bool { return c.sliced[0][id] || c.sliced[1][id] }

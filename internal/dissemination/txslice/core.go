@@ -1,0 +1,240 @@
+// Package txslice is the core that sends a batch of transactions to all peers of a full mesh, while the batch's origin
+// uploads it only once.
+//
+// This package is for contributors. docs/spec/transactions.md specifies the protocol, and package txroute decides which
+// batches take this way.
+//
+//	origin ── Manifest ──────────────────────▶ every peer
+//	origin ── Slice ──▶ one relay ── Slice ──▶ every other peer
+//	origin ◀────────────────────── GetSlices ── a peer for which a slice is overdue
+//
+// The relays take turns, so that the load uses every uplink and many congestion windows. The manifest has the digests of
+// the slices, and takes the origin's own connection, as its direct and routed batches do. So it both authenticates the
+// slices and fixes the batch's place among the others, without a signature.
+//
+// Invariants:
+//
+//   - A peer releases the batches of an origin in the order in which the origin has sent them, sliced or not. A relay can
+//     delay a batch, but can neither change nor reorder it (receive.go).
+//   - An origin uploads a slice at most once to its relay, and once to each peer that requests it (origin.go).
+//   - Beyond an initial credit, what a relay uploads for an origin is bounded by a multiple of the origin's transactions
+//     that its pool has accepted (relay.go).
+//   - Each origin has its own share of the memory for batches, and each neighbour for slices without a manifest (early.go).
+//
+// The core is sans-IO: it is told the time, and returns its effects as values. It is not safe for concurrent use.
+package txslice
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"grapevine/dissemination/deadline"
+	"grapevine/dissemination/message"
+	"grapevine/p2p/wire"
+)
+
+// Send is the effect that sends a message to neighbours.
+type Send struct {
+	To  []wire.PeerID
+	Msg message.Message
+}
+
+// Stats counts slices.
+type Stats struct {
+	Forwarded uint64 // as a relay
+	Requested uint64 // from their origins, since they were overdue
+}
+
+// neighbour is a connected peer whose software knows slices.
+type neighbour struct {
+	id    wire.PeerID
+	delay time.Duration // of the link
+
+	standing standing    // as a relay of this peer's slices
+	early    earlySlices // what it has delivered before the manifest
+
+	relaying    message.Relaying // what it has last told this peer
+	told        message.Relaying // what this peer has last told it
+	sendsSlices bool             // it has sent a manifest or a slice
+}
+
+// Core is the state of one peer, which is an origin, a relay and a receiver at once.
+type Core struct {
+	self       uint64     // this peer's message.OriginID
+	rng        *rand.Rand // cryptographic, since it draws the salts
+	neighbours []*neighbour
+	byID       map[wire.PeerID]*neighbour
+	delay      time.Duration // see Delay
+	leader     wire.PeerID
+
+	sent      sentSlices
+	published rate
+	turn      int              // index of the neighbour that was the last relay
+	relaying  message.Relaying // see SetRelaying
+
+	streams    []*stream // in the order of their next turns
+	byOrigin   map[uint64]*stream
+	heldBytes  int  // of all streams
+	received   rate // of slices
+	batchTimes lags // from a manifest to the last of its slices
+
+	checkAt  time.Time // when requestOverdue is due; zero: never
+	forgetAt time.Time // when forgetOld is due; zero: never
+
+	effects []Send
+	stats   Stats
+}
+
+// New returns a core.
+func New(self wire.PeerID, seed uint64) *Core {
+	var key [32]byte
+	binary.LittleEndian.PutUint64(key[:], seed)
+	rng := rand.New(rand.NewChaCha8(key))
+
+	return &Core{
+		self:     message.OriginID(self),
+		rng:      rng,
+		byID:     map[wire.PeerID]*neighbour{},
+		sent:     sentSlices{first: uint64(rng.Uint32())}, // slices from before a restart may still be on their way
+		turn:     rng.IntN(1 << 16),
+		byOrigin: map[uint64]*stream{},
+	}
+}
+
+// PeerUp adds a neighbour whose software knows slices. Delay is the link's latency.
+func (c *Core) PeerUp(id wire.PeerID, delay time.Duration) {
+	if c.byID[id] != nil {
+		return
+	}
+	n := &neighbour{id: id, delay: delay}
+	c.byID[id] = n
+	c.neighbours = append(c.neighbours, n)
+	c.updateDelay()
+}
+
+// PeerDown removes a neighbour.
+func (c *Core) PeerDown(now time.Time, id wire.PeerID) {
+	delete(c.byID, id)
+	c.neighbours = slices.DeleteFunc(c.neighbours, func(n *neighbour) bool { return n.id == id })
+	c.updateDelay()
+
+	if s := c.streamOf(id); s != nil {
+		c.closeStream(now, s)
+	}
+}
+
+// Knows reports whether a peer is a neighbour that knows slices.
+func (c *Core) Knows(id wire.PeerID) bool { return c.byID[id] != nil }
+
+// Neighbours returns the number of such neighbours.
+func (c *Core) Neighbours() int { return len(c.neighbours) }
+
+// SetLeader names the orderer that makes the blocks.
+func (c *Core) SetLeader(id wire.PeerID) { c.leader = id }
+
+// Receive handles a neighbour's Manifest, Slice, GetSlices or Relaying.
+func (c *Core) Receive(now time.Time, from wire.PeerID, m message.Message) {
+	n := c.byID[from]
+	if n == nil {
+		return
+	}
+
+	switch m := m.(type) {
+	case *message.Manifest:
+		if c.takesSlicesFrom(n) {
+			c.onManifest(now, n, m)
+		}
+	case *message.Slice:
+		if c.takesSlicesFrom(n) {
+			c.onSlice(now, n, m)
+		}
+	case *message.GetSlices:
+		c.onGetSlices(now, n, m)
+	case *message.Relaying:
+		n.relaying = *m
+	default:
+	}
+}
+
+// takesSlicesFrom reports whether this peer wants a manifest or slice that a neighbour has sent, and tells it if not.
+func (c *Core) takesSlicesFrom(n *neighbour) bool {
+	n.sendsSlices = true
+	c.tellRelaying(n)
+	return !c.relaying.Paused
+}
+
+// IsPaused reports whether a neighbour wants no slices.
+func (c *Core) IsPaused(id wire.PeerID) bool { return c.Knows(id) && c.byID[id].relaying.Paused }
+
+// Deadline returns when Tick is due next; the zero time means never.
+func (c *Core) Deadline() time.Time { return deadline.Earliest(c.checkAt, c.forgetAt) }
+
+// Tick handles the deadlines that have passed.
+func (c *Core) Tick(now time.Time) {
+	if deadline.Due(c.checkAt, now) {
+		c.requestOverdue(now)
+	}
+	if deadline.Due(c.forgetAt, now) {
+		c.forgetOld(now)
+	}
+}
+
+// keepFor is how long a peer keeps what others may still need or send: its own slices, slices without a manifest, and the
+// credit of an origin that has left. It is several times the longest wait for a slice.
+const keepFor = 8 * time.Second
+
+func (c *Core) scheduleForget(now time.Time) {
+	c.forgetAt = deadline.Earliest(c.forgetAt, now.Add(keepFor))
+}
+
+// forgetOld frees what is older than keepFor.
+func (c *Core) forgetOld(now time.Time) {
+	cutoff := now.Add(-keepFor)
+
+	c.sent.forgetUntil(cutoff)
+	hasMore := len(c.sent.list) > 0
+
+	for _, n := range c.neighbours {
+		n.early.forgetUntil(cutoff)
+		hasMore = hasMore || len(n.early.list) > 0
+	}
+
+	c.forgetStreamsUntil(cutoff)
+	hasMore = hasMore || slices.ContainsFunc(c.streams, (*stream).isClosed)
+
+	c.forgetAt = time.Time{}
+	if hasMore {
+		c.scheduleForget(now)
+	}
+}
+
+// Effects returns the effects since the last call, in order.
+func (c *Core) Effects() []Send {
+	out := c.effects
+	c.effects = nil
+	return out
+}
+
+// Stats returns the counts so far.
+func (c *Core) Stats() Stats { return c.stats }
+
+func (c *Core) send(m message.Message, to ...wire.PeerID) {
+	c.effects = append(c.effects, Send{To: to, Msg: m})
+}
+
+// allExcept returns the IDs of the neighbours that want slices, except one. The leader is last, so that the others tend
+// to have a transaction before it is in a block.
+func (c *Core) allExcept(except wire.PeerID) []wire.PeerID {
+	ids := make([]wire.PeerID, 0, len(c.neighbours))
+	for _, n := range c.neighbours {
+		if n.id != except && n.id != c.leader && !n.relaying.Paused {
+			ids = append(ids, n.id)
+		}
+	}
+	if c.leader != except && c.Knows(c.leader) && !c.IsPaused(c.leader) {
+		ids = append(ids, c.leader)
+	}
+	return ids
+}

@@ -1,0 +1,95 @@
+package events
+
+import (
+	"testing"
+	"time"
+
+	"grapevine/testnet/outcome"
+	"grapevine/testnet/scenario"
+)
+
+// underLoad returns a scenario of 16 peers with four orderers, whose clients offer a share of the links' 50 Mbit/s.
+func underLoad(t *testing.T, share float64) scenario.Scenario {
+	t.Helper()
+	s, err := scenario.Find("capacity")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Load.Blocks = 10
+	s.Load.TxRate = share * 50e6 / 8 / float64(s.Load.TxSize)
+	return s
+}
+
+func TestLargeMeshCarriesHeavyLoads(t *testing.T) {
+	throughOne := func(s *scenario.Scenario) { s.Load.TxPeers = []int{s.Peers - 1} }
+	for _, c := range []struct {
+		name              string
+		share             float64
+		change            func(*scenario.Scenario)
+		maxP99, maxCopies float64
+	}{
+		{"half of the links", 0.5, func(*scenario.Scenario) {}, 750, 1.2},
+		{"one orderer", 0.5, func(s *scenario.Scenario) { s.Orderers = 1 }, 400, 1.2},
+		{"one origin", 0.16, throughOne, 650, 1.2},
+		{"the leader as the origin", 0.25, func(s *scenario.Scenario) { s.Load.TxPeers = []int{0} }, 650, 1.2},
+		{"large transactions", 0.25, func(s *scenario.Scenario) {
+			s.Load.TxSize *= 16
+			s.Load.TxRate /= 16
+		}, 750, 1.2},
+		{"a slow relay", 0.25, func(s *scenario.Scenario) {
+			throughOne(s)
+			s.Classes = []scenario.Class{{Name: "slow", Peers: []int{9}, Link: scenario.Link{Up: 5e6}}}
+		}, 1300, 1.2},
+		{"narrow and short links", 0.07, func(s *scenario.Scenario) {
+			s.Peers = 30
+			s.Link.Up, s.Link.Down = 10e6, 10e6
+			s.Link.Latency = scenario.Duration(2 * time.Millisecond)
+		}, 540, 1.3},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := underLoad(t, c.share)
+			c.change(&s)
+			row := runLoad(t, s)
+
+			f := row.Txs
+			isFast := float64(f.AllP99) <= c.maxP99 && float64(f.Copies) <= c.maxCopies
+			if !isFast || f.Refused+f.Reordered+row.LeaderChanges > 0 {
+				t.Errorf("%+v with %d new leaders, want at most %v ms and %v copies", *f, row.LeaderChanges, c.maxP99, c.maxCopies)
+			}
+		})
+	}
+}
+
+func TestLargeOverloadIsRefusedAndThroughputHolds(t *testing.T) {
+	row := runLoad(t, underLoad(t, 1.2))
+	if f := row.Txs; f.CommittedShare < 0.55 || f.Refused == 0 || f.Reordered > 0 || row.LeaderChanges > 1 {
+		t.Errorf("%+v with %d new leaders", *f, row.LeaderChanges)
+	}
+}
+
+func TestLargeSlicesKeepTheirOrderWhenTheLeaderCrashes(t *testing.T) {
+	s := underLoad(t, 0.16)
+	s.Peers = 7
+	s.Load.TxPeers = []int{4}
+	s.Faults = []scenario.Fault{{Kind: scenario.Crash, Leader: true, At: scenario.Duration(5 * time.Second), For: scenario.Duration(5 * time.Second)}}
+
+	if row := runLoad(t, s); row.Txs.Reordered > 0 || row.LeaderChanges != 1 {
+		t.Errorf("%+v with %d new leaders", *row.Txs, row.LeaderChanges)
+	}
+}
+
+func runLoad(t *testing.T, s scenario.Scenario) outcome.Row {
+	t.Helper()
+	plan, err := s.Plan()
+	if err != nil {
+		t.Fatal(err)
+	}
+	o, err := Run(t.Context(), plan, scenario.Grapevine, func(float64) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(o.LostTxs)+len(o.Drops)+o.Backlog > 0 {
+		t.Errorf("lost %v, dropped %v, and left %d", o.LostTxs, o.Drops, o.Backlog)
+	}
+	return o.Row()
+}

@@ -335,7 +335,9 @@ func (f *fetcher) tickBlock(now time.Time, b *entry) {
 	}
 	if deadline.Due(b.retryAt, now) {
 		b.retryAt = time.Time{}
-		b.awaitsPool = false
+		if b.awaitsPool {
+			f.awaitPool(now, b)
+		}
 		b.retrySources()
 		f.proceed(now, b)
 	}

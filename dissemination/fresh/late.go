@@ -40,13 +40,19 @@ func (e *Engine) SetSliceWait(wait func(now time.Time) time.Duration) {
 	e.fetcher.sliceWait = wait
 }
 
-// awaitPool postpones the first request for the missing transactions of a new block, if slices are under way.
+// recheckWait is the longest interval at which a waiting block asks again for how long it should wait.
+const recheckWait = 100 * time.Millisecond
+
+// awaitPool postpones the first request for the missing transactions of a block, while slices are under way.
 func (f *fetcher) awaitPool(now time.Time, b *entry) {
+	b.awaitsPool = false
 	if f.sliceWait == nil || b.missingCount == 0 || b.missingCount > maxAwaitedTxs {
 		return
 	}
-	if wait := f.sliceWait(now); wait > 0 {
+
+	left := f.sliceWait(now) - now.Sub(b.facts.FirstSeen)
+	if left > 0 {
 		b.awaitsPool = true
-		b.retryAt = now.Add(wait)
+		b.retryAt = now.Add(min(left, recheckWait))
 	}
 }

@@ -32,6 +32,9 @@ func (q *requester) rescueIfSlow(now time.Time, b *entry) {
 	c := b.neededPart()
 	isSlow := (c.symbols-c.checked)*rescueIntervals < c.geometry.Data
 	c.checked = c.symbols
+	if now.Before(b.poolWait.until) { // an orderer waits that long only if the chain goes on without it
+		isSlow = false
+	}
 	if missing := c.geometry.Data - c.symbols; isSlow && missing > 0 && !c.complete && len(others) > 0 {
 		to := others[b.rescue.asked%len(others)]
 		b.rescue.asked++

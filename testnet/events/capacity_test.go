@@ -78,6 +78,20 @@ func TestLargeSlicesKeepTheirOrderWhenTheLeaderCrashes(t *testing.T) {
 	}
 }
 
+// The member is down for 5 s, and then has half of its link to spare.
+func TestLargeRestartedMemberReachesTheTipUnderLoad(t *testing.T) {
+	const downFor = scenario.Duration(5 * time.Second)
+	s := underLoad(t, 0.5)
+	s.Peers = 7
+	s.Load.Blocks = 50
+	s.Load.TxPeers = []int{2, 3, 4, 5}
+	s.Faults = []scenario.Fault{{Kind: scenario.Crash, Peers: []int{6}, At: downFor, For: downFor}}
+
+	if f := runLoad(t, s).Txs; f.AllP50 > 1500 || f.Reordered > 0 {
+		t.Errorf("%+v, want most transactions at the last peer within 1.5 s", *f)
+	}
+}
+
 func runLoad(t *testing.T, s scenario.Scenario) outcome.Row {
 	t.Helper()
 	plan, err := s.Plan()

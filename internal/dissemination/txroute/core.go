@@ -115,6 +115,7 @@ type Core struct {
 	slices    *txslice.Core
 	heldSince time.Time            // see Outlet
 	heldUntil time.Time            // no batch leaves before this time: see queueRoom
+	isPaused  bool                 // see message.Relaying
 	isSlicing bool                 // the last batch for all neighbours has left as slices
 	sliced    [2]map[block.ID]bool // see IsSliced; the newer generation is first
 	relay     relayQueue
@@ -270,6 +271,9 @@ func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, lis
 	}
 	c.updateTimeouts(now)
 	c.continueRetry(now)
+	if c.isPaused {
+		c.updateRelaying(now)
+	}
 }
 
 // Announced handles the header of a block above this peer's ledger.

@@ -141,15 +141,29 @@ func (c *Core) collectSlices() {
 	}
 }
 
+// resumeGap is the number of missing blocks at which a pause ends. Catch-up ends there too. With a larger gap, slices
+// and whole blocks would share the link for so long that the peer would fall behind again.
+const resumeGap = 6
+
+// gap returns how many blocks the leader has announced above this peer's ledger.
+func (c *Core) gap(now time.Time) uint64 {
+	if !c.blocks.isPending(now) {
+		return 0
+	}
+	return c.blocks.highest - min(c.height, c.blocks.highest)
+}
+
 // updateRelaying decides whether this peer forwards and receives slices. The leader needs its uplink for the blocks. A peer
 // that is far behind fetches whole blocks, and under a heavy load would never catch up if it got their slices too.
 func (c *Core) updateRelaying(now time.Time) {
 	if len(c.table.orderers) > 0 {
 		c.slices.SetLeader(c.table.orderers[c.table.leader].id)
 	}
+
+	c.isPaused = c.table.isBehind || (c.isPaused && c.gap(now) > resumeGap)
 	c.slices.SetRelaying(now, message.Relaying{
 		Declined: !c.slicesReachMost() || c.table.isLeader(c.cfg.Self),
-		Paused:   c.table.isBehind,
+		Paused:   c.isPaused,
 	})
 	c.collectSlices()
 }
@@ -205,12 +219,16 @@ func (c *Core) Pooled(b txslice.Batch, accepted []*block.Tx) {
 }
 
 // BlockWait returns how long a new block should wait for transactions that may be on their way as slices.
+// The result changes, so a block that waits has to ask again at intervals.
 func (c *Core) BlockWait(now time.Time) time.Duration {
+	if c.slices.HasPausedSenders() && c.gap(now) > resumeGap {
+		return time.Hour // catch-up brings the block, and a repair would bring it again
+	}
 	wait := c.slices.BlockWait(now)
 
 	// An origin can feign a backlog, and must not make orderers miss a round. Two heights are under way at most, so that a
 	// later one shows that the chain has gone on without this peer.
-	isLeftBehind := c.blocks.isPending(now) && c.blocks.highest > c.height+2
+	isLeftBehind := c.gap(now) > 2
 	if c.table.self != 0 && !isLeftBehind {
 		return min(wait, txslice.UsualBlockWait)
 	}

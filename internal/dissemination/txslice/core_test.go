@@ -273,3 +273,23 @@ func TestBlocksWaitForSlicesOnlyUnderLoad(t *testing.T) {
 		t.Errorf("after a mere manifest a block waits for %v", got)
 	}
 }
+
+func TestTwoSilentRelaysOfSevenPeersAreAvoided(t *testing.T) {
+	m := newMesh(t)
+	m.ids = m.ids[:7]
+	for _, p := range m.peers {
+		for _, id := range []wire.PeerID{"f", "g", "h"} {
+			p.PeerDown(m.now, id)
+		}
+	}
+	m.peers["a"].tamper = dropSlices
+	m.peers["b"].tamper = dropSlices
+
+	for range 200 {
+		m.load(1)
+		if !slices.ContainsFunc(m.peers[origin].relays(m.now), func(n *neighbour) bool { return n.id == "a" || n.id == "b" }) {
+			return
+		}
+	}
+	t.Error("for 10 s every batch has used a silent relay, although half of the neighbours are good relays")
+}

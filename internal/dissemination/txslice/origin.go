@@ -108,12 +108,18 @@ func (c *Core) HasRelays() bool { return len(c.willingRelays()) >= c.leastRelays
 // and only the worst are left out.
 func (c *Core) relays(now time.Time) []*neighbour {
 	relays := c.willingRelays()
-	least := max(c.leastRelays(), min(len(relays)-1, fewRelays))
-	for len(relays) > least {
+	comfortable := min(len(relays)-1, fewRelays)
+	for len(relays) > c.leastRelays() {
 		worst := slices.MaxFunc(relays, func(a, b *neighbour) int {
 			return a.standing.avoidedUntil().Compare(b.standing.avoidedUntil())
 		})
 		if !now.Before(worst.standing.avoidedUntil()) {
+			break
+		}
+
+		// On lossy links each relay fails now and then, and the others could not take the shares of several.
+		keepsFailing := worst.standing.avoidTime > avoidFactor*minAvoid
+		if len(relays) <= comfortable && !keepsFailing {
 			break
 		}
 		relays = slices.DeleteFunc(relays, func(n *neighbour) bool { return n == worst })

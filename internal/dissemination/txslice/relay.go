@@ -1,6 +1,7 @@
 package txslice
 
 import (
+	"slices"
 	"time"
 
 	"grapevine/dissemination/message"
@@ -38,6 +39,11 @@ func (c *Core) SetRelaying(now time.Time, state message.Relaying) {
 	for _, n := range c.neighbours {
 		c.tellRelaying(n)
 	}
+}
+
+// HasPausedSenders reports whether this peer has asked a neighbour to stop sending slices.
+func (c *Core) HasPausedSenders() bool {
+	return c.relaying.Paused && slices.ContainsFunc(c.neighbours, func(n *neighbour) bool { return n.told.Paused })
 }
 
 // tellRelaying sends a neighbour this peer's state, if that is news and concerns it.

@@ -9,6 +9,7 @@ run docs/operations.md#changing-the-rules 1
 join frank
 peer chain propose --admit "$FRANK" --key alice-administrator.key --submit
 ready frank
+eventually lists "$FRANK" # with a member whose software is unknown, the orderers would use Raft
 run docs/operations.md#several-orderers 1
 commit alice bob carol dave
 run docs/operations.md#changing-the-leader 1

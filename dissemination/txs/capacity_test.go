@@ -12,14 +12,20 @@ type capacity struct {
 	bytes     float64       // capacity of the orderer, in bytes a second
 	delay     time.Duration // from the creation of a block until the nodes receive it
 	queue     []submission
-	pending   []int    // bytes in flight, by node
-	committed []uint64 // bytes committed, by node
+	blocks    []simulatedBlock // on their way to the nodes
+	pending   []int            // bytes in flight, by node
+	committed []uint64         // bytes committed, by node
 }
 
 // submission is a transaction that a node has accepted.
 type submission struct {
 	node int
 	at   time.Time
+}
+
+type simulatedBlock struct {
+	createdAt time.Time
+	list      []submission
 }
 
 const (
@@ -30,11 +36,6 @@ const (
 // run submits transactions to all nodes equally, at a total rate of offered bytes a second, and drops refused
 // transactions. It returns the end of the run, and the queueing delay of the last block's transactions.
 func (c *capacity) run(now time.Time, offered float64, duration time.Duration) (time.Time, time.Duration) {
-	type simulatedBlock struct {
-		createdAt time.Time
-		list      []submission
-	}
-	var blocks []simulatedBlock
 	var last time.Duration
 	budget, due := 0.0, make([]float64, len(c.nodes))
 	for end := now.Add(duration); now.Before(end); now = now.Add(blockEvery) {
@@ -49,13 +50,13 @@ func (c *capacity) run(now time.Time, offered float64, duration time.Duration) (
 		budget = min(budget+c.bytes*blockEvery.Seconds(), c.bytes*blockEvery.Seconds()+submissionBytes)
 		take := min(int(budget/submissionBytes), len(c.queue))
 		budget -= float64(take * submissionBytes)
-		blocks = append(blocks, simulatedBlock{now, c.queue[:take]})
+		c.blocks = append(c.blocks, simulatedBlock{now, c.queue[:take]})
 		c.queue = c.queue[take:]
-		if now.Sub(blocks[0].createdAt) < c.delay {
+		if now.Sub(c.blocks[0].createdAt) < c.delay {
 			continue
 		}
-		b := blocks[0]
-		blocks = blocks[1:]
+		b := c.blocks[0]
+		c.blocks = c.blocks[1:]
 		var waited time.Duration
 		for _, r := range b.list {
 			c.pending[r.node] -= submissionBytes

@@ -31,6 +31,7 @@ Usage: scripts/soak.sh --long
        scripts/soak.sh --malicious [D [bft|raft|any]]
        scripts/soak.sh --follower [PEERS]
        scripts/soak.sh --watch
+       scripts/soak.sh --shaped
        scripts/soak.sh --companies
        scripts/soak.sh --deploy [PART…]
        scripts/soak.sh [-n PEERS] [--rate R] [--duration D] [--size B] [--kill]
@@ -115,6 +116,8 @@ Usage: scripts/soak.sh --long
   --watch       instead of a load: what does it take to see how blocks spread? A stream of arrivals is read at each
                 of 20 peers. Under 100 transactions a second, are all on it within 1 s? Under 1 MiB a second, is that
                 2 % of the bytes at most? And of 1,000 simulated peers, are 99 % of the arrivals known within 2 s?
+  --shaped      instead of a testnet: the latency of seven real peers in a network namespace,
+                whose links tc limits to 20 Mbit/s, under heavy loads. It takes root
   --companies   instead of a testnet: three companies in network namespaces run a private chain
                 with TLS, tokens and writers, and a stranger must read and write nothing. It
                 takes root, curl, grpcurl, Prometheus, Chromium, OpenSSL and OpenSSH
@@ -301,6 +304,12 @@ follower() {
 	exec go test -count=1 -v -run '^TestSoakFaultyFollower$' -timeout 0 ./internal/test/generators/malicious -follower-peers "${1-30}"
 }
 
+shaped() {
+	command -v tc >/dev/null && unshare --net true || die '--shaped needs root, and the programs unshare, ip and tc'
+	go build -o bin/ ./cmd/peer || exit
+	exec go test -count=1 -v -run '^TestSoakShapedLinks$' -exec 'unshare --net' ./testnet/processes -shaped.peer "$PWD/bin/peer"
+}
+
 watch() {
 	local code=0 play=(go test -count=1 -v -run '^TestArrivalsAreSeenEverywhere$' ./cmd/peer -watched-peers 20 -watched-rate 100 -watched-for 30s)
 	"${play[@]}" -watched-soon 1s || code=$?
@@ -358,6 +367,7 @@ while (($#)); do
 	--worlds) alone "$@" && worlds ;;
 	--members) alone "$@" && members ;;
 	--watch) alone "$@" && watch ;;
+	--shaped) alone "$@" && shaped ;;
 	--companies) alone "$@" && exec scripts/companies.sh ;;
 	--deploy) exec deploy/test.sh "${@:2}" ;;
 	--adversary) adversary "${@:2}" ;;

@@ -60,7 +60,7 @@ func (a *admission) admit(now time.Time) {
 		close(a.queue[0].admitted)
 		a.queue = slices.Delete(a.queue, 0, 1)
 	}
-	a.patience.SetWaiting(now, len(a.queue))
+	a.patience.SetWaiting(now, a.throttle, len(a.queue))
 }
 
 // enqueue adds a submission to the queue, unless the submission would have to wait too long. The caller holds mu.

@@ -34,11 +34,12 @@ type loop struct {
 	rebuilder   *rebuilder
 	commitQueue []*chain.Checked // blocks that wait for the committer, in height order
 	neighbours  []wire.PeerID
-	memberCount int  // number of members, including this peer; 0: unknown
-	isOrderer   bool // the rules name this peer
-	dropsTxs    bool // see updateRelaying
-	isOver      bool // the committer has ended
-	nextDeleted bool // no member has the next block any more: see SetNextBlockFound
+	memberCount int    // number of members, including this peer; 0: unknown
+	isOrderer   bool   // the rules name this peer
+	dropsTxs    bool   // see updateRelaying
+	gap         uint64 // the number of blocks by which most neighbours were ahead then
+	isOver      bool   // the committer has ended
+	nextDeleted bool   // no member has the next block any more: see SetNextBlockFound
 
 	knowsRefutations map[wire.PeerID]bool // the neighbours whose software can send and read them
 

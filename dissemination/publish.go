@@ -125,11 +125,18 @@ func (l *loop) updateReach() {
 	l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetMembers(now, l.memberCount) })
 }
 
-// updateRelaying tells the publisher when this peer begins or ceases to drop transactions that are valid at the tip of the chain.
+// updateRelaying tells the publisher when this peer begins or ceases to drop transactions that are valid at the tip of the chain,
+// and how far it is behind.
 func (l *loop) updateRelaying() {
 	if drops := l.view.isCatchingUp(CatchupGap) || l.view.halted() != nil || !l.cfg.Ledger.KnowsUnexpired(); drops != l.dropsTxs {
 		l.dropsTxs = drops
 		l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetBehind(now, drops) })
+	}
+
+	own, confirmed := l.cfg.Ledger.Tip().Height, l.view.progress.Load().Confirmed
+	if gap := confirmed - min(own, confirmed); gap != l.gap {
+		l.gap = gap
+		l.publisher.with(func(c *txroute.Core, now time.Time) { c.SetHeights(now, own, confirmed) })
 	}
 }
 

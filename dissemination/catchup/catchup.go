@@ -46,6 +46,9 @@ import (
 // fetched whole blocks. Gap is much smaller than the window of package fresh, and larger than the orderer's lead over most peers.
 const Gap = 24
 
+// smallGap is the number of blocks that catch-up leaves to push and pull.
+const smallGap = Gap / 4
+
 const (
 	// gapTimeout is how long a smaller gap may last before catch-up fetches its blocks, too (a guess: the time for
 	// several pulls).
@@ -166,6 +169,8 @@ type Engine struct {
 	doubtUntil    time.Time       // see believes; zero: there are no doubts
 	snapshot      *snapshotSearch // nil: the peer needs all blocks above its tip
 	backfill      *backfill       // nil: the peer needs no blocks below its first one
+
+	isAwaited func(time.Time, uint64) bool // see SetAwaited; nil: no block is
 
 	idle bool // no neighbour has a request or a penalty, so that Deadline need not look for the earliest deadline
 
@@ -343,7 +348,7 @@ func (e *Engine) stepChain(now time.Time) {
 	switch {
 	case best > e.tip+Gap || timedOut:
 		e.active = true
-	case best <= e.tip+Gap/4: // push and pull deliver the remaining blocks
+	case best <= e.tip+smallGap:
 		e.active = false
 	}
 	if e.active {
@@ -377,6 +382,9 @@ func (e *Engine) requestRanges(now time.Time, w wanted, open []*request, order [
 		return
 	}
 	free := missing(w.first, w.last, w.received, open)
+	if e.isAwaited != nil {
+		free = slices.DeleteFunc(free, func(h uint64) bool { return e.isAwaited(now, h) })
+	}
 	share := min(e.rangeBlocks(), uint64(max(len(free)/len(order), minRangeBlocks))) // so that a short gap is distributed
 	if e.meanBytes > 0 && !w.onlyIDs {                                               // no neighbour holds more heights than its answer can have
 		share = min(share, uint64(max(MaxBytes/e.meanBytes, 1)))

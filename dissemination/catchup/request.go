@@ -126,6 +126,13 @@ func (e *Engine) answerEnded(now time.Time, n *neighbour, tip, base uint64) {
 	hasBlock := base <= r.from && r.from <= tip
 	n.request, n.tip, n.base, n.note().endedAt = nil, tip, base, now
 	e.endTurn(n.id, !r.late && !r.snapshot && (r.next > r.to || r.bytes >= MaxBytes/2))
+
+	// If the rest has not fitted, one neighbour after another would send a block of it, while all higher blocks wait.
+	isCutShort := r.from < r.next && r.next <= r.to && r.bytes >= MaxBytes/2
+	if isCutShort && !r.txIDs {
+		e.meanBytes = max(e.meanBytes, r.bytes/int(r.next-r.from))
+	}
+
 	switch {
 	case r.pages.search != nil:
 		n.keepPages(now, r)

@@ -67,6 +67,8 @@ func New(cfg Config, seed uint64, now time.Time, tip block.Tip) *Peer {
 	p.spread = spread.New(spread.Config{
 		Self: cfg.Self, PullOnly: cfg.Fresh.Mode == fresh.PullOnly, Timeout: cfg.Fresh.FetchTimeout, FullMeshMax: cfg.FullMeshMax,
 	}, seed)
+	p.spread.SetCatchUp(p.catchup.Brings)
+	p.catchup.SetAwaited(p.spread.AwaitsSlices)
 	p.fresh.SetTrees(p.spread.AnnouncementTargets)
 	p.fresh.SetPushTrees(func(b message.Block, isOwn bool) (fresh.PushTree, bool) {
 		tree, ok := p.spread.PushTree(b, isOwn)

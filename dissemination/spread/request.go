@@ -22,7 +22,8 @@ type requester struct {
 	maxTimeout     time.Duration // three times the round-trip time to the most distant neighbour
 	stripeInterval time.Duration // average time between two shards of a stripe
 
-	sliceWait func(time.Time) time.Duration // see SetSliceWait; nil: none
+	sliceWait     func(time.Time) time.Duration // see SetSliceWait; nil: none
+	catchUpBrings func(height uint64) bool      // see SetCatchUp; nil: no block
 }
 
 // request is a GetShards message whose answer is not complete yet.
@@ -123,9 +124,18 @@ func (q *requester) rebuild(b *entry) {
 func (q *requester) requestMissing(now time.Time, b *entry) {
 	b.retry.checkAt = time.Time{}
 	c := b.neededPart()
-	if c.complete || c.rebuilding || q.awaitPool(now, b) || q.repairBlock(now, b, c) {
+	if c.complete || c.rebuilding || q.awaitPool(now, b) {
 		return
 	}
+	if !q.hasTurn(b) {
+		b.retry.checkAt = now.Add(turnPoll)
+		b.rescue.postpone(b.retry.checkAt)
+		return
+	}
+	if q.repairBlock(now, b, c) {
+		return
+	}
+
 	requested, missing := b.requested(c)
 	if missing <= 0 {
 		return

@@ -32,13 +32,17 @@ func (q *requester) rescueIfSlow(now time.Time, b *entry) {
 	c := b.neededPart()
 	isSlow := (c.symbols-c.checked)*rescueIntervals < c.geometry.Data
 	c.checked = c.symbols
-	if now.Before(b.poolWait.until) { // an orderer waits that long only if the chain goes on without it
-		isSlow = false
-	}
 	if missing := c.geometry.Data - c.symbols; isSlow && missing > 0 && !c.complete && len(others) > 0 {
 		to := others[b.rescue.asked%len(others)]
 		b.rescue.asked++
 		q.sendRequest(now, b, c, to, c.chooseLeaves(newBitset(c.geometry.Leaves()), missing))
 	}
 	b.rescue.at = now.Add(rescueInterval << min(b.rescue.asked/max(len(others), 1), maxRescueDoublings))
+}
+
+// postpone gives repair a whole interval, of which the time that a block waits for slices or for its turn is no part.
+func (r *rescue) postpone(until time.Time) {
+	if !r.at.IsZero() {
+		r.at = until.Add(rescueInterval)
+	}
 }

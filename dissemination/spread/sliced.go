@@ -1,6 +1,7 @@
 package spread
 
 import (
+	"slices"
 	"time"
 
 	"grapevine/dissemination/deadline"
@@ -31,6 +32,13 @@ func (s *Spreader) SetSliceWait(wait func(now time.Time) time.Duration) {
 	s.requester.sliceWait = wait
 }
 
+// AwaitsSlices reports whether a block at a height waits for such transactions.
+func (s *Spreader) AwaitsSlices(now time.Time, height uint64) bool {
+	return slices.ContainsFunc(s.timed, func(b *entry) bool {
+		return b.block.Height == height && now.Before(b.poolWait.until)
+	})
+}
+
 // noteMatched is called whenever the driver has matched the ID list of a block against the pool.
 func (q *requester) noteMatched(now time.Time, b *entry) {
 	isFirstMatch := !b.idListDecoded
@@ -54,6 +62,7 @@ func (q *requester) awaitPool(now time.Time, b *entry) bool {
 		q.effects.Add(effect.Rebuild{Block: b.block.ID, Part: message.PartIDList})
 	}
 	b.retry.checkAt = deadline.Earliest(w.rematchAt, w.until)
+	b.rescue.postpone(b.retry.checkAt)
 	return true
 }
 

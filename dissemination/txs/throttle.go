@@ -11,6 +11,8 @@ import "time"
 type Throttle struct {
 	window       float64 // maximum bytes in flight
 	initial      float64 // the initial window
+	demand       float64 // the recent peak of the bytes in flight, with those that asked to be
+	demandAt     time.Time
 	lastDecrease time.Time
 	holdUntil    time.Time     // the window does not grow before this time
 	lastIncrease time.Time     // time up to which growth has been applied
@@ -71,7 +73,7 @@ const (
 
 // NewThrottle returns a Throttle.
 func NewThrottle(now time.Time) *Throttle {
-	return &Throttle{window: initialWindow, initial: initialWindow, lastIncrease: now, lastProgress: now, commitLatency: time.Second, tolerated: maxQueueing}
+	return &Throttle{window: initialWindow, initial: initialWindow, demand: initialWindow, lastIncrease: now, lastProgress: now, commitLatency: time.Second, tolerated: maxQueueing}
 }
 
 // Share sets the initial window for a network with the given number of nodes that accept transactions. It leaves the current window alone
@@ -83,10 +85,13 @@ func (a *Throttle) Share(nodes int) {
 // SetInitial is like Share for a given size of the initial window, in bytes.
 func (a *Throttle) SetInitial(bytes int) {
 	a.initial = max(float64(bytes), minWindow)
-	if a.lastUsed.IsZero() && a.lastDecrease.IsZero() {
+	if a.lastUsed.IsZero() && a.InSlowStart() {
 		a.window = a.initial
 	}
 }
+
+// InSlowStart reports whether the window has not shrunk since the load began. It then doubles with each commit latency.
+func (a *Throttle) InSlowStart() bool { return a.lastDecrease.IsZero() }
 
 // Rate estimates how many bytes a second can be accepted: one window per commit latency.
 func (a *Throttle) Rate() float64 { return a.window / a.commitLatency.Seconds() }
@@ -140,6 +145,10 @@ func (a *Throttle) Queued(now time.Time, delay, base time.Duration) {
 	}
 	a.holdUntil = now.Add(maxQueueing)
 	if now.Sub(a.lastDecrease) > delay { // otherwise the transactions were accepted before the last decrease
+		if a.InSlowStart() { // it may have left the window far above the bytes in flight
+			a.window = min(a.window, a.demand)
+		}
+
 		// At a given throughput, latency is proportional to the bytes in flight (Little's law).
 		target := base.Seconds() + decreaseFactor*a.tolerated.Seconds()
 		a.shrink(now, target/(base+delay).Seconds())
@@ -156,21 +165,25 @@ func (a *Throttle) shrink(now time.Time, factor float64) {
 // few gateways take all transactions, and slow start alone would make their clients wait for seconds. Total is as for Committed, which the
 // caller calls next.
 func (a *Throttle) ShareOf(now time.Time, total uint64, blockBytes int) {
-	if a.lastDecrease.IsZero() && a.used(now) && blockBytes > 0 {
+	if a.InSlowStart() && a.used(now) && blockBytes > 0 {
 		share := float64(total-a.committed) / float64(blockBytes)
-		a.window = max(a.window, min(initialNodes*share, 1)*initialWindow)
+		a.window = max(a.window, min(share, 1)*initialNodes*initialWindow)
 	}
 }
 
 // Committed records the commit latency of the last transactions. Total is the size of all transactions from this node's
 // clients that have been committed since the node started.
 func (a *Throttle) Committed(now time.Time, total uint64, latency time.Duration) {
-	if a.lastDecrease.IsZero() && a.used(now) { // before the first decrease the window grows as in TCP's slow start
+	if a.InSlowStart() && a.used(now) { // before the first decrease the window grows as in TCP's slow start
 		a.window = min(a.window+float64(total-a.committed), maxWindow)
 	}
 	a.lastProgress, a.committed = now, total
 	a.commitLatency = min(max(latency, minCommitLatency), maxCommitLatency)
 }
+
+// SkipGrowth keeps the last committed transactions from growing the window in ShareOf and Committed, which the caller
+// calls next with the same total.
+func (a *Throttle) SkipGrowth(total uint64) { a.committed = total }
 
 // Progressed records a block without transactions of this node's clients, which shows that the orderer is available.
 func (a *Throttle) Progressed(now time.Time) { a.lastProgress = now }
@@ -182,10 +195,15 @@ func (a *Throttle) Fits(now time.Time, bytes, inFlight int) bool {
 		a.lastProgress = now
 	}
 	a.grow(now)
-	if float64(inFlight+bytes) > a.window/2 {
+
+	demand := float64(inFlight + bytes)
+	if demand >= a.demand || now.Sub(a.demandAt) > maxCommitLatency {
+		a.demand, a.demandAt = demand, now
+	}
+	if demand > a.window/2 {
 		a.lastUsed = now
 	}
-	isAmongFirst := a.lastDecrease.IsZero() && inFlight+bytes <= min(initialRequests*bytes, initialRequestBytes)
+	isAmongFirst := a.InSlowStart() && inFlight+bytes <= min(initialRequests*bytes, initialRequestBytes)
 	return inFlight == 0 || isAmongFirst || float64(inFlight+bytes) <= a.window
 }
 
@@ -193,7 +211,13 @@ func (a *Throttle) Fits(now time.Time, bytes, inFlight int) bool {
 // flight, or wait in the queue before these transactions.
 func (a *Throttle) Wait(bytes, ahead int) time.Duration {
 	excess := float64(ahead) + min(float64(bytes), a.window) - a.window
-	return time.Duration(max(excess, 0) / a.Rate() * float64(time.Second))
+	excess = max(excess, 0)
+
+	rounds := excess / a.window
+	if a.InSlowStart() { // the first commit may give this node all initial windows: see ShareOf
+		rounds = min(rounds, 1+excess/(initialNodes*initialWindow))
+	}
+	return time.Duration(rounds * float64(a.commitLatency))
 }
 
 // used reports whether more than half of the window has been in use since about the last block.
@@ -208,13 +232,14 @@ func (a *Throttle) grow(now time.Time) {
 		return
 	}
 	a.lastIncrease = now
-	if !a.lastDecrease.IsZero() && min(now.Sub(a.lastDecrease), now.Sub(a.holdUntil), now.Sub(a.lastUsed)) > restartAfter {
+	if !a.InSlowStart() && min(now.Sub(a.lastDecrease), now.Sub(a.holdUntil), now.Sub(a.lastUsed)) > restartAfter {
 		a.window, a.lastDecrease, a.commitLatency = max(a.window, a.initial), time.Time{}, min(a.commitLatency, time.Second)
 	}
 	if now.Before(a.holdUntil) || !a.used(now) {
 		return
 	}
 	perSecond := min(windowStep, a.window/4) + windowGrowth*a.window
+	perSecond /= max(a.commitLatency.Seconds(), 1) // the effect of a step shows only with its commit
 	if now.Sub(a.lastProgress) > ordererTimeout {
 		perSecond = a.window
 	}

@@ -60,10 +60,60 @@ func TestLargeMeshCarriesHeavyLoads(t *testing.T) {
 	}
 }
 
+// Each connection carries about 1 Mbit/s under this loss, so the origin needs all of its five relays.
+func TestLargeLossyLinksKeepTheirRelays(t *testing.T) {
+	s := underLoad(t, 0.08)
+	s.Peers = 7
+	s.Link.Loss = 0.01
+	s.Load.TxPeers = []int{4}
+	s.Load.Blocks = 40
+
+	for s.Seed = 1; s.Seed <= 4; s.Seed++ {
+		if f := runLoad(t, s).Txs; f.AllP99 > 1500 || f.Refused+f.Reordered > 0 {
+			t.Errorf("seed %d: %+v", s.Seed, *f)
+		}
+	}
+}
+
+// Idle connections, the throttle's window and the size of blocks all have to grow first.
+func TestLargeSuddenLoadOnLongLinksIsNotRefused(t *testing.T) {
+	s := underLoad(t, 1.4)
+	s.Peers, s.Orderers = 5, 3
+	s.Link.Up, s.Link.Down = 400e6, 400e6
+	s.Link.Latency = scenario.Duration(86 * time.Millisecond)
+	s.Load.TxPeers = []int{0}
+
+	if f := runLoad(t, s).Txs; f.AllP99 > 20*86+500 || f.Refused+f.Reordered > 0 {
+		t.Errorf("%+v", *f)
+	}
+}
+
 func TestLargeOverloadIsRefusedAndThroughputHolds(t *testing.T) {
-	row := runLoad(t, underLoad(t, 1.2))
-	if f := row.Txs; f.CommittedShare < 0.55 || f.Refused == 0 || f.Reordered > 0 || row.LeaderChanges > 1 {
-		t.Errorf("%+v with %d new leaders", *f, row.LeaderChanges)
+	mesh := underLoad(t, 1.2)
+
+	sparse := underLoad(t, 1)
+	sparse.Peers = 36
+	sparse.Membership = scenario.Live
+	sparse.Settings.Neighbours = 10
+	sparse.Load.First = scenario.Duration(12 * time.Second)
+
+	for _, c := range []struct {
+		name     string
+		s        scenario.Scenario
+		minShare float64
+	}{
+		{"full mesh", mesh, 0.68},
+		{"sparse", sparse, 0.27},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			c.s.Load.Blocks = 25
+			row := runLoad(t, c.s)
+
+			f := row.Txs
+			if float64(f.CommittedShare) < c.minShare || f.Refused == 0 || f.Reordered > 0 || row.LeaderChanges > 1 {
+				t.Errorf("%+v with %d new leaders", *f, row.LeaderChanges)
+			}
+		})
 	}
 }
 
@@ -78,17 +128,24 @@ func TestLargeSlicesKeepTheirOrderWhenTheLeaderCrashes(t *testing.T) {
 	}
 }
 
-// The member is down for 5 s, and then has half of its link to spare.
-func TestLargeRestartedMemberReachesTheTipUnderLoad(t *testing.T) {
-	const downFor = scenario.Duration(5 * time.Second)
-	s := underLoad(t, 0.5)
-	s.Peers = 7
-	s.Load.Blocks = 50
-	s.Load.TxPeers = []int{2, 3, 4, 5}
-	s.Faults = []scenario.Fault{{Kind: scenario.Crash, Peers: []int{6}, At: downFor, For: downFor}}
+// The peer is down for some seconds, and then has half of its link to spare.
+func TestLargeRestartedPeerReachesTheTipUnderLoad(t *testing.T) {
+	const second = scenario.Duration(time.Second)
+	for name, fault := range map[string]scenario.Fault{
+		"member": {Kind: scenario.Crash, Peers: []int{6}, At: 5 * second, For: 5 * second},
+		"leader": {Kind: scenario.Crash, Peers: []int{0}, At: 5 * second, For: 4 * second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := underLoad(t, 0.5)
+			s.Peers = 7
+			s.Load.Blocks = 50
+			s.Load.TxPeers = []int{2, 3, 4, 5}
+			s.Faults = []scenario.Fault{fault}
 
-	if f := runLoad(t, s).Txs; f.AllP50 > 1500 || f.Reordered > 0 {
-		t.Errorf("%+v, want most transactions at the last peer within 1.5 s", *f)
+			if f := runLoad(t, s).Txs; f.AllP50 > 1500 || f.Copies > 1.2 || f.Reordered > 0 {
+				t.Errorf("%+v, want most transactions at the last peer within 1.5 s", *f)
+			}
+		})
 	}
 }
 

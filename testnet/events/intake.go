@@ -75,7 +75,7 @@ func (in *intake) admitFitting(w *world) {
 		in.accepted += q.bytes
 		in.admitted = append(in.admitted, q.txs...)
 	}
-	in.patience.SetWaiting(w.time(), len(in.waiting))
+	in.patience.SetWaiting(w.time(), in.throttle, len(in.waiting))
 }
 
 // refuseOverdue refuses the requests that have waited too long. As in a node, each request has a timer of its own.

@@ -141,6 +141,7 @@ func (t *txDriver) route(w *world) bool {
 		t.dropsTxs = isBehind
 		t.router.SetBehind(w.time(), isBehind)
 	}
+	t.router.SetHeights(w.time(), t.peer.tip.Height, t.core.Progress().Confirmed)
 	if deadline.Due(t.router.Deadline(), w.time()) {
 		t.router.Tick(w.time())
 	}

@@ -15,13 +15,15 @@ const (
 // Patience decides how long submissions may wait for room in the throttle's window. The driver has their queue.
 type Patience struct {
 	waiting     int       // the length of the queue
-	queuedSince time.Time // when the queue last had less than two submissions
+	queuedSince time.Time // when the queue was last no sign of overload
 }
 
 // SetWaiting records the length of the queue. The driver calls it whenever it has admitted all submissions that fit.
-func (p *Patience) SetWaiting(now time.Time, submissions int) {
+func (p *Patience) SetWaiting(now time.Time, t *Throttle, submissions int) {
 	p.waiting = submissions
-	if submissions < 2 {
+
+	// In slow start, a queue only shows that the window has not grown yet.
+	if submissions < 2 || t.InSlowStart() {
 		p.queuedSince = now
 	}
 }

@@ -23,6 +23,8 @@ const (
 	// standingAfter is for how long transactions must keep queueing before that counts. A lost packet, a faulty relay or a
 	// new leader delays them too, but only for a moment (Nichols and Jacobson, "Controlling Queue Delay", 2012).
 	standingAfter = time.Second
+	// startDelay is the queueing delay above which commits do not count for slow start (a guess).
+	startDelay = 200 * time.Millisecond
 	// recoveryTrips is the number of round trips by which a sliced batch may be late without any queue at the leader. It
 	// waits for the slowest of many connections, one of which is often recovering from a loss.
 	recoveryTrips = 6
@@ -79,12 +81,20 @@ func (t *Throttle) SetOutlet(o Outlet) {
 
 // Fits reports whether both the window and the links have room for transactions of a size.
 func (t *Throttle) Fits(now time.Time, bytes, inFlight int) bool {
-	linksAreFull := !t.outlet.HeldSince.IsZero() && now.Sub(t.outlet.HeldSince) > maxHeld
-	if linksAreFull {
-		t.Congested(now, inFlight)
-		return false
+	var held time.Duration
+	if !t.outlet.HeldSince.IsZero() {
+		held = now.Sub(t.outlet.HeldSince)
 	}
-	return t.Throttle.Fits(now, bytes, inFlight)
+	if held <= maxHeld {
+		return t.Throttle.Fits(now, bytes, inFlight)
+	}
+
+	// Connections that have been idle need some round trips to reach their rate.
+	isStarting := t.InSlowStart() && held <= recoveryTrips*t.outlet.RoundTrip
+	if !isStarting {
+		t.Congested(now, inFlight)
+	}
+	return false
 }
 
 // OnSubmission reports whether the driver has to ask the neighbours for their heights, and to pass their lag to Behind.
@@ -118,13 +128,19 @@ func (t *Throttle) OnBlock(now time.Time, b Block) {
 		return
 	}
 	latency := b.Waited / time.Duration(b.Pooled) // mean commit latency
-	t.ShareOf(now, b.OwnTotal, b.Bytes)
-	t.Committed(now, b.OwnTotal, latency)
+
 	// Even without load, a transaction waits for the next block, and the block takes time to arrive at this peer. The
 	// rest of the latency is queueing delay, unless it was caused by an outage.
 	blockLatency := max(now.Sub(b.CreatedAt), 0) // the difference is negative if the producer's clock is ahead
 	base := interval + blockLatency
 	delay := min(latency-base-recoveryTrips*t.outlet.RoundTrip, b.Time.Sub(t.resumedAt))
+
+	// The window would double several times before the delay counts as standing, as in TCP without HyStart (RFC 9406).
+	if delay > startDelay {
+		t.SkipGrowth(b.OwnTotal)
+	}
+	t.ShareOf(now, b.OwnTotal, b.Bytes)
+	t.Committed(now, b.OwnTotal, latency)
 	t.Queued(now, t.standing(now, delay), base)
 }
 

@@ -110,17 +110,18 @@ type Core struct {
 	inTurn            *neighbour        // it gets the retries until the next time-out; nil: none
 	isIdle            bool              // nothing was pending at the last resend or retry, and nothing has been submitted since
 
-	batcher   txs.Batcher // the transactions of this peer's clients that have not left yet
-	direct    allowance
-	slices    *txslice.Core
-	heldSince time.Time            // see Outlet
-	heldUntil time.Time            // no batch leaves before this time: see queueRoom
-	isPaused  bool                 // see message.Relaying
-	isSlicing bool                 // the last batch for all neighbours has left as slices
-	sliced    [2]map[block.ID]bool // see IsSliced; the newer generation is first
-	relay     relayQueue
-	flights   flights
-	blocks    blockTime
+	batcher      txs.Batcher // the transactions of this peer's clients that have not left yet
+	direct       allowance
+	slices       *txslice.Core
+	heldSince    time.Time            // see Outlet
+	heldUntil    time.Time            // no batch leaves before this time: see queueRoom
+	isCatchingUp bool                 // see SetHeights
+	isPaused     bool                 // see message.Relaying
+	isSlicing    bool                 // the last batch for all neighbours has left as slices
+	sliced       [2]map[block.ID]bool // see IsSliced; the newer generation is first
+	relay        relayQueue
+	flights      flights
+	blocks       blockTime
 
 	effects []Effect
 	stats   Stats
@@ -129,11 +130,13 @@ type Core struct {
 // New returns a core.
 func New(cfg Config, seed uint64) *Core {
 	rng := rand.New(rand.NewPCG(seed, 0x726f757465)) // "route", so that other cores with this seed draw other numbers
-	return &Core{
+	c := &Core{
 		cfg: cfg, rng: rng, table: table{cfg: cfg, byID: map[wire.PeerID]*neighbour{}},
 		flights: flights{byID: map[block.ID]*flight{}, lastOf: map[block.PublicKey]*flight{}, used: map[account]usage{}},
 		slices:  txslice.New(cfg.Self, seed),
 	}
+	c.slices.SetQueued(cfg.Queued)
+	return c
 }
 
 // Effects returns the effects since the last call, in order.
@@ -271,9 +274,6 @@ func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, lis
 	}
 	c.updateTimeouts(now)
 	c.continueRetry(now)
-	if c.isPaused {
-		c.updateRelaying(now)
-	}
 }
 
 // Announced handles the header of a block above this peer's ledger.

@@ -141,9 +141,19 @@ func (c *Core) collectSlices() {
 	}
 }
 
-// resumeGap is the number of missing blocks at which a pause ends. Catch-up ends there too. With a larger gap, slices
-// and whole blocks would share the link for so long that the peer would fall behind again.
+// resumeGap is the number of missing blocks at which a pause ends. Catch-up ends there too, and by the same measure, so
+// that no peer is left without either.
 const resumeGap = 6
+
+// SetHeights sets the height of this peer's ledger, and the one that most neighbours claim if they are ahead.
+func (c *Core) SetHeights(now time.Time, own, confirmed uint64) {
+	isCatchingUp := confirmed > own+resumeGap
+	if isCatchingUp != c.isCatchingUp {
+		c.isCatchingUp = isCatchingUp
+		c.slices.SetCatchingUp(isCatchingUp)
+		c.updateRelaying(now)
+	}
+}
 
 // gap returns how many blocks the leader has announced above this peer's ledger.
 func (c *Core) gap(now time.Time) uint64 {
@@ -160,7 +170,7 @@ func (c *Core) updateRelaying(now time.Time) {
 		c.slices.SetLeader(c.table.orderers[c.table.leader].id)
 	}
 
-	c.isPaused = c.table.isBehind || (c.isPaused && c.gap(now) > resumeGap)
+	c.isPaused = c.table.isBehind || (c.isPaused && c.isCatchingUp)
 	c.slices.SetRelaying(now, message.Relaying{
 		Declined: !c.slicesReachMost() || c.table.isLeader(c.cfg.Self),
 		Paused:   c.isPaused,
@@ -221,16 +231,16 @@ func (c *Core) Pooled(b txslice.Batch, accepted []*block.Tx) {
 // BlockWait returns how long a new block should wait for transactions that may be on their way as slices.
 // The result changes, so a block that waits has to ask again at intervals.
 func (c *Core) BlockWait(now time.Time) time.Duration {
-	if c.slices.HasPausedSenders() && c.gap(now) > resumeGap {
-		return time.Hour // catch-up brings the block, and a repair would bring it again
+	if c.isPaused {
+		return 0
 	}
 	wait := c.slices.BlockWait(now)
 
-	// An origin can feign a backlog, and must not make orderers miss a round. Two heights are under way at most, so that a
-	// later one shows that the chain has gone on without this peer.
-	isLeftBehind := c.gap(now) > 2
-	if c.table.self != 0 && !isLeftBehind {
-		return min(wait, txslice.UsualBlockWait)
+	// An origin can feign a backlog, and must not make orderers miss a round. But once the leader has proposed a later
+	// block, a quorum has had this one.
+	isAwaited := c.table.self != 0 && c.gap(now) <= 1
+	if wait > txslice.UsualBlockWait && isAwaited && !c.slices.IsCongested(now) {
+		return txslice.UsualBlockWait
 	}
 	return wait
 }

@@ -69,16 +69,20 @@ type Core struct {
 	delay      time.Duration // see Delay
 	leader     wire.PeerID
 
-	sent      sentSlices
-	published rate
-	turn      int              // index of the neighbour that was the last relay
-	relaying  message.Relaying // see SetRelaying
+	sent       sentSlices
+	published  rate
+	turn       int                   // index of the neighbour that was the last relay
+	relaying   message.Relaying      // see SetRelaying
+	forwarded  rate                  // to each neighbour
+	queued     func(wire.PeerID) int // see SetQueued; nil: unknown
+	queueLimit int                   // see forward
 
-	streams    []*stream // in the order of their next turns
-	byOrigin   map[uint64]*stream
-	heldBytes  int  // of all streams
-	received   rate // of slices
-	batchTimes lags // from a manifest to the last of its slices
+	streams      []*stream // in the order of their next turns
+	byOrigin     map[uint64]*stream
+	heldBytes    int  // of all streams
+	received     rate // of slices
+	batchTimes   lags // from a manifest to the last of its slices
+	isCatchingUp bool // see SetCatchingUp
 
 	checkAt  time.Time // when requestOverdue is due; zero: never
 	forgetAt time.Time // when forgetOld is due; zero: never
@@ -130,6 +134,9 @@ func (c *Core) Knows(id wire.PeerID) bool { return c.byID[id] != nil }
 
 // Neighbours returns the number of such neighbours.
 func (c *Core) Neighbours() int { return len(c.neighbours) }
+
+// many returns a number of neighbours that is more than a few faulty ones.
+func (c *Core) many() int { return max(len(c.neighbours)/4, 2) }
 
 // SetLeader names the orderer that makes the blocks.
 func (c *Core) SetLeader(id wire.PeerID) { c.leader = id }
@@ -221,7 +228,9 @@ func (c *Core) Effects() []Send {
 func (c *Core) Stats() Stats { return c.stats }
 
 func (c *Core) send(m message.Message, to ...wire.PeerID) {
-	c.effects = append(c.effects, Send{To: to, Msg: m})
+	if len(to) > 0 {
+		c.effects = append(c.effects, Send{To: to, Msg: m})
+	}
 }
 
 // allExcept returns the IDs of the neighbours that want slices, except one. The leader is last, so that the others tend

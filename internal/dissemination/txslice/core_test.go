@@ -293,3 +293,40 @@ func TestTwoSilentRelaysOfSevenPeersAreAvoided(t *testing.T) {
 	}
 	t.Error("for 10 s every batch has used a silent relay, although half of the neighbours are good relays")
 }
+
+func TestBackedUpNeighbourGetsASliceOnlyFromItsOrigin(t *testing.T) {
+	m := newMesh(t)
+	relay := m.peers["a"]
+	relay.SetQueued(func(id wire.PeerID) int { return map[wire.PeerID]int{"b": 2 * minQueueLimit}[id] })
+
+	got := map[wire.PeerID]int{}
+	relay.tamper = func(to wire.PeerID, msg message.Message) message.Message {
+		got[to]++
+		return msg
+	}
+	m.load(1)
+	m.run(time.Second)
+
+	m.wantAll()
+	if got["b"] != 0 || got["c"] == 0 {
+		t.Errorf("the relay has sent %v", got)
+	}
+}
+
+func TestOneOriginCannotFeignCongestion(t *testing.T) {
+	m := newMesh(t)
+	for _, name := range "abcdefg" {
+		m.peers[wire.PeerID(name)].lag = 3 * lagMargin / 2
+	}
+	m.load(20)
+	if m.peers["h"].IsCongested(m.now) {
+		t.Error("the late slices of one origin count as congestion")
+	}
+
+	other := m.peers["h"].openStream("a")
+	other.received.add(m.now, SliceBytes)
+	other.lags.add(time.Second)
+	if !m.peers["h"].IsCongested(m.now) {
+		t.Error("the late slices of two origins do not")
+	}
+}

@@ -36,8 +36,28 @@ func (c *Core) BlockWait(now time.Time) time.Duration {
 	load := c.received.get(now) * float64(len(c.neighbours))
 	affordable := min(time.Duration(load/heavyLoad*float64(UsualBlockWait)), maxBlockWait)
 	needed := max(UsualBlockWait, backlogFactor*c.batchTimes.usual())
+	if c.isCatchingUp {
+		needed = maxBlockWait
+	}
 	return min(affordable, needed).Truncate(time.Millisecond)
 }
+
+// IsCongested reports whether the slices of many origins queue on their way. Neither a single origin nor a minority of
+// the relays can feign that.
+func (c *Core) IsCongested(now time.Time) bool {
+	queueing := 0
+	for _, s := range c.streams {
+		isActive := now.Sub(s.received.at) < maxWait
+		if isActive && s.lags.usual() > c.delay+lagMargin {
+			queueing++
+		}
+	}
+	return queueing >= c.many()
+}
+
+// SetCatchingUp sets whether missed blocks share this peer's link with the slices. Slices are then late without any fault
+// of their relays, so the peer waits for them as long as it can.
+func (c *Core) SetCatchingUp(is bool) { c.isCatchingUp = is }
 
 // IsModest reports whether this peer sends less than half as much as the origin of an average slice. Its batches need not
 // yield to the others, so that a heavy origin cannot starve it.

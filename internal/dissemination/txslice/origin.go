@@ -14,12 +14,6 @@ const (
 	SliceBytes = 1150
 	// maxSentBytes bounds the slices that an origin keeps for requests: what a gigabit link carries in a quarter of a second.
 	maxSentBytes = 32 << 20
-	// A relay whose slice was overdue is avoided for minAvoid, and as long again for each relay beyond fewRelays: among so
-	// few, its share would overload the others. That time grows by avoidFactor with each relapse, up to maxAvoid.
-	minAvoid    = time.Second
-	fewRelays   = 5
-	avoidFactor = 4
-	maxAvoid    = 2 * time.Minute
 )
 
 // sentSlice is a slice of this peer.
@@ -27,6 +21,7 @@ type sentSlice struct {
 	msg         *message.Slice
 	at          time.Time
 	relay       wire.PeerID
+	previousAt  time.Time // when the relay got its slice before this one
 	requestedBy []wire.PeerID
 }
 
@@ -68,65 +63,6 @@ func (s *sentSlices) dropOldest() {
 	s.first++
 }
 
-// standing is what an origin knows of a relay.
-type standing struct {
-	failedAt  time.Time // when one of its slices was last found overdue
-	avoidTime time.Duration
-}
-
-func (s *standing) avoidedUntil() time.Time { return s.failedAt.Add(s.avoidTime) }
-
-// fail records that a slice that has left at a time is overdue.
-func (s *standing) fail(now, sent time.Time, relays int) {
-	if !sent.After(s.failedAt) {
-		return // it shares the cause of the last failure
-	}
-
-	isRelapse := now.Sub(s.avoidedUntil()) < s.avoidTime
-	if isRelapse {
-		s.avoidTime = min(avoidFactor*s.avoidTime, maxAvoid)
-	} else {
-		s.avoidTime = minAvoid * time.Duration(1+max(relays-fewRelays, 0))
-	}
-	s.failedAt = now
-}
-
-// willingRelays returns the neighbours that forward slices. The leader needs its uplink for the blocks.
-func (c *Core) willingRelays() []*neighbour {
-	return slices.DeleteFunc(slices.Clone(c.neighbours), func(n *neighbour) bool {
-		return n.relaying.Declined || n.relaying.Paused || n.id == c.leader
-	})
-}
-
-// leastRelays returns the number of relays with which each uploads at most twice as much as the origin.
-func (c *Core) leastRelays() int { return max(len(c.neighbours)/2, 1) }
-
-// HasRelays reports whether enough neighbours forward slices.
-func (c *Core) HasRelays() bool { return len(c.willingRelays()) >= c.leastRelays() }
-
-// relays returns the willing relays without the avoided ones. If too few would remain, the network is slow as a whole,
-// and only the worst are left out.
-func (c *Core) relays(now time.Time) []*neighbour {
-	relays := c.willingRelays()
-	comfortable := min(len(relays)-1, fewRelays)
-	for len(relays) > c.leastRelays() {
-		worst := slices.MaxFunc(relays, func(a, b *neighbour) int {
-			return a.standing.avoidedUntil().Compare(b.standing.avoidedUntil())
-		})
-		if !now.Before(worst.standing.avoidedUntil()) {
-			break
-		}
-
-		// On lossy links each relay fails now and then, and the others could not take the shares of several.
-		keepsFailing := worst.standing.avoidTime > avoidFactor*minAvoid
-		if len(relays) <= comfortable && !keepsFailing {
-			break
-		}
-		relays = slices.DeleteFunc(relays, func(n *neighbour) bool { return n == worst })
-	}
-	return relays
-}
-
 // Publish sends a batch of this peer's clients to all neighbours. HasRelays must hold.
 func (c *Core) Publish(now time.Time, batch []*block.Tx) {
 	data := message.PackTxs(batch)
@@ -147,9 +83,10 @@ func (c *Core) Publish(now time.Time, batch []*block.Tx) {
 		manifest.Digests[i] = m.Digest
 
 		c.turn = (c.turn + 1) % len(relays)
-		relay := relays[c.turn].id
-		c.sent.add(&sentSlice{msg: m, at: now, relay: relay})
-		c.send(m, relay)
+		relay := relays[c.turn]
+		c.sent.add(&sentSlice{msg: m, at: now, relay: relay.id, previousAt: relay.standing.usedAt})
+		relay.standing.usedAt = now
+		c.send(m, relay.id)
 	}
 	c.published.add(now, len(data))
 	c.scheduleForget(now)
@@ -175,10 +112,10 @@ func (c *Core) onGetSlices(now time.Time, from *neighbour, m *message.GetSlices)
 		c.send(final(slice.msg), from.id)
 
 		// A single request may be the requester's fault. But all peers wait for what the leader lacks.
-		manyLackIt := len(slice.requestedBy) >= max(len(c.neighbours)/4, 2)
+		manyLackIt := len(slice.requestedBy) >= c.many()
 		relay := c.byID[slice.relay]
 		if relay != nil && (manyLackIt || from.id == c.leader) {
-			relay.standing.fail(now, slice.at, len(c.neighbours)-1)
+			c.noteOverdue(now, relay, slice)
 		}
 	}
 }

@@ -57,6 +57,9 @@ func (c *Core) requestOverdue(now time.Time) {
 		c.scheduleCheck(now)
 
 		wait := min(lagFactor*max(s.lags.usual(), c.delay)+2*c.delay+lagMargin, maxWait)
+		if c.isCatchingUp {
+			wait = maxWait
+		}
 		numbers := s.takeOverdue(now, wait)
 		if len(numbers) > 0 {
 			c.stats.Requested += uint64(len(numbers))

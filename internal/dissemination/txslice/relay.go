@@ -20,6 +20,9 @@ const (
 	maxCredit = 4 << 20
 )
 
+// minQueueLimit leaves room for a few other messages on the lane.
+const minQueueLimit = 128 << 10
+
 // account is a relay's state for one origin.
 type account struct {
 	credit       int // bytes of upload
@@ -41,11 +44,6 @@ func (c *Core) SetRelaying(now time.Time, state message.Relaying) {
 	}
 }
 
-// HasPausedSenders reports whether this peer has asked a neighbour to stop sending slices.
-func (c *Core) HasPausedSenders() bool {
-	return c.relaying.Paused && slices.ContainsFunc(c.neighbours, func(n *neighbour) bool { return n.told.Paused })
-}
-
 // tellRelaying sends a neighbour this peer's state, if that is news and concerns it.
 func (c *Core) tellRelaying(n *neighbour) {
 	if n.sendsSlices && n.told != c.relaying {
@@ -64,11 +62,18 @@ func (c *Core) Accepted(origin wire.PeerID, bytes int) {
 }
 
 // forward sends a slice to all other neighbours as soon as its origin has the credit. If it is dropped, they request it.
-func (c *Core) forward(s *stream, m *message.Slice) {
+func (c *Core) forward(now time.Time, s *stream, m *message.Slice) {
 	a := &s.account
 	if c.relaying.Declined || c.upload(a.waitingBytes) > maxCredit {
 		return
 	}
+
+	// A slice that would queue for a second is overdue before it arrives. Its receiver requests it from the origin, and
+	// a link that is full already must not carry it twice.
+	c.forwarded.add(now, costOf(m))
+	bytesPerSecond := c.forwarded.get(now) + c.published.get(now)/float64(c.leastRelays())
+	c.queueLimit = max(int(bytesPerSecond), minQueueLimit)
+
 	a.waiting = append(a.waiting, final(m))
 	a.waitingBytes += costOf(m)
 	c.forwardWaiting(s)
@@ -84,9 +89,14 @@ func (c *Core) forwardWaiting(s *stream) {
 
 		a.credit -= c.upload(costOf(m))
 		c.stats.Forwarded++
-		c.send(m, c.allExcept(s.origin)...)
+		c.send(m, slices.DeleteFunc(c.allExcept(s.origin), c.isBackedUp)...)
 	}
 }
+
+// SetQueued sets the function that returns how many bytes wait for a neighbour on the lane of slices.
+func (c *Core) SetQueued(queued func(wire.PeerID) int) { c.queued = queued }
+
+func (c *Core) isBackedUp(id wire.PeerID) bool { return c.queued != nil && c.queued(id) > c.queueLimit }
 
 // upload returns what it takes to send some bytes to all neighbours but their origin.
 func (c *Core) upload(bytes int) int { return bytes * max(len(c.neighbours)-1, 1) }

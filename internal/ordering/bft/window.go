@@ -25,8 +25,8 @@ func (c *Core) BlockLimit(full int) int {
 	w := &c.window
 	grown := w.lastFits
 	if w.isLimited {
-		// The capacity is near, and a block may have been quick only because the orderers had its transactions.
-		grown = min(grown, w.largest+w.largest/8)
+		// A block may have been quick only because the orderers had its transactions, so the next one goes half of the way.
+		grown = min(grown, w.largest+(grown-w.largest)/2)
 	}
 	return min(w.limit(c.leastLimit()), max(full, grown))
 }

@@ -70,7 +70,7 @@ func TestBlocksOutgrowTheFullSizeOnlyAsFarAsTheLastWasQuick(t *testing.T) {
 		{full, 500 * time.Millisecond, 1_200_000},
 		{1000, 200 * time.Millisecond, full},
 		{2 * full, time.Second, 1_200_000},
-		{1_200_000, 200 * time.Millisecond, 1_350_000},
+		{1_200_000, 200 * time.Millisecond, 2_400_000},
 	} {
 		c.window.committed(step.size, MaxWatchedBytes, step.took, timeout)
 		if got := c.BlockLimit(full); got != step.want {

@@ -61,7 +61,7 @@ func TestSubmissionsAreAdmittedInOrder(t *testing.T) {
 // are refused early, so that the accepted ones do not wait for long.
 func TestSubmissionsWaitLessDuringOverload(t *testing.T) {
 	runHarness(t, func(d *harness) {
-		const all = 1 << 20
+		const all = 1 << 19 // of the window, once it has been halved
 		refused := make(chan time.Duration, 3) // how long each refused submission has waited
 		submit := func() {
 			go func() {
@@ -73,6 +73,7 @@ func TestSubmissionsWaitLessDuringOverload(t *testing.T) {
 			d.settle()
 		}
 		submit()
+		d.driver.admission.overflowed() // ends slow start, in which a queue is no overload
 		d.reportCommit()
 		submit()                             // has to wait for the first one
 		time.Sleep(2 * txpace.OverloadAfter) // virtual

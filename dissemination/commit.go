@@ -98,7 +98,7 @@ func (l *loop) propose(now time.Time, checked *chain.Checked, coded *codedBlock,
 		}
 	}
 	l.publisher.with(func(c *txroute.Core, now time.Time) {
-		c.Proposing(now)
+		c.Proposing(now, b.Txs)
 		for i, t := range b.Txs {
 			txs[i].Routed = txs[i].Routed || c.IsRouted(t.ID())
 			txs[i].Sliced = c.IsSliced(t.ID())

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/internal/dissemination/txroute"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -50,5 +51,8 @@ func (d *Driver) UnsentToOrderers() int {
 		queued[i] = d.cfg.Host.Queued(p2p.PeerIDFromKey(key), wire.Txs)
 	}
 	slices.Sort(queued)
-	return queued[block.Quorum(len(queued))-1]
+
+	var held int
+	d.publisher.with(func(c *txroute.Core, _ time.Time) { held = c.HeldBytes() })
+	return held + queued[block.Quorum(len(queued))-1]
 }

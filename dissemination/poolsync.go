@@ -70,7 +70,7 @@ func (ps *poolSync) settledBy(now time.Time, with wire.PeerID, isNew bool) time.
 	if isNew {
 		return time.Time{}
 	}
-	ps.publisher.with(func(c *txroute.Core, _ time.Time) { now = now.Add(-c.SettleAge(with)) })
+	ps.publisher.with(func(c *txroute.Core, _ time.Time) { now = now.Add(-c.SettleAge(now, with)) })
 	return now
 }
 

@@ -83,6 +83,23 @@ func (b *Batcher) Sent(now time.Time, n int) { b.remove(now, n, BatchEvery) }
 // SentTo is like Sent for a batch that only its receivers handle. The pause is BatchPause.
 func (b *Batcher) SentTo(now time.Time, n, receivers int) { b.remove(now, n, BatchPause(n, receivers)) }
 
+// Bytes returns the size of the queued transactions.
+func (b *Batcher) Bytes() int { return b.bytes }
+
+// Drop removes the transactions of a block from the queue, since they need not be sent any more.
+func (b *Batcher) Drop(committed []*block.Tx) {
+	isCommitted := make(map[block.ID]bool, len(committed))
+	for _, t := range committed {
+		isCommitted[t.ID()] = true
+	}
+
+	b.queue = slices.DeleteFunc(b.queue, func(t *block.Tx) bool { return isCommitted[t.ID()] })
+	b.bytes = 0
+	for _, t := range b.queue {
+		b.bytes += t.Size()
+	}
+}
+
 func (b *Batcher) remove(now time.Time, n int, pause time.Duration) {
 	for _, t := range b.queue[:n] {
 		b.bytes -= t.Size()

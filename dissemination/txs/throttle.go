@@ -62,8 +62,8 @@ const (
 	// baseTTL is how long a short latency counts (a guess). In an overloaded network, latencies without queueing grow too,
 	// since peers take longer to check and store blocks.
 	baseTTL = 10 * time.Second
-	// restartAfter is the idle time, without congestion, after which the window returns to at least its initial size. An idle window
-	// does not grow, so without this reset a single delayed transaction would shrink it permanently.
+	// restartAfter is the time without congestion after which slow start begins again, with at least the initial window. A
+	// window grows only as far as it is used, so that a short fault would otherwise limit any later heavy load.
 	restartAfter = 10 * time.Second
 	// ordererTimeout is how long transactions may be in flight without a commit before the orderer counts as unavailable.
 	// Then the window doubles every second, so that soon only the pools' limits bound how many transactions are accepted.
@@ -225,14 +225,16 @@ func (a *Throttle) used(now time.Time) bool {
 	return now.Sub(a.lastUsed) <= 2*a.commitLatency
 }
 
-// grow lets the window grow for the time since the last call, if the window was used. It restarts one that has been idle.
+// grow lets the window grow for the time since the last call, if the window was used. It restarts one after a time without congestion.
 func (a *Throttle) grow(now time.Time) {
 	elapsed := now.Sub(a.lastIncrease).Seconds()
 	if elapsed <= 0 {
 		return
 	}
 	a.lastIncrease = now
-	if !a.InSlowStart() && min(now.Sub(a.lastDecrease), now.Sub(a.holdUntil), now.Sub(a.lastUsed)) > restartAfter {
+
+	calmFor := min(now.Sub(a.lastDecrease), now.Sub(a.holdUntil))
+	if !a.InSlowStart() && calmFor > restartAfter {
 		a.window, a.lastDecrease, a.commitLatency = max(a.window, a.initial), time.Time{}, min(a.commitLatency, time.Second)
 	}
 	if now.Before(a.holdUntil) || !a.used(now) {

@@ -235,3 +235,17 @@ func TestIdleWindowRestarts(t *testing.T) {
 		}
 	}
 }
+
+func TestSteadyLoadDoesNotKeepTheWindowSmall(t *testing.T) {
+	const inFlight = 100_000
+	a := NewThrottle(start)
+	a.Congested(at(1000), inFlight)
+	for ms := 1000; ms <= 13_000; ms += 100 {
+		a.Progressed(at(ms))
+		a.Fits(at(ms), 1000, inFlight)
+	}
+
+	if !a.Fits(at(13_000), initialWindow/2, inFlight) {
+		t.Errorf("long after a congestion, the rate is %.0f", a.Rate())
+	}
+}

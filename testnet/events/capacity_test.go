@@ -32,6 +32,7 @@ func TestLargeMeshCarriesHeavyLoads(t *testing.T) {
 		{"one orderer", 0.5, func(s *scenario.Scenario) { s.Orderers = 1 }, 400, 1.2},
 		{"one origin", 0.16, throughOne, 650, 1.2},
 		{"the leader as the origin", 0.25, func(s *scenario.Scenario) { s.Load.TxPeers = []int{0} }, 650, 1.2},
+		{"four peers", 0.5, func(s *scenario.Scenario) { s.Peers = 4 }, 750, 1.2},
 		{"large transactions", 0.25, func(s *scenario.Scenario) {
 			s.Load.TxSize *= 16
 			s.Load.TxRate /= 16
@@ -72,6 +73,18 @@ func TestLargeLossyLinksKeepTheirRelays(t *testing.T) {
 		if f := runLoad(t, s).Txs; f.AllP99 > 1500 || f.Refused+f.Reordered > 0 {
 			t.Errorf("seed %d: %+v", s.Seed, *f)
 		}
+	}
+}
+
+// The crashed members stay neighbours for a while, and their queues never drain.
+func TestLargeCrashedMembersThrottleNobody(t *testing.T) {
+	s := underLoad(t, 0.04)
+	s.Peers = 8
+	s.Load.TxPeers = []int{4}
+	s.Faults = []scenario.Fault{{Kind: scenario.Crash, Peers: []int{5, 6, 7}, At: scenario.Duration(5 * time.Second)}}
+
+	if f := runLoad(t, s).Txs; f.Refused+f.Reordered > 0 {
+		t.Errorf("%+v", *f)
 	}
 }
 

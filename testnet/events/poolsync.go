@@ -25,7 +25,7 @@ func (t *txDriver) isBehind(w *world) bool {
 func (t *txDriver) inventory(w *world, with *peer, isNew bool, low, high uint64) (hashes []uint64, covered uint64) {
 	entries := t.peer.pool.entries
 	if !isNew {
-		entries = t.peer.pool.arrivedBy(w.now - int64(t.router.SettleAge(with.id)))
+		entries = t.peer.pool.arrivedBy(w.now - int64(t.router.SettleAge(w.time(), with.id)))
 	}
 	for _, e := range entries {
 		if n := uint64(e.number); low <= n && n <= high {

@@ -251,7 +251,7 @@ func (t *txDriver) committed(w *world, b *simBlock) {
 
 // proposedTxs describes the transactions of a block to the core of the peer that spreads it.
 func (t *txDriver) proposedTxs(w *world, b *simBlock) []fresh.ProposedTx {
-	t.router.Proposing(w.time())
+	t.router.Proposing(w.time(), b.body)
 	t.route(w)
 
 	pooled := make(map[uint32]poolTx, len(t.peer.pool.entries))

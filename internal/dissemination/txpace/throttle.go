@@ -40,6 +40,7 @@ type Throttle struct {
 	lastPoll      time.Time // when neighbours were last asked for their heights
 	lastBlockTime time.Time // time of the last block, by its producer's clock
 	resumedAt     time.Time // time of the first block after the last outage
+	outageAt      time.Time // when batches last waited for links that were down
 	delays        []sample  // the queueing delays of the last standingAfter, and one before
 	members       int
 	outlet        Outlet
@@ -54,6 +55,7 @@ type sample struct {
 type Outlet struct {
 	IsPaced   bool          // they leave only as fast as the links carry them
 	HeldSince time.Time     // since when some have been waiting for that; zero: none does
+	DrainedAt time.Time     // when one of the long queues for which they wait has last shrunk
 	RoundTrip time.Duration // of the links, if IsPaced
 }
 
@@ -89,9 +91,16 @@ func (t *Throttle) Fits(now time.Time, bytes, inFlight int) bool {
 		return t.Throttle.Fits(now, bytes, inFlight)
 	}
 
+	// Links that carry nothing are down, which says nothing about their rate.
+	stillFor := min(held, now.Sub(t.outlet.DrainedAt))
+	if stillFor > standingAfter {
+		t.outageAt = now
+	}
+	areUp := stillFor <= maxHeld && t.outageAt.Before(t.outlet.HeldSince)
+
 	// Connections that have been idle need some round trips to reach their rate.
-	isStarting := t.InSlowStart() && held <= recoveryTrips*t.outlet.RoundTrip
-	if !isStarting {
+	areStarting := t.InSlowStart() && held <= recoveryTrips*t.outlet.RoundTrip
+	if areUp && !areStarting {
 		t.Congested(now, inFlight)
 	}
 	return false
@@ -133,7 +142,8 @@ func (t *Throttle) OnBlock(now time.Time, b Block) {
 	// rest of the latency is queueing delay, unless it was caused by an outage.
 	blockLatency := max(now.Sub(b.CreatedAt), 0) // the difference is negative if the producer's clock is ahead
 	base := interval + blockLatency
-	delay := min(latency-base-recoveryTrips*t.outlet.RoundTrip, b.Time.Sub(t.resumedAt))
+	sinceOutage := min(latency, now.Sub(t.outageAt))
+	delay := min(sinceOutage-base-recoveryTrips*t.outlet.RoundTrip, b.Time.Sub(t.resumedAt))
 
 	// The window would double several times before the delay counts as standing, as in TCP without HyStart (RFC 9406).
 	if delay > startDelay {

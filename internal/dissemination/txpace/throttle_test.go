@@ -50,3 +50,25 @@ func TestBlocksOfOthersKeepTheWindowFromDoubling(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowShrinksForFullLinksAndNotForAnOutage(t *testing.T) {
+	for _, drains := range []bool{true, false} {
+		now := time.Unix(1, 0)
+		throttle := NewThrottle(now)
+		outlet := Outlet{IsPaced: true, HeldSince: now}
+
+		for range 3 {
+			now = now.Add(time.Second)
+			if drains {
+				outlet.DrainedAt = now
+			}
+			throttle.SetOutlet(outlet)
+			if throttle.Fits(now, 1000, 100_000) {
+				t.Error("admits transactions behind held ones")
+			}
+		}
+		if hasShrunk := !throttle.InSlowStart(); hasShrunk != drains {
+			t.Errorf("the queues drain: %v; the window has shrunk: %v", drains, hasShrunk)
+		}
+	}
+}

@@ -113,7 +113,10 @@ type Core struct {
 	batcher      txs.Batcher // the transactions of this peer's clients that have not left yet
 	direct       allowance
 	slices       *txslice.Core
-	heldSince    time.Time            // see Outlet
+	heldSince    time.Time // see Outlet
+	heldAhead    int       // how many of the bytes that waited then have not left
+	drainedAt    time.Time // see txpace.Outlet
+	uplink       uplink
 	heldUntil    time.Time            // no batch leaves before this time: see queueRoom
 	isCatchingUp bool                 // see SetHeights
 	isPaused     bool                 // see message.Relaying
@@ -248,6 +251,7 @@ func (c *Core) Committed(now time.Time, producer wire.PeerID, height uint64, lis
 		c.reroute(now)
 	}
 	c.height = height
+	c.dropHeld(list)
 	c.missesLeader = producer != c.cfg.Self && c.table.byID[producer] == nil
 	c.blocks.committed(now, height, message.Size(&message.Txs{Txs: list}))
 	oldest := map[*waitList]*flight{} // of those that were waiting
@@ -289,8 +293,13 @@ func (c *Core) IsRouted(id block.ID) bool { return c.flights.byID[id] != nil }
 // SettleAge returns the minimum age of the transactions that pool reconciliation with a neighbour considers. Younger ones may still be
 // on their way to a block, or to the neighbour by gossip. It grows with the time-out only while routed transactions wait, and never
 // for an orderer: every orderer is to have every transaction, and others can stretch the time-out.
-func (c *Core) SettleAge(with wire.PeerID) time.Duration {
-	var extra time.Duration
+//
+// It also covers the batches that wait for this peer's links, and those of many origins on congested ones.
+func (c *Core) SettleAge(now time.Time, with wire.PeerID) time.Duration {
+	extra := c.heldFor(now)
+	if c.slices.IsCongested(now) {
+		extra += c.slices.BlockWait(now)
+	}
 	for _, w := range c.flights.lists() {
 		if w.oldest() != nil && !c.table.isOrderer(with) {
 			extra = max(extra, w.timeout.extra)

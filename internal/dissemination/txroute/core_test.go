@@ -237,10 +237,10 @@ func TestOverloadCausesNoGossip(t *testing.T) {
 		for ; n.queueing < 3*time.Second; n.queueing += 30 * ms {
 			n.load("a", 100*ms)
 		}
-		if got := n.peers["A"].SettleAge("b"); got < 4*time.Second {
+		if got := n.peers["A"].SettleAge(n.now, "b"); got < 4*time.Second {
 			t.Errorf("reconciliation would spread what has waited for %v at the orderer", got)
 		}
-		if got := n.peers["b"].SettleAge("A"); got != txs.SettleAge {
+		if got := n.peers["b"].SettleAge(n.now, "A"); got != txs.SettleAge {
 			t.Errorf("an orderer learns only after %v of a transaction that it lacks", got)
 		}
 		n.wantCommitted(4 * time.Second)

@@ -8,7 +8,6 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
-	"grapevine/internal/dissemination/txpace"
 	"grapevine/internal/dissemination/txslice"
 	"grapevine/p2p/wire"
 )
@@ -57,47 +56,12 @@ func (c *Core) slicesReachMost() bool {
 	return c.fullMesh() && distant <= max(others/membersPerDistant, 1)
 }
 
-// leastNeighbours is the least number for slices. With two, a single relay would only take over the origin's second copy.
-const leastNeighbours = 3
-
 // canSlice reports whether this peer can send its batches as slices.
 func (c *Core) canSlice() bool {
 	if c.missesLeader && !c.table.reachesLeader() {
 		return false // the leader would get no manifest, whereas gossip reaches it
 	}
-	return c.slices.Neighbours() >= leastNeighbours && c.slicesReachMost() && c.slices.HasRelays()
-}
-
-// Slices that are under way have priority over new ones. So an overload queues at the origins, whose throttles then refuse
-// it, and not on the links, where it would delay the votes and look like loss.
-const (
-	// maxQueued is how many bytes may wait for all neighbours together when a batch leaves.
-	maxQueued = 64 << 10
-	// queuePoll is the interval at which the queues are examined while a batch waits. It allows an origin 500 Mbit/s.
-	queuePoll = time.Millisecond
-)
-
-// queueRoom returns how many more bytes of slices may leave now. The slowest third of the neighbours does not count.
-func (c *Core) queueRoom() int {
-	count := len(c.table.neighbours)
-	if c.cfg.Queued == nil || count == 0 || !c.isSlicing {
-		return maxQueued
-	}
-
-	queued := make([]int, count)
-	for i, n := range c.table.neighbours {
-		queued[i] = c.cfg.Queued(n.id)
-	}
-	slices.Sort(queued)
-	return maxQueued - count*queued[(count-1)*2/3]
-}
-
-// Outlet tells the throttle how this peer's batches leave.
-func (c *Core) Outlet() txpace.Outlet {
-	if c.slices.Neighbours() < leastNeighbours || !c.slicesReachMost() {
-		return txpace.Outlet{}
-	}
-	return txpace.Outlet{IsPaced: true, HeldSince: c.heldSince, RoundTrip: 2 * c.slices.Delay()}
+	return c.slicesPay() && c.slicesReachMost() && c.slices.HasRelays()
 }
 
 // sendDirect sends a copy of a batch to each neighbour.
@@ -107,6 +71,7 @@ func (c *Core) sendDirect(now time.Time, m *message.Txs) {
 	c.effects = append(c.effects, Send{To: all, Msg: m, Own: true})
 
 	c.isSlicing = false
+	c.measureUplink(now, len(all)*message.Size(m))
 	c.stats.Direct += uint64(len(m.Txs))
 	c.batcher.SentTo(now, len(m.Txs), len(all))
 }
@@ -247,11 +212,16 @@ func (c *Core) BlockWait(now time.Time) time.Duration {
 
 // Proposing is called before this peer sends a block, which may have transactions that still wait for their batch. If
 // batches leave as slices, those leave now, so that the block need not bring them.
-func (c *Core) Proposing(now time.Time) {
+func (c *Core) Proposing(now time.Time, list []*block.Tx) {
 	for c.isSlicing && c.canSlice() {
 		batch := c.batcher.Peek(now.Add(txs.BatchEvery))
 		if len(batch) == 0 {
 			c.heldSince = time.Time{}
+			return
+		}
+
+		isProposed := slices.ContainsFunc(list, func(t *block.Tx) bool { return t.ID() == batch[0].ID() })
+		if !isProposed {
 			return
 		}
 		c.resend(now)

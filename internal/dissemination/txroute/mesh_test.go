@@ -120,6 +120,62 @@ func TestBatchesWaitWhileManyQueuesAreLong(t *testing.T) {
 	}
 }
 
+func TestOnlyAFullUplinkHoldsBatchesForLong(t *testing.T) {
+	for _, c := range []struct {
+		name, long string
+		drains     bool
+		wantHeld   bool
+	}{
+		{"most neighbours are slow", "cdefghij", true, false},
+		{"all relays are dead", "Bcdefghij", false, false},
+		{"the uplink is narrow", "Bcdefghij", true, true},
+		{"the uplink is down", meshNeighbours, false, true},
+	} {
+		o := newMeshOrigin("")
+		o.submit(txs.BatchBytes)
+		for _, name := range c.long {
+			o.queued[wire.PeerID(name)] = maxQueued
+		}
+		o.submit(txs.BatchBytes)
+
+		for end := o.now.Add(2 * deadAfter); o.now.Before(end); o.step() {
+			for id := range o.queued {
+				if c.drains {
+					o.queued[id]--
+				}
+			}
+		}
+		if isHeld := o.HeldBytes() > 0; isHeld != c.wantHeld {
+			t.Errorf("%s: the batch is held: %v", c.name, isHeld)
+		}
+	}
+}
+
+func TestHeldBatchTakesNoOtherWay(t *testing.T) {
+	o := newMeshOrigin("")
+	for _, name := range meshNeighbours {
+		o.queued[wire.PeerID(name)] = maxQueued
+	}
+	o.submit(txs.BatchBytes)
+
+	for height := range uint64(5) {
+		o.now = o.now.Add(time.Second)
+		o.Committed(o.now, "A", height+1, nil)
+		o.Proposing(o.now, nil)
+		o.step()
+	}
+	if sent, age := o.Effects(), o.SettleAge(o.now, "A"); len(sent) > 0 || age < 5*time.Second {
+		t.Errorf("sends %v, and reconciles after %v", sent, age)
+	}
+
+	o.Committed(o.now, "A", 6, o.pending)
+	clear(o.queued)
+	o.step()
+	if o.Stats().Sliced > 0 || !o.Outlet().HeldSince.IsZero() {
+		t.Errorf("after its commit: counts %+v, and reports %+v", o.Stats(), o.Outlet())
+	}
+}
+
 func TestOrdererGetsWhatItHasMissedInAPause(t *testing.T) {
 	o := newMeshOrigin("")
 	o.OnSliceMessage(o.now, "B", &message.Relaying{Paused: true})

@@ -41,16 +41,21 @@ func (c *Core) publishDue(now time.Time) {
 		return
 	}
 
-	room := c.queueRoom()
+	room := c.queueRoom(now)
 	for i := 0; deadline.Due(c.batcher.Deadline(), now); i++ {
-		if room <= 0 && c.isSlicing && c.canSlice() && !c.slices.IsModest(now) {
-			c.heldSince = deadline.Earliest(c.heldSince, now)
+		if room <= 0 && c.canSlice() && !c.slices.IsModest(now) {
+			if c.heldSince.IsZero() || c.heldAhead <= 0 {
+				c.heldSince, c.heldAhead = now, c.batcher.Bytes()
+			}
 			c.heldUntil = now.Add(queuePoll)
 			return
 		}
 		batch := c.batcher.Peek(now)
 		c.publish(now, batch, i)
-		room -= message.Size(&message.Txs{Txs: batch})
+
+		bytes := message.Size(&message.Txs{Txs: batch})
+		room -= bytes
+		c.heldAhead -= bytes
 	}
 	c.heldSince = time.Time{}
 }
@@ -61,7 +66,8 @@ func (c *Core) publish(now time.Time, batch []*block.Tx, earlier int) {
 	bytes, neighbours := message.Size(m), len(c.table.neighbours)
 
 	canSlice := c.canSlice()
-	if canSlice && c.slicesAreFaster(bytes) {
+	uplinkIsFull := !c.heldSince.IsZero()
+	if canSlice && (uplinkIsFull || c.slicesAreFaster(bytes)) {
 		c.sendSliced(now, m)
 		return
 	}

@@ -101,6 +101,9 @@ func (c *Core) retryBatch() []*block.Tx {
 
 // sendRetry sends retryBatch. The neighbours take turns, so that faulty ones cannot keep a transaction back.
 func (c *Core) sendRetry() {
+	if !c.heldSince.IsZero() {
+		return // the links are too full even for first copies
+	}
 	if len(c.overdue) == 0 || len(c.table.neighbours) == 0 || len(c.table.orderers) == 0 || c.table.isLeader(c.cfg.Self) {
 		return
 	}

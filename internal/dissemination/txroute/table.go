@@ -39,6 +39,7 @@ type neighbour struct {
 	strikes      int
 	struckAt     time.Time
 	leavingSince time.Time // zero unless the connection is about to end, which counts as a strike
+	queue        sendQueue
 }
 
 // destination is an orderer, and this peer's route to it.

@@ -35,6 +35,10 @@ func (r *rate) add(now time.Time, bytes int) {
 func (c *Core) BlockWait(now time.Time) time.Duration {
 	load := c.received.get(now) * float64(len(c.neighbours))
 	affordable := min(time.Duration(load/heavyLoad*float64(UsualBlockWait)), maxBlockWait)
+	if c.IsCongested(now) {
+		affordable = maxBlockWait
+	}
+
 	needed := max(UsualBlockWait, backlogFactor*c.batchTimes.usual())
 	if c.isCatchingUp {
 		needed = maxBlockWait

@@ -3,6 +3,8 @@ package txslice
 import (
 	"slices"
 	"time"
+
+	"grapevine/p2p/wire"
 )
 
 // This file has the origin's choice of relays.
@@ -73,11 +75,19 @@ func (s *standing) fail(now time.Time, relays int) {
 	s.failedAt = now
 }
 
-// willingRelays returns the neighbours that forward slices. The leader needs its uplink for the blocks.
+// isWilling reports whether a neighbour forwards slices. The leader needs its uplink for the blocks.
+func (c *Core) isWilling(n *neighbour) bool {
+	return !n.relaying.Declined && !n.relaying.Paused && n.id != c.leader
+}
+
 func (c *Core) willingRelays() []*neighbour {
-	return slices.DeleteFunc(slices.Clone(c.neighbours), func(n *neighbour) bool {
-		return n.relaying.Declined || n.relaying.Paused || n.id == c.leader
-	})
+	return slices.DeleteFunc(slices.Clone(c.neighbours), func(n *neighbour) bool { return !c.isWilling(n) })
+}
+
+// IsRelay reports whether a neighbour is a willing relay that this peer does not avoid.
+func (c *Core) IsRelay(now time.Time, id wire.PeerID) bool {
+	n := c.byID[id]
+	return n != nil && c.isWilling(n) && !now.Before(n.standing.avoidedUntil())
 }
 
 // leastRelays returns the number of relays with which each uploads at most twice as much as the origin.

@@ -1,0 +1,111 @@
+package txroute
+
+import (
+	"slices"
+	"time"
+
+	"grapevine/block"
+	"grapevine/internal/dissemination/txpace"
+)
+
+// Slices that are under way have priority over new ones. So an overload queues at the origins, whose throttles then refuse
+// it, and not on the links, where it would delay the votes and look like loss.
+const (
+	// maxQueued is how many bytes may wait for all neighbours together when a batch leaves.
+	maxQueued = 64 << 10
+	// queuePoll is the interval at which the queues are examined while a batch waits. It allows an origin 500 Mbit/s.
+	queuePoll = time.Millisecond
+	// A long queue is the fault of its neighbour, and not of this peer's uplink, in two cases. It has stayed long for
+	// slowAfter, while a relay that gets as many slices has none. Or nothing has left it for deadAfter, while any other is empty.
+	slowAfter = time.Second
+	deadAfter = 3 * time.Second
+)
+
+// sendQueue is what this peer has seen of the bytes that wait for a neighbour.
+type sendQueue struct {
+	bytes   int
+	shortAt time.Time // when it was last short, or first seen long
+	movedAt time.Time // the same, or when it has last shrunk
+	isLong  bool
+}
+
+func (q *sendQueue) observe(now time.Time, bytes, long int) {
+	staysLong := q.isLong && bytes >= long
+	if !staysLong {
+		q.shortAt = now
+	}
+	if !staysLong || bytes < q.bytes {
+		q.movedAt = now
+	}
+	q.bytes, q.isLong = bytes, bytes >= long
+}
+
+// queueRoom returns how many more bytes of slices may leave now. It judges this peer's uplink, so it ignores the queues
+// of dead or slow neighbours, however many, and then the longest third of the others.
+func (c *Core) queueRoom(now time.Time) int {
+	if c.cfg.Queued == nil || !c.canSlice() {
+		return maxQueued
+	}
+
+	count := len(c.table.neighbours)
+	var anyIsEmpty, relayIsEmpty bool
+	for _, n := range c.table.neighbours {
+		bytes := c.cfg.Queued(n.id)
+		if n.queue.isLong && bytes < n.queue.bytes {
+			c.drainedAt = now
+		}
+		n.queue.observe(now, bytes, maxQueued/count)
+
+		if bytes == 0 {
+			anyIsEmpty = true
+			relayIsEmpty = relayIsEmpty || c.slices.IsRelay(now, n.id)
+		}
+	}
+
+	var queued []int
+	for _, n := range c.table.neighbours {
+		isSlow := relayIsEmpty && now.Sub(n.queue.shortAt) > slowAfter
+		isDead := anyIsEmpty && now.Sub(n.queue.movedAt) > deadAfter
+		if !isSlow && !isDead {
+			queued = append(queued, n.queue.bytes)
+		}
+	}
+
+	slices.Sort(queued)
+	return maxQueued - count*queued[(len(queued)-1)*2/3]
+}
+
+// heldFor returns for how long batches have been waiting for the queues.
+func (c *Core) heldFor(now time.Time) time.Duration {
+	if c.heldSince.IsZero() {
+		return 0
+	}
+	return now.Sub(c.heldSince)
+}
+
+// HeldBytes returns the size of the transactions that wait for the queues.
+func (c *Core) HeldBytes() int {
+	if c.heldSince.IsZero() {
+		return 0
+	}
+	return c.batcher.Bytes()
+}
+
+// dropHeld removes the waiting transactions that have reached a block in another way, such as an orderer's hand-over.
+func (c *Core) dropHeld(committed []*block.Tx) {
+	if c.heldSince.IsZero() {
+		return
+	}
+	c.batcher.Drop(committed)
+	if c.batcher.Deadline().IsZero() {
+		c.heldSince = time.Time{}
+	}
+}
+
+// Outlet tells the throttle how this peer's batches leave.
+func (c *Core) Outlet() txpace.Outlet {
+	if !c.slicesPay() || !c.slicesReachMost() {
+		return txpace.Outlet{}
+	}
+	return txpace.Outlet{IsPaced: true, HeldSince: c.heldSince, DrainedAt: c.drainedAt, RoundTrip: 2 * c.slices.Delay()}
+}

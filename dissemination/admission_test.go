@@ -61,7 +61,7 @@ func TestSubmissionsAreAdmittedInOrder(t *testing.T) {
 // are refused early, so that the accepted ones do not wait for long.
 func TestSubmissionsWaitLessDuringOverload(t *testing.T) {
 	runHarness(t, func(d *harness) {
-		const all = 1 << 19 // of the window, once it has been halved
+		const all = 1 << 19                    // of the window, once it has been halved
 		refused := make(chan time.Duration, 3) // how long each refused submission has waited
 		submit := func() {
 			go func() {

@@ -23,7 +23,7 @@ const (
 
 // poolWait is the state of a block that waits for sliced transactions.
 type poolWait struct {
-	until     time.Time // zero: it does not wait
+	until     time.Time // zero: no slices are expected
 	rematchAt time.Time // zero: the driver is looking at the pool
 }
 
@@ -42,17 +42,19 @@ func (s *Spreader) AwaitsSlices(now time.Time, height uint64) bool {
 // noteMatched is called whenever the driver has matched the ID list of a block against the pool.
 func (q *requester) noteMatched(now time.Time, b *entry) {
 	isFirstMatch := !b.idListDecoded
-	isWaiting := !b.poolWait.until.IsZero()
-	if (isFirstMatch || isWaiting) && q.sliceWait != nil && !b.isCold() {
+	hasWaited := !b.poolWait.until.IsZero()
+	if (isFirstMatch || hasWaited) && q.sliceWait != nil && !b.isCold() {
 		b.poolWait.until = b.firstSeen.Add(q.sliceWait(now))
 	}
 	b.poolWait.rematchAt = now.Add(max(now.Sub(b.firstSeen)/8, minRematch))
 }
 
-// awaitPool reports whether a block still waits for the pool. If so, it has the driver match the ID list at intervals.
+// awaitPool reports whether a block still waits for the pool. It has the driver match the ID list at intervals, also after
+// the wait, since a slice that is a little late still completes the block sooner than its repair does.
 func (q *requester) awaitPool(now time.Time, b *entry) bool {
 	w := &b.poolWait
-	if !now.Before(w.until) {
+	expectsSlices := w.until.After(b.firstSeen)
+	if !expectsSlices {
 		*w = poolWait{}
 		return false
 	}
@@ -61,9 +63,14 @@ func (q *requester) awaitPool(now time.Time, b *entry) bool {
 		w.rematchAt = time.Time{}
 		q.effects.Add(effect.Rebuild{Block: b.block.ID, Part: message.PartIDList})
 	}
-	b.retry.checkAt = deadline.Earliest(w.rematchAt, w.until)
-	b.rescue.postpone(b.retry.checkAt)
-	return true
+	b.retry.checkAt = w.rematchAt
+
+	isWaiting := now.Before(w.until)
+	if isWaiting {
+		b.retry.checkAt = deadline.Earliest(w.rematchAt, w.until)
+		b.rescue.postpone(b.retry.checkAt)
+	}
+	return isWaiting
 }
 
 // trusted returns an estimate without its sliced transactions while the producer doubts that all pools get them.

@@ -62,9 +62,12 @@ func (c *Core) queueRoom(now time.Time) int {
 		}
 	}
 
+	// Where all links are full, the queues differ by chance.
+	isCongested := relayIsEmpty && c.slices.IsCongested(now)
+
 	var queued []int
 	for _, n := range c.table.neighbours {
-		isSlow := relayIsEmpty && now.Sub(n.queue.shortAt) > slowAfter
+		isSlow := relayIsEmpty && now.Sub(n.queue.shortAt) > slowAfter && !isCongested
 		isDead := anyIsEmpty && now.Sub(n.queue.movedAt) > deadAfter
 		if !isSlow && !isDead {
 			queued = append(queued, n.queue.bytes)

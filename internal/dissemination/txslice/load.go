@@ -52,7 +52,7 @@ func (c *Core) IsCongested(now time.Time) bool {
 	queueing := 0
 	for _, s := range c.streams {
 		isActive := now.Sub(s.received.at) < maxWait
-		if isActive && s.lags.usual() > c.delay+lagMargin {
+		if isActive && s.lags.usuallyExceed(c.delay+lagMargin) {
 			queueing++
 		}
 	}

@@ -42,6 +42,17 @@ func (l *lags) usual() time.Duration {
 	return sorted[len(sorted)/2]
 }
 
+// usuallyExceed reports whether usual is above a limit, at much less cost.
+func (l *lags) usuallyExceed(limit time.Duration) bool {
+	above := 0
+	for _, lag := range l.recent {
+		if lag > limit {
+			above++
+		}
+	}
+	return above > 0 && 2*above >= min(l.count, len(l.recent))
+}
+
 func (c *Core) scheduleCheck(now time.Time) {
 	c.checkAt = deadline.Earliest(c.checkAt, now.Add(checkInterval))
 }

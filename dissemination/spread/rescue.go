@@ -40,7 +40,7 @@ func (q *requester) rescueIfSlow(now time.Time, b *entry) {
 	b.rescue.at = now.Add(rescueInterval << min(b.rescue.asked/max(len(others), 1), maxRescueDoublings))
 }
 
-// postpone gives repair a whole interval, of which the time that a block waits for slices or for its turn is no part.
+// postpone moves the next check to a whole interval after a wait, since a block is not repaired while it waits.
 func (r *rescue) postpone(until time.Time) {
 	if !r.at.IsZero() {
 		r.at = until.Add(rescueInterval)

@@ -73,7 +73,15 @@ const (
 
 // NewThrottle returns a Throttle.
 func NewThrottle(now time.Time) *Throttle {
-	return &Throttle{window: initialWindow, initial: initialWindow, demand: initialWindow, lastIncrease: now, lastProgress: now, commitLatency: time.Second, tolerated: maxQueueing}
+	return &Throttle{
+		window:        initialWindow,
+		initial:       initialWindow,
+		demand:        initialWindow,
+		lastIncrease:  now,
+		lastProgress:  now,
+		commitLatency: time.Second,
+		tolerated:     maxQueueing,
+	}
 }
 
 // Share sets the initial window for a network with the given number of nodes that accept transactions. It leaves the current window alone

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
 	"grapevine/p2p/wire"
@@ -23,6 +24,8 @@ const (
 	// shardsAfterMiss is the number of blocks that go as shards after many peers had to request transactions. A request takes a round
 	// trip, while parity replaces what pools lack (a guess).
 	shardsAfterMiss = 32
+	// waryBlocks is for how many blocks that rely on the pools an orderer's miss is remembered.
+	waryBlocks = 8
 )
 
 // pushedAge replaces recentAge in a full mesh for a transaction that a neighbour has sent to all peers, and includes the block's own way.
@@ -36,6 +39,7 @@ type listing struct {
 	served uint64 // Stats.Served then
 	resume uint64 // blocks below this height go as shards
 	cold   uint64 // blocks below this height, of at most maxListedBytes, bring all their transactions
+	wary   uint64 // below this height, an orderer's miss is no longer taken for a lost packet
 
 	last *entry       // the last block that this peer has sent to all; nil: none
 	txs  []ProposedTx // of that block
@@ -57,12 +61,22 @@ func (a *announcer) sendWholeToOrderers(b *entry, proposed []ProposedTx) {
 	}
 }
 
-// noteMiss stops relying on the pools if another orderer has had to request more than a quarter of this peer's last block, since the chain
-// waits for that. That a neighbour has pushed a transaction to all peers is only its claim.
+// noteMiss stops relying on the pools if another orderer has had to request more than a quarter of this peer's last
+// block, since the chain waits for that. That a neighbour has pushed a transaction to all peers is only its claim.
 func (e *Engine) noteMiss(from wire.PeerID, bytes int) {
-	if l := &e.listing; e.orderers.NeedSeal && e.orderers.Has(from) && 4*bytes > l.last.block.BodyBytes {
-		l.cold = max(l.cold, l.last.block.Height+shardsAfterMiss)
+	l := &e.listing
+	isVoter := e.orderers.NeedSeal && e.orderers.Has(from)
+	if !isVoter || 4*bytes <= l.last.block.BodyBytes {
+		return
 	}
+
+	// A lost packet causes a single miss, and the other orderers form a quorum meanwhile.
+	height, orderers := l.last.block.Height, len(e.orderers.Peers)
+	isHarmless := height >= l.wary && block.Quorum(orderers) < orderers
+	if !isHarmless {
+		l.cold = max(l.cold, height+shardsAfterMiss)
+	}
+	l.wary = max(l.cold, height) + waryBlocks
 }
 
 // OnBlockComplete handles a neighbour's report of what its pool lacked of a block that went as shards.

@@ -196,6 +196,35 @@ func TestMissesCountByTheirBytes(t *testing.T) {
 	}
 }
 
+func TestOneLostPacketDoesNotTurnBlocksCold(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		heights []uint64 // of the blocks that an orderer lacks
+		isCold  bool
+	}{
+		{"one miss", []uint64{1}, false},
+		{"rare misses", []uint64{1, 1 + waryBlocks}, false},
+		{"two orderers", []uint64{1, 1}, true},
+		{"frequent misses", []uint64{1, 3}, true},
+		{"a miss right after the cold blocks", []uint64{1, 1, 1 + shardsAfterMiss}, true},
+	} {
+		e := meshProducer(50 * time.Millisecond)
+		orderers := map[block.PublicKey]wire.PeerID{{0}: "0", {1}: "1", {2}: "2", {3}: "self"}
+		e.orderers = message.Orderers{Peers: orderers, NeedSeal: true}
+		for i, height := range c.heights {
+			b, _ := codedBlock(height, 100, 0)
+			e.listing.last = &entry{block: b}
+			e.noteMiss(orderers[block.PublicKey{byte(i)}], b.BodyBytes)
+		}
+
+		b, txs := codedBlock(e.listing.last.block.Height+1, 100, 0)
+		e.Plan(at(200), b, txs)
+		if isCold := txs[0].LikelyUnknown(at(200)); isCold != c.isCold {
+			t.Errorf("after %s the next block is cold: %v", c.name, isCold)
+		}
+	}
+}
+
 func TestNoPoolHasATransactionThatIsTooLargeToPush(t *testing.T) {
 	b, txs := codedBlock(1, 2, 0)
 	txs[0].Size, txs[1].Size = 30_000, 60_000

@@ -43,3 +43,21 @@ func TestPeersDoNotLagBeforeTheyCanHaveTheSeal(t *testing.T) {
 		t.Errorf("the third block waits: %+v", d)
 	}
 }
+
+func TestGrowthOutlastsOneSmallBlockButNotMany(t *testing.T) {
+	full, largest := Size{2000, 1 << 20}, Size{10_000, 4 << 20}
+	var g Growth
+	g.Cut(largest)
+
+	g.Cut(Size{1, 250})
+	if got := g.Limit(full, largest); got != largest {
+		t.Errorf("after one small block the limit is %v", got)
+	}
+
+	for range 10 {
+		g.Cut(Size{1, 250})
+	}
+	if got := g.Limit(full, largest); got != full {
+		t.Errorf("after many small blocks the limit is %v", got)
+	}
+}

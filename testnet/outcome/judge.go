@@ -300,7 +300,7 @@ func (j *judge) atMost(name string, got, want Figure, unit string) {
 	}
 }
 
-func millis(d scenario.Duration) Figure { return Figure(d.D().Seconds() * 1000) }
+func millis(d scenario.Duration) Figure { return Figure(d.D()) / Figure(time.Millisecond) }
 
 // bounded returns the rows to which the bounds on latencies and coverage apply. These are the rows of each kind of
 // blocks, without the rows of named classes of peers: a class has its own figures just because it differs.

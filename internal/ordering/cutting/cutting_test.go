@@ -204,6 +204,19 @@ func TestBusyMachinesGetLargerAndWarmerBlocks(t *testing.T) {
 	}
 }
 
+func TestCodedBlocksOfALargeMeshLeaveRoomOnTheUplink(t *testing.T) {
+	const bitsPerNeighbour, uplink = 1000 * 8, 25e6 // a header, a Merkle cap and a short ID list; bits a second
+	n := Network{Neighbours: 119, FullMesh: true, RoundTrip: 4 * ms}
+	o := newOrderer(100_000, n)
+	coded := Pending{Txs: 8, Bytes: block.CodedAbove + 1}
+
+	o.cut(coded)
+	interval := o.cut(coded)
+	if share := float64(n.Neighbours*bitsPerNeighbour) / interval.Seconds() / uplink; share > 0.5 {
+		t.Errorf("with a block every %v, announcements take %.0f %% of the uplink", interval, 100*share)
+	}
+}
+
 func TestOrdererFollowsSlowPeers(t *testing.T) {
 	const perBlock = 150 * ms
 	o := newOrderer(100_000, Network{Neighbours: 3, FullMesh: true})

@@ -1,10 +1,16 @@
 package cutting
 
-import "time"
+import (
+	"time"
+
+	"grapevine/block"
+)
 
 const (
 	// perNeighbour is the share of the least interval for each neighbour. An announcement takes a quarter of it on an uplink of 50 Mbit/s.
 	perNeighbour = 250 * time.Microsecond
+	// codedPerNeighbour is the same for a coded block in a full mesh, of which each neighbour gets a Merkle cap and the ID list.
+	codedPerNeighbour = 3 * perNeighbour
 	// maxInterval is the greatest least interval.
 	maxInterval = 200 * time.Millisecond
 	// minRelayedInterval is the least interval in a large network with short round trips.
@@ -20,7 +26,12 @@ const (
 // block has its own parity. There a small block waits a round trip for more transactions. With 100 peers and 400 transactions a second,
 // two would save 8 % of the bytes and cost 75 ms, and a half would be no faster.
 func leastInterval(n Network, bytes int) time.Duration {
-	d := max(n.RoundTrip/2, time.Duration(n.Neighbours)*perNeighbour)
+	share := perNeighbour
+	if n.FullMesh && bytes > block.CodedAbove {
+		share = codedPerNeighbour
+	}
+
+	d := max(n.RoundTrip/2, time.Duration(n.Neighbours)*share)
 	if !n.FullMesh && n.Neighbours > 0 {
 		d = max(d, minRelayedInterval)
 		if bytes < worthRelaying {

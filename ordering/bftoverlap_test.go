@@ -77,7 +77,7 @@ func TestBFTProposesNothingEarly(t *testing.T) {
 			}
 			c.offer()
 			c.committed(time.Second)
-			c.wantNothingEarly(c.decideWithoutSeal(func() { c.offer(); c.offer() }), 3)
+			c.wantNothingEarly(c.decideWithoutSeal(func() { c.offerTogether(2) }), 3)
 		})
 	})
 }
@@ -85,9 +85,7 @@ func TestBFTProposesNothingEarly(t *testing.T) {
 // wantNothingEarly offers transactions while a block is decided, and wants them to wait for its seal.
 func (c *cluster) wantNothingEarly(decided uint64, txs int) {
 	c.t.Helper()
-	for range txs {
-		c.offer()
-	}
+	c.offerTogether(txs)
 	time.Sleep(50 * time.Millisecond)
 	if p := c.peers[4]; len(p.proposalsAt(decided)) != 1 || len(p.proposalsAt(decided+1)) > 0 {
 		c.t.Errorf("%d blocks are proposed at the decided height and %d above it, want one and none", len(p.proposalsAt(decided)), len(p.proposalsAt(decided+1)))

@@ -23,12 +23,25 @@ func (c *cluster) offer() *block.Tx {
 	return tx
 }
 
-func (c *cluster) offerTx(tx *block.Tx) {
+// offerTogether adds transactions to each pool in one step, so that no leader sees only some of them.
+func (c *cluster) offerTogether(count int) {
 	c.t.Helper()
-	c.txs = append(c.txs, tx)
+	txs := make([]*block.Tx, count)
+	for i := range txs {
+		c.nonce++
+		txs[i] = administrator.SignTx(c.rules.Network, block.TxFields{Nonce: c.nonce, Expiry: 1000})
+	}
+	c.offerTx(txs...)
+}
+
+func (c *cluster) offerTx(txs ...*block.Tx) {
+	c.t.Helper()
+	c.txs = append(c.txs, txs...)
 	for _, p := range c.peers {
-		if v := p.pool.Offer(time.Now(), []*block.Tx{tx}); v[0].Status != mempool.Accepted {
-			c.t.Fatalf("peer %d: %v", p.index, v)
+		for _, verdict := range p.pool.Offer(time.Now(), txs) {
+			if verdict.Status != mempool.Accepted {
+				c.t.Fatalf("peer %d: %v", p.index, verdict)
+			}
 		}
 	}
 }

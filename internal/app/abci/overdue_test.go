@@ -217,7 +217,9 @@ func TestServerDropsTheRestOfAnOverdueUnit(t *testing.T) {
 // A program of package appserver still works on a unit that the peer has given up. The next unit must not wait behind it.
 func TestAbandonedUnitKeepsNoTransactionOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPeer(t, costlyServer(t, true).dial)
+		s := costlyServer(t, true)
+		s.flushesAtOnce = true
+		p := newPeer(t, s.dial)
 		p.start()
 		time.Sleep(time.Second)
 		defer time.Sleep(2 * time.Minute)

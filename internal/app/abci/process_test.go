@@ -27,6 +27,8 @@ type lockedServer struct {
 	lock    chan struct{}
 	methods map[method]func(request message) message
 	isCut   atomic.Bool // no connection can be opened
+	// flushesAtOnce means that Flush does not wait for the lock, as in package appserver.
+	flushesAtOnce bool
 }
 
 func newLockedServer(t *testing.T, methods map[method]func(message) message) *lockedServer {
@@ -52,6 +54,10 @@ func (s *lockedServer) dial(context.Context) (net.Conn, error) {
 }
 
 func (s *lockedServer) answer(kind protowire.Number, request message) message {
+	if kind == flush.request && s.flushesAtOnce {
+		return nil
+	}
+
 	s.lock <- struct{}{}
 	defer func() { <-s.lock }()
 	for m, do := range s.methods {

@@ -130,8 +130,11 @@ func (p *program) checkOutcome(r request, got reply) error {
 	if r.Call == "commit" {
 		key, _, _ = strings.Cut(string(testkit.Must(block.DecodeTx(r.Tx)).Payload), "=")
 	}
+
+	// The orderer sends a block while it stores it, so another peer's receipt can be ahead of the orderer's tip.
 	orderer := p.world.plain
-	if _, _, err := orderer.Query(patient(p.t), app.Query{}, orderer.Tip().Height); err != nil { // so it has executed its chain
+	height := max(orderer.Tip().Height, got.Height)
+	if _, _, err := orderer.Query(patient(p.t), app.Query{}, height); err != nil { // it waits until that block is executed
 		return err
 	}
 	copies := orderer.copies(key)

@@ -36,7 +36,13 @@ func TestNodeTellsSystemd(t *testing.T) {
 		}
 		return heard
 	}
-	n := started(t)
+
+	// The socket queues only a few reports, and a slow start sends more. So the test reads from the beginning, as systemd does.
+	addr, settings := loopback(t)
+	n := &runningNode{home: filepath.Join(t.TempDir(), "alice"), api: addr}
+	inited(t, append([]string{"--home", n.home, "--alone"}, settings...)...)
+	n.launch(t)
+
 	if said := until("READY=1\n"); !strings.Contains(said, "STATUS=height 0, neighbours 0") {
 		t.Errorf("it said %q", said)
 	}

@@ -123,7 +123,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, ErrNotArchive
 	}
 	if version := b[len(magic)-1]; version != magic[len(magic)-1] {
-		return nil, fmt.Errorf("%w archive version %d: this software reads version %d", block.ErrUnsupported, version, magic[len(magic)-1])
+		return nil, fmt.Errorf("%w archive version %d: this software reads version %d: upgrade it, or get the file again", block.ErrUnsupported, version, magic[len(magic)-1])
 	}
 	a.Network, a.First = block.ID(b[4:36]), binary.BigEndian.Uint64(b[36:])
 	a.last = block.Tip{Height: a.First - 1, ID: a.Network}

@@ -103,7 +103,7 @@ func DecodeEvidence(raw []byte) (*Evidence, error) {
 		return nil, fmt.Errorf("%w evidence: %d bytes", block.ErrMalformed, len(raw))
 	}
 	if raw[0] != evidenceVersion {
-		return nil, fmt.Errorf("%w evidence version %d: this software reads version %d", block.ErrUnsupported, raw[0], evidenceVersion)
+		return nil, fmt.Errorf("%w evidence version %d: this software reads version %d: upgrade it", block.ErrUnsupported, raw[0], evidenceVersion)
 	}
 	first, rest, err := block.DecodeSignedHeaderPrefix(raw[2:])
 	if err != nil {

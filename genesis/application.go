@@ -1,6 +1,7 @@
 package genesis
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -51,4 +52,17 @@ func (g *Genesis) validateApplication() error {
 		return fmt.Errorf("skipping is %q: want %q", g.Skipping, SkipByPrefix)
 	}
 	return CheckIdleInterval(g.IdleIntervalMs)
+}
+
+var errOfApplication = errors.New("it is an application's genesis, in the format of CometBFT: define a new network with " +
+	"peer init --app-genesis FILE, or name the genesis.json from the home of a Grapevine peer")
+
+// isOfApplication reports whether a file is a genesis of CometBFT, or the answer of its RPC with one.
+func isOfApplication(raw []byte) bool {
+	var keys map[string]json.RawMessage
+	err := json.Unmarshal(raw, &keys)
+	if err != nil || keys["ordering"] != nil {
+		return false
+	}
+	return keys["genesis_time"] != nil || keys["app_state"] != nil || keys["jsonrpc"] != nil
 }

@@ -17,6 +17,7 @@ import (
 	"slices"
 
 	"grapevine/block"
+	"grapevine/internal/text/errkind"
 	"grapevine/internal/text/textfile"
 )
 
@@ -156,15 +157,24 @@ const MaxWriters = 10_000
 // MaxFileSize is the maximum size of a genesis file. A list of 10,000 admitted peers or writers takes about 600 KiB.
 const MaxFileSize = 1 << 20
 
+// newestVersion is the highest value of Genesis.Version.
+const newestVersion = 4
+
 var chainID = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
 // Load reads and checks a genesis file.
 func Load(path string) (*Genesis, error) {
 	raw, err := textfile.Read(path, MaxFileSize)
+	if errors.Is(err, textfile.ErrTooLarge) {
+		return nil, fmt.Errorf("reading genesis: %w; an application's genesis belongs in --app-genesis", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reading genesis: %w", err)
 	}
 	g, err := Parse(raw)
+	if errors.Is(err, errkind.ErrNewer) || errors.Is(err, errOfApplication) {
+		return nil, fmt.Errorf("genesis %s: %w", path, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("genesis %s: %w: correct it if the network is new; else put a good copy back, every peer has the same", path, err)
 	}
@@ -179,7 +189,13 @@ func Parse(raw []byte) (*Genesis, error) {
 	if err := textfile.Check(raw); err != nil {
 		return nil, err
 	}
+	if err := errkind.CheckJSONVersion(raw, newestVersion); err != nil {
+		return nil, err
+	}
 	if err := checkKeys(raw); err != nil {
+		if isOfApplication(raw) {
+			return nil, errOfApplication
+		}
 		return nil, explainJSONError(raw, err)
 	}
 	g := &Genesis{raw: slices.Clone(raw), id: sha256.Sum256(raw), equivalents: new(equivalents)}
@@ -240,8 +256,8 @@ func (g *Genesis) BlockLimits() block.Limits {
 }
 
 func (g *Genesis) validate() error {
-	if g.Version < 1 || g.Version > 4 {
-		return fmt.Errorf("version is %d: this software reads versions 1 to 4", g.Version)
+	if g.Version < 1 || g.Version > newestVersion {
+		return fmt.Errorf("version is %d: this software reads versions 1 to %d", g.Version, newestVersion)
 	}
 	if !chainID.MatchString(g.ChainID) && (g.AppGenesis == "" || !appChainID.MatchString(g.ChainID)) {
 		return fmt.Errorf("chain_id %q: want 1 to 63 of a-z, 0-9, '.', '_' and '-', beginning with a letter or digit", g.ChainID)

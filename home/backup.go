@@ -215,6 +215,8 @@ func (b *backup) readLast() error {
 		b.lastLock, err = t.readLock(b.copyDir())
 	}
 	switch {
+	case errors.Is(err, errkind.ErrNewer):
+		return fmt.Errorf("%w. If no later release was in use, delete the file, and repeat the command", err)
 	case errors.Is(err, ErrInvalid):
 		return fmt.Errorf("%w: if this is the backup of peer %s, delete the file, and repeat the command to write it again", err, b.self)
 	case err != nil:

@@ -238,6 +238,13 @@ func (c *faultCase) checkUpdate(damaged string) {
 	}
 }
 
+func TestNewerManifestAsksForAnUpgrade(t *testing.T) {
+	_, err := decodeManifest([]byte(`{"version": 2, "files": []}`))
+	if err == nil || !strings.Contains(err.Error(), "upgrade") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
 // No changed bit of backup.json is read as another backup, or as one of an earlier release, which has no checksums.
 func TestEachBitOfTheManifest(t *testing.T) {
 	raw, err := manifest{Info: Info{Version: formatVersion, Height: 6}, Archives: map[string]string{"a": "b"}, Files: map[string]string{"c": "d"}}.encode()

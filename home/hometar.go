@@ -89,6 +89,9 @@ func openTar(dir string) (*homeTar, error) {
 func (t *homeTar) close() { t.file.Close() }
 
 func (t *homeTar) damaged(err error) error {
+	if errors.Is(err, errkind.ErrNewer) {
+		return errkind.Invalidf("%s: %w", t.file.Name(), err)
+	}
 	return errkind.Invalidf("%s is damaged: %w", t.file.Name(), err)
 }
 

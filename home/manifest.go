@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"grapevine/internal/text/errkind"
 )
 
 // Info describes a backup, or the home that was restored from one.
@@ -53,6 +55,9 @@ func (m manifest) encode() ([]byte, error) {
 }
 
 func decodeManifest(raw []byte) (m manifest, err error) {
+	if err := errkind.CheckJSONVersion(raw, formatVersion); err != nil {
+		return m, err
+	}
 	if err := json.Unmarshal(raw, &m); err != nil {
 		return m, err
 	}

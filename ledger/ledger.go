@@ -224,7 +224,7 @@ func (l *Ledger) checkMeta(meta []byte) error {
 	case err != nil:
 		return l.db.corruptError("%w", err)
 	case version < formatVersion || version > spansVersion:
-		return fmt.Errorf("ledger %s has format %d: this software reads formats %d to %d", l.db.name, version, formatVersion, spansVersion)
+		return fmt.Errorf("ledger %s has format %d: this software reads formats %d to %d: upgrade this program", l.db.name, version, formatVersion, spansVersion)
 	case id != l.network():
 		remedy := "give the node the other genesis file, or another directory"
 		if _, sameContent := l.equivalentFile(id); sameContent {

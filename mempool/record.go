@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/internal/text/errkind"
 )
 
 // A segment file has a head and any number of records: see docs/spec/storage.md.
@@ -61,6 +62,9 @@ func readHead(r io.Reader) (head, error) {
 	b := make([]byte, headSize)
 	if _, err := io.ReadFull(r, b[:4]); err != nil {
 		return head{}, fmt.Errorf("head: %w", atEnd(err))
+	}
+	if err := errkind.CheckMagic(b, journalMagic); err != nil {
+		return head{}, err
 	}
 	magic := string(b[:4])
 	hasSeed := magic != magicV2 && magic != magicV1

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"grapevine/block"
+	"grapevine/internal/text/errkind"
 	"grapevine/ordering/internal/logfile"
 )
 
@@ -59,6 +60,9 @@ func (s lockState) AppendTo(b []byte) []byte {
 
 // decodeLockFile decodes a lock file of either version. A record whose write was interrupted is left out: its block has not left the orderer.
 func decodeLockFile(raw []byte) (lockState, error) {
+	if err := errkind.CheckMagic(raw, lockLogMagic); err != nil {
+		return lockState{}, err
+	}
 	if bytes.HasPrefix(raw, []byte(lockLogMagic)) {
 		if _, err := logfile.Parse(raw, lockLogMagic, func(last []byte) error { raw = last; return nil }); err != nil {
 			return lockState{}, err

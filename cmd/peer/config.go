@@ -46,7 +46,7 @@ func readConfig(path string, table []setting) (map[string]any, error) {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		removed := slices.ContainsFunc(removedSettings, func(s removedSetting) bool { return s.key == key })
 		if !slices.Contains(known, key) && !removed {
-			return nil, cli.Usagef("%s: unknown key %q: %s", path, key, suggest.DidYouMean(key, known))
+			return nil, cli.Usagef("%s: unknown key %q: %s (for a setting of a later release, upgrade this program)", path, key, suggest.DidYouMean(key, known))
 		}
 	}
 	return keys, nil

@@ -16,6 +16,12 @@ import (
 // program is the program under test.
 var program = clitest.Program{Name: "peer", Package: "."}
 
+// peerIn runs the peer program in a directory, with the words of a line as its arguments.
+func peerIn(t *testing.T, dir, line string) clitest.Result {
+	t.Helper()
+	return runIn(t, dir, append([]string{program.Path(t)}, strings.Fields(line)...)...)
+}
+
 func TestMain(m *testing.M) { clitest.Main(m) }
 
 // peer runs the peer program to its end.

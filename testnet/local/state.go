@@ -44,6 +44,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/durable"
+	"grapevine/internal/text/errkind"
 	"grapevine/internal/text/suggest"
 )
 
@@ -113,6 +114,9 @@ func Open(dir string) (*Network, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading testnet: %w", err)
+	}
+	if err := errkind.CheckJSONVersion(raw, stateVersion); err != nil {
+		return nil, fmt.Errorf("%s: %w", statePath(dir), err)
 	}
 	n := &Network{dir: dir}
 	if err := json.Unmarshal(raw, n); err != nil {

@@ -80,6 +80,7 @@ func TestSeveralAdministrators(t *testing.T) {
 			"quoted":        {"Alice wrote:\n> " + strings.ReplaceAll(wrapped, "\n", "\n> ") + "\nPlease sign.", ""},
 			"of PowerShell": {"\xFF\xFE{\x00", "UTF-16"},
 			"cut off":       {text[:len(text)/2], "get the file again"},
+			"newer":         {`{"future": 1, "version": 2}`, "upgrade"},
 			"empty":         {"{}", "version 0"},
 		} {
 			r, err := decodeState([]byte(c.text))

@@ -77,6 +77,10 @@ func decodeState(file []byte) (*State, error) {
 	}
 	text = bytes.Join(bytes.Fields(textfile.Unquote(text)), nil)
 	text = text[max(0, bytes.Index(text, []byte(`{"`))):]
+	if err := errkind.CheckJSONVersion(text, recoveryVersion); err != nil {
+		return nil, err
+	}
+
 	var in recoveryJSON
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()

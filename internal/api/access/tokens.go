@@ -29,6 +29,16 @@ import (
 // neither a salt nor stretching.
 const tokenFileHeader = "grapevine tokens 1"
 
+// checkTokenFileVersion returns an error if a line is the header of a later format.
+func checkTokenFileVersion(line string) error {
+	var version int
+	_, err := fmt.Sscanf(line, "grapevine tokens %d", &version)
+	if err != nil {
+		return nil
+	}
+	return errkind.CheckVersion(version, 1)
+}
+
 // tokenPrefix begins every token, so that one is recognized where it does not belong.
 const tokenPrefix = "gvt_"
 
@@ -73,6 +83,9 @@ func parseTokens(path string, content []byte) ([]Token, error) {
 	seen, hasHeader := map[any]bool{}, false
 	for number, line := range textfile.Lines(text) {
 		if !hasHeader {
+			if err := checkTokenFileVersion(line); err != nil {
+				return nil, errkind.Invalidf("token file %s: %w", path, err)
+			}
 			if hasHeader = strings.Join(strings.Fields(line), " ") == tokenFileHeader; !hasHeader {
 				// The file may be a key, so nobody is advised to delete it.
 				return nil, errkind.Invalidf("token file %s is damaged in line %d, which should be %q, or is another kind of file: correct the line, or the path", path, number, tokenFileHeader)

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"grapevine/block"
+	"grapevine/internal/text/errkind"
 )
 
 const (
@@ -37,7 +38,12 @@ func (d directory) file(first uint64, suffix string) string {
 
 // damaged returns the error for a file that is not as it was written.
 func (d directory) damaged(path, format string, args ...any) error {
-	return fmt.Errorf("%s is damaged: %s: stop the peer, delete %s, and reset the application, so that a replay gives the results again", path, fmt.Sprintf(format, args...), d.path)
+	return fmt.Errorf("%s is damaged: %s: %s", path, fmt.Sprintf(format, args...), d.remedy())
+}
+
+// remedy returns the advice for a damaged file.
+func (d directory) remedy() string {
+	return fmt.Sprintf("stop the peer, delete %s, and reset the application, so that a replay gives the results again", d.path)
 }
 
 // list returns the first heights of the segments, in ascending order.
@@ -61,8 +67,11 @@ func (d directory) head(version byte, seed uint32) []byte {
 
 // checkHead checks the head at the start of raw, and returns its seed.
 func (d directory) checkHead(path string, raw []byte) (seed uint32, err error) {
+	if err := errkind.CheckMagic(raw, magic+string(rune(lastVersion))); err != nil {
+		return 0, fmt.Errorf("%s: %w: %s", path, err, d.remedy())
+	}
 	if len(raw) < segmentHead || string(raw[:len(magic)]) != magic || raw[len(magic)] < 1 || raw[len(magic)] > lastVersion {
-		return 0, d.damaged(path, "it does not begin with %q and a version up to %d, unless later software has written it", magic, lastVersion)
+		return 0, d.damaged(path, "it does not begin with %q and a version up to %d", magic, lastVersion)
 	}
 	network, seed := block.ID(raw[len(magic)+1:]), binary.BigEndian.Uint32(raw[segmentHead-8:])
 	switch {

@@ -104,7 +104,7 @@ func Parse(raw []byte) (*File, error) {
 		return nil, fmt.Errorf("want a genesis file of CometBFT or of the Cosmos SDK: %w", explain(raw, err))
 	}
 	if doc.ChainID == "" || doc.Time.IsZero() {
-		return nil, errors.New("it lacks chain_id or genesis_time: want a genesis file of CometBFT or of the Cosmos SDK, such as config/genesis.json in the application's home")
+		return nil, explainIncomplete(raw)
 	}
 	if doc.InitialHeight != 0 && doc.InitialHeight != 1 {
 		return nil, fmt.Errorf("initial_height is %d, and a chain of Grapevine begins at height 1: set it to 1; the Cosmos SDK exports such a state with --for-zero-height", doc.InitialHeight)
@@ -127,6 +127,31 @@ func Parse(raw []byte) (*File, error) {
 		}
 	}
 	return f, nil
+}
+
+// explainIncomplete returns the error for a file without a usable chain_id or genesis_time.
+func explainIncomplete(raw []byte) error {
+	const want = "want a genesis file of CometBFT or of the Cosmos SDK, such as config/genesis.json in the application's home"
+	const wrapped = "it is an answer of CometBFT's RPC, which wraps the genesis: extract it with jq %s"
+
+	var doc struct {
+		Time              *time.Time `json:"genesis_time"`
+		Result            struct{ Genesis json.RawMessage }
+		Genesis, Ordering json.RawMessage
+	}
+	_ = json.Unmarshal(raw, &doc) // a key with another type gives no hint
+
+	switch {
+	case doc.Result.Genesis != nil:
+		return fmt.Errorf(wrapped, ".result.genesis")
+	case doc.Genesis != nil:
+		return fmt.Errorf(wrapped, ".genesis")
+	case doc.Ordering != nil:
+		return errors.New("it is the genesis of a Grapevine network, which belongs in --genesis: " + want)
+	case doc.Time != nil && doc.Time.IsZero():
+		return errors.New("genesis_time is 0001-01-01T00:00:00Z, which stands for no time: set a time in the past, such as 2024-01-02T03:04:05Z")
+	}
+	return errors.New("it lacks chain_id or genesis_time: " + want)
 }
 
 // checkHead returns an error if Parse refuses every file with a beginning.

@@ -39,7 +39,7 @@ func VerifyEquivocation(raw []byte, verify func(block.PublicKey, *Vote, block.Si
 	case err != nil:
 		return nil, fmt.Errorf("%w proof of an equivocation: %w", block.ErrMalformed, err)
 	case version != equivocationVersion:
-		return nil, fmt.Errorf("%w proof of an equivocation, version %d: this software reads version %d", block.ErrUnsupported, version, equivocationVersion)
+		return nil, fmt.Errorf("%w proof of an equivocation, version %d: this software reads version %d: upgrade it", block.ErrUnsupported, version, equivocationVersion)
 	case !conflict(e.Votes[0], e.Votes[1]):
 		return nil, errors.New("the votes of the proof do not contradict each other")
 	case !verify(e.Orderer, &e.Votes[0], e.Signatures[0]) || !verify(e.Orderer, &e.Votes[1], e.Signatures[1]):

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 
 	"grapevine/block"
+	"grapevine/internal/text/errkind"
 )
 
 // The sizes in a log file, which docs/spec/storage.md describes.
@@ -36,11 +37,27 @@ func (h head) bytes() []byte {
 	return b[:sector]
 }
 
+// wasWrittenAs reports whether the checksum of a head fits a magic. Another one in its place is then damage.
+func wasWrittenAs(raw []byte, magic string) bool {
+	if len(raw) < headSize {
+		return false
+	}
+	original := append([]byte(magic), raw[len(magic):headSize-4]...)
+	return crc32.Checksum(original, castagnoli) == binary.BigEndian.Uint32(raw[headSize-4:])
+}
+
 func decodeHead(raw []byte, magic string) (head, error) {
+	if err := errkind.CheckMagic(raw, magic); err != nil && !wasWrittenAs(raw, magic) {
+		return head{}, err
+	}
+
 	switch {
 	case len(raw) < sector:
 		return head{}, fmt.Errorf("it has %d bytes, want at least %d", len(raw), sector)
 	case crc32.Checksum(raw[:headSize-4], castagnoli) != binary.BigEndian.Uint32(raw[headSize-4:]):
+		if string(raw[:3]) != magic[:3] { // the reader of the other protocol may find a later version
+			return head{}, fmt.Errorf("its head is %w, or has %w", ErrDamaged, ErrOtherMagic)
+		}
 		return head{}, fmt.Errorf("its head is %w", ErrDamaged)
 	case string(raw[:4]) != magic:
 		return head{}, fmt.Errorf("%w: it begins with %q: this software reads %q", ErrOtherMagic, raw[:4], magic)

@@ -210,17 +210,34 @@ function countCertificates(pem) {
 }
 
 /**
+ * Warns of security options that only other clients have, since a program may pass all its settings. It throws an error
+ * only if the peers would go unverified: a missing credential shows in their refusals, but a missing check never does.
+ * @param {Options} options
+ */
+function checkForeignOptions(options) {
+  for (const [name, value] of Object.entries(options)) {
+    if (!value || ["ca", "token", "network"].includes(name)) continue;
+
+    const isCredential = /^(cert(_?file)?|key_?file|tokens?|token_?file)$/i.test(name);
+    const isTrust = /^(ca(_?file)?|fingerprints?)$/i.test(name);
+    const isNetwork = /^network$/i.test(name);
+    if (!isCredential && !isTrust && !isNetwork) continue;
+
+    const message = `the JavaScript client has no option ${name}: it signs with key, authenticates with token, ` +
+      "and verifies peers with network and with ca, which is the text of a PEM file";
+    const losesCheck = (isTrust && !options.ca) || (isNetwork && !options.network);
+    if (losesCheck) throw new Error(message);
+    console.warn(`grapevine-client: ${message}`);
+  }
+}
+
+/**
  * Throws an error if a security option would have no effect, or if one peer could get the token of another.
  * @param {string[]} addresses @param {Options} options
  */
 export function checkTrust(addresses, options) {
   const { token, ca } = options;
-  for (const [name, value] of Object.entries(options)) {
-    const isSecurity = /^(ca(_?file)?|fingerprints?|cert(_?file)?|key_?file|tokens?|token_?file|network)$/i.test(name);
-    if (value && isSecurity && !["ca", "token", "network"].includes(name)) {
-      throw new Error(`the JavaScript client has no option ${name}: it authenticates with token, and verifies peers with network and with ca, which is the text of a PEM file`);
-    }
-  }
+  checkForeignOptions(options);
   for (const [name, option] of Object.entries({ token, ca })) {
     if (isByAddress(option) && Object.keys(option).some((address) => !addresses.includes(address))) {
       throw new Error(`${name} has an address that is not among the peers: spell it in the same way`);

@@ -141,12 +141,25 @@ func (n *clientNetwork) testJavaScript(t *testing.T) {
 	dir := t.TempDir()
 	runIn(t, dir, "npm", "install", "--offline", "--no-audit", "--install-links", "--prefix", ".", inCheckout("clients/js")).Want(t, cli.ExitOK)
 	wantDoorOpen(t, runIn(t, dir, node, "--input-type=module", "-e", n.programIn(t, "docs/clients.md", "js")))
+
+	const withAllSettings = `import { Client, generateKey } from "grapevine-client";
+		const settings = { keyFile: "client.key", tokenFile: "token" };
+		await new Client([process.env.GRAPEVINE_API], { ...settings, key: await generateKey() }).height();`
+	runIn(t, dir, node, "--input-type=module", "-e", withAllSettings).Want(t, cli.ExitOK, "no option keyFile", "no option tokenFile")
 }
 
 func (n *clientNetwork) testPython(t *testing.T) {
 	t.Parallel()
 	python := findPython(t)
 	wantDoorOpen(t, runIn(t, filepath.Dir(n.keyFile), python, "-c", n.programIn(t, "docs/clients.md", "python")))
+
+	const withText = `import grapevine, sys
+client = grapevine.Client([sys.argv[1]], key=grapevine.load_key("client.key"))
+client.submit("name=Zo\u00eb")
+client.query("", "name")
+batch = next(batch for batch in client.txs(prefix="name=") if batch.entries)
+assert batch.entries[0].payload == b"name=Zo\xc3\xab"`
+	runIn(t, filepath.Dir(n.keyFile), python, "-c", withText, n.api).Want(t, cli.ExitOK)
 }
 
 func (n *clientNetwork) testAuditLog(t *testing.T) {

@@ -218,8 +218,9 @@ class Client:
         tour = Tour(self._peers, timeout)
         return tour.do(lambda peer: peer.ask(path, {}, tour.deadline))
 
-    def sign(self, payload: bytes, *, timeout: float | None = None) -> bytes:
+    def sign(self, payload: bytes | str, *, timeout: float | None = None) -> bytes:
         """Returns a transaction with a random nonce, which expires after nearly the network's max_lifetime."""
+        payload = _encoded(payload)
         if self._key is None:
             raise Error("signing: the client has no key: give it one from load_key or Ed25519PrivateKey.generate")
         tour = Tour(self._peers, timeout)
@@ -230,8 +231,8 @@ class Client:
         unsigned = struct.pack(">BB32s8sQI", 1, 0, sender, secrets.token_bytes(8), expiry, len(payload)) + payload
         return unsigned + self._key.sign(b"grapevine transaction 1\0" + bytes.fromhex(status["genesis_id"]) + unsigned)
 
-    def submit(self, payload: bytes, *, timeout: float | None = None) -> Receipt:
-        """Signs a payload and commits it."""
+    def submit(self, payload: bytes | str, *, timeout: float | None = None) -> Receipt:
+        """Signs a payload and commits it. Text is encoded as UTF-8."""
         start = time.monotonic()
         tx = self.sign(payload, timeout=timeout)
         return self.commit(tx, timeout=None if timeout is None else start + timeout - time.monotonic())
@@ -252,16 +253,16 @@ class Client:
                 raise
             raise outcome from error
 
-    def query(self, path: str = "", data: bytes = b"", *, min_height: int = 0, timeout: float | None = None) -> Answer:
+    def query(self, path: str = "", data: bytes | str = b"", *, min_height: int = 0, timeout: float | None = None) -> Answer:
         """Reads the application's state. The answer reflects min_height, and this client's commits and earlier answers."""
         height = max(min_height, self._peers.floor)
-        request = {"path": path, "data": base64.b64encode(data).decode(), "min_height": height, "wait": TURN * 10**9}
+        request = {"path": path, "data": base64.b64encode(_encoded(data)).decode(), "min_height": height, "wait": TURN * 10**9}
         tour = Tour(self._peers, timeout)
         answer = tour.do(lambda peer: peer.ask("/v1/query", _ANSWER_SHAPE, tour.deadline, request, TURN + ANSWER_TIMEOUT))
         self._peers.reached(answer["height"])
         return Answer(answer["code"], answer["log"], base64.b64decode(answer["data"]), answer["height"])
 
-    def txs(self, start: Cursor | None = None, *, senders: Sequence[str] = (), prefix: bytes = b"") -> Iterator[Batch]:
+    def txs(self, start: Cursor | None = None, *, senders: Sequence[str] = (), prefix: bytes | str = b"") -> Iterator[Batch]:
         """Yields the payloads that match, from a cursor on, for ever, without gaps or repeats. Senders are keys or peer IDs."""
         first, index = (max(start.height, 1), start.index) if start else (1, 0)
         filters = urllib.parse.urlencode({"sender": senders, "prefix": _bytes_of(prefix)}, doseq=True)
@@ -387,6 +388,16 @@ class _Commit:
         final = bool(verdict["height"]) and verdict["execution"] != "pending"
         self.tour.fail(PeerError(f"{self.tour.peer.address} does not have the result", final=final))
         return None
+
+
+def _encoded(value: bytes | str) -> bytes:
+    """Returns text as UTF-8, and a copy of any buffer."""
+    if isinstance(value, str):
+        return value.encode()
+    try:
+        return bytes(memoryview(value))
+    except TypeError:
+        raise TypeError(f"cannot send {value!r:.40}: want bytes or str") from None
 
 
 def _bytes_of(value: object) -> bytes:

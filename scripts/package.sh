@@ -147,6 +147,14 @@ documents() {
 	done
 }
 
+# clients puts the client libraries and their example into a directory, without their tests.
+clients() {
+	local path
+	for path in $(git ls-files clients examples/auditlog | grep -vE '/(test_.*|.*\.test\.js|conformance\.js)$'); do
+		install -D -m 644 "$path" "$1/$path"
+	done
+}
+
 # completions puts those of shells into a directory, by their names in Debian.
 completions() {
 	local program
@@ -228,6 +236,7 @@ made=()
 printf 'grapevine %s\n' "$version"
 build "$work/here" # whose help and completions are those of all
 documents "$work/documents"
+clients "$work/documents"
 licences >"$work/documents/LICENSES-of-modules.txt"
 completions "$work/completions"
 for target in "${chosen[@]}"; do

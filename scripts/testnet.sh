@@ -14,6 +14,7 @@ Usage: scripts/testnet.sh COMMAND [FLAGS]
   submit FILE               submit each line through peers chosen at random
   load --rate R --duration D --size B
   watch                     the blocks as they spread
+  logs [PEER…] [-f]         the peers' logs
   kill PEER | start PEER    SIGKILL a peer; start it again
   report                    how each block spread; whether the ledgers agree
   check [FILE] [--acknowledged]

@@ -109,6 +109,7 @@ func initCommand() *cobra.Command {
 	cmd.Flags().Var(cli.Path(&keyPath), "key", "key file to copy as the identity; none: the identity in DIR, or a new one")
 	s.addFlags(cmd.Flags())
 	out := cli.OutputFlag(cmd)
+	cli.UsualFlags(cmd, "home", "genesis", "bootstrap", "chain-id", "orderer", "admit", "writer", "administrator", "app")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := errors.Join(refuseEmpty(cmd, "key"), network.check(cmd)); err != nil {
 			return err

@@ -9,6 +9,8 @@
 package main
 
 import (
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
@@ -21,32 +23,53 @@ func newRoot() *cobra.Command {
 		Use:   "peer",
 		Short: "Run and use a node of a Grapevine network",
 		Example: `  peer testnet up -n 7            seven peers on this machine
+  peer tx submit hello --peer 1   a transaction, sent to one of them
+  peer testnet logs               how its block has spread
   peer init --home alice          a new network with one peer, its orderer
   peer start --home alice`,
-	},
-		initCommand(),
-		keyCommand(),
-		tokenCommand(),
-		certCommand(),
-		provisionCommand(),
-		startCommand(),
-		healthCommand(),
-		statusCommand(),
-		membersCommand(),
-		tagCommand(),
-		networkCommand(),
-		eventCommand(),
-		txCommand(),
-		queryCommand(),
-		proofCommand(),
-		blockCommand(),
-		ledgerCommand(),
-		chainCommand(),
-		stepDownCommand(),
-		backupCommand(),
-		restoreCommand(),
-		testnetCommand(),
-		simCommand(),
-		&cobra.Command{Use: "settings", Short: "Show the settings of a peer", Long: settingsHelp()},
-	))
+	}, commands()...))
+}
+
+// commands returns the program's commands, in the order of its help.
+func commands() []*cobra.Command {
+	return slices.Concat(
+		cli.Section("Try a network on this machine",
+			testnetCommand(),
+		),
+		cli.Section("Set up and run a peer",
+			initCommand(),
+			startCommand(),
+			keyCommand(),
+			certCommand(),
+			tokenCommand(),
+			provisionCommand(),
+		),
+		cli.Section("Write and read the chain",
+			txCommand(),
+			blockCommand(),
+			queryCommand(),
+			proofCommand(),
+		),
+		cli.Section("Observe and diagnose",
+			statusCommand(),
+			healthCommand(),
+			membersCommand(),
+			networkCommand(),
+		),
+		cli.Section("Operate a network",
+			chainCommand(),
+			stepDownCommand(),
+			tagCommand(),
+			eventCommand(),
+		),
+		cli.Section("Keep the data",
+			backupCommand(),
+			restoreCommand(),
+			ledgerCommand(),
+		),
+		[]*cobra.Command{
+			simCommand(),
+			{Use: "settings", Short: "Show the settings of a peer", Long: settingsHelp()},
+		},
+	)
 }

@@ -31,8 +31,8 @@ func peer(t *testing.T, args ...string) clitest.Result {
 }
 
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	if count := clitest.CheckHelp(t, newRoot()); count != 55 {
-		t.Errorf("%d commands: want the 55 that there are", count)
+	if count := clitest.CheckHelp(t, newRoot()); count != 56 {
+		t.Errorf("%d commands: want the 56 that there are", count)
 	}
 	r := peer(t, "testnet", "load", "--help").Want(t, cli.ExitOK)
 	if !strings.Contains(r.Out, "Examples:") {
@@ -41,7 +41,7 @@ func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 }
 
 func TestCommandsThatPrintDataDoSoAsJSON(t *testing.T) {
-	silent := map[string]bool{"start": true, "testnet watch": true, "testnet kill": true, "testnet start": true, "event send": true}
+	silent := map[string]bool{"start": true, "testnet watch": true, "testnet logs": true, "testnet kill": true, "testnet start": true, "event send": true}
 	clitest.ForEachCommand(newRoot(), func(words []string, c *cobra.Command) {
 		name := strings.Join(words, " ")
 		if has := c.Flags().Lookup("output") != nil; has == silent[name] {
@@ -104,7 +104,7 @@ func TestNobodyThere(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "none")
 	for _, args := range [][]string{
-		{"status"}, {"submit", os.Args[0]}, {"load"}, {"watch"}, {"kill", "1"}, {"start", "1"}, {"report"}, {"check"}, {"down"},
+		{"status"}, {"submit", os.Args[0]}, {"load"}, {"watch"}, {"logs"}, {"kill", "1"}, {"start", "1"}, {"report"}, {"check"}, {"down"},
 	} {
 		peer(t, append(append([]string{"testnet"}, args...), "--dir", dir)...).Want(t, cli.ExitNotFound, dir, "peer testnet up")
 	}

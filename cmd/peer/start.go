@@ -71,6 +71,7 @@ func startCommand() *cobra.Command {
   GRAPEVINE_MODE=pull peer start --home alice`,
 		Args: cobra.NoArgs,
 	}
+	cli.UsualFlags(cmd, "home", "api", "listen", "advertise", "bootstrap", "app", "keep", "log-level")
 	homeFlag(cmd, &home)
 	cmd.Flags().BoolVar(&newChain, "new-chain", false, "orderer: create the lock for a key that has signed no block yet, and start")
 	cmd.Flags().BoolVar(&resetLock, "reset-lock", false, "orderer: replace a lost or old lock by one with the chain's tip, after other peers have answered")

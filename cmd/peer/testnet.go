@@ -24,11 +24,12 @@ func testnetCommand() *cobra.Command {
 	cmd := cli.Group("testnet", "Run networks of real peers on this machine",
 		`  peer testnet up -n 7
   peer testnet submit go.sum
+  peer testnet logs
   peer testnet report
   peer testnet kill 3; peer testnet load --rate 200 --duration 10s; peer testnet start 3
   peer testnet check --acknowledged
   peer testnet down`,
-		testnetUp(), testnetStatus(), testnetSubmit(), testnetLoad(), testnetWatch(),
+		testnetUp(), testnetStatus(), testnetSubmit(), testnetLoad(), testnetWatch(), testnetLogs(),
 		testnetKill(), testnetStart(), testnetReport(), testnetCheck(), testnetDown(),
 		labCommand("run", "run", "--world", "processes"))
 	cmd.Long = `Run networks of peer processes on the loopback interface. The peers are numbered from 0,
@@ -138,6 +139,7 @@ func testnetUp() *cobra.Command {
 		Args: noUpArguments,
 	}
 	dir := dirFlag(cmd)
+	cli.UsualFlags(cmd, "peers", "orderers", "dir", "app", "fresh", "base-port")
 	cfg := local.Config{Orderers: 1, Settings: map[string]string{}}
 	peers := 7
 	cmd.Flags().VarP(cli.Count(&peers, 1, local.MaxPeers), "peers", "n", "number of peers")
@@ -336,8 +338,9 @@ func peerNumber(arg string) (int, error) {
 
 func testnetDown() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "down",
-		Short: "Stop all peers of a testnet and their applications; ledgers and logs remain",
+		Use:        "down",
+		SuggestFor: []string{"stop", "remove", "delete"},
+		Short:      "Stop all peers of a testnet and their applications; ledgers and logs remain",
 		Example: `  peer testnet down
   peer testnet down --remove      also deletes ledgers and logs`,
 		Args: cobra.NoArgs,

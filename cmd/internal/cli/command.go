@@ -23,6 +23,7 @@ func Root(cmd *cobra.Command, children ...*cobra.Command) *cobra.Command {
 	cmd.AddCommand(children...)
 	cmd.AddCommand(versionCommand(cmd.Name()))
 	cmd.AddCommand(&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: exitHelp})
+	addSections(cmd)
 	completeValues(cmd)
 	wrapHelp(cmd)
 	cmd.SetUsageTemplate(strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", helpWidth)))
@@ -156,7 +157,7 @@ func explainStrayArgument(cmd *cobra.Command, err error) error {
 func Group(use, short, example string, children ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use: use, Short: short, Example: example,
-		Args: cobra.NoArgs,
+		Args: noUnknownCommand, SuggestionsMinimumDistance: 2,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cmd.Help()
 			return Usagef("want a subcommand")

@@ -5,6 +5,7 @@ run README.md#start-here 1
 run docs/testnet.md#a-tour 1
 run docs/testnet.md#a-tour 2
 run docs/testnet.md#a-tour 3
+run docs/testnet.md#reading-the-logs 1
 run docs/testnet.md#how-blocks-have-spread 1
 run docs/testnet.md#the-leader-fails 1
 run docs/testnet.md#the-leader-fails 2

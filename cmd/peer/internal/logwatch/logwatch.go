@@ -59,6 +59,7 @@ type Watcher struct {
 	cfg   Config
 	names map[string]string // by peer ID
 	logs  []*logFollower
+	full  *fullFormat // unless nil, it formats all lines
 
 	summarizer blocklog.Summarizer
 }
@@ -206,7 +207,10 @@ func (l *logFollower) read() ([][]byte, error) {
 
 // show formats a line of a peer's log. It returns false if the watcher does not print such lines.
 func (w *Watcher) show(peer int, raw []byte) (shownLine, bool) {
-	name := w.cfg.Paint(colours[peer%len(colours)], fmt.Sprintf("peer %-2d", peer))
+	if w.full != nil {
+		return w.full.show(peer, raw)
+	}
+	name := w.name(peer)
 	line, err := report.ParseLine(peer, raw)
 	if err != nil { // not a log line, such as the stack trace of a panic; it has no time
 		isEmpty := len(bytes.TrimSpace(raw)) == 0
@@ -221,6 +225,11 @@ func (w *Watcher) show(peer int, raw []byte) (shownLine, bool) {
 		return shownLine{line.Time, head + w.cfg.Paint(red, line.Level) + " " + line.Msg + attributes(raw), nil}, true
 	}
 	return shownLine{line.Time, head + line.Msg + attributes(raw), nil}, w.cfg.All
+}
+
+// name returns a peer's name in its colour.
+func (w *Watcher) name(peer int) string {
+	return w.cfg.Paint(colours[peer%len(colours)], fmt.Sprintf("peer %-2d", peer))
 }
 
 // colours are the ANSI colours of the peers.

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/peer/internal/logwatch"
+)
+
+func testnetLogs() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "logs [PEER…]",
+		Short: "Show the logs of the peers, or follow them",
+		Long: `Show the logs of all peers, or of those with the given numbers, merged by time. The testnet
+may be down. Each peer logs the line "block accepted" for each block, with the way by which
+the block came (via), the neighbour (from), and the time since it was made (latency).
+
+The command shortens IDs, and shows numbers for peer IDs. The complete lines are JSON, in
+DIR/peer-0/peer.log and so on.`,
+		Example: `  peer testnet logs
+  peer testnet logs 2 --tail 10 --follow
+  peer testnet logs | grep 'block accepted'
+  peer testnet logs 0 --app`,
+	}
+	dir := dirFlag(cmd)
+	cfg := logwatch.LogsConfig{Tail: -1}
+	cmd.Flags().BoolVarP(&cfg.Follow, "follow", "f", false, "continue with new lines, until interrupted")
+	cmd.Flags().Var(cli.Count(&cfg.Tail, -1, 1<<30), "tail", "begin with so many lines from the end of each log; -1: all")
+	cmd.Flags().BoolVar(&cfg.App, "app", false, "show the output of the peers' applications instead")
+
+	cmd.RunE = withNetwork(dir, func(cmd *cobra.Command, args []string, n *network) error {
+		if cfg.App && n.AppCommand == "" {
+			return cli.Usagef("--app: the testnet in %s has no applications, so leave the flag out", n.dir)
+		}
+		for _, arg := range args {
+			i, err := peerNumber(arg)
+			if err != nil {
+				return err
+			}
+			if _, err := n.Peer(i); err != nil {
+				return testnetError(err)
+			}
+			cfg.Only = append(cfg.Only, i)
+		}
+
+		cfg.Out = cmd.OutOrStdout()
+		cfg.Paint = cli.Paint(os.Stdout)
+		return logwatch.PrintLogs(cmd.Context(), n.Peers, cfg)
+	})
+	return cmd
+}

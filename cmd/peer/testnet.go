@@ -180,6 +180,7 @@ func testnetUp() *cobra.Command {
 		for _, row := range s.changed(cmd.Flags()) {
 			cfg.Settings[row.key] = row.value.String()
 		}
+		delete(cfg.Settings, "app") // this command's --app is not the setting
 		if *fresh {
 			if err := local.Remove(*dir); err != nil {
 				return testnetError(err)

@@ -7,6 +7,8 @@ import (
 
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/test/testkit"
+	"grapevine/testnet/local"
 )
 
 var kvstore = clitest.Program{Name: "kvstore", Package: "../../examples/kvstore"}
@@ -33,4 +35,19 @@ func TestTestnetWithAnApplication(t *testing.T) {
 	n.do(t, "start", "0", "--timeout", hang.String()).Want(t, cli.ExitOK)
 	prints(at("query", "color"), cli.ExitOK, "red")
 	n.do(t, "up", "--app", "tcp://127.0.0.1:1").Want(t, cli.ExitUsage, "{address}")
+}
+
+func TestMistypedApplicationCanBeCorrected(t *testing.T) {
+	testkit.Slow(t)
+	n := testnet{dir: t.TempDir()}
+	t.Cleanup(func() { local.Down(n.dir, 0) })
+	up := func(app string) clitest.Result {
+		return n.do(t, "up", "-n", "1", "--gateway", "--max-tx-bytes", "1KiB", "--timeout", hang.String(), "--app", app+" {address}")
+	}
+
+	up("./mistyped").Want(t, cli.ExitFailed, "mistyped")
+	printed(t, n.do(t, "logs", "--app"), "mistyped")
+	n.do(t, "up", "--orderers", "4").Want(t, cli.ExitRefused, "leave --orderers out")
+	n.do(t, "up", "--max-tx-bytes", "2KiB").Want(t, cli.ExitRefused, "--fresh")
+	up(cli.ShellQuoted(kvstore.Path(t))).Want(t, cli.ExitOK)
 }

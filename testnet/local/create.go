@@ -87,6 +87,7 @@ func create(cfg Config) (_ *Network, err error) {
 		return nil, fmt.Errorf("making the testnet's genesis: %w", err)
 	}
 	n.ChainID, n.GenesisID = g.ChainID, g.ID()
+	n.Definition = cfg.definition()
 	if err := n.makeHomes(cfg, g, keys, gateways); err != nil {
 		return nil, err
 	}

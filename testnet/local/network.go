@@ -3,6 +3,8 @@ package local
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"grapevine/genesis"
+	"grapevine/internal/files/homefile"
 	"grapevine/internal/text/suggest"
 	"grapevine/testnet/report"
 )
@@ -112,6 +115,7 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return nil, fmt.Errorf("%s %w, %s: leave %s out to start it again, or give --fresh to replace it", cfg.Dir, ErrThere, reason, flags)
 	}
 	n.Binary = cfg.Binary
+	isRepeated := n.Definition == cfg.definition()
 	switch {
 	case cfg.Peers != 0 && cfg.Peers != len(n.Peers):
 		return refuse(fmt.Sprintf("and it has %s, not %d", report.Count(len(n.Peers), "peer"), cfg.Peers), "-n")
@@ -119,6 +123,11 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return refuse("with ports of its own", "--base-port")
 	case cfg.Secure && !n.Secure:
 		return refuse("without TLS and tokens", "--secure")
+	case cfg.App != "" && n.AppCommand == "":
+		return refuse("whose peers have no application", "--app")
+	case isRepeated: // as after a mistyped command of the application
+	case cfg.Orderers > 1 && cfg.Orderers != n.firstOrderers():
+		return refuse("whose orderers are part of its rules", "--orderers")
 	case cfg.Ordering != "":
 		return refuse("whose ordering protocol is part of its rules", "--ordering")
 	case cfg.Limits != (genesis.Limits{}):
@@ -129,12 +138,32 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return refuse("whose writers are part of its rules", "--writers")
 	case len(cfg.Settings) > 0:
 		return refuse("whose peers have their settings in their config.toml", strings.Join(asFlags(cfg.Settings), " "))
-	case cfg.App == "":
+	}
+
+	if cfg.App == "" {
 		return n, nil
-	case n.AppCommand == "":
-		return refuse("whose peers have no application", "--app")
 	}
 	return n, n.setAppCommand(cfg.App)
+}
+
+// definition returns a hash of what a configuration writes into the genesis and the settings.
+func (cfg Config) definition() string {
+	ofApp, _ := os.ReadFile(cfg.AppGenesis) // if there is no such file, the hash differs by the path or the content
+	h := sha256.New()
+	fmt.Fprintln(h, cfg.Orderers, cfg.Ordering, cfg.Limits, cfg.Writers, cfg.IdleInterval, cfg.Settings, cfg.AppGenesis)
+	h.Write(ofApp)
+	return hex.EncodeToString(h.Sum(nil))
+}
+
+// firstOrderers returns the number of orderers in the genesis, or 0 if no home has one.
+func (n *Network) firstOrderers() int {
+	for _, p := range n.Peers {
+		g, err := genesis.Load(filepath.Join(p.Home, homefile.Genesis))
+		if err == nil {
+			return len(g.Ordering.PeerIDs())
+		}
+	}
+	return 0
 }
 
 // checkStopped returns an error with the remedies if a peer or an application runs.

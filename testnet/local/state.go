@@ -64,6 +64,8 @@ type Network struct {
 	Secure bool `json:"secure,omitempty"` // the peers have TLS and tokens
 	// Adopted names the key files that were in the directory before the testnet. Remove leaves them.
 	Adopted []string `json:"adopted,omitempty"`
+	// Definition is a hash of the configuration with which the network was made. Up accepts the same one again.
+	Definition string `json:"definition,omitempty"`
 
 	dir      string
 	original string // if this is a copy of a running network: the directory of that network

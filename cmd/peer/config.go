@@ -52,6 +52,25 @@ func readConfig(path string, table []setting) (map[string]any, error) {
 	return keys, nil
 }
 
+// loadFile reads a config.toml into s, without flags and environment variables. It returns the settings that the file has.
+func (s *settings) loadFile(path string) (stored []setting, err error) {
+	file, err := readConfig(path, s.table())
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range s.table() {
+		value, ok := file[row.key]
+		if !ok {
+			continue
+		}
+		if err := setFromTOML(row.value, value); err != nil {
+			return nil, cli.Usagef("%s: key %q is %v: %w", path, row.key, value, err)
+		}
+		stored = append(stored, row)
+	}
+	return stored, nil
+}
+
 // writeConfig returns a config.toml that explains every setting. The given settings are keys, and the other
 // settings are comments with their defaults.
 func writeConfig(table []setting, given []setting) []byte {

@@ -16,6 +16,7 @@ import (
 	"grapevine/genesis"
 	"grapevine/internal/admin/newhome"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/errkind"
 )
 
 // initResult is the output of peer init.
@@ -80,7 +81,11 @@ has a config.toml already, the command uses it unchanged; if it is a link to a m
 file, the command creates that file.
 
 DIR may exist as long as it has no other files; the new files then belong to the owner of
-DIR. If DIR is a complete home, the command does not change it, and fails.`
+DIR.
+
+Until the peer's first start you can repeat the command with corrected flags. It keeps the
+identity, replaces the genesis, and updates the given settings. After that start, or if the
+identity is a copy of --key, the command does not change a complete home, and fails.`
 
 const initExample = `  peer init --home alice
   peer init --home alice --admit 12D3KooW…,12D3KooW…
@@ -93,74 +98,120 @@ const initExample = `  peer init --home alice
       --listen /ip4/127.0.0.1/udp/9711/quic-v1 \
       --bootstrap /ip4/127.0.0.1/udp/9701/quic-v1/p2p/12D3KooW…`
 
+// initialization has the flags of peer init.
+type initialization struct {
+	home, keyPath string
+	network       networkDefinition
+	settings      *settings
+	out           *cli.Output
+}
+
 func initCommand() *cobra.Command {
-	var home, keyPath string
-	var network networkDefinition
-	s := defaultSettings()
+	in := &initialization{settings: defaultSettings()}
 	cmd := &cobra.Command{
 		Use:     "init --home DIR [--genesis FILE]",
 		Short:   "Create a home directory: identity, config, genesis",
 		Long:    initHelp,
 		Example: initExample,
 		Args:    cobra.NoArgs,
+		RunE:    in.run,
 	}
-	homeFlag(cmd, &home)
-	network.addFlags(cmd.Flags())
-	cmd.Flags().Var(cli.Path(&keyPath), "key", "key file to copy as the identity; none: the identity in DIR, or a new one")
-	s.addFlags(cmd.Flags())
-	out := cli.OutputFlag(cmd)
+	homeFlag(cmd, &in.home)
+	in.network.addFlags(cmd.Flags())
+	cmd.Flags().Var(cli.Path(&in.keyPath), "key", "key file to copy as the identity; none: the identity in DIR, or a new one")
+	in.settings.addFlags(cmd.Flags())
+	in.out = cli.OutputFlag(cmd)
 	cli.UsualFlags(cmd, "home", "genesis", "bootstrap", "chain-id", "orderer", "admit", "writer", "administrator", "app")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := errors.Join(refuseEmpty(cmd, "key"), network.check(cmd)); err != nil {
-			return err
-		}
-		target, err := inspectHome(home)
-		if err != nil {
-			return err
-		}
-		if err := readSettings(target, s, cmd.Flags()); err != nil {
-			return err
-		}
-		key, err := loadOrCreateIdentity(&target, keyPath)
-		if err != nil {
-			return err
-		}
-		administrator, err := network.findAdministratorsOrNone(cmd.ErrOrStderr(), target.Path)
-		if err != nil {
-			return err
-		}
-		network.app.isSet = s.App != ""
-		g, err := network.genesis(cmd.ErrOrStderr(), key)
-		if err != nil {
-			return err
-		}
-		target.AppGenesis = network.app.bytes()
-		cfg := s.nodeConfig()
-		cfg.Key, cfg.Genesis = key, g
-		if err := cfg.Check(); err != nil {
-			return cli.Usagef("%w", err)
-		}
-		c := newInitResult(home, key, g)
-		if administrator != nil { // before the home, so that no network exists whose administrator's key is lost
-			if err := administrator.create(); err != nil {
-				return err
-			}
-			c.AdministratorKey = administrator.path
-		}
-		if err := target.Create(key, g, writeConfig(defaultSettings().table(), s.changed(cmd.Flags()))); err != nil {
-			return err
-		}
-		network.warnEquivalent(cmd.ErrOrStderr(), g)
-		network.warnImpliedRaft(cmd.ErrOrStderr())
-		network.warnUnproven(cmd.ErrOrStderr())
-		if network.path != "" && c.Orderer && target.MayHaveVoted(key) {
-			c.warnNewLock(cmd.ErrOrStderr())
-		}
-		c.warnNoPeers(cmd.ErrOrStderr(), s)
-		c.warnNotAdmitted(cmd.ErrOrStderr(), chain.FromGenesis(g), key)
-		return out.Print(cmd, c, func(w io.Writer) { c.table(w, s.Alone) })
-	}
 	return cmd
+}
+
+func (in *initialization) run(cmd *cobra.Command, _ []string) error {
+	if err := errors.Join(refuseEmpty(cmd, "key"), in.network.check(cmd)); err != nil {
+		return err
+	}
+	target, err := inspectHome(in.home)
+	if target.HasKey && errors.Is(err, errkind.ErrRefused) {
+		return in.correct(cmd, err)
+	}
+	if err != nil {
+		return err
+	}
+
+	if err := readSettings(target, in.settings, cmd.Flags()); err != nil {
+		return err
+	}
+	key, err := loadOrCreateIdentity(&target, in.keyPath)
+	if err != nil {
+		return err
+	}
+	g, administrator, err := in.define(cmd.ErrOrStderr(), key)
+	if err != nil {
+		return err
+	}
+
+	if administrator != nil { // before the home, so that no network exists whose administrator's key is lost
+		if err := administrator.create(); err != nil {
+			return err
+		}
+	}
+	target.AppGenesis = in.network.app.bytes()
+	config := writeConfig(defaultSettings().table(), in.settings.changed(cmd.Flags()))
+	if err := target.Create(key, g, config); err != nil {
+		return err
+	}
+	return in.report(cmd, key, g, administrator)
+}
+
+// define returns the home's genesis, and the administrator's key that belongs beside the home, if any. It writes no file.
+func (in *initialization) define(warnings io.Writer, key sig.Key) (*genesis.Genesis, *administratorKey, error) {
+	administrator, err := in.network.findAdministratorsOrNone(warnings, filepath.Clean(in.home))
+	if err != nil {
+		return nil, nil, err
+	}
+	in.network.app.isSet = in.settings.App != ""
+	g, err := in.network.genesis(warnings, key)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	cfg := in.settings.nodeConfig()
+	cfg.Key, cfg.Genesis = key, g
+	if err := cfg.Check(); err != nil {
+		return nil, nil, cli.Usagef("%w", err)
+	}
+	return g, administrator, nil
+}
+
+// report prints the warnings about the finished home, and the result.
+func (in *initialization) report(cmd *cobra.Command, key sig.Key, g *genesis.Genesis, administrator *administratorKey) error {
+	c := newInitResult(in.home, key, g)
+	if administrator != nil {
+		c.AdministratorKey = administrator.path
+	}
+
+	warnings := cmd.ErrOrStderr()
+	in.network.warnEquivalent(warnings, g)
+	in.network.warnImpliedRaft(warnings)
+	in.network.warnUnproven(warnings)
+	home := newhome.Dir{Path: in.home}
+	if in.network.path == "" {
+		warnOfSlips(warnings, newhome.Slips(g, c.PeerID, in.settings.Bootstrap))
+	} else if c.Orderer && home.MayHaveVoted(key) {
+		c.warnNewLock(warnings)
+	}
+	c.warnNoPeers(warnings, in.settings)
+	c.warnNotAdmitted(warnings, chain.FromGenesis(g), key)
+
+	return in.out.Print(cmd, c, func(w io.Writer) { c.table(w, in.settings.Alone) })
+}
+
+func warnOfSlips(w io.Writer, slips []string) {
+	for _, slip := range slips {
+		fmt.Fprintln(w, "warning: "+slip)
+	}
+	if len(slips) > 0 {
+		fmt.Fprintln(w, "If this is a mistake, repeat the command with corrected flags before the first start. The peer keeps its ID.")
+	}
 }
 
 // warnNewLock warns that the new lock of an orderer may be false. Only the operator knows whether the key was prepared for a new network,

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"grapevine/cmd/internal/cli"
+	"grapevine/internal/admin/newhome"
+	"grapevine/internal/text/errkind"
+)
+
+// correct runs peer init for a home that is complete already. It returns refusal if there is nothing to correct, or if
+// it is too late for that.
+func (in *initialization) correct(cmd *cobra.Command, refusal error) error {
+	networkFlags := append([]string{"genesis", "chain-id", "app-genesis"}, newNetworkFlags...)
+	namesNetwork := slices.ContainsFunc(networkFlags, cmd.Flags().Changed)
+	home := newhome.FindUnused(in.home)
+	if home == nil && namesNetwork {
+		identity := cli.ShellQuoted(filepath.Join(in.home, keyFile))
+		return fmt.Errorf("%w. To keep the peer's ID in another network, give the new directory --key %s", refusal, identity)
+	}
+	if home == nil || in.keyPath != "" {
+		return refusal
+	}
+
+	config, kept, err := in.correctedConfig(cmd.Flags())
+	if err != nil {
+		return err
+	}
+	g, administrator, err := in.define(cmd.ErrOrStderr(), home.Key)
+	if err != nil {
+		return err
+	}
+
+	isSameNetwork := g.ID() == home.Genesis.ID()
+	mayHaveFounded := home.Genesis.Produces(home.Key.Public()) && len(home.Genesis.Administrators.Keys) > 0
+	switch {
+	case isSameNetwork && config == nil:
+		return refusal
+	case !isSameNetwork && !namesNetwork: // a bare command must not turn a member into the founder of another network
+		return fmt.Errorf("%w. To correct this home, also give --genesis, or --chain-id for a new network", refusal)
+	case administrator != nil && !administrator.existed && mayHaveFounded:
+		return fmt.Errorf("%w. To define its network again, give --administrator, since there is no %s", refusal, administrator.path)
+	}
+
+	if administrator != nil {
+		if err := administrator.create(); err != nil {
+			return err
+		}
+	}
+	if config != nil {
+		if err := home.ReplaceConfig(config); err != nil {
+			return fmt.Errorf("correcting the settings: %w", err)
+		}
+	}
+	if !isSameNetwork {
+		if err := home.ReplaceNetwork(g, in.network.app.bytes()); err != nil {
+			return fmt.Errorf("replacing the genesis: %w", err)
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "the genesis %s is replaced: all peers need the same new file\n", home.Genesis.ID().Short())
+	}
+	if len(kept) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s keeps these earlier settings: %s\n", configFile, strings.Join(kept, ", "))
+	}
+	return in.report(cmd, home.Key, g, administrator)
+}
+
+// correctedConfig completes the settings from the home's config.toml. It returns the new content of that file, or nil if
+// the flags change nothing, and the keys in the file that no flag has repeated.
+func (in *initialization) correctedConfig(flags *pflag.FlagSet) (config []byte, kept []string, err error) {
+	path := filepath.Join(in.home, configFile)
+	stored, err := defaultSettings().loadFile(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := in.settings.load(flags, path); err != nil {
+		return nil, nil, err
+	}
+	for _, row := range stored {
+		if !flags.Changed(row.flag()) {
+			kept = append(kept, row.key)
+		}
+	}
+
+	defaults := defaultSettings().table()
+	before := writeConfig(defaults, stored)
+	after := writeConfig(defaults, slices.Concat(in.settings.changed(flags), stored))
+	if bytes.Equal(before, after) {
+		return nil, kept, nil
+	}
+
+	file, err := os.ReadFile(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !bytes.Equal(file, before) { // its comments would be lost
+		return nil, nil, errkind.Refusedf("%s has been edited, and nothing was changed: correct the settings there, and leave their flags out", path)
+	}
+	return after, kept, nil
+}

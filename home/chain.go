@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"grapevine/chain"
 	"grapevine/genesis"
 	"grapevine/internal/admin/served"
+	"grapevine/internal/client/apiconn"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/text/errkind"
 	"grapevine/ledger"
@@ -28,6 +30,7 @@ func openChain(ctx context.Context, peer node.Config) (from archive.Source, rele
 	if !errors.Is(err, ledger.ErrHeld) {
 		return nil, nil, err
 	}
+	peer.API = cmp.Or(apiconn.AddressOf(peer.Dir), peer.API) // a flag may have overridden the setting
 	if peer.API == "" {
 		return nil, nil, errkind.Refusedf("the peer has no API, and its ledger cannot be opened: %w: stop the peer, or give it an API", err)
 	}

@@ -75,7 +75,7 @@ func TestArchives(t *testing.T) {
 	export := []string{"ledger", "export", files, "--blocks", "2"}
 	printed(t, peer(t, append(export, "--api", n.api)...), "1 to 5", "3 in "+files, "peer ledger verify "+cli.ShellQuoted(files))
 	printed(t, peer(t, append(export, "--api", n.api)...), "has all blocks up to height 5 already")
-	peer(t, append(export, "--home", n.home)...).Want(t, cli.ExitRefused, "to export the ledger of a running node, use --api")
+	peer(t, append(export, "--home", n.home)...).Want(t, cli.ExitOK)
 	peer(t, "chain", "propose", "--set", "max_block_txs=9", "--key", n.home+"-administrator.key", "--submit", "--api", n.api).Want(t, cli.ExitOK)
 	peer(t, append(submit, "after the change")...).Want(t, cli.ExitOK)
 	n.stop(t)

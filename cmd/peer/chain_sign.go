@@ -50,7 +50,7 @@ If --key names a public key, or a key with a passphrase, ssh-agent signs.`,
 }
 
 func (s *changeSigning) run(cmd *cobra.Command, files []string) error {
-	for _, name := range []string{"api", "dir", "peer"} {
+	for _, name := range []string{"api", "dir", "peer", "home"} {
 		if s.genesisPath != "" && cmd.Flags().Changed(name) {
 			return cli.Usagef("--%s with --genesis %s: use only one of them", name, s.genesisPath)
 		}

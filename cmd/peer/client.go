@@ -36,6 +36,7 @@ func statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the status of a node",
 		Example: `  peer status
+  peer status --home alice
   peer status --dir .testnet --peer 3
   peer status --api 127.0.0.1:9710 -o json | jq .height`,
 		Args: cobra.NoArgs,

@@ -39,8 +39,8 @@ func credentialFlags(cmd *cobra.Command) *credentials {
 	return c
 }
 
-// dial returns a client of the node at an address. Variables apply to flags that are not given, but not to a testnet's peer: they are meant
-// for another node.
+// dial returns a client of the node at an address. Variables apply to flags that are not given, but not to a testnet's peer or that
+// of --home: they are meant for another node.
 func (c *credentials) dial(addr string) (client *api.Client, err error) {
 	if count := len(splitAddrs(addr)); count > 1 && strings.Count(addr, "@") > 1 { // the last host would get the passwords of all
 		return nil, cli.Usagef("a list of %d addresses with credentials: want one address here", count)
@@ -49,7 +49,7 @@ func (c *credentials) dial(addr string) (client *api.Client, err error) {
 		return nil, cli.Usage(err)
 	}
 	env := os.Getenv
-	if given := c.cmd.Flags().Changed; given("dir") || given("peer") {
+	if given := c.cmd.Flags().Changed; given("dir") || given("peer") || given("home") {
 		env = func(string) string { return "" }
 	}
 	creds, tokenFile := c.given, c.tokenFile

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"grapevine/api"
 	"grapevine/cmd/internal/cli"
 )
 
@@ -33,9 +32,24 @@ an HTTP client. The exit code is 0 if the check passes, and otherwise 1, as Dock
 	at, out := targetFlags(cmd), cli.OutputFlag(cmd)
 	wantReady := cmd.Flags().Bool("ready", false, "fail unless the node is ready")
 	timeout := cmd.Flags().Duration("timeout", 4*time.Second, "time limit for the node's answer")
-	cmd.RunE = at.withClient(func(cmd *cobra.Command, _ []string, client *api.Client) error {
+	cmd.Flags().Lookup("home").Usage = "connect to the peer with this home directory, instead of --api"
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), *timeout)
 		defer cancel()
+		cmd.SetContext(ctx)
+		if !cmd.Flags().Changed("home") {
+			at.home = "" // a container's probe must work without credentials, which the check of the identity needs
+		}
+
+		client, err := at.dial()
+		if err != nil && at.home != "" && cli.ExitCode(err) != cli.ExitUsage {
+			return errors.New(err.Error())
+		}
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+
 		reason, err := client.NotReady(ctx)
 		switch {
 		case err != nil:
@@ -50,6 +64,6 @@ an HTTP client. The exit code is 0 if the check passes, and otherwise 1, as Dock
 				fmt.Fprintln(w, "running, but not ready: "+reason)
 			}
 		})
-	})
+	}
 	return cmd
 }

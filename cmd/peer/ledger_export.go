@@ -15,14 +15,13 @@ import (
 )
 
 func ledgerExportCommand() *cobra.Command {
-	var home string
 	o := archive.ExportOptions{MaxBlocks: archive.DefaultMaxBlocks}
 	cmd := &cobra.Command{
 		Use:   "export DIR",
 		Short: "Write the chain into files that can be verified and imported without a network",
 		Long: `Write the blocks of a chain, with their seals, into files in a directory. Each file has up to
 10000 blocks, or about 256 MiB. The command asks the running node at --api. With --home it
-reads the ledger of a node that does not run.
+reads that home's ledger, or asks its node if that runs.
 
 If the directory has such files already, the command checks them for damage, and adds the
 blocks after and between them. So it can be repeated, and continues after an interruption.
@@ -35,16 +34,15 @@ Verify the files with peer ledger verify, and fill a new home with peer ledger i
 		Args: cobra.ExactArgs(1),
 	}
 	at := targetFlags(cmd)
-	homeFlag(cmd, &home)
 	cmd.Flags().Var(cli.Count(&o.MaxBlocks, 1, 1<<30), "blocks", "maximum number of blocks in a file")
 	out := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		for _, name := range []string{"api", "dir", "peer"} {
+		for _, name := range addressFlags {
 			if cmd.Flags().Changed("home") && cmd.Flags().Changed(name) {
 				return cli.Usagef("--home and --%s: use --home for a directory, or --%[1]s for a running node", name)
 			}
 		}
-		from, closeSource, err := openSource(cmd, home, at)
+		from, closeSource, err := openSource(at)
 		if err != nil {
 			return err
 		}
@@ -68,22 +66,28 @@ Verify the files with peer ledger verify, and fill a new home with peer ledger i
 	return cmd
 }
 
-// openSource returns the chain in a home, or that of a running node if --home was not given.
-func openSource(cmd *cobra.Command, home string, at *target) (archive.Source, func() error, error) {
-	if !cmd.Flags().Changed("home") {
-		client, err := at.dial()
-		if err != nil {
-			return nil, nil, err
-		}
-		return served.Chain(client), func() error { client.Close(); return nil }, nil
+// openServed returns the chain of a running node.
+func openServed(at *target) (archive.Source, func() error, error) {
+	client, err := at.dial()
+	if err != nil {
+		return nil, nil, err
 	}
-	cfg, err := homeLedger(home)
+	return served.Chain(client), func() error { client.Close(); return nil }, nil
+}
+
+// openSource returns the chain in the home of a stopped node, or else that of a running node. Only the flag --home makes it
+// open a ledger, which keeps the node from starting.
+func openSource(at *target) (archive.Source, func() error, error) {
+	if !at.cmd.Flags().Changed("home") {
+		return openServed(at)
+	}
+	cfg, err := homeLedger(at.home)
 	if err != nil {
 		return nil, nil, err
 	}
 	l, err := ledger.OpenReader(cfg)
 	if errors.Is(err, ledger.ErrHeld) {
-		err = cli.Refused(fmt.Errorf("%w; to export the ledger of a running node, use --api", err))
+		return openServed(at)
 	}
 	if err != nil {
 		return nil, nil, err

@@ -69,8 +69,8 @@ func splitAddrs(text string) (addrs []string) {
 // dial returns a client that tries each of the nodes once.
 func (l *peerList) dial() (*failover.Peers, error) {
 	addrs := l.addrs
-	if given := l.one.cmd.Flags().Changed; addrs == nil && (given("dir") || given("peer")) {
-		addrs = defaultAddrs()[:1] // the testnet's peer replaces it
+	if given := l.one.cmd.Flags().Changed; addrs == nil && (given("dir") || given("peer") || given("home")) {
+		addrs = defaultAddrs()[:1] // the selected peer replaces it
 	} else if addrs == nil {
 		addrs = defaultAddrs()
 	}

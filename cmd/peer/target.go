@@ -15,21 +15,27 @@ import (
 type target struct {
 	cmd         *cobra.Command
 	addr        *string // address of the node's API
+	home        string  // directory of the node
 	dir         *string // directory of a testnet
 	credentials *credentials
 	peer        int // number of a peer of this testnet
 }
 
-// targetFlags adds the flags that select a node: --api, or --dir and --peer.
+// targetFlags adds the flags that select a node: --api, --home, or --dir and --peer.
 func targetFlags(cmd *cobra.Command) *target {
 	t := &target{cmd: cmd, addr: apiFlag(cmd), dir: dirFlag(cmd), credentials: credentialFlags(cmd)}
 	cmd.Flags().Lookup("dir").Usage = "connect to a peer of the testnet in this directory, instead of --api"
 	cmd.Flags().Var(cli.Count(&t.peer, 0, local.MaxPeers-1), "peer", "number of the peer in the testnet, from 0")
+	homeFlag(cmd, &t.home)
+	cmd.Flags().Lookup("home").Usage = "connect to the peer with this home directory, instead of --api (GRAPEVINE_HOME)"
 	return t
 }
 
 // dial returns a client of the node.
 func (t *target) dial() (*api.Client, error) {
+	if t.usesHome() {
+		return t.dialHome()
+	}
 	given := t.cmd.Flags().Changed
 	if !given("dir") && !given("peer") {
 		return t.credentials.dial(*t.addr)

@@ -66,7 +66,7 @@ ordered. The sum may exceed the current height by at most the max_lifetime of th
 func (s *signing) checkArgs(cmd *cobra.Command, args []string) error {
 	given := cmd.Flags().Changed
 	if given("genesis") {
-		for _, name := range []string{"api", "dir", "peer"} {
+		for _, name := range []string{"api", "dir", "peer", "home"} {
 			if given(name) {
 				return cli.Usagef("--%s with --genesis %s: use only one of them", name, s.network.path)
 			}

@@ -1,6 +1,7 @@
 package apiconn
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/text/textfile"
 )
 
 // CookieHeader has the escaped path of the node's cookie file, in an answer that the cookie would change. The file has two lines: the
@@ -54,4 +56,19 @@ func listensOn(listener, addr string) bool {
 		return false
 	}
 	return l == a || l.Addr() == netip.IPv6Unspecified() || l.Addr() == netip.IPv4Unspecified() && a.Addr().Is4()
+}
+
+// AddressOf returns the address at which this machine reaches the API of a home's peer, as its cookie file states it. It
+// returns "" if there is no such file. A killed peer leaves the file behind, so the caller must check who answers.
+func AddressOf(home string) string {
+	content, _ := textfile.Read(filepath.Join(home, homefile.Cookie), maxCookieBytes)
+	_, line, _ := strings.Cut(string(content), "\n")
+	listener, err := netip.ParseAddrPort(strings.TrimSpace(line))
+	if err != nil {
+		return ""
+	}
+	if listener.Addr().IsUnspecified() {
+		return fmt.Sprintf("127.0.0.1:%d", listener.Port())
+	}
+	return listener.String()
 }

@@ -89,7 +89,7 @@ var exact = map[string]struct{ imports, why string }{
 	"testnet/baseline/fabric":         {"block dissemination/arrival p2p/wire", "a core: Fabric's gossip with IDs and sizes, no bodies, no network, and nothing of our own cores but the names of the ways"},
 
 	// Clients and applications, with what they link.
-	"internal/client/apiconn":  {"internal/files/homefile internal/text/pemfile", "every client connects in one way, and links nothing of a node"},
+	"internal/client/apiconn":  {"internal/files/homefile internal/text/pemfile internal/text/textfile", "every client connects in one way, and links nothing of a node"},
 	"internal/client/apicall":  {"api/apipb api/apipb/apipbconnect api/codec block internal/client/apiconn internal/text/refusal", "every client calls a node in one way, and links nothing of it"},
 	"internal/client/failover": {"api/apipb block internal/client/apicall internal/client/apiconn internal/text/errkind internal/text/refusal", "programs and commands retry and change peers in one way"},
 	"internal/client/proven":   {"api/apipb chain internal/client/apicall internal/client/failover internal/text/errkind proof", "programs and commands distrust a peer's proof in one way"},

@@ -39,21 +39,21 @@ func settingActions() (actions []chain.Action) {
 // stepFlags has the flags that describe the steps of a change.
 type stepFlags struct {
 	ids   map[chain.Action]*[]string
-	files map[chain.Action]*string // files with more IDs
-	set   []string                 // name=value
+	files map[chain.Action]*[]string // files with more IDs
+	set   []string                   // name=value
 	given func(flag string) bool
 
 	newKeys []change.Key // the key files of --add-administrator, after steps
 }
 
 func addStepFlags(cmd *cobra.Command) *stepFlags {
-	f := &stepFlags{ids: map[chain.Action]*[]string{}, files: map[chain.Action]*string{}, given: cmd.Flags().Changed}
+	f := &stepFlags{ids: map[chain.Action]*[]string{}, files: map[chain.Action]*[]string{}, given: cmd.Flags().Changed}
 	for a := chain.AddMember; a <= chain.RemoveWriter; a++ {
 		f.ids[a] = new([]string)
 		cmd.Flags().Var(publicKeys(f.ids[a]), change.KeyFlags[a], keyFlagTexts[a])
 		if a <= chain.Readmit || a >= chain.AddWriter {
-			f.files[a] = new(string)
-			cmd.Flags().Var(cli.Path(f.files[a]), change.KeyFlags[a]+"-file", "file with more IDs for --"+change.KeyFlags[a]+", one per line")
+			f.files[a] = new([]string)
+			cmd.Flags().Var(cli.Files(f.files[a]), change.KeyFlags[a]+"-file", "file with more IDs for --"+change.KeyFlags[a]+", one per line; may be repeated")
 		}
 	}
 	cmd.Flags().Var(cli.List(&f.set), "set", "settings to change, as name=value; the names are "+strings.Join(settingNames(), ", "))
@@ -82,8 +82,8 @@ func (f *stepFlags) steps(warnings io.Writer) ([]chain.Step, error) {
 				return nil, err
 			}
 		}
-		if path := f.files[a]; path != nil && f.given(change.KeyFlags[a]+"-file") {
-			listed, err := change.ReadList(change.KeyFlags[a]+"-file", *path, warnings)
+		if paths := f.files[a]; paths != nil {
+			listed, err := readLists(change.KeyFlags[a]+"-file", *paths, warnings)
 			if err != nil {
 				return nil, err
 			}

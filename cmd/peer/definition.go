@@ -25,10 +25,10 @@ type networkDefinition struct {
 	// The parameters of a new network.
 	chainID      string
 	admit        []string // peer IDs
-	admitFile    string   // path of a file with more peer IDs
+	admitFiles   []string // paths of files with more peer IDs
 	permissioned bool     // only orderers and admitted peers may connect, even if none is admitted
 	writers      []string // IDs of keys
-	writerFile   string   // path of a file with more of them
+	writerFiles  []string // paths of files with more of them
 	limits       genesis.Limits
 	hasChainID   bool // --chain-id is given
 	app          appDefinition
@@ -50,10 +50,10 @@ func (d *networkDefinition) addFlags(flags *pflag.FlagSet) {
 	flags.Var(cli.Path(&d.path), "genesis", "genesis file of the network to join; none: define a new network")
 	flags.Var(cli.Text(&d.chainID), "chain-id", "name of the new network")
 	flags.Var(publicKeys(&d.admit), "admit", "peer IDs that may join the new network, besides its orderer; none: all peers may join")
-	flags.Var(cli.Path(&d.admitFile), "admit-file", "file with more peer IDs for --admit, one per line")
+	flags.Var(cli.Files(&d.admitFiles), "admit-file", "file with more peer IDs for --admit, one per line; may be repeated")
 	flags.BoolVar(&d.permissioned, "permissioned", false, "new network: only the orderers and the peers of --admit may connect, until administrators admit others")
 	flags.Var(publicKeys(&d.writers), "writer", "new network: IDs of the only keys that may send transactions; none: every key may")
-	flags.Var(cli.Path(&d.writerFile), "writer-file", "new network: file with more IDs for --writer, one per line")
+	flags.Var(cli.Files(&d.writerFiles), "writer-file", "new network: file with more IDs for --writer, one per line; may be repeated")
 	addLimits(flags, &d.limits)
 	d.app.addFlags(flags)
 	flags.Var(publicKeys(&d.orderers), "orderer", "new network: peer IDs of its other orderers; none: this peer is the only orderer")
@@ -91,9 +91,9 @@ func (d *networkDefinition) check(cmd *cobra.Command) error {
 	switch { // a value is empty if a variable of a script is not set
 	case given("genesis") && d.path == "":
 		return cli.Usagef("--genesis is empty: name the genesis file of the network to join, or leave it out to define a new network")
-	case given("admit") && len(d.admit) == 0 && d.admitFile == "":
+	case given("admit") && len(d.admit) == 0 && len(d.admitFiles) == 0:
 		return cli.Usagef("--admit names nobody: want one or more peer IDs; --permissioned admits only the orderers, and without both every peer may connect")
-	case given("admit-file") && d.admitFile == "" && len(d.admit) == 0:
+	case slices.Contains(d.admitFiles, "") && len(d.admit) == 0:
 		return cli.Usagef("--admit-file is empty: want a file with one peer ID per line")
 	case !given("genesis"):
 		return errors.Join(refuseEmpty(cmd, "orderer", "administrator", "writer", "writer-file", "app-genesis"), d.checkOrderers(), d.checkAdministrators())
@@ -188,7 +188,7 @@ func (d *networkDefinition) genesis(warnings io.Writer, key sig.Key) (*genesis.G
 		return nil, cli.Usagef("--orderer-threshold %d with --ordering bft: the quorum signs a block, which is %d of %d orderers, so leave one of the flags out", d.ordererThreshold, d.quorum(), len(d.orderers)+1)
 	}
 	admission := genesis.Admission{Type: "open"}
-	admitted, err := listedIDs("admit", d.admit, d.admitFile, warnings)
+	admitted, err := listedIDs("admit", d.admit, d.admitFiles, warnings)
 	if err != nil {
 		return nil, err
 	}
@@ -201,7 +201,7 @@ func (d *networkDefinition) genesis(warnings io.Writer, key sig.Key) (*genesis.G
 	if len(admitted) > 0 {
 		admission = genesis.Admission{Type: "list", Peers: admitted}
 	}
-	writers, err := listedIDs("writer", d.writers, d.writerFile, warnings)
+	writers, err := listedIDs("writer", d.writers, d.writerFiles, warnings)
 	if err != nil {
 		return nil, err
 	}
@@ -227,16 +227,33 @@ func (d *networkDefinition) genesis(warnings io.Writer, key sig.Key) (*genesis.G
 }
 
 // listedIDs returns the IDs of a pair of flags, such as --writer and --writer-file.
-func listedIDs(flag string, ids []string, path string, warnings io.Writer) ([]string, error) {
-	if path != "" {
-		listed, err := change.ReadList(flag+"-file", path, warnings)
+func listedIDs(flag string, ids, paths []string, warnings io.Writer) ([]string, error) {
+	if slices.Equal(paths, []string{""}) { // check allows that beside --admit
+		paths = nil
+	}
+	listed, err := readLists(flag+"-file", paths, warnings)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := change.ParseNewIDs(flag, slices.Concat(ids, listed))
+	return change.IDs(keys), err
+}
+
+// readLists returns the IDs in all files of a flag. An ID that several of them have counts once.
+func readLists(flag string, paths []string, warnings io.Writer) (ids []string, err error) {
+	seen := map[string]bool{}
+	for _, path := range paths {
+		listed, err := change.ReadList(flag, path, warnings)
 		if err != nil {
 			return nil, err
 		}
-		ids = slices.Concat(ids, listed)
+		listed = slices.DeleteFunc(listed, func(id string) bool { return seen[id] })
+		for _, id := range listed {
+			seen[id] = true
+		}
+		ids = append(ids, listed...)
 	}
-	keys, err := change.ParseNewIDs(flag, ids)
-	return change.IDs(keys), err
+	return ids, nil
 }
 
 // warnEquivalent warns if an editor may have changed bytes of the genesis file without changing its content. The file would then

@@ -208,7 +208,7 @@ func (p *provisioning) checkKept(warnings io.Writer, path string, kept *genesis.
 	if p.permissioned && kept.Admission.Type != "list" {
 		return cli.Refused(fmt.Errorf("%s defines an open network, and --permissioned does not change it: name a new directory, or leave the flag out", path))
 	}
-	writers, err := listedIDs("writer", p.network.writers, p.network.writerFile, warnings)
+	writers, err := listedIDs("writer", p.network.writers, p.network.writerFiles, warnings)
 	if err != nil {
 		return err
 	}

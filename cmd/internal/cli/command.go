@@ -110,8 +110,9 @@ func Main(root *cobra.Command, report ...func(cmd *cobra.Command, err error) boo
 // execute runs a command line and returns the exit code.
 func execute(ctx context.Context, root *cobra.Command, args []string, report []func(*cobra.Command, error) bool) int {
 	parsed := false // until the command line is parsed, all errors are cobra's, about wrong usage
-	root.PersistentPreRunE = func(*cobra.Command, []string) error {
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		parsed = true
+		warnOfOverridden(cmd, args)
 		return nil
 	}
 	root.SetArgs(args)
@@ -133,6 +134,28 @@ func execute(ctx context.Context, root *cobra.Command, args []string, report []f
 		fmt.Fprintf(os.Stderr, "See %s --help.\n", cmd.CommandPath())
 	}
 	return code
+}
+
+// warnOfOverridden warns if a flag for one path or string is given with different values, since users may expect them to
+// add up. It prints no value, which may have a password.
+func warnOfOverridden(cmd *cobra.Command, args []string) {
+	if cmd.DisableFlagParsing {
+		return
+	}
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.AddFlagSet(cmd.Flags())
+
+	values := map[string]string{}
+	_ = flags.ParseAll(args, func(f *pflag.Flag, value string) error { // cobra has parsed the same arguments
+		_, isPath := f.Value.(pathValue)
+		takesOne := isPath || f.Value.Type() == "string"
+		earlier, isRepeated := values[f.Name]
+		if takesOne && isRepeated && value != earlier {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: --%s is repeated, and only its last value counts\n", f.Name)
+		}
+		values[f.Name] = value
+		return nil
+	})
 }
 
 // explainStrayArgument replaces cobra's "unknown command" for a command that has no subcommands. The argument is usually the second value

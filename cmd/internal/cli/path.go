@@ -35,19 +35,25 @@ func (v pathValue) Set(text string) error {
 }
 
 // Paths returns a value for a flag that names one path each time it is given. An empty path is skipped.
-func Paths(to *[]string) Value { return pathsValue{Path(new(string)), to} }
+func Paths(to *[]string) Value { return pathsValue{Value: Path(new(string)), to: to, skipsEmpty: true} }
+
+// Files is like Paths, but keeps an empty path, so that the command can refuse it.
+func Files(to *[]string) Value { return pathsValue{Value: Path(new(string)), to: to} }
 
 type pathsValue struct {
-	Value // the last path
-	to    *[]string
+	Value      // the last path
+	to         *[]string
+	skipsEmpty bool
 }
 
 func (v pathsValue) Set(text string) error {
-	err := v.Value.Set(text)
-	if path := v.String(); err == nil && path != "" {
-		*v.to = append(*v.to, path)
+	if err := v.Value.Set(text); err != nil {
+		return err
 	}
-	return err
+	if v.String() != "" || !v.skipsEmpty {
+		*v.to = append(*v.to, v.String())
+	}
+	return nil
 }
 
 // DefaultFrom makes the value of an environment variable the default of a flag, if the variable is set. If the

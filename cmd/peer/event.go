@@ -42,7 +42,7 @@ at most 1 KiB in total.`,
 		if len(args) == 2 && args[1] == "-" {
 			var err error
 			const limit = 1 << 10 // the node refuses payloads of this size, so there is no need to read more
-			if payload, err = io.ReadAll(io.LimitReader(cmd.InOrStdin(), limit)); err != nil {
+			if payload, err = cli.ReadStdin(cmd, limit); err != nil {
 				return fmt.Errorf("reading the payload: %w", err)
 			}
 		}

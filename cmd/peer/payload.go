@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,7 +17,8 @@ import (
 
 // payloads has the flags that select the source of payloads: the argument, the lines of a file, or a whole file.
 type payloads struct {
-	file     string
+	files    []string
+	signed   bool // the payloads are signed transactions
 	binary   bool // the file is one payload
 	rawLines bool // the file's lines may have any bytes
 }
@@ -31,7 +33,7 @@ func rawLinesFlag(cmd *cobra.Command) *payloads {
 // payloadFlags adds the flags --file, --binary and --raw-lines.
 func payloadFlags(cmd *cobra.Command) *payloads {
 	p := rawLinesFlag(cmd)
-	cmd.Flags().Var(cli.Path(&p.file), "file", "file with one payload per line")
+	cmd.Flags().Var(cli.Files(&p.files), "file", "file with one payload per line; may be repeated")
 	cmd.Flags().BoolVar(&p.binary, "binary", false, "use the whole file as one payload")
 	return p
 }
@@ -45,8 +47,10 @@ func (p *payloads) check(cmd *cobra.Command, args []string) error {
 			len(args), args[0], cli.ShellQuoted(strings.Join(args, " ")))
 	case p.binary && p.rawLines:
 		return cli.Usagef("--binary makes the file one payload, and --raw-lines each of its lines: use only one of them")
+	case p.signed && slices.ContainsFunc([]string{"binary", "raw-lines", "key"}, cmd.Flags().Changed):
+		return cli.Usagef("--signed submits transactions as they are, in any encoding: leave --key, --binary and --raw-lines out")
 	case byFile && len(args) > 0:
-		return cli.Usagef("--file %s and the payload %q: use only one of them", p.file, args[0])
+		return cli.Usagef("--file %s and the payload %q: use only one of them", p.files[0], args[0])
 	case byFile:
 		return nil
 	case len(args) == 0:
@@ -59,23 +63,66 @@ func (p *payloads) check(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// read returns the payloads. A payload with more than maxBytes is an error.
-func (p *payloads) read(cmd *cobra.Command, args []string, maxBytes int) ([]traffic.Line, error) {
-	path := p.file
-	if len(args) > 0 {
-		if args[0] != "-" {
-			if len(args[0]) > maxBytes {
-				return nil, cli.Refused(fmt.Errorf("the payload has %d bytes: the network accepts at most %d", len(args[0]), maxBytes))
-			}
-			return []traffic.Line{{Payload: []byte(args[0])}}, nil
+func (p *payloads) format() submit.Format {
+	switch {
+	case p.signed:
+		return submit.Signed
+	case p.binary:
+		return submit.Whole
+	case p.rawLines:
+		return submit.RawLines
+	}
+	return submit.Text
+}
+
+// open returns the input that the arguments and flags name. A payload with more than maxBytes is an error.
+func (p *payloads) open(cmd *cobra.Command, args []string, maxBytes int) (*input, error) {
+	switch {
+	case len(args) == 0:
+		return p.openFiles(cmd, p.files, maxBytes)
+	case args[0] == "-":
+		return p.openFiles(cmd, args, maxBytes)
+	}
+
+	payload := []byte(args[0])
+	if p.signed {
+		if _, err := submit.DecodeSigned(payload); err != nil {
+			return nil, cli.Usagef("%.40q is not a signed transaction in base64 or hexadecimal: for a file, use --file", payload)
 		}
-		path = "-"
+	} else if len(payload) > maxBytes {
+		return nil, cli.Refused(fmt.Errorf("the payload has %d bytes: the network accepts at most %d", len(payload), maxBytes))
 	}
-	lines, err := p.readFile(cmd, path, maxBytes)
-	if errors.As(err, new(textfile.Error)) {
-		err = fmt.Errorf("%w, or use the whole file as one payload with --binary", err)
+	return &input{cmd: cmd, from: p, lines: []traffic.Line{{Payload: payload}}}, nil
+}
+
+// openFiles reads and checks all files, unless the only one is a pipe that stays open.
+func (p *payloads) openFiles(cmd *cobra.Command, paths []string, maxBytes int) (_ *input, err error) {
+	in := &input{cmd: cmd, from: p}
+	mayStream := len(paths) == 1 && !p.binary && submit.IsPipe(paths[0], cmd.InOrStdin())
+	if mayStream {
+		pipe := submit.OpenPipe(cmd.Context(), paths[0], cmd.InOrStdin(), p.format(), maxBytes)
+		if pipe.EndsWithin(cmd.Context(), cli.InputPatience) {
+			in.lines, err = pipe.Next(cmd.Context())
+			return in, p.explain(cmd, err)
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s is still open: taking its lines as they arrive\n", submit.InputName(paths[0]))
+		in.pipe = pipe
+		return in, nil
 	}
-	return lines, err
+
+	for _, path := range paths {
+		lines, err := p.readFile(cmd, path, maxBytes)
+		if err != nil {
+			return nil, err
+		}
+		if len(paths) > 1 {
+			for i := range lines {
+				lines[i].File = path
+			}
+		}
+		in.lines = append(in.lines, lines...)
+	}
+	return in, nil
 }
 
 // readFile reads the payloads of a file. The path "-" is the standard input.
@@ -83,22 +130,33 @@ func (p *payloads) readFile(cmd *cobra.Command, path string, maxBytes int) ([]tr
 	if path == "" {
 		return nil, cli.Usagef("the file's name is empty, perhaps because a shell variable is not set")
 	}
-	format := submit.Text
-	if p.binary {
-		format = submit.Whole
-	} else if p.rawLines {
-		format = submit.RawLines
-	}
-	lines, err := submit.ReadPayloads(path, cmd.InOrStdin(), format, maxBytes)
+	lines, err := cli.AwaitInput(cmd, submit.InputName(path), func() ([]traffic.Line, error) {
+		return submit.ReadPayloads(path, cmd.InOrStdin(), p.format(), maxBytes)
+	})
+	return lines, p.explain(cmd, err)
+}
+
+// explain adds the exit code and the remedy to an error of the input, which may be nil.
+func (p *payloads) explain(cmd *cobra.Command, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		err = cli.NotFound(err)
+		return cli.NotFound(err)
 	case errors.Is(err, submit.ErrTooLarge):
-		err = cli.Refused(err)
-	case errors.As(err, new(textfile.Error)):
-		err = cli.Usagef("%w; or take each line as it is with --raw-lines", err)
+		return cli.Refused(err)
+	case !errors.As(err, new(textfile.Error)):
+		return err
+	case p.signed:
+		return cli.Usage(err)
 	}
-	return lines, err
+
+	remedy := "take each line as it is with --raw-lines"
+	if cmd.Flags().Lookup("binary") != nil {
+		remedy += ", or use the whole file as one payload with --binary"
+	}
+	if cmd.Flags().Lookup("signed") != nil {
+		remedy += "; the output of peer tx sign needs --signed"
+	}
+	return cli.Usagef("%w; or %s", err, remedy)
 }
 
 // rejectsFlag adds the flag --rejects.

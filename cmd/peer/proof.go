@@ -127,7 +127,7 @@ If the proof is not valid, the exit code is 6.`,
 		if err != nil {
 			return err
 		}
-		text, err := readProof(cmd.InOrStdin(), args[0])
+		text, err := cli.AwaitInput(cmd, "the proof", func() ([]byte, error) { return readProof(cmd.InOrStdin(), args[0]) })
 		if err != nil {
 			return err
 		}

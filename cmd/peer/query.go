@@ -48,7 +48,7 @@ height of its block as --min-height.`,
 		req.Wait, req.Data = new(timeout.Nanoseconds()), []byte(strings.Join(args, ""))
 		if string(req.Data) == "-" {
 			const moreThanTheLimit = 17 << 10 // the node's error then names the limit
-			if req.Data, err = io.ReadAll(io.LimitReader(cmd.InOrStdin(), moreThanTheLimit)); err != nil {
+			if req.Data, err = cli.ReadStdin(cmd, moreThanTheLimit); err != nil {
 				return err
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,7 +28,8 @@ func testnetSubmit() *cobra.Command {
 		Short: "Submit each line of a file to random peers",
 		Long: `Submit each line of a text file, or with - each line of the standard input, as the payload
 of a transaction. Each transaction goes to a random peer, or to another one if that peer
-is down. Empty lines are skipped. With --raw-lines the lines may have any bytes.
+is down. Empty lines are skipped. With --raw-lines the lines may have any bytes. If a pipe
+stays open for more than a second, its lines are submitted as they arrive.
 
 The command exits when peers have accepted or refused all lines; with --wait, when every
 running peer also has the accepted lines in its ledger. It then names the peers that are
@@ -88,10 +90,10 @@ type lineSubmission struct {
 	timeout time.Duration
 	wait    bool
 
-	lines       []traffic.Line
-	txs         []*block.Tx // the transaction of each line
-	startHeight uint64      // the chain's height when the transactions were signed
-	expiry      uint64      // height of the last block that may contain the transactions
+	lines       []traffic.Line // of the current batch
+	txs         []*block.Tx    // the transaction of each line
+	startHeight uint64         // the chain's height when the transactions were signed
+	expiry      uint64         // height of the last block that may contain the transactions
 	res         submitLinesResult
 	reason      string            // the reason for one of the refusals
 	rejected    []traffic.Line    // lines that were refused or have expired
@@ -102,18 +104,50 @@ type lineSubmission struct {
 
 // run submits the lines of a file, waits for them with --wait, and writes the lines of --rejects.
 func (s *lineSubmission) run(cmd *cobra.Command, path string) error {
-	if err := s.sign(cmd, path); err != nil {
+	status, err := s.network.anyStatus(cmd.Context())
+	if err != nil {
 		return err
 	}
-	failed, err := s.submit(cmd.Context())
+	in, err := s.from.openFiles(cmd, []string{path}, int(status.Limits.GetMaxTxBytes())-block.TxOverhead)
+	if err != nil {
+		return err
+	}
+	errEmpty := fmt.Errorf("no lines in %s: want one payload per line", submit.InputName(path))
+	if !in.isOpen() && len(in.lines) == 0 {
+		return errEmpty
+	}
+	if err := s.rejects.Open(); err != nil {
+		return err
+	}
+
+	s.res.Rejects = []int{}
+	err = in.each(func(lines []traffic.Line) error { return s.deliver(cmd.Context(), lines) })
+	if err == nil && s.res.Lines == 0 {
+		return errEmpty
+	}
+	rest, err := in.rest(s.rejects, err)
+	err = errors.Join(err, s.rejects.Write(slices.Concat(s.rejected, rest), s.inDoubt))
+	if err == nil {
+		return nil
+	}
+	if len(s.rejected) > 0 {
+		err = errors.Join(err, fmt.Errorf("not committed%s", s.rejects.Describe(s.rejected)))
+	}
+	return errors.Join(err, s.rejects.InDoubt(s.inDoubt))
+}
+
+// deliver signs and submits a batch of lines, and waits for them with --wait.
+func (s *lineSubmission) deliver(ctx context.Context, lines []traffic.Line) error {
+	if err := s.sign(ctx, lines); err != nil {
+		s.rejected = append(s.rejected, lines...)
+		return err
+	}
+	failed, err := s.submit(ctx)
 	if err == nil && s.wait {
-		err = s.await(cmd.Context(), failed)
+		err = s.await(ctx, failed)
 	}
 	s.reject(failed, err != nil)
-	if err = errors.Join(err, s.rejects.Write(s.rejected, s.inDoubt)); err != nil {
-		return errors.Join(err, s.rejects.InDoubt(s.inDoubt))
-	}
-	return nil
+	return err
 }
 
 // reject records the lines whose transactions have failed: they were refused or have expired. If the command has ended early, all
@@ -129,17 +163,11 @@ func (s *lineSubmission) reject(failed map[block.ID]bool, endedEarly bool) {
 	}
 }
 
-// sign reads the lines, and signs a transaction for each.
-func (s *lineSubmission) sign(cmd *cobra.Command, path string) error {
-	status, err := s.network.anyStatus(cmd.Context())
+// sign makes lines the current batch, and signs a transaction for each.
+func (s *lineSubmission) sign(ctx context.Context, lines []traffic.Line) error {
+	status, err := s.network.anyStatus(ctx)
 	if err != nil {
 		return err
-	}
-	if s.lines, err = s.from.readFile(cmd, path, int(status.Limits.GetMaxTxBytes())-block.TxOverhead); err != nil {
-		return err
-	}
-	if len(s.lines) == 0 {
-		return fmt.Errorf("no lines in %s: want one payload per line", submit.InputName(path))
 	}
 	key, err := sig.LoadOrCreateKey(s.network.KeyPath())
 	if err != nil {
@@ -150,10 +178,11 @@ func (s *lineSubmission) sign(cmd *cobra.Command, path string) error {
 		return err
 	}
 	s.startHeight, s.expiry = status.Height, signer.Expiry
+	s.lines, s.txs = lines, nil
 	for _, l := range s.lines {
 		s.txs = append(s.txs, signer.Sign(l.Payload))
 	}
-	return s.rejects.Open()
+	return nil
 }
 
 // submit submits the transactions, and returns those that were refused.
@@ -166,8 +195,11 @@ func (s *lineSubmission) submit(ctx context.Context) (failed map[block.ID]bool, 
 	start := time.Now()
 	out, err := sender.Spread(ctx, s.txs, func(answered int) { bar.Update(answered, len(s.txs), "lines") })
 	bar.End()
-	s.res = submitLinesResult{Lines: len(s.lines), Accepted: out.Accepted + out.Duplicate, Retried: out.Retried,
-		Seconds: time.Since(start).Seconds(), Refused: out.Refused, Rejects: []int{}}
+	s.res.Lines += len(s.lines)
+	s.res.Accepted += out.Accepted + out.Duplicate
+	s.res.Retried += out.Retried
+	s.res.Refused += out.Refused
+	s.res.Seconds += time.Since(start).Seconds()
 	if err := errors.Join(err, closeLog()); err != nil {
 		return nil, fmt.Errorf("%d of %d lines were accepted: %w", s.res.Accepted, s.res.Lines, err)
 	}
@@ -222,11 +254,11 @@ func (s *lineSubmission) findMissing(ctx context.Context, at ledgers.Peer, faile
 		return err
 	}
 	if status.Height < s.expiry || status.Halted != "" {
-		s.res.Missing = len(missing)
+		s.res.Missing += len(missing)
 		maps.Copy(s.doubtful, missing)
 		return nil
 	}
-	s.res.Expired = len(missing)
+	s.res.Expired += len(missing)
 	maps.Copy(failed, missing)
 	return nil
 }

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"os/signal"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,7 @@ import (
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/peer/internal/submit"
+	"grapevine/internal/client/apicall"
 	"grapevine/internal/client/failover"
 	"grapevine/internal/text/refusal"
 	"grapevine/testnet/traffic"
@@ -48,7 +50,12 @@ func txSubmitCommand() *cobra.Command {
 The argument is the payload of one transaction. With --file, each line of the file is a
 payload; with -, each line of the standard input. The text is UTF-8, with or without a
 byte order mark; empty lines are skipped. With --raw-lines the lines may have any bytes.
-With --binary the whole file is one payload. The signing key is created if its file does not exist. Each transaction gets a
+With --binary the whole file is one payload. Several --file flags add up. If a pipe stays
+open for more than a second, its lines are submitted as they arrive.
+
+With --signed the input is the output of peer tx sign, in any of its encodings, and is
+submitted as it is. Otherwise the command signs with --key, and creates that file if it does
+not exist and every key may write. Each transaction gets a
 random nonce, so submitting a payload twice makes two transactions. A transaction expires
 after the network's max_lifetime, less a tenth or at most 2,000 blocks.
 
@@ -69,6 +76,8 @@ FILE.unknown, each after its ID and its expiry height. A killed command changes 
 file: do not submit its input again.`,
 		Example: `  peer tx submit 'hello, world'
   peer tx submit --file go.sum --wait --rejects rest.txt
+  peer tx submit --file signed.txt --signed
+  tail -f app.log | peer tx submit -
   peer tx submit --file photo.jpg --binary
   peer tx submit 'hello, testnet' --wait --dir .testnet --peer 3
   peer tx submit 'hello, world' --wait --api host1:9700,host2:9700
@@ -83,6 +92,7 @@ file: do not submit its input again.`,
 		timeout: cmd.Flags().Duration("timeout", time.Minute, "time limit for --wait, and for retries while the node's pool is full"),
 		out:     cli.OutputFlag(cmd),
 	}
+	cmd.Flags().BoolVar(&s.from.signed, "signed", false, "the input is the output of peer tx sign: submit it as it is")
 	cmd.Args = s.checkArgs
 	cmd.RunE = s.run
 	return cmd
@@ -102,24 +112,6 @@ func (s submission) checkArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// keyFlag adds the flag --key, whose default can be set by an environment variable.
-func keyFlag(cmd *cobra.Command) *string {
-	path := "client.key"
-	cmd.Flags().Var(cli.Path(&path), "key", "file with the signing key, created on first use (GRAPEVINE_KEY)")
-	cli.DefaultFrom(cmd, "key", "GRAPEVINE_KEY")
-	return &path
-}
-
-// loadClientKey reads the key of --key. If the file does not exist, it creates a key and says so, since the path may be mistyped.
-func loadClientKey(cmd *cobra.Command, path string) (sig.Key, error) {
-	_, missing := os.Stat(path)
-	key, err := sig.LoadOrCreateKey(path)
-	if err == nil && missing != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "created a new key in %s: the sender is %s\n", path, key.Public())
-	}
-	return key, err
-}
-
 // submitResult is the output of peer tx submit.
 type submitResult struct {
 	Accepted   int               `json:"accepted"`
@@ -127,7 +119,7 @@ type submitResult struct {
 	Refused    int               `json:"refused"`
 	Expired    int               `json:"expired"`              // accepted transactions that have expired; known only with --wait
 	Unanswered int               `json:"unanswered,omitempty"` // sent transactions that the node may or may not have accepted
-	Txs        []submittedTx     `json:"txs"`
+	Txs        []submittedTx     `json:"txs,omitzero"`
 	Note       string            `json:"note,omitempty"` // the reason if the network orders no transactions at present
 	signed     []failover.Signed // for each in Txs; empty if neither --wait nor a missing answer needs it
 }
@@ -145,6 +137,7 @@ type submittedTx struct {
 	Expired bool      `json:"expired,omitempty"` // known only with --wait
 	Dropped bool      `json:"dropped,omitempty"` // by this node, for a lowered limit or a halt; known only with --wait
 	Line    int       `json:"line,omitempty"`    // line number in the file; 0: the payload was an argument
+	File    string    `json:"file,omitempty"`    // if there are several
 	Result  *txResult `json:"result,omitempty"`  // of the application's check or execution
 	index   uint32    // in its block
 }
@@ -166,64 +159,83 @@ func (s submission) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	lines, err := s.from.read(cmd, args, int(status.Limits.GetMaxTxBytes())-block.TxOverhead)
+	in, err := s.from.open(cmd, args, int(status.Limits.GetMaxTxBytes())-block.TxOverhead)
 	if err != nil {
 		return err
 	}
-	key, err := loadClientKey(cmd, *s.keyPath)
+	key, err := s.key(cmd, peers)
 	if err != nil {
 		return err
 	}
 	if err := s.rejects.Open(); err != nil {
 		return err
 	}
-	res, err := s.submit(ctx, peers, key, lines)
-	if err == nil {
-		if later, err := peers.Status(ctx); err == nil {
-			res.Note = later.Note
-		}
-		if *s.wait {
-			printNote(cmd.ErrOrStderr(), res.Note)
-			if err = s.await(ctx, peers, res); err == nil {
-				res.Note = "" // all transactions are in blocks, so the note is outdated
-			}
-			if err == nil && peers.HasApp() {
-				err = s.awaitResults(ctx, peers, res)
-			}
-		}
+
+	tally := &submitTally{out: s.out, cmd: cmd, waits: *s.wait, streams: in.isOpen()}
+	if tally.streams {
+		signal.Ignore(syscall.SIGPIPE) // the rejects must be written even if the output's reader has exited
 	}
-	return s.finish(cmd, res, lines, err)
+	err = in.each(func(lines []traffic.Line) error {
+		res, err := s.deliver(cmd, peers, key, lines)
+		return errors.Join(err, tally.add(res, lines))
+	})
+	rest, err := in.rest(s.rejects, err)
+	return tally.finish(s.rejects, rest, err)
 }
 
-// finish prints the result, and writes the lines of --rejects. It returns the command's error. Cause is the error that
-// ended the submission early, or nil.
-func (s submission) finish(cmd *cobra.Command, res *submitResult, lines []traffic.Line, cause error) error {
-	var rejected []traffic.Line
-	var doubts []submit.Doubt
-	for i, t := range res.Txs {
-		if t.failed() {
-			rejected = append(rejected, lines[i])
-		} else if t.inDoubt() || *s.wait && t.Status != api.StatusCommitted {
-			doubts = append(doubts, submit.Doubt{Line: lines[i], Tx: res.signed[i].Tx})
+// key returns the signing key. There is none with --signed.
+func (s submission) key(cmd *cobra.Command, peers *failover.Peers) (sig.Key, error) {
+	if s.from.signed {
+		return sig.Key{}, nil
+	}
+	return loadClientKey(cmd, *s.keyPath, func() (hasWriters bool) {
+		_ = peers.Do(cmd.Context(), func(ctx context.Context, node *apicall.Node) error { // the submission reports errors
+			hasWriters = listsWriters(ctx, node)
+			return nil
+		})
+		return hasWriters
+	})
+}
+
+// deliver submits lines, and with --wait awaits their blocks and results. It returns a result also with an error.
+func (s submission) deliver(cmd *cobra.Command, peers *failover.Peers, key sig.Key, lines []traffic.Line) (*submitResult, error) {
+	ctx := cmd.Context()
+	res, err := s.submit(ctx, peers, key, lines)
+	if err != nil {
+		return res, err
+	}
+	if later, err := peers.Status(ctx); err == nil {
+		res.Note = later.Note
+	}
+	if !*s.wait {
+		return res, nil
+	}
+
+	printNote(cmd.ErrOrStderr(), res.Note)
+	if err := s.await(ctx, peers, res); err != nil {
+		return res, err
+	}
+	res.Note = "" // all transactions are in blocks, so the note is outdated
+	if !peers.HasApp() {
+		return res, nil
+	}
+	return res, s.awaitResults(ctx, peers, res)
+}
+
+// transactions signs or decodes a transaction for each line.
+func (s submission) transactions(signer traffic.Signer, lines []traffic.Line) (txs []*block.Tx, err error) {
+	txs = make([]*block.Tx, len(lines))
+	for i, l := range lines {
+		if !s.from.signed {
+			txs[i] = signer.Sign(l.Payload)
+			continue
+		}
+		txs[i], err = submit.DecodeSigned(l.Payload)
+		if err != nil {
+			return nil, err
 		}
 	}
-	unsent := lines[len(res.Txs):]
-	err := errors.Join(s.rejects.Write(slices.Concat(rejected, unsent), doubts), s.print(cmd, res))
-	inDoubt := s.rejects.InDoubt(doubts)
-	if err != nil || cause != nil {
-		return errors.Join(cause, err, inDoubt)
-	}
-	if len(rejected) > 0 {
-		reason := "refused"
-		if res.Expired > 0 {
-			reason = "refused or have expired"
-		}
-		return cli.Refused(errors.Join(fmt.Errorf("%d of %d transactions were %s%s", len(rejected), len(res.Txs), reason, s.rejects.Describe(rejected)), inDoubt))
-	}
-	if inDoubt != nil {
-		return cli.Refused(inDoubt)
-	}
-	return res.executionError()
+	return txs, nil
 }
 
 // signerFor returns a signer for the node's network.
@@ -259,14 +271,17 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 			return res, res.incomplete(lines, err)
 		}
 		reached := failover.Reached(status)
+		if s.from.signed {
+			reached = 0 // an earlier block may have them
+		}
 		status.Height = peers.Height() // this node may be behind the last one
 		signer, err := signerFor(key, status)
 		if err != nil {
 			return res, err
 		}
-		txs := make([]*block.Tx, len(batch))
-		for i, l := range batch {
-			txs[i] = signer.Sign(l.Payload)
+		txs, err := s.transactions(signer, batch)
+		if err != nil {
+			return res, err
 		}
 		verdicts, err := peers.Submit(ctx, txs, wait, *s.timeout)
 		for i, v := range verdicts {
@@ -279,7 +294,7 @@ func (s submission) submit(ctx context.Context, peers *failover.Peers, key sig.K
 			if v.InDoubt || *s.wait {
 				signed = failover.Signed{Tx: txs[i], At: reached}
 			}
-			res.add(txs[i], v.TxVerdict, batch[i].Number)
+			res.add(txs[i], v.TxVerdict, batch[i])
 			res.signed = append(res.signed, signed)
 		}
 		if err != nil {
@@ -296,8 +311,8 @@ func (r *submitResult) incomplete(lines []traffic.Line, err error) error {
 }
 
 // add records the node's verdict on a transaction.
-func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line int) {
-	r.Txs = append(r.Txs, submittedTx{ID: t.ID().String(), Status: v.Status, Reason: v.Reason, Code: v.Code, Height: v.Height, Line: line, Result: resultOf(v.Result), index: v.Index})
+func (r *submitResult) add(t *block.Tx, v *apipb.TxVerdict, line traffic.Line) {
+	r.Txs = append(r.Txs, submittedTx{ID: t.ID().String(), Status: v.Status, Reason: v.Reason, Code: v.Code, Height: v.Height, Line: line.Number, File: line.File, Result: resultOf(v.Result), index: v.Index})
 	switch {
 	case v.Status == api.StatusAccepted, v.Height > 0: // only a submission that has waited gets a height
 		r.Accepted++
@@ -348,25 +363,6 @@ func (r *submitResult) settle(t *submittedTx, o failover.Outcome) {
 	}
 }
 
-func (s submission) print(cmd *cobra.Command, res *submitResult) error {
-	return s.out.Print(cmd, res, func(w io.Writer) {
-		for _, t := range res.Txs {
-			if t.failed() || t.inDoubt() || len(res.Txs) == 1 || *s.wait {
-				fmt.Fprintf(w, "%s\t%s\n", t.ID, t.statusText())
-			}
-		}
-		fmt.Fprintf(w, "%d accepted, %d known already, %d refused", res.Accepted, res.Duplicate, res.Refused)
-		if res.Expired > 0 {
-			fmt.Fprintf(w, ", %d expired", res.Expired)
-		}
-		if res.Unanswered > 0 {
-			fmt.Fprintf(w, ", %d unanswered", res.Unanswered)
-		}
-		fmt.Fprintln(w)
-		printNote(w, res.Note)
-	})
-}
-
 // statusText returns a transaction's status for the table.
 func (t submittedTx) statusText() string {
 	if t.Height > 0 {
@@ -383,6 +379,9 @@ func (t submittedTx) statusText() string {
 	}
 	if (t.failed() || t.inDoubt()) && t.Line > 0 {
 		text = fmt.Sprintf("line %d, %s", t.Line, text)
+	}
+	if t.File != "" {
+		text = t.File + ": " + text
 	}
 	return text
 }

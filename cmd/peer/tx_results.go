@@ -75,17 +75,3 @@ func blockResults(ctx context.Context, peers *failover.Peers, height uint64) (re
 	})
 	return results
 }
-
-// executionError returns an error if the application has returned a code other than 0 for a committed transaction.
-func (r *submitResult) executionError() error {
-	failed := 0
-	for _, t := range r.Txs {
-		if t.Height > 0 && t.Result != nil && t.Result.Code != 0 {
-			failed++
-		}
-	}
-	if failed == 0 {
-		return nil
-	}
-	return cli.Refused(fmt.Errorf("%d of %d transactions are committed, and have failed in the application", failed, len(r.Txs)))
-}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/cmd/internal/cli"
+	"grapevine/internal/client/apicall"
 	"grapevine/testnet/traffic"
 )
 
@@ -32,7 +34,7 @@ func txSignCommand() *cobra.Command {
 		Long: `Sign transactions, and print them without submitting them. The output has one transaction
 per line: its canonical bytes in base64. With -o json each line is the body of a request
 POST /v1/txs, with several transactions. The flags for payloads and keys are the same as
-for peer tx submit.
+for peer tx submit. Submit the output with peer tx submit --signed.
 
 A signed transaction is valid only in one network, and only up to its expiry, which is the
 height of the last block that may contain it. By default the command gets both from the
@@ -45,6 +47,7 @@ ordered. The sum may exceed the current height by at most the max_lifetime of th
 (default 10000).`,
 		Example: `  peer tx sign 'hello, world' -o json | curl -s --data-binary @- http://127.0.0.1:9700/v1/txs
   peer tx sign --file orders.txt --genesis genesis.json --expiry 12000 --key cold.key > signed.txt
+  peer tx submit --signed --file signed.txt
   peer tx sign 'hello, world' --encoding raw | sha256sum   # its ID`,
 	}
 	s := &signing{
@@ -86,18 +89,43 @@ func (s *signing) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	lines, err := s.from.read(cmd, args, maxPayload)
+	in, err := s.from.open(cmd, args, maxPayload)
 	if err != nil {
 		return err
 	}
-	if signer.Key, err = loadClientKey(cmd, *s.keyPath); err != nil {
+	key, err := loadClientKey(cmd, *s.keyPath, func() bool { return s.hasWriters(cmd.Context()) })
+	if err != nil {
 		return err
 	}
-	txs := make([]*block.Tx, len(lines))
-	for i, l := range lines {
-		txs[i] = signer.Sign(l.Payload)
+
+	return in.each(func(lines []traffic.Line) error {
+		if in.isOpen() && s.network.path == "" { // the chain grows meanwhile
+			signer, _, err = s.signer(cmd)
+			if err != nil {
+				return err
+			}
+		}
+		signer.Key = key
+		txs := make([]*block.Tx, len(lines))
+		for i, l := range lines {
+			txs[i] = signer.Sign(l.Payload)
+		}
+		return s.print(cmd, txs)
+	})
+}
+
+// hasWriters reports whether the network is known to have a list of writers.
+func (s *signing) hasWriters(ctx context.Context) bool {
+	if s.network.path != "" {
+		g, err := loadGenesis(s.network.path)
+		return err == nil && len(g.Writers) > 0
 	}
-	return s.print(cmd, txs)
+	client, err := s.at.dial()
+	if err != nil {
+		return false
+	}
+	defer client.Close()
+	return listsWriters(ctx, apicall.Of(client))
 }
 
 // signer returns a signer for the network, without a key, and the maximum size of a payload in bytes.

@@ -38,6 +38,9 @@ func TestWriters(t *testing.T) {
 
 	run("tx", "submit", "one", "--wait", "--key", shop).Want(t, cli.ExitOK)
 	isRefused(bank, bankID)
+	for _, command := range []string{"submit", "sign", "submit"} { // none of them leaves a key behind
+		run("tx", command, "no", "--key", filepath.Join(dir, "mistyped.key")).Want(t, cli.ExitRefused, "mistyped.key does not exist")
+	}
 	prints(run(append(propose, "--add-writer-file", list, "--remove-writer", shopID)...), "add writer "+bankID, "only 1 key may then write")
 	isRefused(shop, shopID)
 	run("tx", "load", "--rate", "100", "--duration", "20ms", "--key", bank).Want(t, cli.ExitOK)

@@ -324,6 +324,7 @@ func ReadLog(path string) ([]block.ID, error) {
 type Line struct {
 	Number  int // line number, from 1
 	Payload []byte
+	File    string // its path, if there are several files
 }
 
 // ReadLines reads a text file with a payload on each line. Payloads have neither line breaks nor a
@@ -356,7 +357,7 @@ func parseLines(file []byte, longest int) ([]Line, error) {
 		if len(line) > longest {
 			return nil, fmt.Errorf("line %d has %d bytes: the network takes payloads of at most %d", number, len(line), longest)
 		}
-		lines = append(lines, Line{number, line})
+		lines = append(lines, Line{Number: number, Payload: line})
 	}
 	return lines, nil
 }

@@ -23,6 +23,7 @@ const (
 	Text     Format = iota // each line of UTF-8 text is a payload: see traffic.ReadLines
 	RawLines               // each line of any bytes is a payload, unless it is empty; lines end with LF or CRLF
 	Whole                  // the file is one payload
+	Signed                 // the output of peer tx sign; each payload is a whole transaction, for DecodeSigned
 )
 
 // ErrTooLarge means that a file is too large for one payload.
@@ -40,12 +41,23 @@ func ReadPayloads(path string, stdin io.Reader, format Format, maxBytes int) ([]
 		defer f.Close()
 		in = f
 	}
-	read := map[Format]func(io.Reader, int) ([]traffic.Line, error){Text: traffic.ReadLines, RawLines: readRawLines, Whole: readWhole}[format]
-	lines, err := read(in, maxBytes)
+	lines, err := format.read(in, maxBytes)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", InputName(path), err)
 	}
 	return lines, nil
+}
+
+func (f Format) read(in io.Reader, maxBytes int) ([]traffic.Line, error) {
+	switch f {
+	case RawLines:
+		return readRawLines(in, maxBytes)
+	case Whole:
+		return readWhole(in, maxBytes)
+	case Signed:
+		return readSigned(in)
+	}
+	return traffic.ReadLines(in, maxBytes)
 }
 
 func readRawLines(in io.Reader, maxBytes int) ([]traffic.Line, error) {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -153,7 +154,27 @@ func (r *Rejects) InDoubt(doubts []Doubt) error {
 	return fmt.Errorf("this or another peer may still commit %s: submit the payload again only if no block up to the expiry height has it%s", name, place)
 }
 
+// nameLines lists the numbers of lines, with their files if there are several.
 func nameLines(lines []traffic.Line) string {
+	var parts []string
+	for len(lines) > 0 {
+		count := 1
+		for count < len(lines) && lines[count].File == lines[0].File {
+			count++
+		}
+		text := numberLines(lines[:count])
+		if lines[0].File != "" {
+			text += " of " + lines[0].File
+		}
+		parts = append(parts, text)
+		lines = lines[count:]
+	}
+	return strings.Join(parts, "; ")
+}
+
+func numberLines(lines []traffic.Line) string {
+	// A line of JSON has several signed transactions.
+	lines = slices.CompactFunc(slices.Clone(lines), func(a, b traffic.Line) bool { return a.Number == b.Number })
 	if len(lines) == 1 {
 		return "line " + lineRanges(lines)
 	}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"grapevine/api/apipb"
+	"grapevine/block/sig"
+	"grapevine/cmd/internal/cli"
+	"grapevine/internal/client/apicall"
+	"grapevine/internal/text/errkind"
+)
+
+// keyFlag adds the flag --key, whose default can be set by an environment variable.
+func keyFlag(cmd *cobra.Command) *string {
+	path := "client.key"
+	cmd.Flags().Var(cli.Path(&path), "key", "file with the signing key, created on first use (GRAPEVINE_KEY)")
+	cli.DefaultFrom(cmd, "key", "GRAPEVINE_KEY")
+	return &path
+}
+
+// loadClientKey reads the key of --key. If the file does not exist, it creates a key and says so, since the path may be
+// mistyped. It creates none for a network with a list of writers, which cannot have a new key.
+func loadClientKey(cmd *cobra.Command, path string, hasWriters func() bool) (sig.Key, error) {
+	_, err := os.Stat(path)
+	isMissing := errors.Is(err, fs.ErrNotExist)
+	if isMissing && hasWriters() {
+		return sig.Key{}, errkind.Refusedf("the key file %s does not exist, and a new key is not a writer in this network: "+
+			"name a writer's key file with --key", path)
+	}
+
+	key, err := sig.LoadOrCreateKey(path)
+	if err == nil && isMissing {
+		fmt.Fprintf(cmd.ErrOrStderr(), "created a new key in %s: the sender is %s\n", path, key.Public())
+	}
+	return key, err
+}
+
+// listsWriters reports whether only listed keys may write in a node's network. It returns false if the node does not tell.
+func listsWriters(ctx context.Context, node *apicall.Node) bool {
+	got, _ := apicall.Call(ctx, node, node.RPC.GetRules, &apipb.GetRulesRequest{})
+	return got.GetRules().GetWriteAccess() == "list"
+}

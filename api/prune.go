@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -20,10 +21,19 @@ func (n *node) PruneLedger(_ context.Context, req *connect.Request[apipb.PruneLe
 		return nil, invalid("keep: %w", err)
 	}
 	n.cfg.Logger.Info("a client of the API asks to delete old blocks", "keep", keep, "remote", req.Peer().Addr)
+
+	oldBase := n.cfg.Ledger.Base()
 	before := n.cfg.Ledger.DiskBytes()
 	if err := n.cfg.Prune(keep); err != nil {
 		return nil, err
 	}
+
 	now := n.cfg.Ledger.DiskBytes()
-	return connect.NewResponse(&apipb.PruneLedgerResponse{Base: n.cfg.Ledger.Base(), DiskBytes: now, FreedBytes: max(before-now, 0)}), nil
+	result := &apipb.PruneLedgerResponse{Base: n.cfg.Ledger.Base(), DiskBytes: now, FreedBytes: max(before-now, 0)}
+	if result.Base <= oldBase {
+		if result.Reason, err = n.cfg.Ledger.WhyKept(keep, time.Now()); err != nil {
+			return nil, err
+		}
+	}
+	return connect.NewResponse(result), nil
 }

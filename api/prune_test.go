@@ -27,6 +27,9 @@ func TestPruneLedger(t *testing.T) {
 	if err != nil || got.Base != 1 || got.DiskBytes == 0 || len(kept) != 1 || kept[0] != (ledger.Keep{Blocks: 5}) {
 		t.Errorf("the answer is %v, and %v remains: %v", got, kept, err)
 	}
+	if want := "all blocks, from 1 to 1, are within the limit (5)"; got.GetReason() != want {
+		t.Errorf("the reason is %q, want %q", got.GetReason(), want)
+	}
 	if _, err := client.PruneLedger(t.Context(), "much"); connect.CodeOf(err) != connect.CodeInvalidArgument {
 		t.Errorf("the error for an invalid text is %v", err)
 	}

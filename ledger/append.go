@@ -101,6 +101,9 @@ func (l *Ledger) commit(p *Prepared) (err error) {
 	if err := l.beginSpanIfFull(); err != nil {
 		return l.fail(b, err)
 	}
+	if err := l.beginFileIfNewDay(b); err != nil {
+		return l.fail(b, err)
+	}
 	if err := l.db.spans.commit(blockWrites(b, p.checked.Seal, p.after)); err != nil {
 		return l.fail(b, err)
 	}

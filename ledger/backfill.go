@@ -212,7 +212,8 @@ func (b *Backfill) Finish() error {
 		return ErrClosed
 	}
 	tip := b.part.Tip()
-	if err := b.part.Close(); err != nil {
+	err := b.part.db.beginValueFile() // see directory.prunedFiles
+	if err := errors.Join(err, b.part.Close()); err != nil {
 		return err
 	}
 	if tip.ID != b.last.ID {

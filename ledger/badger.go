@@ -26,7 +26,7 @@ import (
 const (
 	// valueThreshold is the minimum size of values that Badger stores in the value log. Headers
 	// have at most 327 bytes, and so are in the LSM tree, from which catch-up reads them in
-	// order. Bodies are in the value log, so that compaction does not rewrite them.
+	// order. Bodies of any size are in the value log: see write.isInValueLog.
 	valueThreshold = 1 << 10
 	// minFree is the minimum free disk space for opening a ledger and for a commit (a guess).
 	minFree = 64 << 20
@@ -60,6 +60,7 @@ type badgerStore struct {
 	reads      readTxns
 
 	reservations reservations // reserved disk space; guarded by Ledger.commitLock
+	pages        logPages     // guarded by Ledger.commitLock
 	commitSpace  uint64       // minimum free disk space for a commit
 	closeSpace   uint64       // minimum free disk space for closing cleanly
 
@@ -137,6 +138,7 @@ func (s *badgerStore) resize(l block.Limits) error {
 	}
 	if err == nil {
 		s.reservations, s.lastSynced = reservations{}, time.Time{} // Badger creates new files
+		s.pages = logPages{}
 		err = s.openDB(l)
 	}
 	if err != nil {
@@ -280,20 +282,36 @@ func (s *badgerStore) commit(writes []write) error {
 		return err
 	}
 	s.hasNewFiles = false
+
 	txn := s.db.NewTransaction(true) // commitTxn discards the transaction
 	for _, w := range writes {
-		if err := txn.Set(w.key, w.value); err != nil {
+		entry := badger.NewEntry(w.key, w.value)
+		if w.isInValueLog() {
+			badgerfiles.StoreInValueLog(entry)
+		}
+		if err := txn.SetEntry(entry); err != nil {
 			txn.Discard()
 			return err
 		}
 	}
+
+	s.pages.prepare(s.db, commitBytes(writes))
 	s.log.takeError() // ignore earlier errors, for example of a read
 	committed := s.reads.hold(s.db)
 	err := s.log.limitRetries(func() error {
 		defer committed()
 		return s.commitTxn(txn)
 	})
+	if err == nil { // otherwise Badger may still be writing
+		s.pages.finish(s.db)
+	}
 	return errors.Join(err, s.log.takeError(), s.syncChangedDir())
+}
+
+// isInValueLog reports whether Badger stores the value in its value log. All bodies are there, since compaction then does
+// not rewrite them, and Prune can delete them long before their index.
+func (w write) isInValueLog() bool {
+	return len(w.value) >= valueThreshold || w.key[0] == prefixBody
 }
 
 // checkSpace returns an error if there is too little free disk space for a commit.
@@ -407,5 +425,5 @@ func corruptError(name string, err error) error {
 	if remedy := systemRemedy(err); remedy != "" {
 		return fmt.Errorf("ledger %s: %w: this is no damage to the data: %s", name, err, remedy)
 	}
-	return fmt.Errorf("ledger %s is %w: %w: move the directory away and start again with an empty one, which the node fills from its peers; if the node has no peers, put back a copy", name, ErrCorrupt, err)
+	return fmt.Errorf("ledger %s is %w: %w: move the directory away (peer ledger reset) and start again with an empty one, which the node fills from its peers; if the node has no peers, put back a copy", name, ErrCorrupt, err)
 }

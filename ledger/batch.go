@@ -49,7 +49,7 @@ func (b *batch) add(writes []write, l block.Limits) bool {
 }
 
 // commitBatch commits as many of the given blocks as fit into one batch, and returns their number. A batch ends after a closing block, which
-// may change the limits. The caller must hold commitLock.
+// may change the limits, and with a day, since its bodies share a file. The caller must hold commitLock.
 func (l *Ledger) commitBatch(blocks []*chain.Checked) (int, error) {
 	if err := l.beginSpanIfFull(); err != nil {
 		return 0, l.fail(blocks[0].Block, err)
@@ -67,6 +67,11 @@ func (l *Ledger) commitBatch(blocks []*chain.Checked) (int, error) {
 		if err != nil {
 			return 0, err
 		}
+		// A day's first block is committed alone. It has to come first in its file, and Badger writes a batch in any order.
+		isFirstOfDay := beginsDay(state.Tip, c.Block)
+		if isFirstOfDay && len(b.blocks) > 0 {
+			break
+		}
 		if !b.add(blockWrites(c.Block, c.Seal, next), before.Rules().Limits) {
 			break
 		}
@@ -74,9 +79,13 @@ func (l *Ledger) commitBatch(blocks []*chain.Checked) (int, error) {
 			b.txs[t.ID()] = c.Block.Height
 		}
 		state, b.blocks = next, append(b.blocks, c.Block)
-		if state.Rules() != before.Rules() {
+		if isFirstOfDay || state.Rules() != before.Rules() {
 			break
 		}
+	}
+
+	if err := l.beginFileIfNewDay(b.blocks[0]); err != nil {
+		return 0, l.fail(b.blocks[0], err)
 	}
 	if err := l.db.spans.commit(b.writes); err != nil {
 		return 0, l.fail(b.blocks[len(b.blocks)-1], err)

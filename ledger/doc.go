@@ -6,9 +6,9 @@
 // # What is stored
 //
 // docs/spec/storage.md lists the keys and the files. A database contains no other keys: Verify reports them as faults. With the
-// index of closing blocks and the nodes of the history, a start reads a few keys, and not the whole chain. Badger stores values
-// of 1 KiB and more, which are the bodies, in its value log, and so writes them only once. It stores the keys and the smaller
-// values in its LSM tree.
+// index of closing blocks and the nodes of the history, a start reads a few keys, and not the whole chain. Badger stores the
+// bodies, and other values of 1 KiB and more, in its value log, and so writes them only once. It stores the keys and the other
+// values in its LSM tree. Releases up to 0.5.0 have left bodies below 1 KiB there too.
 //
 // # Spans and pruning
 //

@@ -215,3 +215,28 @@ func TestCommitSpaceFollowsTheLimits(t *testing.T) {
 		t.Errorf("%d MiB by default, %d for blocks of 32 MiB", a>>20, b>>20)
 	}
 }
+
+// A peer that has exited on a full disk has just enough space at its next start, since closing has freed its reservations.
+func TestLargeOpenPrunesIfReservationsWouldFillTheDisk(t *testing.T) {
+	dir, here := inOwnNamespace(t)
+	if !here {
+		return
+	}
+	valueLogFileSize = 1 << 20
+	c := newChain(t, genesis.Limits{})
+	l := c.open(filepath.Join(dir, "ledger"))
+	for range 40 {
+		c.append(l, c.next(5, 60<<10))
+	}
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	fillDisk(t, dir, minFree+reserveStep)
+	l, err := Open(Config{Dir: l.db.name, Genesis: c.genesis, Keep: Keep{Blocks: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	c.append(l, c.next(1, 10), c.next(1, 10))
+}

@@ -126,7 +126,8 @@ func Open(cfg Config) (*Ledger, error) {
 func (l *Ledger) makeRoom(keep Keep) error {
 	l.SetKeep(keep)
 	newest, onDisk := l.db.spans.newest().store.(*badgerStore)
-	if !onDisk || newest.checkSpace() == nil {
+	// Closing has freed the reservations in both logs, which the first commit takes again.
+	if !onDisk || newest.checkFree(newest.commitSpace+2*reserveStep) == nil {
 		return nil
 	}
 	forBlocks := newest.commitSpace

@@ -48,8 +48,8 @@ func (l *Ledger) DiskBytes() int64 {
 //
 //   - The tip, closing blocks, and the transaction IDs that the next blocks must not contain again always remain. Other peers can
 //     get these IDs: see TxLists.
-//   - Blocks are deleted by whole files of 64 MiB, and their index by whole spans. So the ledger always takes at least the space of two such
-//     files and of the indexes of two spans.
+//   - Blocks are deleted by whole files, and their index by whole spans. A file ends after 64 MiB, and with each day (UTC) of the
+//     blocks' times. So a busy ledger takes at least the space of two full files and of the indexes of two spans.
 //   - If the file system punches no holes, the space of blocks is free after the next start, or when their span is deleted.
 //
 // Commits do not wait for Prune, except once for the first block that is pruned, and once for each closing block.
@@ -97,6 +97,48 @@ func (l *Ledger) PruneTo(keep Keep, now time.Time, before uint64) error {
 	}
 	l.diskSize.Store(nil)
 	return l.db.closeOldSpans() // last, since closing a store takes disk space
+}
+
+// WhyKept explains to an operator why PruneTo has not deleted the oldest block.
+func (l *Ledger) WhyKept(keep Keep, now time.Time) (string, error) {
+	l.pruneLock <- struct{}{}
+	defer func() { <-l.pruneLock }()
+	if l.db.isClosed() {
+		return "", ErrClosed
+	}
+
+	base, tip := l.Base(), l.Tip().Height
+	if base > tip {
+		return "the ledger has no blocks", nil
+	}
+	cuts, size, err := l.cuts(tip)
+	if err != nil {
+		return "", err
+	}
+
+	// Would the oldest block go if it had a file of its own?
+	ideal, err := l.chooseBase([]cut{{height: base + 1, frees: 1}}, keep, size-keep.Bytes, now)
+	if err != nil {
+		return "", err
+	}
+	if ideal == 0 || keep == (Keep{}) {
+		return fmt.Sprintf("all blocks, from %d to %d, are within the limit (%v)", base, tip, keep), nil
+	}
+
+	possible, err := l.chooseBase(cuts, keep, size-keep.Bytes, now)
+	if err != nil {
+		return "", err
+	}
+	if possible > 0 {
+		return "the application still needs the oldest blocks; they can be deleted when it has processed and released them", nil
+	}
+
+	last := tip
+	if len(cuts) > 0 {
+		last = cuts[0].height - 1
+	}
+	return fmt.Sprintf("blocks %d to %d share a file, and block %[2]d has to remain; "+
+		"a new file begins each day, after 64 MiB, and at each start", base, last), nil
 }
 
 // cuts returns all cuts above Base up to a height, in ascending order. It also returns the space that the ledger takes without the bodies below

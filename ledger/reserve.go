@@ -97,7 +97,7 @@ func commitBytes(writes []write) [2]int64 {
 	const overhead = 64 // more than the header and the checksum of an entry
 	valueLog, wal := int64(overhead), int64(overhead)
 	for _, w := range writes {
-		if len(w.value) >= valueThreshold {
+		if w.isInValueLog() {
 			valueLog += int64(len(w.key)+len(w.value)) + overhead
 		}
 		wal += int64(len(w.key)+min(len(w.value), valueThreshold)) + overhead

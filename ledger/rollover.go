@@ -48,7 +48,26 @@ func (l *Ledger) beginSpanIfFull() error {
 	if err != nil {
 		return err
 	}
+	if err := l.db.beginValueFile(); err != nil { // see directory.prunedFiles
+		return err
+	}
 	return l.beginSpan(s, state)
+}
+
+// beginFileIfNewDay begins a new file for the bodies if the next block is the first of a day. Prune deletes whole files,
+// and a quiet chain would take months to fill one. The caller must hold commitLock.
+func (l *Ledger) beginFileIfNewDay(next *block.Block) error {
+	if !beginsDay(l.Tip(), next) {
+		return nil
+	}
+	return l.db.beginValueFile()
+}
+
+// beginsDay reports whether a block was made on a later day than its parent, in UTC. Days far in the future do not count,
+// or a faulty orderer could make every block take a file.
+func beginsDay(parent block.Tip, b *block.Block) bool {
+	isLaterDay := b.TimeNano/int64(day) > parent.TimeNano/int64(day)
+	return isLaterDay && time.Until(b.Time()) < day
 }
 
 // beginSpan begins a new span after the last block of a snapshot. The argument after is the state after this block. The caller must hold

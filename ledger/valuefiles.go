@@ -102,6 +102,40 @@ func below(files []valueFile, height uint64) []valueFile {
 	return nil
 }
 
+// prunedFiles returns the files of a span that only have bodies below base. Firsts has the first heights of all spans.
+//
+// The last file of a store is never among them, since Badger reads it to open the store. So a span ends with an empty file.
+func (d *directory) prunedFiles(firsts []uint64, first, base uint64) ([]valueFile, error) {
+	files, err := d.values.in(d.path(first))
+	if err != nil || len(files) == 0 {
+		return nil, err
+	}
+
+	last := len(files) - 1
+	isWholeSpan := slices.ContainsFunc(firsts, func(next uint64) bool { return first < next && next <= base })
+	if isWholeSpan && files[last].bytes > 0 { // a file that a crash has left without a header does not remain the last
+		return files[:last], nil
+	}
+	return below(files, base), nil
+}
+
+// beginValueFile makes the newest span write further bodies to a new file, unless its current file has none. No commit
+// may run meanwhile.
+func (d *database) beginValueFile() error {
+	s, isOnDisk := d.spans.newest().store.(*badgerStore)
+	if !isOnDisk || badgerfiles.CurrentValueLog(s.db).End <= badgerfiles.LogHeaderSize {
+		return nil
+	}
+
+	// Badger begins a file only at the end of a commit, so it gets one that changes nothing.
+	meta, err := d.get([]byte(keyMeta))
+	if err != nil {
+		return err
+	}
+	badgerfiles.EndValueLog(s.db)
+	return s.commit([]write{{[]byte(keyMeta), meta}})
+}
+
 func (d *directory) cuts(first uint64) (all []cut, size int64, err error) {
 	path := d.path(first)
 	entries, err := os.ReadDir(path)
@@ -135,11 +169,11 @@ func (d *directory) deleteBodies(base uint64) error {
 		return err
 	}
 	for _, first := range firsts {
-		files, err := d.values.in(d.path(first))
+		files, err := d.prunedFiles(firsts, first, base)
 		if err != nil {
 			return err
 		}
-		for _, f := range below(files, base) {
+		for _, f := range files {
 			if err := d.values.empty(f); err != nil {
 				return err
 			}
@@ -170,7 +204,7 @@ func (d *directory) storeBase(base uint64) error {
 // interrupts the rest.
 func (v *valueFiles) empty(file valueFile) error {
 	const pageBytes = 4 << 10
-	if file.bytes <= pageBytes { // it was emptied before
+	if file.first == 0 && file.bytes <= pageBytes { // it was emptied before
 		return nil
 	}
 	f, err := os.OpenFile(file.path, os.O_RDWR, 0)
@@ -184,7 +218,7 @@ func (v *valueFiles) empty(file valueFile) error {
 	}
 	v.forget(file.path)
 	err = punchHole(f, 0, pageBytes)
-	if err == nil {
+	if err == nil && size > pageBytes {
 		err = punchHole(f, pageBytes, size-pageBytes)
 	}
 	if errors.Is(err, errNoHoles) {
@@ -195,15 +229,15 @@ func (v *valueFiles) empty(file valueFile) error {
 
 // removeEmptied removes the files of a store whose bodies were deleted, before Badger opens the store.
 func (d *directory) removeEmptied(first uint64) error {
-	_, base, err := d.list()
+	firsts, base, err := d.list()
 	if err != nil || base <= first {
 		return err
 	}
-	files, err := d.values.in(d.path(first))
+	files, err := d.prunedFiles(firsts, first, base)
 	if err != nil {
 		return err
 	}
-	for _, f := range below(files, base) {
+	for _, f := range files {
 		d.values.forget(f.path)
 		if err := os.Remove(f.path); err != nil {
 			return err

@@ -4028,6 +4028,7 @@ type PruneLedgerResponse struct {
 	Base          uint64                 `protobuf:"varint,1,opt,name=base,proto3" json:"base,omitempty"`                               // lowest height held
 	DiskBytes     int64                  `protobuf:"varint,2,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`    // what the ledger takes on the disk now
 	FreedBytes    int64                  `protobuf:"varint,3,opt,name=freed_bytes,json=freedBytes,proto3" json:"freed_bytes,omitempty"` // how much less that is than before
+	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`                            // why no block was deleted; empty if some were
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4081,6 +4082,13 @@ func (x *PruneLedgerResponse) GetFreedBytes() int64 {
 		return x.FreedBytes
 	}
 	return 0
+}
+
+func (x *PruneLedgerResponse) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
 }
 
 type GetRulesRequest struct {
@@ -5252,13 +5260,14 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x10max_submit_bytes\x18\x06 \x01(\x04R\x0emaxSubmitBytes\x12\x16\n" +
 	"\x06coding\x18\a \x01(\rR\x06coding\"(\n" +
 	"\x12PruneLedgerRequest\x12\x12\n" +
-	"\x04keep\x18\x01 \x01(\tR\x04keep\"i\n" +
+	"\x04keep\x18\x01 \x01(\tR\x04keep\"\x81\x01\n" +
 	"\x13PruneLedgerResponse\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\x04R\x04base\x12\x1d\n" +
 	"\n" +
 	"disk_bytes\x18\x02 \x01(\x03R\tdiskBytes\x12\x1f\n" +
 	"\vfreed_bytes\x18\x03 \x01(\x03R\n" +
-	"freedBytes\"A\n" +
+	"freedBytes\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"A\n" +
 	"\x0fGetRulesRequest\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x04R\x06before\"\x86\x01\n" +

@@ -18,8 +18,9 @@ func ledgerPruneCommand() *cobra.Command {
 		Long: `Delete old blocks of a running node, once. KEEP is what remains: disk space of the ledger
 (50GiB), days (30d) or a number of blocks (100000). The space is freed within seconds.
 
-Blocks are deleted by whole files of 64 MiB, so that a small ledger remains as it is. The IDs of
-transactions that must not be repeated always remain.
+Blocks are deleted by whole files. A file has the blocks of one day at most, and about 64 MiB at
+most. The newest block's file always remains, and so do the IDs of transactions that must not be
+repeated. If the command deletes nothing, it says why.
 
 Run the command on the node's machine, as the node's user or as root: it proves access to the
 home with the file api.cookie there. Elsewhere it needs a token with the scope operate.
@@ -49,6 +50,9 @@ Before you delete blocks that no other peer has, write them to files with peer l
 		}
 		return out.Print(cmd, got, func(w io.Writer) {
 			fmt.Fprintf(w, "oldest block\t%d\non the disk\t%s\nfreed\t%s\n", got.Base, report.Size(int(got.DiskBytes)), report.Size(int(got.FreedBytes)))
+			if got.Reason != "" {
+				fmt.Fprintf(w, "deleted\t%s\n", shortLines("nothing: "+got.Reason))
+			}
 		})
 	}
 	return cmd

@@ -1,5 +1,6 @@
 // Package badgerfiles reads the files of a Badger database without Badger: the manifest, the tables, the write-ahead logs and the value log.
 // The ledger needs this because Badger treats damaged bytes as the end of a file, and then truncates or deletes the rest.
+// The package also gives access to the logs that an open database appends to: see writer.go.
 //
 // This package is for contributors.
 //

@@ -109,6 +109,7 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 	}, r.peers(r.required(state)), noQuorum)
 	if err != nil && r.core.MayBeOld {
 		r.host.AssumeBehind()
+		err = r.withRemedies(err)
 	}
 	if pull {
 		r.driver.PullFromAll()
@@ -117,6 +118,14 @@ func (r *rollCall) wait(now time.Time, height uint64, noQuorum error) error {
 		r.unmark(state.Tip.Height)
 	}
 	return err
+}
+
+// withRemedies completes the reason why a restored orderer waits.
+func (r *rollCall) withRemedies(reason error) error {
+	if r.rules().Amendable() {
+		return clearance.AdviseRecovery(reason)
+	}
+	return reason
 }
 
 // unmark replaces the mark by the height of the proof. If that fails, the next start only repeats the roll call.
@@ -144,7 +153,7 @@ func (r *rollCall) beforeReset(quorum func(time.Time, uint64) error) func(time.T
 			return noQuorum
 		}
 		r.host.AssumeBehind()
-		return core.WaitForReset(height, r.peers(r.required(state)), noQuorum)
+		return r.withRemedies(core.WaitForReset(height, r.peers(r.required(state)), noQuorum))
 	}
 }
 

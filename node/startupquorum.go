@@ -64,7 +64,11 @@ func (n *Node) startupQuorum(gate *founders.Gate, call *rollCall, isReplica bool
 		rules := n.rules()
 		quorum.Listed, quorum.Growing, quorum.Byzantine = rules.Permissioned, isReplica || len(rules.Orderers) > 1, rules.BFT
 		quorum.TipTime = time.Unix(0, n.ledger.Tip().TimeNano)
-		members := n.quorumMembers()
+
+		// A key that has never voted cannot contradict itself, so a new network need not wait for its plain members.
+		hasNeverVoted := call.hasWitness && !n.cfg.ResetLock
+		needsOnlyOrderers := isReplica && hasNeverVoted && rules.BFT && len(rules.Orderers) > 1 && rules.IsOrderer(n.key)
+		members := n.quorumMembers(needsOnlyOrderers)
 		if quorum.NoKnownPeers && len(members) == 0 && !n.isOrderer() {
 			return errNotOrderer
 		}
@@ -126,10 +130,14 @@ func (v *view) reportedHeights() map[string]uint64 {
 
 // quorumMembers returns the members that are known or expected to exist, for the startup quorum. Those that the ledger's rules name count as
 // named even if they connected before it had these rules. Otherwise a single named member, which may be faulty, could decide.
-func (v *view) quorumMembers() (list []ordering.Member) {
+// With onlyOrderers, no other member is expected.
+func (v *view) quorumMembers(onlyOrderers bool) (list []ordering.Member) {
 	expected, rules := map[wire.PeerID]bool{}, v.rules()
 	for _, p := range v.host.Expected() {
-		expected[p] = true
+		key, err := p2p.KeyFromPeerID(p)
+		if !onlyOrderers || err == nil && rules.IsOrderer(key) {
+			expected[p] = true
+		}
 	}
 	for _, m := range v.host.Members() {
 		mayBeReachable := m.Neighbour || m.State == "alive" || m.State == "suspect"

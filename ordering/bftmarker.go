@@ -24,6 +24,12 @@ type marker struct {
 	ids     []block.ID // of the last ones that this process has submitted
 	checked uint64     // the height up to which the chain has none of them
 	retryAt time.Time
+	since   time.Time // when the orderer began to wait for one
+}
+
+// isLate reports whether the other orderers should have committed a marker by now, so that the operator may have to act.
+func (m *marker) isLate(now time.Time) bool {
+	return !m.since.IsZero() && now.Sub(m.since) >= warnAfter
 }
 
 // admit lets the core vote as soon as no earlier process can have voted at the next height, or the operator says so.
@@ -51,6 +57,10 @@ func (m *bftMember) admit(now time.Time, state *chain.State) {
 // awaitMarker reports whether the chain includes a marker of this process. It submits a new one if none is pending: the last one may have
 // been refused, or have expired.
 func (m *bftMember) awaitMarker(now time.Time, state *chain.State) (isIncluded bool) {
+	if m.marker.since.IsZero() {
+		m.marker.since = now
+	}
+
 	isDue := !now.Before(m.marker.retryAt)
 	if !isDue && m.marker.checked == state.Tip.Height {
 		return false

@@ -115,10 +115,11 @@ func (m *bftMember) noteEquivocation(now time.Time, e *bft.Equivocation) {
 
 // Why an orderer of BFT takes no part.
 const (
-	awaitsMarker  = "it does not know what it has voted, and takes part again when the other orderers have ordered its marker transaction; if they are too few for that, start it once with --reset-lock, or the administrators replace it with peer chain recover"
+	awaitsMarker  = "it does not know what it has voted, and takes part again when the other orderers have ordered its marker transaction"
+	markerIsLate  = awaitsMarker + "; start the other orderers; if too few of them have their votes, start all peers, and this one once with --reset-lock; if a peer is lost too, the administrators replace this one with peer chain recover"
 	isFrozen      = "the administrators have frozen it: they have to finish peer chain recover"
 	hasWrongClock = "it prepares no block, since the times of the other orderers' blocks are more than 30 s from this machine's clock: set the clock; it then takes part from the next block on"
-	logIsOfBFT    = "orderer.wal is of BFT, and the chain that the other peers have uses Raft: start a peer that has the later blocks; if they are of a branch that the administrators have left out, move the file away"
+	logIsOfBFT    = "orderer.wal is of BFT, and the chain that the other peers have uses Raft: start a peer that has the later blocks; if they are of a branch that the administrators have left out, move the file away with peer restore --in-place"
 )
 
 func (m *bftMember) report(now time.Time, state *chain.State, old *ReplicaStatus) *ReplicaStatus {
@@ -144,8 +145,10 @@ func (m *bftMember) report(now time.Time, state *chain.State, old *ReplicaStatus
 		next.Absent = logIsOfBFT
 	case standing == bft.Frozen:
 		next.Absent, next.returnsSoon = isFrozen, true
+	case standing != bft.Voting && m.marker.isLate(now):
+		next.Absent, next.returnsSoon = markerIsLate, true
 	case standing != bft.Voting:
-		next.Absent, next.returnsSoon = awaitsMarker, true
+		next.Absent = awaitsMarker
 	case s.HasWrongClock:
 		next.Absent = hasWrongClock
 	default:

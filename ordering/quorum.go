@@ -179,7 +179,7 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	}
 	if a.connected == 1 {
 		q.lastGrowth = now // nobody could have sent a block
-		return errors.New("no other peer has answered yet, and only others know whether this home is an old copy: name one with --bootstrap; a network of one peer starts with --alone")
+		return q.nobodyHasAnswered(a)
 	}
 	if q.firstAnswer.IsZero() {
 		q.firstAnswer, q.lastGrowth = now, now
@@ -222,6 +222,19 @@ func (q *StartupQuorum) Wait(now time.Time, height, signedHeight uint64, others 
 	return nil
 }
 
+// nobodyHasAnswered returns why an orderer without neighbours waits.
+func (q *StartupQuorum) nobodyHasAnswered(a answers) error {
+	const cause = "no other peer has answered yet"
+	switch {
+	case a.expected > 1:
+		return clearance.Unanswered{Reason: cause + "; start " + clearance.NameList(a.missing), Height: q.height}
+	case q.Byzantine:
+		return clearance.Unanswered{Reason: cause + "; start the other orderers", Height: q.height}
+	}
+	return errors.New(cause + ", and only others know whether this home is an old copy; " +
+		"start another peer: one of the two has to name the other in --bootstrap; only a network of one peer starts with --alone")
+}
+
 // checkEnough returns an error if too few members have answered.
 func (q *StartupQuorum) checkEnough(a answers, partialMesh bool) error {
 	switch {
@@ -230,7 +243,9 @@ func (q *StartupQuorum) checkEnough(a answers, partialMesh bool) error {
 		if q.Listed {
 			source = "the rules list"
 		}
-		return fmt.Errorf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; if they are permanently lost, and no peer has a later block, start it once with --alone", a.expectedReachable, a.expected, source, clearance.NameList(a.missing))
+		reason := fmt.Sprintf("%d of the %d peers that %s have answered, itself included, want the majority; missing are %s; start them",
+			a.expectedReachable, a.expected, source, clearance.NameList(a.missing))
+		return clearance.Unanswered{Reason: reason, Height: q.height}
 	case partialMesh && 2*a.connected <= q.Degree:
 		return fmt.Errorf("%d peers have answered, itself included, want most of the %d that it keeps connections to", a.connected, q.Degree)
 	}

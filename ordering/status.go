@@ -98,7 +98,7 @@ func (r *Replica) updateStatus(now time.Time, state *chain.State) {
 	case next.Absent == old.Absent || next.Absent == "":
 	case next.cannotCheck || next.returnsSoon:
 		log.Warn("orderer signs nothing yet", "height", height, "why", next.Absent)
-	case next.Absent == notCaughtUp || next.Absent == ledgerBehind || strings.HasSuffix(next.Absent, resetsSoon):
+	case next.Absent == awaitsMarker || next.Absent == notCaughtUp || next.Absent == ledgerBehind || strings.HasSuffix(next.Absent, resetsSoon):
 		log.Info("orderer signs nothing yet", "height", height, "why", next.Absent)
 	default:
 		log.Error("orderer signs nothing", "height", height, "why", next.Absent)

@@ -204,7 +204,7 @@ stranger_at_page() {
 	! grep -E '12D3KooW|192\.0\.2\.' page.html || fail 'the page shows a peer to the stranger'
 }
 
-turned_away() { [[ $(at stranger peer status 2>&1) == *'closed by the peer before its Hello'* ]]; }
+turned_away() { [[ $(at stranger peer status -o json 2>&1) == *'closed by the peer before its Hello'* ]]; }
 
 stranger_at_port() {
 	local name all=''

@@ -62,7 +62,7 @@ func statusTable(w io.Writer, s *apipb.GetStatusResponse) {
 	}
 	identity := [][2]string{{"peer ID", named(s.PeerId, s.Name)}, {"software", s.Software}, {"network", s.ChainId}, {"genesis", s.GenesisId}}
 	for _, row := range slices.Concat(identity, orderingRows(s), [][2]string{
-		{"ready", ready},
+		{"ready", shortLines(ready)},
 		{"height", fmt.Sprint(s.Height)},
 	}, appRows(s.App), [][2]string{
 		{"tip", s.TipId},

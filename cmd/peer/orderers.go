@@ -12,7 +12,15 @@ import (
 
 // orderersText describes several orderers. After the first line it has a line for each of them.
 func orderersText(s *apipb.GetStatusResponse) string {
-	text := fmt.Sprintf("%d of %d form a quorum%s", s.OrdererThreshold, len(s.Orderers), protocolText(s.Term, s.Bft))
+	active := 0
+	for _, o := range s.Orderers {
+		isKnown := o.State != "" || o.PeerId == s.PeerId // shortly after its start, a peer only assumes that the others run
+		if isKnown && o.Reachable && !o.NotConnected && !o.NotVoting {
+			active++
+		}
+	}
+
+	text := quorumText(active, len(s.Orderers), s.OrdererThreshold, "take part") + protocolText(s.Term, s.Bft)
 	if s.Leader == "" {
 		text += "; no leader is known"
 	}
@@ -26,6 +34,14 @@ func orderersText(s *apipb.GetStatusResponse) string {
 		}
 	}
 	return text
+}
+
+// quorumText compares the number of active orderers with the quorum. Activity says what these orderers do.
+func quorumText(active, all int, quorum uint32, activity string) string {
+	if active < int(quorum) {
+		return fmt.Sprintf("no quorum: %d of %d %s, %d needed", active, all, activity, quorum)
+	}
+	return fmt.Sprintf("%d of %d %s, %d needed", active, all, activity, quorum)
 }
 
 // protocolText returns the end of a sentence with Raft's term or the round of BFT, or "" if neither is known.

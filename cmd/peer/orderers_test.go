@@ -32,7 +32,7 @@ func TestStatusOfBFT(t *testing.T) {
 	var orderers []*apipb.Orderer
 	for i, id := range []string{"aaaaaaaa", "bbbbbbbb", "cccccccc", "dddddddd"} {
 		all.Peers = append(all.Peers, peerStatus{Peer: i, PeerID: id})
-		orderers = append(orderers, &apipb.Orderer{PeerId: id, Reachable: true, NotVoting: i == 3, MissedVotes: 12})
+		orderers = append(orderers, &apipb.Orderer{PeerId: id, State: "alive", Reachable: true, NotVoting: i == 3, MissedVotes: 12})
 	}
 	answer := func(leader string, bft *apipb.BFTStatus) *apipb.GetStatusResponse {
 		return &apipb.GetStatusResponse{Height: 7, Orderers: orderers, OrdererThreshold: 3, Leader: leader, Bft: bft, Warning: "dddddddd has not voted"}
@@ -43,7 +43,7 @@ func TestStatusOfBFT(t *testing.T) {
 	informed := answer("bbbbbbbb", &apipb.BFTStatus{Round: 1, LastChange: change("no_proposal"), Equivocations: []*apipb.Equivocation{{Orderer: "dddddddd", Height: 5, Proof: "01ab"}}})
 	var out strings.Builder
 	statusTable(&out, informed)
-	wantTexts(t, out.String(), "3 of 4 form a quorum; BFT, round 1\n", "\tcccccccc\n", "dddddddd  missed 12 votes\n", "warning\tdddddddd has not voted\n",
+	wantTexts(t, out.String(), "\t3 of 4 take part, 3 needed; BFT, round 1\n", "\tcccccccc\n", "dddddddd  missed 12 votes\n", "warning\tdddddddd has not voted\n",
 		"round change\tbbbbbbbb replaced aaaaaaaa at height 8", "because no_proposal", "equivocation\tdddddddd voted for two blocks at height 5")
 
 	all.addOrdering([]*apipb.GetStatusResponse{
@@ -60,6 +60,28 @@ func TestStatusOfBFT(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantTexts(t, string(text), `"orderer_threshold":3`, `"bft":{"round":1,`, `"proof":"01ab"`)
+}
+
+func TestTestnetStatusSaysThatTheQuorumIsLost(t *testing.T) {
+	all := testnetOverview{Orderers: 4, Threshold: 3, Peers: []peerStatus{{State: "ready"}}}
+	for _, state := range []string{"ready", "not ready", "silent", "down"} {
+		all.Peers = append(all.Peers, peerStatus{Role: "orderer", State: state})
+	}
+
+	var out strings.Builder
+	all.printOrdering(&out)
+	wantTexts(t, out.String(), "no quorum: 2 of 4 orderers run, 3 needed\n")
+}
+
+func TestStatusCountsNoOrdererThatWasNeverHeard(t *testing.T) {
+	orderers := []*apipb.Orderer{{PeerId: "self", Reachable: true}, {PeerId: "assumed to run", Reachable: true}}
+	wantTexts(t, orderersText(&apipb.GetStatusResponse{PeerId: "self", Orderers: orderers, OrdererThreshold: 2}), "no quorum: 1 of 2")
+}
+
+func TestStatusHasShortLinesForEachRemedy(t *testing.T) {
+	var out strings.Builder
+	statusTable(&out, &apipb.GetStatusResponse{Reason: "cause; remedy; " + strings.Repeat("long ", 17) + "remedy"})
+	wantTexts(t, out.String(), "ready\tno: cause\n\tremedy\n\tlong ", " long\n\t  remedy\n")
 }
 
 // No command shows a marker, or a transaction of an unknown kind, as a payload.

@@ -47,11 +47,11 @@ func TestTablesFit(t *testing.T) {
 	}
 	several := &apipb.GetStatusResponse{PeerId: peerID, GenesisId: id, TipId: id, Leader: peerID, OrdererThreshold: 3, Term: 123456, Orderers: []*apipb.Orderer{
 		{PeerId: peerID, Reachable: true}, {PeerId: "a" + peerID[1:], State: "dead", Silent: int64(100 * time.Hour)},
-		{PeerId: "b" + peerID[1:], State: "left"}, {PeerId: "c" + peerID[1:], Reachable: true, Behind: 123456789},
+		{PeerId: "b" + peerID[1:], State: "left"}, {PeerId: "c" + peerID[1:], State: "alive", Reachable: true, Behind: 123456789},
 	}}
 	statusTable(&out, several)
 	for _, want := range []string{
-		"\norderers\t3 of 4 form a quorum; term 123456\n", peerID + "  leader\n", peerID[1:] + "  down 100h0m0s\n", peerID[1:] + "  stopped\n", peerID[1:] + "  123456789 behind\n",
+		"\norderers\tno quorum: 2 of 4 take part, 3 needed; term 123456\n", peerID + "  leader\n", peerID[1:] + "  down 100h0m0s\n", peerID[1:] + "  stopped\n", peerID[1:] + "  123456789 behind\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("of several orderers the status does not say %q:\n%s", want, &out)

@@ -103,7 +103,16 @@ func (all testnetOverview) printOrdering(w io.Writer) {
 		}
 		return shortPeerID(id)
 	}
-	fmt.Fprintf(w, "%d of %d orderers form a quorum%s\n", all.Threshold, all.Orderers, protocolText(all.Term, all.BFT))
+
+	running := 0
+	for _, s := range all.Peers {
+		isOrderer := s.Role == "orderer" || s.Role == "leader"
+		if isOrderer && s.State != "down" && s.State != "silent" {
+			running++
+		}
+	}
+	fmt.Fprintln(w, quorumText(running, all.Orderers, all.Threshold, "orderers run")+protocolText(all.Term, all.BFT))
+
 	if c := all.BFT.GetLastChange(); c != nil {
 		fmt.Fprintf(w, "last round change: %s: %s\n", roundChangeText(c, name), c.Reason)
 	}

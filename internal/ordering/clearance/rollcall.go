@@ -50,6 +50,8 @@ type Chain struct {
 //   - a block that is younger than this process, and that it has not ordered alone;
 //   - answers from all required peers, and no report of a longer chain.
 //
+// Despite that name, the roll call is a precaution: it relies on clocks, and on the peers that an old ledger knows.
+//
 // The required peers depend on the membership at the tip, so they change as the orderer catches up.
 type RollCall struct {
 	Started     time.Time // of this process
@@ -144,7 +146,9 @@ func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
 		return nil
 	}
 	if p := r.longest; p.Height > height {
-		return fmt.Errorf("its home may be an old copy: peer %s reports height %d, and this chain has height %d: it catches up first; if you know that no such blocks exist, add --alone for one start", p.Name, p.Height, height)
+		reason := fmt.Sprintf("its home may be an old copy: peer %s reports height %d, and this chain has height %d; "+
+			"it catches up first, and needs a peer that has these blocks", p.Name, p.Height, height)
+		return Unanswered{Reason: reason, Height: height}
 	}
 	var missing []string
 	for _, p := range peers {
@@ -162,7 +166,8 @@ func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fmt.Errorf("its home may be an old copy, so all peers have to answer; missing are %s: start them; if you know that no peer has a block above height %d, add --alone for one start", NameList(missing), height)
+	reason := fmt.Sprintf("its home may be an old copy, so all peers have to answer; missing are %s: start them", NameList(missing))
+	return Unanswered{Reason: reason, Height: height}
 }
 
 // WaitForReset replaces Wait for one of several orderers whose operator resets its state. It returns an error until the second proof holds.

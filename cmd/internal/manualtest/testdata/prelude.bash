@@ -65,7 +65,7 @@ ready() {
 }
 
 # reports NAME TEXT succeeds if the peer's status contains the text.
-reports() { [[ $(peer status --api "${api[$1]}") == *"$2"* ]]; }
+reports() { [[ $(peer status --api "${api[$1]}" | tr -s ' \n' ' ') == *"$2"* ]]; }
 
 # lists ID succeeds if alice has the membership record of a peer.
 lists() { [[ $(peer members -o json) == *"$1"* ]]; }

@@ -124,7 +124,7 @@ func (r *restorer) checkNames() error {
 		return err
 	}
 	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == homefile.Key }) {
-		return errkind.Refusedf("home %s already belongs to a peer, and nothing was changed: name a new directory", r.home)
+		return errkind.Refusedf("home %s already belongs to a peer, and nothing was changed: name a new directory, or stop that peer and rename its home", r.home)
 	}
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), durable.Unfinished)

@@ -53,7 +53,7 @@ func (w *testNetwork) wantNoOtherBlock(orderer int, last block.Tip) {
 	}
 }
 
-// markRestored prepares a copy of a home for its first start, as the manual says.
+// markRestored prepares a copy of a home for its first start by hand, as the manual of release 0.5.0 says.
 func markRestored(t *testing.T, dir string) {
 	testkit.NoError(t, os.RemoveAll(filepath.Join(dir, homefile.RaftLog)))
 	testkit.NoError(t, os.WriteFile(filepath.Join(dir, homefile.Restored), nil, 0o644))

@@ -14,6 +14,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/internal/admin/newhome"
+	"grapevine/internal/admin/repair"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/home/witness"
 	"grapevine/internal/test/testkit"
@@ -167,8 +168,13 @@ func (s *restoreStory) restore(dir string) {
 			s.down(i)
 		}
 	}
-	kind := []string{"snapshot", "snapshot", "minimal", "key", "damaged", "damaged", "damaged"}[s.IntN(7)]
-	switch markRestored(s.t, dir); kind {
+	kind := []string{"snapshot", "in place", "minimal", "key", "damaged", "damaged", "damaged"}[s.IntN(7)]
+	switch kind {
+	case "snapshot":
+		markRestored(s.t, dir)
+	case "in place":
+		_, err := repair.MarkRestored(dir, s.genesis.ID())
+		testkit.NoError(s.t, err)
 	case "minimal":
 		names := []string{homefile.Neighbours}
 		if _, err := os.Stat(filepath.Join(dir, homefile.Lock)); err == nil {
@@ -179,7 +185,8 @@ func (s *restoreStory) restore(dir string) {
 		dir = s.t.TempDir()
 	case "damaged":
 		dir = s.configs[0].Dir
-		testkit.NoError(s.t, os.RemoveAll(filepath.Join(dir, homefile.Ledger)))
+		_, err := repair.ResetLedger(dir)
+		testkit.NoError(s.t, err)
 	}
 	s.t.Logf("restore: %s", kind)
 	s.configs[0].Dir, s.configs[0].Bootstrap = dir, s.allButOrderer(0)

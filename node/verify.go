@@ -107,7 +107,7 @@ func verifyResults(path string, network block.ID) (string, error) {
 func (c Config) describeLog(signed uint64, rules *chain.Rules) (name, text string) {
 	switch {
 	case !rules.BFT:
-		return "raft", fmt.Sprintf("signed up to height %d; if this home is a copy, delete the file before the peer starts", signed)
+		return "raft", fmt.Sprintf("signed up to height %d; if this home is a copy, run peer restore --in-place before the peer starts", signed)
 	case !rules.IsOrderer(c.Key.Public()) || len(rules.Orderers) == 1:
 		return "votes", "this peer is not one of several orderers"
 	}

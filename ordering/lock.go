@@ -76,7 +76,7 @@ func readLockFile(path string) (lockState, error) {
 	}
 	s, err := decodeLockFile(raw)
 	if err != nil {
-		return lockState{}, fmt.Errorf("orderer lock %s: %w: put back an undamaged copy of the latest lock, or, if no other node has the key, move the file away and start with --reset-lock, which catches up from peers first", path, err)
+		return lockState{}, fmt.Errorf("orderer lock %s: %w: put back an undamaged copy of the latest lock, or, if no other node has the key, move the file away with peer restore --in-place, and start with --reset-lock, which catches up from peers first", path, err)
 	}
 	return s, nil
 }

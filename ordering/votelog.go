@@ -69,7 +69,7 @@ func readVoteLog(path string, network block.ID) (l *voteLog, err error) {
 	}
 	if id := l.state.Body(); !id.IsZero() {
 		if l.body, err = block.Decode(body); err != nil || l.body.ID() != id {
-			return nil, errors.New("orderer's log " + path + " lacks the block of its state: move the file away; the orderer then rejoins automatically")
+			return nil, errors.New("orderer's log " + path + " lacks the block of its state: move the file away with peer restore --in-place; the orderer then rejoins automatically")
 		}
 	}
 	return l, nil

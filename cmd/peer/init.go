@@ -217,7 +217,7 @@ func warnOfSlips(w io.Writer, slips []string) {
 // warnNewLock warns that the new lock of an orderer may be false. Only the operator knows whether the key was prepared for a new network,
 // or is all that remains of a home. A quorum of such homes begins a second chain if the peers with the first one are down.
 func (c initResult) warnNewLock(w io.Writer) {
-	fmt.Fprintf(w, "%s states that this key has never signed a block in this network. If the key has been an orderer's in it, delete that file before the first start: otherwise the orderer could begin a second chain\n", filepath.Join(c.Home, lockFile))
+	fmt.Fprintf(w, "%s states that this key has never signed a block in this network. If the key has been an orderer's in it, run peer restore --in-place before the first start: otherwise the orderer could begin a second chain\n", filepath.Join(c.Home, lockFile))
 }
 
 // warnNoPeers warns if the settings give the peer no way to find other peers.

@@ -24,7 +24,7 @@ import (
 
 func ledgerCommand() *cobra.Command {
 	return cli.Group("ledger", "Verify, export, import and prune the chain", "  peer ledger verify --home alice\n  peer ledger export archive",
-		ledgerVerifyCommand(), ledgerExportCommand(), ledgerImportCommand(), ledgerPruneCommand())
+		ledgerVerifyCommand(), ledgerExportCommand(), ledgerImportCommand(), ledgerPruneCommand(), ledgerResetCommand())
 }
 
 func ledgerVerifyCommand() *cobra.Command {

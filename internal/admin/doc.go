@@ -3,6 +3,7 @@
 //   - change: changes of a network's rules
 //   - newhome: the creation of a home
 //   - recovery: the replacement of lost orderers
+//   - repair: changes of a stopped peer's files in an emergency
 //   - served: the verification of the chain that a node serves
 //
 // This package is for contributors, and has no code of its own.

@@ -51,6 +51,7 @@ func writeBlocks(t *testing.T) string {
 	for _, s := range readManual(t) {
 		for i, commands := range s.blocks {
 			clitest.Write(t, commands, dir, s.blockName(i))
+			clitest.Write(t, s.outputs[i], dir, s.blockName(i)+".out")
 		}
 	}
 	return dir
@@ -60,6 +61,17 @@ func writeBlocks(t *testing.T) string {
 var thirdPartyScripts = []string{"abci.sh", "cosmos-sdk.sh"}
 
 var withThirdParty = flag.Bool("third-party", false, "also run the scripts that build the programs of other projects")
+
+// shellFor returns the command that runs a script. One that mounts a disk gets a mount namespace of its own.
+func shellFor(t *testing.T, script string) []string {
+	if !strings.Contains(clitest.Read(t, script), "\nmount ") {
+		return []string{"bash"}
+	}
+	if err := exec.Command("unshare", "-m", "true").Run(); err != nil {
+		t.Skipf("mounting a file system takes root and a mount namespace: %v", err)
+	}
+	return []string{"unshare", "-m", "bash"}
+}
 
 // TestSoakCommands runs the manual's commands with real peers. Each script starts in an empty directory, with the functions of prelude.bash.
 func TestSoakCommands(t *testing.T) {
@@ -85,7 +97,8 @@ func TestSoakCommands(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute) // one builds a Cosmos SDK chain
 			defer cancel()
-			cmd := exec.CommandContext(ctx, "bash", "-c", `source "$1"; source "$2"`, "bash", absolute(t, "testdata/prelude.bash"), script)
+			args := append(shellFor(t, script), "-c", `source "$1"; source "$2"`, "bash", absolute(t, "testdata/prelude.bash"), script)
+			cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 			cmd.Dir = t.TempDir()
 			cmd.Env = append(inherited, "PATH="+path, "ROOT="+absolute(t, root), "BLOCKS="+blocks, "PORTS="+strings.Trim(fmt.Sprint(ports), "[]"))
 			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // so that the script stops its peers

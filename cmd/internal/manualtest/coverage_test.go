@@ -24,7 +24,7 @@ var notRun = map[string]string{
 	"docs/ansible.md":              "No test runs these commands as written, because",
 }
 
-var runLine = regexp.MustCompile(`(?m)^\t?run (\S+ \d+)$`)
+var runLine = regexp.MustCompile(`(?m)^\t?(?:run|follow|observe) (\S+ \d+)$`)
 
 // TestEveryCommandBlockIsRun lists the shell blocks of the manual (with -v), each with the test that runs it or the reason why none does.
 func TestEveryCommandBlockIsRun(t *testing.T) {

@@ -5,5 +5,6 @@
 //
 //	run docs/operations.md#backups 1
 //
-// runs the first shell block of that section. scripts/soak.sh --manual runs all scripts.
+// runs the first shell block of that section. "follow" and "observe" also compare the output with what the page shows.
+// scripts/soak.sh --manual runs all scripts.
 package manualtest

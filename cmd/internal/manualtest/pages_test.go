@@ -17,9 +17,10 @@ const root = "../../.."
 
 // section is the part of a page from one heading to the next.
 type section struct {
-	page   string   // from the module's root
-	anchor string   // the heading's name in links
-	blocks []string // the commands of each shell block, without prompts and output
+	page    string   // from the module's root
+	anchor  string   // the heading's name in links
+	blocks  []string // the commands of each shell block, without prompts and output
+	outputs []string // what the page shows as the output of each block
 }
 
 func (s section) name() string { return s.page + "#" + s.anchor }
@@ -50,29 +51,35 @@ func parse(page, text string) []section {
 		case fence:
 			fenced = false
 			if slices.Contains([]string{"", "sh", "bash", "shell", "console"}, language) {
-				s.blocks = append(s.blocks, commandsOf(code))
+				s.addBlock(code)
 			}
 		case fenced:
 			code += line
 		case indentedCommand.MatchString(line):
-			s.blocks = append(s.blocks, strings.TrimLeft(line, " "))
+			s.addBlock(strings.TrimLeft(line, " "))
 		}
 	}
 	return sections
 }
 
-// commandsOf returns the commands of a block. If it shows a session, they are the lines with a prompt.
-func commandsOf(code string) string {
-	if !strings.HasPrefix(code, "$ ") {
-		return code
-	}
-	var commands strings.Builder
+// addBlock adds a shell block. If it shows a session, its commands are the lines with a prompt.
+func (s *section) addBlock(code string) {
+	isSession := strings.HasPrefix(strings.TrimLeft(code, " "), "$ ")
+	var commands, output strings.Builder
 	for line := range strings.Lines(code) {
-		if command, ok := strings.CutPrefix(line, "$ "); ok {
+		command, hasPrompt := strings.CutPrefix(strings.TrimLeft(line, " "), "$ ")
+		switch {
+		case !isSession:
+			commands.WriteString(line)
+		case hasPrompt:
 			commands.WriteString(command)
+		default:
+			output.WriteString(line)
 		}
 	}
-	return commands.String()
+
+	s.blocks = append(s.blocks, commands.String())
+	s.outputs = append(s.outputs, output.String())
 }
 
 // readManual returns the sections of the README and of the pages in docs, without the specification.

@@ -63,7 +63,7 @@ func CheckResetLock(cfg node.Config) error {
 		return err
 	}
 	if err := checkOrderer(cfg, state); err != nil && !isCopy(cfg, state) {
-		return fmt.Errorf("%w; if this home is a copy, create the empty file %s first", err, filepath.Join(cfg.Dir, homefile.Restored))
+		return fmt.Errorf("%w; if this home is a copy, first run peer restore --in-place, which creates %s", err, filepath.Join(cfg.Dir, homefile.Restored))
 	}
 	return nil
 }

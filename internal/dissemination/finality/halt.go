@@ -59,7 +59,7 @@ func (c *Core) leaveOut(height uint64, right block.ID) {
 	tip := c.state().Tip
 	c.halt.isLeftOut, c.halt.isAhead = true, false
 	if trust := c.decisions.Trust; trust.Height > tip.Height { // the operator has decided already; nothing links the other block to that choice yet
-		c.halt.reason = fmt.Errorf("the chain goes on without this peer's last block, %s at height %d, and --trust %d:%s cannot replace it, since it names a later height: stop the peer, move ledger/ away, and start it with the same --trust", tip.ID, tip.Height, trust.Height, trust.ID)
+		c.halt.reason = fmt.Errorf("the chain goes on without this peer's last block, %s at height %d, and --trust %d:%s cannot replace it, since it names a later height: stop the peer, move ledger/ away with peer ledger reset, and start it with the same --trust", tip.ID, tip.Height, trust.Height, trust.ID)
 		c.emit(OffTrustedBranch{trust, tip})
 		return
 	}

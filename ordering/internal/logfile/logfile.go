@@ -80,7 +80,7 @@ func Read(path, magic string, network block.ID, apply func(content []byte) error
 	}
 	f, err := Parse(raw, magic, apply)
 	if err != nil {
-		return nil, fmt.Errorf("orderer's log %s: %w: move the file away, and never put an older copy back; the other orderers then let this one rejoin", path, err)
+		return nil, fmt.Errorf("orderer's log %s: %w: move the file away with peer restore --in-place, and never put an older copy back; the other orderers then let this one rejoin", path, err)
 	}
 	if f.head.network != network {
 		return nil, fmt.Errorf("orderer's log %s belongs to network %s, not %s: put back the log or the genesis that was there before", path, f.head.network, network)

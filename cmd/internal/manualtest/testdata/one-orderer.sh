@@ -23,9 +23,10 @@ run docs/operations.md#backups 1
 
 # The backup is current, so the orderer continues.
 stop alice
-run docs/emergencies.md#a-damaged-ledger 1
+peer ledger verify --home alice
 rm -r alice
-run docs/emergencies.md#restoring 1
+peer restore mnt/backup/alice --home alice
+peer start --home alice
 ready alice
 eventually grep -q "$(id --home alice)" bob/neighbours # as the orderer, bob will need most of its stored neighbours
 
@@ -35,20 +36,27 @@ commit alice dave
 stop dave alice
 rm -r alice
 peer restore mnt/backup/alice --home alice
-rm -f alice/orderer.lock alice/neighbours # or it might wait for dave
 peer start --home bob
-run docs/emergencies.md#the-orderers-lock 1
+peer start --home alice --reset-lock --alone --bootstrap "$(address bob)"
 ready alice
 commit alice bob
 peer start --home dave
 for name in alice bob dave; do eventually reports "$name" halted; done
 
 # The administrator continues the branch of alice and bob, and dave gives up his block.
-stop dave
-APIS=${api[alice]},${api[bob]} OLD=$(id --home alice) NEW=$(id --home bob)
-run docs/emergencies.md#a-network-that-has-halted 1
-commit bob alice
+observe docs/emergencies.md#a-network-that-has-halted 1
 read -r HEIGHT ID < <(peer block get 2 -o json | jq -r '.header | "\(.height) \(.id)"')
-run docs/emergencies.md#after-a-recovery 1
-ready dave
-commit dave alice bob
+stop alice
+GRAPEVINE_API=${api[bob]}
+APIS=${api[bob]},${api[dave]} OLD=$(id --home alice) NEW=$(id --home bob)
+observe docs/emergencies.md#a-network-that-has-halted 2
+follow docs/emergencies.md#a-network-that-has-halted 3
+commit bob
+follow docs/emergencies.md#a-network-that-has-halted 4
+
+GRAPEVINE_API=${api[dave]} ADDRESS=$(address bob)
+observe docs/emergencies.md#a-peer-on-an-abandoned-branch 1
+stop dave
+run docs/emergencies.md#a-peer-on-an-abandoned-branch 2
+observe docs/emergencies.md#a-peer-on-an-abandoned-branch 3
+commit dave bob

@@ -31,6 +31,32 @@ run() {
 	eval "$commands"
 }
 
+# follow PAGE#SECTION N runs a block, which must print what the page shows.
+follow() {
+	run "$@" >block.out
+	shows "$@"
+}
+
+# observe PAGE#SECTION N repeats a block that changes nothing, until it prints what the page shows. It may exit with an error.
+observe() {
+	eventually look "$@"
+	cat block.out
+}
+look() {
+	run "$@" >block.out 2>&1 || true
+	shows "$@"
+}
+
+# shows PAGE#SECTION N succeeds if block.out has the lines of the block's output, in their order. "…" stands for any text, and
+# a number for any number, except in counts such as "2 of 4".
+shows() {
+	local pattern
+	cat block.out
+	pattern=$(sed -E 's/[][().*+?^$|{}\\]/\\&/g; s/…/.*/g; /[0-9] of [0-9]/!s/[0-9]+/[0-9]+/g; s/^ */.*/; s/ +/ /g' "$BLOCKS/$*.out" | tr -d '\n')
+	tr -s ' \n' ' ' <block.out | grep -E -- "$pattern" >/dev/null && return
+	echo "the page shows instead:" && cat "$BLOCKS/$*.out" && return 1
+}
+
 # peer is the program, except that "peer start --home NAME" runs in the background, as if in another terminal.
 peer() {
 	if [[ $1 != start ]]; then

@@ -20,7 +20,10 @@ commit alice bob carol dave erin frank grace
 stop carol grace
 eventually reports erin 'transactions wait'
 APIS=${api[alice]},${api[bob]},${api[dave]},${api[erin]},${api[frank]}
-run docs/emergencies.md#lost-quorum 1
+observe docs/emergencies.md#lost-quorum 1
+observe docs/emergencies.md#lost-quorum 2
+follow docs/emergencies.md#lost-quorum 3
+observe docs/emergencies.md#lost-quorum 4
 commit alice bob dave erin frank
 
 OLD=$(id --file alice-administrator.key)

@@ -1,0 +1,182 @@
+// Package repair changes the files of a stopped peer's home, as the procedures of docs/emergencies.md require. It renames
+// ledgers and records of signatures, and never deletes them. An interrupted operation can be repeated.
+//
+// This package is for contributors.
+package repair
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"grapevine/block"
+	"grapevine/durable"
+	"grapevine/internal/files/homefile"
+	"grapevine/internal/home/outdir"
+	"grapevine/internal/home/witness"
+	"grapevine/internal/text/errkind"
+	"grapevine/ledger"
+	"grapevine/ordering"
+)
+
+// oldInfix and a number follow the name of a file that was set aside.
+const oldInfix = ".old-"
+
+// Move has the paths of a file or directory that was set aside.
+type Move struct {
+	From string `json:"from"`
+	To   string `json:"to"`
+}
+
+// ResetLedger sets a home's ledger aside, so that the peer fetches the chain again.
+func ResetLedger(dir string) ([]Move, error) {
+	return whileStopped(dir, (*home).setLedgerAside)
+}
+
+// MarkRestored makes a copy of a home as safe to start as one that was restored from a backup.
+func MarkRestored(dir string, network block.ID) ([]Move, error) {
+	return whileStopped(dir, func(h *home) error {
+		if err := h.mark(); err != nil {
+			return err
+		}
+		return h.setFalseLockAside(network)
+	})
+}
+
+// Demote is MarkRestored for an orderer that a recovery has replaced. It also sets aside the ledger and the lock, by which
+// the peer would still be an orderer.
+func Demote(dir string) ([]Move, error) {
+	return whileStopped(dir, func(h *home) error {
+		if err := h.mark(); err != nil {
+			return err
+		}
+		if err := h.setAside(homefile.Lock); err != nil {
+			return err
+		}
+		return h.setLedgerAside()
+	})
+}
+
+// home is a home that is being changed.
+type home struct {
+	dir   string
+	moves []Move
+}
+
+func (h *home) path(name string) string { return filepath.Join(h.dir, name) }
+
+// whileStopped changes a home, unless its peer runs.
+func whileStopped(dir string, change func(*home) error) ([]Move, error) {
+	h := &home{dir: dir, moves: []Move{}}
+	if homefile.Exists(dir, homefile.Ledger) {
+		release, err := ledger.Hold(h.path(homefile.Ledger))
+		if errors.Is(err, ledger.ErrHeld) {
+			return nil, errkind.Refusedf("the peer of %s is running, and nothing was changed: stop it first", dir)
+		}
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+	}
+
+	err := change(h)
+	return h.moves, err
+}
+
+// mark marks the home as restored, and removes what a backup omits because it may be outdated. The mark comes first,
+// since a peer refuses to start with a new mark beside a vote log.
+func (h *home) mark() error {
+	path := h.path(homefile.Restored)
+	err := durable.Create(path, nil, 0o644)
+	if err == nil {
+		err = outdir.ChownToParent(path)
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) { // an earlier mark lists peers that still have to answer
+		return fmt.Errorf("marking the home as restored: %w", err)
+	}
+
+	return errors.Join(witness.Drop(h.dir), h.setAside(homefile.RaftLog), h.setAside(homefile.Alone))
+}
+
+// setFalseLockAside sets the lock aside if it is damaged, or if peer init has just created it for a used key. Any other
+// lock stays, since it may have the only copy of the last block.
+func (h *home) setFalseLockAside(network block.ID) error {
+	height, err := ordering.VerifyLock(h.path(homefile.Lock), network, block.Tip{ID: network})
+	if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable {
+		return err
+	}
+
+	isDamaged := height == 0 && err != nil
+	declaresKeyNew := height == 0 && !homefile.Exists(h.dir, homefile.Ledger)
+	if isDamaged || declaresKeyNew {
+		return h.setAside(homefile.Lock)
+	}
+	return nil
+}
+
+// setAside renames an entry of the home, if it exists.
+func (h *home) setAside(name string) error {
+	move := Move{From: h.path(name), To: unusedPath(h.dir, name)}
+	err := durable.Rename(move.From, move.To)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		h.moves = append(h.moves, move)
+	}
+	return err
+}
+
+// setLedgerAside renames the ledger. If it is a link or a mount point, both the old and the next ledger stay on its volume.
+func (h *home) setLedgerAside() error {
+	if _, err := os.Readlink(h.path(homefile.Ledger)); err == nil {
+		return h.emptyLedgerVolume()
+	}
+
+	err := h.setAside(homefile.Ledger)
+	if errors.Is(err, syscall.EBUSY) {
+		return h.emptyLedgerVolume()
+	}
+	return err
+}
+
+// emptyLedgerVolume moves the ledger's files into a subdirectory.
+func (h *home) emptyLedgerVolume() error {
+	volume := h.path(homefile.Ledger)
+	entries, err := os.ReadDir(volume)
+	if err != nil {
+		return err
+	}
+
+	old := unusedPath(volume, homefile.Ledger)
+	if err := durable.MkdirAll(old, 0o700); err != nil {
+		return err
+	}
+	for _, e := range entries {
+		name := e.Name()
+		isForeign := homefile.IsLitter(name) || strings.HasPrefix(name, ".") || strings.Contains(name, oldInfix)
+		if isForeign {
+			continue
+		}
+		if err := durable.Rename(filepath.Join(volume, name), filepath.Join(old, name)); err != nil {
+			return err
+		}
+	}
+
+	h.moves = append(h.moves, Move{From: volume, To: old})
+	return durable.SyncDir(volume)
+}
+
+// unusedPath returns the path in a directory under which an entry can be set aside.
+func unusedPath(dir, name string) string {
+	for number := 1; ; number++ {
+		path := filepath.Join(dir, fmt.Sprint(name, oldInfix, number))
+		if _, err := os.Lstat(path); err != nil {
+			return path
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"grapevine/internal/p2p/upkeep"
+	"grapevine/p2p/wire"
 )
 
 const (
@@ -204,7 +205,9 @@ func (h *Host) dialEnded(now time.Time, p peer.ID, err error) {
 	h.metrics.dials.WithLabelValues("failed").Inc()
 	h.reportDialFailure(now, p)
 	h.noteDialFailure(p, err)
-	if h.addrs.isBootstrap(p) && h.dials.shouldLog(p) {
+
+	isMissingFellow := h.cfg.isFellow(p) && h.table.neighbourLink(wire.PeerID(p.String())) == nil
+	if (h.addrs.isBootstrap(p) || isMissingFellow) && h.dials.shouldLog(p) {
 		h.log.Warn("cannot connect", "peer", p.String(), "err", err, "again", "goes on trying; is the peer running, its address right, and our identity admitted?")
 	}
 }

@@ -48,6 +48,8 @@ type Host struct {
 	tags     tagTable
 	loss     lossMeter
 
+	publication publication
+
 	versionLow, versionHigh uint32
 
 	libp2p host.Host
@@ -153,6 +155,7 @@ func (h *Host) open() error {
 	if h.cfg.ListenPacket == nil && !allLoopback(h.addrs.listen) {
 		h.warnOfSmallBuffers()
 	}
+	h.cfg.warnOfConflicts()
 	return listenOn(h.swarm, h.addrs.listen)
 }
 
@@ -266,11 +269,11 @@ func (h *Host) post(ev any) {
 // ID returns the host's own peer ID.
 func (h *Host) ID() wire.PeerID { return h.id }
 
-// Addrs returns the advertised addresses, with /p2p/<id>.
+// Addrs returns the advertised addresses, best first, with /p2p/<id>.
 func (h *Host) Addrs() []string {
 	var out []string
-	for _, a := range h.libp2p.Addrs() {
-		out = append(out, a.String()+"/p2p/"+h.self.String())
+	for _, a := range h.published() {
+		out = append(out, a+"/p2p/"+h.self.String())
 	}
 	return out
 }

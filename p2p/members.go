@@ -19,6 +19,7 @@ import (
 	"grapevine/block"
 	"grapevine/durable"
 	"grapevine/internal/files/homefile"
+	"grapevine/internal/p2p/address"
 	"grapevine/internal/p2p/upkeep"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -269,15 +270,14 @@ func (h *Host) startMembership(now time.Time) error {
 // info returns the current content of the host's own member record.
 func (h *Host) info() membership.Info {
 	i := membership.Info{
-		Addrs:    addrTexts(h.libp2p.Addrs()),
+		Addrs:    h.published(),
 		Orderer:  h.cfg.Network.rules().IsOrderer(h.cfg.Key.Public()),
 		Software: h.cfg.Software,
 	}
 	i.Height, i.Base = h.cfg.Status()
 	h.cfg.Describe(&i)
 	// Omit invalid fields, since other peers would refuse the whole record because of one invalid field.
-	i.Addrs = slices.DeleteFunc(i.Addrs, func(a string) bool { return len(a) > membership.MaxAddr })
-	i.Addrs = i.Addrs[:min(len(i.Addrs), membership.MaxAddrs)]
+	i.Addrs, _ = address.Fit(i.Addrs) // Describe may have changed them
 	record := membership.Record{Version: 1, Info: i}
 	if record.Check() != nil { // of the fields that Describe sets, only the API can be invalid
 		i.API = ""

@@ -6,55 +6,39 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	ma "github.com/multiformats/go-multiaddr"
+
+	"grapevine/internal/p2p/address"
 )
 
-// withOtherTransport adds addresses of a bootstrap peer for the transport that is not configured, since peers listen on the
-// same port with QUIC and TCP. For a QUIC address it always adds the TCP address, which quicFirst dials later. For a TCP
-// address it adds the QUIC address only after a dial has failed, since the operator may have a reason to configure only TCP.
+// withOtherTransport adds the fallback of each address of a peer, wherever the address is from. For a QUIC address it
+// always adds the TCP address, which quicFirst dials later. For a TCP address it adds the QUIC address only after a dial
+// has failed, since the operator may have a reason to configure only TCP.
 func (h *Host) withOtherTransport(info peer.AddrInfo) peer.AddrInfo {
-	i := slices.IndexFunc(h.addrs.bootstrap, func(b peer.AddrInfo) bool { return b.ID == info.ID })
-	if i < 0 || h.cfg.ListenPacket != nil { // TCP is disabled
+	if h.cfg.ListenPacket != nil { // TCP is disabled
 		return info
 	}
 	t := h.dials.find(info.ID)
-	dialFailed := t != nil && t.Failures > 0
-	info.Addrs = slices.Clone(info.Addrs)
-	for _, a := range h.addrs.bootstrap[i].Addrs {
-		other, isQUIC := otherTransport(a)
-		if other == nil || isQUIC && !dialFailed {
+	hasFailed := t != nil && t.Failures > 0
+
+	all := slices.Clone(info.Addrs)
+	for _, a := range info.Addrs {
+		parts := address.Split(a.String())
+		needsFallback := parts.Transport == address.QUIC || parts.Transport == address.TCP && hasFailed
+		if !needsFallback {
 			continue
 		}
-		if !slices.ContainsFunc(info.Addrs, other.Equal) {
-			info.Addrs = append(info.Addrs, other)
+		other, err := ma.NewMultiaddr(parts.Fallback().String())
+		if err == nil && !slices.ContainsFunc(all, other.Equal) {
+			all = append(all, other)
 		}
 	}
-	return info
-}
-
-// otherTransport returns the TCP address for a QUIC address, the QUIC address for a TCP address, and nil for any other
-// address. isQUIC reports whether the result is a QUIC address.
-func otherTransport(a ma.Multiaddr) (other ma.Multiaddr, isQUIC bool) {
-	parts := strings.Split(a.String(), "/")[1:]
-	switch {
-	case len(parts) == 5 && parts[2] == "udp" && parts[4] == "quic-v1": // such as /ip4/192.0.2.1/udp/9701/quic-v1
-		parts = []string{parts[0], parts[1], "tcp", parts[3]}
-	case len(parts) == 4 && parts[2] == "tcp": // such as /ip4/192.0.2.1/tcp/9701
-		parts, isQUIC = []string{parts[0], parts[1], "udp", parts[3], "quic-v1"}, true
-	default:
-		return nil, false
-	}
-	other, err := ma.NewMultiaddr("/" + strings.Join(parts, "/"))
-	if err != nil {
-		return nil, false // cannot happen: the IP address and the port are valid
-	}
-	return other, isQUIC
+	return peer.AddrInfo{ID: info.ID, Addrs: all}
 }
 
 const (

@@ -69,6 +69,29 @@ func TestBootstrapPeerIsReachedByTheOtherTransport(t *testing.T) {
 	}
 }
 
+// So is a member that is known only by its record. The other member accepts no connection, so it has to dial.
+func TestLargeAdvertisedAddressIsReachedByTheOtherTransport(t *testing.T) {
+	for name, blocksUDP := range map[string]bool{"UDP is blocked": true, "TCP is blocked": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			port := deaf(t, blocksUDP)
+			open := fmt.Sprintf("/ip4/127.0.0.1/tcp/%d", port)
+			advertised := fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1", port)
+			if !blocksUDP {
+				open, advertised = advertised, open
+			}
+
+			first := startNode(t, 0, nil)
+			member := startNode(t, 1, func(c *Config) {
+				c.Bootstrap = first.Addrs()
+				c.Listen, c.Advertise = []string{open}, []string{advertised}
+			})
+			other := startNode(t, 2, func(c *Config) { c.Bootstrap, c.Listen = first.Addrs(), nil })
+			other.awaitSeen(t, seen{"up", member.ID(), ""})
+		})
+	}
+}
+
 // The error for a DNS name that cannot be resolved contains the name, and the next dial resolves it again.
 func TestUnresolvedNameIsReported(t *testing.T) {
 	b := listen(t, 2, nil)

@@ -200,6 +200,7 @@ func (in *initialization) report(cmd *cobra.Command, key sig.Key, g *genesis.Gen
 		c.warnNewLock(warnings)
 	}
 	c.warnNoPeers(warnings, in.settings)
+	in.settings.warnOfConflicts(warnings, c.Orderer)
 	c.warnNotAdmitted(warnings, chain.FromGenesis(g), key)
 
 	return in.out.Print(cmd, c, func(w io.Writer) { c.table(w, in.settings.Alone) })

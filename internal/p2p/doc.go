@@ -1,5 +1,6 @@
-// Package p2p groups the packages that the public package p2p shares with the laboratory.
+// Package p2p groups the packages that the public package p2p shares with the commands and the laboratory.
 //
+//   - address: the order of published addresses, their fallbacks, and settings that cannot work
 //   - fec: parity for small messages on lossy connections
 //   - libp2phost: hosts and their transports
 //   - penalty: the scores of peers, and when they are refused

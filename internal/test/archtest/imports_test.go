@@ -22,6 +22,7 @@ var guards = []struct {
 	{"github.com/libp2p/go-libp2p/core/peer", "genesis internal/p2p/libp2phost p2p testnet/packets testnet/baseline testnet/adversary", "peer IDs are text everywhere else"},
 	{"go.etcd.io/raft", "ordering/raft", "one package knows the library, and its traps"},
 	{"github.com/klauspost/reedsolomon", "coding internal/p2p/fec", "each code that peers agree on is computed in one place, and held by vectors there"},
+	{"github.com/libp2p/go-netroute", "internal/p2p/address", "one package reads the machine's routes"},
 	{"github.com/libp2p", "internal/p2p/libp2phost p2p testnet/packets testnet/baseline testnet/adversary", "one package knows the network: cores and drivers run over any"},
 	{"github.com/multiformats", "internal/p2p/libp2phost p2p testnet/packets testnet/baseline", "addresses are text everywhere else"},
 	{"github.com/quic-go", "internal/p2p/libp2phost p2p", "transports are libp2p's business"},

@@ -78,6 +78,8 @@ type Config struct {
 	SetTags func(set map[string]string, remove []string) (map[string]string, error)
 	// StepDown makes the node hand over its role as the leader, and returns the new leader. Optional.
 	StepDown func(context.Context) (block.PublicKey, error)
+	// TestConnections asks members whether they reach each other. An error means that the list is invalid. Optional.
+	TestConnections func(ctx context.Context, peers []block.PublicKey) ([]*apipb.PeerPair, error)
 	// Recovery lets administrators replace lost orderers. Optional.
 	Recovery Recovery
 	// Prune deletes the blocks that the argument does not keep. Optional.

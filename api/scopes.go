@@ -59,6 +59,9 @@ var scopes = map[string]access.Scope{
 	"POST /v1/txs":                      access.Submit,
 	apipbconnect.NodeSubmitTxsProcedure: access.Submit,
 
+	// Whoever submits a change of the orderers needs this test. It makes other peers dial, which a reader may not.
+	apipbconnect.NodeTestConnectionsProcedure: access.Submit,
+
 	// The administrators' signatures authorize a recovery, which needs the nodes of other operators too.
 	apipbconnect.NodeDraftRecoveryProcedure:  access.Submit,
 	apipbconnect.NodeFreezeOrdererProcedure:  access.Submit,

@@ -236,7 +236,8 @@ func (n *Node) openAPI() error {
 		Tell: n.broadcast, SetTags: n.setTagsForClient, StepDown: n.StepDown, Events: n.events,
 		Arrivals: n.arrivals, Observe: n.watchArrivals, TrackTxs: n.driver.WatchTxs,
 		App: n.appForAPI(), Recovery: n, Prune: n.PruneNow, Ready: n.Ready, Note: n.DegradedReason,
-		Gatherer: n.cfg.Registry, Logger: n.cfg.Logger,
+		TestConnections: n.TestConnections,
+		Gatherer:        n.cfg.Registry, Logger: n.cfg.Logger,
 	})
 	if err != nil {
 		return err

@@ -41,6 +41,7 @@
 //	link.deliverPieces      1 per lane at most   the lane's next message is incomplete
 //	link.start              1 per link in use    PeerUp has returned
 //	dial                    1 per dial, 16 at most   the dial ends
+//	inquiries.serve         1 per inquiry, and 1 per peer and address in it   it is answered, or the loop has ended
 //	saveNeighbours          1                    Run's context is done
 //	topic.followSubscriptions  1                 Run's context is done
 //	discover, with MDNS     1                    Run's context is done

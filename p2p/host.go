@@ -23,6 +23,7 @@ import (
 	"grapevine/block"
 	"grapevine/internal/hooks/intercept"
 	"grapevine/internal/p2p/penalty"
+	"grapevine/internal/p2p/visit"
 	"grapevine/internal/text/logline"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -49,6 +50,7 @@ type Host struct {
 	loss     lossMeter
 
 	publication publication
+	inquiries   inquiries
 
 	versionLow, versionHigh uint32
 
@@ -148,6 +150,8 @@ func (h *Host) open() error {
 	for lane := wire.Control + 1; lane < wire.NumLanes; lane++ {
 		h.libp2p.SetStreamHandler(h.protocol(lane), h.acceptor(lane))
 	}
+	h.inquiries = inquiries{host: h, visits: make(chan struct{}, maxVisits)}
+	h.libp2p.SetStreamHandler(protocol.ID(visit.InquiryProtocol(h.cfg.Network.ID)), h.inquiries.serve)
 	var err error
 	if h.topic, err = joinTopic(h); err != nil {
 		return err
@@ -251,7 +255,7 @@ func (h *Host) Close() error {
 			h.topic.cancel()
 		}
 		h.metrics.unregister()
-		if cerr := h.libp2p.Close(); cerr != nil {
+		if cerr := errors.Join(h.inquiries.close(), h.libp2p.Close()); cerr != nil {
 			err = fmt.Errorf("closing libp2p: %w", cerr)
 		}
 	})

@@ -2,16 +2,14 @@ package p2p
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"io"
-	"strings"
 	"sync"
 	"time"
 
-	msmux "github.com/multiformats/go-multistream"
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/quic-go/quic-go"
 
+	"grapevine/internal/p2p/visit"
 	"grapevine/p2p/wire"
 )
 
@@ -84,33 +82,14 @@ func (c *stallCheck) stop() {
 	*c = stallCheck{}
 }
 
-// askInFullPackets proposes protocols with long names on a new stream, and waits until the peer has declined them.
-// Every libp2p host does so, whatever its version and however slowly it reads its lanes.
+// askInFullPackets returns nil if the peer answers a request in full packets.
 func (l *link) askInFullPackets(ctx context.Context) error {
-	s, err := l.conn.NewStream(ctx)
-	if err != nil {
-		return err
-	}
-	defer s.Reset()
-	stop := context.AfterFunc(ctx, func() { s.Reset() })
-	defer stop()
-
-	// Three names fill two packets, which is the smallest congestion window. A name may have up to 1,023 bytes.
-	name := "/" + strings.Repeat("-", 1000)
-	if _, err := s.Write(negotiation(name, name, name)); err != nil {
-		return err
-	}
-	_, err = io.CopyN(io.Discard, s, int64(len(negotiation("na", "na", "na"))))
-	return err
+	return visit.AskInFullPackets(ctx, l.openRaw)
 }
 
-// negotiation returns one side of a negotiation by multistream-select.
-func negotiation(lines ...string) (text []byte) {
-	for _, line := range append([]string{msmux.ProtocolID}, lines...) {
-		text = binary.AppendUvarint(text, uint64(len(line)+1))
-		text = append(text, line+"\n"...)
-	}
-	return text
+// openRaw opens a stream without negotiating a protocol.
+func (l *link) openRaw(ctx context.Context) (network.MuxedStream, error) {
+	return l.conn.NewStream(ctx)
 }
 
 // shakeHands opens another connection to the link's remote address, and closes it at once. It uses the transport,

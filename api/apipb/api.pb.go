@@ -4882,6 +4882,168 @@ func (x *StepDownResponse) GetLeader() string {
 	return ""
 }
 
+type TestConnectionsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	PeerIds       []string               `protobuf:"bytes,1,rep,name=peer_ids,json=peerIds,proto3" json:"peer_ids,omitempty"` // at most 64, each once
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestConnectionsRequest) Reset() {
+	*x = TestConnectionsRequest{}
+	mi := &file_api_apipb_api_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestConnectionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestConnectionsRequest) ProtoMessage() {}
+
+func (x *TestConnectionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestConnectionsRequest.ProtoReflect.Descriptor instead.
+func (*TestConnectionsRequest) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *TestConnectionsRequest) GetPeerIds() []string {
+	if x != nil {
+		return x.PeerIds
+	}
+	return nil
+}
+
+type TestConnectionsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pairs         []*PeerPair            `protobuf:"bytes,1,rep,name=pairs,proto3" json:"pairs,omitempty"` // one for each two of the peers
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestConnectionsResponse) Reset() {
+	*x = TestConnectionsResponse{}
+	mi := &file_api_apipb_api_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestConnectionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestConnectionsResponse) ProtoMessage() {}
+
+func (x *TestConnectionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestConnectionsResponse.ProtoReflect.Descriptor instead.
+func (*TestConnectionsResponse) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *TestConnectionsResponse) GetPairs() []*PeerPair {
+	if x != nil {
+		return x.Pairs
+	}
+	return nil
+}
+
+// PeerPair says whether two peers reach each other, as far as they claim. Its state is one of:
+//
+//	connected   one of them has a working connection to the other, or can open one
+//	apart       whichever has answered does not reach the other
+//	too_old     neither has answered, and the software of one cannot
+//	unanswered  neither has answered
+type PeerPair struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         string                 `protobuf:"bytes,1,opt,name=first,proto3" json:"first,omitempty"`   // peer ID
+	Second        string                 `protobuf:"bytes,2,opt,name=second,proto3" json:"second,omitempty"` // peer ID
+	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"` // what each has tried, if they are apart
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeerPair) Reset() {
+	*x = PeerPair{}
+	mi := &file_api_apipb_api_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeerPair) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeerPair) ProtoMessage() {}
+
+func (x *PeerPair) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeerPair.ProtoReflect.Descriptor instead.
+func (*PeerPair) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *PeerPair) GetFirst() string {
+	if x != nil {
+		return x.First
+	}
+	return ""
+}
+
+func (x *PeerPair) GetSecond() string {
+	if x != nil {
+		return x.Second
+	}
+	return ""
+}
+
+func (x *PeerPair) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *PeerPair) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 var File_api_apipb_api_proto protoreflect.FileDescriptor
 
 const file_api_apipb_api_proto_rawDesc = "" +
@@ -5321,7 +5483,16 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\"\x11\n" +
 	"\x0fStepDownRequest\"*\n" +
 	"\x10StepDownResponse\x12\x16\n" +
-	"\x06leader\x18\x01 \x01(\tR\x06leader2\xde\r\n" +
+	"\x06leader\x18\x01 \x01(\tR\x06leader\"3\n" +
+	"\x16TestConnectionsRequest\x12\x19\n" +
+	"\bpeer_ids\x18\x01 \x03(\tR\apeerIds\"G\n" +
+	"\x17TestConnectionsResponse\x12,\n" +
+	"\x05pairs\x18\x01 \x03(\v2\x16.grapevine.v1.PeerPairR\x05pairs\"f\n" +
+	"\bPeerPair\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\tR\x05first\x12\x16\n" +
+	"\x06second\x18\x02 \x01(\tR\x06second\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason2\xbe\x0e\n" +
 	"\x04Node\x12L\n" +
 	"\tSubmitTxs\x12\x1e.grapevine.v1.SubmitTxsRequest\x1a\x1f.grapevine.v1.SubmitTxsResponse\x12@\n" +
 	"\x05GetTx\x12\x1a.grapevine.v1.GetTxRequest\x1a\x1b.grapevine.v1.GetTxResponse\x12O\n" +
@@ -5339,7 +5510,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\tGetStatus\x12\x1e.grapevine.v1.GetStatusRequest\x1a\x1f.grapevine.v1.GetStatusResponse\x12I\n" +
 	"\bGetRules\x12\x1d.grapevine.v1.GetRulesRequest\x1a\x1e.grapevine.v1.GetRulesResponse\x12R\n" +
 	"\vPruneLedger\x12 .grapevine.v1.PruneLedgerRequest\x1a!.grapevine.v1.PruneLedgerResponse\x12I\n" +
-	"\bStepDown\x12\x1d.grapevine.v1.StepDownRequest\x1a\x1e.grapevine.v1.StepDownResponse\x12X\n" +
+	"\bStepDown\x12\x1d.grapevine.v1.StepDownRequest\x1a\x1e.grapevine.v1.StepDownResponse\x12^\n" +
+	"\x0fTestConnections\x12$.grapevine.v1.TestConnectionsRequest\x1a%.grapevine.v1.TestConnectionsResponse\x12X\n" +
 	"\rFreezeOrderer\x12\".grapevine.v1.FreezeOrdererRequest\x1a#.grapevine.v1.FreezeOrdererResponse\x12X\n" +
 	"\rDraftRecovery\x12\".grapevine.v1.DraftRecoveryRequest\x1a#.grapevine.v1.DraftRecoveryResponse\x12[\n" +
 	"\x0eSubmitRecovery\x12#.grapevine.v1.SubmitRecoveryRequest\x1a$.grapevine.v1.SubmitRecoveryResponse\x12T\n" +
@@ -5361,79 +5533,82 @@ func file_api_apipb_api_proto_rawDescGZIP() []byte {
 	return file_api_apipb_api_proto_rawDescData
 }
 
-var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_api_apipb_api_proto_goTypes = []any{
-	(*SubmitTxsRequest)(nil),       // 0: grapevine.v1.SubmitTxsRequest
-	(*SubmitTxsResponse)(nil),      // 1: grapevine.v1.SubmitTxsResponse
-	(*TxVerdict)(nil),              // 2: grapevine.v1.TxVerdict
-	(*GetTxRequest)(nil),           // 3: grapevine.v1.GetTxRequest
-	(*GetTxResponse)(nil),          // 4: grapevine.v1.GetTxResponse
-	(*TxResult)(nil),               // 5: grapevine.v1.TxResult
-	(*QueryRequest)(nil),           // 6: grapevine.v1.QueryRequest
-	(*QueryResponse)(nil),          // 7: grapevine.v1.QueryResponse
-	(*AppStatus)(nil),              // 8: grapevine.v1.AppStatus
-	(*Tx)(nil),                     // 9: grapevine.v1.Tx
-	(*GetTxProofRequest)(nil),      // 10: grapevine.v1.GetTxProofRequest
-	(*GetTxProofResponse)(nil),     // 11: grapevine.v1.GetTxProofResponse
-	(*GetBlockRequest)(nil),        // 12: grapevine.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),       // 13: grapevine.v1.GetBlockResponse
-	(*GetSnapshotRequest)(nil),     // 14: grapevine.v1.GetSnapshotRequest
-	(*GetSnapshotResponse)(nil),    // 15: grapevine.v1.GetSnapshotResponse
-	(*WatchBlocksRequest)(nil),     // 16: grapevine.v1.WatchBlocksRequest
-	(*WatchBlocksResponse)(nil),    // 17: grapevine.v1.WatchBlocksResponse
-	(*WatchTxsRequest)(nil),        // 18: grapevine.v1.WatchTxsRequest
-	(*WatchTxsResponse)(nil),       // 19: grapevine.v1.WatchTxsResponse
-	(*PlacedTx)(nil),               // 20: grapevine.v1.PlacedTx
-	(*Block)(nil),                  // 21: grapevine.v1.Block
-	(*Header)(nil),                 // 22: grapevine.v1.Header
-	(*Body)(nil),                   // 23: grapevine.v1.Body
-	(*Fact)(nil),                   // 24: grapevine.v1.Fact
-	(*GetMembersRequest)(nil),      // 25: grapevine.v1.GetMembersRequest
-	(*GetMembersResponse)(nil),     // 26: grapevine.v1.GetMembersResponse
-	(*Member)(nil),                 // 27: grapevine.v1.Member
-	(*GetMemberRequest)(nil),       // 28: grapevine.v1.GetMemberRequest
-	(*GetMemberResponse)(nil),      // 29: grapevine.v1.GetMemberResponse
-	(*Judgement)(nil),              // 30: grapevine.v1.Judgement
-	(*SetTagsRequest)(nil),         // 31: grapevine.v1.SetTagsRequest
-	(*SetTagsResponse)(nil),        // 32: grapevine.v1.SetTagsResponse
-	(*GetNetworkRequest)(nil),      // 33: grapevine.v1.GetNetworkRequest
-	(*GetNetworkResponse)(nil),     // 34: grapevine.v1.GetNetworkResponse
-	(*Totals)(nil),                 // 35: grapevine.v1.Totals
-	(*SendEventRequest)(nil),       // 36: grapevine.v1.SendEventRequest
-	(*SendEventResponse)(nil),      // 37: grapevine.v1.SendEventResponse
-	(*WatchEventsRequest)(nil),     // 38: grapevine.v1.WatchEventsRequest
-	(*Event)(nil),                  // 39: grapevine.v1.Event
-	(*WatchArrivalsRequest)(nil),   // 40: grapevine.v1.WatchArrivalsRequest
-	(*WatchArrivalsResponse)(nil),  // 41: grapevine.v1.WatchArrivalsResponse
-	(*Pooled)(nil),                 // 42: grapevine.v1.Pooled
-	(*Arrival)(nil),                // 43: grapevine.v1.Arrival
-	(*ArrivedBlock)(nil),           // 44: grapevine.v1.ArrivedBlock
-	(*GetStatusRequest)(nil),       // 45: grapevine.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),      // 46: grapevine.v1.GetStatusResponse
-	(*BFTStatus)(nil),              // 47: grapevine.v1.BFTStatus
-	(*RoundChange)(nil),            // 48: grapevine.v1.RoundChange
-	(*Equivocation)(nil),           // 49: grapevine.v1.Equivocation
-	(*Orderer)(nil),                // 50: grapevine.v1.Orderer
-	(*Limits)(nil),                 // 51: grapevine.v1.Limits
-	(*PruneLedgerRequest)(nil),     // 52: grapevine.v1.PruneLedgerRequest
-	(*PruneLedgerResponse)(nil),    // 53: grapevine.v1.PruneLedgerResponse
-	(*GetRulesRequest)(nil),        // 54: grapevine.v1.GetRulesRequest
-	(*GetRulesResponse)(nil),       // 55: grapevine.v1.GetRulesResponse
-	(*Rules)(nil),                  // 56: grapevine.v1.Rules
-	(*RulesChange)(nil),            // 57: grapevine.v1.RulesChange
-	(*RulesStep)(nil),              // 58: grapevine.v1.RulesStep
-	(*FreezeOrdererRequest)(nil),   // 59: grapevine.v1.FreezeOrdererRequest
-	(*FreezeOrdererResponse)(nil),  // 60: grapevine.v1.FreezeOrdererResponse
-	(*DraftRecoveryRequest)(nil),   // 61: grapevine.v1.DraftRecoveryRequest
-	(*DraftRecoveryResponse)(nil),  // 62: grapevine.v1.DraftRecoveryResponse
-	(*SubmitRecoveryRequest)(nil),  // 63: grapevine.v1.SubmitRecoveryRequest
-	(*SubmitRecoveryResponse)(nil), // 64: grapevine.v1.SubmitRecoveryResponse
-	(*StepDownRequest)(nil),        // 65: grapevine.v1.StepDownRequest
-	(*StepDownResponse)(nil),       // 66: grapevine.v1.StepDownResponse
-	nil,                            // 67: grapevine.v1.Member.TagsEntry
-	nil,                            // 68: grapevine.v1.GetMemberResponse.TagsEntry
-	nil,                            // 69: grapevine.v1.SetTagsRequest.SetEntry
-	nil,                            // 70: grapevine.v1.SetTagsResponse.TagsEntry
+	(*SubmitTxsRequest)(nil),        // 0: grapevine.v1.SubmitTxsRequest
+	(*SubmitTxsResponse)(nil),       // 1: grapevine.v1.SubmitTxsResponse
+	(*TxVerdict)(nil),               // 2: grapevine.v1.TxVerdict
+	(*GetTxRequest)(nil),            // 3: grapevine.v1.GetTxRequest
+	(*GetTxResponse)(nil),           // 4: grapevine.v1.GetTxResponse
+	(*TxResult)(nil),                // 5: grapevine.v1.TxResult
+	(*QueryRequest)(nil),            // 6: grapevine.v1.QueryRequest
+	(*QueryResponse)(nil),           // 7: grapevine.v1.QueryResponse
+	(*AppStatus)(nil),               // 8: grapevine.v1.AppStatus
+	(*Tx)(nil),                      // 9: grapevine.v1.Tx
+	(*GetTxProofRequest)(nil),       // 10: grapevine.v1.GetTxProofRequest
+	(*GetTxProofResponse)(nil),      // 11: grapevine.v1.GetTxProofResponse
+	(*GetBlockRequest)(nil),         // 12: grapevine.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),        // 13: grapevine.v1.GetBlockResponse
+	(*GetSnapshotRequest)(nil),      // 14: grapevine.v1.GetSnapshotRequest
+	(*GetSnapshotResponse)(nil),     // 15: grapevine.v1.GetSnapshotResponse
+	(*WatchBlocksRequest)(nil),      // 16: grapevine.v1.WatchBlocksRequest
+	(*WatchBlocksResponse)(nil),     // 17: grapevine.v1.WatchBlocksResponse
+	(*WatchTxsRequest)(nil),         // 18: grapevine.v1.WatchTxsRequest
+	(*WatchTxsResponse)(nil),        // 19: grapevine.v1.WatchTxsResponse
+	(*PlacedTx)(nil),                // 20: grapevine.v1.PlacedTx
+	(*Block)(nil),                   // 21: grapevine.v1.Block
+	(*Header)(nil),                  // 22: grapevine.v1.Header
+	(*Body)(nil),                    // 23: grapevine.v1.Body
+	(*Fact)(nil),                    // 24: grapevine.v1.Fact
+	(*GetMembersRequest)(nil),       // 25: grapevine.v1.GetMembersRequest
+	(*GetMembersResponse)(nil),      // 26: grapevine.v1.GetMembersResponse
+	(*Member)(nil),                  // 27: grapevine.v1.Member
+	(*GetMemberRequest)(nil),        // 28: grapevine.v1.GetMemberRequest
+	(*GetMemberResponse)(nil),       // 29: grapevine.v1.GetMemberResponse
+	(*Judgement)(nil),               // 30: grapevine.v1.Judgement
+	(*SetTagsRequest)(nil),          // 31: grapevine.v1.SetTagsRequest
+	(*SetTagsResponse)(nil),         // 32: grapevine.v1.SetTagsResponse
+	(*GetNetworkRequest)(nil),       // 33: grapevine.v1.GetNetworkRequest
+	(*GetNetworkResponse)(nil),      // 34: grapevine.v1.GetNetworkResponse
+	(*Totals)(nil),                  // 35: grapevine.v1.Totals
+	(*SendEventRequest)(nil),        // 36: grapevine.v1.SendEventRequest
+	(*SendEventResponse)(nil),       // 37: grapevine.v1.SendEventResponse
+	(*WatchEventsRequest)(nil),      // 38: grapevine.v1.WatchEventsRequest
+	(*Event)(nil),                   // 39: grapevine.v1.Event
+	(*WatchArrivalsRequest)(nil),    // 40: grapevine.v1.WatchArrivalsRequest
+	(*WatchArrivalsResponse)(nil),   // 41: grapevine.v1.WatchArrivalsResponse
+	(*Pooled)(nil),                  // 42: grapevine.v1.Pooled
+	(*Arrival)(nil),                 // 43: grapevine.v1.Arrival
+	(*ArrivedBlock)(nil),            // 44: grapevine.v1.ArrivedBlock
+	(*GetStatusRequest)(nil),        // 45: grapevine.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),       // 46: grapevine.v1.GetStatusResponse
+	(*BFTStatus)(nil),               // 47: grapevine.v1.BFTStatus
+	(*RoundChange)(nil),             // 48: grapevine.v1.RoundChange
+	(*Equivocation)(nil),            // 49: grapevine.v1.Equivocation
+	(*Orderer)(nil),                 // 50: grapevine.v1.Orderer
+	(*Limits)(nil),                  // 51: grapevine.v1.Limits
+	(*PruneLedgerRequest)(nil),      // 52: grapevine.v1.PruneLedgerRequest
+	(*PruneLedgerResponse)(nil),     // 53: grapevine.v1.PruneLedgerResponse
+	(*GetRulesRequest)(nil),         // 54: grapevine.v1.GetRulesRequest
+	(*GetRulesResponse)(nil),        // 55: grapevine.v1.GetRulesResponse
+	(*Rules)(nil),                   // 56: grapevine.v1.Rules
+	(*RulesChange)(nil),             // 57: grapevine.v1.RulesChange
+	(*RulesStep)(nil),               // 58: grapevine.v1.RulesStep
+	(*FreezeOrdererRequest)(nil),    // 59: grapevine.v1.FreezeOrdererRequest
+	(*FreezeOrdererResponse)(nil),   // 60: grapevine.v1.FreezeOrdererResponse
+	(*DraftRecoveryRequest)(nil),    // 61: grapevine.v1.DraftRecoveryRequest
+	(*DraftRecoveryResponse)(nil),   // 62: grapevine.v1.DraftRecoveryResponse
+	(*SubmitRecoveryRequest)(nil),   // 63: grapevine.v1.SubmitRecoveryRequest
+	(*SubmitRecoveryResponse)(nil),  // 64: grapevine.v1.SubmitRecoveryResponse
+	(*StepDownRequest)(nil),         // 65: grapevine.v1.StepDownRequest
+	(*StepDownResponse)(nil),        // 66: grapevine.v1.StepDownResponse
+	(*TestConnectionsRequest)(nil),  // 67: grapevine.v1.TestConnectionsRequest
+	(*TestConnectionsResponse)(nil), // 68: grapevine.v1.TestConnectionsResponse
+	(*PeerPair)(nil),                // 69: grapevine.v1.PeerPair
+	nil,                             // 70: grapevine.v1.Member.TagsEntry
+	nil,                             // 71: grapevine.v1.GetMemberResponse.TagsEntry
+	nil,                             // 72: grapevine.v1.SetTagsRequest.SetEntry
+	nil,                             // 73: grapevine.v1.SetTagsResponse.TagsEntry
 }
 var file_api_apipb_api_proto_depIdxs = []int32{
 	2,  // 0: grapevine.v1.SubmitTxsResponse.verdicts:type_name -> grapevine.v1.TxVerdict
@@ -5450,12 +5625,12 @@ var file_api_apipb_api_proto_depIdxs = []int32{
 	9,  // 11: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
 	5,  // 12: grapevine.v1.Body.results:type_name -> grapevine.v1.TxResult
 	27, // 13: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
-	67, // 14: grapevine.v1.Member.tags:type_name -> grapevine.v1.Member.TagsEntry
+	70, // 14: grapevine.v1.Member.tags:type_name -> grapevine.v1.Member.TagsEntry
 	30, // 15: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
 	30, // 16: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
-	68, // 17: grapevine.v1.GetMemberResponse.tags:type_name -> grapevine.v1.GetMemberResponse.TagsEntry
-	69, // 18: grapevine.v1.SetTagsRequest.set:type_name -> grapevine.v1.SetTagsRequest.SetEntry
-	70, // 19: grapevine.v1.SetTagsResponse.tags:type_name -> grapevine.v1.SetTagsResponse.TagsEntry
+	71, // 17: grapevine.v1.GetMemberResponse.tags:type_name -> grapevine.v1.GetMemberResponse.TagsEntry
+	72, // 18: grapevine.v1.SetTagsRequest.set:type_name -> grapevine.v1.SetTagsRequest.SetEntry
+	73, // 19: grapevine.v1.SetTagsResponse.tags:type_name -> grapevine.v1.SetTagsResponse.TagsEntry
 	35, // 20: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
 	35, // 21: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
 	43, // 22: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
@@ -5471,55 +5646,58 @@ var file_api_apipb_api_proto_depIdxs = []int32{
 	57, // 32: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
 	51, // 33: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
 	58, // 34: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
-	0,  // 35: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
-	3,  // 36: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
-	10, // 37: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
-	6,  // 38: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
-	12, // 39: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
-	14, // 40: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
-	25, // 41: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
-	28, // 42: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
-	31, // 43: grapevine.v1.Node.SetTags:input_type -> grapevine.v1.SetTagsRequest
-	33, // 44: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
-	45, // 45: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
-	54, // 46: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
-	52, // 47: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
-	65, // 48: grapevine.v1.Node.StepDown:input_type -> grapevine.v1.StepDownRequest
-	59, // 49: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
-	61, // 50: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
-	63, // 51: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
-	16, // 52: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
-	18, // 53: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
-	36, // 54: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
-	38, // 55: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
-	40, // 56: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
-	1,  // 57: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
-	4,  // 58: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
-	11, // 59: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
-	7,  // 60: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
-	13, // 61: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
-	15, // 62: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
-	26, // 63: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
-	29, // 64: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
-	32, // 65: grapevine.v1.Node.SetTags:output_type -> grapevine.v1.SetTagsResponse
-	34, // 66: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
-	46, // 67: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
-	55, // 68: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
-	53, // 69: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
-	66, // 70: grapevine.v1.Node.StepDown:output_type -> grapevine.v1.StepDownResponse
-	60, // 71: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
-	62, // 72: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
-	64, // 73: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
-	17, // 74: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
-	19, // 75: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
-	37, // 76: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
-	39, // 77: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
-	41, // 78: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
-	57, // [57:79] is the sub-list for method output_type
-	35, // [35:57] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	69, // 35: grapevine.v1.TestConnectionsResponse.pairs:type_name -> grapevine.v1.PeerPair
+	0,  // 36: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
+	3,  // 37: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
+	10, // 38: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
+	6,  // 39: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
+	12, // 40: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
+	14, // 41: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
+	25, // 42: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
+	28, // 43: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
+	31, // 44: grapevine.v1.Node.SetTags:input_type -> grapevine.v1.SetTagsRequest
+	33, // 45: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
+	45, // 46: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
+	54, // 47: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
+	52, // 48: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
+	65, // 49: grapevine.v1.Node.StepDown:input_type -> grapevine.v1.StepDownRequest
+	67, // 50: grapevine.v1.Node.TestConnections:input_type -> grapevine.v1.TestConnectionsRequest
+	59, // 51: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
+	61, // 52: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
+	63, // 53: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
+	16, // 54: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
+	18, // 55: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
+	36, // 56: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
+	38, // 57: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
+	40, // 58: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
+	1,  // 59: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
+	4,  // 60: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
+	11, // 61: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
+	7,  // 62: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
+	13, // 63: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
+	15, // 64: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
+	26, // 65: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
+	29, // 66: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
+	32, // 67: grapevine.v1.Node.SetTags:output_type -> grapevine.v1.SetTagsResponse
+	34, // 68: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
+	46, // 69: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
+	55, // 70: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
+	53, // 71: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
+	66, // 72: grapevine.v1.Node.StepDown:output_type -> grapevine.v1.StepDownResponse
+	68, // 73: grapevine.v1.Node.TestConnections:output_type -> grapevine.v1.TestConnectionsResponse
+	60, // 74: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
+	62, // 75: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
+	64, // 76: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
+	17, // 77: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
+	19, // 78: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
+	37, // 79: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
+	39, // 80: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
+	41, // 81: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
+	59, // [59:82] is the sub-list for method output_type
+	36, // [36:59] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_api_apipb_api_proto_init() }
@@ -5539,7 +5717,7 @@ func file_api_apipb_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_apipb_api_proto_rawDesc), len(file_api_apipb_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   71,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -42,6 +42,9 @@ One command can have several flags, and each flag several values. All take effec
 together, from the block after the one with the change. peer chain show lists the current
 values of --set. The thresholds follow the numbers of orderers and administrators.
 
+A change of the orderers is refused unless a quorum of the next ones run and reach each
+other. peer chain submit tests that again. If older peers cannot tell, both commands warn.
+
 --ordering bft switches a network from Raft, or from one orderer, to BFT. No peer restarts,
 and there is no way back. Peers with older software cannot read later blocks, so the command
 refuses while a member is down or has older software, and names them. A change from one
@@ -139,6 +142,11 @@ func (p *proposal) keys(cmd *cobra.Command) ([]change.Key, error) {
 // keys gets no file unless --file is given, so that the command can be corrected and repeated.
 func (p *proposal) finish(cmd *cobra.Command, client *api.Client, r *changeResult) error {
 	submit := p.submit && r.missing() <= 0
+	if !submit { // a submission has this check as its last step
+		if err := r.change.CheckConnections(cmd.Context(), client, r.current, cmd.ErrOrStderr()); err != nil {
+			return err
+		}
+	}
 	if p.file != "" || !submit {
 		r.File = cmp.Or(p.file, fmt.Sprintf("change-%d.pem", r.Rules+1))
 		err := r.change.Create(r.File)

@@ -4,7 +4,9 @@
 //   - fec: parity for small messages on lossy connections
 //   - libp2phost: hosts and their transports
 //   - penalty: the scores of peers, and when they are refused
+//   - reach: who reaches whom, and the messages that ask for it
 //   - upkeep: the back-off of dials, and other rules by which a host keeps up its connections
+//   - visit: connections that only test the way to a peer
 //
 // This package is for contributors, and has no code of its own.
 package p2p

@@ -70,6 +70,8 @@ const (
 	NodePruneLedgerProcedure = "/grapevine.v1.Node/PruneLedger"
 	// NodeStepDownProcedure is the fully-qualified name of the Node's StepDown RPC.
 	NodeStepDownProcedure = "/grapevine.v1.Node/StepDown"
+	// NodeTestConnectionsProcedure is the fully-qualified name of the Node's TestConnections RPC.
+	NodeTestConnectionsProcedure = "/grapevine.v1.Node/TestConnections"
 	// NodeFreezeOrdererProcedure is the fully-qualified name of the Node's FreezeOrderer RPC.
 	NodeFreezeOrdererProcedure = "/grapevine.v1.Node/FreezeOrderer"
 	// NodeDraftRecoveryProcedure is the fully-qualified name of the Node's DraftRecovery RPC.
@@ -125,6 +127,9 @@ type NodeClient interface {
 	// StepDown makes an orderer of BFT hand over its role as the leader. It answers when another orderer
 	// leads, or fails with deadline_exceeded after 20 s. It needs the scope operate.
 	StepDown(context.Context, *connect.Request[apipb.StepDownRequest]) (*connect.Response[apipb.StepDownResponse], error)
+	// TestConnections asks members to try whether they reach each other, as orderers have to. Calls take
+	// turns, and each takes up to 16 s if members do not answer. It needs the scope submit.
+	TestConnections(context.Context, *connect.Request[apipb.TestConnectionsRequest]) (*connect.Response[apipb.TestConnectionsResponse], error)
 	// FreezeOrderer makes the node's orderer sign nothing more, at the signed request of the
 	// administrators. They are about to replace orderers that are lost.
 	FreezeOrderer(context.Context, *connect.Request[apipb.FreezeOrdererRequest]) (*connect.Response[apipb.FreezeOrdererResponse], error)
@@ -245,6 +250,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("StepDown")),
 			connect.WithClientOptions(opts...),
 		),
+		testConnections: connect.NewClient[apipb.TestConnectionsRequest, apipb.TestConnectionsResponse](
+			httpClient,
+			baseURL+NodeTestConnectionsProcedure,
+			connect.WithSchema(nodeMethods.ByName("TestConnections")),
+			connect.WithClientOptions(opts...),
+		),
 		freezeOrderer: connect.NewClient[apipb.FreezeOrdererRequest, apipb.FreezeOrdererResponse](
 			httpClient,
 			baseURL+NodeFreezeOrdererProcedure,
@@ -298,28 +309,29 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 
 // nodeClient implements NodeClient.
 type nodeClient struct {
-	submitTxs      *connect.Client[apipb.SubmitTxsRequest, apipb.SubmitTxsResponse]
-	getTx          *connect.Client[apipb.GetTxRequest, apipb.GetTxResponse]
-	getTxProof     *connect.Client[apipb.GetTxProofRequest, apipb.GetTxProofResponse]
-	query          *connect.Client[apipb.QueryRequest, apipb.QueryResponse]
-	getBlock       *connect.Client[apipb.GetBlockRequest, apipb.GetBlockResponse]
-	getSnapshot    *connect.Client[apipb.GetSnapshotRequest, apipb.GetSnapshotResponse]
-	getMembers     *connect.Client[apipb.GetMembersRequest, apipb.GetMembersResponse]
-	getMember      *connect.Client[apipb.GetMemberRequest, apipb.GetMemberResponse]
-	setTags        *connect.Client[apipb.SetTagsRequest, apipb.SetTagsResponse]
-	getNetwork     *connect.Client[apipb.GetNetworkRequest, apipb.GetNetworkResponse]
-	getStatus      *connect.Client[apipb.GetStatusRequest, apipb.GetStatusResponse]
-	getRules       *connect.Client[apipb.GetRulesRequest, apipb.GetRulesResponse]
-	pruneLedger    *connect.Client[apipb.PruneLedgerRequest, apipb.PruneLedgerResponse]
-	stepDown       *connect.Client[apipb.StepDownRequest, apipb.StepDownResponse]
-	freezeOrderer  *connect.Client[apipb.FreezeOrdererRequest, apipb.FreezeOrdererResponse]
-	draftRecovery  *connect.Client[apipb.DraftRecoveryRequest, apipb.DraftRecoveryResponse]
-	submitRecovery *connect.Client[apipb.SubmitRecoveryRequest, apipb.SubmitRecoveryResponse]
-	watchBlocks    *connect.Client[apipb.WatchBlocksRequest, apipb.WatchBlocksResponse]
-	watchTxs       *connect.Client[apipb.WatchTxsRequest, apipb.WatchTxsResponse]
-	sendEvent      *connect.Client[apipb.SendEventRequest, apipb.SendEventResponse]
-	watchEvents    *connect.Client[apipb.WatchEventsRequest, apipb.Event]
-	watchArrivals  *connect.Client[apipb.WatchArrivalsRequest, apipb.WatchArrivalsResponse]
+	submitTxs       *connect.Client[apipb.SubmitTxsRequest, apipb.SubmitTxsResponse]
+	getTx           *connect.Client[apipb.GetTxRequest, apipb.GetTxResponse]
+	getTxProof      *connect.Client[apipb.GetTxProofRequest, apipb.GetTxProofResponse]
+	query           *connect.Client[apipb.QueryRequest, apipb.QueryResponse]
+	getBlock        *connect.Client[apipb.GetBlockRequest, apipb.GetBlockResponse]
+	getSnapshot     *connect.Client[apipb.GetSnapshotRequest, apipb.GetSnapshotResponse]
+	getMembers      *connect.Client[apipb.GetMembersRequest, apipb.GetMembersResponse]
+	getMember       *connect.Client[apipb.GetMemberRequest, apipb.GetMemberResponse]
+	setTags         *connect.Client[apipb.SetTagsRequest, apipb.SetTagsResponse]
+	getNetwork      *connect.Client[apipb.GetNetworkRequest, apipb.GetNetworkResponse]
+	getStatus       *connect.Client[apipb.GetStatusRequest, apipb.GetStatusResponse]
+	getRules        *connect.Client[apipb.GetRulesRequest, apipb.GetRulesResponse]
+	pruneLedger     *connect.Client[apipb.PruneLedgerRequest, apipb.PruneLedgerResponse]
+	stepDown        *connect.Client[apipb.StepDownRequest, apipb.StepDownResponse]
+	testConnections *connect.Client[apipb.TestConnectionsRequest, apipb.TestConnectionsResponse]
+	freezeOrderer   *connect.Client[apipb.FreezeOrdererRequest, apipb.FreezeOrdererResponse]
+	draftRecovery   *connect.Client[apipb.DraftRecoveryRequest, apipb.DraftRecoveryResponse]
+	submitRecovery  *connect.Client[apipb.SubmitRecoveryRequest, apipb.SubmitRecoveryResponse]
+	watchBlocks     *connect.Client[apipb.WatchBlocksRequest, apipb.WatchBlocksResponse]
+	watchTxs        *connect.Client[apipb.WatchTxsRequest, apipb.WatchTxsResponse]
+	sendEvent       *connect.Client[apipb.SendEventRequest, apipb.SendEventResponse]
+	watchEvents     *connect.Client[apipb.WatchEventsRequest, apipb.Event]
+	watchArrivals   *connect.Client[apipb.WatchArrivalsRequest, apipb.WatchArrivalsResponse]
 }
 
 // SubmitTxs calls grapevine.v1.Node.SubmitTxs.
@@ -390,6 +402,11 @@ func (c *nodeClient) PruneLedger(ctx context.Context, req *connect.Request[apipb
 // StepDown calls grapevine.v1.Node.StepDown.
 func (c *nodeClient) StepDown(ctx context.Context, req *connect.Request[apipb.StepDownRequest]) (*connect.Response[apipb.StepDownResponse], error) {
 	return c.stepDown.CallUnary(ctx, req)
+}
+
+// TestConnections calls grapevine.v1.Node.TestConnections.
+func (c *nodeClient) TestConnections(ctx context.Context, req *connect.Request[apipb.TestConnectionsRequest]) (*connect.Response[apipb.TestConnectionsResponse], error) {
+	return c.testConnections.CallUnary(ctx, req)
 }
 
 // FreezeOrderer calls grapevine.v1.Node.FreezeOrderer.
@@ -469,6 +486,9 @@ type NodeHandler interface {
 	// StepDown makes an orderer of BFT hand over its role as the leader. It answers when another orderer
 	// leads, or fails with deadline_exceeded after 20 s. It needs the scope operate.
 	StepDown(context.Context, *connect.Request[apipb.StepDownRequest]) (*connect.Response[apipb.StepDownResponse], error)
+	// TestConnections asks members to try whether they reach each other, as orderers have to. Calls take
+	// turns, and each takes up to 16 s if members do not answer. It needs the scope submit.
+	TestConnections(context.Context, *connect.Request[apipb.TestConnectionsRequest]) (*connect.Response[apipb.TestConnectionsResponse], error)
 	// FreezeOrderer makes the node's orderer sign nothing more, at the signed request of the
 	// administrators. They are about to replace orderers that are lost.
 	FreezeOrderer(context.Context, *connect.Request[apipb.FreezeOrdererRequest]) (*connect.Response[apipb.FreezeOrdererResponse], error)
@@ -585,6 +605,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(nodeMethods.ByName("StepDown")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodeTestConnectionsHandler := connect.NewUnaryHandler(
+		NodeTestConnectionsProcedure,
+		svc.TestConnections,
+		connect.WithSchema(nodeMethods.ByName("TestConnections")),
+		connect.WithHandlerOptions(opts...),
+	)
 	nodeFreezeOrdererHandler := connect.NewUnaryHandler(
 		NodeFreezeOrdererProcedure,
 		svc.FreezeOrderer,
@@ -663,6 +689,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodePruneLedgerHandler.ServeHTTP(w, r)
 		case NodeStepDownProcedure:
 			nodeStepDownHandler.ServeHTTP(w, r)
+		case NodeTestConnectionsProcedure:
+			nodeTestConnectionsHandler.ServeHTTP(w, r)
 		case NodeFreezeOrdererProcedure:
 			nodeFreezeOrdererHandler.ServeHTTP(w, r)
 		case NodeDraftRecoveryProcedure:
@@ -742,6 +770,10 @@ func (UnimplementedNodeHandler) PruneLedger(context.Context, *connect.Request[ap
 
 func (UnimplementedNodeHandler) StepDown(context.Context, *connect.Request[apipb.StepDownRequest]) (*connect.Response[apipb.StepDownResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.StepDown is not implemented"))
+}
+
+func (UnimplementedNodeHandler) TestConnections(context.Context, *connect.Request[apipb.TestConnectionsRequest]) (*connect.Response[apipb.TestConnectionsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.TestConnections is not implemented"))
 }
 
 func (UnimplementedNodeHandler) FreezeOrderer(context.Context, *connect.Request[apipb.FreezeOrdererRequest]) (*connect.Response[apipb.FreezeOrdererResponse], error) {

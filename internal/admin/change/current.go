@@ -28,6 +28,7 @@ type Node interface {
 	Members(context.Context) (*apipb.GetMembersResponse, error)
 	Member(ctx context.Context, peerID string) (*apipb.GetMemberResponse, error)
 	Rules(ctx context.Context, height, before uint64) (*apipb.GetRulesResponse, error)
+	TestConnections(ctx context.Context, peerIDs []string) ([]*apipb.PeerPair, error)
 	Block(context.Context, *apipb.GetBlockRequest) (*apipb.Block, error)
 }
 

@@ -28,6 +28,7 @@ const (
 
 // census is what a node knows about the orderers after a change.
 type census struct {
+	running   []string      // peer IDs of those that run and vote
 	remaining int           // those of heard that are orderers already, and not behind
 	heard     int           // orderers with a sign of life since the check began
 	behind    *apipb.Member // a new orderer whose chain is too short; nil: none
@@ -50,7 +51,7 @@ func (c *File) CheckOrderers(ctx context.Context, n Node, current Current) error
 // AwaitOrderers is CheckOrderers for a change that is about to take effect. An orderer that has just crashed counts as reachable for some
 // seconds, so it waits for new signs of life. It also waits until the new orderers have caught up. One that is behind cannot know whether
 // it has signed blocks in its new set, and the others have to confirm that in a block. If they are too few for that, AwaitOrderers gives
-// the new ones time to ask. It reports a long wait to progress.
+// the new ones time to ask. It reports a long wait to progress. Its last step is CheckConnections.
 func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progress io.Writer) error {
 	if !has(c.Change.Steps, ordererActions...) {
 		return nil
@@ -67,7 +68,7 @@ func (c *File) AwaitOrderers(ctx context.Context, n Node, current Current, progr
 		case err != nil:
 			return err
 		case got.behind == nil && got.heard >= next.Threshold && (!mustAsk || waited >= startupQuorumTime):
-			return nil
+			return c.CheckConnections(ctx, n, current, progress)
 		case waited > maxCatchUp && got.behind != nil:
 			return errkind.Refusedf("peer %s is at height %d of %d, and would have to catch up before it can order: try again when peer members shows the same height", got.behind.PeerId, got.behind.Height, current.Height)
 		case waited > maxCatchUp:
@@ -120,7 +121,9 @@ func takeCensus(ctx context.Context, n Node, current Current, next *chain.Rules,
 	if err := got.addNew(ctx, n, added, current.Height, elapsed); err != nil {
 		return got, err
 	}
-	if running := len(next.Orderers) - len(down) - len(idle); running < next.Threshold {
+	absent := slices.Concat(down, idle)
+	got.running = slices.DeleteFunc(IDs(next.Orderers), func(id string) bool { return slices.Contains(absent, id) })
+	if running := len(got.running); running < next.Threshold {
 		return got, errkind.Refusedf("after this change %d of %s must sign a block, and only %d are running, so there would be no more blocks: the node at %s %s. Start or repair them first, or remove them in the same change", next.Threshold, count(len(next.Orderers), "orderer"), running, n.Addr(), absentText(down, idle))
 	}
 	return got, nil

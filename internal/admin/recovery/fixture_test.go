@@ -176,6 +176,10 @@ type fakeMember struct {
 	submitErr  error
 }
 
+func (m *fakeMember) TestConnections(context.Context, []string) ([]*apipb.PeerPair, error) {
+	return nil, nil
+}
+
 // after returns the member's state after more blocks.
 func (m *fakeMember) after(blocks ...chain.Sealed) (*chain.State, error) {
 	state := m.state

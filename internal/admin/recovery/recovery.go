@@ -310,7 +310,10 @@ func (c *coordinator) begin(ctx context.Context) error {
 		return errkind.Refusedf("%w", err)
 	}
 	if len(c.Keys) == 0 {
-		return c.state.Change.CheckOrderers(ctx, c.censusView(), c.current)
+		if err := c.state.Change.CheckOrderers(ctx, c.censusView(), c.current); err != nil {
+			return err
+		}
+		return c.state.Change.CheckConnections(ctx, c.censusView(), c.current, c.Progress)
 	}
 	if _, err := c.provenTip(ctx); err != nil { // the new orderers have to reach this height
 		return err

@@ -15,6 +15,8 @@ import (
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/message/messagepb"
 	"grapevine/genesis"
+	"grapevine/internal/p2p/reach"
+	"grapevine/internal/p2p/reach/reachpb"
 	"grapevine/internal/test/testkit"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
@@ -37,12 +39,14 @@ func laneDecoder(lane wire.Lane) decoder {
 var envelopeDecoders = map[protoreflect.Name]decoder{
 	"Control": func(b []byte) error { _, err := wire.DecodeControl(b); return err },
 	"Message": func(b []byte) error { _, err := membership.Decode(b); return err },
+	"Inquiry": func(b []byte) error { _, err := reach.DecodeInquiry(b); return err },
+	"Finding": func(b []byte) error { _, err := reach.DecodeFinding(b); return err },
 	"Blocks":  laneDecoder(wire.Blocks), "Bodies": laneDecoder(wire.Bodies), "Catchup": laneDecoder(wire.Catchup), "Pool": laneDecoder(wire.Txs),
 }
 
 // messageTypes returns all types of messages between peers.
 func messageTypes() (all []protoreflect.MessageDescriptor) {
-	for _, m := range []protoreflect.ProtoMessage{&wirepb.Control{}, &memberpb.Message{}, &messagepb.Blocks{}} {
+	for _, m := range []protoreflect.ProtoMessage{&wirepb.Control{}, &memberpb.Message{}, &messagepb.Blocks{}, &reachpb.Inquiry{}} {
 		list := m.ProtoReflect().Descriptor().ParentFile().Messages()
 		for i := range list.Len() {
 			all = append(all, list.Get(i))

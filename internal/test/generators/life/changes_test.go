@@ -27,6 +27,7 @@ func (w *network) change(r *chain.Rules, steps []chain.Step) bool {
 	if err != nil || !w.awaitNewOrderers(r, next) {
 		return false
 	}
+	w.testConnections(r, next)
 	verdicts, err := w.anchor().node().Submit(w.t.Context(), []*block.Tx{signedChange(r, steps)})
 	w.logf("the change %v: %v, %v", steps, verdicts, err)
 	return w.waitFor(3*time.Second, func() bool { return w.anchor().rules().Number > r.Number })

@@ -158,7 +158,7 @@ func (s *ordererStatus) tooFew(now time.Time) string {
 			away = append(away, o.absence(now))
 		}
 		if o.State == "left" || hearsOthers && !o.reachable && now.Sub(o.LastHeard) > 3*maxHeartbeatGap {
-			remedy = "start them, or if they are permanently lost, replace them with peer chain recover"
+			remedy = "if they run, peer check names the cause; otherwise start them, or if they are permanently lost, replace them with peer chain recover"
 		}
 	}
 	return fmt.Sprintf("%d of %d orderers are reachable, and the quorum is %d: %s; %s", reachable, len(s.orderers), s.rules.Threshold, strings.Join(away, ", "), remedy)

@@ -53,6 +53,7 @@ func commands() []*cobra.Command {
 		cli.Section("Observe and diagnose",
 			statusCommand(),
 			healthCommand(),
+			peerCheckCommand(),
 			membersCommand(),
 			networkCommand(),
 		),

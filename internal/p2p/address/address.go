@@ -53,6 +53,12 @@ func (p Parts) String() string {
 	return host + "/tcp/" + p.Port
 }
 
+// Is reports whether an address is the same, however its IP address is spelt.
+func (p Parts) Is(addr string) bool {
+	other := Split(addr)
+	return p == other || p.IP().IsValid() && p.At(p.IP()) == other.At(other.IP())
+}
+
 // HostPort returns the address in the form of package net.
 func (p Parts) HostPort() string { return net.JoinHostPort(p.Host, p.Port) }
 

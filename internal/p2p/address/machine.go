@@ -2,6 +2,7 @@ package address
 
 import (
 	"cmp"
+	"maps"
 	"net"
 	"net/netip"
 	"regexp"
@@ -78,6 +79,30 @@ func useOf(i net.Interface) Use {
 
 // UseOf returns the use of a multiaddr.
 func (m Machine) UseOf(addr string) Use { return m[Split(addr).IP()] }
+
+// Expand predicts the addresses that a host would have with some listeners. As there, loopback addresses count only if
+// there are no others.
+func (m Machine) Expand(listen []string) (all []string) {
+	for _, ip := range slices.SortedFunc(maps.Keys(m), netip.Addr.Compare) {
+		for _, addr := range listen {
+			p := Split(addr)
+			isLinkLocal := ip.Is6() && ip.IsLinkLocalUnicast()
+			if p.IP().IsUnspecified() && p.IP().Is4() == ip.Is4() && !isLinkLocal {
+				all = append(all, p.At(ip).String())
+			}
+		}
+	}
+	for _, addr := range listen {
+		if !Split(addr).IP().IsUnspecified() {
+			all = append(all, addr)
+		}
+	}
+
+	if slices.ContainsFunc(all, isExternal) {
+		return slices.DeleteFunc(all, func(addr string) bool { return !isExternal(addr) })
+	}
+	return all
+}
 
 // Rank returns addresses with the most useful first. Equally useful ones keep their order.
 func (m Machine) Rank(addrs []string) []string {

@@ -17,6 +17,7 @@ for ORG in "${members[@]}"; do
 done
 ready "${members[@]}"
 ORG=alice
+run docs/check.md#running-the-check 1
 run docs/network.md#6-clients-submit 1
 
 identities frank

@@ -1,0 +1,78 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"grapevine/internal/api/access"
+	"grapevine/internal/p2p/address"
+)
+
+// checkAPI examines the API's port, its credentials and its certificate.
+func checkAPI(p Peer, s state) (lines Lines) {
+	if p.API == "" {
+		return nil
+	}
+	if s.isStopped {
+		lines.addBind("api", p.API, tryBind("tcp", p.API))
+	}
+
+	found := access.Inspect(access.Settings(p.APIAccess), p.Dir, time.Now())
+	addr, _ := netip.ParseAddrPort(p.API)
+	isPublic := p.APIPublic && !addr.Addr().IsLoopback()
+	hasTLS := p.APIAccess.CertFile != ""
+	admitsOthers := cmp.Or(p.APIAccess.Anonymous, "none") != "none" || p.APIAccess.ClientCAFile != ""
+
+	const tried = "who may use it"
+	switch {
+	case found.CredentialsErr != nil:
+		lines.add(Fail, "api", tried, found.CredentialsErr.Error(), "correct the file: until then its clients are refused")
+	case !isPublic:
+		lines.pass("api", tried, "only clients on this machine")
+	case !found.Secured:
+		lines.add(Warn, "api", tried, "whoever reaches it can read the chain and submit",
+			"run peer token create, or confirm it with api_anonymous")
+	case found.Tokens == 0 && !admitsOthers:
+		lines.add(Warn, "api", tried, "no client, since there is no token", "run peer token create")
+	case !hasTLS && found.Tokens > 0:
+		lines.add(Warn, "api", tried, "it has no TLS, so tokens cross the network in clear text", "run peer cert create")
+	default:
+		lines.pass("api", tried, fmt.Sprintf("clients on other machines; tokens: %d", found.Tokens))
+	}
+
+	if hasTLS {
+		lines.addCertificate(p, found, isPublic)
+	}
+	return lines
+}
+
+func (all *Lines) addCertificate(p Peer, found access.Inspection, isPublic bool) {
+	const replace = "replace the files, for example with peer cert create --replace --host NAME"
+	file, cert := p.APIAccess.CertFile, found.Certificate
+	if found.CertificateErr != nil {
+		all.add(Fail, "certificate", file, found.CertificateErr.Error(), replace)
+		return
+	}
+
+	names := slices.Clone(cert.DNSNames)
+	for _, ip := range cert.IPAddresses {
+		names = append(names, ip.String())
+	}
+	result := fmt.Sprintf("valid until %s for %s", cert.NotAfter.Format(time.DateOnly), cmp.Or(join(names), "no name"))
+	isCovered := func(host string) bool { return cert.VerifyHostname(host) == nil }
+	isExternal := func(name string) bool { return !address.Parts{Host: name}.IsLoopback() }
+
+	switch {
+	case found.ExpiresSoon:
+		all.add(Warn, "certificate", file, "it expires soon: "+result, replace)
+	case isPublic && !slices.ContainsFunc(names, isExternal):
+		all.add(Warn, "certificate", file, result+", so clients on other machines have to pin it", replace)
+	case len(p.APIHosts) > 0 && !slices.ContainsFunc(p.APIHosts, isCovered):
+		all.add(Warn, "certificate", file, result+", but api_hosts has "+join(p.APIHosts), replace)
+	default:
+		all.pass("certificate", file, result)
+	}
+}

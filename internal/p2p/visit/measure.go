@@ -1,0 +1,63 @@
+package visit
+
+import (
+	"context"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"grapevine/block"
+)
+
+// A measurement sends one burst after the other. A burst fits into the first congestion window, so that it neither
+// causes loss itself, nor takes much from a running peer.
+const (
+	BurstKB     = 8
+	maxBursts   = 32
+	measureTime = 3 * time.Second
+	pings       = 3
+)
+
+// Quality describes the path to a peer. The zero value means that it is not known.
+type Quality struct {
+	RoundTrip  time.Duration // the shortest
+	Burst      time.Duration // the mean time until a burst is answered
+	Sent, Lost int           // packets; only QUIC counts them
+}
+
+// Measure visits a peer at an IP address for some seconds.
+func (v Visitor) Measure(ctx context.Context, key block.PublicKey, addr string) (q Quality) {
+	ctx, cancel := context.WithTimeout(ctx, InquiryTimeout)
+	defer cancel()
+	conn, _ := v.enter(ctx, key, addr)
+	if conn == nil {
+		return q
+	}
+	defer conn.Close()
+
+	for i := range pings {
+		began := time.Now()
+		if propose(ctx, conn.OpenStream, 0) != nil {
+			return q
+		}
+		if took := time.Since(began); i == 0 || took < q.RoundTrip {
+			q.RoundTrip = took
+		}
+	}
+
+	began := time.Now()
+	for count := 1; count <= maxBursts && time.Since(began) < measureTime; count++ {
+		err := propose(ctx, conn.OpenStream, BurstKB)
+		q.Burst = time.Since(began) / time.Duration(count)
+		if err != nil {
+			break
+		}
+	}
+
+	var c *quic.Conn
+	if conn.As(&c) {
+		stats := c.ConnectionStats()
+		q.Sent, q.Lost = int(stats.PacketsSent), int(stats.PacketsLost)
+	}
+	return q
+}

@@ -162,6 +162,12 @@ func (d *dials) shouldLog(p peer.ID) bool {
 	return true
 }
 
+// hasFailed reports whether a peer is dialled again after a failure.
+func (d *dials) hasFailed(p peer.ID) bool {
+	t := d.find(p)
+	return t != nil && t.Failures > 0
+}
+
 func (d *dials) find(p peer.ID) *target {
 	i, ok := d.search(p)
 	if !ok {

@@ -96,7 +96,7 @@ func (h *Host) loop(ctx context.Context) error {
 			return err
 		}
 		for _, info := range h.dials.due(now) {
-			info = h.withOtherTransport(info)
+			info = h.withOtherTransport(h.withSavedAddrs(info))
 			h.running.Go(func() { h.dial(ctx, info) })
 		}
 		timer.Reset(time.Until(h.deadline()))

@@ -23,8 +23,7 @@ func (h *Host) withOtherTransport(info peer.AddrInfo) peer.AddrInfo {
 	if h.cfg.ListenPacket != nil { // TCP is disabled
 		return info
 	}
-	t := h.dials.find(info.ID)
-	hasFailed := t != nil && t.Failures > 0
+	hasFailed := h.dials.hasFailed(info.ID)
 
 	all := slices.Clone(info.Addrs)
 	for _, a := range info.Addrs {

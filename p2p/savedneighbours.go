@@ -126,6 +126,16 @@ func (h *Host) dialLastNeighbours(now time.Time) {
 	}
 }
 
+// withSavedAddrs adds the stored addresses of a bootstrap peer whose dial has failed, for example because no name server
+// answers. The membership core ignores suggestions for such a peer.
+func (h *Host) withSavedAddrs(info peer.AddrInfo) peer.AddrInfo {
+	saved := slices.IndexFunc(h.lastNeighbours, func(other peer.AddrInfo) bool { return other.ID == info.ID })
+	if saved < 0 || !h.addrs.isBootstrap(info.ID) || !h.dials.hasFailed(info.ID) {
+		return info
+	}
+	return peer.AddrInfo{ID: info.ID, Addrs: slices.Concat(info.Addrs, h.lastNeighbours[saved].Addrs)}
+}
+
 // saveNeighbours regularly selects the neighbours to store, and writes the file if they have changed.
 func (h *Host) saveNeighbours(ctx context.Context) {
 	selected := h.lastNeighbours

@@ -68,6 +68,10 @@ func (all *Lines) addCertificate(p Peer, found access.Inspection, isPublic bool)
 	switch {
 	case found.ExpiresSoon:
 		all.add(Warn, "certificate", file, "it expires soon: "+result, replace)
+	case found.UnknownIssuer != "":
+		all.add(Warn, "certificate", file,
+			fmt.Sprintf("its chain may be incomplete: the issuer %s is neither in the file nor trusted on this machine", found.UnknownIssuer),
+			"append the issuer's certificate to the file: without an intermediate certificate, clients refuse the connection")
 	case isPublic && !slices.ContainsFunc(names, isExternal):
 		all.add(Warn, "certificate", file, result+", so clients on other machines have to pin it", replace)
 	case len(p.APIHosts) > 0 && !slices.ContainsFunc(p.APIHosts, isCovered):

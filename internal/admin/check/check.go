@@ -1,7 +1,7 @@
 // Package check examines a peer's home, its machine and its network, whether or not the peer runs. It changes nothing.
 //
 // The examination of the network has two halves. survey.go visits the other peers, and asks them whom they reach.
-// outbound.go, inbound.go and network.go judge these findings, without any I/O.
+// outbound.go, path.go, inbound.go and network.go judge these findings, without any I/O.
 //
 // This package is for contributors.
 package check

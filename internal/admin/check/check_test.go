@@ -152,7 +152,7 @@ func TestLargeCheckNamesTheCause(t *testing.T) {
 		{Fail, "another network", func(p *Peer) { p.Genesis = newGenesis("other") }},
 		{Fail, "turned away", func(p *Peer) { p.Key = key(2) }},
 		{Fail, "another peer answers (" + id(0), func(p *Peer) { p.Bootstrap = []string{strings.Replace(p.Bootstrap[0], id(0), id(2), 1)} }},
-		{Fail, "connection refused", dial(onFreePort()[0])},
+		{Warn, "connection refused", dial(onFreePort()[0])},
 		{Fail, "what answers is no peer", dial(tcpAddr(web.Listener))},
 		{Fail, "the port is open, but nothing answers", dial(tcpAddr(mute))},
 		{Fail, "bootstrap names none", func(p *Peer) { p.Bootstrap = nil }},

@@ -11,13 +11,14 @@ import (
 // callback is what another peer has found at this peer's addresses.
 type callback struct {
 	reach.Finding
-	from string
+	from        string
+	hasPoorPath bool
 }
 
 func (s *survey) callbacks() (all []callback) {
 	for _, t := range s.targets {
 		if f, found := t.answer.About(s.self); found {
-			all = append(all, callback{f, t.label()})
+			all = append(all, callback{f, t.label(), t.hasPoorPath()})
 		}
 	}
 	return all
@@ -42,7 +43,6 @@ func (s *survey) judgeIdentity() (lines Lines) {
 func (s *survey) judgeInbound() (lines Lines) {
 	const topic, tried = "inbound", "visits by other peers"
 	callbacks := slices.DeleteFunc(s.callbacks(), func(c callback) bool { return len(c.Attempts) == 0 })
-	isOld := func(t *target) bool { return t.answer.IsOld }
 	isWelcome := func(c callback) bool { return slices.ContainsFunc(c.Attempts, hasArrived) }
 
 	switch {
@@ -50,7 +50,7 @@ func (s *survey) judgeInbound() (lines Lines) {
 		lines.add(Skip, topic, tried, "a plain member need not accept connections", "")
 	case s.isHung:
 		lines.add(Skip, topic, tried, "this peer does not answer anyway", "")
-	case len(callbacks) == 0 && slices.ContainsFunc(s.targets, isOld):
+	case len(callbacks) == 0 && slices.ContainsFunc(s.targets, (*target).isOld):
 		lines.add(Skip, topic, tried, "their software is too old for that", "run peer check at another peer")
 	case len(callbacks) == 0:
 		lines.add(Skip, topic, tried, "none could be asked for one", "run peer check at another peer, while this one runs")
@@ -108,6 +108,10 @@ func inboundRemedy(c callback, attempts []reach.Attempt, protocols string) strin
 		return stallRemedy
 	case reach.NotAdmitted, reach.Incompatible:
 		return "this peer turns the other away: compare peer chain show at both"
+	}
+
+	if c.hasPoorPath {
+		return poorPathRemedy
 	}
 
 	open := fmt.Sprintf("open %s port %s in the firewalls, and see that it leads to an address in listen", protocols, published.Port)

@@ -14,7 +14,8 @@ import (
 const clockTolerance = 50 * time.Millisecond
 
 // judge returns all lines about the network.
-func (s *survey) judge() (lines Lines) {
+func (s *survey) judge() Lines {
+	lines := s.judgeLink()
 	for _, t := range s.targets {
 		lines = append(lines, s.judgeTarget(t)...)
 	}
@@ -83,7 +84,11 @@ func (s *survey) judgeNetwork() (lines Lines) {
 	case s.usesMDNS:
 		lines.add(Skip, topic, tried, "only a running peer finds others by mdns", "")
 	default:
-		lines.add(s.levelOfStopped(), topic, tried, "bootstrap names none, so this peer has to be dialled",
+		level := Fail
+		if s.isOrderer(s.self) {
+			level = s.levelOfStopped()
+		}
+		lines.add(level, topic, tried, "bootstrap names none, so this peer has to be dialled",
 			"set bootstrap to the orderers' addresses")
 	}
 	return lines
@@ -128,8 +133,10 @@ func (s *survey) judgeQuorum() (lines Lines) {
 		lines.add(s.levelOfStopped(), "quorum", tried, fmt.Sprintf("only %d were found", len(running)), next)
 	case !reach.HasQuorum(keys, s.quorum, apart):
 		lines.add(Fail, "quorum", tried, "too many connections are missing", next)
+	case untested && slices.ContainsFunc(s.targets, (*target).isOld):
+		lines.add(Skip, "quorum", tried, "some have older software, which cannot be asked", "run peer check at each orderer")
 	case untested:
-		lines.add(Skip, "quorum", tried, "some have older software, or have not been asked", "run peer check at each orderer")
+		lines.add(Skip, "quorum", tried, "some have not said whom they reach", "run peer check at each orderer")
 	case len(apart) > 0 || len(running) < len(s.orderers):
 		lines.pass("quorum", tried, "enough do, but not all")
 	default:

@@ -32,6 +32,7 @@ func healthySurvey() *survey {
 	for i, t := range s.targets {
 		t.attempts = visits(i, reach.Reached, reach.Reached)
 		t.bootstrap = []string{t.attempts[0].Addr}
+		t.quality = visit.Quality{RoundTrip: time.Millisecond, Burst: time.Millisecond}
 		for j, peer := range s.orderers {
 			f := reach.Finding{Peer: peer, IsOrderer: true, Attempts: visits(j, reach.Reached, reach.Reached)}
 			t.answer.Findings = append(t.answer.Findings, f)
@@ -83,6 +84,19 @@ func TestJudgementOfSurveys(t *testing.T) {
 			s.isNew = true
 			allAre(reach.Silent, reach.Refused)(s)
 		}},
+		{Warn, "start that peer", func(s *survey) {
+			s.isNew, s.isInviting, s.orderers = true, false, s.orderers[:3]
+			allAre(reach.Silent, reach.Refused)(s)
+		}},
+		{Warn, "name servers fail", func(s *survey) {
+			t := s.targets[0]
+			t.bootstrap = []string{"/dns/a.example/tcp/9701"}
+			t.attempts = append(t.attempts, reach.Attempt{Addr: t.bootstrap[0], Outcome: reach.Unresolved, Detail: "i/o timeout"})
+		}},
+		{Fail, "this peer itself", func(s *survey) {
+			s.targets[0].attempts = visits(0, reach.WrongPeer, reach.Silent)
+			s.targets[0].attempts[0].Detail = id(3)
+		}},
 		{Fail, "start that peer", allAre(reach.Silent, reach.Refused)},
 		{Fail, "probably on this side", allAre(reach.Silent, reach.NoRoute)},
 		{Fail, "MTU", allAre(reach.Silent, reach.Stalled)},
@@ -122,4 +136,22 @@ func TestFormerOrdererOfTheGenesisIsNotMissed(t *testing.T) {
 
 	s.learnFromAnswers()
 	wantLine(t, s.judge(), OK, "3 of 4 orderers", "all do")
+}
+
+func TestTimeOutsOnFullLinkBlameTheLink(t *testing.T) {
+	s := healthySurvey()
+	s.targets[0].attempts = visits(0, reach.Silent, reach.Reached)
+	s.targets[0].quality = visit.Quality{RoundTrip: 545 * time.Millisecond, Burst: 4 * time.Second}
+	s.targets[1].attempts = visits(1, reach.Reached, reach.NotAdmitted)
+	s.targets[1].quality = visit.Quality{HasTimedOut: true}
+	s.targets[2].attempts = visits(2, reach.Silent, reach.Stalled)
+	s.targets[2].quality = visit.Quality{}
+
+	lines := s.judge()
+	wantLine(t, lines[:1], Warn, "this machine's link is full")
+	for _, wrong := range []string{"MTU", "open UDP", "does not admit", "older software"} {
+		if strings.Contains(fmt.Sprint(lines), wrong) {
+			t.Errorf("a line says %q: %q", wrong, lines)
+		}
+	}
 }

@@ -5,24 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"grapevine/genesis"
 	"grapevine/internal/p2p/address"
 	"grapevine/internal/p2p/reach"
-	"grapevine/internal/p2p/visit"
 )
-
-// The limits above which a path gets a warning. They are guesses, well beyond the links between continents.
-const (
-	slowLookup    = 2 * time.Second
-	longRoundTrip = 500 * time.Millisecond
-	slowBurst     = 100 * time.Millisecond // beyond two round trips; it means less than 1 Mbit/s
-	maxLossRate   = 0.03
-	minLost       = 5 // fewer packets say nothing about the rate
-)
-
-const stallRemedy = "the path drops large packets, or very many: correct the MTU of its tunnels, and let ICMP pass"
 
 var transports = []string{address.QUIC, address.TCP}
 
@@ -72,10 +59,12 @@ func (s *survey) judgeUnknown(t *target) (lines Lines) {
 	return lines
 }
 
-// levelOfStopped is the level for a peer that does not run. Before the first start of an orderer that is usual, since
-// one has to be the first.
+// levelOfStopped is the level for a peer that does not run. That is usual while a network is being set up, since one
+// peer has to be the first.
 func (s *survey) levelOfStopped() Level {
-	if s.isNew && s.isOrderer(s.self) {
+	hasBlocks := func(t *target) bool { return t.best().Hello.Tip > 0 }
+	isNewNetwork := !slices.ContainsFunc(s.reached(), hasBlocks)
+	if s.isNew && (isNewNetwork || s.isOrderer(s.self)) {
 		return Warn
 	}
 	return Fail
@@ -173,6 +162,10 @@ func outcomeText(a reach.Attempt) string {
 
 // remedy returns the next step after a failed visit.
 func (s *survey) remedy(t *target, a reach.Attempt, isRunning bool) string {
+	if s.isDueToPath(t, a) {
+		return poorPathRemedy
+	}
+
 	source := "its setting advertise"
 	if slices.Contains(address.WithFallbacks(t.bootstrap), a.Addr) {
 		source = "bootstrap"
@@ -183,11 +176,21 @@ func (s *survey) remedy(t *target, a reach.Attempt, isRunning bool) string {
 	case reach.Incompatible:
 		return cmp.Or(a.Detail, "compare the genesis and the version of both peers")
 	case reach.NotAdmitted:
+		if t.best().IsReached() { // a peer also hangs up on a handshake that takes too long
+			return "it has admitted another visit, so check again; if this lasts, a firewall or a proxy resets the connection"
+		}
 		return s.admissionRemedy()
 	case reach.WrongPeer:
+		if a.Detail == genesis.PeerID(s.self) {
+			return fmt.Sprintf("that is this peer itself: if it is meant to be %s, put back its old key; otherwise correct the address in %s",
+				genesis.PeerID(t.key), source)
+		}
 		return fmt.Sprintf("want %s there: correct the address or the ID in %s, or the DNS record or port forwarding; "+
 			"if that peer has a new key, it needs its old one back", genesis.PeerID(t.key), source)
 	case reach.Unresolved:
+		if !strings.Contains(a.Detail, "no such host") {
+			return "the name servers fail or do not answer: correct /etc/resolv.conf, or the way to them"
+		}
 		return fmt.Sprintf("correct the name in %s, its DNS record, or this machine's name servers", source)
 	case reach.Foreign:
 		return fmt.Sprintf("correct the port in %s, which must not be the API's, or remove the proxy or the program that has it", source)
@@ -218,7 +221,7 @@ func (s *survey) remedy(t *target, a reach.Attempt, isRunning bool) string {
 func (s *survey) admissionRemedy() string {
 	if !s.rules.Admits(s.self) {
 		return "the rules do not admit this peer: put back the key that was admitted, or have the administrators run " +
-			"peer chain propose --admit " + genesis.PeerID(s.self)
+			"peer chain propose --admit " + genesis.PeerID(s.self) + ", which makes it a plain member"
 	}
 	return "it does not admit this peer: see in peer chain show there whether it has another genesis, is behind, or has " +
 		"removed this peer, and in its log whether it has penalized it"
@@ -251,7 +254,8 @@ func (s *survey) judgeTransports(t *target) (lines Lines) {
 // transportRemedy is the next step if only one transport to a peer fails.
 func (s *survey) transportRemedy(t *target, a reach.Attempt) string {
 	parts := address.Split(a.Addr)
-	if !slices.Contains([]reach.Outcome{reach.Silent, reach.Refused, reach.NoRoute, reach.Failed}, a.Outcome) {
+	seemsFiltered := slices.Contains([]reach.Outcome{reach.Silent, reach.Refused, reach.NoRoute, reach.Failed}, a.Outcome)
+	if !seemsFiltered || s.isDueToPath(t, a) {
 		return s.remedy(t, a, true)
 	}
 
@@ -274,39 +278,21 @@ func (s *survey) judgeAddrs(t *target) (lines Lines) {
 			return
 		}
 		attempts = decisive(attempts)
-		if cause := reach.MostTelling(attempts); cause.Addr != "" {
-			lines.add(Warn, s.topicOf(t), fmt.Sprintf("%s at its %s address %s", t.label(), kind, where(cause)),
-				describe(attempts)+"; but it answers at "+where(t.best()), next)
+		cause := reach.MostTelling(attempts)
+		if cause.Addr == "" || s.isDueToPath(t, cause) {
+			return
 		}
+
+		if cause.Outcome == reach.Unresolved {
+			next = s.remedy(t, cause, true)
+		}
+		lines.add(Warn, s.topicOf(t), fmt.Sprintf("%s at its %s address %s", t.label(), kind, where(cause)),
+			describe(attempts)+"; but it answers at "+where(t.best()), next)
 	}
 
 	report("bootstrap", "correct the address in bootstrap, or what its name resolves to", t.bootstrap...)
 	if s.isOrderer(t.key) {
 		report("published", "its operator sets advertise to an address that the other peers reach", t.published...)
-	}
-	return lines
-}
-
-// judgePath reports on the speed of the way to a peer.
-func (s *survey) judgePath(t *target) (lines Lines) {
-	if way := t.best(); way.Lookup > slowLookup {
-		lines.add(Warn, "path", "the name "+address.Split(way.Addr).Host, fmt.Sprintf("its look-up takes %v", rounded(way.Lookup)),
-			"correct this machine's name servers: the first one may not answer")
-	}
-
-	q, tried := t.quality, "to "+t.label()
-	result := fmt.Sprintf("round trip %v, %d kB in %v", rounded(q.RoundTrip), visit.BurstKB, rounded(q.Burst))
-	switch {
-	case q.RoundTrip == 0:
-	case q.Lost >= minLost && float64(q.Lost) > maxLossRate*float64(q.Sent):
-		lines.add(Warn, "path", tried, fmt.Sprintf("packet loss: %d of %d; %s", q.Lost, q.Sent, result),
-			"find the faulty or overloaded link, for example with mtr")
-	case q.RoundTrip > longRoundTrip:
-		lines.add(Warn, "path", tried, "long delay: "+result, "look for a detour or a full link; orderers may need a longer round_timeout")
-	case q.Burst > 2*q.RoundTrip+slowBurst:
-		lines.add(Warn, "path", tried, "slow: "+result, "look for a narrow, full or lossy link, or an overloaded machine")
-	default:
-		lines.pass("path", tried, result)
 	}
 	return lines
 }

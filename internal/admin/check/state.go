@@ -76,9 +76,10 @@ func readState(ctx context.Context, p Peer) state {
 		s.lines.pass("peer", "its files", "it has not been started yet")
 	case homefile.Exists(p.Dir, homefile.Cookie):
 		s.lines.add(Fail, "peer", "its files", "it does not run, and has crashed or was killed",
-			"read the end of its log and the system's, and start it")
+			"read the end of its log and the system's, correct what the other lines report, and then start it")
 	default:
-		s.lines.add(Warn, "peer", "its files", "it does not run", "start it; the end of its log says why it has stopped")
+		s.lines.add(Warn, "peer", "its files", "it does not run",
+			"the end of its log says why; correct that and what the other lines report, and then start it")
 	}
 	return s
 }

@@ -49,6 +49,9 @@ func (t *target) best() reach.Attempt {
 	return reach.MostTelling(slices.Concat(over(t.attempts, address.QUIC), over(t.attempts, address.TCP)))
 }
 
+// isOld reports whether the peer's software knows no inquiries.
+func (t *target) isOld() bool { return t.answer.IsOld }
+
 // over returns the attempts with a transport.
 func over(attempts []reach.Attempt, transport string) []reach.Attempt {
 	return slices.DeleteFunc(slices.Clone(attempts), func(a reach.Attempt) bool {
@@ -203,11 +206,13 @@ func (s *survey) askAll(ctx context.Context, v visit.Visitor) {
 			continue
 		}
 
-		asking.Go(func() { t.quality = v.Measure(ctx, t.key, way.Dialled) })
 		asking.Go(func() {
+			measuring := begin(func() visit.Quality { return v.Measure(ctx, t.key, way.Dialled) })
 			var outcome reach.Outcome
 			t.answer, outcome = v.AskAt(ctx, t.key, way.Dialled, reach.Inquiry{Addrs: s.offered})
-			if outcome == reach.NotAdmitted { // a removed member may connect only once
+			t.quality = measuring.await(ctx, visit.Quality{})
+
+			if outcome == reach.NotAdmitted && !t.hasPoorPath() { // a removed member may connect only once
 				for i := range t.attempts {
 					t.attempts[i].Outcome = outcome
 				}

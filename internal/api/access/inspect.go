@@ -1,8 +1,11 @@
 package access
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"time"
@@ -16,6 +19,7 @@ type Inspection struct {
 	Certificate    *x509.Certificate // nil: none can be used
 	CertificateErr error
 	ExpiresSoon    bool
+	UnknownIssuer  string // the name of the certificate's issuer, if neither the file nor this machine has its certificate
 
 	Secured        bool // the node authenticates its clients
 	Tokens         int
@@ -32,6 +36,7 @@ func Inspect(s Settings, dir string, now time.Time) (found Inspection) {
 		found.Certificate = pair.current.Load().Leaf
 		found.CertificateErr = cmp.Or(checkDates(found.Certificate, now), chainErr)
 		found.ExpiresSoon = validityOf(found.Certificate, now) == expiring
+		found.UnknownIssuer = unknownIssuer(pair.current.Load(), now)
 	}
 
 	a := Authority{tokens: watchedFile{path: paths.TokenFile}, cas: watchedFile{path: paths.ClientCAFile}}
@@ -46,4 +51,20 @@ func Inspect(s Settings, dir string, now time.Time) (found Inspection) {
 	found.Secured, found.Tokens = p.Secured, len(p.tokens)
 	found.CredentialsErr = cmp.Or(p.Err(), p.casPartErr)
 	return found
+}
+
+// unknownIssuer returns the issuer of a certificate that was probably installed without its intermediate, or "".
+func unknownIssuer(chain *tls.Certificate, now time.Time) string {
+	for _, der := range chain.Certificate { // the first is the leaf, which may be self-signed
+		cert, err := x509.ParseCertificate(der)
+		if err == nil && bytes.Equal(cert.RawSubject, chain.Leaf.RawIssuer) {
+			return ""
+		}
+	}
+
+	_, err := chain.Leaf.Verify(x509.VerifyOptions{CurrentTime: now})
+	if _, isUnknown := errors.AsType[x509.UnknownAuthorityError](err); !isUnknown {
+		return ""
+	}
+	return chain.Leaf.Issuer.String()
 }

@@ -2,11 +2,13 @@ package visit
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quic-go/quic-go"
 
 	"grapevine/block"
+	"grapevine/internal/p2p/reach"
 )
 
 // A measurement sends one burst after the other. A burst fits into the first congestion window, so that it neither
@@ -20,17 +22,19 @@ const (
 
 // Quality describes the path to a peer. The zero value means that it is not known.
 type Quality struct {
-	RoundTrip  time.Duration // the shortest
-	Burst      time.Duration // the mean time until a burst is answered
-	Sent, Lost int           // packets; only QUIC counts them
+	RoundTrip   time.Duration // the shortest
+	Burst       time.Duration // the mean time until a burst is answered
+	Sent, Lost  int           // packets; only QUIC counts them
+	HasTimedOut bool          // before any burst was sent
 }
 
 // Measure visits a peer at an IP address for some seconds.
 func (v Visitor) Measure(ctx context.Context, key block.PublicKey, addr string) (q Quality) {
 	ctx, cancel := context.WithTimeout(ctx, InquiryTimeout)
 	defer cancel()
-	conn, _ := v.enter(ctx, key, addr)
+	conn, attempt := v.enter(ctx, key, addr)
 	if conn == nil {
+		q.HasTimedOut = slices.Contains([]reach.Outcome{reach.Silent, reach.Mute, reach.Stalled}, attempt.Outcome)
 		return q
 	}
 	defer conn.Close()
@@ -38,6 +42,7 @@ func (v Visitor) Measure(ctx context.Context, key block.PublicKey, addr string) 
 	for i := range pings {
 		began := time.Now()
 		if propose(ctx, conn.OpenStream, 0) != nil {
+			q.HasTimedOut = ctx.Err() != nil
 			return q
 		}
 		if took := time.Since(began); i == 0 || took < q.RoundTrip {

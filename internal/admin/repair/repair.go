@@ -40,10 +40,17 @@ func ResetLedger(dir string) ([]Move, error) {
 // MarkRestored makes a copy of a home as safe to start as one that was restored from a backup.
 func MarkRestored(dir string, network block.ID) ([]Move, error) {
 	return whileStopped(dir, func(h *home) error {
+		isFalse, err := h.hasFalseLock(network)
+		if err != nil {
+			return err
+		}
 		if err := h.mark(); err != nil {
 			return err
 		}
-		return h.setFalseLockAside(network)
+		if !isFalse {
+			return nil
+		}
+		return h.setAside(homefile.Lock)
 	})
 }
 
@@ -102,20 +109,18 @@ func (h *home) mark() error {
 	return errors.Join(witness.Drop(h.dir), h.setAside(homefile.RaftLog), h.setAside(homefile.Alone))
 }
 
-// setFalseLockAside sets the lock aside if it is damaged, or if peer init has just created it for a used key. Any other
-// lock stays, since it may have the only copy of the last block.
-func (h *home) setFalseLockAside(network block.ID) error {
+// hasFalseLock reports whether the lock is damaged, or whether peer init has just created it for a used key. Any other
+// lock has to stay, since it may have the only copy of the last block.
+func (h *home) hasFalseLock(network block.ID) (bool, error) {
 	height, err := ordering.VerifyLock(h.path(homefile.Lock), network, block.Tip{ID: network})
-	if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable {
-		return err
+	_, isUnreadable := errors.AsType[*fs.PathError](err)
+	if isUnreadable || errors.Is(err, errkind.ErrNewer) {
+		return false, err
 	}
 
 	isDamaged := height == 0 && err != nil
 	declaresKeyNew := height == 0 && !homefile.Exists(h.dir, homefile.Ledger)
-	if isDamaged || declaresKeyNew {
-		return h.setAside(homefile.Lock)
-	}
-	return nil
+	return isDamaged || declaresKeyNew, nil
 }
 
 // setAside renames an entry of the home, if it exists.
@@ -144,7 +149,8 @@ func (h *home) setLedgerAside() error {
 	return err
 }
 
-// emptyLedgerVolume moves the ledger's files into a subdirectory.
+// emptyLedgerVolume moves the ledger's files into a subdirectory. That gets its number last, so that a second run after
+// an interruption brings all files together.
 func (h *home) emptyLedgerVolume() error {
 	volume := h.path(homefile.Ledger)
 	entries, err := os.ReadDir(volume)
@@ -152,8 +158,8 @@ func (h *home) emptyLedgerVolume() error {
 		return err
 	}
 
-	old := unusedPath(volume, homefile.Ledger)
-	if err := durable.MkdirAll(old, 0o700); err != nil {
+	partial := filepath.Join(volume, homefile.Ledger+oldInfix+"partial")
+	if err := durable.MkdirAll(partial, 0o700); err != nil {
 		return err
 	}
 	for _, e := range entries {
@@ -162,13 +168,17 @@ func (h *home) emptyLedgerVolume() error {
 		if isForeign {
 			continue
 		}
-		if err := durable.Rename(filepath.Join(volume, name), filepath.Join(old, name)); err != nil {
+		if err := durable.Rename(filepath.Join(volume, name), filepath.Join(partial, name)); err != nil {
 			return err
 		}
 	}
 
+	old := unusedPath(volume, homefile.Ledger)
+	if err := durable.Rename(partial, old); err != nil {
+		return err
+	}
 	h.moves = append(h.moves, Move{From: volume, To: old})
-	return durable.SyncDir(volume)
+	return nil
 }
 
 // unusedPath returns the path in a directory under which an entry can be set aside.

@@ -118,3 +118,30 @@ func TestLinkedLedgerStaysOnItsVolume(t *testing.T) {
 	}
 	wantEntries(t, volume, "ledger.old-1 ledger.old-2")
 }
+
+func TestInterruptedResetOfAVolumeIsCompleted(t *testing.T) {
+	dir, volume := t.TempDir(), t.TempDir()
+	testkit.NoError(t, os.Symlink(volume, filepath.Join(dir, homefile.Ledger)))
+	testkit.NoError(t, os.Mkdir(filepath.Join(volume, "ledger.old-partial"), 0o700))
+	for _, name := range []string{"ledger.old-partial/000001.sst", "MANIFEST"} {
+		testkit.NoError(t, os.WriteFile(filepath.Join(volume, name), nil, 0o600))
+	}
+
+	_, err := ResetLedger(dir)
+	testkit.NoError(t, err)
+	wantEntries(t, volume, "ledger.old-1")
+	wantEntries(t, filepath.Join(volume, "ledger.old-1"), "000001.sst MANIFEST")
+}
+
+func TestLockOfALaterReleaseIsNotTakenForDamaged(t *testing.T) {
+	dir := newHome(t, "ledger orderer.wal")
+	path := filepath.Join(dir, homefile.Lock)
+	lock := testkit.Must(os.ReadFile(path))
+	lock[3] = 9 // the version
+	testkit.NoError(t, os.WriteFile(path, lock, 0o600))
+
+	if _, err := markRestored(dir); !errors.Is(err, errkind.ErrNewer) {
+		t.Errorf("the error is %v, want one that asks for an upgrade", err)
+	}
+	wantEntries(t, dir, "ledger orderer.lock orderer.wal")
+}

@@ -1,6 +1,7 @@
 package p2p
 
 import (
+	"math/rand/v2"
 	"net"
 	"slices"
 	"strings"
@@ -133,5 +134,45 @@ func TestManyInquiriesDelayOnlyTheirSender(t *testing.T) {
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("the test of another peer has taken %v", took)
 		}
+	})
+}
+
+// randomInquiry names any of the hosts, a stranger, and addresses of all of them.
+func randomInquiry(rng *rand.Rand, hosts []*node) (q reach.Inquiry) {
+	for _, i := range rng.Perm(5)[:rng.IntN(6)] {
+		q.Peers = append(q.Peers, testKey(i).Public())
+	}
+
+	addrs := []string{silentAddr}
+	for _, h := range hosts {
+		addrs = append(addrs, h.published()...)
+	}
+	for range rng.IntN(9) {
+		q.Addrs = append(q.Addrs, addrs[rng.IntN(len(addrs))])
+	}
+	return q
+}
+
+// Inquiries travel outside the lanes, so the generator of malicious messages does not see them.
+func TestLargeRandomInquiriesDisturbNoOtherPeer(t *testing.T) {
+	inStar(t, func(t *testing.T, hosts []*node, _ *atomic.Bool) {
+		member, honest := hosts[1], []*node{hosts[0], hosts[2]}
+		before := slices.Concat(honest[0].history(), honest[1].history())
+
+		rng := rand.New(rand.NewPCG(1, 0))
+		var asking sync.WaitGroup
+		for range 200 {
+			q := randomInquiry(rng, hosts)
+			to := member.table.neighbourLink(honest[rng.IntN(2)].ID())
+			asking.Go(func() { member.inquiries.newVisitor().Ask(t.Context(), to.openRaw, q) })
+			time.Sleep(time.Duration(rng.IntN(2000)) * time.Millisecond)
+		}
+		asking.Wait()
+
+		time.Sleep(time.Minute)
+		if after := slices.Concat(honest[0].history(), honest[1].history()); !slices.Equal(before, after) {
+			t.Errorf("the events %v have become %v", before, after)
+		}
+		wantPairs(t, hosts[2], "afterwards", "connected connected connected")
 	})
 }

@@ -118,8 +118,7 @@ func (s *survey) judgeQuorum() (lines Lines) {
 			}
 			apart = append(apart, [2]block.PublicKey{first.key, second.key})
 			if first.key != s.self { // which has its own lines
-				lines.add(Fail, "quorum", fmt.Sprintf("between %s and %s", first.label(), second.label()), reason,
-					"open the firewalls between these two orderers, or correct their advertise: peer check at either says more")
+				lines.add(Fail, "quorum", fmt.Sprintf("between %s and %s", first.label(), second.label()), reason, pairRemedy(first, second))
 			}
 		}
 	}
@@ -143,6 +142,14 @@ func (s *survey) judgeQuorum() (lines Lines) {
 		lines.pass("quorum", tried, "all do")
 	}
 	return lines
+}
+
+// pairRemedy returns the next step for two orderers that do not reach each other.
+func pairRemedy(first, second *target) string {
+	if first.hasPoorPath() || second.hasPoorPath() {
+		return poorPathRemedy
+	}
+	return "open the firewalls between these two orderers, or correct their advertise: peer check at either says more"
 }
 
 // allAnswers returns the answers of the other peers, and the check's visits as this peer's answer.

@@ -146,10 +146,11 @@ func TestTimeOutsOnFullLinkBlameTheLink(t *testing.T) {
 	s.targets[1].quality = visit.Quality{HasTimedOut: true}
 	s.targets[2].attempts = visits(2, reach.Silent, reach.Stalled)
 	s.targets[2].quality = visit.Quality{}
+	s.separate(0, 1)
 
 	lines := s.judge()
 	wantLine(t, lines[:1], Warn, "this machine's link is full")
-	for _, wrong := range []string{"MTU", "open UDP", "does not admit", "older software"} {
+	for _, wrong := range []string{"MTU", "firewall", "does not admit", "older software"} {
 		if strings.Contains(fmt.Sprint(lines), wrong) {
 			t.Errorf("a line says %q: %q", wrong, lines)
 		}

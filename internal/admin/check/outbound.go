@@ -176,7 +176,7 @@ func (s *survey) remedy(t *target, a reach.Attempt, isRunning bool) string {
 	case reach.Incompatible:
 		return cmp.Or(a.Detail, "compare the genesis and the version of both peers")
 	case reach.NotAdmitted:
-		if t.best().IsReached() { // a peer also hangs up on a handshake that takes too long
+		if t.best().IsReached() {
 			return "it has admitted another visit, so check again; if this lasts, a firewall or a proxy resets the connection"
 		}
 		return s.admissionRemedy()

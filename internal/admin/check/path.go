@@ -74,7 +74,8 @@ func (s *survey) hasPoorLink() bool {
 // isDueToPath reports whether a poor path explains a failed visit, which then says nothing about firewalls or addresses.
 func (s *survey) isDueToPath(t *target, a reach.Attempt) bool {
 	hasTimedOut := slices.Contains([]reach.Outcome{reach.Silent, reach.Mute, reach.Stalled, reach.Failed}, a.Outcome)
-	return hasTimedOut && (t.hasPoorPath() || s.hasPoorLink())
+	wasHungUpOn := a.Outcome == reach.NotAdmitted && t.best().IsReached() // the time-out of the other side
+	return (hasTimedOut || wasHungUpOn) && (t.hasPoorPath() || s.hasPoorLink())
 }
 
 // judgeLink reports a fault that all paths have in common.

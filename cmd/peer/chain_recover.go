@@ -125,7 +125,7 @@ func (c *chainRecovery) run(cmd *cobra.Command, _ []string) error {
 func (c *chainRecovery) options(cmd *cobra.Command) (o recovery.Options, err error) {
 	o = recovery.Options{File: c.file, Ordering: new(orderingOf(c.ordering)), Confirmed: c.confirmed, Progress: cmd.ErrOrStderr()}
 	o.FirstAdministrators = func() (genesis.Administrators, []change.Key, error) { return c.firstAdministrators(cmd.ErrOrStderr()) }
-	if err := refuseEmpty(cmd, "administrator"); err != nil {
+	if err := refuseEmpty(cmd, "administrator", "add-orderer"); err != nil {
 		return o, err
 	}
 	if cmd.Flags().Changed("dir") {

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"grapevine/chain"
 	"grapevine/cmd/internal/cli"
+	"grapevine/genesis"
 	"grapevine/internal/admin/newhome"
 	"grapevine/internal/text/errkind"
 )
@@ -65,11 +67,32 @@ func (in *initialization) correct(cmd *cobra.Command, refusal error) error {
 			return fmt.Errorf("replacing the genesis: %w", err)
 		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "the genesis %s is replaced: all peers need the same new file\n", home.Genesis.ID().Short())
+		for _, loss := range lostRules(home.Genesis, g) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: unlike the replaced genesis, the new one %s: a corrected command needs all flags of the network\n", loss)
+		}
 	}
 	if len(kept) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s keeps these earlier settings: %s\n", configFile, strings.Join(kept, ", "))
 	}
 	return in.report(cmd, home.Key, g, administrator)
+}
+
+// lostRules describes what a corrected genesis lacks, probably because a flag was not repeated.
+func lostRules(before, after *genesis.Genesis) (losses []string) {
+	old, next := chain.FromGenesis(before), chain.FromGenesis(after)
+	if old.Permissioned && !next.Permissioned {
+		losses = append(losses, "admits every peer")
+	}
+	if len(before.Writers) > 0 && len(after.Writers) == 0 {
+		losses = append(losses, "lets every key write")
+	}
+	if len(old.Orderers) > 1 && len(next.Orderers) == 1 {
+		losses = append(losses, "has only one orderer")
+	}
+	if before.AppGenesis != "" && after.AppGenesis == "" {
+		losses = append(losses, "names no genesis of an application")
+	}
+	return losses
 }
 
 // correctedConfig completes the settings from the home's config.toml. It returns the new content of that file, or nil if

@@ -74,3 +74,17 @@ func TestInitNeverReplacesAUsedHome(t *testing.T) {
 	testkit.NoError(t, witness.Write(rest, key.Public()))
 	peer(t, "init", "--home", rest, "--fixed-rules").Want(t, cli.ExitRefused, "nothing was changed")
 }
+
+func TestCorrectedInitWarnsOfLostRules(t *testing.T) {
+	dir := t.TempDir()
+	bob := genesis.PeerID(sig.Generate().Public())
+	peerIn(t, dir, "init --home alice --chain-id trde --permissioned --writer "+bob+" --orderer "+bob).Want(t, cli.ExitOK)
+	peerIn(t, dir, "init --home alice --chain-id trade").Want(t, cli.ExitOK, "admits every peer", "lets every key write", "only one orderer")
+}
+
+func TestEmptyItemInAListOfKeysIsNamed(t *testing.T) {
+	dir := t.TempDir()
+	bob := genesis.PeerID(sig.Generate().Public())
+	peerIn(t, dir, "init --home alice --orderer "+bob+",").Want(t, cli.ExitOK, "--orderer has an empty item")
+	peerIn(t, dir, "chain recover --add-orderer ,").Want(t, cli.ExitUsage, "--add-orderer is empty")
+}

@@ -6,6 +6,8 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -170,6 +172,7 @@ type publicKeysValue struct {
 	to      *[]string
 	written []string // the items that have become peer IDs, as they were given
 	quiet   bool
+	hasGap  bool // an item was empty
 }
 
 func (v *publicKeysValue) Set(text string) error {
@@ -183,11 +186,25 @@ func (v *publicKeysValue) Set(text string) error {
 	if keytext.IsSSH(text) { // its comment may have commas
 		text = convert(text)
 	}
+	isEmpty := func(item string) bool { return strings.TrimSpace(item) == "" }
+	v.hasGap = v.hasGap || slices.ContainsFunc(strings.Split(text, ","), isEmpty)
+
 	err := v.Value.Set(text)
 	for i, item := range *v.to {
 		(*v.to)[i] = convert(item)
 	}
 	return err
+}
+
+// screen warns of doubtful items, and returns an error for a private key.
+func (v *publicKeysValue) screen(flag string, warnings io.Writer) error {
+	if v.hasGap && len(*v.to) > 0 { // no error, since scripts often end a list with a comma
+		fmt.Fprintf(warnings, "warning: %s has an empty item, which is ignored: check that all variables are set\n", flag)
+	}
+	if v.quiet {
+		warnings = io.Discard
+	}
+	return change.CheckKeys(flag, v.written, warnings)
 }
 
 // screeningKeys makes a command and its subcommands check first that no flag with public keys has a private one. It is applied to the
@@ -200,11 +217,7 @@ func screeningKeys(cmd *cobra.Command) *cobra.Command {
 		cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 			cmd.Flags().Visit(func(f *pflag.Flag) {
 				if v, ok := f.Value.(*publicKeysValue); ok && err == nil {
-					warnings := cmd.ErrOrStderr()
-					if v.quiet {
-						warnings = io.Discard
-					}
-					err = change.CheckKeys("--"+f.Name, v.written, warnings)
+					err = v.screen("--"+f.Name, cmd.ErrOrStderr())
 				}
 			})
 			if err != nil {

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,8 +19,9 @@ import (
 // addressFlags are the flags that select a node without its home.
 var addressFlags = []string{"api", "dir", "peer"}
 
-// usesHome reports whether a home selects the node. GRAPEVINE_HOME counts only if nothing else does, and if it names a
-// readable home: the container image sets it also for commands that are only clients.
+// usesHome reports whether a home selects the node. GRAPEVINE_HOME counts only if nothing else does. Mere clients have
+// that variable too: in the container image it names an empty directory, and on a server the home of another user. Any
+// other fault of the home is an error, since another peer may have the default address.
 func (t *target) usesHome() bool {
 	given := t.cmd.Flags().Changed
 	if given("home") {
@@ -27,8 +30,16 @@ func (t *target) usesHome() bool {
 	if t.home == "" || slices.ContainsFunc(addressFlags, given) || os.Getenv("GRAPEVINE_API") != "" {
 		return false
 	}
-	_, err := homes.Load(t.home)
-	return err == nil
+
+	if _, err := os.Stat(t.home); errors.Is(err, fs.ErrNotExist) {
+		return true
+	}
+	key, err := os.Open(filepath.Join(t.home, keyFile))
+	if err == nil {
+		key.Close()
+	}
+	isMereClient := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
+	return !isMereClient
 }
 
 // dialHome returns a client of the home's peer, after it has checked that this peer is the one that answers.

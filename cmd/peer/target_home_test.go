@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/internal/cli/clitest"
 	"grapevine/internal/test/testkit"
 )
 
@@ -41,11 +42,16 @@ func TestHomeSelectsItsOwnPeer(t *testing.T) {
 
 func TestHomeVariableYieldsToAnAddress(t *testing.T) {
 	home := inited(t, "--home", filepath.Join(t.TempDir(), "alice")).Home
+	damaged := t.TempDir()
+	clitest.Write(t, "no key", damaged, keyFile)
+
 	for _, c := range []struct {
 		home, addr, flags string
 		want              bool
 	}{
 		{home, "", "", true},
+		{damaged, "", "", true},
+		{home + "-mistyped", "", "", true},
 		{home, "127.0.0.1:1", "", false},
 		{home, "", "--peer 1", false},
 		{t.TempDir(), "", "", false},

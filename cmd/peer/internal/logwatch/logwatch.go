@@ -188,12 +188,17 @@ func (w *Watcher) clock(at time.Time) string {
 func (l *logFollower) read() ([][]byte, error) {
 	f, err := os.Open(l.path)
 	if errors.Is(err, fs.ErrNotExist) {
+		l.offset, l.partial = 0, nil
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("following logs: %w", err)
 	}
 	defer f.Close()
+
+	if info, err := f.Stat(); err == nil && info.Size() < l.offset { // a fresh testnet has replaced the log
+		l.offset, l.partial = 0, nil
+	}
 	added, err := io.ReadAll(io.NewSectionReader(f, l.offset, math.MaxInt64-l.offset))
 	if err != nil {
 		return nil, fmt.Errorf("following logs: %w", err)

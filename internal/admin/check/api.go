@@ -2,6 +2,7 @@ package check
 
 import (
 	"cmp"
+	"crypto/x509"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -30,6 +31,9 @@ func checkAPI(p Peer, s state) (lines Lines) {
 	switch {
 	case found.CredentialsErr != nil:
 		lines.add(Fail, "api", tried, found.CredentialsErr.Error(), "correct the file: until then its clients are refused")
+	case !isPublic && found.Certificate != nil && hasExternalName(found.Certificate):
+		lines.add(Warn, "api", tried, "only clients on this machine, at "+p.API+", although the certificate is meant for others",
+			"unless a proxy passes their requests on, set api to 0.0.0.0 with its port, and api_public")
 	case !isPublic:
 		lines.pass("api", tried, "only clients on this machine")
 	case !found.Secured:
@@ -53,17 +57,12 @@ func (all *Lines) addCertificate(p Peer, found access.Inspection, isPublic bool)
 	const replace = "replace the files, for example with peer cert create --replace --host NAME"
 	file, cert := p.APIAccess.CertFile, found.Certificate
 	if found.CertificateErr != nil {
-		all.add(Fail, "certificate", file, found.CertificateErr.Error(), replace)
+		all.add(Fail, "certificate", file, found.CertificateErr.Error(), "install a valid certificate with its own key, or "+replace)
 		return
 	}
 
-	names := slices.Clone(cert.DNSNames)
-	for _, ip := range cert.IPAddresses {
-		names = append(names, ip.String())
-	}
-	result := fmt.Sprintf("valid until %s for %s", cert.NotAfter.Format(time.DateOnly), cmp.Or(join(names), "no name"))
+	result := fmt.Sprintf("valid until %s for %s", cert.NotAfter.Format(time.DateOnly), cmp.Or(join(namesOf(cert)), "no name"))
 	isCovered := func(host string) bool { return cert.VerifyHostname(host) == nil }
-	isExternal := func(name string) bool { return !address.Parts{Host: name}.IsLoopback() }
 
 	switch {
 	case found.ExpiresSoon:
@@ -72,11 +71,23 @@ func (all *Lines) addCertificate(p Peer, found access.Inspection, isPublic bool)
 		all.add(Warn, "certificate", file,
 			fmt.Sprintf("its chain may be incomplete: the issuer %s is neither in the file nor trusted on this machine", found.UnknownIssuer),
 			"append the issuer's certificate to the file: without an intermediate certificate, clients refuse the connection")
-	case isPublic && !slices.ContainsFunc(names, isExternal):
+	case isPublic && !hasExternalName(cert):
 		all.add(Warn, "certificate", file, result+", so clients on other machines have to pin it", replace)
 	case len(p.APIHosts) > 0 && !slices.ContainsFunc(p.APIHosts, isCovered):
 		all.add(Warn, "certificate", file, result+", but api_hosts has "+join(p.APIHosts), replace)
 	default:
 		all.pass("certificate", file, result)
 	}
+}
+
+func namesOf(cert *x509.Certificate) []string {
+	names := slices.Clone(cert.DNSNames)
+	for _, ip := range cert.IPAddresses {
+		names = append(names, ip.String())
+	}
+	return names
+}
+
+func hasExternalName(cert *x509.Certificate) bool {
+	return slices.ContainsFunc(namesOf(cert), func(name string) bool { return !address.Parts{Host: name}.IsLoopback() })
 }

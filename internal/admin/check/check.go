@@ -45,6 +45,8 @@ func Run(ctx context.Context, p Peer) Lines {
 	disk := begin(func() Lines { return slices.Concat(checkOwners(p.Dir), checkDisk(p, s)) })
 	api := begin(func() Lines { return checkAPI(p, s) })
 	app := begin(func() Lines { return checkApp(ctx, p, s) })
+	process := begin(func() Lines { return checkProcess(p.Dir, s) })
+	progress := begin(func() Lines { return checkProgress(ctx, s) })
 
 	listeners := checkListeners(p, s)
 	names := begin(func() Lines { return checkAdvertisedNames(ctx, p) })
@@ -53,12 +55,15 @@ func Run(ctx context.Context, p Peer) Lines {
 	return slices.Concat(
 		describeHome(p),
 		reading.await(ctx, s).lines,
+		process.await(ctx, nil),
+		checkSettings(p, s),
 		disk.await(ctx, stuck("disk", p.Dir, examineDisk)),
 		api.await(ctx, stuck("api", "its files", examineDisk)),
 		app.await(ctx, stuck("application", "its genesis", examineDisk)),
 		listeners,
 		names.await(ctx, nil),
 		network,
+		progress.await(ctx, nil),
 	)
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -88,7 +89,7 @@ func wantLine(t *testing.T, lines Lines, level Level, texts ...string) {
 func wantNoAlarm(t *testing.T, lines Lines) {
 	t.Helper()
 	for _, l := range lines {
-		if l.Level == Fail || l.Level == Warn && l.Topic != "disk" && l.Topic != "path" {
+		if l.Level == Fail || l.Level == Warn && !slices.Contains([]string{"disk", "path", "process"}, l.Topic) {
 			t.Errorf("an alarm: %q", l)
 		}
 	}
@@ -110,6 +111,9 @@ func TestHealthyPeerRaisesNoAlarmBeforeAndAfterItsStart(t *testing.T) {
 	run(t.Context(), t, p.Config)
 	after := Run(t.Context(), p)
 	wantLine(t, after, OK, "peer", "ready")
+	if found, err := findProcess(p.Dir); runtime.GOOS == "linux" && found.id != os.Getpid() {
+		t.Errorf("the peer's process is %d, %v: want this one", found.id, err)
+	}
 	for _, lines := range []Lines{before, after} {
 		wantNoAlarm(t, lines)
 		for _, transport := range transports {

@@ -93,6 +93,9 @@ func (all *Lines) addInbound(transport string, callbacks []callback) {
 	if len(arrived) > 0 {
 		all.pass("inbound", fmt.Sprintf("over %s from %s", transport, join(arrived)), "reached")
 	}
+	if len(failed) == 1 && len(arrived) > 1 {
+		next = "the others get through, so run peer check at that peer, and look for a firewall's rule about its address"
+	}
 	if len(failed) > 0 {
 		all.add(Warn, "inbound", fmt.Sprintf("over %s from %s", transport, join(failed)), result, next)
 	}

@@ -77,7 +77,7 @@ func (s *survey) judgeNetwork() (lines Lines) {
 		return s.judgeQuorum()
 	case len(visited) > 1 && every(visited, isCutOff):
 		lines.add(Fail, topic, tried, "none answers, so the cause is probably on this side",
-			"check this machine's link, its routes and its outbound firewall; peers use no HTTP or SOCKS proxy")
+			"begin with the lines above; then check this machine's gateway and its outbound firewall; peers use no HTTP or SOCKS proxy")
 	case !s.rules.Admits(s.self):
 		lines.add(Fail, topic, "admission", "this home's rules do not name this peer", s.admissionRemedy())
 	case len(s.targets) == 0 || len(visited) > 0 || hasBootstrap || s.status.GetNeighbours() > 0:

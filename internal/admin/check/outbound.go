@@ -109,6 +109,9 @@ func (s *survey) judgeUnreachable(t *target) (lines Lines) {
 	attempts := decisive(t.attempts)
 	cause := reach.MostTelling(attempts)
 	result := describe(attempts)
+	if cause.Outcome == reach.Silent || cause.Outcome == reach.NoRoute {
+		result += s.local.describe(cause)
+	}
 	with, without := s.witnesses(t)
 	switch {
 	case t.isNeighbour:
@@ -162,6 +165,9 @@ func outcomeText(a reach.Attempt) string {
 
 // remedy returns the next step after a failed visit.
 func (s *survey) remedy(t *target, a reach.Attempt, isRunning bool) string {
+	if fault := s.local.fault(a); fault != "" {
+		return fault
+	}
 	if s.isDueToPath(t, a) {
 		return poorPathRemedy
 	}
@@ -212,16 +218,16 @@ func (s *survey) remedy(t *target, a reach.Attempt, isRunning bool) string {
 	}
 
 	path := fmt.Sprintf("open UDP and TCP port %s in the firewalls on the way, and check the routes and the address in %s", port, source)
-	if isRunning {
-		return path
+	if !isRunning {
+		path = "see that its machine and the peer run; if so, " + path
 	}
-	return "see that its machine and the peer run; if so, " + path
+	return s.local.doubtName(t, a) + path
 }
 
 func (s *survey) admissionRemedy() string {
 	if !s.rules.Admits(s.self) {
-		return "the rules do not admit this peer: put back the key that was admitted, or have the administrators run " +
-			"peer chain propose --admit " + genesis.PeerID(s.self) + ", which makes it a plain member"
+		return "the rules do not admit this peer: if its key has changed, put the old one back; otherwise have the " +
+			"administrators run peer chain propose --admit " + genesis.PeerID(s.self)
 	}
 	return "it does not admit this peer: see in peer chain show there whether it has another genesis, is behind, or has " +
 		"removed this peer, and in its log whether it has penalized it"
@@ -255,7 +261,7 @@ func (s *survey) judgeTransports(t *target) (lines Lines) {
 func (s *survey) transportRemedy(t *target, a reach.Attempt) string {
 	parts := address.Split(a.Addr)
 	seemsFiltered := slices.Contains([]reach.Outcome{reach.Silent, reach.Refused, reach.NoRoute, reach.Failed}, a.Outcome)
-	if !seemsFiltered || s.isDueToPath(t, a) {
+	if !seemsFiltered || s.isDueToPath(t, a) || s.local.fault(a) != "" {
 		return s.remedy(t, a, true)
 	}
 

@@ -124,7 +124,7 @@ func (s *state) askPeer(ctx context.Context, p Peer) {
 	case err != nil:
 		s.isHung = true
 		s.lines.add(Fail, "peer", tried, "its process exists, and does not answer: "+err.Error(),
-			"see whether it is suspended, starting, or out of memory or file descriptors; in a container, check there")
+			"see the line about its process, and whether it is starting or a firewall blocks that address; in a container, check there")
 	case status.PeerId != genesis.PeerID(p.Key.Public()):
 		s.lines.add(Fail, "peer", tried, "it runs with another key, as "+status.PeerId, "put back its "+homefile.Key)
 	case current.Network != p.Genesis.ID():
@@ -139,7 +139,7 @@ func (s *state) askPeer(ctx context.Context, p Peer) {
 
 // judgeStatus passes on what the running peer has found itself.
 func (s *state) judgeStatus(tried string) {
-	const causeFirst = "first correct what the other lines report, which may be the cause"
+	const causeFirst = "if that names no cause, see the other lines"
 	switch {
 	case !s.status.Ready:
 		s.lines.add(Fail, "peer", tried, "not ready: "+s.status.Reason, causeFirst)

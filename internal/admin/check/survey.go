@@ -26,6 +26,7 @@ type survey struct {
 	orderers []block.PublicKey // by the latest rules that are known
 	quorum   int
 	targets  []*target
+	local    localWays
 	offered  []string // where the others were asked to visit this peer
 	// isInviting is set if the peer is meant to accept connections.
 	isInviting bool
@@ -84,6 +85,7 @@ func checkNetwork(ctx context.Context, p Peer, st state) (lines Lines) {
 
 	s.learnFromAnswers()
 	s.visitAll(ctx, visitor.Visitor)
+	s.local = readLocalWays(s.targets)
 	return s.judge()
 }
 

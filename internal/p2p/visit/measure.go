@@ -23,7 +23,7 @@ const (
 // Quality describes the path to a peer. The zero value means that it is not known.
 type Quality struct {
 	RoundTrip   time.Duration // the shortest
-	Burst       time.Duration // the mean time until a burst is answered
+	Burst       time.Duration // the median time until a burst is answered
 	Sent, Lost  int           // packets; only QUIC counts them
 	HasTimedOut bool          // before any burst was sent
 }
@@ -50,14 +50,17 @@ func (v Visitor) Measure(ctx context.Context, key block.PublicKey, addr string) 
 		}
 	}
 
-	began := time.Now()
-	for count := 1; count <= maxBursts && time.Since(began) < measureTime; count++ {
+	var bursts []time.Duration
+	for first := time.Now(); len(bursts) < maxBursts; {
+		began := time.Now()
 		err := propose(ctx, conn.OpenStream, BurstKB)
-		q.Burst = time.Since(began) / time.Duration(count)
-		if err != nil {
+		bursts = append(bursts, time.Since(began))
+		if err != nil || time.Since(first) > measureTime {
 			break
 		}
 	}
+	slices.Sort(bursts)
+	q.Burst = bursts[len(bursts)/2]
 
 	var c *quic.Conn
 	if conn.As(&c) {

@@ -42,6 +42,8 @@ const (
 	Timeout = 7 * time.Second
 	// stagger is the delay from one address to the next, since a peer accepts only a few connections of one key.
 	stagger = 100 * time.Millisecond
+	// stallTime tells a peer that closes a surplus connection at once from one that has waited in vain for a Hello.
+	stallTime = 2 * time.Second
 	// maxIPs is the number of a name's IP addresses that are tried (a guess).
 	maxIPs = 4
 )
@@ -174,12 +176,32 @@ func (v Visitor) tryIP(ctx context.Context, key block.PublicKey, addr string) re
 	}
 	defer release()
 
+	// A peer accepts only a few connections of one key, and a check at either side may have them for a moment.
+	attempt := v.visitOnce(ctx, key, addr)
+	for pause := stagger; attempt.Outcome == reach.Full && pause < stallTime && ctx.Err() == nil; pause *= 4 {
+		select {
+		case <-time.After(pause):
+			attempt = v.visitOnce(ctx, key, addr)
+		case <-ctx.Done():
+		}
+	}
+	return attempt
+}
+
+func (v Visitor) visitOnce(ctx context.Context, key block.PublicKey, addr string) reach.Attempt {
 	conn, attempt := v.enter(ctx, key, addr)
 	if conn == nil {
 		return attempt
 	}
 	defer conn.Close()
-	if AskInFullPackets(ctx, conn.OpenStream) != nil {
+
+	began := time.Now()
+	err := AskInFullPackets(ctx, conn.OpenStream)
+	switch {
+	case err == nil:
+	case ctx.Err() == nil && time.Since(began) < stallTime:
+		attempt.Outcome = reach.Full
+	default:
 		attempt.Outcome = reach.Stalled
 	}
 	return attempt

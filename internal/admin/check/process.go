@@ -1,0 +1,156 @@
+package check
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/procfs"
+
+	"grapevine/internal/files/homefile"
+)
+
+// The limits below which a process gets a warning. They are guesses at what a small network needs.
+const (
+	minDescriptors = 1024
+	minCores       = 0.25
+	minFileSize    = 4 << 30
+	minMemory      = 128 << 20
+	// nearlyAll is the share of a limit from which on it counts as reached.
+	nearlyAll = 0.9
+)
+
+// process is what Linux knows about the running peer. Limits that are not set are very large.
+type process struct {
+	id          int
+	isSuspended bool
+
+	descriptors, maxDescriptors float64
+	memory, maxMemory           float64 // in bytes
+	maxFileSize                 float64
+	maxCores                    float64
+}
+
+// checkProcess examines the process that has a home's ledger open.
+func checkProcess(dir string, s state) (lines Lines) {
+	if s.isStopped {
+		return nil
+	}
+	p, err := findProcess(dir)
+	if err != nil {
+		lines.add(Skip, "process", "its state and limits", err.Error(), "")
+		return lines
+	}
+	return p.judge()
+}
+
+func findProcess(dir string) (process, error) {
+	ledger, err := filepath.Abs(filepath.Join(dir, homefile.Ledger))
+	if err == nil {
+		ledger, err = filepath.EvalSymlinks(ledger)
+	}
+	if err != nil {
+		return process{}, err
+	}
+
+	all, _ := procfs.AllProcs() // only Linux has them
+	for _, p := range all {
+		if files, _ := p.FileDescriptorTargets(); slices.Contains(files, ledger) {
+			return readProcess(p, len(files))
+		}
+	}
+	return process{}, fmt.Errorf("this user sees no process that has %s open", ledger)
+}
+
+func readProcess(p procfs.Proc, descriptors int) (process, error) {
+	stat, err := p.Stat()
+	if err != nil {
+		return process{}, err
+	}
+	limits, err := p.Limits()
+	if err != nil {
+		return process{}, err
+	}
+
+	found := process{
+		id:             p.PID,
+		isSuspended:    strings.EqualFold(stat.State, "T"),
+		descriptors:    float64(descriptors),
+		maxDescriptors: float64(limits.OpenFiles),
+		memory:         float64(stat.ResidentMemory()),
+		maxMemory:      math.Inf(1),
+		maxFileSize:    float64(limits.FileSize),
+		maxCores:       math.Inf(1),
+	}
+	if status, err := p.NewStatus(); err == nil { // without the ledger's mapped files, which the system can evict
+		found.memory = float64(status.RssAnon)
+	}
+	groups, _ := p.Cgroups() // a system may have none
+	for _, g := range groups {
+		found.applyControlGroup(filepath.Join("/sys/fs/cgroup", strings.Join(g.Controllers, ","), g.Path))
+	}
+	return found, nil
+}
+
+// applyControlGroup adds the limits that systemd or a container's runtime has set, in either version of cgroups.
+func (p *process) applyControlGroup(dir string) {
+	read := func(name string) string {
+		text, _ := os.ReadFile(filepath.Join(dir, name)) // each group has only some of the files
+		return strings.TrimSpace(string(text))
+	}
+
+	for _, name := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
+		if bytes, err := strconv.ParseFloat(read(name), 64); err == nil {
+			p.maxMemory = min(p.maxMemory, bytes)
+		}
+	}
+	for _, text := range []string{read("cpu.max"), read("cpu.cfs_quota_us") + " " + read("cpu.cfs_period_us")} {
+		var quota, period float64
+		if _, err := fmt.Sscan(text, &quota, &period); err == nil && quota > 0 {
+			p.maxCores = min(p.maxCores, quota/period)
+		}
+	}
+	if read("cgroup.freeze") == "1" || read("freezer.state") == "FROZEN" {
+		p.isSuspended = true
+	}
+}
+
+func (p process) judge() (lines Lines) {
+	const topic, mebibyte = "process", 1 << 20
+	tried := fmt.Sprintf("the state and limits of process %d", p.id)
+	descriptors := fmt.Sprintf("%.0f of %.0f file descriptors", p.descriptors, p.maxDescriptors)
+
+	if p.isSuspended {
+		lines.add(Fail, topic, tried, "it is suspended", fmt.Sprintf("run kill -CONT %d, or unpause its container", p.id))
+	}
+
+	const raiseDescriptors = "raise LimitNOFILE in its unit, or ulimit -n"
+	switch {
+	case p.descriptors >= nearlyAll*p.maxDescriptors:
+		lines.add(Fail, topic, tried, "it has used up "+descriptors, raiseDescriptors+"; ss -tnp shows who has its connections")
+	case p.maxDescriptors < minDescriptors:
+		lines.add(Warn, topic, tried, "its limit is low: "+descriptors, raiseDescriptors)
+	}
+
+	if p.memory >= nearlyAll*p.maxMemory || p.maxMemory < minMemory {
+		lines.add(Warn, topic, tried, fmt.Sprintf("it is short of memory: %.0f of %.0f MiB", p.memory/mebibyte, p.maxMemory/mebibyte),
+			"raise MemoryMax in its unit, or its container's limit")
+	}
+	if p.maxCores < minCores {
+		lines.add(Warn, topic, tried, fmt.Sprintf("it may use only %.0f %% of a processor", 100*p.maxCores),
+			"raise CPUQuota in its unit, or its container's limit")
+	}
+	if p.maxFileSize < minFileSize {
+		lines.add(Warn, topic, tried, fmt.Sprintf("its files may have only %.0f MiB", p.maxFileSize/mebibyte),
+			"remove LimitFSIZE from its unit, or ulimit -f")
+	}
+
+	if len(lines) == 0 {
+		lines.pass(topic, tried, fmt.Sprintf("%.0f MiB of memory, %s", p.memory/mebibyte, descriptors))
+	}
+	return lines
+}

@@ -1,6 +1,7 @@
 package abcisoak
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -22,7 +23,8 @@ import (
 )
 
 var (
-	transfers      = flag.Int("transfers", 3000, "the number of transfers by which the benchmark measures throughput")
+	transfers      = flag.Int("transfers", 18_000, "the number of transfers by which the benchmark measures throughput")
+	pairs          = flag.Int("pairs", 3, "how often the benchmark measures both systems")
 	samples        = flag.Int("samples", 21, "the number of transfers by which the benchmark measures latency")
 	timeoutsCommit = flag.String("timeout-commit", "0s,50ms,300ms,1s", "the values of CometBFT's timeout_commit that the benchmark tries")
 	blockTimeouts  = flag.String("block-timeout", "", "values of Grapevine's block_timeout that the benchmark also measures, and does not count")
@@ -42,28 +44,80 @@ type measures struct {
 func TestSoakCosmosBenchmark(t *testing.T) {
 	http.DefaultTransport.(*http.Transport).MaxIdleConnsPerHost = connections
 	c := newSDKChain(t, simd, 4, 1+*transfers+*samples)
-	onGrapevine := func(name string, settings map[string]string) measures {
-		must(t, local.Remove(filepath.Join(c.dir, "testnet")))
-		defer c.up(local.Config{Settings: settings})()
-		return c.measure(name, []string{c.url(0), c.url(1), c.url(2), c.url(3)})
-	}
-	ours := onGrapevine("Grapevine", withGateway())
-	for timeout := range strings.FieldsFuncSeq(*blockTimeouts, func(r rune) bool { return r == ',' }) {
+
+	for _, timeout := range splitList(*blockTimeouts) {
 		settings := withGateway()
 		settings["block_timeout"] = timeout
-		onGrapevine("Grapevine, block_timeout "+timeout, settings)
+		c.measureGrapevine("Grapevine, block_timeout "+timeout, settings)
 	}
-	theirs := measures{latency: patience}
-	for timeout := range strings.SplitSeq(*timeoutsCommit, ",") {
-		urls, stop := c.upOnCometBFT(timeout)
-		m := c.measure("CometBFT, timeout_commit "+timeout, urls)
-		stop()
-		theirs = measures{max(theirs.rate, m.rate), min(theirs.latency, m.latency)}
+	timeoutCommit, leastLatency := c.tuneCometBFT()
+
+	var rates, latencies []float64
+	for pair := range *pairs {
+		var ours, theirs measures
+		runs := []func(){
+			func() { ours = c.measureGrapevine("Grapevine", withGateway()) },
+			func() { theirs = c.measureCometBFT(timeoutCommit) },
+		}
+		runs[pair%2]() // in turns, since a machine's speed drifts
+		runs[1-pair%2]()
+
+		rates = append(rates, ours.rate/theirs.rate)
+		latencies = append(latencies, ours.latency.Seconds()/min(theirs.latency, leastLatency).Seconds())
 	}
-	t.Logf("against CometBFT's best: %.2f times the transfers a second, and %.2f times the latency", ours.rate/theirs.rate, ours.latency.Seconds()/theirs.latency.Seconds())
-	if ours.rate < theirs.rate || ours.latency > theirs.latency {
+
+	t.Logf("against CometBFT's best: %.2f times the transfers a second, and %.2f times the latency", rates, latencies)
+	if median(rates) < 1 || median(latencies) > 1 {
 		t.Error("CometBFT is faster")
 	}
+}
+
+func splitList(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+}
+
+func median[T cmp.Ordered](values []T) T { return slices.Sorted(slices.Values(values))[len(values)/2] }
+
+// tuneCometBFT returns the timeout_commit with the most transfers a second, and the least latency that it has seen.
+func (c *sdkChain) tuneCometBFT() (timeoutCommit string, leastLatency time.Duration) {
+	candidates := splitList(*timeoutsCommit)
+	if len(candidates) == 1 {
+		return candidates[0], patience
+	}
+
+	best := measures{latency: patience}
+	for _, candidate := range candidates {
+		m := c.measureCometBFT(candidate)
+		if m.rate > best.rate {
+			timeoutCommit, best.rate = candidate, m.rate
+		}
+		best.latency = min(best.latency, m.latency)
+	}
+	return timeoutCommit, best.latency
+}
+
+func (c *sdkChain) measureGrapevine(name string, settings map[string]string) measures {
+	must(c.t, local.Remove(filepath.Join(c.dir, "testnet")))
+	down := c.up(local.Config{Settings: settings})
+	defer down()
+	return c.measure(name, []string{c.url(0), c.url(1), c.url(2), c.url(3)})
+}
+
+func (c *sdkChain) measureCometBFT(timeoutCommit string) measures {
+	urls, stop := c.upOnCometBFT(timeoutCommit)
+	defer stop()
+	return c.measure("CometBFT, timeout_commit "+timeoutCommit, urls)
+}
+
+// heightAt returns the height of a node.
+func (c *sdkChain) heightAt(url string) int {
+	var status struct {
+		SyncInfo struct {
+			Height int `json:"latest_block_height,string"`
+		} `json:"sync_info"`
+	}
+	must(c.t, call(c.ctx, url, "status", object{}, &status))
+	return status.SyncInfo.Height
 }
 
 // measure measures a new chain. Each transfer comes from another account, and all go to the first.
@@ -88,6 +142,8 @@ func (c *sdkChain) measure(name string, urls []string) (m measures) {
 	}
 	slices.Sort(took)
 
+	c.t.Logf("%s: sending %d transfers", name, *transfers)
+	firstHeight := c.heightAt(urls[0])
 	var clients errgroup.Group
 	var next atomic.Int64
 	next.Store(int64(*samples))
@@ -102,8 +158,11 @@ func (c *sdkChain) measure(name string, urls []string) (m measures) {
 	}
 	must(c.t, clients.Wait())
 	c.awaitReceived(urls, len(txs))
-	m = measures{float64(*transfers) / time.Since(begun).Seconds(), took[len(took)/2]}
-	c.t.Logf("%-32s %4.0f transfers a second; from broadcast to result %v (%v to %v)", name, m.rate,
+	seconds := time.Since(begun).Seconds()
+
+	m = measures{float64(*transfers) / seconds, median(took)}
+	c.t.Logf("%-32s %4.0f transfers a second for %.0f s, in %d blocks; from broadcast to result %v (%v to %v)",
+		name, m.rate, seconds, c.heightAt(urls[0])-firstHeight,
 		m.latency.Round(time.Millisecond), took[0].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
 	return m
 }

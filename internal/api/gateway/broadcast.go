@@ -122,25 +122,40 @@ func (r *request) submit(calls []call, list []submission) error {
 	if len(txs) == 0 {
 		return nil
 	}
-	checked := &checks{byID: map[block.ID]results.Result{}, room: maxCheckBytes}
-	verdicts, err := r.cfg.Submit(context.WithValue(r.ctx, checksKey{}, checked), txs)
+
+	outcomes, err := r.batcher.do(r.ctx, txs)
 	if err != nil {
 		return fmt.Errorf("submitting: %w", err)
 	}
-	checked.mu.Lock()
-	defer checked.mu.Unlock()
-	for i, v := range verdicts {
+	for i, o := range outcomes {
 		s := submitted[i]
-		if refused, ok := errors.AsType[*app.Refusal](v.Err); ok {
+		if refused, ok := errors.AsType[*app.Refusal](o.verdict.Err); ok {
 			s.check.Result = refused.Result
 		} else {
-			s.check, s.err = checked.byID[s.tx.ID()], r.errorOf(v)
+			s.check, s.err = o.check, r.errorOf(o.verdict)
 		}
 		if s.err == nil { // a duplicate may be in a pruned block
 			r.wrappers.noteBroadcast(s.sum, tip)
 		}
 	}
 	return nil
+}
+
+// submitToNode makes one submission.
+func (g *Gateway) submitToNode(ctx context.Context, txs []*block.Tx) ([]outcome, error) {
+	checked := &checks{byID: map[block.ID]results.Result{}, room: maxCheckBytes}
+	verdicts, err := g.cfg.Submit(context.WithValue(ctx, checksKey{}, checked), txs)
+	if err != nil {
+		return nil, err
+	}
+
+	checked.mu.Lock()
+	defer checked.mu.Unlock()
+	outcomes := make([]outcome, len(txs))
+	for i, v := range verdicts {
+		outcomes[i] = outcome{v, checked.byID[txs[i].ID()]}
+	}
+	return outcomes, nil
 }
 
 // errorOf returns the error for a verdict that is not the application's.

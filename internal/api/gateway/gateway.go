@@ -68,12 +68,15 @@ type Gateway struct {
 	cfg      Config
 	index    *index
 	wrappers wrappers
+	batcher  batcher
 	replaced uint64 // App.Replaced at the last reset of the index; only Run uses it
 }
 
 // Open opens the index. Transactions are found only while Run runs.
 func Open(cfg Config) *Gateway {
-	return &Gateway{cfg: cfg, index: openIndex(cfg.Dir, cfg.Ledger.Base())}
+	g := &Gateway{cfg: cfg, index: openIndex(cfg.Dir, cfg.Ledger.Base())}
+	g.batcher = batcher{submit: g.submitToNode, latest: map[string]*batch{}}
+	return g
 }
 
 // hash is the SHA-256 of a payload.

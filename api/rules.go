@@ -109,6 +109,7 @@ func rulesView(r *chain.Rules, from uint64) *apipb.Rules {
 		WriteAccess:            accessView(r.WritersOnly),
 		Writers:                peerIDs(r.Writers.Keys()),
 		IdleIntervalMs:         uint64(r.IdleInterval.Milliseconds()),
+		MaxBlockGas:            r.MaxBlockGas,
 	}
 	if r.SkipByPrefix {
 		v.Skipping = genesis.SkipByPrefix

@@ -246,7 +246,7 @@ func (r *Rules) apply(s *Step) error {
 
 // set changes the rules by a step with a value.
 func (r *Rules) set(s *Step) error {
-	if s.Value > 1<<31 {
+	if s.Value > s.Action.maxValue() {
 		return errors.New("the value is too large")
 	}
 	switch value := int(s.Value); s.Action {
@@ -293,6 +293,8 @@ func (r *Rules) set(s *Step) error {
 			return fmt.Errorf("want %d", SkipByPrefix)
 		}
 		r.SkipByPrefix = true
+	case SetMaxBlockGas:
+		r.MaxBlockGas = s.Value
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -63,6 +64,7 @@ const (
 	SetWriteAccess            Action = 0x4a // WriteAll or WriteListed: see Rules.WritersOnly
 	SetIdleInterval           Action = 0x4b // in milliseconds: see Rules.IdleInterval
 	SetSkipping               Action = 0x4c // SkipByPrefix: see Rules.SkipByPrefix
+	SetMaxBlockGas            Action = 0x4d // see Rules.MaxBlockGas
 )
 
 // SkipByPrefix is the only value of SetSkipping.
@@ -92,7 +94,15 @@ const changeVersion = 1
 
 func (a Action) hasKey() bool { return a >= AddMember && a <= RemoveWriter || a == RenewOrderer }
 func (a Action) hasValue() bool {
-	return a >= SetAdmission && a <= SetSkipping || a == RenewOrderer
+	return a >= SetAdmission && a <= SetMaxBlockGas || a == RenewOrderer
+}
+
+// maxValue returns the greatest value that a step with the action may have.
+func (a Action) maxValue() uint64 {
+	if a == SetMaxBlockGas {
+		return math.MaxInt64 // as CometBFT's max_gas
+	}
+	return 1 << 31
 }
 
 // operandSize returns the size of the operands of an action in bytes, or 0 if the action is unknown.
@@ -132,6 +142,7 @@ var actionNames = map[Action]string{
 	SetMaxTxBytes: "set max_tx_bytes", SetMaxBodyBytes: "set max_body_bytes", SetMaxBlockTxs: "set max_block_txs", SetMaxLifetime: "set max_lifetime",
 	SetHeaderVersion: "set header_version", SetOrdering: "set ordering", RenewOrderer: "renew orderer",
 	SetIdleInterval: "set idle_interval", SetSkipping: "set skipping",
+	SetMaxBlockGas: "set max_block_gas",
 }
 
 // String returns the name of the action, as in "add member".

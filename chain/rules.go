@@ -48,6 +48,9 @@ type Rules struct {
 	// SkipByPrefix selects how peers find the transactions that an ABCI application rejects in a block: each is judged after the accepted
 	// ones before it. Otherwise the halves of the block are judged separately.
 	SkipByPrefix bool
+	// MaxBlockGas limits the sum of the gas limits that the Cosmos SDK transactions in a block state. Zero means no limit.
+	// It binds the orderer that makes a block, and has no part in the block's validity.
+	MaxBlockGas uint64
 }
 
 // FromGenesis returns the rules for a network's first block.
@@ -67,6 +70,7 @@ func FromGenesis(g *genesis.Genesis) *Rules {
 		HasAppGenesis:          g.AppGenesis != "",
 		IdleInterval:           time.Duration(g.IdleIntervalMs) * time.Millisecond,
 		SkipByPrefix:           g.Skipping == genesis.SkipByPrefix,
+		MaxBlockGas:            g.MaxBlockGas,
 	}
 	if !r.Amendable() {
 		r.Administrators, r.AdministratorThreshold = r.Orderers, 1

@@ -11,6 +11,7 @@ import (
 	"grapevine/block"
 	"grapevine/chain"
 	"grapevine/genesis"
+	"grapevine/internal/ordering/gas"
 	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 	"grapevine/mempool"
@@ -182,7 +183,22 @@ func (in *Intake) checkStateless(txs []*block.Tx) *candidates {
 		}
 		return cmp.Or(in.Driver.view.checkUncommitted(txs[i]), err) // a block may have included it before its writer was removed
 	})
+	s.refuseIf(func(i int) error { return in.checkGas(state.Rules(), s.txs[i]) })
 	return s
+}
+
+// checkGas returns an error if a new transaction needs more gas than a block has.
+func (in *Intake) checkGas(rules *chain.Rules, t *block.Tx) error {
+	if rules.MaxBlockGas == 0 {
+		return nil
+	}
+
+	limit := gas.Limit(t)
+	if limit <= rules.MaxBlockGas || in.Pool.Has(t.ID()) { // a pending one gets a block, although the limit was lowered
+		return nil
+	}
+	return fmt.Errorf("transaction %s: %w: its gas limit is %d, and the network's max_block_gas is %d: sign it with less gas",
+		t.ID().Short(), block.ErrTooLarge, limit, rules.MaxBlockGas)
 }
 
 // checkTx returns an error if the next block must not include a transaction. An expiry beyond max_lifetime matches mempool.ErrEarly,

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"time"
 )
@@ -31,21 +32,31 @@ func CheckIdleInterval(ms uint64) error {
 	return nil
 }
 
-// servesApplication reports whether the genesis has one of the keys of version 4.
-func (g *Genesis) servesApplication() bool {
-	return g.AppGenesis != "" || g.Skipping != "" || g.IdleIntervalMs != 0
+// applicationVersion returns the version of the file that the rules for an application need, or 0 if there are none.
+func (g *Genesis) applicationVersion() int {
+	switch {
+	case g.MaxBlockGas != 0:
+		return 5
+	case g.AppGenesis != "" || g.Skipping != "" || g.IdleIntervalMs != 0:
+		return 4
+	}
+	return 0
 }
 
 func (g *Genesis) validateApplication() error {
+	needed := g.applicationVersion()
 	switch {
-	case g.Version < 4 && g.servesApplication():
-		return fmt.Errorf("app_genesis, skipping and idle_interval_ms need version 4 of the file, and version is %d", g.Version)
-	case g.Version < 4:
+	case needed == 0 && g.Version < 4:
 		return nil
-	case !g.servesApplication():
-		return errors.New("version is 4, and the file has none of app_genesis, skipping and idle_interval_ms: want version 2, or 3 with writers")
+	case needed == 0:
+		return fmt.Errorf("version is %d, and the file has no rule for an application, such as app_genesis or skipping: "+
+			"want version 2, or 3 with writers", g.Version)
+	case g.Version != needed:
+		return fmt.Errorf("its rules for an application need version %d of the file, and version is %d", needed, g.Version)
 	case len(g.Administrators.Keys) == 0:
-		return errors.New("an application's genesis, the rule for skipping and an idle interval need administrators: name some")
+		return errors.New("an application's genesis, the rule for skipping and intervals of blocks need administrators: name some")
+	case g.MaxBlockGas > math.MaxInt64:
+		return fmt.Errorf("max_block_gas is %d: want less than 2^63, or 0 for no limit", g.MaxBlockGas)
 	case g.AppGenesis != "" && !sha256Text.MatchString(g.AppGenesis):
 		return fmt.Errorf("app_genesis is %q: want a SHA-256 as 64 hexadecimal digits in lower case", g.AppGenesis)
 	case g.Skipping != "" && g.Skipping != SkipByPrefix:

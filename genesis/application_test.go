@@ -20,7 +20,10 @@ func TestOnlyNetworksForApplicationsHaveVersion4(t *testing.T) {
 		t.Fatalf("%v, %v", g, err)
 	}
 	for _, c := range [][3]string{
-		{`"version": 4`, `"version": 2`, "need version 4"}, {`"version": 4`, `"version": 5`, "versions 1 to 4"},
+		{`"version": 4`, `"version": 2`, "need version 4"}, {`"version": 4`, `"version": 6`, "versions 1 to 5"},
+		{`"version": 4`, `"version": 5`, "need version 4"},
+		{`"version": 4`, `"version": 4, "max_block_gas": 1`, "need version 5"},
+		{`"version": 4`, `"version": 5, "max_block_gas": 9223372036854775808`, "2^63"},
 		{sum, "", "chain_id"}, {sum, strings.ToUpper(sum), "app_genesis"}, {"prefix", "halves", "skipping"}, {": 1000", ": 99", "100ms to 24h"},
 		{`"limits"`, `"writers": [], "limits"`, "writers names 0"},
 	} {

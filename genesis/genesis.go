@@ -23,8 +23,8 @@ import (
 
 // Genesis is the definition of a network.
 type Genesis struct {
-	// Version is the version of the file format. It is 4 with AppGenesis, Skipping or IdleIntervalMs, and otherwise 3 if there are
-	// writers, 2 if there are only administrators, and 1 without them.
+	// Version is the version of the file format. It is the lowest one that has all rules of the network: 4 or 5 with
+	// rules for an application, 3 with writers, 2 with administrators, and otherwise 1.
 	Version int `json:"version"`
 	// ChainID is the name of the network, for display.
 	ChainID string `json:"chain_id"`
@@ -48,6 +48,8 @@ type Genesis struct {
 	Skipping string `json:"skipping,omitempty"`
 	// IdleIntervalMs is the interval of blocks while there are no transactions, in milliseconds. Zero means that there are no such blocks.
 	IdleIntervalMs uint64 `json:"idle_interval_ms,omitempty"`
+	// MaxBlockGas limits the gas of a block: see chain.Rules.MaxBlockGas.
+	MaxBlockGas uint64 `json:"max_block_gas,omitempty"`
 
 	raw         []byte
 	id          block.ID
@@ -158,7 +160,7 @@ const MaxWriters = 10_000
 const MaxFileSize = 1 << 20
 
 // newestVersion is the highest value of Genesis.Version.
-const newestVersion = 4
+const newestVersion = 5
 
 var chainID = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
@@ -217,9 +219,7 @@ func New(g Genesis) (*Genesis, error) {
 	if len(g.Writers) > 0 {
 		g.Version = 3
 	}
-	if g.servesApplication() {
-		g.Version = 4
-	}
+	g.Version = max(g.Version, g.applicationVersion())
 	raw, err := json.MarshalIndent(g, "", "  ")
 	if err != nil {
 		return nil, fmt.Errorf("writing genesis: %w", err)

@@ -135,7 +135,7 @@ var refusals = []struct{ name, text, words string }{
 
 	{"version missing", changed(`"version": 1,`, ``), "version is 0"},
 	{"version 2", changed(`"version": 1`, `"version": 2`), "administrators.keys names 0"},
-	{"version 5", changed(`"version": 1`, `"version": 5`), "version is 5: this software reads versions 1 to 4"},
+	{"version 6", changed(`"version": 1`, `"version": 6`), "version is 6: this software reads versions 1 to 5"},
 	{"chain ID missing", changed(`"chain_id": "net-1",`, ``), `chain_id ""`},
 	{"chain ID with a space", changed(`net-1`, `net 1`), `chain_id "net 1"`},
 	{"chain ID in capitals", changed(`net-1`, `Net-1`), `chain_id "Net-1"`},

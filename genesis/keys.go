@@ -12,7 +12,10 @@ import (
 
 // fileKeys has the allowed keys of each object in the file, by the path of the object.
 var fileKeys = map[string][]string{
-	"":               {"version", "chain_id", "ordering", "administrators", "admission", "writers", "coding", "limits", "app_genesis", "skipping", "idle_interval_ms"},
+	"": {
+		"version", "chain_id", "ordering", "administrators", "admission", "writers", "coding", "limits",
+		"app_genesis", "skipping", "idle_interval_ms", "max_block_gas",
+	},
 	"ordering":       {"type", "orderer", "orderers", "threshold"},
 	"administrators": {"keys", "threshold"},
 	"admission":      {"type", "peers"},

@@ -108,7 +108,7 @@ func (p *Pool) selectOwed(s selection) []*block.Tx {
 	}
 	s.owed = map[block.ID]bool{}
 	take := func(t *block.Tx) bool {
-		if !s.owed[t.ID()] && s.fits(t.Size()) {
+		if !s.owed[t.ID()] && s.hasRoomFor(t) {
 			s.owed[t.ID()] = true
 			s.add(t)
 		}
@@ -129,7 +129,8 @@ func (p *Pool) selectOwed(s selection) []*block.Tx {
 			placed = append(placed, owedTx{tx: e.tx, since: e.receivedAt})
 		}
 	}
-	if s.txs = p.inOrderOfArrival(placed); 2*len(s.txs) > s.maxCount || 2*s.bytes > s.preferredBytes {
+	s.txs = p.inOrderOfArrival(placed)
+	if s.isOverHalf() {
 		p.owed.mostAt = s.height
 	}
 	return s.fill(&p.table.ring)

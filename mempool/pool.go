@@ -31,6 +31,8 @@ type Config struct {
 	// CurrentWriters returns who may write to the next block. The result must be comparable, and equal to the last one until a block
 	// changes the rules. Nil means that everybody may write.
 	CurrentWriters func() Writers
+	// CurrentMaxGas returns chain.Rules.MaxBlockGas for the next block. Nil means no limit.
+	CurrentMaxGas func() uint64
 	// TipTime returns the time of the ledger's last block. The pool needs it to drop transactions that exceed a lowered limit. Nil
 	// means that they stay until they expire.
 	TipTime func() time.Time
@@ -99,6 +101,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.CurrentWriters == nil {
 		c.CurrentWriters = func() Writers { return everybody{} }
+	}
+	if c.CurrentMaxGas == nil {
+		c.CurrentMaxGas = func() uint64 { return 0 }
 	}
 	if c.CheckConfig == nil {
 		c.CheckConfig = func(*block.Tx) error { return nil }

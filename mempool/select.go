@@ -18,6 +18,8 @@ import (
 // others, and alone, whatever its size. Select omits transactions that were received after the time by, since other peers may
 // not have them yet. If by is the zero time, all transactions are considered.
 //
+// The gas limits of the result are within Config.CurrentMaxGas, except that a single transaction may exceed it.
+//
 // Select does not remove the transactions from the pool: Committed does so. If height does not follow the last block that
 // the pool knows, Select returns nil, since it could otherwise select committed transactions. After each new block, the
 // channel that Changed returns is closed.
@@ -66,6 +68,7 @@ func (p *Pool) selectionAt(height uint64) selection {
 	return selection{
 		height: height, maxLifetime: limits.MaxLifetime, maxTxBytes: limits.MaxTxBytes, absoluteBytes: limits.MaxTxBytes,
 		checkMarker: p.cfg.CheckConfig, writers: p.cfg.CurrentWriters(), early: p.table.early,
+		gas: gasMeter{limit: p.cfg.CurrentMaxGas()},
 	}
 }
 
@@ -85,6 +88,7 @@ type selection struct {
 	txs            []*block.Tx
 	owed           map[block.ID]bool // the first of txs: see selectOwed
 	bytes          int               // total size of txs
+	gas            gasMeter
 }
 
 // fill selects transactions by round-robin over the sources, and over the senders of each source. It stops when the selection
@@ -171,7 +175,7 @@ func (s *selection) takeNext(e *entry) (next *entry, isTaken bool) {
 		return nil, false
 	}
 	if !s.owed[e.tx.ID()] { // otherwise that was the sender's turn
-		if !s.isSettled(e) || !s.fits(e.tx.Size()) {
+		if !s.isSettled(e) || !s.hasRoomFor(e.tx) {
 			return nil, false
 		}
 		s.add(e.tx)
@@ -192,7 +196,19 @@ func (s *selection) isSettled(e *entry) bool {
 	return (s.by.IsZero() || !e.receivedAt.After(s.by)) && !s.unsent[e]
 }
 
-func (s *selection) add(t *block.Tx) { s.txs, s.bytes = append(s.txs, t), s.bytes+t.Size() }
+func (s *selection) add(t *block.Tx) {
+	s.txs = append(s.txs, t)
+	s.bytes += t.Size()
+	s.gas.add(t)
+}
+
+// hasRoomFor reports whether a transaction is within all limits of the selection.
+func (s *selection) hasRoomFor(t *block.Tx) bool { return s.fits(t.Size()) && s.gas.fits(t) }
+
+// isOverHalf reports whether the selection has used more than half of one of its limits.
+func (s *selection) isOverHalf() bool {
+	return 2*len(s.txs) > s.maxCount || 2*s.bytes > s.preferredBytes || s.gas.used > s.gas.limit/2
+}
 
 // isValid reports whether a block at this height may include t among others.
 func (s *selection) isValid(t *block.Tx) bool {

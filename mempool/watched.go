@@ -28,6 +28,7 @@ type Backlog struct {
 	By       time.Time // they have arrived by this time
 	MaxCount int       // of the whole batch
 	MaxBytes int
+	MaxGas   uint64 // zero: no limit
 }
 
 // Watch returns the ID and the arrival of the batch for which an orderer holds the leader to account at a height. The arrival is zero if
@@ -81,6 +82,7 @@ func (s *txTable) nextBatch(sel selection, backlog Backlog) watchedBatch {
 		return w
 	}
 	sel.by, sel.maxCount, sel.preferredBytes, sel.owed = backlog.By, backlog.MaxCount, backlog.MaxBytes, map[block.ID]bool{w.id: true}
+	sel.gas.limit = backlog.MaxGas
 	sel.add(first.tx)
 	for _, t := range sel.fill(&s.ring)[1:] {
 		e, _ := s.get(t.ID())

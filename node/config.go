@@ -221,6 +221,9 @@ const VersionWriters = p2p.VersionWriters
 // VersionApplications is the lowest protocol version of peers that can follow a change of the idle interval, or of the rule for skipping.
 const VersionApplications = p2p.VersionApplications
 
+// VersionBlockRules is the lowest protocol version of peers that can follow a change to the rules of a genesis of version 5.
+const VersionBlockRules = p2p.VersionBlockRules
+
 // MaxOrdering is the maximum size of a Consenter's message, in bytes.
 const MaxOrdering = message.MaxOrdering
 

@@ -148,6 +148,7 @@ func (n *Node) openPool() error {
 		Genesis:        n.cfg.Genesis.ID(),
 		CurrentLimits:  func() block.Limits { return n.rules().Limits },
 		CurrentWriters: func() mempool.Writers { return n.rules() },
+		CurrentMaxGas:  func() uint64 { return n.rules().MaxBlockGas },
 		TipTime:        func() time.Time { return time.Unix(0, n.ledger.Tip().TimeNano) },
 		TipHeight:      func() uint64 { return n.ledger.Tip().Height },
 		CaughtUp:       func() bool { return n.catchup.caughtUp.Load() && n.driver.Progress().Claimed <= n.ledger.Tip().Height },

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/internal/ordering/bft"
+	"grapevine/internal/ordering/cutting"
 	"grapevine/mempool"
 )
 
@@ -13,7 +15,20 @@ import (
 // half a block.
 func (m *bftMember) backlog(now time.Time) mempool.Backlog {
 	cut, parts := m.drafter.settings.clamped(m.rules.Limits), 2*len(m.rules.Orderers)
-	return mempool.Backlog{By: now.Add(-m.core.Timeout() / 2), MaxCount: cut.MaxTxs / parts, MaxBytes: min(cut.PreferredBytes/parts, bft.MaxWatchedBytes)}
+	return mempool.Backlog{
+		By:       now.Add(-m.core.Timeout() / 2),
+		MaxCount: cut.MaxTxs / parts,
+		MaxBytes: min(cut.PreferredBytes/parts, bft.MaxWatchedBytes),
+		MaxGas:   (m.rules.MaxBlockGas + uint64(parts) - 1) / uint64(parts), // rounded up, since zero means no limit
+	}
+}
+
+// watchTurn returns bft.Set.Turn for a network's rules.
+func watchTurn(r *chain.Rules) time.Duration {
+	if r.MaxBlockGas == 0 {
+		return 0
+	}
+	return cutting.MaxDelay
 }
 
 // handOverTxs sends the watched transactions to another orderer. The leader does not get those that it has proposed.

@@ -94,9 +94,10 @@ func (d *drafter) next(now time.Time, state *chain.State) (*valid.Block, error) 
 
 	var pending cutting.Size
 	pending.Txs, pending.Bytes, _ = d.pool.Selectable(arrivedBy)
+	lacksGas := d.pool.ExceedsMaxGas(arrivedBy)
 	b, err := d.makeBlock(now, arrivedBy, state)
 	if b.Block() != nil {
-		d.gauge.noteBottleneck(now, d.bottleneck(b.Block(), pending))
+		d.gauge.noteBottleneck(now, d.bottleneck(b.Block(), pending, lacksGas))
 	}
 	d.made(now, b.Block())
 	return b, err

@@ -81,7 +81,9 @@ func (s *adaptiveSchedule) due(now time.Time, cfg CutterConfig, decided *block.B
 	if decided != nil {
 		count, bytes = count-len(decided.Txs), bytes-int(decided.BodySize)
 	}
-	d := s.core.Decide(now, cutting.Pending{Txs: count, Bytes: bytes, Full: cfg.isFull(count, bytes), Early: decided != nil}, network)
+	// The gas of a decided block counts too, since the pool selects its transactions again for an early block.
+	isFull := cfg.isFull(count, bytes) || s.pool.ExceedsMaxGas(arrivedBy)
+	d := s.core.Decide(now, cutting.Pending{Txs: count, Bytes: bytes, Full: isFull, Early: decided != nil}, network)
 	if !d.Cut {
 		d.Next = deadline.Earliest(d.Next, s.settledAt)
 	}
@@ -156,8 +158,8 @@ func (s *timedSchedule) due(now time.Time, cfg CutterConfig, decided *block.Bloc
 	count, bytes, _ := s.pool.Selectable(arrivedBy)
 	s.cutter.cfg, s.unsettled = cfg, count < total
 	s.cutter.SetPending(oldest, count, bytes)
-	isDue := s.cutter.Cut(now)
-	if !isDue && cfg.isFull(total, totalBytes) {
+	isDue := s.cutter.Cut(now) || s.pool.ExceedsMaxGas(arrivedBy)
+	if !isDue && (cfg.isFull(total, totalBytes) || s.pool.ExceedsMaxGas(time.Time{})) {
 		s.awaitSettled(now)
 	}
 	return arrivedBy, isDue

@@ -61,7 +61,7 @@ func (d *drafter) publishLimit(leads bool) {
 }
 
 // bottleneck returns what has limited a new block, before the schedule has recorded it.
-func (d *drafter) bottleneck(b *block.Block, pending cutting.Size) string {
+func (d *drafter) bottleneck(b *block.Block, pending cutting.Size, lacksGas bool) string {
 	if d.peersLag() {
 		return cutting.LaggingPeers
 	}
@@ -73,5 +73,9 @@ func (d *drafter) bottleneck(b *block.Block, pending cutting.Size) string {
 		Network: cutting.Size{Txs: d.rules.Limits.MaxBlockTxs, Bytes: d.rules.Limits.MaxBodyBytes},
 		InTime:  d.maxBytes,
 	}
-	return bounds.Bottleneck(cutting.Size{Txs: len(b.Txs), Bytes: int(b.BodySize)}, pending)
+	bottleneck := bounds.Bottleneck(cutting.Size{Txs: len(b.Txs), Bytes: int(b.BodySize)}, pending)
+	if bottleneck == cutting.NoBottleneck && lacksGas {
+		return cutting.NetworkMaximum
+	}
+	return bottleneck
 }

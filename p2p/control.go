@@ -18,7 +18,7 @@ import (
 // The protocol versions that this software speaks.
 const (
 	versionLow  = 10
-	versionHigh = VersionSlices
+	versionHigh = VersionBlockRules
 )
 
 // VersionObserve is the lowest protocol version with message.Observe and message.Arrivals.
@@ -58,6 +58,10 @@ const versionPieces = 19
 
 // VersionSlices is the lowest protocol version of peers that relay and join slices of batches: see message.Manifest.
 const VersionSlices = 20
+
+// VersionBlockRules is the lowest protocol version of peers that know the rules of a genesis of version 5, such as
+// chain.SetMaxBlockGas.
+const VersionBlockRules = 21
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the
 // same identity in the same network.

@@ -96,6 +96,9 @@ func rulesTable(w io.Writer, got *apipb.GetRulesResponse) {
 	l := r.Limits
 	fmt.Fprintf(w, "max_tx_bytes\t%s\nmax_body_bytes\t%s\nmax_block_txs\t%d\nmax_lifetime\t%d\n",
 		formatSetting(chain.SetMaxTxBytes, l.MaxTxBytes), formatSetting(chain.SetMaxBodyBytes, l.MaxBodyBytes), l.MaxBlockTxs, l.MaxLifetime)
+	if r.MaxBlockGas > 0 {
+		fmt.Fprintf(w, "max_block_gas\t%d\n", r.MaxBlockGas)
+	}
 	if r.IdleIntervalMs > 0 {
 		fmt.Fprintf(w, "idle_interval\t%s\n", formatSetting(chain.SetIdleInterval, r.IdleIntervalMs))
 	}

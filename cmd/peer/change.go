@@ -180,6 +180,9 @@ func (s *submitFlags) checkMembers(ctx context.Context, n change.Node, current c
 	if err := c.CheckApplications(ctx, n, current, node.VersionApplications, s.force); err != nil {
 		return err
 	}
+	if err := c.CheckBlockRules(ctx, n, current, node.VersionBlockRules, s.force); err != nil {
+		return err
+	}
 	return c.CheckWriters(ctx, n, current, node.VersionWriters, s.force)
 }
 

@@ -33,7 +33,7 @@ func settingActions() (actions []chain.Action) {
 	for a := chain.SetAdmission; a <= chain.SetMaxLifetime; a++ {
 		actions = append(actions, a)
 	}
-	return append(actions, chain.SetWriteAccess, chain.SetIdleInterval, chain.SetSkipping)
+	return append(actions, chain.SetWriteAccess, chain.SetIdleInterval, chain.SetSkipping, chain.SetMaxBlockGas)
 }
 
 // stepFlags has the flags that describe the steps of a change.

@@ -4,6 +4,7 @@
 //   - bft: agreement among Byzantine orderers, the default protocol
 //   - clearance: whether an orderer may sign after its start
 //   - cutting: when to cut a block
+//   - gas: how much of a block a transaction of the Cosmos SDK takes
 //
 // The core of Raft is the public package ordering/raft.
 //

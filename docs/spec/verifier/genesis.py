@@ -24,6 +24,7 @@ SCHEMA = {
     "app_genesis": str,
     "skipping": str,
     "idle_interval_ms": int,
+    "max_block_gas": int,
 }
 
 
@@ -55,10 +56,13 @@ def read_genesis(data: bytes) -> Rules:
         raise Fault(f"the genesis is not JSON: {error}") from None
     g = dict(flatten(document, SCHEMA, ""))
     version, kind, orderers, threshold = g["version"], g["ordering.type"], g["ordering.orderers"], g["ordering.threshold"]
-    require(version in (1, 2, 3, 4), f"unknown version {version}")
+    require(version in (1, 2, 3, 4, 5), f"unknown version {version}")
     name = g["chain_id"].lower() if g["app_genesis"] and g["chain_id"].isascii() else g["chain_id"]
     require(re.fullmatch("[a-z0-9][a-z0-9._-]{0,62}", name), "invalid chain_id")
-    require((version == 4) == bool(g["app_genesis"] or g["skipping"] or g["idle_interval_ms"]), "wrong version for these keys")
+    needs_4 = g["app_genesis"] or g["skipping"] or g["idle_interval_ms"]
+    needs_5 = g["max_block_gas"]
+    require(version in ((5,) if needs_5 else (4,) if needs_4 else (1, 2, 3)), "wrong version for these keys")
+    require(0 <= g["max_block_gas"] < 2**63, "max_block_gas is out of range")
     require(re.fullmatch("|[0-9a-f]{64}", g["app_genesis"]) and g["skipping"] in ("", "prefix"), "invalid app_genesis or skipping")
     require(is_idle_interval(g["idle_interval_ms"]), "idle_interval_ms is out of range")
     if kind == "solo":
@@ -74,7 +78,7 @@ def read_genesis(data: bytes) -> Rules:
         administrators = orderers, 1
     require((g["admission.type"], bool(g["admission.peers"])) in (("open", False), ("list", True)), "invalid admission")
     write_access = "writers" in document
-    require(version >= 3 and g["writers"] if write_access else version != 3, "writers need version 3 or 4, and version 3 needs one")
+    require(version >= 3 and g["writers"] if write_access else version != 3, "writers need version 3 or later, and version 3 needs one")
     require(g["coding"] in (0, 1), "unknown coding")
     limits: dict[str, Any] = {name: g[f"limits.{name}"] or default for name, default in LIMITS.items()}
     rules = Rules(
@@ -93,6 +97,7 @@ def read_genesis(data: bytes) -> Rules:
         app_genesis=g["app_genesis"],
         skipping=g["skipping"] == "prefix",
         idle_interval_ms=g["idle_interval_ms"],
+        max_block_gas=g["max_block_gas"],
         **limits,
     )
     check_ranges(rules, 10_000_000 if version == 1 else 100_000)

@@ -23,8 +23,9 @@ VALUES = {
     0x4A: "write_access",
     0x4B: "idle_interval_ms",
     0x4C: "skipping",
+    0x4D: "max_block_gas",
 }
-ALLOWED = {0x41: (0, 1), 0x48: (3,), 0x49: (1,), 0x4A: (0, 1), 0x4C: (1,)}
+ALLOWED = {0x41: (0, 1), 0x48: (3,), 0x49: (1,), 0x4A: (0, 1), 0x4C: (1,), 0x4D: range(2**63)}
 RENEW = 0x81
 
 
@@ -49,6 +50,7 @@ class Rules:
     app_genesis: str
     skipping: int
     idle_interval_ms: int
+    max_block_gas: int
     number: int = 0
     excluded: frozenset[bytes] = frozenset()
     lives: Mapping[bytes, tuple[int, int]] = field(default_factory=dict)  # the life, and the time of its block

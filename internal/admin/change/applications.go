@@ -2,6 +2,7 @@ package change
 
 import (
 	"context"
+	"slices"
 
 	"grapevine/chain"
 )
@@ -13,4 +14,18 @@ func (c *File) CheckApplications(ctx context.Context, n Node, current Current, p
 		return nil
 	}
 	return c.checkFollowers(ctx, n, current, "a change of idle_interval or skipping", protocol, force)
+}
+
+// CheckBlockRules is like CheckApplications, for the first change to one of the rules that need a genesis of version 5.
+func (c *File) CheckBlockRules(ctx context.Context, n Node, current Current, protocol uint32, force bool) error {
+	areInUse := current.MaxBlockGas > 0
+	first := slices.IndexFunc(c.Change.Steps, setsBlockRule)
+	if areInUse || first < 0 {
+		return nil
+	}
+	return c.checkFollowers(ctx, n, current, "the step "+c.Change.Steps[first].String(), protocol, force)
+}
+
+func setsBlockRule(s chain.Step) bool {
+	return s.Action == chain.SetMaxBlockGas
 }

@@ -19,3 +19,18 @@ func TestFirstChangeForApplicationsNamesOldMembers(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstChangeOfABlockRuleNamesOldMembers(t *testing.T) {
+	rules := fourOrderers(keys(9), 1)
+	rules.SkipByPrefix = true
+	for step, isRefused := range map[chain.Step]bool{
+		{Action: chain.SetSkipping, Value: chain.SkipByPrefix}: false,
+		{Action: chain.SetMaxBlockGas, Value: 1000}:            true,
+	} {
+		c := New(rules, []chain.Step{step})
+		err := c.CheckBlockRules(t.Context(), mixedNode{old: 7}, Current{Rules: rules}, versionBFT, false)
+		if (err != nil) != isRefused {
+			t.Errorf("%v: the error is %v", step, err)
+		}
+	}
+}

@@ -84,6 +84,7 @@ func ParseRules(genesisID string, r *apipb.Rules) (*chain.Rules, error) {
 		Limits:       parseLimits(r.GetLimits()),
 		IdleInterval: time.Duration(r.GetIdleIntervalMs()) * time.Millisecond,
 		SkipByPrefix: r.GetSkipping() == genesis.SkipByPrefix,
+		MaxBlockGas:  r.GetMaxBlockGas(),
 	}
 	if r.GetAmendable() {
 		rules.Limits.HeaderVersion = block.HeaderVersion3

@@ -50,6 +50,8 @@ func Setting(r *chain.Rules, a chain.Action) uint64 {
 		return uint64(r.Limits.MaxBlockTxs)
 	case chain.SetIdleInterval:
 		return uint64(r.IdleInterval.Milliseconds())
+	case chain.SetMaxBlockGas:
+		return r.MaxBlockGas
 	case chain.SetSkipping:
 		if r.SkipByPrefix {
 			return chain.SkipByPrefix

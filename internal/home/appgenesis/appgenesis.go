@@ -214,6 +214,7 @@ func (f *File) Define(g *genesis.Genesis, now time.Time) error {
 		return errkind.Usagef("the application's genesis has the block.max_bytes %d, and the network's blocks may have %d bytes: raise it, or give --max-body-bytes %[1]d", limit, body)
 	}
 	g.ChainID, g.AppGenesis, g.Skipping = f.ChainID, sum(f.Bytes), genesis.SkipByPrefix
+	f.defineSDK(g)
 	return nil
 }
 

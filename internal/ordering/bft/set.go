@@ -2,6 +2,7 @@ package bft
 
 import (
 	"slices"
+	"time"
 
 	"grapevine/block"
 )
@@ -12,10 +13,17 @@ type Set struct {
 	Orderers []block.PublicKey
 	Start    block.ID // of the closing block before the set, or of the genesis
 	Rules    uint32   // the number of the rules
+	// Turn is the time that the watch allows for each block that may precede a batch. It is zero unless the rules make
+	// room in blocks scarce.
+	Turn time.Duration
 }
 
 // faults returns the number of faulty orderers that the set tolerates.
 func (s *Set) faults() int { return (len(s.Orderers) - 1) / 3 }
+
+// queueTime returns how long a correct leader may need until a batch has its turn. The batch of each orderer may fill a
+// block, and only every second block is given to such batches.
+func (s *Set) queueTime() time.Duration { return time.Duration(2*len(s.Orderers)) * s.Turn }
 
 // index returns the index of an orderer, or -1.
 func (s *Set) index(key block.PublicKey) int { return slices.Index(s.Orderers, key) }

@@ -73,14 +73,14 @@ func (c *Core) share(now time.Time) {
 
 // watchEnds returns when the leader has left out some of the watched batch for too long, or zero. That is after two time-outs, of which
 // one and a half follow the hand-over. A correct leader needs two blocks, since it makes the first while the hand-over is under way. Full
-// blocks are no excuse, since a leader can fill them itself.
+// blocks are no excuse, since a leader can fill them itself: only the rules give it more time.
 func (c *Core) watchEnds() time.Time {
 	last := c.handed[c.incumbent]
 	if c.state.Round > 0 || !c.hasPending() || last.id != c.watched.ID {
 		return time.Time{}
 	}
 	since := later(c.watched.Arrival, c.term.since)
-	return later(since.Add(2*c.Timeout()), last.at.Add(3*c.Timeout()/2))
+	return later(since.Add(2*c.Timeout()), last.at.Add(3*c.Timeout()/2)).Add(c.set.queueTime())
 }
 
 func later(a, b time.Time) time.Time {

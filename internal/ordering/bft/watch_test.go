@@ -39,3 +39,35 @@ func TestFollowerComplainsOnlyAboutWhatItHasHandedOver(t *testing.T) {
 		}
 	}
 }
+
+// firstComplaint returns how long a follower tolerates that its transaction is left out, while the leader makes other
+// blocks at an interval.
+func firstComplaint(set Set, interval time.Duration) time.Duration {
+	set.Start = block.ID{9}
+	set.Orderers = []block.PublicKey{{1}, {2}, {3}, {4}}
+	start := time.Unix(1e9, 0)
+	parent := Parent{Tip: block.Tip{ID: set.Start}, Producer: set.Orderers[0]}
+	c := New(start, Config{Self: set.Orderers[2], Timeout: time.Second}, set, parent, &State{})
+	c.SetPending(Pending{block.ID{1}, start})
+
+	for waited := time.Duration(0); waited < time.Hour; waited += 50 * time.Millisecond {
+		if waited%interval == 0 {
+			parent.Height++
+			c.Appended(start.Add(waited), set, parent)
+		}
+		c.Step(start.Add(waited))
+		c.Effects()
+		if c.term.wishes[c.self] > 0 {
+			return waited
+		}
+	}
+	return time.Hour
+}
+
+func TestWatchAllowsTwoTurnsForEachOrderer(t *testing.T) {
+	const turn = 300 * time.Millisecond
+	got := firstComplaint(Set{Turn: turn}, 100*time.Millisecond)
+	if want := 2*time.Second + 8*turn; got != want {
+		t.Errorf("the follower complains after %v, want %v", got, want)
+	}
+}

@@ -110,9 +110,13 @@ func rulesView(r *chain.Rules, from uint64) *apipb.Rules {
 		Writers:                peerIDs(r.Writers.Keys()),
 		IdleIntervalMs:         uint64(r.IdleInterval.Milliseconds()),
 		MaxBlockGas:            r.MaxBlockGas,
+		MinBlockIntervalMs:     uint64(r.MinBlockInterval.Milliseconds()),
 	}
-	if r.SkipByPrefix {
+	switch {
+	case r.SkipByPrefix:
 		v.Skipping = genesis.SkipByPrefix
+	case r.SkipNothing:
+		v.Skipping = genesis.SkipNothing
 	}
 	return v
 }

@@ -289,10 +289,14 @@ func (r *Rules) set(s *Step) error {
 		r.IdleInterval = time.Duration(value) * time.Millisecond
 		return genesis.CheckIdleInterval(s.Value)
 	case SetSkipping:
-		if value != SkipByPrefix {
-			return fmt.Errorf("want %d", SkipByPrefix)
+		if value != SkipByPrefix && value != SkipNothing {
+			return fmt.Errorf("want %d or %d", SkipByPrefix, SkipNothing)
 		}
-		r.SkipByPrefix = true
+		r.SkipByPrefix = value == SkipByPrefix
+		r.SkipNothing = value == SkipNothing
+	case SetMinBlockInterval:
+		r.MinBlockInterval = time.Duration(value) * time.Millisecond
+		return genesis.CheckMinBlockInterval(s.Value)
 	case SetMaxBlockGas:
 		r.MaxBlockGas = s.Value
 	}

@@ -25,7 +25,9 @@ func TestValuesOfTheRulesForApplications(t *testing.T) {
 	for step, valid := range map[Step]bool{
 		{Action: SetIdleInterval}: true, {Action: SetIdleInterval, Value: 99}: false, {Action: SetIdleInterval, Value: 100}: true,
 		{Action: SetIdleInterval, Value: 86_400_000}: true, {Action: SetIdleInterval, Value: 86_400_001}: false,
-		{Action: SetSkipping}: false, {Action: SetSkipping, Value: SkipByPrefix}: true, {Action: SetSkipping, Value: 2}: false,
+		{Action: SetSkipping}: false, {Action: SetSkipping, Value: SkipByPrefix}: true, {Action: SetSkipping, Value: 3}: false,
+		{Action: SetSkipping, Value: SkipNothing}: true, {Action: SetMinBlockInterval}: true,
+		{Action: SetMinBlockInterval, Value: 10_000}: true, {Action: SetMinBlockInterval, Value: 10_001}: false,
 		{Action: SetMaxBlockGas}: true, {Action: SetMaxBlockGas, Value: 1<<63 - 1}: true, {Action: SetMaxBlockGas, Value: 1 << 63}: false,
 	} {
 		c, err := DecodeChange((&Change{Steps: []Step{step}}).Bytes())

@@ -63,12 +63,16 @@ const (
 	SetOrdering               Action = 0x49 // OrderByBFT: see Rules.BFT
 	SetWriteAccess            Action = 0x4a // WriteAll or WriteListed: see Rules.WritersOnly
 	SetIdleInterval           Action = 0x4b // in milliseconds: see Rules.IdleInterval
-	SetSkipping               Action = 0x4c // SkipByPrefix: see Rules.SkipByPrefix
+	SetSkipping               Action = 0x4c // SkipByPrefix or SkipNothing
 	SetMaxBlockGas            Action = 0x4d // see Rules.MaxBlockGas
+	SetMinBlockInterval       Action = 0x4e // in milliseconds: see Rules.MinBlockInterval
 )
 
-// SkipByPrefix is the only value of SetSkipping.
-const SkipByPrefix = 1
+// The values of SetSkipping.
+const (
+	SkipByPrefix = 1 // see Rules.SkipByPrefix
+	SkipNothing  = 2 // see Rules.SkipNothing
+)
 
 // OrderByBFT is the only value of SetOrdering: a network does not return to Raft.
 const OrderByBFT = 1
@@ -94,7 +98,7 @@ const changeVersion = 1
 
 func (a Action) hasKey() bool { return a >= AddMember && a <= RemoveWriter || a == RenewOrderer }
 func (a Action) hasValue() bool {
-	return a >= SetAdmission && a <= SetMaxBlockGas || a == RenewOrderer
+	return a >= SetAdmission && a <= SetMinBlockInterval || a == RenewOrderer
 }
 
 // maxValue returns the greatest value that a step with the action may have.
@@ -142,13 +146,13 @@ var actionNames = map[Action]string{
 	SetMaxTxBytes: "set max_tx_bytes", SetMaxBodyBytes: "set max_body_bytes", SetMaxBlockTxs: "set max_block_txs", SetMaxLifetime: "set max_lifetime",
 	SetHeaderVersion: "set header_version", SetOrdering: "set ordering", RenewOrderer: "renew orderer",
 	SetIdleInterval: "set idle_interval", SetSkipping: "set skipping",
-	SetMaxBlockGas: "set max_block_gas",
+	SetMaxBlockGas: "set max_block_gas", SetMinBlockInterval: "set min_block_interval",
 }
 
 // String returns the name of the action, as in "add member".
 func (a Action) String() string { return actionNames[a] }
 
-// Operand returns the key or the value of a step as text: a peer ID, "open", "list", "bft", "prefix", "halves", a time or a number.
+// Operand returns the key or the value of a step as text: a peer ID, "open", "list", "bft", "prefix", "none", "halves", a time or a number.
 func (s Step) Operand() string {
 	switch {
 	case s.Action.hasKey():
@@ -161,9 +165,12 @@ func (s Step) Operand() string {
 		return "bft"
 	case s.Action == SetSkipping && s.Value == SkipByPrefix:
 		return genesis.SkipByPrefix
+	case s.Action == SetSkipping && s.Value == SkipNothing:
+		return genesis.SkipNothing
 	case s.Action == SetSkipping && s.Value == 0:
 		return "halves"
-	case s.Action == SetIdleInterval && genesis.CheckIdleInterval(s.Value) == nil:
+	case s.Action == SetIdleInterval && genesis.CheckIdleInterval(s.Value) == nil,
+		s.Action == SetMinBlockInterval && genesis.CheckMinBlockInterval(s.Value) == nil:
 		return (time.Duration(s.Value) * time.Millisecond).String()
 	}
 	return strconv.FormatUint(s.Value, 10)

@@ -48,6 +48,10 @@ type Rules struct {
 	// SkipByPrefix selects how peers find the transactions that an ABCI application rejects in a block: each is judged after the accepted
 	// ones before it. Otherwise the halves of the block are judged separately.
 	SkipByPrefix bool
+	// SkipNothing means that an ABCI application executes every transaction, and gets no ProcessProposal. SkipByPrefix is then false.
+	SkipNothing bool
+	// MinBlockInterval is the least time between two blocks. Like MaxBlockGas, it binds only the orderer that makes a block.
+	MinBlockInterval time.Duration
 	// MaxBlockGas limits the sum of the gas limits that the Cosmos SDK transactions in a block state. Zero means no limit.
 	// It binds the orderer that makes a block, and has no part in the block's validity.
 	MaxBlockGas uint64
@@ -70,6 +74,8 @@ func FromGenesis(g *genesis.Genesis) *Rules {
 		HasAppGenesis:          g.AppGenesis != "",
 		IdleInterval:           time.Duration(g.IdleIntervalMs) * time.Millisecond,
 		SkipByPrefix:           g.Skipping == genesis.SkipByPrefix,
+		SkipNothing:            g.Skipping == genesis.SkipNothing,
+		MinBlockInterval:       time.Duration(g.MinBlockIntervalMs) * time.Millisecond,
 		MaxBlockGas:            g.MaxBlockGas,
 	}
 	if !r.Amendable() {

@@ -12,6 +12,12 @@ import (
 // SkipByPrefix is the value of Genesis.Skipping, which new networks with an application have: see chain.Rules.SkipByPrefix.
 const SkipByPrefix = "prefix"
 
+// SkipNothing is the value of Genesis.Skipping that new Cosmos SDK chains have: see chain.Rules.SkipNothing.
+const SkipNothing = "none"
+
+// maxMinBlockInterval leaves time for two blocks and a change of the leader within the 30 s for which clients wait.
+const maxMinBlockInterval = 10 * time.Second
+
 // The range of the interval of blocks in an idle network.
 const (
 	minIdleInterval = 100 * time.Millisecond
@@ -32,10 +38,18 @@ func CheckIdleInterval(ms uint64) error {
 	return nil
 }
 
+// CheckMinBlockInterval returns an error if a network must not have this least interval of blocks, in milliseconds.
+func CheckMinBlockInterval(ms uint64) error {
+	if ms > uint64(maxMinBlockInterval.Milliseconds()) {
+		return fmt.Errorf("the least interval of blocks is %d ms: want at most %v, or 0 for none", ms, maxMinBlockInterval)
+	}
+	return nil
+}
+
 // applicationVersion returns the version of the file that the rules for an application need, or 0 if there are none.
 func (g *Genesis) applicationVersion() int {
 	switch {
-	case g.MaxBlockGas != 0:
+	case g.MaxBlockGas != 0 || g.MinBlockIntervalMs != 0 || g.Skipping == SkipNothing:
 		return 5
 	case g.AppGenesis != "" || g.Skipping != "" || g.IdleIntervalMs != 0:
 		return 4
@@ -59,10 +73,10 @@ func (g *Genesis) validateApplication() error {
 		return fmt.Errorf("max_block_gas is %d: want less than 2^63, or 0 for no limit", g.MaxBlockGas)
 	case g.AppGenesis != "" && !sha256Text.MatchString(g.AppGenesis):
 		return fmt.Errorf("app_genesis is %q: want a SHA-256 as 64 hexadecimal digits in lower case", g.AppGenesis)
-	case g.Skipping != "" && g.Skipping != SkipByPrefix:
-		return fmt.Errorf("skipping is %q: want %q", g.Skipping, SkipByPrefix)
+	case g.Skipping != "" && g.Skipping != SkipByPrefix && g.Skipping != SkipNothing:
+		return fmt.Errorf("skipping is %q: want %q or %q", g.Skipping, SkipByPrefix, SkipNothing)
 	}
-	return CheckIdleInterval(g.IdleIntervalMs)
+	return errors.Join(CheckIdleInterval(g.IdleIntervalMs), CheckMinBlockInterval(g.MinBlockIntervalMs))
 }
 
 var errOfApplication = errors.New("it is an application's genesis, in the format of CometBFT: define a new network with " +

@@ -24,6 +24,9 @@ func TestOnlyNetworksForApplicationsHaveVersion4(t *testing.T) {
 		{`"version": 4`, `"version": 5`, "need version 4"},
 		{`"version": 4`, `"version": 4, "max_block_gas": 1`, "need version 5"},
 		{`"version": 4`, `"version": 5, "max_block_gas": 9223372036854775808`, "2^63"},
+		{`"version": 4`, `"version": 4, "min_block_interval_ms": 1`, "need version 5"},
+		{`"version": 4`, `"version": 5, "min_block_interval_ms": 10001`, "at most 10s"},
+		{"prefix", "none", "need version 5"},
 		{sum, "", "chain_id"}, {sum, strings.ToUpper(sum), "app_genesis"}, {"prefix", "halves", "skipping"}, {": 1000", ": 99", "100ms to 24h"},
 		{`"limits"`, `"writers": [], "limits"`, "writers names 0"},
 	} {

@@ -44,12 +44,14 @@ type Genesis struct {
 	// AppGenesis is the SHA-256 of the genesis file of an ABCI application, in hexadecimal. Such a network makes block 1 without waiting
 	// for a transaction.
 	AppGenesis string `json:"app_genesis,omitempty"`
-	// Skipping is empty or SkipByPrefix.
+	// Skipping is empty, SkipByPrefix or SkipNothing.
 	Skipping string `json:"skipping,omitempty"`
 	// IdleIntervalMs is the interval of blocks while there are no transactions, in milliseconds. Zero means that there are no such blocks.
 	IdleIntervalMs uint64 `json:"idle_interval_ms,omitempty"`
 	// MaxBlockGas limits the gas of a block: see chain.Rules.MaxBlockGas.
 	MaxBlockGas uint64 `json:"max_block_gas,omitempty"`
+	// MinBlockIntervalMs is the least time between two blocks, in milliseconds: see chain.Rules.MinBlockInterval.
+	MinBlockIntervalMs uint64 `json:"min_block_interval_ms,omitempty"`
 
 	raw         []byte
 	id          block.ID

@@ -14,7 +14,7 @@ import (
 var fileKeys = map[string][]string{
 	"": {
 		"version", "chain_id", "ordering", "administrators", "admission", "writers", "coding", "limits",
-		"app_genesis", "skipping", "idle_interval_ms", "max_block_gas",
+		"app_genesis", "skipping", "idle_interval_ms", "max_block_gas", "min_block_interval_ms",
 	},
 	"ordering":       {"type", "orderer", "orderers", "threshold"},
 	"administrators": {"keys", "threshold"},

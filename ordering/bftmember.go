@@ -131,7 +131,7 @@ func (m *bftMember) follow(now time.Time, state *chain.State) (err error) {
 		m.answerAll(freezeResult{err: errSetEnded})
 	}
 	m.tip = state.Tip
-	set := bft.Set{Start: m.start.ID, Rules: m.rules.Number, Turn: watchTurn(m.rules)}
+	set := bft.Set{Start: m.start.ID, Rules: m.rules.Number, Interval: m.rules.MinBlockInterval, Turn: watchTurn(m.rules)}
 	if m.isMember() {
 		set.Orderers = m.rules.Orderers
 	}

@@ -123,7 +123,7 @@ const (
 )
 
 func (m *bftMember) report(now time.Time, state *chain.State, old *ReplicaStatus) *ReplicaStatus {
-	next := &ReplicaStatus{patience: 5 * m.cfg.RoundTimeout}
+	next := &ReplicaStatus{patience: 5*m.cfg.RoundTimeout + m.rules.MinBlockInterval}
 	if !m.takesPart(m.rules) {
 		return next
 	}

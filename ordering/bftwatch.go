@@ -26,9 +26,9 @@ func (m *bftMember) backlog(now time.Time) mempool.Backlog {
 // watchTurn returns bft.Set.Turn for a network's rules.
 func watchTurn(r *chain.Rules) time.Duration {
 	if r.MaxBlockGas == 0 {
-		return 0
+		return r.MinBlockInterval
 	}
-	return cutting.MaxDelay
+	return max(r.MinBlockInterval, cutting.MaxDelay)
 }
 
 // handOverTxs sends the watched transactions to another orderer. The leader does not get those that it has proposed.

@@ -14,7 +14,7 @@ import (
 
 // drafter cuts batches of transactions from the pool, and makes signed blocks of them.
 type drafter struct {
-	schedule
+	spacedSchedule
 	key      sig.Key
 	pool     *mempool.Pool
 	settings CutterConfig
@@ -36,7 +36,7 @@ func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, when sch
 	if err := effective.validate(r.Limits); err != nil {
 		return nil, fmt.Errorf("cutting blocks: %w", err)
 	}
-	d := &drafter{schedule: when, key: key, pool: pool, settings: settings, check: check}
+	d := &drafter{spacedSchedule: spacedSchedule{schedule: when}, key: key, pool: pool, settings: settings, check: check}
 	if check == nil {
 		d.check = d.checkAlone
 	}

@@ -127,6 +127,9 @@ const minIdle = 4 * time.Second
 
 // hasEligible reports whether the pool has a transaction that the next block may include.
 func (r *raftMember) hasEligible() bool {
+	if r.drafter.spacing.LeaderMayWait(time.Now()) {
+		return false
+	}
 	size := r.cfg.State().Rules().Limits.MaxBodyBytes
 	return len(r.cfg.Pool.Select(time.Time{}, r.height+1, 1, size, size)) > 0
 }

@@ -59,8 +59,8 @@ const versionPieces = 19
 // VersionSlices is the lowest protocol version of peers that relay and join slices of batches: see message.Manifest.
 const VersionSlices = 20
 
-// VersionBlockRules is the lowest protocol version of peers that know the rules of a genesis of version 5, such as
-// chain.SetMaxBlockGas.
+// VersionBlockRules is the lowest protocol version of peers that know the rules of a genesis of version 5:
+// chain.SetMaxBlockGas, chain.SetMinBlockInterval and chain.SkipNothing.
 const VersionBlockRules = 21
 
 // ErrSameIdentity is matched by Run's error if a node that started earlier runs with the

@@ -4220,9 +4220,10 @@ type Rules struct {
 	Ordering               string                 `protobuf:"bytes,12,opt,name=ordering,proto3" json:"ordering,omitempty"`                          // the protocol of the orderers: bft, raft, or solo for one orderer without bft; empty from older nodes
 	WriteAccess            string                 `protobuf:"bytes,13,opt,name=write_access,json=writeAccess,proto3" json:"write_access,omitempty"` // open: every key may send payload transactions; list: only the writers; empty from older nodes
 	Writers                []string               `protobuf:"bytes,14,rep,name=writers,proto3" json:"writers,omitempty"`
-	IdleIntervalMs         uint64                 `protobuf:"varint,15,opt,name=idle_interval_ms,json=idleIntervalMs,proto3" json:"idle_interval_ms,omitempty"` // the interval of blocks while there are no transactions; 0: there are no such blocks
-	Skipping               string                 `protobuf:"bytes,16,opt,name=skipping,proto3" json:"skipping,omitempty"`                                      // how peers find the transactions that an ABCI application rejects: prefix; empty: by halves
-	MaxBlockGas            uint64                 `protobuf:"varint,17,opt,name=max_block_gas,json=maxBlockGas,proto3" json:"max_block_gas,omitempty"`          // the limit on the sum of the gas limits in a block; 0: none
+	IdleIntervalMs         uint64                 `protobuf:"varint,15,opt,name=idle_interval_ms,json=idleIntervalMs,proto3" json:"idle_interval_ms,omitempty"`               // the interval of blocks while there are no transactions; 0: there are no such blocks
+	Skipping               string                 `protobuf:"bytes,16,opt,name=skipping,proto3" json:"skipping,omitempty"`                                                    // how peers find the transactions that an ABCI application rejects: prefix; empty: by halves; none: it executes all
+	MaxBlockGas            uint64                 `protobuf:"varint,17,opt,name=max_block_gas,json=maxBlockGas,proto3" json:"max_block_gas,omitempty"`                        // the limit on the sum of the gas limits in a block; 0: none
+	MinBlockIntervalMs     uint64                 `protobuf:"varint,18,opt,name=min_block_interval_ms,json=minBlockIntervalMs,proto3" json:"min_block_interval_ms,omitempty"` // the least time between two blocks
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
 }
@@ -4372,6 +4373,13 @@ func (x *Rules) GetSkipping() string {
 func (x *Rules) GetMaxBlockGas() uint64 {
 	if x != nil {
 		return x.MaxBlockGas
+	}
+	return 0
+}
+
+func (x *Rules) GetMinBlockIntervalMs() uint64 {
+	if x != nil {
+		return x.MinBlockIntervalMs
 	}
 	return 0
 }
@@ -5444,7 +5452,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x10GetRulesResponse\x12)\n" +
 	"\x05rules\x18\x01 \x01(\v2\x13.grapevine.v1.RulesR\x05rules\x123\n" +
 	"\achanges\x18\x02 \x03(\v2\x19.grapevine.v1.RulesChangeR\achanges\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xc0\x04\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xf3\x04\n" +
 	"\x05Rules\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x1c\n" +
@@ -5463,7 +5471,8 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\awriters\x18\x0e \x03(\tR\awriters\x12(\n" +
 	"\x10idle_interval_ms\x18\x0f \x01(\x04R\x0eidleIntervalMs\x12\x1a\n" +
 	"\bskipping\x18\x10 \x01(\tR\bskipping\x12\"\n" +
-	"\rmax_block_gas\x18\x11 \x01(\x04R\vmaxBlockGas\"\x97\x01\n" +
+	"\rmax_block_gas\x18\x11 \x01(\x04R\vmaxBlockGas\x121\n" +
+	"\x15min_block_interval_ms\x18\x12 \x01(\x04R\x12minBlockIntervalMs\"\x97\x01\n" +
 	"\vRulesChange\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\tR\x04time\x12\x13\n" +

@@ -99,6 +99,9 @@ func rulesTable(w io.Writer, got *apipb.GetRulesResponse) {
 	if r.MaxBlockGas > 0 {
 		fmt.Fprintf(w, "max_block_gas\t%d\n", r.MaxBlockGas)
 	}
+	if r.MinBlockIntervalMs > 0 {
+		fmt.Fprintf(w, "min_block_interval\t%s\n", formatSetting(chain.SetMinBlockInterval, r.MinBlockIntervalMs))
+	}
 	if r.IdleIntervalMs > 0 {
 		fmt.Fprintf(w, "idle_interval\t%s\n", formatSetting(chain.SetIdleInterval, r.IdleIntervalMs))
 	}

@@ -33,7 +33,7 @@ func settingActions() (actions []chain.Action) {
 	for a := chain.SetAdmission; a <= chain.SetMaxLifetime; a++ {
 		actions = append(actions, a)
 	}
-	return append(actions, chain.SetWriteAccess, chain.SetIdleInterval, chain.SetSkipping, chain.SetMaxBlockGas)
+	return append(actions, chain.SetWriteAccess, chain.SetIdleInterval, chain.SetSkipping, chain.SetMaxBlockGas, chain.SetMinBlockInterval)
 }
 
 // stepFlags has the flags that describe the steps of a change.
@@ -133,9 +133,17 @@ func parseSettingValue(a chain.Action, text string) (n uint64, err error) {
 	case chain.SetWriteAccess:
 		return parseAccess(text, chain.WriteAll, chain.WriteListed)
 	case chain.SetSkipping:
-		return chain.SkipByPrefix, cli.Text(new(string), genesis.SkipByPrefix).Set(text)
+		var skipping string
+		err = skippingRule(&skipping).Set(text)
+		if skipping == genesis.SkipNothing {
+			return chain.SkipNothing, err
+		}
+		return chain.SkipByPrefix, err
+	case chain.SetMinBlockInterval:
+		err = milliseconds{&n, genesis.CheckMinBlockInterval}.Set(text)
+		return n, err
 	case chain.SetIdleInterval:
-		err = idleInterval{&n}.Set(text)
+		err = milliseconds{&n, genesis.CheckIdleInterval}.Set(text)
 		return n, err
 	case chain.SetMaxTxBytes, chain.SetMaxBodyBytes:
 		size := 0

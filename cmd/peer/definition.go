@@ -70,7 +70,7 @@ func orderingFlag(flags *pflag.FlagSet, protocol *string) {
 }
 
 // newNetworkFlags are the flags that define a new network.
-var newNetworkFlags = append([]string{"admit", "admit-file", "permissioned", "writer", "writer-file", "orderer", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules", "idle-interval"}, limitFlags...)
+var newNetworkFlags = append([]string{"admit", "admit-file", "permissioned", "writer", "writer-file", "orderer", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules", "idle-interval", "min-block-interval", "skipping"}, limitFlags...)
 
 // limitFlags are the flags of addLimits.
 var limitFlags = []string{"max-tx-bytes", "max-body-bytes", "max-block-txs", "max-lifetime"}
@@ -223,6 +223,7 @@ func (d *networkDefinition) genesis(warnings io.Writer, key sig.Key) (*genesis.G
 	if err != nil {
 		return nil, cli.Usagef("new network: %w", err)
 	}
+	d.app.warnOfUnmetNeeds(warnings, g)
 	return g, nil
 }
 

@@ -64,11 +64,34 @@ func TestEveryHomeHasTheApplicationsGenesis(t *testing.T) {
 
 func TestNewNetworksWithAnApplicationSkipByPrefix(t *testing.T) {
 	t.Parallel()
-	for flags, version := range map[string]int{"": 2, "--app tcp://127.0.0.1:1": 4, "--app tcp://127.0.0.1:1 --fixed-rules": 1} {
+	for flags, version := range map[string]int{"": 2, "--skipping prefix": 4, "--app tcp://127.0.0.1:1": 4, "--app tcp://127.0.0.1:1 --fixed-rules": 1} {
 		home := filepath.Join(t.TempDir(), "a")
 		peer(t, append([]string{"init", "--home", home}, strings.Fields(flags)...)...).Want(t, cli.ExitOK)
 		if g, err := genesis.Load(filepath.Join(home, genesisFile)); err != nil || g.Version != version || (g.Skipping != "") != (version == 4) {
 			t.Errorf("%q: %+v, %v", flags, g, err)
 		}
+	}
+}
+
+func TestNewCosmosNetworkGetsItsRulesOrAWarning(t *testing.T) {
+	t.Parallel()
+	const state = `{"auth": {}, "bank": {}, "mint": {"params": {"blocks_per_year": "6311520"}}}`
+	file := filepath.Join(t.TempDir(), "sim.json")
+	if err := os.WriteFile(file, []byte(strings.Replace(someAppGenesis, "{}", state, 1)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	home := filepath.Join(t.TempDir(), "a")
+	with := func(flags ...string) []string {
+		return append([]string{"init", "--home", home, "--app-genesis", file}, flags...)
+	}
+
+	peer(t, with("--min-block-interval", "11s")...).Want(t, cli.ExitUsage, "at most 10s")
+	peer(t, with("--skipping", "halves")...).Want(t, cli.ExitUsage, "prefix")
+	peer(t, with()...).Want(t, cli.ExitOK, "--min-block-interval 5s")
+	peer(t, with("--skipping", "prefix")...).Want(t, cli.ExitOK, "--skipping none")
+	peer(t, with("--min-block-interval", "5s")...).Want(t, cli.ExitOK)
+	g, err := genesis.Load(filepath.Join(home, genesisFile))
+	if err != nil || g.Version != 5 || g.Skipping != genesis.SkipNothing || g.MinBlockIntervalMs != 5000 {
+		t.Errorf("%+v, %v", g, err)
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"grapevine/app"
 	"grapevine/block"
 	"grapevine/cmd/internal/cli"
 	"grapevine/cmd/internal/rstable"
@@ -245,7 +246,8 @@ func (r *startedNode) run(ctx context.Context, hup sighupHandler, opened func())
 	appGenesis := func() (*appgenesis.File, error) {
 		return appgenesis.Load(filepath.Join(r.cfg.Dir, homefile.AppGenesis), r.cfg.Genesis)
 	}
-	if _, err := appGenesis(); err != nil {
+	ofApp, err := appGenesis()
+	if err != nil {
 		return err
 	}
 	if r.settings.App != "" {
@@ -254,10 +256,16 @@ func (r *startedNode) run(ctx context.Context, hup sighupHandler, opened func())
 			return err
 		}
 		defer client.Close()
-		client.Chain = abci.Chain{Genesis: appGenesis, SkipsByHalves: func(height uint64) bool { return !n.Rules(height).SkipByPrefix }}
+		review := appgenesis.Review{Needs: ofApp.Needs(), Logger: r.cfg.Logger}
+		client.Chain = abci.Chain{
+			Genesis:       appGenesis,
+			SkipsByHalves: func(height uint64) bool { return !n.Rules(height).SkipByPrefix && !n.Rules(height).SkipNothing },
+			SkipsNothing:  func(height uint64) bool { return n.Rules(height).SkipNothing },
+			BeforeBlock:   func(b app.Block) { review.Block(b.Time, n.Rules(b.Height)) },
+		}
 		r.cfg.App = client
 	}
-	n, err := newNode(r.cfg)
+	n, err = newNode(r.cfg)
 	opened()
 	if err != nil {
 		return err

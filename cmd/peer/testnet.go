@@ -176,7 +176,7 @@ func testnetUp() *cobra.Command {
 		if cfg.Orderers == 1 && cfg.Ordering != "" {
 			return cli.Usagef("--ordering with one orderer: set --orderers to more, or leave it out")
 		}
-		cfg.AppGenesis, cfg.IdleInterval = ofApp.path, time.Duration(ofApp.idleIntervalMs)*time.Millisecond
+		ofApp.configure(&cfg)
 		for _, row := range s.changed(cmd.Flags()) {
 			cfg.Settings[row.key] = row.value.String()
 		}
@@ -187,7 +187,7 @@ func testnetUp() *cobra.Command {
 			}
 		}
 		s.warnOfExported(cmd)
-		return up(cmd, cfg, out)
+		return up(cmd, cfg, &ofApp, out)
 	}
 	return cmd
 }
@@ -225,7 +225,7 @@ func (s *settings) warnOfExported(cmd *cobra.Command) {
 }
 
 // up creates or starts a testnet, and prints its peers.
-func up(cmd *cobra.Command, cfg local.Config, out *cli.Output) error {
+func up(cmd *cobra.Command, cfg local.Config, ofApp *appDefinition, out *cli.Output) error {
 	bar := cli.NewProgress("starting")
 	cfg.Progress = func(ready, total int) { bar.Update(ready, total, "peers ready") }
 	n, err := local.Up(cmd.Context(), cfg)
@@ -233,6 +233,7 @@ func up(cmd *cobra.Command, cfg local.Config, out *cli.Output) error {
 	if err != nil {
 		return testnetError(err)
 	}
+	ofApp.warnOfTestnet(cmd.ErrOrStderr(), n)
 	return out.Print(cmd, n, func(w io.Writer) {
 		up := "1 peer is up"
 		if len(n.Peers) > 1 {

@@ -121,16 +121,15 @@ func (n *Network) newGenesis(cfg Config, administrator block.PublicKey, gateways
 		Coding:    genesis.ReedSolomon,
 		Limits:    cfg.Limits,
 
-		Administrators: genesis.Administrators{Keys: []string{genesis.PeerID(administrator)}, Threshold: 1},
-		IdleIntervalMs: uint64(cfg.IdleInterval.Milliseconds()),
+		Administrators:     genesis.Administrators{Keys: []string{genesis.PeerID(administrator)}, Threshold: 1},
+		IdleIntervalMs:     uint64(cfg.IdleInterval.Milliseconds()),
+		MinBlockIntervalMs: uint64(cfg.MinBlockInterval.Milliseconds()),
+		Skipping:           cfg.Skipping,
 	}
-	if cfg.App != "" || cfg.IdleInterval > 0 {
-		g.Skipping = genesis.SkipByPrefix
-	}
-	if ofApp != nil {
-		if err := ofApp.Define(&g, time.Now()); err != nil {
-			return nil, err
-		}
+	if ofApp == nil {
+		appgenesis.DefineWithoutFile(&g, cfg.App != "")
+	} else if err := ofApp.Define(&g, time.Now()); err != nil {
+		return nil, err
 	}
 	return genesis.New(g)
 }

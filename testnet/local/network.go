@@ -53,6 +53,10 @@ type Config struct {
 	AppGenesis string
 	// IdleInterval is the interval of a new network's blocks while there are no transactions. Zero means that there are no such blocks.
 	IdleInterval time.Duration
+	// MinBlockInterval is the least time between two blocks of a new network.
+	MinBlockInterval time.Duration
+	// Skipping is genesis.Genesis.Skipping for a new network. Empty means the default for its application.
+	Skipping string
 	// Patience is how long the peers may take to be ready. Zero means 60 s, which is enough
 	// for twenty peers on a busy machine.
 	Patience time.Duration
@@ -134,6 +138,8 @@ func openOrCreate(cfg Config) (*Network, error) {
 		return refuse("whose limits are part of its genesis", "yours")
 	case cfg.AppGenesis != "" || cfg.IdleInterval != 0:
 		return refuse("with a genesis of its own", "--app-genesis and --idle-interval")
+	case cfg.MinBlockInterval != 0 || cfg.Skipping != "":
+		return refuse("with rules of its own", "--min-block-interval and --skipping")
 	case cfg.Writers != 0 && cfg.Writers != n.Writers:
 		return refuse("whose writers are part of its rules", "--writers")
 	case len(cfg.Settings) > 0:
@@ -151,6 +157,7 @@ func (cfg Config) definition() string {
 	ofApp, _ := os.ReadFile(cfg.AppGenesis) // if there is no such file, the hash differs by the path or the content
 	h := sha256.New()
 	fmt.Fprintln(h, cfg.Orderers, cfg.Ordering, cfg.Limits, cfg.Writers, cfg.IdleInterval, cfg.Settings, cfg.AppGenesis)
+	fmt.Fprintln(h, cfg.MinBlockInterval, cfg.Skipping)
 	h.Write(ofApp)
 	return hex.EncodeToString(h.Sum(nil))
 }

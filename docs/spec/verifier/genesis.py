@@ -12,6 +12,7 @@ from keys import key_of
 from rules import Rules, check_ranges, is_idle_interval, quorum
 
 LIMITS = {"max_tx_bytes": 65_536, "max_body_bytes": 4 * MIB, "max_block_txs": 10_000, "max_lifetime": 10_000}
+SKIPPING = ("", "prefix", "none")  # by their values in a change
 SCHEMA = {
     "version": int,
     "chain_id": str,
@@ -25,6 +26,7 @@ SCHEMA = {
     "skipping": str,
     "idle_interval_ms": int,
     "max_block_gas": int,
+    "min_block_interval_ms": int,
 }
 
 
@@ -60,10 +62,11 @@ def read_genesis(data: bytes) -> Rules:
     name = g["chain_id"].lower() if g["app_genesis"] and g["chain_id"].isascii() else g["chain_id"]
     require(re.fullmatch("[a-z0-9][a-z0-9._-]{0,62}", name), "invalid chain_id")
     needs_4 = g["app_genesis"] or g["skipping"] or g["idle_interval_ms"]
-    needs_5 = g["max_block_gas"]
+    needs_5 = g["max_block_gas"] or g["min_block_interval_ms"] or g["skipping"] == "none"
     require(version in ((5,) if needs_5 else (4,) if needs_4 else (1, 2, 3)), "wrong version for these keys")
+    require(0 <= g["min_block_interval_ms"] <= 10_000, "min_block_interval_ms is out of range")
     require(0 <= g["max_block_gas"] < 2**63, "max_block_gas is out of range")
-    require(re.fullmatch("|[0-9a-f]{64}", g["app_genesis"]) and g["skipping"] in ("", "prefix"), "invalid app_genesis or skipping")
+    require(re.fullmatch("|[0-9a-f]{64}", g["app_genesis"]) and g["skipping"] in SKIPPING, "invalid app_genesis or skipping")
     require(is_idle_interval(g["idle_interval_ms"]), "idle_interval_ms is out of range")
     if kind == "solo":
         require(not orderers and not threshold, "a single orderer has a list or a threshold")
@@ -95,9 +98,10 @@ def read_genesis(data: bytes) -> Rules:
         write_access=write_access,
         writers=g["writers"],
         app_genesis=g["app_genesis"],
-        skipping=g["skipping"] == "prefix",
+        skipping=SKIPPING.index(g["skipping"]),
         idle_interval_ms=g["idle_interval_ms"],
         max_block_gas=g["max_block_gas"],
+        min_block_interval_ms=g["min_block_interval_ms"],
         **limits,
     )
     check_ranges(rules, 10_000_000 if version == 1 else 100_000)

@@ -24,8 +24,9 @@ VALUES = {
     0x4B: "idle_interval_ms",
     0x4C: "skipping",
     0x4D: "max_block_gas",
+    0x4E: "min_block_interval_ms",
 }
-ALLOWED = {0x41: (0, 1), 0x48: (3,), 0x49: (1,), 0x4A: (0, 1), 0x4C: (1,), 0x4D: range(2**63)}
+ALLOWED = {0x41: (0, 1), 0x48: (3,), 0x49: (1,), 0x4A: (0, 1), 0x4C: (1, 2), 0x4D: range(2**63), 0x4E: range(10_001)}
 RENEW = 0x81
 
 
@@ -51,6 +52,7 @@ class Rules:
     skipping: int
     idle_interval_ms: int
     max_block_gas: int
+    min_block_interval_ms: int
     number: int = 0
     excluded: frozenset[bytes] = frozenset()
     lives: Mapping[bytes, tuple[int, int]] = field(default_factory=dict)  # the life, and the time of its block

@@ -26,6 +26,8 @@ func TestFirstChangeOfABlockRuleNamesOldMembers(t *testing.T) {
 	for step, isRefused := range map[chain.Step]bool{
 		{Action: chain.SetSkipping, Value: chain.SkipByPrefix}: false,
 		{Action: chain.SetMaxBlockGas, Value: 1000}:            true,
+		{Action: chain.SetMinBlockInterval, Value: 1000}:       true,
+		{Action: chain.SetSkipping, Value: chain.SkipNothing}:  true,
 	} {
 		c := New(rules, []chain.Step{step})
 		err := c.CheckBlockRules(t.Context(), mixedNode{old: 7}, Current{Rules: rules}, versionBFT, false)

@@ -78,13 +78,15 @@ func ParseRules(genesisID string, r *apipb.Rules) (*chain.Rules, error) {
 	rules := &chain.Rules{
 		Network: network, Number: r.GetNumber(),
 		Threshold: int(r.GetOrdererThreshold()), AdministratorThreshold: int(r.GetAdministratorThreshold()),
-		BFT:          r.GetOrdering() == BFT,
-		Permissioned: r.GetAdmission() == "list",
-		WritersOnly:  r.GetWriteAccess() == "list",
-		Limits:       parseLimits(r.GetLimits()),
-		IdleInterval: time.Duration(r.GetIdleIntervalMs()) * time.Millisecond,
-		SkipByPrefix: r.GetSkipping() == genesis.SkipByPrefix,
-		MaxBlockGas:  r.GetMaxBlockGas(),
+		BFT:              r.GetOrdering() == BFT,
+		Permissioned:     r.GetAdmission() == "list",
+		WritersOnly:      r.GetWriteAccess() == "list",
+		Limits:           parseLimits(r.GetLimits()),
+		IdleInterval:     time.Duration(r.GetIdleIntervalMs()) * time.Millisecond,
+		SkipByPrefix:     r.GetSkipping() == genesis.SkipByPrefix,
+		SkipNothing:      r.GetSkipping() == genesis.SkipNothing,
+		MinBlockInterval: time.Duration(r.GetMinBlockIntervalMs()) * time.Millisecond,
+		MaxBlockGas:      r.GetMaxBlockGas(),
 	}
 	if r.GetAmendable() {
 		rules.Limits.HeaderVersion = block.HeaderVersion3

@@ -52,7 +52,12 @@ func Setting(r *chain.Rules, a chain.Action) uint64 {
 		return uint64(r.IdleInterval.Milliseconds())
 	case chain.SetMaxBlockGas:
 		return r.MaxBlockGas
+	case chain.SetMinBlockInterval:
+		return uint64(r.MinBlockInterval.Milliseconds())
 	case chain.SetSkipping:
+		if r.SkipNothing {
+			return chain.SkipNothing
+		}
 		if r.SkipByPrefix {
 			return chain.SkipByPrefix
 		}
@@ -164,6 +169,9 @@ func (c *File) Notes(r *chain.Rules) (notes []string) {
 	}
 	notes = append(notes, c.ReaderNotes(next)...)
 	notes = append(notes, c.writerNotes(r, next)...)
+	if next.SkipNothing && !r.SkipNothing {
+		notes = append(notes, "the application then gets every payload in FinalizeBlock, and must give a bad one a code, as the Cosmos SDK does")
+	}
 	if c.SwitchesToBFT() {
 		notes = append(notes, "the network cannot return to Raft, and peers with older software stay at this block until they are updated")
 	}

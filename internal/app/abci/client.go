@@ -170,6 +170,14 @@ func (c *Client) Execute(ctx context.Context, b app.Block) (_ app.Outcome, err e
 	if c.extended {
 		return c.finalize(ctx, request, len(b.Txs))
 	}
+
+	if c.Chain.BeforeBlock != nil {
+		c.Chain.BeforeBlock(b)
+	}
+	if c.Chain.skipsNothing(b.Height) {
+		return c.finalizeMarked(ctx, b, request)
+	}
+
 	accepted, err := c.propose(ctx, request)
 	switch {
 	case err != nil:

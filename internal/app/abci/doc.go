@@ -8,7 +8,7 @@
 //
 //	app.Application   connection   requests
 //	Info              consensus    Info; InitChain at height 0
-//	Execute           consensus    ProcessProposal, FinalizeBlock
+//	Execute           consensus    ProcessProposal, unless the rules skip nothing; FinalizeBlock
 //	Commit            consensus    Commit
 //	Check             mempool      CheckTx for each transaction; also for Recheck
 //	Query             query        Query

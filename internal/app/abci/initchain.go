@@ -15,8 +15,16 @@ import (
 type Chain struct {
 	// Genesis reads the application's genesis, which may be large. It returns nil if there is none.
 	Genesis func() (*appgenesis.File, error)
-	// SkipsByHalves reports whether the rules at a height lack chain.Rules.SkipByPrefix.
+	// SkipsByHalves reports whether the rules at a height have neither chain.Rules.SkipByPrefix nor SkipNothing.
 	SkipsByHalves func(height uint64) bool
+	// SkipsNothing returns chain.Rules.SkipNothing for a height.
+	SkipsNothing func(height uint64) bool
+	// BeforeBlock, unless it is nil, is called before each block of an application without the extension.
+	BeforeBlock func(app.Block)
+}
+
+func (c Chain) skipsNothing(height uint64) bool {
+	return c.SkipsNothing != nil && c.SkipsNothing(height)
 }
 
 func (c Chain) skipsByHalves(height uint64) bool {

@@ -213,9 +213,20 @@ func (f *File) Define(g *genesis.Genesis, now time.Time) error {
 	if limit, body := int(f.Params.Block.MaxBytes), g.BlockLimits().MaxBodyBytes; limit > 0 && limit < body {
 		return errkind.Usagef("the application's genesis has the block.max_bytes %d, and the network's blocks may have %d bytes: raise it, or give --max-body-bytes %[1]d", limit, body)
 	}
-	g.ChainID, g.AppGenesis, g.Skipping = f.ChainID, sum(f.Bytes), genesis.SkipByPrefix
-	f.defineSDK(g)
+
+	g.ChainID = f.ChainID
+	g.AppGenesis = sum(f.Bytes)
+	f.Needs().define(g)
 	return nil
+}
+
+// DefineWithoutFile completes the definition of a new network without an application's genesis. Release 0.4.0 refuses the
+// rule for skipping, so only networks that are meant for an application get it by default.
+func DefineWithoutFile(g *genesis.Genesis, hasApp bool) {
+	isForApp := hasApp || g.IdleIntervalMs > 0 || g.MinBlockIntervalMs > 0
+	if isForApp && len(g.Administrators.Keys) > 0 {
+		Needs{}.define(g)
+	}
 }
 
 func sum(raw []byte) string { return fmt.Sprintf("%x", sha256.Sum256(raw)) }

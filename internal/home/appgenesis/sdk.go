@@ -2,14 +2,20 @@ package appgenesis
 
 import (
 	"encoding/json"
-
-	"grapevine/genesis"
+	"strings"
+	"time"
 )
 
 // sdkState has the parts of a Cosmos SDK chain's app_state from which a network's rules follow.
 type sdkState struct {
 	Auth, Bank *struct{}
-	FeeMarket  struct {
+	Mint       struct {
+		Params struct {
+			BlocksPerYear Int    `json:"blocks_per_year"`
+			MaxInflation  string `json:"inflation_max"`
+		}
+	}
+	FeeMarket struct {
 		Params struct {
 			MaxGas Int `json:"max_block_utilization"`
 		}
@@ -38,12 +44,14 @@ func (s *sdkState) maxGas(p Params) uint64 {
 	return uint64(least)
 }
 
-// defineSDK gives a new network the rules that a Cosmos SDK chain needs, if the file is of one.
-func (f *File) defineSDK(g *genesis.Genesis) {
-	s := f.sdkState()
-	if s == nil {
-		return
+// mintInterval returns the interval of blocks at which the chain mints what it has planned, or 0 if it does not mint for
+// each block.
+func (s *sdkState) mintInterval() time.Duration {
+	const year = 8766 * time.Hour // as the SDK counts it
+	p := s.Mint.Params
+	hasNoInflation := p.MaxInflation != "" && strings.Trim(p.MaxInflation, "0.") == ""
+	if p.BlocksPerYear <= 0 || hasNoInflation {
+		return 0
 	}
-
-	g.MaxBlockGas = s.maxGas(f.Params)
+	return (year / time.Duration(p.BlocksPerYear)).Round(time.Millisecond)
 }

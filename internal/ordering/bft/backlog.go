@@ -45,7 +45,7 @@ func (b *backlog) measure(now time.Time, timeout time.Duration) {
 // watchBacklog makes a follower wish for the next leader after a lasting backlog. That is no failure of the round, and
 // so does not raise the time-out. It needs no timer, since a busy orderer takes a step in each repeatInterval.
 func (c *Core) watchBacklog(now time.Time) {
-	c.backlog.measure(now, c.Timeout())
+	c.backlog.measure(now, c.Timeout()+c.set.Interval)
 
 	isTermOver := c.backlog.lasted == backlogLasts && now.Sub(c.term.since) >= minTerm
 	if isTermOver && c.self != c.incumbent && c.isAble() {

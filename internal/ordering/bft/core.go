@@ -73,7 +73,8 @@ type progress struct {
 	sent     [kinds]Vote
 	accused  uint64 // a bit for each orderer whose equivocation has been reported
 	sealed   bool
-	since    time.Time   // when the round timer started; zero: the orderer is idle
+	dueAt    time.Time   // when Set.Interval has passed; zero: there is none
+	since    time.Time   // when the round timer starts; zero: the orderer is idle
 	ledAt    []time.Time // when each orderer first led at this height; zero: never
 	began    time.Time   // when the height got its first proposal; zero: it has none
 	offered  time.Time   // when the current round got its proposal; zero: it has none
@@ -111,6 +112,9 @@ func (c *Core) Appended(now time.Time, set Set, parent Parent) {
 		c.term = term{since: termSince, height: c.height, wishes: make([]uint32, len(set.Orderers))}
 	}
 	c.now = progress{bodies: map[block.ID]*block.Header{}, ledAt: make([]time.Time, len(set.Orderers))}
+	if set.Interval > 0 && parent.Height > 0 {
+		c.now.dueAt = now.Add(set.Interval)
+	}
 	for k := range c.now.slots {
 		c.now.slots[k] = make([]slot, len(set.Orderers))
 	}
@@ -198,7 +202,8 @@ func (c *Core) setTimer(now time.Time) {
 	if !c.isBusy() {
 		c.now.since = time.Time{}
 	} else if c.now.since.IsZero() {
-		c.now.since, c.repeatAt = now, now.Add(repeatInterval)
+		c.now.since = later(now, c.now.dueAt)
+		c.repeatAt = now.Add(repeatInterval)
 		c.pace.expire(now)
 	}
 }

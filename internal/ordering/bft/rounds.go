@@ -196,6 +196,6 @@ func (c *Core) enter(now time.Time, round uint32) {
 	c.state.Round, c.state.Voted, c.now.proposal, c.dirty = round, block.ID{}, nil, true
 	c.now.offered = time.Time{}
 	if !c.now.since.IsZero() {
-		c.now.since = now
+		c.now.since = later(now, c.now.dueAt)
 	}
 }

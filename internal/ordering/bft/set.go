@@ -13,6 +13,8 @@ type Set struct {
 	Orderers []block.PublicKey
 	Start    block.ID // of the closing block before the set, or of the genesis
 	Rules    uint32   // the number of the rules
+	// Interval is the least time between two blocks. The round timer starts only after it.
+	Interval time.Duration
 	// Turn is the time that the watch allows for each block that may precede a batch. It is zero unless the rules make
 	// room in blocks scarce.
 	Turn time.Duration

@@ -64,7 +64,7 @@ func (c *Core) share(now time.Time) {
 			c.now.prompted = now
 		}
 	}
-	isWaiting := c.hasPending() && now.Sub(c.watched.Arrival) >= shareInterval
+	isWaiting := c.hasPending() && now.Sub(c.watched.Arrival) >= shareInterval+c.set.Interval
 	if isWaiting && !now.Before(c.shareAt) {
 		c.shareAt = now.Add(shareInterval)
 		c.emit(ShareTxs{})

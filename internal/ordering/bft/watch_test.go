@@ -71,3 +71,14 @@ func TestWatchAllowsTwoTurnsForEachOrderer(t *testing.T) {
 		t.Errorf("the follower complains after %v, want %v", got, want)
 	}
 }
+
+func TestLeastIntervalExcusesNeitherSilenceNorCensorship(t *testing.T) {
+	const interval = 5 * time.Second
+	set := Set{Interval: interval, Turn: interval}
+	if got, want := firstComplaint(set, time.Hour), interval+time.Second; got != want {
+		t.Errorf("the follower complains of a silent leader after %v, want %v", got, want)
+	}
+	if got, want := firstComplaint(set, interval), 2*time.Second+8*interval; got != want {
+		t.Errorf("the follower complains of a censor after %v, want %v", got, want)
+	}
+}

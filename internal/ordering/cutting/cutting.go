@@ -15,6 +15,8 @@
 // waits a little longer for the backlog. Blocks grow beyond the full size while transactions queue, and peers
 // keep up: see growth.go. Package bft also limits their size.
 //
+// A network can also have a least interval among its rules, which precedes all of this: see spacing.go.
+//
 // The package is sans-IO: one goroutine owns the Core, and the time is an argument.
 package cutting
 

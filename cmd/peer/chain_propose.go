@@ -61,6 +61,7 @@ at once.`,
   peer chain propose --add-writer-file writers.txt --set write_access=list
   peer chain propose --remove-writer 12D3KooW… --key alice-administrator.key --submit
   peer chain propose --set max_tx_bytes=1MiB,max_block_txs=5000
+  peer chain propose --set skipping=none,max_block_gas=30000000,min_block_interval=5s
   peer chain propose --add-administrator new.key --remove-administrator 12D3KooW…
   peer chain propose --ordering bft --key alice-administrator.key --submit
   peer chain propose --remove 12D3KooW… --submit --dir .testnet`,

@@ -70,7 +70,7 @@ func orderingFlag(flags *pflag.FlagSet, protocol *string) {
 }
 
 // newNetworkFlags are the flags that define a new network.
-var newNetworkFlags = append([]string{"admit", "admit-file", "permissioned", "writer", "writer-file", "orderer", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules", "idle-interval", "min-block-interval", "skipping"}, limitFlags...)
+var newNetworkFlags = slices.Concat([]string{"admit", "admit-file", "permissioned", "writer", "writer-file", "orderer", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "fixed-rules"}, appRuleFlags, limitFlags)
 
 // limitFlags are the flags of addLimits.
 var limitFlags = []string{"max-tx-bytes", "max-body-bytes", "max-block-txs", "max-lifetime"}
@@ -78,7 +78,7 @@ var limitFlags = []string{"max-tx-bytes", "max-body-bytes", "max-block-txs", "ma
 // addLimits adds a flag for each limit of a new network. Package genesis checks the values.
 func addLimits(flags *pflag.FlagSet, l *genesis.Limits) {
 	const maxCount = 1 << 30
-	flags.Var(cli.WithDefault(cli.Size(&l.MaxTxBytes), cli.Size(new(genesis.DefaultMaxTxBytes))), "max-tx-bytes", "new network: maximum size of a transaction")
+	flags.Var(cli.WithDefault(cli.Size(&l.MaxTxBytes), cli.Size(new(genesis.DefaultMaxTxBytes))), "max-tx-bytes", "new network: maximum size of a transaction; a Cosmos SDK chain gets 1MiB instead of the default")
 	flags.Var(cli.WithDefault(cli.Size(&l.MaxBodyBytes), cli.Size(new(genesis.DefaultMaxBodyBytes))), "max-body-bytes", "new network: maximum size of all transactions in a block")
 	flags.Var(cli.WithDefault(cli.Count(&l.MaxBlockTxs, 0, maxCount), cli.Count(new(genesis.DefaultMaxBlockTxs), 0, 0)), "max-block-txs", "new network: maximum number of transactions in a block")
 	flags.Var(cli.WithDefault(cli.Number(&l.MaxLifetime), cli.Number(new(uint64(genesis.NewMaxLifetime)))), "max-lifetime", "new network: maximum number of blocks until a transaction expires; lower values also lower the sustained rate of blocks")

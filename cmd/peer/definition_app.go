@@ -29,6 +29,9 @@ type appDefinition struct {
 	file *appgenesis.File // after define or load; nil: the network has none
 }
 
+// appRuleFlags are the flags of appDefinition that only a new network has.
+var appRuleFlags = []string{"idle-interval", "min-block-interval", "skipping"}
+
 func (d *appDefinition) addFlags(flags *pflag.FlagSet) {
 	flags.Var(cli.Path(&d.path), "app-genesis", "genesis file of the network's ABCI application, in the format of CometBFT or of the Cosmos SDK")
 	flags.Var(milliseconds{&d.idleIntervalMs, genesis.CheckIdleInterval}, "idle-interval", "new network: interval of blocks while there are no transactions, for applications that count on time; 0s: none")

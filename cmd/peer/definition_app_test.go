@@ -90,8 +90,13 @@ func TestNewCosmosNetworkGetsItsRulesOrAWarning(t *testing.T) {
 	peer(t, with()...).Want(t, cli.ExitOK, "--min-block-interval 5s")
 	peer(t, with("--skipping", "prefix")...).Want(t, cli.ExitOK, "--skipping none")
 	peer(t, with("--min-block-interval", "5s")...).Want(t, cli.ExitOK)
-	g, err := genesis.Load(filepath.Join(home, genesisFile))
-	if err != nil || g.Version != 5 || g.Skipping != genesis.SkipNothing || g.MinBlockIntervalMs != 5000 {
-		t.Errorf("%+v, %v", g, err)
+
+	many := filepath.Join(t.TempDir(), "many")
+	peer(t, "provision", "network", many, "--app-genesis", file, "--min-block-interval", "5s", "--skipping", "none").Want(t, cli.ExitOK)
+	for _, home := range []string{home, many} {
+		g, err := genesis.Load(filepath.Join(home, genesisFile))
+		if err != nil || g.Version != 5 || g.Skipping != genesis.SkipNothing || g.MinBlockIntervalMs != 5000 {
+			t.Errorf("%+v, %v", g, err)
+		}
 	}
 }

@@ -60,8 +60,10 @@ refuse such a genesis.
 
 With --app-genesis the network runs an ABCI application that begins with the state in that
 file, and has its chain ID. The home gets a copy, app-genesis.json. A peer that joins needs
-it too: beside the file of --genesis, or named by --app-genesis. Earlier releases refuse a
-network that was defined with --app-genesis, --app or --idle-interval.
+it too: beside the file of --genesis, or named by --app-genesis. Release 0.4.0 refuses a
+network that was defined with --app-genesis, --app, --skipping or --idle-interval. Peers of
+release 0.5.0 cannot join a new Cosmos SDK chain, or a network with --min-block-interval or
+--skipping none.
 
 With --orderer the network has several orderers: this peer and the named ones, which agree
 on each block by a Byzantine fault tolerant protocol (BFT). Four are recommended: one of them
@@ -93,7 +95,7 @@ const initExample = `  peer init --home alice
   peer init --home alice --writer 12D3KooW… --writer-file writers.txt
   peer init --home alice --orderer 12D3KooW…,12D3KooW…,12D3KooW… --permissioned
   peer init --home alice --administrator 12D3KooW…,12D3KooW…,12D3KooW…
-  peer init --home alice --app-genesis simapp/config/genesis.json --idle-interval 5s
+  peer init --home alice --app-genesis sim.json --idle-interval 5s --min-block-interval 5s
   peer init --home bob --genesis alice/genesis.json --api 127.0.0.1:9710 \
       --listen /ip4/127.0.0.1/udp/9711/quic-v1 \
       --bootstrap /ip4/127.0.0.1/udp/9701/quic-v1/p2p/12D3KooW…`

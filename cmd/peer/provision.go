@@ -92,7 +92,7 @@ func provisionNetworkCommand() *cobra.Command {
 	flags.BoolVar(&p.permissioned, "permissioned", false, "new network: only these peers may connect, until administrators admit others")
 	ofInit := pflag.NewFlagSet("", pflag.ContinueOnError)
 	p.network.addFlags(ofInit)
-	for _, name := range slices.Concat([]string{"genesis", "chain-id", "writer", "writer-file", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "app-genesis", "idle-interval"}, limitFlags) {
+	for _, name := range slices.Concat([]string{"genesis", "chain-id", "writer", "writer-file", "ordering", "orderer-threshold", "administrator", "administrator-threshold", "app-genesis"}, appRuleFlags, limitFlags) {
 		flags.AddFlag(ofInit.Lookup(name))
 	}
 	out := cli.OutputFlag(cmd)

@@ -158,6 +158,9 @@ func generate(seed uint64) (setup, []step) {
 	if explore.UsesBFT(seed) {
 		steps = addStepDowns(rng, steps)
 	}
+	if seed%7 == 6 {
+		steps = addBlockRules(rng, steps)
+	}
 	return s, steps
 }
 

@@ -27,7 +27,7 @@ var (
 	pairs          = flag.Int("pairs", 3, "how often the benchmark measures both systems")
 	samples        = flag.Int("samples", 21, "the number of transfers by which the benchmark measures latency")
 	timeoutsCommit = flag.String("timeout-commit", "0s,50ms,300ms,1s", "the values of CometBFT's timeout_commit that the benchmark tries")
-	blockTimeouts  = flag.String("block-timeout", "", "values of Grapevine's block_timeout that the benchmark also measures, and does not count")
+	blockIntervals = flag.String("min-block-interval", "0s,1s,5s", "the values of Grapevine's min_block_interval that the benchmark tries")
 )
 
 // connections is the number of requests that the client has open at once, at all nodes together.
@@ -40,67 +40,62 @@ type measures struct {
 }
 
 // The same simd with the same genesis gets the same transfers from the same client, on four orderers and on four validators of CometBFT. For
-// each measure CometBFT counts with its best timeout_commit.
+// each measure CometBFT counts with its best timeout_commit, and Grapevine with its best min_block_interval.
 func TestSoakCosmosBenchmark(t *testing.T) {
 	http.DefaultTransport.(*http.Transport).MaxIdleConnsPerHost = connections
 	c := newSDKChain(t, simd, 4, 1+*transfers+*samples)
 
-	for _, timeout := range splitList(*blockTimeouts) {
-		settings := withGateway()
-		settings["block_timeout"] = timeout
-		c.measureGrapevine("Grapevine, block_timeout "+timeout, settings)
-	}
-	timeoutCommit, leastLatency := c.tuneCometBFT()
+	interval, ourLatency := tune(*blockIntervals, c.measureGrapevine)
+	timeoutCommit, theirLatency := tune(*timeoutsCommit, c.measureCometBFT)
 
-	var rates, latencies []float64
+	var rates []float64
 	for pair := range *pairs {
 		var ours, theirs measures
 		runs := []func(){
-			func() { ours = c.measureGrapevine("Grapevine", withGateway()) },
+			func() { ours = c.measureGrapevine(interval) },
 			func() { theirs = c.measureCometBFT(timeoutCommit) },
 		}
 		runs[pair%2]() // in turns, since a machine's speed drifts
 		runs[1-pair%2]()
 
 		rates = append(rates, ours.rate/theirs.rate)
-		latencies = append(latencies, ours.latency.Seconds()/min(theirs.latency, leastLatency).Seconds())
+		ourLatency = min(ourLatency, ours.latency)
+		theirLatency = min(theirLatency, theirs.latency)
 	}
 
-	t.Logf("against CometBFT's best: %.2f times the transfers a second, and %.2f times the latency", rates, latencies)
-	if median(rates) < 1 || median(latencies) > 1 {
+	t.Logf("against CometBFT's best: %.2f times the transfers a second, and %.2f times the latency", rates, ourLatency.Seconds()/theirLatency.Seconds())
+	if median(rates) < 1 || ourLatency > theirLatency {
 		t.Error("CometBFT is faster")
 	}
 }
 
-func splitList(list string) []string {
-	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
-}
-
 func median[T cmp.Ordered](values []T) T { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
-// tuneCometBFT returns the timeout_commit with the most transfers a second, and the least latency that it has seen.
-func (c *sdkChain) tuneCometBFT() (timeoutCommit string, leastLatency time.Duration) {
-	candidates := splitList(*timeoutsCommit)
+// tune returns the one of a setting's values that gives the most transfers a second, and the least latency that it has seen.
+func tune(values string, measure func(value string) measures) (chosen string, leastLatency time.Duration) {
+	candidates := strings.Split(values, ",")
 	if len(candidates) == 1 {
 		return candidates[0], patience
 	}
 
 	best := measures{latency: patience}
 	for _, candidate := range candidates {
-		m := c.measureCometBFT(candidate)
+		m := measure(candidate)
 		if m.rate > best.rate {
-			timeoutCommit, best.rate = candidate, m.rate
+			chosen, best.rate = candidate, m.rate
 		}
 		best.latency = min(best.latency, m.latency)
 	}
-	return timeoutCommit, best.latency
+	return chosen, best.latency
 }
 
-func (c *sdkChain) measureGrapevine(name string, settings map[string]string) measures {
+func (c *sdkChain) measureGrapevine(minBlockInterval string) measures {
+	interval, err := time.ParseDuration(minBlockInterval)
+	must(c.t, err)
 	must(c.t, local.Remove(filepath.Join(c.dir, "testnet")))
-	down := c.up(local.Config{Settings: settings})
+	down := c.up(local.Config{Settings: withGateway(), MinBlockInterval: interval})
 	defer down()
-	return c.measure(name, []string{c.url(0), c.url(1), c.url(2), c.url(3)})
+	return c.measure("Grapevine, min_block_interval "+minBlockInterval, []string{c.url(0), c.url(1), c.url(2), c.url(3)})
 }
 
 func (c *sdkChain) measureCometBFT(timeoutCommit string) measures {
@@ -161,7 +156,7 @@ func (c *sdkChain) measure(name string, urls []string) (m measures) {
 	seconds := time.Since(begun).Seconds()
 
 	m = measures{float64(*transfers) / seconds, median(took)}
-	c.t.Logf("%-32s %4.0f transfers a second for %.0f s, in %d blocks; from broadcast to result %v (%v to %v)",
+	c.t.Logf("%-34s %4.0f transfers a second for %.0f s, in %d blocks; from broadcast to result %v (%v to %v)",
 		name, m.rate, seconds, c.heightAt(urls[0])-firstHeight,
 		m.latency.Round(time.Millisecond), took[0].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
 	return m

@@ -63,7 +63,7 @@ func (w *securedWorld) methodAsker(client *http.Client, pattern string, protocol
 			req.Header().Set("Authorization", "Bearer "+token)
 		}
 		var err error
-		if isBidi(pattern) || strings.Contains(pattern, "/Watch") {
+		if isBidi(pattern) || strings.Contains(pattern, "/Watch") || strings.Contains(pattern, "/Follow") {
 			var stream *connect.ServerStreamForClient[struct{}]
 			if stream, err = c.CallServerStream(w.t.Context(), req); err == nil {
 				defer stream.Close()

@@ -162,46 +162,6 @@ func (n *node) notFound(height uint64) error {
 	return connect.NewError(connect.CodeNotFound, fmt.Errorf("no block at height %d: the chain ends at %d", height, tip))
 }
 
-// WatchBlocks implements apipbconnect.NodeHandler.
-func (n *node) WatchBlocks(ctx context.Context, req *connect.Request[apipb.WatchBlocksRequest], stream *connect.ServerStream[apipb.WatchBlocksResponse]) error {
-	start, beat := prepareStream(stream, req.Msg.Heartbeats)
-	return n.watchBlocks(ctx, req.Msg, start, beat, func(b *apipb.Block) error {
-		return stream.Send(&apipb.WatchBlocksResponse{Block: b})
-	})
-}
-
-// watchBlocks checks the request and calls start once. Then it calls send for each block, and beat at
-// intervals between blocks, until one of them fails, ctx is done or the node stops. It returns the
-// reason.
-func (n *node) watchBlocks(ctx context.Context, req *apipb.WatchBlocksRequest, start, beat func() error, send func(*apipb.Block) error) error {
-	d, err := parseDetail(req.Txs, TxsNone, req.Raw)
-	if err != nil {
-		return err
-	}
-	ctx, done, err := n.startStream(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	next := cmp.Or(req.From, n.cfg.Ledger.Tip().Height+1)
-	if next < n.cfg.Ledger.Base() {
-		return n.notFound(next)
-	}
-	if err := start(); err != nil {
-		return err
-	}
-	for ; ; next++ {
-		err := n.sendBlock(ctx, next, d, beat, send)
-		if base := n.cfg.Ledger.Base(); req.From == 0 && next < base { // the ledger was empty, and has begun at a snapshot
-			next = base - 1
-			continue
-		}
-		if err := n.streamError(ctx, err); err != nil {
-			return err
-		}
-	}
-}
-
 // startStream counts a stream until done is called, or returns an error if there are too many streams. The returned context
 // is also done when the node stops.
 func (n *node) startStream(ctx context.Context) (_ context.Context, done func(), err error) {
@@ -212,28 +172,6 @@ func (n *node) startStream(ctx context.Context) (_ context.Context, done func(),
 	ctx, cancel := context.WithCancel(ctx)
 	stopAfterFunc := context.AfterFunc(n.stopping, cancel)
 	return ctx, func() { stopAfterFunc(); cancel(); release() }, nil
-}
-
-// sendBlock waits for a block and for the memory of the answer, and sends the block. Between two blocks a
-// stream uses no memory of its budget.
-func (n *node) sendBlock(ctx context.Context, height uint64, d detail, beat func() error, send func(*apipb.Block) error) error {
-	if err := withHeartbeats(ctx, beat, func(ctx context.Context) error { return n.cfg.Ledger.Await(ctx, height, nil) }); err != nil {
-		return err
-	}
-	cost, err := n.answerCost(height, d)
-	if err != nil {
-		return err
-	}
-	budget := budgetOf(ctx)
-	if err := budget.acquire(ctx, cost); err != nil {
-		return err
-	}
-	defer budget.shrinkTo(0)
-	b, err := n.block(height, d)
-	if err != nil {
-		return err
-	}
-	return send(b)
 }
 
 // streamError returns the reason why a stream must end now, or nil if it can continue. The argument err is the result of the

@@ -13,8 +13,8 @@
 //	GET  /v1/events               WatchEvents, one event a line
 //	GET  /v1/arrivals             WatchArrivals, some arrivals a line; ?from=HEIGHT, ?tx=ID
 //	GET  /v1/blocks/{block}       GetBlock, by height or ID, or "tip"
-//	GET  /v1/blocks?from=HEIGHT   WatchBlocks, one block a line
-//	GET  /v1/txs?from=HEIGHT      WatchTxs, the matches of one block a line
+//	GET  /v1/blocks?from=HEIGHT   FollowBlocks, one block a line
+//	GET  /v1/txs?from=HEIGHT      FollowTxs, the matches of one block a line
 //	GET  /v1/txs/{id}             GetTx; ?wait=10s
 //	POST /v1/txs                  SubmitTxs, {"txs":["<base64>", …]}; ?wait=10s
 //	GET  /metrics /healthz /readyz

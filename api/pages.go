@@ -61,7 +61,7 @@ func (s *Server) handlePages(mux *router, n *node) {
 	mux.HandleFunc("GET /v1/query", s.queryPage(n))
 	mux.HandleFunc("POST /v1/query", s.queryPage(n))
 	mux.HandleFunc("GET /v1/txs", s.txsPage(n))
-	mux.HandleFunc("GET /v1/blocks", s.watchPage(n))
+	mux.HandleFunc("GET /v1/blocks", s.blocksPage(n))
 	mux.HandleFunc("POST /v1/events", page(s, func(ctx context.Context, r *http.Request) (*apipb.SendEventResponse, error) {
 		req := &apipb.SendEventRequest{}
 		err := cmp.Or(checkQuery(r), readRequest(r, req, `{"name":"deploy","payload":"<base64>"}`))
@@ -121,20 +121,6 @@ func (s *Server) txPage(n *node) http.HandlerFunc {
 	}
 }
 
-// watchPage serves WatchBlocks.
-func (s *Server) watchPage(n *node) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		req, err := watchRequest(r)
-		if err != nil {
-			s.refuse(w, r, err)
-			return
-		}
-		streamLines(s, w, r, func(start, beat func() error, send func(*apipb.Block) error) error {
-			return n.watchBlocks(r.Context(), req, start, beat, send)
-		})
-	}
-}
-
 // eventsPage serves WatchEvents.
 func (s *Server) eventsPage(n *node) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -191,7 +177,10 @@ func streamLines[M proto.Message](s *Server, w http.ResponseWriter, r *http.Requ
 		}
 		return write(append(line, '\n'))
 	})
-	s.refuse(lineWriter{w, started}, r, err) // a stream always ends with an error
+	if err == nil { // the last line has marked the end
+		return
+	}
+	s.refuse(lineWriter{w, started}, r, err)
 	if started {
 		io.WriteString(w, "\n")
 	}
@@ -245,20 +234,6 @@ func readRequest(r *http.Request, req proto.Message, example string) error {
 		return invalid(`reading %s: %w`, example, err)
 	}
 	return nil
-}
-
-func watchRequest(r *http.Request) (*apipb.WatchBlocksRequest, error) {
-	if err := checkQuery(r, "from", "txs", "raw"); err != nil {
-		return nil, err
-	}
-	from, err := queryHeight(r, "from")
-	if err != nil {
-		return nil, err
-	}
-	q := r.URL.Query()
-	req := &apipb.WatchBlocksRequest{Txs: q.Get("txs"), From: from}
-	req.Raw, err = queryFlag(q, "raw")
-	return req, err
 }
 
 // queryHeight parses a parameter whose value is a height. If the parameter is missing, queryHeight returns 0.

@@ -41,6 +41,8 @@ var scopes = map[string]access.Scope{
 	"/grpc.reflection.v1.ServerReflection/":      access.Read,
 	"/grpc.reflection.v1alpha.ServerReflection/": access.Read,
 
+	apipbconnect.NodeFollowBlocksProcedure:  access.Read,
+	apipbconnect.NodeFollowTxsProcedure:     access.Read,
 	apipbconnect.NodeGetBlockProcedure:      access.Read,
 	apipbconnect.NodeGetMemberProcedure:     access.Read,
 	apipbconnect.NodeGetMembersProcedure:    access.Read,

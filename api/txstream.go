@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -38,29 +37,32 @@ const (
 
 func newScanLimiter() *rate.Limiter { return rate.NewLimiter(scanRate, scanPart) }
 
-// txStream is the state of one call of WatchTxs.
+// txStream is the state of one stream of transactions.
 type txStream struct {
-	node    *node
-	senders []block.PublicKey
-	prefix  []byte
-	send    func(*apipb.WatchTxsResponse) error
+	*streamCursor
+	senders    []block.PublicKey
+	prefix     []byte
+	successful bool
 
-	next     uint64 // the height to read next
-	index    uint32 // the first index to read at this height
-	parent   string // the ID of the block before next; "": not known
+	send     func(*apipb.WatchTxsResponse) error
 	lastSent time.Time
 }
 
 // WatchTxs implements apipbconnect.NodeHandler.
 func (n *node) WatchTxs(ctx context.Context, req *connect.Request[apipb.WatchTxsRequest], stream *connect.ServerStream[apipb.WatchTxsResponse]) error {
+	return n.FollowTxs(ctx, connect.NewRequest(&apipb.FollowTxsRequest{Watch: req.Msg}), stream)
+}
+
+// FollowTxs implements apipbconnect.NodeHandler.
+func (n *node) FollowTxs(ctx context.Context, req *connect.Request[apipb.FollowTxsRequest], stream *connect.ServerStream[apipb.WatchTxsResponse]) error {
 	start, _ := prepareStream(stream, false)
-	return n.watchTxs(ctx, req.Msg, start, stream.Send)
+	return n.followTxs(ctx, req.Msg, start, stream.Send)
 }
 
 // senderParam is a query parameter that may be repeated.
 const senderParam = "sender"
 
-// txsPage serves WatchTxs.
+// txsPage serves FollowTxs.
 func (s *Server) txsPage(n *node) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		req, err := txsRequest(r)
@@ -69,98 +71,149 @@ func (s *Server) txsPage(n *node) http.HandlerFunc {
 			return
 		}
 		streamLines(s, w, r, func(start, _ func() error, send func(*apipb.WatchTxsResponse) error) error {
-			return n.watchTxs(r.Context(), req, start, send)
+			return n.followTxs(r.Context(), req, start, send)
 		})
 	}
 }
 
-func txsRequest(r *http.Request) (*apipb.WatchTxsRequest, error) {
-	from, err := queryHeight(r, "from")
-	if err = cmp.Or(checkQuery(r, "from", "index", "parent", senderParam, "prefix"), err); err != nil {
+func txsRequest(r *http.Request) (*apipb.FollowTxsRequest, error) {
+	q := r.URL.Query()
+	options, optionsErr := queryStreamOptions(r, "from", "index", "parent", "block_id", senderParam, "prefix", "successful")
+	from, fromErr := queryHeight(r, "from")
+	successful, successfulErr := queryFlag(q, "successful")
+	if err := cmp.Or(optionsErr, fromErr, successfulErr); err != nil {
 		return nil, err
 	}
-	q := r.URL.Query()
 	index, err := strconv.ParseUint(cmp.Or(q.Get("index"), "0"), 10, 32)
 	if err != nil {
 		return nil, invalid("index is %.40q: want the index of a transaction in its block", q.Get("index"))
 	}
-	return &apipb.WatchTxsRequest{From: from, Index: uint32(index), Parent: q.Get("parent"), Senders: q[senderParam], Prefix: []byte(q.Get("prefix"))}, nil
+
+	watch := &apipb.WatchTxsRequest{
+		From:    from,
+		Index:   uint32(index),
+		Parent:  q.Get("parent"),
+		Senders: q[senderParam],
+		Prefix:  []byte(q.Get("prefix")),
+	}
+	return &apipb.FollowTxsRequest{Watch: watch, Options: options, Successful: successful, BlockId: q.Get("block_id")}, nil
 }
 
 // newTxStream checks a request, and returns a stream at its cursor.
-func (n *node) newTxStream(req *apipb.WatchTxsRequest) (*txStream, error) {
+func (n *node) newTxStream(req *apipb.FollowTxsRequest) (*txStream, error) {
+	watch := cmp.Or(req.Watch, &apipb.WatchTxsRequest{})
 	switch {
-	case len(req.Senders) > maxFilterSenders:
-		return nil, invalid("%d senders: want at most %d", len(req.Senders), maxFilterSenders)
-	case len(req.Prefix) > maxFilterPrefix:
-		return nil, invalid("a prefix of %d bytes: want at most %d", len(req.Prefix), maxFilterPrefix)
-	case req.From == 0 && req.Index > 0:
-		return nil, invalid("index %d without from: give the height of its block too", req.Index)
+	case len(watch.Prefix) > maxFilterPrefix:
+		return nil, invalid("a prefix of %d bytes: want at most %d", len(watch.Prefix), maxFilterPrefix)
+	case watch.From == 0 && watch.Index > 0:
+		return nil, invalid("index %d without from: give the height of its block too", watch.Index)
 	}
-	s := &txStream{node: n, prefix: req.Prefix, next: cmp.Or(req.From, n.cfg.Ledger.Tip().Height+1), index: req.Index, lastSent: time.Now()}
-	if req.Parent != "" {
-		id, err := block.ParseID(req.Parent)
-		if err != nil || req.From == 0 {
-			return nil, invalid("parent %.80q: want the ID of the block before from, and from", req.Parent)
+	senders, err := parseSenders(watch.Senders)
+	if err != nil {
+		return nil, err
+	}
+
+	options := cmp.Or(req.Options, &apipb.StreamOptions{})
+	options.Results = options.Results || req.Successful
+	cursor, err := n.newStreamCursor(watch.From, watch.Parent, options)
+	if err != nil {
+		return nil, err
+	}
+
+	cursor.index = watch.Index
+	if req.BlockId != "" {
+		id, err := block.ParseID(req.BlockId)
+		if err != nil || watch.From == 0 {
+			return nil, invalid("block_id %.80q: want the ID of the block at from, and from", req.BlockId)
 		}
-		s.parent = id.String()
+		cursor.current = id.String()
 	}
-	for _, text := range req.Senders {
+	return &txStream{streamCursor: cursor, senders: senders, prefix: watch.Prefix, successful: req.Successful, lastSent: time.Now()}, nil
+}
+
+func parseSenders(texts []string) (keys []block.PublicKey, _ error) {
+	if len(texts) > maxFilterSenders {
+		return nil, invalid("%d senders: want at most %d", len(texts), maxFilterSenders)
+	}
+
+	for _, text := range texts {
 		digits, err := block.ParseID(text)
 		key := block.PublicKey(digits)
 		if err != nil {
-			if key, err = genesis.ParsePeerID(text); err != nil {
-				return nil, invalid("sender %.80q: want a public key of 64 hexadecimal digits, or its peer ID", text)
-			}
+			key, err = genesis.ParsePeerID(text)
 		}
-		s.senders = append(s.senders, key)
+		if err != nil {
+			return nil, invalid("sender %.80q: want a public key of 64 hexadecimal digits, or its peer ID", text)
+		}
+		keys = append(keys, key)
 	}
-	if s.next < n.cfg.Ledger.Base() {
-		return nil, n.notFound(s.next)
-	}
-	return s, nil
+	return keys, nil
 }
 
-// watchTxs checks the request and calls start once. Then it calls send, until that fails, ctx is done or the node stops. It returns the
-// reason.
-func (n *node) watchTxs(ctx context.Context, req *apipb.WatchTxsRequest, start func() error, send func(*apipb.WatchTxsResponse) error) error {
+// followTxs checks the request, calls start once, and then send for each message. It returns nil at the end of the
+// requested range, and otherwise the reason why the stream has ended.
+func (n *node) followTxs(ctx context.Context, req *apipb.FollowTxsRequest, start func() error, send func(*apipb.WatchTxsResponse) error) error {
 	s, err := n.newTxStream(req)
 	if err != nil {
 		return err
 	}
+	s.send = send
+
 	ctx, done, err := n.startStream(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
-	s.send = send
-	if err = start(); err == nil && req.From == 0 {
-		err = s.report() // the reader does not know its cursor yet
+	if err := start(); err != nil {
+		return err
+	}
+
+	readerLacksCursor := req.Watch.GetFrom() == 0 && !s.isRange()
+	if readerLacksCursor || s.warning() != "" {
+		err = s.report()
 	}
 	for err == nil {
 		err = n.streamError(ctx, s.step(ctx))
 	}
-	return err
+	if !errors.Is(err, errEndOfRange) {
+		return err
+	}
+
+	last := s.progress()
+	last.End = new(true)
+	return send(last)
+}
+
+// progress returns a message that has only the cursor.
+func (s *txStream) progress() *apipb.WatchTxsResponse {
+	res := &apipb.WatchTxsResponse{Height: s.next - 1, BlockId: s.parent}
+	if warning := s.warning(); warning != "" {
+		res.Warning = &warning
+	}
+	return res
 }
 
 // report sends the progress.
 func (s *txStream) report() error {
 	s.lastSent = time.Now()
-	return s.send(&apipb.WatchTxsResponse{Height: s.next - 1, BlockId: s.parent})
+	return s.send(s.progress())
 }
 
 // step waits for the next block, and sends its matches or the progress.
 func (s *txStream) step(ctx context.Context) error {
-	l := s.node.cfg.Ledger
-	if err := withHeartbeats(ctx, s.report, func(ctx context.Context) error { return l.Await(ctx, s.next, nil) }); err != nil {
-		return err
-	}
-	isOnDisk := l.Recent(s.next) == nil
-	matches, skipped, err := s.sendMatches(ctx)
+	h, err := s.await(ctx, s.report)
 	if err != nil {
 		return err
 	}
-	s.next, s.index = s.next+1, 0
+
+	l := s.node.cfg.Ledger
+	isOnDisk := l.Recent(s.next) == nil
+	matches, skipped, err := s.sendMatches(ctx, h)
+	if err != nil {
+		return err
+	}
+	s.pass(h.Height, h.ID().String())
+
 	if isOnDisk && skipped > 0 {
 		if err := s.pay(ctx, skipped); err != nil {
 			return err
@@ -190,42 +243,62 @@ func (s *txStream) pay(ctx context.Context, skipped int) error {
 	return nil
 }
 
-// sendMatches sends the matching transactions of the next block, if there are any. It returns their number, and the size of the others.
-func (s *txStream) sendMatches(ctx context.Context) (matches, skipped int, err error) {
-	cost, err := s.node.answerCost(s.next, detail{txs: TxsFull})
+// sendMatches sends the matching transactions of a block, if there are any. It returns their number, and the bytes that
+// were read and not sent.
+func (s *txStream) sendMatches(ctx context.Context, h *block.Header) (matches, skipped int, err error) {
+	resultBytes, err := s.reserve(ctx, h, detail{txs: TxsFull}, s.report)
 	if err != nil {
 		return 0, 0, err
 	}
-	budget := budgetOf(ctx)
-	if err := budget.acquire(ctx, cost); err != nil {
-		return 0, 0, err
-	}
-	defer budget.shrinkTo(0)
-	b, err := s.node.cfg.Ledger.Block(s.next)
+	defer budgetOf(ctx).shrinkTo(0)
+
+	b, err := s.node.cfg.Ledger.Block(h.Height)
 	if errors.Is(err, ledger.ErrNotFound) {
-		err = s.node.notFound(s.next)
+		err = s.node.notFound(h.Height)
 	}
 	if err != nil {
 		return 0, 0, err
 	}
-	if s.parent != "" && b.Parent.String() != s.parent {
-		return 0, 0, connect.NewError(connect.CodeFailedPrecondition,
-			fmt.Errorf("block %d has the parent %s, want %.8s: this node has another chain than the one that was read so far", b.Height, b.Parent.Short(), s.parent))
+	txs, err := s.selectTxs(ctx, b)
+	if err != nil {
+		return 0, 0, err
 	}
-	s.parent = b.ID().String()
-	res := &apipb.WatchTxsResponse{Height: b.Height, Time: nanoView(b.TimeNano), BlockId: s.parent}
-	for i, t := range b.Txs {
-		if uint32(i) >= s.index && s.matches(t) {
-			res.Txs = append(res.Txs, &apipb.PlacedTx{Index: uint32(i), Tx: txView(t, false)})
-		} else {
-			skipped += t.Size()
-		}
+
+	skipped = int(h.BodySize) + resultBytes
+	for _, t := range txs {
+		skipped -= b.Txs[t.Index].Size() + len(t.Result.GetLog()) + len(t.Result.GetData())
 	}
-	if len(res.Txs) == 0 {
+	if len(txs) == 0 {
 		return 0, skipped, nil
 	}
+
 	s.lastSent = time.Now()
-	return len(res.Txs), skipped, s.send(res)
+	res := &apipb.WatchTxsResponse{Height: b.Height, Time: nanoView(b.TimeNano), BlockId: b.ID().String(), Txs: txs}
+	return len(txs), skipped, s.send(res)
+}
+
+// selectTxs returns the transactions that the stream sends of the block at its cursor.
+func (s *txStream) selectTxs(ctx context.Context, b *block.Block) (txs []*apipb.PlacedTx, _ error) {
+	for i, t := range b.Txs {
+		if uint32(i) >= s.index && s.matches(t) {
+			txs = append(txs, &apipb.PlacedTx{Index: uint32(i), Tx: txView(t, false)})
+		}
+	}
+	if !s.withResults || len(txs) == 0 {
+		return txs, nil
+	}
+
+	results, _, err := s.node.executedResults(ctx, &b.Header)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range txs {
+		t.Result = results[t.Index]
+	}
+	if s.successful {
+		txs = slices.DeleteFunc(txs, func(t *apipb.PlacedTx) bool { return t.Result.Code != 0 })
+	}
+	return txs, nil
 }
 
 func (s *txStream) matches(t *block.Tx) bool {

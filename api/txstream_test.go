@@ -28,6 +28,15 @@ func (w *world) txLines(query string) func() string {
 		text := fmt.Sprint(res.Height)
 		for _, t := range res.Txs {
 			text += fmt.Sprintf(" %d=%s", t.Index, t.Tx.Payload)
+			if t.Result != nil {
+				text += fmt.Sprintf("(%d)", t.Result.Code)
+			}
+		}
+		if res.GetWarning() != "" {
+			text += " warning"
+		}
+		if res.GetEnd() {
+			text += " end"
 		}
 		return text
 	}
@@ -81,7 +90,7 @@ func TestTxStreamRefusesBadRequests(t *testing.T) {
 		"sender=bob":     "64 hexadecimal digits",
 		"index=2":        "without from",
 		"from=1&index=x": "want the index",
-		"to=3":           "unknown query parameter",
+		"last=3":         "unknown query parameter",
 		"prefix=" + strings.Repeat("x", maxFilterPrefix+1):                    "at most 256",
 		strings.Repeat("sender="+block.ID{}.String()+"&", maxFilterSenders+1): "at most 32",
 	} {

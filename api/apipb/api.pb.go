@@ -1201,6 +1201,7 @@ func (x *WatchBlocksRequest) GetHeartbeats() bool {
 type WatchBlocksResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Block         *Block                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`
+	End           *bool                  `protobuf:"varint,2,opt,name=end,proto3,oneof" json:"end,omitempty"` // the range is complete: this is the last response, and has no block
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1240,6 +1241,13 @@ func (x *WatchBlocksResponse) GetBlock() *Block {
 		return x.Block
 	}
 	return nil
+}
+
+func (x *WatchBlocksResponse) GetEnd() bool {
+	if x != nil && x.End != nil {
+		return *x.End
+	}
+	return false
 }
 
 type WatchTxsRequest struct {
@@ -1326,6 +1334,8 @@ type WatchTxsResponse struct {
 	Time          string                 `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`      // of the block, if there are transactions
 	Txs           []*PlacedTx            `protobuf:"bytes,3,rep,name=txs,proto3" json:"txs,omitempty"`
 	BlockId       string                 `protobuf:"bytes,4,opt,name=block_id,json=blockId,proto3" json:"block_id,omitempty"` // of the block at height, as parent when continuing; may be empty before the stream's first block
+	End           *bool                  `protobuf:"varint,5,opt,name=end,proto3,oneof" json:"end,omitempty"`                 // the range is complete: this is the last response, and has no transactions
+	Warning       *string                `protobuf:"bytes,6,opt,name=warning,proto3,oneof" json:"warning,omitempty"`          // for people, while the cursor is beyond the node's tip; height then only repeats the cursor
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1388,11 +1398,26 @@ func (x *WatchTxsResponse) GetBlockId() string {
 	return ""
 }
 
+func (x *WatchTxsResponse) GetEnd() bool {
+	if x != nil && x.End != nil {
+		return *x.End
+	}
+	return false
+}
+
+func (x *WatchTxsResponse) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
+	}
+	return ""
+}
+
 // PlacedTx is a transaction with its place in a block.
 type PlacedTx struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint32                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // counts transactions of all kinds
 	Tx            *Tx                    `protobuf:"bytes,2,opt,name=tx,proto3" json:"tx,omitempty"`
+	Result        *TxResult              `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"` // if results are asked for
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1441,6 +1466,219 @@ func (x *PlacedTx) GetTx() *Tx {
 	return nil
 }
 
+func (x *PlacedTx) GetResult() *TxResult {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+type FollowBlocksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Watch         *WatchBlocksRequest    `protobuf:"bytes,1,opt,name=watch,proto3" json:"watch,omitempty"`
+	Options       *StreamOptions         `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
+	Parent        string                 `protobuf:"bytes,3,opt,name=parent,proto3" json:"parent,omitempty"` // as in WatchTxsRequest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowBlocksRequest) Reset() {
+	*x = FollowBlocksRequest{}
+	mi := &file_api_apipb_api_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowBlocksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowBlocksRequest) ProtoMessage() {}
+
+func (x *FollowBlocksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowBlocksRequest.ProtoReflect.Descriptor instead.
+func (*FollowBlocksRequest) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *FollowBlocksRequest) GetWatch() *WatchBlocksRequest {
+	if x != nil {
+		return x.Watch
+	}
+	return nil
+}
+
+func (x *FollowBlocksRequest) GetOptions() *StreamOptions {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+func (x *FollowBlocksRequest) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
+type FollowTxsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Watch         *WatchTxsRequest       `protobuf:"bytes,1,opt,name=watch,proto3" json:"watch,omitempty"`
+	Options       *StreamOptions         `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
+	Successful    bool                   `protobuf:"varint,3,opt,name=successful,proto3" json:"successful,omitempty"`         // only transactions whose result has the code 0; implies results
+	BlockId       string                 `protobuf:"bytes,4,opt,name=block_id,json=blockId,proto3" json:"block_id,omitempty"` // like parent, for a cursor within a block: the ID of the block at from
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowTxsRequest) Reset() {
+	*x = FollowTxsRequest{}
+	mi := &file_api_apipb_api_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowTxsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowTxsRequest) ProtoMessage() {}
+
+func (x *FollowTxsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowTxsRequest.ProtoReflect.Descriptor instead.
+func (*FollowTxsRequest) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *FollowTxsRequest) GetWatch() *WatchTxsRequest {
+	if x != nil {
+		return x.Watch
+	}
+	return nil
+}
+
+func (x *FollowTxsRequest) GetOptions() *StreamOptions {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+func (x *FollowTxsRequest) GetSuccessful() bool {
+	if x != nil {
+		return x.Successful
+	}
+	return false
+}
+
+func (x *FollowTxsRequest) GetBlockId() string {
+	if x != nil {
+		return x.BlockId
+	}
+	return ""
+}
+
+// StreamOptions apply to streams of blocks and of transactions. A block must lie within all bounds that are set. With
+// any bound, a from of 0 means the beginning of the chain.
+type StreamOptions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Results       bool                   `protobuf:"varint,1,opt,name=results,proto3" json:"results,omitempty"` // wait until each block is executed, and add the results; a node that lacks them ends the stream
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`  // ID of the genesis, or its first 8 digits or more; a node of another network refuses the stream
+	To            uint64                 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`           // height of the last block; 0: none
+	Since         string                 `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`      // only blocks with this time or a later one
+	Until         string                 `protobuf:"bytes,5,opt,name=until,proto3" json:"until,omitempty"`      // only blocks with an earlier time; on an idle chain a ready node ends the stream by its clock
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamOptions) Reset() {
+	*x = StreamOptions{}
+	mi := &file_api_apipb_api_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamOptions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamOptions) ProtoMessage() {}
+
+func (x *StreamOptions) ProtoReflect() protoreflect.Message {
+	mi := &file_api_apipb_api_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamOptions.ProtoReflect.Descriptor instead.
+func (*StreamOptions) Descriptor() ([]byte, []int) {
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *StreamOptions) GetResults() bool {
+	if x != nil {
+		return x.Results
+	}
+	return false
+}
+
+func (x *StreamOptions) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *StreamOptions) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *StreamOptions) GetSince() string {
+	if x != nil {
+		return x.Since
+	}
+	return ""
+}
+
+func (x *StreamOptions) GetUntil() string {
+	if x != nil {
+		return x.Until
+	}
+	return ""
+}
+
 type Block struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1452,7 +1690,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_api_apipb_api_proto_msgTypes[21]
+	mi := &file_api_apipb_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1464,7 +1702,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[21]
+	mi := &file_api_apipb_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1477,7 +1715,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{21}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Block) GetHeader() *Header {
@@ -1527,7 +1765,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_api_apipb_api_proto_msgTypes[22]
+	mi := &file_api_apipb_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1777,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[22]
+	mi := &file_api_apipb_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1790,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{22}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Header) GetId() string {
@@ -1688,7 +1926,7 @@ type Body struct {
 
 func (x *Body) Reset() {
 	*x = Body{}
-	mi := &file_api_apipb_api_proto_msgTypes[23]
+	mi := &file_api_apipb_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1938,7 @@ func (x *Body) String() string {
 func (*Body) ProtoMessage() {}
 
 func (x *Body) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[23]
+	mi := &file_api_apipb_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1951,7 @@ func (x *Body) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Body.ProtoReflect.Descriptor instead.
 func (*Body) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{23}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Body) GetTxIds() []string {
@@ -1778,7 +2016,7 @@ type Fact struct {
 
 func (x *Fact) Reset() {
 	*x = Fact{}
-	mi := &file_api_apipb_api_proto_msgTypes[24]
+	mi := &file_api_apipb_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1790,7 +2028,7 @@ func (x *Fact) String() string {
 func (*Fact) ProtoMessage() {}
 
 func (x *Fact) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[24]
+	mi := &file_api_apipb_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1803,7 +2041,7 @@ func (x *Fact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fact.ProtoReflect.Descriptor instead.
 func (*Fact) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{24}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Fact) GetVia() string {
@@ -1884,7 +2122,7 @@ type GetMembersRequest struct {
 
 func (x *GetMembersRequest) Reset() {
 	*x = GetMembersRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[25]
+	mi := &file_api_apipb_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +2134,7 @@ func (x *GetMembersRequest) String() string {
 func (*GetMembersRequest) ProtoMessage() {}
 
 func (x *GetMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[25]
+	mi := &file_api_apipb_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +2147,7 @@ func (x *GetMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMembersRequest.ProtoReflect.Descriptor instead.
 func (*GetMembersRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{25}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{28}
 }
 
 type GetMembersResponse struct {
@@ -1922,7 +2160,7 @@ type GetMembersResponse struct {
 
 func (x *GetMembersResponse) Reset() {
 	*x = GetMembersResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[26]
+	mi := &file_api_apipb_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1934,7 +2172,7 @@ func (x *GetMembersResponse) String() string {
 func (*GetMembersResponse) ProtoMessage() {}
 
 func (x *GetMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[26]
+	mi := &file_api_apipb_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1947,7 +2185,7 @@ func (x *GetMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMembersResponse.ProtoReflect.Descriptor instead.
 func (*GetMembersResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{26}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetMembersResponse) GetMembers() []*Member {
@@ -1986,7 +2224,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_api_apipb_api_proto_msgTypes[27]
+	mi := &file_api_apipb_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2236,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[27]
+	mi := &file_api_apipb_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2249,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{27}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Member) GetPeerId() string {
@@ -2121,7 +2359,7 @@ type GetMemberRequest struct {
 
 func (x *GetMemberRequest) Reset() {
 	*x = GetMemberRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[28]
+	mi := &file_api_apipb_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2371,7 @@ func (x *GetMemberRequest) String() string {
 func (*GetMemberRequest) ProtoMessage() {}
 
 func (x *GetMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[28]
+	mi := &file_api_apipb_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2384,7 @@ func (x *GetMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMemberRequest.ProtoReflect.Descriptor instead.
 func (*GetMemberRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{28}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetMemberRequest) GetPeerId() string {
@@ -2176,7 +2414,7 @@ type GetMemberResponse struct {
 
 func (x *GetMemberResponse) Reset() {
 	*x = GetMemberResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[29]
+	mi := &file_api_apipb_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2188,7 +2426,7 @@ func (x *GetMemberResponse) String() string {
 func (*GetMemberResponse) ProtoMessage() {}
 
 func (x *GetMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[29]
+	mi := &file_api_apipb_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2201,7 +2439,7 @@ func (x *GetMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMemberResponse.ProtoReflect.Descriptor instead.
 func (*GetMemberResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{29}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetMemberResponse) GetPeerId() string {
@@ -2302,7 +2540,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_api_apipb_api_proto_msgTypes[30]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2552,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[30]
+	mi := &file_api_apipb_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2565,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{30}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Judgement) GetAt() string {
@@ -2375,7 +2613,7 @@ type SetTagsRequest struct {
 
 func (x *SetTagsRequest) Reset() {
 	*x = SetTagsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2625,7 @@ func (x *SetTagsRequest) String() string {
 func (*SetTagsRequest) ProtoMessage() {}
 
 func (x *SetTagsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[31]
+	mi := &file_api_apipb_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2638,7 @@ func (x *SetTagsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTagsRequest.ProtoReflect.Descriptor instead.
 func (*SetTagsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{31}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetTagsRequest) GetSet() map[string]string {
@@ -2426,7 +2664,7 @@ type SetTagsResponse struct {
 
 func (x *SetTagsResponse) Reset() {
 	*x = SetTagsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2438,7 +2676,7 @@ func (x *SetTagsResponse) String() string {
 func (*SetTagsResponse) ProtoMessage() {}
 
 func (x *SetTagsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[32]
+	mi := &file_api_apipb_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2451,7 +2689,7 @@ func (x *SetTagsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTagsResponse.ProtoReflect.Descriptor instead.
 func (*SetTagsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{32}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetTagsResponse) GetTags() map[string]string {
@@ -2469,7 +2707,7 @@ type GetNetworkRequest struct {
 
 func (x *GetNetworkRequest) Reset() {
 	*x = GetNetworkRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2719,7 @@ func (x *GetNetworkRequest) String() string {
 func (*GetNetworkRequest) ProtoMessage() {}
 
 func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[33]
+	mi := &file_api_apipb_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2732,7 @@ func (x *GetNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkRequest.ProtoReflect.Descriptor instead.
 func (*GetNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{33}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
 }
 
 type GetNetworkResponse struct {
@@ -2507,7 +2745,7 @@ type GetNetworkResponse struct {
 
 func (x *GetNetworkResponse) Reset() {
 	*x = GetNetworkResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2757,7 @@ func (x *GetNetworkResponse) String() string {
 func (*GetNetworkResponse) ProtoMessage() {}
 
 func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[34]
+	mi := &file_api_apipb_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2770,7 @@ func (x *GetNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNetworkResponse.ProtoReflect.Descriptor instead.
 func (*GetNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{34}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetNetworkResponse) GetSeen() *Totals {
@@ -2563,7 +2801,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2575,7 +2813,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[35]
+	mi := &file_api_apipb_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2588,7 +2826,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{35}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Totals) GetMembers() float64 {
@@ -2636,7 +2874,7 @@ type SendEventRequest struct {
 
 func (x *SendEventRequest) Reset() {
 	*x = SendEventRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2886,7 @@ func (x *SendEventRequest) String() string {
 func (*SendEventRequest) ProtoMessage() {}
 
 func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[36]
+	mi := &file_api_apipb_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2899,7 @@ func (x *SendEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventRequest.ProtoReflect.Descriptor instead.
 func (*SendEventRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{36}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SendEventRequest) GetName() string {
@@ -2686,7 +2924,7 @@ type SendEventResponse struct {
 
 func (x *SendEventResponse) Reset() {
 	*x = SendEventResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2936,7 @@ func (x *SendEventResponse) String() string {
 func (*SendEventResponse) ProtoMessage() {}
 
 func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[37]
+	mi := &file_api_apipb_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2949,7 @@ func (x *SendEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventResponse.ProtoReflect.Descriptor instead.
 func (*SendEventResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{37}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
 }
 
 type WatchEventsRequest struct {
@@ -2723,7 +2961,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2973,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[38]
+	mi := &file_api_apipb_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2986,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{38}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatchEventsRequest) GetHeartbeats() bool {
@@ -2772,7 +3010,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2784,7 +3022,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[39]
+	mi := &file_api_apipb_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2797,7 +3035,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{39}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Event) GetPeerId() string {
@@ -2846,7 +3084,7 @@ type WatchArrivalsRequest struct {
 
 func (x *WatchArrivalsRequest) Reset() {
 	*x = WatchArrivalsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +3096,7 @@ func (x *WatchArrivalsRequest) String() string {
 func (*WatchArrivalsRequest) ProtoMessage() {}
 
 func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[40]
+	mi := &file_api_apipb_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +3109,7 @@ func (x *WatchArrivalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsRequest.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{40}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WatchArrivalsRequest) GetFrom() uint64 {
@@ -2906,7 +3144,7 @@ type WatchArrivalsResponse struct {
 
 func (x *WatchArrivalsResponse) Reset() {
 	*x = WatchArrivalsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +3156,7 @@ func (x *WatchArrivalsResponse) String() string {
 func (*WatchArrivalsResponse) ProtoMessage() {}
 
 func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[41]
+	mi := &file_api_apipb_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +3169,7 @@ func (x *WatchArrivalsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchArrivalsResponse.ProtoReflect.Descriptor instead.
 func (*WatchArrivalsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{41}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WatchArrivalsResponse) GetArrivals() []*Arrival {
@@ -2967,7 +3205,7 @@ type Pooled struct {
 
 func (x *Pooled) Reset() {
 	*x = Pooled{}
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2979,7 +3217,7 @@ func (x *Pooled) String() string {
 func (*Pooled) ProtoMessage() {}
 
 func (x *Pooled) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[42]
+	mi := &file_api_apipb_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2992,7 +3230,7 @@ func (x *Pooled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pooled.ProtoReflect.Descriptor instead.
 func (*Pooled) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{42}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Pooled) GetPeerId() string {
@@ -3034,7 +3272,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3046,7 +3284,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[43]
+	mi := &file_api_apipb_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3059,7 +3297,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{43}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Arrival) GetPeerId() string {
@@ -3137,7 +3375,7 @@ type ArrivedBlock struct {
 
 func (x *ArrivedBlock) Reset() {
 	*x = ArrivedBlock{}
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3149,7 +3387,7 @@ func (x *ArrivedBlock) String() string {
 func (*ArrivedBlock) ProtoMessage() {}
 
 func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[44]
+	mi := &file_api_apipb_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3162,7 +3400,7 @@ func (x *ArrivedBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivedBlock.ProtoReflect.Descriptor instead.
 func (*ArrivedBlock) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{44}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ArrivedBlock) GetTime() string {
@@ -3194,7 +3432,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3206,7 +3444,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[45]
+	mi := &file_api_apipb_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3219,7 +3457,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{45}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
 }
 
 type GetStatusResponse struct {
@@ -3263,7 +3501,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3275,7 +3513,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[46]
+	mi := &file_api_apipb_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3288,7 +3526,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{46}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetStatusResponse) GetPeerId() string {
@@ -3535,7 +3773,7 @@ type BFTStatus struct {
 
 func (x *BFTStatus) Reset() {
 	*x = BFTStatus{}
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3547,7 +3785,7 @@ func (x *BFTStatus) String() string {
 func (*BFTStatus) ProtoMessage() {}
 
 func (x *BFTStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[47]
+	mi := &file_api_apipb_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3560,7 +3798,7 @@ func (x *BFTStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BFTStatus.ProtoReflect.Descriptor instead.
 func (*BFTStatus) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{47}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *BFTStatus) GetRound() uint32 {
@@ -3607,7 +3845,7 @@ type RoundChange struct {
 
 func (x *RoundChange) Reset() {
 	*x = RoundChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3619,7 +3857,7 @@ func (x *RoundChange) String() string {
 func (*RoundChange) ProtoMessage() {}
 
 func (x *RoundChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[48]
+	mi := &file_api_apipb_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3632,7 +3870,7 @@ func (x *RoundChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundChange.ProtoReflect.Descriptor instead.
 func (*RoundChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{48}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RoundChange) GetTime() string {
@@ -3698,7 +3936,7 @@ type Equivocation struct {
 
 func (x *Equivocation) Reset() {
 	*x = Equivocation{}
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3710,7 +3948,7 @@ func (x *Equivocation) String() string {
 func (*Equivocation) ProtoMessage() {}
 
 func (x *Equivocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[49]
+	mi := &file_api_apipb_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3723,7 +3961,7 @@ func (x *Equivocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Equivocation.ProtoReflect.Descriptor instead.
 func (*Equivocation) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{49}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Equivocation) GetOrderer() string {
@@ -3781,7 +4019,7 @@ type Orderer struct {
 
 func (x *Orderer) Reset() {
 	*x = Orderer{}
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3793,7 +4031,7 @@ func (x *Orderer) String() string {
 func (*Orderer) ProtoMessage() {}
 
 func (x *Orderer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[50]
+	mi := &file_api_apipb_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3806,7 +4044,7 @@ func (x *Orderer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Orderer.ProtoReflect.Descriptor instead.
 func (*Orderer) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{50}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Orderer) GetPeerId() string {
@@ -3902,7 +4140,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3914,7 +4152,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[51]
+	mi := &file_api_apipb_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3927,7 +4165,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{51}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Limits) GetMaxTxBytes() uint64 {
@@ -3988,7 +4226,7 @@ type PruneLedgerRequest struct {
 
 func (x *PruneLedgerRequest) Reset() {
 	*x = PruneLedgerRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4000,7 +4238,7 @@ func (x *PruneLedgerRequest) String() string {
 func (*PruneLedgerRequest) ProtoMessage() {}
 
 func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[52]
+	mi := &file_api_apipb_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4013,7 +4251,7 @@ func (x *PruneLedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerRequest.ProtoReflect.Descriptor instead.
 func (*PruneLedgerRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{52}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PruneLedgerRequest) GetKeep() string {
@@ -4035,7 +4273,7 @@ type PruneLedgerResponse struct {
 
 func (x *PruneLedgerResponse) Reset() {
 	*x = PruneLedgerResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4047,7 +4285,7 @@ func (x *PruneLedgerResponse) String() string {
 func (*PruneLedgerResponse) ProtoMessage() {}
 
 func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[53]
+	mi := &file_api_apipb_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4060,7 +4298,7 @@ func (x *PruneLedgerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneLedgerResponse.ProtoReflect.Descriptor instead.
 func (*PruneLedgerResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{53}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PruneLedgerResponse) GetBase() uint64 {
@@ -4101,7 +4339,7 @@ type GetRulesRequest struct {
 
 func (x *GetRulesRequest) Reset() {
 	*x = GetRulesRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4113,7 +4351,7 @@ func (x *GetRulesRequest) String() string {
 func (*GetRulesRequest) ProtoMessage() {}
 
 func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[54]
+	mi := &file_api_apipb_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4126,7 +4364,7 @@ func (x *GetRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetRulesRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{54}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetRulesRequest) GetHeight() uint64 {
@@ -4154,7 +4392,7 @@ type GetRulesResponse struct {
 
 func (x *GetRulesResponse) Reset() {
 	*x = GetRulesResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4166,7 +4404,7 @@ func (x *GetRulesResponse) String() string {
 func (*GetRulesResponse) ProtoMessage() {}
 
 func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[55]
+	mi := &file_api_apipb_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4179,7 +4417,7 @@ func (x *GetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRulesResponse.ProtoReflect.Descriptor instead.
 func (*GetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{55}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GetRulesResponse) GetRules() *Rules {
@@ -4230,7 +4468,7 @@ type Rules struct {
 
 func (x *Rules) Reset() {
 	*x = Rules{}
-	mi := &file_api_apipb_api_proto_msgTypes[56]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4242,7 +4480,7 @@ func (x *Rules) String() string {
 func (*Rules) ProtoMessage() {}
 
 func (x *Rules) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[56]
+	mi := &file_api_apipb_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4493,7 @@ func (x *Rules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rules.ProtoReflect.Descriptor instead.
 func (*Rules) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{56}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Rules) GetNumber() uint32 {
@@ -4398,7 +4636,7 @@ type RulesChange struct {
 
 func (x *RulesChange) Reset() {
 	*x = RulesChange{}
-	mi := &file_api_apipb_api_proto_msgTypes[57]
+	mi := &file_api_apipb_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4410,7 +4648,7 @@ func (x *RulesChange) String() string {
 func (*RulesChange) ProtoMessage() {}
 
 func (x *RulesChange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[57]
+	mi := &file_api_apipb_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4423,7 +4661,7 @@ func (x *RulesChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesChange.ProtoReflect.Descriptor instead.
 func (*RulesChange) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{57}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RulesChange) GetHeight() uint64 {
@@ -4472,7 +4710,7 @@ type RulesStep struct {
 
 func (x *RulesStep) Reset() {
 	*x = RulesStep{}
-	mi := &file_api_apipb_api_proto_msgTypes[58]
+	mi := &file_api_apipb_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4484,7 +4722,7 @@ func (x *RulesStep) String() string {
 func (*RulesStep) ProtoMessage() {}
 
 func (x *RulesStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[58]
+	mi := &file_api_apipb_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4497,7 +4735,7 @@ func (x *RulesStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesStep.ProtoReflect.Descriptor instead.
 func (*RulesStep) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{58}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RulesStep) GetAction() string {
@@ -4523,7 +4761,7 @@ type FreezeOrdererRequest struct {
 
 func (x *FreezeOrdererRequest) Reset() {
 	*x = FreezeOrdererRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[59]
+	mi := &file_api_apipb_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4535,7 +4773,7 @@ func (x *FreezeOrdererRequest) String() string {
 func (*FreezeOrdererRequest) ProtoMessage() {}
 
 func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[59]
+	mi := &file_api_apipb_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4548,7 +4786,7 @@ func (x *FreezeOrdererRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererRequest.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{59}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FreezeOrdererRequest) GetRequest() []byte {
@@ -4569,7 +4807,7 @@ type FreezeOrdererResponse struct {
 
 func (x *FreezeOrdererResponse) Reset() {
 	*x = FreezeOrdererResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[60]
+	mi := &file_api_apipb_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4819,7 @@ func (x *FreezeOrdererResponse) String() string {
 func (*FreezeOrdererResponse) ProtoMessage() {}
 
 func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[60]
+	mi := &file_api_apipb_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4594,7 +4832,7 @@ func (x *FreezeOrdererResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOrdererResponse.ProtoReflect.Descriptor instead.
 func (*FreezeOrdererResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{60}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FreezeOrdererResponse) GetFrozen() []byte {
@@ -4630,7 +4868,7 @@ type DraftRecoveryRequest struct {
 
 func (x *DraftRecoveryRequest) Reset() {
 	*x = DraftRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[61]
+	mi := &file_api_apipb_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4642,7 +4880,7 @@ func (x *DraftRecoveryRequest) String() string {
 func (*DraftRecoveryRequest) ProtoMessage() {}
 
 func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[61]
+	mi := &file_api_apipb_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4655,7 +4893,7 @@ func (x *DraftRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{61}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DraftRecoveryRequest) GetParent() string {
@@ -4695,7 +4933,7 @@ type DraftRecoveryResponse struct {
 
 func (x *DraftRecoveryResponse) Reset() {
 	*x = DraftRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[62]
+	mi := &file_api_apipb_api_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4707,7 +4945,7 @@ func (x *DraftRecoveryResponse) String() string {
 func (*DraftRecoveryResponse) ProtoMessage() {}
 
 func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[62]
+	mi := &file_api_apipb_api_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4720,7 +4958,7 @@ func (x *DraftRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*DraftRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{62}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DraftRecoveryResponse) GetHeader() []byte {
@@ -4739,7 +4977,7 @@ type SubmitRecoveryRequest struct {
 
 func (x *SubmitRecoveryRequest) Reset() {
 	*x = SubmitRecoveryRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[63]
+	mi := &file_api_apipb_api_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4751,7 +4989,7 @@ func (x *SubmitRecoveryRequest) String() string {
 func (*SubmitRecoveryRequest) ProtoMessage() {}
 
 func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[63]
+	mi := &file_api_apipb_api_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4764,7 +5002,7 @@ func (x *SubmitRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{63}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SubmitRecoveryRequest) GetBlocks() [][]byte {
@@ -4783,7 +5021,7 @@ type SubmitRecoveryResponse struct {
 
 func (x *SubmitRecoveryResponse) Reset() {
 	*x = SubmitRecoveryResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[64]
+	mi := &file_api_apipb_api_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4795,7 +5033,7 @@ func (x *SubmitRecoveryResponse) String() string {
 func (*SubmitRecoveryResponse) ProtoMessage() {}
 
 func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[64]
+	mi := &file_api_apipb_api_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4808,7 +5046,7 @@ func (x *SubmitRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*SubmitRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{64}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SubmitRecoveryResponse) GetHeight() uint64 {
@@ -4826,7 +5064,7 @@ type StepDownRequest struct {
 
 func (x *StepDownRequest) Reset() {
 	*x = StepDownRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[65]
+	mi := &file_api_apipb_api_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4838,7 +5076,7 @@ func (x *StepDownRequest) String() string {
 func (*StepDownRequest) ProtoMessage() {}
 
 func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[65]
+	mi := &file_api_apipb_api_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4851,7 +5089,7 @@ func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownRequest.ProtoReflect.Descriptor instead.
 func (*StepDownRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{65}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{68}
 }
 
 type StepDownResponse struct {
@@ -4863,7 +5101,7 @@ type StepDownResponse struct {
 
 func (x *StepDownResponse) Reset() {
 	*x = StepDownResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[66]
+	mi := &file_api_apipb_api_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4875,7 +5113,7 @@ func (x *StepDownResponse) String() string {
 func (*StepDownResponse) ProtoMessage() {}
 
 func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[66]
+	mi := &file_api_apipb_api_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4888,7 +5126,7 @@ func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownResponse.ProtoReflect.Descriptor instead.
 func (*StepDownResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{66}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *StepDownResponse) GetLeader() string {
@@ -4907,7 +5145,7 @@ type TestConnectionsRequest struct {
 
 func (x *TestConnectionsRequest) Reset() {
 	*x = TestConnectionsRequest{}
-	mi := &file_api_apipb_api_proto_msgTypes[67]
+	mi := &file_api_apipb_api_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4919,7 +5157,7 @@ func (x *TestConnectionsRequest) String() string {
 func (*TestConnectionsRequest) ProtoMessage() {}
 
 func (x *TestConnectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[67]
+	mi := &file_api_apipb_api_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4932,7 +5170,7 @@ func (x *TestConnectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestConnectionsRequest.ProtoReflect.Descriptor instead.
 func (*TestConnectionsRequest) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{67}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *TestConnectionsRequest) GetPeerIds() []string {
@@ -4951,7 +5189,7 @@ type TestConnectionsResponse struct {
 
 func (x *TestConnectionsResponse) Reset() {
 	*x = TestConnectionsResponse{}
-	mi := &file_api_apipb_api_proto_msgTypes[68]
+	mi := &file_api_apipb_api_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4963,7 +5201,7 @@ func (x *TestConnectionsResponse) String() string {
 func (*TestConnectionsResponse) ProtoMessage() {}
 
 func (x *TestConnectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[68]
+	mi := &file_api_apipb_api_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4976,7 +5214,7 @@ func (x *TestConnectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestConnectionsResponse.ProtoReflect.Descriptor instead.
 func (*TestConnectionsResponse) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{68}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *TestConnectionsResponse) GetPairs() []*PeerPair {
@@ -5004,7 +5242,7 @@ type PeerPair struct {
 
 func (x *PeerPair) Reset() {
 	*x = PeerPair{}
-	mi := &file_api_apipb_api_proto_msgTypes[69]
+	mi := &file_api_apipb_api_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5016,7 +5254,7 @@ func (x *PeerPair) String() string {
 func (*PeerPair) ProtoMessage() {}
 
 func (x *PeerPair) ProtoReflect() protoreflect.Message {
-	mi := &file_api_apipb_api_proto_msgTypes[69]
+	mi := &file_api_apipb_api_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5029,7 +5267,7 @@ func (x *PeerPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerPair.ProtoReflect.Descriptor instead.
 func (*PeerPair) Descriptor() ([]byte, []int) {
-	return file_api_apipb_api_proto_rawDescGZIP(), []int{69}
+	return file_api_apipb_api_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PeerPair) GetFirst() string {
@@ -5166,23 +5404,48 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x03raw\x18\x03 \x01(\bR\x03raw\x12\x1e\n" +
 	"\n" +
 	"heartbeats\x18\x04 \x01(\bR\n" +
-	"heartbeats\"@\n" +
+	"heartbeats\"_\n" +
 	"\x13WatchBlocksResponse\x12)\n" +
-	"\x05block\x18\x01 \x01(\v2\x13.grapevine.v1.BlockR\x05block\"\x85\x01\n" +
+	"\x05block\x18\x01 \x01(\v2\x13.grapevine.v1.BlockR\x05block\x12\x15\n" +
+	"\x03end\x18\x02 \x01(\bH\x00R\x03end\x88\x01\x01B\x06\n" +
+	"\x04_end\"\x85\x01\n" +
 	"\x0fWatchTxsRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x18\n" +
 	"\asenders\x18\x03 \x03(\tR\asenders\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\fR\x06prefix\x12\x16\n" +
-	"\x06parent\x18\x05 \x01(\tR\x06parent\"\x83\x01\n" +
+	"\x06parent\x18\x05 \x01(\tR\x06parent\"\xcd\x01\n" +
 	"\x10WatchTxsResponse\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\tR\x04time\x12(\n" +
 	"\x03txs\x18\x03 \x03(\v2\x16.grapevine.v1.PlacedTxR\x03txs\x12\x19\n" +
-	"\bblock_id\x18\x04 \x01(\tR\ablockId\"B\n" +
+	"\bblock_id\x18\x04 \x01(\tR\ablockId\x12\x15\n" +
+	"\x03end\x18\x05 \x01(\bH\x00R\x03end\x88\x01\x01\x12\x1d\n" +
+	"\awarning\x18\x06 \x01(\tH\x01R\awarning\x88\x01\x01B\x06\n" +
+	"\x04_endB\n" +
+	"\n" +
+	"\b_warning\"r\n" +
 	"\bPlacedTx\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12 \n" +
-	"\x02tx\x18\x02 \x01(\v2\x10.grapevine.v1.TxR\x02tx\"\x85\x01\n" +
+	"\x02tx\x18\x02 \x01(\v2\x10.grapevine.v1.TxR\x02tx\x12.\n" +
+	"\x06result\x18\x03 \x01(\v2\x16.grapevine.v1.TxResultR\x06result\"\x9c\x01\n" +
+	"\x13FollowBlocksRequest\x126\n" +
+	"\x05watch\x18\x01 \x01(\v2 .grapevine.v1.WatchBlocksRequestR\x05watch\x125\n" +
+	"\aoptions\x18\x02 \x01(\v2\x1b.grapevine.v1.StreamOptionsR\aoptions\x12\x16\n" +
+	"\x06parent\x18\x03 \x01(\tR\x06parent\"\xb9\x01\n" +
+	"\x10FollowTxsRequest\x123\n" +
+	"\x05watch\x18\x01 \x01(\v2\x1d.grapevine.v1.WatchTxsRequestR\x05watch\x125\n" +
+	"\aoptions\x18\x02 \x01(\v2\x1b.grapevine.v1.StreamOptionsR\aoptions\x12\x1e\n" +
+	"\n" +
+	"successful\x18\x03 \x01(\bR\n" +
+	"successful\x12\x19\n" +
+	"\bblock_id\x18\x04 \x01(\tR\ablockId\"\x7f\n" +
+	"\rStreamOptions\x12\x18\n" +
+	"\aresults\x18\x01 \x01(\bR\aresults\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\x04R\x02to\x12\x14\n" +
+	"\x05since\x18\x04 \x01(\tR\x05since\x12\x14\n" +
+	"\x05until\x18\x05 \x01(\tR\x05until\"\x85\x01\n" +
 	"\x05Block\x12,\n" +
 	"\x06header\x18\x01 \x01(\v2\x14.grapevine.v1.HeaderR\x06header\x12&\n" +
 	"\x04fact\x18\x02 \x01(\v2\x12.grapevine.v1.FactR\x04fact\x12&\n" +
@@ -5510,7 +5773,7 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\x05first\x18\x01 \x01(\tR\x05first\x12\x16\n" +
 	"\x06second\x18\x02 \x01(\tR\x06second\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason2\xbe\x0e\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason2\xe5\x0f\n" +
 	"\x04Node\x12L\n" +
 	"\tSubmitTxs\x12\x1e.grapevine.v1.SubmitTxsRequest\x1a\x1f.grapevine.v1.SubmitTxsResponse\x12@\n" +
 	"\x05GetTx\x12\x1a.grapevine.v1.GetTxRequest\x1a\x1b.grapevine.v1.GetTxResponse\x12O\n" +
@@ -5534,7 +5797,9 @@ const file_api_apipb_api_proto_rawDesc = "" +
 	"\rDraftRecovery\x12\".grapevine.v1.DraftRecoveryRequest\x1a#.grapevine.v1.DraftRecoveryResponse\x12[\n" +
 	"\x0eSubmitRecovery\x12#.grapevine.v1.SubmitRecoveryRequest\x1a$.grapevine.v1.SubmitRecoveryResponse\x12T\n" +
 	"\vWatchBlocks\x12 .grapevine.v1.WatchBlocksRequest\x1a!.grapevine.v1.WatchBlocksResponse0\x01\x12K\n" +
-	"\bWatchTxs\x12\x1d.grapevine.v1.WatchTxsRequest\x1a\x1e.grapevine.v1.WatchTxsResponse0\x01\x12L\n" +
+	"\bWatchTxs\x12\x1d.grapevine.v1.WatchTxsRequest\x1a\x1e.grapevine.v1.WatchTxsResponse0\x01\x12V\n" +
+	"\fFollowBlocks\x12!.grapevine.v1.FollowBlocksRequest\x1a!.grapevine.v1.WatchBlocksResponse0\x01\x12M\n" +
+	"\tFollowTxs\x12\x1e.grapevine.v1.FollowTxsRequest\x1a\x1e.grapevine.v1.WatchTxsResponse0\x01\x12L\n" +
 	"\tSendEvent\x12\x1e.grapevine.v1.SendEventRequest\x1a\x1f.grapevine.v1.SendEventResponse\x12F\n" +
 	"\vWatchEvents\x12 .grapevine.v1.WatchEventsRequest\x1a\x13.grapevine.v1.Event0\x01\x12Z\n" +
 	"\rWatchArrivals\x12\".grapevine.v1.WatchArrivalsRequest\x1a#.grapevine.v1.WatchArrivalsResponse0\x01B\x15Z\x13grapevine/api/apipbb\x06proto3"
@@ -5551,7 +5816,7 @@ func file_api_apipb_api_proto_rawDescGZIP() []byte {
 	return file_api_apipb_api_proto_rawDescData
 }
 
-var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_api_apipb_api_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_api_apipb_api_proto_goTypes = []any{
 	(*SubmitTxsRequest)(nil),        // 0: grapevine.v1.SubmitTxsRequest
 	(*SubmitTxsResponse)(nil),       // 1: grapevine.v1.SubmitTxsResponse
@@ -5574,148 +5839,160 @@ var file_api_apipb_api_proto_goTypes = []any{
 	(*WatchTxsRequest)(nil),         // 18: grapevine.v1.WatchTxsRequest
 	(*WatchTxsResponse)(nil),        // 19: grapevine.v1.WatchTxsResponse
 	(*PlacedTx)(nil),                // 20: grapevine.v1.PlacedTx
-	(*Block)(nil),                   // 21: grapevine.v1.Block
-	(*Header)(nil),                  // 22: grapevine.v1.Header
-	(*Body)(nil),                    // 23: grapevine.v1.Body
-	(*Fact)(nil),                    // 24: grapevine.v1.Fact
-	(*GetMembersRequest)(nil),       // 25: grapevine.v1.GetMembersRequest
-	(*GetMembersResponse)(nil),      // 26: grapevine.v1.GetMembersResponse
-	(*Member)(nil),                  // 27: grapevine.v1.Member
-	(*GetMemberRequest)(nil),        // 28: grapevine.v1.GetMemberRequest
-	(*GetMemberResponse)(nil),       // 29: grapevine.v1.GetMemberResponse
-	(*Judgement)(nil),               // 30: grapevine.v1.Judgement
-	(*SetTagsRequest)(nil),          // 31: grapevine.v1.SetTagsRequest
-	(*SetTagsResponse)(nil),         // 32: grapevine.v1.SetTagsResponse
-	(*GetNetworkRequest)(nil),       // 33: grapevine.v1.GetNetworkRequest
-	(*GetNetworkResponse)(nil),      // 34: grapevine.v1.GetNetworkResponse
-	(*Totals)(nil),                  // 35: grapevine.v1.Totals
-	(*SendEventRequest)(nil),        // 36: grapevine.v1.SendEventRequest
-	(*SendEventResponse)(nil),       // 37: grapevine.v1.SendEventResponse
-	(*WatchEventsRequest)(nil),      // 38: grapevine.v1.WatchEventsRequest
-	(*Event)(nil),                   // 39: grapevine.v1.Event
-	(*WatchArrivalsRequest)(nil),    // 40: grapevine.v1.WatchArrivalsRequest
-	(*WatchArrivalsResponse)(nil),   // 41: grapevine.v1.WatchArrivalsResponse
-	(*Pooled)(nil),                  // 42: grapevine.v1.Pooled
-	(*Arrival)(nil),                 // 43: grapevine.v1.Arrival
-	(*ArrivedBlock)(nil),            // 44: grapevine.v1.ArrivedBlock
-	(*GetStatusRequest)(nil),        // 45: grapevine.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),       // 46: grapevine.v1.GetStatusResponse
-	(*BFTStatus)(nil),               // 47: grapevine.v1.BFTStatus
-	(*RoundChange)(nil),             // 48: grapevine.v1.RoundChange
-	(*Equivocation)(nil),            // 49: grapevine.v1.Equivocation
-	(*Orderer)(nil),                 // 50: grapevine.v1.Orderer
-	(*Limits)(nil),                  // 51: grapevine.v1.Limits
-	(*PruneLedgerRequest)(nil),      // 52: grapevine.v1.PruneLedgerRequest
-	(*PruneLedgerResponse)(nil),     // 53: grapevine.v1.PruneLedgerResponse
-	(*GetRulesRequest)(nil),         // 54: grapevine.v1.GetRulesRequest
-	(*GetRulesResponse)(nil),        // 55: grapevine.v1.GetRulesResponse
-	(*Rules)(nil),                   // 56: grapevine.v1.Rules
-	(*RulesChange)(nil),             // 57: grapevine.v1.RulesChange
-	(*RulesStep)(nil),               // 58: grapevine.v1.RulesStep
-	(*FreezeOrdererRequest)(nil),    // 59: grapevine.v1.FreezeOrdererRequest
-	(*FreezeOrdererResponse)(nil),   // 60: grapevine.v1.FreezeOrdererResponse
-	(*DraftRecoveryRequest)(nil),    // 61: grapevine.v1.DraftRecoveryRequest
-	(*DraftRecoveryResponse)(nil),   // 62: grapevine.v1.DraftRecoveryResponse
-	(*SubmitRecoveryRequest)(nil),   // 63: grapevine.v1.SubmitRecoveryRequest
-	(*SubmitRecoveryResponse)(nil),  // 64: grapevine.v1.SubmitRecoveryResponse
-	(*StepDownRequest)(nil),         // 65: grapevine.v1.StepDownRequest
-	(*StepDownResponse)(nil),        // 66: grapevine.v1.StepDownResponse
-	(*TestConnectionsRequest)(nil),  // 67: grapevine.v1.TestConnectionsRequest
-	(*TestConnectionsResponse)(nil), // 68: grapevine.v1.TestConnectionsResponse
-	(*PeerPair)(nil),                // 69: grapevine.v1.PeerPair
-	nil,                             // 70: grapevine.v1.Member.TagsEntry
-	nil,                             // 71: grapevine.v1.GetMemberResponse.TagsEntry
-	nil,                             // 72: grapevine.v1.SetTagsRequest.SetEntry
-	nil,                             // 73: grapevine.v1.SetTagsResponse.TagsEntry
+	(*FollowBlocksRequest)(nil),     // 21: grapevine.v1.FollowBlocksRequest
+	(*FollowTxsRequest)(nil),        // 22: grapevine.v1.FollowTxsRequest
+	(*StreamOptions)(nil),           // 23: grapevine.v1.StreamOptions
+	(*Block)(nil),                   // 24: grapevine.v1.Block
+	(*Header)(nil),                  // 25: grapevine.v1.Header
+	(*Body)(nil),                    // 26: grapevine.v1.Body
+	(*Fact)(nil),                    // 27: grapevine.v1.Fact
+	(*GetMembersRequest)(nil),       // 28: grapevine.v1.GetMembersRequest
+	(*GetMembersResponse)(nil),      // 29: grapevine.v1.GetMembersResponse
+	(*Member)(nil),                  // 30: grapevine.v1.Member
+	(*GetMemberRequest)(nil),        // 31: grapevine.v1.GetMemberRequest
+	(*GetMemberResponse)(nil),       // 32: grapevine.v1.GetMemberResponse
+	(*Judgement)(nil),               // 33: grapevine.v1.Judgement
+	(*SetTagsRequest)(nil),          // 34: grapevine.v1.SetTagsRequest
+	(*SetTagsResponse)(nil),         // 35: grapevine.v1.SetTagsResponse
+	(*GetNetworkRequest)(nil),       // 36: grapevine.v1.GetNetworkRequest
+	(*GetNetworkResponse)(nil),      // 37: grapevine.v1.GetNetworkResponse
+	(*Totals)(nil),                  // 38: grapevine.v1.Totals
+	(*SendEventRequest)(nil),        // 39: grapevine.v1.SendEventRequest
+	(*SendEventResponse)(nil),       // 40: grapevine.v1.SendEventResponse
+	(*WatchEventsRequest)(nil),      // 41: grapevine.v1.WatchEventsRequest
+	(*Event)(nil),                   // 42: grapevine.v1.Event
+	(*WatchArrivalsRequest)(nil),    // 43: grapevine.v1.WatchArrivalsRequest
+	(*WatchArrivalsResponse)(nil),   // 44: grapevine.v1.WatchArrivalsResponse
+	(*Pooled)(nil),                  // 45: grapevine.v1.Pooled
+	(*Arrival)(nil),                 // 46: grapevine.v1.Arrival
+	(*ArrivedBlock)(nil),            // 47: grapevine.v1.ArrivedBlock
+	(*GetStatusRequest)(nil),        // 48: grapevine.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),       // 49: grapevine.v1.GetStatusResponse
+	(*BFTStatus)(nil),               // 50: grapevine.v1.BFTStatus
+	(*RoundChange)(nil),             // 51: grapevine.v1.RoundChange
+	(*Equivocation)(nil),            // 52: grapevine.v1.Equivocation
+	(*Orderer)(nil),                 // 53: grapevine.v1.Orderer
+	(*Limits)(nil),                  // 54: grapevine.v1.Limits
+	(*PruneLedgerRequest)(nil),      // 55: grapevine.v1.PruneLedgerRequest
+	(*PruneLedgerResponse)(nil),     // 56: grapevine.v1.PruneLedgerResponse
+	(*GetRulesRequest)(nil),         // 57: grapevine.v1.GetRulesRequest
+	(*GetRulesResponse)(nil),        // 58: grapevine.v1.GetRulesResponse
+	(*Rules)(nil),                   // 59: grapevine.v1.Rules
+	(*RulesChange)(nil),             // 60: grapevine.v1.RulesChange
+	(*RulesStep)(nil),               // 61: grapevine.v1.RulesStep
+	(*FreezeOrdererRequest)(nil),    // 62: grapevine.v1.FreezeOrdererRequest
+	(*FreezeOrdererResponse)(nil),   // 63: grapevine.v1.FreezeOrdererResponse
+	(*DraftRecoveryRequest)(nil),    // 64: grapevine.v1.DraftRecoveryRequest
+	(*DraftRecoveryResponse)(nil),   // 65: grapevine.v1.DraftRecoveryResponse
+	(*SubmitRecoveryRequest)(nil),   // 66: grapevine.v1.SubmitRecoveryRequest
+	(*SubmitRecoveryResponse)(nil),  // 67: grapevine.v1.SubmitRecoveryResponse
+	(*StepDownRequest)(nil),         // 68: grapevine.v1.StepDownRequest
+	(*StepDownResponse)(nil),        // 69: grapevine.v1.StepDownResponse
+	(*TestConnectionsRequest)(nil),  // 70: grapevine.v1.TestConnectionsRequest
+	(*TestConnectionsResponse)(nil), // 71: grapevine.v1.TestConnectionsResponse
+	(*PeerPair)(nil),                // 72: grapevine.v1.PeerPair
+	nil,                             // 73: grapevine.v1.Member.TagsEntry
+	nil,                             // 74: grapevine.v1.GetMemberResponse.TagsEntry
+	nil,                             // 75: grapevine.v1.SetTagsRequest.SetEntry
+	nil,                             // 76: grapevine.v1.SetTagsResponse.TagsEntry
 }
 var file_api_apipb_api_proto_depIdxs = []int32{
 	2,  // 0: grapevine.v1.SubmitTxsResponse.verdicts:type_name -> grapevine.v1.TxVerdict
 	5,  // 1: grapevine.v1.TxVerdict.result:type_name -> grapevine.v1.TxResult
 	9,  // 2: grapevine.v1.GetTxResponse.tx:type_name -> grapevine.v1.Tx
 	5,  // 3: grapevine.v1.GetTxResponse.result:type_name -> grapevine.v1.TxResult
-	21, // 4: grapevine.v1.GetBlockResponse.block:type_name -> grapevine.v1.Block
-	21, // 5: grapevine.v1.WatchBlocksResponse.block:type_name -> grapevine.v1.Block
+	24, // 4: grapevine.v1.GetBlockResponse.block:type_name -> grapevine.v1.Block
+	24, // 5: grapevine.v1.WatchBlocksResponse.block:type_name -> grapevine.v1.Block
 	20, // 6: grapevine.v1.WatchTxsResponse.txs:type_name -> grapevine.v1.PlacedTx
 	9,  // 7: grapevine.v1.PlacedTx.tx:type_name -> grapevine.v1.Tx
-	22, // 8: grapevine.v1.Block.header:type_name -> grapevine.v1.Header
-	24, // 9: grapevine.v1.Block.fact:type_name -> grapevine.v1.Fact
-	23, // 10: grapevine.v1.Block.body:type_name -> grapevine.v1.Body
-	9,  // 11: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
-	5,  // 12: grapevine.v1.Body.results:type_name -> grapevine.v1.TxResult
-	27, // 13: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
-	70, // 14: grapevine.v1.Member.tags:type_name -> grapevine.v1.Member.TagsEntry
-	30, // 15: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
-	30, // 16: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
-	71, // 17: grapevine.v1.GetMemberResponse.tags:type_name -> grapevine.v1.GetMemberResponse.TagsEntry
-	72, // 18: grapevine.v1.SetTagsRequest.set:type_name -> grapevine.v1.SetTagsRequest.SetEntry
-	73, // 19: grapevine.v1.SetTagsResponse.tags:type_name -> grapevine.v1.SetTagsResponse.TagsEntry
-	35, // 20: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
-	35, // 21: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
-	43, // 22: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
-	42, // 23: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
-	44, // 24: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
-	51, // 25: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
-	50, // 26: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
-	47, // 27: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
-	8,  // 28: grapevine.v1.GetStatusResponse.app:type_name -> grapevine.v1.AppStatus
-	48, // 29: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
-	49, // 30: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
-	56, // 31: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
-	57, // 32: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
-	51, // 33: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
-	58, // 34: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
-	69, // 35: grapevine.v1.TestConnectionsResponse.pairs:type_name -> grapevine.v1.PeerPair
-	0,  // 36: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
-	3,  // 37: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
-	10, // 38: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
-	6,  // 39: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
-	12, // 40: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
-	14, // 41: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
-	25, // 42: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
-	28, // 43: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
-	31, // 44: grapevine.v1.Node.SetTags:input_type -> grapevine.v1.SetTagsRequest
-	33, // 45: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
-	45, // 46: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
-	54, // 47: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
-	52, // 48: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
-	65, // 49: grapevine.v1.Node.StepDown:input_type -> grapevine.v1.StepDownRequest
-	67, // 50: grapevine.v1.Node.TestConnections:input_type -> grapevine.v1.TestConnectionsRequest
-	59, // 51: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
-	61, // 52: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
-	63, // 53: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
-	16, // 54: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
-	18, // 55: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
-	36, // 56: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
-	38, // 57: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
-	40, // 58: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
-	1,  // 59: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
-	4,  // 60: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
-	11, // 61: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
-	7,  // 62: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
-	13, // 63: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
-	15, // 64: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
-	26, // 65: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
-	29, // 66: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
-	32, // 67: grapevine.v1.Node.SetTags:output_type -> grapevine.v1.SetTagsResponse
-	34, // 68: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
-	46, // 69: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
-	55, // 70: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
-	53, // 71: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
-	66, // 72: grapevine.v1.Node.StepDown:output_type -> grapevine.v1.StepDownResponse
-	68, // 73: grapevine.v1.Node.TestConnections:output_type -> grapevine.v1.TestConnectionsResponse
-	60, // 74: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
-	62, // 75: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
-	64, // 76: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
-	17, // 77: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
-	19, // 78: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
-	37, // 79: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
-	39, // 80: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
-	41, // 81: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
-	59, // [59:82] is the sub-list for method output_type
-	36, // [36:59] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	5,  // 8: grapevine.v1.PlacedTx.result:type_name -> grapevine.v1.TxResult
+	16, // 9: grapevine.v1.FollowBlocksRequest.watch:type_name -> grapevine.v1.WatchBlocksRequest
+	23, // 10: grapevine.v1.FollowBlocksRequest.options:type_name -> grapevine.v1.StreamOptions
+	18, // 11: grapevine.v1.FollowTxsRequest.watch:type_name -> grapevine.v1.WatchTxsRequest
+	23, // 12: grapevine.v1.FollowTxsRequest.options:type_name -> grapevine.v1.StreamOptions
+	25, // 13: grapevine.v1.Block.header:type_name -> grapevine.v1.Header
+	27, // 14: grapevine.v1.Block.fact:type_name -> grapevine.v1.Fact
+	26, // 15: grapevine.v1.Block.body:type_name -> grapevine.v1.Body
+	9,  // 16: grapevine.v1.Body.transactions:type_name -> grapevine.v1.Tx
+	5,  // 17: grapevine.v1.Body.results:type_name -> grapevine.v1.TxResult
+	30, // 18: grapevine.v1.GetMembersResponse.members:type_name -> grapevine.v1.Member
+	73, // 19: grapevine.v1.Member.tags:type_name -> grapevine.v1.Member.TagsEntry
+	33, // 20: grapevine.v1.GetMemberResponse.now:type_name -> grapevine.v1.Judgement
+	33, // 21: grapevine.v1.GetMemberResponse.history:type_name -> grapevine.v1.Judgement
+	74, // 22: grapevine.v1.GetMemberResponse.tags:type_name -> grapevine.v1.GetMemberResponse.TagsEntry
+	75, // 23: grapevine.v1.SetTagsRequest.set:type_name -> grapevine.v1.SetTagsRequest.SetEntry
+	76, // 24: grapevine.v1.SetTagsResponse.tags:type_name -> grapevine.v1.SetTagsResponse.TagsEntry
+	38, // 25: grapevine.v1.GetNetworkResponse.seen:type_name -> grapevine.v1.Totals
+	38, // 26: grapevine.v1.GetNetworkResponse.estimated:type_name -> grapevine.v1.Totals
+	46, // 27: grapevine.v1.WatchArrivalsResponse.arrivals:type_name -> grapevine.v1.Arrival
+	45, // 28: grapevine.v1.WatchArrivalsResponse.pooled:type_name -> grapevine.v1.Pooled
+	47, // 29: grapevine.v1.Arrival.block:type_name -> grapevine.v1.ArrivedBlock
+	54, // 30: grapevine.v1.GetStatusResponse.limits:type_name -> grapevine.v1.Limits
+	53, // 31: grapevine.v1.GetStatusResponse.orderers:type_name -> grapevine.v1.Orderer
+	50, // 32: grapevine.v1.GetStatusResponse.bft:type_name -> grapevine.v1.BFTStatus
+	8,  // 33: grapevine.v1.GetStatusResponse.app:type_name -> grapevine.v1.AppStatus
+	51, // 34: grapevine.v1.BFTStatus.last_change:type_name -> grapevine.v1.RoundChange
+	52, // 35: grapevine.v1.BFTStatus.equivocations:type_name -> grapevine.v1.Equivocation
+	59, // 36: grapevine.v1.GetRulesResponse.rules:type_name -> grapevine.v1.Rules
+	60, // 37: grapevine.v1.GetRulesResponse.changes:type_name -> grapevine.v1.RulesChange
+	54, // 38: grapevine.v1.Rules.limits:type_name -> grapevine.v1.Limits
+	61, // 39: grapevine.v1.RulesChange.steps:type_name -> grapevine.v1.RulesStep
+	72, // 40: grapevine.v1.TestConnectionsResponse.pairs:type_name -> grapevine.v1.PeerPair
+	0,  // 41: grapevine.v1.Node.SubmitTxs:input_type -> grapevine.v1.SubmitTxsRequest
+	3,  // 42: grapevine.v1.Node.GetTx:input_type -> grapevine.v1.GetTxRequest
+	10, // 43: grapevine.v1.Node.GetTxProof:input_type -> grapevine.v1.GetTxProofRequest
+	6,  // 44: grapevine.v1.Node.Query:input_type -> grapevine.v1.QueryRequest
+	12, // 45: grapevine.v1.Node.GetBlock:input_type -> grapevine.v1.GetBlockRequest
+	14, // 46: grapevine.v1.Node.GetSnapshot:input_type -> grapevine.v1.GetSnapshotRequest
+	28, // 47: grapevine.v1.Node.GetMembers:input_type -> grapevine.v1.GetMembersRequest
+	31, // 48: grapevine.v1.Node.GetMember:input_type -> grapevine.v1.GetMemberRequest
+	34, // 49: grapevine.v1.Node.SetTags:input_type -> grapevine.v1.SetTagsRequest
+	36, // 50: grapevine.v1.Node.GetNetwork:input_type -> grapevine.v1.GetNetworkRequest
+	48, // 51: grapevine.v1.Node.GetStatus:input_type -> grapevine.v1.GetStatusRequest
+	57, // 52: grapevine.v1.Node.GetRules:input_type -> grapevine.v1.GetRulesRequest
+	55, // 53: grapevine.v1.Node.PruneLedger:input_type -> grapevine.v1.PruneLedgerRequest
+	68, // 54: grapevine.v1.Node.StepDown:input_type -> grapevine.v1.StepDownRequest
+	70, // 55: grapevine.v1.Node.TestConnections:input_type -> grapevine.v1.TestConnectionsRequest
+	62, // 56: grapevine.v1.Node.FreezeOrderer:input_type -> grapevine.v1.FreezeOrdererRequest
+	64, // 57: grapevine.v1.Node.DraftRecovery:input_type -> grapevine.v1.DraftRecoveryRequest
+	66, // 58: grapevine.v1.Node.SubmitRecovery:input_type -> grapevine.v1.SubmitRecoveryRequest
+	16, // 59: grapevine.v1.Node.WatchBlocks:input_type -> grapevine.v1.WatchBlocksRequest
+	18, // 60: grapevine.v1.Node.WatchTxs:input_type -> grapevine.v1.WatchTxsRequest
+	21, // 61: grapevine.v1.Node.FollowBlocks:input_type -> grapevine.v1.FollowBlocksRequest
+	22, // 62: grapevine.v1.Node.FollowTxs:input_type -> grapevine.v1.FollowTxsRequest
+	39, // 63: grapevine.v1.Node.SendEvent:input_type -> grapevine.v1.SendEventRequest
+	41, // 64: grapevine.v1.Node.WatchEvents:input_type -> grapevine.v1.WatchEventsRequest
+	43, // 65: grapevine.v1.Node.WatchArrivals:input_type -> grapevine.v1.WatchArrivalsRequest
+	1,  // 66: grapevine.v1.Node.SubmitTxs:output_type -> grapevine.v1.SubmitTxsResponse
+	4,  // 67: grapevine.v1.Node.GetTx:output_type -> grapevine.v1.GetTxResponse
+	11, // 68: grapevine.v1.Node.GetTxProof:output_type -> grapevine.v1.GetTxProofResponse
+	7,  // 69: grapevine.v1.Node.Query:output_type -> grapevine.v1.QueryResponse
+	13, // 70: grapevine.v1.Node.GetBlock:output_type -> grapevine.v1.GetBlockResponse
+	15, // 71: grapevine.v1.Node.GetSnapshot:output_type -> grapevine.v1.GetSnapshotResponse
+	29, // 72: grapevine.v1.Node.GetMembers:output_type -> grapevine.v1.GetMembersResponse
+	32, // 73: grapevine.v1.Node.GetMember:output_type -> grapevine.v1.GetMemberResponse
+	35, // 74: grapevine.v1.Node.SetTags:output_type -> grapevine.v1.SetTagsResponse
+	37, // 75: grapevine.v1.Node.GetNetwork:output_type -> grapevine.v1.GetNetworkResponse
+	49, // 76: grapevine.v1.Node.GetStatus:output_type -> grapevine.v1.GetStatusResponse
+	58, // 77: grapevine.v1.Node.GetRules:output_type -> grapevine.v1.GetRulesResponse
+	56, // 78: grapevine.v1.Node.PruneLedger:output_type -> grapevine.v1.PruneLedgerResponse
+	69, // 79: grapevine.v1.Node.StepDown:output_type -> grapevine.v1.StepDownResponse
+	71, // 80: grapevine.v1.Node.TestConnections:output_type -> grapevine.v1.TestConnectionsResponse
+	63, // 81: grapevine.v1.Node.FreezeOrderer:output_type -> grapevine.v1.FreezeOrdererResponse
+	65, // 82: grapevine.v1.Node.DraftRecovery:output_type -> grapevine.v1.DraftRecoveryResponse
+	67, // 83: grapevine.v1.Node.SubmitRecovery:output_type -> grapevine.v1.SubmitRecoveryResponse
+	17, // 84: grapevine.v1.Node.WatchBlocks:output_type -> grapevine.v1.WatchBlocksResponse
+	19, // 85: grapevine.v1.Node.WatchTxs:output_type -> grapevine.v1.WatchTxsResponse
+	17, // 86: grapevine.v1.Node.FollowBlocks:output_type -> grapevine.v1.WatchBlocksResponse
+	19, // 87: grapevine.v1.Node.FollowTxs:output_type -> grapevine.v1.WatchTxsResponse
+	40, // 88: grapevine.v1.Node.SendEvent:output_type -> grapevine.v1.SendEventResponse
+	42, // 89: grapevine.v1.Node.WatchEvents:output_type -> grapevine.v1.Event
+	44, // 90: grapevine.v1.Node.WatchArrivals:output_type -> grapevine.v1.WatchArrivalsResponse
+	66, // [66:91] is the sub-list for method output_type
+	41, // [41:66] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_api_apipb_api_proto_init() }
@@ -5728,14 +6005,16 @@ func file_api_apipb_api_proto_init() {
 	file_api_apipb_api_proto_msgTypes[6].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[9].OneofWrappers = []any{}
 	file_api_apipb_api_proto_msgTypes[12].OneofWrappers = []any{}
-	file_api_apipb_api_proto_msgTypes[23].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[17].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[19].OneofWrappers = []any{}
+	file_api_apipb_api_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_apipb_api_proto_rawDesc), len(file_api_apipb_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   74,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

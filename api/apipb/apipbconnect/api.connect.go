@@ -82,6 +82,10 @@ const (
 	NodeWatchBlocksProcedure = "/grapevine.v1.Node/WatchBlocks"
 	// NodeWatchTxsProcedure is the fully-qualified name of the Node's WatchTxs RPC.
 	NodeWatchTxsProcedure = "/grapevine.v1.Node/WatchTxs"
+	// NodeFollowBlocksProcedure is the fully-qualified name of the Node's FollowBlocks RPC.
+	NodeFollowBlocksProcedure = "/grapevine.v1.Node/FollowBlocks"
+	// NodeFollowTxsProcedure is the fully-qualified name of the Node's FollowTxs RPC.
+	NodeFollowTxsProcedure = "/grapevine.v1.Node/FollowTxs"
 	// NodeSendEventProcedure is the fully-qualified name of the Node's SendEvent RPC.
 	NodeSendEventProcedure = "/grapevine.v1.Node/SendEvent"
 	// NodeWatchEventsProcedure is the fully-qualified name of the Node's WatchEvents RPC.
@@ -145,6 +149,11 @@ type NodeClient interface {
 	// WatchTxs sends the committed payloads that match a filter, from a cursor on, in order and without gaps. It sends
 	// no changes of the rules and no markers. The stream ends as that of WatchBlocks does.
 	WatchTxs(context.Context, *connect.Request[apipb.WatchTxsRequest]) (*connect.ServerStreamForClient[apipb.WatchTxsResponse], error)
+	// FollowBlocks is WatchBlocks with results, a range, or a check of the chain. It is a method of its own so that
+	// releases before 0.6.0 refuse it: they would ignore new fields.
+	FollowBlocks(context.Context, *connect.Request[apipb.FollowBlocksRequest]) (*connect.ServerStreamForClient[apipb.WatchBlocksResponse], error)
+	// FollowTxs extends WatchTxs in the same way.
+	FollowTxs(context.Context, *connect.Request[apipb.FollowTxsRequest]) (*connect.ServerStreamForClient[apipb.WatchTxsResponse], error)
 	// SendEvent tells all members of something, in the node's name, once. Those who join
 	// later, or are cut off for half a minute, do not hear of it.
 	SendEvent(context.Context, *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error)
@@ -286,6 +295,18 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("WatchTxs")),
 			connect.WithClientOptions(opts...),
 		),
+		followBlocks: connect.NewClient[apipb.FollowBlocksRequest, apipb.WatchBlocksResponse](
+			httpClient,
+			baseURL+NodeFollowBlocksProcedure,
+			connect.WithSchema(nodeMethods.ByName("FollowBlocks")),
+			connect.WithClientOptions(opts...),
+		),
+		followTxs: connect.NewClient[apipb.FollowTxsRequest, apipb.WatchTxsResponse](
+			httpClient,
+			baseURL+NodeFollowTxsProcedure,
+			connect.WithSchema(nodeMethods.ByName("FollowTxs")),
+			connect.WithClientOptions(opts...),
+		),
 		sendEvent: connect.NewClient[apipb.SendEventRequest, apipb.SendEventResponse](
 			httpClient,
 			baseURL+NodeSendEventProcedure,
@@ -329,6 +350,8 @@ type nodeClient struct {
 	submitRecovery  *connect.Client[apipb.SubmitRecoveryRequest, apipb.SubmitRecoveryResponse]
 	watchBlocks     *connect.Client[apipb.WatchBlocksRequest, apipb.WatchBlocksResponse]
 	watchTxs        *connect.Client[apipb.WatchTxsRequest, apipb.WatchTxsResponse]
+	followBlocks    *connect.Client[apipb.FollowBlocksRequest, apipb.WatchBlocksResponse]
+	followTxs       *connect.Client[apipb.FollowTxsRequest, apipb.WatchTxsResponse]
 	sendEvent       *connect.Client[apipb.SendEventRequest, apipb.SendEventResponse]
 	watchEvents     *connect.Client[apipb.WatchEventsRequest, apipb.Event]
 	watchArrivals   *connect.Client[apipb.WatchArrivalsRequest, apipb.WatchArrivalsResponse]
@@ -434,6 +457,16 @@ func (c *nodeClient) WatchTxs(ctx context.Context, req *connect.Request[apipb.Wa
 	return c.watchTxs.CallServerStream(ctx, req)
 }
 
+// FollowBlocks calls grapevine.v1.Node.FollowBlocks.
+func (c *nodeClient) FollowBlocks(ctx context.Context, req *connect.Request[apipb.FollowBlocksRequest]) (*connect.ServerStreamForClient[apipb.WatchBlocksResponse], error) {
+	return c.followBlocks.CallServerStream(ctx, req)
+}
+
+// FollowTxs calls grapevine.v1.Node.FollowTxs.
+func (c *nodeClient) FollowTxs(ctx context.Context, req *connect.Request[apipb.FollowTxsRequest]) (*connect.ServerStreamForClient[apipb.WatchTxsResponse], error) {
+	return c.followTxs.CallServerStream(ctx, req)
+}
+
 // SendEvent calls grapevine.v1.Node.SendEvent.
 func (c *nodeClient) SendEvent(ctx context.Context, req *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error) {
 	return c.sendEvent.CallUnary(ctx, req)
@@ -504,6 +537,11 @@ type NodeHandler interface {
 	// WatchTxs sends the committed payloads that match a filter, from a cursor on, in order and without gaps. It sends
 	// no changes of the rules and no markers. The stream ends as that of WatchBlocks does.
 	WatchTxs(context.Context, *connect.Request[apipb.WatchTxsRequest], *connect.ServerStream[apipb.WatchTxsResponse]) error
+	// FollowBlocks is WatchBlocks with results, a range, or a check of the chain. It is a method of its own so that
+	// releases before 0.6.0 refuse it: they would ignore new fields.
+	FollowBlocks(context.Context, *connect.Request[apipb.FollowBlocksRequest], *connect.ServerStream[apipb.WatchBlocksResponse]) error
+	// FollowTxs extends WatchTxs in the same way.
+	FollowTxs(context.Context, *connect.Request[apipb.FollowTxsRequest], *connect.ServerStream[apipb.WatchTxsResponse]) error
 	// SendEvent tells all members of something, in the node's name, once. Those who join
 	// later, or are cut off for half a minute, do not hear of it.
 	SendEvent(context.Context, *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error)
@@ -641,6 +679,18 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(nodeMethods.ByName("WatchTxs")),
 		connect.WithHandlerOptions(opts...),
 	)
+	nodeFollowBlocksHandler := connect.NewServerStreamHandler(
+		NodeFollowBlocksProcedure,
+		svc.FollowBlocks,
+		connect.WithSchema(nodeMethods.ByName("FollowBlocks")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeFollowTxsHandler := connect.NewServerStreamHandler(
+		NodeFollowTxsProcedure,
+		svc.FollowTxs,
+		connect.WithSchema(nodeMethods.ByName("FollowTxs")),
+		connect.WithHandlerOptions(opts...),
+	)
 	nodeSendEventHandler := connect.NewUnaryHandler(
 		NodeSendEventProcedure,
 		svc.SendEvent,
@@ -701,6 +751,10 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeWatchBlocksHandler.ServeHTTP(w, r)
 		case NodeWatchTxsProcedure:
 			nodeWatchTxsHandler.ServeHTTP(w, r)
+		case NodeFollowBlocksProcedure:
+			nodeFollowBlocksHandler.ServeHTTP(w, r)
+		case NodeFollowTxsProcedure:
+			nodeFollowTxsHandler.ServeHTTP(w, r)
 		case NodeSendEventProcedure:
 			nodeSendEventHandler.ServeHTTP(w, r)
 		case NodeWatchEventsProcedure:
@@ -794,6 +848,14 @@ func (UnimplementedNodeHandler) WatchBlocks(context.Context, *connect.Request[ap
 
 func (UnimplementedNodeHandler) WatchTxs(context.Context, *connect.Request[apipb.WatchTxsRequest], *connect.ServerStream[apipb.WatchTxsResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.WatchTxs is not implemented"))
+}
+
+func (UnimplementedNodeHandler) FollowBlocks(context.Context, *connect.Request[apipb.FollowBlocksRequest], *connect.ServerStream[apipb.WatchBlocksResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.FollowBlocks is not implemented"))
+}
+
+func (UnimplementedNodeHandler) FollowTxs(context.Context, *connect.Request[apipb.FollowTxsRequest], *connect.ServerStream[apipb.WatchTxsResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("grapevine.v1.Node.FollowTxs is not implemented"))
 }
 
 func (UnimplementedNodeHandler) SendEvent(context.Context, *connect.Request[apipb.SendEventRequest]) (*connect.Response[apipb.SendEventResponse], error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -31,6 +32,8 @@ type Config struct {
 	Network block.ID
 	// Patience is how long a call or a stream continues while no peer answers, or all are busy. Zero means a minute.
 	Patience time.Duration
+	// Logger gets a warning if a stream begins beyond the end of the chain. Nil means slog.Default().
+	Logger *slog.Logger
 
 	// Token is a bearer token for all peers.
 	Token string
@@ -57,6 +60,7 @@ type Client struct {
 	peers    *failover.Peers
 	key      sig.Key
 	patience time.Duration
+	logger   *slog.Logger // nil: the default
 
 	mu       sync.Mutex               // guards all below
 	status   *apipb.GetStatusResponse // the last one, for signing
@@ -97,7 +101,7 @@ func New(cfg Config) (*Client, error) {
 		peers.Nodes = append(peers.Nodes, apicall.New(conn))
 	}
 	p := failover.New(peers)
-	return &Client{handle: p.Handle(), peers: p, key: cfg.Key, patience: peers.Patience}, nil
+	return &Client{handle: p.Handle(), peers: p, key: cfg.Key, patience: peers.Patience, logger: cfg.Logger}, nil
 }
 
 // connect returns a connection to the peer with an index.

@@ -274,3 +274,48 @@ func TestStreamsNoticeASilentConnection(t *testing.T) {
 		})
 	}
 }
+
+func TestResultsComeFromAPeerWhoseApplicationWorks(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			n := networkWithApps(t, "stuck", "good")
+			n.peers["stuck"].app.limit.Store(1)
+			n.peers["stuck"].app.hangs.Store(hangs)
+			n.grow("1")
+			n.grow("2")
+
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			logs := ""
+			for batch, err := range n.client("stuck", "good").Txs(ctx, client.Cursor{}, client.Filter{Results: true, To: 2}) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				logs += batch.Entries[0].Result.Log
+			}
+			if logs != "12" {
+				t.Errorf("the results have the logs %q, want 1 and 2", logs)
+			}
+		})
+	}
+}
+
+func TestRangeOfTimesDoesNotSkipPrunedBlocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, "test")
+		n.grow("1")
+		n.add("pruned")
+		n.grow("2")
+		n.grow("3")
+
+		for first, want := range map[int]error{1: client.ErrPruned, 3: nil} {
+			var last error
+			for _, err := range n.client("pruned").Resume(t.Context(), "", client.Filter{Since: n.blocks[first-1].Time(), To: 3}) {
+				last = err
+			}
+			if !errors.Is(last, want) {
+				t.Errorf("since block %d: got %v, want %v", first, last, want)
+			}
+		}
+	})
+}

@@ -21,6 +21,7 @@ import (
 type application struct {
 	ledger *ledger.Ledger
 	limit  atomic.Uint64
+	hangs  atomic.Bool  // Results waits at the limit, instead of reporting a failure
 	failed atomic.Int32 // the number of queries with the path "fail"
 }
 
@@ -45,8 +46,11 @@ func (a *application) Query(_, _ context.Context, q app.Query, minHeight uint64)
 	return &apipb.QueryResponse{Height: a.Status().Height}, nil
 }
 
-func (a *application) Results(_ context.Context, height uint64) (api.BlockResults, error) {
+func (a *application) Results(ctx context.Context, height uint64) (api.BlockResults, error) {
 	if a.Status().Height < height {
+		if a.hangs.Load() {
+			<-ctx.Done()
+		}
 		return api.BlockResults{Execution: api.ExecutionPending}, nil
 	}
 	return api.BlockResults{Execution: api.ExecutionDone, Of: func(int) *apipb.TxResult { return &apipb.TxResult{Code: 3, Log: fmt.Sprint(height)} }}, nil

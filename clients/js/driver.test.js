@@ -59,6 +59,16 @@ const calls = {
     return { value: text(data), height };
   },
   txs: async (r, client, options) => void streams.set(r.client, client.txs(r.from, { ...options, prefix: prefixOf(r), senders: r.senders })),
+  async read({ checkpoint, options: { since, until, ...others } }, client) {
+    /** @type {Json} */
+    const got = { payloads: [], warnings: 0 };
+    console.warn = () => got.warnings++;
+    for await (const batch of client.txs(checkpoint, { ...others, since: since && new Date(since), until: until && new Date(until) })) {
+      got.payloads.push(...batch.entries.map((e) => text(e.payload) + (e.result ? `(${e.result.code} ${e.result.log})` : "")));
+      got.value = batch.checkpoint;
+    }
+    return got;
+  },
   blocks: async (r, client, options) => void streams.set(r.client, client.blocks(r.from.height, options)),
   async next({ client }) {
     const { header, next, entries } = (await streams.get(client).next()).value;

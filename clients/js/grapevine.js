@@ -3,14 +3,15 @@
 // It uses one peer at a time, and moves on when that peer fails or lags behind. Every retry sends the same signed bytes, which the chain
 // commits at most once. Peers need release 0.4.0 or later. types.d.ts declares and documents what programs see.
 
-/** @import { Abortable, Answer, Batch, Block, Bytes, Cursor, Entry, Json, Options, Receipt, Result } from "./types.js" */
+/** @import { Abortable, Answer, Batch, Block, Bytes, Cursor, Entry, Filter, Json, Options, Receipt, Result } from "./types.js" */
 
-import { answerTimeout, checkTrust, heartbeatTimeout, Peer, PeerError, Peers, sleep, Tour, turn } from "./peers.js";
+import { answerTimeout, checkTrust, heartbeatTimeout, OtherChain, Peer, PeerError, Peers, sleep, Tour, turn } from "./peers.js";
 
-export { Pruned } from "./peers.js";
+export { OtherChain, Pruned } from "./peers.js";
 
 const peersOwn = ["halted", "not_admitted", "undetermined"]; // refusals that another peer may not share
 const maxRequest = 4 << 20; // bytes above which a peer gives no verdict on a transaction, but refuses the request; no network allows as much
+const checkpointSyntax = /^(\d+)(?:\.(\d+))?(?:@([0-9a-f]{16})(?::([0-9a-f]{64}))?)?$/; // HEIGHT.INDEX@NETWORK:BLOCK
 
 // The fields of answers without which they count as damaged.
 const txShape = { id: "", sender: "", payload: "", kind: 0 };
@@ -143,15 +144,23 @@ export class Client {
     return { code: answer.code, log: answer.log, data: fromBase64(answer.data), height: answer.height };
   }
 
-  /** @param {Cursor} [from] @param {Abortable & {senders?: string[], prefix?: Bytes}} [options] @returns {AsyncGenerator<Batch>} */
-  async *txs(from = { height: 1 }, { senders = [], prefix = "", signal } = {}) {
-    const first = Math.max(from.height, 1);
-    const filter = `prefix=${toHex(bytesOf(prefix)).replace(/../g, "%$&")}${senders.map((s) => `&sender=${encodeURIComponent(s)}`).join("")}`;
-    let parent = "";
-    const path = (/** @type {number} */ height) => `/v1/txs?from=${height}&index=${height === first ? (from.index ?? 0) : 0}&parent=${parent}&${filter}`;
-    for await (const batch of this.#follow(first, path, (batch) => [batch.height, batch.block_id !== ""], batchShape, signal)) {
-      parent = batch.block_id;
-      yield { entries: batch.txs.map((/** @type {Json} */ t) => entryOf(batch, t.index, t.tx)), next: { height: batch.height + 1, index: 0 } };
+  /** @param {Cursor | string} [from] @param {Abortable & Filter} [options] @returns {AsyncGenerator<Batch>} */
+  async *txs(from = { height: 1 }, options = {}) {
+    let place = Place.of(from);
+    const filter = filterQuery(options);
+    const path = () => `/v1/txs?${place.query()}&${filter}`;
+    /** @type {(batch: Json) => [number, boolean]} */
+    const placeOf = (batch) => [batch.height, batch.block_id !== "" && obeysFilter(batch, options)];
+    const results = options.results || options.successful;
+
+    for await (const batch of this.#follow(place, path, placeOf, batchShape, { signal: options.signal, results })) {
+      place = new Place(batch.height + 1, 0, "", batch.block_id);
+      const entries = batch.txs.map((/** @type {Json} */ t) => {
+        const entry = entryOf(batch, t.index, t.tx);
+        return results ? { ...entry, result: resultOf(t) } : entry;
+      });
+      const checkpoint = `${place.height}@${this.#peers.network?.slice(0, 16)}:${place.block}`;
+      yield { entries, next: { height: place.height, index: 0 }, checkpoint };
     }
   }
 
@@ -159,45 +168,122 @@ export class Client {
   async *blocks(from = 1, { signal } = {}) {
     let parent;
     const path = (/** @type {number} */ height) => `/v1/blocks?txs=full&from=${height}`;
-    for await (const { header, body } of this.#follow(Math.max(from, 1), path, (b, next) => [b.header.height, b.header.height === next], blockShape, signal)) {
-      if (parent && header.parent !== parent) throw new Error(`block ${header.height} does not follow the block before it: the peers have different chains`);
+    /** @type {(block: Json, next: number) => [number, boolean]} */
+    const placeOf = ({ header }, next) => [header.height, header.height === next];
+    for await (const { header, body } of this.#follow(new Place(from), path, placeOf, blockShape, { signal })) {
+      if (parent && header.parent !== parent) throw new OtherChain(`block ${header.height} does not follow the block before it: the peers have different chains`);
       parent = header.id;
       yield { header, entries: /** @type {Json[]} */ (body.transactions).flatMap((tx, i) => (tx.kind === 0 ? [entryOf(header, i, tx)] : [])) };
     }
   }
 
   /**
-   * Yields the messages of a stream from a height on, and continues it at other peers.
-   * @param {number} height @param {(height: number) => string} path
+   * Yields the messages of a stream up to its end, and continues it at other peers.
+   * @param {Place} start @param {(height: number) => string} path
    * @param {(message: Json, next: number) => [number, boolean]} placeOf Its height, and whether it continues the stream at the next one.
-   * @param {Json} shape @param {AbortSignal} [signal]
+   * @param {Json} shape @param {Abortable & {results?: boolean}} options
    */
-  async *#follow(height, path, placeOf, shape, signal) {
+  async *#follow(start, path, placeOf, shape, { signal, results }) {
     const peers = this.#peers, tour = new Tour(peers, signal);
+    const { genesis_id } = await tour.status();
+    start.check(genesis_id, peers.height);
+
+    /** Returns the height of the last block that a peer could send now. @param {Json} status */
+    const reach = (status) => (results ? (status.app?.height ?? 0) : status.height);
+    let height = start.height;
     for (;;) {
-      await tour.status();
       const opened = performance.now();
       try {
         for await (const message of tour.peer.lines(path(height), { signal, shape, timeout: peers.all.length > 1 ? turn : heartbeatTimeout })) {
           const [reached, continues] = placeOf(message, height);
-          if (reached < height) continue; // a heartbeat
-          if (!continues) throw new PeerError(`${tour.peer.address} has not begun the stream at block ${height}: does a proxy drop the URL's parameters?`, { final: true });
-          height = reached + 1;
-          tour.progress();
-          yield message;
+          if (reached >= height) { // else it is a heartbeat
+            if (!continues) {
+              const text = `has not sent the requested stream at block ${height}: does a proxy drop the URL's parameters?`;
+              throw new PeerError(`${tour.peer.address} ${text}`, { final: true });
+            }
+            height = reached + 1;
+            tour.progress();
+            yield message;
+          }
+          if (message.end) return;
         }
       } catch (error) {
         if (!(error instanceof PeerError)) throw error;
         if (error.silent || (performance.now() - opened > turn && !error.final)) tour.progress(); // the chain may have been idle
-        if (!error.silent) {
+        if (error.silent) {
+          const answers = await peers.survey(signal);
+          const ahead = answers.filter(({ status: s }) => s.genesis_id === peers.network && s.base <= height && height <= reach(s));
+          tour.moveOn((peer) => ahead.some((a) => a.peer === peer)); // in turn, since a peer that is ahead may refuse the stream
+        } else {
           await tour.fail(error);
-          continue;
         }
-        const ahead = (await peers.survey(signal)).filter(({ status: s }) => s.genesis_id === peers.network && s.base <= height && height <= s.height);
-        tour.moveOn((peer) => ahead.some((a) => a.peer === peer)); // in turn, since a peer that is ahead may refuse the stream
       }
+      await tour.status();
     }
   }
+}
+
+/** A cursor with what is known of its chain. */
+class Place {
+  /**
+   * @param {number} height @param {number} index
+   * @param {string} network The first digits of its ID.
+   * @param {string} block The ID of the last block of which anything was read.
+   */
+  constructor(height, index = 0, network = "", block = "") {
+    this.height = Math.max(height, 1);
+    this.index = index;
+    this.network = network;
+    this.block = block;
+  }
+
+  /** @param {Cursor | string} from */
+  static of(from) {
+    if (typeof from !== "string") return new Place(from.height, from.index ?? 0);
+
+    const match = checkpointSyntax.exec(from || "1");
+    if (!match) throw new Error(`checkpoint "${from.slice(0, 120)}": want a whole checkpoint of a stream`);
+    const [, height, index = "0", network, block] = match;
+    return new Place(Number(height), Number(index), network, block);
+  }
+
+  query() {
+    const name = this.index > 0 && this.block ? "block_id" : "parent";
+    return `from=${this.height}&index=${this.index}&${name}=${this.block}`;
+  }
+
+  /** Refuses another network, and warns if the place is beyond the chain. @param {string} network @param {number} tip */
+  check(network, tip) {
+    if (!network.startsWith(this.network)) {
+      throw new OtherChain(`the peers have another chain: their genesis is ${network.slice(0, 16)}, and the checkpoint's is ${this.network}`);
+    }
+
+    const lastRead = this.index > 0 ? this.height : this.height - 1;
+    if (lastRead > tip) {
+      console.warn(`grapevine-client: the cursor is at block ${this.height}, but the chain ends at ${tip}: ` +
+        "the stream skips everything below the cursor. Is the peer behind, or is the cursor from another chain?");
+    }
+  }
+}
+
+/** Returns a filter as part of a URL. Older peers refuse parameters that they do not know, so it has only those in use. @param {Filter} filter */
+function filterQuery({ senders = [], prefix = "", results, successful, since, until, to }) {
+  const parts = [`prefix=${toHex(bytesOf(prefix)).replace(/../g, "%$&")}`, ...senders.map((s) => `sender=${encodeURIComponent(s)}`)];
+  if (results) parts.push("results=true");
+  if (successful) parts.push("successful=true");
+
+  for (const [name, bound] of Object.entries({ since, until, to })) {
+    if (bound === undefined) continue;
+    parts.push(`${name}=${encodeURIComponent(bound instanceof Date ? bound.toISOString() : bound)}`);
+  }
+  return parts.join("&");
+}
+
+/** Reports whether a message has the requested results, and lies within the end. @param {Json} batch @param {Filter} filter */
+function obeysFilter({ height, txs }, { results, successful, to = Infinity }) {
+  if (height > to) return false;
+  if (successful) return txs.every((/** @type {Json} */ t) => t.result?.code === 0);
+  return !results || txs.every((/** @type {Json} */ t) => t.result);
 }
 
 /** The state of one call of Client.commit. */

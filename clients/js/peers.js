@@ -29,6 +29,11 @@ export class Pruned extends Error {
   name = "Pruned";
 }
 
+/** What a stream has read so far is from another network, or from a branch that the peers have abandoned. */
+export class OtherChain extends Error {
+  name = "OtherChain";
+}
+
 /** The course of one operation over the peers. */
 export class Tour {
   /** @type {Map<Peer, PeerError>} */
@@ -88,6 +93,7 @@ export class Tour {
     const patience = this.since + this.peers.patience - performance.now();
     if (errors.length === this.peers.all.length && (pauses.length === 0 || patience <= 0)) {
       const message = errors.map((e) => e.message).join("\n");
+      if (errors.every((e) => e.message.includes("has another chain"))) throw new OtherChain(message);
       throw errors.every((e) => e.message.includes("no longer held")) ? new Pruned(message) : new Error(message);
     }
     if (this.tried.size === this.peers.all.length) {
@@ -336,7 +342,7 @@ export class Peer {
   }
 
   /**
-   * Yields the messages of a stream, which always ends with an error.
+   * Yields the messages of a stream, and then throws an error. The caller stops at a message that marks the end.
    * @param {string} path @param {Request} request
    */
   async *lines(path, request) {
@@ -425,7 +431,9 @@ export class Peer {
     // A peer's status 429 means a request that is too large, or invalid credentials. For a stream it means that too many are open.
     const final = code === "resource_exhausted" ? !isStream : status < 500 && status !== 408 && status !== 429;
     const pause = 1000 * Number(headers.get("Retry-After")) || 0;
-    return new PeerError(`${this.address}: ${message}`, { final, aborted: code === "aborted", noEffect: refusalCodes.includes(code), pause });
+    const isOlder = isStream && String(message).includes("unknown query parameter");
+    const advice = isOlder ? "its software is older than this client, so upgrade it or ask another peer: " : "";
+    return new PeerError(`${this.address}: ${advice}${message}`, { final, aborted: code === "aborted", noEffect: refusalCodes.includes(code), pause });
   }
 }
 

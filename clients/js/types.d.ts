@@ -11,12 +11,17 @@ export type Result = { code: number; log: string; data: Uint8Array; truncated: b
 export type Receipt = { id: string; height: number; index: number; result?: Result };
 /** The application's answer to a query, and the height that it reflects. */
 export type Answer = { code: number; log: string; data: Uint8Array; height: number };
-/** A place in the chain. */
+/** A place in any chain. To continue a stream later, store a checkpoint instead. */
 export type Cursor = { height: number; index?: number };
 /** A committed payload. A stream continues after it at `{height, index: index + 1}`. */
-export type Entry = { height: number; index: number; time: string; id: string; sender: string; payload: Uint8Array };
+export type Entry = { height: number; index: number; time: string; id: string; sender: string; payload: Uint8Array; result?: Result };
 /** The matches of one block, or none if it only reports progress, and the cursor after them. */
-export type Batch = { entries: Entry[]; next: Cursor };
+export type Batch = {
+  entries: Entry[];
+  next: Cursor;
+  /** The same place, with the network and the last block that was read. */
+  checkpoint: string;
+};
 /** A block's header as the API has it, and its payloads. */
 export type Block = { header: Json; entries: Entry[] };
 /** The CryptoKeyPair of Web Crypto, under a name that does not need the types of browsers. */
@@ -36,6 +41,23 @@ export interface Options {
   patience?: number;
   /** Allows a token without TLS to a host that is not loopback. */
   allowCleartext?: boolean;
+}
+
+/** Selects the payloads of a stream. Times as text are in RFC 3339. */
+export interface Filter {
+  /** Keys or peer IDs. */
+  senders?: string[];
+  prefix?: Bytes;
+  /** Waits until each block is executed, and gives each entry its result. Otherwise failed transactions look like all others. */
+  results?: boolean;
+  /** Selects the transactions whose result has the code 0. It implies results. */
+  successful?: boolean;
+  /** Skips the blocks with an earlier time. */
+  since?: Date | string;
+  /** Ends the stream before the first block with this time or a later one. */
+  until?: Date | string;
+  /** Ends the stream after the block at this height. */
+  to?: number;
 }
 
 declare class TxError extends Error {
@@ -70,6 +92,9 @@ export class NoResult extends TxError {
 /** No peer has the next block of a stream any more. */
 export class Pruned extends Error {}
 
+/** What a stream has read so far is from another network, or from a branch that the peers have abandoned. */
+export class OtherChain extends Error {}
+
 /** Returns a new key, which scripts cannot export. A browser can keep it in IndexedDB. */
 export function generateKey(): Promise<KeyPair>;
 
@@ -102,8 +127,8 @@ export class Client {
   /** Reads the application's state. The answer reflects minHeight, and this client's commits and earlier answers. */
   query(path: string, data?: Bytes, options?: Abortable & { minHeight?: number }): Promise<Answer>;
 
-  /** Yields the payloads that match, from a cursor on, for ever, without gaps or repeats. Senders are keys or peer IDs. */
-  txs(from?: Cursor, options?: Abortable & { senders?: string[]; prefix?: Bytes }): AsyncGenerator<Batch>;
+  /** Yields the payloads that match, from a cursor or a checkpoint on, without gaps or repeats, for ever or up to an end. */
+  txs(from?: Cursor | string, options?: Abortable & Filter): AsyncGenerator<Batch>;
 
   /** Yields every block from a height on, for ever, without gaps or repeats. */
   blocks(from?: number, options?: Abortable): AsyncGenerator<Block>;

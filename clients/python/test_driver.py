@@ -5,12 +5,14 @@ Requests and replies are lines of JSON, whose fields its driver_test.go describe
 
 import base64
 import json
+import logging
 import os
 import pickle
 import sys
 import threading
 import traceback
 from collections.abc import Generator
+from datetime import datetime
 from typing import Any
 
 import grapevine
@@ -29,6 +31,24 @@ def receipt_of(r: grapevine.Receipt) -> Json:
 def add_slack(peer: Any, slack: float) -> None:
     send = peer._open
     peer._open = lambda path, body, timeout, deadline: send(path, body, timeout + slack, deadline)
+
+
+def read(client: grapevine.Client, r: Json) -> Json:
+    options = r["options"]
+    for name in {"since", "until"} & options.keys():
+        options[name] = datetime.fromisoformat(options[name])
+
+    got: Json = {"payloads": [], "warnings": 0}
+
+    def count_warning(_record: logging.LogRecord) -> bool:
+        got["warnings"] += 1
+        return False
+
+    logging.getLogger("grapevine").filters = [count_warning]
+    for batch in client.txs(r["checkpoint"], **options):
+        got["payloads"] += [e.payload.decode() + (f"({e.result.code} {e.result.log})" if e.result else "") for e in batch.entries]
+        got["value"] = batch.checkpoint
+    return got
 
 
 def call(r: Json) -> Json:
@@ -56,6 +76,8 @@ def call(r: Json) -> Json:
         case "txs":
             prefix: Any = {"": payload, "buffer": bytearray(payload), "null": None}[r["prefix"]]
             streams[name] = clients[name].txs(grapevine.Cursor(**r["from"]), prefix=prefix, senders=r["senders"])
+        case "read":
+            return read(clients[name], r)
         case "blocks":
             streams[name] = clients[name].blocks(r["from"]["height"])
         case "next":

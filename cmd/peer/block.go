@@ -168,33 +168,6 @@ func payloadText(p []byte) string {
 	return fmt.Sprintf("%q", p)
 }
 
-func blockWatchCommand() *cobra.Command {
-	var from uint64
-	var count int
-	var txs string
-	cmd := &cobra.Command{
-		Use:   "watch",
-		Short: "Show each block when the node accepts it, until interrupted",
-		Example: `  peer block watch
-  peer block watch --api host1:9700,host2:9700    continues at the other node if one fails
-  peer block watch --from 1 --count 10 -o json | jq .header.height`,
-		Args: cobra.NoArgs,
-	}
-	at, out := peerListFlags(cmd), cli.OutputFlag(cmd)
-	cmd.Flags().Uint64Var(&from, "from", 0, "height of the first block to show; 0: the next block")
-	cmd.Flags().IntVar(&count, "count", 0, "number of blocks after which to exit; 0: unlimited")
-	txsFlag(cmd, &txs, api.TxsNone)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		peers, err := at.dial()
-		if err != nil {
-			return err
-		}
-		defer peers.Close()
-		return printStream(cmd, out, peers.Blocks(cmd.Context(), &apipb.WatchBlocksRequest{From: from, Txs: txs}), count, blockLine)
-	}
-	return cmd
-}
-
 // printStream prints the messages of a stream until the command is interrupted, or until it has printed count messages. With a
 // count of 0 there is no limit.
 func printStream[M proto.Message](cmd *cobra.Command, out *cli.Output, stream iter.Seq2[M, error], count int, line func(io.Writer, M)) error {
@@ -214,23 +187,4 @@ func printStream[M proto.Message](cmd *cobra.Command, out *cli.Output, stream it
 		}
 	}
 	return nil
-}
-
-// blockLine writes the output of peer block watch for one block.
-func blockLine(w io.Writer, b *apipb.Block) {
-	h := b.Header
-	fmt.Fprintf(w, "%s  block %d  %.8s  %s  %s", shortTime(h.Time, toMillisecond), h.Height, h.Id, report.Count(int(h.Txs), "tx"), report.Size(int(h.Bytes)))
-	if b.Fact != nil {
-		fmt.Fprintf(w, "  %s", b.Fact.Via)
-		if f := b.Fact; f.ShardsIn > 0 {
-			fmt.Fprintf(w, "  %s", logwatch.ShardsText(int(f.ShardsIn), int(f.ShardsFrom), int(f.ShardsVain)))
-		}
-	}
-	fmt.Fprintln(w)
-	for _, id := range b.Body.GetTxIds() {
-		fmt.Fprintf(w, "    %s\n", id)
-	}
-	for _, t := range b.Body.GetTransactions() {
-		fmt.Fprintf(w, "    %s  %s\n", t.Id, contentText(t))
-	}
 }

@@ -71,6 +71,7 @@ func (n *clientNetwork) start(t *testing.T, cfg node.Config) *node.Node {
 }
 
 // register is an application in which KEY=VALUE sets a key, and returns its old value. It refuses payloads that end with "odd".
+// The value "fail" fails in its block.
 type register struct {
 	height uint64
 	values map[string][]byte
@@ -93,6 +94,10 @@ func (r *register) Check(_ context.Context, txs []*block.Tx) ([]app.Result, erro
 func (r *register) Execute(_ context.Context, b app.Block) (o app.Outcome, _ error) {
 	for _, t := range b.Txs {
 		key, value, _ := bytes.Cut(t.Payload, []byte("="))
+		if string(value) == "fail" {
+			o.Results = append(o.Results, app.Result{Code: 2, Log: "failed"})
+			continue
+		}
 		o.Results = append(o.Results, app.Result{Log: "set", Data: r.values[string(key)]})
 		r.values[string(key)] = value
 	}

@@ -30,6 +30,7 @@ func TestClients(t *testing.T) {
 	t.Setenv("PYTHONPATH", inCheckout("clients/python"))
 	t.Run("go", n.testGo)
 	t.Run("sh", n.testShell)
+	t.Run("streams", n.testStreamsPage)
 	t.Run("js", n.testJavaScript)
 	t.Run("python", n.testPython)
 	t.Run("auditlog", n.testAuditLog)
@@ -108,7 +109,7 @@ func goProgram(ctx context.Context, peers []string) error {
 		for _, entry := range batch.Entries {
 			fmt.Println("block", entry.Height, "has", string(entry.Payload))
 		}
-		break // or store batch.Next, and continue
+		break // or store batch.Checkpoint, and continue
 	}
 	return nil
 }
@@ -130,6 +131,18 @@ func (n *clientNetwork) testShell(t *testing.T) {
 	interpreter(t, "--version", "", "curl")
 	out := runIn(t, t.TempDir(), "sh", "-ec", n.programIn(t, "docs/clients.md", "sh")).Want(t, cli.ExitOK).Out
 	if !regexp.MustCompile(`(?s)"status":"committed".*"door=shut"`).MatchString(out) {
+		t.Errorf("it printed %s", out)
+	}
+}
+
+func (n *clientNetwork) testStreamsPage(t *testing.T) {
+	t.Parallel()
+	interpreter(t, "--version", "", "curl")
+	interpreter(t, "--version", "", "jq")
+
+	script := "SENDER=" + n.sender + "\n" + n.programIn(t, "docs/streams.md", "sh")
+	out := runIn(t, t.TempDir(), "sh", "-ec", script).Want(t, cli.ExitOK).Out
+	if !regexp.MustCompile(`(?s), code 0.*"end":true`).MatchString(out) {
 		t.Errorf("it printed %s", out)
 	}
 }

@@ -8,29 +8,33 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import logging
 import math
 import os
+import re
 import secrets
 import ssl
 import struct
 import time
 import urllib.parse
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from ._peers import ANSWER_TIMEOUT, HEARTBEAT_TIMEOUT, TURN, Error, Json, Peer, PeerError, Peers, Pruned, Silence, Tour
+from ._peers import ANSWER_TIMEOUT, HEARTBEAT_TIMEOUT, TURN, Error, Json, OtherChain, Peer, PeerError, Peers, Pruned, Silence, Tour
 
 __all__ = [
-    "Answer", "Batch", "Block", "Client", "Cursor", "Entry", "Error", "Expired", "NoResult", "Pruned", "Receipt",
-    "Refused", "Result", "Unknown", "load_key",
+    "Answer", "Batch", "Block", "Client", "Cursor", "Entry", "Error", "Expired", "NoResult", "OtherChain", "Pruned",
+    "Receipt", "Refused", "Result", "Unknown", "load_key",
 ]  # fmt: skip
 
 _PEERS_OWN = ("halted", "not_admitted", "undetermined")  # refusals that another peer may not share
 _MAX_REQUEST = 4 << 20  # bytes above which a peer gives no verdict on a transaction, but refuses the request; no network allows as much
+_CHECKPOINT = re.compile(r"([0-9]+)(?:\.([0-9]+))?(?:@([0-9a-f]{16})(?::([0-9a-f]{64}))?)?")  # HEIGHT.INDEX@NETWORK:BLOCK
 
 # The fields of answers without which they count as damaged.
 _TX_SHAPE = {"id": "", "sender": "", "payload": "", "kind": 0}
@@ -100,7 +104,7 @@ class Answer:
 
 @dataclass(frozen=True)
 class Cursor:
-    """A place in the chain. The default is its beginning."""
+    """A place in any chain. The default is the beginning. To continue a stream later, store a checkpoint instead."""
 
     height: int = 1
     index: int = 0
@@ -116,6 +120,7 @@ class Entry:
     id: str
     sender: str
     payload: bytes
+    result: Result | None = None  # if the stream has results
 
 
 @dataclass(frozen=True)
@@ -124,6 +129,7 @@ class Batch:
 
     entries: list[Entry]
     next: Cursor
+    checkpoint: str = field(default="", compare=False)  # the same place, with the network and the last block read
 
 
 @dataclass(frozen=True)
@@ -262,61 +268,151 @@ class Client:
         self._peers.reached(answer["height"])
         return Answer(answer["code"], answer["log"], base64.b64decode(answer["data"]), answer["height"])
 
-    def txs(self, start: Cursor | None = None, *, senders: Sequence[str] = (), prefix: bytes | str = b"") -> Iterator[Batch]:
-        """Yields the payloads that match, from a cursor on, for ever, without gaps or repeats. Senders are keys or peer IDs."""
-        first, index = (max(start.height, 1), start.index) if start else (1, 0)
-        filters = urllib.parse.urlencode({"sender": senders, "prefix": _bytes_of(prefix)}, doseq=True)
-        parent = ""
+    def txs(
+        self,
+        start: Cursor | str | None = None,
+        *,
+        senders: Sequence[str] = (),
+        prefix: bytes | str = b"",
+        results: bool = False,
+        successful: bool = False,
+        since: datetime | str | None = None,
+        until: datetime | str | None = None,
+        to: int | None = None,
+    ) -> Iterator[Batch]:
+        """Yields the payloads that match, without gaps or repeats, for ever or up to an end.
 
-        def path(height: int) -> str:
-            return f"/v1/txs?from={height}&index={index if height == first else 0}&parent={parent}&{filters}"
+        start: a cursor, or the checkpoint of a batch. One from another chain raises OtherChain.
+        senders: keys or peer IDs.
+        results: waits until each block is executed, and sets Entry.result. Otherwise failed transactions look like all others.
+        successful: selects the transactions whose result has the code 0. It implies results.
+        since, until: select the blocks with since <= time < until. Text is in RFC 3339, and a naive datetime is local.
+        to: the height of the last block.
+        """
+        place = _Place.of(start)
+        results = results or successful
 
-        for batch in self._follow(first, path, _BATCH_SHAPE, lambda batch, _: (batch["height"], batch["block_id"] != "")):
-            parent = batch["block_id"]
-            yield Batch([_entry(batch, t["index"], t["tx"]) for t in batch["txs"]], Cursor(batch["height"] + 1))
+        # Older peers refuse parameters that they do not know, so only those in use are sent.
+        options = {"since": _time_text(since), "until": _time_text(until), "to": to}
+        filters: Json = {name: value for name, value in options.items() if value is not None}
+        filters.update(sender=senders, prefix=_bytes_of(prefix))
+        if results:
+            filters["successful" if successful else "results"] = "true"
+
+        def path(_height: int) -> str:
+            return f"/v1/txs?{place.query()}&{urllib.parse.urlencode(filters, doseq=True)}"
+
+        def place_of(batch: Json, _height: int) -> tuple[int, bool]:
+            codes = [(t.get("result") or {}).get("code") for t in batch["txs"]]
+            lacks_results = results and None in codes
+            has_failures = successful and any(codes)
+            is_past_end = to is not None and batch["height"] > to
+            return batch["height"], batch["block_id"] != "" and not (lacks_results or has_failures or is_past_end)
+
+        for batch in self._follow(place, path, _BATCH_SHAPE, place_of, results=results):
+            place = _Place(batch["height"] + 1, block=batch["block_id"])
+            entries = [_entry(batch, t["index"], t["tx"], _result(t)) for t in batch["txs"]]
+            yield Batch(entries, Cursor(place.height), f"{place.height}@{self._peers.network:.16}:{place.block}")
 
     def blocks(self, start: int = 1) -> Iterator[Block]:
         """Yields every block from a height on, for ever, without gaps or repeats."""
         parent = None
         path = "/v1/blocks?txs=full&from={}".format
-        for block in self._follow(max(start, 1), path, _BLOCK_SHAPE, lambda b, h: (b["header"]["height"], b["header"]["height"] == h)):
+        place = _Place(max(start, 1))
+        for block in self._follow(place, path, _BLOCK_SHAPE, lambda b, h: (b["header"]["height"], b["header"]["height"] == h)):
             header = block["header"]
             if parent not in (None, header["parent"]):
-                raise Error(f"block {header['height']} does not follow the block before it: the peers have different chains")
+                raise OtherChain(f"block {header['height']} does not follow the block before it: the peers have different chains")
             parent = header["id"]
             yield Block(header, [_entry(header, i, t) for i, t in enumerate(block["body"]["transactions"]) if t["kind"] == 0])
 
     def _follow(
-        self, height: int, path: Callable[[int], str], shape: Json, place_of: Callable[[Json, int], tuple[int, bool]]
+        self,
+        start: _Place,
+        path: Callable[[int], str],
+        shape: Json,
+        place_of: Callable[[Json, int], tuple[int, bool]],
+        *,
+        results: bool = False,
     ) -> Iterator[Json]:
-        """Yields the messages of a stream from a height on, and continues it at other peers.
+        """Yields the messages of a stream up to its end, and continues it at other peers.
 
-        place_of returns a message's height, and whether it continues the stream at the given one.
+        place_of returns a message's height, and whether it continues the requested stream at the given one.
         """
         tour, peers = Tour(self._peers), self._peers
+        start.check(tour.do(tour.status)["genesis_id"], peers.height)
+
+        def reach(status: Json) -> int:
+            """Returns the height of the last block that a peer could send now."""
+            source = status.get("app") if results else status
+            return int(source["height"]) if source else 0
+
+        height = start.height
         while True:
-            tour.do(tour.status)
             opened = time.monotonic()
             try:
                 for message in tour.peer.lines(path(height), shape, TURN if len(peers.all) > 1 else HEARTBEAT_TIMEOUT):
                     reached, continues = place_of(message, height)
-                    if reached < height:  # a heartbeat
-                        continue
-                    if not continues:
-                        text = f"has not begun the stream at block {height}: does a proxy drop the URL's parameters?"
-                        raise PeerError(f"{tour.peer.address} {text}", final=True)
-                    height = reached + 1
-                    tour.progress()
-                    yield message
+                    if reached >= height:  # else it is a heartbeat
+                        if not continues:
+                            text = f"has not sent the requested stream at block {height}: does a proxy drop the URL's parameters?"
+                            raise PeerError(f"{tour.peer.address} {text}", final=True)
+                        height = reached + 1
+                        tour.progress()
+                        yield message
+                    if message.get("end"):
+                        return
             except Silence:  # the chain is idle, or the peer is cut off
                 tour.progress()
                 statuses = peers.survey(math.inf)
-                ahead = [p for p, s in statuses if s["genesis_id"] == peers.network and s["base"] <= height <= s["height"]]
+                ahead = [p for p, s in statuses if s["genesis_id"] == peers.network and s["base"] <= height <= reach(s)]
                 tour.move_on(ahead)  # in turn, since a peer that is ahead may refuse the stream
             except PeerError as error:
                 if time.monotonic() - opened > TURN and not error.final:  # the peer has worked, though the chain was idle
                     tour.progress()
                 tour.fail(error)
+            tour.do(tour.status)
+
+
+@dataclass(frozen=True)
+class _Place:
+    """A cursor with what is known of its chain."""
+
+    height: int
+    index: int = 0
+    network: str = ""  # the first digits of its ID
+    block: str = ""  # the ID of the last block of which anything was read
+
+    @staticmethod
+    def of(start: Cursor | str | None) -> _Place:
+        if not start:
+            return _Place(1)
+        if not isinstance(start, str):
+            return _Place(max(start.height, 1), start.index)
+
+        match = _CHECKPOINT.fullmatch(start)
+        if not match:
+            raise Error(f"checkpoint {start!r:.120}: want a whole checkpoint of a stream")
+        height, index, network, block = match.groups("")
+        return _Place(max(int(height), 1), int(index or 0), network, block)
+
+    def query(self) -> str:
+        name = "block_id" if self.index and self.block else "parent"
+        return f"from={self.height}&index={self.index}&{name}={self.block}"
+
+    def check(self, network: str, tip: int) -> None:
+        """Refuses another network, and warns if the place is beyond the chain."""
+        if not network.startswith(self.network):
+            raise OtherChain(f"the peers have another chain: their genesis is {network:.16}, and the checkpoint's is {self.network}")
+
+        last_read = self.height if self.index else self.height - 1
+        if last_read > tip:
+            logging.getLogger("grapevine").warning(
+                "the cursor is at block %d, but the chain ends at %d: the stream skips everything below the cursor. "
+                "Is the peer behind, or is the cursor from another chain?",
+                self.height,
+                tip,
+            )
 
 
 class _Commit:
@@ -409,10 +505,14 @@ def _bytes_of(value: object) -> bytes:
     raise TypeError(f"the prefix is {value!r:.40}: want bytes, or leave it out to get all payloads")
 
 
+def _time_text(moment: datetime | str | None) -> str | None:
+    return moment.astimezone().isoformat() if isinstance(moment, datetime) else moment
+
+
 def _result(verdict: Json) -> Result | None:
     r = verdict.get("result")
     return Result(r["code"], r["log"], base64.b64decode(r["data"]), r["truncated"]) if r else None
 
 
-def _entry(block: Json, index: int, tx: Json) -> Entry:
-    return Entry(block["height"], index, block["time"], tx["id"], tx["sender"], base64.b64decode(tx["payload"]))
+def _entry(block: Json, index: int, tx: Json, result: Result | None = None) -> Entry:
+    return Entry(block["height"], index, block["time"], tx["id"], tx["sender"], base64.b64decode(tx["payload"]), result)

@@ -50,6 +50,10 @@ class Pruned(Error):
     """No peer has the next block of a stream any more."""
 
 
+class OtherChain(Error):
+    """What a stream has read so far is from another network, or from a branch that the peers have abandoned."""
+
+
 class PeerError(Error):
     """The failure of one peer. `final`: a retry will not cure it. `no_effect`: the request had no connection, or a peer has refused it."""
 
@@ -200,6 +204,8 @@ class Peer:
             code, message = answer.get("code"), answer.get("message") or f"HTTP {status} {json.dumps(answer):.500}"
         except (ValueError, AttributeError):  # the answer of a proxy
             code, message = None, f"HTTP {status} {response.reason}"
+        if is_stream and "unknown query parameter" in str(message):
+            message = f"its software is older than this client, so upgrade it or ask another peer: {message}"
         if code == "aborted":  # a query that has failed in one replica would harm the others too
             raise Error(f"{self.address}: {message}")
         # A peer's status 429 means a request that is too large, or invalid credentials. For a stream it means that too many are open.
@@ -237,7 +243,7 @@ class Peer:
         return self.ask("/v1/status", _STATUS_SHAPE, deadline, timeout=timeout, any_network=True)
 
     def lines(self, path: str, shape: Json, timeout: float) -> Iterator[Json]:
-        """Yields the messages of a stream, which always ends with an error."""
+        """Yields the messages of a stream, and then raises an error. The caller stops at a message that marks the end."""
         with self._open(path, None, timeout, math.inf) as response:
             self._check_head(response, is_stream=True)
             for message in (self._parse(line) for line in response if line.strip()):
@@ -323,6 +329,16 @@ class Peers:
         return self.current
 
 
+def _failure(messages: list[str]) -> Error:
+    """Returns the error of an operation at which every peer has failed."""
+    text = "\n".join(messages)
+    if all("no longer held" in message for message in messages):
+        return Pruned(text)
+    if all("has another chain" in message for message in messages):
+        return OtherChain(text)
+    return Error(text)
+
+
 class Tour:
     """The course of one operation over the peers."""
 
@@ -368,8 +384,7 @@ class Tour:
         pauses = [e.pause for e in self.errors.values() if not e.final]
         patience = self.since + self.peers.patience - time.monotonic()
         if len(self.errors) == len(self.peers.all) and (not pauses or patience <= 0):
-            pruned = all("no longer held" in str(e) for e in self.errors.values())
-            raise (Pruned if pruned else Error)("\n".join(map(str, self.errors.values())))
+            raise _failure([str(e) for e in self.errors.values()])
         if len(self.tried) == len(self.peers.all):
             self.tried = {peer for peer, e in self.errors.items() if e.final}
             self.pause = min(2 * self.pause, 1)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,73 +15,29 @@ import (
 	"grapevine/internal/client/apicall"
 	"grapevine/internal/client/apiconn"
 	"grapevine/internal/text/errkind"
+	"grapevine/internal/text/refusal"
 )
 
 // heartbeatTimeout is how long a stream may be silent before the client reconnects. A peer sends a heartbeat every 20 s.
 const heartbeatTimeout = 30 * time.Second
 
-// Blocks yields every block from a height on, until ctx is done or the loop ends. An error is the last item.
-func (p *Peers) Blocks(ctx context.Context, req *apipb.WatchBlocksRequest) iter.Seq2[*apipb.Block, error] {
-	return func(yield func(*apipb.Block, error) bool) {
-		f := &follower{tour: p.newTour()}
-		f.next.Store(req.From)
-		parent := ""
-		err := f.run(ctx, func(ctx context.Context, node *apicall.Node) error {
-			for b, err := range node.Blocks(ctx, &apipb.WatchBlocksRequest{From: f.next.Load(), Txs: req.Txs, Raw: req.Raw}) {
-				if err != nil {
-					return err
-				}
-				h, next := b.GetHeader(), f.next.Load()
-				if next > 0 && h.GetHeight() != next || parent != "" && h.GetParent() != parent {
-					return final{errkind.Invalidf("the node at %s has sent block %d with the parent %.8s, want block %d after %.8s: it has another chain",
-						node.Conn.Addr, h.GetHeight(), h.GetParent(), next, parent)}
-				}
-				if parent = h.GetId(); !f.deliver(h.GetHeight(), func() bool { return yield(b, nil) }) {
-					break
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			yield(nil, err)
-		}
-	}
-}
-
-// Txs yields the matches of each block from a cursor on, and reports of progress, which have no transactions. Their heights increase. An
-// error is the last item.
-func (p *Peers) Txs(ctx context.Context, req *apipb.WatchTxsRequest) iter.Seq2[*apipb.WatchTxsResponse, error] {
-	return func(yield func(*apipb.WatchTxsResponse, error) bool) {
-		f := &follower{tour: p.newTour()}
-		f.next.Store(req.From)
-		index, parent := req.Index, req.Parent
-		err := f.run(ctx, func(ctx context.Context, node *apicall.Node) error {
-			rest := &apipb.WatchTxsRequest{From: f.next.Load(), Index: index, Parent: parent, Senders: req.Senders, Prefix: req.Prefix}
-			for res, err := range apicall.Messages(ctx, node, node.RPC.WatchTxs, rest) {
-				if err != nil {
-					return err
-				}
-				if res.Height < f.next.Load() { // a heartbeat
-					continue
-				}
-				if index, parent = 0, res.BlockId; !f.deliver(res.Height, func() bool { return yield(res, nil) }) {
-					break
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			yield(nil, err)
-		}
-	}
-}
-
 // follower is the state of a stream that continues at other peers.
 type follower struct {
 	tour       *tour
+	stream     Stream
+	begun      bool          // the cursor has been compared with the height of the chain
 	next       atomic.Uint64 // the first height that was not delivered; 0: the next block of the chain
 	delivering atomic.Bool   // the reader has an item, so the peer is not the cause of a standstill
 	reopened   bool          // since the last progress, the stream was opened again after a refusal of the credentials
+}
+
+func (p *Peers) newFollower(s Stream) *follower {
+	f := &follower{tour: p.newTour(), stream: s}
+	f.next.Store(s.From.Height)
+	if s.isRange() {
+		f.next.CompareAndSwap(0, 1)
+	}
+	return f
 }
 
 func (f *follower) progress() {
@@ -131,19 +87,55 @@ func (f *follower) run(ctx context.Context, read func(context.Context, *apicall.
 	}
 }
 
-// readFromPeer checks the peer in use, and calls read with it.
-func (f *follower) readFromPeer(ctx context.Context, read func(context.Context, *apicall.Node) error) error {
+// checkPeer compares the status of the peer in use with the stream's cursor. It needs nothing of the peer's release.
+func (f *follower) checkPeer(ctx context.Context) error {
 	t, p := f.tour, f.tour.peers
+	from := f.stream.From
+
+	err := t.attempt(ctx, 0, func(ctx context.Context, _ *apicall.Node) error {
+		_, err := p.status(ctx, t.at)
+		return err
+	})
+	isOptional := p.alone && from.Network == ""
+	if isOptional && wasRefused(err) { // a proxy may allow only the stream
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	if !strings.HasPrefix(p.Network(), from.Network) {
+		return final{errkind.Invalidf("the node at %s %s: its genesis is %.16s, and the checkpoint's is %s",
+			p.nodes[t.at].Conn.Addr, refusal.OtherChain, p.Network(), from.Network)}
+	}
+
+	warning := refusal.BeyondTip(from.Height, from.Index, p.Height())
+	if warning != "" && !f.begun {
+		f.stream.Warn(warning)
+	}
+	f.begun = true
+
 	if !p.alone {
-		err := t.attempt(ctx, 0, func(ctx context.Context, _ *apicall.Node) error {
-			_, err := p.status(ctx, t.at)
-			return err
-		})
-		if err != nil {
-			return err
-		}
 		f.next.CompareAndSwap(0, p.Height()+1) // another peer must begin at the same block
 	}
+	return nil
+}
+
+// reach returns the height of the last block that a peer could send now.
+func (f *follower) reach(s *apipb.GetStatusResponse) uint64 {
+	if f.stream.Results {
+		return s.GetApp().GetHeight()
+	}
+	return s.GetHeight()
+}
+
+// readFromPeer checks the peer in use, and calls read with it.
+func (f *follower) readFromPeer(ctx context.Context, read func(context.Context, *apicall.Node) error) error {
+	if err := f.checkPeer(ctx); err != nil {
+		return err
+	}
+
+	t, p := f.tour, f.tour.peers
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -181,14 +173,12 @@ func (f *follower) watch(ctx context.Context, at int) error {
 			continue
 		}
 		statuses := p.survey(ctx)
-		p.mu.Lock()
-		network := p.network
-		p.mu.Unlock()
+		network := p.Network()
 		for step := 1; step < len(statuses); step++ { // in turn, since a peer that is ahead may refuse the stream
 			i := (at + step) % len(statuses)
 			s := statuses[i]
-			isAhead := s.GetGenesisId() == network && s.GetBase() <= next && next <= s.GetHeight()
-			if isAhead && statuses[at].GetHeight() < next && f.next.Load() == next {
+			isAhead := s.GetGenesisId() == network && s.GetBase() <= next && next <= f.reach(s)
+			if isAhead && f.reach(statuses[at]) < next && f.next.Load() == next {
 				return overtaken(i)
 			}
 		}

@@ -114,6 +114,13 @@ func (p *Peers) Height() uint64 {
 	return p.height
 }
 
+// Network returns the ID of the peers' genesis, or "" if it is not known yet.
+func (p *Peers) Network() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.network
+}
+
 func (p *Peers) observe(height uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -79,6 +80,11 @@ func (f Failure) Unwrap() []error { return f }
 // NotFound reports whether every peer has answered that it does not have the requested object.
 func (f Failure) NotFound() bool {
 	return !slices.ContainsFunc(f, func(err error) bool { return connect.CodeOf(err) != connect.CodeNotFound })
+}
+
+// OtherChain reports whether every peer has another chain than the one that a stream has read so far.
+func (f Failure) OtherChain() bool {
+	return !slices.ContainsFunc(f, func(err error) bool { return !strings.Contains(err.Error(), refusal.OtherChain) })
 }
 
 // tour is the course of one operation over the peers. It is not safe for concurrent use.

@@ -6,8 +6,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"iter"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -38,6 +40,8 @@ type request struct {
 	Tx      []byte          `json:"tx"`
 	Senders []string        `json:"senders"`
 	From    cursor          `json:"from"`
+	// Checkpoint is for read, which reads a stream with the filter in Options to its end. Calls of read must not overlap.
+	Checkpoint string `json:"checkpoint"`
 }
 
 type cursor struct {
@@ -48,15 +52,16 @@ type cursor struct {
 // reply is what the program sees.
 type reply struct {
 	Number   int
-	Outcome  string // ok, or the class of the error: Refused, Expired, Unknown, NoResult, Pruned, TypeError, or Error for one without effect
+	Outcome  string // ok, or the class of the error: Refused, Expired, Unknown, NoResult, Pruned, OtherChain, TypeError, or Error for one without effect
 	Error    string
 	Code     string // of a refusal, and Check that of the application
 	Check    uint32
 	ID       string // of the transaction, in a receipt or an error
 	Tx       []byte // from sign, or with Unknown
 	Height   uint64
-	Value    string   // a result's log, or an answer
-	Payloads []string // in a stream's item
+	Value    string   // a result's log, an answer, or the last checkpoint
+	Payloads []string // in a stream's item; read adds their results
+	Warnings int      // during read
 }
 
 // driver makes calls in one language. Calls may overlap.
@@ -144,6 +149,7 @@ type goClient struct {
 	cancel context.CancelCauseFunc
 	next   func() (reply, error, bool)
 	stop   func()
+	log    strings.Builder
 }
 
 func newGoDriver(t *testing.T) driver {
@@ -177,7 +183,9 @@ func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Se
 func (c *goClient) call(ctx context.Context, r request) (got reply, err error) {
 	switch r.Call {
 	case "new":
-		if c.Client, err = client.New(configOf(r)); err == nil {
+		cfg := configOf(r)
+		cfg.Logger = slog.New(slog.NewTextHandler(&c.log, nil))
+		if c.Client, err = client.New(cfg); err == nil {
 			failover.Of(c.Client).Slack = seconds(r.Slack)
 		}
 	case "cancel":
@@ -198,6 +206,8 @@ func (c *goClient) call(ctx context.Context, r request) (got reply, err error) {
 		return reply{Value: string(answer.Data), Height: answer.Height}, err
 	case "txs", "blocks":
 		c.next, c.stop = iter.Pull2(c.stream(ctx, r))
+	case "read":
+		return c.read(ctx, r)
 	case "next":
 		got, err, _ = c.next()
 	case "close":
@@ -253,6 +263,29 @@ func (c *goClient) stream(ctx context.Context, r request) iter.Seq2[reply, error
 	}
 }
 
+func (c *goClient) read(ctx context.Context, r request) (got reply, _ error) {
+	var filter client.Filter
+	if err := json.Unmarshal(r.Options, &filter); err != nil {
+		return got, err
+	}
+
+	for batch, err := range c.Resume(ctx, r.Checkpoint, filter) {
+		if err != nil {
+			return got, err
+		}
+		for _, e := range batch.Entries {
+			text := string(e.Payload)
+			if e.Result != nil {
+				text += fmt.Sprintf("(%d %s)", e.Result.Code, e.Result.Log)
+			}
+			got.Payloads = append(got.Payloads, text)
+		}
+		got.Value = batch.Checkpoint
+	}
+	got.Warnings = strings.Count(c.log.String(), "WARN")
+	return got, nil
+}
+
 func replyOf(r client.Receipt, err error) (reply, error) {
 	got := reply{Height: r.Height, Value: r.Log}
 	if r.Tx != nil {
@@ -269,7 +302,10 @@ func classify(got reply, err error) reply {
 	if refused, ok := errors.AsType[*client.RefusedError](err); ok {
 		got.Code, got.Check, classes = refused.Code, refused.Check.Code, []string{"Refused"}
 	}
-	for class, target := range map[string]error{"Expired": client.ErrExpired, "Unknown": client.ErrUnknown, "NoResult": client.ErrNoResult, "Pruned": client.ErrPruned} {
+	for class, target := range map[string]error{
+		"Expired": client.ErrExpired, "Unknown": client.ErrUnknown, "NoResult": client.ErrNoResult,
+		"Pruned": client.ErrPruned, "OtherChain": client.ErrOtherChain,
+	} {
 		if errors.Is(err, target) {
 			classes = append(classes, class)
 		}

@@ -115,6 +115,7 @@ func (g *gateway) await(ctx context.Context, requests int) {
 var kinds = map[string]string{
 	"GET status": "status", "POST GetStatus": "status", "POST txs": "submit", "POST SubmitTxs": "submit", "POST GetTx": "lookup",
 	"POST query": "query", "POST Query": "query", "GET txs": "stream", "GET blocks": "stream", "POST WatchTxs": "stream", "POST WatchBlocks": "stream",
+	"POST FollowTxs": "stream",
 }
 
 // exchange is one request, and its answer.

@@ -146,6 +146,7 @@ func (p *peer) copies(key string) []block.ID {
 }
 
 // register is an application in which KEY=VALUE sets a key. It refuses the value "odd".
+// The value "fail" fails in its block.
 type register struct {
 	mu     sync.Mutex
 	height uint64
@@ -175,6 +176,10 @@ func (r *register) Execute(_ context.Context, b app.Block) (o app.Outcome, _ err
 	}
 	for _, t := range b.Txs {
 		key, value, _ := bytes.Cut(t.Payload, []byte("="))
+		if string(value) == "fail" {
+			o.Results = append(o.Results, app.Result{Code: 2, Log: "failed"})
+			continue
+		}
 		o.Results = append(o.Results, app.Result{Log: "set"})
 		r.values[string(key)], r.writes[string(key)] = value, append(r.writes[string(key)], t.ID())
 	}

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"grapevine/cmd/internal/cli"
+	"grapevine/cmd/internal/cli/clitest"
+	"grapevine/internal/test/testkit"
+)
+
+func TestMomentsAreLocalUnlessTheyHaveAZone(t *testing.T) {
+	now := time.Date(2026, 3, 1, 0, 30, 0, 0, time.FixedZone("", 2*3600))
+	const invalid = "0001-01-01 00:00:00"
+	for text, want := range map[string]string{
+		"now":                           "2026-02-28 22:30:00",
+		"today":                         "2026-02-28 22:00:00",
+		"yesterday":                     "2026-02-27 22:00:00",
+		"90m":                           "2026-02-28 21:00:00",
+		"2026-01-02":                    "2026-01-01 22:00:00",
+		"2026-01-02 14:30":              "2026-01-02 12:30:00",
+		"2026-01-02T14:30:05Z":          "2026-01-02 14:30:05",
+		"2026-01-02 14:30:05.120-01:00": "2026-01-02 15:30:05", // as the commands print it
+		"":                              invalid,
+		"12":                            invalid,
+		"+1h":                           invalid,
+		"2026-02-30":                    invalid,
+	} {
+		if got := parseMoment(text, now).UTC().Format(time.DateTime); got != want {
+			t.Errorf("%q is %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestWatchCommandsHaveResultsRangesAndCheckpoints(t *testing.T) {
+	testkit.Slow(t)
+	n := newClientNetwork(t)
+	run := func(line string) clitest.Result { return peer(t, append(strings.Fields(line), "--api", n.api)...) }
+	for _, payload := range []string{"a=1", "b=fail", "c=3"} {
+		peer(t, "tx", "submit", payload, "--wait", "--key", n.keyFile, "--api", n.api)
+	}
+
+	var failed watchedTx
+	out := run("tx watch --from 3 --to 3 --results -o json").Want(t, cli.ExitOK).Out
+	if err := json.Unmarshal([]byte(out), &failed); err != nil || failed.Result.Code != 2 {
+		t.Fatalf("it printed %s: %v", out, err)
+	}
+
+	for line, pattern := range map[string]string{
+		"tx watch --to 4 --successful":                    `^.*"a=1", code 0.*\n.*"c=3", code 0.*\n$`,
+		"tx watch --to 4 --from " + failed.Checkpoint:     `^.*"c=3"\n$`,
+		"tx watch --since 24h --until " + failed.Time:     `^.*"a=1"\n$`,
+		"block watch --from 3 --to 3 --results --txs ids": `^.*1 failed.*\n.*code 2.*\n$`,
+		"block watch --to 1 --results":                    `^.*block 1.*0 failed.*\n$`, // it changes the rules
+		"block watch --to 4 --since " + failed.Time:       `^.*block 3.*\n.*block 4.*\n$`,
+	} {
+		if got := run(line).Want(t, cli.ExitOK).Out; !regexp.MustCompile(pattern).MatchString(got) {
+			t.Errorf("%s printed\n%swant %s", line, got, pattern)
+		}
+	}
+
+	otherID := strings.Repeat("1", 64)
+	run("tx watch --to 4").Want(t, cli.ExitOK, "have failed in the application")
+	run("tx watch --from 500.1@"+otherID[:16]).Want(t, cli.ExitCheckFailed, "another chain")
+	run("tx watch --from "+strings.Replace(failed.Checkpoint, "3", "4", 1)).Want(t, cli.ExitCheckFailed, "another chain")
+	run("block watch --from 5 --parent "+otherID).Want(t, cli.ExitCheckFailed, "another chain")
+	for _, flags := range []string{"--to 0", "--from 9 --to 3", "--since=", "--since today --until today", "--from " + failed.Checkpoint[:40]} {
+		run("tx watch "+flags).Want(t, cli.ExitUsage)
+	}
+}
+
+func TestInterruptedRangeIsNoSuccess(t *testing.T) {
+	testkit.Slow(t)
+	n := newClientNetwork(t)
+	for line, want := range map[string]int{
+		"tx watch":             cli.ExitOK,
+		"tx watch --to 600":    cli.ExitFailed,
+		"block watch --to 600": cli.ExitFailed,
+	} {
+		cmd := program.Command(t, append(strings.Fields(line), "--from", "500", "--api", n.api)...)
+		stderr := bufio.NewReader(testkit.Must(cmd.StderrPipe()))
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		warning, _ := stderr.ReadString('\n')
+		cmd.Process.Signal(os.Interrupt)
+		cmd.Wait()
+
+		if !strings.Contains(warning, "the chain ends at 1") || cmd.ProcessState.ExitCode() != want {
+			t.Errorf("%s: %q and %v, want a warning and the code %d", line, warning, cmd.ProcessState, want)
+		}
+	}
+}

@@ -147,10 +147,10 @@ documents() {
 	done
 }
 
-# clients puts the client libraries and their example into a directory, without their tests.
+# clients puts the client libraries and their examples into a directory, without their tests.
 clients() {
 	local path
-	for path in $(git ls-files clients examples/auditlog | grep -vE '/(test_.*|.*\.test\.js|conformance\.js)$'); do
+	for path in $(git ls-files clients examples/auditlog examples/sqlite | grep -vE '/(test_.*|.*\.test\.js|conformance\.js)$'); do
 		install -D -m 644 "$path" "$1/$path"
 	done
 }

@@ -33,7 +33,7 @@ type appSubmission struct {
 // request whose checks take long holds little of the admission window, and blocks take what the application would have to check again.
 func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
 	if n.app == nil {
-		return n.intake.Submit(ctx, txs)
+		return n.submitUnchecked(ctx, txs)
 	}
 	intake, s := *n.intake, &appSubmission{node: n, accepted: map[*block.Tx]bool{}, room: maxRefusalBytes}
 	intake.CheckBatch = s.check
@@ -68,6 +68,18 @@ func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, 
 		}
 	}
 	return all, nil
+}
+
+// submitUnchecked is submit for a node without an application.
+func (n *Node) submitUnchecked(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
+	intake := *n.intake
+	intake.CheckBatch = func(_ context.Context, payloads []*block.Tx) []error {
+		if !n.pressure.load().isOverloaded {
+			return nil
+		}
+		return slices.Repeat([]error{errAppsOverloaded}, len(payloads))
+	}
+	return intake.Submit(ctx, txs)
 }
 
 // piece is a part of a request.
@@ -117,16 +129,12 @@ func (s *appSubmission) check(ctx context.Context, all []*block.Tx) []error {
 			txs, indexes = append(txs, t), append(indexes, i)
 		}
 	}
-	var list []app.Result
-	err := n.awaitsFirstBlock()
-	if err == nil {
-		list, err = n.app.Check(ctx, txs)
-	}
+	list, err := n.checkInApp(ctx, txs)
 	gateway.Checked(ctx, txs, list)
 	for k, i := range indexes {
 		switch {
 		case k >= len(list):
-			errs[i] = refusal.With(refusal.AppUnavailable, err)
+			errs[i] = err
 		case list[k].Code != 0:
 			r := results.Bound(list[k], s.room).Result
 			errs[i], s.room = &app.Refusal{Result: r}, s.room-len(r.Log)-len(r.Data)
@@ -135,6 +143,18 @@ func (s *appSubmission) check(ctx context.Context, all []*block.Tx) []error {
 		}
 	}
 	return errs
+}
+
+// checkInApp returns the application's results for the first transactions, and the refusal of the others.
+func (n *Node) checkInApp(ctx context.Context, txs []*block.Tx) ([]app.Result, error) {
+	if err := n.awaitsFirstBlock(); err != nil {
+		return nil, refusal.With(refusal.AppUnavailable, err)
+	}
+	if n.pressure.load().isOverloaded {
+		return nil, errAppsOverloaded
+	}
+	list, err := n.app.Check(ctx, txs)
+	return list, refusal.With(refusal.AppUnavailable, err)
 }
 
 // poolChecked submits transactions that the application has accepted already.

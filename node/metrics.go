@@ -86,6 +86,8 @@ func (n *Node) appMetrics() []prometheus.Collector {
 		gauge("grapevine_app_height", "Height of the last block that the application has committed.", func() uint64 { return n.app.Status().Height }),
 		counter("grapevine_app_txs_total", "Transactions in the blocks that the application has executed, replays included.", func() uint64 { return n.app.Status().Txs }),
 		counter("grapevine_app_failures_total", "Failed attempts to use the application.", func() uint64 { return n.app.Status().Failures }),
+		gauge("grapevine_app_overloaded", "1 while payloads are refused because most orderers' applications are overloaded, else 0.",
+			func() float64 { return oneIf(n.pressure.wasOverloaded()) }),
 		gauge("grapevine_app_differing_members", "Members that report another state of the application.", func() uint64 { return uint64(len(n.comparison.verdict().Differing)) }),
 		gauge("grapevine_app_diverged_height", "First height at which the application is known to differ from most members, else 0.",
 			func() uint64 { return apiApp{n}.Status().DivergedAt }),

@@ -47,6 +47,7 @@ type Node struct {
 	comparison *stateComparison  // nil if app is
 	gateway    *gateway.Gateway  // nil: this node has none
 	shares     shares
+	pressure   backPressure
 	accepted   acceptedBlocks
 	events     *api.Events
 	tagChanges *tagChanges
@@ -217,6 +218,7 @@ func (n *Node) openDriver() error {
 		Logger: n.cfg.Logger, Registerer: n.metrics,
 	})
 	n.catchup = catchupWatch{trusted: n.cfg.Trust.Height, view: &n.view, driver: n.driver}
+	n.pressure.view = &n.view
 	n.intake = &dissemination.Intake{Ledger: n.ledger, Pool: n.pool, Driver: n.driver, Check: n.cfg.CheckTx}
 	if n.app != nil {
 		n.app.Pooled(n.pool.Local())
@@ -361,6 +363,7 @@ func (n *Node) startParts(part func(name string, run func(context.Context) error
 	if n.app != nil {
 		part("execution", n.app.Run)
 		part("comparison", n.comparison.run)
+		part("back-pressure", func(ctx context.Context) error { return n.pressure.run(ctx, n.app) })
 	}
 	if n.gateway != nil {
 		part("gateway", n.gateway.Run)

@@ -23,9 +23,9 @@ type shownBlock struct {
 	payloads []int // their indices in Txs; an answer counts only these
 }
 
-// readBlock reads an executed block, or the latest for height 0. It reserves byteCost more bytes of memory for each byte of its body.
+// readBlock reads a delivered block, or the latest for height 0. It reserves byteCost more bytes of memory for each byte of its body.
 func (r *request) readBlock(height uint64, byteCost int) (b shownBlock, err error) {
-	latest, base := r.cfg.App.Status().Height, r.cfg.Ledger.Base()
+	latest, base := r.cfg.App.Delivered(), r.cfg.Ledger.Base()
 	// Clients match the first words of these two errors.
 	switch height = cmp.Or(height, latest, 1); {
 	case height > latest:

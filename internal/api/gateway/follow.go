@@ -114,9 +114,10 @@ func (g *Gateway) indexBlock(height, gap uint64) error {
 // lookUp returns the execution of a payload that counts, among all blocks that the application has committed. While the index lacks some
 // of them it fails, since neither "not found" nor a failure would be certain.
 func (r *request) lookUp(sum hash) (e entry, found bool, err error) {
-	if err := r.cfg.App.Unavailable(); err != nil {
+	if err := r.cfg.App.Diverged(); err != nil {
 		return e, false, err
 	}
+	unavailable := r.cfg.App.Unavailable()
 	s, base := r.cfg.App.Status(), r.cfg.Ledger.Base()
 	if s.Height >= base && r.index.position().height < s.Height {
 		waiting, done, err := r.client.Wait(r.ctx, catchUpTimeout)
@@ -126,5 +127,14 @@ func (r *request) lookUp(sum hash) (e entry, found bool, err error) {
 		defer done()
 		r.index.await(waiting, s.Height)
 	}
-	return r.index.find(keyOf(sum), base, s.Height)
+	e, found, err = r.index.find(keyOf(sum), base, s.Height)
+
+	// An application that is down or replays may lack any number of blocks. What it has executed stays true, and a client that
+	// polls after its broadcast takes an error for the failure of its transaction.
+	isExecuted := found && e.height <= s.Height
+	isPolled := !found && r.wrappers.tipOf(sum) > 0
+	if unavailable != nil && !isExecuted && !isPolled {
+		return entry{}, false, unavailable
+	}
+	return e, found, err
 }

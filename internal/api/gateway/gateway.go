@@ -7,6 +7,7 @@
 // of those bytes, so an index maps the hashes of all executed payloads to their places.
 //
 // The latest height is that of the application's last commit. So a client that has seen a height can read its results and its state.
+// The exception is a block at which the application has halted: as with CometBFT, that is the latest, and Cosmovisor waits for it.
 package gateway
 
 import (

@@ -27,7 +27,7 @@ var errLargeAnswer = fmt.Errorf("the application's answer exceeds the limit of %
 func (r *request) health(params) (any, error) { return object{}, r.cfg.Peer().Problem }
 
 func (r *request) status(params) (any, error) {
-	peer, latest := r.cfg.Peer(), r.cfg.App.Status().Height
+	peer, latest := r.cfg.Peer(), r.cfg.App.Delivered()
 	sync := object{"catching_up": peer.Problem != nil}
 	for prefix, height := range map[string]uint64{"latest": latest, "earliest": min(r.cfg.Ledger.Base(), latest)} {
 		id, nanos := r.cfg.Ledger.State().Rules().Network, int64(0)

@@ -7,11 +7,15 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"grapevine/internal/app/backlog"
 )
 
 const (
 	// maxDelay is how long a call may take, and a block may wait for its execution, before the node is not ready (a guess).
 	maxDelay = 5 * time.Second
+	// maxBusy is how long a call may take before nobody waits for it any more. It is the API's longest wait.
+	maxBusy = time.Minute
 	// sampleInterval is the time between two samples of the ledger's height.
 	sampleInterval = time.Second
 	// repeatInterval is the minimum time between two warnings of failures. An application that fails again and again fills no log.
@@ -31,6 +35,13 @@ type state struct {
 	reached uint64 // the greatest height at which the stored record was seen committed; a replay does not lower it
 	target  uint64 // the ledger's height when the application last returned: below it, the application is replaying
 	due     uint64 // the ledger's height maxDelay ago
+	// expected is due, or less if most orderers' applications had not got that far either.
+	expected uint64
+	meter    backlog.Meter
+
+	failedBlock uint64 // the height at which Execute has failed since the last commit; 0: none
+	// cause is the failure of a block with which the present failures have begun, or nil. The later ones are its consequences.
+	cause error
 
 	failure  error // not nil: Info is the next call
 	doubted  bool  // a reader has failed, which its client may have caused: Info is the next call, and other readers wait for it
@@ -48,24 +59,43 @@ type state struct {
 
 func (s *state) needsInfo() bool { return s.failure != nil || s.doubted }
 
-// broken returns why nobody should wait for the application, or nil.
-func (s *state) broken() error {
+// broken returns why the application can take no call now, or nil.
+func (s *state) broken() error { return cmp.Or(s.failed(), s.hanging()) }
+
+// failed returns why nobody should wait for the application's next blocks, or nil. It is nil for one that is only busy.
+func (s *state) failed() error {
 	switch {
 	case s.stopped:
 		return errors.New("the node is stopping")
+	case s.cause != nil && s.cause.Error() != s.failure.Error():
+		return fmt.Errorf("the application does not work: %w; since then: %w", s.cause, s.failure)
 	case s.failure != nil:
 		return fmt.Errorf("the application does not work: %w", s.failure)
 	case s.diverged != nil:
 		return s.diverged
-	}
-	return s.hanging()
-}
-
-func (s *state) hanging() error {
-	if s.call != "" && time.Since(s.callSince) > maxDelay {
-		return fmt.Errorf("the application has not returned from %s for %v: restart it unless the call returns", cmp.Or(s.overdue, s.call), time.Since(s.callSince).Round(time.Second))
+	case time.Since(s.callSince) > maxBusy:
+		return s.hanging()
 	}
 	return nil
+}
+
+func (s *state) isInBlock() bool { return s.call == "Execute" || s.call == "Commit" }
+
+// hanging returns an error if the loop has waited too long for a call.
+func (s *state) hanging() error {
+	waited := time.Since(s.callSince)
+	switch {
+	case s.call == "" || waited <= maxDelay:
+		return nil
+	case !s.isInBlock():
+		return fmt.Errorf("the application has not returned from %s for %v: restart it unless the call returns",
+			cmp.Or(s.overdue, s.call), waited.Round(time.Second))
+	case s.height >= s.expected && waited <= maxBusy: // the block takes the orderers as long
+		return nil
+	}
+	return fmt.Errorf("the application has not returned from %s for %v, in block %d: "+
+		"a large block or a migration can take long, so read its log before you interrupt it",
+		s.call, waited.Round(time.Second), s.height+1)
 }
 
 func (s *state) tooManyUnanswered() error {
@@ -93,16 +123,36 @@ func (s *state) slow() error {
 	return nil
 }
 
+// behindOthers is slow, unless the orderers' applications are as slow.
+func (s *state) behindOthers() error {
+	if s.height < s.expected {
+		return s.slow()
+	}
+	return nil
+}
+
+// samples has a height for each of the last sample intervals, the oldest first.
+type samples [maxDelay / sampleInterval]uint64
+
+// shift adds a sample, and removes and returns the oldest.
+func (s *samples) shift(height uint64) uint64 {
+	oldest := s[0]
+	copy(s[:], s[1:])
+	s[len(s)-1] = height
+	return oldest
+}
+
 // health has the state, announces its changes, and logs them.
 type health struct {
 	log *slog.Logger
 
-	mu       sync.Mutex
-	state    state
-	changed  chan struct{} // closed and replaced when waiters should look again
-	tips     [maxDelay / sampleInterval]uint64
-	warnedAt time.Time // of the last failure in the log
-	warned   string    // the last warning since the application was ready; "": none
+	mu           sync.Mutex
+	state        state
+	changed      chan struct{} // closed and replaced when waiters should look again
+	tips         samples       // the next values of state.due
+	expectations samples       // those of state.expected
+	warnedAt     time.Time     // of the last failure in the log
+	warned       string        // the last warning since the application was ready; "": none
 }
 
 func newHealth(log *slog.Logger) *health { return &health{log: log, changed: make(chan struct{})} }
@@ -133,8 +183,20 @@ func (h *health) begin(method string) (end func()) {
 
 func (h *health) stop() { h.update(func(s *state) { s.stopped = true }) }
 
-func (h *health) committed(height uint64, hash []byte, txs int) {
+// executing records that the application gets its next block.
+func (h *health) executing(txs int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.state.meter.Begun(time.Now(), txs)
+}
+
+func (h *health) committed(height uint64, hash []byte, txs int, tip uint64) {
 	h.update(func(s *state) {
+		s.meter.Committed(time.Now())
+		if height >= tip {
+			s.meter = backlog.Meter{}
+		}
+		s.failedBlock = 0
 		s.height, s.hash, s.reached, s.txs = height, hash, max(s.reached, height), s.txs+uint64(txs)
 	})
 }
@@ -153,6 +215,8 @@ func (h *health) connected(height uint64, hash []byte, tip uint64) {
 		before = *s
 		s.started, s.failure, s.doubted, s.height, s.hash, s.target = true, nil, false, height, hash, tip
 		s.reached, s.overdue = max(s.reached, height), ""
+		s.cause = nil
+		s.meter = backlog.Meter{}
 	})
 	if !before.started || height < before.height {
 		h.log.Info("application started", "height", height, "hash", hexOf(hash), "blocks_to_replay", tip-height)
@@ -161,7 +225,17 @@ func (h *health) connected(height uint64, hash []byte, tip uint64) {
 
 // fail records a failure of the loop.
 func (h *health) fail(err error) {
-	if attrs := h.record(err, func(s *state) { s.failure, s.failures = err, s.failures+1 }); attrs != nil {
+	attrs := h.record(err, func(s *state) {
+		s.failure = err
+		s.failures++
+		if s.isInBlock() {
+			s.cause = err
+		}
+		if s.call == "Execute" {
+			s.failedBlock = s.height + 1
+		}
+	})
+	if attrs != nil {
 		h.log.Warn("the application does not work", attrs...)
 	}
 }
@@ -226,9 +300,10 @@ func (h *health) sample(tip uint64) {
 	var recovered bool
 	var height uint64
 	h.update(func(s *state) {
-		s.due, height = h.tips[0], s.height
-		copy(h.tips[:], h.tips[1:])
-		h.tips[len(h.tips)-1] = tip
+		height = s.height
+		s.due = h.tips.shift(tip)
+		s.expected = h.expectations.shift(tip)
+
 		if delay = s.hanging(); s.failure != nil || delay == nil && s.replaying() != nil {
 			delay = nil
 			return

@@ -83,7 +83,8 @@ func (r *Runner) enter(ctx, waiting context.Context, t *turn, minHeight uint64) 
 	for timeout := time.After(maxDelay); ; {
 		isGranted := t.isGranted() // first, since the loop changes the state until then
 		s, changed := r.health.now()
-		if err := s.broken(); err != nil {
+		awaitsBlock := s.height < minHeight // then its client has chosen how long to wait
+		if err := s.broken(); err != nil && !awaitsBlock {
 			return 0, err
 		}
 		if err := s.tooManyUnanswered(); err != nil && t.key.kind == queries {
@@ -114,11 +115,11 @@ func (r *Runner) enter(ctx, waiting context.Context, t *turn, minHeight uint64) 
 	}
 }
 
-// await waits until isNotYet returns nil. It gives up if ctx is done, or if the application is broken.
+// await waits until isNotYet returns nil. It gives up if ctx is done, or if the application has failed.
 func (r *Runner) await(ctx context.Context, isNotYet func(*state) error) error {
 	for {
 		s, changed := r.health.now()
-		if err := s.broken(); err != nil {
+		if err := s.failed(); err != nil {
 			return err
 		}
 		err := isNotYet(&s)
@@ -128,7 +129,7 @@ func (r *Runner) await(ctx context.Context, isNotYet func(*state) error) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return err
+			return cmp.Or(s.hanging(), err)
 		}
 	}
 }

@@ -261,6 +261,7 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 		}
 		r.contradicted = nil
 		begun := time.Now()
+		r.health.executing(len(b.Txs))
 		record, err := r.execute(b)
 		if err == nil {
 			err = r.storeOutcome(ctx, record, stored)
@@ -279,7 +280,7 @@ func (r *Runner) executeNext(ctx context.Context, height uint64) error {
 		s, _ := r.health.now()
 		isReplay := s.replaying() != nil
 		r.checked.afterBlock(b, func(p *pendingTx) bool { return r.isOver(p, height, isReplay) })
-		r.health.committed(height, bytes.Clone(record.Hash), len(b.Txs))
+		r.health.committed(height, bytes.Clone(record.Hash), len(b.Txs), r.cfg.Ledger.Tip().Height)
 		return nil
 	})
 }
@@ -312,6 +313,7 @@ func errLongHash(hash []byte) error {
 // storeOutcome stores the record of an executed block, unless it agrees with the stored one, as in a replay. It refuses a record that
 // contradicts the stored one, unless that is known to be wrong. The store can only append, so a replay fills in no missing results.
 func (r *Runner) storeOutcome(ctx context.Context, record, stored *results.Record) error {
+	r.health.begin("") // an error from here on is not the application's
 	isReplay := stored != nil && stored.Block == record.Block
 	var difference string
 	switch {

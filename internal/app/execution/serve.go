@@ -24,7 +24,7 @@ type Status struct {
 // Status returns the application's status.
 func (r *Runner) Status() Status {
 	s, _ := r.health.now()
-	return Status{s.height, s.hash, cmp.Or(s.broken(), s.replaying(), s.slow(), s.tooManyUnanswered()), s.txs, s.failures}
+	return Status{s.height, s.hash, cmp.Or(s.broken(), s.replaying(), s.behindOthers(), s.tooManyUnanswered()), s.txs, s.failures}
 }
 
 // BlockCost returns how long the application has taken to execute and commit its last block.
@@ -41,7 +41,7 @@ var ErrUnknown = errors.New("this peer does not have the result: ask another one
 var ErrPending = errors.New("not executed yet")
 
 // Results returns the results of the block at a height, once the application is known to have committed it. It waits for that until ctx is
-// done, unless the application is broken.
+// done, unless the application has failed.
 func (r *Runner) Results(ctx context.Context, height uint64) (*results.Record, error) {
 	for {
 		s, changed := r.health.now()
@@ -56,8 +56,8 @@ func (r *Runner) Results(ctx context.Context, height uint64) (*results.Record, e
 			return record, nil
 		case height <= s.height:
 			return nil, ErrUnknown
-		case s.broken() != nil:
-			return nil, fmt.Errorf("block %d is %w: %w", height, ErrPending, s.broken())
+		case s.failed() != nil:
+			return nil, fmt.Errorf("block %d is %w: %w", height, ErrPending, s.failed())
 		}
 		select {
 		case <-changed:

@@ -85,6 +85,7 @@ var exact = map[string]struct{ imports, why string }{
 	"internal/ordering/bft":           {"block", "a core: votes, IDs and times; no bodies, no network, no disk"},
 	"internal/ordering/clearance":     {"", "a core: facts about a home; no disk"},
 	"internal/ordering/cutting":       {"block", "a core: counts, heights and times; no pool, no network"},
+	"internal/app/backlog":            {"", "a core: durations and heights; no application, no network"},
 	"internal/app/divergence":         {"", "a core: heights and hashes; no application, no network"},
 	"testnet/baseline/fabric":         {"block dissemination/arrival p2p/wire", "a core: Fabric's gossip with IDs and sizes, no bodies, no network, and nothing of our own cores but the names of the ways"},
 

@@ -20,7 +20,7 @@ import (
 var specified = strings.Fields(`api archive block chain coding genesis home ledger mempool proof
 	dissemination dissemination/arrival dissemination/catchup dissemination/fresh dissemination/message dissemination/observe
 	dissemination/spread dissemination/txs ordering ordering/internal/logfile ordering/raft ordering/wal p2p p2p/membership p2p/wire
-	internal/app/abci internal/ordering/bft internal/ordering/cutting internal/admin/change internal/app/divergence
+	internal/app/abci internal/ordering/bft internal/ordering/cutting internal/admin/change internal/app/divergence internal/app/backlog
 	internal/dissemination/finality internal/api/gateway internal/admin/recovery internal/app/results internal/dissemination/txroute internal/dissemination/txslice internal/dissemination/txpace internal/p2p/address internal/p2p/reach internal/p2p/visit internal/p2p/fec internal/p2p/penalty`)
 
 // modulePrefix is the prefix of this module's import paths.

@@ -1,0 +1,100 @@
+// Package backlog decides when peers refuse new payloads, because the orderers' applications have too much work waiting.
+//
+// This package is for contributors.
+//
+// Each orderer estimates how long its application needs for the blocks in its ledger. While that exceeds Limit, it
+// publishes a report, which is the height that it has executed. All peers refuse payloads while more than half of the
+// orderers report. Ordering itself never waits.
+//
+// The measure is the remaining work, and not the age of the oldest block. That age falls only when the last block is
+// done, so the applications would be idle until the news had reached the clients.
+//
+// A report is a claim. A minority can neither close the intake, nor lower the height that Overloaded returns.
+package backlog
+
+import (
+	"slices"
+	"strconv"
+	"time"
+)
+
+const (
+	// Limit is the work above which an orderer reports. It outlasts the withdrawal of a report, which takes up to a
+	// second, and the ordering of the next transactions.
+	Limit = 3 * time.Second
+	// minBusy is how long an application must have executed without catching up. One slow write is no overload.
+	minBusy = 2 * time.Second
+	// span is the least time of execution over which the cost of a transaction is averaged.
+	span = time.Second
+)
+
+// Meter measures what a transaction costs an application that is behind the ledger. The zero value is one that has caught
+// up: the small blocks of a quiet time say nothing about the cost under load.
+type Meter struct {
+	begun time.Time     // of the running block; zero: there is none
+	busy  time.Duration // of all finished blocks
+	cost  time.Duration // of a transaction in the last complete span
+
+	// Of the current span:
+	took time.Duration // without the running block
+	txs  int           // with the running block
+}
+
+// Begun records that the application has got a block.
+func (m *Meter) Begun(now time.Time, txs int) {
+	m.begun = now
+	m.txs += max(txs, 1)
+}
+
+// Committed records the end of that block.
+func (m *Meter) Committed(now time.Time) {
+	elapsed := now.Sub(m.begun)
+	m.begun = time.Time{}
+	m.busy += elapsed
+	m.took += elapsed
+
+	if m.took >= span {
+		m.cost = m.took / time.Duration(m.txs)
+		m.took, m.txs = 0, 0
+	}
+}
+
+// Capacity returns how many unexecuted transactions are within Limit, if that is known. It is at least 1, since fewer
+// submissions do not help an application that hangs in a single transaction.
+func (m *Meter) Capacity(now time.Time) (txs int64, isKnown bool) {
+	var elapsed time.Duration
+	if !m.begun.IsZero() {
+		elapsed = now.Sub(m.begun)
+	}
+	if m.busy+elapsed < minBusy {
+		return 0, false
+	}
+
+	// A long block shows a lower bound of the cost before it ends.
+	cost := max(m.cost, 1)
+	if took := m.took + elapsed; took >= span {
+		cost = max(cost, took/time.Duration(m.txs))
+	}
+	return max(int64(Limit/cost), 1), true
+}
+
+// Report returns the report of an overloaded orderer whose application has committed a height.
+func Report(height uint64) string { return strconv.FormatUint(height, 10) }
+
+// Overloaded reports whether most orderers are overloaded, and returns a height that most of them have not passed. It takes
+// a report for each orderer, which is "" for one that has none or is down.
+func Overloaded(reports []string) (executed uint64, isOverloaded bool) {
+	var heights []uint64
+	for _, report := range reports {
+		if height, err := strconv.ParseUint(report, 10, 64); err == nil {
+			heights = append(heights, height)
+		}
+	}
+
+	majority := len(reports)/2 + 1
+	if len(heights) < majority {
+		return 0, false
+	}
+	slices.Sort(heights)
+	return heights[majority-1], true
+}

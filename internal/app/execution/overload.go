@@ -1,0 +1,42 @@
+package execution
+
+import "time"
+
+// IsOverloaded reports whether the ledger has more work for the application than backlog.Limit. An application that fails
+// or replays is not overloaded, since clients are not the cause.
+func (r *Runner) IsOverloaded() bool {
+	s, _ := r.health.now()
+	room, isKnown := s.meter.Capacity(time.Now())
+	if !isKnown || s.failure != nil || s.replaying() != nil {
+		return false
+	}
+
+	tip := r.cfg.Ledger.Tip().Height
+	for height := s.height + 1; height <= tip && room >= 0; height++ {
+		header, err := r.cfg.Ledger.Header(height)
+		if err != nil { // the loop reports it when it needs the block
+			return false
+		}
+		room -= int64(header.TxCount)
+	}
+	return room < 0
+}
+
+// IsHanging reports whether a call of the application is taking so long that the node is not ready.
+func (r *Runner) IsHanging() bool {
+	s, _ := r.health.now()
+	return s.hanging() != nil
+}
+
+// OrderersOverloaded tells the runner that most orderers' applications are overloaded, and have not passed a height. The
+// time that later blocks have waited so far then does not count against readiness: clients would find no better peer.
+func (r *Runner) OrderersOverloaded(executed uint64) {
+	h := r.health
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	h.state.expected = min(h.state.expected, executed)
+	for i := range h.expectations {
+		h.expectations[i] = min(h.expectations[i], executed)
+	}
+}

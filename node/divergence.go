@@ -26,6 +26,9 @@ const (
 	stateTag   = p2p.ReservedTagPrefix + "state"
 )
 
+// confirmedTag is the key of the tag with divergence.Verdict.Confirmation.
+const confirmedTag = p2p.ReservedTagPrefix + "confirmed"
+
 // comparisonsPerClaim is how often a node compares the members' state hashes between two publications of its own.
 const comparisonsPerClaim = 4
 
@@ -39,6 +42,7 @@ type stateComparison struct {
 
 	lastVerdict atomic.Pointer[divergence.Verdict] // nil: there has been no comparison
 	suspectedAt time.Time                          // of the last warning; owned by run
+	confirmedAt time.Time                          // of the last change of confirmedTag; owned by run
 }
 
 func (c *stateComparison) run(ctx context.Context) error {
@@ -69,6 +73,9 @@ func (c *stateComparison) run(ctx context.Context) error {
 			}
 		}
 		verdict := core.Compare(network, own)
+		if err := c.publishConfirmation(verdict.Confirmation, members); err != nil {
+			return err
+		}
 		if ctx.Err() == nil { // a host that has stopped lists no members
 			c.applyVerdict(verdict)
 		}
@@ -87,6 +94,16 @@ func (c *stateComparison) run(ctx context.Context) error {
 	}
 }
 
+// publishConfirmation publishes a changed confirmation, but no more often than claims, since any member can cause one.
+func (c *stateComparison) publishConfirmation(confirmation string, members int) error {
+	isPublished := confirmation == c.host.Tags(c.host.ID())[confirmedTag]
+	if isPublished || time.Since(c.confirmedAt) < divergence.Interval(members) {
+		return nil
+	}
+	c.confirmedAt = time.Now()
+	return c.host.SetReservedTag(confirmedTag, confirmation)
+}
+
 // replicas returns the other members with their claims: those that the rules name, and in an open network all that this node knows.
 func (c *stateComparison) replicas() divergence.Network {
 	rules := c.rules()
@@ -96,7 +113,9 @@ func (c *stateComparison) replicas() divergence.Network {
 		if !listed[p] {
 			listed[p] = true
 			tags := c.host.Tags(p)
-			network.Members = append(network.Members, divergence.Member{Peer: string(p), Claim: cmp.Or(tags[resultsTag], tags[stateTag]), Orderer: isOrderer})
+			network.Members = append(network.Members, divergence.Member{
+				Peer: string(p), Claim: cmp.Or(tags[resultsTag], tags[stateTag]), Orderer: isOrderer, Confirmation: tags[confirmedTag],
+			})
 		}
 	}
 	for _, key := range rules.Orderers {
@@ -129,9 +148,8 @@ func (c *stateComparison) applyVerdict(v divergence.Verdict) {
 	before := c.verdict()
 	c.lastVerdict.Store(&v)
 	switch {
-	case v.Diverged && v.Finding != before.Finding:
-		c.app.SetDiverged(fmt.Errorf("the application has diverged: %d of %d members have another state or other results, at height %d and later: correct the application, and reset its state; %s",
-			v.Finding.Differing, v.Finding.Members, v.First, c.remedyForWrongMajority()))
+	case v.Diverged:
+		c.app.SetDiverged(c.explain(v))
 		if !before.Diverged {
 			c.log.Error("the application has diverged from most other peers", "first_known_height", v.First, "differing", v.Finding.Differing, "agreeing", v.Agreeing, "members", v.Finding.Members)
 		}
@@ -142,6 +160,16 @@ func (c *stateComparison) applyVerdict(v divergence.Verdict) {
 		c.suspectedAt = time.Now()
 		c.log.Warn("other peers report another state of the application", "first_known_height", v.First, "differing", len(v.Differing), "agreeing", v.Agreeing, "members", v.Members, "one_of_them", v.Differing[0])
 	}
+}
+
+// explain returns the error of a diverged replica. It advises to give the state up only while a better one is known.
+func (c *stateComparison) explain(v divergence.Verdict) error {
+	remedy := "no majority is known to agree on another one, so keep its state, and check that the application is deterministic"
+	if v.Outvoted {
+		remedy = "correct the program, and " + c.app.RebuildAdvice()
+	}
+	return fmt.Errorf("the application has diverged: %d of %d members have another state or other results, at height %d and later: %s; %s",
+		v.Finding.Differing, v.Finding.Members, v.First, remedy, c.remedyForWrongMajority())
 }
 
 // remedyForWrongMajority says how to end a verdict that nobody will refute. A replay does not end it, since it gives the same hashes.
@@ -185,7 +213,7 @@ func readFinding(dir string) (f divergence.Finding, _ error) {
 		return f, err
 	}
 	if _, err := fmt.Sscanf(string(text), findingFormat, &f.First, &f.Differing, &f.Members); err != nil || f.First == 0 {
-		return divergence.Finding{}, fmt.Errorf("%s is damaged: it records that the application has diverged: reset the application, and delete the file", path)
+		return divergence.Finding{}, fmt.Errorf("%s is damaged: it records that the application has diverged: delete the file, and start the peer while the other members run, so that it compares the states again", path)
 	}
 	return f, nil
 }

@@ -75,7 +75,7 @@ func (all *Lines) addAppStatus(app *apipb.AppStatus, height uint64) {
 	case app.Problem != "":
 		all.add(Fail, topic, tried, app.Problem, "see that the application runs at the address in the setting app, and read its log")
 	case len(app.Differing) > 0:
-		all.add(Warn, topic, tried, "these peers have another state: "+join(app.Differing), compare)
+		all.add(Warn, topic, tried, "these peers have another state or other results: "+join(app.Differing), compare)
 	case app.Height+maxLag < height:
 		all.add(Warn, topic, tried, fmt.Sprintf("it has executed %d of %d blocks", app.Height, height),
 			"if the gap does not shrink, the application is too slow for the load")

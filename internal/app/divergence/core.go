@@ -14,6 +14,9 @@
 // an open network identities are free, and more than half of the other orderers must contradict it too. The verdict stands until
 // agreeing claims rule such a majority out, or until the replica's hashes are replaced at its height or below. Members that restart or
 // replay do not lift it.
+//
+// Members that differ only in their results count only if a majority agrees among itself: see majority.go. Otherwise one
+// timestamp in a result would stop every replica, although all have the same state.
 package divergence
 
 import (
@@ -51,6 +54,8 @@ type Member struct {
 	Peer    string
 	Claim   string // "": it has published none
 	Orderer bool
+	// Confirmation is what it has published of its own Verdict.
+	Confirmation string
 }
 
 // Network is all members but this one.
@@ -63,6 +68,11 @@ type Network struct {
 type Verdict struct {
 	// Diverged means that enough members contradict this replica: see the package comment.
 	Diverged bool
+	// Outvoted means that such a majority also agrees among itself, so that there is a better replica.
+	Outvoted bool
+	// Confirmation is to be published. It is the height up to which a majority agrees with this replica, or "" if there is no
+	// such height, or no differing member that needs to know.
+	Confirmation string
 	// First is the first height at which the hashes are known to differ, or 0 unless more claims differ than agree. If Diverged is set, a
 	// majority has differed at this height or below, so that a minority cannot lower it.
 	First uint64
@@ -99,6 +109,14 @@ type comparison struct {
 	height uint64
 	// differsFrom is the height of the first of its consecutive claims that differ; 0: the last one agrees.
 	differsFrom uint64
+	variant     variant
+}
+
+// variant says how a claim differs from this replica. It has at most one field set. Members with equal variants agree.
+type variant struct {
+	state string // the first part of a claim with another hash
+	// results is the difference between the sums of the digests, to which equal blocks add nothing.
+	results uint64
 }
 
 // New returns a core.
@@ -184,11 +202,7 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 	v := Verdict{Members: len(n.Members) + 1}
 	compared, waiting := make(map[string]comparison, len(c.compared)), map[string]string{}
 	var firsts []uint64
-	orderers, differingOrderers := 0, 0
 	for _, m := range n.Members {
-		if m.Orderer {
-			orderers++
-		}
 		claim, later := c.choose(c.waiting[m.Peer], m.Claim)
 		if later != "" {
 			waiting[m.Peer] = later
@@ -203,18 +217,20 @@ func (c *Core) Compare(n Network, own func(height uint64) State) Verdict {
 			continue
 		}
 		v.Differing, firsts = append(v.Differing, m.Peer), append(firsts, last.differsFrom)
-		if m.Orderer {
-			differingOrderers++
-		}
 	}
 	c.compared, c.waiting = compared, waiting
 	if !c.stands(n) {
 		c.finding = Finding{}
 	}
+
+	v.Confirmation = c.confirmation(n)
+	v.Outvoted = c.isOutvoted(n)
+	v.Diverged = v.Outvoted || c.hasOtherHashes(n)
+
 	slices.Sort(firsts)
 	switch majority := v.Members/2 + 1; {
 	case len(firsts) >= majority:
-		v.First, v.Diverged = firsts[majority-1], !n.Open || 2*differingOrderers > orderers
+		v.First = firsts[majority-1]
 	case len(firsts) > v.Agreeing:
 		v.First = firsts[len(firsts)/2]
 	}
@@ -252,7 +268,7 @@ func heightOf(claim string) (uint64, bool) {
 	return height, true
 }
 
-// stands reports whether the members of the finding may still be a majority. Only a claim that agrees at its height or above refutes one.
+// stands reports whether the members of the finding may still be a majority. Only claims at its height or above refute that.
 func (c *Core) stands(n Network) bool {
 	members := len(n.Members) + 1
 	if n.Open { // after a start, this replica does not know them all yet
@@ -271,6 +287,7 @@ func (c *Core) stands(n Network) bool {
 			}
 		}
 	}
+	others -= c.countDisunited(n)
 	return 2*min(c.finding.Differing, others) > members && (!n.Open || 2*agreeingOrderers < orderers)
 }
 
@@ -296,13 +313,25 @@ func (c *Core) compare(last comparison, claim string, own func(uint64) State) (_
 	count, _ := heightOf(results)
 	wantedResults, covered := c.resultsClaim(height, count, own)
 	hasHashes, hasResults := Short(state) != "" && Short(wanted) != "", count > 0 && covered == count && len(results) == len(wantedResults)
+
+	next := comparison{claim: claim, height: height}
 	switch {
 	case !hasHashes && !hasResults:
 		return comparison{}, false
-	case (!hasHashes || wanted == state) && (!hasResults || wantedResults == results):
-		return comparison{claim, height, 0}, true
-	case last.differsFrom > 0:
-		return comparison{claim, height, min(last.differsFrom, height)}, true
+	case hasHashes && wanted != state:
+		next.variant.state = state
+	case hasResults && wantedResults != results:
+		next.variant.results = sumOf(results) - sumOf(wantedResults)
+	default:
+		return next, true
 	}
-	return comparison{claim, height, height}, true
+	next.differsFrom = min(cmp.Or(last.differsFrom, height), height)
+	return next, true
+}
+
+// sumOf returns the sum in the second part of a claim, or 0 if it is malformed.
+func sumOf(results string) uint64 {
+	_, digits, _ := strings.Cut(results, ":")
+	sum, _ := strconv.ParseUint(digits, 16, 64)
+	return sum
 }

@@ -71,7 +71,7 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 		return err
 	}
 	if err := r.refused.load(); err != nil {
-		return err
+		return fmt.Errorf("%w: %s, and delete that file", err, r.RebuildAdvice())
 	}
 	if r.refused.height > 0 && state.Height >= r.refused.height {
 		return r.verifyAfterRefusal(ctx, state, id)
@@ -90,13 +90,17 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 	namesBlock := state.Block != block.ID{}
 	switch {
 	case namesBlock && state.Block != id && (stored == nil || stored.Block != state.Block):
-		return fmt.Errorf("its state belongs to another network or branch: it has executed block %s at height %d, and this chain has %s: reset the application", state.Block, state.Height, id)
+		return fmt.Errorf("its state belongs to another network or branch: it has executed block %s at height %d, and this chain has %s: "+
+			"correct the setting app, or %s", state.Block, state.Height, id, r.RebuildAdvice())
 	case namesBlock && state.Block != id, !namesBlock && isStored && stored.Block != id && state.Height != r.cfg.Trust:
-		return fmt.Errorf("its state is on a branch that this peer has given up: it has executed block %s at height %d, and the chain now has %s: reset the application, or restore an earlier state", stored.Block, state.Height, id)
+		return fmt.Errorf("its state is on a branch that this peer has given up: it has executed block %s at height %d, and the chain now has %s: "+
+			"restore an earlier state, or %s", stored.Block, state.Height, id, r.RebuildAdvice())
 	case isStored && stored.Block == id, stored == nil && r.precedesKeptRecords(state.Height):
 		return nil
 	case stored != nil && stored.Block == id && !r.mayReplace(state.Height):
-		return fmt.Errorf("its state contradicts this peer's results: it reports the hash %q at height %d, and this peer has got the hash %x for that block: reset the application; if the state is a correct copy, start once with --app-trust %[2]d", hexOf(state.Hash), state.Height, stored.Hash)
+		return fmt.Errorf("its state contradicts this peer's results: it reports the hash %q at height %d, and this peer has got the hash %x for that block: "+
+			"if the state is a correct copy, start once with --app-trust %[2]d; otherwise %[4]s",
+			hexOf(state.Hash), state.Height, stored.Hash, r.RebuildAdvice())
 	case namesBlock, state.Height == r.cfg.Trust, r.followsLastRecord(state.Height):
 		return r.adopt(ctx, state, id)
 	}
@@ -104,14 +108,18 @@ func (r *Runner) verify(ctx context.Context, state app.State) error {
 	if stored != nil {
 		cause = fmt.Sprintf("this peer has got the hash %x for that block", stored.Hash)
 	}
-	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: reset the application; if the state is a copy from this network, start once with --app-trust %[1]d", state.Height, state.Hash, cause)
+	return fmt.Errorf("its state may belong to another network: it is at height %d with the hash %x, and %s: "+
+		"if the state is from this network, as after a restore or a copy, start once with --app-trust %[1]d; otherwise %[4]s",
+		state.Height, state.Hash, cause, r.RebuildAdvice())
 }
 
 // verifyAfterRefusal is verify for a state that may contain the refused block. Only the operator can vouch for it.
 func (r *Runner) verifyAfterRefusal(ctx context.Context, state app.State, id block.ID) error {
 	height := r.refused.height
 	if state.Height != r.cfg.Trust || state.Block != (block.ID{}) && state.Block != id {
-		err := fmt.Errorf("the replay of block %d has contradicted this peer's results, and the application is at height %d: reset it, and run the program that executed the block first; if its state is correct, start the peer once with --app-trust %[2]d", height, state.Height)
+		err := fmt.Errorf("the replay of block %d has contradicted this peer's results, and the application is at height %d: "+
+			"%s, and run the program that executed the block first; if its state is correct, start the peer once with --app-trust %[2]d",
+			height, state.Height, r.RebuildAdvice())
 		return errors.Join(err, r.refused.set(height))
 	}
 	var err error
@@ -153,7 +161,9 @@ func (r *Runner) blockID(height uint64) (block.ID, error) {
 	tip := r.cfg.Ledger.Tip()
 	switch {
 	case height > tip.Height:
-		return block.ID{}, fmt.Errorf("it is ahead of the ledger: its state is at height %d, and the chain ends at %d: wait if this peer is catching up; if the state is a copy and no neighbour has the next block, start once with --app-trust %[1]d; otherwise the state belongs to another network or branch, so reset the application", height, tip.Height)
+		return block.ID{}, fmt.Errorf("it is ahead of the ledger: its state is at height %d, and the chain ends at %d: "+
+			"wait if this peer is catching up; if the state is a copy and no neighbour has the next block, start once with --app-trust %[1]d; "+
+			"if the state belongs to another network or branch, %[3]s", height, tip.Height, r.RebuildAdvice())
 	case height == tip.Height:
 		return tip.ID, nil
 	}
@@ -168,7 +178,9 @@ func (r *Runner) blockID(height uint64) (block.ID, error) {
 type lackError struct{ error }
 
 func (r *Runner) lacksBlocks(height uint64) error {
-	remedy := "no neighbour is sending older blocks: if this peer has deleted them (keep), stop it and move its ledger away; connect a peer that keeps them (bootstrap), import an archive (peer ledger import), or give the application a copy of another peer's state"
+	remedy := "no neighbour is sending older blocks: put the application's state back, or give it a copy of another peer's state; " +
+		"or import an archive (peer ledger import), or connect a peer that keeps the blocks (bootstrap); " +
+		"if this peer has deleted them (keep) and another still has them, stop this one and move its ledger away"
 	if progress := r.cfg.Backfill(); progress != "" {
 		remedy = progress
 	}

@@ -30,7 +30,7 @@ func (f *refusedBlock) load() error {
 		f.saved, err = strconv.ParseUint(strings.TrimSpace(string(raw)), 10, 64)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("reading %s: %w: reset the application, and delete that file", f.path, err)
+		return fmt.Errorf("reading %s: %w", f.path, err)
 	}
 	f.height, f.isLoaded = f.saved, true
 	return nil

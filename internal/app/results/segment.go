@@ -43,7 +43,7 @@ func (d directory) damaged(path, format string, args ...any) error {
 
 // remedy returns the advice for a damaged file.
 func (d directory) remedy() string {
-	return fmt.Sprintf("stop the peer, delete %s, and reset the application, so that a replay gives the results again", d.path)
+	return fmt.Sprintf("stop the peer, delete %s, and keep the application's state; the peer then lacks the earlier results", d.path)
 }
 
 // list returns the first heights of the segments, in ascending order.

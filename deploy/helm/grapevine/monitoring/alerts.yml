@@ -104,7 +104,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} members report another state of the application than {{ $labels.instance }}"
+          summary: "{{ $value }} members report another state or other results of the application than {{ $labels.instance }}"
           description: Its status names them. See "Replicas that diverge" in docs/applications.md.
 
       - alert: GrapevineCertificateExpires

@@ -31,9 +31,10 @@ const (
 // Meter measures what a transaction costs an application that is behind the ledger. The zero value is one that has caught
 // up: the small blocks of a quiet time say nothing about the cost under load.
 type Meter struct {
-	begun time.Time     // of the running block; zero: there is none
-	busy  time.Duration // of all finished blocks
-	cost  time.Duration // of a transaction in the last complete span
+	begun   time.Time     // of the running block; zero: there is none
+	planned time.Duration // for the running block, by cost
+	busy    time.Duration // of all finished blocks
+	cost    time.Duration // of a transaction in the last complete span
 
 	// Of the current span:
 	took time.Duration // without the running block
@@ -43,6 +44,7 @@ type Meter struct {
 // Begun records that the application has got a block.
 func (m *Meter) Begun(now time.Time, txs int) {
 	m.begun = now
+	m.planned = time.Duration(txs) * m.cost
 	m.txs += max(txs, 1)
 }
 
@@ -59,7 +61,7 @@ func (m *Meter) Committed(now time.Time) {
 	}
 }
 
-// Capacity returns how many unexecuted transactions are within Limit, if that is known. It is at least 1, since fewer
+// Capacity returns how many uncommitted transactions are within Limit, if that is known. It is at least 1, since fewer
 // submissions do not help an application that hangs in a single transaction.
 func (m *Meter) Capacity(now time.Time) (txs int64, isKnown bool) {
 	var elapsed time.Duration
@@ -70,8 +72,13 @@ func (m *Meter) Capacity(now time.Time) (txs int64, isKnown bool) {
 		return 0, false
 	}
 
-	// A long block shows a lower bound of the cost before it ends.
+	// While the running block keeps to its plan, the part that is done makes room.
 	cost := max(m.cost, 1)
+	if m.cost > 0 && elapsed <= m.planned+span {
+		return max(int64((Limit+elapsed)/cost), 1), true
+	}
+
+	// Otherwise it shows a lower bound of the cost, and nothing says how much of it is done.
 	if took := m.took + elapsed; took >= span {
 		cost = max(cost, took/time.Duration(m.txs))
 	}

@@ -42,7 +42,9 @@ func TestCapacityFollowsTheRecentCost(t *testing.T) {
 	want(120, "after costly ones")
 
 	m.Begun(now, 40)
-	now = now.Add(4 * time.Second)
+	now = now.Add(time.Second / 2)
+	want(140, "halfway through a block")
+	now = now.Add(3500 * time.Millisecond)
 	want(30, "during a long block")
 	now = now.Add(time.Hour)
 	want(1, "during a hang")

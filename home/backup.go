@@ -34,6 +34,8 @@ type BackupOptions struct {
 	Chain archive.Source
 	// AllowNoChain makes Backup succeed although the peer keeps too few blocks for its chain to be restored.
 	AllowNoChain bool
+	// AllowNoState makes Backup succeed although its blocks cannot rebuild the application's state. AllowNoChain implies it.
+	AllowNoState bool
 	// Progress is called after each block that is written.
 	Progress func(done, total uint64)
 }
@@ -48,7 +50,7 @@ type BackupOptions struct {
 //
 // If the peer keeps too few blocks for its chain to be restored, or has lost its ledger or blocks that it has signed as the only orderer,
 // Backup writes all that there is, so that later updates can complete the chain. Unless BackupOptions.AllowNoChain is set, it then returns
-// an error that matches ErrRefused.
+// an error that matches ErrRefused. So it does if the peer has an application and the backup lacks block 1: see BackupOptions.AllowNoState.
 func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) (Info, error) {
 	if peer.Dir == "" || peer.Genesis == nil || peer.Key.IsZero() {
 		return Info{}, errors.New("home: a backup needs Config.Dir, Config.Genesis and Config.Key")
@@ -86,6 +88,9 @@ func Backup(ctx context.Context, peer node.Config, dir string, o BackupOptions) 
 			remedy = "Put the ledger back, let the peer catch up"
 		}
 		err = errkind.Refusedf("%s. The key, settings and pending transactions are saved in %s. %s, or accept such a backup with --allow-no-chain", b.noChain, dir, remedy)
+	}
+	if err == nil && b.noState != "" && !o.AllowNoState && !o.AllowNoChain {
+		err = errkind.Refusedf("%s. All else is saved in %s. If you save the state separately, accept such a backup with --allow-no-state", b.noState, dir)
 	}
 	return info, errors.Join(err, out.Close())
 }
@@ -151,6 +156,7 @@ type backup struct {
 	warnings  []string
 
 	noChain    string // why the chain cannot be restored; empty: it can
+	noState    string // why the blocks cannot rebuild the application's state; empty: they can
 	lostBlocks bool   // the cause is a loss, and not the setting keep
 }
 
@@ -264,6 +270,10 @@ func (b *backup) collect(ctx context.Context) (m manifest, err error) {
 	lost, lostErr := b.lostLedgerWarnings(ctx, max(m.Height, b.height))
 	short, b.lostBlocks = append(short, lost...), len(lost) > 0
 	m.Warnings, b.noChain = slices.Concat(b.warnings, short), strings.Join(short, "; ")
+
+	m.Application = b.hasApplication()
+	b.noState = strings.Join(m.stateWarnings(), "; ")
+	m.Warnings = append(m.Warnings, m.stateWarnings()...)
 	return m, errors.Join(err, lostErr)
 }
 

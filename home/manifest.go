@@ -19,7 +19,8 @@ type Info struct {
 	First   uint64 `json:"first"`  // height of the first block; 0: there is no block
 	Height  uint64 `json:"height"` // of the last block
 	Time    string `json:"time"`   // of the backup, in RFC 3339
-	// Warnings are for the operator: parts that are written again or dropped, and a chain that is too short to be restored.
+	// Warnings are for the operator: parts that are written again or dropped, and a chain that is too short to be restored, or to
+	// rebuild the application's state.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -32,6 +33,8 @@ const (
 // manifest is the content of backup.json. Earlier releases wrote only Info, without First, and ignore the other fields.
 type manifest struct {
 	Info
+	// Application means that the peer has one, whose state is not in the backup.
+	Application bool `json:"application,omitempty"`
 	// Archives has the ID of the last block in each archive, by name. The directory may have more, which do not belong to the backup.
 	Archives map[string]string `json:"archives"`
 	// Files has the SHA-256 of each other file in home.tar, by name.

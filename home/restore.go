@@ -94,6 +94,7 @@ func (r *restorer) run(ctx context.Context) (info Info, err error) {
 	if info, err = r.restoreChain(ctx); err != nil {
 		return Info{}, err
 	}
+	info.Warnings = append(info.Warnings, r.tar.manifest.stateWarnings()...)
 	if err := r.writeOwner(); err != nil {
 		return Info{}, err
 	}

@@ -31,6 +31,7 @@ func VerifyBackup(ctx context.Context, dir string, g *genesis.Genesis, progress 
 	}
 	info := t.manifest.Info
 	info.Warnings, err = chainWarnings(t.genesis, files, info.Height)
+	info.Warnings = append(info.Warnings, t.manifest.stateWarnings()...)
 	return info, v, err
 }
 

@@ -21,6 +21,9 @@ transactions, the orderer's lock, and the chain. The peer may be running. Run th
 again with the same directory to update the backup. It then checks all parts, and adds
 only new blocks. The directory must be outside all homes, and serves one peer.
 
+An application's state is not included. If the backup lacks the first blocks, a replay
+cannot rebuild that state, and the command exits with code 5 after saving all else.
+
 The backup contains the peer's secret key. Keep it where nobody else can read it.`,
 		Example: `  peer backup /mnt/backup/alice --home alice
   peer restore /mnt/backup/alice --home alice2`,
@@ -28,6 +31,7 @@ The backup contains the peer's secret key. Keep it where nobody else can read it
 	}
 	homeFlag(cmd, &home)
 	allowNoChain := cmd.Flags().Bool("allow-no-chain", false, "succeed although the peer keeps too few blocks for its chain to be restored")
+	allowNoState := cmd.Flags().Bool("allow-no-state", false, "succeed although the blocks cannot rebuild the application's state")
 	out := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		cfg, err := defaultSettings().loadHome(home, new(pflag.FlagSet))
@@ -35,7 +39,8 @@ The backup contains the peer's secret key. Keep it where nobody else can read it
 			return err
 		}
 		bar := cli.NewProgress("backing up")
-		info, err := homes.Backup(cmd.Context(), cfg, args[0], homes.BackupOptions{AllowNoChain: *allowNoChain, Progress: blockProgress(bar)})
+		options := homes.BackupOptions{AllowNoChain: *allowNoChain, AllowNoState: *allowNoState, Progress: blockProgress(bar)}
+		info, err := homes.Backup(cmd.Context(), cfg, args[0], options)
 		bar.End()
 		if err != nil {
 			return err

@@ -130,7 +130,8 @@ func (l *Ledger) WhyKept(keep Keep, now time.Time) (string, error) {
 		return "", err
 	}
 	if possible > 0 {
-		return "the application still needs the oldest blocks; they can be deleted when it has processed and released them", nil
+		return "the application still needs the oldest blocks; they can be deleted when it has processed and released them, " +
+			"by State.Durable or by retain_height (min-retain-blocks in the Cosmos SDK)", nil
 	}
 
 	last := tip

@@ -162,7 +162,7 @@ func (t *Tx) Check(l Limits) error {
 		return t.checkConfig()
 	}
 	if t.Size() > l.MaxTxBytes {
-		return fmt.Errorf("transaction %s: %w: %d bytes, the network's limit is %d", t.id.Short(), ErrTooLarge, t.Size(), l.MaxTxBytes)
+		return fmt.Errorf("transaction %s: %w: %d bytes, the network's limit is %d (max_tx_bytes)", t.id.Short(), ErrTooLarge, t.Size(), l.MaxTxBytes)
 	}
 	if t.Kind == KindMarker && len(t.Payload) > 0 {
 		return fmt.Errorf("transaction %s: %w: a marker has no payload", t.id.Short(), ErrMalformed)

@@ -15,6 +15,7 @@ import (
 	"grapevine/block"
 	"grapevine/genesis"
 	"grapevine/internal/api/cause"
+	"grapevine/internal/app/abci"
 	"grapevine/internal/app/results"
 	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
@@ -28,10 +29,12 @@ const (
 	maxCheckBytes = 256 << 10
 )
 
-// The Cosmos SDK recognizes these three errors by their words.
+// The Cosmos SDK recognizes these two errors by their words.
 var errDuplicate = errors.New("tx already exists in cache")
 
-const poolIsFull, txTooLarge = "mempool is full", "tx too large"
+const poolIsFull = "mempool is full"
+
+const raiseTxLimit = "the administrators can raise it with peer chain propose --set max_tx_bytes=BYTES"
 
 // checks collects the application's results for the transactions of a submission. The node's verdicts have only those of refusals.
 type checks struct {
@@ -131,6 +134,8 @@ func (r *request) submit(calls []call, list []submission) error {
 		s := submitted[i]
 		if refused, ok := errors.AsType[*app.Refusal](o.verdict.Err); ok {
 			s.check.Result = refused.Result
+		} else if o.verdict.Err != nil && cause.Code(block.KindPayload, o.verdict.Err) == refusal.TooLarge {
+			s.check.Result = r.tooLarge(s.tx, o.verdict.Err)
 		} else {
 			s.check, s.err = o.check, r.errorOf(o.verdict)
 		}
@@ -158,6 +163,17 @@ func (g *Gateway) submitToNode(ctx context.Context, txs []*block.Tx) ([]outcome,
 	return outcomes, nil
 }
 
+// tooLarge returns the result for a transaction that exceeds a limit. The Cosmos SDK turns CometBFT's error for this into the
+// same code, but drops its text.
+func (g *Gateway) tooLarge(t *block.Tx, reason error) app.Result {
+	const sdkTxTooLarge = 21
+	log := "tx too large: " + reason.Error()
+	if t.Size() > g.limits().MaxTxBytes {
+		log += ": " + raiseTxLimit
+	}
+	return app.Result{Code: sdkTxTooLarge, Log: log, Details: abci.CodespaceDetails("sdk")}
+}
+
 // errorOf returns the error for a verdict that is not the application's.
 func (g *Gateway) errorOf(v mempool.Verdict) error {
 	switch {
@@ -169,8 +185,6 @@ func (g *Gateway) errorOf(v mempool.Verdict) error {
 	switch cause.Code(block.KindPayload, v.Err) {
 	case refusal.Busy, refusal.PoolFull, refusal.SenderFull:
 		return fmt.Errorf("%s: %w", poolIsFull, v.Err)
-	case refusal.TooLarge:
-		return fmt.Errorf("%s: %w", txTooLarge, v.Err)
 	case refusal.NotWriter:
 		return fmt.Errorf("this gateway's key is not among the network's writers: ask the administrators to run peer chain propose --add-writer %s", genesis.PeerID(g.cfg.Key.Public()))
 	}

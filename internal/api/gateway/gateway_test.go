@@ -96,12 +96,15 @@ func TestErrorsSayWhatIsWrong(t *testing.T) {
 	p.wantError("tx_search", object{"query": "tx.height=1 AND a.b=2"}, "is unsupported")
 	p.wantError("tx_search", object{"query": "tx.height=1", "page": "9223372036854775807"}, "want 1 to 1")
 	p.wantError("abci_query", object{"height": "1"}, "is unsupported by this application")
-	p.wantError("abci_query", object{"data": strings.Repeat("00", 20_000)}, "want at most 18384")
+	p.wantError("abci_query", object{"data": strings.Repeat("00", 20_000)}, "want at most 18384, which is the network's max_tx_bytes")
 	p.wantError("block", object{"height": "3"}, "must be less than or equal to the current blockchain height 2")
 	p.wantError("tx", object{"hash": hashOf("c")}, fmt.Sprintf("tx (%X) not found", hashOf("c")))
 	p.wantError("tx", nil, "the hash has 0 bytes")
 	p.wantError("broadcast_tx_sync", nil, "tx is missing")
-	p.wantError("broadcast_tx_sync", tx(strings.Repeat("a", 2000)), "tx too large")
+	large := call[accepted](p, "broadcast_tx_sync", tx(strings.Repeat("a", 2000)))
+	if large.Code != 21 || large.Codespace != "sdk" || !strings.Contains(large.Log, "limit is 2000 (max_tx_bytes)") {
+		t.Errorf("a transaction that is too large gives %+v", large)
+	}
 	for _, query := range []string{"tx.height=3", fmt.Sprintf("tx.hash='%x'", hashOf("c"))} {
 		if got := call[foundTxs](p, "tx_search", object{"query": query}); got.Txs == nil || got.Total != 0 {
 			t.Errorf("%s finds %v", query, got)

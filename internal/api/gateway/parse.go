@@ -140,6 +140,9 @@ func parseURI(method string, values url.Values) call {
 
 // newCall returns a call without parameters, and the names of those that its method has.
 func newCall(id json.RawMessage, method string) (call, []string) {
+	if method == webSocketPath {
+		return call{id: id, err: errNoWebSocket}, nil
+	}
 	m, ok := methods[method]
 	if !ok {
 		return call{id: id, err: methodNotFound.because("the method %.40q is unsupported: this gateway has %s", method, methodNames())}, nil

@@ -80,6 +80,12 @@ func (g *Gateway) ServeJSON(w http.ResponseWriter, r *http.Request, body []byte,
 
 // ServeURI answers a call whose parameters are in the query or in a form. Unlike with JSON-RPC, an error has an HTTP status.
 func (g *Gateway) ServeURI(w http.ResponseWriter, r *http.Request, method string, client Client) {
+	if method == webSocketPath && needsRefusalInBand(r) {
+		if err := refuseInBand(w, r); err == nil {
+			return
+		}
+	}
+
 	err := r.ParseForm()
 	c := parseURI(method, r.Form)
 	if err != nil {

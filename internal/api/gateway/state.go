@@ -71,7 +71,8 @@ func (r *request) info(params) (any, error) {
 
 func (r *request) query(p params) (any, error) {
 	if size, limit := len(p.path)+len(p.data), r.limits().MaxTxBytes+queryOverhead; size > limit {
-		return nil, invalidParams.because("path and data have %d bytes: want at most %d", size, limit)
+		return nil, invalidParams.because("path and data have %d bytes: want at most %d, which is the network's max_tx_bytes and %d: %s",
+			size, limit, queryOverhead, raiseTxLimit)
 	}
 	waiting, done, err := r.client.Wait(r.ctx, catchUpTimeout)
 	if err != nil {

@@ -127,6 +127,9 @@ func answerDetails(m message) (d message) {
 	return d.optional(detailKey, key, app.MaxAnswer).optional(detailProof, proof, app.MaxAnswer)
 }
 
+// CodespaceDetails returns details that have only a codespace.
+func CodespaceDetails(codespace string) []byte { return message{}.text(detailCodespace, codespace) }
+
 // DecodeDetails decodes details, of which it keeps references. It ignores what is malformed.
 func DecodeDetails(raw []byte) (d Details) {
 	message(raw).each(func(f field) error {

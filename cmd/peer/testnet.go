@@ -123,7 +123,9 @@ With --app the testnet runs one ABCI application for each peer. The value is a s
 command, in which {address} stands for the address to listen on, and {dir} for a directory
 for the application's state. Its output goes to DIR/app-0.log and so on. With --app-genesis
 each {dir} gets a copy of that file as config/genesis.json, so that it can be the home of a
-Cosmos SDK chain.`
+Cosmos SDK chain. If the file is in such a home, {dir} gets that home's config.toml too.
+For the chain's own services, {gateway} stands for the HOST:PORT of the peer's API, and
+{grpc} and {rest} for free ones.`
 
 func testnetUp() *cobra.Command {
 	cmd := &cobra.Command{
@@ -255,6 +257,9 @@ func up(cmd *cobra.Command, cfg local.Config, ofApp *appDefinition, out *cli.Out
 				fmt.Fprintf(w, " %s://%s", scheme, p.API)
 			}
 			fmt.Fprintln(w)
+		}
+		if rest := n.Peers[0].App.REST; rest != "" {
+			fmt.Fprintf(w, "The REST service of application 0: http://%s\n", rest)
 		}
 		fmt.Fprintf(w, "Watch it in a browser: %s://%s/\n", scheme, n.Peers[0].API)
 	})

@@ -37,6 +37,9 @@ type peerStatus struct {
 	Role       string `json:"role"`         // as roleOf returns it, also for a peer that is down
 	// AppPID is the process of the peer's application. It is nil without applications, and 0 if the application is down.
 	AppPID *int `json:"app_pid,omitempty"`
+	// AppGRPC and AppREST are the values of {grpc} and {rest} in the application's command.
+	AppGRPC string `json:"app_grpc,omitempty"`
+	AppREST string `json:"app_rest,omitempty"`
 }
 
 // testnetOverview is the output of peer testnet status.
@@ -302,6 +305,7 @@ func (n *network) status(ctx context.Context, i int) (peerStatus, *apipb.GetStat
 	p := n.Peers[i]
 	s := peerStatus{Peer: i, PeerID: p.ID, API: p.API, State: "down"}
 	if n.AppCommand != "" {
+		s.AppGRPC, s.AppREST = p.App.GRPC, p.App.REST
 		s.AppPID = new(0)
 		if running, _ := p.App.Process.Running(); running {
 			*s.AppPID = p.App.Process.PID

@@ -23,6 +23,9 @@ type App struct {
 	Address string  `json:"address"` // on which it listens, as in the setting app
 	Dir     string  `json:"dir"`     // for its state
 	Process Process `json:"process"` // the leader of its process group; zero: it was stopped, or never started
+	// GRPC and REST are the values of {grpc} and {rest}, as HOST:PORT; empty: no command has had that placeholder.
+	GRPC string `json:"grpc,omitempty"`
+	REST string `json:"rest,omitempty"`
 }
 
 // Log returns the path of the file with the application's output.
@@ -32,6 +35,9 @@ func (a App) Log() string { return a.Dir + ".log" }
 const (
 	addressPlaceholder = "{address}"
 	dirPlaceholder     = "{dir}"
+	gatewayPlaceholder = "{gateway}"
+	grpcPlaceholder    = "{grpc}"
+	restPlaceholder    = "{rest}"
 )
 
 // appDirName returns the name of an application's directory in the testnet's directory.
@@ -42,7 +48,18 @@ func appDirName(i int) string { return fmt.Sprintf("app-%d", i) }
 func (n *Network) setAppCommand(command string) (err error) {
 	n.AppCommand = command
 	n.AppWorkDir, err = os.Getwd()
-	return err
+	return errors.Join(err, n.chooseServicePorts())
+}
+
+// appCommandOf returns the command that starts a peer's application.
+func (n *Network) appCommandOf(p Peer) string {
+	return strings.NewReplacer(
+		addressPlaceholder, p.App.Address,
+		dirPlaceholder, suggest.Quote(p.App.Dir),
+		gatewayPlaceholder, p.API,
+		grpcPlaceholder, p.App.GRPC,
+		restPlaceholder, p.App.REST,
+	).Replace(n.AppCommand)
 }
 
 // checkAppsVacant returns an error if an application's directory exists, since it would have another chain's state.
@@ -71,10 +88,10 @@ func (n *Network) startApp(i int) (s startedApp, err error) {
 			return s, err
 		}
 	}
-	if err := errors.Join(os.MkdirAll(a.Dir, 0o755), n.Peers[i].giveAppGenesis()); err != nil {
+	if err := n.prepareAppDir(n.Peers[i]); err != nil {
 		return s, err
 	}
-	command := strings.NewReplacer(addressPlaceholder, a.Address, dirPlaceholder, suggest.Quote(a.Dir)).Replace(n.AppCommand)
+	command := n.appCommandOf(n.Peers[i])
 	// With the trap, the shell outlives its child at SIGTERM, so its end is that of the application.
 	script := "trap exit TERM; cd " + suggest.Quote(n.AppWorkDir) + " || exit\n" + command
 	s.log = fileSize(a.Log())

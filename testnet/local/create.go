@@ -16,7 +16,6 @@ import (
 
 	"grapevine/block"
 	"grapevine/block/sig"
-	"grapevine/durable"
 	"grapevine/genesis"
 	"grapevine/internal/files/dirglob"
 	"grapevine/internal/files/homefile"
@@ -59,6 +58,7 @@ func create(cfg Config) (_ *Network, err error) {
 		for i, port := range ports[2*cfg.Peers:] {
 			n.Peers[i].App = App{Address: "tcp://" + apiAddr(port), Dir: filepath.Join(cfg.Dir, appDirName(i))}
 		}
+		n.AppConfig = configBeside(cfg.AppGenesis)
 		if err := errors.Join(n.checkAppsVacant(), n.setAppCommand(cfg.App)); err != nil {
 			return nil, err
 		}
@@ -132,22 +132,6 @@ func (n *Network) newGenesis(cfg Config, administrator block.PublicKey, gateways
 		return nil, err
 	}
 	return genesis.New(g)
-}
-
-// giveAppGenesis copies the application's genesis from a peer's home to where CometBFT has it in an application's home, unless it is there.
-func (p Peer) giveAppGenesis() error {
-	to := filepath.Join(p.App.Dir, "config", "genesis.json")
-	if _, err := os.Lstat(to); err == nil {
-		return nil
-	}
-	raw, err := os.ReadFile(filepath.Join(p.Home, homefile.AppGenesis))
-	if err != nil { // the network has none, or the peer reports it
-		return nil
-	}
-	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
-		return err
-	}
-	return durable.Create(to, raw, 0o644)
 }
 
 // AdministratorKey is the name of the key file in a testnet's directory that signs changes of the testnet's rules.

@@ -46,7 +46,8 @@ type Config struct {
 	// Own, unless it is nil, returns additional settings for one peer.
 	Own func(peer int) map[string]string
 	// App, unless it is empty, is a shell command that runs an ABCI application. It is started once for each peer, with {address}
-	// replaced by the address to listen on, and {dir} by a directory for its state.
+	// replaced by the address to listen on, and {dir} by a directory for its state. {gateway} is the HOST:PORT of the peer's API, and
+	// {grpc} and {rest} are free ones.
 	App string
 	// AppGenesis is the path of the application's genesis for a new network, as for peer init --app-genesis. Each application's directory
 	// gets a copy, config/genesis.json.

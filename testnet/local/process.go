@@ -327,7 +327,17 @@ func tail(path string, from int64) string {
 		return err.Error()
 	}
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	return "  " + strings.Join(lines[max(0, len(lines)-tailLines):], "\n  ")
+	first := max(0, len(lines)-tailLines)
+	shown := lines[first:]
+	if cause := slices.IndexFunc(lines[:first], isCause); cause >= 0 {
+		shown = append([]string{lines[cause], "…"}, shown...)
+	}
+	return "  " + strings.Join(shown, "\n  ")
+}
+
+// isCause reports whether a line says why a Go program has ended. A long stack or usage text follows such a line.
+func isCause(line string) bool {
+	return strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ") || strings.HasPrefix(line, "Error: ")
 }
 
 // readTail returns the end of a file, from an offset on and at most tailBytes bytes.

@@ -60,6 +60,8 @@ type Network struct {
 	// AppCommand is Config.App, and AppWorkDir is the directory in which it runs.
 	AppCommand string `json:"app_command,omitempty"`
 	AppWorkDir string `json:"app_work_dir,omitempty"`
+	// AppConfig is the path of a config.toml for applications that have none; empty: there is no such file.
+	AppConfig string `json:"app_config,omitempty"`
 
 	Secure bool `json:"secure,omitempty"` // the peers have TLS and tokens
 	// Adopted names the key files that were in the directory before the testnet. Remove leaves them.

@@ -11,3 +11,4 @@ run docs/cosmos-sdk.md#send-tokens 2
 cat out
 grep -q 'amount: "7"' out
 grep -q 'code 0 balance 12' out
+grep -qF '[{"denom":"stake","amount":"7"}]' out

@@ -10,6 +10,7 @@ import (
 	"grapevine/dissemination"
 	"grapevine/internal/app/backlog"
 	"grapevine/internal/app/execution"
+	"grapevine/mempool"
 	"grapevine/p2p"
 	"grapevine/p2p/membership"
 	"grapevine/p2p/wire"
@@ -29,6 +30,7 @@ var errAppsOverloaded = fmt.Errorf(
 // backPressure drives package backlog. A node without an application only reads the reports, when clients submit.
 type backPressure struct {
 	*view
+	pool *mempool.Pool
 	last atomic.Pointer[orderersLoad] // nil: the reports have not been read yet
 }
 
@@ -60,7 +62,8 @@ func (b *backPressure) run(ctx context.Context, app *execution.Runner) error {
 func (b *backPressure) ownReport(app *execution.Runner) string {
 	// A single orderer is a majority, but its hung application must not stop the other replicas.
 	hangsAlone := len(b.rules().Orderers) == 1 && app.IsHanging()
-	if !b.isOrderer() || hangsAlone || !app.IsOverloaded() {
+	pending, _, _ := b.pool.Pending()
+	if !b.isOrderer() || hangsAlone || !app.IsOverloaded(pending) {
 		return ""
 	}
 	return backlog.Report(app.Status().Height)

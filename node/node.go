@@ -218,7 +218,7 @@ func (n *Node) openDriver() error {
 		Logger: n.cfg.Logger, Registerer: n.metrics,
 	})
 	n.catchup = catchupWatch{trusted: n.cfg.Trust.Height, view: &n.view, driver: n.driver}
-	n.pressure.view = &n.view
+	n.pressure = backPressure{view: &n.view, pool: n.pool}
 	n.intake = &dissemination.Intake{Ledger: n.ledger, Pool: n.pool, Driver: n.driver, Check: n.cfg.CheckTx}
 	if n.app != nil {
 		n.app.Pooled(n.pool.Local())

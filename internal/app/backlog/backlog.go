@@ -2,7 +2,7 @@
 //
 // This package is for contributors.
 //
-// Each orderer estimates how long its application needs for the blocks in its ledger. While that exceeds Limit, it
+// Each orderer estimates how long its application needs for its ledger and its pool. While that exceeds Limit, it
 // publishes a report, which is the height that it has executed. All peers refuse payloads while more than half of the
 // orderers report. Ordering itself never waits.
 //
@@ -28,8 +28,7 @@ const (
 	span = time.Second
 )
 
-// Meter measures what a transaction costs an application that is behind the ledger. The zero value is one that has caught
-// up: the small blocks of a quiet time say nothing about the cost under load.
+// Meter measures what a transaction costs an application that is behind the ledger. The zero value is ready for use.
 type Meter struct {
 	begun   time.Time     // of the running block; zero: there is none
 	planned time.Duration // for the running block, by cost
@@ -48,9 +47,14 @@ func (m *Meter) Begun(now time.Time, txs int) {
 	m.txs += max(txs, 1)
 }
 
-// Committed records the end of that block.
-func (m *Meter) Committed(now time.Time) {
+// Committed records the end of that block, and whether it was the ledger's last.
+func (m *Meter) Committed(now time.Time, hasCaughtUp bool) {
 	elapsed := now.Sub(m.begun)
+	if hasCaughtUp && elapsed < minBusy { // the small blocks of a quiet time say nothing about the cost under load
+		*m = Meter{}
+		return
+	}
+
 	m.begun = time.Time{}
 	m.busy += elapsed
 	m.took += elapsed
@@ -63,7 +67,10 @@ func (m *Meter) Committed(now time.Time) {
 
 // Capacity returns how many uncommitted transactions are within Limit, if that is known. It is at least 1, since fewer
 // submissions do not help an application that hangs in a single transaction.
-func (m *Meter) Capacity(now time.Time) (txs int64, isKnown bool) {
+//
+// If the network's blocks have a longer interval, that is the limit: one block has to keep the application busy until the next.
+func (m *Meter) Capacity(now time.Time, interval time.Duration) (txs int64, isKnown bool) {
+	limit := max(Limit, interval)
 	var elapsed time.Duration
 	if !m.begun.IsZero() {
 		elapsed = now.Sub(m.begun)
@@ -75,14 +82,14 @@ func (m *Meter) Capacity(now time.Time) (txs int64, isKnown bool) {
 	// While the running block keeps to its plan, the part that is done makes room.
 	cost := max(m.cost, 1)
 	if m.cost > 0 && elapsed <= m.planned+span {
-		return max(int64((Limit+elapsed)/cost), 1), true
+		return max(int64((limit+elapsed)/cost), 1), true
 	}
 
 	// Otherwise it shows a lower bound of the cost, and nothing says how much of it is done.
 	if took := m.took + elapsed; took >= span {
 		cost = max(cost, took/time.Duration(m.txs))
 	}
-	return max(int64(Limit/cost), 1), true
+	return max(int64(limit/cost), 1), true
 }
 
 // Report returns the report of an overloaded orderer whose application has committed a height.

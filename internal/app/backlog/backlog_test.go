@@ -25,11 +25,11 @@ func TestCapacityFollowsTheRecentCost(t *testing.T) {
 	execute := func(txs int, took time.Duration) {
 		m.Begun(now, txs)
 		now = now.Add(took)
-		m.Committed(now)
+		m.Committed(now, false)
 	}
 	want := func(txs int64, when string) {
 		t.Helper()
-		if got, isKnown := m.Capacity(now); got != txs || isKnown != (txs > 0) {
+		if got, isKnown := m.Capacity(now, 0); got != txs || isKnown != (txs > 0) {
 			t.Errorf("%s the capacity is %d, %v: want %d", when, got, isKnown, txs)
 		}
 	}

@@ -192,10 +192,7 @@ func (h *health) executing(txs int) {
 
 func (h *health) committed(height uint64, hash []byte, txs int, tip uint64) {
 	h.update(func(s *state) {
-		s.meter.Committed(time.Now())
-		if height >= tip {
-			s.meter = backlog.Meter{}
-		}
+		s.meter.Committed(time.Now(), height >= tip)
 		s.failedBlock = 0
 		s.height, s.hash, s.reached, s.txs = height, hash, max(s.reached, height), s.txs+uint64(txs)
 	})

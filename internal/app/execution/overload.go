@@ -2,15 +2,16 @@ package execution
 
 import "time"
 
-// IsOverloaded reports whether the ledger has more work for the application than backlog.Limit. An application that fails
-// or replays is not overloaded, since clients are not the cause.
-func (r *Runner) IsOverloaded() bool {
+// IsOverloaded reports whether the ledger and some pending transactions are more work for the application than package
+// backlog allows. An application that fails or replays is not overloaded, since clients are not the cause.
+func (r *Runner) IsOverloaded(pending int) bool {
 	s, _ := r.health.now()
-	room, isKnown := s.meter.Capacity(time.Now())
+	room, isKnown := s.meter.Capacity(time.Now(), r.cfg.Ledger.State().Rules().MinBlockInterval)
 	if !isKnown || s.failure != nil || s.replaying() != nil {
 		return false
 	}
 
+	room -= int64(pending)
 	tip := r.cfg.Ledger.Tip().Height
 	for height := s.height + 1; height <= tip && room >= 0; height++ {
 		header, err := r.cfg.Ledger.Header(height)
@@ -39,4 +40,15 @@ func (r *Runner) OrderersOverloaded(executed uint64) {
 	for i := range h.expectations {
 		h.expectations[i] = min(h.expectations[i], executed)
 	}
+}
+
+// dueHeight returns the height that an application without any delay has executed. If the network's blocks have a least
+// interval, the application has that long for the last one.
+func (r *Runner) dueHeight() uint64 {
+	state := r.cfg.Ledger.State()
+	age := max(time.Since(time.Unix(0, state.Tip.TimeNano)), 0)
+	if state.Tip.Height > 0 && age < state.Rules().MinBlockInterval {
+		return state.Tip.Height - 1
+	}
+	return state.Tip.Height
 }

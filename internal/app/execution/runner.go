@@ -111,7 +111,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		select {
 		case <-ticker.C:
-			r.health.sample(r.cfg.Ledger.Tip().Height)
+			r.health.sample(r.dueHeight())
 		case <-ctx.Done():
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/genesis"
 	"grapevine/internal/api/access"
 	"grapevine/internal/p2p/address"
 )
@@ -27,8 +28,15 @@ func checkAPI(p Peer, s state) (lines Lines) {
 	hasTLS := p.APIAccess.CertFile != ""
 	admitsOthers := cmp.Or(p.APIAccess.Anonymous, "none") != "none" || p.APIAccess.ClientCAFile != ""
 
+	listener, _ := runningListener(p.Dir)
+	hasOtherPort := addr.Port() != 0 && listener.Port() != addr.Port()
+	hasOtherReach := addr.IsValid() && listener.Addr().IsLoopback() != addr.Addr().IsLoopback()
+
 	const tried = "who may use it"
 	switch {
+	case s.status != nil && (hasOtherPort || hasOtherReach):
+		lines.add(Warn, "api", tried, fmt.Sprintf("the peer listens on %v, but the setting api is %s", listener, p.API),
+			"restart the peer, and see that neither --api nor GRAPEVINE_API overrides the setting")
 	case found.CredentialsErr != nil:
 		lines.add(Fail, "api", tried, found.CredentialsErr.Error(), "correct the file: until then its clients are refused")
 	case !isPublic && found.Certificate != nil && hasExternalName(found.Certificate):
@@ -62,6 +70,7 @@ func (all *Lines) addCertificate(p Peer, found access.Inspection, isPublic bool)
 	}
 
 	result := fmt.Sprintf("valid until %s for %s", cert.NotAfter.Format(time.DateOnly), cmp.Or(join(namesOf(cert)), "no name"))
+	ownNames := ownHostNames(p)
 	isCovered := func(host string) bool { return cert.VerifyHostname(host) == nil }
 
 	switch {
@@ -75,6 +84,9 @@ func (all *Lines) addCertificate(p Peer, found access.Inspection, isPublic bool)
 		all.add(Warn, "certificate", file, result+", so clients on other machines have to pin it", replace)
 	case len(p.APIHosts) > 0 && !slices.ContainsFunc(p.APIHosts, isCovered):
 		all.add(Warn, "certificate", file, result+", but api_hosts has "+join(p.APIHosts), replace)
+	case isPublic && len(p.APIHosts) == 0 && len(ownNames) > 0 && !slices.ContainsFunc(ownNames, isCovered):
+		all.add(Warn, "certificate", file, result+", but other peers know this machine as "+join(ownNames),
+			"if clients use the certificate's name, confirm it in api_hosts; otherwise "+replace)
 	default:
 		all.pass("certificate", file, result)
 	}
@@ -90,4 +102,21 @@ func namesOf(cert *x509.Certificate) []string {
 
 func hasExternalName(cert *x509.Certificate) bool {
 	return slices.ContainsFunc(namesOf(cert), func(name string) bool { return !address.Parts{Host: name}.IsLoopback() })
+}
+
+// ownHostNames returns the names that the settings advertise and bootstrap have for the peer itself.
+func ownHostNames(p Peer) (names []string) {
+	addrs := slices.Clone(p.Advertise)
+	for _, full := range p.Bootstrap {
+		if addr, id := address.CutPeer(full); id == genesis.PeerID(p.Key.Public()) {
+			addrs = append(addrs, addr)
+		}
+	}
+
+	for _, addr := range addrs {
+		if parts := address.Split(addr); !parts.IP().IsValid() && !slices.Contains(names, parts.Host) {
+			names = append(names, parts.Host)
+		}
+	}
+	return names
 }

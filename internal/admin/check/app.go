@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -31,7 +32,7 @@ func checkApp(ctx context.Context, p Peer, s state) (lines Lines) {
 
 	switch {
 	case s.status.GetApp() != nil:
-		lines.addAppStatus(s.status.App, s.height)
+		lines.addAppStatus(p.AppAddress, s.status.App, s.height)
 	case p.AppAddress == "" && homefile.Exists(p.Dir, homefile.ABCINotes):
 		lines.add(Warn, topic, "the setting app", "it is empty, but this peer has had an application",
 			"set app, unless the peer is to execute no more blocks")
@@ -66,8 +67,9 @@ func (all *Lines) addAppInfo(ctx context.Context, addr string, height uint64) {
 }
 
 // addAppStatus passes on what a running peer knows about its application.
-func (all *Lines) addAppStatus(app *apipb.AppStatus, height uint64) {
-	const topic, tried = "application", "the peer's status"
+func (all *Lines) addAppStatus(addr string, app *apipb.AppStatus, height uint64) {
+	const topic = "application"
+	tried := "the peer's status of " + cmp.Or(addr, "it")
 	const compare = "compare the version and the settings of the application with those at the other peers"
 	switch {
 	case app.DivergedAt > 0:

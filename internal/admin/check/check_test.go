@@ -2,6 +2,7 @@ package check
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"net"
@@ -17,6 +18,7 @@ import (
 
 	"grapevine/block/sig"
 	"grapevine/genesis"
+	"grapevine/internal/api/access"
 	"grapevine/internal/files/homefile"
 	"grapevine/internal/hooks/intercept"
 	"grapevine/internal/p2p/address"
@@ -131,6 +133,34 @@ func TestHealthyPeerRaisesNoAlarmBeforeAndAfterItsStart(t *testing.T) {
 	wantLine(t, Run(t.Context(), copied), Fail, "another node runs with this key")
 	if log.HasLine("neighbour down") {
 		t.Errorf("the checks have disturbed the peer:\n%s", log.String())
+	}
+}
+
+func TestChangesUnderARunningPeerAreNamed(t *testing.T) {
+	testkit.Slow(t)
+	p := newMember(t.Context(), t)
+	p.Listen, p.API = onFreePort(), "127.0.0.1:0"
+	run(t.Context(), t, p.Config)
+
+	p.API, p.APIPublic = "0.0.0.0:0", true
+	wantLine(t, Run(t.Context(), p), Warn, "the peer listens on 127.0.0.1")
+
+	if runtime.GOOS == "linux" {
+		ledger := filepath.Join(p.Dir, homefile.Ledger)
+		testkit.NoError(t, os.Rename(ledger, ledger+".moved"))
+		defer os.Rename(ledger+".moved", ledger)
+
+		s := readState(t.Context(), p)
+		wantLine(t, s.lines, Fail, "while the peer runs")
+	}
+}
+
+func TestCertificateForAnotherNameIsNamed(t *testing.T) {
+	p := Peer{Config: node.Config{Key: key(1), Bootstrap: []string{"/dns/bob.example/tcp/9701/p2p/" + id(1)}}}
+	for name, level := range map[string]Level{"bob.example": OK, "bob.internal": Warn} {
+		var lines Lines
+		lines.addCertificate(p, access.Inspection{Certificate: &x509.Certificate{DNSNames: []string{name}}}, true)
+		wantLine(t, lines, level, "bob.example")
 	}
 }
 

@@ -32,7 +32,7 @@ func (s *survey) judgeIdentity() (lines Lines) {
 	for _, c := range s.callbacks() {
 		if s.isStopped && c.IsConnected {
 			lines.add(Fail, "peer", "its identity", "another node runs with this key, as a neighbour of "+c.from,
-				"do not start this home while that node runs: stop it, or give this home a key of its own")
+				"do not start this home while that node runs: stop it first; a further peer needs a new home from peer init")
 			break
 		}
 	}

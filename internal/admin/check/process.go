@@ -35,7 +35,7 @@ type process struct {
 	maxCores                    float64
 }
 
-// checkProcess examines the process that has a home's ledger open.
+// checkProcess examines the process that runs a home's peer.
 func checkProcess(dir string, s state) (lines Lines) {
 	if s.isStopped {
 		return nil
@@ -48,22 +48,25 @@ func checkProcess(dir string, s state) (lines Lines) {
 	return p.judge()
 }
 
+// findProcess returns the process that has a home's journal open. The ledger would not do, since somebody may have
+// deleted it, and other commands open it too.
 func findProcess(dir string) (process, error) {
-	ledger, err := filepath.Abs(filepath.Join(dir, homefile.Ledger))
+	journal, err := filepath.Abs(filepath.Join(dir, homefile.Journal))
 	if err == nil {
-		ledger, err = filepath.EvalSymlinks(ledger)
+		journal, err = filepath.EvalSymlinks(journal)
 	}
 	if err != nil {
 		return process{}, err
 	}
 
+	isInJournal := func(file string) bool { return filepath.Dir(file) == journal }
 	all, _ := procfs.AllProcs() // only Linux has them
 	for _, p := range all {
-		if files, _ := p.FileDescriptorTargets(); slices.Contains(files, ledger) {
+		if files, _ := p.FileDescriptorTargets(); slices.ContainsFunc(files, isInJournal) {
 			return readProcess(p, len(files))
 		}
 	}
-	return process{}, fmt.Errorf("this user sees no process that has %s open", ledger)
+	return process{}, fmt.Errorf("this user sees no process that has %s open", journal)
 }
 
 func readProcess(p procfs.Proc, descriptors int) (process, error) {

@@ -45,6 +45,6 @@ func awaitProgress(ctx context.Context, first *apipb.GetStatusResponse, patience
 	}
 
 	lines.add(Warn, topic, tried, fmt.Sprintf("none has come within %v", patience),
-		"unless other lines give the cause, run peer check at the leader, "+first.Orderer)
+		"unless other lines give the cause, run peer check at the orderers")
 	return lines
 }

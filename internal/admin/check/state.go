@@ -68,6 +68,10 @@ func readState(ctx context.Context, p Peer) state {
 		s.rules, s.height = saved.Rules(), saved.Tip.Height
 	}
 
+	if homefile.Exists(p.Dir, homefile.Incarnation) && !homefile.Exists(p.Dir, homefile.Ledger) {
+		s.judgeMissingLedger(p.Dir)
+	}
+
 	switch {
 	case !s.isStopped:
 		s.askPeer(ctx, p)
@@ -84,11 +88,29 @@ func readState(ctx context.Context, p Peer) state {
 	return s
 }
 
-// runningAPI returns the address that the home's running peer has recorded, which a flag may have set, or "".
-func runningAPI(dir string) string {
+// judgeMissingLedger reports a home that has been used, and has no ledger. No lock shows then whether its peer runs.
+func (s *state) judgeMissingLedger(dir string) {
+	tried := filepath.Join(dir, homefile.Ledger)
+	if _, err := findProcess(dir); err == nil {
+		s.isStopped = false
+		s.lines.add(Fail, "home", tried, "it has been moved or deleted while the peer runs",
+			"stop the peer, put the ledger back if you have it, and start it")
+		return
+	}
+	s.lines.add(Warn, "home", tried, "it is missing, although the peer has run",
+		"put it back if you have it; otherwise the next start fetches the chain from other peers")
+}
+
+// runningListener returns the API's address that the home's running peer has recorded. A flag may have set it.
+func runningListener(dir string) (netip.AddrPort, error) {
 	cookie, _ := os.ReadFile(filepath.Join(dir, homefile.Cookie))
 	_, secondLine, _ := strings.Cut(string(cookie), "\n")
-	addr, err := netip.ParseAddrPort(strings.TrimSpace(secondLine))
+	return netip.ParseAddrPort(strings.TrimSpace(secondLine))
+}
+
+// runningAPI returns the address at which the home's running peer answers, or "".
+func runningAPI(dir string) string {
+	addr, err := runningListener(dir)
 	switch {
 	case err != nil:
 		return ""
@@ -146,7 +168,12 @@ func (s *state) judgeStatus(tried string) {
 	case s.status.Note != "":
 		s.lines.add(Fail, "peer", tried, s.status.Note, causeFirst)
 	default:
-		s.lines.pass("peer", tried, fmt.Sprintf("ready, height %d, neighbours %d", s.height, s.status.Neighbours))
+		s.lines.pass("peer", tried, fmt.Sprintf("ready, height %d, neighbours %d, started %v ago", s.height, s.status.Neighbours, s.uptime()))
+	}
+
+	if s.rules.WritersOnly && s.rules.Writers.Len() == 0 {
+		s.lines.add(Warn, "chain", "its writers", "the list is empty, so every payload is refused",
+			"unless that is intended, the administrators run peer chain propose --add-writer")
 	}
 
 	// With two orderers the warning is permanent, and no fault.
@@ -154,4 +181,10 @@ func (s *state) judgeStatus(tried string) {
 	if s.status.Warning != "" && slices.ContainsFunc(s.status.Orderers, isAbsent) {
 		s.lines.add(Warn, "peer", tried, s.status.Warning, causeFirst)
 	}
+}
+
+// uptime returns for how long the peer has been running.
+func (s *state) uptime() time.Duration {
+	started, _ := time.Parse(time.RFC3339Nano, s.status.Started) // every release sends it
+	return time.Since(started).Round(time.Second)
 }

@@ -23,7 +23,7 @@ func checkProgress(ctx context.Context, s state) Lines {
 	}
 	client := api.Dial(s.apiAddr)
 	defer client.Close()
-	return awaitProgress(ctx, s.status, maxWait, client.Status)
+	return awaitProgress(ctx, s.status, maxWait+s.rules.MinBlockInterval, client.Status)
 }
 
 type statusReader func(context.Context) (*apipb.GetStatusResponse, error)

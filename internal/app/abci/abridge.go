@@ -2,37 +2,53 @@ package abci
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"grapevine/app"
+	"grapevine/internal/app/abci/abcipb"
 )
 
-// A client decides how many events and how much data its transaction yields, so a response that does not fit into memory must not stop the application.
+// A client decides how many events and how much data its transaction yields, so a response that does not fit into
+// memory must not stop the application. Generated code needs a whole message, so this file shortens such a response
+// while it arrives.
 
 // abridgment says what is kept of the length-delimited fields of a message. A field that it lacks is kept whole.
-type abridgment map[protowire.Number]struct {
-	limit  int        // the field is cut at this size; 0: it is replaced by detailIncomplete
-	fields abridgment // if not nil, the field is a message to which this applies instead
+type abridgment map[protowire.Number]fieldRule
+
+// fieldRule says what is kept of a field. The zero value keeps all.
+type fieldRule struct {
+	drop   bool       // nothing is kept, and the message is marked as incomplete
+	limit  int        // if not 0, the field is cut at this size
+	fields abridgment // if not nil, the field is a message to which this applies
 	isTx   bool       // that message is the result of a block's transaction
 }
 
-// Logs and data are cut just above their limits, so that the node still sees that they are too long.
 var (
-	abridgedResult = abridgment{
-		txData: {limit: app.MaxData + 1}, resultLog: {limit: app.MaxLog + utf8.UTFMax}, detailInfo: {limit: app.MaxLog}, detailEvent: {},
-	}
 	abridgedResponse = abridgment{
 		checkTx.response():       {fields: abridgedResult},
-		finalizeBlock.response(): {fields: abridgment{finalizedEvent: {}, finalizedResult: {fields: abridgedResult, isTx: true}}},
-		query.response(): {fields: abridgment{
-			resultLog: abridgedResult[resultLog], answerInfo: {limit: app.MaxLog},
-			answerKey: {limit: app.MaxAnswer + 1}, answerData: {limit: app.MaxAnswer + 1}, answerProof: {limit: app.MaxAnswer + 1},
-		}},
+		finalizeBlock.response(): {fields: abridgedOutcome},
+		query.response():         {fields: abridgedAnswer},
+	}
+	abridgedOutcome = abridgment{
+		blockEventsField:  {drop: true},
+		blockResultsField: {fields: abridgedResult, isTx: true},
+	}
+	abridgedResult = abridgment{
+		fieldNumber(&abcipb.TxResult{}, "data"): {limit: overlongData},
+		fieldNumber(&abcipb.TxResult{}, "log"):  {limit: overlongLog},
+		fieldNumber(&abcipb.TxResult{}, "info"): {limit: app.MaxLog},
+		txEventsField:                           {drop: true},
+	}
+	abridgedAnswer = abridgment{
+		fieldNumber(&abcipb.QueryResponse{}, "log"):   {limit: overlongLog},
+		fieldNumber(&abcipb.QueryResponse{}, "info"):  {limit: app.MaxLog},
+		fieldNumber(&abcipb.QueryResponse{}, "key"):   {limit: overlongAnswer},
+		fieldNumber(&abcipb.QueryResponse{}, "value"): {limit: overlongAnswer},
+		fieldNumber(&abcipb.QueryResponse{}, "proof"): {limit: overlongAnswer},
 	}
 )
 
@@ -50,81 +66,116 @@ func (a *abridger) ReadByte() (byte, error) {
 	return a.r.ReadByte()
 }
 
-var errMalformed = errors.New("malformed protobuf")
-
-// read reads a message of a size. ABCI has only varints and length-delimited fields.
-func (a *abridger) read(size int, keep abridgment) (m message, _ error) {
-	end, lost := a.offset+size, false
+// read reads a message of a size, and returns what the rules keep of it.
+func (a *abridger) read(size int, rules abridgment) (kept message, _ error) {
+	end := a.offset + size
+	hasDropped := false
 	for a.offset < end {
-		tag, err := binary.ReadUvarint(a)
+		tag, value, err := a.readFieldHead(end)
 		if err != nil {
 			return nil, err
 		}
-		value, err := binary.ReadUvarint(a)
-		if err != nil {
-			return nil, err
-		}
-		id, kind := protowire.DecodeTag(tag)
-		rule, hasRule := keep[id]
-		var b []byte
-		switch {
-		case a.offset > end || kind != protowire.VarintType && (kind != protowire.BytesType || value > uint64(end-a.offset)):
-			return nil, errMalformed
-		case kind == protowire.VarintType:
-			m = m.number(id, value)
-		case rule.fields != nil:
-			if b, err = a.read(int(value), rule.fields); err == nil && rule.isTx {
-				b, err = a.keepStored(b)
-			}
-			m = m.bytes(id, b)
-		case hasRule && rule.limit == 0:
-			if _, err = a.cut(int(value), 0); err != nil {
+
+		number, wireType := protowire.DecodeTag(tag)
+		switch rule := rules[number]; {
+		case wireType == protowire.VarintType:
+			kept = protowire.AppendTag(kept, number, wireType)
+			kept = protowire.AppendVarint(kept, value)
+		case rule.drop:
+			if _, err := a.cut(int(value), 0); err != nil {
 				return nil, err
 			}
-			lost = true
-			continue
+			hasDropped = true
+			continue // not even its head takes room
 		default:
-			if !hasRule {
-				rule.limit = int(value)
+			content, err := a.readContent(int(value), rule)
+			if err != nil {
+				return nil, err
 			}
-			b, err = a.cut(int(value), rule.limit)
-			m = m.bytes(id, b)
+			kept = appendField(kept, number, content)
 		}
-		if err == nil {
-			err = a.spend(protowire.SizeVarint(tag) + protowire.SizeVarint(value))
-		}
-		if err != nil {
+
+		if err := a.spend(protowire.SizeVarint(tag) + protowire.SizeVarint(value)); err != nil {
 			return nil, err
 		}
 	}
-	if lost {
-		m = m.number(detailIncomplete, 1)
+
+	if hasDropped {
+		kept = markIncomplete(kept)
 	}
-	return m, nil
+	return kept, nil
+}
+
+// readFieldHead reads a field's tag, and its value or its size: ABCI has only varints and length-delimited fields.
+// The field must not reach beyond the offset end.
+func (a *abridger) readFieldHead(end int) (tag, value uint64, err error) {
+	tag, err = binary.ReadUvarint(a)
+	if err != nil {
+		return 0, 0, err
+	}
+	value, err = binary.ReadUvarint(a)
+	if err != nil {
+		return 0, 0, err
+	}
+	if a.offset > end {
+		return 0, 0, errMalformed
+	}
+
+	_, wireType := protowire.DecodeTag(tag)
+	contentFits := wireType == protowire.BytesType && value <= uint64(end-a.offset)
+	if wireType != protowire.VarintType && !contentFits {
+		return 0, 0, errMalformed
+	}
+	return tag, value, nil
+}
+
+// readContent reads the content of a length-delimited field, and returns what a rule keeps of it.
+func (a *abridger) readContent(size int, rule fieldRule) ([]byte, error) {
+	if rule.fields == nil {
+		return a.cut(size, cmp.Or(rule.limit, size))
+	}
+
+	content, err := a.read(size, rule.fields)
+	if err != nil || !rule.isTx {
+		return content, err
+	}
+	return a.keepStored(content)
 }
 
 // keepStored reduces a result of a block to its gas, its codespace, and what the node will store of the rest.
 func (a *abridger) keepStored(result message) (message, error) {
-	r, err := decodePlainResult(result, txData)
-	kept := append(encodeStored(r, &a.stored), txDetails(result, new(0))...)
+	roomForEvents := 0
+	r, err := decodeTxResult(result, &roomForEvents)
+	if err != nil {
+		return nil, err
+	}
+
+	kept := encode(storedPart(r, &a.stored))
+	kept = append(kept, r.Details...) // their fields have the same numbers in a TxResult
 	a.room += len(result) - len(kept)
-	return kept, err
+	return kept, nil
 }
 
 // cut reads size bytes, and returns at most limit of them.
-func (a *abridger) cut(size, limit int) (b []byte, err error) {
-	if err = a.spend(min(size, limit)); err == nil {
-		b, err = readBytes(a.r, min(size, limit))
+func (a *abridger) cut(size, limit int) ([]byte, error) {
+	keptSize := min(size, limit)
+	if err := a.spend(keptSize); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		_, err = a.r.Discard(size - len(b))
+	kept, err := readBytes(a.r, keptSize)
+	if err != nil {
+		return nil, err
 	}
+
+	_, err = a.r.Discard(size - keptSize)
 	a.offset += size
-	return b, err
+	return kept, err
 }
 
+// spend takes bytes from the room.
 func (a *abridger) spend(size int) error {
-	if a.room -= size; a.room < 0 {
+	a.room -= size
+	if a.room < 0 {
 		return fmt.Errorf("%w: want at most %d bytes besides events and results: correct the application", errTooLarge, maxMessage)
 	}
 	return nil

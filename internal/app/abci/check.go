@@ -56,21 +56,24 @@ func (c *Client) Recheck(ctx context.Context, txs []*block.Tx) ([]app.Result, er
 func (c *Client) CheckState() uint64 { return c.checkState.Load() }
 
 func (c *Client) check(ctx context.Context, txs []*block.Tx, again bool) (_ []app.Result, err error) {
-	const checkType, recheck = 2, 1 // CometBFT v1 has the type in field 3, with the same value
 	defer c.annotate(&err)
-	requests, results := make([]message, len(txs)), make([]app.Result, len(txs))
+
+	requests := make([]message, len(txs))
 	for i, tx := range txs {
-		requests[i] = message{}.bytes(checkedTx, txBytes(tx, c.extended))
-		if again {
-			requests[i] = requests[i].number(checkType, recheck).number(checkType+1, recheck)
-		}
+		requests[i] = encodeCheck(txBytes(tx, c.extended), again)
 	}
-	if err := c.session.Load().mempool.call(ctx, checkTx, func(i int, m message) error {
-		r, err := decodeResult(m, txData)
-		r.Data = bytes.Clone(r.Data[:min(len(r.Data), app.MaxData)]) // so that a batch does not keep all its responses
+
+	results := make([]app.Result, len(txs))
+	receive := func(i int, m message) error {
+		room := maxCheckEvents
+		r, err := decodeTxResult(m, &room)
+		if len(r.Data) > app.MaxData {
+			r.Data = bytes.Clone(r.Data[:app.MaxData]) // a copy, so that a batch does not keep the rest in memory
+		}
 		results[i] = r
 		return err
-	}, requests...); err != nil {
+	}
+	if err := c.session.Load().mempool.call(ctx, checkTx, receive, requests...); err != nil {
 		return nil, err
 	}
 	return results, nil

@@ -213,7 +213,7 @@ func (c *Client) Query(ctx context.Context, q app.Query) (_ app.Result, err erro
 	defer c.annotate(&err)
 	var result app.Result
 	if err := c.session.Load().query.call(ctx, query, func(_ int, m message) (err error) {
-		result, err = decodeResult(m, answerData)
+		result, err = decodeAnswer(m)
 		return err
 	}, encodeQuery(q)); err != nil {
 		return app.Result{}, err

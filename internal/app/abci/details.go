@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"grapevine/app"
+	"grapevine/internal/app/abci/abcipb"
 )
 
 // Details is the decoded app.Result.Details or app.Outcome.Details. docs/spec/abci.md has the encoding.
@@ -41,15 +42,6 @@ type ProofOp struct {
 	Data []byte `json:"data"`
 }
 
-// The fields of details. Those of the first line have the same numbers in the results of CheckTx and of a transaction.
-const (
-	detailInfo, detailGasWanted, detailGasUsed, detailEvent, detailCodespace = 4, 5, 6, 7, 8
-	detailIndex, detailKey, detailProof, detailHeight                        = 9, 10, 11, 12
-	detailIncomplete                                                         = 1001 // also what abridger leaves of a field
-
-	answerInfo, answerIndex, answerKey, answerProof, answerHeight, answerCodespace = 4, 5, 6, 8, 9, 10 // in the response to Query
-)
-
 // The limits of details, in bytes. With the fields that are always kept, those of a block stay within results.MaxBlockDetails.
 const (
 	maxCodespace   = 64
@@ -58,129 +50,112 @@ const (
 	maxCheckEvents = 4 << 10  // small, since the results of a whole submission are in memory at once
 )
 
-// txDetails returns the details of a well-formed result of CheckTx or of a transaction. Its info and events take from room.
-func txDetails(m message, room *int) (d message) {
-	var wanted, used, codespace, info field
-	m.each(func(f field) error {
-		switch f.id {
-		case detailGasWanted:
-			wanted = f
-		case detailGasUsed:
-			used = f
-		case detailCodespace:
-			codespace = f
-		case detailInfo:
-			info = f
-		}
-		return nil
-	})
-	d = d.optional(detailGasWanted, wanted, 0).optional(detailGasUsed, used, 0).optional(detailCodespace, codespace, maxCodespace)
-	size := len(d)
-	d = d.optional(detailInfo, info, min(app.MaxLog, *room))
-	*room = max(*room-(len(d)-size), 0)
-	return appendEvents(d, m, detailEvent, room)
+// eventList is the events of a transaction or a block, still encoded.
+type eventList struct {
+	parent  message          // well-formed
+	field   protowire.Number // of the events in parent
+	dropped bool             // abridger has removed them from parent
 }
 
-// optional appends the value of a field, cut at a limit, unless it is zero or empty.
-func (m message) optional(id protowire.Number, f field, limit int) message {
-	if b := f.bytes[:min(len(f.bytes), limit)]; len(b) > 0 {
-		return m.bytes(id, b)
+// txDetails returns the details of a result. The size of its info and events is subtracted from room.
+func txDetails(r *abcipb.TxResult, events eventList, room *int) message {
+	// These fields are kept even if there is no room.
+	details := encode(&abcipb.Details{
+		GasWanted: r.GasWanted,
+		GasUsed:   r.GasUsed,
+		Codespace: truncate(r.Codespace, maxCodespace),
+	})
+
+	if text := truncate(r.Info, min(app.MaxLog, *room)); text != "" {
+		encoded := encode(&abcipb.Details{Info: text})
+		details = append(details, encoded...)
+		*room = max(*room-len(encoded), 0)
 	}
-	if f.number != 0 {
-		return m.number(id, f.number)
-	}
-	return m
+
+	return appendEvents(details, events, room)
 }
 
-// appendEvents appends to details all events that a message has in a field, if they fit into room. Otherwise it appends none, since a
-// client would take a part for the whole.
-func appendEvents(d, m message, id protowire.Number, room *int) message {
-	size, lost := 0, false
-	m.each(func(f field) error {
-		if lost = lost || f.id == detailIncomplete; f.id == id {
-			size += protowire.SizeTag(detailEvent) + protowire.SizeBytes(len(f.bytes))
-		}
-		return nil
-	})
-	if lost || size > min(maxEvents, *room) {
-		return d.number(detailIncomplete, 1)
+// appendEvents appends all events to details if they fit into room, and subtracts their size from it. Otherwise it
+// appends none, since a client would take a part for the whole.
+func appendEvents(details message, events eventList, room *int) message {
+	size := 0
+	for event := range elements(events.parent, events.field) {
+		size += fieldSize(detailEventsField, event)
 	}
+	if events.dropped || size > min(maxEvents, *room) {
+		return markIncomplete(details)
+	}
+
 	*room -= size
-	m.each(func(f field) error {
-		if f.id == id {
-			d = d.bytes(detailEvent, f.bytes)
-		}
-		return nil
-	})
-	return d
+	for event := range elements(events.parent, events.field) {
+		details = appendField(details, detailEventsField, event)
+	}
+	return details
 }
 
-// answerDetails returns the details of a well-formed response to Query.
-func answerDetails(m message) (d message) {
-	get := func(id protowire.Number) field { f, _ := lastField(m, id); return f }
-	d = d.optional(detailInfo, get(answerInfo), app.MaxLog).optional(detailCodespace, get(answerCodespace), maxCodespace).
-		optional(detailIndex, get(answerIndex), 0).optional(detailHeight, get(answerHeight), 0)
-	key, proof := get(answerKey), get(answerProof)
-	if max(len(key.bytes), len(proof.bytes)) > app.MaxAnswer {
-		return d.number(detailIncomplete, 1)
+// markIncomplete sets the field incomplete, which has the same number in all messages that have it.
+func markIncomplete(m message) message { return appendEncoded(m, &abcipb.Details{Incomplete: true}) }
+
+// answerDetails returns the details of a response to Query.
+func answerDetails(r *abcipb.QueryResponse) message {
+	details := encode(&abcipb.Details{
+		Info:      truncate(r.Info, app.MaxLog),
+		Codespace: truncate(r.Codespace, maxCodespace),
+		Index:     r.Index,
+		Height:    r.Height,
+	})
+	if len(r.Key) > app.MaxAnswer || len(r.Proof) > app.MaxAnswer {
+		return markIncomplete(details)
 	}
-	return d.optional(detailKey, key, app.MaxAnswer).optional(detailProof, proof, app.MaxAnswer)
+	return appendEncoded(details, &abcipb.Details{Key: r.Key, Proof: r.Proof})
 }
 
 // CodespaceDetails returns details that have only a codespace.
-func CodespaceDetails(codespace string) []byte { return message{}.text(detailCodespace, codespace) }
+func CodespaceDetails(codespace string) []byte { return encode(&abcipb.Details{Codespace: codespace}) }
 
-// DecodeDetails decodes details, of which it keeps references. It ignores what is malformed.
-func DecodeDetails(raw []byte) (d Details) {
-	message(raw).each(func(f field) error {
-		switch f.id {
-		case detailInfo:
-			d.Info = validText(f)
-		case detailGasWanted:
-			d.GasWanted = int64(f.number)
-		case detailGasUsed:
-			d.GasUsed = int64(f.number)
-		case detailEvent:
-			d.Events = append(d.Events, decodeEvent(f.bytes))
-		case detailCodespace:
-			d.Codespace = validText(f)
-		case detailIndex:
-			d.Index = int64(f.number)
-		case detailKey:
-			d.Key = f.bytes
-		case detailProof:
-			eachTriple(f.bytes, 1, func(kind, key, data field) {
-				d.Proof = append(d.Proof, ProofOp{validText(kind), key.bytes, data.bytes})
-			})
-		case detailHeight:
-			d.Height = int64(f.number)
-		case detailIncomplete:
-			d.Incomplete = true
-		}
-		return nil
-	})
+// DecodeDetails decodes details. Events and proofs are kept unchecked, so it ignores what is malformed.
+func DecodeDetails(raw []byte) Details {
+	var stored abcipb.Details
+	_ = decodeExcept(raw, &stored, detailEventsField)
+
+	d := Details{
+		Codespace:  validText(stored.Codespace),
+		Info:       validText(stored.Info),
+		GasWanted:  stored.GasWanted,
+		GasUsed:    stored.GasUsed,
+		Index:      stored.Index,
+		Height:     stored.Height,
+		Key:        stored.Key,
+		Proof:      decodeProof(stored.Proof),
+		Incomplete: stored.Incomplete,
+	}
+	for event := range elements(raw, detailEventsField) {
+		d.Events = append(d.Events, decodeEvent(event))
+	}
 	return d
 }
 
+// decodeEvent decodes an event as far as it is well-formed.
 func decodeEvent(m message) Event {
-	const eventType, eventAttribute = 1, 2
-	kind, _ := lastField(m, eventType)
-	e := Event{validText(kind), []Attribute{}}
-	eachTriple(m, eventAttribute, func(key, value, index field) {
-		e.Attributes = append(e.Attributes, Attribute{validText(key), validText(value), index.number != 0})
-	})
-	return e
+	var event abcipb.Event
+	_ = decode(m, &event)
+
+	attributes := make([]Attribute, len(event.Attributes)) // never nil, which JSON would show as null
+	for i, a := range event.Attributes {
+		attributes[i] = Attribute{Key: validText(a.Key), Value: validText(a.Value), Index: a.Index}
+	}
+	return Event{Type: validText(event.Type), Attributes: attributes}
 }
 
-// eachTriple calls visit with the fields 1 to 3 of each message in a repeated field.
-func eachTriple(m message, id protowire.Number, visit func(first, second, third field)) {
-	m.each(func(f field) error {
-		if f.id == id {
-			get := func(id protowire.Number) field { part, _ := lastField(f.bytes, id); return part }
-			visit(get(1), get(2), get(3))
-		}
-		return nil
-	})
+// decodeProof decodes a proof as far as it is well-formed.
+func decodeProof(m message) (ops []ProofOp) {
+	var proof abcipb.Proof
+	_ = decode(m, &proof)
+
+	for _, op := range proof.Ops {
+		ops = append(ops, ProofOp{Type: validText(op.Type), Key: op.Key, Data: op.Data})
+	}
+	return ops
 }
 
-func validText(f field) string { return strings.ToValidUTF8(string(f.bytes), "?") }
+func validText(text string) string { return strings.ToValidUTF8(text, "?") }

@@ -4,7 +4,7 @@
 // This package is for contributors.
 //
 // A message is protobuf after its length as a varint. The application answers the requests of a connection in their order, and may hold
-// the answers back until a Flush.
+// the answers back until a Flush. abcipb/abci.proto declares the messages.
 //
 //	app.Application   connection   requests
 //	Info              consensus    Info; InitChain at height 0
@@ -26,10 +26,5 @@
 //
 // ABCI's transactions have no sender. Client therefore adds the network to Info, in a field that other applications ignore. Serve answers
 // with the same field, and then gets whole signed transactions, and neither InitChain nor ProcessProposal.
-//
-//	message         field 1000
-//	Info            {1: genesis ID, 2: name, 3: the key of each orderer}
-//	its response    {1: the ID of the last block, 2: app.State.Durable}
-//	FinalizeBlock   the producer's key
-//	its results     1 if the data exceeds the limits of package app, and is left out
+// The extension's fields have the number 1000 in abci.proto.
 package abci

@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"grapevine/app"
+	"grapevine/internal/app/abci/abcipb"
 	"grapevine/internal/home/appgenesis"
 )
 
@@ -31,11 +30,6 @@ func (c Chain) skipsByHalves(height uint64) bool {
 	return c.SkipsByHalves != nil && c.SkipsByHalves(height)
 }
 
-// The fields of ConsensusParams. CometBFT v1 has moved the height of vote extensions from ofABCI to ofFeatures.
-const (
-	ofBlocks, ofEvidence, ofValidators, ofVersion, ofABCI, ofAuthority, ofFeatures = 1, 2, 3, 4, 5, 6, 7
-)
-
 // initChain calls InitChain.
 func (c *Client) initChain(ctx context.Context, n app.Network) (err error) {
 	var file *appgenesis.File
@@ -47,27 +41,31 @@ func (c *Client) initChain(ctx context.Context, n app.Network) (err error) {
 	if file == nil {
 		file = impliedGenesis(n)
 	}
+
 	var extensions uint64
-	if err := c.session.Load().consensus.call(ctx, initChain, func(_ int, m message) error {
-		const parameters, height, value = 1, 1, 1
-		extensions = max(nested(m, parameters, ofABCI, height).number, nested(m, parameters, ofFeatures, height, value).number)
+	receive := func(_ int, m message) error {
+		extensions = voteExtensionsHeight(m)
 		return nil
-	}, encodeInitChain(file)); err != nil {
+	}
+	if err := c.session.Load().consensus.call(ctx, initChain, receive, encodeInitChain(file)); err != nil {
 		return err
 	}
+
 	if extensions > 0 && !c.Chain.skipsByHalves(1) { // older chains have run such applications, and must replay
 		return fmt.Errorf("InitChain sets vote_extensions_enable_height to %d, and Grapevine has no vote extensions: turn them off in the application", extensions)
 	}
 	return nil
 }
 
-// nested returns the field at a path of field numbers, or the zero value.
-func nested(m message, path ...protowire.Number) (f field) {
-	for _, id := range path {
-		f, _ = lastField(m, id)
-		m = f.bytes
-	}
-	return f
+// voteExtensionsHeight returns the height at which a response to InitChain turns vote extensions on, or 0. It reads
+// the response as far as it is well-formed.
+func voteExtensionsHeight(m message) uint64 {
+	var response abcipb.InitChainResponse
+	_ = decode(m, &response)
+
+	height := response.Params.GetAbci().GetVoteExtensionsHeight()
+	heightV1 := response.Params.GetFeaturesV1().GetVoteExtensionsHeight().GetValue()
+	return max(height, heightV1)
 }
 
 // impliedGenesis stands for the application's genesis in a network without one. It names the first orderers as validators of equal power,
@@ -82,50 +80,46 @@ func impliedGenesis(n app.Network) *appgenesis.File {
 }
 
 func encodeInitChain(f *appgenesis.File) message {
-	const (
-		genesisTime, chainID, parameters, validator, state, initialHeight = 1, 2, 3, 4, 5, 6
-		validatorKey, validatorPower, keyEd25519                          = 1, 2, 1
-		validatorKeyV1, validatorTypeV1                                   = 3, 4 // CometBFT v1 has replaced validatorKey by these
-	)
-	m := message{}.bytes(genesisTime, numbers(f.Time.Unix(), int64(f.Time.Nanosecond()))).text(chainID, f.ChainID).bytes(parameters, encodeParams(&f.Params))
+	request := &abcipb.InitChainRequest{
+		Time:          &abcipb.Time{Seconds: f.Time.Unix(), Nanos: int32(f.Time.Nanosecond())},
+		ChainId:       f.ChainID,
+		Params:        consensusParams(&f.Params),
+		AppState:      f.State,
+		InitialHeight: 1,
+	}
 	for _, v := range f.Validators {
-		m = m.bytes(validator, message{}.bytes(validatorKey, message{}.bytes(keyEd25519, v.Key.Value)).number(validatorPower, uint64(v.Power)).
-			bytes(validatorKeyV1, v.Key.Value).text(validatorTypeV1, "ed25519"))
+		request.Validators = append(request.Validators, &abcipb.Validator{
+			Key:       &abcipb.Validator_Key{Ed25519: v.Key.Value},
+			Power:     new(int64(v.Power)),
+			KeyV1:     v.Key.Value,
+			KeyTypeV1: "ed25519",
+		})
 	}
-	if len(f.State) > 0 {
-		m = m.bytes(state, f.State)
-	}
-	return m.number(initialHeight, 1)
+	return encode(request)
 }
 
-// encodeParams encodes all parts of the consensus parameters, also empty ones, because applications dereference them.
-func encodeParams(p *appgenesis.Params) message {
-	const maxAge, evidenceBytes, keyType = 2, 3, 1
-	evidence := numbers(p.Evidence.MaxAgeBlocks)
+func consensusParams(p *appgenesis.Params) *abcipb.ConsensusParams {
+	// These parts are present even if they are empty, because applications dereference them.
+	params := &abcipb.ConsensusParams{
+		Block: &abcipb.ConsensusParams_Block{
+			MaxBytes: int64(p.Block.MaxBytes),
+			MaxGas:   int64(p.Block.MaxGas),
+		},
+		Evidence: &abcipb.ConsensusParams_Evidence{
+			MaxAgeBlocks: int64(p.Evidence.MaxAgeBlocks),
+			MaxBytes:     int64(p.Evidence.MaxBytes),
+		},
+		Validators: &abcipb.ConsensusParams_Validators{KeyTypes: p.Validator.KeyTypes},
+		Version:    &abcipb.ConsensusParams_Version{App: uint64(p.Version.App)},
+		Abci:       &abcipb.ConsensusParams_ABCI{},
+	}
 	if age := time.Duration(p.Evidence.MaxAge); age != 0 {
-		evidence = evidence.bytes(maxAge, numbers(age/time.Second, age%time.Second))
+		params.Evidence.MaxAge = &abcipb.Time{Seconds: int64(age / time.Second), Nanos: int32(age % time.Second)}
 	}
-	if p.Evidence.MaxBytes != 0 {
-		evidence = evidence.number(evidenceBytes, uint64(p.Evidence.MaxBytes))
-	}
-	var validators message
-	for _, t := range p.Validator.KeyTypes {
-		validators = validators.text(keyType, t)
-	}
-	m := message{}.bytes(ofBlocks, numbers(p.Block.MaxBytes, p.Block.MaxGas)).bytes(ofEvidence, evidence).
-		bytes(ofValidators, validators).bytes(ofVersion, numbers(p.Version.App)).bytes(ofABCI, nil)
-	if a := p.Authority.Authority; a != "" { // CometBFT v1 has another use for this field
-		m = m.bytes(ofAuthority, message{}.text(1, a))
-	}
-	return m
-}
 
-// numbers returns a message with the values in the fields 1, 2 and so on. It omits zeros.
-func numbers[T ~int64](values ...T) (m message) {
-	for i, v := range values {
-		if v != 0 {
-			m = m.number(protowire.Number(i+1), uint64(v))
-		}
+	// An empty authority is left out, since CometBFT v1 has another use for its field.
+	if address := p.Authority.Authority; address != "" {
+		params.Authority = &abcipb.ConsensusParams_Authority{Address: address}
 	}
-	return m
+	return params
 }

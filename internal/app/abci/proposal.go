@@ -10,6 +10,7 @@ import (
 
 	"grapevine/app"
 	"grapevine/block"
+	"grapevine/internal/app/abci/abcipb"
 )
 
 // An ABCI application may assume that it has accepted a block in ProcessProposal before it gets it in FinalizeBlock, and CometBFT's
@@ -19,17 +20,33 @@ import (
 // rejected is the result of a transaction that was left out.
 var rejected = app.Result{Code: math.MaxUint32, Log: "not executed: the application rejected it in ProcessProposal"}
 
-func (c *Client) propose(ctx context.Context, request message) (accepted bool, err error) {
-	var status field
-	if err := c.session.Load().consensus.call(ctx, processProposal, func(_ int, m message) (err error) {
-		if status, err = lastField(m, proposalStatus); err == nil && status.number != proposalAccepted && status.number != proposalRejected {
-			err = fmt.Errorf("the status is %d: want ACCEPT or REJECT", status.number)
-		}
+// propose calls ProcessProposal, and reports whether the application accepts the block.
+func (c *Client) propose(ctx context.Context, request message) (bool, error) {
+	var accepted bool
+	receive := func(_ int, m message) (err error) {
+		accepted, err = decodeAcceptance(m)
 		return err
-	}, request); err != nil {
+	}
+	if err := c.session.Load().consensus.call(ctx, processProposal, receive, request); err != nil {
 		return false, err
 	}
-	return status.number == proposalAccepted, nil
+	return accepted, nil
+}
+
+// decodeAcceptance decodes the response to ProcessProposal.
+func decodeAcceptance(m message) (accepted bool, _ error) {
+	var response abcipb.ProcessProposalResponse
+	if err := decode(m, &response); err != nil {
+		return false, err
+	}
+
+	switch response.Status {
+	case abcipb.ProcessProposalResponse_ACCEPT:
+		return true, nil
+	case abcipb.ProcessProposalResponse_REJECT:
+		return false, nil
+	}
+	return false, fmt.Errorf("the status is %d: want ACCEPT or REJECT", response.Status)
 }
 
 // executeAcceptable executes a block that the application has rejected, without the transactions that cause this. If the others are

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/app"
 	"grapevine/block"
+	"grapevine/internal/app/abci/abcipb"
 )
 
 // readTimeout ends the context of a query or a unit of checks, as the node does for an application in its own process.
@@ -76,7 +77,7 @@ func (s *server) serve(ctx context.Context, socket net.Conn) {
 			response, err = s.advance(ctx, socket, kind, request)
 		}
 		if err != nil {
-			w.Write(appendFrame(nil, exception, message{}.text(exceptionText, err.Error())))
+			w.Write(appendFrame(nil, exception, encode(&abcipb.Exception{Error: err.Error()})))
 			w.Flush()
 			return
 		}
@@ -101,27 +102,45 @@ func (s *server) read(ctx context.Context, deadline time.Time, kind protowire.Nu
 	defer s.mu.RUnlock()
 	defer recoverAs(&err)
 	if s.node == nil || s.executed { // the node has given this request up, and has continued
-		return encodeResult(app.Result{Code: 1, Log: "the application has no committed state now"}, txData), nil
+		refusal := app.Result{Code: 1, Log: "the application has no committed state now"}
+		if kind == query.request {
+			return encodeAnswer(refusal), nil
+		}
+		return encodeCheckResult(refusal), nil
 	}
+
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	if err := ctx.Err(); err != nil { // the node has given the unit up
 		return nil, err
 	}
+
 	if kind == query.request {
-		data, err := lastField(request, queryData)
-		if err != nil {
-			return nil, err
-		}
-		path, _ := lastField(request, queryPath)
-		result, err := s.app.Query(ctx, app.Query{Path: string(path.bytes), Data: data.bytes})
-		return encodeAnswer(result, answerData, app.MaxAnswer), err
+		return s.query(ctx, request)
 	}
-	encoded, _ := lastField(request, checkedTx) // DecodeTx refuses a missing one
-	tx, err := block.DecodeTx(encoded.bytes)
+	return s.check(ctx, request)
+}
+
+func (s *server) query(ctx context.Context, m message) (message, error) {
+	var request abcipb.QueryRequest
+	if err := decode(m, &request); err != nil {
+		return nil, err
+	}
+
+	result, err := s.app.Query(ctx, app.Query{Path: request.GetPath(), Data: request.Data})
+	return encodeAnswer(result), err
+}
+
+func (s *server) check(ctx context.Context, m message) (message, error) {
+	var request abcipb.CheckTxRequest
+	if err := decode(m, &request); err != nil {
+		return nil, err
+	}
+	tx, err := block.DecodeTx(request.Tx)
 	if err != nil {
 		return nil, err
 	}
+
 	results, err := s.app.Check(ctx, []*block.Tx{tx})
 	switch {
 	case err != nil || results == nil:
@@ -129,7 +148,7 @@ func (s *server) read(ctx context.Context, deadline time.Time, kind protowire.Nu
 	case len(results) != 1:
 		return nil, fmt.Errorf("%d results for one transaction", len(results))
 	}
-	return encodeAnswer(results[0], txData, app.MaxData), nil
+	return encodeCheckResult(results[0]), nil
 }
 
 // advance answers the requests of the consensus connection.

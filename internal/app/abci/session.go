@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"grapevine/internal/app/abci/abcipb"
 )
 
 const (
@@ -270,8 +272,9 @@ func readResponse(r *bufio.Reader, m method) (message, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %s", err, wrongProtocol)
 	case kind == exception:
-		text, _ := lastField(body, exceptionText)
-		return nil, fmt.Errorf("it failed with %.*q", maxException, text.bytes)
+		var failure abcipb.Exception
+		_ = decode(body, &failure) // the call has failed, with or without a text
+		return nil, fmt.Errorf("it failed with %.*q", maxException, failure.Error)
 	case kind != m.response():
 		return nil, fmt.Errorf("a response of type %d instead of %d: %s", kind, m.response(), wrongProtocol)
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"grapevine/app"
+	"grapevine/internal/app/abci/abcipb"
 )
 
 // ABCI cannot discard a block: FinalizeBlock may write into a working state that only Commit or the end of the process clears, as in the
@@ -39,14 +40,13 @@ func (c *Client) finalizeMarked(ctx context.Context, b app.Block, request messag
 
 // commit sends Commit, and notes that it has succeeded. It syncs nothing: a lost note only makes the peer ask for a needless restart.
 func (c *Client) commit(ctx context.Context) error {
-	var retain field
 	executed := c.executed
 	c.executed = app.State{}
 	m := c.memo
-	err := c.session.Load().consensus.call(ctx, commit, func(_ int, m message) (err error) {
-		retain, err = lastField(m, commitRetain)
-		return err
-	}, nil)
+
+	var response abcipb.CommitResponse
+	receive := func(_ int, m message) error { return decode(m, &response) }
+	err := c.session.Load().consensus.call(ctx, commit, receive, nil)
 	switch {
 	case c.extended, err != nil && (ctx.Err() != nil || isSilent(err) || errors.Is(err, net.ErrClosed)):
 		return err
@@ -54,10 +54,12 @@ func (c *Client) commit(ctx context.Context) error {
 		m.Failed = m.Begun
 		return errors.Join(err, c.remember(m))
 	}
+
 	c.committed = executed
 	c.resets++
 	c.checkState.Store(c.resets)
-	m.Uncommitted, m.Retained = 0, uint64(max(int64(retain.number), 0))
+	m.Uncommitted = 0
+	m.Retained = uint64(max(response.RetainHeight, 0))
 	return c.remember(m)
 }
 

@@ -39,57 +39,10 @@ func ParseAddress(address string) (network, addr string, err error) {
 	return "", "", errors.New("want tcp://HOST:PORT or unix://PATH, with a port up to 65535")
 }
 
-// message is an encoded protobuf message. Its methods append a field.
-type message []byte
-
-func (m message) bytes(n protowire.Number, v []byte) message {
-	return protowire.AppendBytes(protowire.AppendTag(m, n, protowire.BytesType), v)
-}
-
-func (m message) text(n protowire.Number, v string) message {
-	return protowire.AppendString(protowire.AppendTag(m, n, protowire.BytesType), v)
-}
-
-func (m message) number(n protowire.Number, v uint64) message {
-	return protowire.AppendVarint(protowire.AppendTag(m, n, protowire.VarintType), v)
-}
-
-// field is a decoded field: a varint in number, or a length-delimited one in bytes.
-type field struct {
-	id     protowire.Number
-	number uint64
-	bytes  []byte // a part of the message
-}
-
-// each calls visit for the message's fields, until it returns an error. Fields of other wire types are skipped.
-func (m message) each(visit func(field) error) error {
-	for len(m) > 0 {
-		id, kind, n := protowire.ConsumeField(m)
-		if n < 0 {
-			return fmt.Errorf("malformed protobuf: %v", protowire.ParseError(n)) // not %w: it would match a closed connection
-		}
-		_, _, tag := protowire.ConsumeTag(m)
-		f, value := field{id: id}, m[tag:n]
-		m = m[n:]
-		switch kind {
-		case protowire.VarintType:
-			f.number, _ = protowire.ConsumeVarint(value)
-		case protowire.BytesType:
-			f.bytes, _ = protowire.ConsumeBytes(value)
-		default:
-			continue
-		}
-		if err := visit(f); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // appendFrame appends a Request or Response, with its length. Its one field has the body.
 func appendFrame(to []byte, kind protowire.Number, body message) []byte {
-	to = protowire.AppendVarint(to, uint64(protowire.SizeTag(kind)+protowire.SizeBytes(len(body))))
-	return message(to).bytes(kind, body)
+	to = protowire.AppendVarint(to, uint64(fieldSize(kind, body)))
+	return appendField(to, kind, body)
 }
 
 // readFrame reads a Request or Response, and returns its one field.
@@ -98,22 +51,24 @@ func readFrame(r *bufio.Reader) (kind protowire.Number, body message, err error)
 	if err != nil {
 		return 0, nil, err
 	}
+
 	var frame message
 	switch {
 	case size > maxFrame:
 		err = fmt.Errorf("a message of %d bytes: want at most %d", size, maxFrame)
 	case size > maxMessage:
-		frame, err = (&abridger{r: r, room: maxMessage, stored: app.MaxBlockResults}).read(int(size), abridgedResponse)
+		a := abridger{r: r, room: maxMessage, stored: app.MaxBlockResults}
+		frame, err = a.read(int(size), abridgedResponse)
 	default:
 		frame, err = readBytes(r, int(size))
 	}
 	if err != nil {
 		return 0, nil, err
 	}
-	err = frame.each(func(f field) error {
-		kind, body = f.id, f.bytes
-		return nil
-	})
+
+	for len(frame) > 0 && err == nil { // of several fields the last one counts, as in any oneof
+		kind, body, frame, err = cutField(frame)
+	}
 	return kind, body, err
 }
 

@@ -15,7 +15,7 @@
 //
 // Invariants:
 //
-//   - Only Info opens connections, and it confirms by a fourth one, the witness, that they lead to the same process. So no request
+//   - Only Info opens connections, and it confirms by a fourth one, the sentinel, that they lead to the same process. So no request
 //     reaches an application that has restarted before the node knows its height, and a query that breaks its connection interrupts
 //     no block.
 //   - A caller that gives up leaves its request on the connection. So a client that hangs up ends no connection, and the Info after a

@@ -160,7 +160,7 @@ type glimpsed struct {
 func (g glimpsed) Err() error        { defer g.after(); return g.Context.Err() }
 func (g glimpsed) Value(key any) any { defer g.after(); return g.Context.Value(key) }
 
-// Info follows a failed call at once, so the witness may end while the client decides whether it needs a new session.
+// Info follows a failed call at once, so the sentinel may end while the client decides whether it needs a new session.
 func TestRestartDuringInfoIsRecognized(t *testing.T) {
 	f := &fake{}
 	c, _ := connect(t, f.dial, t.TempDir())

@@ -182,7 +182,7 @@ func TestResetThatOnlyAWriteSeesIsNoRestart(t *testing.T) {
 	f, isReset := &fake{}, new(atomic.Bool)
 	c, _ := connect(t, func(ctx context.Context) (net.Conn, error) {
 		socket, err := f.dial(ctx)
-		if len(f.sockets) != 4 { // the first witness
+		if len(f.sockets) != 4 { // the first sentinel
 			return socket, err
 		}
 		closed, cancel := context.WithCancel(t.Context())

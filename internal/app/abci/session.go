@@ -22,13 +22,13 @@ const (
 	maxException = 500
 )
 
-// session is the connections to one process of an application. It ends with its witness, or when the application's machine is silent.
+// session is the connections to one process of an application. It ends with its sentinel, or when the application's machine is silent.
 // The other connections end separately, as when a request panics, and connect replaces them.
 type session struct {
 	consensus, mempool, query *connection
-	// witness carries only Flush, so the application has no reason to close it before its process ends.
-	witness  *connection
-	answered bool // the witness has been answered, so it is not merely in the queue of a listener or of a proxy
+	// sentinel carries only Flush, so the application has no reason to close it before its process ends.
+	sentinel *connection
+	answered bool // the sentinel has been answered, so it is not merely in the queue of a listener or of a proxy
 	// abandoned are earlier query connections, whose last query has timed out. They stay open, since its answer shows that it has ended.
 	abandoned []*connection
 
@@ -56,21 +56,21 @@ func (s *session) connect(ctx context.Context, dial dialer) error {
 	if s.mempool != nil && s.mempool.awaitsAnswer() { // only with the extension, whose checks have no state
 		s.mempool.end(net.ErrClosed)
 	}
-	for _, to := range []**connection{&s.consensus, &s.mempool, &s.query, &s.witness} {
-		isWitness := to == &s.witness
-		if *to != nil && ((*to).ctx.Err() == nil || isWitness) {
+	for _, to := range []**connection{&s.consensus, &s.mempool, &s.query, &s.sentinel} {
+		isSentinel := to == &s.sentinel
+		if *to != nil && ((*to).ctx.Err() == nil || isSentinel) {
 			continue
 		}
 		socket, err := dial(ctx)
 		if err != nil {
 			return err
 		}
-		*to = s.open(socket, isWitness)
+		*to = s.open(socket, isSentinel)
 	}
 	return nil
 }
 
-func (s *session) open(socket net.Conn, isWitness bool) *connection {
+func (s *session) open(socket net.Conn, isSentinel bool) *connection {
 	c := &connection{socket: socket, calls: make(chan *call), pending: make(chan *call, 1)}
 	c.ctx, c.end = context.WithCancelCause(s.ctx)
 	for _, run := range []func() error{c.write, c.read} {
@@ -80,7 +80,7 @@ func (s *session) open(socket net.Conn, isWitness bool) *connection {
 			if isReset(err) {
 				c.wasReset.Store(true)
 			}
-			if isWitness || isSilent(err) {
+			if isSentinel || isSilent(err) {
 				s.end(err)
 			}
 			c.end(err)
@@ -103,7 +103,7 @@ func (s *session) unanswered() int {
 
 // confirm returns nil if the session's process still runs.
 func (s *session) confirm(ctx context.Context) error {
-	err := s.witness.call(ctx, flush, ignore)
+	err := s.sentinel.call(ctx, flush, ignore)
 	s.answered = s.answered || err == nil
 	return err
 }
@@ -114,7 +114,7 @@ func (s *session) processEnded() bool {
 		return false
 	}
 	s.running.Wait() // only one system call learns of a reset: if that is a write, the read sees an ordinary end
-	return !s.witness.wasReset.Load() || s.isLocal()
+	return !s.sentinel.wasReset.Load() || s.isLocal()
 }
 
 func (s *session) close() {

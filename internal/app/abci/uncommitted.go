@@ -15,7 +15,7 @@ import (
 // hold that block, whatever Info reports: a Commit may advance the height and then fail. After an interruption the process therefore gets
 // no other request until it is known to have ended. Each of these shows that:
 //
-//   - The application has closed the session's witness.
+//   - The application has closed the session's sentinel.
 //   - Another socket listens at the application's address on this machine. This also works if the peer was down meanwhile.
 //   - Info reports a lower height than that process has reported before.
 //

@@ -145,7 +145,7 @@ func TestRestartIsRecognizedByALowerHeight(t *testing.T) {
 	connect(t, f.dial, home)
 }
 
-// Only the end of the witness shows a restart: a panic closes one connection, and a partition all.
+// Only the end of the sentinel shows a restart: a panic closes one connection, and a partition all.
 func TestLostConnectionIsNoRestart(t *testing.T) {
 	for _, lose := range []func(*session, *fake){
 		func(_ *session, f *fake) { f.sockets[0].Close() },

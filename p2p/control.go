@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
+	"golang.org/x/time/rate"
 
 	"grapevine/block"
 	"grapevine/block/sig"
@@ -185,11 +186,8 @@ const (
 	maxControlBurst = controlBurst + 30*controlPerSec
 )
 
-// controlMeter is a token bucket that limits the rate of control messages.
-type controlMeter struct {
-	tokens float64
-	at     time.Time // when tokens was last updated
-}
+// controlMeter limits the rate of control messages.
+type controlMeter struct{ bucket *rate.Limiter }
 
 // rating is the result of the rate limit for a message.
 type rating uint8
@@ -200,21 +198,24 @@ const (
 	farAboveLimit        // ignore the message, and charge the sender
 )
 
-// newMeter returns a controlMeter with a full burst.
-func newMeter(now time.Time) controlMeter { return controlMeter{controlBurst, now} }
+// newMeter returns a controlMeter that allows controlBurst messages at once.
+func newMeter(now time.Time) controlMeter {
+	return controlMeter{newBucket(now, controlPerSec, controlBurst, maxControlBurst)}
+}
 
-// take takes a token for a message. The number of tokens is negative while messages are above the limit.
+// take takes a token for a message, even if none is left. The bucket's debt then counts the messages above the limit.
 func (m *controlMeter) take(now time.Time) rating {
-	m.tokens = min(maxControlBurst, m.tokens+controlPerSec*now.Sub(m.at).Seconds())
-	m.tokens--
-	m.at = now
+	m.bucket.ReserveN(now, 1)
+	debt := -m.bucket.TokensAt(now)
 	switch {
-	case m.tokens >= 0:
+	case debt <= 0:
 		return withinLimit
-	case m.tokens >= -controlTolerance:
+	case debt <= controlTolerance:
 		return aboveLimit
 	}
-	m.tokens = 0
+
+	// The charge settles the debt, so the next charge takes as many messages again.
+	m.bucket = newBucket(now, controlPerSec, 0, maxControlBurst)
 	return farAboveLimit
 }
 

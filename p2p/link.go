@@ -79,7 +79,6 @@ func (h *Host) newLink(id uint64, c network.Conn) *link {
 		host:         h,
 		id:           id,
 		conn:         c,
-		records:      recordBudget{unselectedBurst, time.Now()},
 		peer:         wire.PeerID(c.RemotePeer().String()),
 		registered:   make(chan struct{}),
 		promoted:     make(chan promotion, 1),
@@ -90,9 +89,7 @@ func (h *Host) newLink(id uint64, c network.Conn) *link {
 	}
 	l.selected = l.outbound() || h.addrs.isBootstrap(l.remote()) || h.cfg.Network.names(l.remote())
 	l.updateAdmitted()
-	if l.selected {
-		l.records.tokens = recordBurst
-	}
+	l.records = newRecordBudget(time.Now(), l.selected)
 	l.queues[wire.Control] = newOutQueue(h.queueBytes(wire.Control), nil)
 	for lane := wire.Control + 1; lane < wire.NumLanes; lane++ {
 		l.queues[lane] = newOutQueue(h.queueBytes(lane), &h.budget)

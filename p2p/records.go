@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/p2p/membership"
@@ -48,22 +50,25 @@ const (
 	recordPerSec    = 64
 )
 
-// recordBudget is a token bucket for a neighbour's member records.
-type recordBudget struct {
-	tokens float64
-	at     time.Time // when tokens was last updated
+// recordBudget limits the rate of a neighbour's member records.
+type recordBudget struct{ bucket *rate.Limiter }
+
+// newRecordBudget returns the budget of a new link.
+func newRecordBudget(now time.Time, selected bool) recordBudget {
+	initial := unselectedBurst
+	if selected {
+		initial = recordBurst
+	}
+	return recordBudget{newBucket(now, recordPerSec, initial, recordBurst)}
 }
 
-// take takes one token for each record of a message. It returns false if no tokens are left. Since a message is accepted or
-// ignored as a whole, the number of tokens may become negative.
-func (c *recordBudget) take(now time.Time, records int) bool {
-	c.tokens = min(recordBurst, c.tokens+recordPerSec*now.Sub(c.at).Seconds())
-	c.at = now
-	if c.tokens <= 0 {
+// take takes one token for each record of a message. It returns false if no tokens are left. Since a message is
+// accepted or ignored as a whole, the number of tokens may become negative.
+func (b recordBudget) take(now time.Time, records int) bool {
+	if b.bucket.TokensAt(now) <= 0 {
 		return false
 	}
-	c.tokens -= float64(records)
-	return true
+	return b.bucket.ReserveN(now, records).OK() // false only above recordBurst, for which no message has room
 }
 
 // checkRecords verifies the signatures of records, and returns the records of admitted peers. It returns an error if no honest

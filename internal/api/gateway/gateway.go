@@ -68,14 +68,14 @@ type Client interface {
 type Gateway struct {
 	cfg      Config
 	index    *index
-	wrappers wrappers
+	wrappers *wrappers
 	batcher  batcher
 	replaced uint64 // App.Replaced at the last reset of the index; only Run uses it
 }
 
 // Open opens the index. Transactions are found only while Run runs.
 func Open(cfg Config) *Gateway {
-	g := &Gateway{cfg: cfg, index: openIndex(cfg.Dir, cfg.Ledger.Base())}
+	g := &Gateway{cfg: cfg, index: openIndex(cfg.Dir, cfg.Ledger.Base()), wrappers: newWrappers()}
 	g.batcher = batcher{submit: g.submitToNode, latest: map[string]*batch{}}
 	return g
 }

@@ -35,7 +35,7 @@ func joined(t *testing.T, home, genesis, bootstrap string) *runningNode {
 	return n
 }
 
-// Three operators make a permissioned network as docs/operations.md describes. A fourth peer, which is not
+// Three operators make a permissioned network as docs/network.md describes. A fourth peer, which is not
 // listed, gets an error that says so.
 func TestNetworkOfListedPeers(t *testing.T) {
 	testkit.Slow(t)

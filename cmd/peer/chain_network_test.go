@@ -141,7 +141,7 @@ func TestLargeSeveralOrderers(t *testing.T) {
 	}
 }
 
-// Three operators make a network with three orderers, as docs/operations.md describes.
+// Three operators make a network with three orderers, as docs/network.md describes.
 func TestNewNetworkWithSeveralOrderers(t *testing.T) {
 	testkit.Slow(t)
 	dir := t.TempDir()

@@ -15,7 +15,7 @@
 // internal/test/generators/malicious takes the type from message.proto, and fails until its network causes such a
 // message, or it has a sample. Peers of older releases reject the new message as malformed, and lower the score of its
 // sender. So add a protocol version to p2p/control.go, and send the message only to neighbours that have it.
-// CONTRIBUTING.md lists all files.
+// docs/changing.md lists the other files.
 //
 // Decoding checks only the format and the network's limits, but no signatures, hashes or Merkle roots.
 //

@@ -3,7 +3,7 @@
 //
 // Each script in testdata sets up a small network, and runs blocks of commands from the manual's own text on it:
 //
-//	run docs/operations.md#backups 1
+//	run docs/backups.md#backups 1
 //
 // runs the first shell block of that section. "follow" and "observe" also compare the output with what the page shows.
 // scripts/soak.sh --manual runs all scripts.

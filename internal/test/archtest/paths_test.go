@@ -6,6 +6,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -80,6 +81,9 @@ func testsOf(t *testing.T, dir string) (names []string) {
 	return names
 }
 
+// contributorPages name only files of the repository. Other pages also name files of a peer's home.
+var contributorPages = []string{"CONTRIBUTING.md", "source.md", "changing.md", "testing.md"}
+
 // TestDocumentsNameWhatExists: whoever moves a file or renames a test corrects the pages that lead to it.
 func TestDocumentsNameWhatExists(t *testing.T) {
 	pages, err := dirglob.Match("docs", "*.md")
@@ -92,7 +96,7 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 			t.Fatal(err)
 		}
 		stale := staleTests(string(text), func(dir string) []string { return testsOf(t, dir) })
-		if name := filepath.Base(page); name == "source.md" || name == "CONTRIBUTING.md" { // other pages also name files of a peer's home
+		if slices.Contains(contributorPages, filepath.Base(page)) {
 			stale = append(stale, stalePaths(string(text), func(name string) bool { _, err := os.Stat(name); return err == nil })...)
 		}
 		for _, s := range stale {

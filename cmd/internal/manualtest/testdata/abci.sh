@@ -6,5 +6,5 @@ api[alice]=$(peer testnet status -o json | jq -r '.peers[0].api')
 GRAPEVINE_API=${api[alice]}
 # The block prints the values that it then uses, so an earlier write of the same payload supplies them.
 read -r TX HEIGHT < <(peer tx submit door=open --wait -o json | jq -r '.txs[0] | "\(.id) \(.height)"')
-run docs/applications.md#results-and-queries 1
+follow docs/applications.md#results-and-queries 1
 [[ $(peer query door --min-height "$HEIGHT") == *open* ]]

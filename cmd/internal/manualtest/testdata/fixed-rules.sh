@@ -4,7 +4,7 @@ peer init --home alice --fixed-rules
 peer start --home alice
 join bob
 ready alice bob
-run docs/operations.md#networks-without-administrators 1
+run docs/rules.md#networks-without-administrators 1
 peer chain propose --add-orderer "$BOB" --ordering raft --key alice-administrator.key --submit
 commit alice bob
 run docs/raft.md#switching-to-bft 1

@@ -1,25 +1,31 @@
 # An open network is created and backed up. Its orderer is then restored carelessly, which forks the chain.
-run docs/operations.md#creating-a-network 1
+run docs/network.md#an-open-network 1
 cp alice/genesis.json .
 ADDRESS=$(address alice)
-run docs/operations.md#creating-a-network 2
+run docs/network.md#an-open-network 2
 join dave
 ready alice bob dave
 commit alice bob dave
 
-run docs/proofs.md#proofs 1
+observe docs/operations.md#monitoring 1
+observe docs/operations.md#monitoring 2
+
+follow docs/proofs.md#proofs 1
 ln -s "$ROOT/proof" .
 run docs/proofs.md#how-to-verify-it 1
 
 stop bob
 rm -r bob/ledger
-run docs/archives.md#archives 1
+follow docs/archives.md#archives 1
+follow docs/archives.md#archives 2
+follow docs/archives.md#archives 3
 peer start --home bob
 ready bob
 
-run docs/operations.md#pruning 1
+follow docs/pruning.md#pruning 1
 mkdir -p mnt/backup
-run docs/operations.md#backups 1
+follow docs/backups.md#backups 1
+follow docs/backups.md#backups 2
 
 # The backup is current, so the orderer continues.
 stop alice

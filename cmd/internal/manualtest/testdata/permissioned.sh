@@ -7,7 +7,7 @@ for ORG in "${members[@]}"; do
 done
 for ORG in alice bob carol; do id --file "$ORG-administrator.key"; done >administrators.txt
 ORDERERS=$(address alice),$(address bob),$(address carol),$(address dave)
-run docs/network.md#3-the-founder-defines-the-network 1
+run docs/network.md#3-alice-defines-the-network 1
 cp alice/genesis.json .
 for ORG in "${members[@]:1}"; do
 	run docs/network.md#4-the-others-join 1
@@ -16,6 +16,7 @@ for ORG in "${members[@]}"; do
 	run docs/network.md#5-everybody-secures-the-api-and-starts 1
 done
 ready "${members[@]}"
+observe docs/network.md#5-everybody-secures-the-api-and-starts 2
 ORG=alice
 run docs/check.md#running-the-check 1
 run docs/network.md#6-clients-submit 1
@@ -30,5 +31,5 @@ join frank
 ready frank
 
 cp alice/api.crt . && cp alice.token billing.token
-run docs/access.md#securing-a-peer-with-tls 1
+run docs/access.md#securing-a-peer-with-tls 2
 [[ $(curl -s --cacert api.crt -o /dev/null -w '%{http_code}' "https://${api[alice]}/v1/status") == 401 ]]

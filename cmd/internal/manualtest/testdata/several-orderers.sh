@@ -5,16 +5,18 @@ peer start --home alice
 join bob carol dave erin grace
 ready alice bob carol dave erin grace
 
-run docs/operations.md#changing-the-rules 1
+follow docs/rules.md#changing-the-rules 1
+follow docs/rules.md#changing-the-rules 2
 join frank
 peer chain propose --admit "$FRANK" --key alice-administrator.key --submit
 ready frank
 eventually lists "$FRANK" # with a member whose software is unknown, the orderers would use Raft
-run docs/operations.md#several-orderers 1
+follow docs/orderers.md#several-orderers 1
 commit alice bob carol dave
-run docs/operations.md#changing-the-leader 1
+observe docs/orderers.md#several-orderers 2
+follow docs/orderers.md#changing-the-leader 1
 NEW=$GRACE OLD=$DAVE
-run docs/operations.md#replacing-an-orderer 1
+follow docs/orderers.md#replacing-an-orderer 1
 commit alice bob carol dave erin frank grace
 
 stop carol grace
@@ -27,5 +29,5 @@ observe docs/emergencies.md#lost-quorum 4
 commit alice bob dave erin frank
 
 OLD=$(id --file alice-administrator.key)
-run docs/operations.md#rotating-keys 1
+run docs/rules.md#rotating-keys 1
 peer chain propose --set max_block_txs=6000 --key new.key --submit

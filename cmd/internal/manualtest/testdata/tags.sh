@@ -2,5 +2,5 @@
 peer init --home alice
 peer start --home alice --alone
 ready alice
-run docs/tags.md#tags 1
+follow docs/tags.md#tags 1
 [[ $(peer members --tag zone=eu-1) == *"$(id --home alice | tail -c 9)"* ]]

@@ -8,9 +8,6 @@ import (
 	"grapevine/block"
 )
 
-// reader reads the record for a height between two offsets of a segment.
-type reader func(first, height uint64, from, to uint32) (*Record, error)
-
 // Hash returns the application's hash after a block, or nil if there is no record for it. It reads only the record's head, and so cannot
 // verify the checksum: the hash is for display.
 func (s *Store) Hash(height uint64, id block.ID) ([]byte, error) {

@@ -11,6 +11,7 @@ import (
 
 	"grapevine/api/apipb"
 	"grapevine/block"
+	"grapevine/genesis"
 	"grapevine/internal/text/refusal"
 	"grapevine/ledger"
 )
@@ -181,7 +182,7 @@ func (c *streamCursor) awaitBlock(ctx context.Context, beat func() error) error 
 	}
 
 	// To a node that is behind or cut off, the chain only looks idle.
-	doubt := cfg.Note()
+	doubt := cmp.Or(cfg.Note(), c.doubtAboutTip())
 	if err := cfg.Ready(); err != nil {
 		doubt = err.Error()
 	}
@@ -191,6 +192,31 @@ func (c *streamCursor) awaitBlock(ctx context.Context, beat func() error) error 
 	return connect.NewError(connect.CodeUnavailable, fmt.Errorf(
 		"this node cannot tell whether block %d is the last one before %s, so ask another node, or end at a height: %s",
 		cfg.Ledger.Tip().Height, timeView(c.until), doubt))
+}
+
+// doubtAboutTip returns "" if most orderers are alive, and report no later block than this node has. A peer that has fallen
+// behind on a slow link remains ready.
+func (c *streamCursor) doubtAboutTip() string {
+	members := c.node.cfg.Members()
+	if len(members) == 0 { // the server has no network behind it: a node lists itself
+		return ""
+	}
+
+	state := c.node.cfg.Ledger.State()
+	confirming := 0
+	for _, m := range members {
+		key, err := genesis.ParsePeerID(m.PeerID)
+		isOrderer := err == nil && state.Rules().IsOrderer(key)
+		confirms := m.Self || (m.State == "alive" && m.Height <= state.Tip.Height)
+		if isOrderer && confirms {
+			confirming++
+		}
+	}
+
+	if orderers := len(state.Rules().Orderers); 2*confirming <= orderers {
+		return fmt.Sprintf("%d of %d orderers report later blocks, or are not heard", orderers-confirming, orderers)
+	}
+	return ""
 }
 
 // skipEarlyBlocks moves the cursor past the committed blocks that were made before since, and reports whether there were

@@ -103,6 +103,26 @@ func TestNodeThatMayBeBehindEndsNoRangeByItsClock(t *testing.T) {
 	}
 }
 
+func TestRangeEndsByTheClockOnlyIfTheOrderersConfirmTheTip(t *testing.T) {
+	for _, c := range []struct {
+		orderer Member
+		want    string
+	}{
+		{Member{State: "alive"}, `"end":true`},
+		{Member{State: "alive", Height: 14}, "report later blocks"},
+		{Member{State: "suspect"}, "are not heard"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, func(cfg *Config) {
+				c.orderer.PeerID = cfg.Genesis.Ordering.Orderer
+				cfg.Listener = NewMemory()
+				cfg.Members = func() []Member { return []Member{{Self: true}, c.orderer} }
+			})
+			w.wantStream("/v1/txs?until="+timeView(time.Now()), http.StatusOK, c.want)
+		})
+	}
+}
+
 func TestStreamsRefuseACursorOfAnotherChain(t *testing.T) {
 	w := newWorld(t, nil)
 	first := w.grow(w.tx("a"), w.tx("b")).ID()

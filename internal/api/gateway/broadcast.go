@@ -185,6 +185,10 @@ func (g *Gateway) errorOf(v mempool.Verdict) error {
 	switch cause.Code(block.KindPayload, v.Err) {
 	case refusal.Busy, refusal.PoolFull, refusal.SenderFull:
 		return fmt.Errorf("%s: %w", poolIsFull, v.Err)
+	case refusal.AppUnavailable:
+		if isMerelyBusy := g.cfg.App.Unavailable() == nil; isMerelyBusy {
+			return fmt.Errorf("%s: %w", poolIsFull, v.Err)
+		}
 	case refusal.NotWriter:
 		return fmt.Errorf("this gateway's key is not among the network's writers: ask the administrators to run peer chain propose --add-writer %s", genesis.PeerID(g.cfg.Key.Public()))
 	}

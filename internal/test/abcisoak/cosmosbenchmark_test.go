@@ -171,7 +171,7 @@ func (c *sdkChain) offer(url string, tx []byte) error {
 	}
 }
 
-var overloaded = regexp.MustCompile(`mempool is full|slower than the chain|is busy|from Check in time|returned from Execute`)
+var overloaded = regexp.MustCompile(`mempool is full`)
 
 // awaitReceived waits until each node's application has committed a number of transfers to the first account.
 func (c *sdkChain) awaitReceived(urls []string, count int) {

@@ -147,6 +147,7 @@ export class Client {
   /** @param {Cursor | string} [from] @param {Abortable & Filter} [options] @returns {AsyncGenerator<Batch>} */
   async *txs(from = { height: 1 }, options = {}) {
     let place = Place.of(from);
+    warnOfUnknownOptions(options);
     const filter = filterQuery(options);
     const path = () => `/v1/txs?${place.query()}&${filter}`;
     /** @type {(batch: Json) => [number, boolean]} */
@@ -263,6 +264,14 @@ class Place {
       console.warn(`grapevine-client: the cursor is at block ${this.height}, but the chain ends at ${tip}: ` +
         "the stream skips everything below the cursor. Is the peer behind, or is the cursor from another chain?");
     }
+  }
+}
+
+/** A misspelt filter would select too much. It is no error, since earlier releases took any option. @param {object} options */
+function warnOfUnknownOptions(options) {
+  const known = ["senders", "prefix", "results", "successful", "since", "until", "to", "signal"];
+  for (const name of Object.keys(options)) {
+    if (!known.includes(name)) console.warn(`grapevine-client: txs ignores the option ${name}: want one of ${known.join(", ")}`);
   }
 }
 

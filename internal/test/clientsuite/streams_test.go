@@ -64,6 +64,7 @@ type streamCase struct {
 	peers      []string // none: the orderer
 	checkpoint string
 	filter     string
+	only       string // the language; "": all
 
 	want     string // the payloads, or a part of the error
 	outcome  string // "": ok
@@ -98,6 +99,7 @@ func streamCases(t *testing.T, w *world) []streamCase {
 		{name: "within a block", checkpoint: at("3.1", 3), filter: `"to":4`, want: "c=3"},
 		{name: "at the end", checkpoint: at("5", 4), filter: `"to":4`},
 		{name: "beyond the tip", checkpoint: "6", filter: `"to":5`, warnings: 1},
+		{name: "a misspelt option", only: "js", checkpoint: "4", filter: `"to":4,"sender":"x"`, want: "c=3", warnings: 1},
 		{name: "another branch", checkpoint: at("5", 3), outcome: "OtherChain"},
 		{name: "another branch within a block", checkpoint: at("4.1", 3), outcome: "OtherChain"},
 		{name: "another network", peers: []string{w.foreign.APIAddr()}, checkpoint: at("5", 4), outcome: "OtherChain"},
@@ -119,6 +121,9 @@ func TestLargeStreamsHaveResultsRangesAndCheckpoints(t *testing.T) {
 
 	for language, call := range startDrivers(t) {
 		for _, c := range cases {
+			if c.only != "" && c.only != language {
+				continue
+			}
 			if c.peers == nil {
 				c.peers = []string{w.plain.APIAddr()}
 			}

@@ -38,7 +38,7 @@ func TestLargeLateFounder(t *testing.T) {
 		w.stopNode(3)
 		w.restart(3, newHome)
 		time.Sleep(15 * time.Second)
-		if has(homefile.RaftLog) || !has(homefile.Witness) {
+		if has(homefile.VoteLog) || !has(homefile.Witness) {
 			t.Fatal("the orderer has passed the founders' gate")
 		}
 		w.stopNode(3)
@@ -70,7 +70,7 @@ func TestLargeStalledPeerHasNotCaughtUp(t *testing.T) {
 		w := newTestNetwork(t, 2, func(_ int, c *node.Config) { c.Dir, c.NewChain = t.TempDir(), true })
 		defer w.stop()
 		w.commit(0, w.tx("the first"), time.Minute)
-		w.stopAndLose(1, homefile.RaftLog, homefile.Restored)
+		w.stopAndLose(1, homefile.VoteLog, homefile.Restored)
 		end := time.Now().Add(time.Minute)
 		w.restart(1, func(c *node.Config) {
 			if err := witness.Write(c.Dir, c.Key.Public()); err != nil { // otherwise only a new block ends its wait
@@ -88,7 +88,7 @@ func TestLargeStalledPeerHasNotCaughtUp(t *testing.T) {
 			}
 		})
 		w.waitFor(2*time.Minute, "the peer has a state", func() bool {
-			_, err := os.Stat(filepath.Join(w.configs[1].Dir, homefile.RaftLog))
+			_, err := os.Stat(filepath.Join(w.configs[1].Dir, homefile.VoteLog))
 			return err == nil
 		})
 		if early := time.Until(end); early > 0 {

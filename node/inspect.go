@@ -36,7 +36,7 @@ func Inspect(cfg Config) (state *chain.State, faults []error) {
 	} else {
 		note(cfg.verifyLock(path(lockFile), true, state))
 	}
-	if _, err := ordering.VerifyLog(path(homefile.RaftLog), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := ordering.VerifyLog(path(homefile.VoteLog), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
 		note(nil, err)
 	}
 	if _, isSettled, err := readEvidence(path(homefile.Evidence), state); isSettled {

@@ -170,13 +170,13 @@ func (w *operated) loseState(i int, isRestored bool) {
 			time.Sleep(20 * time.Second)
 		}
 	}
-	if w.down(i, homefile.RaftLog); isRestored {
+	if w.down(i, homefile.VoteLog); isRestored {
 		dir := w.t.TempDir()
 		if w.backups[i] != "" {
 			dir = backup(w.t, w.backups[i])
 		}
 		w.t.Log("restore from a backup:", w.backups[i] != "")
-		testkit.NoError(w.t, os.RemoveAll(filepath.Join(dir, homefile.RaftLog)))
+		testkit.NoError(w.t, os.RemoveAll(filepath.Join(dir, homefile.VoteLog)))
 		markRestored(w.t, dir)
 		w.configs[i].Dir = dir
 		time.Sleep(time.Minute)

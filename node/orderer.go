@@ -140,7 +140,7 @@ func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
 	own.ctx, own.cancel = context.WithCancel(n.runContext)
 	n.closers = append(n.closers, own.close)
 	consensus, err := newConsensus(ordering.ReplicaConfig{
-		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app}, Log: n.path(homefile.RaftLog), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
+		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app}, Log: n.path(homefile.VoteLog), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
 		New: call.core.DeclaredNew, IsCurrent: isCurrent, DropWitness: dropWitness, Reset: n.cfg.ResetLock,
 		Wait: wait, KnownHeight: func() uint64 { return cmp.Or(closing.parent(), knownHeight()) },
 		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,

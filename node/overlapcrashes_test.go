@@ -57,7 +57,7 @@ func crashDuringChanges(t *testing.T, r *rand.Rand) {
 		case 1:
 			victims = []int{before[r.IntN(4)]}
 		case 2:
-			lost = []string{homefile.RaftLog}
+			lost = []string{homefile.VoteLog}
 		}
 		w.disconnect(victims...)
 		for _, i := range victims {

@@ -188,7 +188,7 @@ func TestSoakFormerOrdererDoesNotHoldItsSuccessorBack(t *testing.T) {
 				defer w.stop()
 				time.Sleep(65 * time.Second) // time to save the neighbours
 				old := backup(t, w.configs[1].Dir)
-				testkit.NoError(t, os.RemoveAll(filepath.Join(old, homefile.RaftLog)))
+				testkit.NoError(t, os.RemoveAll(filepath.Join(old, homefile.VoteLog)))
 				markRestored(t, old)
 				w.down(0)
 				w.draftRecovery([]int{1})()

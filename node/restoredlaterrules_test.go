@@ -89,7 +89,7 @@ func TestSoakMarkReturnsWithACurrentLockAndNoLog(t *testing.T) {
 					}
 					w.restart(0, func(c *node.Config) { c.Bootstrap = w.nodes[2].Addrs() })
 					time.Sleep(time.Minute)
-					_, noLog := os.Stat(filepath.Join(w.configs[0].Dir, homefile.RaftLog))
+					_, noLog := os.Stat(filepath.Join(w.configs[0].Dir, homefile.VoteLog))
 					t.Log("ready:", w.nodes[0].Ready(), "has a log:", noLog == nil)
 					w.stopAndLose(0, homefile.Ledger)
 					w.stopNode(2)

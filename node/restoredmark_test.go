@@ -55,7 +55,7 @@ func (w *testNetwork) wantNoOtherBlock(orderer int, last block.Tip) {
 
 // markRestored prepares a copy of a home for its first start by hand, as the manual of release 0.5.0 says.
 func markRestored(t *testing.T, dir string) {
-	testkit.NoError(t, os.RemoveAll(filepath.Join(dir, homefile.RaftLog)))
+	testkit.NoError(t, os.RemoveAll(filepath.Join(dir, homefile.VoteLog)))
 	testkit.NoError(t, os.WriteFile(filepath.Join(dir, homefile.Restored), nil, 0o644))
 }
 
@@ -296,7 +296,7 @@ func TestLargeLedgerAndLogAreMovedAway(t *testing.T) {
 					w.waitFor(time.Minute, "it fetches the followers' block", func() bool { return w.nodes[0].Tip().Height == 1 })
 					w.stopNode(0)
 				}
-				testkit.NoError(t, os.Remove(filepath.Join(w.configs[0].Dir, homefile.RaftLog)))
+				testkit.NoError(t, os.Remove(filepath.Join(w.configs[0].Dir, homefile.VoteLog)))
 				w.restart(0, asBefore)
 				time.Sleep(30 * time.Second)
 				w.restart(1, asBefore)

@@ -41,7 +41,7 @@ func TestLargeMarkedSnapshotWithItsLogIsRefused(t *testing.T) {
 		c := w.configs[0]
 		c.Registry = nil
 		testkit.NoError(t, os.WriteFile(filepath.Join(c.Dir, homefile.Restored), nil, 0o644))
-		if _, err := node.New(c); err == nil || !strings.Contains(err.Error(), homefile.RaftLog) {
+		if _, err := node.New(c); err == nil || !strings.Contains(err.Error(), homefile.VoteLog) {
 			t.Fatalf("New returns %v: want an error that names the log", err)
 		}
 		markRestored(t, c.Dir)

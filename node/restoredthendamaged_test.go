@@ -132,7 +132,7 @@ func TestLargeUpgradedFoundersBeginNoSecondChain(t *testing.T) {
 		w.stopNode(2)
 		for i := range 2 {
 			w.upgrade(i)
-			w.stopAndLose(i, homefile.Ledger, homefile.RaftLog)
+			w.stopAndLose(i, homefile.Ledger, homefile.VoteLog)
 		}
 		w.restart(0, asBefore)
 		w.restart(1, asBefore)

@@ -97,7 +97,7 @@ func (s *restoreStory) start(i int, reset bool) {
 // damage stops node 0, and removes some of its files, as an operator does who finds them damaged.
 func (s *restoreStory) damage() {
 	s.down(0)
-	for _, name := range []string{homefile.Ledger, homefile.RaftLog, homefile.Lock} {
+	for _, name := range []string{homefile.Ledger, homefile.VoteLog, homefile.Lock} {
 		if s.IntN(3) == 0 {
 			s.t.Logf("node 0 loses %s", name)
 			testkit.NoError(s.t, os.RemoveAll(filepath.Join(s.configs[0].Dir, name)))

@@ -52,8 +52,8 @@ func (n *Node) openRollCall() (*rollCall, error) {
 	}
 	text, err := os.ReadFile(r.path)
 	switch r.isMarked, r.listed = err == nil, strings.Fields(string(text)); {
-	case r.isMarked && len(text) == 0 && homefile.Exists(n.cfg.Dir, homefile.RaftLog): // the operator has just created the mark
-		return nil, fmt.Errorf("%s marks this home as a copy, so %s may lack votes: run peer restore --in-place, and start again", r.path, n.path(homefile.RaftLog))
+	case r.isMarked && len(text) == 0 && homefile.Exists(n.cfg.Dir, homefile.VoteLog): // the operator has just created the mark
+		return nil, fmt.Errorf("%s marks this home as a copy, so %s may lack votes: run peer restore --in-place, and start again", r.path, n.path(homefile.VoteLog))
 	case r.isMarked:
 		err = witness.Drop(n.cfg.Dir) // it has been copied too
 	case errors.Is(err, fs.ErrNotExist):

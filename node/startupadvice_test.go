@@ -66,7 +66,7 @@ func TestLargeRejoiningOrdererAdvisesAResetOnlyIfItIsStuck(t *testing.T) {
 		defer w.stop()
 		w.commit(0, w.tx("the first"), time.Minute)
 		w.stopNode(2)
-		w.stopAndLose(3, homefile.RaftLog)
+		w.stopAndLose(3, homefile.VoteLog)
 		w.restart(3, asBefore)
 
 		w.awaitProblem(3, time.Minute, "marker")

@@ -71,7 +71,7 @@ func TestLargeDialledPeerBecomesOrderer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSoloNetwork(t, true)
 		defer w.stop()
-		w.stopAndLose(1, homefile.RaftLog, homefile.LogUsed, homefile.Neighbours)
+		w.stopAndLose(1, homefile.VoteLog, homefile.LogUsed, homefile.Neighbours)
 		w.restart(1, func(c *node.Config) { c.Bootstrap = nil })
 		w.commit(2, w.tx("by one"), time.Minute)
 		time.Sleep(12 * time.Second) // for the startup quorum
@@ -124,7 +124,7 @@ func TestLargeRestoredOrdererTakesPartInTheSetThatItBegins(t *testing.T) {
 				defer w.stop()
 				w.commit(2, w.tx("by one"), time.Minute)
 				time.Sleep(3 * time.Second) // for the startup quorum of the second orderer
-				w.stopAndLose(0, homefile.RaftLog, homefile.LogUsed)
+				w.stopAndLose(0, homefile.VoteLog, homefile.LogUsed)
 				var isChanged atomic.Bool
 				lateReplica := func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) {
 					wait := cfg.Wait

@@ -57,7 +57,7 @@ func Verify(cfg Config, progress func(height, tip uint64)) (Verified, error) {
 	}
 	text, err := cfg.verifyLock(path(lockFile), ledgerValid, state)
 	v.add("lock", text, err)
-	if signed, err := ordering.VerifyLog(path(homefile.RaftLog), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
+	if signed, err := ordering.VerifyLog(path(homefile.VoteLog), cfg.Genesis.ID()); !errors.Is(err, fs.ErrNotExist) {
 		name, text := cfg.describeLog(signed, state.Rules())
 		v.add(name, text, err)
 	}

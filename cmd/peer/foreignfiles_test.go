@@ -21,8 +21,8 @@ func TestNewerFileAsksForAnUpgrade(t *testing.T) {
 	for _, c := range []struct{ name, content, command string }{
 		{homefile.Genesis, newerJSON, "ledger verify --home ."},
 		{homefile.Lock, "GVL" + rest, "ledger verify --home ."},
-		{homefile.RaftLog, "GVB" + rest, "ledger verify --home ."},
-		{homefile.RaftLog, "GVR" + rest, "ledger verify --home ."},
+		{homefile.VoteLog, "GVB" + rest, "ledger verify --home ."},
+		{homefile.VoteLog, "GVR" + rest, "ledger verify --home ."},
 		{homefile.Tokens, "grapevine tokens 99\n", "token list --home ."},
 		{"blocks.gva", "GVA" + rest, "ledger verify blocks.gva"},
 		{"testnet.json", newerJSON, "testnet status --dir ."},

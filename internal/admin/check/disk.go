@@ -120,7 +120,7 @@ func checkOwners(dir string) (lines Lines) {
 		return nil
 	}
 
-	written := []string{homefile.Ledger, homefile.Journal, homefile.Results, homefile.RaftLog}
+	written := []string{homefile.Ledger, homefile.Journal, homefile.Results, homefile.VoteLog}
 	for _, entry := range homefile.Entries {
 		needed := fs.FileMode(0o044)
 		if slices.Contains(written, entry.Name) {

@@ -106,7 +106,7 @@ func (h *home) mark() error {
 		return fmt.Errorf("marking the home as restored: %w", err)
 	}
 
-	return errors.Join(witness.Drop(h.dir), h.setAside(homefile.RaftLog), h.setAside(homefile.Alone))
+	return errors.Join(witness.Drop(h.dir), h.setAside(homefile.VoteLog), h.setAside(homefile.Alone))
 }
 
 // hasFalseLock reports whether the lock is damaged, or whether peer init has just created it for a used key. Any other

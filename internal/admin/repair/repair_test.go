@@ -96,7 +96,7 @@ func openLedger(t *testing.T, home string) *ledger.Ledger {
 }
 
 func TestHomeOfARunningPeerIsNotChanged(t *testing.T) {
-	dir := newHome(t, homefile.RaftLog)
+	dir := newHome(t, homefile.VoteLog)
 	defer openLedger(t, dir).Close()
 
 	for _, repair := range []func(string) ([]Move, error){markRestored, Demote, ResetLedger} {

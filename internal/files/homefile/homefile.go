@@ -23,8 +23,8 @@ const (
 	Results     = "results"
 	Lock        = "orderer.lock"
 	LockUsed    = Lock + ".used"
-	RaftLog     = "orderer.wal"
-	LogUsed     = RaftLog + ".used"
+	VoteLog     = "orderer.wal" // of one of several orderers, with BFT or Raft
+	LogUsed     = VoteLog + ".used"
 	Witness     = "never-voted"
 	Evidence    = "evidence"
 	Neighbours  = "neighbours"
@@ -72,7 +72,7 @@ var Entries = []Entry{
 	{Name: ClientCA},
 	{Name: GatewayKey},
 	{Owner, "a restore or the first start derives it from the key"},
-	{RaftLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
+	{VoteLog, "an orderer with an old copy would not know that it has forgotten what it signed since"},
 	{LockUsed, "it matters only if the lock is lost, which the backup has"},
 	{LogUsed, "a restored orderer does not count as new anyway"},
 	{Results, "they follow from the blocks, and the application's replay gives them again"},

@@ -61,7 +61,7 @@ type Gate struct {
 // Load returns the gate of a peer's home. It is nil if the home lists no other founders, or if the peer has passed the gate before, which
 // its orderer.wal proves.
 func Load(home, self string) (*Gate, error) {
-	if _, err := os.Stat(filepath.Join(home, homefile.RaftLog)); err == nil {
+	if _, err := os.Stat(filepath.Join(home, homefile.VoteLog)); err == nil {
 		return nil, nil
 	}
 	path := filepath.Join(home, homefile.Founders)

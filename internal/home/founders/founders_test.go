@@ -35,7 +35,7 @@ func TestGate(t *testing.T) {
 		home := t.TempDir()
 		err := Write(home, c.founders)
 		if c.hasLog {
-			err = errors.Join(err, os.WriteFile(filepath.Join(home, homefile.RaftLog), nil, 0o600))
+			err = errors.Join(err, os.WriteFile(filepath.Join(home, homefile.VoteLog), nil, 0o600))
 		}
 		g, loadErr := Load(home, self)
 		if err := errors.Join(err, loadErr); err != nil {

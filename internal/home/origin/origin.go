@@ -49,7 +49,7 @@ func Of(s Start) (Origin, error) {
 	hasLostFiles := s.has(homefile.Restored) || s.ResetLock || hasLostLock || s.hasLostProof() || isUnmarkedBackup
 	// Peer init declares a key new by a lock at height 0. One of several orderers keeps that lock for good.
 	isDeclaredNew := s.Height == 0 && (s.NewChain || !hasLostFiles && s.HasValidLock && s.Locked == 0)
-	hasNoRecord := !s.has(homefile.RaftLog) && (isDeclaredNew || !s.has(homefile.Lock) && s.IsAmendable)
+	hasNoRecord := !s.has(homefile.VoteLog) && (isDeclaredNew || !s.has(homefile.Lock) && s.IsAmendable)
 	return Origin{HasWitness: hasWitness, DeclaredNew: isDeclaredNew, MayBeOld: hasLostFiles || !hasWitness && (s.IsFirst || hasNoRecord)}, err
 }
 

@@ -90,7 +90,7 @@ func (p *peer) replaceHome(b *backup) {
 		return
 	}
 	w.must(os.CopyFS(p.home.dir, os.DirFS(b.dir)))
-	if _, err := os.Stat(filepath.Join(p.home.dir, homefile.RaftLog)); err != nil { // a copy with that file is an operator's mistake, and has no mark
+	if _, err := os.Stat(filepath.Join(p.home.dir, homefile.VoteLog)); err != nil { // a copy with that file is an operator's mistake, and has no mark
 		w.must(os.WriteFile(filepath.Join(p.home.dir, homefile.Restored), nil, 0o644))
 	}
 	l, err := ledger.Open(ledger.Config{Genesis: w.genesis, Memory: p.home.ledger})

@@ -282,25 +282,25 @@ func (g *goal) lower(now time.Time, others, reported []Member, isByzantine bool)
 	if now.Sub(g.since) < claimTimeout {
 		return
 	}
-	all, current := witnessHeights(reported), witnessHeights(others)
+	all, current := respondentHeights(reported), respondentHeights(others)
 	g.claimed, g.signed = min(g.claimed, all[(len(all)-1)/2]), min(g.signed, highestClaim(others))
 	if isByzantine {
 		g.signed = min(g.signed, current[len(current)/2])
 	}
 }
 
-// witnessHeights returns the heights of the witnesses, in ascending order.
-func witnessHeights(members []Member) (heights []uint64) {
-	for _, m := range witnesses(members) {
+// respondentHeights returns the heights of the respondents, in ascending order.
+func respondentHeights(members []Member) (heights []uint64) {
+	for _, m := range respondents(members) {
 		heights = append(heights, m.Height)
 	}
 	slices.Sort(heights)
 	return heights
 }
 
-// witnesses returns the members that have answered. If any of them is named, it returns only named ones, since the others may be
+// respondents returns the members that have answered. If any of them is named, it returns only named ones, since the others may be
 // identities of one attacker.
-func witnesses(members []Member) []Member {
+func respondents(members []Member) []Member {
 	onlyNamed := slices.ContainsFunc(members, func(m Member) bool { return m.Answer && m.Named })
 	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.Answer || onlyNamed && !m.Named })
 }
@@ -322,10 +322,10 @@ func (q *StartupQuorum) reachGoal(height uint64) error {
 	return nil
 }
 
-// majority returns the witnesses that object to the orderer's start, if they are the majority, and the number of all. A single witness can only
+// majority returns the respondents that object to the orderer's start, if they are the majority, and the number of all. A single respondent can only
 // confirm what most members show, or it could stop the chain.
 func majority(members []Member, objects func(Member) bool) (objectors []Member, of int) {
-	answered := witnesses(members)
+	answered := respondents(members)
 	if len(answered) == 1 && objects(answered[0]) {
 		answered = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.Answer })
 	}

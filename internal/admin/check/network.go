@@ -173,7 +173,7 @@ func (s *survey) runningOrderers() (running []*target, isIncomplete bool) {
 		running = append(running, &target{key: s.self})
 	}
 	for _, t := range s.targets {
-		with, without := s.witnesses(t)
+		with, without := s.informants(t)
 		switch {
 		case !s.isOrderer(t.key):
 		case t.best().IsReached() || t.isNeighbour || len(with) > 0:

@@ -44,7 +44,7 @@ func (s *survey) judgeTarget(t *target) Lines {
 // judgeUnknown reports on a peer without an address.
 func (s *survey) judgeUnknown(t *target) (lines Lines) {
 	topic, id := s.topicOf(t), genesis.PeerID(t.key)
-	with, without := s.witnesses(t)
+	with, without := s.informants(t)
 	switch {
 	case len(t.bootstrap) > 0:
 		lines.add(Skip, topic, id, "the check cannot visit an address such as "+t.bootstrap[0], "")
@@ -70,16 +70,16 @@ func (s *survey) levelOfStopped() Level {
 	return Fail
 }
 
-// witnesses returns the other peers that claim to reach a peer, and those that claim not to.
-func (s *survey) witnesses(t *target) (with, without []string) {
-	for _, witness := range s.targets {
-		f, found := witness.answer.About(t.key)
+// informants returns the other peers that claim to reach a peer, and those that claim not to.
+func (s *survey) informants(t *target) (with, without []string) {
+	for _, informant := range s.targets {
+		f, found := informant.answer.About(t.key)
 		switch {
-		case !found || witness == t:
+		case !found || informant == t:
 		case f.HasWay():
-			with = append(with, witness.label())
+			with = append(with, informant.label())
 		default:
-			without = append(without, witness.label())
+			without = append(without, informant.label())
 		}
 	}
 	return with, without
@@ -112,7 +112,7 @@ func (s *survey) judgeUnreachable(t *target) (lines Lines) {
 	if cause.Outcome == reach.Silent || cause.Outcome == reach.NoRoute {
 		result += s.local.describe(cause)
 	}
-	with, without := s.witnesses(t)
+	with, without := s.informants(t)
 	switch {
 	case t.isNeighbour:
 		result += "; yet this peer has a connection to it, which is older or which it has opened"

@@ -261,8 +261,8 @@ func (s *survey) learnFromAnswers() {
 		if t.best().IsReached() {
 			continue
 		}
-		for _, witness := range s.targets {
-			f, _ := witness.answer.About(t.key)
+		for _, informant := range s.targets {
+			f, _ := informant.answer.About(t.key)
 			t.published = slices.Concat(t.published, addrsOf(f))
 		}
 	}

@@ -8,14 +8,14 @@ import (
 	"grapevine/genesis"
 )
 
-// censusView is the witness that counts the next orderers. A faulty leader can make it report a correct orderer as not voting, and then
+// censusView is the informant that counts the next orderers. A faulty leader can make it report a correct orderer as not voting, and then
 // stall so that no block corrects the report. So an orderer that has answered the administrators is judged by its own status.
 type censusView struct {
 	*member
 	answering members
 }
 
-func (c *coordinator) censusView() censusView { return censusView{c.witnesses[0], c.witnesses} }
+func (c *coordinator) censusView() censusView { return censusView{c.informants[0], c.informants} }
 
 // Status implements change.Node.
 func (v censusView) Status(ctx context.Context) (*apipb.GetStatusResponse, error) {

@@ -12,25 +12,25 @@ import (
 )
 
 // committed returns the state in Options.File if its blocks are in the chain, and otherwise nil. If some members have them and others
-// wait for them, only the latter remain witnesses: the former may lie, and the blocks are submitted again. If it returns a
-// state, only those that have the blocks remain witnesses.
+// wait for them, only the latter remain informants: the former may lie, and the blocks are submitted again. If it returns a
+// state, only those that have the blocks remain informants.
 func (c *coordinator) committed(ctx context.Context) *State {
 	r, err := readState(c.File)
 	if err != nil || !r.HasBlocks() { // open reports the error
 		return nil
 	}
-	lacking := c.witnesses.without(func(m *member) bool {
+	lacking := c.informants.without(func(m *member) bool {
 		id, err := m.blockID(ctx, r.last().Height)
 		return err == nil && id == r.last().ID()
 	})
 	switch {
-	case len(lacking) == len(c.witnesses):
+	case len(lacking) == len(c.informants):
 		return nil
 	case slices.ContainsFunc(lacking, func(m *member) bool { return r.follows(m.tip) }):
-		c.witnesses = lacking
+		c.informants = lacking
 		return nil
 	}
-	c.witnesses = c.witnesses.without(func(m *member) bool { return slices.Contains(lacking, m) })
+	c.informants = c.informants.without(func(m *member) bool { return slices.Contains(lacking, m) })
 	return r
 }
 
@@ -44,10 +44,10 @@ func (c *coordinator) checkNothingToDo(ctx context.Context, r *State) error {
 	if c.contradicts(r) {
 		return errkind.Refusedf("%s has another change, which was committed in block %d: %s", c.File, r.last().Height, remedy)
 	}
-	if !slices.ContainsFunc(c.witnesses, func(m *member) bool { return m.status.Halted == "" }) {
-		return errkind.Refusedf("the recovery in %s was committed in block %d, but now the network has halted (%s): %s", c.File, r.last().Height, c.witnesses[0].status.Halted, remedy)
+	if !slices.ContainsFunc(c.informants, func(m *member) bool { return m.status.Halted == "" }) {
+		return errkind.Refusedf("the recovery in %s was committed in block %d, but now the network has halted (%s): %s", c.File, r.last().Height, c.informants[0].status.Halted, remedy)
 	}
-	current, err := change.Fetch(ctx, c.witnesses[0])
+	current, err := change.Fetch(ctx, c.informants[0])
 	if err != nil {
 		return err
 	}
@@ -61,11 +61,11 @@ func (c *coordinator) checkNothingToDo(ctx context.Context, r *State) error {
 	return nil
 }
 
-// isRunning reports whether an orderer answers, or a witness hears from it.
+// isRunning reports whether an orderer answers, or an informant hears from it.
 func (c *coordinator) isRunning(key block.PublicKey) bool {
 	isHeard := func(o *apipb.Orderer) bool { return o.Reachable && o.PeerId == genesis.PeerID(key) }
 	return slices.ContainsFunc(c.all, func(m *member) bool { return m.key == key }) ||
-		slices.ContainsFunc(c.witnesses, func(m *member) bool { return slices.ContainsFunc(m.status.Orderers, isHeard) })
+		slices.ContainsFunc(c.informants, func(m *member) bool { return slices.ContainsFunc(m.status.Orderers, isHeard) })
 }
 
 // checkReplaced returns an error if the committed blocks of a recovery end with a change by the lost orderers, and not with its own.

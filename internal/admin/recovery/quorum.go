@@ -36,7 +36,7 @@ func (c *coordinator) checkNeeded(answering map[block.PublicKey]*member) error {
 	if c.current.BFT {
 		remedy = "they are enough, so replace the others with peer chain propose; if they order no blocks, name the faulty orderer (peer status says which) with --remove-orderer"
 	}
-	if reason := c.witnesses[0].status.Halted; reason != "" {
+	if reason := c.informants[0].status.Halted; reason != "" {
 		remedy = fmt.Sprintf("name the one whose key others may have with --remove-orderer, since the network has halted (%s)", reason)
 	}
 	return errkind.Refusedf("%d of %d orderers answer, and %d must sign a block: %s", len(answering), len(c.current.Orderers), c.current.Threshold, remedy)
@@ -48,7 +48,7 @@ func (c *coordinator) checkLost(ctx context.Context, answering map[block.PublicK
 	silent := slices.DeleteFunc(slices.Clone(c.current.Orderers), func(key block.PublicKey) bool {
 		return answering[key] != nil || slices.Contains(c.state.removed, key)
 	})
-	if err := c.witnesses.awaitSilence(ctx, silent, c.current.BFT); err != nil {
+	if err := c.informants.awaitSilence(ctx, silent, c.current.BFT); err != nil {
 		return err
 	}
 	undeclared := change.IDs(slices.DeleteFunc(silent, func(key block.PublicKey) bool { return slices.Contains(c.state.Destroyed, key) }))
@@ -72,12 +72,12 @@ func (c *coordinator) checkLost(ctx context.Context, answering map[block.PublicK
 }
 
 // checkDistrusted returns an error if the removed and the ignored orderers of BFT, less the destroyed ones, could seal blocks by themselves.
-// That does not matter if all witnesses have halted: they accept no such block, and stolen keys cannot be stopped.
+// That does not matter if all informants have halted: they accept no such block, and stolen keys cannot be stopped.
 func (c *coordinator) checkDistrusted(answering map[block.PublicKey]*member) error {
 	distrusted := slices.DeleteFunc(slices.Clone(c.current.Orderers), func(key block.PublicKey) bool {
 		return answering[key] != nil && !slices.Contains(c.Ignored, key) || slices.Contains(c.state.Destroyed, key)
 	})
-	isRunning := slices.ContainsFunc(c.witnesses, func(m *member) bool { return m.status.Halted == "" })
+	isRunning := slices.ContainsFunc(c.informants, func(m *member) bool { return m.status.Halted == "" })
 	if !c.current.BFT || !isRunning || len(distrusted) < c.current.Threshold {
 		return nil
 	}

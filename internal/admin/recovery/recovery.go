@@ -63,14 +63,14 @@ type Result struct {
 // coordinator is the state of one run.
 type coordinator struct {
 	Options
-	all       members // all that answer
-	branch    members // those that have the trusted block
-	witnesses members // those of the branch whose reports count
-	removed   members // those that passOver has left out, unless they are ignored: only their sealed blocks count
-	current   change.Current
-	set       block.ID // last block before the lost orderers' set
-	state     *State
-	isResumed bool // the state is from the file, so the network may have changed since it was checked
+	all        members // all that answer
+	branch     members // those that have the trusted block
+	informants members // those of the branch whose reports count
+	removed    members // those that passOver has left out, unless they are ignored: only their sealed blocks count
+	current    change.Current
+	set        block.ID // last block before the lost orderers' set
+	state      *State
+	isResumed  bool // the state is from the file, so the network may have changed since it was checked
 }
 
 // Run adds the signatures of Options.Keys to a recovery, and does everything that is possible with the signatures so far. Given are all
@@ -84,14 +84,14 @@ func Run(ctx context.Context, given []Member, o Options) (*Result, error) {
 	if err := c.passOver(c.namedAsRemoved(ctx)); err != nil {
 		return nil, err
 	}
-	if err := c.selectWitnesses(ctx); err != nil {
+	if err := c.selectInformants(ctx); err != nil {
 		return nil, err
 	}
 	if r := c.committed(ctx); r != nil {
 		if err := c.checkNothingToDo(ctx, r); err != nil {
 			return nil, err
 		}
-		current := change.Current{ChainID: c.witnesses[0].status.ChainId}
+		current := change.Current{ChainID: c.informants[0].status.ChainId}
 		return &Result{Current: current, Network: r.Change.Network, State: r, File: c.File, Height: r.last().Height}, nil
 	}
 	if err := c.agreeOnRules(ctx); err != nil {
@@ -111,7 +111,7 @@ func Run(ctx context.Context, given []Member, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	res.Current, res.Network, res.State, res.Tip = c.current, c.current.Network, c.state, c.witnesses[0].status.Height
+	res.Current, res.Network, res.State, res.Tip = c.current, c.current.Network, c.state, c.informants[0].status.Height
 	if len(c.Keys) == 0 {
 		return res, nil
 	}
@@ -125,8 +125,8 @@ func Run(ctx context.Context, given []Member, o Options) (*Result, error) {
 	return res, err
 }
 
-// selectWitnesses sets branch and witnesses. Members on other branches are ignored from then on.
-func (c *coordinator) selectWitnesses(ctx context.Context) (err error) {
+// selectInformants sets branch and informants. Members on other branches are ignored from then on.
+func (c *coordinator) selectInformants(ctx context.Context) (err error) {
 	if c.branch, err = c.all.onBranch(ctx, c.Trust); err != nil {
 		return err
 	}
@@ -136,22 +136,22 @@ func (c *coordinator) selectWitnesses(ctx context.Context) (err error) {
 			c.Ignored = append(c.Ignored, m.key)
 		}
 	}
-	c.witnesses = c.branch.without(func(m *member) bool { return slices.Contains(c.Ignored, m.key) })
-	if len(c.witnesses) == 0 {
+	c.informants = c.branch.without(func(m *member) bool { return slices.Contains(c.Ignored, m.key) })
+	if len(c.informants) == 0 {
 		return errkind.Usagef("--ignore names all nodes that answer: add the address of another member to --api")
 	}
 	return nil
 }
 
-// agreeOnRules waits until all witnesses report the same rules and the same set of orderers.
+// agreeOnRules waits until all informants report the same rules and the same set of orderers.
 func (c *coordinator) agreeOnRules(ctx context.Context) error {
 	return poll(ctx, func() (pending, err error) {
 		var first *member
-		for _, m := range slices.Clone(c.witnesses) {
+		for _, m := range slices.Clone(c.informants) {
 			current, set, err := m.rules(ctx)
 			switch {
-			case errors.As(err, new(change.OldSoftwareError)) && len(c.witnesses) > 1:
-				c.witnesses = c.witnesses.without(func(other *member) bool { return other == m })
+			case errors.As(err, new(change.OldSoftwareError)) && len(c.informants) > 1:
+				c.informants = c.informants.without(func(other *member) bool { return other == m })
 			case err != nil:
 				return nil, err
 			case first == nil:
@@ -222,13 +222,13 @@ func (c *coordinator) keepsTrusted(ctx context.Context, r *State) bool {
 	case c.Trust.Height >= first.Height:
 		return slices.ContainsFunc(r.blocks, func(b recoveredBlock) bool { return b.ID() == c.Trust.ID })
 	}
-	return slices.ContainsFunc(c.witnesses, func(m *member) bool {
+	return slices.ContainsFunc(c.informants, func(m *member) bool {
 		id, err := m.blockID(ctx, first.Height-1)
 		return err == nil && id == first.Parent
 	})
 }
 
-// checkNothingLeftOut returns an error if a witness has a block that the blocks in the file would discard, as one may that did not answer
+// checkNothingLeftOut returns an error if an informant has a block that the blocks in the file would discard, as one may that did not answer
 // when they were made. It accepts complete seals, since a member may have them already.
 func (c *coordinator) checkNothingLeftOut() error {
 	r := c.state
@@ -236,7 +236,7 @@ func (c *coordinator) checkNothingLeftOut() error {
 		return nil
 	}
 	first := r.blocks[0]
-	for _, m := range c.witnesses {
+	for _, m := range c.informants {
 		if m.status.Height >= first.Height-1 && !r.follows(m.tip) {
 			return errkind.Refusedf("the node at %s reports block %s at height %d, which the blocks in %s leave out. To keep it, and only if no copy of this file has all seals, delete all copies and begin again. To give it up, repeat this command with --ignore %s", m.Addr(), m.tip.Short(), m.status.Height, c.File, m.status.PeerId)
 		}
@@ -327,9 +327,9 @@ func (c *coordinator) withOrdering(ctx context.Context, steps []chain.Step) ([]c
 	if c.Ordering == nil {
 		return steps, nil
 	}
-	steps, err := c.Ordering.Apply(ctx, c.witnesses[0], c.current, steps, c.Progress)
+	steps, err := c.Ordering.Apply(ctx, c.informants[0], c.current, steps, c.Progress)
 	if err != nil {
 		return nil, err
 	}
-	return steps, c.Ordering.CheckMembers(ctx, c.witnesses[0], c.current, change.New(c.current.Rules, steps), c.Ordering.Protocol == change.BFT)
+	return steps, c.Ordering.CheckMembers(ctx, c.informants[0], c.current, change.New(c.current.Rules, steps), c.Ordering.Protocol == change.BFT)
 }

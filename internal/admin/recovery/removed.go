@@ -46,11 +46,11 @@ func (c *coordinator) passOverRemoved() error {
 
 // passOver stops asking removed orderers for their reports.
 func (c *coordinator) passOver(removed []block.PublicKey) error {
-	isRemoved, hadWitnesses := func(m *member) bool { return slices.Contains(removed, m.key) }, len(c.witnesses) > 0
+	isRemoved, hadInformants := func(m *member) bool { return slices.Contains(removed, m.key) }, len(c.informants) > 0
 	c.removed = append(c.removed, c.all.without(func(m *member) bool { return !isRemoved(m) || slices.Contains(c.Ignored, m.key) })...)
-	c.all, c.branch, c.witnesses = c.all.without(isRemoved), c.branch.without(isRemoved), c.witnesses.without(isRemoved)
+	c.all, c.branch, c.informants = c.all.without(isRemoved), c.branch.without(isRemoved), c.informants.without(isRemoved)
 	c.Ignored = slices.Concat(c.Ignored, removed)
-	if hadWitnesses && len(c.witnesses) == 0 {
+	if hadInformants && len(c.informants) == 0 {
 		return errkind.Usagef("--remove-orderer names all nodes whose reports count: add the address of another member to --api")
 	}
 	return nil

@@ -62,7 +62,7 @@ func (c *coordinator) makeBlocks(ctx context.Context) ([]*block.Block, error) {
 	answering := c.branch.orderers(rules, r.lost())
 	// These checks come before any orderer is frozen, since only a recovery ends that.
 	for _, m := range c.branch {
-		if answering[m.key] != m && !slices.Contains(c.witnesses, m) {
+		if answering[m.key] != m && !slices.Contains(c.informants, m) {
 			continue
 		}
 		if err := m.checkScope(ctx); err != nil {
@@ -72,7 +72,7 @@ func (c *coordinator) makeBlocks(ctx context.Context) ([]*block.Block, error) {
 	if err := c.checkLost(ctx, answering); err != nil {
 		return nil, err
 	}
-	if err := c.witnesses.settle(ctx, r.Destroyed, c.Ignored); err != nil {
+	if err := c.informants.settle(ctx, r.Destroyed, c.Ignored); err != nil {
 		return nil, err
 	}
 	if c.isResumed {
@@ -84,7 +84,7 @@ func (c *coordinator) makeBlocks(ctx context.Context) ([]*block.Block, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.witnesses.settle(ctx, r.Destroyed, c.Ignored); err != nil { // with the blocks that were sealed meanwhile
+	if err := c.informants.settle(ctx, r.Destroyed, c.Ignored); err != nil { // with the blocks that were sealed meanwhile
 		return nil, err
 	}
 	tip, err := c.provenTip(ctx)
@@ -113,7 +113,7 @@ func (c *coordinator) makeBlocks(ctx context.Context) ([]*block.Block, error) {
 	return blocks, err
 }
 
-// continuation returns the blocks that survive above the tip of the witnesses.
+// continuation returns the blocks that survive above the tip of the informants.
 func (c *coordinator) continuation(ctx context.Context, tip block.Tip, logs []Log) ([]*block.Block, error) {
 	sealed := c.sealedAtRemoved(ctx, tip)
 	if last := len(sealed) - 1; last >= 0 {
@@ -125,12 +125,12 @@ func (c *coordinator) continuation(ctx context.Context, tip block.Tip, logs []Lo
 	return append(sealed, unsealed...), err
 }
 
-// provenTip returns the highest block of the witnesses. It returns an error unless that block is final, and on the chain of all of them.
+// provenTip returns the highest block of the informants. It returns an error unless that block is final, and on the chain of all of them.
 func (c *coordinator) provenTip(ctx context.Context) (tip block.Tip, err error) {
-	best := c.witnesses[0]
-	for _, m := range c.witnesses.at(best.tip) {
+	best := c.informants[0]
+	for _, m := range c.informants.at(best.tip) {
 		if tip, err = m.proveTip(ctx, c.current.Rules, c.set); err == nil && tip.Height == best.status.Height {
-			return tip, c.witnesses.checkOneChain(ctx)
+			return tip, c.informants.checkOneChain(ctx)
 		}
 	}
 	return tip, errkind.Refusedf("the node at %s reports height %d, and does not prove it (%w): repeat this command, or %s", best.Addr(), best.status.Height, cmp.Or(err, errors.New("the block has another height")), ignoreOneOf(best))
@@ -224,14 +224,14 @@ func (c *coordinator) close(ctx context.Context, tip block.Tip, unsealed []*bloc
 }
 
 // draft returns the header of a closing block on top of unsealed blocks. Only a member with the chain can check these blocks against it,
-// and knows the root of the history. So draft asks all witnesses at the tip, which must agree, and computes all other fields itself.
+// and knows the root of the history. So draft asks all informants at the tip, which must agree, and computes all other fields itself.
 func (c *coordinator) draft(ctx context.Context, tip block.Tip, unsealed []*block.Block, tx *block.Tx, producer block.PublicKey) (block.Header, error) {
 	req, parent := &apipb.DraftRecoveryRequest{Parent: tip.ID.String(), Tx: tx.Bytes(), Producer: genesis.PeerID(producer)}, tip
 	for _, b := range unsealed {
 		req.Blocks, parent = append(req.Blocks, b.Bytes()), b.Tip()
 	}
 	var agreed block.Header
-	asked := c.witnesses.at(tip.ID)
+	asked := c.informants.at(tip.ID)
 	for i, m := range asked {
 		raw, err := m.DraftRecovery(ctx, req)
 		var h block.Header
@@ -272,9 +272,9 @@ func (c *coordinator) submit(ctx context.Context) (uint64, error) {
 	var errs, refusals []error
 	for _, m := range c.all {
 		err := m.SubmitRecovery(ctx, raw)
-		isWitness := slices.Contains(c.witnesses, m)
-		accepted, errs = accepted || err == nil && isWitness, append(errs, err)
-		if err != nil && isWitness && r.follows(m.tip) { // it has no reason to refuse valid blocks
+		isInformant := slices.Contains(c.informants, m)
+		accepted, errs = accepted || err == nil && isInformant, append(errs, err)
+		if err != nil && isInformant && r.follows(m.tip) { // it has no reason to refuse valid blocks
 			refusals = append(refusals, withRemedy(err, "repeat this command, or "+ignoreOneOf(m)))
 		}
 	}

@@ -90,8 +90,8 @@ func (w *world) noteAppended(n *node, b *simBlock) {
 // checkMemory checks what the slots do not bound by themselves.
 func (w *world) checkMemory(n *node) {
 	c := n.core
-	if len(c.now.bodies) > w.n-w.quorum+3 || len(c.Wanted()) > w.n-w.quorum+1 || len(c.next) > w.n || len(c.heard) > w.n {
-		w.fail("memory: %d blocks", len(c.now.bodies))
+	if len(c.instance.bodies) > w.n-w.quorum+3 || len(c.Wanted()) > w.n-w.quorum+1 || len(c.next) > w.n || len(c.heard) > w.n {
+		w.fail("memory: %d blocks", len(c.instance.bodies))
 	}
 	if w.stable == 0 && w.loss == 0 && w.faulty != 0 && w.n == 4 && n.strategy == correct && c.pace.doublings > 0 {
 		w.fail("inflated time-out: at orderer %d", n.key)

@@ -38,41 +38,45 @@ type Core struct {
 	height    uint64 // of the next block
 	incumbent int    // the index of the parent's producer; 0 if the set does not name it
 
-	state, synced State
-	writing       *State // nil: no write is running
-	dirty         bool   // state differs from the last Persist in a way that matters
-	outside       bool
-	cannotCheck   bool
-	skewed        int // see compareClock
+	state       State  // the rules change this one
+	synced      State  // the last one on the disk, from which all signed messages follow
+	writing     *State // nil: no write is running
+	dirty       bool   // state differs from the last Persist in a way that matters
+	outside     bool   // see Outside
+	cannotCheck bool   // see SetCanCheck
+	skewed      int    // see compareClock
 
-	term    term
-	pace    pace
-	window  window
-	overlap overlap
-	now     progress
-	next    map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
-	heard   map[block.PublicKey]uint64           // the last height at which each orderer has prepared the sealed block
-	recent  [recentBlocks]block.Tip              // the last blocks of the ledger, by their heights modulo the length
-	watched Pending
-	backlog backlog
-	handed  []handOver // by the index of an orderer
+	term     term
+	pace     pace
+	window   window
+	overlap  overlap
+	instance instance
+	next     map[block.PublicKey]*[kinds]*Message // unverified messages for the height after the next block
+	heard    map[block.PublicKey]uint64           // the last height at which each orderer has prepared the sealed block
+	recent   [recentBlocks]block.Tip              // the last blocks of the ledger, by their heights modulo the length
+	watched  Pending
+	backlog  backlog
+	handed   []handOver // by the index of an orderer
 
 	loadedUntil time.Time // see noteLoad
 
+	// The earliest times at which these actions may happen again.
 	repeatAt, shareAt, answerAt, stepAsideAt time.Time
-	owesAnswer                               bool // another orderer has repeated a message
+
+	owesAnswer bool // another orderer has repeated a message
 }
 
-// progress is what an orderer knows about the next height, apart from its State.
-type progress struct {
+// instance is one run of IBFT: what an orderer knows about the next height, apart from its State. It is not stored.
+type instance struct {
 	slots    [kinds][]slot              // the newest message of each kind and sender
 	quorums  [kinds]*Certificate        // of the highest round
 	decided  *Certificate               // a quorum of Commits; nil: none is known
 	proposal *Message                   // this orderer's, in its current round; nil: none
 	bodies   map[block.ID]*block.Header // the valid blocks that the driver holds
-	sent     [kinds]Vote
-	accused  uint64 // a bit for each orderer whose equivocation has been reported
-	sealed   bool
+	sent     [kinds]Vote                // this orderer's last message of each kind
+	accused  uint64                     // a bit for each orderer whose equivocation has been reported
+	sealed   bool                       // the Seal has been emitted
+
 	dueAt    time.Time   // when Set.Interval has passed; zero: there is none
 	since    time.Time   // when the round timer starts; zero: the orderer is idle
 	ledAt    []time.Time // when each orderer first led at this height; zero: never
@@ -83,6 +87,7 @@ type progress struct {
 
 // New returns an orderer whose ledger ends with parent. Stored is nil if it has no State.
 func New(now time.Time, cfg Config, set Set, parent Parent, stored *State) *Core {
+	// Rule waitForMarker: an orderer without a State may have forgotten votes, so it casts none until Admit.
 	c := &Core{cfg: cfg, outside: stored == nil, heard: map[block.PublicKey]uint64{}}
 	if stored != nil {
 		c.state, c.synced = *stored, *stored
@@ -91,62 +96,81 @@ func New(now time.Time, cfg Config, set Set, parent Parent, stored *State) *Core
 	return c
 }
 
-// Appended reports the ledger's last block after it has been synced, and the set for the next one. The ledger may have skipped blocks.
+// Appended reports the ledger's last block after it has been synced, and the set for the next one. The ledger may have
+// skipped blocks.
 func (c *Core) Appended(now time.Time, set Set, parent Parent) {
+	// Rule termSpansRules: a change of the rules ends a term only if it changes the orderers.
 	hasSameOrderers := slices.Equal(c.set.Orderers, set.Orderers)
+	// Rule termSpansBatches: a term outlasts several blocks that are appended at once, if one producer has made them.
 	isSameTerm := hasSameOrderers && c.parent.Producer == parent.Producer && !parent.IsInterrupted
+
+	// A new term counts from when its producer began to lead, if this orderer has followed that height.
+	producer := set.index(parent.Producer)
 	termSince := now
-	if i := set.index(parent.Producer); hasSameOrderers && i >= 0 && c.height == parent.Height {
-		termSince = earlier(c.now.ledAt[i], now) // its first block has had its time
+	if hasSameOrderers && producer >= 0 && c.height == parent.Height {
+		termSince = earlier(c.instance.ledAt[producer], now)
 	}
+
+	// Learn from the finished instance before it is replaced.
 	c.noteLoad(now, parent.ID)
 	c.timeCommit(now, parent)
 	c.backlog.appendedAt = now
 	c.notePrepares(parent.Tip)
-	began := c.now.began
+	began := c.instance.began
+
 	if c.set.Start != set.Start {
 		c.join(set, parent.Height)
 	}
-	c.parent, c.height, c.incumbent = parent, parent.Height+1, max(set.index(parent.Producer), 0)
+	c.parent = parent
+	c.height = parent.Height + 1
+	c.incumbent = max(producer, 0)
+	c.instance = newInstance(now, set, parent)
+
+	// Rule keepWishes: wishes last for the term, so that a leader cannot outrun them with quick blocks.
 	if !isSameTerm {
 		c.term = term{since: termSince, height: c.height, wishes: make([]uint32, len(set.Orderers))}
 	}
-	c.now = progress{bodies: map[block.ID]*block.Header{}, ledAt: make([]time.Time, len(set.Orderers))}
-	if set.Interval > 0 && parent.Height > 0 {
-		c.now.dueAt = now.Add(set.Interval)
-	}
-	for k := range c.now.slots {
-		c.now.slots[k] = make([]slot, len(set.Orderers))
-	}
+
 	// A state of earlier rules has no votes in this set, even if it is of a longer branch.
-	if c.state.Height < c.height || c.state.Rules < set.Rules {
+	isStateObsolete := c.state.Height < c.height || c.state.Rules < set.Rules
+	if isStateObsolete {
 		c.resetState()
 	} else if c.isCurrent(&c.state) && c.self >= 0 {
+		// An earlier process has begun this height: resume its round and its decision.
 		c.wish(c.state.Round, Followed)
-		c.now.decided = c.state.Decided
+		c.instance.decided = c.state.Decided
 	}
+
 	c.beginOverlapped(now, began)
-	early := c.next
-	c.next = map[block.PublicKey]*[kinds]*Message{}
-	for _, key := range set.Orderers {
-		if messages := early[key]; messages != nil {
-			for _, m := range messages {
-				if m != nil {
-					c.Receive(key, m)
-				}
-			}
-		}
+	c.receiveKept(set.Orderers)
+}
+
+// newInstance returns the empty instance for the height above parent.
+func newInstance(now time.Time, set Set, parent Parent) instance {
+	in := instance{bodies: map[block.ID]*block.Header{}, ledAt: make([]time.Time, len(set.Orderers))}
+	if set.Interval > 0 && parent.Height > 0 {
+		in.dueAt = now.Add(set.Interval)
 	}
+	for k := range in.slots {
+		in.slots[k] = make([]slot, len(set.Orderers))
+	}
+	return in
 }
 
 // join begins to follow a set after a height.
 func (c *Core) join(set Set, height uint64) {
-	if !slices.Equal(c.set.Orderers, set.Orderers) { // the wait after a hand-over outlasts other changes, as a term does
+	// The wait after a hand-over outlasts other changes of the rules, as a term does.
+	if !slices.Equal(c.set.Orderers, set.Orderers) {
 		c.handed = make([]handOver, len(set.Orderers))
 	}
-	c.set, c.self, c.quorum = set, set.index(c.cfg.Self), block.Quorum(len(set.Orderers))
+
+	c.set = set
+	c.self = set.index(c.cfg.Self)
+	// Rule quorumSize: a quorum has ⌊(n+f)/2⌋+1 members. Two sets of 2f+1 need not share a correct one if n > 3f+1.
+	c.quorum = block.Quorum(len(set.Orderers))
 	c.others = slices.DeleteFunc(slices.Clone(set.Orderers), func(key block.PublicKey) bool { return key == c.cfg.Self })
 	c.pace.failed = 0 // the indexes may have changed
+
 	clear(c.heard)
 	for _, key := range set.Orderers {
 		c.heard[key] = height
@@ -156,11 +180,13 @@ func (c *Core) join(set Set, height uint64) {
 // takesPart reports whether the set names this orderer as one of several.
 func (c *Core) takesPart() bool { return c.self >= 0 && len(c.others) > 0 }
 
-// isBusy reports whether this orderer waits for a block. It waits for one that it has prepared until it gives up on the round: otherwise a
-// leader could hold back its own Prepare, and have the block decided long after its time.
+// isBusy reports whether this orderer waits for a block.
 func (c *Core) isBusy() bool {
+	// It waits for a block that it has prepared until it gives up on the round. Otherwise a leader could hold back its
+	// own Prepare, and have the block decided long after its time.
 	hasPrepared := c.isCurrent(&c.state) && !c.state.Voted.IsZero() && c.term.wishes[c.self] <= c.state.Round
-	return !c.state.Frozen && (c.hasPending() || hasPrepared || c.now.decided != nil)
+	awaitsSeal := c.instance.decided != nil
+	return !c.state.Frozen && (c.hasPending() || hasPrepared || awaitsSeal)
 }
 
 // Step applies all rules.
@@ -177,32 +203,37 @@ func (c *Core) Step(now time.Time) {
 
 // advance applies the rules until nothing changes, since this orderer's own messages may complete a quorum.
 func (c *Core) advance(now time.Time) {
-	for changed := true; changed; changed = c.sendNew() {
+	for {
 		c.setTimer(now)
 		c.synchronize(now)
 		c.stepAside(now)
-		if at := &c.now.ledAt[c.leader(c.Round())]; at.IsZero() {
-			*at = now
+
+		leader := c.leader(c.Round())
+		if c.instance.ledAt[leader].IsZero() {
+			c.instance.ledAt[leader] = now
 		}
 		c.timeRound(now)
+
 		if c.mayVote() {
 			c.proposeAgain()
 			c.vote(now)
 		}
-		c.setTimer(now)
+		c.setTimer(now) // a wish or a vote may have changed whether this orderer is busy
+
+		hasSent := c.sendNew()
+		if !hasSent {
+			break
+		}
 	}
-	if x := c.now.quorums[Sign]; x != nil && !c.now.sealed {
-		c.now.sealed = true
-		c.emit(Seal{c.height, x.Block, &block.Seal{Kind: block.SealByOrderers, Signers: x.Signers, Signatures: x.Signatures}})
-	}
+	c.trySeal()
 }
 
-// setTimer starts or stops the round timer.
+// setTimer starts or stops the round timer. Rule idleHasNoTimers: timers run only while this orderer is busy.
 func (c *Core) setTimer(now time.Time) {
 	if !c.isBusy() {
-		c.now.since = time.Time{}
-	} else if c.now.since.IsZero() {
-		c.now.since = later(now, c.now.dueAt)
+		c.instance.since = time.Time{}
+	} else if c.instance.since.IsZero() {
+		c.instance.since = later(now, c.instance.dueAt)
 		c.repeatAt = now.Add(repeatInterval)
 		c.pace.expire(now)
 	}
@@ -210,9 +241,10 @@ func (c *Core) setTimer(now time.Time) {
 
 // Deadline returns when Step is due, even if nothing happens. Zero means never.
 func (c *Core) Deadline() time.Time {
-	if c.now.since.IsZero() {
+	if c.instance.since.IsZero() {
 		return time.Time{}
 	}
+
 	at, _ := c.complaint()
 	for i := range c.set.Orderers {
 		at = earlier(at, c.handOverAt(i))

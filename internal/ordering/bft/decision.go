@@ -29,7 +29,9 @@ func VerifyDecision(raw []byte, orderers []block.PublicKey, h *block.Header, ver
 	case x.Block != h.ID():
 		return errors.New("the certificate is that of another block")
 	}
-	v, signers := Vote{Kind: Commit, Height: h.Height, Parent: h.Parent, Round: x.Round, Block: x.Block}, x.Signers
+
+	v := Vote{Kind: Commit, Height: h.Height, Parent: h.Parent, Round: x.Round, Block: x.Block}
+	signers := x.Signers
 	for _, s := range x.Signatures {
 		if i := bits.TrailingZeros64(signers); i >= len(orderers) || !verify(orderers[i], &v, s) {
 			return errors.New("the certificate has an invalid signature")

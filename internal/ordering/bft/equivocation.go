@@ -31,10 +31,13 @@ func (e *Equivocation) Bytes() []byte {
 // VerifyEquivocation decodes and verifies a proof. Verify is as in Config.
 func VerifyEquivocation(raw []byte, verify func(block.PublicKey, *Vote, block.Signature) bool) (*Equivocation, error) {
 	r := reader{rest: raw}
-	version, e := r.take(1)[0], &Equivocation{Orderer: block.PublicKey(r.id())}
+	version := r.take(1)[0]
+	e := &Equivocation{Orderer: block.PublicKey(r.id())}
 	for i := range e.Votes {
-		e.Votes[i], e.Signatures[i] = r.vote(), r.signature()
+		e.Votes[i] = r.vote()
+		e.Signatures[i] = r.signature()
 	}
+
 	switch err := r.end(); {
 	case err != nil:
 		return nil, fmt.Errorf("%w proof of an equivocation: %w", block.ErrMalformed, err)
@@ -57,13 +60,14 @@ func conflict(a, b Vote) bool {
 
 // contradicts reports whether a vote conflicts with one that its signer has sent, unless the signer has been reported at this height.
 func (c *Core) contradicts(signer int, v Vote) bool {
-	s := c.now.slots[v.Kind][signer]
-	return s.Message != nil && conflict(s.Vote, v) && c.now.accused>>signer&1 == 0
+	s := c.instance.slots[v.Kind][signer]
+	isAccused := c.instance.accused&(1<<signer) != 0
+	return s.Message != nil && conflict(s.Vote, v) && !isAccused
 }
 
 // accuse reports a verified vote for which contradicts is true.
 func (c *Core) accuse(signer int, v Vote, signature block.Signature) {
-	s := c.now.slots[v.Kind][signer]
-	c.now.accused |= 1 << signer
+	s := c.instance.slots[v.Kind][signer]
+	c.instance.accused |= 1 << signer
 	c.emit(Equivocation{c.set.Orderers[signer], [2]Vote{s.Vote, v}, [2]block.Signature{s.Signature, signature}})
 }

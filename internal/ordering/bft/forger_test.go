@@ -103,7 +103,7 @@ func (w *world) construct(target *node) *Message {
 		some = b.id
 	}
 	leader, percent := c.leader(m.Round), w.rng.IntN(100)
-	if s := c.now.slots[Propose][leader]; w.strategies[leader] == forger && (percent < 15 || percent < 70 && (s.Message == nil || s.Round < m.Round)) {
+	if s := c.instance.slots[Propose][leader]; w.strategies[leader] == forger && (percent < 15 || percent < 70 && (s.Message == nil || s.Round < m.Round)) {
 		return w.constructProposal(target, m, some)
 	}
 	switch percent = w.rng.IntN(100); {

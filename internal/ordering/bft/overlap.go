@@ -21,16 +21,29 @@ type overlap struct {
 }
 
 // WantsEarlyDraft returns the decided block on top of which this orderer would propose a new one, or zero. The driver holds that block.
-// It is never a closing block, after which other rules and other orderers may apply.
 func (c *Core) WantsEarlyDraft() block.ID {
-	x := c.state.Decided
-	if x == nil || !c.overlap.isQuick || c.overlap.proposal != nil || !c.Leads() || !c.isAble() || c.term.wishes[c.self] > 0 {
+	decided := c.state.Decided
+	if decided == nil || c.overlap.proposal != nil {
 		return block.ID{}
 	}
-	if h := c.now.bodies[x.Block]; h == nil || h.Producer != c.cfg.Self || h.Closing {
+
+	// Rule overlapWhenQuick: after a slow block, an early one could get a correct leader replaced: see overlap.isQuick.
+	if !c.overlap.isQuick {
 		return block.ID{}
 	}
-	return x.Block
+
+	staysLeader := c.Leads() && c.isAble() && c.term.wishes[c.self] == 0
+	h := c.instance.bodies[decided.Block]
+	isOwnBlock := h != nil && h.Producer == c.cfg.Self
+	if !staysLeader || !isOwnBlock {
+		return block.ID{}
+	}
+
+	// Rule overlapWithinRules: after a closing block, other rules and other orderers may apply.
+	if h.Closing {
+		return block.ID{}
+	}
+	return decided.Block
 }
 
 // ProposeEarly proposes a block that the driver has drafted on top of WantsEarlyDraft. The driver spreads it, and later fetches and checks it
@@ -45,7 +58,7 @@ func (c *Core) ProposeEarly(b Valid) {
 // first proposal.
 func (c *Core) beginOverlapped(now, offered time.Time) {
 	if m := c.overlap.proposal; m != nil && m.Parent == c.parent.ID && c.mayPropose() {
-		c.now.proposal = m
+		c.instance.proposal = m
 	}
 	c.overlap = overlap{isQuick: !offered.IsZero() && now.Sub(offered) <= c.Timeout()/2}
 }

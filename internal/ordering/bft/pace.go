@@ -34,14 +34,14 @@ type pace struct {
 	needed    time.Duration // the longest time-out that one of them needed
 }
 
-// Timeout returns the time-out of a round.
+// Timeout returns the time-out of a round. Rule timeoutGrows: it doubles until the network can decide within it.
 func (c *Core) Timeout() time.Duration {
 	return c.cfg.Timeout << c.pace.doublings
 }
 
 // noteLoad notes whether the ledger's new block is large. A leader with a backlog makes such blocks under any limit.
 func (c *Core) noteLoad(now time.Time, appended block.ID) {
-	if h := c.now.bodies[appended]; h != nil && int(h.BodySize) > c.leastLimit()/2 {
+	if h := c.instance.bodies[appended]; h != nil && int(h.BodySize) > c.leastLimit()/2 {
 		c.loadedUntil = now.Add(loadLasts)
 	}
 }
@@ -52,7 +52,10 @@ func (c *Core) isLoaded(now time.Time) bool { return now.Before(c.loadedUntil) }
 // noteFailure records that a busy orderer has given up on a leader.
 func (c *Core) noteFailure(now time.Time, leader int) {
 	p := &c.pace
-	p.failed, p.quick, p.needed = p.failed|1<<leader, 0, 0
+	p.failed |= 1 << leader
+	p.quick, p.needed = 0, 0
+
+	// Rule growthNeedsMany: it takes f+1 failed leaders, so that one of them is correct.
 	if bits.OnesCount64(p.failed) > c.set.faults() {
 		*p = pace{doublings: min(p.doublings+1, maxDoublings), changedAt: now}
 	}
@@ -60,7 +63,7 @@ func (c *Core) noteFailure(now time.Time, leader int) {
 
 // timeRound notes when the current round gets its proposal.
 func (c *Core) timeRound(now time.Time) {
-	r := &c.now
+	r := &c.instance
 	if r.offered.IsZero() && r.decided == nil && c.offer() != nil {
 		r.offered = now
 		r.began = earlier(r.began, now)
@@ -69,7 +72,7 @@ func (c *Core) timeRound(now time.Time) {
 
 // timeCommit learns from the commit time of the ledger's new block, if that is the proposal of the current round.
 func (c *Core) timeCommit(now time.Time, appended Parent) {
-	r := &c.now
+	r := &c.instance
 	if r.offered.IsZero() {
 		return
 	}
@@ -101,7 +104,11 @@ func (c *Core) noteCommit(now time.Time, needed time.Duration) {
 		p.quick, p.needed = 0, 0
 		return
 	}
-	if p.quick, p.needed = p.quick+1, max(p.needed, needed); p.quick == quickRun {
+
+	p.quick++
+	p.needed = max(p.needed, needed)
+	if p.quick == quickRun {
+		// Fall to the fewest doublings that would have sufficed for these blocks.
 		*p = pace{doublings: bits.Len64(uint64(max(p.needed-1, 0) / c.cfg.Timeout)), changedAt: now}
 	}
 }

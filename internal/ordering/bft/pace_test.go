@@ -10,7 +10,7 @@ import (
 // followerAfter returns a follower whose ledger has just appended a block of some size.
 func followerAfter(bytes uint32) *follower {
 	f := newFollower()
-	f.now.bodies[f.parent.ID] = &block.Header{BodySize: bytes}
+	f.instance.bodies[f.parent.ID] = &block.Header{BodySize: bytes}
 	f.appendBlock(0)
 	return f
 }

@@ -42,33 +42,53 @@ type RoundChanged struct {
 	Reason   Reason
 }
 
-// leader returns the index of a round's leader. The incumbent leads only round 0, so that a new block of a later round ends its term.
+// leader applies rule 1, Leader: it returns the index of a round's leader.
 func (c *Core) leader(round uint32) int {
 	if round == 0 {
 		return c.incumbent
 	}
+
+	// Rule skipIncumbent: later rounds rotate among the other orderers, so that a new block in one of them ends the term.
 	n := len(c.set.Orderers)
-	return (c.incumbent + 1 + int(round-1)%max(n-1, 1)) % n
+	turn := int(round-1) % max(n-1, 1)
+	return (c.incumbent + 1 + turn) % n
 }
 
 // complaint returns when this orderer wishes for the next round, or zero, and whether the cause is a waiting transaction.
 func (c *Core) complaint() (at time.Time, isWatch bool) {
-	if c.now.since.IsZero() || !c.isAble() || c.term.wishes[c.self] > c.state.Round || c.state.Round == maxRound {
-		return at, false
+	isIdle := c.instance.since.IsZero()
+	if isIdle || !c.isAble() {
+		return time.Time{}, false
 	}
-	if c.now.decided == nil {
-		if at = c.now.since; c.offer() != nil { // the leader may have had nothing to propose before
-			at = later(at, c.now.prompted)
-		}
-		at = at.Add(c.Timeout())
+	hasGivenUp := c.term.wishes[c.self] > c.state.Round
+	if hasGivenUp || c.state.Round == maxRound {
+		return time.Time{}, false
+	}
 
-		// Congested links delay single blocks, which another leader would not cure. The watch still applies.
-		if c.state.Round == 0 && c.offer() != nil && c.isLoaded(c.now.since) {
-			at = at.Add(c.Timeout())
-		}
+	// Rule roundTimer: a round that does not decide within the time-out causes a wish.
+	var timesOut time.Time
+	if c.instance.decided == nil {
+		timesOut = c.roundEnds()
 	}
-	first := earlier(c.watchEnds(), at)
-	return first, !first.Equal(at)
+
+	at = earlier(c.watchEnds(), timesOut)
+	return at, !at.Equal(timesOut)
+}
+
+// roundEnds returns when the current round of a busy orderer times out.
+func (c *Core) roundEnds() time.Time {
+	if c.offer() == nil {
+		return c.instance.since.Add(c.Timeout())
+	}
+
+	// The leader may have had nothing to propose until it was handed a transaction.
+	end := later(c.instance.since, c.instance.prompted).Add(c.Timeout())
+
+	// Congested links delay single blocks, which another leader would not cure. The watch still applies.
+	if c.state.Round == 0 && c.isLoaded(c.instance.since) {
+		end = end.Add(c.Timeout())
+	}
+	return end
 }
 
 // stall returns why the current round has not decided.
@@ -76,7 +96,7 @@ func (c *Core) stall() Reason {
 	switch p := c.offer(); {
 	case p == nil:
 		return NoProposal
-	case c.now.bodies[p.Block] == nil:
+	case c.instance.bodies[p.Block] == nil:
 		return NoBody
 	case c.state.Voted.IsZero() && c.mayVote():
 		return WrongTime
@@ -111,12 +131,20 @@ func (c *Core) SetCanCheck(can bool) { c.cannotCheck = !can }
 // isAble reports whether this orderer can propose and vote.
 func (c *Core) isAble() bool { return c.mayVote() && !c.cannotCheck }
 
-// stepAside resigns if this orderer leads, and cannot propose a transaction that waits. It does so at most once in Config.Timeout, since
-// otherwise the rounds could change without a pause.
+// stepAside spares the other orderers a time-out. Rule stepAside: a leader that cannot propose a waiting transaction
+// resigns.
 func (c *Core) stepAside(now time.Time) {
+	// A restart loses the proposal, and keeps the Prepare that rules out another one.
+	hasLostProposal := c.Leads() && !c.state.Voted.IsZero() && c.instance.proposal == nil && c.instance.decided == nil
+	cannotPropose := !c.isAble() || hasLostProposal
+
+	// An orderer whose state is Ahead enters no round, so the wishes tell which round the others are in.
 	round := max(c.Round(), c.term.agreed)
-	hasLostProposal := c.Leads() && !c.state.Voted.IsZero() && c.now.proposal == nil && c.now.decided == nil // in a restart
-	isInTheWay := (!c.isAble() || hasLostProposal) && !c.watched.Arrival.IsZero() && c.leader(round) == c.self && c.term.wishes[c.self] <= round
+	stillLeads := c.leader(round) == c.self && c.term.wishes[c.self] <= round
+	isTxWaiting := !c.watched.Arrival.IsZero()
+	isInTheWay := cannotPropose && isTxWaiting && stillLeads
+
+	// At most once in the least time-out, since otherwise the rounds could change without a pause.
 	if isInTheWay && !now.Before(c.stepAsideAt) {
 		c.stepAsideAt = now.Add(c.cfg.Timeout)
 		c.wish(round+1, HandedOver)
@@ -125,52 +153,72 @@ func (c *Core) stepAside(now time.Time) {
 
 // giveUp wishes for a round, unless this orderer could not vote in it. So rounds change, and the time-out grows, only while a quorum can vote.
 func (c *Core) giveUp(now time.Time, round uint32, why Reason) {
-	if round = min(round, maxRound); round <= c.term.wishes[c.self] || !c.isAble() {
+	round = min(round, maxRound)
+	if round <= c.term.wishes[c.self] || !c.isAble() {
 		return
 	}
+
 	// The reason does not tell whether the round has failed: the leader's own time-out looks like a resignation, and a resignation together
 	// with a faulty orderer's wish looks like f+1 complaints.
-	isRoundLate := !c.now.since.IsZero() && now.Sub(c.now.since) >= c.Timeout()/2
+	isRoundLate := !c.instance.since.IsZero() && now.Sub(c.instance.since) >= c.Timeout()/2
 	watchEnds := c.watchEnds()
 	isBatchLate := !watchEnds.IsZero() && watchEnds.Sub(now) <= c.Timeout()/2
 	if isRoundLate || isBatchLate {
 		c.noteFailure(now, c.leader(round-1))
 	}
+
 	c.wish(round, why)
 }
 
+// wish raises this orderer's wish to a round. A wish binds nobody: the orderer keeps voting in its current round.
 func (c *Core) wish(round uint32, why Reason) {
-	if round = min(round, maxRound); round > c.term.wishes[c.self] {
+	round = min(round, maxRound)
+	if round > c.term.wishes[c.self] {
 		c.term.reason = why
 		c.noteWish(c.self, round)
 	}
 }
 
+// noteWish records an orderer's wish, which also counts for all lower rounds.
 func (c *Core) noteWish(from int, round uint32) {
 	t := &c.term
 	if round <= t.wishes[from] {
 		return
 	}
 	t.wishes[from] = round
-	sorted, n := slices.Sorted(slices.Values(t.wishes)), len(t.wishes)
-	t.adopted, t.agreed = sorted[n-1-c.set.faults()], sorted[n-c.quorum]
+
+	// At least k orderers wish for the round sorted[n-k].
+	sorted := slices.Sorted(slices.Values(t.wishes))
+	n := len(sorted)
+
+	// Rule adoptNeedsMany: it takes f+1 wishes, so that one of them is a correct orderer's.
+	t.adopted = sorted[n-(c.set.faults()+1)]
+	t.agreed = sorted[n-c.quorum]
 }
 
 // synchronize wishes for rounds, and enters them.
 func (c *Core) synchronize(now time.Time) {
 	for c.isCurrent(&c.state) {
 		round := c.state.Round
-		switch at, isWatch := c.complaint(); {
-		case at.IsZero() || now.Before(at):
-		case isWatch:
+
+		at, isWatch := c.complaint()
+		isOverdue := !at.IsZero() && !now.Before(at)
+		if isOverdue && isWatch {
 			c.giveUp(now, round+1, Waited)
-		default:
+		} else if isOverdue {
 			c.giveUp(now, round+1, c.stall())
 		}
-		if c.term.wishes[c.leader(round)] > round {
+
+		// Rule adoptResignation: the leader's own wish is adopted at once, so that a planned stop costs no time-out.
+		hasLeaderResigned := c.term.wishes[c.leader(round)] > round
+		if hasLeaderResigned {
 			c.giveUp(now, round+1, c.resignation())
 		}
+
+		// Rule adoptWishes: an orderer joins f+1 others even without a complaint of its own, so that they get a quorum.
 		c.giveUp(now, c.term.adopted, Followed)
+
+		// Rule enterByQuorum: it enters a round only when a quorum wishes for it, so that it never runs ahead alone.
 		if c.term.agreed <= round {
 			return
 		}
@@ -186,16 +234,24 @@ func (c *Core) resignation() Reason {
 	return HandedOver
 }
 
+// enter begins a later round. State.Prepared remains, since the RoundChange has to report it.
 func (c *Core) enter(now time.Time, round uint32) {
+	// Wishes last for the term, so each of its heights enters the same round again. Only the first time is a change.
 	if round > c.term.reported {
 		keys := c.set.Orderers
 		c.term.reported = round
 		c.window.roundChanged()
 		c.emit(RoundChanged{c.height, round, keys[c.leader(c.state.Round)], keys[c.leader(round)], c.term.reason})
 	}
-	c.state.Round, c.state.Voted, c.now.proposal, c.dirty = round, block.ID{}, nil, true
-	c.now.offered = time.Time{}
-	if !c.now.since.IsZero() {
-		c.now.since = later(now, c.now.dueAt)
+
+	c.state.Round = round
+	c.state.Voted = block.ID{}
+	c.dirty = true
+
+	c.instance.proposal = nil
+	c.instance.offered = time.Time{}
+	isTimerRunning := !c.instance.since.IsZero()
+	if isTimerRunning {
+		c.instance.since = later(now, c.instance.dueAt)
 	}
 }

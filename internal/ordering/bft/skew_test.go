@@ -46,7 +46,7 @@ func TestOrdererWithAWrongClockDoesNotCountAsVoting(t *testing.T) {
 				}
 			}
 		}
-		if !cores[0].now.sealed {
+		if !cores[0].instance.sealed {
 			t.Fatalf("block %d has no seal", h.Height)
 		}
 		parent = Parent{Tip: h.Tip(), Producer: keys[0]}

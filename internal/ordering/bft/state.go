@@ -70,6 +70,7 @@ func (c *Core) isCurrent(s *State) bool { return s.Height == c.height && s.Paren
 
 // mayVote reports whether this orderer may change its votes.
 func (c *Core) mayVote() bool {
+	// Rule frozenIsSilent: a recovery relies on the last signature that a frozen orderer has reported.
 	return !c.outside && c.isCurrent(&c.state) && !c.state.Frozen
 }
 
@@ -85,25 +86,32 @@ func (c *Core) Admit() {
 	if !c.isCurrent(&c.state) {
 		c.resetState()
 	}
-	c.outside, c.dirty = false, true
+	c.outside = false
+	c.dirty = true
 }
 
 // Freeze makes an orderer that is Voting sign nothing new in its set. If more than n − quorum correct orderers are frozen, no block above
 // their highest Lock can get a seal.
 func (c *Core) Freeze() {
 	if c.Standing() == Voting {
-		c.state.Frozen, c.dirty = true, true
+		c.state.Frozen = true
+		c.dirty = true
 	}
 }
 
 // persist begins a write if the state has changed, and no write is running.
 func (c *Core) persist() {
+	// An orderer that is Outside stores nothing: its next process would take the State for a complete record.
 	if c.dirty && c.writing == nil && !c.outside {
 		s := c.state
-		c.writing, c.dirty = &s, false
+		c.writing = &s
+		c.dirty = false
 		c.emit(Persist{s})
 	}
 }
 
 // Persisted is the answer to Persist.
-func (c *Core) Persisted() { c.synced, c.writing = *c.writing, nil }
+func (c *Core) Persisted() {
+	c.synced = *c.writing
+	c.writing = nil
+}

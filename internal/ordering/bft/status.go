@@ -26,16 +26,23 @@ func (c *Core) Status() (s Status) {
 	if !c.takesPart() || !c.isCurrent(&c.state) {
 		return s
 	}
-	s.Leader, s.Round, s.Stall = c.set.Orderers[c.leader(c.state.Round)], c.state.Round, c.stall()
+	s.Leader = c.set.Orderers[c.leader(c.state.Round)]
+	s.Round = c.state.Round
+	s.Stall = c.stall()
+	s.HasWrongClock = c.skewed >= skewedRun
+
+	proposal := c.offer()
 	for i, key := range c.set.Orderers {
 		s.Voted = append(s.Voted, c.heard[key])
-		if m, p := c.now.slots[Prepare][i].Message, c.offer(); m != nil && p != nil && m.Block == p.Block {
+		prepare := c.instance.slots[Prepare][i].Message
+		if prepare != nil && proposal != nil && prepare.Block == proposal.Block {
 			s.Voted[i] = c.height
 		}
 	}
-	s.HasWrongClock = c.skewed >= skewedRun
-	wishes := slices.Delete(slices.Clone(c.term.wishes), c.self, c.self+1)
-	s.Waits = c.isBusy() && (s.Stall != NoProposal || c.now.decided != nil || slices.Max(wishes) > 0)
+
+	otherWishes := slices.Delete(slices.Clone(c.term.wishes), c.self, c.self+1)
+	isUnderWay := s.Stall != NoProposal || c.instance.decided != nil
+	s.Waits = c.isBusy() && (isUnderWay || slices.Max(otherWishes) > 0)
 	return s
 }
 
@@ -46,8 +53,9 @@ const recentBlocks = 64
 // and any Prepare at its height counts.
 func (c *Core) notePrepares(tip block.Tip) {
 	c.recent[tip.Height%recentBlocks] = tip
-	for i, s := range c.now.slots[Prepare] {
-		if key := c.set.Orderers[i]; s.Message != nil && (s.Block == tip.ID || tip.Height > c.height) {
+	for i, s := range c.instance.slots[Prepare] {
+		key := c.set.Orderers[i]
+		if s.Message != nil && (s.Block == tip.ID || tip.Height > c.height) {
 			c.heard[key] = max(c.heard[key], c.height)
 		}
 	}
@@ -55,6 +63,11 @@ func (c *Core) notePrepares(tip block.Tip) {
 
 // isForSealed reports whether a vote is a Prepare for one of the last blocks of the ledger.
 func (c *Core) isForSealed(v Vote) bool {
-	b, parent := c.recent[v.Height%recentBlocks], c.recent[(v.Height-1)%recentBlocks]
-	return v.Kind == Prepare && b.Height == v.Height && b.ID == v.Block && (parent.Height+1 != v.Height || parent.ID == v.Parent)
+	b := c.recent[v.Height%recentBlocks]
+	isForBlock := b.Height == v.Height && b.ID == v.Block
+
+	parent := c.recent[(v.Height-1)%recentBlocks]
+	isParentKnown := parent.Height+1 == v.Height // the ledger may have skipped it
+
+	return v.Kind == Prepare && isForBlock && (!isParentKnown || parent.ID == v.Parent)
 }

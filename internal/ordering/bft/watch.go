@@ -37,19 +37,26 @@ func (c *Core) SetPending(watched Pending) { c.watched = watched }
 // hasPending reports whether this orderer waits for a transaction to be committed.
 func (c *Core) hasPending() bool { return !c.watched.Arrival.IsZero() && !c.state.Frozen }
 
-// handOverAt returns when an orderer is handed the watched batch, or zero. The other followers get it too, but later, since a complaint
-// needs f+1.
+// handOverAt returns when an orderer is handed the watched batch, or zero. Rule handOverTxs: the leader gets a batch
+// before it is blamed for leaving it out.
 func (c *Core) handOverAt(to int) time.Time {
-	leader, last := c.leader(c.Round()), c.handed[to]
-	switch {
-	case !c.hasPending() || c.self == to || c.self == leader || last.id == c.watched.ID:
+	leader := c.leader(c.Round())
+	last := c.handed[to]
+	isHanded := last.id == c.watched.ID
+	if !c.hasPending() || c.self == to || c.self == leader || isHanded {
 		return time.Time{}
-	case to != leader:
-		return later(c.watched.Arrival, last.at).Add(c.Timeout())
-	case c.offer() == nil:
-		return earlier(c.now.since.Add(promptAfter), c.watched.Arrival.Add(c.Timeout()/2))
 	}
-	return c.watched.Arrival.Add(c.Timeout() / 2)
+
+	// The other followers get it too, but later, since it takes f+1 complaints to replace the leader.
+	if to != leader {
+		return later(c.watched.Arrival, last.at).Add(c.Timeout())
+	}
+
+	at := c.watched.Arrival.Add(c.Timeout() / 2)
+	if c.offer() == nil { // the leader may have nothing to propose
+		return earlier(c.instance.since.Add(promptAfter), at)
+	}
+	return at
 }
 
 // share gives other orderers the waiting transactions that they may lack.
@@ -58,12 +65,15 @@ func (c *Core) share(now time.Time) {
 		if at := c.handOverAt(i); at.IsZero() || now.Before(at) {
 			continue
 		}
+
 		c.handed[i] = handOver{c.watched.ID, now}
 		c.emit(HandOver{key})
 		if i == c.leader(c.Round()) && c.offer() == nil {
-			c.now.prompted = now
+			c.instance.prompted = now
 		}
 	}
+
+	// Rule shareTxs: the other orderers get what waits here, since they run no timers while their pools are empty.
 	isWaiting := c.hasPending() && now.Sub(c.watched.Arrival) >= shareInterval+c.set.Interval
 	if isWaiting && !now.Before(c.shareAt) {
 		c.shareAt = now.Add(shareInterval)
@@ -71,16 +81,23 @@ func (c *Core) share(now time.Time) {
 	}
 }
 
-// watchEnds returns when the leader has left out some of the watched batch for too long, or zero. That is after two time-outs, of which
-// one and a half follow the hand-over. A correct leader needs two blocks, since it makes the first while the hand-over is under way. Full
-// blocks are no excuse, since a leader can fill them itself: only the rules give it more time.
+// watchEnds returns when the leader has left out some of the watched batch for too long, or zero. Rule watchTxs: that
+// causes a wish. Full blocks are no excuse, since a leader can fill them itself: only the rules give it more time.
 func (c *Core) watchEnds() time.Time {
 	last := c.handed[c.incumbent]
-	if c.state.Round > 0 || !c.hasPending() || last.id != c.watched.ID {
+	isHanded := c.hasPending() && last.id == c.watched.ID
+	if c.state.Round > 0 || !isHanded {
 		return time.Time{}
 	}
+
+	// Rule termGrace: a leader is not blamed for the wait before its term.
 	since := later(c.watched.Arrival, c.term.since)
-	return later(since.Add(2*c.Timeout()), last.at.Add(3*c.Timeout()/2)).Add(c.set.queueTime())
+	afterArrival := since.Add(2 * c.Timeout())
+
+	// A correct leader needs two blocks, since it makes the first while the hand-over is under way.
+	afterHandOver := last.at.Add(3 * c.Timeout() / 2)
+
+	return later(afterArrival, afterHandOver).Add(c.set.queueTime())
 }
 
 func later(a, b time.Time) time.Time {
@@ -92,7 +109,7 @@ func later(a, b time.Time) time.Time {
 
 // earlier returns the earlier of two times. Zero means never.
 func earlier(a, b time.Time) time.Time {
-	if b.IsZero() || !a.IsZero() && a.Before(b) {
+	if b.IsZero() || (!a.IsZero() && a.Before(b)) {
 		return a
 	}
 	return b

@@ -23,7 +23,8 @@ func roundTimeout(setting, blockTimeout time.Duration) (time.Duration, error) {
 	case setting == 0:
 		return blockTimeout + cutting.RoundMargin, nil
 	case setting <= blockTimeout:
-		return 0, fmt.Errorf("round timeout %v: want more than the block timeout, %v, or no leader could finish a block", setting, blockTimeout)
+		return 0, fmt.Errorf("round timeout %v: want more than the block timeout, %v, or no leader could finish a block",
+			setting, blockTimeout)
 	}
 	return setting, nil
 }
@@ -49,7 +50,14 @@ type bftMember struct {
 }
 
 func newBFTMember(r *Replica, log *voteLog, first *bft.State) *bftMember {
-	return &bftMember{Replica: r, log: log, first: first, stored: log.body, invalid: map[block.ID]bool{}, history: roundHistory{loggedAt: map[block.PublicKey]time.Time{}}}
+	return &bftMember{
+		Replica: r,
+		log:     log,
+		first:   first,
+		stored:  log.body,
+		invalid: map[block.ID]bool{},
+		history: roundHistory{loggedAt: map[block.PublicKey]time.Time{}},
+	}
 }
 
 func (m *bftMember) close() error { return m.log.file.Close() }
@@ -57,17 +65,18 @@ func (m *bftMember) close() error { return m.log.file.Close() }
 // isMember reports whether the rules name this peer as one of several orderers of BFT.
 func (m *bftMember) isMember() bool { return m.rules.BFT && m.takesPart(m.rules) }
 
+// step tells the core about the ledger and the pool, lets it act, and gets the blocks that it asks for.
 func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State) error {
 	if m.cfg.Fetch == nil || m.cfg.CommittedAt == nil || m.cfg.ShareTxs == nil {
 		return errors.New("the network orders by BFT, for which ReplicaConfig needs Fetch, CommittedAt and ShareTxs")
 	}
-	for err := m.follow(now, state); err != nil; err = m.follow(now, state) {
-		if m.cfg.State().Tip == state.Tip {
-			return err
-		}
-		state = m.cfg.State() // the ledger has continued at a snapshot, and lacks the old tip
+
+	state, err := m.followLedger(now, state)
+	if err != nil {
+		return err
 	}
 	m.admit(now, state)
+
 	var watched bft.Pending
 	if m.isMember() {
 		watched.ID, watched.Arrival = m.cfg.Pool.Watch(state.Tip.Height+1, m.backlog(now))
@@ -76,31 +85,55 @@ func (m *bftMember) step(ctx context.Context, now time.Time, state *chain.State)
 	m.core.SetPending(watched)
 	canCheck := m.cfg.CanCheck() == nil
 	m.core.SetCanCheck(canCheck)
-	if m.core.Round() == 0 && m.core.Leads() && (m.leaving || !m.cfg.MayLead() || !canCheck) {
-		m.core.Resign()
+
+	// An unfit leader resigns only in round 0. If several did so in every round, the rounds would change without a pause.
+	if m.core.Round() == 0 && m.core.Leads() {
+		isUnfit := m.leaving || !m.cfg.MayLead() || !canCheck
+		if isUnfit {
+			m.core.Resign()
+		}
 	}
+
 	m.advance(ctx, now)
-	m.drafter.setRules(state.Rules())
-	m.drafter.maxBytes = m.core.BlockLimit(m.drafter.cutterConfig.PreferredBytes)
-	if id := m.core.WantsEarlyDraft(); !id.IsZero() && id != m.failedOn {
-		m.proposeEarly(ctx, now, state, m.proposed[id])
-	} else if m.core.WantsDraft() {
-		draft, err := m.nextDraft(ctx, now, state)
-		if err != nil {
-			return err
-		}
-		if b := draft.Block(); b != nil {
-			m.proposed[b.ID()] = b
-			m.core.Propose(draft)
-			m.launch(ctx, now, b)
-		}
+	if err := m.proposeIfWanted(ctx, now, state); err != nil {
+		return err
 	}
-	m.waitsForTxs = m.isMember() && (watched.Arrival.IsZero() || m.core.WantsDraft() || !m.core.WantsEarlyDraft().IsZero())
+
+	// A new transaction matters only if it starts the watch, or may go into a draft.
+	watchesNothing := watched.Arrival.IsZero()
+	m.waitsForTxs = m.isMember() && (watchesNothing || m.core.WantsDraft() || !m.core.WantsEarlyDraft().IsZero())
+
 	if m.isMember() && m.core.HasBacklog() && !m.core.Leads() {
 		m.drafter.gauge.noteBottleneck(now, cutting.AtTheLeader)
 	}
 	m.updateBodies(ctx)
 	return m.answerIfFrozen()
+}
+
+// proposeIfWanted drafts and proposes a block, if the core wants one and it is time to cut one.
+func (m *bftMember) proposeIfWanted(ctx context.Context, now time.Time, state *chain.State) error {
+	m.drafter.setRules(state.Rules())
+	m.drafter.maxBytes = m.core.BlockLimit(m.drafter.cutterConfig.PreferredBytes)
+
+	decided := m.core.WantsEarlyDraft()
+	if !decided.IsZero() && decided != m.failedOn {
+		m.proposeEarly(ctx, now, state, m.proposed[decided])
+		return nil
+	}
+	if !m.core.WantsDraft() {
+		return nil
+	}
+
+	draft, err := m.nextDraft(ctx, now, state)
+	if err != nil {
+		return err
+	}
+	if b := draft.Block(); b != nil {
+		m.proposed[b.ID()] = b
+		m.core.Propose(draft)
+		m.launch(ctx, now, b)
+	}
+	return nil
 }
 
 // launch sends a draft that the core has proposed.
@@ -110,26 +143,48 @@ func (m *bftMember) launch(ctx context.Context, now time.Time, b *block.Block) {
 	m.advance(ctx, now)
 }
 
+// followLedger calls follow, and returns the state with which that has succeeded. The ledger may have continued at a
+// snapshot meanwhile, and then lacks the old tip. So an error counts only if the tip is still the same.
+func (m *bftMember) followLedger(now time.Time, state *chain.State) (*chain.State, error) {
+	for {
+		err := m.follow(now, state)
+		if err == nil {
+			return state, nil
+		}
+		if m.cfg.State().Tip == state.Tip {
+			return nil, err
+		}
+		state = m.cfg.State()
+	}
+}
+
 // follow tells the core about the ledger's last block, and creates the core if there is none.
 func (m *bftMember) follow(now time.Time, state *chain.State) (err error) {
 	if m.core != nil && m.tip == state.Tip {
 		return nil
 	}
+
+	// The tip's producer leads the next height.
 	parent := bft.Parent{Tip: state.Tip}
 	if m.takesPart(state.Rules()) && state.Tip.Height > 0 {
 		h, err := m.cfg.Header(state.Tip.Height)
 		if err != nil {
 			return fmt.Errorf("reading the header at height %d: %w", state.Tip.Height, err)
 		}
-		parent.Producer, parent.IsInterrupted = h.Producer, m.core != nil && !m.hasProduced(h.Producer, m.tip.Height+1, h.Height)
+		parent.Producer = h.Producer
+		parent.IsInterrupted = m.core != nil && !m.hasProduced(h.Producer, m.tip.Height+1, h.Height)
 	}
+
+	// Other rules begin another set, which ends the requests to freeze the last one.
 	if rules := state.Rules(); rules != m.rules {
-		if m.start, err = m.startOfSet(state); err != nil {
+		m.start, err = m.startOfSet(state)
+		if err != nil {
 			return err
 		}
 		m.rules = rules
 		m.answerAll(freezeResult{err: errSetEnded})
 	}
+
 	m.tip = state.Tip
 	set := bft.Set{Start: m.start.ID, Rules: m.rules.Number, Interval: m.rules.MinBlockInterval, Turn: watchTurn(m.rules)}
 	if m.isMember() {
@@ -140,12 +195,16 @@ func (m *bftMember) follow(now time.Time, state *chain.State) (err error) {
 	} else {
 		m.core.Appended(now, set, parent)
 	}
+
 	m.forget(m.tip.Height)
 	clear(m.invalid) // a block that was proposed too early may be valid now
-	if b := m.stored; b != nil && b.Height <= m.tip.Height {
+
+	// The next write and a freeze need the block from the log. The core gets it after a check, like any other block.
+	if m.stored != nil && m.stored.Height <= m.tip.Height {
 		m.stored = nil
-	} else if b != nil {
-		m.proposed[b.ID()] = b // for the log and for a freeze; the core gets it after a check, like any other block
+	}
+	if m.stored != nil {
+		m.proposed[m.stored.ID()] = m.stored
 	}
 	return nil
 }
@@ -161,9 +220,12 @@ func (m *bftMember) hasProduced(key block.PublicKey, from, to uint64) bool {
 }
 
 func (m *bftMember) coreConfig() bft.Config {
-	key, network := m.cfg.Key, m.rules.Network
+	key := m.cfg.Key
+	network := m.rules.Network
 	return bft.Config{
-		Self: key.Public(), Timeout: m.cfg.RoundTimeout, Verify: voteVerifier(network),
+		Self:    key.Public(),
+		Timeout: m.cfg.RoundTimeout,
+		Verify:  voteVerifier(network),
 		Sign: func(v *bft.Vote) block.Signature {
 			domain, content := v.Signed()
 			return key.Sign(domain, network, content)
@@ -213,20 +275,30 @@ func (m *bftMember) advance(ctx context.Context, now time.Time) {
 	}
 }
 
-// persist begins to write a state. The first write replaces the witness. If it fails, a peer that does not order continues: it has to
-// write again before it votes.
+// persist begins to write a state. Run receives the result.
 func (m *bftMember) persist(state bft.State) {
-	body, isMember, network := m.proposed[state.Body()], m.isMember(), m.rules.Network
+	// Run owns these fields, and may change them during the write.
+	body := m.proposed[state.Body()]
+	isMember := m.isMember()
+	network := m.rules.Network
+
 	m.tasks.Go(func() {
-		runtime.Gosched() // the goroutines that send the last votes go first: a thread keeps its queue of goroutines for a while when it syncs
+		// Let the goroutines that send the last votes go first: a thread keeps its queue for a while when it syncs.
+		runtime.Gosched()
+
+		// From the first write on, the log shows what the key has voted. The witness has to go before a vote leaves.
 		isFirst := m.log.state.Height == 0
 		err := m.log.save(state, body)
 		if err == nil && isFirst {
 			err = m.markUsed()
 		}
+
+		// A peer that does not order can continue without a log: it has to write again before it votes.
 		if err != nil && isFirst && !isMember {
-			m.cfg.Logger.Info("cannot save that this peer has signed nothing", "err", errors.Join(err, m.close()))
-			m.log, err = newVoteLog(m.cfg.Log, network), nil
+			err = errors.Join(err, m.close())
+			m.cfg.Logger.Info("cannot save that this peer has signed nothing", "err", err)
+			m.log = newVoteLog(m.cfg.Log, network)
+			err = nil
 		}
 		m.saved <- err
 	})
@@ -251,14 +323,19 @@ func (m *bftMember) shareTxs(now time.Time) {
 
 // updateBodies fetches the blocks that the core wants, and drops all that it no longer needs.
 func (m *bftMember) updateBodies(ctx context.Context) {
-	wanted, height := m.core.Wanted(), m.tip.Height+1
+	wanted := m.core.Wanted()
+	height := m.tip.Height + 1
+
 	maps.DeleteFunc(m.proposed, func(id block.ID, b *block.Block) bool { return !m.core.Holds(id) && b != m.stored })
 	maps.DeleteFunc(m.invalid, func(id block.ID, _ bool) bool { return !slices.Contains(wanted, id) })
 	m.cancelChecks(func(id block.ID, _ check) bool { return !slices.Contains(wanted, id) })
+
 	for _, id := range wanted {
 		if _, running := m.checks[id]; running || m.invalid[id] {
 			continue
 		}
+
+		// After a restart the block may be in the log, and need only the check.
 		stored := m.proposed[id]
 		fetch := func(ctx context.Context) (*block.Block, error) {
 			if stored != nil && stored.Height == height {
@@ -274,20 +351,25 @@ func (m *bftMember) updateBodies(ctx context.Context) {
 	}
 }
 
+// bodyChecked handles the result of a check that updateBodies has begun.
 func (m *bftMember) bodyChecked(_ time.Time, c bodyResult) {
-	switch {
-	case !m.endCheck(c):
-	case c.err != nil:
+	isStillWanted := m.endCheck(c)
+	if !isStillWanted {
+		return
+	}
+
+	if c.err != nil {
 		m.invalid[c.id] = true
 		proposer := m.core.Status().Leader
 		if b := m.proposed[c.id]; b != nil { // from the log, and so perhaps of an earlier round
 			proposer = b.Producer
 		}
 		m.logInvalid(m.tip.Height+1, proposer, c.err)
-	default:
-		m.proposed[c.id] = c.block.Block()
-		m.core.Checked(c.block)
+		return
 	}
+
+	m.proposed[c.id] = c.block.Block()
+	m.core.Checked(c.block)
 }
 
 func (m *bftMember) deadline() time.Time {

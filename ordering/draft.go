@@ -28,7 +28,9 @@ type drafter struct {
 
 // newDrafter returns a drafter. It returns an error if the settings are invalid, or exceed limits that can never change. Limits that
 // can change only cap the settings: a block may have lowered them, or the ledger may lack the block that has raised them.
-func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, when schedule, check func(*block.Block) error, r *chain.Rules) (*drafter, error) {
+func newDrafter(
+	key sig.Key, pool *mempool.Pool, settings CutterConfig, when schedule, check func(*block.Block) error, r *chain.Rules,
+) (*drafter, error) {
 	effective := settings.withDefaults(r.Limits)
 	if r.Amendable() {
 		effective = settings.clamped(r.Limits)
@@ -36,6 +38,7 @@ func newDrafter(key sig.Key, pool *mempool.Pool, settings CutterConfig, when sch
 	if err := effective.validate(r.Limits); err != nil {
 		return nil, fmt.Errorf("cutting blocks: %w", err)
 	}
+
 	d := &drafter{spacedSchedule: spacedSchedule{schedule: when}, key: key, pool: pool, settings: settings, check: check}
 	if check == nil {
 		d.check = d.checkAlone
@@ -56,7 +59,8 @@ func (d *drafter) checkAlone(b *block.Block) error {
 // setRules sets the rules for the next block.
 func (d *drafter) setRules(r *chain.Rules) {
 	if r != d.rules {
-		d.rules, d.cutterConfig = r, d.settings.clamped(r.Limits)
+		d.rules = r
+		d.cutterConfig = d.settings.clamped(r.Limits)
 	}
 }
 
@@ -75,7 +79,9 @@ func (d *drafter) largest() cutting.Size {
 // limited returns the configuration with the limits on the next block in place of the size of a full one.
 func (d *drafter) limited() CutterConfig {
 	cfg := d.cutterConfig
-	limit := d.limit(cutting.Size{Txs: cfg.MaxTxs, Bytes: cfg.PreferredBytes}, d.largest())
+	full := cutting.Size{Txs: cfg.MaxTxs, Bytes: cfg.PreferredBytes}
+	limit := d.limit(full, d.largest())
+
 	cfg.MaxTxs = limit.Txs
 	cfg.PreferredBytes = limit.Bytes
 	if d.maxBytes > 0 {
@@ -92,9 +98,11 @@ func (d *drafter) next(now time.Time, state *chain.State) (*valid.Block, error) 
 		return nil, nil
 	}
 
+	// The status names the bottleneck by comparing the block with what was waiting for it.
 	var pending cutting.Size
 	pending.Txs, pending.Bytes, _ = d.pool.Selectable(arrivedBy)
 	lacksGas := d.pool.ExceedsMaxGas(arrivedBy)
+
 	b, err := d.makeBlock(now, arrivedBy, state)
 	if b.Block() != nil {
 		d.gauge.noteBottleneck(now, d.bottleneck(b.Block(), pending, lacksGas))
@@ -112,10 +120,15 @@ func (d *drafter) makeBlock(now, arrivedBy time.Time, state *chain.State) (*vali
 	if len(txs) == 0 {
 		return nil, nil
 	}
+
+	// Draft signs only after the complete check: an orderer's own blocks are no exception.
 	unsigned := state.DraftBlock(now.UnixNano(), d.key.Public(), txs)
 	b, err := d.check.Draft(unsigned, d.key.SignHeader)
 	if err != nil {
-		if d.pool.DropCommitted(now, txs) { // the change of the pool wakes the orderer
+		// The ledger may have learnt of an old block only after its transactions were pooled. That is no failure: their
+		// removal changes the pool, which wakes the orderer for another draft.
+		hadCommitted := d.pool.DropCommitted(now, txs)
+		if hadCommitted {
 			return nil, nil
 		}
 		return nil, fmt.Errorf("draft of block %d, which is not signed: %w", unsigned.Height, err)

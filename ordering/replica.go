@@ -1,107 +1,23 @@
 package ordering
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"grapevine/block"
-	"grapevine/block/sig"
 	"grapevine/chain"
 	"grapevine/dissemination/deadline"
 	"grapevine/internal/ordering/bft"
 	"grapevine/internal/ordering/clearance"
-	"grapevine/mempool"
 	"grapevine/ordering/internal/logfile"
 	"grapevine/ordering/raft"
 	"grapevine/ordering/wal"
 )
-
-// Blocks spreads proposed blocks, and appends sealed ones.
-type Blocks interface {
-	// Spread checks a proposed block, keeps it until a block is sealed at its height, and sends it to all peers. It is called
-	// again for a block that gets no seal.
-	Spread(ctx context.Context, b *block.Block) error
-	// Proposed returns the proposed block with a header, as soon as this peer has it. If no peer sends it, it is requested from
-	// its producer. Unless ctx is done, an error means that the block is invalid. Only ReplicaConfig.Check shows that it is valid.
-	Proposed(ctx context.Context, h *block.SignedHeader) (*block.Block, error)
-	// Seal appends a proposed block whose parent is the tip, as soon as this peer has it, and sends the seal to other peers.
-	Seal(h uint64, id block.ID, s *block.Seal)
-}
-
-// ReplicaConfig configures a Replica. All functions are required, but for CanCheck, MayLead, KnownHeight, IsCurrent and HandOverTxs. Raft does
-// not call CommittedAt, Fetch, HandOverTxs and ShareTxs.
-type ReplicaConfig struct {
-	Key    sig.Key
-	Pool   *mempool.Pool // for each block, the caller must call Pool.Committed after the ledger has appended the block
-	Cutter CutterConfig
-	Peers  Peers // as in SoloConfig; may be nil
-	// RoundTimeout is the least time for which the orderers of BFT wait for a block before they replace the leader. They wait longer
-	// while the network is slow. They also replace a leader that leaves a transaction out for twice the time-out.
-	// Zero means 1 s, or Cutter.Timeout plus 700 ms if that is set.
-	RoundTimeout time.Duration
-	// Log is the path of the file in which the orderer stores its state. If it is empty, the state is only in memory.
-	Log string
-	// New is the operator's confirmation that the key has signed and voted nothing in this network yet. It counts only while the
-	// chain is empty. It also ends when Log is first written, which a file beside Log records.
-	New bool
-	// DropWitness is set if the home has a witness: proof that the key was generated for it, and has never voted. An orderer of BFT then
-	// needs no marker. The function deletes the witness durably. It is called when Log exists, and before the first vote leaves.
-	DropWitness func() error
-	// Reset is the operator's confirmation that no other node has the key, and that the peers know all blocks that it has
-	// signed. If the orderer's state is lost, it then takes part in its set again, as soon as Wait has returned nil.
-	Reset bool
-
-	// State returns the state of the chain. Header and Seal return the header and the seal of one of its blocks. Advanced
-	// returns a channel that is closed when the ledger appends the next block.
-	State    func() *chain.State
-	Header   func(height uint64) (block.SignedHeader, error)
-	Seal     func(height uint64) (*block.Seal, error)
-	Advanced func() <-chan struct{}
-	// Check returns an error if the ledger would not accept a block as its next one. It is the only check before a signature, and must
-	// be complete by itself, by the rules of the block's height: see dissemination.Driver.CheckNext. A draft of this orderer may be unsigned.
-	Check func(*block.Block) error
-	// CommittedAt returns the height of the block that includes a transaction, or 0.
-	CommittedAt func(block.ID) (uint64, error)
-	// CanCheck returns an error, with cause and remedy, while Check may miss that a transaction has been committed before. Meanwhile
-	// the orderer neither leads nor confirms blocks. Nil means that Check is always complete.
-	CanCheck func() error
-	// MayLead reports whether this peer is healthy enough to lead. While it is not, a leader hands over, and the orderer does not stand for
-	// election. It still confirms and signs blocks. Nil means that it may always lead.
-	MayLead func() bool
-	// Wait returns nil as soon as this peer has caught up with the others after its start, as SoloConfig.Wait does.
-	Wait func(now time.Time, height uint64) error
-	// KnownHeight returns the height that the chain had when the others answered: see StartupQuorum.KnownHeight. Nil or zero means
-	// the ledger's height when Wait returned nil.
-	KnownHeight func() uint64
-	// IsCurrent is set if the key may have voted before. It reports whether no earlier process can have signed above a block, which the
-	// heights of most peers cannot show. Until it has done so, no set of orderers counts as new.
-	IsCurrent func(now time.Time, tip block.Tip) bool
-
-	// Send sends a message to another orderer, or loses it. It never blocks.
-	Send func(to block.PublicKey, msg []byte) bool
-	// Submit sends a transaction to all pools, or loses it. It never blocks.
-	Submit func(*block.Tx)
-	// HandOverTxs sends waiting transactions to another orderer, which passes them to Pool.Owe. It never blocks. Without it, a leader may be
-	// replaced for a transaction that it has not seen.
-	HandOverTxs func(to block.PublicKey, txs []*block.Tx)
-	// ShareTxs gives the other orderers the waiting transactions that they lack.
-	ShareTxs func()
-	// Fetch is like Blocks.Proposed for a block of which only the ID is known.
-	Fetch func(ctx context.Context, height uint64, id block.ID) (*block.Block, error)
-	// Charge lowers the score of another orderer that has sent something invalid: see p2p.Host.Charge.
-	Charge func(peer block.PublicKey, why string)
-
-	Seed   uint64       // determines all random choices, together with the time; zero means a random seed
-	Logger *slog.Logger // nil discards the log lines
-}
 
 // Replica is one of several orderers. It drives the core of the protocol that the rules name, BFT or Raft, and switches when they
 // change. Every peer may run a Replica if blocks can change the orderers. It does nothing until the rules name its key and others. While
@@ -109,8 +25,8 @@ type ReplicaConfig struct {
 type Replica struct {
 	cfg      ReplicaConfig
 	inbox    *inbox
-	results  chan bodyResult
-	saved    chan error
+	results  chan bodyResult // of the checks of proposed blocks
+	saved    chan error      // the result of the running write to the log
 	freezes  chan freezing
 	handOver chan struct{}
 	stepDown chan struct{}
@@ -125,16 +41,18 @@ type Replica struct {
 	drafter  *drafter
 	proposed map[block.ID]*block.Block // blocks above the ledger, which the core may have stored at any time
 	checks   map[block.ID]check
+
 	// caughtUpAt is the height that the chain had when enough peers had answered this process. No earlier process with this key can have
 	// taken part in a set that begins above it.
 	caughtUpAt uint64
 	caughtUp   bool
 	waitsFor   error // why it has not caught up
 	waitLog    waitLog
-	mayBeOld   bool       // ReplicaConfig.IsCurrent has confirmed no block yet
-	checkedAt  uint64     // the height for which it was last called
-	leaving    bool       // HandOver has been called
-	frozen     []freezing // requests that the core has not answered
+	mayBeOld   bool   // ReplicaConfig.IsCurrent has confirmed no block yet
+	checkedAt  uint64 // the height for which it was last called
+
+	leaving bool       // HandOver has been called
+	frozen  []freezing // requests that the core has not answered
 }
 
 // member connects the core of one protocol to its Replica.
@@ -163,50 +81,64 @@ type message struct {
 
 // NewReplica returns an orderer, and opens its log if there is one. The caller must call Close.
 func NewReplica(cfg ReplicaConfig) (*Replica, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
-	cfg.Seed = cmp.Or(cfg.Seed, rand.Uint64())
-	if cfg.CanCheck == nil {
-		cfg.CanCheck = func() error { return nil }
-	}
-	if cfg.MayLead == nil {
-		cfg.MayLead = func() bool { return true }
-	}
-	cfg.New = cfg.New && !hasTrace(cfg.Log)
-	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, newSchedule(cfg.Cutter, cfg.Pool, cfg.Peers, cfg.Logger), cfg.Check, cfg.State().Rules())
+	cfg = cfg.withDefaults()
+	cfg.New = cfg.New && !hasTrace(cfg.Log) // a key is no longer new once a log has been written
+
+	when := newSchedule(cfg.Cutter, cfg.Pool, cfg.Peers, cfg.Logger)
+	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, when, cfg.Check, cfg.State().Rules())
 	if err != nil {
 		return nil, err
 	}
-	if cfg.RoundTimeout, err = roundTimeout(cfg.RoundTimeout, drafter.cutterConfig.Timeout); err != nil {
+	cfg.RoundTimeout, err = roundTimeout(cfg.RoundTimeout, drafter.cutterConfig.Timeout)
+	if err != nil {
 		return nil, err
 	}
+
 	r := &Replica{
-		cfg: cfg, drafter: drafter, mayBeOld: cfg.IsCurrent != nil,
-		inbox: newInbox(), results: make(chan bodyResult), saved: make(chan error, 1), freezes: make(chan freezing),
-		handOver: make(chan struct{}), stepDown: make(chan struct{}), left: make(chan struct{}), ended: make(chan struct{}),
-		proposed: map[block.ID]*block.Block{}, checks: map[block.ID]check{},
+		cfg:      cfg,
+		inbox:    newInbox(),
+		results:  make(chan bodyResult),
+		saved:    make(chan error, 1),
+		freezes:  make(chan freezing),
+		handOver: make(chan struct{}),
+		stepDown: make(chan struct{}),
+		left:     make(chan struct{}),
+		ended:    make(chan struct{}),
+		drafter:  drafter,
+		proposed: map[block.ID]*block.Block{},
+		checks:   map[block.ID]check{},
+		mayBeOld: cfg.IsCurrent != nil,
 	}
 	r.status.Store(&ReplicaStatus{Absent: notCaughtUp}) // until Run has begun
+	return r, r.openMember()
+}
+
+// openMember creates the member of the protocol that has written the log. Without a log it is Raft's, which the first
+// step replaces if the rules name BFT.
+func (r *Replica) openMember() error {
 	m := newRaftMember(r)
 	r.member = m
-	if cfg.Log == "" {
-		return r, nil
+	if r.cfg.Log == "" {
+		return nil
 	}
-	votes, err := openVoteLog(cfg.Log, cfg.State().Rules().Network)
+
+	votes, err := openVoteLog(r.cfg.Log, r.cfg.State().Rules().Network)
 	switch {
 	case errors.Is(err, logfile.ErrNone):
-		return r, nil
+		return nil
 	case errors.Is(err, logfile.ErrOtherMagic):
-		err = m.open()
-	case err == nil:
+		if err := m.open(); err != nil {
+			return err
+		}
+	case err != nil:
+		return err
+	default:
 		r.logTorn(votes.file.Torn)
 		r.member = newBFTMember(r, votes, &votes.state)
 	}
-	if err == nil { // the last process may have ended right after its first write
-		err = r.beginLog()
-	}
-	return r, err
+
+	// The last process may have ended right after its first write, before it recorded that the key is no longer new.
+	return r.beginLog()
 }
 
 // logTorn logs the size of a write that a crash has interrupted, if there was one.
@@ -239,6 +171,7 @@ func (r *Replica) Receive(from block.PublicKey, msg []byte) (err error) {
 	if !rules.IsOrderer(from) {
 		return nil // one of the two peers is behind
 	}
+
 	m := message{from: from}
 	if bft.IsMessage(msg) {
 		m.bft, err = bft.Decode(msg)
@@ -248,6 +181,7 @@ func (r *Replica) Receive(from block.PublicKey, msg []byte) (err error) {
 	if err != nil {
 		return err
 	}
+
 	r.inbox.add(m, len(rules.Orderers))
 	return nil
 }
@@ -262,6 +196,7 @@ func (r *Replica) HandOver(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
+
 	select {
 	case <-r.left:
 	case <-r.ended:
@@ -276,16 +211,22 @@ func (r *Replica) Run(ctx context.Context, blocks Blocks) error {
 	defer r.tasks.Wait()
 	defer cancel()
 	defer close(r.ended)
+
 	r.blocks = blocks
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	for {
 		// Get the channels before the state is read, so that no change is missed.
-		advanced, changed := r.cfg.Advanced(), r.cfg.Pool.Changed()
+		advanced := r.cfg.Advanced()
+		changed := r.cfg.Pool.Changed()
+
 		now := time.Now()
 		if err := r.step(ctx, now); err != nil {
 			return err
 		}
+
+		// Wait for the next event. A nil channel switches its case off.
 		if !r.member.watchesPool() {
 			changed = nil
 		}
@@ -294,6 +235,7 @@ func (r *Replica) Run(ctx context.Context, blocks Blocks) error {
 			timer.Reset(time.Until(at))
 			due = timer.C
 		}
+
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -329,27 +271,23 @@ func (r *Replica) step(ctx context.Context, now time.Time) error {
 	state := r.cfg.State()
 	r.drafter.follow(now, state)
 	r.drafter.pause() // until the member asks for a draft
+
 	if r.mayBeOld && state.Tip.Height > r.checkedAt {
-		r.mayBeOld, r.checkedAt = !r.cfg.IsCurrent(now, state.Tip), state.Tip.Height
+		r.mayBeOld = !r.cfg.IsCurrent(now, state.Tip)
+		r.checkedAt = state.Tip.Height
 	}
-	switch {
-	case r.caughtUp:
-	case r.isProvenCurrent() && !r.cfg.Reset:
-		r.waitsFor = nil
-	default:
-		r.waitsFor = r.cfg.Wait(now, state.Tip.Height)
+	if !r.caughtUp {
+		r.checkCaughtUp(now, state.Tip.Height)
 	}
-	if !r.caughtUp && r.waitsFor == nil {
-		r.caughtUp, r.caughtUpAt = true, state.Tip.Height
-		if r.cfg.KnownHeight != nil {
-			r.caughtUpAt = min(r.caughtUpAt, cmp.Or(r.cfg.KnownHeight(), r.caughtUpAt))
-		}
-	}
-	if m, ok := r.member.(*raftMember); ok && state.Rules().BFT && m.saving == nil {
-		if err := r.switchToBFT(m, state); err != nil {
+
+	// Both protocols use one file, so the switch waits until Raft's last write has ended.
+	old, isRaft := r.member.(*raftMember)
+	if isRaft && state.Rules().BFT && old.saving == nil {
+		if err := r.switchToBFT(old, state); err != nil {
 			return err
 		}
 	}
+
 	if err := r.member.step(ctx, now, state); err != nil {
 		return err
 	}
@@ -357,13 +295,40 @@ func (r *Replica) step(ctx context.Context, now time.Time) error {
 	return nil
 }
 
+// checkCaughtUp ends the wait after the start, or notes why it lasts. Height is that of the ledger.
+func (r *Replica) checkCaughtUp(now time.Time, height uint64) {
+	// A confirmed block replaces the reports of other peers, except before a reset: see ReplicaConfig.Reset.
+	if r.isProvenCurrent() && !r.cfg.Reset {
+		r.waitsFor = nil
+	} else {
+		r.waitsFor = r.cfg.Wait(now, height)
+	}
+	if r.waitsFor != nil {
+		return
+	}
+
+	r.caughtUp = true
+	r.caughtUpAt = height
+
+	// The chain may have grown since the peers answered. A set that has begun meanwhile is new.
+	if r.cfg.KnownHeight != nil {
+		if known := r.cfg.KnownHeight(); known > 0 {
+			r.caughtUpAt = min(height, known)
+		}
+	}
+}
+
 // deadline returns when step has to be called again, even if nothing happens. Zero means never.
 func (r *Replica) deadline(now time.Time) time.Time {
 	next := r.member.deadline()
+
+	// No channel reports that Wait or CanCheck has another answer, so they are polled.
 	if !r.caughtUp || r.status.Load().cannotCheck {
 		next = deadline.Earliest(next, now.Add(quorumPollInterval))
 	}
-	if at := r.drafter.deadline(); now.Before(at) { // afterwards, only a change of the pool can bring a block
+
+	// Once the drafter's deadline has passed, only a change of the pool can bring a block.
+	if at := r.drafter.deadline(); now.Before(at) {
 		next = deadline.Earliest(next, at)
 	}
 	return next
@@ -376,6 +341,7 @@ func (r *Replica) switchToBFT(old *raftMember, state *chain.State) error {
 	if old.log != nil && !old.log.State().Outside {
 		first = &bft.State{}
 	}
+
 	r.forget(math.MaxUint64)
 	r.answerAll(freezeResult{err: errSetEnded})
 	r.member = newBFTMember(r, newVoteLog(r.cfg.Log, state.Rules().Network), first)
@@ -387,13 +353,21 @@ func (r *Replica) isProvenCurrent() bool { return r.cfg.IsCurrent != nil && !r.m
 
 // facts returns what this process knows, apart from its log, about its part in the set that begins after a height.
 func (r *Replica) facts(p clearance.Protocol, state *chain.State, start uint64) clearance.Facts {
+	// A set is new if it began after this process. For a key that may have voted before, the heights that peers report do
+	// not show that: the set has to begin with the confirmed block, or later.
 	isNewSet := start > r.caughtUpAt
 	if r.cfg.IsCurrent != nil {
 		isNewSet = !r.mayBeOld && start >= r.checkedAt
 	}
+
 	return clearance.Facts{
-		Protocol: p, DeclaredNew: r.cfg.New, Height: state.Tip.Height, HasWitness: r.cfg.DropWitness != nil,
-		HadNoTurn: r.caughtUp && isNewSet, CaughtUp: r.caughtUp, Reset: r.cfg.Reset,
+		Protocol:    p,
+		DeclaredNew: r.cfg.New,
+		Height:      state.Tip.Height,
+		HasWitness:  r.cfg.DropWitness != nil,
+		HadNoTurn:   r.caughtUp && isNewSet,
+		CaughtUp:    r.caughtUp,
+		Reset:       r.cfg.Reset,
 	}
 }
 

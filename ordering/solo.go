@@ -69,30 +69,43 @@ func NewSolo(cfg SoloConfig) (*Solo, error) {
 	if cfg.State == nil {
 		rules = chain.FromGenesis(cfg.Genesis)
 		if key := cfg.Key.Public(); !rules.IsOrderer(key) {
-			return nil, fmt.Errorf("key %s is not the orderer's: it is that of %s, and the genesis names %s", key, genesis.PeerID(key), rules.OrdererIDs())
+			return nil, fmt.Errorf("key %s is not the orderer's: it is that of %s, and the genesis names %s",
+				key, genesis.PeerID(key), rules.OrdererIDs())
 		}
 		cfg.State = func() *chain.State { return chain.New(rules).WithTip(cfg.Tip()) }
 	} else {
 		rules = cfg.State().Rules()
 	}
+
 	if err := cfg.Lock.state.checkNetwork(cfg.Lock.path, rules.Network); err != nil {
 		return nil, err
 	}
-	if cfg.Lock.Height() > 0 { // its turn may have begun with an earlier release, or in another home
+
+	// The trace shows that the key has signed, even if the lock is lost later. It may be missing, since the turn may have
+	// begun with an earlier release, or in another home.
+	if cfg.Lock.Height() > 0 {
 		if err := leaveTrace(cfg.Lock.path); err != nil {
 			return nil, err
 		}
 	}
-	if cfg.Reset && (cfg.Lock.isAbandoned(cfg.State()) || cfg.Lock.blocksAppointment(cfg.State(), cfg.Key.Public())) { // like a lost lock, so that Wait gets the ledger's height
-		cfg.Lock = LostLock(cfg.Lock.path, rules.Network)
+
+	// A reset treats the lock of an abandoned branch as lost, so that Wait gets the ledger's height, and not the lock's.
+	if cfg.Reset {
+		isOfAnotherBranch := cfg.Lock.isAbandoned(cfg.State()) || cfg.Lock.blocksAppointment(cfg.State(), cfg.Key.Public())
+		if isOfAnotherBranch {
+			cfg.Lock = LostLock(cfg.Lock.path, rules.Network)
+		}
 	}
+
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, newSchedule(cfg.Cutter, cfg.Pool, cfg.Peers, cfg.Logger), cfg.Check, rules)
+	when := newSchedule(cfg.Cutter, cfg.Pool, cfg.Peers, cfg.Logger)
+	drafter, err := newDrafter(cfg.Key, cfg.Pool, cfg.Cutter, when, cfg.Check, rules)
 	if err != nil {
 		return nil, err
 	}
+
 	s := &Solo{cfg: cfg, drafter: drafter}
 	if cfg.Wait == nil {
 		s.cfg.Wait = func(time.Time, uint64) error { return nil }
@@ -110,9 +123,12 @@ func (s *Solo) Run(ctx context.Context, propose func(context.Context, *block.Blo
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	defer s.closeLock()
+
 	for {
 		// Get the channels before the state is read, so that no change is missed.
-		advanced, changed := s.cfg.Advanced(), s.cfg.Pool.Changed()
+		advanced := s.cfg.Advanced()
+		changed := s.cfg.Pool.Changed()
+
 		now := time.Now()
 		b, err := s.nextBlock(now)
 		if err != nil {
@@ -124,18 +140,21 @@ func (s *Solo) Run(ctx context.Context, propose func(context.Context, *block.Blo
 			}
 			continue
 		}
-		var due <-chan time.Time // nil: there is no deadline
-		deadline := s.drafter.deadline()
+
+		// There is nothing to propose. Wait for whatever may change that.
 		if s.status == notOrderer {
 			changed = nil // only a block can make this peer the orderer
 		}
+		var due <-chan time.Time // nil: there is no deadline
+		deadline := s.drafter.deadline()
 		if !s.mayStart {
 			timer.Reset(quorumPollInterval)
 			due = timer.C
-		} else if !deadline.IsZero() && now.Before(deadline) { // if the deadline has passed since now, the timer fires at once
-			timer.Reset(time.Until(deadline))
+		} else if !deadline.IsZero() && now.Before(deadline) {
+			timer.Reset(time.Until(deadline)) // fires at once if the deadline has passed meanwhile
 			due = timer.C
 		}
+
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -150,7 +169,8 @@ func (s *Solo) Run(ctx context.Context, propose func(context.Context, *block.Blo
 // closeLock ends the writes to the lock. A failure loses nothing, since the next start reads the lock's log as well.
 func (s *Solo) closeLock() {
 	if err := s.cfg.Lock.closeLog(); err != nil {
-		s.cfg.Logger.Info("the orderer's lock remains a log, which earlier releases cannot read", "lock", s.cfg.Lock.path, "err", err)
+		s.cfg.Logger.Info("the orderer's lock remains a log, which earlier releases cannot read",
+			"lock", s.cfg.Lock.path, "err", err)
 	}
 }
 
@@ -158,70 +178,99 @@ func (s *Solo) closeLock() {
 func (s *Solo) nextBlock(now time.Time) (*block.Block, error) {
 	state := s.cfg.State()
 	tip := state.Tip
-	s.drafter.setRules(state.Rules())
+	rules := state.Rules()
+	key := s.cfg.Key.Public()
+
+	s.drafter.setRules(rules)
 	s.drafter.follow(now, state)
-	s.drafter.publishLimit(len(state.Rules().Orderers) == 1 && state.Rules().IsOrderer(s.cfg.Key.Public()))
+	s.drafter.publishLimit(len(rules.Orderers) == 1 && rules.IsOrderer(key))
 	s.drafter.pause() // no deadline, unless the orderer can sign
+
 	// Wait is called before this peer is the orderer, so that it can sign as soon as the rules name it.
-	err := s.cfg.Wait(now, max(tip.Height, s.cfg.Lock.Height()))
-	s.mayStart = err == nil
-	since := state.SoloSince(s.cfg.Key.Public())
-	if since == 0 {
+	waitsFor := s.cfg.Wait(now, max(tip.Height, s.cfg.Lock.Height()))
+	s.mayStart = waitsFor == nil
+
+	turnBegins := state.SoloSince(key)
+	if turnBegins == 0 {
 		s.setStatus(notOrderer, tip)
 		return nil, nil
 	}
-	if err != nil {
-		s.setWaiting(now, tip.Height, err)
+	if waitsFor != nil {
+		s.setWaiting(now, tip.Height, waitsFor)
 		return nil, nil
 	}
 	if s.waitLog.warned {
 		s.waitLog.warned = false
 		s.cfg.Logger.Info("orderer may sign: enough peers have answered")
 	}
-	status := s.cfg.Lock.statusAt(tip)
-	if s.cfg.Lock.isAbandoned(state) {
-		status = lockAbandoned
-	}
-	isAppointed := since > 1 && tip.Height+1 == since // by the tip: all blocks above the lock are by other orderers
-	if status == lockBehind {
-		if status, err = s.raiseLock(tip, isAppointed && !s.cfg.Lock.hasBegunTurn(tip)); err != nil {
-			return nil, err
-		}
+
+	isAppointedByTip := turnBegins > 1 && turnBegins == tip.Height+1
+	status, err := s.reconcileLock(state, isAppointedByTip)
+	if err != nil {
+		return nil, err
 	}
 	s.setStatus(status, tip)
+
 	switch status {
 	case proposeAgain:
 		return s.cfg.Lock.Block(), nil
 	case canSign:
-		b, err := s.drafter.next(now, state)
-		if b == nil || err != nil {
-			return nil, err
-		}
-		if isAppointed {
-			if err := s.cfg.Lock.beginTurn(tip); err != nil {
-				return nil, err
-			}
-		}
-		if err := s.cfg.Lock.advance(b.Block()); err != nil {
-			return nil, err
-		}
-		return b.Block(), nil
+		return s.signNext(now, state, isAppointedByTip)
 	}
 	return nil, nil
 }
 
+// reconcileLock compares the lock with the ledger, and raises a lock that is behind if that is allowed.
+func (s *Solo) reconcileLock(state *chain.State, isAppointedByTip bool) (orderingStatus, error) {
+	if s.cfg.Lock.isAbandoned(state) {
+		return lockAbandoned, nil
+	}
+	status := s.cfg.Lock.statusAt(state.Tip)
+	if status != lockBehind {
+		return status, nil
+	}
+
+	// A newly appointed orderer's lock is behind because others have ordered meanwhile. That is harmless, unless the home
+	// shows that an earlier process has already signed on top of the appointment.
+	beginsNow := isAppointedByTip && !s.cfg.Lock.hasBegunTurn(state.Tip)
+	return s.raiseLock(state.Tip, beginsNow)
+}
+
+// signNext returns a new signed block if one is due, and otherwise nil.
+func (s *Solo) signNext(now time.Time, state *chain.State, isAppointedByTip bool) (*block.Block, error) {
+	b, err := s.drafter.next(now, state)
+	if b == nil || err != nil {
+		return nil, err
+	}
+
+	if isAppointedByTip {
+		if err := s.cfg.Lock.beginTurn(state.Tip); err != nil {
+			return nil, err
+		}
+	}
+
+	// The signature leaves only when the lock has the block. After a crash the orderer then proposes the same block again.
+	if err := s.cfg.Lock.advance(b.Block()); err != nil {
+		return nil, err
+	}
+	return b.Block(), nil
+}
+
 // raiseLock sets a lock that is behind the ledger to the tip, if the orderer's turn begins only now, or if the operator vouches for it.
 func (s *Solo) raiseLock(tip block.Tip, beginsNow bool) (orderingStatus, error) {
-	if clearance.Decide(clearance.Facts{Protocol: clearance.Solo, HadNoTurn: beginsNow, CaughtUp: true, Reset: s.cfg.Reset}) == clearance.Refuse {
+	facts := clearance.Facts{Protocol: clearance.Solo, HadNoTurn: beginsNow, CaughtUp: true, Reset: s.cfg.Reset}
+	if clearance.Decide(facts) == clearance.Refuse {
 		return lockBehind, nil
 	}
+
 	if err := s.cfg.Lock.reset(tip); err != nil {
 		return lockBehind, err
 	}
 	if beginsNow {
 		s.cfg.Logger.Info("this peer is the orderer now", "from_height", tip.Height+1)
 	} else {
-		s.cfg.Logger.Warn("the orderer's lock is set to the ledger's tip", "lock", s.cfg.Lock.path, "height", tip.Height, "id", tip.ID)
+		s.cfg.Logger.Warn("the orderer's lock is set to the ledger's tip",
+			"lock", s.cfg.Lock.path, "height", tip.Height, "id", tip.ID)
 	}
 	return canSign, nil
 }
@@ -278,14 +327,19 @@ func (l *Lock) statusAt(tip block.Tip) orderingStatus {
 // block by the current rules is evidence together with it.
 func (l *Lock) isAbandoned(s *chain.State) bool {
 	b := l.state.block
-	return b != nil && b.Height >= s.Tip.Height && l.state.id != s.Tip.ID && b.Params < s.Rules().Number
+	if b == nil {
+		return false
+	}
+	isOutsideChain := b.Height >= s.Tip.Height && l.state.id != s.Tip.ID
+	return isOutsideChain && b.Params < s.Rules().Number
 }
 
 // blocksAppointment reports whether the tip appoints a key, and the lock was set to another block that is not below it. Such a lock has
 // no block, so only the operator can tell that its branch is abandoned.
 func (l *Lock) blocksAppointment(s *chain.State, key block.PublicKey) bool {
 	isAppointed := s.Tip.Height > 0 && s.SoloSince(key) > s.Tip.Height
-	return isAppointed && l.state.block == nil && l.state.height >= s.Tip.Height && l.state.id != s.Tip.ID
+	isOutsideChain := l.state.height >= s.Tip.Height && l.state.id != s.Tip.ID
+	return isAppointed && l.state.block == nil && isOutsideChain
 }
 
 // Ready returns the reason why the orderer signs nothing, or nil if it signs. It is safe to call Ready during Run.
@@ -319,7 +373,9 @@ func (s *Solo) setStatus(status orderingStatus, tip block.Tip) {
 	isFirst := s.status == 0
 	s.status = status
 	s.notSigning.Store(nil)
-	log := s.cfg.Logger.With("lock", s.cfg.Lock.path, "lock_height", s.cfg.Lock.Height(), "lock_id", s.cfg.Lock.ID(), "height", tip.Height, "id", tip.ID)
+
+	log := s.cfg.Logger.With("lock", s.cfg.Lock.path, "lock_height", s.cfg.Lock.Height(), "lock_id", s.cfg.Lock.ID(),
+		"height", tip.Height, "id", tip.ID)
 	switch status {
 	case notOrderer:
 		rules := s.drafter.rules
@@ -334,16 +390,22 @@ func (s *Solo) setStatus(status orderingStatus, tip block.Tip) {
 	case proposeAgain:
 		log.Info("proposing the locked block again")
 	case lockAhead:
-		s.setNotSigning("its lock is at height %d, ahead of the ledger's %d: it waits to catch up from peers; if none has these blocks, put the ledger back, or replace this orderer with peer chain recover", s.cfg.Lock.Height(), tip.Height)
+		s.setNotSigning("its lock is at height %d, ahead of the ledger's %d: it waits to catch up from peers; "+
+			"if none has these blocks, put the ledger back, or replace this orderer with peer chain recover",
+			s.cfg.Lock.Height(), tip.Height)
 		log.Warn("orderer signs nothing: its lock is ahead of the ledger; it continues when the ledger has caught up from peers")
 	case lockBehind:
-		s.setNotSigning("its lock is at height %d, behind the ledger's %d: its home is an old copy, or another node has this key: make sure that no other node has the key, then start with --reset-lock", s.cfg.Lock.Height(), tip.Height)
+		s.setNotSigning("its lock is at height %d, behind the ledger's %d: its home is an old copy, "+
+			"or another node has this key: make sure that no other node has the key, then start with --reset-lock",
+			s.cfg.Lock.Height(), tip.Height)
 		log.Error("orderer signs nothing: the ledger has blocks that its lock does not know of, so the lock is an old copy or another node has this key; make sure that no other node has the key, then start with --reset-lock")
 	case lockAbandoned:
-		s.setNotSigning("its lock is at height %d, in a branch that the administrators have left out: start it once with --reset-lock", s.cfg.Lock.Height())
+		s.setNotSigning("its lock is at height %d, in a branch that the administrators have left out: "+
+			"start it once with --reset-lock", s.cfg.Lock.Height())
 		log.Error("orderer signs nothing: its lock is in a branch that the administrators have left out; start it once with --reset-lock")
 	case lockConflict:
-		s.setNotSigning("its lock and the ledger have different blocks at height %d: stop the other node that has this key", min(s.cfg.Lock.Height(), tip.Height))
+		s.setNotSigning("its lock and the ledger have different blocks at height %d: stop the other node that has this key",
+			min(s.cfg.Lock.Height(), tip.Height))
 		log.Error("orderer signs nothing: its lock and the ledger have different blocks at one height, so two nodes have this key or the lock is not this chain's; stop the other node")
 	}
 }

@@ -70,7 +70,7 @@ type Core struct {
 	lastCut  time.Time
 	lastTxs  int
 	growth   Growth
-	peersLag bool // they have done so since the last cut
+	peersLag bool // most peers have lagged at some time since the last cut
 }
 
 // Appended records the tip of the orderer's ledger, and the network's max_lifetime. The driver calls it before the first Decide, and
@@ -85,43 +85,68 @@ func (c *Core) Appended(now time.Time, tip block.Tip, maxLifetime uint64) {
 // In a full mesh all peers receive a transaction at about the same time, so that it is zero unless their machines are busy. Then some
 // verify it much later than the orderer, and to repair a block costs them more than the wait. In a large network blocks bring the transactions.
 func (c *Core) Settle(oldest time.Time, n Network) time.Duration {
-	if !n.FullMesh || n.Neighbours == 0 || n.Sliced || oldest.Sub(c.lastCut) >= MaxDelay {
+	hasDirectCopies := n.FullMesh && n.Neighbours > 0 && !n.Sliced
+	wasIdle := oldest.Sub(c.lastCut) >= MaxDelay
+	if !hasDirectCopies || wasIdle {
 		return 0
 	}
-	return min(max(c.load.interval()/2-n.RoundTrip/2, 0), maxSettle)
+
+	// The block's own trip gives the peers a part of that time.
+	settle := c.load.interval()/2 - n.RoundTrip/2
+	return min(max(settle, 0), maxSettle)
 }
 
 // Decide returns what to do now. The driver calls it while the orderer may propose a block, and again when the pool or the network has
 // changed.
 func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
-	if p.Txs <= 0 || p.Early && p.Full {
+	if p.Txs <= 0 {
+		return Decision{}
+	}
+	if p.Early && p.Full { // an early block has to take all transactions: see Pending.Early
 		return Decision{}
 	}
 	c.load.setNetwork(n)
-	at := now
+
+	// A full block gains nothing by waiting for more transactions.
+	dueAt := now
 	if !p.Full {
-		at = later(c.budget.nextBlock(), c.lastCut.Add(max(leastInterval(n, p.Bytes), c.load.interval())))
+		dueAt = c.collectUntil(p, n)
 	}
-	if !p.Full && max(p.Txs, c.lastTxs) > 1 { // a client that waits for each result is no load
-		at = later(at, c.lastCut.Add(min(idleFactor*n.Execution, MaxDelay)))
-	}
+
+	// Any block waits for lagging peers. That wait is bounded, so larger blocks would outrun them: the growth starts anew.
 	giveUpAt := c.lastCut.Add(maxHold(n))
 	peersLag := c.backlog.isExcessive(now, n)
-	if peersLag { // the wait for them is bounded, so that larger blocks would outrun them
+	if peersLag {
 		c.growth = Growth{}
 		c.peersLag = true
 	}
 	isHeld := peersLag && now.Before(giveUpAt)
+
 	d := Decision{Poll: c.backlog.takePoll(now, n, isHeld)}
 	switch {
 	case isHeld:
 		d.Next = earlier(giveUpAt, c.backlog.nextPoll(n))
-	case now.Before(at):
-		d.Next, d.Rationed = at, at.Equal(c.budget.nextBlock())
+	case now.Before(dueAt):
+		d.Next = dueAt
+		d.Rationed = dueAt.Equal(c.budget.nextBlock())
 	default:
 		d.Cut = true
 	}
 	return d
+}
+
+// collectUntil returns when the least interval, the budget and the application allow a block that is not full.
+func (c *Core) collectUntil(p Pending, n Network) time.Time {
+	interval := max(leastInterval(n, p.Bytes), c.load.interval())
+	at := later(c.budget.nextBlock(), c.lastCut.Add(interval))
+
+	// A client that waits for each result fills blocks of one transaction, and is no load.
+	isUnderLoad := max(p.Txs, c.lastTxs) > 1
+	if isUnderLoad {
+		forApplication := min(idleFactor*n.Execution, MaxDelay)
+		at = later(at, c.lastCut.Add(forApplication))
+	}
+	return at
 }
 
 // Limit returns the limit on the next block: see Growth.Limit.
@@ -132,8 +157,10 @@ func (c *Core) PeersLag() bool { return c.peersLag }
 
 // Cut records that this orderer has made a block.
 func (c *Core) Cut(now time.Time, height uint64, txs, bodyBytes int) {
-	c.lastCut, c.lastTxs = now, txs
+	c.lastCut = now
+	c.lastTxs = txs
 	c.peersLag = false
+
 	c.growth.Cut(Size{txs, bodyBytes})
 	c.load.cut(now, height, bodyBytes)
 	c.backlog.add(now, height, txs, bodyBytes)

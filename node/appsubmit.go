@@ -18,15 +18,20 @@ const (
 	// maxRefusalBytes limits the logs and data of the refusals in one submission.
 	maxRefusalBytes = 256 << 10
 	// A request is split into batches, called pieces. A piece is full at pieceTxs transactions or pieceBytes bytes.
-	pieceTxs, pieceBytes = 256, 128 << 10
+	pieceTxs   = 256
+	pieceBytes = 128 << 10
 )
 
 // appSubmission is a request whose transactions the application checks.
 type appSubmission struct {
 	node     *Node
-	accepted map[*block.Tx]bool // by the application
-	room     int                // see maxRefusalBytes
-	release  func()             // returns the current piece's part of the client's share
+	intake   dissemination.Intake // a copy of the node's, which calls check
+	accepted map[*block.Tx]bool   // by the application
+	room     int                  // see maxRefusalBytes
+	release  func()               // returns the current piece's part of the client's share
+	// overload is the first refusal for lack of capacity, or nil. All later pieces get it too, so that they do not
+	// overtake the refused transaction.
+	overload *mempool.Verdict
 }
 
 // submit is dissemination.Intake.Submit with the application's check. Each piece is admitted, checked and pooled before the next. So a
@@ -35,42 +40,74 @@ func (n *Node) submit(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, 
 	if n.app == nil {
 		return n.submitUnchecked(ctx, txs)
 	}
-	intake, s := *n.intake, &appSubmission{node: n, accepted: map[*block.Tx]bool{}, room: maxRefusalBytes}
-	intake.CheckBatch = s.check
+
+	s := &appSubmission{node: n, intake: *n.intake, accepted: map[*block.Tx]bool{}, room: maxRefusalBytes}
+	s.intake.CheckBatch = s.check
+
 	all := make([]mempool.Verdict, len(txs))
-	var overload *mempool.Verdict // of a piece, which later ones must not overtake
 	for _, p := range pieces(txs) {
-		if s.release = func() {}; overload == nil && p.txs[0].Kind == block.KindPayload {
-			var err error
-			if s.release, err = n.shares.acquire(ctx, p.bytes); errors.Is(err, dissemination.ErrBusy) {
-				overload = &mempool.Verdict{Status: mempool.Refused, Err: err}
-			} else if err != nil {
-				return nil, err
-			}
-		}
-		if overload != nil {
-			for k, i := range p.indexes {
-				if all[i] = *overload; n.isCommitted(p.txs[k]) {
-					all[i] = mempool.Verdict{Status: mempool.Committed}
-				}
-			}
-			continue
-		}
-		verdicts, err := intake.Submit(ctx, p.txs)
-		s.release()
-		if n.reportRefusals(p.txs, verdicts, func(t *block.Tx) bool { return s.accepted[t] }); err != nil {
+		verdicts, err := s.submitPiece(ctx, p)
+		if err != nil {
 			return nil, err
 		}
 		for k, i := range p.indexes {
-			if all[i] = verdicts[k]; overload == nil && txs[i].Kind == block.KindPayload && isOverload(all[i]) {
-				overload = &all[i]
-			}
+			all[i] = verdicts[k]
 		}
 	}
 	return all, nil
 }
 
-// submitUnchecked is submit for a node without an application.
+// submitPiece returns a verdict for each transaction of a piece.
+func (s *appSubmission) submitPiece(ctx context.Context, p piece) ([]mempool.Verdict, error) {
+	if s.overload != nil {
+		return s.refuse(p), nil
+	}
+
+	// Only payloads wait for the application, and so count against the client's share.
+	hasPayloads := p.txs[0].Kind == block.KindPayload
+	s.release = func() {}
+	if hasPayloads {
+		release, err := s.node.shares.acquire(ctx, p.bytes)
+		if errors.Is(err, dissemination.ErrBusy) {
+			s.overload = &mempool.Verdict{Status: mempool.Refused, Err: err}
+			return s.refuse(p), nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		s.release = release
+	}
+
+	verdicts, err := s.intake.Submit(ctx, p.txs)
+	s.release() // in case Submit has not called check
+	s.node.reportRefusals(p.txs, verdicts, func(t *block.Tx) bool { return s.accepted[t] })
+	if err != nil {
+		return nil, err
+	}
+
+	if hasPayloads {
+		if i := slices.IndexFunc(verdicts, isOverload); i >= 0 {
+			s.overload = new(verdicts[i])
+		}
+	}
+	return verdicts, nil
+}
+
+// refuse returns the verdicts of a piece after an overload. A committed transaction is still reported as such.
+func (s *appSubmission) refuse(p piece) []mempool.Verdict {
+	verdicts := make([]mempool.Verdict, len(p.txs))
+	for i, t := range p.txs {
+		if s.node.isCommitted(t) {
+			verdicts[i] = mempool.Verdict{Status: mempool.Committed}
+		} else {
+			verdicts[i] = *s.overload
+		}
+	}
+	return verdicts
+}
+
+// submitUnchecked is submit for a node without an application. It too refuses payloads while the orderers'
+// applications are overloaded.
 func (n *Node) submitUnchecked(ctx context.Context, txs []*block.Tx) ([]mempool.Verdict, error) {
 	intake := *n.intake
 	intake.CheckBatch = func(_ context.Context, payloads []*block.Tx) []error {
@@ -82,7 +119,7 @@ func (n *Node) submitUnchecked(ctx context.Context, txs []*block.Tx) ([]mempool.
 	return intake.Submit(ctx, txs)
 }
 
-// piece is a part of a request.
+// piece is a part of a request. It has either only payloads, or none.
 type piece struct {
 	txs     []*block.Tx
 	indexes []int // in the request
@@ -91,7 +128,7 @@ type piece struct {
 
 // pieces divides a request. The first piece has all that is no payload, since Intake limits the look-ups of changes by the call.
 func pieces(txs []*block.Tx) []piece {
-	list := make([]piece, 2)
+	list := make([]piece, 2) // one for the other kinds, and the first one for payloads
 	for i, t := range txs {
 		p := &list[len(list)-1]
 		if t.Kind != block.KindPayload {
@@ -100,14 +137,19 @@ func pieces(txs []*block.Tx) []piece {
 			list = append(list, piece{})
 			p = &list[len(list)-1]
 		}
-		p.txs, p.indexes, p.bytes = append(p.txs, t), append(p.indexes, i), p.bytes+t.Size()
+
+		p.txs = append(p.txs, t)
+		p.indexes = append(p.indexes, i)
+		p.bytes += t.Size()
 	}
 	return slices.DeleteFunc(list, func(p piece) bool { return len(p.txs) == 0 })
 }
 
 // isOverload reports whether a transaction is refused because this peer cannot take any now.
 func isOverload(v mempool.Verdict) bool {
-	return errors.Is(v.Err, dissemination.ErrBusy) || errors.Is(v.Err, mempool.ErrFull) || refusal.Given(v.Err) == refusal.AppUnavailable
+	return errors.Is(v.Err, dissemination.ErrBusy) ||
+		errors.Is(v.Err, mempool.ErrFull) ||
+		refusal.Given(v.Err) == refusal.AppUnavailable
 }
 
 // isCommitted reports whether the ledger has a transaction. If it cannot be read, the pool reports that.
@@ -121,23 +163,29 @@ func (n *Node) isCommitted(t *block.Tx) bool {
 func (s *appSubmission) check(ctx context.Context, all []*block.Tx) []error {
 	defer s.release() // the journal's sync need not hold up the client's other requests
 	n := s.node
+
 	errs := n.pool.Admits(all)
 	var txs []*block.Tx
 	var indexes []int // in all
 	for i, t := range all {
-		if _, isLocal, _ := n.pool.Arrived(t.ID()); errs[i] == nil && !isLocal && !n.isCommitted(t) {
-			txs, indexes = append(txs, t), append(indexes, i)
+		_, isResubmitted, _ := n.pool.Arrived(t.ID()) // a client of this node has submitted it before
+		if errs[i] == nil && !isResubmitted && !n.isCommitted(t) {
+			txs = append(txs, t)
+			indexes = append(indexes, i)
 		}
 	}
+
 	list, err := n.checkInApp(ctx, txs)
 	gateway.Checked(ctx, txs, list)
+
 	for k, i := range indexes {
 		switch {
-		case k >= len(list):
+		case k >= len(list): // the application has not checked it
 			errs[i] = err
 		case list[k].Code != 0:
 			r := results.Bound(list[k], s.room).Result
-			errs[i], s.room = &app.Refusal{Result: r}, s.room-len(r.Log)-len(r.Data)
+			errs[i] = &app.Refusal{Result: r}
+			s.room -= len(r.Log) + len(r.Data)
 		default:
 			s.accepted[txs[k]] = true
 		}
@@ -167,7 +215,11 @@ func (n *Node) poolChecked(ctx context.Context, txs []*block.Tx) {
 // the submission has not received may still be on its way there.
 func (n *Node) reportRefusals(txs []*block.Tx, verdicts []mempool.Verdict, isAccepted func(*block.Tx) bool) {
 	for i, t := range txs {
-		if isAccepted(t) && (verdicts == nil || verdicts[i].Status == mempool.Refused) && !n.pool.Has(t.ID()) {
+		if !isAccepted(t) {
+			continue
+		}
+		isRefused := verdicts == nil || verdicts[i].Status == mempool.Refused // nil: the whole submission has failed
+		if isRefused && !n.pool.Has(t.ID()) {
 			n.app.NotPooled(t)
 		}
 	}

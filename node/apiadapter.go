@@ -65,38 +65,67 @@ func (n *Node) onReported(list []arrival.Reported, pooled []arrival.Pooled) {
 	views := make([]*apipb.Arrival, len(list))
 	for i, r := range list {
 		views[i] = api.NewArrival(r.Accepted)
-		views[i].PeerId, views[i].Reporter = string(r.Peer), string(r.Reporter)
+		views[i].PeerId = string(r.Peer)
+		views[i].Reporter = string(r.Reporter)
 	}
 	if len(views) > 0 {
 		n.arrivals.Add(views...)
 	}
+
 	for _, p := range pooled {
-		n.arrivals.AddPooled(&apipb.Pooled{PeerId: string(p.Peer), Id: p.Tx.String(), At: p.At.UTC().Format(time.RFC3339Nano)})
+		n.arrivals.AddPooled(&apipb.Pooled{PeerId: string(p.Peer), Id: p.Tx.String(), At: apiTime(p.At)})
 	}
 }
 
+// apiTime formats a time for the API's messages.
+func apiTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
+// status returns the part of the API's status that is in neither the ledger nor the pool.
 func (n *Node) status() api.Status {
 	now := time.Now()
 	o := n.monitor.status(now)
 	throughput := n.throughput()
+
 	return api.Status{
-		PeerID: string(n.ID()), Name: n.nameOf(n.ID()), Software: n.cfg.Software, Mode: n.cfg.Protocol.Fresh.Mode.String(), Addrs: n.Addrs(),
-		Neighbours: len(n.Neighbours()), Started: n.started,
-		Orderers: o.apiOrderers(now), Leader: string(o.leader), Term: o.term, Halted: n.driver.Halted(), Backfill: n.driver.Backfill().String(),
-		BFT: o.apiBFT(), Warning: n.monitor.quorumWarning(o, now),
-		Bottleneck: throughput.Bottleneck, BlockLimit: throughput.BlockLimit,
+		PeerID:     string(n.ID()),
+		Name:       n.nameOf(n.ID()),
+		Software:   n.cfg.Software,
+		Mode:       n.cfg.Protocol.Fresh.Mode.String(),
+		Addrs:      n.Addrs(),
+		Neighbours: len(n.Neighbours()),
+		Started:    n.started,
+		Orderers:   o.apiOrderers(now),
+		Leader:     string(o.leader),
+		Term:       o.term,
+		Halted:     n.driver.Halted(),
+		Backfill:   n.driver.Backfill().String(),
+		BFT:        o.apiBFT(),
+		Warning:    n.monitor.quorumWarning(o, now),
+		Bottleneck: throughput.Bottleneck,
+		BlockLimit: throughput.BlockLimit,
 	}
 }
 
+// members returns all known members, this node included.
 func (n *Node) members() []api.Member {
 	var out []api.Member
 	now := time.Now()
 	for _, m := range n.host.Members() {
 		out = append(out, api.Member{
-			PeerID: string(m.Peer), State: m.State, Neighbour: m.Neighbour, Addrs: m.Addrs,
-			Height: m.Height, Base: m.Base, Software: m.Software, Silent: m.Silent(now),
-			Protocol: m.Protocol, Self: m.Peer == n.ID(), Ahead: m.ClockOffset, RoundTrip: 2 * n.host.Path(m.Peer).Delay,
-			Name: m.Name, Tags: m.Tags,
+			PeerID:    string(m.Peer),
+			State:     m.State,
+			Neighbour: m.Neighbour,
+			Addrs:     m.Addrs,
+			Height:    m.Height,
+			Base:      m.Base,
+			Software:  m.Software,
+			Silent:    m.Silent(now),
+			Protocol:  m.Protocol,
+			Self:      m.Peer == n.ID(),
+			Ahead:     m.ClockOffset,
+			RoundTrip: 2 * n.host.Path(m.Peer).Delay,
+			Name:      m.Name,
+			Tags:      m.Tags,
 		})
 	}
 	return out
@@ -109,16 +138,27 @@ func (n *Node) memberDetails(p string) *apipb.GetMemberResponse {
 	if !d.Known {
 		return nil
 	}
+
 	view := func(j p2p.Judgement) *apipb.Judgement {
-		v := &apipb.Judgement{At: j.At.UTC().Format(time.RFC3339Nano), State: j.State, Silent: int64(j.Silent), Phi: j.Phi}
+		v := &apipb.Judgement{At: apiTime(j.At), State: j.State, Silent: int64(j.Silent), Phi: j.Phi}
 		for _, by := range j.Accusers {
 			v.Accusers = append(v.Accusers, string(by))
 		}
 		return v
 	}
+
 	res := &apipb.GetMemberResponse{
-		PeerId: p, Addrs: d.Addrs, Neighbour: d.Neighbour, ClockAhead: int64(d.ClockOffset), Pause: int64(d.Interval),
-		Now: view(d.Now), SuspectedBy: uint32(d.Accusers), Voters: uint32(d.Voters), TwoFaced: d.Equivocated, Name: d.Name, Tags: d.Tags,
+		PeerId:      p,
+		Addrs:       d.Addrs,
+		Neighbour:   d.Neighbour,
+		ClockAhead:  int64(d.ClockOffset),
+		Pause:       int64(d.Interval),
+		Now:         view(d.Now),
+		SuspectedBy: uint32(d.Accusers),
+		Voters:      uint32(d.Voters),
+		TwoFaced:    d.Equivocated,
+		Name:        d.Name,
+		Tags:        d.Tags,
 	}
 	for _, j := range d.History {
 		res.History = append(res.History, view(j))
@@ -132,6 +172,7 @@ func (n *Node) network() *apipb.GetNetworkResponse {
 	view := func(t membership.Totals) *apipb.Totals {
 		return &apipb.Totals{Members: t.Members, MeanLag: t.Lag, MostLag: t.MaxLag, PoolTxs: t.Pool, PoolBytes: t.PoolBytes}
 	}
+
 	t := n.host.Totals()
 	res := &apipb.GetNetworkResponse{Seen: view(t.FromView)}
 	if t.Known {
@@ -148,15 +189,18 @@ func (n *Node) Broadcast(name string, payload []byte) error { return n.host.Broa
 // broadcast calls Broadcast, and converts its errors to the API's errors.
 func (n *Node) broadcast(name string, payload []byte) error {
 	err := n.Broadcast(name, payload)
-	isTemporary := errors.Is(err, membership.ErrTooManyEvents) || errors.Is(err, p2p.ErrNotRunning) || errors.Is(err, p2p.ErrNoNeighbours)
+	isTemporary := errors.Is(err, membership.ErrTooManyEvents) ||
+		errors.Is(err, p2p.ErrNotRunning) ||
+		errors.Is(err, p2p.ErrNoNeighbours)
 	if isTemporary {
 		return fmt.Errorf("%w: %w", api.ErrLater, err)
 	}
 	return err
 }
 
+// onEvent stores a member's event for the API's streams and for deliverEvents.
 func (n *Node) onEvent(e Event) {
-	n.events.Add(&apipb.Event{PeerId: string(e.From), Name: e.Name, Payload: e.Payload, Heard: time.Now().UTC().Format(time.RFC3339Nano)})
+	n.events.Add(&apipb.Event{PeerId: string(e.From), Name: e.Name, Payload: e.Payload, Heard: apiTime(time.Now())})
 }
 
 // deliverEvents calls Config.OnEvent for each event.
@@ -175,9 +219,14 @@ func (n *Node) deliverEvents(ctx context.Context) error {
 // fillMemberInfo adds the node's state to its member record.
 func (n *Node) fillMemberInfo(info *membership.Info) {
 	tip := n.ledger.Tip()
-	info.Height, info.Tip, info.Base = tip.Height, tip.ID, n.ledger.Base()
+	info.Height = tip.Height
+	info.Tip = tip.ID
+	info.Base = n.ledger.Base()
+
 	count, size, _ := n.pool.Pending()
-	info.Pool, info.PoolSize = uint64(count), uint64(size)
+	info.Pool = uint64(count)
+	info.PoolSize = uint64(size)
+
 	info.Orderer = n.isOrderer()
 	if n.cfg.APIPublic {
 		info.API = n.APIAddr()

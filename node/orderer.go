@@ -32,6 +32,7 @@ func (n *Node) onOrdering(from wire.PeerID, msg []byte) error {
 	if n.consensus == nil {
 		return nil
 	}
+
 	for _, key := range n.rules().Orderers {
 		if p2p.PeerIDFromKey(key) == from {
 			return n.consensus.Receive(key, msg)
@@ -40,14 +41,17 @@ func (n *Node) onOrdering(from wire.PeerID, msg []byte) error {
 	return nil // one of the two peers may be behind
 }
 
-// openOrderer creates the orderer, which signs nothing until the chain's rules name this node's key.
+// openOrderer creates the orderer, which signs nothing until the chain's rules name this node's key. The comment
+// of package clearance explains what else it waits for.
 func (n *Node) openOrderer() (err error) {
 	var gate *founders.Gate
 	if n.cfg.Dir != "" && !n.cfg.Alone {
-		if gate, err = founders.Load(n.cfg.Dir, string(n.ID())); err != nil {
+		gate, err = founders.Load(n.cfg.Dir, string(n.ID()))
+		if err != nil {
 			return err
 		}
 	}
+
 	n.orderer = n.cfg.Orderer
 	if c, ok := n.orderer.(Consenter); ok {
 		c.Join(n.driver.SendOrdering)
@@ -55,7 +59,16 @@ func (n *Node) openOrderer() (err error) {
 	if n.orderer == nil {
 		n.orderer, err = n.newChainOrderer(gate)
 	}
-	n.monitor = &ordererMonitor{view: &n.view, catchup: &n.catchup, pool: n.pool, disk: n.disk, orderer: n.orderer, consensus: n.consensus, founders: gate}
+
+	n.monitor = &ordererMonitor{
+		view:      &n.view,
+		catchup:   &n.catchup,
+		pool:      n.pool,
+		disk:      n.disk,
+		orderer:   n.orderer,
+		consensus: n.consensus,
+		founders:  gate,
+	}
 	return err
 }
 
@@ -69,26 +82,40 @@ func (n *Node) newSolo(gate *founders.Gate, call *rollCall, check func(*block.Bl
 	case noLock != nil:
 		return nil, noLock
 	}
-	quorum, _ := n.startupQuorum(gate, call, noLock != nil)
+
+	startup := n.startupQuorum(gate, call, noLock != nil)
 	call.core.NoLock = noLock
 	mayStart := func(now time.Time, height uint64) error {
 		if err := n.driver.Halted(); err != nil { // nobody would append the block
 			return err
 		}
-		if err := call.wait(now, height, quorum(now, height)); err != nil {
+		noQuorum := startup.wait(now, height)
+		if err := call.wait(now, height, noQuorum); err != nil {
 			return err
 		}
 		return n.canCheck()
 	}
+
 	return ordering.NewSolo(ordering.SoloConfig{
-		Key: n.cfg.Key, State: n.ledger.State, Lock: lock, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app},
-		Advanced: n.ledger.Advanced, Await: n.ledger.Await, Check: check, Logger: n.cfg.Logger,
-		Reset: n.cfg.ResetLock, Wait: mayStart,
+		Key:      n.cfg.Key,
+		State:    n.ledger.State,
+		Lock:     lock,
+		Pool:     n.pool,
+		Cutter:   n.cfg.Cutter,
+		Peers:    pace{n.driver.Peers(), n.app},
+		Advanced: n.ledger.Advanced,
+		Await:    n.ledger.Await,
+		Check:    check,
+		Logger:   n.cfg.Logger,
+		Reset:    n.cfg.ResetLock,
+		Wait:     mayStart,
 	})
 }
 
 // errLacksTxIDs is why an orderer whose ledger begins at a recent snapshot signs nothing.
-var errLacksTxIDs = errors.New("its ledger lacks the transaction IDs of the last max_lifetime blocks, so that it cannot recognize a repeated transaction: it fetches them from other peers; if this lasts, start a peer that has these blocks, or import them from an archive")
+var errLacksTxIDs = errors.New("its ledger lacks the transaction IDs of the last max_lifetime blocks, " +
+	"so that it cannot recognize a repeated transaction: it fetches them from other peers; " +
+	"if this lasts, start a peer that has these blocks, or import them from an archive")
 
 // canCheck returns an error if the ledger may accept a block with a transaction that has been committed before.
 func (n *Node) canCheck() error {
@@ -107,58 +134,92 @@ type chainOrderer struct {
 	rules     func() *chain.Rules
 }
 
+// newChainOrderer returns the built-in orderer, and sets n.consensus.
 func (n *Node) newChainOrderer(gate *founders.Gate) (Orderer, error) {
+	// The roll call judges the home by its files, so it comes before the lock and the log are opened.
 	call, err := n.openRollCall()
 	if err != nil {
 		return nil, err
 	}
+
 	closing := &ownClosing{node: n}
-	var isCurrent func(time.Time, block.Tip) bool
-	if !call.core.IsAlone && (call.core.MayBeOld || !call.hasWitness) { // whichever files it has, the key may have voted in sets that most peers lack
-		isCurrent = func(now time.Time, tip block.Tip) bool {
-			height := closing.height()
-			return height > 0 && tip.Height >= height || call.isCurrent(now, tip)
-		}
-	}
 	solo, err := n.newSolo(gate, call, closing.check)
 	if err != nil {
 		return nil, err
 	}
-	var dropWitness func() error
-	if call.hasWitness {
-		dropWitness = func() error { return witness.Drop(n.cfg.Dir) }
-	}
-	wait, knownHeight := n.startupQuorum(gate, call, true)
-	if n.cfg.ResetLock && !call.core.IsAlone && !call.core.DeclaredNew {
-		wait = call.beforeReset(wait)
-	}
+
+	own := &ownSubmissions{submit: n.Submit, log: n.log}
+	own.ctx, own.cancel = context.WithCancel(n.runContext)
+	n.closers = append(n.closers, own.close)
+
 	newConsensus := n.cfg.NewConsensus
 	if newConsensus == nil {
 		newConsensus = func(cfg ordering.ReplicaConfig) (ordering.Consensus, error) { return ordering.NewReplica(cfg) }
 	}
-	own := &ownSubmissions{submit: n.Submit, log: n.log}
-	own.ctx, own.cancel = context.WithCancel(n.runContext)
-	n.closers = append(n.closers, own.close)
-	consensus, err := newConsensus(ordering.ReplicaConfig{
-		Key: n.cfg.Key, Pool: n.pool, Cutter: n.cfg.Cutter, Peers: pace{n.driver.Peers(), n.app}, Log: n.path(homefile.VoteLog), Seed: n.cfg.Seed, Logger: n.cfg.Logger,
-		New: call.core.DeclaredNew, IsCurrent: isCurrent, DropWitness: dropWitness, Reset: n.cfg.ResetLock,
-		Wait: wait, KnownHeight: func() uint64 { return cmp.Or(closing.parent(), knownHeight()) },
-		State: n.ledger.State, Header: n.ledger.Header, Seal: n.ledger.Seal, Advanced: n.ledger.Advanced, Check: n.driver.CheckNext, CanCheck: n.canCheck,
-		RoundTimeout: n.cfg.RoundTimeout, CommittedAt: n.committedAt, ShareTxs: n.driver.CompareWithOrderers, Fetch: proposals{n.driver}.byID,
-		HandOverTxs: n.driver.HandOverTxs,
-		MayLead:     func() bool { return n.disk.Err() == nil },
-		Send:        func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },
-		Submit:      own.begin,
-		Charge:      func(peer block.PublicKey, why string) { n.host.Charge(p2p.PeerIDFromKey(peer), p2p.Invalid, why) },
-	})
+	cfg := n.replicaConfig(gate, call, closing)
+	cfg.Submit = own.begin
+	consensus, err := newConsensus(cfg)
 	if err != nil {
 		return nil, err
 	}
 	if c, ok := consensus.(io.Closer); ok {
 		n.closers = append(n.closers, c.Close)
 	}
+
 	n.consensus = consensus
-	return &chainOrderer{solo, consensus, proposals{n.driver}, n.rules}, nil
+	return &chainOrderer{solo: solo, consensus: consensus, blocks: proposals{n.driver}, rules: n.rules}, nil
+}
+
+// replicaConfig connects one of several orderers to the node's other parts. The caller sets Submit.
+func (n *Node) replicaConfig(gate *founders.Gate, call *rollCall, closing *ownClosing) ordering.ReplicaConfig {
+	var dropWitness func() error
+	if call.hasWitness {
+		dropWitness = func() error { return witness.Drop(n.cfg.Dir) }
+	}
+
+	const isReplica = true
+	startup := n.startupQuorum(gate, call, isReplica)
+	wait := startup.wait
+	mayForgetVotes := n.cfg.ResetLock && !call.core.DeclaredNew
+	if mayForgetVotes && !call.core.IsAlone {
+		wait = call.beforeReset(wait)
+	}
+
+	return ordering.ReplicaConfig{
+		Key:          n.cfg.Key,
+		Pool:         n.pool,
+		Cutter:       n.cfg.Cutter,
+		RoundTimeout: n.cfg.RoundTimeout,
+		Seed:         n.cfg.Seed,
+		Logger:       n.cfg.Logger,
+
+		// Whether it may vote and lead.
+		Log:         n.path(homefile.VoteLog),
+		New:         call.core.DeclaredNew,
+		IsCurrent:   call.isCurrentFunc(closing),
+		DropWitness: dropWitness,
+		Reset:       n.cfg.ResetLock,
+		Wait:        wait,
+		KnownHeight: func() uint64 { return cmp.Or(closing.parent(), startup.quorum.KnownHeight()) },
+		MayLead:     func() bool { return n.disk.Err() == nil },
+
+		// The chain.
+		State:       n.ledger.State,
+		Header:      n.ledger.Header,
+		Seal:        n.ledger.Seal,
+		Advanced:    n.ledger.Advanced,
+		Check:       n.driver.CheckNext,
+		CanCheck:    n.canCheck,
+		CommittedAt: n.committedAt,
+
+		// The other peers.
+		Peers:       pace{n.driver.Peers(), n.app},
+		ShareTxs:    n.driver.CompareWithOrderers,
+		Fetch:       proposals{n.driver}.byID,
+		HandOverTxs: n.driver.HandOverTxs,
+		Send:        func(to block.PublicKey, msg []byte) bool { return n.driver.SendOrdering(p2p.PeerIDFromKey(to), msg) },
+		Charge:      func(peer block.PublicKey, why string) { n.host.Charge(p2p.PeerIDFromKey(peer), p2p.Invalid, why) },
+	}
 }
 
 // ownSubmissions runs the submissions of the orderer's own transactions. The orderer repeats one that is lost.
@@ -178,6 +239,7 @@ func (s *ownSubmissions) begin(t *block.Tx) {
 	if s.ctx.Err() != nil {
 		return
 	}
+
 	s.running.Go(func() {
 		verdicts, err := s.submit(s.ctx, []*block.Tx{t})
 		if err == nil {
@@ -229,7 +291,10 @@ func (p proposals) Proposed(ctx context.Context, h *block.SignedHeader) (*block.
 // byID is ordering.ReplicaConfig.Fetch.
 func (p proposals) byID(ctx context.Context, height uint64, id block.ID) (*block.Block, error) {
 	b, err := p.ProposedByID(ctx, height, id)
-	if err != nil && !errors.Is(err, dissemination.ErrInvalidProposal) { // the node is stopping
+
+	// The caller takes any error before the end of ctx for an invalid block.
+	isStopping := err != nil && !errors.Is(err, dissemination.ErrInvalidProposal)
+	if isStopping {
 		<-ctx.Done()
 	}
 	return b, err
@@ -237,18 +302,30 @@ func (p proposals) byID(ctx context.Context, height uint64, id block.ID) (*block
 
 // openLock opens the solo orderer's lock, or begins a new one. The error matches ordering.ErrNoLock if the orderer must not sign.
 func (n *Node) openLock(state *chain.State) (*ordering.Lock, error) {
-	path, network := n.path(lockFile), n.cfg.Genesis.ID()
+	path := n.path(lockFile)
+	network := n.cfg.Genesis.ID()
 	if path == "" {
 		return ordering.MemoryLock(network), nil
 	}
+
 	lock, err := ordering.OpenLock(path)
-	switch action := clearance.Decide(clearance.Facts{
-		Protocol: clearance.Solo, HasRecord: !errors.Is(err, ordering.ErrNoLock), DeclaredNew: n.cfg.NewChain, Height: state.Tip.Height, Reset: n.cfg.ResetLock,
-		HadNoTurn: !hasHadSoloTurn(state, n.cfg.Key.Public()), CaughtUp: true, // a Solo waits by itself, whatever its lock
-	}); {
-	case action != clearance.Begin && action != clearance.Forget:
+	action := clearance.Decide(clearance.Facts{
+		Protocol:    clearance.Solo,
+		HasRecord:   !errors.Is(err, ordering.ErrNoLock),
+		DeclaredNew: n.cfg.NewChain,
+		Height:      state.Tip.Height,
+		Reset:       n.cfg.ResetLock,
+		HadNoTurn:   !hasHadSoloTurn(state, n.cfg.Key.Public()),
+		CaughtUp:    true, // a Solo waits by itself, whatever its lock
+	})
+	beginsEmpty := action == clearance.Begin || action == clearance.Forget
+	if !beginsEmpty {
 		return lock, err
-	case !n.cfg.NewChain || state.Tip.Height > 0: // no file, since the next start would take it for the operator's word
+	}
+
+	// Create the file only for a new chain: the next start reads it as a declaration that this key has never signed.
+	isDeclaredNew := n.cfg.NewChain && state.Tip.Height == 0
+	if !isDeclaredNew {
 		return ordering.LostLock(path, network), nil
 	}
 	if err := ordering.CreateLock(path, network); err != nil {
@@ -260,5 +337,7 @@ func (n *Node) openLock(state *chain.State) (*ordering.Lock, error) {
 // hasHadSoloTurn reports whether a key is the only orderer's, and may have signed: it is that of the genesis, or has signed the tip.
 func hasHadSoloTurn(state *chain.State, key block.PublicKey) bool {
 	since := state.SoloSince(key)
-	return since == 1 || since > 0 && since <= state.Tip.Height
+	isNamedByGenesis := since == 1
+	hasSignedTip := since > 0 && since <= state.Tip.Height
+	return isNamedByGenesis || hasSignedTip
 }

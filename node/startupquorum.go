@@ -28,64 +28,119 @@ var errNotOrderer = errors.New("this peer is not an orderer")
 // redialTime is the time within which every running peer dials an address that it knows: the longest back-off, and a failed dial.
 const redialTime = upkeep.MaxDelay + upkeep.DialTimeout
 
-// startupQuorum returns the functions ReplicaConfig.Wait and ReplicaConfig.KnownHeight of this node's orderer. The first one returns an error until
-// the startup quorum is reached: see ordering.StartupQuorum. IsReplica is false for a solo orderer with a lock. A replica always has to reach the height
-// that most peers report: blocks that the ledger lacks may name several orderers, even if the ledger's rules name one.
-func (n *Node) startupQuorum(gate *founders.Gate, call *rollCall, isReplica bool) (wait func(now time.Time, height uint64) error, knownHeight func() uint64) {
-	quorum := &ordering.StartupQuorum{
-		Alone: n.cfg.Alone || n.cfg.Dir == "", Degree: cmp.Or(n.cfg.Neighbours, membership.DefaultActive),
-	}
-	initialized, aloneFile := false, n.path(homefile.Alone)        // the file shows that the orderer has waited for other peers, and none has connected
-	isBare := n.ledger.Tip().Height == 0 && !call.core.DeclaredNew // it may have been restored from its key
-	markListsPeers := len(call.listed) > 0
-	var listenUntil time.Time
-	wait = func(now time.Time, height uint64) error {
-		if !initialized {
-			tip := n.ledger.Tip().Height
-			ledgerComplete := tip > 0 && height <= tip+1 // a crash during a write may leave the ledger one block behind the lock
-			knowsNobody := !n.host.HasPeersToDial() && len(n.host.Expected()) == 0
-			if quorum.NoKnownPeers = ledgerComplete && knowsNobody && !markListsPeers; isBare && knowsNobody {
-				listenUntil = now.Add(redialTime)
-			}
-			if _, err := os.Stat(aloneFile); err == nil && quorum.NoKnownPeers {
-				quorum.Alone = true
-			}
-			initialized = true
-		}
-		if quorum.Reached() {
-			return nil
-		}
-		if err := gate.Wait(height, n.reportedHeights); err != nil {
-			return err
-		}
-		if now.Before(listenUntil) { // the first to connect may be a newcomer
-			return fmt.Errorf("this home knows no other peer, so it waits %v for all of them to connect: name one with --bootstrap; a network of one peer starts with --alone", redialTime)
-		}
-		rules := n.rules()
-		quorum.Listed, quorum.Growing, quorum.Byzantine = rules.Permissioned, isReplica || len(rules.Orderers) > 1, rules.BFT
-		quorum.TipTime = time.Unix(0, n.ledger.Tip().TimeNano)
+// startupWait drives an ordering.StartupQuorum. The solo orderer and the replica each own one.
+type startupWait struct {
+	node   *Node
+	gate   *founders.Gate
+	quorum ordering.StartupQuorum
 
-		// A key that has never voted cannot contradict itself, so a new network need not wait for its plain members.
-		hasNeverVoted := call.hasWitness && !n.cfg.ResetLock
-		needsOnlyOrderers := isReplica && hasNeverVoted && rules.BFT && len(rules.Orderers) > 1 && rules.IsOrderer(n.key)
-		members := n.quorumMembers(needsOnlyOrderers)
-		if quorum.NoKnownPeers && len(members) == 0 && !n.isOrderer() {
-			return errNotOrderer
-		}
-		err := quorum.Wait(now, height, n.driver.HighestSigned(), members)
-		if err == nil && quorum.Alone {
-			err := durable.Create(aloneFile, nil, 0o644)
-			if errors.Is(err, fs.ErrExist) { // there are two such functions, and the other one has been here
-				return nil
-			}
-			n.cfg.Logger.Warn("the orderer signs alone: no other peer has come, and its home has never known one")
-			if err != nil {
-				n.cfg.Logger.Warn("cannot save that the orderer is alone", "err", err)
-			}
-		}
+	// isReplica is false for a solo orderer with a lock. A replica always has to reach the height that most peers report:
+	// blocks that the ledger lacks may name several orderers, even if the ledger's rules name one.
+	isReplica      bool
+	isBare         bool // the ledger was empty, and the key is not new: the home may be restored from the key alone
+	markListsPeers bool // the mark of a restored home shows that it has known other peers
+	hasNeverVoted  bool
+	aloneFile      string // shows that the orderer has once waited for other peers, and none has connected
+
+	hasBegun    bool
+	listenUntil time.Time // no quorum counts before this time
+}
+
+// startupQuorum returns an orderer's wait for the other peers after its start.
+func (n *Node) startupQuorum(gate *founders.Gate, call *rollCall, isReplica bool) *startupWait {
+	return &startupWait{
+		node: n,
+		gate: gate,
+		quorum: ordering.StartupQuorum{
+			Alone:  n.cfg.Alone || n.cfg.Dir == "",
+			Degree: cmp.Or(n.cfg.Neighbours, membership.DefaultActive),
+		},
+		isReplica:      isReplica,
+		isBare:         n.ledger.Tip().Height == 0 && !call.core.DeclaredNew,
+		markListsPeers: len(call.listed) > 0,
+		hasNeverVoted:  call.hasWitness && !n.cfg.ResetLock,
+		aloneFile:      n.path(homefile.Alone),
+	}
+}
+
+// wait returns an error until the startup quorum is reached. Height is that of the ledger, or of the lock if that is
+// higher.
+func (s *startupWait) wait(now time.Time, height uint64) error {
+	n := s.node
+	if !s.hasBegun {
+		s.begin(now, height)
+		s.hasBegun = true
+	}
+	if s.quorum.Reached() {
+		return nil
+	}
+
+	if err := s.gate.Wait(height, n.reportedHeights); err != nil {
 		return err
 	}
-	return wait, quorum.KnownHeight
+	if now.Before(s.listenUntil) {
+		return fmt.Errorf("this home knows no other peer, so it waits %v for all of them to connect: "+
+			"name one with --bootstrap; a network of one peer starts with --alone", redialTime)
+	}
+
+	// The rules and the tip change while the ledger catches up.
+	rules := n.rules()
+	hasSeveralOrderers := len(rules.Orderers) > 1
+	s.quorum.Listed = rules.Permissioned
+	s.quorum.Growing = s.isReplica || hasSeveralOrderers
+	s.quorum.Byzantine = rules.BFT
+	s.quorum.TipTime = time.Unix(0, n.ledger.Tip().TimeNano)
+
+	// A key that has never voted cannot contradict itself, so a new network need not wait for its plain members.
+	ordersByBFT := rules.BFT && hasSeveralOrderers && rules.IsOrderer(n.key)
+	needsOnlyOrderers := s.isReplica && s.hasNeverVoted && ordersByBFT
+	members := n.quorumMembers(needsOnlyOrderers)
+
+	// Only an orderer may conclude from silence that it is alone.
+	if s.quorum.NoKnownPeers && len(members) == 0 && !n.isOrderer() {
+		return errNotOrderer
+	}
+
+	if err := s.quorum.Wait(now, height, n.driver.HighestSigned(), members); err != nil {
+		return err
+	}
+	if s.quorum.Alone {
+		s.saveAlone()
+	}
+	return nil
+}
+
+// begin decides how a home waits that knows no other peer.
+func (s *startupWait) begin(now time.Time, height uint64) {
+	n := s.node
+	tip := n.ledger.Tip().Height
+	knowsNobody := !n.host.HasPeersToDial() && len(n.host.Expected()) == 0
+
+	// With a complete ledger it may be the network's only peer. A crash may leave the ledger one block behind the lock.
+	isLedgerComplete := tip > 0 && height <= tip+1
+	s.quorum.NoKnownPeers = isLedgerComplete && knowsNobody && !s.markListsPeers
+	if _, err := os.Stat(s.aloneFile); err == nil && s.quorum.NoKnownPeers {
+		s.quorum.Alone = true
+	}
+
+	// Without a ledger it waits until all peers have dialled it, since the first one may be a newcomer without blocks.
+	if s.isBare && knowsNobody {
+		s.listenUntil = now.Add(redialTime)
+	}
+}
+
+// saveAlone records that no peer has connected, so that the next start does not wait again.
+func (s *startupWait) saveAlone() {
+	err := durable.Create(s.aloneFile, nil, 0o644)
+	if errors.Is(err, fs.ErrExist) { // the node's other startupWait has been here
+		return
+	}
+
+	log := s.node.cfg.Logger
+	log.Warn("the orderer signs alone: no other peer has come, and its home has never known one")
+	if err != nil {
+		log.Warn("cannot save that the orderer is alone", "err", err)
+	}
 }
 
 // ownClosing remembers the last closing block that the solo orderer of this process has drafted. No earlier process can have taken part in
@@ -106,12 +161,16 @@ func (c *ownClosing) check(b *block.Block) error {
 
 // height returns the block's height if the ledger has appended it, and otherwise 0.
 func (c *ownClosing) height() uint64 {
-	if draft := c.draft.Load(); draft != nil {
-		if h, err := c.node.ledger.Header(draft.Height); err == nil && h.Tip() == *draft {
-			return draft.Height
-		}
+	draft := c.draft.Load()
+	if draft == nil {
+		return 0
 	}
-	return 0
+
+	h, err := c.node.ledger.Header(draft.Height)
+	if err != nil || h.Tip() != *draft {
+		return 0
+	}
+	return draft.Height
 }
 
 // parent returns the height of the block's parent if the ledger has appended the block, and otherwise 0.
@@ -128,30 +187,44 @@ func (v *view) reportedHeights() map[string]uint64 {
 	return heights
 }
 
-// quorumMembers returns the members that are known or expected to exist, for the startup quorum. Those that the ledger's rules name count as
-// named even if they connected before it had these rules. Otherwise a single named member, which may be faulty, could decide.
+// quorumMembers returns the members that are known or expected to exist, for the startup quorum.
 // With onlyOrderers, no other member is expected.
 func (v *view) quorumMembers(onlyOrderers bool) (list []ordering.Member) {
-	expected, rules := map[wire.PeerID]bool{}, v.rules()
+	rules := v.rules()
+	expected := map[wire.PeerID]bool{}
 	for _, p := range v.host.Expected() {
 		key, err := p2p.KeyFromPeerID(p)
-		if !onlyOrderers || err == nil && rules.IsOrderer(key) {
+		isOrderer := err == nil && rules.IsOrderer(key)
+		if isOrderer || !onlyOrderers {
 			expected[p] = true
 		}
 	}
+
 	for _, m := range v.host.Members() {
 		mayBeReachable := m.Neighbour || m.State == "alive" || m.State == "suspect"
 		if m.Peer == v.host.ID() || !mayBeReachable {
 			continue
 		}
+
+		// A member counts as named even if it connected before the ledger had the rules that name it. Otherwise a single
+		// named member, which may be faulty, could decide.
 		key, err := p2p.KeyFromPeerID(m.Peer)
+		isNamedByRules := err == nil && rules.Names(key)
 		list = append(list, ordering.Member{
-			ID: string(m.Peer), Name: label(m.Peer, m.Name), Answer: m.Neighbour, Reported: !m.LastHeard.IsZero(), Height: m.Height,
-			Ahead: m.ClockOffset, Named: m.Selected || err == nil && rules.Names(key), Expected: expected[m.Peer],
+			ID:       string(m.Peer),
+			Name:     label(m.Peer, m.Name),
+			Answer:   m.Neighbour,
+			Reported: !m.LastHeard.IsZero(),
+			Height:   m.Height,
+			Ahead:    m.ClockOffset,
+			Named:    m.Selected || isNamedByRules,
+			Expected: expected[m.Peer],
 		})
 		delete(expected, m.Peer)
 	}
-	for _, p := range slices.Sorted(maps.Keys(expected)) { // the expected members that are not in the list yet
+
+	// The remaining expected members are unreachable, and count as missing.
+	for _, p := range slices.Sorted(maps.Keys(expected)) {
 		list = append(list, ordering.Member{Name: p.Short(), Expected: true})
 	}
 	return list

@@ -33,15 +33,28 @@ func (m *marker) isLate(now time.Time) bool {
 }
 
 // admit lets the core vote as soon as no earlier process can have voted at the next height, or the operator says so.
+// Package clearance has the argument.
 func (m *bftMember) admit(now time.Time, state *chain.State) {
-	standing, facts := m.core.Standing(), m.facts(clearance.BFT, state, m.start.Height)
-	facts.HasRecord, facts.IsAhead = standing == bft.Voting || standing == bft.Frozen, standing == bft.Ahead
-	facts.HadNoTurn = facts.HadNoTurn || !m.isMember() && !m.mayBeOld
-	m.cfg.Reset = m.cfg.Reset && !m.caughtUp // the operator's word holds only for what the orderer did before its start
+	standing := m.core.Standing()
+	facts := m.facts(clearance.BFT, state, m.start.Height)
+	facts.HasRecord = standing == bft.Voting || standing == bft.Frozen
+	facts.IsAhead = standing == bft.Ahead
+	if !m.isMember() && !m.mayBeOld { // the set is the current one, and does not name the key
+		facts.HadNoTurn = true
+	}
+
+	// The operator's word holds only for what the orderer did before its start, so it counts for one decision.
+	if m.caughtUp {
+		m.cfg.Reset = false
+	}
+
 	switch action := clearance.Decide(facts); {
-	case action == clearance.Continue || action == clearance.Wait || action != clearance.Begin && !m.isMember():
+	case action == clearance.Continue || action == clearance.Wait:
+		// The core's standing remains.
 	case action == clearance.Begin:
 		m.core.Admit()
+	case !m.isMember():
+		// A lost state matters only when the rules name this peer.
 	case action == clearance.Forget:
 		m.cfg.Logger.Warn("the orderer forgets what it has signed and voted, at the operator's word", "log", m.cfg.Log)
 		m.core.Admit()
@@ -49,7 +62,7 @@ func (m *bftMember) admit(now time.Time, state *chain.State) {
 		m.cfg.Logger.Info("the orderer takes part again: a block has included its marker", "height", state.Tip.Height)
 		m.core.Admit()
 	default:
-		return
+		return // the marker is pending
 	}
 	m.marker = marker{}
 }

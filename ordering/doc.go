@@ -1,7 +1,7 @@
 // Package ordering produces the blocks. Package internal/ordering/cutting decides when to cut a block, or the Cutter if a time-out is set. Solo is the
 // orderer of a network with one orderer, and Replica is one of several. Lock is a file that
-// prevents a Solo from signing two blocks at one height. StartupQuorum decides when an
-// orderer may sign after a start.
+// prevents a Solo from signing two blocks at one height. StartupQuorum waits for other peers after a start.
+// Package internal/ordering/clearance gives the whole argument for when an orderer may sign.
 //
 // # One orderer
 //

@@ -44,24 +44,32 @@ func (o Origin) IsCopy() bool { return o.MayBeOld && !o.DeclaredNew }
 func Of(s Start) (Origin, error) {
 	hasWitness, err := witness.Exists(s.Dir, s.Key)
 	hasWitness = hasWitness && !s.has(homefile.Restored) // otherwise it has been copied too
+
 	hasLostLock := s.has(homefile.LockUsed) && !s.has(homefile.Lock)
 	isUnmarkedBackup := s.IsFirst && !hasWitness && s.has(homefile.Neighbours)
-	hasLostFiles := s.has(homefile.Restored) || s.ResetLock || hasLostLock || s.hasLostProof() || isUnmarkedBackup
+	hasLostFiles := s.has(homefile.Restored) || s.ResetLock || hasLostLock || s.hasLostConfirmation() || isUnmarkedBackup
+
 	// Peer init declares a key new by a lock at height 0. One of several orderers keeps that lock for good.
-	isDeclaredNew := s.Height == 0 && (s.NewChain || !hasLostFiles && s.HasValidLock && s.Locked == 0)
-	hasNoRecord := !s.has(homefile.VoteLog) && (isDeclaredNew || !s.has(homefile.Lock) && s.IsAmendable)
-	return Origin{HasWitness: hasWitness, DeclaredNew: isDeclaredNew, MayBeOld: hasLostFiles || !hasWitness && (s.IsFirst || hasNoRecord)}, err
+	hasInitialLock := !hasLostFiles && s.HasValidLock && s.Locked == 0
+	isDeclaredNew := s.Height == 0 && (s.NewChain || hasInitialLock)
+
+	// Without a witness, a home that has never run or has no record shows nothing about its key's past.
+	mayLackLock := !s.has(homefile.Lock) && s.IsAmendable
+	hasNoRecord := !s.has(homefile.VoteLog) && (isDeclaredNew || mayLackLock)
+	hasUnknownPast := !hasWitness && (s.IsFirst || hasNoRecord)
+
+	return Origin{HasWitness: hasWitness, DeclaredNew: isDeclaredNew, MayBeOld: hasLostFiles || hasUnknownPast}, err
 }
 
 func (s Start) has(name string) bool { return homefile.Exists(s.Dir, name) }
 
-// hasLostProof reports whether the ledger is below the height at which the last roll call ended, as after it has been moved away. A home
+// hasLostConfirmation reports whether the ledger is below the height at which the last roll call ended, as after it has been moved away. A home
 // whose lock has reached that height has lost nothing.
-func (s Start) hasLostProof() bool {
+func (s Start) hasLostConfirmation() bool {
 	text, err := os.ReadFile(filepath.Join(s.Dir, homefile.RestoredAt))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	proven, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
-	return err != nil || max(s.Height, s.Locked) < proven
+	confirmed, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+	return err != nil || max(s.Height, s.Locked) < confirmed
 }

@@ -1,7 +1,3 @@
-// Package clearance decides whether an orderer may sign, from what its home shows about earlier processes with its key.
-// docs/spec/ordering.md has the same table.
-//
-// This package is for contributors.
 package clearance
 
 // Protocol is the way in which the rules have blocks ordered.
@@ -39,10 +35,16 @@ const (
 
 // Classify returns the class of a home.
 func Classify(f Facts) Home {
-	switch {
-	case f.HasRecord:
+	if f.HasRecord {
 		return Intact
-	case !f.IsAhead && (f.DeclaredNew && f.Height == 0 || f.HadNoTurn || f.HasWitness && f.Protocol == BFT):
+	}
+	if f.IsAhead { // its votes above the chain refute any claim that the key is new
+		return Lost
+	}
+
+	beginsChain := f.DeclaredNew && f.Height == 0
+	hasNeverVoted := f.HasWitness && f.Protocol == BFT
+	if beginsChain || f.HadNoTurn || hasNeverVoted {
 		return New
 	}
 	return Lost

@@ -45,21 +45,21 @@ type Chain struct {
 //
 // That quorum lets an intact orderer start beside dead and faulty peers, so it takes a majority, and reports time out. An orderer that
 // may have forgotten signatures cannot afford either, since a single peer may have its last block. It waits, without a time-out, for one of
-// two proofs that no earlier process has signed above its chain:
+// two confirmations that no earlier process has signed above its chain:
 //
 //   - a block that is younger than this process, and that it has not ordered alone;
 //   - answers from all required peers, and no report of a longer chain.
 //
-// Despite that name, the roll call is a precaution: it relies on clocks, and on the peers that an old ledger knows.
+// The roll call is only a precaution: it relies on clocks, and on the peers that an old ledger knows.
 //
 // The required peers depend on the membership at the tip, so they change as the orderer catches up.
 type RollCall struct {
 	Started     time.Time // of this process
 	StartTip    uint64    // the ledger's height then
-	MayBeOld    bool      // the key may have signed with other files; Wait clears this when a proof holds
+	MayBeOld    bool      // the key may have signed with other files; Wait clears this when a confirmation holds
 	DeclaredNew bool      // the operator has declared that the key has signed nothing, which holds only for the first block
-	IsAlone     bool      // the operator vouches for the ledger, in place of the second proof
-	NoLock      error     // the lock is lost, so that only the first proof counts
+	IsAlone     bool      // the operator vouches for the ledger, in place of the second confirmation
+	NoLock      error     // the lock is lost, so that only the first confirmation counts
 
 	longest    Peer     // its report outlasts its connection
 	connected  []Peer   // the last list with a neighbour; its clock offsets date a recovery block that arrives later
@@ -67,7 +67,7 @@ type RollCall struct {
 	pulledAt   uint64
 	pullsLeft  int
 	nextPull   time.Time
-	hasYounger bool // the first proof holds
+	hasYounger bool // the first confirmation holds
 	isDone     bool
 }
 
@@ -78,16 +78,27 @@ func (r *RollCall) Done() bool { return r.isDone }
 // neighbours for headers. NoQuorum is the error of the startup quorum.
 func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer, noQuorum error) (pull bool, reason error) {
 	r.hear(peers)
-	if (c.SoloSince == 0 || c.SoloSince > c.Tip) && r.IsYounger(now, c.Tip, c.TipTime, func() []Peer { return r.connected }) {
-		r.hasYounger, r.MayBeOld, r.NoLock = true, false, nil
+
+	// The first confirmation. A block that this key has ordered alone does not count.
+	isSolo := c.SoloSince > 0
+	hasOrderedTip := isSolo && c.SoloSince <= c.Tip
+	if !hasOrderedTip && r.IsYounger(now, c.Tip, c.TipTime, func() []Peer { return r.connected }) {
+		r.hasYounger = true
+		r.MayBeOld = false
+		r.NoLock = nil
 	}
+
+	needsNoAnswers := r.hasYounger || r.IsAlone || (!isSolo && !r.MayBeOld)
+	isLockAhead := c.Height > c.Tip+1 || (c.Height > c.Tip && r.MayBeOld)
 	switch {
 	case r.NoLock != nil || noQuorum != nil:
 		return false, cmp.Or(r.NoLock, noQuorum)
 	case c.Tip > c.Height:
 		return false, errors.New("it catches up first")
-	case r.hasYounger || r.IsAlone || c.SoloSince == 0 && !r.MayBeOld:
-	case c.SoloSince == 0 || c.Height > c.Tip+1 || c.Height > c.Tip && r.MayBeOld: // the rules or the lock let it sign nothing new here
+	case needsNoAnswers:
+		// The roll call ends.
+	case !isSolo || isLockAhead:
+		// The rules or the lock let it sign nothing new here. The roll call stays open for a later tip.
 		return false, nil
 	case c.Signed > c.Height:
 		return false, SignedAbove(c.Signed, c.Height)
@@ -100,7 +111,9 @@ func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer, noQuorum error) (p
 			return pull, err
 		}
 	}
-	r.isDone, r.MayBeOld = true, false
+
+	r.isDone = true
+	r.MayBeOld = false
 	return false, nil
 }
 
@@ -140,16 +153,19 @@ func (r *RollCall) IsYounger(now time.Time, height uint64, made time.Time, peers
 	return len(ahead) > 1 && age > -maxTimeAhead && age < uptime
 }
 
-// checkAnswers returns an error unless the second proof holds, or is not needed.
+// checkAnswers returns an error unless the second confirmation holds, or is not needed.
 func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
-	if !r.MayBeOld || r.DeclaredNew && height == 0 {
+	beginsChain := r.DeclaredNew && height == 0
+	if !r.MayBeOld || beginsChain {
 		return nil
 	}
+
 	if p := r.longest; p.Height > height {
 		reason := fmt.Sprintf("its home may be an old copy: peer %s reports height %d, and this chain has height %d; "+
 			"it catches up first, and needs a peer that has these blocks", p.Name, p.Height, height)
 		return Unanswered{Reason: reason, Height: height}
 	}
+
 	var missing []string
 	for _, p := range peers {
 		switch {
@@ -170,7 +186,7 @@ func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
 	return Unanswered{Reason: reason, Height: height}
 }
 
-// WaitForReset replaces Wait for one of several orderers whose operator resets its state. It returns an error until the second proof holds.
+// WaitForReset replaces Wait for one of several orderers whose operator resets its state. It returns an error until the second confirmation holds.
 func (r *RollCall) WaitForReset(height uint64, peers []Peer, noQuorum error) error {
 	r.hear(peers)
 	return cmp.Or(noQuorum, r.checkAnswers(height, peers))
@@ -179,13 +195,17 @@ func (r *RollCall) WaitForReset(height uint64, peers []Peer, noQuorum error) err
 // pullHeaders returns an error while the orderer asks for the header of a block that it may have announced, and that nobody has received.
 func (r *RollCall) pullHeaders(now time.Time, tip uint64) (pull bool, reason error) {
 	if tip > max(r.pulledAt, r.StartTip) {
-		r.pulledAt, r.pullsLeft = tip, headerPulls
+		r.pulledAt = tip
+		r.pullsLeft = headerPulls
 	}
-	if pull = !now.Before(r.nextPull); pull {
+
+	pull = !now.Before(r.nextPull)
+	if pull {
 		if r.pullsLeft == 0 {
 			return false, nil
 		}
-		r.pullsLeft, r.nextPull = r.pullsLeft-1, now.Add(headerPullEvery)
+		r.pullsLeft--
+		r.nextPull = now.Add(headerPullEvery)
 	}
 	return pull, errors.New("it has just caught up, and asks the other peers for later headers")
 }

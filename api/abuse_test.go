@@ -15,7 +15,7 @@ import (
 )
 
 // A client sends requests for arrivals that track millions of empty transaction IDs.
-func TestGuardListInARequestForArrivals(t *testing.T) {
+func TestLongListInARequestForArrivalsTakesBoundedMemory(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Public = true })
 	field := byte((&apipb.WatchArrivalsRequest{}).ProtoReflect().Descriptor().Fields().ByName("txs").Number())
 	list := bytes.Repeat([]byte{field<<3 | 2, 0}, (maxRequestBytes-5)/2)
@@ -53,7 +53,7 @@ func TestGuardListInARequestForArrivals(t *testing.T) {
 }
 
 // The hidden frames of another site are refused. Its link to the web page works.
-func TestGuardFramesOfOtherSites(t *testing.T) {
+func TestFramesOfOtherSitesAreRefused(t *testing.T) {
 	w := newWorld(t, nil)
 	for _, path := range []string{"/", "/debug/pprof/trace?seconds=0.01", "/v1/blocks?from=1&txs=full&raw=true", "/v1/arrivals"} {
 		r := w.request(http.MethodGet, path, "")

@@ -15,7 +15,7 @@ import (
 )
 
 // The API is on loopback, behind a proxy. A client of the proxy cannot delete blocks.
-func TestGuardClientOfAProxyDeletesBlocks(t *testing.T) {
+func TestProxyClientCannotDeleteBlocks(t *testing.T) {
 	var kept []ledger.Keep
 	w := newWorld(t, func(c *Config) {
 		c.Hosts, c.Dir = []string{"chain.example"}, t.TempDir()

@@ -6,7 +6,7 @@ import (
 )
 
 // Two peers have the homes peer1 and peer[1]. The second one begins its chain at a snapshot.
-func TestGuardBracketsInTheDirectory(t *testing.T) {
+func TestBracketsInTheDirectoryMatchNoOtherLedger(t *testing.T) {
 	c, dir := newChangingChain(t, 12), t.TempDir()
 	own, other := filepath.Join(dir, "peer[1]"), filepath.Join(dir, "peer1")
 	l := c.open(own)

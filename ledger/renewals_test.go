@@ -11,7 +11,7 @@ import (
 )
 
 // An orderer may begin a new life once a minute. What a block costs does not depend on how often that has happened.
-func TestLargeSafetyRenewalsSlowEveryBlock(t *testing.T) {
+func TestLargeRenewalsDoNotSlowLaterBlocks(t *testing.T) {
 	var ids []string
 	for i := range byte(4) {
 		ids = append(ids, genesis.PeerID(sig.NewKey([32]byte{1, i}).Public()))

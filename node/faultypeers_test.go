@@ -128,7 +128,7 @@ func (w *testNetwork) endedWith(i int) error {
 }
 
 // The control: the three honest orderers go on without the faulty one, also after a restart.
-func TestLargeSafetyControl(t *testing.T) {
+func TestLargeRaftContinuesWithoutItsFaultyFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _, _ := withFaultyFollower(t)
 		defer w.stop()
@@ -147,7 +147,7 @@ func TestLargeSafetyControl(t *testing.T) {
 }
 
 // A plain member sends two old, genuine seals with the height 0.
-func TestLargeSafetyMemberSendsSealsWithHeightZero(t *testing.T) {
+func TestLargeSealsWithHeightZeroHaltNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := fourOrderers(t, genesis.Limits{})
 		w := newTestNetwork(t, 6, func(_ int, c *node.Config) { c.Genesis, c.Memory = g, ledger.NewMemory() })
@@ -178,7 +178,7 @@ func TestLargeSafetyMemberSendsSealsWithHeightZero(t *testing.T) {
 }
 
 // A faulty follower sends each other orderer one append with an unsigned header of height 0. No process exits.
-func TestLargeSafetyFollowerSendsHeaderOfHeightZero(t *testing.T) {
+func TestLargeHeaderOfHeightZeroEndsNoOrderer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -195,7 +195,7 @@ func TestLargeSafetyFollowerSendsHeaderOfHeightZero(t *testing.T) {
 }
 
 // A faulty follower sends one orderer two heartbeats with distant terms, and leaves. The others agree on a term again.
-func TestLargeSafetyFollowerSplitsTerms(t *testing.T) {
+func TestLargeFollowerCannotSplitTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -221,7 +221,7 @@ func TestLargeSafetyFollowerSplitsTerms(t *testing.T) {
 
 // A faulty follower sends each other orderer one append, which repeats the last sealed block and commits it, and leaves. The chain
 // continues, the locks remain, and the orderers can be frozen.
-func TestLargeSafetyFollowerErasesLocks(t *testing.T) {
+func TestLargeFollowerCannotEraseLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -257,7 +257,7 @@ func TestLargeSafetyFollowerErasesLocks(t *testing.T) {
 
 // A faulty follower has two orderers sign its block X, keeps the seal for itself, and sends X again. The two are restarted with
 // --reset-lock. No other block is sealed at that height.
-func TestLargeSafetyTwoSealsWithOneFaultyOrderer(t *testing.T) {
+func TestLargeOneFaultyOrdererCannotCauseTwoSeals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -308,7 +308,7 @@ func TestLargeSafetyTwoSealsWithOneFaultyOrderer(t *testing.T) {
 }
 
 // A faulty follower sends each other orderer one append with 90 unsigned headers far above the chain, and leaves. The chain continues.
-func TestLargeSafetyFollowerSendsHeadersWithoutBlocks(t *testing.T) {
+func TestLargeHeadersWithoutBlocksDoNotStopTheChain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f, term := withFaultyFollower(t)
 		defer w.stop()
@@ -340,7 +340,7 @@ func TestLargeSafetyFollowerSendsHeadersWithoutBlocks(t *testing.T) {
 
 // Nobody is faulty. One of four orderers is away until the others have deleted its next block. It continues at a snapshot, and
 // signs again.
-func TestLargeSafetyOrdererReturnsAfterPruning(t *testing.T) {
+func TestLargeOrdererReturnsAfterPruning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := fourOrderers(t, genesis.Limits{MaxLifetime: 10})
 		w := newTestNetwork(t, 4, func(i int, c *node.Config) {

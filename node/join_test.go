@@ -165,7 +165,7 @@ func TestNewcomerAmongPrunedPeers(t *testing.T) {
 
 // All peers keep fewer blocks than transactions live for. A newcomer recognizes a transaction of a block that nobody has, and can become the
 // only orderer.
-func TestLargeSafetyTransactionTwiceAfterSnapshot(t *testing.T) {
+func TestLargeNoTransactionIsCommittedTwiceAfterASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, func(_ int, c *node.Config) { c.Memory = ledger.NewMemory() })
 		defer w.stop()

@@ -13,7 +13,7 @@ import (
 )
 
 // A transaction that is pending while max_lifetime is lowered is dropped, and does not keep later ones out of blocks.
-func TestLargeSafetyLowerLimitStopsTheCutter(t *testing.T) {
+func TestLargeLowerLimitDoesNotStopTheCutter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestNetwork(t, 3, nil)
 		defer w.stop()

@@ -77,7 +77,7 @@ func TestLargeRollCallFollowsTheLockedBlock(t *testing.T) {
 }
 
 // The backup is older than the switch to BFT, and outdated followers answer first.
-func TestSoakRemedyRestoredAcrossTheSwitchToBFT(t *testing.T) {
+func TestSoakRestoreAcrossTheSwitchToBFTForksNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newRaftNetwork(t, 5, 3)
 		defer w.stop()

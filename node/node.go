@@ -103,7 +103,7 @@ func New(cfg Config) (_ *Node, err error) {
 	n.runContext, n.cancelRun = context.WithCancel(context.Background())
 	n.cfg.Seed = cmp.Or(cfg.Seed, rand.Uint64())
 
-	// A failed start removes the files that it has created.
+	// After a failure, close what is open. A first start also removes the files that it has created.
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.Close(), n.removeCreated())
@@ -157,7 +157,7 @@ func (n *Node) openLedger() error {
 		Logger:  n.cfg.Logger,
 	}
 
-	// An application may still need blocks beyond Keep. The ledger then gets that limit only after it has opened.
+	// With Keep, the ledger may delete blocks to make room while it opens. An application may still need them.
 	mayNeedOldBlocks := n.cfg.OnBlock != nil || n.hasResults()
 	if !mayNeedOldBlocks {
 		cfg.Keep = n.cfg.Keep
@@ -180,8 +180,9 @@ func (n *Node) openLedger() error {
 	return nil
 }
 
-// checkConfig validates a configuration transaction or a marker for the pool. It returns mempool.ErrEarly for a change of rules that the
-// ledger has not reached yet, so that the pool keeps a journalled change while the node rebuilds its ledger from other peers.
+// checkConfig validates a configuration transaction or a marker for the pool. It returns mempool.ErrEarly for a change
+// of rules that the ledger has not reached yet, so that the pool keeps a journalled change while the node rebuilds its
+// ledger from other peers.
 func (n *Node) checkConfig(t *block.Tx) error {
 	state := n.ledger.State()
 	err := state.CheckConfig(t, time.Now())

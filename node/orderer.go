@@ -83,8 +83,10 @@ func (n *Node) newSolo(gate *founders.Gate, call *rollCall, check func(*block.Bl
 		return nil, noLock
 	}
 
+	// Without its lock, only a new block of other orderers can clear it. So it follows the chain as a replica does.
 	startup := n.startupQuorum(gate, call, noLock != nil)
 	call.core.NoLock = noLock
+
 	mayStart := func(now time.Time, height uint64) error {
 		if err := n.driver.Halted(); err != nil { // nobody would append the block
 			return err
@@ -125,8 +127,8 @@ func (n *Node) canCheck() error {
 	return n.ledger.Damaged()
 }
 
-// chainOrderer orders transactions as the rules of the chain say. Both parts run all the time. Solo makes blocks while the rules name
-// this node alone, and consensus while they name it among several orderers.
+// chainOrderer orders transactions as the rules of the chain say. Both parts run all the time. Solo makes blocks while
+// the rules name this node alone, and consensus while they name it among several orderers.
 type chainOrderer struct {
 	solo      Orderer
 	consensus ordering.Consensus
@@ -300,7 +302,8 @@ func (p proposals) byID(ctx context.Context, height uint64, id block.ID) (*block
 	return b, err
 }
 
-// openLock opens the solo orderer's lock, or begins a new one. The error matches ordering.ErrNoLock if the orderer must not sign.
+// openLock opens the solo orderer's lock, or begins a new one. The error matches ordering.ErrNoLock if the orderer must
+// not sign.
 func (n *Node) openLock(state *chain.State) (*ordering.Lock, error) {
 	path := n.path(lockFile)
 	network := n.cfg.Genesis.ID()
@@ -334,7 +337,8 @@ func (n *Node) openLock(state *chain.State) (*ordering.Lock, error) {
 	return ordering.OpenLock(path)
 }
 
-// hasHadSoloTurn reports whether a key is the only orderer's, and may have signed: it is that of the genesis, or has signed the tip.
+// hasHadSoloTurn reports whether a key is the only orderer's, and may have signed: it is that of the genesis, or has
+// signed the tip.
 func hasHadSoloTurn(state *chain.State, key block.PublicKey) bool {
 	since := state.SoloSince(key)
 	isNamedByGenesis := since == 1

@@ -41,8 +41,9 @@ var errStopped = errors.New("stopped")
 // ErrAlreadyRun means that Run or Close was called before. A node can run only once.
 var ErrAlreadyRun = errors.New("the node has run or is closed: make another with New")
 
-// Run runs the node until ctx is done or a part fails. It closes all parts before it returns. If ctx is done, Run returns
-// nil. Before that it refuses submissions, and waits up to 0.6 s until the transactions that it has acknowledged are in blocks.
+// Run runs the node until ctx is done or a part fails. It closes all parts before it returns. If ctx is done, Run
+// returns nil. Before that it refuses submissions, and waits up to 0.6 s until the transactions that it has
+// acknowledged are in blocks.
 func (n *Node) Run(ctx context.Context) error {
 	if n.startedOrClosed.Swap(true) {
 		return ErrAlreadyRun

@@ -25,7 +25,8 @@ import (
 // errNotOrderer means that a peer without other peers does not wait for the startup quorum, since it is not an orderer.
 var errNotOrderer = errors.New("this peer is not an orderer")
 
-// redialTime is the time within which every running peer dials an address that it knows: the longest back-off, and a failed dial.
+// redialTime is the time within which every running peer dials an address that it knows: the longest back-off, and a
+// failed dial.
 const redialTime = upkeep.MaxDelay + upkeep.DialTimeout
 
 // startupWait drives an ordering.StartupQuorum. The solo orderer and the replica each own one.
@@ -143,8 +144,8 @@ func (s *startupWait) saveAlone() {
 	}
 }
 
-// ownClosing remembers the last closing block that the solo orderer of this process has drafted. No earlier process can have taken part in
-// the set that follows it, even if the replica reaches its startup quorum only afterwards.
+// ownClosing remembers the last closing block that the solo orderer of this process has drafted. No earlier process can
+// have taken part in the set that follows it, even if the replica reaches its startup quorum only afterwards.
 type ownClosing struct {
 	node  *Node
 	draft atomic.Pointer[block.Tip]

@@ -29,7 +29,8 @@ func roundTimeout(setting, blockTimeout time.Duration) (time.Duration, error) {
 	return setting, nil
 }
 
-// bftMember drives a bft.Core. The core also exists while the rules do not name this peer: its state then shows that the peer has not voted.
+// bftMember drives a bft.Core. The core also exists while the rules do not name this peer: its state then shows that
+// the peer has not voted.
 type bftMember struct {
 	*Replica
 	log    *voteLog     // owned by the running write, if there is one
@@ -209,7 +210,8 @@ func (m *bftMember) follow(now time.Time, state *chain.State) (err error) {
 	return nil
 }
 
-// hasProduced reports whether the ledger shows that a key has produced all blocks from one height up to, but not including, another.
+// hasProduced reports whether the ledger shows that a key has produced all blocks from one height up to, but not
+// including, another.
 func (m *bftMember) hasProduced(key block.PublicKey, from, to uint64) bool {
 	for height := from; height < to; height++ {
 		if h, err := m.cfg.Header(height); err != nil || h.Producer != key {
@@ -304,8 +306,8 @@ func (m *bftMember) persist(state bft.State) {
 	})
 }
 
-// A comparison of pools costs processor time for each waiting transaction, which an overloaded network lacks. So the pause after one grows
-// with the pool. Below 2,500 transactions it is shorter than the core's interval.
+// A comparison of pools costs processor time for each waiting transaction, which an overloaded network lacks. So the
+// pause after one grows with the pool. Below 2,500 transactions it is shorter than the core's interval.
 const (
 	sharePausePerTx = 200 * time.Microsecond
 	maxSharePause   = 4 * time.Second

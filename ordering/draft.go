@@ -26,8 +26,9 @@ type drafter struct {
 	cutterConfig CutterConfig // settings with defaults, and within the limits of rules
 }
 
-// newDrafter returns a drafter. It returns an error if the settings are invalid, or exceed limits that can never change. Limits that
-// can change only cap the settings: a block may have lowered them, or the ledger may lack the block that has raised them.
+// newDrafter returns a drafter. It returns an error if the settings are invalid, or exceed limits that can never
+// change. Limits that can change only cap the settings: a block may have lowered them, or the ledger may lack the block
+// that has raised them.
 func newDrafter(
 	key sig.Key, pool *mempool.Pool, settings CutterConfig, when schedule, check func(*block.Block) error, r *chain.Rules,
 ) (*drafter, error) {
@@ -47,7 +48,8 @@ func newDrafter(
 	return d, nil
 }
 
-// fromPool is what need not be verified of a draft: it is not signed yet, and the pool has only transactions with verified signatures.
+// fromPool is what need not be verified of a draft: it is not signed yet, and the pool has only transactions with
+// verified signatures.
 var fromPool = chain.Verified{Header: true, Tx: func(*block.Tx) bool { return true }}
 
 // checkAlone checks a draft for an orderer that has no ledger to ask.
@@ -90,7 +92,8 @@ func (d *drafter) limited() CutterConfig {
 	return cfg
 }
 
-// next returns the signed next block of a chain if it is time to cut one, and otherwise nil. The rules must be those of the state.
+// next returns the signed next block of a chain if it is time to cut one, and otherwise nil. The rules must be those of
+// the state.
 func (d *drafter) next(now time.Time, state *chain.State) (*valid.Block, error) {
 	d.follow(now, state)
 	arrivedBy, isDue := d.due(now, d.cutterConfig, nil)

@@ -19,9 +19,9 @@ import (
 	"grapevine/ordering/wal"
 )
 
-// Replica is one of several orderers. It drives the core of the protocol that the rules name, BFT or Raft, and switches when they
-// change. Every peer may run a Replica if blocks can change the orderers. It does nothing until the rules name its key and others. While
-// the rules name one orderer, a Solo makes the blocks.
+// Replica is one of several orderers. It drives the core of the protocol that the rules name, BFT or Raft, and switches
+// when they change. Every peer may run a Replica if blocks can change the orderers. It does nothing until the rules
+// name its key and others. While the rules name one orderer, a Solo makes the blocks.
 type Replica struct {
 	cfg      ReplicaConfig
 	inbox    *inbox
@@ -42,8 +42,8 @@ type Replica struct {
 	proposed map[block.ID]*block.Block // blocks above the ledger, which the core may have stored at any time
 	checks   map[block.ID]check
 
-	// caughtUpAt is the height that the chain had when enough peers had answered this process. No earlier process with this key can have
-	// taken part in a set that begins above it.
+	// caughtUpAt is the height that the chain had when enough peers had answered this process. No earlier process with
+	// this key can have taken part in a set that begins above it.
 	caughtUpAt uint64
 	caughtUp   bool
 	waitsFor   error // why it has not caught up
@@ -148,8 +148,8 @@ func (r *Replica) logTorn(bytes int) {
 	}
 }
 
-// VerifyLog checks the log of one of several orderers without changing it, and returns the height of the last block that the
-// orderer may have signed. If there is no file, the error matches fs.ErrNotExist.
+// VerifyLog checks the log of one of several orderers without changing it, and returns the height of the last block
+// that the orderer may have signed. If there is no file, the error matches fs.ErrNotExist.
 func VerifyLog(path string, network block.ID) (signed uint64, err error) {
 	votes, err := readVoteLog(path, network)
 	if errors.Is(err, logfile.ErrOtherMagic) {
@@ -204,8 +204,8 @@ func (r *Replica) HandOver(ctx context.Context) {
 	}
 }
 
-// Run orders transactions with the other orderers until ctx is done or an error occurs. If ctx is done, it returns the cause of
-// the cancellation. Run may be called once.
+// Run orders transactions with the other orderers until ctx is done or an error occurs. If ctx is done, it returns the
+// cause of the cancellation. Run may be called once.
 func (r *Replica) Run(ctx context.Context, blocks Blocks) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.tasks.Wait()
@@ -334,8 +334,8 @@ func (r *Replica) deadline(now time.Time) time.Time {
 	return next
 }
 
-// switchToBFT replaces Raft after the block that has ended it. The first write of BFT replaces Raft's log. So a log of Raft shows that
-// this home has never voted by BFT, unless it only says that an earlier state is lost.
+// switchToBFT replaces Raft after the block that has ended it. The first write of BFT replaces Raft's log. So a log of
+// Raft shows that this home has never voted by BFT, unless it only says that an earlier state is lost.
 func (r *Replica) switchToBFT(old *raftMember, state *chain.State) error {
 	var first *bft.State
 	if old.log != nil && !old.log.State().Outside {
@@ -348,7 +348,8 @@ func (r *Replica) switchToBFT(old *raftMember, state *chain.State) error {
 	return old.close()
 }
 
-// isProvenCurrent reports whether ReplicaConfig.IsCurrent has confirmed a block, which shows more than the reports of other peers.
+// isProvenCurrent reports whether ReplicaConfig.IsCurrent has confirmed a block, which shows more than the reports of
+// other peers.
 func (r *Replica) isProvenCurrent() bool { return r.cfg.IsCurrent != nil && !r.mayBeOld }
 
 // facts returns what this process knows, apart from its log, about its part in the set that begins after a height.

@@ -21,7 +21,8 @@ type SoloConfig struct {
 	Lock   *Lock         // required; owned by Run
 	Pool   *mempool.Pool // required; for each block, the caller must call Pool.Committed after the ledger has appended the block
 	Cutter CutterConfig
-	// Peers is the result of dissemination.Driver.Peers. If it is nil, the orderer does not pace its blocks by the other peers.
+	// Peers is the result of dissemination.Driver.Peers. If it is nil, the orderer does not pace its blocks by the
+	// other peers.
 	Peers Peers
 
 	// State returns the state of the chain: its tip, and the rules for the next block. If State is nil, Genesis and Tip
@@ -256,7 +257,8 @@ func (s *Solo) signNext(now time.Time, state *chain.State, isAppointedByTip bool
 	return b.Block(), nil
 }
 
-// raiseLock sets a lock that is behind the ledger to the tip, if the orderer's turn begins only now, or if the operator vouches for it.
+// raiseLock sets a lock that is behind the ledger to the tip, if the orderer's turn begins only now, or if the operator
+// vouches for it.
 func (s *Solo) raiseLock(tip block.Tip, beginsNow bool) (orderingStatus, error) {
 	facts := clearance.Facts{Protocol: clearance.Solo, HadNoTurn: beginsNow, CaughtUp: true, Reset: s.cfg.Reset}
 	if clearance.Decide(facts) == clearance.Refuse {
@@ -323,8 +325,8 @@ func (l *Lock) statusAt(tip block.Tip) orderingStatus {
 	return proposeAgain
 }
 
-// isAbandoned reports whether the lock's block is not below the tip, and follows rules that the chain has replaced without that block. No
-// block by the current rules is evidence together with it.
+// isAbandoned reports whether the lock's block is not below the tip, and follows rules that the chain has replaced
+// without that block. No block by the current rules is evidence together with it.
 func (l *Lock) isAbandoned(s *chain.State) bool {
 	b := l.state.block
 	if b == nil {
@@ -334,8 +336,8 @@ func (l *Lock) isAbandoned(s *chain.State) bool {
 	return isOutsideChain && b.Params < s.Rules().Number
 }
 
-// blocksAppointment reports whether the tip appoints a key, and the lock was set to another block that is not below it. Such a lock has
-// no block, so only the operator can tell that its branch is abandoned.
+// blocksAppointment reports whether the tip appoints a key, and the lock was set to another block that is not below it.
+// Such a lock has no block, so only the operator can tell that its branch is abandoned.
 func (l *Lock) blocksAppointment(s *chain.State, key block.PublicKey) bool {
 	isAppointed := s.Tip.Height > 0 && s.SoloSince(key) > s.Tip.Height
 	isOutsideChain := l.state.height >= s.Tip.Height && l.state.id != s.Tip.ID

@@ -10,8 +10,8 @@ import (
 // usualBodies is the number of blocks that an orderer uses at a height, unless it is a new leader.
 const usualBodies = 4
 
-// awaited appends the blocks for which the next vote or proposal waits. That is one block, that of the furthest phase. A new leader waits for
-// any of up to n − quorum + 1, since faulty orderers may name blocks that nobody has any more.
+// awaited appends the blocks for which the next vote or proposal waits. That is one block, that of the furthest phase.
+// A new leader waits for any of up to n − quorum + 1, since faulty orderers may name blocks that nobody has any more.
 func (c *Core) awaited(ids []block.ID) []block.ID {
 	prepared := c.instance.quorums[Prepare]
 	p := c.offer()
@@ -38,8 +38,8 @@ func (c *Core) awaited(ids []block.ID) []block.ID {
 	return ids
 }
 
-// Wanted returns the blocks at the next height that the driver has to fetch and check: see awaited. After a restart the block of the State is
-// among them, which the driver has stored. The answer for a valid block is Checked.
+// Wanted returns the blocks at the next height that the driver has to fetch and check: see awaited. After a restart the
+// block of the State is among them, which the driver has stored. The answer for a valid block is Checked.
 func (c *Core) Wanted() (ids []block.ID) {
 	if !c.takesPart() || !c.isCurrent(&c.state) {
 		return nil
@@ -57,8 +57,8 @@ func (c *Core) Wanted() (ids []block.ID) {
 	return ids
 }
 
-// Valid is a block that has passed the complete check on top of its parent, by the rules of its height. A mere block or header does not
-// implement it.
+// Valid is a block that has passed the complete check on top of its parent, by the rules of its height. A mere block or
+// header does not implement it.
 type Valid interface{ ValidHeader() *block.Header }
 
 // Checked reports that the driver holds a valid block.

@@ -13,8 +13,9 @@ type Config struct {
 	// Sign and Verify make and check the signature of a vote: see Vote.Signed.
 	Sign   func(*Vote) block.Signature
 	Verify func(by block.PublicKey, v *Vote, s block.Signature) bool
-	// Timeout is the least time for which a busy orderer waits for a decision. It should exceed the time for which a leader collects
-	// transactions, plus the transfer of a block, three delays and two syncs. Otherwise the orderers learn a longer one: see pace.go.
+	// Timeout is the least time for which a busy orderer waits for a decision. It should exceed the time for which a
+	// leader collects transactions, plus the transfer of a block, three delays and two syncs. Otherwise the orderers
+	// learn a longer one: see pace.go.
 	Timeout time.Duration
 }
 

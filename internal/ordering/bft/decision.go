@@ -16,8 +16,8 @@ func (s *State) Decision() []byte {
 	return s.Decided.appendTo(nil)
 }
 
-// VerifyDecision returns an error unless the result of State.Decision shows that a quorum of the orderers has committed a block. Verify is
-// as in Config.
+// VerifyDecision returns an error unless the result of State.Decision shows that a quorum of the orderers has committed
+// a block. Verify is as in Config.
 func VerifyDecision(raw []byte, orderers []block.PublicKey, h *block.Header, verify func(block.PublicKey, *Vote, block.Signature) bool) error {
 	r := reader{rest: raw}
 	x := r.certificate()

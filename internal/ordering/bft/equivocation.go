@@ -7,10 +7,11 @@ import (
 	"grapevine/block"
 )
 
-// Equivocation reports that an orderer has signed Prepares or Commits for two blocks in one round. Its key is stolen, or runs twice,
-// or its home is an old copy. The core reports an orderer at most once for each height, and continues.
+// Equivocation reports that an orderer has signed Prepares or Commits for two blocks in one round. Its key is stolen,
+// or runs twice, or its home is an old copy. The core reports an orderer at most once for each height, and continues.
 //
-// Two proposals are no equivocation, since a leader does not sync them. Two Signs are no proof, since they do not cover a height.
+// Two proposals are no equivocation, since a leader does not sync them. Two Signs are no proof, since they do not cover
+// a height.
 type Equivocation struct {
 	Orderer    block.PublicKey
 	Votes      [2]Vote
@@ -58,7 +59,8 @@ func conflict(a, b Vote) bool {
 	return areForTwoBlocks && a == b && (a.Kind == Prepare || a.Kind == Commit)
 }
 
-// contradicts reports whether a vote conflicts with one that its signer has sent, unless the signer has been reported at this height.
+// contradicts reports whether a vote conflicts with one that its signer has sent, unless the signer has been reported
+// at this height.
 func (c *Core) contradicts(signer int, v Vote) bool {
 	s := c.instance.slots[v.Kind][signer]
 	isAccused := c.instance.accused&(1<<signer) != 0

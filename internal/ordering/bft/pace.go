@@ -10,16 +10,18 @@ import (
 // A block's commit time runs from its proposal until the ledger has it. The time-out and the size of blocks follow this
 // one measure, because it is also what the watch against censorship waits for.
 //
-// The time-out is Config.Timeout, doubled as often as the network needs. It lasts across heights and terms. It grows only when the rounds of
-// f+1 leaders have failed, so that faulty leaders cannot raise it just by failing. They can by leaving their successors a prepared
-// block that is too large for the links, and they can delay its shrinking by being slow.
+// The time-out is Config.Timeout, doubled as often as the network needs. It lasts across heights and terms. It grows
+// only when the rounds of f+1 leaders have failed, so that faulty leaders cannot raise it just by failing. They can by
+// leaving their successors a prepared block that is too large for the links, and they can delay its shrinking by being
+// slow.
 
 const (
 	// maxDoublings limits the growth of the time-out.
 	maxDoublings = 5
 	// quickRun is the number of blocks in succession that show that a shorter time-out suffices.
 	quickRun = 4
-	// doublingLasts is the time after which a doubling ends in any case. A slow network then pays f+1 rounds to learn it again.
+	// doublingLasts is the time after which a doubling ends in any case. A slow network then pays f+1 rounds to learn
+	// it again.
 	doublingLasts = 5 * time.Minute
 	// loadLasts is how long a large block shows a heavy load. It outlasts a change of the leader (a guess).
 	loadLasts = 10 * time.Second

@@ -59,7 +59,8 @@ func (c *Core) Receive(key block.PublicKey, m *Message) {
 	}
 }
 
-// keepForNextHeight keeps a message of an orderer that is one block ahead. It cannot be verified yet, since that block may change the set.
+// keepForNextHeight keeps a message of an orderer that is one block ahead. It cannot be verified yet, since that block
+// may change the set.
 func (c *Core) keepForNextHeight(key block.PublicKey, m *Message) {
 	// Rule heightWindow: messages are kept for two heights only, which bounds the memory.
 	if m.Height > c.height+1 {
@@ -168,14 +169,14 @@ func (c *Core) count(v Vote) {
 	}
 	c.instance.quorums[v.Kind] = certificate
 
-	// Rule commitPhase: only Commits decide. A quorum of Prepares may be unknown to all whom the next leader hears.
+	// Rule commitPhase: only Commits decide. The next leader may never learn of a mere quorum of Prepares.
 	if c.instance.decided == nil && v.Kind == Commit {
 		c.instance.decided = certificate
 	}
 }
 
-// current returns an orderer's valid RoundChange or Propose for this orderer's round, or nil. Such a message can pass on 2n signatures.
-// So they are verified here, and not on arrival: only a quorum can cause another round.
+// current returns an orderer's valid RoundChange or Propose for this orderer's round, or nil. Such a message can pass
+// on 2n signatures. So they are verified here, and not on arrival: only a quorum can cause another round.
 func (c *Core) current(k Kind, from int) *Message {
 	s := &c.instance.slots[k][from]
 	if s.Message == nil || s.Round != c.state.Round || !c.isCurrent(&c.state) {
@@ -227,8 +228,8 @@ func (c *Core) isJustified(m *Message) bool {
 	return m.Certificate.Round+1 >= highest
 }
 
-// verifyCertificate reports whether a quorum has signed a Prepare or Commit at the next height. It compares the votes with those
-// that their signers have sent.
+// verifyCertificate reports whether a quorum has signed a Prepare or Commit at the next height. It compares the votes
+// with those that their signers have sent.
 func (c *Core) verifyCertificate(k Kind, x *Certificate) bool {
 	if len(x.Signatures) < c.quorum {
 		return false

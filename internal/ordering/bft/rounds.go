@@ -7,8 +7,8 @@ import (
 	"grapevine/block"
 )
 
-// term is a run of blocks with one producer and the same orderers. It outlasts other changes of the rules: otherwise a leader could
-// censor for as long as the administrators add a writer every second.
+// term is a run of blocks with one producer and the same orderers. It outlasts other changes of the rules: otherwise a
+// leader could censor for as long as the administrators add a writer every second.
 type term struct {
 	since  time.Time // when this process saw its producer begin to lead
 	height uint64    // the first height that this process has seen in it
@@ -117,8 +117,8 @@ func (c *Core) Round() uint32 {
 	return c.state.Round
 }
 
-// Resign makes the other orderers enter the next round at once, if this orderer leads. The driver must not call it for every round:
-// if several orderers did so, the rounds would change without a pause.
+// Resign makes the other orderers enter the next round at once, if this orderer leads. The driver must not call it for
+// every round: if several orderers did so, the rounds would change without a pause.
 func (c *Core) Resign() {
 	if c.Leads() {
 		c.wish(c.state.Round+1, HandedOver)
@@ -151,15 +151,16 @@ func (c *Core) stepAside(now time.Time) {
 	}
 }
 
-// giveUp wishes for a round, unless this orderer could not vote in it. So rounds change, and the time-out grows, only while a quorum can vote.
+// giveUp wishes for a round, unless this orderer could not vote in it. So rounds change, and the time-out grows, only
+// while a quorum can vote.
 func (c *Core) giveUp(now time.Time, round uint32, why Reason) {
 	round = min(round, maxRound)
 	if round <= c.term.wishes[c.self] || !c.isAble() {
 		return
 	}
 
-	// The reason does not tell whether the round has failed: the leader's own time-out looks like a resignation, and a resignation together
-	// with a faulty orderer's wish looks like f+1 complaints.
+	// The reason does not tell whether the round has failed: the leader's own time-out looks like a resignation, and a
+	// resignation together with a faulty orderer's wish looks like f+1 complaints.
 	isRoundLate := !c.instance.since.IsZero() && now.Sub(c.instance.since) >= c.Timeout()/2
 	watchEnds := c.watchEnds()
 	isBatchLate := !watchEnds.IsZero() && watchEnds.Sub(now) <= c.Timeout()/2

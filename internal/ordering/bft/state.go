@@ -43,8 +43,8 @@ const (
 	Voting Standing = iota
 	// Outside means that the orderer has no State: see Core.Admit.
 	Outside
-	// Ahead means that the State does not follow the ledger's last block. The ledger has to catch up, unless the State belongs to a
-	// branch that the administrators have abandoned.
+	// Ahead means that the State does not follow the ledger's last block. The ledger has to catch up, unless the State
+	// belongs to a branch that the administrators have abandoned.
 	Ahead
 	Frozen
 )
@@ -80,8 +80,8 @@ func (c *Core) resetState() {
 	c.state = State{Set: c.set.Start, Rules: c.set.Rules, Frozen: isFrozen, Height: c.height, Parent: c.parent.ID}
 }
 
-// Admit lets an orderer that is Outside or Ahead vote from the next height on. The driver calls it if no earlier process can have
-// voted there: the ledger has this process's marker, or the set is younger than the process.
+// Admit lets an orderer that is Outside or Ahead vote from the next height on. The driver calls it if no earlier
+// process can have voted there: the ledger has this process's marker, or the set is younger than the process.
 func (c *Core) Admit() {
 	if !c.isCurrent(&c.state) {
 		c.resetState()
@@ -90,8 +90,8 @@ func (c *Core) Admit() {
 	c.dirty = true
 }
 
-// Freeze makes an orderer that is Voting sign nothing new in its set. If more than n − quorum correct orderers are frozen, no block above
-// their highest Lock can get a seal.
+// Freeze makes an orderer that is Voting sign nothing new in its set. If more than n − quorum correct orderers are
+// frozen, no block above their highest Lock can get a seal.
 func (c *Core) Freeze() {
 	if c.Standing() == Voting {
 		c.state.Frozen = true

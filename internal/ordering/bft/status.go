@@ -10,11 +10,12 @@ import (
 type Status struct {
 	Leader block.PublicKey // zero: unknown
 	Round  uint32
-	// Voted has, by the index of an orderer, the last height at which it has prepared the sealed block, or the proposed one. Its other
-	// votes only follow those of a quorum. Before its first Prepare, it is the height at which this process began to follow the set.
+	// Voted has, by the index of an orderer, the last height at which it has prepared the sealed block, or the proposed
+	// one. Its other votes only follow those of a quorum. Before its first Prepare, it is the height at which this
+	// process began to follow the set.
 	Voted []uint64
-	// Waits is set if the orderers should be making a block. It is not set if only this orderer has transactions, which the others may
-	// refuse. Stall is then why the current round has not decided.
+	// Waits is set if the orderers should be making a block. It is not set if only this orderer has transactions, which
+	// the others may refuse. Stall is then why the current round has not decided.
 	Waits bool
 	Stall Reason
 	// HasWrongClock is set if this orderer has refused the last blocks for their time, and a quorum has decided them.
@@ -49,8 +50,8 @@ func (c *Core) Status() (s Status) {
 // recentBlocks is the number of blocks by which a Prepare may be late, and still count in the status.
 const recentBlocks = 64
 
-// notePrepares records who has prepared the ledger's new last block. If the ledger has appended several blocks, the first one is unknown,
-// and any Prepare at its height counts.
+// notePrepares records who has prepared the ledger's new last block. If the ledger has appended several blocks, the
+// first one is unknown, and any Prepare at its height counts.
 func (c *Core) notePrepares(tip block.Tip) {
 	c.recent[tip.Height%recentBlocks] = tip
 	for i, s := range c.instance.slots[Prepare] {

@@ -81,7 +81,8 @@ func (c *Core) WantsDraft() bool {
 	return m != nil && m.Certificate == nil
 }
 
-// Propose proposes a valid block that the driver has drafted while WantsDraft is true. The driver holds and spreads the block.
+// Propose proposes a valid block that the driver has drafted while WantsDraft is true. The driver holds and spreads the
+// block.
 func (c *Core) Propose(b Valid) {
 	h := b.ValidHeader()
 	c.instance.proposal = c.justification()
@@ -92,8 +93,8 @@ func (c *Core) Propose(b Valid) {
 // offer returns the justified proposal of the current round, or nil.
 func (c *Core) offer() *Message { return c.current(Propose, c.leader(c.state.Round)) }
 
-// vouched returns the block that f+1 orderers have prepared in the current round, or zero. One of them is correct, and so has seen a
-// justified proposal of it.
+// vouched returns the block that f+1 orderers have prepared in the current round, or zero. One of them is correct, and
+// so has seen a justified proposal of it.
 func (c *Core) vouched() block.ID {
 	slots := c.instance.slots[Prepare]
 	for _, s := range slots {
@@ -114,7 +115,7 @@ func (c *Core) vouched() block.ID {
 	return block.ID{}
 }
 
-// isAcceptable reports whether this orderer may prepare a valid block that the leader has proposed.
+// isAcceptable reports whether this orderer may prepare the valid block h of the leader's proposal p.
 func (c *Core) isAcceptable(now time.Time, p *Message, h *block.Header) bool {
 	// Rule repeatIgnoresClock: a block of an earlier round may be old. The leader has to repeat it, so a refusal would
 	// stop the chain for good after an outage.
@@ -139,8 +140,9 @@ func (c *Core) isTimely(now time.Time, h *block.Header) bool {
 	return h.TimeNano >= earliest && h.TimeNano <= latest
 }
 
-// An orderer concludes that its clock is wrong after skewedRun decided blocks in succession whose times it would refuse by more than
-// skewMargin. A faulty leader can choose a time that only some correct orderers accept, and a paused process sees two old blocks.
+// An orderer concludes that its clock is wrong after skewedRun decided blocks in succession whose times it would refuse
+// by more than skewMargin. A faulty leader can choose a time that only some correct orderers accept, and a paused
+// process sees two old blocks.
 const (
 	skewedRun  = 3
 	skewMargin = 5 * time.Second

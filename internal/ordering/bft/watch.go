@@ -6,8 +6,9 @@ import (
 	"grapevine/block"
 )
 
-// An orderer watches one batch of transactions at a time, against censorship. It complains only about one that it has handed to the leader:
-// a faulty orderer may have sent it to nobody else, or with more others than the leader can include in time.
+// An orderer watches one batch of transactions at a time, against censorship. It complains only about one that it has
+// handed to the leader: a faulty orderer may have sent it to nobody else, or with more others than the leader can
+// include in time.
 
 const (
 	// MaxWatchedBytes is the size of a batch that the leader must commit within 1.5 time-outs, and so the least throughput
@@ -19,7 +20,8 @@ const (
 	shareInterval = 500 * time.Millisecond
 )
 
-// Pending is a batch of transactions that the next block may include, with the arrival of its oldest one. The zero value is none.
+// Pending is a batch of transactions that the next block may include, with the arrival of its oldest one. The zero
+// value is none.
 type Pending struct {
 	ID      block.ID
 	Arrival time.Time

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// Neighbours send only the headers just above the orderer's tip, and do not answer if they have none. So the orderer asks headerPulls
-	// times at a tip that it has fetched, and waits headerPullEvery each time.
+	// Neighbours send only the headers just above the orderer's tip, and do not answer if they have none. So the
+	// orderer asks headerPulls times at a tip that it has fetched, and waits headerPullEvery each time.
 	headerPulls     = 4
 	headerPullEvery = 500 * time.Millisecond
 	// maxTimeAhead is how far a block's time may lie in the future, and still show that the block is new.
@@ -43,9 +43,9 @@ type Chain struct {
 
 // RollCall decides when a single orderer that has reached its startup quorum may sign its first block.
 //
-// That quorum lets an intact orderer start beside dead and faulty peers, so it takes a majority, and reports time out. An orderer that
-// may have forgotten signatures cannot afford either, since a single peer may have its last block. It waits, without a time-out, for one of
-// two confirmations that no earlier process has signed above its chain:
+// That quorum lets an intact orderer start beside dead and faulty peers, so it takes a majority, and reports time out.
+// An orderer that may have forgotten signatures cannot afford either, since a single peer may have its last block. It
+// waits, without a time-out, for one of two confirmations that no earlier process has signed above its chain:
 //
 //   - a block that is younger than this process, and that it has not ordered alone;
 //   - answers from all required peers, and no report of a longer chain.
@@ -74,8 +74,8 @@ type RollCall struct {
 // Done reports whether the orderer may sign from now on.
 func (r *RollCall) Done() bool { return r.isDone }
 
-// Wait returns the reason why the orderer must not sign on top of a chain, or nil. If pull is true, the caller has to ask all
-// neighbours for headers. NoQuorum is the error of the startup quorum.
+// Wait returns the reason why the orderer must not sign on top of a chain, or nil. If pull is true, the caller has to
+// ask all neighbours for headers. NoQuorum is the error of the startup quorum.
 func (r *RollCall) Wait(now time.Time, c Chain, peers []Peer, noQuorum error) (pull bool, reason error) {
 	r.hear(peers)
 
@@ -135,8 +135,8 @@ func (r *RollCall) hear(peers []Peer) {
 	}
 }
 
-// IsYounger reports whether a block was made after this process began, by this machine's clock and by the median of the neighbours' clocks.
-// It may run beside Wait.
+// IsYounger reports whether a block was made after this process began, by this machine's clock and by the median of the
+// neighbours' clocks. It may run beside Wait.
 func (r *RollCall) IsYounger(now time.Time, height uint64, made time.Time, peers func() []Peer) bool {
 	age, uptime := now.Sub(made), now.Sub(r.Started) // durations, since the clock may have been set meanwhile
 	if height <= r.StartTip || age >= uptime {
@@ -186,13 +186,15 @@ func (r *RollCall) checkAnswers(height uint64, peers []Peer) error {
 	return Unanswered{Reason: reason, Height: height}
 }
 
-// WaitForReset replaces Wait for one of several orderers whose operator resets its state. It returns an error until the second confirmation holds.
+// WaitForReset replaces Wait for one of several orderers whose operator resets its state. It returns an error until the
+// second confirmation holds.
 func (r *RollCall) WaitForReset(height uint64, peers []Peer, noQuorum error) error {
 	r.hear(peers)
 	return cmp.Or(noQuorum, r.checkAnswers(height, peers))
 }
 
-// pullHeaders returns an error while the orderer asks for the header of a block that it may have announced, and that nobody has received.
+// pullHeaders returns an error while the orderer asks for the header of a block that it may have announced, and that
+// nobody has received.
 func (r *RollCall) pullHeaders(now time.Time, tip uint64) (pull bool, reason error) {
 	if tip > max(r.pulledAt, r.StartTip) {
 		r.pulledAt = tip
@@ -210,7 +212,8 @@ func (r *RollCall) pullHeaders(now time.Time, tip uint64) (pull bool, reason err
 	return pull, errors.New("it has just caught up, and asks the other peers for later headers")
 }
 
-// SignedAbove returns why a single orderer waits if peers have its header above its chain. A second block there would halt them.
+// SignedAbove returns why a single orderer waits if peers have its header above its chain. A second block there would
+// halt them.
 func SignedAbove(signed, height uint64) error {
 	return fmt.Errorf("other peers know a block at height %d with its signature, and this chain has height %d: it catches up first; "+
 		"if no peer has the whole block, do not use --alone: stop this orderer, and replace it with peer chain recover", signed, height)

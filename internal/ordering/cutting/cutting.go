@@ -2,18 +2,19 @@
 //
 // This package is for contributors.
 //
-// A block takes all pending transactions. On an idle network it is cut at once. Under load it takes what has arrived since the last one,
-// as in a database's group commit, so that blocks grow with the load. The driver asks only when the last block is durable in the orderer's
-// own ledger, so that its disk, and the round trips between several orderers, pace the chain by themselves. Four more rules delay a block:
+// A block takes all pending transactions. On an idle network it is cut at once. Under load it takes what has arrived
+// since the last one, as in a database's group commit, so that blocks grow with the load. The driver asks only when the
+// last block is durable in the orderer's own ledger, so that its disk, and the round trips between several orderers,
+// pace the chain by themselves. Four more rules delay a block:
 //
 //   - The least interval spreads what a block costs the network over more transactions: see interval.go and load.go.
 //   - The budget bounds the sustained rate of blocks, since transactions expire by height: see budget.go.
 //   - The backlog is the work that most peers have not finished. It keeps the orderer from outrunning them: see backlog.go.
 //   - Each block costs an application a commit, during which it checks nothing. Under load it gets time for the next transactions.
 //
-// A full block waits only for the backlog. No rule delays a block for more than MaxDelay after the last one, except that a single orderer
-// waits a little longer for the backlog. Blocks grow beyond the full size while transactions queue, and peers
-// keep up: see growth.go. Package bft also limits their size.
+// A full block waits only for the backlog. No rule delays a block for more than MaxDelay after the last one, except
+// that a single orderer waits a little longer for the backlog. Blocks grow beyond the full size while transactions
+// queue, and peers keep up: see growth.go. Package bft also limits their size.
 //
 // A network can also have a least interval among its rules, which precedes all of this: see spacing.go.
 //
@@ -26,8 +27,8 @@ import (
 	"grapevine/block"
 )
 
-// MaxDelay is the longest time from one block until one of several orderers may cut the next. The time-outs after which they replace
-// a leader allow for it.
+// MaxDelay is the longest time from one block until one of several orderers may cut the next. The time-outs after which
+// they replace a leader allow for it.
 const MaxDelay = 300 * time.Millisecond
 
 // RoundMargin is how much longer the default time-out of a round is than the time for which a leader collects
@@ -49,8 +50,8 @@ type Network struct {
 type Pending struct {
 	Txs, Bytes int
 	Full       bool // they fill a block
-	// Early means that the last block is decided, and not in the ledger yet. Its transactions are not counted. An early block takes all
-	// others, or is not cut: the pool's turns among its sources advance only with the ledger.
+	// Early means that the last block is decided, and not in the ledger yet. Its transactions are not counted. An early
+	// block takes all others, or is not cut: the pool's turns among its sources advance only with the ledger.
 	Early bool
 }
 
@@ -73,17 +74,19 @@ type Core struct {
 	peersLag bool // most peers have lagged at some time since the last cut
 }
 
-// Appended records the tip of the orderer's ledger, and the network's max_lifetime. The driver calls it before the first Decide, and
-// whenever the ledger has grown, also while other orderers make the blocks.
+// Appended records the tip of the orderer's ledger, and the network's max_lifetime. The driver calls it before the
+// first Decide, and whenever the ledger has grown, also while other orderers make the blocks.
 func (c *Core) Appended(now time.Time, tip block.Tip, maxLifetime uint64) {
 	c.budget.appended(now, tip, maxLifetime)
 	c.load.appended(now, tip.Height)
 }
 
-// Settle returns how long a transaction must have been in the pool before a block may include it. Oldest is the arrival of the oldest one.
+// Settle returns how long a transaction must have been in the pool before a block may include it. Oldest is the arrival
+// of the oldest one.
 //
-// In a full mesh all peers receive a transaction at about the same time, so that it is zero unless their machines are busy. Then some
-// verify it much later than the orderer, and to repair a block costs them more than the wait. In a large network blocks bring the transactions.
+// In a full mesh all peers receive a transaction at about the same time, so that it is zero unless their machines are
+// busy. Then some verify it much later than the orderer, and to repair a block costs them more than the wait. In a
+// large network blocks bring the transactions.
 func (c *Core) Settle(oldest time.Time, n Network) time.Duration {
 	hasDirectCopies := n.FullMesh && n.Neighbours > 0 && !n.Sliced
 	wasIdle := oldest.Sub(c.lastCut) >= MaxDelay
@@ -96,8 +99,8 @@ func (c *Core) Settle(oldest time.Time, n Network) time.Duration {
 	return min(max(settle, 0), maxSettle)
 }
 
-// Decide returns what to do now. The driver calls it while the orderer may propose a block, and again when the pool or the network has
-// changed.
+// Decide returns what to do now. The driver calls it while the orderer may propose a block, and again when the pool or
+// the network has changed.
 func (c *Core) Decide(now time.Time, p Pending, n Network) Decision {
 	if p.Txs <= 0 {
 		return Decision{}

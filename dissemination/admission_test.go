@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/dissemination/message"
 	"grapevine/internal/dissemination/txpace"
+	"grapevine/mempool"
 )
 
 // Submissions are admitted in order of arrival: small ones do not overtake a large one that has no room yet. One that
@@ -165,6 +167,64 @@ func TestFirstRequestsOfALargeIdleNetworkAreAdmitted(t *testing.T) {
 					t.Errorf("request %d of %d bytes, after %v: %v", i+1, bytes, time.Since(begun), err)
 				}
 			}
+		})
+	}
+}
+
+// A member pushes 50 small transactions a second to one peer, and not to the orderer. They wait there until the pools are compared. That
+// peer must not take their age for a queue of the network, and throttle its own clients, who offer 200 kB/s.
+func TestLargeAgedTxsOfAMemberThrottleNoClients(t *testing.T) {
+	for _, isHidden := range []bool{false, true} {
+		runCluster(t, 0, func(c *cluster) {
+			orderer, honest, faulty := c.addOrderer(2000, func(*block.Block) {}), c.add("honest"), c.addFaulty("faulty")
+			c.connect(honest, orderer)
+			c.connect(faulty, orderer, honest)
+			nonce := 0
+			c.every(time.Second, func() {
+				m := &message.Txs{Pushed: true}
+				for range 50 {
+					nonce++
+					m.Txs = append(m.Txs, c.tx(1, nonce, 5000))
+				}
+				faulty.send(honest, m)
+				if !isHidden {
+					faulty.send(orderer, m)
+				}
+			})
+			var accepted [25]int // by second
+			tick := time.NewTicker(20 * time.Millisecond)
+			for began, i := time.Now(), uint64(0); time.Since(began) < 25*time.Second; i++ {
+				second := time.Since(began) / time.Second
+				if tx := c.key.SignTx(c.genesis.ID(), block.TxFields{Nonce: i, Expiry: 5000, Payload: make([]byte, 4000)}); honest.submit(tx).Status == mempool.Accepted {
+					accepted[second]++
+				}
+				<-tick.C
+			}
+			t.Logf("hidden %v: accepted of 50 a second: %v", isHidden, accepted)
+			if accepted[22]+accepted[23]+accepted[24] < 140 {
+				t.Errorf("the peer accepts only %.0f bytes a second", honest.driver.IntakeRate())
+			}
+		})
+	}
+}
+
+// A header that one of several orderers has signed proves no height. So it is no lag, for which the peer would throttle its clients.
+func TestProposedHeightsAreNoLag(t *testing.T) {
+	for _, ahead := range []uint64{0, 1000, 1 << 40} {
+		runHarness(t, func(d *harness) {
+			set := d.severalOrderers(toBFT)
+			b := d.propose(set[3], d.txs(1)...)
+			h := b.Header
+			h.Height += ahead
+			h.ShortHash = block.ShortListHash(h.ShortKey().List(b.TxIDs()))
+			d.receive("a", announce(block.New(set[3].SignHeader(h), b.Txs)))
+			d.wantNoCharge()
+			time.Sleep(5 * time.Second) // virtual
+			d.driver.inLoop(func(l *loop, now time.Time) {
+				if lag := l.core.Lag(now); lag != 0 {
+					t.Errorf("after a header %d above the next height the lag is %v", ahead, lag)
+				}
+			})
 		})
 	}
 }

@@ -1,12 +1,16 @@
 package dissemination
 
 import (
+	"math"
+	"slices"
 	"testing"
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/ledger"
+	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
@@ -132,6 +136,165 @@ func TestAFormerOrdererDoesNotEndBackfill(t *testing.T) {
 		}
 		if base := d.ledger.Base(); base != 1 {
 			t.Errorf("after 10 minutes the ledger begins at height %d", base)
+		}
+	})
+}
+
+// soloChain returns a ledger with blocks of the harness's orderer. The block at the height large has many transactions.
+func (d *harness) soloChain(upto, large uint64) *ledger.Ledger {
+	l, err := ledger.Open(ledger.Config{Genesis: d.genesis})
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	for nonce := uint64(0); l.Tip().Height < upto; {
+		height := l.Tip().Height + 1
+		txs := make([]*block.Tx, 1)
+		if height == large {
+			txs = make([]*block.Tx, 10_000)
+		}
+		for i := range txs {
+			nonce++
+			txs[i] = txSender.SignTx(d.genesis.ID(), block.TxFields{Nonce: nonce, Expiry: height + 5})
+		}
+		if err := l.Append(d.blockOn(l.Tip(), txs)); err != nil {
+			d.t.Fatal(err)
+		}
+	}
+	return l
+}
+
+// serveFor answers requests for ranges for some minutes. A neighbour that is more than 256 blocks ahead answers pulls with its height.
+func (d *harness) serveFor(minutes int, sent []sentMessage, l *ledger.Ledger) (requests int) {
+	server := serverOf(l)
+	done := make(chan struct{})
+	defer close(done)
+	go func() {
+		for {
+			select {
+			case <-d.accepted:
+			case <-done:
+				return
+			}
+		}
+	}()
+	for end := time.Now().Add(time.Duration(minutes) * time.Minute); len(sent) > 0 || time.Now().Before(end); {
+		if len(sent) == 0 {
+			time.Sleep(time.Second)
+			sent = d.settle()
+		}
+		var next []sentMessage
+		for _, s := range sent {
+			switch m := s.msg.(type) {
+			case *message.GetRange:
+				requests++
+				if m.Snapshot {
+					next = append(next, d.answer(s.to, m, l, server.readSnapshot(m))...)
+				} else {
+					next = append(next, d.answer(s.to, m, l, server.readRange(m.From, m.Upto, m.MaxBytes))...)
+				}
+			case *message.Pull:
+				next = append(next, d.receive(s.to, &message.Tip{Height: l.Tip().Height})...)
+			}
+		}
+		sent = next
+	}
+	return requests
+}
+
+// from returns a copy of a ledger that has only the blocks from a height on.
+func (d *harness) from(source *ledger.Ledger, base uint64) *ledger.Ledger {
+	d.t.Helper()
+	must := func(err error) {
+		if err != nil {
+			d.t.Fatal(err)
+		}
+	}
+	l, err := ledger.Open(ledger.Config{Genesis: d.genesis})
+	must(err)
+	s, err := source.Snapshot(base - 1)
+	must(err)
+	state, err := chain.AtGenesis(d.genesis).Join(s)
+	must(err)
+	must(l.Install(s, state))
+	for height := base; height <= source.Tip().Height; height++ {
+		b, _ := source.Block(height)
+		seal, _ := source.Seal(height)
+		c, err := l.State().Rules().CheckSealed(b, seal, ownSignatures)
+		must(err)
+		must(l.CommitAll([]*chain.Checked{c}))
+	}
+	return l
+}
+
+// A span of old blocks can begin at a snapshot above changes of the rules. These are at heights 3 and 6, and the neighbour has the blocks
+// from 15 on.
+func TestGuardBackfillAboveAChangeOfRules(t *testing.T) {
+	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+		honest := d.from(source, 15)
+		defer honest.Close()
+		d.serve(d.meet("honest", honest), honest)
+		d.ledger.SetKeep(ledger.Keep{})
+		requests := d.serveFor(10, nil, honest)
+		if base := d.ledger.Base(); base > 16 {
+			t.Errorf("after 10 minutes and %d answered requests the ledger begins at height %d; the status says %q", requests, base, d.driver.Backfill())
+		}
+	})
+}
+
+// A peer gets the old blocks that an honest neighbour has, whatever blocks a member claims to have.
+func TestLargeGuardClaimsOfAMemberEndBackfill(t *testing.T) {
+	for name, c := range map[string]struct {
+		hello  wire.Hello
+		leaves bool
+	}{
+		"control, no claim":                              {},
+		"it claims the first block, and leaves":          {wire.Hello{Base: 1, Tip: 40, VersionHigh: p2p.VersionSnapshot}, true},
+		"it claims only blocks far ahead, and is silent": {wire.Hello{Base: 1_000_000, Tip: 1_000_000, VersionHigh: p2p.VersionSnapshot}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runHarnessWith(t, harnessConfig{seed: 1, maxLifetime: 10, maxSnapshot: math.MaxUint64}, func(d *harness) {
+				for _, p := range []wire.PeerID{"a", "b", "c"} {
+					d.driver.PeerDown(p)
+				}
+				source := d.soloChain(40, 0)
+				defer source.Close()
+				honest := d.from(source, 15)
+				defer honest.Close()
+				d.ledger.SetKeep(ledger.Keep{Blocks: 10})
+				d.serve(d.meet("honest", honest), honest)
+				if d.ledger.Base() != 31 {
+					t.Fatalf("the ledger begins at height %d", d.ledger.Base())
+				}
+				d.driver.PeerUp("member", c.hello)
+				d.ledger.SetKeep(ledger.Keep{})
+				time.Sleep(backfillInterval + time.Second)
+				if c.leaves {
+					d.driver.PeerDown("member")
+				}
+				d.serveFor(60, slices.DeleteFunc(d.settle(), func(s sentMessage) bool { return s.to == "member" }), honest)
+				if base := d.ledger.Base(); base > 16 {
+					t.Errorf("after an hour the ledger begins at height %d; the status says %q; MissingBlock is %d; the target is %d; %d charges",
+						base, d.driver.Backfill(), d.driver.MissingBlock(), d.driver.Progress().Target, len(d.charges))
+				}
+			})
+		})
+	}
+}
+
+// A span whose neighbours have left is kept, reported as missing, and completed when one returns.
+func TestBackfillWithoutNeighbours(t *testing.T) {
+	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+		to, m := d.wantOldBlocks(source)
+		d.driver.PeerDown(map[wire.PeerID]wire.PeerID{"a": "b", "b": "a"}[to])
+		d.answer(to, m, source, serverOf(source).readRange(1, 10, m.MaxBytes))
+		d.driver.PeerDown(to)
+		time.Sleep(5 * time.Minute)
+		if d.settle(); !d.driver.Backfill().Missing || d.driver.MissingBlock() != 11 {
+			t.Errorf("the status says %q, and the missing block is %d", d.driver.Backfill(), d.driver.MissingBlock())
+		}
+		d.serve(d.meet("c", source), source)
+		if d.ledger.Base() != 1 || d.driver.MissingBlock() != 0 {
+			t.Errorf("the ledger begins at height %d, and the missing block is %d", d.ledger.Base(), d.driver.MissingBlock())
 		}
 	})
 }

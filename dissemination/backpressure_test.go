@@ -2,14 +2,10 @@ package dissemination
 
 import (
 	"errors"
-	"slices"
 	"testing"
 	"time"
 
-	"grapevine/block"
-	"grapevine/block/sig"
 	"grapevine/dissemination/message"
-	"grapevine/dissemination/txs"
 	"grapevine/internal/dissemination/txpace"
 	"grapevine/p2p/wire"
 )
@@ -170,68 +166,5 @@ func TestOwnLagLowersIntakeRate(t *testing.T) {
 		if got := d.driver.IntakeRate(); got > initial/4 {
 			t.Errorf("the intake rate is %.0f bytes per second", got)
 		}
-	})
-}
-
-// A pool that lacks many transactions requests them without pauses between the answers.
-func TestMissingTxsAreRequestedWithoutPause(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		key, salt := sig.NewKey([32]byte{3}), block.SipKey{K0: 1}
-		missing := map[uint64]*block.Tx{}
-		var hashes []uint64
-		for i := range poolMax {
-			x := key.SignTx(d.genesis.ID(), block.TxFields{Nonce: uint64(i), Expiry: 100, Payload: make([]byte, 60_000)})
-			h := salt.Sum64(x.ID())
-			missing[h], hashes = x, append(hashes, h)
-		}
-		slices.Sort(hashes)
-		sent := d.receive("a", &message.Inventory{Salt: salt, High: ^uint64(0), Hashes: hashes})
-		want := find[*message.Want](sent, "a")
-		if len(want) != 1 || len(want[0].Hashes) != poolMax {
-			t.Fatalf("requested %+v, want all transactions", want)
-		}
-		// No other peer is asked for the same transactions at the same time.
-		other := d.receive("b", &message.Inventory{Salt: salt, High: ^uint64(0), Hashes: hashes})
-		if w := find[*message.Want](other, "b"); len(w) > 0 {
-			t.Errorf("%d transactions were requested from a second peer too", len(w[0].Hashes))
-		}
-		size := 0
-		for _, h := range hashes {
-			if size += missing[h].Size(); size > txs.WantBytes {
-				break
-			}
-			d.receive("a", &message.Txs{Txs: []*block.Tx{missing[h]}})
-		}
-		begun := time.Now()
-		next := find[*message.Inventory](d.receive("a", &message.Txs{}), "a")
-		if len(next) != 1 || next[0].Reply || time.Since(begun) > 0 {
-			t.Fatalf("after a truncated answer the driver sent %+v, want the next inventory at once", next)
-		}
-		if n, _, _ := d.pool.Pending(); n != poolMax/2+1 {
-			t.Errorf("%d transactions are in the pool, want the common share, and one for the neighbour", n)
-		}
-		d.wantNoCharge()
-	})
-}
-
-// An answer to Want ends with an empty message. A peer that sends many of those unrequested is charged.
-func TestWantReplyHasEnd(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		list := d.txs(3)
-		d.pool.Offer(time.Now(), list)
-		salt := block.SipKey{K0: 1}
-		var hashes []uint64
-		for _, x := range list {
-			hashes = append(hashes, salt.Sum64(x.ID()))
-		}
-		slices.Sort(hashes)
-		got := find[*message.Txs](d.receive("a", &message.Want{Salt: salt, Hashes: hashes}), "a")
-		if len(got) != 2 || len(got[0].Txs) != 3 || len(got[1].Txs) != 0 {
-			t.Errorf("the answer is %+v, want all three transactions and the end", got)
-		}
-		for range maxUnrequested/messageOverhead + 1 {
-			d.receive("b", &message.Txs{})
-		}
-		d.wantCharge("more answers than")
 	})
 }

@@ -18,42 +18,6 @@ func sealMessage(l *ledger.Ledger, height, claimed uint64) *message.Seal {
 	return &message.Seal{Block: h.Header.ID(), Height: claimed, Signatures: len(s.Signatures), Seal: s}
 }
 
-// The seal of the next block arrives before the block. A member repeats it with a height that this peer's ledger does not have (any more).
-// The block is appended all the same.
-func TestSafetyMemberMakesPeerForgetASeal(t *testing.T) {
-	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
-		d.extend(source, 300)
-		d.serve(d.meet("a", source), source)
-		d.extend(source, 301)
-		d.receive("a", sealMessage(source, 301, 301))
-		d.receive("a", sealMessage(source, 301, 10))
-		d.receive("a", sealMessage(source, 20, 10))
-		b, _ := source.Block(301)
-		d.receive("a", announce(b, 0))
-		d.wantNoCharge()
-		if d.ledger.Tip() != b.Tip() {
-			t.Errorf("the chain ends at height %d, want 301", d.ledger.Tip().Height)
-		}
-	})
-}
-
-// A member repeats old seals with a height above the tip. The peer relays none of them.
-func TestLargeSafetyOldSealsAreNotRelayed(t *testing.T) {
-	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
-		d.extend(source, 900)
-		d.serve(d.meet("a", source), source)
-		d.meet("b", source)
-		relayed := 0
-		for height := uint64(7); height < 880; height++ {
-			relayed += len(find[*message.Seal](d.receive("a", sealMessage(source, height, 932)), "b"))
-		}
-		d.wantNoCharge()
-		if relayed > 0 {
-			t.Errorf("%d old seals were relayed", relayed)
-		}
-	})
-}
-
 // The first orderer signs a second block at height 1, when the network has four orderers. That halts nobody.
 func TestSafetyFirstOrdererHaltsAfterItsTime(t *testing.T) {
 	runHarness(t, func(d *harness) {

@@ -2,6 +2,7 @@ package dissemination
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,9 @@ import (
 	"grapevine/block"
 	"grapevine/block/sig"
 	"grapevine/chain"
+	"grapevine/internal/api/cause"
+	"grapevine/internal/text/refusal"
+	"grapevine/ledger"
 	"grapevine/mempool"
 )
 
@@ -136,5 +140,106 @@ func TestIntakeWhenHalted(t *testing.T) {
 		if d.pool.Has(txs[2].ID()) {
 			t.Error("the refused transaction is in the pool")
 		}
+	})
+}
+
+// wantVerdict submits a transaction, and checks the verdict's status, or the code if it is refused.
+func wantVerdict(t *testing.T, what string, in *Intake, tx *block.Tx, want string) mempool.Verdict {
+	t.Helper()
+	verdicts, err := in.Submit(t.Context(), []*block.Tx{tx})
+	if err != nil {
+		t.Fatal(err)
+	}
+	v := verdicts[0]
+	got := v.Status.String()
+	if v.Status == mempool.Refused {
+		got = string(cause.Code(tx.Kind, v.Err))
+	}
+	if got != want {
+		t.Errorf("%s is %s (%v), want %s", what, got, v.Err, want)
+	}
+	return v
+}
+
+// A transaction in the chain is called committed, whatever would speak against a new one: a client that believed a refusal would sign
+// its payload again.
+func TestCommittedComesBeforeEveryRefusal(t *testing.T) {
+	runHarnessWith(t, harnessConfig{seed: 1, maxLifetime: 100}, func(d *harness) {
+		t := d.t
+		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
+		sign := func(nonce, expiry uint64, size int) *block.Tx {
+			return sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Nonce: nonce, Expiry: expiry, Payload: make([]byte, size)})
+		}
+		commit := func(txs ...*block.Tx) {
+			if err := d.driver.Propose(t.Context(), d.block(txs)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		txs := func(nonce uint64) map[string]*block.Tx {
+			return map[string]*block.Tx{
+				"expired": sign(nonce, 1, 0), "too_large": sign(nonce, 9, 2000), "expiry_too_far": sign(nonce, 90, 0),
+				"rejected": sign(nonce, 8, 0), "busy": sign(nonce, 9, 800),
+			}
+		}
+		old, fresh := txs(1), txs(2)
+		commit(old["expired"], old["too_large"], old["expiry_too_far"], old["rejected"], old["busy"])
+		tip := d.ledger.Tip()
+		old["outdated_change"] = d.change(tip, chain.Step{Action: chain.SetMaxTxBytes, Value: 1024}, chain.Step{Action: chain.SetMaxLifetime, Value: 10})
+		fresh["outdated_change"] = d.change(tip, chain.Step{Action: chain.SetMaxBlockTxs, Value: 100})
+		commit(old["outdated_change"])
+		wantVerdict(t, "a transaction of another network", in, sig.NewKey([32]byte{2}).SignTx(block.ID{9}, block.TxFields{Expiry: 5}), "bad_signature")
+		wantVerdict(t, "one that would be expired here", in, sig.NewKey([32]byte{2}).SignTx(block.ID{9}, block.TxFields{Expiry: 1}), "bad_signature")
+		together, err := in.Submit(d.t.Context(), []*block.Tx{old["expired"], old["outdated_change"], old["outdated_change"]})
+		if err != nil || together[1].Status != mempool.Committed || cause.Code(block.KindConfig, together[2].Err) != refusal.Undetermined {
+			t.Errorf("the verdicts on committed changes in one request are %v, %v: want the first one committed, and the next undetermined", together, err)
+		}
+		in.Check = func(*block.Tx) error { return fmt.Errorf("the offer has %w", block.ErrExpired) }
+		for _, code := range []string{"expired", "too_large", "expiry_too_far", "outdated_change", "rejected", "busy"} {
+			if code == "busy" {
+				d.driver.admission.release(-(64 << 20)) // far more than the window
+			}
+			wantVerdict(t, "a new transaction", in, fresh[code], code)
+			wantVerdict(t, "a committed transaction that would be "+code, in, old[code], "committed")
+		}
+	})
+}
+
+// A peer without the old blocks does not call a transaction expired that one of them may have.
+func TestExpiredOnlyIfNoBlockHasIt(t *testing.T) {
+	runRecentSnapshot(t, func(d *harness, source *ledger.Ledger) {
+		t := d.t
+		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
+		at := func(height uint64) *block.Tx {
+			b, _ := source.Block(height)
+			return b.Txs[0]
+		}
+		wantVerdict(t, "an unexpired transaction below the snapshot", in, at(37), "catching_up")
+		wantVerdict(t, "an expired transaction below the snapshot", in, at(33), "undetermined")
+		d.serve(d.meetPruned("a", source), source)
+		wantVerdict(t, "an expired transaction whose ID was fetched", in, at(33), "committed")
+		v := wantVerdict(t, "a transaction below all IDs", in, at(20), "undetermined")
+		if errors.Is(v.Err, block.ErrExpired) || !strings.Contains(v.Err.Error(), "not known below height 29") {
+			t.Errorf("the reason is %v", v.Err)
+		}
+	})
+}
+
+// A halted peer may have the branch that the administrators will leave out. So it does not call a transaction expired that the other branch has.
+func TestHaltedPeerCallsNothingExpired(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		tx := sig.NewKey([32]byte{2}).SignTx(d.genesis.ID(), block.TxFields{Expiry: 1})
+		own, other := d.block(d.txs(1)), d.block([]*block.Tx{tx})
+		if err := d.driver.Propose(d.t.Context(), own); err != nil {
+			d.t.Fatal(err)
+		}
+		d.receive("b", announce(other))
+		if len(d.halted) != 1 {
+			d.t.Fatal("two blocks at one height do not halt the peer")
+		}
+		in := &Intake{Ledger: d.ledger, Pool: d.pool, Driver: d.driver}
+		if v := wantVerdict(d.t, "a transaction of the other branch", in, tx, "halted"); errors.Is(v.Err, block.ErrExpired) {
+			d.t.Errorf("the reason is %v", v.Err)
+		}
+		wantVerdict(d.t, "a transaction of the peer's branch", in, own.Txs[0], "committed")
 	})
 }

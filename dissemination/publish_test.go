@@ -1,7 +1,6 @@
 package dissemination
 
 import (
-	"math"
 	"slices"
 	"testing"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"grapevine/block"
 	"grapevine/dissemination/message"
 	"grapevine/dissemination/txs"
+	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
@@ -93,114 +93,6 @@ func TestFullQueuesLowerIntakeRate(t *testing.T) {
 	}
 }
 
-// Gossiped transactions are accepted without a request, and invalid ones are charged. A neighbour that only repeats
-// known transactions is ignored for a while.
-func TestPushedTxs(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		list := d.txs(3)
-		d.push("a", list[:1]...)
-		if !d.pool.Has(list[0].ID()) || !d.preferred["a"] {
-			t.Error("a gossiped transaction is not in the pool, or its sender is not preferred")
-		}
-		delete(d.preferred, "a")
-		if d.push("a", list[2:]...); !d.preferred["a"] {
-			t.Error("the host was not told of the second delivery")
-		}
-		for range 3 * int(laneBurst/staleGossipCost) {
-			d.driver.Receive("b", (&message.Txs{}).Lane(), message.Encode(&message.Txs{Txs: list[:1], Pushed: true}))
-		}
-		d.wantNoCharge()
-		d.settle()
-		d.receive("b", &message.Txs{Txs: list[1:2], Pushed: true})
-		time.Sleep(groupEvery) // virtual
-		if d.settle(); d.pool.Has(list[1].ID()) {
-			t.Error("gossip was accepted from a peer that is to be ignored")
-		}
-		forged := list[1].TxFields.WithSignature(list[2].Signature)
-		d.push("c", forged)
-		d.wantCharge("wrong signature")
-	})
-}
-
-// Transactions that several neighbours push at about the same time are verified together. If the signature of one is invalid, only
-// its sender is charged, and the others are added.
-func TestPushedTxsAreAddedInGroups(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		list := d.txs(5)
-		d.push("a", list[0])
-		forged := list[1].TxFields.WithSignature(list[2].Signature)
-		for from, tx := range map[wire.PeerID]*block.Tx{"a": list[2], "b": forged, "c": list[3]} {
-			d.receive(from, &message.Txs{Txs: []*block.Tx{tx}, Pushed: true})
-			if d.pool.Has(tx.ID()) {
-				t.Errorf("the transaction of %s was added at once, want it in a group with others", from)
-			}
-		}
-		time.Sleep(groupEvery) // virtual
-		d.settle()
-		if !d.pool.Has(list[2].ID()) || !d.pool.Has(list[3].ID()) || d.pool.Has(forged.ID()) {
-			t.Error("the pool must have the two valid transactions, and not the third")
-		}
-		d.wantCharge("b: ")
-		d.wantNoCharge()
-	})
-}
-
-// A full group does not wait.
-func TestFullGroupIsAddedAtOnce(t *testing.T) {
-	p := newPushedTxs(nil)
-	for range 3 {
-		p.add(&receivedTxs{txs: slices.Repeat([]*block.Tx{block.TxFields{}.WithSignature(block.Signature{})}, fullGroup/2)})
-	}
-	if group, _ := p.next(t.Context(), time.Now().Add(time.Hour)); len(group) != 2 {
-		t.Errorf("the group has %d messages, want 2", len(group))
-	}
-	if group, _ := p.next(t.Context(), time.Now()); len(group) != 1 {
-		t.Errorf("the next group has %d messages, want the last one", len(group))
-	}
-}
-
-// Under a heavy load transactions wait for a large group, unless a block needs them.
-func TestFlushEndsTheBulkPause(t *testing.T) {
-	runHarnessWith(t, harnessConfig{poolMax: 2 * fullGroup}, func(d *harness) {
-		all := d.txs(1 + int(bulkPause/pausePerTx))
-		many, later := all[1:], all[:1]
-		d.driver.inflow.pushed.add(&receivedTxs{from: "a", txs: many})
-		d.settle()
-		d.driver.inflow.pushed.add(&receivedTxs{from: "a", txs: later})
-		time.Sleep(bulkPause / 2) // virtual
-		if d.settle(); !d.pool.Has(many[0].ID()) || d.pool.Has(later[0].ID()) {
-			t.Fatal("the pool does not have just the first group")
-		}
-		begun := time.Now()
-		if d.driver.inflow.pushed.flush(); !d.pool.Has(later[0].ID()) || time.Since(begun) > 0 {
-			t.Errorf("after a flush of %v the pool has the transaction: %v", time.Since(begun), d.pool.Has(later[0].ID()))
-		}
-		d.driver.inflow.pushed.flush() // returns also without a group
-	})
-}
-
-// A peer that is several blocks behind the orderer does not compare its pool with others.
-func TestPeerThatIsBehindDoesNotComparePools(t *testing.T) {
-	for behind, wantRequests := range map[uint64]int{4: 1, 5: 0} {
-		runHarness(t, func(d *harness) {
-			d.pool.Offer(time.Now(), d.txs(2))
-			time.Sleep(2 * txs.SettleAge) // virtual
-			d.settle()
-			d.driver.inLoop(func(l *loop, now time.Time) { l.noteSigned(now, &block.Header{Height: behind}) })
-			time.Sleep(3 * txs.SettleAge) // virtual
-			own := find[*message.Inventory](d.settle(), "")
-			sent := d.receive("a", &message.Inventory{High: math.MaxUint64, Hashes: []uint64{1, 2}})
-			requests, replies := find[*message.Want](sent, "a"), find[*message.Inventory](sent, "a")
-			if len(requests) != wantRequests || len(replies) != 1 || !replies[0].Reply {
-				t.Errorf("%d blocks behind: sent %d requests and %d replies, want %d and 1", behind, len(requests), len(replies), wantRequests)
-			}
-			if compares := len(own) > 0 || len(replies[0].Hashes) > 0; compares != (wantRequests > 0) {
-				t.Errorf("%d blocks behind: sent %d inventories, and %d hashes in a reply", behind, len(own), len(replies[0].Hashes))
-			}
-		})
-	}
-}
-
 // On a lightly loaded network no transaction waits for a batch at its own peer, or for a group at the receiver.
 func TestSingleTxsDoNotWait(t *testing.T) {
 	runHarness(t, func(d *harness) {
@@ -215,4 +107,59 @@ func TestSingleTxsDoNotWait(t *testing.T) {
 			time.Sleep(3 * time.Millisecond) // virtual
 		}
 	})
+}
+
+// listSlices connects an origin and a relay. The origin sends a manifest at once, and the result has its two slices.
+func (d *harness) listSlices(data []byte) (halves [2]*message.Slice) {
+	manifest := &message.Manifest{Bytes: len(data), Digests: make([]uint64, len(halves))}
+	for i := range halves {
+		begin, end := manifest.Bounds(i)
+		halves[i] = &message.Slice{Origin: message.OriginID("origin"), Number: uint64(i), Data: data[begin:end]}
+		halves[i].SetDigest()
+		manifest.Digests[i] = halves[i].Digest
+	}
+
+	// The loop is busy, and learns of the neighbours only after the manifest has arrived.
+	d.driver.post(func(*loop, time.Time) { time.Sleep(time.Millisecond) }) // virtual
+	for _, id := range []wire.PeerID{"relay", "origin"} {
+		d.driver.PeerUp(id, wire.Hello{Base: 1, VersionHigh: p2p.VersionSlices})
+	}
+	d.receive("origin", manifest)
+	return halves
+}
+
+func TestSlicedAndPushedBatchesEnterThePoolInTheirOrder(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		txs := d.txs(4)
+		halves := d.listSlices(message.PackTxs(txs[:3]))
+		d.push("origin", txs[3])
+		d.receive("relay", halves[1])
+		d.receive("relay", halves[0])
+		d.driver.inflow.pushed.flush()
+
+		got := d.pool.Select(time.Time{}, 1, 10, 1<<20, 1<<20)
+		if !slices.EqualFunc(got, txs, func(a, b *block.Tx) bool { return a.ID() == b.ID() }) {
+			t.Errorf("the pool has %d transactions, want all four in their order", len(got))
+		}
+		d.wantNoCharge()
+	})
+}
+
+func TestOriginIsPenalizedForAnInvalidSlicedBatch(t *testing.T) {
+	for name, damage := range map[string]func([]byte) []byte{
+		"truncated": func(data []byte) []byte { return data[:len(data)-1] },
+		"forged": func(data []byte) []byte {
+			data[len(data)-2] ^= 1
+			return data
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runHarness(t, func(d *harness) {
+				for _, slice := range d.listSlices(damage(message.PackTxs(d.txs(1)))) {
+					d.receive("relay", slice)
+				}
+				d.wantCharge("origin")
+			})
+		})
+	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/block"
 	"grapevine/dissemination/message"
+	"grapevine/ledger"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -244,5 +245,79 @@ func TestLargeFarBehindPeerChargesNobodyForFreshShards(t *testing.T) {
 			}
 		}
 		d.wantNoCharge()
+	})
+}
+
+// A request of a few bytes has an answer of tens of thousands, and takes a scan of the whole pool.
+func TestInventoriesAreRateLimited(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		start := time.Now()
+		for range 10 {
+			d.receive("a", &message.Inventory{High: ^uint64(0)})
+		}
+		if took := time.Since(start); took != 9*poolInterval {
+			t.Errorf("ten requests took %v, want nine intervals of %v", took, poolInterval)
+		}
+		d.receive("b", &message.Inventory{High: ^uint64(0)})
+		if took := time.Since(start); took != 9*poolInterval {
+			t.Error("another peer's request was delayed")
+		}
+	})
+}
+
+// Requests that need the disk are rate-limited. For a peer that has not read its earlier answers, nothing is read.
+func TestDiskReadsAreRateLimited(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		l, err := ledger.Open(ledger.Config{Genesis: d.genesis})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		var first *block.Block
+		for n := range uint64(3) { // more than the ledger keeps in memory
+			var txs []*block.Tx
+			for i := range uint64(80) {
+				txs = append(txs, block.TxFields{Nonce: 80*n + i, Expiry: 100, Payload: make([]byte, 50_000)}.WithSignature(block.Signature{}))
+			}
+			b := d.blockOn(l.Tip(), txs)
+			if first == nil {
+				first = b
+			}
+			if err := l.Append(b); err != nil {
+				t.Fatal(err)
+			}
+		}
+		idle := New(Config{Self: "self", Ledger: l, Pool: d.pool, Host: d})
+		d.driver = idle
+		requests := map[string]message.Message{
+			"range": &message.GetRange{RequestID: 1, From: 1, Upto: 1, MaxBytes: 1 << 20},
+			"body":  &message.Fetch{RequestID: 1, Block: first.ID(), Indexes: []uint32{3}},
+		}
+		for name, interval := range map[string]time.Duration{"range": rangeInterval, "body": diskReadInterval} {
+			start := time.Now()
+			for range 5 {
+				idle.Receive("a", requests[name].Lane(), message.Encode(requests[name]))
+				if first := <-d.sent; blockBytes(append(d.settle(), first)) == 0 {
+					t.Errorf("%s: the answer is empty", name)
+				}
+			}
+			if took := time.Since(start); took != 4*interval {
+				t.Errorf("%s: five answers took %v, want four intervals of %v", name, took, interval)
+			}
+		}
+		d.queuedBytes.Store(maxQueuedAnswers + 1)
+		for name, m := range requests {
+			var sent []sentMessage
+			for i := 0; len(sent) == 0 && i <= maxWaitingRequests/requestBytes; i++ {
+				idle.Receive("b", m.Lane(), message.Encode(m))
+				for sent = d.settle(); len(idle.events) > 0; {
+					<-idle.events
+				}
+			}
+			if len(sent) != 1 || blockBytes(sent) != 0 {
+				t.Errorf("%s: a peer with a full send queue gets %+v, want a refusal", name, sent)
+			}
+		}
+		close(idle.done)
 	})
 }

@@ -1,7 +1,6 @@
 package dissemination
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/internal/dissemination/finality"
+	"grapevine/ledger"
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
@@ -189,99 +189,6 @@ func TestSealWithForgedHeight(t *testing.T) {
 	})
 }
 
-// A thief among the orderers proposes many blocks. The peer keeps one of them, halts nowhere, and appends the honest orderer's block.
-func TestManyProposals(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		set, txs := d.severalOrderers(), d.txs(30)
-		for _, tx := range txs[1:] {
-			d.receive("a", announce(d.propose(set[3], tx), 0))
-		}
-		invalid := d.propose(set[3], txs[1], txs[1])
-		d.receive("b", announce(invalid, 0, 1))
-		if n := len(d.driver.blocks.byID); n > 2 {
-			t.Errorf("%d proposed blocks are kept", n)
-		}
-		honest := d.propose(set[0], txs[0])
-		d.receive("b", set.seal(honest, 0, 1, 2))
-		d.receive("b", announce(honest, 0))
-		if d.ledger.Tip() != honest.Tip() {
-			t.Errorf("the chain ends with %+v, want the honest orderer's block: halted by %v", d.ledger.Tip(), d.driver.Halted())
-		}
-		d.wantNoCharge()
-	})
-}
-
-// An orderer gets a proposed block through the driver, asks for it if nobody sends it, and learns that it is invalid.
-func TestProposedBlocksForAnOrderer(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		set, txs := d.severalOrderers(), d.txs(3)
-		b, invalid := d.propose(set[1], txs[0]), d.propose(set[1], txs[1], txs[1])
-		got := make(chan error, 1)
-		wait := func(want *block.Block) {
-			go func() {
-				b, err := d.driver.Proposed(d.t.Context(), &want.SignedHeader)
-				if err == nil && b.ID() != want.ID() {
-					err = errors.New("another block")
-				}
-				got <- err
-			}()
-		}
-		wait(b)
-		d.settle()
-		d.receive("a", announce(b, 0))
-		if err := <-got; err != nil {
-			t.Error(err)
-		}
-		wait(invalid)
-		d.settle()
-		d.receive("a", announce(invalid, 0, 1))
-		if err := <-got; !errors.Is(err, ErrInvalidProposal) {
-			t.Errorf("the error for an invalid block is %v", err)
-		}
-		own := d.propose(set[3], txs[2])
-		if err := d.driver.Spread(d.t.Context(), own); err != nil {
-			t.Fatal(err)
-		}
-		if sent := find[*message.Announce](d.settle(), ""); len(sent) != 3 {
-			t.Errorf("the orderer's own block was announced %d times, want to 3 neighbours", len(sent))
-		}
-		m := set.seal(own, 0, 1, 2)
-		d.driver.Seal(own.Height, own.ID(), m.Seal)
-		if sent := find[*message.Seal](d.settle(), ""); len(sent) != 3 {
-			t.Errorf("the seal was sent %d times, want to 3 neighbours", len(sent))
-		}
-		if d.ledger.Tip() != own.Tip() {
-			t.Errorf("the chain ends with %+v, want the own block", d.ledger.Tip())
-		}
-	})
-}
-
-// The blocks of later rounds displace an earlier one. Spread brings that one back, and does not repeat a block that is there.
-func TestSpreadOfADisplacedBlock(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		set, txs := d.severalOrderers(), d.txs(6)
-		first, other := d.propose(set[0], txs[0]), d.connect(set[1])
-		d.spread(first)
-		for _, tx := range txs[1:] {
-			b := d.propose(set[1], tx)
-			endRound := d.await(b.ID())
-			d.receive(other, announce(b, 0))
-			endRound()
-		}
-		if d.driver.blocks.checked(first.ID()) != nil {
-			t.Fatal("the first block was not displaced")
-		}
-		for _, want := range []int{1, 0} {
-			if sent := find[*message.Announce](d.spread(first), ""); len(sent) != want {
-				t.Errorf("the block was announced %d times, want %d", len(sent), want)
-			}
-		}
-		if d.receive("b", set.seal(first, 0, 1, 2)); d.ledger.Tip() != first.Tip() {
-			t.Errorf("the chain ends with %+v, want the first block", d.ledger.Tip())
-		}
-	})
-}
-
 // Catch-up brings a block with its seal while the peer has the same block as a proposed one, without the seal.
 func TestSealFromCatchup(t *testing.T) {
 	runHarness(t, func(d *harness) {
@@ -347,6 +254,124 @@ func TestSealOfAWaitingBlockIsKept(t *testing.T) {
 		d.receive("b", set.seal(first, 0, 1, 2))
 		if d.ledger.Tip() != second.Tip() {
 			t.Errorf("the chain ends with %+v, want the second block", d.ledger.Tip())
+		}
+	})
+}
+
+// A peer appends a block as soon as it has the signatures of a quorum, in any order. Repeated ones and those of other blocks do not count.
+func TestSealIsAssembledFromPartialOnes(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		set, txs := d.severalOrderers(toBFT), d.txs(2)
+		b, declined := d.propose(set[3], txs[0]), d.propose(set[3], txs[1])
+		d.receive("a", announce(b, 0))
+		d.receive("a", announce(declined, 0))
+		for _, m := range []*message.Seal{set.seal(b, 3), set.seal(b, 0), set.seal(b, 3), set.seal(declined, 1)} {
+			d.receive("b", m)
+		}
+		if d.ledger.Tip() == b.Tip() {
+			t.Fatal("a block with two signatures was appended")
+		}
+		lie := set.seal(b, 2)
+		lie.Height += 5
+		d.receive("c", lie)
+		s, err := d.ledger.Seal(b.Height)
+		if err != nil || d.ledger.Tip() != b.Tip() || s.Signers != 0b1101 {
+			t.Errorf("the chain ends with %+v and the seal %+v, want the block with the signatures of orderers 0, 2 and 3: %v", d.ledger.Tip(), s, err)
+		}
+		d.wantNoCharge()
+	})
+}
+
+func TestForgedPartialSealIsPenalized(t *testing.T) {
+	for name, signers := range map[string]uint64{"of another orderer": 1 << 1, "of no orderer": 1 << 4} {
+		t.Run(name, func(t *testing.T) {
+			runHarness(t, func(d *harness) {
+				set := d.severalOrderers(toBFT)
+				b := d.propose(set[3], d.txs(1)...)
+				d.receive("a", announce(b, 0))
+				forged := set.seal(b, 0)
+				forged.Seal.Signers = signers
+				d.receive("b", forged)
+				d.wantCharge("wrong signature")
+				for i := range 3 {
+					d.receive("c", set.seal(b, i))
+				}
+				if d.ledger.Tip() != b.Tip() {
+					t.Error("a forged partial seal has kept the true ones from making the seal")
+				}
+			})
+		})
+	}
+}
+
+// An older peer would penalize a seal with too few signatures.
+func TestPartialSealGoesToNoOlderPeer(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		set := d.severalOrderers(toBFT)
+		d.driver.PeerUp("old", wire.Hello{Base: 1, VersionHigh: p2p.VersionPartialSeals - 1})
+		d.driver.PeerUp("new", wire.Hello{Base: 1, VersionHigh: p2p.VersionPartialSeals})
+		b := d.propose(set[3], d.txs(1)...)
+		d.receive("a", announce(b, 0))
+		d.driver.SendPartialSeal(b.Height, b.ID(), set.seal(b, 0).Seal)
+		if sent := d.settle(); len(find[*message.Seal](sent, "")) != 1 || len(find[*message.Seal](sent, "new")) != 1 {
+			t.Errorf("the partial seal is sent as %+v, want it sent to the new peer alone", sent)
+		}
+	})
+}
+
+// A faulty leader signs a block on top of the one that leaves a single orderer, and sends its partial seal. A neighbour that lacks the
+// closing block relays it.
+func TestPartialSealOfFormerRulesIsNotPenalized(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		set := d.severalOrderers(toBFT)
+		var steps []chain.Step
+		for _, key := range set[1:] {
+			steps = append(steps, chain.Step{Action: chain.RemoveOrderer, Key: key.Public()})
+		}
+		closing := d.propose(set[3], d.change(d.ledger.Tip(), steps...))
+		h := d.propose(set[3], d.txs(1)...).Header
+		h.Height, h.Parent = closing.Height+1, closing.ID()
+		d.receive("a", announce(closing, 0))
+		if d.receive("a", set.seal(closing, 0, 1, 2)); d.ledger.Tip() != closing.Tip() {
+			t.Fatal("the closing block was not appended")
+		}
+		d.receive("b", set.seal(block.New(set[3].SignHeader(h), nil), 3))
+		d.wantNoCharge()
+	})
+}
+
+// The seal of the next block arrives before the block. A member repeats it with a height that this peer's ledger does not have (any more).
+// The block is appended all the same.
+func TestSafetyMemberMakesPeerForgetASeal(t *testing.T) {
+	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+		d.extend(source, 300)
+		d.serve(d.meet("a", source), source)
+		d.extend(source, 301)
+		d.receive("a", sealMessage(source, 301, 301))
+		d.receive("a", sealMessage(source, 301, 10))
+		d.receive("a", sealMessage(source, 20, 10))
+		b, _ := source.Block(301)
+		d.receive("a", announce(b, 0))
+		d.wantNoCharge()
+		if d.ledger.Tip() != b.Tip() {
+			t.Errorf("the chain ends at height %d, want 301", d.ledger.Tip().Height)
+		}
+	})
+}
+
+// A member repeats old seals with a height above the tip. The peer relays none of them.
+func TestLargeSafetyOldSealsAreNotRelayed(t *testing.T) {
+	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+		d.extend(source, 900)
+		d.serve(d.meet("a", source), source)
+		d.meet("b", source)
+		relayed := 0
+		for height := uint64(7); height < 880; height++ {
+			relayed += len(find[*message.Seal](d.receive("a", sealMessage(source, height, 932)), "b"))
+		}
+		d.wantNoCharge()
+		if relayed > 0 {
+			t.Errorf("%d old seals were relayed", relayed)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/coding"
 	"grapevine/dissemination/effect"
 	"grapevine/dissemination/message"
@@ -206,4 +207,125 @@ func TestShardsOfAnOldOwnBlock(t *testing.T) {
 	if charges := chargesOfReceiver(t, first, *frames); len(charges) > 0 {
 		t.Errorf("the receiver penalizes the producer: %q", charges)
 	}
+}
+
+// Neither a faulty orderer nor a member can make an honest peer send something for which its neighbours penalize it.
+
+// limitBodies lowers the maximum size of a body, on which the limit for repeated shards depends.
+func (d *harness) limitBodies() {
+	d.receive("a", announce(d.block([]*block.Tx{d.change(d.ledger.Tip(), chain.Step{Action: chain.SetMaxBodyBytes, Value: 1 << 20})}), 0))
+}
+
+// A faulty parent has a peer relay the shards of a block several times, by detours. The peer sends less than older neighbours tolerate.
+func TestLargeRepeatedShardsOfAKnownBlock(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		d.limitBodies()
+		stripe := d.joinTrees()
+		b := d.block(d.txsOfSize(19, 50_000))
+		c := b.Code().Body
+		d.receive("c", announceShards(b, c.DataLeaves()))
+		d.deliverData("c", b, c, c.DataLeaves())
+		frames, bytes := d.recordShards("b"), 0
+		for i := range 8 * c.Leaves() {
+			m := shardsOf(b.ID(), c, message.PartBody, i/8, 1)
+			m.Striped, m.ViaStripe = true, stripe+1
+			d.receive([]wire.PeerID{"a", "c"}[i%2], m)
+		}
+		for _, f := range *frames {
+			bytes += len(f.bytes)
+		}
+		if bytes < 1<<19 || bytes > 2<<20 {
+			t.Errorf("the peer repeats %d kB of a block of 1 MB", bytes/1000)
+		}
+	})
+}
+
+// Shards of an unknown block, and those that the peer has already, hold up their sender and are no offence. New ones are not delayed.
+func TestLargeUselessShardsAreDelayed(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		b := d.block(d.txsOfSize(19, 50_000))
+		c := b.Code().Body
+		for _, isKnown := range []bool{false, true} {
+			if isKnown {
+				d.receive("a", announceShards(b, 0))
+			}
+			m, start := shardsOf(b.ID(), c, message.PartBody, 0, 32), time.Now()
+			for raw, i := message.Encode(m), 0; i < 3000; i++ {
+				d.driver.Receive("a", m.Lane(), raw)
+			}
+			if took := time.Since(start); took < time.Second {
+				t.Errorf("known: %v: 98 MB of shards were read in %v", isKnown, took)
+			}
+		}
+		start := time.Now()
+		for leaf := 32; leaf < 232; leaf++ {
+			d.receive("a", shardsOf(b.ID(), c, message.PartBody, leaf, 1))
+		}
+		if took := time.Since(start); took > 2*time.Millisecond { // the last useless message is paid for
+			t.Errorf("new shards are delayed by %v", took)
+		}
+		d.wantNoCharge()
+	})
+}
+
+// A rebuild computes the parity again in place, while the loop may be encoding a message with verified parity. If the orderer has signed an
+// invalid code, the new parity differs. The message keeps the bytes that its proof covers.
+func TestAttachedShardsSurviveARebuild(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		b := d.block(d.codedTxs(20))
+		code := b.Code().Body
+		c := newCodedBlock(&b.SignedHeader, b.ID(), code.MerkleCap())
+		parity := shardsOf(b.ID(), code, message.PartBody, code.DataLeaves(), 1)
+		if _, _, err := c.addShards(parity); err != nil {
+			t.Fatal(err)
+		}
+		c.parts[message.PartBody].partial.Put(0, bytes.Repeat([]byte{7}, len(code.Bytes()))) // data that the parity does not match
+		out := &message.Shards{Part: message.PartBody, Span: parity.Span}
+		if !c.attach(out) {
+			t.Fatal("the peer does not have the shards")
+		}
+		if _, matches, _, err := c.rebuild(message.PartBody); matches || err != nil {
+			t.Fatalf("the code matches: %v, error: %v", matches, err)
+		}
+		if !bytes.Equal(out.Data, parity.Data) {
+			t.Error("the rebuild has changed the shards of the message")
+		}
+	})
+}
+
+// Shards that a silent relay does not acknowledge go to another, with full proofs, since that one has not received the
+// earlier hashes.
+func TestReassignedShardsHaveFullProofs(t *testing.T) {
+	runCodedHarness(t, func(d *harness) {
+		b := d.block(d.codedTxs(300))
+		go func() { _ = d.driver.Propose(d.t.Context(), b) }()
+		relays, reassigned := map[wire.PeerID]*codedBlock{}, 0
+		for _, p := range []wire.PeerID{"b", "c"} {
+			relays[p] = newCodedBlock(&b.SignedHeader, b.ID(), b.Code().Body.MerkleCap())
+		}
+		silent := map[int]bool{} // leaves sent to a
+		for range 100 {
+			time.Sleep(10 * time.Millisecond)
+			for _, x := range d.settle() {
+				m, ok := x.msg.(*message.Shards)
+				if !ok {
+					continue
+				}
+				if x.to == "a" {
+					silent[m.Span.First] = true
+					continue
+				}
+				if silent[m.Span.First] {
+					reassigned++
+				}
+				if _, _, err := relays[x.to].addShards(m); err != nil {
+					t.Errorf("leaf %d to %s: %v", m.Span.First, x.to, err)
+				}
+				d.driver.Receive(x.to, m.Lane(), message.Encode(&message.ShardsAck{ShortBlockID: m.ShortBlockID, Part: m.Part, First: m.Span.First}))
+			}
+		}
+		if reassigned == 0 {
+			t.Error("no shard of the silent relay was reassigned")
+		}
+	})
 }

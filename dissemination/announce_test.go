@@ -1,7 +1,6 @@
 package dissemination
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"slices"
@@ -18,32 +17,6 @@ import (
 	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
-
-// A block's ID does not cover the signature, and a repeated announcement is not verified again. The evidence still has the verified
-// signature: otherwise neighbours would penalize this peer, and it would refuse its own file at the next start.
-func TestEvidenceHasTheVerifiedSignature(t *testing.T) {
-	runCodedHarness(t, func(d *harness) {
-		txs := d.codedTxs(20)
-		h := d.block(txs).Header
-		list := bytes.Repeat([]byte{7}, h.ListBytes())
-		h.ShortHash = coding.New(h.ListGeometry(), list).Root()
-		b := block.New(d.orderer.SignHeader(h), txs)
-		d.receive("a", announceShards(b, 1))
-		again := &message.Announce{Header: b.SignedHeader, IDList: list, HasIDList: true}
-		again.Header.Signature[0]++
-		sent := find[*message.Evidence](d.receive("a", again), "b")
-		if len(sent) != 1 {
-			t.Fatalf("the peer sends %d proofs, want 1", len(sent))
-		}
-		e, err := chain.DecodeEvidence(sent[0].Proof)
-		if err == nil {
-			err = e.VerifyWith(d.ledger.State().Rules())
-		}
-		if err != nil {
-			t.Error(err)
-		}
-	})
-}
 
 // A faulty orderer can find two blocks with the same short ID, with about 2^32 hashes. A peer never takes the shards of one block for those
 // of the other, whose code may be smaller.
@@ -266,6 +239,138 @@ func TestRelayedPrefillKeepsItsSize(t *testing.T) {
 		pending := &pendingBlock{txs: []*block.Tx{large[0], b.Txs[1], large[1]}} // in place of the search
 		if pending.completeAnnounce(m); !slices.Equal(m.PrefillIndexes, []uint32{1}) || !slices.Equal(m.Prefill, b.Txs[1:2]) {
 			t.Errorf("the announcement has the transactions at %v, want only the second one", m.PrefillIndexes)
+		}
+	})
+}
+
+func TestInvalidAnnouncementsAreChargedAndNotRelayed(t *testing.T) {
+	other := sig.NewKey([32]byte{9})
+	for name, c := range map[string]struct {
+		charge string
+		make   func(d *harness, b *block.Block) *message.Announce
+	}{
+		"signature of another block": {"signature", func(d *harness, b *block.Block) *message.Announce {
+			m := announce(b)
+			m.Header.Signature = d.block(d.txs(1)).Signature
+			return m
+		}},
+		"another producer": {"orderer", func(d *harness, b *block.Block) *message.Announce {
+			h := b.Header
+			h.Producer = other.Public()
+			return announce(block.New(other.SignHeader(h), b.Txs))
+		}},
+		"another network": {"network", func(d *harness, b *block.Block) *message.Announce {
+			h := b.Header
+			h.Genesis[0]++
+			return announce(block.New(d.orderer.SignHeader(h), b.Txs))
+		}},
+		"swapped short IDs": {"short IDs", func(d *harness, b *block.Block) *message.Announce {
+			m := announce(b)
+			for i := range block.ShortSize {
+				m.IDList[i], m.IDList[i+block.ShortSize] = m.IDList[i+block.ShortSize], m.IDList[i]
+			}
+			return m
+		}},
+		"swapped prefill": {"does not match short ID", func(d *harness, b *block.Block) *message.Announce {
+			m := announce(b, 0, 1)
+			m.Prefill[0], m.Prefill[1] = m.Prefill[1], m.Prefill[0]
+			return m
+		}},
+		"over the limit": {"malformed", func(d *harness, b *block.Block) *message.Announce {
+			h := b.Header
+			h.BodySize = 1 << 30
+			return announce(block.New(d.orderer.SignHeader(h), b.Txs))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runHarness(t, func(d *harness) {
+				sent := d.receive("a", c.make(d, d.block(d.txs(3))))
+				d.wantCharge(c.charge)
+				if len(sent) > 0 {
+					t.Errorf("the driver sent %+v, want nothing", sent)
+				}
+			})
+		})
+	}
+}
+
+func TestForgedPrefillIsCharged(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		txs := d.txs(2)
+		forged := txs[1].TxFields.WithSignature(txs[0].Signature)
+		b := d.block([]*block.Tx{txs[0], forged}) // the orderer signs it
+		sent := d.receive("a", announce(b, 1))
+		d.wantCharge("wrong signature")
+		if len(sent) > 0 {
+			t.Errorf("the driver sent %+v, want nothing", sent)
+		}
+	})
+}
+
+// If the orderer forges short IDs, a prefilled transaction may turn out to be wrong once the full IDs are known. It is
+// not relayed with the announcement.
+func TestRelayedAnnouncementOmitsWrongPrefill(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		txs := d.txs(4)
+		h := d.block(txs[:3]).Header
+		shorts := h.ShortKey().List([]block.ID{txs[3].ID(), txs[1].ID(), txs[2].ID()})
+		h.ShortHash = block.ShortListHash(shorts)
+		b := block.New(d.orderer.SignHeader(h), txs[:3])
+		m := announce(b)
+		m.IDList, m.Pulled, m.PrefillIndexes, m.Prefill = shorts, true, []uint32{0}, txs[3:]
+		f := find[*message.Fetch](d.receive("a", m), "a")[0]
+		d.receive("a", &message.FetchReply{RequestID: f.RequestID, Block: b.ID(), IDs: b.TxIDs()})
+		m.Pulled, m.PrefillIndexes, m.Prefill = false, nil, nil
+		relayed := find[*message.Announce](d.receive("a", m), "b")
+		if len(relayed) != 1 || len(relayed[0].Prefill) != 0 {
+			t.Errorf("relayed %+v, want the announcement without transactions", relayed)
+		}
+	})
+}
+
+// The ledger has appended a batch of blocks, and the loop does not know it yet. A faulty orderer announces another block at such a height,
+// with a forged transaction. The peer neither relays nor serves that transaction.
+func TestUnverifiedPrefillIsNotPassedOn(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		set, txs := d.severalOrderers(), d.txs(2)
+		forged := d.orderer.SignTx(block.ID{1}, block.TxFields{Expiry: 100}) // for another network
+		sealed, faulty := d.propose(set[0], txs[0]), d.propose(set[3], forged, txs[1])
+		checked, err := d.driver.checkRangeBlock(block.AppendSeal(sealed.Bytes(), set.seal(sealed, 0, 1, 2).Seal), sealed.Height)
+		if err == nil {
+			err = d.ledger.CommitAll([]*chain.Checked{checked}) // as commitBatch does
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		sent := d.receive("a", announce(faulty, 0))
+		for _, m := range find[*message.Announce](sent, "") {
+			if len(m.Prefill) > 0 {
+				t.Error("the peer relays the transaction")
+			}
+		}
+		sent = d.receive("b", &message.Fetch{RequestID: 1, Block: faulty.ID(), Indexes: []uint32{0}})
+		if slices.ContainsFunc(find[*message.FetchReply](sent, "b"), func(m *message.FetchReply) bool { return len(m.Txs) > 0 }) {
+			t.Error("the peer serves the transaction")
+		}
+	})
+}
+
+// What a neighbour has sent directly is in all pools by now. What came by GossipSub may still be on its way, and what a program
+// has offered may be in no other pool.
+func TestBlockBringsTransactionsThatWereNotBroadcast(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.driver.inLoop(func(l *loop, _ time.Time) { l.isOrderer = true })
+		list := d.txs(3)
+		d.pool.Offer(time.Now(), list[2:])
+		d.receive("a", &message.Txs{Txs: list[:1], Pushed: true})
+		d.driver.Validate(d.t.Context(), "b", message.Encode(&message.Txs{Txs: list[:2], Pushed: true}))
+		time.Sleep(50 * time.Millisecond) // virtual
+		if err := d.driver.Propose(d.t.Context(), d.block(list)); err != nil {
+			t.Fatal(err)
+		}
+		sent := find[*message.Announce](d.settle(), "c")
+		if len(sent) != 1 || !slices.Equal(sent[0].PrefillIndexes, []uint32{1, 2}) {
+			t.Errorf("the announcements are %+v, want one with the second and third transactions", sent)
 		}
 	})
 }

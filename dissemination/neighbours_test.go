@@ -1,11 +1,15 @@
 package dissemination
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"grapevine/block"
+	"grapevine/block/sig"
+	"grapevine/chain"
 	"grapevine/dissemination/message"
+	"grapevine/p2p"
 	"grapevine/p2p/wire"
 )
 
@@ -88,6 +92,51 @@ func TestShardsEndWithTheirConnection(t *testing.T) {
 		d.settle()
 		if got := read(); got > 0 {
 			t.Errorf("%d bytes of the answer are sent on the next connection", got)
+		}
+	})
+}
+
+// A peer that catches up passes a block that excludes its neighbour, and the next one, which admits it again. The connection lasts.
+func TestReadmittedNeighbourKeepsItsVersion(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		key := sig.NewKey([32]byte{40}).Public()
+		p := p2p.PeerIDFromKey(key)
+		d.driver.PeerUp(p, wire.Hello{Base: 1, VersionHigh: p2p.VersionBFT})
+		other := d.connect(sig.NewKey([32]byte{41}))
+		for _, action := range []chain.Action{chain.Exclude, chain.Readmit} {
+			tip := d.ledger.Tip()
+			b := d.blockOn(tip, []*block.Tx{d.change(tip, chain.Step{Action: action, Key: key})})
+			if d.receive(other, announce(b, 0)); d.ledger.Tip() != b.Tip() {
+				t.Fatal("the change is not appended")
+			}
+		}
+		d.driver.inLoop(func(l *loop, _ time.Time) {
+			if !l.knowsRefutations[p] {
+				t.Error("the neighbour counts as one of version 0: no snapshots, transaction IDs, refutations, routes or forests")
+			}
+		})
+	})
+}
+
+// After a block has named several orderers, a peer of a large network asks its neighbours for the trees of each one. It does not
+// ask older peers, which would penalize it.
+func TestOnlyUpgradedNeighboursAreAskedForForests(t *testing.T) {
+	runHarness(t, func(d *harness) {
+		d.driver.PeerUp("old", wire.Hello{Base: 1, VersionHigh: p2p.VersionBFT - 1})
+		d.driver.PeerUp("new", wire.Hello{Base: 1, VersionHigh: p2p.VersionBFT})
+		d.severalOrderers()
+		d.driver.SetMembers(200, nil)
+		time.Sleep(time.Second)
+		sent := d.settle()
+		var forests []uint64
+		for _, m := range find[*message.Stripes](sent, "new") {
+			forests = append(forests, m.Forest)
+		}
+		if forests = slices.Compact(forests); len(forests) != 4 || slices.Contains(forests, 0) {
+			t.Errorf("the upgraded neighbour is asked for the forests %x, want four", forests)
+		}
+		if old := find[*message.Stripes](sent, "old"); len(old) > 0 {
+			t.Errorf("the older neighbour gets %+v", old)
 		}
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/block"
+	"grapevine/chain"
 	"grapevine/dissemination/message"
 	"grapevine/ledger"
 	"grapevine/p2p"
@@ -175,34 +175,110 @@ func TestLargeSnapshotAtAFalseHeightGetsACompetitor(t *testing.T) {
 	}
 }
 
-// A returning peer may discard its blocks. Only a faulty member has kept the next ones, and sends one every 80 s.
-func TestOldBlocksInDropsDoNotHoldAReturningPeer(t *testing.T) {
-	for name, isSilent := range map[string]bool{"drops": false, "silent": true} {
+// The honest neighbours keep fewer than max_lifetime blocks. A faulty one claims a short chain, so that it is asked for an old snapshot,
+// which it sends. It never sends a block, and always claims just enough for the snapshot two blocks higher.
+func TestLargeOldSnapshotsDoNotHoldANewcomer(t *testing.T) {
+	for name, isSilent := range map[string]bool{"old snapshots": false, "silent": true} {
 		t.Run(name, func(t *testing.T) {
 			runNewcomer(t, func(d *harness, source *ledger.Ledger) {
-				d.serve(d.meet("first", source), source)
-				d.driver.PeerDown("first")
-				d.extend(source, 200)
-				pruned := d.from(source, 185)
+				d.extend(source, 3000)
+				pruned := d.from(source, 2995)
 				defer pruned.Close()
-				d.driver.SetNextBlockFound(true) // the faulty member's record shows it
-				sent := d.meetCurrent("odd", 200, 1)
-				for _, p := range []wire.PeerID{"a", "b"} {
-					sent = append(sent, d.meetCurrent(p, 200, pruned.Base())...)
+				d.driver.SetNextBlockFound(false) // no member's record shows it
+				sent := d.meetCurrent("odd", 30, 1)
+				for _, p := range []wire.PeerID{"a", "b", "c"} {
+					sent = append(sent, d.meetCurrent(p, 3000, pruned.Base())...)
 				}
 				var held *message.GetRange
-				seconds := 0
-				took := d.serveBeside(sent, pruned, time.Hour, func(m *message.GetRange) []sentMessage {
+				wait, snapshots := 0, 0
+				took := d.serveBeside(sent, pruned, 20*time.Minute, func(m *message.GetRange) (sent []sentMessage) {
 					if m != nil {
-						held = m
+						held, wait = m, 2
 					}
-					if seconds++; isSilent || seconds%80 != 0 || held == nil || held.Snapshot {
+					if wait--; isSilent || held == nil || wait > 0 {
 						return nil
 					}
-					b, _ := source.Block(held.From)
-					seal, _ := source.Seal(held.From)
-					return d.answer("odd", held, source, [][]byte{block.AppendSeal(b.Bytes(), seal)})
+					m, held = held, nil
+					end := &message.Chunk{RequestID: m.RequestID, Last: true, Tip: m.Upto + 11, Base: m.Upto + 1}
+					if m.Snapshot {
+						snapshots++
+						end.Base++ // it has no block to send, so that its empty answers are no failure
+						end.Tip++
+						raw := serverOf(source).readSnapshot(m)[0]
+						sent = d.receive("odd", &message.Chunk{RequestID: m.RequestID, Height: m.Upto, Size: len(raw), Data: raw})
+					} else {
+						tip := d.ledger.Tip().Height
+						end.Tip, end.Base = tip+12, tip+2
+					}
+					return append(sent, d.receive("odd", end)...)
 				})
+				t.Logf("%d snapshots from the faulty neighbour", snapshots)
+				d.wantTipWithin(source, took, 3*time.Minute)
+			})
+		})
+	}
+}
+
+// The rules have changed 200 times. A faulty neighbour sends pages with one closing block each, where one page has room for all.
+func TestLargeShortPagesDoNotHoldTheSnapshot(t *testing.T) {
+	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+		for i := range uint64(200) {
+			d.commitTo(source, d.change(source.Tip(), chain.Step{Action: chain.SetMaxBlockTxs, Value: 101 + i}))
+		}
+		d.extend(source, 300)
+		var sent []sentMessage
+		for _, p := range []wire.PeerID{"a", "odd", "b"} {
+			sent = append(sent, d.meetCurrent(p, 300, 1)...)
+		}
+		var held *message.GetRange
+		wait := 0
+		took := d.serveBeside(sent, source, time.Hour, func(m *message.GetRange) []sentMessage {
+			if m != nil {
+				held, wait = m, 2
+			}
+			if wait--; held == nil || !held.Snapshot || wait > 0 {
+				return nil
+			}
+			page := *held
+			page.MaxBytes, held = 1, nil
+			return d.answer("odd", &page, source, serverOf(source).readSnapshot(&page))
+		})
+		d.wantTipWithin(source, took, 20*time.Second)
+	})
+}
+
+// A peer keeps 1,000 blocks. For 100 s its only neighbour is a faulty one that claims a far tip and base, so that it looks for a snapshot.
+// Then an honest neighbour connects, which has all 400 missing blocks, and so no snapshot that is high enough. The faulty one answers
+// nothing, and connects again every 6 s.
+func TestLargeFalseSnapshotSourceDoesNotBlockRanges(t *testing.T) {
+	for name, reconnects := range map[string]bool{"reconnects": true, "stays": false} {
+		t.Run(name, func(t *testing.T) {
+			runNewcomer(t, func(d *harness, source *ledger.Ledger) {
+				go func() { // the harness has room for only 100 arrivals
+					for range d.accepted {
+					}
+				}()
+				defer close(d.accepted)
+				d.ledger.SetKeep(ledger.Keep{Blocks: 1000})
+				d.serve(d.meet("first", source), source)
+				d.driver.PeerDown("first")
+				d.extend(source, 440)
+				d.driver.SetNextBlockFound(true)
+				d.meetCurrent("odd", 1_000_000, 900_000)
+				d.receive("odd", &message.Tip{Height: 1_000_001})
+				time.Sleep(100 * time.Second) // virtual
+				d.settle()
+				second := 0
+				odd := func(*message.GetRange) []sentMessage {
+					if second++; reconnects && second%6 == 1 {
+						d.driver.PeerDown("odd")
+						d.driver.PeerUp("odd", wire.Hello{Tip: 1_000_000, Base: 900_000, VersionHigh: p2p.VersionTxIDs})
+					}
+					return d.settle()
+				}
+				odd(nil)
+				took := d.serveBeside(d.meetCurrent("honest", 440, 1), source, time.Hour, odd)
+				t.Logf("%+v", d.driver.Progress())
 				d.wantTipWithin(source, took, 3*time.Minute)
 			})
 		})

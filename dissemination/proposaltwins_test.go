@@ -13,7 +13,8 @@ import (
 	"grapevine/p2p/wire"
 )
 
-// A faulty orderer can neither make honest peers penalize each other, nor keep a block from an orderer that needs it, nor throttle clients.
+// Twins are blocks with the same short ID. With them a faulty orderer can neither make honest peers penalize each
+// other, nor keep a block from an orderer that needs it.
 
 var toBFT = chain.Step{Action: chain.SetOrdering, Value: chain.OrderByBFT}
 
@@ -194,66 +195,18 @@ func TestFormerlyWantedBlocksDisplaceNothing(t *testing.T) {
 	})
 }
 
-// A header that one of several orderers has signed proves no height. So it is no lag, for which the peer would throttle its clients.
-func TestProposedHeightsAreNoLag(t *testing.T) {
-	for _, ahead := range []uint64{0, 1000, 1 << 40} {
-		runHarness(t, func(d *harness) {
-			set := d.severalOrderers(toBFT)
-			b := d.propose(set[3], d.txs(1)...)
-			h := b.Header
-			h.Height += ahead
-			h.ShortHash = block.ShortListHash(h.ShortKey().List(b.TxIDs()))
-			d.receive("a", announce(block.New(set[3].SignHeader(h), b.Txs)))
-			d.wantNoCharge()
-			time.Sleep(5 * time.Second) // virtual
-			d.driver.inLoop(func(l *loop, now time.Time) {
-				if lag := l.core.Lag(now); lag != 0 {
-					t.Errorf("after a header %d above the next height the lag is %v", ahead, lag)
-				}
-			})
-		})
+// receiveFrames receives what an honest neighbour has sent, and checks that it is not penalized.
+func (d *harness) receiveFrames(from wire.PeerID, frames []frame, atLeast int) {
+	d.t.Helper()
+	bytes := 0
+	for _, f := range frames {
+		d.driver.Receive(from, f.lane, f.bytes)
+		bytes += len(f.bytes)
+		if d.settle(); len(d.charges) > 0 {
+			d.t.Fatalf("after %d bytes the neighbour is penalized: %s", bytes, <-d.charges)
+		}
 	}
-}
-
-// A new leader waits for the block of each round change's certificate. The first of them can displace others like the last.
-func TestLeaderWaitsForManyBlocks(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		d.orderer = d.severalOrderers(toBFT)[3]
-		txs := d.txs(5)
-		for i := range 4 {
-			d.receive("a", announce(d.block(txs[i:i+1]), 0))
-		}
-		b := d.block(txs[4:])
-		defer d.await(b.ID())()
-		d.driver.post(func(l *loop, _ time.Time) {
-			for i := range byte(block.MaxSigners) {
-				l.finality.Want(block.ID{i})
-			}
-		})
-		if d.receive("b", announce(b, 0)); d.driver.blocks.checked(b.ID()) == nil {
-			t.Error("the leader does not get the block")
-		}
-	})
-}
-
-// A new leader waits for a block of each of 21 faulty orderers. Its pulls leave room on the lane that carries its votes.
-func TestWaitingForManyBlocksCausesFewPulls(t *testing.T) {
-	runHarness(t, func(d *harness) {
-		other := p2p.PeerIDFromKey(d.severalOrderers(toBFT)[3].Public())
-		d.driver.PeerUp(other, wire.Hello{Base: 1})
-		ctx, stop := context.WithCancel(d.t.Context())
-		defer stop()
-		for i := range byte(21) {
-			go d.driver.ProposedByID(ctx, d.ledger.Tip().Height+1, block.ID{i})
-		}
-		const rounds = 10
-		pulls := 0
-		for range rounds {
-			time.Sleep(finality.ProposalTimeout) // virtual
-			pulls += len(find[*message.Pull](d.settle(), other))
-		}
-		if load := float64(pulls) * pullCost.Seconds() / (rounds * finality.ProposalTimeout).Seconds(); pulls < rounds || load > 0.2 {
-			d.t.Errorf("%d pulls take %.0f %% of the lane", pulls, 100*load)
-		}
-	})
+	if bytes < atLeast {
+		d.t.Fatalf("%d bytes have been relayed, want at least %d", bytes, atLeast)
+	}
 }

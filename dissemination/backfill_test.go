@@ -228,7 +228,7 @@ func (d *harness) from(source *ledger.Ledger, base uint64) *ledger.Ledger {
 
 // A span of old blocks can begin at a snapshot above changes of the rules. These are at heights 3 and 6, and the neighbour has the blocks
 // from 15 on.
-func TestGuardBackfillAboveAChangeOfRules(t *testing.T) {
+func TestBackfillCanBeginAboveAChangeOfRules(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		honest := d.from(source, 15)
 		defer honest.Close()
@@ -242,7 +242,7 @@ func TestGuardBackfillAboveAChangeOfRules(t *testing.T) {
 }
 
 // A peer gets the old blocks that an honest neighbour has, whatever blocks a member claims to have.
-func TestLargeGuardClaimsOfAMemberEndBackfill(t *testing.T) {
+func TestLargeClaimsOfAMemberDoNotEndBackfill(t *testing.T) {
 	for name, c := range map[string]struct {
 		hello  wire.Hello
 		leaves bool

@@ -114,7 +114,7 @@ func unsigned(l *ledger.Ledger, height uint64) []byte {
 }
 
 // Catch-up continues after a member has answered the request for the blocks from 33 on with an unsigned block, while the peer writes block 32.
-func TestGuardUnsignedBlockDuringACommitEndsCatchup(t *testing.T) {
+func TestCatchupContinuesAfterAnUnsignedBlockDuringACommit(t *testing.T) {
 	testkit.Slow(t)
 	runHarness(t, func(d *harness) {
 		for _, p := range []wire.PeerID{"a", "b", "c"} {
@@ -147,7 +147,7 @@ func TestGuardUnsignedBlockDuringACommitEndsCatchup(t *testing.T) {
 }
 
 // Catch-up continues after a member has sent another block than the one that the operator trusts, which needs no signature.
-func TestGuardOtherBlockAtTheTrustedHeightEndsCatchup(t *testing.T) {
+func TestCatchupContinuesAfterAnotherBlockAtTheTrustedHeight(t *testing.T) {
 	var trusted block.Tip
 	runHarness(t, func(d *harness) {
 		l := d.soloChain(33, 0)

@@ -19,7 +19,7 @@ func sealMessage(l *ledger.Ledger, height, claimed uint64) *message.Seal {
 }
 
 // The first orderer signs a second block at height 1, when the network has four orderers. That halts nobody.
-func TestSafetyFirstOrdererHaltsAfterItsTime(t *testing.T) {
+func TestFirstOrdererHaltsNobodyAfterItsTime(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		first, start := d.orderer, d.ledger.Tip()
 		set, txs := d.severalOrderers(), d.txs(3)
@@ -36,7 +36,7 @@ func TestSafetyFirstOrdererHaltsAfterItsTime(t *testing.T) {
 
 // A halted peer has a proposed block without a seal. The administrators' recovery builds on this block. Its seal arrives before the block
 // arrives again. The peer appends the block when it has both.
-func TestSafetySealAfterTheEndOfAHalt(t *testing.T) {
+func TestSealedBlockIsAppendedAfterTheEndOfAHalt(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		set, txs := d.severalOrderers(), d.txs(4)
 		first, second := d.propose(set[0], txs[0]), d.propose(set[1], txs[1])

@@ -57,7 +57,7 @@ func TestStaleLimitOutlastsAConnection(t *testing.T) {
 // A member gossips valid transactions one by one to an honest neighbour of this peer, which relays them. It also sends them to this peer, in
 // large batches. So the honest neighbour's messages are new to GossipSub, and contain nothing new. It is not
 // penalized.
-func TestSoakGuardHonestRelayOfSmallBatchesIsCharged(t *testing.T) {
+func TestSoakHonestRelayOfSmallBatchesIsNotCharged(t *testing.T) {
 	const count, perSecond = 30_000, 10_000
 	var txs []*block.Tx
 	var relayed [][]byte
@@ -91,7 +91,7 @@ func TestSoakGuardHonestRelayOfSmallBatchesIsCharged(t *testing.T) {
 
 // The pool refuses a member's valid transactions, since its share is full. The member pushes the same message again and again.
 // The peer soon ignores it.
-func TestLargeGuardRefusedTransactionsAreVerifiedAgain(t *testing.T) {
+func TestLargeMemberThatRepeatsRefusedTxsIsIgnored(t *testing.T) {
 	runHarness(t, func(d *harness) {
 		txs := make([]*block.Tx, message.PayloadBytes/block.TxOverhead)
 		for i := range txs {

@@ -342,7 +342,7 @@ func TestPartialSealOfFormerRulesIsNotPenalized(t *testing.T) {
 
 // The seal of the next block arrives before the block. A member repeats it with a height that this peer's ledger does not have (any more).
 // The block is appended all the same.
-func TestSafetyMemberMakesPeerForgetASeal(t *testing.T) {
+func TestMemberCannotMakeAPeerForgetASeal(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		d.extend(source, 300)
 		d.serve(d.meet("a", source), source)
@@ -360,7 +360,7 @@ func TestSafetyMemberMakesPeerForgetASeal(t *testing.T) {
 }
 
 // A member repeats old seals with a height above the tip. The peer relays none of them.
-func TestLargeSafetyOldSealsAreNotRelayed(t *testing.T) {
+func TestLargeOldSealsAreNotRelayed(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		d.extend(source, 900)
 		d.serve(d.meet("a", source), source)

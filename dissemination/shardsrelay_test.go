@@ -80,7 +80,7 @@ func chargesOfReceiver(t *testing.T, b *block.Block, frames []frame) (charges []
 }
 
 // A peer has a coded block. Member a sends it messages with one byte of data, and with a span of more than ShardBytes.
-func TestGuardSpanOfAMemberIsRelayed(t *testing.T) {
+func TestOversizedSpanOfAMemberIsNotRelayed(t *testing.T) {
 	for _, network := range []string{"stripes", "full mesh, the member has announced the block as its own"} {
 		t.Run(network, func(t *testing.T) {
 			var b *block.Block
@@ -113,7 +113,7 @@ func TestGuardSpanOfAMemberIsRelayed(t *testing.T) {
 }
 
 // Member a sends the last shard of a body, and then forged parity while the peer verifies the signatures of the transactions.
-func TestGuardForgedShardsAreRelayedDuringTheCheck(t *testing.T) {
+func TestForgedShardsAreNotRelayedDuringTheCheck(t *testing.T) {
 	var b *block.Block
 	var frames *[]frame
 	runCodedHarness(t, func(d *harness) {
@@ -145,7 +145,7 @@ func TestGuardForgedShardsAreRelayedDuringTheCheck(t *testing.T) {
 }
 
 // Member a sends messages with one byte or one leaf of data, in turn for two stored blocks whose codes are no longer in memory.
-func TestLargeGuardSmallMessagesEncodeWholeBlocks(t *testing.T) {
+func TestLargeSmallMessagesCannotMakeAPeerEncodeBlocks(t *testing.T) {
 	runCodedHarness(t, func(d *harness) {
 		stripe := d.joinTrees()
 		var blocks []*block.Block

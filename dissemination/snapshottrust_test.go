@@ -17,7 +17,7 @@ import (
 
 // A snapshot at a closing block is refused if its last header has a wrong signature. The newcomer fetches the chain from an honest peer,
 // and can start again.
-func TestSafetySnapshotWithWrongSignature(t *testing.T) {
+func TestSnapshotWithAWrongSignatureIsRefused(t *testing.T) {
 	memory := ledger.NewMemory()
 	runHarnessWith(t, harnessConfig{seed: 1, maxLifetime: 10, maxSnapshot: math.MaxUint64, memory: memory}, func(d *harness) {
 		for _, p := range []wire.PeerID{"a", "b", "c"} {
@@ -52,7 +52,7 @@ func TestSafetySnapshotWithWrongSignature(t *testing.T) {
 
 // A peer that knows four orderers returns after the others have deleted its next block. It refuses a snapshot that only the network's
 // first orderer has signed.
-func TestSafetyReturningPeerForgetsItsClosingBlocks(t *testing.T) {
+func TestReturningPeerKeepsItsClosingBlocks(t *testing.T) {
 	runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 		d.serve(d.meet("a", source), source)
 		d.driver.PeerDown("a")
@@ -118,7 +118,7 @@ func TestReturningPeerContinuesAtSeveralSnapshots(t *testing.T) {
 
 // No header shows that a snapshot omits a renewal. A newcomer has all renewals if one of the neighbours that it asks is honest, whichever it
 // hears first.
-func TestSafetySnapshotWithoutARenewal(t *testing.T) {
+func TestSnapshotCannotHideARenewal(t *testing.T) {
 	for _, order := range [][]wire.PeerID{{"malicious", "honest"}, {"honest", "malicious"}} {
 		runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 			key := sig.NewKey([32]byte{22})
@@ -170,7 +170,7 @@ func TestLedgerRefusesASnapshot(t *testing.T) {
 
 // The first orderer signs a genuine change again at a later height, and puts that block into a snapshot. The newcomer then has wrong rules
 // for some old blocks. It does not penalize the honest neighbours that send these, or the snapshot below them.
-func TestSafetySnapshotWithAMovedChange(t *testing.T) {
+func TestSnapshotWithAMovedChangeGetsNoHonestPeerPenalized(t *testing.T) {
 	for _, keep := range []ledger.Keep{{}, {Blocks: 36}} {
 		runNewcomer(t, func(d *harness, source *ledger.Ledger) {
 			m := find[*message.GetRange](d.meet("former", source), "former")[0]

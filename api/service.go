@@ -51,9 +51,13 @@ func (n *node) SubmitTxs(ctx context.Context, req *connect.Request[apipb.SubmitT
 	case size > MaxSubmitBytes:
 		return nil, invalid("transactions of %d bytes: want at most %d in a request", size, MaxSubmitBytes)
 	}
+
+	// The memory for the answer is reserved first, since a refused request must have no effect.
 	if !budgetOf(ctx).body.tryAcquire(int64(len(raw) * verdictCost)) {
 		return nil, budgetOf(ctx).busyError("requests")
 	}
+
+	// A malformed transaction gets its verdict here, and does not fail the others.
 	verdicts := make([]*apipb.TxVerdict, len(raw))
 	txs := make([]*block.Tx, 0, len(raw))
 	indexes := make([]int, 0, len(raw)) // for each transaction in txs, its index in the request
@@ -63,8 +67,10 @@ func (n *node) SubmitTxs(ctx context.Context, req *connect.Request[apipb.SubmitT
 			verdicts[i] = &apipb.TxVerdict{Status: StatusRefused, Reason: err.Error(), Code: string(refusal.Malformed)}
 			continue
 		}
-		txs, indexes = append(txs, t), append(indexes, i)
+		txs = append(txs, t)
+		indexes = append(indexes, i)
 	}
+
 	if err := n.submitAndWait(ctx, req.Msg.GetWait(), txs, indexes, verdicts); err != nil {
 		return nil, err
 	}
@@ -76,11 +82,14 @@ func (n *node) submitAndWait(ctx context.Context, wait int64, txs []*block.Tx, i
 	if wait == 0 {
 		return n.submit(ctx, txs, indexes, verdicts)
 	}
-	waiting, done, err := n.startWait(ctx, wait) // first, since a refused request must have no effect
+
+	// The wait begins before the submission, since a refused request must have no effect.
+	waiting, done, err := n.startWait(ctx, wait)
 	if err != nil {
 		return err
 	}
 	defer done()
+
 	if err := n.submit(ctx, txs, indexes, verdicts); err != nil {
 		return err
 	}
@@ -92,31 +101,40 @@ func (n *node) submit(ctx context.Context, txs []*block.Tx, indexes []int, verdi
 	if len(txs) == 0 {
 		return nil
 	}
+
 	got, err := n.cfg.Submit(ctx, txs)
-	if errors.Is(err, mempool.ErrJournal) { // temporary: the node recovers without a restart when its disk works again
+	switch {
+	case errors.Is(err, mempool.ErrJournal):
+		// The failure is temporary: the node recovers without a restart when its disk works again.
 		return budgetOf(ctx).retryError(fmt.Errorf("submitting: %w", err))
-	}
-	if errors.Is(err, ErrStopping) {
+	case errors.Is(err, ErrStopping):
 		return connect.NewError(connect.CodeUnavailable, ErrStopping)
-	}
-	if err != nil {
+	case err != nil:
 		return fmt.Errorf("submitting: %w", err)
-	}
-	if len(got) != len(txs) {
+	case len(got) != len(txs):
 		return connect.NewError(connect.CodeInternal, fmt.Errorf("%d verdicts on %d transactions", len(got), len(txs)))
 	}
+
 	for i, v := range got {
 		verdicts[indexes[i]] = verdictView(txs[i], v)
 	}
 	return nil
 }
 
+// verdictView converts a verdict for the API. Its texts may come from an application, and protobuf requires UTF-8.
 func verdictView(t *block.Tx, v mempool.Verdict) *apipb.TxVerdict {
 	out := &apipb.TxVerdict{Id: t.ID().String(), Status: v.Status.String()}
-	if v.Err != nil {
-		code := cause.Code(t.Kind, v.Err)
-		unknownBelow, _ := errors.AsType[refusal.UnknownBelow](v.Err)
-		out.Reason, out.Code, out.Retry, out.KnownFrom = strings.ToValidUTF8(v.Err.Error(), "?"), string(code), code.Retry(), uint64(unknownBelow)
+	if v.Err == nil {
+		return out
+	}
+
+	code := cause.Code(t.Kind, v.Err)
+	out.Reason = strings.ToValidUTF8(v.Err.Error(), "?")
+	out.Code = string(code)
+	out.Retry = code.Retry()
+
+	if height, ok := errors.AsType[refusal.UnknownBelow](v.Err); ok {
+		out.KnownFrom = uint64(height)
 	}
 	if r, ok := errors.AsType[*app.Refusal](v.Err); ok {
 		out.Result = &apipb.TxResult{Code: r.Code, Log: strings.ToValidUTF8(r.Log, "?"), Data: r.Data}
@@ -130,10 +148,13 @@ func (n *node) GetTx(ctx context.Context, req *connect.Request[apipb.GetTxReques
 	if err != nil {
 		return nil, err
 	}
+
+	// One wait covers both the commit and the application's result.
 	waiting := withoutWaiting(ctx)
 	if req.Msg.GetWait() != 0 {
 		var done func()
-		if waiting, done, err = n.startWait(ctx, req.Msg.GetWait()); err != nil {
+		waiting, done, err = n.startWait(ctx, req.Msg.GetWait())
+		if err != nil {
 			return nil, err
 		}
 		defer done()
@@ -141,13 +162,19 @@ func (n *node) GetTx(ctx context.Context, req *connect.Request[apipb.GetTxReques
 			return nil, err
 		}
 	}
+
 	res, err := n.findTx(id)
-	if err == nil && res.Status == StatusCommitted && res.Tx.GetKind() == uint32(block.KindPayload) {
-		res.Result, res.Execution, err = n.findResults(waiting).find(res.Height, res.Index)
-	}
 	if err != nil {
 		return nil, err
 	}
+	mayHaveResult := res.Status == StatusCommitted && res.Tx.GetKind() == uint32(block.KindPayload)
+	if mayHaveResult {
+		res.Result, res.Execution, err = n.findResults(waiting).find(res.Height, res.Index)
+		if err != nil {
+			return nil, err
+		}
+	}
+
 	if err := budgetOf(ctx).acquireSoon(ctx, minAnswerCost+10*len(res.Tx.GetRaw())); err != nil {
 		return nil, err
 	}
@@ -164,28 +191,37 @@ func (n *node) findTx(id block.ID) (*apipb.GetTxResponse, error) {
 	if t, ok := n.cfg.Pool.Get(id); ok {
 		return &apipb.GetTxResponse{Id: id.String(), Status: StatusPending, Tx: txView(t, true)}, nil
 	}
-	from, to := n.cfg.Ledger.IndexedFrom(), n.cfg.Ledger.Tip().Height
-	if res, err = n.committedTx(id); !errors.Is(err, ledger.ErrNotFound) {
+
+	// The answer names heights that lack the transaction. They are read first, so that the look-up covers all of them.
+	from := n.cfg.Ledger.IndexedFrom()
+	to := n.cfg.Ledger.Tip().Height
+	res, err = n.committedTx(id)
+	if !errors.Is(err, ledger.ErrNotFound) {
 		return res, err
 	}
 	from = max(from, n.cfg.Ledger.IndexedFrom()) // a part of the index may have been pruned meanwhile
+
 	res = &apipb.GetTxResponse{Id: id.String(), Status: StatusUnknown, KnownFrom: from, KnownTo: to}
-	if from > 1 {
-		res.Status, res.Reason = StatusUndetermined, refusal.UnknownBelow(from).Error()
+	if from > 1 { // an older block may have it
+		res.Status = StatusUndetermined
+		res.Reason = refusal.UnknownBelow(from).Error()
 	}
 	if reason := n.cfg.Pool.Dropped(id); reason != nil {
-		res.Reason, res.Code = reason.Error(), string(cause.Code(block.KindPayload, reason))
+		res.Reason = reason.Error()
+		res.Code = string(cause.Code(block.KindPayload, reason))
 	}
 	return res, nil
 }
 
-// committedTx returns the answer for a transaction in the ledger's index. It lacks the transaction itself if the block was pruned.
+// committedTx returns the answer for a transaction in the ledger's index. It lacks the transaction itself if the block
+// was pruned.
 func (n *node) committedTx(id block.ID) (*apipb.GetTxResponse, error) {
 	place, err := n.cfg.Ledger.FindTx(id)
 	if err != nil {
 		return nil, err
 	}
 	res := &apipb.GetTxResponse{Id: id.String(), Status: StatusCommitted, Height: place.Height, Index: uint32(place.Index)}
+
 	t, _, err := n.cfg.Ledger.Tx(id)
 	if err == nil {
 		res.Tx = txView(t, true)
@@ -200,6 +236,7 @@ func (n *node) GetMembers(ctx context.Context, _ *connect.Request[apipb.GetMembe
 	if err := budgetOf(ctx).acquireSoon(ctx, minAnswerCost+int(n.lastCount.Load())*memberCost); err != nil {
 		return nil, err
 	}
+
 	res := &apipb.GetMembersResponse{Note: n.cfg.Note()}
 	members := n.cfg.Members()
 	n.lastCount.Store(int64(len(members)))
@@ -229,9 +266,11 @@ func (n *node) GetStatus(context.Context, *connect.Request[apipb.GetStatusReques
 }
 
 func (n *node) status() *apipb.GetStatusResponse {
-	state, own := n.cfg.Ledger.State(), n.cfg.Status()
+	state := n.cfg.Ledger.State()
+	own := n.cfg.Status()
 	tip, rules := state.Tip, state.Rules()
 	count, size, _ := n.cfg.Pool.Pending()
+
 	res := &apipb.GetStatusResponse{
 		PeerId:     own.PeerID,
 		Name:       own.Name,
@@ -259,15 +298,27 @@ func (n *node) status() *apipb.GetStatusResponse {
 		Warning:          own.Warning,
 		Bottleneck:       own.Bottleneck,
 		BlockLimitBytes:  uint64(own.BlockLimit),
+
+		Keep:      n.cfg.Ledger.Keep().String(),
+		DiskBytes: n.cfg.Ledger.DiskBytes(),
+		Backfill:  own.Backfill,
 	}
 	for _, o := range own.Orderers {
 		res.Orderers = append(res.Orderers, &apipb.Orderer{
-			PeerId: o.PeerID, Name: o.Name, Reachable: o.Reachable, State: o.State, Silent: o.Silent.Nanoseconds(), Behind: o.Behind,
-			LastHeard: o.LastHeard.Nanoseconds(), Addr: o.Addr, MissedVotes: o.MissedVotes, NotVoting: o.NotVoting, NotConnected: o.NotConnected,
+			PeerId:       o.PeerID,
+			Name:         o.Name,
+			Reachable:    o.Reachable,
+			State:        o.State,
+			Silent:       o.Silent.Nanoseconds(),
+			Behind:       o.Behind,
+			LastHeard:    o.LastHeard.Nanoseconds(),
+			Addr:         o.Addr,
+			MissedVotes:  o.MissedVotes,
+			NotVoting:    o.NotVoting,
+			NotConnected: o.NotConnected,
 		})
 	}
-	res.Keep, res.DiskBytes = n.cfg.Ledger.Keep().String(), n.cfg.Ledger.DiskBytes()
-	res.Backfill = own.Backfill
+
 	if n.cfg.App != nil {
 		res.App = n.cfg.App.Status()
 	}
